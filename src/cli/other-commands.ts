@@ -13,6 +13,7 @@ import { addBalanceCommands } from './admin/balance.ts'
 import { addDoctorCommand } from './admin/doctor.ts'
 import { addFsckCommand } from './admin/fsck.ts'
 import { addHelpCommand } from './help/help-command.ts'
+import { addGatewayCommands } from './admin/gateways.ts'
 import { addIncidentCommands } from './admin/incidents.ts'
 import { addMetaCommands } from './admin/meta.ts'
 import { addNodeCommands } from './admin/nodes.ts'
@@ -30,6 +31,7 @@ export function addOtherCommands(program: Command, surroundings: Surroundings): 
   addStatusCommands(program, surroundings)
   addDoctorCommand(program, surroundings)
   addNodeCommands(program, surroundings)
+  addGatewayCommands(program, surroundings)
   addFsckCommand(program, surroundings)
   addBalanceCommands(program, surroundings)
   addMetaCommands(program, surroundings)

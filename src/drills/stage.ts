@@ -261,10 +261,12 @@ const decidedWords: Readonly<Record<IncidentKind, string>> = {
   corruption: 'first repair started',
   'meta-leader': 'another meta node was elected',
   cluster: 'first repair started',
+  gateway: 'the remaining gateways were counted',
 }
 
 function verifiedWords(kind: IncidentKind, repaired: number): string {
   if (kind === 'meta-leader') return 'metadata writes resumed'
+  if (kind === 'gateway') return 'another gateway confirmed that it serves'
   const copies = repaired === 1 ? '1 repaired replica was' : `${repaired} repaired replicas were`
   return `every chunk is fully replicated, ${copies} verified`
 }

@@ -255,6 +255,15 @@ export const healthCodes = {
     undo: '`holdfast meta remove ID`.',
     page: 'metadata.md#membership',
   },
+  GATEWAY_DOWN: {
+    meaning:
+      'An S3 gateway died, hangs or cannot reach the meta leader. Its clients fail unless a load balancer avoids it. No data is at risk.',
+    check: '`holdfast gateway ls` shows its address, and `holdfast incident ls` how it failed.',
+    act: 'Restart it. If it was replaced under another id, run `holdfast gateway forget ID`, or wait an hour.',
+    verify: '`holdfast gateway ls` shows every gateway as up.',
+    undo: 'Nothing to undo: a forgotten gateway is listed again when it starts.',
+    page: 'monitoring.md#failing-gateways',
+  },
   DELETES_HELD: {
     meaning:
       'The metadata may be older than the disks: it was recovered or restored, or a disk holds a chunk id that it never allocated. Chunk deletion is suspended until an operator resumes it.',

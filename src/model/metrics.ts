@@ -108,6 +108,10 @@ export const metricTable = {
   holdfast_repair_running_copies: gauge('leader', 'Repair copies in progress.'),
   holdfast_deleted_replicas_total: counter('leader', 'Replicas deleted at the request of the leader.'),
 
+  // S3 gateways, as the leader sees them.
+  holdfast_gateway_state_timestamp_seconds: gauge('leader', 'When the gateway last went up or down.', 'gateway'),
+  holdfast_gateway_up: gauge('leader', '1 while the gateway sends heartbeats.', 'gateway', 'address', 'version'),
+
   // Incidents.
   holdfast_incident_detect_seconds: timeline('leader', 'Time from last seen healthy to detection (T0 to T1).', 'kind'),
   holdfast_incident_recover_seconds: timeline(

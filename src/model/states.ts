@@ -67,8 +67,9 @@ export type RepairHold = (typeof repairHolds)[number]
 /**
  * The failed component (docs/operating/monitoring.md#incidents). `cluster`: most meta nodes stopped at once, as in a power cut.
  * `zone`: all nodes of a zone. `disk`: one disk of a running node. `corruption`: corrupt replicas on one disk.
+ * `gateway`: an S3 gateway.
  */
-export const incidentKinds = ['node', 'disk', 'zone', 'meta-leader', 'corruption', 'cluster'] as const
+export const incidentKinds = ['node', 'disk', 'zone', 'meta-leader', 'corruption', 'cluster', 'gateway'] as const
 export type IncidentKind = (typeof incidentKinds)[number]
 
 /** The service metrics that are compared before and after an incident. */

@@ -33,6 +33,7 @@ import type {
   StatusMeta,
   VersionStatus,
 } from './api/admin-types.ts'
+import { gatewayOf } from './admin/gateways.ts'
 import { incidentOf } from './admin/incidents.ts'
 import type { BucketEntry, ChunkEntry, ChunkExplained, ObjectEntry } from './api/types.ts'
 
@@ -260,6 +261,7 @@ export function statusOf(reply: holdfast.v1.StatusReply): ClusterStatus {
       ...pick(found, 'node', 'disk', 'foundMs', 'finding', 'repaired'),
     })),
     scrub: reply.scrub === null || reply.scrub === undefined ? null : scrubSummaryOf(reply.scrub),
+    gateways: reply.gateways.map(gatewayOf),
     incidents: reply.incidents.map(incidentOf),
     service: reply.service === null || reply.service === undefined ? null : serviceOf(reply.service),
   }

@@ -14,17 +14,19 @@ export interface Step {
   readonly atMs: number | null
 }
 
+/** T2 and T3 of the failures that need no repair. */
+const withoutRepair: Partial<Record<Incident['kind'], readonly [string, string]>> = {
+  'meta-leader': ['new leader elected', 'writes resumed'],
+  gateway: ['remaining gateways counted', 'a gateway serves'],
+}
+
 function stepsOf(incident: Incident): readonly Step[] {
-  const isElection = incident.kind === 'meta-leader'
+  const [decided, verified] = withoutRepair[incident.kind] ?? ['repair started', 'replicas restored and verified']
   return [
     { name: 'T0', what: 'last seen healthy', atMs: incident.lastGoodMs },
     { name: 'T1', what: 'detected', atMs: incident.detectedMs },
-    { name: 'T2', what: isElection ? 'new leader elected' : 'repair started', atMs: incident.decidedMs },
-    {
-      name: 'T3',
-      what: isElection ? 'writes resumed' : 'replicas restored and verified',
-      atMs: incident.verifiedMs,
-    },
+    { name: 'T2', what: decided, atMs: incident.decidedMs },
+    { name: 'T3', what: verified, atMs: incident.verifiedMs },
     { name: 'T4', what: 'latency back to normal', atMs: incident.steadyMs },
   ]
 }
@@ -66,6 +68,7 @@ const kinds: Readonly<Record<Incident['kind'], string>> = {
   'meta-leader': 'meta leader',
   corruption: 'corrupt chunks on',
   cluster: 'cluster',
+  gateway: 'gateway',
 }
 
 function titleOf({ kind, subject }: Incident): string {
@@ -224,7 +227,7 @@ function IncidentDetails({ incident }: { readonly incident: Incident }): VNode {
   ]
   const facts = [
     ['State', open ? 'open' : 'closed'],
-    ...(incident.kind === 'meta-leader' ? [] : ofChunks),
+    ...(incident.kind in withoutRepair ? [] : ofChunks),
     ['Outage', incident.outageMs === 0 ? 'none' : showSpan(incident.outageMs)],
   ]
   const decisions = incident.decisions.map(({ atMs, text }, at) => ({

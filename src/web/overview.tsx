@@ -5,6 +5,7 @@ import { plural, showBytes } from '../cli/format.ts'
 import type { HistoryPoint, LiveState } from '../console/protocol.ts'
 import { CodeList } from './codes.tsx'
 import { Chart, type Mark } from './chart.tsx'
+import { Gateways } from './gateways.tsx'
 import { IncidentTable } from './incidents.tsx'
 import type { Live } from './live.ts'
 import { ClusterMap, MetaNodes } from './map.tsx'
@@ -262,6 +263,7 @@ export function Overview({ live }: { readonly live: Live }): VNode {
           <Repair repair={status.repair} />
           <Charts points={points} marks={marks} />
           <ClusterMap status={status} space={state.space} />
+          {status.gateways.length > 0 && <Gateways gateways={status.gateways} nowMs={nowMs} />}
           {status.incidents.length > 0 && (
             <Panel title="Incidents" note={<a href={linkTo('incidents')}>view all</a>} wide>
               <IncidentTable incidents={status.incidents} nowMs={nowMs} />

@@ -239,6 +239,8 @@ export const metaCalls = {
   checkChunks: metaCall('CheckChunks', 'holdfast:Operate', v1.CheckChunksRequest, v1.CheckChunksReply),
   checkObjects: metaCall('CheckObjects', 'holdfast:CheckObjects', v1.FsckPlace, v1.CheckObjectsReply),
   incidents: metaCall('Incidents', 'holdfast:Monitor', v1.IncidentsRequest, v1.IncidentsReply),
+  announceGateway: metaCall('AnnounceGateway', 'authenticated', v1.AnnounceGatewayRequest, v1.Empty),
+  forgetGateway: metaCall('ForgetGateway', 'holdfast:Operate', v1.NameRequest, v1.Empty),
 
   diskGenerations: metaCall('DiskGenerations', 'authenticated', v1.Empty, v1.DiskGenerationsReply),
   whoAmI: metaCall('WhoAmI', 'authenticated', v1.Empty, v1.WhoAmIReply),

@@ -73,6 +73,7 @@ export const layers: Readonly<Record<string, Layer>> = {
       'sdk/api/bucket-types.ts',
       'sdk/api/access-types.ts',
       'sdk/api/admin-types.ts',
+      'sdk/api/gateway-types.ts',
       'sdk/api/incident-types.ts',
       'drills/types.ts',
       'drills/report.ts',

@@ -84,10 +84,14 @@ export function showIncident(incident: Incident): string {
     ['T2', at(incident.decidedMs), 'another meta node was elected'],
     ['T3', at(incident.verifiedMs), 'writes resumed'],
   ]
+  const failover = [
+    ['T2', at(incident.decidedMs), 'the remaining gateways were counted'],
+    ['T3', at(incident.verifiedMs), 'a gateway confirmed that it serves'],
+  ]
   const times = [
     ['T0', new Date(incident.lastGoodMs).toISOString().slice(0, 23).replace('T', ' '), 'last seen healthy (UTC)'],
     ['T1', at(incident.detectedMs), 'detected'],
-    ...(kind === 'meta-leader' ? election : repairs),
+    ...(kind === 'meta-leader' ? election : kind === 'gateway' ? failover : repairs),
     [
       'T4',
       incident.steadyMs === null && !open ? 'not measured' : at(incident.steadyMs),
@@ -104,7 +108,7 @@ export function showIncident(incident: Incident): string {
     ['lost', `${plural(chunksLost, 'chunk')}${chunksLost > 0 ? ' without a replica' : ''}`],
   ]
   const facts = [
-    ...(kind === 'meta-leader' ? [] : ofChunks),
+    ...(kind === 'meta-leader' || kind === 'gateway' ? [] : ofChunks),
     ['outage', incident.outageMs === 0 ? 'none' : showSpan(incident.outageMs)],
   ]
   const parts = [`incident ${id}: ${kind} ${subject}, ${open ? 'open' : 'closed'}: ${cause}`, '', table([], times)]

@@ -15,6 +15,7 @@ import {
   withCommon,
 } from '../context.ts'
 import { plural, showBytes, showTime, table } from '../format.ts'
+import { showGateways } from './gateways.ts'
 import { showIncidents } from './incidents.ts'
 import { describeLeaderless } from './leaderless.ts'
 import { showMeta } from './meta.ts'
@@ -76,6 +77,7 @@ function withoutLeader(survey: MetaSurvey, waitedMs: number): ClusterStatus {
     repair: { queue: {}, running: 0, parked: {}, bytesPerSecond: 0, etaSeconds: null, repaired: 0, repairedBytes: 0 },
     corruptions: [],
     scrub: null,
+    gateways: [],
     incidents: [],
     service: null,
   }
@@ -156,6 +158,7 @@ export function showStatus(status: ClusterStatus): string {
   )
   parts.push('', showMeta(status.meta))
   parts.push('', status.nodes.length === 0 ? 'no storage node has registered' : showNodes(status.nodes))
+  if (status.gateways.length > 0) parts.push('', showGateways(status.gateways))
   if (status.incidents.length > 0) {
     parts.push('', showIncidents(status.incidents), '"holdfast incident show ID" shows the details')
   }

@@ -23,6 +23,8 @@ import {
   type Reply,
   versionOf,
 } from './schema/commands.ts'
+import { gatewaysRecord } from './schema/gateway-records.ts'
+import { keys } from './schema/keys.ts'
 import { commit, commitChunks } from './objects/commit.ts'
 import { expireLease, forgetLease, grantLease, grantOwnedLease, lapseLease, renewLease } from './objects/leases.ts'
 import { beginRecount, recountUpload } from './objects/losses.ts'
@@ -227,6 +229,7 @@ type ClusterKind =
   | 'pauseRepair'
   | 'resumeRepair'
   | 'setBalance'
+  | 'setGateways'
   | 'inSession'
   | 'maintain'
   | 'endMaintenance'
@@ -316,6 +319,8 @@ function executeClusterCommand(tx: Transaction, command: Extract<CommandWithoutR
       return resumeRepair(tx)
     case 'setBalance':
       return setBalance(tx, command.tolerance)
+    case 'setGateways':
+      return tx.put(keys.gateways(), gatewaysRecord, { gateways: command.gateways })
     case 'maintain':
       return maintain(tx, command)
     case 'endMaintenance':

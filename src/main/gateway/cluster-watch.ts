@@ -1,13 +1,17 @@
-/** Checks that the cluster can serve a gateway, at the start and then for /readyz. */
+/** Checks that the cluster can serve a gateway, at the start and then with each heartbeat for /readyz. */
 
 import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
+import { type GatewayIdentity, gatewayTimes } from '../../model/gateways/gateways.ts'
 import { s3Version } from '../../model/objects/attributes.ts'
 import type { Env } from '../../ports/env.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import { sleep } from '../../sdk/call/scope.ts'
+import { Heartbeat } from './heartbeat.ts'
 
 const checkMs = 2000
 const retryMs = 200
+/** Keeps a node that closes every stream from causing a busy loop. */
+const reconnectMs = 50
 /** An election takes less. Without this, it would take all gateways out of their load balancer at once. */
 const outageMs = 5000
 
@@ -27,22 +31,38 @@ async function checkCluster({ admin, access }: Store, signal: AbortSignal): Prom
   )
 }
 
+export interface WatchParts {
+  readonly store: Store
+  readonly meta: readonly string[]
+  /** Called once the port is bound. */
+  readonly identity: () => GatewayIdentity
+  /** False while the process that hands connections to this one hangs. The gateway must then appear to be down. */
+  readonly isSupervised: () => boolean
+}
+
 export class ClusterWatch {
-  readonly #env: Pick<Env, 'clock' | 'log'>
-  readonly #store: Store
+  readonly #env: Env
+  readonly #parts: WatchParts
   readonly #stopped = new AbortController()
   #reachedMs = Number.NEGATIVE_INFINITY
   #reason = 'the gateway is starting'
+  #heartbeat: Heartbeat | undefined
+  /** True if the next heartbeat should not wait for its time. */
+  #isHurried = false
+  #wake: () => void = () => undefined
+  #left: Promise<void> | undefined
 
-  constructor(env: Pick<Env, 'clock' | 'log'>, store: Store) {
+  constructor(env: Env, parts: WatchParts) {
     this.#env = env
-    this.#store = store
+    this.#parts = parts
   }
 
   /** Why the gateway should get no traffic; undefined if it is ready. */
   notReady(): string | undefined {
     if (this.#stopped.signal.aborted) return 'the gateway is stopping'
-    return this.#env.clock.monotonicMs() - this.#reachedMs < checkMs + outageMs ? undefined : this.#reason
+    return this.#env.clock.monotonicMs() - this.#reachedMs < gatewayTimes.heartbeatMs + outageMs
+      ? undefined
+      : this.#reason
   }
 
   /**
@@ -55,9 +75,13 @@ export class ClusterWatch {
     const endMs = clock.monotonicMs() + waitMs
     for (let attempt = 0; !signal.aborted; attempt++) {
       try {
-        await checkCluster(this.#store, signal)
+        await checkCluster(this.#parts.store, signal)
+        if (signal.aborted) return
+        const heartbeat = new Heartbeat(this.#env, this.#parts.meta, this.#parts.identity(), () => this.#hurry())
+        this.#heartbeat = heartbeat
+        await this.#beat(heartbeat)
         this.#reachedMs = clock.monotonicMs()
-        this.#follow().catch(() => undefined) // it ends with `stop`
+        this.#follow(heartbeat).catch(() => undefined) // it ends with `stop`
         return
       } catch (error) {
         if (signal.aborted) return
@@ -69,22 +93,47 @@ export class ClusterWatch {
     }
   }
 
-  async #follow(): Promise<void> {
+  /** Sends a heartbeat periodically, and at once after its stream has ended. */
+  async #follow(heartbeat: Heartbeat): Promise<void> {
     const { clock } = this.#env
     const { signal } = this.#stopped
-    for (;;) {
-      await sleep(clock, checkMs, signal)
-      try {
-        // The cheapest call that only a leader answers.
-        await this.#store.admin.version.status({ timeoutMs: checkMs, signal })
-        this.#reachedMs = clock.monotonicMs()
-      } catch (error) {
-        this.#reason = asStoreError(error, 'reach the cluster').message
+    while (!signal.aborted) {
+      if (!this.#isHurried) {
+        await new Promise<void>((resolve) => {
+          const timer = clock.after(gatewayTimes.heartbeatMs, resolve)
+          this.#wake = () => {
+            timer.cancel()
+            resolve()
+          }
+        })
       }
+      if (this.#isHurried) await sleep(clock, reconnectMs, signal)
+      if (!signal.aborted) await this.#beat(heartbeat)
     }
   }
 
-  stop(): void {
+  async #beat(heartbeat: Heartbeat): Promise<void> {
+    try {
+      await heartbeat.send(this.#parts.isSupervised(), this.#stopped.signal)
+      this.#reachedMs = this.#env.clock.monotonicMs()
+      this.#isHurried = false
+    } catch (error) {
+      const failure = asStoreError(error, 'reach the cluster')
+      this.#reason = failure.message
+      this.#isHurried = failure.retryable
+    }
+  }
+
+  #hurry(): void {
+    this.#isHurried = true
+    this.#wake()
+  }
+
+  /** Makes the gateway not ready at once, and resolves when it has left the cluster's status. Never rejects. */
+  stop(): Promise<void> {
     this.#stopped.abort()
+    this.#wake()
+    this.#left ??= this.#heartbeat?.leave() ?? Promise.resolve()
+    return this.#left
   }
 }

@@ -40,6 +40,7 @@ export function addGatewayCommand(program: Command, surroundings: Surroundings):
   command
     .description('run a stateless S3 gateway; --timeout limits only its wait for the cluster')
     .option('--listen <host:port>', 'listen address; port 0 is any free port', gatewayDefaults.listen)
+    .option('--id <name>', 'name of this gateway in the status (default: HOSTNAME-PORT)')
     .option('--grpc-listen <host:port>', 'also serve the gRPC Objects service, with the same certificate')
     .option('--tls-cert <file>', 'serve HTTPS with this certificate, which is reloaded when the file changes')
     .option('--tls-key <file>', 'private key of --tls-cert')

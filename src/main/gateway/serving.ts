@@ -19,7 +19,8 @@ import type { Store } from '../../sdk/api/types.ts'
 import { createClient } from '../../sdk/client.ts'
 import { createNodeEnv, type NodeEnv } from '../compose.ts'
 import { loadClientSecurity } from '../open-store.ts'
-import { ClusterWatch } from './cluster-watch.ts'
+import { ClusterWatch, type WatchParts } from './cluster-watch.ts'
+import { identityOf } from './identity.ts'
 import { listenObjects, type ObjectsPort } from './objects-port.ts'
 import { withProbes } from './probes.ts'
 import type { ServingSettings } from './settings.ts'
@@ -44,9 +45,10 @@ export interface Serving {
   stop(): Promise<void>
 }
 
-/** What tests replace. */
+/** What tests and workers replace. */
 export type ServingOverrides = Partial<Pick<S3ServerParts, 'operations' | 'silenceMs' | 'accessLog' | 'log'>> &
-  Pick<WebOptions, 'times'>
+  Pick<WebOptions, 'times'> &
+  Partial<Pick<WatchParts, 'isSupervised'>>
 
 type Cleanup = () => unknown
 
@@ -101,7 +103,12 @@ async function listen(
   const access = new GatewayAccess(store, env.clock)
   const parts = { store, access, site, region, operations: s3Operations, cors: s3Cors, accessLog: accessLog?.log }
   const s3 = new S3Server({ ...env, ...parts, createDigest: await createDigests(), ...overrides })
-  const watch = new ClusterWatch(env, store)
+  const watch: ClusterWatch = new ClusterWatch(env, {
+    store,
+    meta: connection.meta,
+    identity: () => identityOf(settings, server.port),
+    isSupervised: overrides.isSupervised ?? (() => true),
+  })
   const notReady = (): string | undefined => watch.notReady()
   const metrics = (): string => env.metrics.render()
   const handler = withProbes((request) => s3.answer(request), {
@@ -125,10 +132,7 @@ async function listen(
   })
   const records = new CallRecords(env.clock, env.metrics, overrides.accessLog ?? accessLog?.log)
   let objects: ObjectsPort | undefined
-  cleanups.push(
-    () => Promise.all([server.drain(settings.drainMs), objects?.close(settings.drainMs)]),
-    () => watch.stop(),
-  )
+  cleanups.push(() => Promise.all([watch.stop(), server.drain(settings.drainMs), objects?.close(settings.drainMs)]))
   if (settings.grpcListen !== undefined) {
     const ready = (): boolean => notReady() === undefined
     const { silenceMs } = overrides
@@ -147,7 +151,7 @@ async function listen(
     { name: 'holdfast_s3_ready', value: Number(notReady() === undefined) },
   ])
   const retire = (): void => {
-    watch.stop()
+    void watch.stop()
     server.endKeepAlive()
   }
   return { port: server.port, ready: (waitMs) => watch.start(waitMs), notReady, metrics, retire }

@@ -10,6 +10,8 @@ import { checkAddress } from '../../drivers/grpc/server.ts'
 import type { WebCertificate } from '../../drivers/net/http-web.ts'
 import { adminPortOffset } from '../../model/address.ts'
 import { StoreError } from '../../model/errors.ts'
+import { gatewayIdRule } from '../../model/gateways/gateways.ts'
+import { isNodeId } from '../../model/ids.ts'
 import { quote } from '../../model/names.ts'
 import { type WriteConcern, writeConcerns } from '../../model/states.ts'
 import { type Connection, findConnection } from '../find-cluster.ts'
@@ -17,6 +19,7 @@ import { type Connection, findConnection } from '../find-cluster.ts'
 const workersMax = 64
 
 export interface GatewayFlags extends CommonOptions {
+  readonly id?: string
   readonly listen: string
   readonly grpcListen?: string
   readonly tlsCert?: string
@@ -37,6 +40,9 @@ export interface GatewayFlags extends CommonOptions {
 /** What one process needs to serve S3. */
 export interface ServingSettings {
   readonly connection: Connection
+  /** Undefined: made from the host name and the port. */
+  readonly id?: string | undefined
+  readonly startedMs: number
   readonly host: string
   readonly port: number
   /** The address of the Objects service, if it is served. */
@@ -116,6 +122,7 @@ export function gatewaySettings(flags: GatewayFlags, environment: Environment): 
       '--metrics-token-file needs --tls-cert, because the token is accepted only over HTTPS',
     )
   }
+  if (flags.id !== undefined && !isNodeId(flags.id)) throw usage('id', flags.id, gatewayIdRule)
   if (meta === '') throw new StoreError('USAGE', '--meta is empty: give host:port, or leave it out')
   if (!/^[\w-]{1,64}$/.test(region)) throw usage('region', region, 'use letters, digits and dashes')
   const hasAccessLog = parseBoolean(flags.accessLog)
@@ -128,6 +135,8 @@ export function gatewaySettings(flags: GatewayFlags, environment: Environment): 
   if (grpcListen !== undefined && checkAddress(grpcListen).port === 0)
     throw usage('grpc-listen', grpcListen, 'give a port')
   return {
+    id: flags.id,
+    startedMs: Date.now(),
     host,
     port,
     grpcListen,

@@ -5,7 +5,14 @@ import { type Serving, startServing } from './serving.ts'
 import type { WorkerMessage, WorkerRequest } from './workers.ts'
 
 const stateMs = 500
+/** A parent without a request for this long hangs. */
+const parentSilenceMs = 2500
 let serving: Serving | undefined
+let parentHeardMs = performance.now()
+
+function isSupervised(): boolean {
+  return performance.now() - parentHeardMs < parentSilenceMs
+}
 
 function send(message: WorkerMessage): void {
   // node:cluster ends this process when the channel closes.
@@ -19,13 +26,15 @@ function sendState(): void {
 async function obey(request: WorkerRequest): Promise<unknown> {
   switch (request.kind) {
     case 'listen':
-      serving = await startServing(request.settings, { by: 'gateway', worker: request.worker })
+      serving = await startServing(request.settings, { by: 'gateway', worker: request.worker }, { isSupervised })
       return serving.port
     case 'ready':
       await serving?.ready(request.waitMs)
       return sendState()
     case 'metrics':
       return serving?.metrics()
+    case 'pulse':
+      return undefined
     case 'retire':
       return serving?.retire()
     case 'stop':
@@ -40,6 +49,7 @@ async function obey(request: WorkerRequest): Promise<unknown> {
 process.on('SIGINT', () => undefined).on('SIGTERM', () => undefined)
 process.on('message', (request: WorkerRequest & { readonly id: number }) => {
   const { id } = request
+  parentHeardMs = performance.now()
   obey(request).then(
     (value) => send({ kind: 'reply', id, value }),
     (error: unknown) => {

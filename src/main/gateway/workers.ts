@@ -14,7 +14,7 @@ import type { ServingSettings } from './settings.ts'
 export type WorkerRequest =
   | { readonly kind: 'listen'; readonly settings: ServingSettings; readonly worker: number }
   | { readonly kind: 'ready'; readonly waitMs: number | undefined }
-  | { readonly kind: 'metrics' | 'retire' | 'stop' }
+  | { readonly kind: 'metrics' | 'pulse' | 'retire' | 'stop' }
 
 export type WorkerMessage =
   | { readonly kind: 'loaded' }
@@ -28,6 +28,8 @@ export type WorkerMessage =
 
 const restartMs = 1000
 const metricsMs = 2000
+/** How often this process shows its workers that it runs. They send the gateway's heartbeats. */
+const pulseMs = 1000
 
 class WorkerProcess {
   readonly #worker: Worker = cluster.fork()
@@ -98,8 +100,12 @@ export async function startWorkers(settings: ServingSettings, count: number, log
   cluster.setupPrimary({ exec: fileURLToPath(new URL('worker-program.js', import.meta.url)), args: [] })
   const workers = Array.from({ length: count }, () => new WorkerProcess())
   let isStopping = false
+  const pulses = setInterval(() => {
+    for (const worker of workers) worker.ask({ kind: 'pulse' }, pulseMs).catch(() => undefined)
+  }, pulseMs)
   const stop = async (): Promise<void> => {
     isStopping = true
+    clearInterval(pulses)
     await Promise.all(workers.map((worker) => worker.stop(settings.drainMs + 5000)))
   }
   const listen = (worker: WorkerProcess, at: number): Promise<unknown> =>

@@ -109,7 +109,7 @@ export class LocalGateway {
       const grpc = `${upHost}:${grpcPort}`
       const listen = ['--listen', `${upHost}:${port}`, '--grpc-listen', grpc]
       const meta = plan.meta.map(({ address }) => address).join(',')
-      const args = ['s3', ...listen, '--meta', meta, '--drain', '5s', ...gatewayFlags(plan)]
+      const args = ['s3', '--id', gatewayId, ...listen, '--meta', meta, '--drain', '5s', ...gatewayFlags(plan)]
       const child = startNode(plan, gatewayId, 'gateway', args)
       if (await becomesReady(child, port, signal)) return { child, port, grpc }
       await stopLocalNode(child, stopMs)

@@ -219,6 +219,9 @@ export const callRules: CallRules = {
   checkChunks: { readsOnly: true },
   checkObjects: { readsOnly: true },
   incidents: byPermission,
+  // Its row names no cluster action, so that heartbeats stay out of the audit log.
+  announceGateway: { needs: () => [{ ...onCluster('holdfast:Membership'), otherwise: asGateway }] },
+  forgetGateway: { subject: ({ name }) => `gateway/${name}` },
 
   diskGenerations: byPermission,
   whoAmI: {

@@ -28,6 +28,7 @@ import { Discards } from './repair/discarded.ts'
 import { DiskScan } from './repair/disk-scan.ts'
 import { change, ReplicaVerifier } from './verify/replica-verifier.ts'
 import { Garbage } from './gc/garbage.ts'
+import { Gateways } from './gateways/gateways.ts'
 import { safeToDelete } from './gc/pending-deletion.ts'
 import type { HeartbeatFacts } from './nodes/heartbeat.ts'
 import { HealthControl } from './nodes/health-control.ts'
@@ -72,6 +73,7 @@ export class Leadership {
   readonly reconcile: Reconcile
   readonly leases: Leases
   readonly incidents: Incidents
+  readonly gateways: Gateways
   readonly topology: Topology
   readonly sessions: Sessions
   readonly scrub: ScrubControl
@@ -122,6 +124,7 @@ export class Leadership {
     this.#reclassifyAlarm = new Alarm(context, () => this.repair.reconsider())
     this.#restart = new ClusterRestart(context)
     this.leases = new Leases(context, this)
+    this.gateways = new Gateways(context, { down: (record) => this.incidents.gatewayDown(record) })
     this.loaded = this.#load()
     this.sessions = new Sessions(context, this, this.loaded)
     this.scrub = new ScrubControl(context, this.sessions, this.topology)
@@ -170,6 +173,7 @@ export class Leadership {
     this.incidents = new Incidents(context, {
       topology: this.topology,
       traffic: this.#traffic,
+      gateways: this.gateways,
       absence: (node) => this.health.absence(node),
       scanned: () => this.#scanned,
       missed: () => this.repair.missed,
@@ -218,6 +222,7 @@ export class Leadership {
       ...clusterSamples(this.topology, this.repair, this.context.config.placement, totals),
       ...repairSamples(this.repair, this.trim.size, totals),
       ...this.incidents.samples(),
+      ...this.gateways.samples(),
     ]
   }
 
@@ -310,6 +315,7 @@ export class Leadership {
     await this.topology.load()
     this.#restart.expect(this.topology.nodes.values())
     await this.leases.load()
+    await this.gateways.load()
     this.context.check()
   }
 

@@ -28,11 +28,14 @@ export class Caller {
   readonly dueMs: number
   /** Set by the guard before the handler runs. */
   principal: Principal = anonymous
+  /** The Session stream of the call. A unary call has none. */
+  readonly stream: Pick<Callers, 'onClose'> | undefined
   #left: StoreError | undefined
   #letGo: ((reason: StoreError) => void) | undefined
 
-  constructor(dueMs: number = Number.POSITIVE_INFINITY) {
+  constructor(dueMs: number = Number.POSITIVE_INFINITY, stream?: Pick<Callers, 'onClose'>) {
     this.dueMs = dueMs
+    this.stream = stream
   }
 
   /** Throws if the caller has left. Call this before doing more work. */
@@ -84,6 +87,8 @@ export class Callers {
   readonly #clock: Clock
   readonly #waiting = new ChurnMap<number, Caller>()
   readonly #due: DeadlineTimer
+  #onClose: ((isAbrupt: boolean) => void) | undefined
+  #isAbrupt = true
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -92,7 +97,7 @@ export class Callers {
 
   /** Registers a call. `timeoutMs` 0: no deadline. */
   enter(call: number, timeoutMs: number): Caller {
-    const caller = new Caller(timeoutMs > 0 ? this.#clock.monotonicMs() + timeoutMs : undefined)
+    const caller = new Caller(timeoutMs > 0 ? this.#clock.monotonicMs() + timeoutMs : undefined, this)
     this.#waiting.set(call, caller)
     this.#due.watch(caller.dueMs)
     return caller
@@ -102,13 +107,26 @@ export class Callers {
     this.#waiting.delete(call)
   }
 
+  /** Replaces the handler for the end of the stream. `isAbrupt` is true unless `mayLeave` is called after this. */
+  onClose(handler: (isAbrupt: boolean) => void): void {
+    this.#onClose = handler
+    this.#isAbrupt = true
+  }
+
+  /** A running client closes its stream only after an error, a ping or a cancellation. */
+  mayLeave(): void {
+    this.#isAbrupt = false
+  }
+
   cancel(call: number): void {
+    this.mayLeave()
     this.#waiting.get(call)?.leave(gone('the caller cancelled it'))
   }
 
   close(): void {
     this.#due.stop()
     for (const caller of this.#waiting.values()) caller.leave(gone('the client closed the session'))
+    this.#onClose?.(this.#isAbrupt)
   }
 
   /** Times out overdue callers and returns the next deadline. */

@@ -272,7 +272,10 @@ function serveSession(
     callers.close()
     outbox.closed(stream)
   })
-  const fail = (call: number, error: StoreError): void => reply(call, 'error', errorDetail(error))
+  const fail = (call: number, error: StoreError): void => {
+    callers.mayLeave()
+    reply(call, 'error', errorDetail(error))
+  }
   stream.onMessage((request) => {
     const { call, body } = request
     if (body === undefined) {

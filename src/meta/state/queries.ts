@@ -8,6 +8,7 @@
 import { decode, type Schema } from '../../base/schema.ts'
 import { type UserRecord, userRecord } from '../../core/meta/schema/access-records.ts'
 import { bucketKeys, type DocumentRecord, documentRecord } from '../../core/meta/schema/bucket-settings.ts'
+import { type GatewayRecord, gatewaysRecord } from '../../core/meta/schema/gateway-records.ts'
 import { keyAfterPrefix, keyParts, keys, prefixEnd } from '../../core/meta/schema/keys.ts'
 import { neverPaired, pairingKey, pairingRecord, type StoredPairing } from '../../core/meta/schema/pairing-records.ts'
 import { manifestIdsOf } from '../../core/meta/objects/commit.ts'
@@ -217,6 +218,7 @@ export interface MetaQueries extends JobQueries, UploadQueries {
   /** Undefined before failures are recorded. */
   incidents(): Promise<IncidentsRecord | undefined>
   incident(id: number): Promise<IncidentRecord | undefined>
+  gateways(): Promise<{ readonly gateways: readonly GatewayRecord[] } | undefined>
   /** The service level when clients were last active. */
   service(): Promise<ServiceRecord | undefined>
   /** Incidents with ids in [from, to), rising. */
@@ -276,6 +278,7 @@ type Single =
   | 'repair'
   | 'incidents'
   | 'incident'
+  | 'gateways'
   | 'service'
 
 function singleQueries(current: () => KvReader): Pick<MetaQueries, Single> {
@@ -337,6 +340,7 @@ function singleQueries(current: () => KvReader): Pick<MetaQueries, Single> {
     repair: () => one(keys.repair(), repairRecord),
     incidents: () => one(keys.incidents(), incidentsRecord),
     incident: (id) => one(keys.incident(id), incidentRecord),
+    gateways: () => one(keys.gateways(), gatewaysRecord),
     service: () => one(keys.service(), serviceRecord),
   }
 }

@@ -13,6 +13,7 @@ import { backup } from './backup.ts'
 import { deletesOf, impactOf, membersOf, quotaOf, repairOf, scrubOf, statusOf, versionsOf } from '../entries.ts'
 import type { BalanceAdmin, BalanceStatus, ForceOptions, NodeDirected, NodesAdmin } from '../api/maintenance-types.ts'
 import { fsck } from './fsck.ts'
+import { createGateways } from './gateways.ts'
 import { createIncidents } from './incidents.ts'
 import { createJobs } from './jobs.ts'
 import type { MetaCaller } from '../meta/calls.ts'
@@ -119,6 +120,7 @@ export function createAdmin(env: Env, caller: MetaCaller, addresses: readonly st
     repair: createRepair(env, meta),
     nodes: createNodes(env, meta),
     balance: createBalance(env, meta),
+    gateways: createGateways(env, meta),
     incidents: createIncidents(env, meta),
     jobs: createJobs(env, meta),
     backup: (take, options = {}) =>

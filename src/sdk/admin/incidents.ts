@@ -33,7 +33,7 @@ function checkOf({ name: wireName, before, after, verdict }: holdfast.v1.Service
 export function incidentOf(incident: holdfast.v1.Incident): Incident {
   return {
     id: incident.id,
-    kind: nameOf(incident.kind, incidentKinds, 'kind'),
+    kind: incidentKinds.find((kind) => kind === incident.newerKind) ?? nameOf(incident.kind, incidentKinds, 'kind'),
     subject: incident.subject,
     open: incident.closedMs === 0,
     ...pick(incident, 'cause', 'lastGoodMs', 'detectedMs'),

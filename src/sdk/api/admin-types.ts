@@ -1,6 +1,7 @@
 /** Public types of `store.admin`: cluster status and the settings that operators can change. */
 
 import type { BalanceAdmin, Fsck, FsckOptions, NodesAdmin } from './maintenance-types.ts'
+import type { GatewaysAdmin, GatewayStatus } from './gateway-types.ts'
 import type { Incident, IncidentsAdmin } from './incident-types.ts'
 import type { JobsAdmin } from './replication/job-types.ts'
 import type { CallLimits } from './call-limits.ts'
@@ -154,6 +155,8 @@ export interface ClusterStatus {
   }[]
   /** Null when there is no leader, or it runs an older version. */
   readonly scrub: ScrubSummary | null
+  /** The S3 gateways, sorted by id. */
+  readonly gateways: readonly GatewayStatus[]
   /** Open and recently closed incidents, newest first, without their decisions. */
   readonly incidents: readonly Incident[]
   /** Null when there is no leader, or it runs an older version. */
@@ -436,6 +439,7 @@ export interface Admin {
   readonly repair: RepairAdmin
   readonly nodes: NodesAdmin
   readonly balance: BalanceAdmin
+  readonly gateways: GatewaysAdmin
   readonly incidents: IncidentsAdmin
   /** Replication rules and webhooks. */
   readonly jobs: JobsAdmin

@@ -53,6 +53,8 @@ export class Link {
   answered = false
   /** True when the keepalive closed the link. */
   silent = false
+  /** Called once, when the stream has ended for any reason. */
+  onClosed: (() => void) | undefined
 
   /** `running` measures call timeouts. `onCluster` gets each reply's cluster id before the reply is delivered. */
   constructor(
@@ -127,6 +129,7 @@ export class Link {
     this.#keepalive.stop()
     this.#due.stop()
     for (const call of this.#waiting.keys()) this.#take(call)?.reject(error)
+    this.onClosed?.()
   }
 
   /** Times out overdue calls and returns the next deadline. */

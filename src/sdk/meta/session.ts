@@ -114,6 +114,8 @@ export class MetaClient implements MetaCaller {
   #closed = false
   /** The last node that went silent, and until when it is skipped. */
   #silent = { address: '', untilMs: 0 }
+  /** Called when the stream that calls currently use has ended. */
+  onLinkClosed: (() => void) | undefined
 
   /** `seeds`: addresses of meta nodes, at least one. */
   constructor(env: Env, seeds: readonly string[], times: MetaTimes = metaTimesDefault) {
@@ -227,8 +229,13 @@ export class MetaClient implements MetaCaller {
   #current(): Link {
     if (this.#link?.closed === true) this.#link = undefined
     const address = this.#order[this.#at] as string
-    this.#link ??= this.openLink(address)
-    return this.#link
+    if (this.#link !== undefined) return this.#link
+    const link = this.openLink(address)
+    link.onClosed = () => {
+      if (this.#link === link) this.onLinkClosed?.()
+    }
+    this.#link = link
+    return link
   }
 
   /** Switches to the leader named in `error`, or else to the next address. True when the retry needs no backoff. */

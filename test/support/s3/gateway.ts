@@ -59,6 +59,7 @@ export class GatewayKit {
     const serving = await startServing(
       {
         connection: { meta: [this.cluster.meta] },
+        startedMs: Date.now(),
         host: '127.0.0.1',
         port: 0,
         domains: [],

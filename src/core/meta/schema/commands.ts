@@ -30,6 +30,7 @@ import { grantLevels } from '../../../model/access/rules.ts'
 import { nodeRoles, securityVersion } from '../../../model/access/security.ts'
 import { keyFields } from './access-records.ts'
 import type { Removal, VersionFacts } from './attributes.ts'
+import { gatewayCommands } from './gateway-records.ts'
 import { lifecycleCommands } from './lifecycle-commands.ts'
 import { objectCommands, operationOptions } from './object-commands.ts'
 import { pairingCommands, type StoredPairing } from './pairing-records.ts'
@@ -288,6 +289,7 @@ export const command = union({
   },
   ...objectCommands,
   ...lifecycleCommands,
+  ...gatewayCommands,
   ...feedCommands,
   ...uploadCommands,
   ...jobCommands,
@@ -304,6 +306,7 @@ const versionThree: ReadonlySet<string> = new Set([
   ...Object.keys(accessCommands),
   ...Object.keys(objectCommands),
   ...Object.keys(lifecycleCommands),
+  ...Object.keys(gatewayCommands),
   ...Object.keys(feedCommands),
   ...Object.keys(uploadCommands),
   ...Object.keys(jobCommands),

@@ -32,6 +32,7 @@
  * | `H` | - | which incidents are kept and open |
  * | `I` | incident u64 | incident |
  * | `v` | chunk u64, disk u32 | a repaired replica that awaits verification, and its incidents |
+ * | `G` | - | the S3 gateways |
  * | `S` | - | latest service level |
  * | `X` | - | access epoch, recorded security mode, master key check value |
  * | `U` | user name | user |
@@ -178,6 +179,7 @@ export const keys = {
   repair: (): Uint8Array => start('R', 0),
   incidents: (): Uint8Array => start('H', 0),
   incident: (id: number): Uint8Array => ofU64('I', id),
+  gateways: (): Uint8Array => start('G', 0),
   service: (): Uint8Array => start('S', 0),
   access: (): Uint8Array => start('X', 0),
   user: (name: string): Uint8Array => ofText('U', name),

@@ -9,6 +9,7 @@
 import type { Histogram } from '../../../base/histogram.ts'
 import { serviceLevel } from '../../../core/health/service.ts'
 import { concerns } from '../../../core/meta/replicas/incidents.ts'
+import type { GatewayRecord } from '../../../core/meta/schema/gateway-records.ts'
 import type {
   DiskRecord,
   IncidentRecord,
@@ -41,6 +42,8 @@ const startingMs = 30_000
 const pageEntries = 4096
 /** The failure of a single-node zone is a node incident. */
 const zoneNodesMin = 2
+/** Leaves most of the open incidents to failures that endanger data. */
+const gatewaysOpenMax = 16
 
 export class Incidents {
   readonly #context: LeaderContext
@@ -83,6 +86,7 @@ export class Incidents {
       'meta-leader': timesOf('meta-leader'),
       corruption: timesOf('corruption'),
       cluster: timesOf('cluster'),
+      gateway: timesOf('gateway'),
     }
   }
 
@@ -105,6 +109,7 @@ export class Incidents {
     if (loss !== undefined && !(await this.#isStarting(head))) await this.#leaderLost(loss)
     for (const disk of this.#parts.topology.disks.values()) this.diskChanged(disk)
     for (const node of this.#parts.topology.nodes.values()) this.nodeChanged(node)
+    for (const gateway of this.#parts.gateways.list()) if (gateway.state === 'down') this.gatewayDown(gateway)
     this.#poll.kick()
   }
 
@@ -160,6 +165,14 @@ export class Incidents {
       went,
       'its replicas are treated as lost; the other disks of the node stay in service',
     )
+  }
+
+  gatewayDown({ id, sinceMs, lastSeenMs, reason }: GatewayRecord): void {
+    if (!this.#loaded || this.#wasClosed('gateway', id, sinceMs)) return
+    const open = [...this.#open.values(), ...this.#opening.values()].filter(({ kind }) => kind === 'gateway')
+    if (open.length >= gatewaysOpenMax) return
+    const [lastGoodMs, detectedMs] = [this.#context.fromWallMs(lastSeenMs), this.#context.fromWallMs(sinceMs)]
+    this.#opens('gateway', id, [], { lastGoodMs, detectedMs, reason }, 'marked down: its requests in progress are lost')
   }
 
   corrupt(disk: DiskNumber, finding: string): void {
@@ -270,7 +283,9 @@ export class Incidents {
         before: level === undefined ? [] : [level],
         decisions: [decision],
       })
-      if (!reply.ok) this.#context.log.warn('incident not recorded', { of, subject, reason: reply.message })
+      if (reply.ok) return
+      this.#opening.delete(`${of} ${subject}`)
+      this.#context.log.warn('incident not recorded', { of, subject, reason: reply.message })
     })
   }
 

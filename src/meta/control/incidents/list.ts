@@ -3,6 +3,7 @@
 import { compareService, tolerancesDefault } from '../../../core/health/service.ts'
 import type { IncidentRecord, IncidentsRecord } from '../../../core/meta/schema/records.ts'
 import { StoreError } from '../../../model/errors.ts'
+import { incidentKinds } from '../../../model/states.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
 
@@ -12,6 +13,8 @@ export type IncidentsReply = holdfast.v1.IncidentsReply.$Properties
 export const incidentsMax = 256
 const incidentsDefault = 20
 const latestMax = 8
+/** Clients of 0.2 know this many kinds. Another one would make their whole status fail. */
+const oldKinds = 6
 const windowDefaultMs = 30 * 24 * 3_600_000
 
 interface Known {
@@ -67,7 +70,7 @@ function toIncident({ id, record }: Known, whole: boolean): holdfast.v1.Incident
   const { kind, subject, cause, unverified, decisions, before, after, ...figures } = record
   return {
     id,
-    kind,
+    ...(incidentKinds.indexOf(kind) < oldKinds ? { kind } : { kind: 'node', newerKind: kind }),
     subject,
     cause,
     lastGoodMs: figures.lastGoodMs,

@@ -10,6 +10,7 @@ import { lastSlowMs, serviceLevel, tolerancesDefault } from '../../../core/healt
 import type { IncidentRecord } from '../../../core/meta/schema/records.ts'
 import type { DiskNumber } from '../../../model/ids.ts'
 import { beforeMs, type ClientTraffic } from './client-traffic.ts'
+import { type GatewayFacts, gatewayProgress } from './gateway-progress.ts'
 import { openOf } from '../verify/findings.ts'
 import type { Proposal, LeaderContext } from '../runtime/leader-context.ts'
 import type { Topology } from '../nodes/topology.ts'
@@ -17,6 +18,7 @@ import type { Topology } from '../nodes/topology.ts'
 export interface ProgressParts {
   readonly topology: Topology
   readonly traffic: Pick<ClientTraffic, 'meter' | 'noted'>
+  readonly gateways: GatewayFacts
   /** True when the disk's node is attached. */
   attached(disk: DiskNumber): boolean
   /** True when all under-replicated chunks are known. */
@@ -93,6 +95,7 @@ export class IncidentProgress {
 
   async #repaired(id: number, record: IncidentRecord): Promise<Note | undefined> {
     const wallMs = this.#context.env.clock.wallMs()
+    if (record.kind === 'gateway') return gatewayProgress(this.#parts.gateways, record, wallMs)
     if (record.kind === 'meta-leader') {
       const atMs = Math.max(this.#leaderSinceMs, record.detectedMs)
       return { decidedMs: atMs, wholeMs: atMs, verifiedMs: atMs, outageMs: Math.max(1, atMs - record.lastGoodMs) }

@@ -40,7 +40,12 @@ export function composeStatus(sources: StatusSources, control: ControlPart): hol
   const raft = sources.replicator.status()
   const applied = sources.machine.applied()
   const cluster = sources.machine.cluster()
-  const meta = [...metaCodes(raft, cluster?.version ?? 1), ...clusterCodes(sources, raft)]
+  const gateways = sources.control.current?.gateways
+  const meta = [
+    ...metaCodes(raft, cluster?.version ?? 1),
+    ...clusterCodes(sources, raft),
+    ...(gateways?.findings() ?? []),
+  ]
   const security = sources.security?.findings() ?? { codes: [], notices: [] }
   const codes = [...meta, ...(control.codes ?? []), ...security.codes]
   const alarming = codes.some(({ code }) => !notices.has(code ?? ''))
@@ -52,6 +57,7 @@ export function composeStatus(sources: StatusSources, control: ControlPart): hol
     codes,
     notices: [...(control.notices ?? []), ...security.notices],
     meta: membersStatus(raft),
+    gateways: gateways?.list() ?? [],
     clusterId: cluster?.clusterId ?? '',
     clusterVersion: cluster?.version ?? 0,
     objects: applied.objects,

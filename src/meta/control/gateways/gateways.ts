@@ -1,0 +1,214 @@
+/**
+ * Tracks the S3 gateways by their heartbeats. Only a change of the table is replicated, so a heartbeat costs no write.
+ *
+ * A gateway is down when its last connection has closed and it does not reconnect, or when it is silent. Each of its
+ * workers sends heartbeats on its own connection, so the death of one worker is no failure.
+ */
+
+import { Coalescer } from '../../../base/async/coalescer.ts'
+import type { GatewayRecord } from '../../../core/meta/schema/gateway-records.ts'
+import { StoreError } from '../../../model/errors.ts'
+import { type GatewayIdentity, gatewaysMax, gatewayTimes } from '../../../model/gateways/gateways.ts'
+import type { HealthFinding } from '../../../model/health-codes.ts'
+import type { Sample } from '../../../ports/metrics.ts'
+import { Alarm, type LeaderContext } from '../runtime/leader-context.ts'
+
+/** The stream on which a heartbeat arrived. */
+export interface HeartbeatStream {
+  /** Replaces the handler. `isAbrupt` is false if the client gave up on this node, which shows that it was running. */
+  onClose(handler: (isAbrupt: boolean) => void): void
+}
+
+export interface GatewayEvents {
+  /** Also called, once in each term, for a gateway that went down in an earlier term. */
+  down(record: GatewayRecord): void
+}
+
+/** Times are monotonic. */
+interface Known {
+  record: GatewayRecord
+  readonly streams: Set<HeartbeatStream>
+  /** Its last heartbeat in this term. */
+  heardMs: number | undefined
+  /** When its last stream closed abruptly. */
+  closedMs: number | undefined
+  /** When it goes down or, if it is down, when it is forgotten. */
+  dueMs: number
+}
+
+/** Twice the most workers of a gateway. */
+const streamsMax = 128
+/** An alarm this late means that this process was paused, so heartbeats may wait to be read. */
+const pauseMs = 500
+const namedMax = 8
+
+export class Gateways {
+  readonly #context: LeaderContext
+  readonly #events: GatewayEvents
+  readonly #known = new Map<string, Known>()
+  readonly #alarm: Alarm
+  readonly #saving = new Coalescer(() => this.#save())
+  #loadedMs = 0
+
+  constructor(context: LeaderContext, events: GatewayEvents) {
+    this.#context = context
+    this.#events = events
+    this.#alarm = new Alarm(context, () => this.#expire())
+  }
+
+  async load(): Promise<void> {
+    const stored = await this.#context.queries.gateways()
+    this.#loadedMs = this.#context.nowMs()
+    for (const record of stored?.gateways ?? []) {
+      const dueMs =
+        record.state === 'up'
+          ? this.#loadedMs + gatewayTimes.newLeaderMs
+          : Math.max(this.#loadedMs, this.#context.fromWallMs(record.sinceMs) + gatewayTimes.forgetMs)
+      this.#known.set(record.id, { record, streams: new Set(), heardMs: undefined, closedMs: undefined, dueMs })
+      this.#alarm.setEarlier(dueMs)
+    }
+  }
+
+  /** Sorted by id. */
+  list(): GatewayRecord[] {
+    return [...this.#known.values()].map(({ record }) => record).sort((a, b) => (a.id < b.id ? -1 : 1))
+  }
+
+  /** The gateways that are up and have sent a heartbeat after `wallMs`. */
+  heardAfter(wallMs: number): GatewayRecord[] {
+    const fromMs = this.#context.fromWallMs(wallMs)
+    return [...this.#known.values()]
+      .filter(({ record, heardMs }) => record.state === 'up' && heardMs !== undefined && heardMs >= fromMs)
+      .map(({ record }) => record)
+  }
+
+  /** Throws CONDITION_FAILED if a running gateway has the same id, or if the table is full. */
+  heartbeat(identity: GatewayIdentity, stream: HeartbeatStream | undefined): void {
+    const before = this.#known.get(identity.id)
+    const known = before?.record.state === 'up' && isSame(before.record, identity) ? before : this.#admit(identity)
+    known.heardMs = this.#context.nowMs()
+    known.closedMs = undefined
+    this.#setDue(known, known.heardMs + gatewayTimes.silenceMs)
+    if (stream === undefined) return
+    if (known.streams.size < streamsMax) known.streams.add(stream)
+    stream.onClose((isAbrupt) => this.#closed(known, stream, isAbrupt))
+  }
+
+  /** Removes a gateway that stops cleanly. It does not remove a successor with the same id. */
+  async leave(identity: GatewayIdentity): Promise<void> {
+    const known = this.#known.get(identity.id)
+    if (known !== undefined && isSame(known.record, identity)) {
+      this.#known.delete(identity.id)
+      this.#context.log.info('gateway left', { gateway: identity.id })
+    }
+    await this.#saving.run()
+  }
+
+  /** Throws NOT_FOUND, or CONDITION_FAILED for a gateway that is up. */
+  async forget(id: string): Promise<void> {
+    const state = this.#known.get(id)?.record.state
+    if (state === undefined) throw new StoreError('NOT_FOUND', `there is no gateway ${id}: see "holdfast gateway ls"`)
+    if (state === 'up') throw new StoreError('CONDITION_FAILED', `gateway ${id} is up: stop it, which removes it`)
+    this.#known.delete(id)
+    await this.#saving.run()
+  }
+
+  findings(): HealthFinding[] {
+    const down = this.list().flatMap(({ id, state }) => (state === 'down' ? [id] : []))
+    if (down.length === 0) return []
+    const up = this.#known.size - down.length
+    const names =
+      down.slice(0, namedMax).join(', ') + (down.length > namedMax ? ` and ${down.length - namedMax} more` : '')
+    const summary = `gateway ${names} ${down.length === 1 ? 'is' : 'are'} down, ${up} of ${this.#known.size} up`
+    return [{ code: 'GATEWAY_DOWN', severity: up === 0 ? 'critical' : 'warning', summary }]
+  }
+
+  samples(): Sample[] {
+    return this.list().flatMap(({ id: gateway, address, version, state, sinceMs }): Sample[] => [
+      { name: 'holdfast_gateway_up', value: Number(state === 'up'), labels: { gateway, address, version } },
+      { name: 'holdfast_gateway_state_timestamp_seconds', value: sinceMs / 1000, labels: { gateway } },
+    ])
+  }
+
+  #admit(identity: GatewayIdentity): Known {
+    const { id, address } = identity
+    const before = this.#known.get(id)
+    if (before === undefined) this.#makeRoom()
+    else if (before.streams.size > 0) {
+      const message = `the gateway at ${before.record.address} has the id ${id}: give this one another --id`
+      throw new StoreError('CONDITION_FAILED', message)
+    } else if (before.record.state === 'up' && before.closedMs !== undefined) {
+      // A supervisor restarted it before the time to reconnect had passed.
+      this.#markDown(before)
+    }
+    const sinceMs = this.#context.env.clock.wallMs()
+    const record: GatewayRecord = { ...identity, state: 'up', sinceMs, lastSeenMs: 0, reason: '' }
+    const known = { record, streams: new Set<HeartbeatStream>(), heardMs: undefined, closedMs: undefined, dueMs: 0 }
+    this.#known.set(id, known)
+    this.#context.log.info('gateway is up', { gateway: id, address })
+    this.#saveSoon()
+    return known
+  }
+
+  /** Forgets the gateway that has been down longest, if the table is full. */
+  #makeRoom(): void {
+    if (this.#known.size < gatewaysMax) return
+    const down = this.list().filter(({ state }) => state === 'down')
+    const [oldest] = down.sort((a, b) => a.sinceMs - b.sinceMs)
+    if (oldest === undefined) {
+      throw new StoreError('CONDITION_FAILED', `${gatewaysMax} gateways are up, which is the most that are tracked`)
+    }
+    this.#known.delete(oldest.id)
+  }
+
+  #closed(known: Known, stream: HeartbeatStream, isAbrupt: boolean): void {
+    if (!known.streams.delete(stream) || known.streams.size > 0 || !isAbrupt) return
+    known.closedMs = this.#context.nowMs()
+    this.#setDue(known, known.closedMs + gatewayTimes.reconnectMs)
+  }
+
+  #setDue(known: Known, dueMs: number): void {
+    known.dueMs = dueMs
+    this.#alarm.setEarlier(dueMs)
+  }
+
+  #expire(): void {
+    const nowMs = this.#context.nowMs()
+    for (const [id, known] of this.#known) {
+      if (known.dueMs > nowMs) this.#alarm.setEarlier(known.dueMs)
+      else if (known.record.state === 'down') {
+        this.#known.delete(id)
+        this.#context.log.info('gateway forgotten', { gateway: id })
+        this.#saveSoon()
+      } else if (nowMs - known.dueMs > pauseMs) this.#setDue(known, nowMs + gatewayTimes.heartbeatMs)
+      else this.#markDown(known)
+    }
+  }
+
+  #markDown(known: Known): void {
+    const { heardMs, closedMs } = known
+    const silence = heardMs === undefined ? 'it did not report to the new meta leader' : 'it stopped sending heartbeats'
+    const reason = closedMs === undefined ? silence : 'its connection closed without a clean stop'
+    const sinceMs = this.#context.env.clock.wallMs()
+    const lastSeenMs = this.#context.toWallMs(closedMs ?? heardMs ?? this.#loadedMs)
+    known.record = { ...known.record, state: 'down', sinceMs, lastSeenMs, reason }
+    known.streams.clear()
+    this.#setDue(known, this.#context.nowMs() + gatewayTimes.forgetMs)
+    this.#context.log.warn('gateway is down', { gateway: known.record.id, reason })
+    this.#saveSoon()
+    this.#events.down(known.record)
+  }
+
+  #saveSoon(): void {
+    this.#context.run('record the gateways', () => this.#saving.run())
+  }
+
+  async #save(): Promise<void> {
+    const reply = await this.#context.propose({ kind: 'setGateways', gateways: this.list() })
+    if (!reply.ok) throw new StoreError(reply.code, reply.message)
+  }
+}
+
+function isSame(a: GatewayIdentity, b: GatewayIdentity): boolean {
+  return a.startedMs === b.startedMs && a.address === b.address
+}

@@ -1,0 +1,51 @@
+/** The calls that maintain the table of S3 gateways. */
+
+import { StoreError } from '../../../model/errors.ts'
+import { checkGatewayId, type GatewayIdentity } from '../../../model/gateways/gateways.ts'
+import { s3Version } from '../../../model/objects/attributes.ts'
+import { safeCounter } from '../../../wire/checks.ts'
+import type { holdfast } from '../../../wire/messages.ts'
+import type { Gateways } from '../../control/gateways/gateways.ts'
+import type { HandlerDeps, MetaCalls } from '../deps.ts'
+import { requireVersion } from '../proposals.ts'
+import { requireLeader } from '../propose.ts'
+
+/** These texts reach terminals, logs and metric labels. */
+function printable(text: string, field: string, lengthMax: number): string {
+  if (text.length <= lengthMax && /^[!-~]+$/.test(text)) return text
+  throw new StoreError('INVALID_ARGUMENT', `field ${field} must be 1 to ${lengthMax} ASCII characters without spaces`)
+}
+
+function identityOf({ id, address, version, startedMs }: holdfast.v1.AnnounceGatewayRequest): GatewayIdentity {
+  checkGatewayId(id)
+  return {
+    id,
+    address: printable(address, 'address', 300),
+    version: printable(version, 'version', 64),
+    startedMs: safeCounter(startedMs, 'started_ms'),
+  }
+}
+
+export function createGatewayTableCalls(deps: HandlerDeps): Pick<MetaCalls, 'announceGateway' | 'forgetGateway'> {
+  const table = async (): Promise<Gateways> => {
+    requireLeader(deps)
+    requireVersion(s3Version, deps.machine.cluster()?.version ?? 0)
+    return (await deps.control.loadedLeader()).gateways
+  }
+  return {
+    announceGateway: async (request, _ticket, caller) => {
+      const identity = identityOf(request)
+      const gateways = await table()
+      // A stream that has closed meanwhile would never report it.
+      caller.check()
+      if (request.isLeaving) await gateways.leave(identity)
+      else gateways.heartbeat(identity, caller.stream)
+      return {}
+    },
+    forgetGateway: async ({ name }) => {
+      checkGatewayId(name)
+      await (await table()).forget(name)
+      return {}
+    },
+  }
+}

@@ -17,6 +17,7 @@ import type { Clock, Timer } from '../ports/clock.ts'
 import { sleep } from '../sdk/call/scope.ts'
 import type { Store } from '../sdk/api/types.ts'
 import { contentOf } from './content.ts'
+import { type LoadClient, nativeClient } from './load-client.ts'
 import { Series } from './series.ts'
 import { type LoadSlice, sliceMs } from './types.ts'
 
@@ -53,6 +54,8 @@ interface Key {
 export interface LoadParts {
   readonly clock: Clock
   readonly store: Store
+  /** Makes the measured operations and the verification. Default: `store`. */
+  readonly client?: LoadClient | undefined
   readonly bucket: string
   readonly seed: number
   /** Times on the monotonic clock. */
@@ -69,6 +72,7 @@ export interface Verified {
 
 export class Load {
   readonly #parts: LoadParts
+  readonly #client: LoadClient
   readonly #random: Prng
   readonly series: Series
   readonly #startMs: number
@@ -89,6 +93,7 @@ export class Load {
 
   constructor(parts: LoadParts) {
     this.#parts = parts
+    this.#client = parts.client ?? nativeClient(parts.store)
     this.#random = new Prng(parts.seed)
     this.#startMs = parts.clock.monotonicMs()
     this.series = new Series(this.#startMs)
@@ -199,11 +204,11 @@ export class Load {
   }
 
   async #change(slot: string, key: Key, to: Expected): Promise<boolean> {
-    const { store, bucket, signal } = this.#parts
+    const { bucket, signal } = this.#parts
     const limits = { signal, timeoutMs: operationTimeoutMs }
     try {
-      if (to === undefined) await store.delete(bucket, key.name, limits)
-      else await store.put(bucket, key.name, contentOf(to.seed, to.length), limits)
+      if (to === undefined) await this.#client.delete(bucket, key.name, limits)
+      else await this.#client.put(bucket, key.name, contentOf(to.seed, to.length), limits)
     } catch (error) {
       const failure = this.#failed(error, `${to === undefined ? 'delete' : 'put'} ${key.name}`)
       if (failure.outcome === 'unknown') {
@@ -244,10 +249,10 @@ export class Load {
 
   /** Reads a key and describes any mismatch. */
   async #check({ name, acceptable: may }: Key): Promise<string | undefined> {
-    const { store, bucket, signal } = this.#parts
+    const { bucket, signal } = this.#parts
     let bytes: Uint8Array | undefined
     try {
-      bytes = await (await store.get(bucket, name, { signal, timeoutMs: operationTimeoutMs })).bytes()
+      bytes = await this.#client.get(bucket, name, { signal, timeoutMs: operationTimeoutMs })
     } catch (error) {
       if (!isStoreError(error) || error.code !== 'NOT_FOUND') throw error
     }

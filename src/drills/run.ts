@@ -16,6 +16,7 @@ import { sleep } from '../sdk/call/scope.ts'
 import type { Store } from '../sdk/api/types.ts'
 import { CpuWatch } from './cpu-watch.ts'
 import { Load, type Verified } from './load.ts'
+import type { LoadClient } from './load-client.ts'
 import type { Scenario } from './scenarios.ts'
 import { Stage } from './stage.ts'
 import { unsafeReason, type Targets, otherFailure, firstProblem } from './state.ts'
@@ -32,6 +33,8 @@ import {
 export interface DrillWorld {
   readonly clock: Clock
   readonly store: Store
+  /** What the workload uses instead of `store`, such as S3 through gateways. */
+  readonly client?: LoadClient | undefined
   readonly hands: FaultInjector
   /** For the report, for example "a local cluster made for the drill". */
   readonly about: string
@@ -103,7 +106,7 @@ class Drill {
     emit: (event: DrillEvent) => void,
     signal: AbortSignal,
   ) {
-    const { clock, store, hands } = world
+    const { clock, store, client, hands } = world
     this.#world = world
     this.#scenario = scenario
     this.#request = request
@@ -117,6 +120,7 @@ class Drill {
     this.#load = new Load({
       clock,
       store,
+      client,
       bucket: this.#bucket,
       seed: this.#seed,
       signal: this.#signal,
@@ -392,10 +396,14 @@ class Drill {
  */
 export async function checkDrill(
   { store, hands, about, disposable }: DrillWorld,
-  { name, needs, selectTargets: aim }: Scenario,
+  { name, needs, gateways, selectTargets: aim }: Scenario,
   { seed = 1 }: DrillRequest,
   signal: AbortSignal,
 ): Promise<Targets> {
+  if (gateways !== undefined && !disposable) {
+    const message = `${name} is refused: it starts gateways of its own: omit --live and --compose to run it on a temporary cluster`
+    throw new StoreError('CONDITION_FAILED', message)
+  }
   const missing = needs.filter((action) => !hands.abilities.has(action))
   if (missing.length > 0) {
     const message = `${name} is refused: there is no way to ${missing.join(' or ')} a node of ${about}: omit --live and --compose to run it on a temporary cluster`

@@ -12,6 +12,8 @@ import type { ScenarioSummary } from './types.ts'
 export interface Scenario extends ScenarioSummary {
   /** True if the cluster records an incident for this failure. */
   readonly recorded: boolean
+  /** The workload uses S3, through this many gateways that are started for the drill. */
+  readonly gateways?: number
   /** Selects the targets. Throws CONDITION_FAILED if the cluster has none. */
   readonly selectTargets: (status: ClusterStatus, seed: number) => Targets
   readonly play: (stage: Stage, hit: Targets) => Promise<void>
@@ -155,6 +157,19 @@ export const scenarios: readonly Scenario[] = [
     play: async (stage, { meta }) => {
       await stage.act('kill', meta)
       await stage.healed('meta-leader')
+    },
+  },
+  {
+    name: 'kill-gateway',
+    title: 'Kill an S3 gateway',
+    about: 'SIGKILL of one of two S3 gateways: S3 clients fail over to the other, as behind a load balancer',
+    needs: ['kill'],
+    recorded: true,
+    gateways: 2,
+    selectTargets: ({ gateways }, seed) => ({ storage: [], meta: [], gateways: [pick(gateways, seed, 'gateway').id] }),
+    play: async (stage, { gateways = [] }) => {
+      await stage.act('kill', gateways)
+      await stage.healed('gateway')
     },
   },
   {

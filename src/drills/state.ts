@@ -10,6 +10,7 @@ import { isAttached } from '../sdk/admin/attached.ts'
 export interface Targets {
   readonly storage: readonly string[]
   readonly meta: readonly string[]
+  readonly gateways?: readonly string[]
   /** True if only one target is down at a time. */
   readonly oneByOne?: boolean
 }

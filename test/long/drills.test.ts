@@ -23,6 +23,10 @@ function check(report: DrillReport): void {
   expect(report.failures).to.deep.equal([])
   const missing = report.timeline.filter(({ atMs }) => atMs === null).map(({ name }) => name)
   const without = harmless.includes(report.scenario.name) ? ['T2', 'T3'] : ['T2']
+  if (report.scenario.name === 'kill-gateway') {
+    expect([missing, report.load.failed]).to.deep.equal([[], 0])
+    expect(report.incidents.map(({ kind, subject }) => `${kind} ${subject}`)).to.include('gateway g2')
+  }
   for (const name of missing) expect(without, `${name} did not come`).to.include(name)
 }
 
@@ -81,6 +85,11 @@ describe('long: drills', () => {
       check(JSON.parse(ended.stdout) as DrillReport)
       expect(up.output()).to.match(/storage node s2 was restarted/)
       expect((await runCli(['ls', '--dir', directory])).stdout).not.to.match(/holdfast-drill/)
+    })
+
+    it('refuses kill-gateway, which starts gateways of its own', async () => {
+      const refused = await drill('kill-gateway', '--dir', directory, '--yes')
+      expect([refused.code, refused.stderr.includes('omit --live')], refused.stderr).to.deep.equal([4, true])
     })
 
     it('uses a fault command, and refuses drills that the command does not support', async () => {

@@ -6,7 +6,7 @@
  * stays.
  */
 
-import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { ownersAreKnown } from '../../drivers/net/connection-owner.ts'
@@ -14,16 +14,26 @@ import type { DiskFaults } from '../../drivers/fs/faulty-extents.ts'
 import { adminPortOffset } from '../../model/address.ts'
 import { StoreError } from '../../model/errors.ts'
 import { type Damage, type FaultAction, type FaultInjector, faultActions } from '../../ports/fault-injector.ts'
+import type { Store } from '../../sdk/api/types.ts'
 import type { Connection } from '../find-cluster.ts'
 import { openStore } from '../open-store.ts'
 import { makeDirectory } from '../process/directories.ts'
+import type { S3Access } from './balanced-client.ts'
 import { flipPieces } from './damage.ts'
 import { DrillPauses } from './pauses.ts'
 import { DrillProxies } from './proxies.ts'
 import { cpuOf, untilReady } from '../local/node-http.ts'
 import { NodeProcess } from '../local/node-process.ts'
 import { findPorts } from '../local/ports.ts'
-import { adminUser, ensureUser, prepareSecurity, securityEntry, supervisorSecurity } from '../local/secure.ts'
+import {
+  adminUser,
+  ensureUser,
+  gatewayFlags,
+  prepareSecurity,
+  s3User,
+  securityEntry,
+  supervisorSecurity,
+} from '../local/secure.ts'
 import { directorySecurity } from '../local/security-files.ts'
 import {
   metaArguments,
@@ -60,11 +70,11 @@ export class DrillCluster implements FaultInjector {
   readonly settings: readonly string[]
   readonly #plan: UpPlan
   readonly #nodes = new Map<string, NodeProcess>()
-  readonly #listen: ReadonlyMap<string, string>
+  readonly #listen: Map<string, string>
   readonly #pauses = new DrillPauses()
   #proxies: DrillProxies | undefined
 
-  private constructor(plan: UpPlan, listen: ReadonlyMap<string, string>, options: DrillClusterOptions) {
+  private constructor(plan: UpPlan, listen: Map<string, string>, options: DrillClusterOptions) {
     this.#plan = plan
     this.#listen = listen
     const parts = options.proxies && ownersAreKnown
@@ -119,6 +129,30 @@ export class DrillCluster implements FaultInjector {
     }
     const stored = directorySecurity(dir, securityEntry(dir))
     return { meta, ca: stored.ca, ...stored.identity() }
+  }
+
+  /** Starts S3 gateways in the ready cluster. Faults can then name them as g1, g2 and so on. */
+  async startGateways(count: number, store: Store, signal: AbortSignal): Promise<S3Access> {
+    const plan = this.#plan
+    const taken = new Set([...this.#listen.values(), ...this.meta].map(plannedPort))
+    const ports = await findPorts(upHost, Math.max(...taken) + 1, count, taken)
+    // After an abort the cluster is being closed, and a new process would outlive it.
+    signal.throwIfAborted()
+    const gateways = ports.map((port, at) => {
+      const [id, listen] = [`g${at + 1}`, `${upHost}:${port}`]
+      const args = ['s3', '--id', id, '--listen', listen, '--meta', this.meta.join(','), ...gatewayFlags(plan)]
+      const gateway = new NodeProcess(id, 'gateway', args, join(plan.dir, 'logs'))
+      this.#listen.set(id, listen)
+      this.#nodes.set(id, gateway)
+      return gateway
+    })
+    const { credentials } = await ensureUser(store, s3User(plan.dir), await store.admin.clusterId({ signal }), signal)
+    await Promise.all(gateways.map((gateway) => this.#ready(gateway)))
+    return {
+      endpoints: ports.map((port) => `${plan.secure ? 'https' : 'http'}://${upHost}:${port}`),
+      credentials,
+      ca: plan.secure ? await readFile(securityEntry(plan.dir).ca, 'utf8') : undefined,
+    }
   }
 
   async #openProxies(): Promise<void> {

@@ -11,6 +11,7 @@ import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import { withSignal } from '../../sdk/call/scope.ts'
 import type { Store } from '../../sdk/api/types.ts'
+import { BalancedClient } from './balanced-client.ts'
 import { DrillCluster, type DrillClusterOptions } from './cluster.ts'
 import { clusterDirDefault } from '../local/cluster-file.ts'
 import { commandCluster, composeCluster, type LiveCluster, upCluster } from './fault-injectors.ts'
@@ -68,11 +69,20 @@ export async function drillOnTemporaryCluster(
   const scenario = findScenario(request.scenario)
   const clock = createNodeClock()
   watch({ kind: 'step', atMs: clock.wallMs(), text: 'starting a cluster for the drill' })
-  return onTemporaryCluster({ proxies: scenario.needs.includes('cut'), ...options }, signal, (store, cluster) => {
+  return onTemporaryCluster({ proxies: scenario.needs.includes('cut'), ...options }, signal, async (store, cluster) => {
     onReady?.(cluster.meta)
     const about = 'a temporary local cluster'
-    const world = { clock, store, hands: cluster, about, settings: cluster.settings, disposable: true }
-    return runDrill(world, scenario, request, watch, signal)
+    const client =
+      scenario.gateways === undefined
+        ? undefined
+        : new BalancedClient(clock, await withSignal(cluster.startGateways(scenario.gateways, store, signal), signal))
+    const settings = [...cluster.settings, ...(client ? [`S3 load through ${scenario.gateways} gateways`] : [])]
+    try {
+      const world = { clock, store, client, hands: cluster, about, settings, disposable: true }
+      return await runDrill(world, scenario, request, watch, signal)
+    } finally {
+      client?.close()
+    }
   })
 }
 

@@ -170,7 +170,10 @@ export const callRules: CallRules = {
     },
   },
   listVersions: { needs: versionListNeeds },
-  readChanges: { needs: (request) => versionListNeeds({ ...request, delimiter: '', afterVersionId: '' }) },
+  readChanges: {
+    needs: ({ bucket, prefix, limit }) =>
+      versionListNeeds({ bucket, prefix, limit, delimiter: '', after: '', afterVersionId: '' }),
+  },
   updateObject: {
     needs: updateNeeds,
     request: (request, scope, nowMs) => withCommitId(withAllowedTarget(request, scope.rights, nowMs), scope),

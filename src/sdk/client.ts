@@ -22,6 +22,7 @@ import { contentTag } from './write/content-tag.ts'
 import { ClientSession } from './meta/client-session.ts'
 import { createBuckets } from './buckets.ts'
 import { createChangeFeed } from './feed/changes.ts'
+import { createReplica } from './replica/replica.ts'
 import { createUploads } from './uploads/uploads.ts'
 import { createVersionCalls } from './versions.ts'
 import { GatherBudget } from './body/gather-budget.ts'
@@ -155,6 +156,7 @@ export function createClient(env: Env, options: ClientOptions): Store {
       within(env.clock, limited, 'read the content', (signal) => contentTag(upload, body, signal)),
     buckets: createBuckets(env, deps.traces, meta),
     uploads: createUploads(deps),
+    replica: createReplica(deps),
     chunks: createChunks(deps),
     admin: { ...createAdmin(env, meta, options.meta), testWrites: (limited = {}) => testWrites(deps, limited) },
     access: createAccess(env, meta),

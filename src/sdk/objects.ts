@@ -67,6 +67,22 @@ function checkedName(value: ObjectName): ObjectName {
   return place
 }
 
+export function openedOf(deps: DownloadDeps, bucket: string, reply: holdfast.v1.OpenObjectReply): OpenedObject {
+  const entry = present(reply.object, 'object')
+  const record = objectOf(entry, bucket)
+  return {
+    record,
+    entry,
+    manifest: {
+      manifest: reply.manifest,
+      pages: record.size === 0 ? 0 : Math.max(1, reply.pages),
+      first: chunksOfPage(deps, reply.manifest, 0, reply.first),
+      chunkBytes: reply.chunkBytes,
+      hasParts: (entry.attributes?.parts ?? 0) > 0,
+    },
+  }
+}
+
 export class Objects {
   readonly #deps: ObjectDeps
   readonly #commits: Commits
@@ -202,19 +218,7 @@ export class Objects {
     }
     const reply = await this.#open(request, call)
     if (reply.unchanged && known !== undefined) return known
-    const entry = present(reply.object, 'object')
-    const record = objectOf(entry, bucket)
-    const opened: OpenedObject = {
-      record,
-      entry,
-      manifest: {
-        manifest: reply.manifest,
-        pages: record.size === 0 ? 0 : Math.max(1, reply.pages),
-        first: chunksOfPage(this.#deps.download, reply.manifest, 0, reply.first),
-        chunkBytes: reply.chunkBytes,
-        hasParts: (entry.attributes?.parts ?? 0) > 0,
-      },
-    }
+    const opened = openedOf(this.#deps.download, bucket, reply)
     this.#opened.set(name, opened)
     return opened
   }

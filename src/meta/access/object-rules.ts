@@ -194,17 +194,23 @@ export function versionListNeeds({ bucket, prefix, delimiter, limit }: holdfast.
 /** Removes the attributes that have rights of their own, unless the caller has those. */
 function hideAttributes(
   object: holdfast.v1.ObjectEntry.$Properties | null | undefined,
-  { bucket, key, versionId }: Named & { readonly versionId: string },
+  { bucket, key, versionId, forCopy }: Named & { readonly versionId: string; readonly forCopy?: boolean },
   rights: Rights,
 ): void {
   const attributes = object?.attributes
   if (!attributes) return
   const lacks = (action: S3Action, onVersion = action): boolean =>
     !rights.allows(onObject(versionId === '' ? action : onVersion, bucket, key, versionId))
-  if (attributes.tags && lacks('s3:GetObjectTagging', 's3:GetObjectVersionTagging')) delete attributes.tags
+  const hides = (action: S3Action, onVersion = action): boolean => {
+    const isHidden = lacks(action, onVersion)
+    if (!isHidden || forCopy !== true) return isHidden
+    // A copy would silently lose the attribute.
+    throw new StoreError('PERMISSION_DENIED', `a copy of this version needs ${onVersion}: add it to the key's policy`)
+  }
+  if (attributes.tags && hides('s3:GetObjectTagging', 's3:GetObjectVersionTagging')) delete attributes.tags
   if (attributes.acl && lacks('s3:GetObjectAcl', 's3:GetObjectVersionAcl')) delete attributes.acl
-  if (attributes.retention && lacks('s3:GetObjectRetention')) delete attributes.retention
-  if (attributes.legalHold && lacks('s3:GetObjectLegalHold')) attributes.legalHold = ''
+  if (attributes.retention && hides('s3:GetObjectRetention')) delete attributes.retention
+  if (attributes.legalHold && hides('s3:GetObjectLegalHold')) attributes.legalHold = ''
 }
 
 /** The result of a delete describes the object, which the right to delete does not show. */

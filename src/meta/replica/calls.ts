@@ -123,6 +123,7 @@ function entryOf(key: string, { object, isMarker }: Version): holdfast.v1.Replic
     etag: isMarker ? '' : toHex(object.etag),
     s3Etag: isMarker ? '' : s3EtagOf(object),
     isEncrypted: object.attributes?.encryption !== undefined,
+    parts: object.attributes?.parts ?? 0,
     modifiedMs: object.modifiedMs,
   }
 }

@@ -39,7 +39,7 @@ export async function findUpload(queries: MetaQueries, { bucket: name, key, id }
 export function uploadEntry({ key, id, record }: ListedUpload, withKey = false): UploadEntry {
   const { owner, checksum, encryption } = (withKey ? record.attributes : withoutKey(record.attributes)) ?? {}
   const attributes = attributesToWire({ owner, checksum, encryption })
-  return { key, uploadId: id, createdMs: record.createdMs, attributes }
+  return { key, uploadId: id, createdMs: record.createdMs, attributes, importEpoch: record.importEpoch ?? 0 }
 }
 
 function partEntry({ number, size, s3Etag, modifiedMs, more }: PartRecord): holdfast.v1.PartEntry.$Properties {

@@ -53,6 +53,8 @@ export interface ReplicaVersion {
   readonly s3Etag: string
   readonly isEncrypted: boolean
   readonly modifiedMs: number
+  /** The number of parts, if a multipart upload made it. Its native etag then comes from the upload's id. */
+  readonly parts?: number | undefined
 }
 
 /**

@@ -27,6 +27,8 @@ import type {
   VersionPageOptions,
 } from './object-types.ts'
 import type { Body, Conditions, ObjectEntry, PutOptions, PutResult, WriteResult } from './put-types.ts'
+import type { Replica } from './replication/replica-types.ts'
+import type { StoredObject } from './stored-types.ts'
 import type { Uploads } from './upload-types.ts'
 import type { ByteRange } from '../../core/object/range.ts'
 import type { StoreError } from '../../model/errors.ts'
@@ -35,6 +37,7 @@ import type { ParkReason, RepairClass, ReplicaState, WriteConcern } from '../../
 export type { ByteRange } from '../../core/object/range.ts'
 export type { WriteConcern } from '../../model/states.ts'
 export type * from './put-types.ts'
+export type * from './stored-types.ts'
 export type { CallLimits }
 
 export interface GetOptions extends CallLimits {
@@ -129,27 +132,6 @@ export interface ChunkDetails extends ChunkEntry {
   /** Objects that refer to it. */
   readonly references: number
   readonly pinned: boolean
-}
-
-export interface StreamOptions {
-  /**
-   * Reuses buffers: each piece is valid only until the reader asks for the next. This avoids most garbage collection in
-   * large reads. Use it when each piece is fully consumed before the next is requested.
-   */
-  readonly lend?: boolean | undefined
-}
-
-/** An opened object. Every byte is verified against its checksum before it is returned. */
-export interface StoredObject extends ObjectEntry {
-  readonly metadata: Readonly<Record<string, string>>
-  /** Bytes that `stream` yields: the object's size, or the length of the range. */
-  readonly length: number
-  /** The bytes in order, read ahead in bounded memory. Leaving the loop stops the read. Can be called again. */
-  stream(options?: StreamOptions): AsyncGenerator<Uint8Array, void, void>
-  /** All bytes at once. */
-  bytes(): Promise<Uint8Array>
-  /** All bytes as UTF-8 text. */
-  text(): Promise<string>
 }
 
 /** A `StoredObject` as the store returns it. */
@@ -276,6 +258,8 @@ export interface Store extends ChangeFeed {
   readonly buckets: Buckets
   /** Multipart uploads. */
   readonly uploads: Uploads
+  /** Pairs a bucket with one in another cluster, and imports that one's versions. */
+  readonly replica: Replica
   readonly chunks: Chunks
   readonly admin: Admin
   /** Users, access keys, policies and the security mode. */

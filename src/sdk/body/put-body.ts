@@ -44,6 +44,7 @@ export interface StoredBytes extends Pick<ChunkSource, 'next'> {
 export class PutBody {
   readonly #deps: BodyDeps
   readonly #options: BodyOptions
+  readonly #chunkSizes: readonly number[] | undefined
   #sources: ChunkSource[] = []
   #stream: Rewindable | undefined
   #md5: Hash | undefined
@@ -52,7 +53,9 @@ export class PutBody {
   /** Plain bytes read in the current pass. */
   size = 0
 
-  constructor(deps: BodyDeps, options: BodyOptions) {
+  /** `chunkSizes` replaces the client's chunk size for a body in plain text. Its last size repeats. */
+  constructor(deps: BodyDeps, options: BodyOptions, chunkSizes?: readonly number[]) {
+    this.#chunkSizes = chunkSizes
     this.#deps = deps
     this.#options = options
   }
@@ -79,9 +82,19 @@ export class PutBody {
       const stored = this.#open(encryptBlocks(env, key, blocks), wholeBlocks, storedSize, true)
       return { next: () => stored.next(), isHeldByCaller: false, isEncrypted: true }
     }
-    const source = this.#open(content, chunkBytes, size, true)
+    const sizes = this.#chunkSizes
+    const source = sizes ? this.#openSized(content, sizes, size) : this.#open(content, chunkBytes, size, true)
     if (isFirst && !isReplayable(body)) this.#stream = new Rewindable(source)
     return { next: this.#counted(this.#stream ?? source).next, isHeldByCaller: isInMemory(body), isEncrypted: false }
+  }
+
+  #openSized(body: Body, sizes: readonly number[], size: number | undefined): ChunkSource {
+    const { pool, chunkBytes } = this.#deps
+    let at = 0
+    const nextSize = (): number => sizes[Math.min(at++, sizes.length - 1)] ?? chunkBytes
+    const source = openBody(body, pool, chunkBytes, size, nextSize, true)
+    this.#sources.push(source)
+    return source
   }
 
   #open(body: Body, chunkBytes: number, size: number | undefined, makesChunks: boolean): ChunkSource {

@@ -31,12 +31,28 @@ export interface PartFields {
   readonly secret: Secret | undefined
 }
 
-export type PutOperation = Extract<CommitOperation, { put: unknown }> & { readonly [partFields]?: PartFields }
+/** Makes a put the import of another cluster's version. */
+export const importFields: unique symbol = Symbol('import fields')
 
-/** The `part` field of a put on the wire, to be spread into it. */
-export function wirePart(operation: PutOperation): { readonly part: Omit<PartFields, 'secret'> } | undefined {
+export interface ImportFields {
+  readonly imported: holdfast.v1.VersionImport.$Properties
+  /** As in `ImportPutOptions`. */
+  readonly chunkSizes: readonly number[] | undefined
+}
+
+export type PutOperation = Extract<CommitOperation, { put: unknown }> & {
+  readonly [partFields]?: PartFields
+  readonly [importFields]?: ImportFields
+}
+
+/** The field that makes a put a part or an import on the wire, to be spread into it. */
+export function wirePurpose(
+  operation: PutOperation,
+): Pick<holdfast.v1.PutObject.$Properties, 'part' | 'imported'> | undefined {
   const part = operation[partFields]
-  return part && { part: { uploadId: part.uploadId, number: part.number } }
+  if (part !== undefined) return { part: { uploadId: part.uploadId, number: part.number } }
+  const imported = operation[importFields]?.imported
+  return imported && { imported }
 }
 
 export type CopyOperation = Extract<CommitOperation, { copy: unknown }> & {

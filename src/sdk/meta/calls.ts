@@ -56,6 +56,8 @@ const onceKinds: ReadonlySet<SessionCall> = new Set<SessionCall>([
   'createUpload',
   'completeUpload',
   'abortUpload',
+  'changePairing',
+  'importChange',
   'setQuota',
   'createUser',
   'deleteUser',

@@ -1,6 +1,7 @@
 /** `store.uploads`: multipart uploads. The client keeps no state of an upload, so any other client can continue it. */
 
 import { toHex } from '../../base/bytes.ts'
+import type { holdfast } from '../../wire/messages.ts'
 import type { Encryption } from '../api/object-types.ts'
 import type { CallLimits } from '../api/types.ts'
 import type { CreateUploadOptions, UploadEntry, UploadName, Uploads } from '../api/upload-types.ts'
@@ -34,7 +35,7 @@ export function createUploads(objectDeps: ObjectDeps): Uploads {
     })
   return {
     create: (bucket, key, options = {}) =>
-      run(options, 'create upload', { bucket, key }, (call) => create(deps, bucket, key, options, call)),
+      run(options, 'create upload', { bucket, key }, (call) => createUpload(deps, { bucket, key }, options, call)),
     get: (upload, options = {}) =>
       run(options, 'get upload', subjectOf(upload), async (call) => {
         const entry = await meta.call('getUpload', checkedUpload(upload), call)
@@ -83,20 +84,21 @@ export function createUploads(objectDeps: ObjectDeps): Uploads {
   }
 }
 
-async function create(
+/** `target.imported` makes it the upload of an import. */
+export async function createUpload(
   { env, meta }: UploadDeps,
-  bucket: string,
-  key: string,
+  target: Pick<UploadName, 'bucket' | 'key'> & Pick<holdfast.v1.CreateUploadRequest.$Properties, 'imported'>,
   options: CreateUploadOptions,
   call: Call,
 ): Promise<UploadEntry> {
+  const { bucket, key } = target
   const { contentType = '', metadata, checksum } = options
   checkObjectName(bucket, key)
   checkText(contentType, 'the content type')
   checkMetadata(metadata ?? {})
   checkAttributes(options)
   checkDigests({ checksum: checksum && { ...checksum, value: '' } })
-  const described = { bucket, key, contentType, metadata: { ...metadata }, ...(checksum && { checksum }) }
+  const described = { ...target, contentType, metadata: { ...metadata }, ...(checksum && { checksum }) }
   const send = async (encryption: Encryption | undefined): Promise<UploadEntry> => {
     const attributes = wireAttributes(options, {}, encryption && wireEncryption(env, encryption, newDataKey(env)))
     const commitId = toHex(env.entropy.bytes(16))

@@ -45,7 +45,7 @@ export class BufferPool {
   }
 
   take(length: number): Uint8Array {
-    if (length < this.#bytes / 2) return pieceMemory.take(length)
+    if (length < this.#bytes / 2 || length > this.#bytes) return pieceMemory.take(length)
     return this.#free.pop() ?? new Uint8Array(new ArrayBuffer(leadBytes + this.#bytes), leadBytes)
   }
 
@@ -164,12 +164,12 @@ function readWeb(stream: WebStream): AsyncIterator<unknown> {
   }
 }
 
-function cutBytes(bytes: Uint8Array, chunkBytes: number): ChunkSource {
+function cutBytes(bytes: Uint8Array, chunkBytes: number, allow: Allow | undefined): ChunkSource {
   let at = 0
   return {
     next: async () => {
       if (at >= bytes.length) return undefined
-      const piece = bytes.subarray(at, at + chunkBytes)
+      const piece = bytes.subarray(at, at + (allow?.(chunkBytes) ?? chunkBytes))
       at += piece.length
       return { bytes: piece, recycle: () => undefined }
     },
@@ -364,20 +364,25 @@ function readFill(source: FillSource): ReadInto {
   }
 }
 
-/** Opens the body for one pass. Throws INVALID_ARGUMENT for an invalid body, and IO if the caller's code fails. */
+/**
+ * Opens the body for one pass. Throws INVALID_ARGUMENT for an invalid body, and IO if the caller's code fails. Bytes in
+ * memory need no gathering, so `allow` applies to them only with `isExact`.
+ */
 export function openBody(
   body: Body,
   pool: BufferPool,
   chunkBytes: number,
   size: number | undefined,
   allow?: Allow,
+  isExact = false,
 ): ChunkSource {
   let stream: unknown
   try {
     // An untyped function may return anything.
     const content: unknown = typeof body === 'function' ? body() : body
-    if (typeof content === 'string') return cutBytes(bytesOfText(content), chunkBytes)
-    if (content instanceof Uint8Array) return cutBytes(content, chunkBytes)
+    const cut = isExact ? allow : undefined
+    if (typeof content === 'string') return cutBytes(bytesOfText(content), chunkBytes, cut)
+    if (content instanceof Uint8Array) return cutBytes(content, chunkBytes, cut)
     if (typeof content === 'object' && content !== null) {
       stream = isBlob(content) ? content.stream() : content
       const { read, close } = openStream(stream as StreamBody)

@@ -27,10 +27,12 @@ import {
   conditionOf,
   copyFields,
   type CopyOperation,
+  type ImportFields,
+  importFields,
   partFields,
   type PutOperation,
   removalOrCopyOf,
-  wirePart,
+  wirePurpose,
 } from '../call/validate.ts'
 import { type Planned, Preflight, requiresEncryption } from './preflight.ts'
 import type { PutSlot } from './put-limiter.ts'
@@ -57,6 +59,13 @@ const commitsMax = 512
 /** True for a put with no data. A put with a declared size takes the normal path, which checks the size. */
 function isEmpty({ put: { body, size } }: PutOperation): boolean {
   return isInMemory(body) && (body as string | Uint8Array).length === 0 && size === undefined
+}
+
+/** The number of chunk ids to reserve; undefined if it is unknown. */
+function chunksOf(operation: PutOperation, chunkBytes: number): number | undefined {
+  const sizes = operation[importFields]?.chunkSizes
+  if (sizes === undefined) return chunksOfPut(operation.put, chunkBytes)
+  return Math.max(sizes.length, chunksOfPut(operation.put, sizes[0] ?? chunkBytes) ?? 0)
 }
 
 /** One attempt of a put. */
@@ -144,14 +153,22 @@ export class Commits {
     }
   }
 
+  /** Stores a body as another cluster's version. The caller closes a body that was not read. */
+  async runImport(put: PutOperation['put'], fields: ImportFields, call: Call): Promise<holdfast.v1.ObjectEntry> {
+    const operation: PutOperation = { put, [importFields]: fields }
+    return present((await this.#commitChecked([operation], call)).objects[0], 'objects')
+  }
+
   async #commitChecked(operations: readonly CommitOperation[], call: Call): Promise<Answer> {
     checkOperations(operations)
-    const puts = operations.filter((operation) => 'put' in operation)
+    const puts: PutOperation[] = operations.filter((operation) => 'put' in operation)
     const given = puts.map(({ put }) => put.body)
     given.forEach(holdBody)
     if (operations.some(needsS3)) await this.#deps.version.requireS3('an option of this call', call)
     const slot = await this.#deps.turns.begin(given, call.signal).catch(neverBegun)
-    const bodies = new Map(puts.map((operation) => [operation, new PutBody(this.#deps, operation.put)]))
+    const bodies = new Map(
+      puts.map((operation) => [operation, new PutBody(this.#deps, operation.put, operation[importFields]?.chunkSizes)]),
+    )
     this.#running++
     const once = (): Promise<Answer> => this.#commitOnce(operations, bodies, call, slot)
     const commit = given.every(isReplayable) ? () => restartIfFenced(this.#deps.env, once) : once
@@ -200,7 +217,7 @@ export class Commits {
     const { env, leases, chunkBytes } = this.#deps
     const commitId = toHex(env.entropy.bytes(16))
     const puts = [...bodies.keys()]
-    const sizes = puts.map(({ put }) => chunksOfPut(put, chunkBytes))
+    const sizes = puts.map((operation) => chunksOf(operation, chunkBytes))
     if (operations.length > 1 && sum(sizes, 0) > limits.pageChunksMax) throw tooManyTogether(chunkBytes)
     const attempts = await this.#attempts(bodies, call)
     const ids = Math.min(limits.pageChunksMax, sum(sizes, limits.pageChunksMax))
@@ -302,7 +319,7 @@ export class Commits {
     const [operation] = operations
     if (operations.length !== 1 || operation === undefined || !('put' in operation)) return undefined
     if (upload.stagedPages > 0 || upload.named.length > 1 || this.#deps.env.tracer !== undefined) return undefined
-    if (partFields in operation) return undefined
+    if (partFields in operation || importFields in operation) return undefined
     const { ifAbsent, ifMatch, ifS3Match } = operation.put
     return ifAbsent === true || (ifMatch ?? ifS3Match) !== undefined ? undefined : operation
   }
@@ -340,7 +357,7 @@ function wireOperation(
     condition: conditionOf(operation.put),
   }
   if (attempt?.attributes !== undefined) put.attributes = attempt.attributes
-  return { put: Object.assign(put, wirePart(operation)) }
+  return { put: Object.assign(put, wirePurpose(operation)) }
 }
 
 function resultsOf(operations: readonly CommitOperation[], reply: Answer): (WriteResult | undefined)[] {

@@ -19,6 +19,11 @@ const recopyTries = 6
 const fencedMs = 30_000
 const fencedChunkMs = 1_000
 
+/** True if a disk or the writer lease was fenced. A fenced import session stays so, however often the put is repeated. */
+export function isFencedWrite({ code, details }: StoreError): boolean {
+  return code === 'FENCED' && details.reason !== 'import-fenced'
+}
+
 /** The chunks of a page or commit. */
 export interface Stored {
   readonly chunks: number
@@ -52,7 +57,7 @@ export async function retryFenced<T>(
       return await commit()
     } catch (error) {
       const failure = asStoreError(error, 'commit')
-      if (failure.code !== 'FENCED' || attempt >= (copies > 0 ? recopyTries : fencedTries)) throw failure
+      if (!isFencedWrite(failure) || attempt >= (copies > 0 ? recopyTries : fencedTries)) throw failure
       const nowMs = clock.monotonicMs()
       endMs ??= nowMs + fencedMs + stored.chunks * fencedChunkMs
       if (nowMs >= endMs) throw failure

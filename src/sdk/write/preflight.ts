@@ -11,7 +11,7 @@ import { asStoreError, isStoreError } from '../../model/errors.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { sizeOfBody } from './body.ts'
 import type { MetaCaller } from '../meta/calls.ts'
-import { conditionOf, type PutOperation, removalOrCopyOf, wirePart } from '../call/validate.ts'
+import { conditionOf, importFields, type PutOperation, removalOrCopyOf, wirePurpose } from '../call/validate.ts'
 import type { Call } from '../call/trace.ts'
 import type { CommitOperation } from '../api/types.ts'
 import type { WireEncryption } from '../attributes/to-wire.ts'
@@ -77,9 +77,11 @@ export class Preflight {
   }
 
   /** True if the bucket refuses a put in plain text now. The commit reports any other refusal. */
-  async encrypts({ put: { bucket, key } }: PutOperation, call: Call): Promise<boolean> {
+  async encrypts(operation: PutOperation, call: Call): Promise<boolean> {
+    const { bucket, key } = operation.put
+    const imported = operation[importFields]?.imported
     try {
-      await this.#ask([{ put: { bucket, key } }], call)
+      await this.#ask([{ put: { bucket, key, ...(imported && { imported }) } }], call)
     } catch (error) {
       if (requiresEncryption(error)) return true
       if (asStoreError(error, 'check a commit').outcome === 'unknown') throw error
@@ -118,7 +120,7 @@ function toChange(
     key,
     size: size ?? announced(operation) ?? 0,
     condition: conditionOf(operation.put),
-    ...wirePart(operation),
+    ...wirePurpose(operation),
   }
   const encryption = planned.encryptionOf(operation)
   return { put: encryption === undefined ? put : { ...put, attributes: { encryption } } }

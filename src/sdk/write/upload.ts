@@ -23,7 +23,7 @@ import type { BodyDeps, StoredBytes } from '../body/put-body.ts'
 import type { ClusterVersion } from '../meta/cluster-version.ts'
 import type { ByteBudget } from '../call/byte-budget.ts'
 import { ChunkWrite, neededAcks, type WriteDeps } from './chunk-write.ts'
-import { retryFenced, type Stored, storedBy } from './fenced.ts'
+import { isFencedWrite, retryFenced, type Stored, storedBy } from './fenced.ts'
 import type { Leases, LeaseUse } from './leases.ts'
 import type { MetaCaller } from '../meta/calls.ts'
 import { progressFailure } from '../call/progress.ts'
@@ -107,7 +107,7 @@ export async function restartIfFenced<T>({ log }: Pick<Env, 'log'>, store: () =>
       return await store()
     } catch (error) {
       const failure = asStoreError(error, 'commit')
-      if (failure.code !== 'FENCED' || failure.outcome === 'unknown' || attempt >= putTries) throw failure
+      if (!isFencedWrite(failure) || failure.outcome === 'unknown' || attempt >= putTries) throw failure
       log.info('put starts over', { reason: failure.message, attempt })
     }
   }

@@ -22,8 +22,8 @@ import { hexId, outcomeObject, userMetadata } from './records.ts'
 
 const described = { contentType: text, metadata: userMetadata, attributes: storedAttributes }
 
-/** The attributes' checksum has no value, and their encryption no size. */
-export const uploadRecord = struct({ createdMs: uint, ...described })
+/** The attributes' checksum has no value, and their encryption no size. An import has the epoch of its session. */
+export const uploadRecord = trailing(struct({ createdMs: uint, ...described }), { importEpoch: uint })
 export type UploadRecord = TypeOf<typeof uploadRecord>
 
 /** `size` is that of the plain text, and `storedSize` that of the chunks. */

@@ -78,7 +78,9 @@ export function createUpload(tx: Transaction, body: Of<'createUpload'>): Reply {
   const id = tableIdAt(tx.index, commitId)
   createTableManifest(tx, id)
   putTable(tx, id, [])
-  tx.put(uploadKeys.upload(number, key, id), uploadRecord, { createdMs: tx.nowMs, contentType, metadata, attributes })
+  const record = { createdMs: tx.nowMs, contentType, metadata, attributes }
+  const importEpoch = body.imported?.epoch
+  tx.put(uploadKeys.upload(number, key, id), uploadRecord, importEpoch ? { ...record, importEpoch } : record)
   countOpenUploads(tx, number, 1)
   const empty = { size: 0, etag: new Uint8Array(8), contentType: '', chunks: 0, removed: false }
   const objects = [{ bucket, key, version: tx.index, modifiedMs: tx.nowMs, ...empty }]

@@ -9,7 +9,7 @@ import { compareBytes, utf8 } from '../../../base/bytes.ts'
 import { isReferenced } from '../../../core/meta/replicas/chunks.ts'
 import { hasManifest } from '../../../core/meta/objects/manifests.ts'
 import { bucketsMax } from '../../../core/meta/objects/buckets.ts'
-import { checkVersionId, mustHaveContent, shownVersionId } from '../../../core/meta/objects/versions.ts'
+import { checkVersionId, mustHaveContent, sequenceOf, shownVersionId } from '../../../core/meta/objects/versions.ts'
 import { keyAfterPrefix } from '../../../core/meta/schema/keys.ts'
 import type { ChunkRecord, ObjectRecord, PageChunk, StoredReplicaState } from '../../../core/meta/schema/records.ts'
 import { StoreError } from '../../../model/errors.ts'
@@ -84,6 +84,10 @@ export async function openObject(
   // Enabling versioning gives an object the id `null` without raising its version.
   if (isKnown && shownId !== nullVersionId) return { unchanged: true }
   const object = openedEntry(request, record, shownId, attributes)
+  if (request.forCopy) {
+    object.sequence = sequenceOf(record)
+    object.updated = record.updated ?? 0
+  }
   const chunks = chunksOf(points, record, request.withChunks)
   const lost = (): StoreError =>
     new StoreError('DATA_LOST', `the manifest of ${quote(`${name}/${key}`)} is lost: upload the object again`)

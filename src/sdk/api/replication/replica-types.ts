@@ -5,6 +5,7 @@ import type { Imported, Pairing, PairingTerms, ReplicaVersion } from '../../../m
 import type { CallLimits } from '../call-limits.ts'
 import type { ObjectHead } from '../object-types.ts'
 import type { Body } from '../put-types.ts'
+import type { StoredObject } from '../stored-types.ts'
 
 export type * from '../../../model/replication/pairing.ts'
 
@@ -22,6 +23,11 @@ export interface ImportOptions extends CallLimits {
   readonly replace?: 'older' | 'never' | 'always' | undefined
 }
 
+export interface ImportPutOptions extends ImportOptions {
+  /** Cuts a body in plain text into chunks of these sizes, so that it keeps its native etag. The last size repeats. */
+  readonly chunkSizes?: readonly number[] | undefined
+}
+
 /** A version with content. Owners and ACLs name the users of one cluster, so they are not copied. */
 export interface ImportedObject
   extends Pick<ObjectHead, 'contentType' | 'metadata'>,
@@ -35,11 +41,34 @@ export interface ImportedPart extends Digests {
   readonly body: Body
 }
 
+export interface SourcePart extends Digests, Pick<StoredObject, 'stream'> {
+  readonly size: number
+}
+
+/** An opened version with content. Its reads give CHANGED once the version's data is gone. */
+export interface SourceObject {
+  readonly attributes: ImportedObject
+  /** The plain text. Throws INVALID_ARGUMENT with the reason `key-required` for an object under a customer key. */
+  content(): StoredObject
+  /** For `ImportPutOptions`. */
+  chunkSizes(): Promise<readonly number[]>
+  /** In order. None unless a multipart upload made the object. */
+  parts(): AsyncGenerator<SourcePart, void, void>
+}
+
+export interface SourceVersion {
+  readonly version: ReplicaVersion
+  /** Undefined for a delete marker. */
+  readonly object?: SourceObject | undefined
+}
+
 /** Writes to a paired bucket. Once a newer session is open or the role changed, every call gives FENCED. */
 export interface ImportSession {
   readonly pairing: Pairing
-  put(object: ImportedObject, body: Body, options?: ImportOptions): Promise<Imported>
-  /** For an object that a multipart upload made. It keeps the parts' boundaries. */
+  /** As in `SessionOptions`. */
+  readonly stranded?: boolean | undefined
+  put(object: ImportedObject, body: Body, options?: ImportPutOptions): Promise<Imported>
+  /** For an object that a multipart upload made. It keeps the parts' boundaries, and reads several parts at once. */
   putParts(object: ImportedObject, parts: AsyncIterable<ImportedPart>, options?: ImportOptions): Promise<Imported>
   putMarker(version: ReplicaVersion, options?: ImportOptions): Promise<Imported>
   /** Sets the tags and lock of the version with the same sequence, unless its own `updated` is as high. */
@@ -75,10 +104,7 @@ export interface Replica {
   /** Makes the bucket an ordinary one. With `id`, it leaves another pairing alone. */
   unpair(bucket: string, options?: CallLimits & { readonly id?: string | undefined }): Promise<void>
   /** Makes a replica the primary, and counts a failover. It changes nothing in a primary. */
-  promote(
-    bucket: string,
-    options: CallLimits & { readonly id: string; readonly forced: boolean },
-  ): Promise<Pairing>
+  promote(bucket: string, options: CallLimits & { readonly id: string; readonly forced: boolean }): Promise<Pairing>
   /**
    * Sets the role without a promotion, and raises `failovers` to the given number. CONDITION_FAILED if the bucket's
    * `failovers` is higher, so that a late call cannot undo a promotion. FENCED if it has seen a higher generation.
@@ -91,6 +117,11 @@ export interface Replica {
   open(bucket: string, options: SessionOptions): Promise<ImportSession>
   /** Undefined if the bucket has no such version or marker. */
   version(bucket: string, name: VersionName, options?: CallLimits): Promise<ReplicaVersion | undefined>
+  /**
+   * Opens a version for a copy; undefined if there is none. Its sequence, attributes and bytes belong together, even if a
+   * null version is replaced meanwhile. PERMISSION_DENIED if it has tags or a lock that the caller may not read.
+   */
+  read(bucket: string, name: VersionName, options?: CallLimits): Promise<SourceVersion | undefined>
   /** All versions and markers: keys in byte order, and the highest sequence of each key first. */
   versions(bucket: string, options?: ReplicaListOptions): AsyncGenerator<ReplicaVersion, void, void>
 }

@@ -107,6 +107,21 @@ describe('lifecycle rules', () => {
     expect((await world.machine.queries.bucket(bucket))?.objects).to.equal(1)
   })
 
+  it('propose nothing under the prefix of a replica, until it is promoted', async () => {
+    await Promise.all([put('in/a'), put('out')])
+    const id = commitId()
+    const terms = { id, side: 1, role: 'replica', prefix: 'in/', twoWay: false, peer: 'east/pets' } as const
+    await run({ kind: 'changePairing', bucket, change: { kind: 'pair', ...terms } })
+    await setRules({ expireDays: 1 })
+    await world.advance(2300)
+    const { index } = world.machine.applied()
+    await world.advance(2 * dayMs)
+    expect([await current(), world.machine.applied().index]).to.deep.equal([['in/a'], index])
+    await run({ kind: 'changePairing', bucket, change: { kind: 'promote', id, forced: false } })
+    await world.advance(dayMs)
+    expect(await current()).to.deep.equal([])
+  })
+
   it('hide a version behind a marker, then remove the version, then the marker', async () => {
     await configure({ versioning: 'Enabled' })
     await put('a')

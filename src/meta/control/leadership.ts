@@ -30,6 +30,7 @@ import { change, ReplicaVerifier } from './verify/replica-verifier.ts'
 import { Garbage } from './gc/garbage.ts'
 import { Gateways } from './gateways/gateways.ts'
 import { safeToDelete } from './gc/pending-deletion.ts'
+import { DiskStates } from './nodes/disk-states.ts'
 import type { HeartbeatFacts } from './nodes/heartbeat.ts'
 import { HealthControl } from './nodes/health-control.ts'
 import { latestIncidents } from './incidents/list.ts'
@@ -102,8 +103,7 @@ export class Leadership {
   readonly #postRepair: PostRepairVerification
   readonly #loss: LeaderLoss | undefined
   readonly #reclassifyAlarm: Alarm
-  /** Disks with a state change being proposed. */
-  readonly #diskStates = new Set<number>()
+  readonly #diskStates: DiskStates
   /** The last seen value of `deletesHeld`. */
   #held: boolean
   #incarnation: number
@@ -159,6 +159,7 @@ export class Leadership {
       copying: (disk, chunk) => this.repair.copying(disk, chunk),
       changed: (chunk) => this.repair.changed(chunk),
     })
+    this.#diskStates = new DiskStates(context, this.topology)
     this.#garbage = new Garbage(context)
     this.#lifecycle = new Lifecycle(context)
     this.#feedTrimmer = new FeedTrimmer(context)
@@ -271,7 +272,7 @@ export class Leadership {
     this.topology.heartbeat(session.node, facts.inflightBytes, facts.disks, facts)
     this.#addresses.heartbeat(session, facts.machine)
     for (const disk of facts.disks) {
-      this.#diskState(disk)
+      this.#diskStates.reported(disk)
       this.scrub.reported(disk.number, disk.scrub)
     }
     this.#recompare.heard(session, facts.disks)
@@ -514,27 +515,5 @@ export class Leadership {
     return session.disks.some(
       ({ number, generation }) => (this.topology.disks.get(number)?.record.generation ?? 0) > generation,
     )
-  }
-
-  #diskState(disk: HeartbeatFacts['disks'][number]): void {
-    const { number, generation, state } = disk
-    const record = this.topology.disks.get(number)?.record
-    if (record === undefined || record.generation !== generation || record.state === state) return
-    if (this.#diskStates.has(number)) return
-    this.#diskStates.add(number)
-    this.context.log.warn('disk state changed', {
-      disk: number,
-      node: record.node,
-      from: record.state,
-      to: state,
-      reason: disk.reason,
-    })
-    this.context.run('note the state of a disk', async () => {
-      try {
-        await this.context.propose({ kind: 'diskState', disk: number, generation, state })
-      } finally {
-        this.#diskStates.delete(number)
-      }
-    })
   }
 }

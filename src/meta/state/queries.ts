@@ -251,7 +251,6 @@ export function createQueries(current: () => KvReader): MetaQueries {
     ...scanQueries(current),
     ...uploads,
     ...createJobQueries(current),
-    bucketsWithFeed: () => bucketsWithFeed(current()),
     page: async (manifest, page) =>
       (await single.page(manifest, page)) ?? compositePage(uploads, single.page, manifest, page),
   }
@@ -263,6 +262,7 @@ type Single =
   | 'bucket'
   | 'lifecycleRules'
   | 'bucketsWithLifecycle'
+  | 'bucketsWithFeed'
   | 'object'
   | 'historyHead'
   | 'pairing'
@@ -300,6 +300,7 @@ function singleQueries(current: () => KvReader): Pick<MetaQueries, Single> {
       }
       return names
     },
+    bucketsWithFeed: () => bucketsWithFeed(current()),
     object: (bucketNumber, key) => one(keys.object(bucketNumber, key), objectRecord),
     historyHead: (bucketNumber, key) => one(keys.historyHead(bucketNumber, key), historyHead),
     pairing: async (bucketNumber) => (await one(pairingKey(bucketNumber), pairingRecord))?.pairing,
@@ -357,9 +358,7 @@ function diskEntryOf({ key, value }: KvEntry): DiskEntry {
   return { chunk: keyParts.diskChunk(key).chunk, record: decode(diskChunkRecord, value) }
 }
 
-function scanQueries(
-  current: () => KvReader,
-): Omit<MetaQueries, 'bucketsWithFeed' | Single | keyof JobQueries | keyof UploadQueries> {
+function scanQueries(current: () => KvReader): Omit<MetaQueries, Single | keyof JobQueries | keyof UploadQueries> {
   async function scan<T>(range: KvRange, take: (entry: KvEntry) => T): Promise<T[]> {
     const out: T[] = []
     for await (const entry of current().iterate(range)) out.push(take(entry))

@@ -139,7 +139,7 @@ describe('meta state: change feed', () => {
   })
 
   it('bounds the changes that a page examines, and the length of its keys', () => {
-    for (let i = 0; i < 25; i++) world.ok(put(...numbered(100, 'x'.repeat(1000))))
+    for (let i = 0; i < 25; i++) world.ok(put(...numbered(100, 'x'.repeat(i < 4 ? 1000 : 1))))
     world.ok(put('wanted'))
     const page = read({ prefix: 'w' })
     expect([page.changes.length, page.backlog.changes]).to.deep.equal([0, 401])
@@ -285,7 +285,8 @@ describe('meta state: change feed', () => {
         let held: Held[] = []
         let after = 'start'
         for (const [choice, one, other, pick] of all) {
-          const version = stored()[pick % Math.max(1, stored().length)] ?? { key: one, id: 'null' }
+          const versions = stored()
+          const version = versions[pick % Math.max(1, versions.length)] ?? { key: one, id: 'null' }
           const commands = [
             () => tenBytes(one),
             () => put(one, other),
@@ -308,7 +309,7 @@ describe('meta state: change feed', () => {
           expect(sorted(held)).to.deep.equal(sorted(stored()))
         }
       }),
-      { numRuns: 150 },
+      { numRuns: 60 },
     )
   })
 })

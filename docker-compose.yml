@@ -124,7 +124,7 @@ services:
   # There is no default key: docker compose exec m1 holdfast user add NAME --policy readwrite
   gateway:
     <<: *node
-    command: ["s3", "--listen", "0.0.0.0:7480", "--grpc-listen", "0.0.0.0:7481", "--drain", "10s"]
+    command: ["s3", "--id", "gateway", "--listen", "0.0.0.0:7480", "--grpc-listen", "0.0.0.0:7481", "--drain", "10s"]
     ports:
       - 127.0.0.1:7480:7480
       - 127.0.0.1:7481:7481

@@ -500,6 +500,26 @@ tests:
           - labels: 'ALERTS{alertname="HoldfastGatewayDown", alertstate="firing", job="holdfast", severity="critical"}'
             value: 1
 
+  - name: 'the leader loses one of two gateways, which is then forgotten'
+    interval: 1m
+    input_series:
+      - series: 'holdfast_raft_is_leader{job="holdfast",instance="m1"}'
+        values: '1+0x400'
+      - series: 'holdfast_gateway_up{job="holdfast",instance="m1",gateway="g1",address="http://a:7480",version="1.0.0"}'
+        values: '1+0x30'
+      - series: 'holdfast_gateway_up{job="holdfast",instance="m1",gateway="g2",address="http://b:7480",version="1.0.0"}'
+        values: '1+0x9 0+0x4 stale'
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 10m
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 11m
+        exp_samples:
+          - labels: 'ALERTS{alertname="HoldfastGatewayLost", alertstate="firing", job="holdfast", gateway="g2", severity="warning"}'
+            value: 1
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 16m
+
   - name: 'a gateway loses its cluster'
     interval: 1m
     input_series:

@@ -259,6 +259,17 @@ groups:
           description: 'Their clients fail unless a load balancer avoids them. /readyz of a running gateway gives the reason.'
           runbook: docs/operating/monitoring.md#failing-gateways
 
+      - alert: HoldfastGatewayLost
+        expr: |
+          max by (job, gateway) (holdfast_gateway_up) == 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The meta leader has had no heartbeat from S3 gateway {{ $labels.gateway }} for a minute'
+          description: 'Restart it. If it was replaced under another id, run "holdfast gateway forget".'
+          runbook: docs/operating/monitoring.md#failing-gateways
+
       - alert: HoldfastGatewayErrors
         expr: |
           sum by (job) (rate(holdfast_s3_requests_total{status=~"5..",status!="501"}[5m]))

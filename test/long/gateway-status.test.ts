@@ -64,7 +64,7 @@ describe('gateways in the status', function () {
 
   it('keeps a gateway through a leader change, and its clean stop is no incident', async () => {
     const before = (await status()).gateways
-    await store.admin.meta.transfer()
+    await cluster.kill(await cluster.leader())
     // The new leader closes this incident only after it has heard the other gateway.
     const witness = await start('witness')
     witness.child.kill('SIGKILL')

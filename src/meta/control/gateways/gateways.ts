@@ -74,12 +74,10 @@ export class Gateways {
     return [...this.#known.values()].map(({ record }) => record).sort((a, b) => (a.id < b.id ? -1 : 1))
   }
 
-  /** The gateways that are up and have sent a heartbeat after `wallMs`. */
-  heardAfter(wallMs: number): GatewayRecord[] {
-    const fromMs = this.#context.fromWallMs(wallMs)
-    return [...this.#known.values()]
-      .filter(({ record, heardMs }) => record.state === 'up' && heardMs !== undefined && heardMs >= fromMs)
-      .map(({ record }) => record)
+  /** The wall time of the gateway's last heartbeat in this term, or 0. */
+  heardMs(id: string): number {
+    const heardMs = this.#known.get(id)?.heardMs
+    return heardMs === undefined ? 0 : this.#context.toWallMs(heardMs)
   }
 
   /** Throws CONDITION_FAILED if a running gateway has the same id, or if the table is full. */

@@ -6,7 +6,7 @@
 import type { IncidentRecord } from '../../../core/meta/schema/records.ts'
 import type { Gateways } from '../gateways/gateways.ts'
 
-export type GatewayFacts = Pick<Gateways, 'list' | 'heardAfter'>
+export type GatewayFacts = Pick<Gateways, 'list' | 'heardMs'>
 
 interface GatewayNote {
   readonly decisions: readonly string[]
@@ -23,16 +23,20 @@ export function gatewayProgress(
   wallMs: number,
 ): GatewayNote | undefined {
   const known = gateways.list()
+  const up = known.filter(({ state }) => state === 'up').sort((a, b) => a.sinceMs - b.sinceMs)
   if (record.decidedMs === 0) {
-    const up = known.filter(({ state }) => state === 'up').length
-    return { decidedMs: wallMs, decisions: [`gateways that are up: ${up} of ${known.length}`] }
+    return { decidedMs: wallMs, decisions: [`gateways that are up: ${up.length} of ${known.length}`] }
   }
-  const serving = gateways.heardAfter(record.detectedMs)
-  const [first] = serving.toSorted((a, b) => a.sinceMs - b.sinceMs)
-  if (first === undefined) {
-    if (known.some(({ id }) => id === record.subject)) return undefined
+  // A gateway that was up all along shows that there was no outage. Until it is heard, it may have failed too.
+  const earlier = up.filter(({ sinceMs }) => sinceMs <= record.lastGoodMs)
+  const serving = (earlier.length > 0 ? earlier : up).find(({ id }) => gateways.heardMs(id) >= record.detectedMs)
+  if (serving === undefined) {
+    if (up.length > 0 || known.some(({ id }) => id === record.subject)) return undefined
     return { close: true, decisions: ['the gateway was forgotten before any gateway served again'] }
   }
-  const outageMs = Math.max(0, first.sinceMs - record.lastGoodMs)
-  return { verifiedMs: wallMs, outageMs, decisions: [`gateway ${first.id} confirmed that it serves`] }
+  return {
+    verifiedMs: Math.max(record.decidedMs, gateways.heardMs(serving.id)),
+    outageMs: Math.max(0, serving.sinceMs - record.lastGoodMs),
+    decisions: [`gateway ${serving.id} confirmed that it serves`],
+  }
 }

@@ -110,11 +110,15 @@ describe('controllers: gateways', () => {
     expect([await stored(), await incidents()]).to.deep.equal([['a up'], []])
   })
 
-  it('records a crash although the gateway was restarted at once', async () => {
+  it('records a crash although the gateway was restarted at once, and no outage while another one is up', async () => {
+    connect('b')
     connect('a').close()
+    await world.advance(200)
     connect('a', 2)
-    await run(3000)
-    expect([await stored(), (await incidents()).length]).to.deep.equal([['a up'], 1])
+    await run(3000, 'b')
+    expect(await stored()).to.deep.equal(['a up', 'b up'])
+    const found = (await incidents()).map(({ subject, outageMs, verifiedMs }) => [subject, outageMs, verifiedMs > 0])
+    expect(found).to.deep.equal([['a', 0, true]])
   })
 
   it('keeps its gateways through a leader change, and reports only one that stays away, once', async () => {

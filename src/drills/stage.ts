@@ -260,6 +260,8 @@ const decidedWords: Readonly<Record<IncidentKind, string>> = {
   zone: 'first repair started',
   corruption: 'first repair started',
   'meta-leader': 'another meta node was elected',
+  replication: 'the rule works again',
+  webhook: 'the webhook works again',
   cluster: 'first repair started',
   gateway: 'the remaining gateways were counted',
 }

@@ -264,6 +264,43 @@ export const healthCodes = {
     undo: 'Nothing to undo: a forgotten gateway is listed again when it starts.',
     page: 'monitoring.md#failing-gateways',
   },
+  REPLICATION_BROKEN: {
+    meaning:
+      'A replication rule or webhook delivers nothing. `broken`: a call fails, and the replicator keeps trying. `held`: it waits for an operator. Its changes wait in the change feed.',
+    check:
+      'The message gives the cause. Check that the replicator reaches the destination, and that its key is valid there.',
+    act: 'Repair the link, the destination or the key. For a held rule, do what the message says.',
+    verify: '`holdfast status` shows it as `following`, and its lag falls.',
+    undo: 'Nothing to undo.',
+    page: 'monitoring.md#replication-and-webhooks',
+  },
+  REPLICATOR_MISSING: {
+    meaning: 'No replicator runs a replication rule or webhook. Its changes wait in the change feed.',
+    check: 'Check whether a replicator is running, and read the end of its log.',
+    act: 'Start `holdfast replicator` with the addresses of this cluster.',
+    verify: '`holdfast status` no longer shows it as `waiting`.',
+    undo: 'Nothing to undo.',
+    page: 'monitoring.md#replication-and-webhooks',
+  },
+  REPLICATION_PARKED: {
+    meaning:
+      'Some changes cannot be delivered, for example because of a quota, a permission or a lost chunk. Other keys are not held up.',
+    check: '`holdfast replication status` lists each change with its reason.',
+    act: 'Remove the cause. The replicator tries parked changes again by itself.',
+    verify: '`holdfast status` shows 0 parked changes.',
+    undo: 'Nothing to undo.',
+    page: 'monitoring.md#replication-and-webhooks',
+  },
+  REPLICATION_LAG: {
+    meaning:
+      'A replication rule or webhook works, but is more than 5 minutes behind. The loss of this site would lose those changes.',
+    check:
+      '`holdfast status --watch` shows whether the lag falls. Check the rate limit of the rule, the link and the load of the destination.',
+    act: 'If the lag keeps growing, raise the rate limit or the bandwidth, or write less.',
+    verify: 'The code clears.',
+    undo: 'Nothing to undo.',
+    page: 'monitoring.md#replication-and-webhooks',
+  },
   DELETES_HELD: {
     meaning:
       'The metadata may be older than the disks: it was recovered or restored, or a disk holds a chunk id that it never allocated. Chunk deletion is suspended until an operator resumes it.',

@@ -112,6 +112,13 @@ export const metricTable = {
   holdfast_gateway_state_timestamp_seconds: gauge('leader', 'When the gateway last went up or down.', 'gateway'),
   holdfast_gateway_up: gauge('leader', '1 while the gateway sends heartbeats.', 'gateway', 'address', 'version'),
 
+  // Replication rules and webhooks.
+  holdfast_replication_lag_bytes: gauge('leader', 'Bytes of the changes that are not delivered.', 'kind', 'name'),
+  holdfast_replication_lag_objects: gauge('leader', 'Changes that are not delivered.', 'kind', 'name'),
+  holdfast_replication_lag_seconds: gauge('leader', 'Age of the oldest undelivered change (RPO).', 'kind', 'name'),
+  holdfast_replication_parked_changes: gauge('leader', 'Changes that cannot be delivered.', 'kind', 'name'),
+  holdfast_replication_state: gauge('leader', '1 for the state of the rule or webhook.', 'kind', 'name', 'state'),
+
   // Incidents.
   holdfast_incident_detect_seconds: timeline('leader', 'Time from last seen healthy to detection (T0 to T1).', 'kind'),
   holdfast_incident_recover_seconds: timeline(

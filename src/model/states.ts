@@ -67,10 +67,24 @@ export type RepairHold = (typeof repairHolds)[number]
 /**
  * The failed component (docs/operating/monitoring.md#incidents). `cluster`: most meta nodes stopped at once, as in a power cut.
  * `zone`: all nodes of a zone. `disk`: one disk of a running node. `corruption`: corrupt replicas on one disk.
- * `gateway`: an S3 gateway.
+ * `gateway`: an S3 gateway. `replication`, `webhook`: a job that delivers nothing.
  */
-export const incidentKinds = ['node', 'disk', 'zone', 'meta-leader', 'corruption', 'cluster', 'gateway'] as const
+export const incidentKinds = [
+  'node',
+  'disk',
+  'zone',
+  'meta-leader',
+  'corruption',
+  'cluster',
+  'gateway',
+  'replication',
+  'webhook',
+] as const
 export type IncidentKind = (typeof incidentKinds)[number]
+
+export function isOfJob(kind: IncidentKind): boolean {
+  return kind === 'replication' || kind === 'webhook'
+}
 
 /** The service metrics that are compared before and after an incident. */
 export const serviceFigures = ['response-time', 'throughput', 'error-rate', 'cpu'] as const

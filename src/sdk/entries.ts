@@ -35,6 +35,7 @@ import type {
 } from './api/admin-types.ts'
 import { gatewayOf } from './admin/gateways.ts'
 import { incidentOf } from './admin/incidents.ts'
+import { lagOf, pairedBucketOf } from './admin/job-entries.ts'
 import type { BucketEntry, ChunkEntry, ChunkExplained, ObjectEntry } from './api/types.ts'
 
 const metaRoles = ['leader', 'follower', 'learner', 'witness'] as const
@@ -262,6 +263,8 @@ export function statusOf(reply: holdfast.v1.StatusReply): ClusterStatus {
     })),
     scrub: reply.scrub === null || reply.scrub === undefined ? null : scrubSummaryOf(reply.scrub),
     gateways: reply.gateways.map(gatewayOf),
+    replication: reply.replication.map(lagOf),
+    pairedBuckets: reply.pairedBuckets.map(pairedBucketOf),
     incidents: reply.incidents.map(incidentOf),
     service: reply.service === null || reply.service === undefined ? null : serviceOf(reply.service),
   }

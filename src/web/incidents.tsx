@@ -18,6 +18,8 @@ export interface Step {
 const withoutRepair: Partial<Record<Incident['kind'], readonly [string, string]>> = {
   'meta-leader': ['new leader elected', 'writes resumed'],
   gateway: ['remaining gateways counted', 'a gateway serves'],
+  replication: ['delivery resumed', 'caught up'],
+  webhook: ['delivery resumed', 'caught up'],
 }
 
 function stepsOf(incident: Incident): readonly Step[] {
@@ -69,6 +71,8 @@ const kinds: Readonly<Record<Incident['kind'], string>> = {
   corruption: 'corrupt chunks on',
   cluster: 'cluster',
   gateway: 'gateway',
+  replication: 'replication rule',
+  webhook: 'webhook',
 }
 
 function titleOf({ kind, subject }: Incident): string {

@@ -9,6 +9,7 @@ import { Gateways } from './gateways.tsx'
 import { IncidentTable } from './incidents.tsx'
 import type { Live } from './live.ts'
 import { ClusterMap, MetaNodes } from './map.tsx'
+import { Replication } from './replication/panel.tsx'
 import { linkTo } from './route.ts'
 import { Panel, StatusIcon, showCount, showSpan, type Tone } from './labels.tsx'
 
@@ -264,6 +265,7 @@ export function Overview({ live }: { readonly live: Live }): VNode {
           <Charts points={points} marks={marks} />
           <ClusterMap status={status} space={state.space} />
           {status.gateways.length > 0 && <Gateways gateways={status.gateways} nowMs={nowMs} />}
+          <Replication status={status} />
           {status.incidents.length > 0 && (
             <Panel title="Incidents" note={<a href={linkTo('incidents')}>view all</a>} wide>
               <IncidentTable incidents={status.incidents} nowMs={nowMs} />

@@ -69,6 +69,8 @@ export const layers: Readonly<Record<string, Layer>> = {
       'console/protocol.ts',
       'cli/format.ts',
       'cli/bucket-settings.ts',
+      'cli/replication/lag-tables.ts',
+      'sdk/api/replication/job-types.ts',
       'sdk/api/types.ts',
       'sdk/api/bucket-types.ts',
       'sdk/api/access-types.ts',

@@ -3,6 +3,7 @@
 import type { Command } from 'commander'
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
+import { isOfJob } from '../../model/states.ts'
 import type { Incident, IncidentsPage, IncidentSummary, ServiceCheck } from '../../sdk/api/incident-types.ts'
 import { type CommonOptions, parseTime, runWithStore, type Surroundings, withCommon } from '../context.ts'
 import { examples, plural, showBytes, showSeconds, showTime, table } from '../format.ts'
@@ -88,10 +89,15 @@ export function showIncident(incident: Incident): string {
     ['T2', at(incident.decidedMs), 'the remaining gateways were counted'],
     ['T3', at(incident.verifiedMs), 'a gateway confirmed that it serves'],
   ]
+  const delivery = [
+    ['T2', at(incident.decidedMs), 'delivery resumed'],
+    ['T3', at(incident.verifiedMs), 'caught up'],
+  ]
+  const steps = kind === 'meta-leader' ? election : kind === 'gateway' ? failover : isOfJob(kind) ? delivery : repairs
   const times = [
     ['T0', new Date(incident.lastGoodMs).toISOString().slice(0, 23).replace('T', ' '), 'last seen healthy (UTC)'],
     ['T1', at(incident.detectedMs), 'detected'],
-    ...(kind === 'meta-leader' ? election : kind === 'gateway' ? failover : repairs),
+    ...steps,
     [
       'T4',
       incident.steadyMs === null && !open ? 'not measured' : at(incident.steadyMs),
@@ -108,7 +114,7 @@ export function showIncident(incident: Incident): string {
     ['lost', `${plural(chunksLost, 'chunk')}${chunksLost > 0 ? ' without a replica' : ''}`],
   ]
   const facts = [
-    ...(kind === 'meta-leader' || kind === 'gateway' ? [] : ofChunks),
+    ...(steps === repairs ? ofChunks : []),
     ['outage', incident.outageMs === 0 ? 'none' : showSpan(incident.outageMs)],
   ]
   const parts = [`incident ${id}: ${kind} ${subject}, ${open ? 'open' : 'closed'}: ${cause}`, '', table([], times)]

@@ -15,6 +15,7 @@ import {
   withCommon,
 } from '../context.ts'
 import { plural, showBytes, showTime, table } from '../format.ts'
+import { showJobLags, showPairedBuckets } from '../replication/lag-tables.ts'
 import { showGateways } from './gateways.ts'
 import { showIncidents } from './incidents.ts'
 import { describeLeaderless } from './leaderless.ts'
@@ -78,6 +79,8 @@ function withoutLeader(survey: MetaSurvey, waitedMs: number): ClusterStatus {
     corruptions: [],
     scrub: null,
     gateways: [],
+    replication: [],
+    pairedBuckets: [],
     incidents: [],
     service: null,
   }
@@ -159,6 +162,8 @@ export function showStatus(status: ClusterStatus): string {
   parts.push('', showMeta(status.meta))
   parts.push('', status.nodes.length === 0 ? 'no storage node has registered' : showNodes(status.nodes))
   if (status.gateways.length > 0) parts.push('', showGateways(status.gateways))
+  if (status.replication.length > 0) parts.push('', showJobLags(status.replication))
+  if (status.pairedBuckets.length > 0) parts.push('', showPairedBuckets(status.pairedBuckets))
   if (status.incidents.length > 0) {
     parts.push('', showIncidents(status.incidents), '"holdfast incident show ID" shows the details')
   }

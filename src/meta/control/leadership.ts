@@ -38,7 +38,7 @@ import { Incidents } from './incidents/incidents.ts'
 import { Leases } from './gc/leases.ts'
 import { FeedTrimmer } from '../feed/trimmer.ts'
 import { FeedWaiters } from '../feed/waiters.ts'
-import { JobControl } from '../jobs/control.ts'
+import { JobControl, type JobsStatus } from '../jobs/control.ts'
 import { Lifecycle } from './lifecycle/lifecycle.ts'
 import { Modes } from './nodes/modes.ts'
 import { Reconcile } from './reconcile/reconcile.ts'
@@ -62,7 +62,8 @@ const reclassifyMs = 1000
 /** Once the repair queue is less full than this, disks whose chunks did not fit are scanned again. */
 const rescanFill = 0.5
 
-type LeaderStatus = ControlStatus & Pick<holdfast.v1.StatusReply.$Properties, 'incidents' | 'service'>
+type LeaderStatus = ControlStatus &
+  Pick<holdfast.v1.StatusReply.$Properties, 'incidents' | 'service'> & { jobs: JobsStatus }
 
 /** Call handlers use the public controllers directly. */
 export class Leadership {
@@ -164,7 +165,7 @@ export class Leadership {
     this.#lifecycle = new Lifecycle(context)
     this.#feedTrimmer = new FeedTrimmer(context)
     this.feedWaiters = new FeedWaiters(context.env.clock)
-    this.jobs = new JobControl(context)
+    this.jobs = new JobControl(context, (failure) => this.incidents.jobFailed(failure))
     this.#discards = new Discards(context, this.repair)
     this.#modes = new Modes(context, this.topology, hasNoTarget)
     this.#scan = this.#makeScan()
@@ -175,6 +176,7 @@ export class Leadership {
       topology: this.topology,
       traffic: this.#traffic,
       gateways: this.gateways,
+      jobs: this.jobs.watch,
       absence: (node) => this.health.absence(node),
       scanned: () => this.#scanned,
       missed: () => this.repair.missed,
@@ -224,6 +226,7 @@ export class Leadership {
       ...repairSamples(this.repair, this.trim.size, totals),
       ...this.incidents.samples(),
       ...this.gateways.samples(),
+      ...this.jobs.samples(),
     ]
   }
 
@@ -401,7 +404,8 @@ export class Leadership {
     const { context, topology, health, incidents, repair, scrub, sessions, trim } = this
     const sources = { topology, health, incidents, repair, scrub, sessions, trim, scanned: () => this.#scanned }
     const status = await controlStatus(context, sources)
-    return { ...status, incidents: await latestIncidents(context), service: this.#traffic.status() }
+    const jobs = await this.jobs.status()
+    return { ...status, jobs, incidents: await latestIncidents(context), service: this.#traffic.status() }
   }
 
   #makeScan(): DiskScan {

@@ -32,6 +32,7 @@ import type { Caller } from '../rpc/callers.ts'
 import type { HandlerDeps, MetaCalls, Ticket } from '../rpc/deps.ts'
 import { requireVersion } from '../rpc/proposals.ts'
 import { finish, proposeTo, requireLeader, unexpected, withLeader } from '../rpc/propose.ts'
+import { lagEntry } from './report.ts'
 import { decryptSecret, encryptSecret, type SecretEnv, unreadableSecret } from './secrets.ts'
 
 type JobDeps = HandlerDeps & { readonly env: SecretEnv }
@@ -85,8 +86,7 @@ export function createJobCalls(deps: JobDeps) {
     },
     jobLags: async (_request, _ticket, caller) => {
       await beforeRead(deps, caller)
-      const lags = deps.control.leader().jobs.lags()
-      return { lags: lags.map((lag) => ({ ...lag, directions: [...lag.directions] })) }
+      return { lags: deps.control.leader().jobs.lags().map(lagEntry) }
     },
     listJobNotes: async (request, _ticket, caller) => {
       const [name, kind] = [checkedJobName(request.job), checkedNoteKind(request.kind)]

@@ -1,5 +1,5 @@
 /**
- * The leader's part of jobs: it answers long polls, removes dropped notes and computes the lag. It sets no timer in a
+ * The leader's part of jobs: it answers long polls, removes dropped notes and reports the lag. It sets no timer in a
  * cluster without jobs, other than the end of a long poll.
  */
 
@@ -7,10 +7,16 @@ import type { FeedBacklog } from '../../core/meta/feed/read.ts'
 import { lagOf } from '../../core/meta/jobs/lag.ts'
 import { holderOf, readJob, readJobTable, type StoredJob } from '../../core/meta/jobs/read.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
-import type { JobLag } from '../../model/replication/jobs.ts'
+import type { HealthFinding } from '../../model/health-codes.ts'
+import { s3Version } from '../../model/objects/attributes.ts'
+import type { JobLag, PairedBucket } from '../../model/replication/jobs.ts'
+import type { Sample } from '../../ports/metrics.ts'
 import { type LeaderContext, Worker } from '../control/runtime/leader-context.ts'
 import type { Caller } from '../rpc/callers.ts'
+import { PairedBuckets } from './paired-buckets.ts'
+import { jobFindings, jobSamples } from './report.ts'
 import { decryptSecret, unreadableSecret } from './secrets.ts'
+import { type JobFailure, JobWatch, type WatchedJob } from './watch.ts'
 
 /** Long polls hold places of the node's limit on calls in flight. */
 const waitersMax = 256
@@ -18,14 +24,24 @@ const sweptNotesMax = 512
 /** Leaves room in the log for clients. */
 const sweepPauseMs = 20
 
+export interface JobsStatus {
+  readonly lags: readonly JobLag[]
+  readonly codes: readonly HealthFinding[]
+  readonly pairedBuckets: PairedBucket[]
+}
+
 export class JobControl {
+  readonly watch: JobWatch
+  readonly #paired: PairedBuckets
   readonly #context: LeaderContext
   readonly #sweeper: Worker
   readonly #waiters = new Set<() => void>()
   #isClosed = false
 
-  constructor(context: LeaderContext) {
+  constructor(context: LeaderContext, failed: (failure: JobFailure) => void) {
     this.#context = context
+    this.watch = new JobWatch(context, () => this.#jobs(), failed)
+    this.#paired = new PairedBuckets(context)
     this.#sweeper = new Worker(context, 'remove the notes of jobs', () => this.#sweep())
   }
 
@@ -33,6 +49,7 @@ export class JobControl {
   changed(): void {
     for (const wake of this.#waiters) wake()
     this.#sweeper.kick()
+    this.watch.poll()
   }
 
   /** Ends all long polls, because this node steps down or stops. Their clients ask again and find the new leader. */
@@ -65,10 +82,28 @@ export class JobControl {
 
   /** In the order of their creation. */
   lags(): JobLag[] {
+    return this.#jobs().map(({ lag }) => lag)
+  }
+
+  samples(): Sample[] {
+    return jobSamples(this.lags())
+  }
+
+  async status(): Promise<JobsStatus> {
+    if (this.#context.version < s3Version) return { lags: [], codes: [], pairedBuckets: [] }
+    const ruled = this.lags().flatMap(({ kind, bucket }) => (kind === 'replication' ? [bucket] : []))
+    const pairedBuckets = await this.#paired.list(new Set(ruled))
+    const jobs = this.#jobs()
+    const lags = jobs.map(({ lag }) => lag)
+    const overdue = jobs.flatMap(({ number, lag }) => (this.watch.isOverdue(number) ? [lag] : []))
+    return { lags, codes: jobFindings(lags, new Set(overdue)), pairedBuckets }
+  }
+
+  #jobs(): WatchedJob[] {
     const { records } = this.#context.points
     return readJobTable(records).jobs.flatMap(({ number }) => {
       const job = readJob(records, number)
-      return job === undefined ? [] : [this.#lagOf(job)]
+      return job === undefined ? [] : [{ number, lag: this.#lagOf(job), renewedMs: job.lease.renewedMs }]
     })
   }
 

@@ -3,6 +3,8 @@
  * They need cluster version 3. The lists of names are stored by position, so names may only be appended.
  */
 
+import type { BucketRole } from './pairing.ts'
+
 export const jobKinds = ['replication', 'webhook'] as const
 export type JobKind = (typeof jobKinds)[number]
 
@@ -73,7 +75,9 @@ export interface Job extends JobName {
   readonly state: string
   readonly flows: readonly FlowProgress[]
   /** `dropped` counts the notes that did not fit. */
-  readonly notes: Readonly<Record<NoteKind, { readonly count: number; readonly bytes: number; readonly dropped: number }>>
+  readonly notes: Readonly<
+    Record<NoteKind, { readonly count: number; readonly bytes: number; readonly dropped: number }>
+  >
   /** Undefined while no lease is in force. */
   readonly holder?: string | undefined
 }
@@ -94,6 +98,16 @@ export interface JobLag extends JobName {
   readonly conflicts: number
   readonly stranded: number
   readonly error: string
+}
+
+/** A bucket that is paired with one of another cluster, and has no replication rule in this one. */
+export interface PairedBucket {
+  readonly bucket: string
+  readonly role: BucketRole
+  readonly peer: string
+  readonly twoWay: boolean
+  /** The time since the bucket was last known to be complete. Null before the first copy ends, and for a one-way primary. */
+  readonly lagSeconds: number | null
 }
 
 export const jobLimits = {

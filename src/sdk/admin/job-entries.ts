@@ -1,7 +1,15 @@
 /** Converts the messages about jobs to the SDK's types. */
 
 import type { holdfast } from '../../wire/messages.ts'
-import type { FlowProgress, Job, JobKind, JobLag, JobNote, NoteKind } from '../api/replication/job-types.ts'
+import type {
+  FlowProgress,
+  Job,
+  JobKind,
+  JobLag,
+  JobNote,
+  NoteKind,
+  PairedBucket,
+} from '../api/replication/job-types.ts'
 
 function flowOf(flow: holdfast.v1.JobFlow.$Properties): FlowProgress {
   return {
@@ -66,5 +74,15 @@ export function lagOf(lag: holdfast.v1.JobLag.$Properties): JobLag {
     conflicts: lag.conflicts ?? 0,
     stranded: lag.stranded ?? 0,
     error: lag.error ?? '',
+  }
+}
+
+export function pairedBucketOf(paired: holdfast.v1.PairedBucketStatus.$Properties): PairedBucket {
+  return {
+    bucket: paired.bucket ?? '',
+    role: paired.role as PairedBucket['role'],
+    peer: paired.peer ?? '',
+    twoWay: paired.twoWay ?? false,
+    lagSeconds: paired.lagSeconds ?? null,
   }
 }

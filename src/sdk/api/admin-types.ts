@@ -3,7 +3,7 @@
 import type { BalanceAdmin, Fsck, FsckOptions, NodesAdmin } from './maintenance-types.ts'
 import type { GatewaysAdmin, GatewayStatus } from './gateway-types.ts'
 import type { Incident, IncidentsAdmin } from './incident-types.ts'
-import type { JobsAdmin } from './replication/job-types.ts'
+import type { JobLag, JobsAdmin, PairedBucket } from './replication/job-types.ts'
 import type { CallLimits } from './call-limits.ts'
 import type { ScrubStatus } from '../../model/scrub.ts'
 import type { DiskState, Health, Mode, RepairClass, RepairHold, RepairPreset } from '../../model/states.ts'
@@ -157,6 +157,10 @@ export interface ClusterStatus {
   readonly scrub: ScrubSummary | null
   /** The S3 gateways, sorted by id. */
   readonly gateways: readonly GatewayStatus[]
+  /** The lag of each replication rule and webhook. */
+  readonly replication: readonly JobLag[]
+  /** Paired buckets whose rule is in the other cluster, sorted by name. At most 256. */
+  readonly pairedBuckets: readonly PairedBucket[]
   /** Open and recently closed incidents, newest first, without their decisions. */
   readonly incidents: readonly Incident[]
   /** Null when there is no leader, or it runs an older version. */

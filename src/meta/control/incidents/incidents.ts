@@ -19,10 +19,11 @@ import type {
 } from '../../../core/meta/schema/records.ts'
 import type { DiskNumber, NodeId } from '../../../model/ids.ts'
 import type { Sample } from '../../../ports/metrics.ts'
-import { type IncidentKind, incidentKinds, type RepairClass } from '../../../model/states.ts'
+import { type IncidentKind, incidentKinds, isOfJob, type RepairClass } from '../../../model/states.ts'
 import { beforeMs } from './client-traffic.ts'
 import type { Absence } from '../nodes/health-control.ts'
 import type { LeaderLoss } from '../../common/types.ts'
+import type { JobFailure } from '../../jobs/watch.ts'
 import { IncidentProgress, type Note, type ProgressParts } from './progress.ts'
 import { Alarm, Worker, type LeaderContext } from '../runtime/leader-context.ts'
 import type { DiskView, NodeView } from '../nodes/views.ts'
@@ -42,8 +43,9 @@ const startingMs = 30_000
 const pageEntries = 4096
 /** The failure of a single-node zone is a node incident. */
 const zoneNodesMin = 2
-/** Leaves most of the open incidents to failures that endanger data. */
+/** These leave half of the open incidents to failures that endanger data. */
 const gatewaysOpenMax = 16
+const jobsOpenMax = 16
 
 export class Incidents {
   readonly #context: LeaderContext
@@ -87,6 +89,8 @@ export class Incidents {
       corruption: timesOf('corruption'),
       cluster: timesOf('cluster'),
       gateway: timesOf('gateway'),
+      replication: timesOf('replication'),
+      webhook: timesOf('webhook'),
     }
   }
 
@@ -173,6 +177,13 @@ export class Incidents {
     if (open.length >= gatewaysOpenMax) return
     const [lastGoodMs, detectedMs] = [this.#context.fromWallMs(lastSeenMs), this.#context.fromWallMs(sinceMs)]
     this.#opens('gateway', id, [], { lastGoodMs, detectedMs, reason }, 'marked down: its requests in progress are lost')
+  }
+
+  jobFailed({ kind, name, lastGoodMs, reason }: JobFailure): void {
+    const open = [...this.#open.values(), ...this.#opening.values()].filter((one) => isOfJob(one.kind))
+    if (!this.#loaded || open.length >= jobsOpenMax || this.#opening.has(`${kind} ${name}`)) return
+    const went = { lastGoodMs: this.#context.fromWallMs(lastGoodMs), detectedMs: this.#context.nowMs(), reason }
+    this.#opens(kind, name, [], went, 'its changes wait in the change feed')
   }
 
   corrupt(disk: DiskNumber, finding: string): void {

@@ -9,6 +9,8 @@
 import { lastSlowMs, serviceLevel, tolerancesDefault } from '../../../core/health/service.ts'
 import type { IncidentRecord } from '../../../core/meta/schema/records.ts'
 import type { DiskNumber } from '../../../model/ids.ts'
+import { isOfJob } from '../../../model/states.ts'
+import type { JobWatch } from '../../jobs/watch.ts'
 import { beforeMs, type ClientTraffic } from './client-traffic.ts'
 import { type GatewayFacts, gatewayProgress } from './gateway-progress.ts'
 import { openOf } from '../verify/findings.ts'
@@ -19,6 +21,7 @@ export interface ProgressParts {
   readonly topology: Topology
   readonly traffic: Pick<ClientTraffic, 'meter' | 'noted'>
   readonly gateways: GatewayFacts
+  readonly jobs: Pick<JobWatch, 'progress'>
   /** True when the disk's node is attached. */
   attached(disk: DiskNumber): boolean
   /** True when all under-replicated chunks are known. */
@@ -89,6 +92,7 @@ export class IncidentProgress {
 
   /** The next update to the incident, if any. */
   async next(id: number, record: IncidentRecord): Promise<Note | undefined> {
+    if (isOfJob(record.kind)) return this.#parts.jobs.progress(record)
     const isDone = record.verifiedMs > 0 && !this.#again.has(id)
     return isDone ? this.#afterwards(record) : await this.#repaired(id, record)
   }

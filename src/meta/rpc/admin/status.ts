@@ -4,6 +4,8 @@ import type { HealthCodeName, HealthFinding } from '../../../model/health-codes.
 import { newestVersion } from '../../../model/version.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import type { Leadership } from '../../control/leadership.ts'
+import type { JobsStatus } from '../../jobs/control.ts'
+import { lagEntry } from '../../jobs/report.ts'
 import type { MetaMachine } from '../../state/machine.ts'
 import { quorumLacksSpace } from '../../raft/free-space.ts'
 import type { ClusterSecurity } from '../../security/cluster-security.ts'
@@ -36,7 +38,10 @@ const verdicts = ['healthy', 'degraded', 'at-risk', 'data-lost'] as const
 /** Codes that are reported but do not degrade the verdict. */
 const notices: ReadonlySet<string> = new Set<HealthCodeName>(['VERSION_BEHIND', 'META_LEARNER', 'CERT_EXPIRING'])
 
-export function composeStatus(sources: StatusSources, control: ControlPart): holdfast.v1.StatusReply.$Properties {
+export function composeStatus(
+  sources: StatusSources,
+  { jobs, ...control }: ControlPart & { readonly jobs?: JobsStatus },
+): holdfast.v1.StatusReply.$Properties {
   const raft = sources.replicator.status()
   const applied = sources.machine.applied()
   const cluster = sources.machine.cluster()
@@ -45,6 +50,7 @@ export function composeStatus(sources: StatusSources, control: ControlPart): hol
     ...metaCodes(raft, cluster?.version ?? 1),
     ...clusterCodes(sources, raft),
     ...(gateways?.findings() ?? []),
+    ...(jobs?.codes ?? []),
   ]
   const security = sources.security?.findings() ?? { codes: [], notices: [] }
   const codes = [...meta, ...(control.codes ?? []), ...security.codes]
@@ -58,6 +64,8 @@ export function composeStatus(sources: StatusSources, control: ControlPart): hol
     notices: [...(control.notices ?? []), ...security.notices],
     meta: membersStatus(raft),
     gateways: gateways?.list() ?? [],
+    replication: jobs?.lags.map(lagEntry) ?? [],
+    pairedBuckets: jobs?.pairedBuckets ?? [],
     clusterId: cluster?.clusterId ?? '',
     clusterVersion: cluster?.version ?? 0,
     objects: applied.objects,

@@ -1,6 +1,12 @@
 /** The settings of a bucket in words, for the CLI and the console's page. */
 
-import type { BucketDetails, LifecycleRule, ObjectLockConfig, SettingName } from '../sdk/api/bucket-types.ts'
+import type {
+  BucketDetails,
+  LifecycleRule,
+  NotificationRule,
+  ObjectLockConfig,
+  SettingName,
+} from '../sdk/api/bucket-types.ts'
 import type { FeedConfig } from '../sdk/api/replication/change-types.ts'
 import { plural, showBytes, showSeconds, showTime } from './format.ts'
 
@@ -37,6 +43,11 @@ function describeFeed({ maxAgeMs, maxChanges }: FeedConfig): string {
   return `on, keeps at most ${plural(maxChanges, 'change')} for ${age}`
 }
 
+function describeNotification({ id, arn, events, prefix, suffix }: NotificationRule): string {
+  const scope = [prefix && `prefix ${prefix}`, suffix && `suffix ${suffix}`].filter(Boolean).join(', ') || 'all objects'
+  return `${id}: ${scope}: ${events.join(', ')} to ${arn}`
+}
+
 /** Pairs of a name and a text. The texts hold users' input. */
 export function describeSettings({ owner, config, hidden = [] }: BucketDetails): [string, string][] {
   const fact = (label: string, name: SettingName, text: string): [string, string] => [
@@ -55,5 +66,6 @@ export function describeSettings({ owner, config, hidden = [] }: BucketDetails):
     ...(config.lifecycle?.map(describeRule) ?? ['none']).map((text) => fact('lifecycle', 'lifecycle', text)),
     fact('policy', 'policy', config.policy === undefined ? 'none' : 'set'),
     fact('change feed', 'feed', config.feed === undefined ? 'off' : describeFeed(config.feed)),
+    ...(config.notifications ?? []).map((rule) => fact('notification', 'notifications', describeNotification(rule))),
   ]
 }

@@ -11,6 +11,8 @@ export type Environment = Readonly<Record<string, string | undefined>>
 const prefix = 'HOLDFAST_'
 /** The URL of the S3 gateway, for presigned links. */
 export const s3EndpointVariable = 'HOLDFAST_S3_ENDPOINT'
+/** The signing secret for `holdfast webhook add`. */
+export const webhookSecretVariable = 'HOLDFAST_WEBHOOK_SECRET'
 /** Variables that are not node options. */
 const otherVariables = [
   'HOLDFAST_LANE',
@@ -20,6 +22,7 @@ const otherVariables = [
   secretKeyVariable,
   masterKeyVariable,
   s3EndpointVariable,
+  webhookSecretVariable,
 ]
 /** The tests and benchmarks read these, and the processes that they start inherit them. */
 const developerVariables = ['HOLDFAST_SEED', 'HOLDFAST_BENCH_DIR']

@@ -9,7 +9,7 @@
 import { latencyBounds, timelineBounds } from '../base/histogram.ts'
 
 /** The nodes that export a metric. */
-type Source = 'all' | 'meta' | 'leader' | 'storage' | 'gateway'
+type Source = 'all' | 'meta' | 'leader' | 'storage' | 'gateway' | 'replicator'
 type Kind = 'counter' | 'gauge' | 'histogram'
 
 export interface MetricRow<K extends Kind = Kind> {
@@ -196,6 +196,16 @@ export const metricTable = {
   holdfast_s3_request_seconds: latency('gateway', 'Time from the headers to the end of the answer.', 'operation'),
   holdfast_s3_requests_total: counter('gateway', 'Requests by operation and HTTP status.', 'operation', 'status'),
   holdfast_s3_sent_bytes_total: counter('gateway', 'Bytes of response bodies.'),
+
+  // The replicator.
+  holdfast_replicator_failed_runs_total: counter('replicator', 'Runs of a job that ended with an error.', 'kind'),
+  holdfast_replicator_jobs: gauge('replicator', 'Replication rules and webhooks whose lease this replicator holds.'),
+  holdfast_replicator_ready: gauge('replicator', '1 while the replicator reaches the cluster, also as a standby.'),
+  holdfast_webhook_gaps_total: counter(
+    'replicator',
+    'Times that changes left a feed before a webhook got their events.',
+  ),
+  holdfast_webhook_requests_total: counter('replicator', 'Requests to webhooks: accepted or failed.', 'result'),
 } as const
 
 export type MetricName = keyof typeof metricTable

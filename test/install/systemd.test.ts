@@ -16,7 +16,7 @@ const linesOf = (unit: string): string[] => readFileSync(join(folder, unit), 'ut
 
 describe('systemd units', () => {
   it('wait for the network and restart after a delay, without a limit', () => {
-    expect(units).to.have.length(5)
+    expect(units).to.have.length(6)
     for (const unit of units) {
       const lines = linesOf(unit)
       const wanted = ['Wants=network-online.target', 'Restart=always', 'RestartSec=2', 'StartLimitIntervalSec=0']

@@ -17,7 +17,8 @@ const httpOf = (listen: string): string => listen.replace(/\d+$/, (port) => Stri
 describe('metrics of real nodes', () => {
   let cluster: TestCluster
   let gateway: Running | undefined
-  /** Listen addresses of the nodes and the gateway. */
+  let replicator: Running | undefined
+  /** Listen addresses of the nodes and the gateway. The replicator's is chosen to fit `httpOf`. */
   let listens: string[]
 
   before(async () => {
@@ -28,11 +29,14 @@ describe('metrics of real nodes', () => {
     const s3 = `127.0.0.1:${await freePort()}`
     gateway = spawnCli(['s3', '--meta', cluster.meta.join(','), '--listen', s3])
     await until('the gateway refuses a request', async () => (await fetch(`http://${s3}/bucket/key`)).status === 403)
-    listens = [...cluster.nodes.map(({ listen }) => listen), s3]
+    const other = `127.0.0.1:${await freePort()}`
+    replicator = spawnCli(['replicator', '--meta', cluster.meta.join(','), '--http', httpOf(other)])
+    await until('the replicator is ready', async () => (await fetch(`http://${httpOf(other)}/readyz`)).ok)
+    listens = [...cluster.nodes.map(({ listen }) => listen), other, s3]
   })
 
   after(async () => {
-    await stopUp(gateway)
+    await Promise.all([stopUp(gateway), stopUp(replicator)])
     await cluster?.stop()
   })
 

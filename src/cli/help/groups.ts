@@ -6,9 +6,9 @@ import type { Command } from 'commander'
 
 const groups: Readonly<Record<string, readonly string[]>> = {
   'Store and read data:': 'mb rb bucket put get cat ls find du stat cp mv rm revert sync watch share chunk'.split(' '),
-  'Run a cluster:': ['up', 'meta', 'witness', 'storage', 's3'],
+  'Run a cluster:': ['up', 'meta', 'witness', 'storage', 's3', 'replicator'],
   'Check health:': ['status', 'doctor', 'console', 'incident', 'fsck'],
-  'Maintain a cluster:': ['node', 'gateway', 'repair', 'scrub', 'balance', 'quota', 'upgrade'],
+  'Maintain a cluster:': ['node', 'gateway', 'repair', 'scrub', 'balance', 'quota', 'webhook', 'upgrade'],
   'Control access:': ['user', 'key', 'policy', 'grant', 'whoami', 'security', 'cert'],
   'Back up and recover:': ['backup', 'restore', 'deletes'],
   'Test and measure:': ['drill', 'bench'],

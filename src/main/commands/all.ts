@@ -6,6 +6,7 @@ import { addCertCommands } from '../certs/cert-commands.ts'
 import { addBenchRepair } from '../drill/bench-repair-command.ts'
 import { addGatewayCommand } from '../gateway/command.ts'
 import { addNodeCommands } from '../node/node-commands.ts'
+import { addReplicatorCommand } from '../replicator/command.ts'
 import { addBackupCommands } from './backup-commands.ts'
 import { addConsoleCommand } from './console-command.ts'
 import { addShareCommand } from './share-command.ts'
@@ -13,6 +14,7 @@ import { addShareCommand } from './share-command.ts'
 export function addMainCommands(program: Command, surroundings: Surroundings): void {
   addNodeCommands(program)
   addGatewayCommand(program, surroundings)
+  addReplicatorCommand(program, surroundings)
   addConsoleCommand(program, surroundings)
   addShareCommand(program, surroundings)
   addBackupCommands(program, surroundings)

@@ -42,6 +42,8 @@ export interface ClusterFile {
   readonly console?: string | undefined
   /** Present if the last start had a gateway. */
   readonly s3?: ClusterS3 | undefined
+  /** Present while the replicator runs, which it does while there is a replication rule or a webhook. */
+  readonly replicator?: { readonly pid: number } | undefined
   /** Present if the cluster is secure. */
   readonly security?: ClusterSecurity | undefined
 }

@@ -1,5 +1,5 @@
 /**
- * A node or gateway that runs inside this process, for `holdfast up --single`. It has the arguments, ports, directory
+ * A node, gateway or replicator that runs inside this process, for `holdfast up --single`. It has the arguments, ports, directory
  * and log file that it would have as a child process (node-process.ts), so a cluster can change between the two.
  */
 
@@ -45,17 +45,25 @@ async function runNode(command: string, flags: Flags, stopped: Stopped): Promise
   return runMetaNode(metaConfig(values, command === 'witness'), security, stopped)
 }
 
+function inCamelCase(flags: Flags): Flags {
+  const nameOf = (flag: string): string => flag.replace(/-(\w)/g, (_, letter: string) => letter.toUpperCase())
+  return Object.fromEntries(Object.entries(flags).map(([flag, value]) => [nameOf(flag), value]))
+}
+
 async function runS3(flags: Flags, stopped: Stopped): Promise<void> {
   const [{ runGateway }, { gatewaySettings }] = await Promise.all([
     import('../gateway/run.ts'),
     import('../gateway/settings.ts'),
   ])
-  const given = Object.entries(flags).map(([name, value]): [string, string] => [
-    name.replace(/-(\w)/g, (_, letter: string) => letter.toUpperCase()),
-    value,
-  ])
   // The gateway gets its cluster and identity from its flags alone.
-  await runGateway(gatewaySettings({ ...gatewayDefaults, ...Object.fromEntries(given) }, {}), stopped, () => undefined)
+  await runGateway(gatewaySettings({ ...gatewayDefaults, ...inCamelCase(flags) }, {}), stopped, () => undefined)
+}
+
+async function runCommand(command: string, flags: Flags, stopped: Stopped): Promise<void> {
+  if (command === 's3') return runS3(flags, stopped)
+  if (command !== 'replicator') return runNode(command, flags, stopped)
+  const { runReplicator } = await import('../replicator/run.ts')
+  return runReplicator(inCamelCase(flags), {}, stopped, () => undefined)
 }
 
 export class EmbeddedNode {
@@ -103,7 +111,7 @@ export class EmbeddedNode {
     this.#alive = true
     try {
       const flags = flagsOf(words)
-      await Promise.race([command === 's3' ? runS3(flags, stopped) : runNode(command, flags, stopped), abandoned])
+      await Promise.race([runCommand(command, flags, stopped), abandoned])
       this.exitReason = 'stopped'
     } catch (error) {
       const { code, message } = asStoreError(error, `run ${this.id}`)

@@ -34,6 +34,8 @@ export class LocalCluster {
   #stopping = false
   /** URL of the console, once it runs. */
   console: string | undefined
+  /** 0 while no replicator runs. */
+  replicatorPid = 0
   #onFailure: (reason: string) => void = () => undefined
   /** Refreshes the membership, if a leader answers in time. */
   #refreshMembers: (timeoutMs: number) => Promise<void> = async () => undefined
@@ -80,6 +82,7 @@ export class LocalCluster {
       storage: this.#plan.storage.map((node) => ({ ...node, pid: pidOf(node.id) })),
       ...(this.console === undefined ? {} : { console: this.console }),
       ...(this.#gateway.entry && { s3: this.#gateway.entry }),
+      ...(this.replicatorPid !== 0 && { replicator: { pid: this.replicatorPid } }),
       ...(this.isSecure ? { security: securityEntry(this.#plan.dir) } : {}),
     }
   }

@@ -12,8 +12,8 @@ import { masterKeyVariable } from '../../config/secrets.ts'
 import { type NodeKind, nodeSettings } from '../node/node-settings.ts'
 import { reviveSignal } from './cluster-file.ts'
 
-/** A gateway is a client, so it would follow these. It gets its cluster and identity from its flags alone. */
-const hiddenFromGateway = Object.fromEntries(
+/** A gateway or replicator is a client, so it would follow these. It gets its identity from its flags alone. */
+const hiddenFromClients = Object.fromEntries(
   [caVariable, accessKeyVariable, secretKeyVariable, masterKeyVariable].map((name) => [name, undefined]),
 )
 
@@ -72,7 +72,7 @@ export class NodeProcess {
       env: {
         ...withoutUnusedCertificates(process.env),
         ...nodeSettings(this.kind, process.env),
-        ...(this.kind === 'gateway' && hiddenFromGateway),
+        ...((this.kind === 'gateway' || this.kind === 'replicator') && hiddenFromClients),
       },
     })
     closeSync(log)

@@ -16,6 +16,7 @@ import { typedCommand } from '../process/typed-command.ts'
 import { type ClusterFile, clusterDirDefault, clusterFilePath, reviveSignal } from './cluster-file.ts'
 import { gatewayPort, LocalGateway } from './gateway.ts'
 import { LocalCluster } from './local-cluster.ts'
+import { LocalReplicator } from './replicator.ts'
 import { prepareSecurity, securityEntry, supervisorSecurity } from './secure.ts'
 import { Startup } from './startup.ts'
 import { planUp, plannedPort, repairWait, type UpPlan, upHost } from './up-plan.ts'
@@ -101,7 +102,7 @@ export async function runUp(
   const store = await openStore({ meta, ...supervisorSecurity(plan) }, { retryMs: readyMs, sessions: false })
   let startingGateway: Promise<void> | undefined
   let startingConsole: Promise<ConsoleServer | undefined> | undefined
-  let following: Promise<void> | undefined
+  let following: Promise<unknown> | undefined
   try {
     await startup
       .run(store, (status) => {
@@ -118,7 +119,10 @@ export async function runUp(
       if (output.onReady === undefined) say(readyLine(plan.dir, cluster.content(), await sharesFilesystem(store)))
       else output.onReady(cluster.content())
     }
-    following = cluster.follow(store, controller.signal)
+    following = Promise.all([
+      cluster.follow(store, controller.signal),
+      new LocalReplicator(plan, cluster, say).follow(store, controller.signal),
+    ])
     if (plan.single !== true) revive = () => cluster.revive()
     const failure = await Promise.race([stopped, cluster.watch()])
     if (typeof failure === 'string') throw new StoreError('UNAVAILABLE', failure, { outcome: 'definite' })

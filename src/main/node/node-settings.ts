@@ -4,7 +4,7 @@
  * before every node start.
  */
 
-export type NodeKind = 'meta' | 'storage' | 'gateway'
+export type NodeKind = 'meta' | 'storage' | 'gateway' | 'replicator'
 
 /**
  * Doubles V8's young generation. A meta leader allocates 36 KB per put, and objects that waited for a sync were
@@ -30,7 +30,7 @@ export function nodeSettings(
 ): Record<string, string> {
   const own = (name: string): string[] => [environment[name] ?? ''].filter((value) => value !== '')
   return {
-    NODE_OPTIONS: [...(kind === 'gateway' ? [] : v8Flags), ...own('NODE_OPTIONS')].join(' '),
+    NODE_OPTIONS: [...(kind === 'meta' || kind === 'storage' ? v8Flags : []), ...own('NODE_OPTIONS')].join(' '),
     UV_THREADPOOL_SIZE: own('UV_THREADPOOL_SIZE')[0] ?? ioThreads,
     ...(kind === 'storage' ? { GLIBC_TUNABLES: [hugePages, ...own('GLIBC_TUNABLES')].join(':') } : {}),
   }

@@ -22,6 +22,7 @@ const settingActions: Readonly<Record<SettingName, readonly [S3Action, S3Action,
   cors: ['s3:GetBucketCORS', 's3:PutBucketCORS'],
   tags: ['s3:GetBucketTagging', 's3:PutBucketTagging'],
   region: ['s3:GetBucketLocation', 's3:CreateBucket'],
+  notifications: ['s3:GetBucketNotification', 's3:PutBucketNotification'],
   feed: ['s3:GetBucketNotification', 's3:PutBucketNotification'],
 }
 

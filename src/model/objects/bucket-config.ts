@@ -1,6 +1,7 @@
 /** The settings of a bucket. All of them need cluster version 3. */
 
 import type { FeedConfig } from '../replication/changes.ts'
+import type { NotificationRule } from '../replication/webhooks.ts'
 import type { AclGrant, RetentionMode, Tags } from './attributes.ts'
 
 export interface ObjectLockConfig {
@@ -73,13 +74,15 @@ export interface BucketConfig {
   readonly region?: string
   /** Keeps the bucket's changes for `store.watch` and `store.changes`. */
   readonly feed?: FeedConfig
+  /** Sends events to webhooks that an administrator has added. It switches `feed` on. */
+  readonly notifications?: readonly NotificationRule[]
 }
 
 /** Settings to replace. `null` removes one. */
 export type BucketChange = { readonly [Name in keyof BucketConfig]?: BucketConfig[Name] | null }
 
 /** Settings that are stored as JSON. Both lists are stored by position, so names may only be appended. */
-export const documentNames = ['lifecycle', 'cors', 'tags', 'region'] as const
+export const documentNames = ['lifecycle', 'cors', 'tags', 'region', 'notifications'] as const
 export type DocumentName = (typeof documentNames)[number]
 
 export const settingNames = [
@@ -95,5 +98,6 @@ export const settingNames = [
   'tags',
   'region',
   'feed',
+  'notifications',
 ] as const
 export type SettingName = (typeof settingNames)[number]

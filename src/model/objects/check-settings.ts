@@ -8,6 +8,7 @@ import { checkAccessName, checkPolicySize } from '../access/rules.ts'
 import { StoreError } from '../errors.ts'
 import { keyBytesMax, quote } from '../names.ts'
 import { feedLimits } from '../replication/changes.ts'
+import { arnPattern, eventTypes, type NotificationRule, ruleElements, webhookLimits } from '../replication/webhooks.ts'
 import { aclGroups, aclPermissions, type Owner, retentionModes } from './attributes.ts'
 import {
   type BucketChange,
@@ -182,6 +183,21 @@ const defaultRetention: Check = (value, place) => {
   if (entriesOf(value, place).length !== 2) invalid(place, 'give either days or years')
 }
 
+const notificationRule = object(
+  {
+    id: text(1, 255),
+    arn: matching(arnPattern, 'an ARN such as arn:holdfast:sqs:::WEBHOOK'),
+    events: list(oneOf(eventTypes), 1, 100),
+  },
+  { prefix: text(0, keyBytesMax), suffix: text(0, keyBytesMax), element: oneOf(ruleElements) },
+)
+
+const notifications: Check = (value, place) => {
+  list(notificationRule, 1, webhookLimits.rulesMax)(value, place)
+  const ids = (value as readonly NotificationRule[]).map(({ id }) => id)
+  if (new Set(ids).size < ids.length) invalid(place, 'each rule needs an id of its own')
+}
+
 const settings: Readonly<Record<SettingName, Check>> = {
   versioning: oneOf(['Enabled', 'Suspended']),
   objectLock: object({}, { defaultRetention }),
@@ -206,6 +222,7 @@ const settings: Readonly<Record<SettingName, Check>> = {
     maxAgeMs: integer(feedLimits.ageMinMs, feedLimits.ageMaxMs),
     maxChanges: integer(1, feedLimits.changesMax),
   }),
+  notifications,
 }
 
 export function checkBucketChange(change: unknown): asserts change is BucketChange {

@@ -5,6 +5,7 @@ import type { BucketConfig, SettingName } from '../../model/objects/bucket-confi
 import type { CallLimits } from './call-limits.ts'
 
 export type * from '../../model/objects/bucket-config.ts'
+export type { EventType, NotificationRule } from '../../model/replication/webhooks.ts'
 
 export interface BucketDetails {
   readonly name: string

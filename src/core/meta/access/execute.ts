@@ -1,6 +1,7 @@
 /** Dispatches the commands for users, keys, policies, security and bucket settings. Their only reply is `done`. */
 
 import { unreachable } from '../../../base/assert.ts'
+import { withSubscriptions } from '../feed/subscriptions.ts'
 import { createOwnedBucket, mustBucket } from '../objects/buckets.ts'
 import type { AccessCommand } from '../schema/commands.ts'
 import type { Transaction } from '../view.ts'
@@ -36,10 +37,10 @@ export function executeAccessCommand(tx: Transaction, command: AccessCommand): v
     case 'revokeCertificate':
       return revokeCertificate(tx, command.role, command.node)
     case 'createOwnedBucket':
-      return createOwnedBucket(tx, command)
+      return withSubscriptions(tx, command.name, command.change, () => createOwnedBucket(tx, command))
     case 'configureBucket':
       mustBucket(tx, command.name)
-      return changeSettings(tx, command.name, command.change)
+      return withSubscriptions(tx, command.name, command.change, () => changeSettings(tx, command.name, command.change))
     default:
       unreachable(command)
   }

@@ -6,7 +6,7 @@
  */
 
 import { unreachable } from '../../../base/assert.ts'
-import { jobLimits } from '../../../model/replication/jobs.ts'
+import { jobLimits, type JobName } from '../../../model/replication/jobs.ts'
 import { recordMasterKey } from '../access/settings.ts'
 import { mustBucket } from '../objects/buckets.ts'
 import { refuse } from '../refuse.ts'
@@ -122,6 +122,13 @@ function changeJob(tx: Transaction, change: Body<'changeJob'>): Reply {
   }
   putTable(tx, table)
   return jobReply(number)
+}
+
+/** For the subscriptions of a webhook, which change with the settings of buckets. */
+export function changeSpec(tx: Transaction, name: JobName, spec: string): void {
+  const { number, settings } = mustJob(tx, name)
+  tx.put(jobKeys.settings(number), jobSettingsRecord, { ...settings, spec, revision: settings.revision + 1 })
+  putTable(tx, readJobTable(tx))
 }
 
 /** Also removes a job that lost a record in a recovery. */

@@ -4,6 +4,7 @@ import { parseBucketPolicy, parseStoredBucketPolicy } from '../../../core/auth/b
 import { fromUtf8 } from '../../../base/bytes.ts'
 import { corsXml, readCors } from '../../../core/s3/buckets/cors-xml.ts'
 import { lifecycleXml, readLifecycle } from '../../../core/s3/buckets/lifecycle-xml.ts'
+import { notificationsXml, readNotifications } from '../../../core/s3/buckets/notification-xml.ts'
 import {
   encryptionXml,
   objectLockXml,
@@ -96,6 +97,11 @@ async function putLifecycle(call: S3Call): Promise<BucketChange> {
   return { lifecycle: readLifecycle(await call.payload.xml('LifecycleConfiguration'), call.id) }
 }
 
+async function putNotifications(call: S3Call): Promise<BucketChange> {
+  const rules = readNotifications(await call.payload.xml('NotificationConfiguration'), call.id)
+  return { notifications: rules.length === 0 ? null : rules }
+}
+
 const settings: readonly Setting[] = [
   { subresource: 'acl', name: 'BucketAcl', get: ({ acl }, { owner }) => aclXml(owner, acl), put: putAcl },
   {
@@ -132,6 +138,13 @@ const settings: readonly Setting[] = [
     // S3 leaves the constraint of its first region empty.
     get: (config, _bucket, call) =>
       root('LocationConstraint', (config.region ?? call.region).replace(/^us-east-1$/, '')),
+  },
+  {
+    subresource: 'notification',
+    name: 'BucketNotificationConfiguration',
+    action: 'BucketNotification',
+    get: ({ notifications }) => notificationsXml(notifications ?? []),
+    put: putNotifications,
   },
   {
     subresource: 'object-lock',

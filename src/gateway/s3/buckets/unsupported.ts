@@ -42,12 +42,6 @@ const settings: readonly Unsupported[] = [
   single('accelerate', 'BucketAccelerateConfiguration', 'AccelerateConfiguration', root('AccelerateConfiguration', [])),
   single('logging', 'BucketLogging', 'BucketLogging', root('BucketLoggingStatus', [])),
   single(
-    'notification',
-    'BucketNotificationConfiguration',
-    'BucketNotification',
-    root('NotificationConfiguration', []),
-  ),
-  single(
     'requestPayment',
     'BucketRequestPayment',
     'BucketRequestPayment',

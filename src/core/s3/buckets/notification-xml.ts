@@ -1,0 +1,81 @@
+/** Reads and writes a NotificationConfiguration. */
+
+import {
+  arnPattern,
+  type EventType,
+  eventTypes,
+  type NotificationRule,
+  type RuleElement,
+  ruleElements,
+} from '../../../model/replication/webhooks.ts'
+import { S3Error } from '../errors.ts'
+import { element, root, type Xml, type XmlElement } from '../xml.ts'
+import { Fields, present } from './fields.ts'
+
+function readFilter(filter: XmlElement | undefined): Pick<NotificationRule, 'prefix' | 'suffix'> {
+  const key = filter && new Fields(filter, ['S3Key']).one('S3Key')
+  const found: { prefix?: string; suffix?: string } = {}
+  for (const rule of key === undefined ? [] : new Fields(key, ['FilterRule']).all('FilterRule')) {
+    const fields = new Fields(rule, ['Name', 'Value'])
+    const name = (fields.text('Name') ?? fields.missing('Name')).trim().toLowerCase()
+    if (name !== 'prefix' && name !== 'suffix') {
+      throw new S3Error('InvalidArgument', 'The name of a filter rule must be prefix or suffix.')
+    }
+    if (found[name] !== undefined) throw new S3Error('InvalidArgument', `A filter cannot have more than one ${name}.`)
+    found[name] = fields.text('Value') ?? fields.missing('Value')
+  }
+  return found
+}
+
+function readEvent(text: string): EventType {
+  const event = eventTypes.find((type) => type === text.trim())
+  if (event !== undefined) return event
+  throw new S3Error('InvalidArgument', `The event is not supported for notifications: use ${eventTypes.join(', ')}.`)
+}
+
+function readRule(rule: XmlElement, kind: RuleElement, defaultId: string): NotificationRule {
+  const fields = new Fields(rule, ['Id', 'Event', 'Filter', kind])
+  const arn = (fields.text(kind) ?? fields.missing(kind)).trim()
+  if (!arnPattern.test(arn))
+    throw new S3Error('InvalidArgument', 'The ARN is not valid: use arn:holdfast:sqs:::WEBHOOK.')
+  const events = fields.texts('Event').map(readEvent)
+  if (events.length === 0) fields.missing('Event')
+  const id = fields.text('Id') || defaultId
+  return {
+    id,
+    arn,
+    events,
+    ...readFilter(fields.one('Filter')),
+    ...present({ element: kind === 'Queue' ? undefined : kind }),
+  }
+}
+
+/** A rule without an id gets one that starts with `idPrefix`. The result is empty if notifications are to be switched off. */
+export function readNotifications(document: XmlElement, idPrefix: string): NotificationRule[] {
+  const fields = new Fields(document, [
+    ...ruleElements.map((kind) => `${kind}Configuration`),
+    'EventBridgeConfiguration',
+  ])
+  if (fields.all('EventBridgeConfiguration').length > 0) {
+    throw new S3Error('NotImplemented', 'Notifications to EventBridge are not implemented.')
+  }
+  return ruleElements
+    .flatMap((kind) => fields.all(`${kind}Configuration`).map((rule) => ({ kind, rule })))
+    .map(({ kind, rule }, at) => readRule(rule, kind, `${idPrefix}-${at + 1}`))
+}
+
+function ruleXml({ id, arn, events, prefix, suffix, element: kind = 'Queue' }: NotificationRule): Xml {
+  const filters = Object.entries(present({ Prefix: prefix, Suffix: suffix })).map(([name, value]) =>
+    element('FilterRule', [element('Name', name), element('Value', value)]),
+  )
+  return element(`${kind}Configuration`, [
+    element('Id', id),
+    element(kind, arn),
+    ...events.map((event) => element('Event', event)),
+    filters.length === 0 ? undefined : element('Filter', element('S3Key', filters)),
+  ])
+}
+
+export function notificationsXml(rules: readonly NotificationRule[]): Xml {
+  return root('NotificationConfiguration', rules.map(ruleXml))
+}

@@ -1,0 +1,20 @@
+/** Outgoing HTTP requests to one address. */
+
+export interface HttpTarget {
+  /** http or https. A user name and password in it are sent as basic authentication. */
+  readonly url: string
+  /** PEM text. Undefined: the system's CAs. */
+  readonly ca?: string | undefined
+}
+
+export interface HttpPoster {
+  /**
+   * Resolves to the status of the response. It follows no redirect, and discards the body. It rejects with UNAVAILABLE, or
+   * when the signal aborts. No message holds the URL's credentials, path or query.
+   */
+  post(headers: Readonly<Record<string, string>>, body: Uint8Array, signal: AbortSignal): Promise<number>
+  /** Closes the connections. */
+  close(): void
+}
+
+export type OpenPoster = (target: HttpTarget) => HttpPoster

@@ -1,0 +1,119 @@
+/** Adds, lists and removes webhooks, together with the rules that buckets have for them. */
+
+import { asStoreError, StoreError } from '../../model/errors.ts'
+import { quote } from '../../model/names.ts'
+import type { JobLag } from '../../model/replication/jobs.ts'
+import {
+  arnOf,
+  formatSubscriptions,
+  type Gap,
+  type NotificationRule,
+  openSubscriptions,
+  parseWebhookState,
+  webhookOf,
+} from '../../model/replication/webhooks.ts'
+import type { CallLimits, Store } from '../../sdk/api/types.ts'
+import { webhookFlow } from './runner.ts'
+import type { WebhookSecret } from './secret.ts'
+
+const kind = 'webhook'
+const urlLengthMax = 4096
+
+export interface NewWebhook extends WebhookSecret {
+  readonly name: string
+  /** A bucket that subscribes at once. */
+  readonly subscription?:
+    | (Pick<NotificationRule, 'events' | 'prefix' | 'suffix'> & { readonly bucket: string })
+    | undefined
+}
+
+export interface WebhookEntry
+  extends Pick<JobLag, 'name' | 'target' | 'state' | 'lagSeconds' | 'lagObjects' | 'error'> {
+  readonly arn: string
+  readonly buckets: readonly string[]
+  readonly lastGap?: Gap | undefined
+}
+
+/** The part of a URL that may be shown. Throws INVALID_ARGUMENT, without repeating the URL. */
+function targetOf({ url, ca }: WebhookSecret): string {
+  const invalid = (advice: string): StoreError =>
+    new StoreError('INVALID_ARGUMENT', `the URL of the webhook is not valid: ${advice}`)
+  if (url.length > urlLengthMax) throw invalid(`use at most ${urlLengthMax} characters`)
+  if (!/^https?:\/\/[^\s/]\S*$/i.test(url) || !URL.canParse(url))
+    throw invalid('write http://HOST/PATH or https://HOST/PATH')
+  const { origin, protocol, port, username, password } = new URL(url)
+  if (port === '0') throw invalid('give a port above 0')
+  if (ca !== undefined && protocol !== 'https:') throw invalid('a CA needs https')
+  try {
+    decodeURIComponent(`${username}:${password}`)
+  } catch {
+    throw invalid('write a "%" in the user name or password as %25')
+  }
+  return origin
+}
+
+/** Replaces the rules that the bucket has for one webhook. */
+async function setRules(
+  { buckets }: Store,
+  bucket: string,
+  webhook: string,
+  own: readonly NotificationRule[],
+  limits: CallLimits,
+): Promise<void> {
+  const { config, hidden } = await buckets.get(bucket, limits)
+  if (hidden?.includes('notifications') === true) {
+    const advice = 'use a key that has s3:GetBucketNotification'
+    throw new StoreError('PERMISSION_DENIED', `the notification rules of bucket ${bucket} are not readable: ${advice}`)
+  }
+  const rules = [...(config.notifications ?? []).filter((rule) => webhookOf(rule) !== webhook), ...own]
+  await buckets.configure(bucket, { notifications: rules.length === 0 ? null : rules }, limits)
+}
+
+/** If the bucket cannot subscribe, the webhook is not added either. */
+export async function addWebhook(
+  store: Store,
+  { name, subscription, ...secret }: NewWebhook,
+  limits: CallLimits,
+): Promise<Pick<WebhookEntry, 'name' | 'arn' | 'target'>> {
+  if (!/^[\w.-]{1,64}$/.test(name)) {
+    throw new StoreError(
+      'INVALID_ARGUMENT',
+      `webhook name ${quote(name)} is not valid: use 1 to 64 letters, digits and "._-"`,
+    )
+  }
+  const [arn, target] = [arnOf(name), targetOf(secret)]
+  const stored = { spec: formatSubscriptions([]), state: '', secret: JSON.stringify(secret) }
+  await store.admin.jobs.create({ kind, name, bucket: '', target, flows: [webhookFlow(0, '')], ...stored }, limits)
+  if (subscription === undefined) return { name, arn, target }
+  const { bucket, ...filter } = subscription
+  await setRules(store, bucket, name, [{ id: name, arn, ...filter }], limits).catch(async (error: unknown) => {
+    // The caller's signal may be what has failed.
+    await store.admin.jobs.remove({ kind, name }, { timeoutMs: 5000 }).catch(() => undefined)
+    throw error
+  })
+  return { name, arn, target }
+}
+
+/** The rules go first, so that no bucket keeps one that has no effect. Resolves to the buckets that had subscribed. */
+export async function removeWebhook(store: Store, name: string, limits: CallLimits): Promise<string[]> {
+  const { spec, state } = await store.admin.jobs.get({ kind, name }, limits)
+  const buckets = openSubscriptions(spec, state).map(({ bucket }) => bucket)
+  for (const bucket of buckets) {
+    await setRules(store, bucket, name, [], limits).catch((error: unknown) => {
+      if (asStoreError(error, 'remove the rules').code !== 'NOT_FOUND') throw error
+    })
+  }
+  await store.admin.jobs.remove({ kind, name }, limits)
+  return buckets
+}
+
+export async function listWebhooks({ admin }: Store, limits: CallLimits): Promise<WebhookEntry[]> {
+  const [{ jobs }, lags] = await Promise.all([admin.jobs.list(limits), admin.jobs.lag(limits)])
+  return lags.flatMap(({ kind: of, name, target, state, lagSeconds, lagObjects, error }) => {
+    const job = jobs.find((one) => one.kind === kind && one.name === name)
+    if (of !== kind || job === undefined) return []
+    const buckets = openSubscriptions(job.spec, job.state).map(({ bucket }) => bucket)
+    const { lastGap } = parseWebhookState(job.state)
+    return { name, arn: arnOf(name), target, buckets, state, lagSeconds, lagObjects, error, lastGap }
+  })
+}

@@ -557,3 +557,84 @@ tests:
         exp_samples:
           - labels: 'ALERTS{alertname="HoldfastGatewayErrors", alertstate="firing", job="holdfast", severity="critical"}'
             value: 1
+
+  - name: 'the link to the second site breaks, and then the replicator dies'
+    interval: 1m
+    input_series:
+      - series: 'holdfast_raft_is_leader{job="holdfast",instance="m1"}'
+        values: '1+0x400'
+      - series: 'holdfast_replication_state{job="holdfast",instance="m1",kind="replication",name="photos",state="following"}'
+        values: '1+0x9 stale'
+      - series: 'holdfast_replication_state{job="holdfast",instance="m1",kind="replication",name="photos",state="broken"}'
+        values: '_x10 1 1 1 stale'
+      - series: 'holdfast_replication_state{job="holdfast",instance="m1",kind="replication",name="photos",state="waiting"}'
+        values: '_x13 1+0x30'
+      - series: 'holdfast_replication_lag_seconds{job="holdfast",instance="m1",kind="replication",name="photos"}'
+        values: '0+0x9 600+60x40'
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 14m
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 15m
+        exp_samples:
+          - labels: 'ALERTS{alertname="HoldfastReplicationStalled", alertstate="firing", job="holdfast", severity="warning"}'
+            value: 1
+
+  - name: 'a replication rule falls behind'
+    interval: 1m
+    input_series:
+      - series: 'holdfast_raft_is_leader{job="holdfast",instance="m1"}'
+        values: '1+0x400'
+      - series: 'holdfast_replication_state{job="holdfast",instance="m1",kind="replication",name="photos",state="following"}'
+        values: '1+0x60'
+      - series: 'holdfast_replication_lag_seconds{job="holdfast",instance="m1",kind="replication",name="photos"}'
+        values: '0+40x60'
+      - series: 'holdfast_replication_parked_changes{job="holdfast",instance="m1",kind="replication",name="photos"}'
+        values: '0+0x60'
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 12m
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 13m
+        exp_samples:
+          - labels: 'ALERTS{alertname="HoldfastReplicationBehind", alertstate="firing", job="holdfast", severity="warning"}'
+            value: 1
+
+  - name: 'a change stays parked'
+    interval: 1m
+    input_series:
+      - series: 'holdfast_raft_is_leader{job="holdfast",instance="m1"}'
+        values: '1+0x400'
+      - series: 'holdfast_replication_state{job="holdfast",instance="m1",kind="replication",name="photos",state="following"}'
+        values: '1+0x60'
+      - series: 'holdfast_replication_lag_seconds{job="holdfast",instance="m1",kind="replication",name="photos"}'
+        values: '0+60x60'
+      - series: 'holdfast_replication_parked_changes{job="holdfast",instance="m1",kind="replication",name="photos"}'
+        values: '1+0x60'
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 14m
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 15m
+        exp_samples:
+          - labels: 'ALERTS{alertname="HoldfastReplicationParked", alertstate="firing", job="holdfast", severity="warning"}'
+            value: 1
+
+  - name: 'a paused rule and a first copy raise nothing'
+    interval: 1m
+    input_series:
+      - series: 'holdfast_raft_is_leader{job="holdfast",instance="m1"}'
+        values: '1+0x400'
+      - series: 'holdfast_replication_state{job="holdfast",instance="m1",kind="replication",name="photos",state="paused"}'
+        values: '1+0x60'
+      - series: 'holdfast_replication_lag_seconds{job="holdfast",instance="m1",kind="replication",name="photos"}'
+        values: '900+60x60'
+      - series: 'holdfast_replication_parked_changes{job="holdfast",instance="m1",kind="replication",name="photos"}'
+        values: '1+0x60'
+      - series: 'holdfast_replication_state{job="holdfast",instance="m1",kind="replication",name="logs",state="copying"}'
+        values: '1+0x60'
+      - series: 'holdfast_replication_lag_seconds{job="holdfast",instance="m1",kind="replication",name="logs"}'
+        values: '900+60x60'
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 40m

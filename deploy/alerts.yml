@@ -281,3 +281,46 @@ groups:
           summary: 'More than 5% of S3 requests have failed on the server for 10 minutes'
           description: 'The S3 dashboard shows the error codes. "holdfast status" shows whether the cluster is the cause.'
           runbook: docs/operating/monitoring.md#failing-gateways
+
+  - name: holdfast-replication
+    rules:
+      - alert: HoldfastReplicationStalled
+        expr: count by (job) (max by (job, kind, name) (holdfast_replication_state{state=~"broken|held|waiting"})) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $value }} replication rules or webhooks have delivered nothing for 5 minutes'
+          description: >-
+            "holdfast status" gives the cause.
+            {{ range printf "holdfast_replication_state{state=~\"broken|held|waiting\",job=%q}" .Labels.job | query | sortByLabel "name" }}{{ .Labels.name }} is {{ .Labels.state }}. {{ end }}
+          runbook: docs/operating/monitoring.md#replication-and-webhooks
+
+      # The lag of a first copy is the age of the bucket. Stalled rules and parked changes have their own alerts.
+      - alert: HoldfastReplicationBehind
+        expr: |
+          max by (job) (
+            holdfast_replication_lag_seconds > 300
+              and on (job, kind, name) holdfast_replication_state{state=~"following|switching"}
+              unless on (job, kind, name) holdfast_replication_parked_changes > 0
+          )
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'A replication rule or webhook is {{ $value | humanizeDuration }} behind'
+          description: 'The loss of this site would lose these changes. The link or the rate limit is too slow for the writes.'
+          runbook: docs/operating/monitoring.md#replication-and-webhooks
+
+      - alert: HoldfastReplicationParked
+        expr: |
+          sum by (job) (max by (job, kind, name) (
+            holdfast_replication_parked_changes unless on (job, kind, name) holdfast_replication_state{state="paused"}
+          )) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $value }} changes have been parked for 15 minutes'
+          description: 'They cannot be delivered. "holdfast replication status" lists them with their reasons.'
+          runbook: docs/operating/monitoring.md#replication-and-webhooks

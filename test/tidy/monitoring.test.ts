@@ -25,9 +25,9 @@ describe('dashboards', () => {
     return { file, ...parsed }
   })
 
-  it('are there for the cluster, repair, incidents, Raft, disks and S3', () => {
+  it('are there for the cluster, repair, incidents, Raft, disks, replication and S3', () => {
     expect(dashboards.map(({ uid }) => uid).sort()).to.deep.equal(
-      ['cluster', 'disks', 'incidents', 'raft', 'repair', 's3'].map((name) => `holdfast-${name}`),
+      ['cluster', 'disks', 'incidents', 'raft', 'repair', 'replication', 's3'].map((name) => `holdfast-${name}`),
     )
   })
 

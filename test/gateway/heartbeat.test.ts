@@ -3,7 +3,7 @@
 import { expect } from 'chai'
 import { createGrpcServer } from '../../src/drivers/grpc/server.ts'
 import { createNodeEnv } from '../../src/main/compose.ts'
-import { Heartbeat } from '../../src/main/gateway/heartbeat.ts'
+import { Heartbeat } from '../../src/sdk/admin/gateway-heartbeat.ts'
 import { defaultGatewayId } from '../../src/main/gateway/identity.ts'
 import { isNodeId } from '../../src/model/ids.ts'
 import { MetaClient } from '../../src/sdk/meta/session.ts'

@@ -86,7 +86,7 @@ export class BalancedClient implements LoadClient {
   /** The gateways to try for one request. Those that failed come last. */
   #order(): string[] {
     const nowMs = this.#clock.monotonicMs()
-    for (const [endpoint, dueMs] of this.#failed) if (dueMs <= nowMs) void this.#check(endpoint)
+    for (const [endpoint, dueMs] of this.#failed) if (dueMs <= nowMs) this.#check(endpoint).catch(() => undefined)
     const good = this.#access.endpoints.filter((endpoint) => !this.#failed.has(endpoint))
     const first = this.#turn++ % Math.max(1, good.length)
     return [...good.slice(first), ...good.slice(0, first), ...this.#failed.keys()]
@@ -94,8 +94,8 @@ export class BalancedClient implements LoadClient {
 
   async #check(endpoint: string): Promise<void> {
     this.#failed.set(endpoint, this.#clock.monotonicMs() + checkMs)
-    const answer = await this.#send('GET', `${endpoint}/readyz`, AbortSignal.timeout(checkMs)).catch(() => undefined)
-    if (answer?.status === 200) this.#failed.delete(endpoint)
+    const answer = await this.#send('GET', `${endpoint}/readyz`, AbortSignal.timeout(checkMs))
+    if (answer.status === 200) this.#failed.delete(endpoint)
   }
 
   async #send(method: string, url: string, signal: AbortSignal, body?: Uint8Array): Promise<Answer> {

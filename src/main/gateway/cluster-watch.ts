@@ -6,7 +6,7 @@ import { s3Version } from '../../model/objects/attributes.ts'
 import type { Env } from '../../ports/env.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import { sleep } from '../../sdk/call/scope.ts'
-import { Heartbeat } from './heartbeat.ts'
+import { Heartbeat } from '../../sdk/admin/gateway-heartbeat.ts'
 
 const checkMs = 2000
 const retryMs = 200

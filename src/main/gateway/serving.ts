@@ -151,7 +151,7 @@ async function listen(
     { name: 'holdfast_s3_ready', value: Number(notReady() === undefined) },
   ])
   const retire = (): void => {
-    void watch.stop()
+    watch.stop().catch(() => undefined)
     server.endKeepAlive()
   }
   return { port: server.port, ready: (waitMs) => watch.start(waitMs), notReady, metrics, retire }

@@ -8,8 +8,8 @@
 import { asStoreError } from '../../model/errors.ts'
 import type { GatewayIdentity } from '../../model/gateways/gateways.ts'
 import type { Env } from '../../ports/env.ts'
-import { within } from '../../sdk/call/scope.ts'
-import { isRetryable, MetaClient } from '../../sdk/meta/session.ts'
+import { within } from '../call/scope.ts'
+import { isRetryable, MetaClient } from '../meta/session.ts'
 
 const callMs = 2000
 

@@ -2,7 +2,7 @@
 
 import { Semaphore } from '../../base/async/semaphore.ts'
 import { toHex } from '../../base/bytes.ts'
-import { StoreError } from '../../model/errors.ts'
+import { isStoreError, StoreError } from '../../model/errors.ts'
 import { limits } from '../../model/limits.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type {
@@ -63,9 +63,12 @@ export class Imports implements ImportSession {
     return this.#gathering.acquire(Math.max(1, Math.min(size, limits.chunkBytesDefault)), signal)
   }
 
-  #wire(version: VersionName & Partial<ReplicaVersion>, { replace = 'older' }: ImportOptions): WireImport {
+  #wire(
+    version: VersionName & Pick<ReplicaVersion, 'sequence'> & Partial<ReplicaVersion>,
+    { replace = 'older' }: ImportOptions,
+  ): WireImport {
     checkVersionName(this.#bucket, version)
-    const { versionId, sequence = 0, updated = 0, modifiedMs = 0 } = version
+    const { versionId, sequence, updated = 0, modifiedMs = 0 } = version
     checkWholeNumber(sequence, 'sequence')
     checkWholeNumber(updated, 'updated')
     checkWholeNumber(modifiedMs, 'modifiedMs')
@@ -127,9 +130,15 @@ export class Imports implements ImportSession {
   }
 
   putParts(object: ImportedObject, parts: AsyncIterable<ImportedPart>, options: ImportOptions = {}): Promise<Imported> {
-    return runCall(this.#deps, options, 'put', this.#subject(object?.version), (call) =>
-      this.#parts.run(object, parts, this.#wireObject(object, options), call),
-    )
+    return runCall(this.#deps, options, 'put', this.#subject(object?.version), async (call) => {
+      try {
+        return await this.#parts.run(object, parts, this.#wireObject(object, options), call)
+      } catch (error) {
+        // A newer session aborts this one's uploads. The report then gives FENCED, and otherwise changes nothing.
+        if (isStoreError(error) && error.details.reason === 'no-upload') await this.reportComplete(0, call)
+        throw error
+      }
+    })
   }
 
   putMarker(version: ReplicaVersion, options: ImportOptions = {}): Promise<Imported> {

@@ -23,6 +23,7 @@ import { addScrubCommands } from './admin/scrub.ts'
 import { addCompletionCommand } from './shell/completion-command.ts'
 import { addProfileCommands } from './shell/profile-commands.ts'
 import { addStatusCommands } from './admin/status.ts'
+import { addReplicationCommands } from './replication/replication-commands.ts'
 import { addWebhookCommands } from './replication/webhook.ts'
 
 export function addOtherCommands(program: Command, surroundings: Surroundings): void {
@@ -43,6 +44,7 @@ export function addOtherCommands(program: Command, surroundings: Surroundings): 
   addUserCommands(program, surroundings)
   addPolicyCommands(program, surroundings)
   addSecurityCommands(program, surroundings)
+  addReplicationCommands(program, surroundings)
   addWebhookCommands(program, surroundings)
   addBenchCommands(program, surroundings)
   addProfileCommands(program, surroundings)

@@ -10,7 +10,7 @@ const groups: Readonly<Record<string, readonly string[]>> = {
   'Check health:': ['status', 'doctor', 'console', 'incident', 'fsck'],
   'Maintain a cluster:': ['node', 'gateway', 'repair', 'scrub', 'balance', 'quota', 'webhook', 'upgrade'],
   'Control access:': ['user', 'key', 'policy', 'grant', 'whoami', 'security', 'cert'],
-  'Back up and recover:': ['backup', 'restore', 'deletes'],
+  'Back up and recover:': ['backup', 'restore', 'deletes', 'replication'],
   'Test and measure:': ['drill', 'bench'],
   'Set up and learn:': ['profile', 'completion', 'help'],
 }

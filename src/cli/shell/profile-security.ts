@@ -45,12 +45,16 @@ async function firstLine(input: Surroundings['stdin']): Promise<string> {
   return text.split('\n', 1)[0] ?? ''
 }
 
+/** Reads a secret from the terminal without showing it, or else from the first line of stdin. */
+export function secretOfKey({ promptSecret, stdin }: Surroundings): Promise<string> {
+  return promptSecret?.('Secret key: ') ?? firstLine(stdin)
+}
+
 async function credentialsOf(id: string, surroundings: Surroundings): Promise<Credentials> {
   const { [accessKeyVariable]: inheritedId = '', [secretKeyVariable]: inherited = '' } = environmentOf(surroundings)
   // The variable may hold the secret of another key.
   const isInherited = inherited !== '' && (inheritedId === '' || inheritedId === id)
-  const { promptSecret, stdin } = surroundings
-  const secret = isInherited ? inherited : await (promptSecret?.('Secret key: ') ?? firstLine(stdin))
+  const secret = isInherited ? inherited : await secretOfKey(surroundings)
   return checkedCredentials(id, secret, '--access-key', `the secret (${secretKeyVariable} or stdin)`)
 }
 

@@ -27,7 +27,8 @@ export async function copyVersion(link: Link, name: VersionName, options: CopyOp
   const { source, signal } = link
   for (let reads = 1; ; reads++) {
     const found = await source.store.replica.read(source.bucket, name, { signal })
-    if (found === undefined) return { outcome: 'gone' }
+    if (found === undefined || (found.version.isDeleteMarker && options.skipMarkers === true))
+      return { outcome: 'gone' }
     try {
       const { outcome, latest } = await importVersion(link, found, options)
       return { outcome, latest, version: found.version }

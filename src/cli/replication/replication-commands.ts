@@ -1,0 +1,61 @@
+/** `replication`: copies a bucket to a second cluster, and fails over to it. */
+
+import type { Command } from 'commander'
+import { type CommonOptions, type Run, runWithStore, type Surroundings, withCommon } from '../context.ts'
+import { examples } from '../format.ts'
+import * as actions from './actions.ts'
+
+export function addReplicationCommands(program: Command, surroundings: Surroundings): void {
+  const group = program.command('replication').description('copy a bucket to a second cluster, and fail over to it')
+  const command = <Bucket, Flags>(
+    usage: string,
+    action: (run: Run, bucket: Bucket, flags: Flags) => Promise<void>,
+  ): Command =>
+    withCommon(group.command(usage)).action((bucket: Bucket, flags: Flags & CommonOptions) =>
+      runWithStore(surroundings, flags, (run) => action(run, bucket, flags)),
+    )
+  command('add <bucket>', actions.add)
+    .description('copy a bucket and all its later changes to a bucket of another cluster')
+    .requiredOption('--to <remote/bucket>', 'the destination, as PROFILE/BUCKET or HOST:PORT/BUCKET')
+    .option('--prefix <prefix>', 'copy only the keys with this prefix')
+    .option('--two-way', 'keep both buckets writable and copy in both directions; needs versioning')
+    .option('--no-deletes', 'do not copy deletes')
+    .option('--rate <size>', 'most bytes a second in each direction, for example 20MiB')
+    .option('--remote-ca <file>', "CA of the remote cluster (default: the profile's)")
+    .option(
+      '--remote-access-key <id>',
+      "key of the remote cluster, whose secret is read from stdin (default: the profile's)",
+    )
+    .addHelpText(
+      'after',
+      examples(
+        'holdfast replication add photos --to backup/photos',
+        'holdfast replication add docs --to 10.1.0.1:7400/docs --two-way',
+      ),
+    )
+  withCommon(group.command('ls'))
+    .description('list the rules and their lag')
+    .action((flags: CommonOptions) => runWithStore(surroundings, flags, actions.list))
+  command('status [bucket]', actions.status).description("show a rule's state, its lag and the changes that are parked")
+  command('pause <bucket>', actions.pause).description('stop copying until the rule is resumed')
+  command('resume <bucket>', actions.resume)
+    .description('continue a paused rule')
+    .option('--force', 'also continue a rule that is held, for example after a restore of its source')
+  command('verify <bucket>', actions.verify)
+    .description('compare both buckets by checksum, without moving data; exit with 1 if they differ')
+    .option('--repair', "first copy what is missing or different, replacing the destination's version")
+    .option('--delete', 'with --repair, also remove what only the destination has')
+  command('conflicts <bucket>', actions.conflicts)
+    .description('list the versions that lost a two-way conflict, and the writes that a forced failover stranded')
+    .option('--clear', 'empty the list afterwards; the versions stay')
+  command('failover <bucket>', actions.failover)
+    .description('make the copy writable and reverse the rule, without losing a write')
+    .option('--force', "at the copy's site: promote it now, without the lost source")
+    .addHelpText(
+      'after',
+      examples('holdfast replication failover photos', 'holdfast replication failover photos --force --profile backup'),
+    )
+  command('rm <bucket>', actions.remove)
+    .description('remove a rule, and make both buckets ordinary ones; their objects stay')
+    .option('--force', 'remove it even if the remote cluster is unreachable')
+}

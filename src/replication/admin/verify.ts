@@ -1,0 +1,106 @@
+/**
+ * Compares the two buckets of a rule by their checksums, without moving data.
+ * A change that is still on its way is no difference, so each finding is checked again once the rule has caught up.
+ */
+
+import { StoreError } from '../../model/errors.ts'
+import type { Job } from '../../model/replication/jobs.ts'
+import type { ReplicaVersion } from '../../model/replication/pairing.ts'
+import { compareSites } from '../copy/compare.ts'
+import type { Comparison, Site } from '../copy/types.ts'
+import { opposite, type Sources, specOf, stateOf } from '../rule/rule.ts'
+import { awaitJob, checkActive, isAnswered, type Operator, request } from './requests.ts'
+
+const batchMax = 500
+
+export interface Difference {
+  readonly kind: Exclude<Comparison['kind'], 'equal'>
+  readonly key: string
+  readonly versionId: string
+}
+
+export interface Verified {
+  /** The versions and delete markers that were compared. */
+  readonly compared: number
+  readonly bytes: number
+  readonly differences: number
+}
+
+function isRunning(job: Job): boolean {
+  return !job.paused && job.holder !== undefined && job.flows.every(({ error }) => error === '')
+}
+
+/** Waits until the rule has passed all changes up to now, unless nothing is moving it. */
+async function catchUp(operator: Operator, job: Job, sources: Sources): Promise<void> {
+  const { signal } = operator
+  for (const { direction } of job.flows) {
+    const { store, bucket } = sources[direction]
+    const { completeToMs: nowMs } = await store.changes(bucket, { signal })
+    await awaitJob(operator, job, async (current) => {
+      const flow = current.flows.find((one) => one.direction === direction)
+      if (flow === undefined || !isRunning(current)) return true
+      if (flow.phase === 'copying') return false
+      const { changes } = await store.changes(bucket, { after: flow.cursor, limit: 1, signal })
+      return (changes[0]?.timeMs ?? Infinity) > nowMs
+    })
+  }
+}
+
+async function isUnchanged(
+  site: Site,
+  name: Difference,
+  seen: ReplicaVersion | undefined,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const now = await site.store.replica.version(site.bucket, name, { signal })
+  return now?.sequence === seen?.sequence && now?.updated === seen?.updated
+}
+
+export async function verifyRule(
+  operator: Operator,
+  job: Job,
+  sources: Sources,
+  onDifference: (difference: Difference) => void,
+): Promise<Verified> {
+  const { signal } = operator
+  const { prefix, deletes } = specOf(job)
+  const { direction } = stateOf(job)
+  const [source, destination] = [sources[direction], sources[opposite(direction)]]
+  const totals = { compared: 0, bytes: 0, differences: 0 }
+  const suspects: (Difference & Pick<Comparison, 'source' | 'destination'>)[] = []
+  const confirm = async (): Promise<void> => {
+    if (suspects.length > 0) await catchUp(operator, job, sources)
+    for (const { source: here, destination: there, ...difference } of suspects.splice(0)) {
+      const checks = [
+        isUnchanged(source, difference, here, signal),
+        isUnchanged(destination, difference, there, signal),
+      ]
+      if ((await Promise.all(checks)).includes(false)) continue
+      totals.differences++
+      onDifference(difference)
+    }
+  }
+  for await (const comparison of compareSites(source, destination, { prefix, signal })) {
+    const { key, versionId, size, isDeleteMarker } = comparison.source ?? comparison.destination
+    totals.compared++
+    totals.bytes += size
+    const isWanted = !deletes && (comparison.kind === 'extra' || isDeleteMarker)
+    if (comparison.kind === 'equal' || isWanted) continue
+    if (suspects.push({ ...comparison, kind: comparison.kind, key, versionId }) === batchMax) await confirm()
+  }
+  await confirm()
+  return totals
+}
+
+/** Has the replicator make the destination equal to the source, and waits for it. */
+export async function repairRule(operator: Operator, given: Job, repairDeletes: boolean): Promise<Job> {
+  if (repairDeletes && specOf(given).twoWay) {
+    throw new StoreError('USAGE', 'a repair of a two-way rule copies in both directions: leave out --delete')
+  }
+  const asked = await request(operator, await checkActive(operator, given, 'repair'), 'repair', { repairDeletes })
+  return awaitJob(operator, asked, (job) => {
+    const { held } = stateOf(job)
+    if (held !== '') throw new StoreError('CONDITION_FAILED', `cannot repair: ${held}`)
+    return isAnswered(job, 'repair')
+  })
+}

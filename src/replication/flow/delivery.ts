@@ -1,0 +1,92 @@
+/** Runs the steps of one direction: in order for each key, with parking, retries and the listing of conflicts. */
+
+import type { FlowDirection } from '../../model/replication/jobs.ts'
+import { sleep } from '../../sdk/call/scope.ts'
+import type { Copied, Link } from '../copy/types.ts'
+import type { RuleContext } from '../rule/context.ts'
+import { KeyQueue } from './key-queue.ts'
+import { parkedMax } from './parked.ts'
+import { isObjectError, runStep, type Step } from './step.ts'
+
+const fullCheckMs = 1_000
+
+interface Contender {
+  readonly sequence: number
+  readonly versionId: string
+}
+
+export class Delivery {
+  readonly rule: RuleContext
+  readonly direction: FlowDirection
+  readonly link: Link
+  readonly #queue: KeyQueue
+
+  constructor(rule: RuleContext, direction: FlowDirection, link: Link, onFailure: (error: unknown) => void) {
+    this.rule = rule
+    this.direction = direction
+    this.link = link
+    this.#queue = new KeyQueue(onFailure)
+  }
+
+  /** Resolves when the step is queued. `onDone` is called once it is delivered or parked. */
+  async add(step: Step, onDone: (copied: Copied | undefined) => Promise<void> | void): Promise<void> {
+    if (this.rule.parked.size >= parkedMax) await this.#waitForParkingSpace()
+    await this.#queue.add(step.key, async () => onDone(await this.#deliver(step)))
+  }
+
+  drain(): Promise<void> {
+    return this.#queue.drain()
+  }
+
+  async retryParked(): Promise<void> {
+    const { parked } = this.rule
+    for (const name of parked.all(this.direction)) {
+      await this.#queue.add(name.key, async () => {
+        // A later change of the version may have replaced or delivered the step meanwhile.
+        const step = parked.get(this.direction, name)
+        if (step !== undefined) await this.#deliver(step)
+      })
+    }
+    await this.drain()
+  }
+
+  /** Both sites keep both versions, and the one with the higher sequence is the current one. */
+  async noteConflict(key: string, one: Contender, other: Contender): Promise<void> {
+    const [loser, winner] = one.sequence < other.sequence ? [one, other] : [other, one]
+    await this.rule.progress.addNote({
+      kind: 'conflict',
+      key,
+      versionId: loser.versionId,
+      bytes: 0,
+      timeMs: this.rule.env.clock.wallMs(),
+      reason: `both sites wrote the key, and version ${winner.versionId} won`,
+      data: '',
+    })
+  }
+
+  async #deliver(given: Step): Promise<Copied | undefined> {
+    const { parked, spec } = this.rule
+    const earlier = parked.get(this.direction, given)
+    // An update must not take the place of the copy that it depends on.
+    const step = given.action === 'update' && earlier?.action === 'copy' ? earlier : given
+    try {
+      const copied = await runStep(this.link, step, spec.deletes)
+      if (earlier !== undefined) parked.remove(this.direction, step)
+      return copied
+    } catch (error) {
+      if (!isObjectError(error)) throw error
+      const advice = error.code === 'CONFLICT' ? '; "holdfast replication verify --repair" replaces it' : ''
+      const reason = error.message + advice
+      if (step !== earlier || reason !== earlier.reason) await parked.add(this.direction, step, reason)
+      return undefined
+    }
+  }
+
+  async #waitForParkingSpace(): Promise<void> {
+    const { env, parked, progress } = this.rule
+    const error = `${parked.size} changes are parked, which is the limit: remove the causes that "holdfast replication status" lists`
+    progress.setFlow(this.direction, { error })
+    while (parked.size >= parkedMax) await sleep(env.clock, fullCheckMs, this.link.signal)
+    progress.setFlow(this.direction, { error: '' })
+  }
+}

@@ -1,0 +1,59 @@
+/** A step makes one version at the destination match the source as it is now. Repeating a step has no effect. */
+
+import { type ErrorCode, isStoreError, type StoreError } from '../../model/errors.ts'
+import type { Change } from '../../model/replication/changes.ts'
+import type { VersionName } from '../../sdk/api/replication/replica-types.ts'
+import { copyVersion } from '../copy/copy-version.ts'
+import type { Copied, CopyOptions, Link } from '../copy/types.ts'
+
+export interface Step extends VersionName, Pick<CopyOptions, 'replace'> {
+  readonly action: 'copy' | 'update' | 'remove'
+  /** A removal spares a null version with a higher sequence. */
+  readonly sequence: number
+  readonly bytes: number
+  /** The source's time of the change. */
+  readonly timeMs: number
+}
+
+const actions = { put: 'copy', 'delete-marker': 'copy', update: 'update', delete: 'remove' } as const
+
+/** Undefined for a change that the rule does not send. */
+export function stepOfChange(change: Change, deletes: boolean): Step | undefined {
+  const { key, versionId = 'null', kind, sequence, timeMs } = change
+  if (change.cause === 'replication') return undefined
+  if (!deletes && (kind === 'delete' || kind === 'delete-marker')) return undefined
+  return { key, versionId, action: actions[kind], sequence, bytes: kind === 'put' ? change.size : 0, timeMs }
+}
+
+/** Returns the result of the copy, if the step made one. */
+export async function runStep(link: Link, step: Step, deletes: boolean): Promise<Copied | undefined> {
+  const { key, versionId, action, sequence, replace } = step
+  if (action !== 'remove') {
+    const options = { replace, updateOnly: action === 'update', skipMarkers: !deletes }
+    const copied = await copyVersion(link, { key, versionId }, options)
+    // A null version that is gone also replaced the older one, which the destination may still have.
+    if (copied.outcome !== 'gone' || versionId !== 'null' || !deletes) return copied
+  }
+  await link.session.remove({ key, versionId, sequence }, { signal: link.signal })
+  return undefined
+}
+
+const objectCodes: readonly ErrorCode[] = [
+  'CHANGED',
+  'CONDITION_FAILED',
+  'CONFLICT',
+  'CORRUPT',
+  'DATA_LOST',
+  'INVALID_ARGUMENT',
+  'NO_SPACE',
+  'PERMISSION_DENIED',
+  'QUOTA_EXCEEDED',
+]
+
+/**
+ * True if the error concerns one object and changed nothing. Any other error ends the run, because only a new import session
+ * makes sure that a call with an unknown outcome cannot arrive after a later one.
+ */
+export function isObjectError(error: unknown): error is StoreError {
+  return isStoreError(error) && error.outcome === 'definite' && objectCodes.includes(error.code)
+}

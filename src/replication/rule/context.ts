@@ -1,0 +1,44 @@
+/** What the parts of one run of a rule share. */
+
+import type { FlowDirection, Job } from '../../model/replication/jobs.ts'
+import type { Link } from '../copy/types.ts'
+import type { ParkedSteps } from '../flow/parked.ts'
+import { createThrottle } from '../flow/throttle.ts'
+import type { JobEnv } from '../jobs/types.ts'
+import type { RuleProgress } from './progress.ts'
+import { opposite, type RuleSpec, type Sources } from './rule.ts'
+
+export interface RuleContext {
+  readonly env: JobEnv
+  readonly job: Job
+  readonly spec: RuleSpec
+  readonly generation: number
+  readonly sources: Sources
+  readonly progress: RuleProgress
+  readonly parked: ParkedSteps
+  readonly signal: AbortSignal
+}
+
+export async function openLink(rule: RuleContext, direction: FlowDirection, stranded: boolean): Promise<Link> {
+  const { env, spec, generation, sources, signal } = rule
+  const destination = sources[opposite(direction)]
+  const session = await destination.store.replica.open(destination.bucket, {
+    id: spec.pairId,
+    generation,
+    stranded,
+    signal,
+  })
+  const throttle = createThrottle(env.clock, spec.bytesPerSecond, signal)
+  return { source: sources[direction], destination, session, throttle, signal }
+}
+
+/** Makes the source of `direction` writable or read-only. */
+export async function setRole(
+  { spec, generation, sources, signal }: RuleContext,
+  direction: FlowDirection,
+  role: 'primary' | 'replica',
+  failovers: number,
+): Promise<void> {
+  const { store, bucket } = sources[direction]
+  await store.replica.setRole(bucket, { id: spec.pairId, role, failovers, generation, signal })
+}

@@ -1,0 +1,90 @@
+/** The settings and the state of a replication rule, as its job stores them. */
+
+import type { FlowDirection, FlowProgress, Job, JobName } from '../../model/replication/jobs.ts'
+import type { Store } from '../../sdk/api/types.ts'
+import type { Site } from '../copy/types.ts'
+import type { Remote } from '../jobs/types.ts'
+
+/** An operator asks for an action by raising its number in the spec. The replicator answers with that number in the state. */
+export interface Requests {
+  readonly failover: number
+  /** Continues a rule that is held. */
+  readonly force: number
+  readonly repair: number
+}
+
+export interface RuleSpec {
+  readonly pairId: string
+  /** Without the credentials, which are the job's secret. */
+  readonly remote: Omit<Remote, 'credentials'>
+  readonly remoteBucket: string
+  readonly prefix: string
+  readonly twoWay: boolean
+  readonly deletes: boolean
+  /** 0 for no limit. */
+  readonly bytesPerSecond: number
+  readonly requests: Requests
+  /** The latest repair request also removes what only the destination has. */
+  readonly repairDeletes: boolean
+}
+
+export interface RuleState {
+  /** Of a one-way rule. A two-way rule has both directions. */
+  readonly direction: FlowDirection
+  readonly failovers: number
+  readonly answered: Requests
+  /** Why the latest planned failover was abandoned. Empty if it was not. */
+  readonly failoverError: string
+  /** The source is read-only and verified, so that only the promotion of a planned failover remains. */
+  readonly drained: boolean
+  /** The destination holds only what this rule copied, so a resynchronization may replace and remove versions there. */
+  readonly isMirror: boolean
+  /** Why the rule waits for an operator. Empty if it does not. */
+  readonly held: string
+  /** An old position in the destination's feed. It becomes foreign if the destination is restored from a backup. */
+  readonly destinationCursor: string
+  /** The last key that the first copy or a resynchronization finished. */
+  readonly copiedTo: Readonly<Record<FlowDirection, string>>
+}
+
+export const noRequests: Requests = { failover: 0, force: 0, repair: 0 }
+
+/** A bucket has at most one rule, so the rule has the bucket's name. */
+export function ruleName(bucket: string): JobName {
+  return { kind: 'replication', name: bucket }
+}
+
+export function specOf(job: Job): RuleSpec {
+  return JSON.parse(job.spec) as RuleSpec
+}
+
+export function stateOf(job: Job): RuleState {
+  return JSON.parse(job.state) as RuleState
+}
+
+export function isPending(spec: RuleSpec, state: RuleState, request: keyof Requests): boolean {
+  return spec.requests[request] > state.answered[request]
+}
+
+export function remoteOf(spec: RuleSpec, secret: string | undefined): Remote {
+  return secret === undefined
+    ? spec.remote
+    : { ...spec.remote, credentials: JSON.parse(secret) as Remote['credentials'] }
+}
+
+export function opposite(direction: FlowDirection): FlowDirection {
+  return direction === 'out' ? 'in' : 'out'
+}
+
+/** The source of each direction. */
+export type Sources = Readonly<Record<FlowDirection, Site>>
+
+export function sourcesOf(job: Job, local: Store, remote: Store): Sources {
+  return { out: { store: local, bucket: job.bucket }, in: { store: remote, bucket: specOf(job).remoteBucket } }
+}
+
+/** A flow that begins by comparing both buckets, and then follows the feed from `cursor`. */
+export function newFlow(direction: FlowDirection, cursor: string, completeToMs: number): FlowProgress {
+  const counts = { copyObjects: 0, copyBytes: 0, feedChanges: 0, feedBytes: 0 }
+  return { direction, phase: 'copying', cursor, completeToMs, ...counts, error: '' }
+}

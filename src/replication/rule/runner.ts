@@ -1,0 +1,103 @@
+/** Runs one replication rule. Each run reads the roles of both buckets first, so it can begin after a crash at any step. */
+
+import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
+import type { FlowDirection } from '../../model/replication/jobs.ts'
+import type { Pairing } from '../../model/replication/pairing.ts'
+import { Scope, sleep } from '../../sdk/call/scope.ts'
+import { Flow } from '../flow/flow.ts'
+import { ParkedSteps } from '../flow/parked.ts'
+import type { JobRunner, OpenRemote } from '../jobs/types.ts'
+import { type RuleContext, setRole } from './context.ts'
+import { checkCursors } from './cursors.ts'
+import { abandonFailover, failOver } from './failover.ts'
+import { RuleProgress } from './progress.ts'
+import { adoptPromotion, type Pairings, promotedDirection } from './reverse.ts'
+import { isPending, opposite, remoteOf, sourcesOf, specOf } from './rule.ts'
+import { alignVersioning } from './versioning.ts'
+
+/** A held rule looks this often for a promotion of the copy. */
+const heldCheckMs = 3_000
+
+async function pairingOf({ job, spec, sources, signal }: RuleContext, direction: FlowDirection): Promise<Pairing> {
+  const { store, bucket } = sources[direction]
+  const pairing = await store.replica.pairing(bucket, { signal })
+  if (pairing?.id === spec.pairId) return pairing
+  const name = direction === 'out' ? job.bucket : job.target
+  throw new StoreError(
+    'CONDITION_FAILED',
+    `${name} is no longer paired for this rule: remove the rule and add it again`,
+  )
+}
+
+async function hold(rule: RuleContext): Promise<void> {
+  const { env, job, spec, progress, signal } = rule
+  const advice = `"holdfast replication resume ${job.bucket} --force" continues without deleting anything`
+  const error = `${progress.state.held}: ${advice}`
+  if (isPending(spec, progress.state, 'failover')) throw new StoreError('CONDITION_FAILED', error)
+  for (const { direction } of progress.flows) progress.setFlow(direction, { phase: 'held', error })
+  await progress.save()
+  await sleep(env.clock, heldCheckMs, signal)
+}
+
+/** Undoes what an abandoned failover or a restore left behind. */
+async function restoreRoles(rule: RuleContext, pairings: Pairings): Promise<void> {
+  const { progress } = rule
+  const { direction } = progress.state
+  const failovers = Math.max(progress.state.failovers, pairings.out.failovers, pairings.in.failovers)
+  for (const side of [direction, opposite(direction)]) {
+    const role = side === direction ? 'primary' : 'replica'
+    if (pairings[side].role !== role || pairings[side].failovers !== failovers)
+      await setRole(rule, side, role, failovers)
+  }
+  progress.setState({ failovers })
+}
+
+async function followAll(rule: RuleContext): Promise<void> {
+  const scope = new Scope(rule.env.clock, { signal: rule.signal }, 'replicate')
+  const follow = async (direction: FlowDirection): Promise<void> =>
+    (await Flow.open({ ...rule, signal: scope.signal }, direction)).follow()
+  const stopAll = (error: unknown): void => scope.abort(asStoreError(error, 'replicate'))
+  await Promise.all(rule.progress.flows.map(({ direction }) => follow(direction).catch(stopAll)))
+  scope.close()
+  const error: unknown = scope.signal.reason
+  // The next run resynchronizes, or holds the rule.
+  if (!isStoreError(error) || error.code !== 'CHANGED') throw error
+}
+
+/** Returns when the rule's situation may have changed. */
+async function runPhase(rule: RuleContext): Promise<void> {
+  const { spec, sources, progress, signal } = rule
+  const [out, inward] = await Promise.all([pairingOf(rule, 'out'), pairingOf(rule, 'in')])
+  const pairings = { out, in: inward }
+  const promoted = spec.twoWay ? undefined : promotedDirection(rule, pairings)
+  if (promoted !== undefined) return adoptPromotion(rule, pairings, promoted)
+  await checkCursors(rule)
+  const { direction, held, drained } = progress.state
+  if (held !== '') {
+    progress.setState({ drained: false })
+    return hold(rule)
+  }
+  if (!spec.twoWay && !drained) await restoreRoles(rule, pairings)
+  await alignVersioning(sources[direction], sources[opposite(direction)], signal)
+  if (isPending(spec, progress.state, 'failover')) return failOver(rule)
+  return followAll(rule)
+}
+
+export function ruleRunner(openRemote: OpenRemote): JobRunner {
+  return async (run) => {
+    const { env, job, generation, signal } = run
+    const spec = specOf(job)
+    const progress = new RuleProgress(run)
+    const parked = await ParkedSteps.load(run, progress)
+    const remote = await openRemote(remoteOf(spec, run.secret))
+    const rule = { env, job, spec, generation, signal, progress, parked, sources: sourcesOf(job, run.store, remote) }
+    try {
+      for (;;) await runPhase(rule)
+    } catch (error) {
+      if (signal.aborted || progress.state.drained || !isPending(spec, progress.state, 'failover')) throw error
+      await abandonFailover(rule, error)
+    } finally {
+      await remote.close()
+    }
+  }
+}

@@ -50,7 +50,9 @@ async function measure(balancer: BalancerKind, directory: string): Promise<Row[]
   const site = new Site(balancer)
   stopAtEnd(() => site.stop())
   await site.start(directory, [])
-  const rows = [...chosen].map((fault): Row => ({ balancer, fault, outagesMs: [], acknowledged: 0, failed: 0, lost: 0 }))
+  const rows = [...chosen].map(
+    (fault): Row => ({ balancer, fault, outagesMs: [], acknowledged: 0, failed: 0, lost: 0 }),
+  )
   for (let run = 1; run <= runs; run++) {
     for (const row of rows) {
       // Further runs meet the health checks at other points of their interval.

@@ -33,6 +33,7 @@ describe('npm run bench', () => {
     'data --kind get --write al': '--write "al" is unknown: use ',
     'data --flight 1,many': '--flight "many" is no count',
     'failures --part leader --with cehp': '--with "cehp" is unknown: use ceph, moosefs',
+    'endpoint --faults kill-gatway': '--faults "kill-gatway" is unknown: use kill-gateway, hang-gateway',
     'failures --part leeder': '--part "leeder" is unknown: use leader, recovery',
     'footprint --part idel': '--part "idel" is unknown: use start, idle, ls, put-r',
     'footprint --before /nowhere': '--before "/nowhere" is not a built checkout',

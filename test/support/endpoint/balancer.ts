@@ -12,9 +12,10 @@ export const virtualAddress = '10.0.0.10'
 
 /** Why this balancer cannot run here; undefined if it can. */
 export function obstacleTo(kind: BalancerKind): string | undefined {
-  const versionFlags = { [kind]: '-v', keepalived: '-v', curl: '-V', ip: '-V', ss: '-V', unshare: '-V', nsenter: '-V' }
-  const missing = Object.entries(versionFlags).find(([name, flag]) => spawnSync(name, [flag]).status !== 0)
-  if (missing !== undefined) return `${missing[0]} is not installed`
+  const missing =
+    [kind, 'keepalived'].find((name) => spawnSync(name, ['-v']).status !== 0) ??
+    ['curl', 'ip', 'ss', 'unshare', 'nsenter', 'setpriv'].find((name) => spawnSync(name, ['-V']).status !== 0)
+  if (missing !== undefined) return `${missing} is not installed`
   return hasNamespaces() ? undefined : 'this user cannot make network namespaces'
 }
 
@@ -27,6 +28,7 @@ function shipped(name: string): string {
 /** What the packages set up. They may be only unpacked, so the machine gets its own users. */
 const prepare = `
   mkdir -p /run/haproxy /run/var/log/nginx /run/var/lib/nginx
+  install -d -o www-data /run/holdfast-gateways
   for file in passwd group; do
     { cat /etc/$file; sed -En 's/^(nobody|nogroup):/haproxy:/p' /etc/$file; } > /run/$file
     mount --bind /run/$file /etc/$file
@@ -36,7 +38,11 @@ const temporaryPaths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi']
   .map((name) => `${name}_temp_path /run/var/lib/nginx/${name};`)
   .join(' ')
 
+/** The rights that holdfast-check-gateways.service gives. */
+const checkerRights = '--reuid www-data --regid www-data --clear-groups --inh-caps +net_admin --ambient-caps +net_admin'
+
 const commands = {
+  checker: ['setpriv', ...checkerRights.split(' '), '/run/check-gateways'],
   haproxy: ['haproxy', '-W', '-db', '-f', '/run/etc/haproxy/haproxy.cfg'],
   nginx: ['nginx', '-e', 'stderr', '-g', 'daemon off; error_log stderr;', '-c', '/run/etc/nginx/nginx.conf'],
   keepalived: ['keepalived', '--dont-fork', '--log-console', '--no-syslog', '-f', '/run/etc/keepalived.conf'],
@@ -51,7 +57,7 @@ export class Balancer {
   private constructor(machine: Machine, kind: BalancerKind) {
     this.machine = machine
     this.#kind = kind
-    if (kind === 'nginx') machine.spawn(['/run/check-gateways'])
+    if (kind === 'nginx') machine.spawn(commands.checker)
     this.proxy = machine.spawn(commands[kind])
     machine.spawn(commands.keepalived)
   }

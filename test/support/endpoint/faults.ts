@@ -52,8 +52,7 @@ export const faults = {
   'hang-gateway': async (site, load) => {
     const { program } = site.gateways[1]!
     program.signal('SIGSTOP')
-    await load.steady()
-    program.signal('SIGCONT')
+    await load.steady().finally(() => program.signal('SIGCONT'))
   },
 
   'lose-gateway-machine': async (site, load) => {

@@ -51,7 +51,9 @@ export class Load {
     const send = async (request: Request): Promise<Buffer | undefined> => {
       const reply = await client.send(this.#site.signed(request), this.#timeoutMs).catch((error: Error) => error)
       if (reply instanceof Error || reply.status !== 200) {
-        this.#failures.push(`${request.method} ${request.path}: ${reply instanceof Error ? reply.message : reply.status}`)
+        this.#failures.push(
+          `${request.method} ${request.path}: ${reply instanceof Error ? reply.message : reply.status}`,
+        )
         if (!(reply instanceof Error) && reply.status === 404) this.#lost.add(request.path)
         this.#streaks[index] = 0
         return undefined

@@ -155,7 +155,9 @@ export class Network {
 
   /** Isolated machines reach all others, but not each other. */
   async isolate(machines: readonly Machine[], state: 'on' | 'off'): Promise<void> {
-    await this.#switch.run(machines.map((one) => `bridge link set dev ${this.#portOf(one)} isolated ${state}`).join(';'))
+    await this.#switch.run(
+      machines.map((one) => `bridge link set dev ${this.#portOf(one)} isolated ${state}`).join(';'),
+    )
   }
 
   async stop(): Promise<void> {

@@ -17,9 +17,9 @@ import { type Reply, replyOf, type Request } from './client.ts'
 import { type Fault, faults, killAndRestart, restart, underLoad } from './faults.ts'
 import { bucket, clientAddress, plainEndpoint, Site, tlsEndpoint } from './site.ts'
 
-/** A client needs a timeout where its connection goes silent. */
+/** A client needs a timeout where its balancer goes silent. A request at a silent gateway is for the balancer to end. */
 const shortTimeoutMs = 1500
-const longTimeoutMs = 60_000
+const longTimeoutMs = 90_000
 
 async function signAll(site: Site, request: Request, endpoint = plainEndpoint): Promise<Request> {
   return { ...request, headers: await signedHeaders(endpoint, site.key, request) }
@@ -35,15 +35,27 @@ function textOf({ status, bytes }: Reply): string {
   return bytes.toString()
 }
 
-function requestTests(site: Site): void {
+function requestTests(site: Site, kind: BalancerKind): void {
   it('passes odd keys unchanged', async () => {
-    const paths = ['a//b', '/a', 'a/../b', 'a/./b/', '..', 'a%2Fb%2F%2Fc', 'a%20b%2B%25%3F%23%3B', '%E2%82%AC'.repeat(340)]
+    const paths = [
+      'a//b',
+      '/a',
+      'a/../b',
+      'a/./b/',
+      '..',
+      'a%2Fb%2F%2Fc',
+      'a%20b%2B%25%3F%23%3B',
+      '%E2%82%AC'.repeat(340),
+    ]
     for (const path of paths) textOf(await call(site, { method: 'PUT', path: `/${bucket}/odd/${path}`, body: path }))
     for (const path of paths) {
       expect(textOf(await call(site, { method: 'GET', path: `/${bucket}/odd/${path}` }))).to.equal(path)
     }
     const listing = textOf(await call(site, { method: 'GET', path: `/${bucket}?list-type=2&prefix=odd%2F` }))
     expect(listing.match(/(?<=<Key>odd\/)[^<]*/g)).to.have.members(paths.map(decodeURIComponent))
+    // The manual names this limit of nginx.
+    const aboveRoot = await call(site, { method: 'PUT', path: `/${bucket}/../../x`, body: 'x' })
+    expect(aboveRoot.status).to.equal(kind === 'nginx' ? 400 : 200)
   })
 
   it('passes signed headers unchanged: with underscores and dots, many, and long', async () => {
@@ -199,8 +211,8 @@ function failureTests(site: Site): void {
 
   const cases: readonly (readonly [string, keyof typeof faults, number])[] = [
     ['a gateway is killed', 'kill-gateway', longTimeoutMs],
-    ['a gateway hangs', 'hang-gateway', shortTimeoutMs],
-    ["a gateway's machine dies", 'lose-gateway-machine', shortTimeoutMs],
+    ['a gateway hangs', 'hang-gateway', longTimeoutMs],
+    ["a gateway's machine dies", 'lose-gateway-machine', longTimeoutMs],
     ['the active balancer is killed', 'kill-balancer', shortTimeoutMs],
     ['the active balancer hangs', 'hang-balancer', shortTimeoutMs],
     ["the active balancer's machine dies", 'lose-balancer-machine', shortTimeoutMs],
@@ -235,7 +247,7 @@ export function describeEndpoint(kind: BalancerKind): void {
       await site.stop()
       rmSync(directory, { recursive: true, force: true })
     })
-    requestTests(site)
+    requestTests(site, kind)
     streamingTests(site)
     failureTests(site)
   })

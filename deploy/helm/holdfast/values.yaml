@@ -61,6 +61,8 @@ tls:
 meta:
   # 1, 3 or 5.
   replicas: 3
+  # The pause of an update between two pods. It must exceed the time for which the cluster's DNS caches an address.
+  minReadySeconds: 40
   volume:
     size: 10Gi
     # Default: the cluster's default class.
@@ -78,6 +80,7 @@ meta:
 
 storage:
   replicas: 3
+  minReadySeconds: 40
   # Volumes of each node. Kubernetes cannot change this or "volume" after the installation.
   disks: 1
   volume:

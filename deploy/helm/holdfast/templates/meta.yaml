@@ -8,8 +8,7 @@ spec:
   replicas: {{ int .Values.meta.replicas }}
   # No meta node is ready before all have started. Updates still replace one pod at a time.
   podManagementPolicy: Parallel
-  # Time for a restarted node to catch up before the next one stops.
-  minReadySeconds: 10
+  minReadySeconds: {{ int .Values.meta.minReadySeconds }}
   selector:
     matchLabels:
       {{- include "holdfast.selector" $meta | nindent 6 }}

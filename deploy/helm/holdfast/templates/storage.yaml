@@ -9,8 +9,7 @@ spec:
   serviceName: {{ include "holdfast.name" $storage }}
   replicas: {{ int .Values.storage.replicas }}
   podManagementPolicy: Parallel
-  # Time for a restarted node's replicas to count again before the next node stops.
-  minReadySeconds: 20
+  minReadySeconds: {{ int .Values.storage.minReadySeconds }}
   selector:
     matchLabels:
       {{- include "holdfast.selector" $storage | nindent 6 }}

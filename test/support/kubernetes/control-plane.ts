@@ -1,0 +1,124 @@
+/**
+ * A real Kubernetes control plane on loopback: etcd, the API server, some controllers and the scheduler. It has no kubelet,
+ * so its pods are admitted and scheduled, but never run.
+ */
+
+import { type ChildProcess, execFile, spawn } from 'node:child_process'
+import { generateKeyPairSync, randomUUID } from 'node:crypto'
+import { once } from 'node:events'
+import { mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { testAuthority } from '../certificates.ts'
+import { freePort, until } from '../processes.ts'
+
+export const controlPlanePrograms = ['etcd', 'kube-apiserver', 'kube-controller-manager', 'kube-scheduler', 'kubectl']
+
+const controllers = 'statefulset,deployment,replicaset,serviceaccount,persistentvolume-binder,disruption'
+
+export class ControlPlane {
+  readonly directory: string = mkdtempSync(join(tmpdir(), 'holdfast-kubernetes-'))
+  port = 0
+  readonly #children: ChildProcess[] = []
+  readonly #kubeconfig = join(this.directory, 'kubeconfig')
+
+  /** Creates a file in the directory, and returns its path. */
+  write(name: string, content: string | Buffer): string {
+    writeFileSync(join(this.directory, name), content)
+    return join(this.directory, name)
+  }
+
+  /** Nothing of the machine's own Kubernetes or proxy settings reaches a program. */
+  get #environment(): NodeJS.ProcessEnv {
+    return { PATH: process.env['PATH'], HOME: this.directory, KUBECONFIG: this.#kubeconfig }
+  }
+
+  #spawn(program: string, flags: Readonly<Record<string, string>>): void {
+    const log = openSync(join(this.directory, `${program}.log`), 'w')
+    const args = Object.entries(flags).map(([name, value]) => `--${name}=${value}`)
+    const child = spawn(program, args, { stdio: ['ignore', log, log], env: this.#environment })
+    process.once('exit', () => child.kill('SIGKILL'))
+    this.#children.push(child)
+  }
+
+  async start(): Promise<void> {
+    const etcdPort = await freePort()
+    const etcd = `http://127.0.0.1:${etcdPort}`
+    this.#spawn('etcd', {
+      'data-dir': join(this.directory, 'etcd'),
+      'listen-client-urls': etcd,
+      'advertise-client-urls': etcd,
+      'listen-peer-urls': `http://127.0.0.1:${etcdPort + 1000}`,
+    })
+    await this.#startApiServer(etcd)
+    const flags = { kubeconfig: this.#kubeconfig, 'secure-port': '0', 'leader-elect': 'false' }
+    this.#spawn('kube-controller-manager', { ...flags, controllers })
+    this.#spawn('kube-scheduler', flags)
+  }
+
+  async #startApiServer(etcd: string): Promise<void> {
+    this.port = await freePort()
+    const { ca, cert, key } = await (await testAuthority()).issue('meta', 'api')
+    const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
+    const signingKey = this.write('tokens.key', privateKey.export({ type: 'sec1', format: 'pem' }))
+    const token = randomUUID()
+    const cluster = { server: `https://127.0.0.1:${this.port}`, 'certificate-authority': this.write('ca.crt', ca) }
+    const kubeconfig = {
+      apiVersion: 'v1',
+      kind: 'Config',
+      clusters: [{ name: 'test', cluster }],
+      users: [{ name: 'test', user: { token } }],
+      contexts: [{ name: 'test', context: { cluster: 'test', user: 'test', namespace: 'store' } }],
+      'current-context': 'test',
+    }
+    writeFileSync(this.#kubeconfig, JSON.stringify(kubeconfig), { mode: 0o600 })
+    this.#spawn('kube-apiserver', {
+      'etcd-servers': etcd,
+      'bind-address': '127.0.0.1',
+      'advertise-address': '127.0.0.1',
+      'endpoint-reconciler-type': 'none',
+      'secure-port': String(this.port),
+      'tls-cert-file': this.write('api.crt', cert),
+      'tls-private-key-file': this.write('api.key', key),
+      'token-auth-file': this.write('tokens.csv', `${token},admin,admin,system:masters\n`),
+      'authorization-mode': 'RBAC',
+      'service-account-issuer': cluster.server,
+      'service-account-key-file': signingKey,
+      'service-account-signing-key-file': signingKey,
+      'service-cluster-ip-range': '10.96.0.0/24',
+      // No kubelet would remove the taint of a new machine.
+      'disable-admission-plugins': 'TaintNodesByCondition',
+    })
+    await until('the API server', () => this.kubectl('get', '--raw', '/readyz')).catch((error: Error) => {
+      const log = readFileSync(join(this.directory, 'kube-apiserver.log'), 'utf8')
+      throw new Error(`${error.message}\n${log.slice(-3000)}`)
+    })
+  }
+
+  /** Returns stdout. Rejects with stderr. */
+  run(program: string, args: readonly string[], variables: NodeJS.ProcessEnv = {}): Promise<string> {
+    return new Promise((resolve, reject) => {
+      execFile(program, args, { env: { ...this.#environment, ...variables } }, (error, stdout, stderr) => {
+        if (error === null) resolve(stdout)
+        else reject(new Error(stderr || stdout || error.message))
+      })
+    })
+  }
+
+  kubectl(...args: string[]): Promise<string> {
+    return this.run('kubectl', args)
+  }
+
+  async create(items: readonly object[]): Promise<void> {
+    await this.kubectl('create', '-f', this.write('list.json', JSON.stringify({ apiVersion: 'v1', kind: 'List', items })))
+  }
+
+  async list<Item>(kind: string): Promise<Item[]> {
+    return (JSON.parse(await this.kubectl('get', kind, '-o', 'json')) as { items: Item[] }).items
+  }
+
+  async stop(): Promise<void> {
+    await Promise.all(this.#children.filter((child) => child.kill('SIGKILL')).map((child) => once(child, 'exit')))
+    rmSync(this.directory, { recursive: true, force: true })
+  }
+}

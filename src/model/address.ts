@@ -18,6 +18,11 @@ export function isAddress(text: string): boolean {
   return (portOf(text) ?? 0) > 0
 }
 
+/** True if the host of `host:port` is a name that can lead to another machine later. */
+export function hasHostName(address: string): boolean {
+  return !/^(\[|([\d.]+|localhost):)/i.test(address)
+}
+
 export const defaultPorts = { meta: 7400, storage: 7410 } as const
 
 /**

@@ -24,6 +24,7 @@ import type { DuplexEnd } from '../net/duplex.ts'
 import { type Dialer, type DialOutcome, roleFor } from '../tls/dialer.ts'
 import { alpn } from '../tls/peer.ts'
 import { MessageStream } from './bare.ts'
+import { reusableUntilMs } from './connection-reuse.ts'
 import { errorOfDial, errorOfStatus } from './status.ts'
 import { clientBulkBytes, lingerMs, type WindowPool } from './windows.ts'
 
@@ -46,6 +47,7 @@ export type Flow = 'small' | 'up' | 'down'
 
 interface Connection {
   readonly key: string
+  readonly reusableUntilMs: number
   /** Undefined while the dialer connects. */
   session: ClientHttp2Session | undefined
   /** Calls that wait for the dialer. */
@@ -75,6 +77,10 @@ interface BareStream extends DuplexEnd {
   abandon(): void
 }
 
+function isReusable({ session, reusableUntilMs: untilMs }: Connection): boolean {
+  return session?.closed !== true && session?.destroyed !== true && performance.now() <= untilMs
+}
+
 export class BareConnections {
   readonly #windows: WindowPool
   readonly #dialer: Dialer | undefined
@@ -92,13 +98,15 @@ export class BareConnections {
     const role = this.#dialer && roleFor(path)
     const key = `${flow} ${role} ${address} ${this.#dialer?.certificateId}`
     const known = this.#connections.get(key)
-    if (known !== undefined && known.session?.closed !== true && known.session?.destroyed !== true) {
+    if (known !== undefined && isReusable(known)) {
       known.uses++
       clearTimeout(known.idleTimer)
       return known
     }
+    if (known?.uses === 0) this.#discard(known)
     const connection: Connection = {
       key,
+      reusableUntilMs: reusableUntilMs(address),
       session: undefined,
       waiting: new Set(),
       cancelDial: undefined,

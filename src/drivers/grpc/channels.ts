@@ -6,6 +6,7 @@ import { StoreError } from '../../model/errors.ts'
 import { limits } from '../../model/limits.ts'
 import { type Dialer, type DialTarget, roleFor } from '../tls/dialer.ts'
 import { alpn } from '../tls/peer.ts'
+import { reusableUntilMs } from './connection-reuse.ts'
 
 const idleMs = 60_000
 const keepaliveMs = 10_000
@@ -63,16 +64,18 @@ class DialerCredentials extends ChannelCredentials {
 interface Channel {
   readonly key: string
   readonly client: Client
+  readonly reusableUntilMs: number
   /** Why the last connection was not trusted. grpc-js reports only UNAVAILABLE. */
   tlsFailure: StoreError | undefined
   uses: number
   idleTimer: NodeJS.Timeout | undefined
-  closed: boolean
 }
 
 export class ChannelPool {
   readonly #dialer: Dialer | undefined
+  /** Channels that accept new calls. */
   readonly #channels = new Map<string, Channel>()
+  readonly #open = new Set<Channel>()
 
   /** Without `dialer`, connections are plain text. */
   constructor(dialer: Dialer | undefined) {
@@ -84,9 +87,11 @@ export class ChannelPool {
     const role = this.#dialer && roleFor(path)
     const key = role === undefined ? address : `${role} ${address} ${this.#dialer?.certificateId}`
     let channel = this.#channels.get(key)
-    if (channel === undefined) {
+    if (channel === undefined || performance.now() > channel.reusableUntilMs) {
+      if (channel?.uses === 0) this.discard(channel)
       channel = this.#create(key, { address, role, protocols: [alpn.http2] })
       this.#channels.set(key, channel)
+      this.#open.add(channel)
     }
     channel.uses += 1
     clearTimeout(channel.idleTimer)
@@ -112,27 +117,34 @@ export class ChannelPool {
       'grpc.max_send_message_length': limits.messageBytesMax,
       'grpc.enable_channelz': 0,
     })
-    const channel: Channel = { key, client, tlsFailure: undefined, uses: 0, idleTimer: undefined, closed: false }
+    const channel: Channel = {
+      key,
+      client,
+      reusableUntilMs: reusableUntilMs(target.address),
+      tlsFailure: undefined,
+      uses: 0,
+      idleTimer: undefined,
+    }
     return channel
   }
 
   release(channel: Channel): void {
     channel.uses -= 1
-    if (channel.uses > 0 || channel.closed) return
-    channel.idleTimer = setTimeout(() => this.discard(channel), idleMs)
+    if (channel.uses > 0 || !this.#open.has(channel)) return
+    const wanted = this.#channels.get(channel.key) === channel
+    channel.idleTimer = setTimeout(() => this.discard(channel), wanted ? idleMs : 0)
     channel.idleTimer.unref()
   }
 
   /** Closes a channel; the next `acquire` of its address makes a new one. */
   discard(channel: Channel): void {
-    if (channel.closed) return
-    channel.closed = true
+    if (!this.#open.delete(channel)) return
     clearTimeout(channel.idleTimer)
     if (this.#channels.get(channel.key) === channel) this.#channels.delete(channel.key)
     channel.client.close()
   }
 
   close(): void {
-    for (const channel of this.#channels.values()) this.discard(channel)
+    for (const channel of this.#open) this.discard(channel)
   }
 }

@@ -13,6 +13,7 @@
 import { IdleTimer } from '../../base/async/idle-timer.ts'
 import { emptyBytes } from '../../base/bytes.ts'
 import { ChurnMap } from '../../base/churn-map.ts'
+import { hasHostName } from '../../model/address.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import type { Timer } from '../../ports/clock.ts'
 import type { Env } from '../../ports/env.ts'
@@ -96,6 +97,8 @@ class NodeLink {
   #polledMs = 0
   readonly #clock: Env['clock']
   readonly #idle: TimeoutQueue<NodeLink>
+  #hasServed = false
+  #isRetired = false
   answered = false
 
   /** `idle` watches the link while it has no operations. */
@@ -131,8 +134,8 @@ class NodeLink {
     })
   }
 
-  get closed(): boolean {
-    return this.#closed !== undefined
+  get takesOperations(): boolean {
+    return this.#closed === undefined && !this.#isRetired
   }
 
   /** Total bytes received, including partial messages if the transport reports them. */
@@ -143,6 +146,9 @@ class NodeLink {
   #onReply(reply: holdfast.v1.ChunkReply): void {
     this.answered = true
     this.#silence.touch()
+    if (!reply.failure) this.#hasServed = true
+    // An outdated DNS answer may have led to another node. The next stream looks the name up again.
+    else if (reply.failure.code === 'NOT_FOUND' && !this.#hasServed) this.#isRetired = hasHostName(this.address)
     const operation = this.#operations.get(reply.request)
     if (operation === undefined) return // cancelled or timed out
     if (reply.putDone) this.#arrivedBytes = Math.max(this.#arrivedBytes, this.#puts.endOf(reply.request))
@@ -229,6 +235,7 @@ class NodeLink {
     this.#puts.over(request)
     if (this.#operations.size > 0) return
     this.#idle.watch(this)
+    if (this.#isRetired) this.close()
   }
 
   /** Cancels an operation, on the node too. */
@@ -456,7 +463,7 @@ export class ChunkStreams {
       throw new StoreError('UNAVAILABLE', `storage node ${target.node} has no address: wait until it registers again`)
     }
     const known = this.#links.get(address)
-    if (known !== undefined && !known.closed) return known
+    if (known?.takesOperations === true) return known
     const link = new NodeLink(this.#env, address, this.#idle)
     this.#links.set(address, link)
     return link

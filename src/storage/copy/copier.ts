@@ -7,6 +7,7 @@
  * source is intact, block-salvage.ts combines their good blocks.
  */
 
+import { hasHostName } from '../../model/address.ts'
 import { asStoreError, type ErrorCode, StoreError } from '../../model/errors.ts'
 import type { Timer } from '../../ports/clock.ts'
 import type { Env } from '../../ports/env.ts'
@@ -112,7 +113,9 @@ class Pull {
 
   #refused({ code, message }: holdfast.v1.Failure): void {
     const own = lacks.find((one) => one === code) ?? 'UNAVAILABLE'
-    this.fail(new StoreError(own, `${this.#doing}: the source answered ${code}: ${message}`), true)
+    // An outdated DNS answer may have led to another node. A new stream looks the name up again.
+    const isReusable = own !== 'NOT_FOUND' || !hasHostName(this.#stream.address)
+    this.fail(new StoreError(own, `${this.#doing}: the source answered ${code}: ${message}`), isReusable)
   }
 
   #begin(message: holdfast.v1.GetBegin): void {

@@ -1,4 +1,4 @@
-/** Copying a chunk over a slow link. */
+/** Copying a chunk over a slow link, and from a name that leads to the wrong node. */
 
 import { expect } from 'chai'
 import { StoreError } from '../../../src/model/errors.ts'
@@ -41,4 +41,35 @@ describe('a copy of a chunk', () => {
     await copying
     expect(failure instanceof StoreError && failure.code).to.equal('TIMEOUT')
   })
+
+  for (const [address, streams] of [
+    ['s1:7000', 2],
+    ['10.0.0.1:7000', 1],
+  ] as const) {
+    it(`uses ${streams} streams for two attempts when ${address} lacks the chunk`, async () => {
+      let opened = 0
+      const open = (): object => {
+        let receive: (reply: object) => void
+        opened++
+        return {
+          send: ({ request }: { request: number }) =>
+            queueMicrotask(() => receive({ request, failure: { code: 'NOT_FOUND', message: '' } })),
+          destroy: () => undefined,
+          onMessage: (handler: typeof receive) => (receive = handler),
+          onClose: () => undefined,
+          traffic: () => ({ receivedBytes: 0, queuedBytes: 0 }),
+        }
+      }
+      const env = { clock: new ManualClock(), net: { open }, log: silentLog } as unknown as Env
+      const sources = [{ disk: 1, node: 's1', addresses: [address] }]
+      const order = { chunk: 1, length: 10, root: new Uint8Array(8), sources, replace: false }
+      const engine = { missing: async () => [1] } as unknown as DiskEngine
+      const parts = { env, engine, streams: new PullStreams(env) }
+      for (let attempt = 0; attempt < 2; attempt++) {
+        const failure = await copyChunk(parts, order, new AbortController().signal).catch(String)
+        expect(failure).to.contain('the source answered NOT_FOUND')
+      }
+      expect(opened).to.equal(streams)
+    })
+  }
 })

@@ -74,7 +74,10 @@ function chart(): void {
       const containers = [...(template.spec.initContainers ?? []), ...template.spec.containers]
       return containers.flatMap(({ name, volumeMounts }) => volumeMounts.map((mount) => `${mount.name} in ${name}`))
     })
-    expect(mounts.filter((mount) => /^(api|master-key) /.test(mount))).to.deep.equal(['master-key in meta', 'api in zone'])
+    expect(mounts.filter((mount) => /^(api|master-key) /.test(mount))).to.deep.equal([
+      'master-key in meta',
+      'api in zone',
+    ])
   })
 
   it('renders no rights, key or gateway when the values ask for none', () => {

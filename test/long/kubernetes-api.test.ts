@@ -70,7 +70,10 @@ function chart(): void {
   before(async () => {
     plane = new ControlPlane()
     await plane.start()
-    const custom = [customResource('cert-manager.io', 'Certificate'), customResource('monitoring.coreos.com', 'ServiceMonitor')]
+    const custom = [
+      customResource('cert-manager.io', 'Certificate'),
+      customResource('monitoring.coreos.com', 'ServiceMonitor'),
+    ]
     await plane.create([...clusterObjects(), ...custom])
     await helm('replicator.replicas=1')
   })

@@ -31,7 +31,10 @@ export function environmentOf(container: Container, pod: Pick<Sandbox, 'name' | 
   const fields: Record<string, string | undefined> = { 'metadata.name': pod.name, 'spec.nodeName': pod.spec.nodeName }
   for (const [name, value] of Object.entries(pod.labels)) fields[`metadata.labels['${name}']`] = value
   return Object.fromEntries(
-    container.env.map(({ name, value, valueFrom }) => [name, value ?? fields[valueFrom?.fieldRef.fieldPath ?? ''] ?? '']),
+    container.env.map(({ name, value, valueFrom }) => [
+      name,
+      value ?? fields[valueFrom?.fieldRef.fieldPath ?? ''] ?? '',
+    ]),
   )
 }
 
@@ -60,7 +63,9 @@ function prepareRoot(container: Container, pod: Sandbox): { root: string; script
     [process.execPath, '/opt/node', 'ro'],
     [pod.hostsFile, '/etc/hosts', 'ro'],
     ...imageFiles.map((path): Mount => [resolve(path), `/opt/holdfast/${path}`, 'ro']),
-    ...container.volumeMounts.map((one): Mount => [pod.volumePath(one.name), one.mountPath, one.readOnly ? 'ro' : 'rw']),
+    ...container.volumeMounts.map(
+      (one): Mount => [pod.volumePath(one.name), one.mountPath, one.readOnly ? 'ro' : 'rw'],
+    ),
   ]
   for (const [source, target] of mounts) {
     const isDirectory = statSync(source).isDirectory()

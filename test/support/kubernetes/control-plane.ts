@@ -110,7 +110,11 @@ export class ControlPlane {
   }
 
   async create(items: readonly object[]): Promise<void> {
-    await this.kubectl('create', '-f', this.write('list.json', JSON.stringify({ apiVersion: 'v1', kind: 'List', items })))
+    await this.kubectl(
+      'create',
+      '-f',
+      this.write('list.json', JSON.stringify({ apiVersion: 'v1', kind: 'List', items })),
+    )
   }
 
   async list<Item>(kind: string): Promise<Item[]> {

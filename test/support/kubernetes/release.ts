@@ -1,0 +1,59 @@
+/** What a user does with the running release "holdfast": the command line in a pod, and S3 requests. */
+
+import { createHash, randomUUID } from 'node:crypto'
+import { expect } from 'chai'
+import type { Credentials } from '../../../src/model/access/security.ts'
+import type { ClusterStatus } from '../../../src/sdk/api/admin-types.ts'
+import type { Kubelet } from './kubelet.ts'
+
+const s3Host = 'holdfast-s3.store.svc.cluster.local'
+const shellPod = 'holdfast-meta-0'
+
+export class Release {
+  readonly #kubelet: Kubelet
+  readonly #caFile: string | undefined
+  readonly #objects = new Map<string, string>()
+  #key: Credentials | undefined
+
+  /** `caFile` is given for a release with TLS. */
+  constructor(kubelet: Kubelet, caFile?: string) {
+    this.#kubelet = kubelet
+    this.#caFile = caFile
+  }
+
+  /** Runs a command as the chart's notes show, and returns its JSON document. */
+  async holdfast<Result>(...args: string[]): Promise<Result> {
+    const files = `/etc/holdfast/tls/meta-${shellPod}`
+    const identity = this.#caFile === undefined ? [] : ['--cert', `${files}.pem`, '--cert-key', `${files}.key`]
+    return JSON.parse(await this.#kubelet.pod(shellPod).exec('holdfast', ...args, '--json', ...identity)) as Result
+  }
+
+  status(): Promise<ClusterStatus> {
+    return this.holdfast('status')
+  }
+
+  /** Adds the first administrator and a bucket. */
+  async setUp(): Promise<void> {
+    this.#key = await this.holdfast<Credentials>('user', 'add', 'admin', '--policy', 'admin')
+    await this.#s3('PUT', 'photos')
+  }
+
+  #s3(method: string, path: string, body = ''): Promise<string> {
+    const { address } = this.#kubelet.pod('holdfast-gateway-0')
+    return this.#kubelet.curl(
+      ...['--aws-sigv4', 'aws:amz:us-east-1:s3', '--user', `${this.#key?.accessKeyId}:${this.#key?.secretAccessKey}`],
+      ...['--header', `x-amz-content-sha256: ${createHash('sha256').update(body).digest('hex')}`],
+      ...['--request', method, ...(body === '' ? [] : ['--data-binary', body])],
+      ...['--resolve', `${s3Host}:7480:${address}`, ...(this.#caFile === undefined ? [] : ['--cacert', this.#caFile])],
+      `${this.#caFile === undefined ? 'http' : 'https'}://${s3Host}:7480/${path}`,
+    )
+  }
+
+  /** Puts a new object through the first gateway, and reads it and all earlier ones. */
+  async putAndGet(): Promise<void> {
+    const [path, body] = [`photos/${this.#objects.size}`, randomUUID().repeat(2500)]
+    await this.#s3('PUT', path, body)
+    this.#objects.set(path, body)
+    for (const [one, content] of this.#objects) expect((await this.#s3('GET', one)) === content, one).to.equal(true)
+  }
+}

@@ -5,7 +5,7 @@
 
 import type { FeedBacklog } from '../../core/meta/feed/read.ts'
 import { lagOf } from '../../core/meta/jobs/lag.ts'
-import { holderOf, readJob, readJobTable, type StoredJob } from '../../core/meta/jobs/read.ts'
+import { holderOf, readJob, readJobState, readJobTable, type StoredJob } from '../../core/meta/jobs/read.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import type { HealthFinding } from '../../model/health-codes.ts'
 import { s3Version } from '../../model/objects/attributes.ts'
@@ -117,7 +117,8 @@ export class JobControl {
       obstacle: decryptSecret(env, job.settings) === undefined ? unreadableSecret : '',
       // The bucket may have been deleted or replaced since.
       bucketCreatedMs: Math.min(createdMs, points.bucket(bucket)?.createdMs ?? createdMs),
-      backlog: (cursor) => this.#backlog(bucket, cursor),
+      webhookState: job.settings.of === 'webhook' ? readJobState(points.records, job.number) : undefined,
+      backlog: (cursor, of = bucket) => this.#backlog(of, cursor),
     })
   }
 

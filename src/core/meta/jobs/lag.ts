@@ -4,6 +4,7 @@
  */
 
 import type { FlowProgress, JobLag } from '../../../model/replication/jobs.ts'
+import { openSubscriptions, parseWebhookState, positionOf } from '../../../model/replication/webhooks.ts'
 import type { FeedBacklog } from '../feed/read.ts'
 import type { StoredJob } from './read.ts'
 import type { NoteTotals } from './schema.ts'
@@ -22,8 +23,10 @@ export interface LagFacts {
   readonly obstacle: string
   /** No change of the job's bucket is older than this. */
   readonly bucketCreatedMs: number
-  /** Undefined if the feed cannot continue from the cursor. */
-  readonly backlog: (cursor: string) => FeedBacklog | undefined
+  /** The state of a webhook's job, which has the cursors of its buckets. */
+  readonly webhookState?: string | undefined
+  /** Undefined if the feed cannot continue from the cursor. `bucket` defaults to that of the job. */
+  readonly backlog: (cursor: string, bucket?: string) => FeedBacklog | undefined
 }
 
 function total({ count, dropped }: NoteTotals): number {
@@ -41,6 +44,17 @@ function flowLag(flow: FlowProgress, hasParked: boolean, facts: LagFacts): FlowL
   }
 }
 
+/** A webhook follows the feeds of all its subscribed buckets, and has no lag without one. */
+function webhookLags(spec: string, state: string, { nowMs, backlog }: LagFacts): FlowLag[] {
+  const saved = parseWebhookState(state)
+  const lags = openSubscriptions(spec, state).map((subscription) => {
+    const { bucket, cursor, completeToMs } = positionOf(subscription, saved)
+    const { changes, bytes, firstMs } = backlog(cursor, bucket) ?? { changes: 0, bytes: 0, firstMs: completeToMs }
+    return { changes, bytes, oldestMs: firstMs ?? nowMs }
+  })
+  return [{ changes: 0, bytes: 0, oldestMs: nowMs }, ...lags]
+}
+
 function stateOf({ settings, progress: { flows } }: StoredJob, facts: LagFacts): JobLag['state'] {
   const has = (phase: FlowProgress['phase']): boolean => flows.some((flow) => flow.phase === phase)
   if (settings.paused) return 'paused'
@@ -55,7 +69,10 @@ export function lagOf(job: StoredJob, facts: LagFacts): JobLag {
   const { of: kind, name, bucket, target } = job.settings
   const { flows, notes } = job.progress
   const parked = total(notes.parked)
-  const lags = flows.map((flow) => flowLag(flow, parked > 0, facts))
+  const lags =
+    kind === 'webhook' && bucket === ''
+      ? webhookLags(job.settings.spec, facts.webhookState ?? '', facts)
+      : flows.map((flow) => flowLag(flow, parked > 0, facts))
   // A job without flows has delivered nothing.
   const oldestMs = lags.length === 0 ? facts.bucketCreatedMs : Math.min(...lags.map((lag) => lag.oldestMs))
   const sum = (start: number, field: 'changes' | 'bytes'): number =>

@@ -96,6 +96,9 @@ export const runbooks: readonly Runbook[] = [
   ...['bucket', 'bucket **', 'revert **', 'share **'].map(
     (pattern): Runbook => [pattern, { by: 'test/cli/data/versions.test.ts' }],
   ),
+  ...['replicator', 'replicator **', 'webhook **'].map(
+    (pattern): Runbook => [pattern, { by: 'test/long/webhooks.test.ts' }],
+  ),
   ['profile **', { by: 'test/cli/shell/profiles.test.ts' }],
   ['status --profile *', { by: 'test/cli/shell/profiles.test.ts' }],
   ['completion **', { by: 'test/cli/shell/help.test.ts' }],

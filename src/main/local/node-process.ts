@@ -70,7 +70,8 @@ export class NodeProcess {
       stdio: ['pipe', log, log],
       detached: true,
       env: {
-        ...withoutUnusedCertificates(process.env),
+        // A replicator verifies the certificates of webhooks.
+        ...(this.kind === 'replicator' ? process.env : withoutUnusedCertificates(process.env)),
         ...nodeSettings(this.kind, process.env),
         ...((this.kind === 'gateway' || this.kind === 'replicator') && hiddenFromClients),
       },

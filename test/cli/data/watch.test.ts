@@ -82,6 +82,14 @@ describe('the change feed in the CLI and the SDK', () => {
     expect([err, ...changes.map(({ kind, key }) => `${kind} ${key}`)]).to.deep.equal(['', 'put a/2', 'delete a/1'])
   })
 
+  it('starts from now, and ends without an error at --timeout', async () => {
+    const bucket = await withFeed()
+    await kit.store.put(bucket, 'earlier', '')
+    const { cursor } = await kit.store.changes(bucket)
+    const said = await run(`watch ${bucket} --timeout 1500ms`)
+    expect(said).to.deep.equal({ code: 0, out: '', err: `continue with --after ${cursor}\n` })
+  })
+
   it('escapes the control characters of a key', async () => {
     const bucket = await withFeed()
     const key = 'a\n\u001b[2J\u009b\u202e\u{e0001}é'

@@ -57,8 +57,11 @@ async function measure(balancer: BalancerKind, directory: string): Promise<Row[]
     for (const row of rows) {
       // Further runs meet the health checks at other points of their interval.
       if (run > 1) await pause(Math.random() * 1000)
-      const { outageMs, acknowledged, failures, lost } = await underLoad(site, faults[row.fault], timeoutMs)
+      // No connection goes silent in a restart, so there a slow request is not a failed one.
+      const limitMs = row.fault === 'restart-gateways' ? 60_000 : timeoutMs
+      const { outageMs, acknowledged, failures, lost } = await underLoad(site, faults[row.fault], limitMs)
       say(`${balancer}, ${row.fault}, run ${run}: ${Math.round(outageMs)} ms, ${failures.length} failed requests`)
+      if (row.fault === 'restart-gateways') for (const failure of failures) say(`  ${failure}`)
       row.outagesMs.push(Math.round(outageMs))
       row.acknowledged += acknowledged
       row.failed += failures.length

@@ -207,6 +207,23 @@ function repeatsAndChanges(): void {
     expect(await b.listVersions(bucket)).to.deep.equal(before)
   })
 
+  it('gives each of many concurrent copies its own outcome, also in a stranded session', async () => {
+    await pair()
+    const puts = Array.from({ length: 60 }, (_, at) => a.put(bucket, `key-${at % 40}`, content(at, 100)))
+    const names = (await Promise.all(puts)).map(nameOf)
+    const copyAll = async (some: readonly VersionName[]): Promise<string[]> =>
+      (await Promise.all(some.map((name) => copyVersion(link, name)))).map(({ outcome }) => outcome)
+    await copyAll(names.filter((_, at) => at % 3 === 0))
+    expect(await copyAll(names)).to.deep.equal(names.map((_, at) => (at % 3 === 0 ? 'present' : 'applied')))
+    expect(await kinds()).to.deep.equal(Array(60).fill('equal'))
+    const { id } = link.session.pairing
+    await b.replica.promote(bucket, { id, forced: true })
+    const late = await Promise.all(Array.from({ length: 10 }, (_, at) => a.put(bucket, `late-${at}`, 'late')))
+    link = { ...link, session: await across.replica.open(bucket, { id, generation: 1, stranded: true }) }
+    expect(await copyAll(late.map(nameOf))).to.deep.equal(Array(10).fill('applied'))
+    expect((await b.listPage(bucket, { prefix: 'late-' })).entries).to.deep.equal([])
+  })
+
   it('copies changed tags and locks, and creates nothing with updateOnly', async () => {
     await pair(locked)
     const name = nameOf(await a.put(bucket, 'key', content(11, MiB), attributes))

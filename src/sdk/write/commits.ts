@@ -285,7 +285,9 @@ export class Commits {
       const { bucket, key } = put.put
       const operation = (): holdfast.v1.ObjectOperation.$Properties =>
         wireOperation(put, attempts.get(put), this.#write)
-      const reply = await this.#shared.commit({ bucket, key, upload, call, operation, sent: () => tell('unknown') })
+      const isImport = importFields in put
+      const sent = (): void => tell('unknown')
+      const reply = await this.#shared.commit({ bucket, key, isImport, upload, call, operation, sent })
       if (reply !== undefined) return reply
       tell('definite')
     }
@@ -319,7 +321,7 @@ export class Commits {
     const [operation] = operations
     if (operations.length !== 1 || operation === undefined || !('put' in operation)) return undefined
     if (upload.stagedPages > 0 || upload.named.length > 1 || this.#deps.env.tracer !== undefined) return undefined
-    if (partFields in operation || importFields in operation) return undefined
+    if (partFields in operation) return undefined
     const { ifAbsent, ifMatch, ifS3Match } = operation.put
     return ifAbsent === true || (ifMatch ?? ifS3Match) !== undefined ? undefined : operation
   }

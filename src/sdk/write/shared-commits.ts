@@ -35,6 +35,8 @@ const gatherMs = 25
 export interface ReadyPut {
   readonly bucket: string
   readonly key: string
+  /** Imports share a commit only with each other. */
+  readonly isImport?: boolean
   readonly upload: Uploaded
   readonly call: Call
   /** The wire operation, with the acknowledgements received so far. */
@@ -205,10 +207,11 @@ function settleAll(going: readonly Waiting[] = [], { objects, durable, zones }: 
 function groupsOf(waiting: readonly Waiting[]): Waiting[][] {
   const groups: { readonly first: Waiting; readonly members: Waiting[]; readonly keys: Set<string> }[] = []
   for (const one of waiting) {
-    const { bucket, key, upload } = one.put
+    const { bucket, key, isImport, upload } = one.put
     let group = groups.find(
       ({ first, members, keys }) =>
         first.put.bucket === bucket &&
+        first.put.isImport === isImport &&
         first.put.upload.lease === upload.lease &&
         first.copies === one.copies &&
         members.length < sharedMax &&

@@ -57,7 +57,7 @@ import {
 } from './versions.ts'
 import type { ObjectRecord } from '../schema/records.ts'
 import { demand, refuse } from '../refuse.ts'
-import { admitVersion } from '../replica/admission.ts'
+import { admitVersion, checkSharedImport } from '../replica/admission.ts'
 import { countImport, importVersion } from '../replica/import-version.ts'
 import { addPart, countPart } from '../uploads/parts.ts'
 import type { Transaction } from '../view.ts'
@@ -108,6 +108,7 @@ export function commit(tx: Transaction, body: CommitBody): Reply {
   checkShape(tx, body)
   const totals = new Totals(tx)
   const planned = operations.map((operation, i) => plan(tx, totals, operation, body.options?.[i]))
+  if (planned.length > 1) for (const { slot, options } of planned) checkSharedImport(tx, slot, options.imported)
   let durable = Number.MAX_SAFE_INTEGER
   const storing: Storing = { commitId, lease: body.lease, open: undefined, disks: new Map() }
   const results = planned.map((one, i) => {
@@ -173,9 +174,11 @@ function checkShape(tx: Transaction, body: CommitBody): void {
     operations.length <= limits.commitObjectsMax,
     `the commit has ${operations.length} operations: send at most ${limits.commitObjectsMax}`,
   )
-  if (operations.length > 1 && body.options?.some(({ imported }) => imported !== undefined) === true) {
-    refuse('INVALID_ARGUMENT', 'the commit of an import must hold nothing else: send it alone')
-  }
+  const imports = body.options?.filter(({ imported }) => imported !== undefined).length ?? 0
+  demand(
+    imports === 0 || imports === operations.length,
+    'the commit mixes imports and other operations: send them apart',
+  )
   const seen = operations.length === 1 ? undefined : new Set<string>()
   let chunks = 0
   for (const operation of operations) {

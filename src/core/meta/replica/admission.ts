@@ -29,6 +29,12 @@ export function admit(tx: Transaction, { bucket, key }: KeySlot, imported: Versi
   return { ...imported, isStranded: session[0]?.isStranded === true }
 }
 
+/** A stranded import takes a local sequence, and an entry has only one. */
+export function checkSharedImport(tx: Transaction, slot: KeySlot, imported: VersionImport | undefined): void {
+  if (imported === undefined) return
+  demand(!admit(tx, slot, imported).isStranded, 'a stranded import must be alone in its commit: send it alone')
+}
+
 export function checkSequences(tx: Transaction, key: string, imported: VersionImport): void {
   const { versionId, sequence, updated, modifiedMs } = imported
   demand(

@@ -7,6 +7,7 @@
 
 import type { Command, CommitCommand as Commit, CommittedChunk, Operation } from '../../../core/meta/schema/commands.ts'
 import { isStoreError, StoreError } from '../../../model/errors.ts'
+import { limits } from '../../../model/limits.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import { withNearVersion } from '../../replica/near-version.ts'
 import type { Caller } from '../callers.ts'
@@ -33,8 +34,10 @@ export function createWriteCalls(deps: HandlerDeps): Pick<MetaCalls, 'stagePage'
       return finish(proposeUnless(deps, checkZones(deps, [command]), command, ticket, caller))
     },
     commit: async (request, ticket, caller) => {
-      const first = request.operations[0]?.put
-      if (first?.imported && !first.part) await withNearVersion(deps.machine.queries, first, first.imported)
+      // A longer list is refused below.
+      for (const { put } of request.operations.length > limits.commitObjectsMax ? [] : request.operations) {
+        if (put?.imported && !put.part) await withNearVersion(deps.machine.queries, put, put.imported)
+      }
       const command = withOptions(toCommit(request, env.clock.wallMs(), sumInto), request, caller)
       const staged = stagedPut(command)
       if (staged !== undefined) return commitStaged(deps, uploads, { command, put: staged }, ticket, caller)

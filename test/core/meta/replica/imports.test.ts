@@ -93,7 +93,7 @@ describe('an import', () => {
     expect([remote(30, 3), remote(40, marker)].map((one) => site.import(one))).to.deep.equal(['present', 'applied'])
   })
 
-  it('belongs to the bucket, and is the only operation of its commit', () => {
+  it("belongs to the bucket, and shares no commit with a client's write", () => {
     const rights = { owner: { name: 'ann', number: 7 }, acl: [{ grantee: 'AllUsers', permission: 'READ' }] } as const
     const body = site.putting('cat', 1, rights, site.importOf(remote(30, 1))) as Extract<
       Body,
@@ -107,6 +107,20 @@ describe('an import', () => {
     expect(site.refusal(both)).to.equal('INVALID_ARGUMENT')
     site.world.ok(body)
     expect(site.world.object('cat')?.attributes).to.not.have.any.keys('owner', 'acl')
+  })
+
+  it('shares a commit with other imports, and each has its own outcome', () => {
+    site.import(remote(30, 3))
+    const bodies = ['cat', 'dog', 'eel'].map(
+      (key) => site.putting(key, 3, {}, site.importOf(remote(30, 3))) as Extract<Body, { kind: 'commitObjects' }>,
+    )
+    const operations = bodies.flatMap((body) => body.operations)
+    const shared = { ...bodies[0]!, operations, options: bodies.flatMap((body) => body.options) }
+    for (const reply of [site.world.ok(shared), site.world.ok(shared)]) {
+      const facts = reply.kind === 'committed' ? reply.facts : undefined
+      expect(facts?.map((one) => one?.imported?.outcome)).to.deep.equal(['present', 'applied', 'applied'])
+    }
+    expect(['cat', 'dog', 'eel'].map((key) => site.contents(key))).to.deep.equal([[3], [3], [3]])
   })
 
   it('must be encrypted in a bucket with default encryption', () => {

@@ -116,6 +116,7 @@ export const runbooks: readonly Runbook[] = [
   ['sync **', { by: 'test/cli/data/sync.test.ts' }],
   ['drill', { by: 'test/long/drill-times.test.ts' }],
   ['drill **', { by: 'test/long/drill-times.test.ts' }],
+  ['replication **', { by: 'test/long/replication.test.ts' }],
   ['bench repair', { by: 'test/long/bench-repair.test.ts' }],
   ['up', { by: 'test/real/up.test.ts' }],
   ['console', { by: 'test/long/console.test.ts' }],

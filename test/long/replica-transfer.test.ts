@@ -125,9 +125,13 @@ function faithfulCopies(): void {
     for (const [options, size] of cases) {
       const writer = await sites.a.connect(options)
       const body = content(7, size)
-      const stored = await writer.put(bucket, 'uneven', [body]).finally(() => writer.close())
-      expect(stored.etag).to.not.equal((await a.contentTag(body)).etag)
-      await expectCopied(nameOf(stored))
+      try {
+        const stored = await writer.put(bucket, 'uneven', [body])
+        expect(stored.etag).to.not.equal((await a.contentTag(body)).etag)
+        await expectCopied(nameOf(stored))
+      } finally {
+        await writer.close()
+      }
     }
   })
 

@@ -84,7 +84,8 @@ function chart(): void {
       (await plane.list<Pod>('pods')).filter(({ spec }) => spec.nodeName !== undefined).length === 9
     await until('nine scheduled pods', isScheduled)
     for (const role of ['meta', 'storage']) {
-      expect((await podsOf(role)).map(({ spec }) => spec.nodeName?.[0]).sort(), role).to.deep.equal(['a', 'b', 'c'])
+      const zones = (await podsOf(role)).map(({ spec }) => spec.nodeName?.[0])
+      expect(zones, role).to.have.members(['a', 'b', 'c'])
     }
     const plain = await plane.kubectl('run', 'plain', '--image=holdfast', '--dry-run=server').catch(String)
     expect(plain).to.contain('violates PodSecurity "restricted')

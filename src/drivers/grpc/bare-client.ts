@@ -24,7 +24,7 @@ import type { DuplexEnd } from '../net/duplex.ts'
 import { type Dialer, type DialOutcome, roleFor } from '../tls/dialer.ts'
 import { alpn } from '../tls/peer.ts'
 import { MessageStream } from './bare.ts'
-import { reusableUntilMs } from './connection-reuse.ts'
+import { reusableUntilMs } from '../net/connection-reuse.ts'
 import { errorOfDial, errorOfStatus } from './status.ts'
 import { clientBulkBytes, lingerMs, type WindowPool } from './windows.ts'
 

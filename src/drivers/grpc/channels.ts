@@ -6,7 +6,7 @@ import { StoreError } from '../../model/errors.ts'
 import { limits } from '../../model/limits.ts'
 import { type Dialer, type DialTarget, roleFor } from '../tls/dialer.ts'
 import { alpn } from '../tls/peer.ts'
-import { reusableUntilMs } from './connection-reuse.ts'
+import { reusableUntilMs } from '../net/connection-reuse.ts'
 
 const idleMs = 60_000
 const keepaliveMs = 10_000

@@ -34,8 +34,8 @@ describe('a host name', () => {
     }
     address = `node.test:${port}`
     host = undefined
-    const lookup = (_name: string, options: LookupOptions, done: (...result: unknown[]) => void): void =>
-      void resolve().then((all) => (options.all ? done(null, all) : done(null, all[0]?.address, 4)), done)
+    const lookup = (_name: string, options: LookupOptions, answer: (...result: unknown[]) => void): void =>
+      void resolve().then((all) => (options.all ? answer(null, all) : answer(null, all[0]?.address, 4)), answer)
     Object.assign(dns, { lookup })
     Object.assign(dns.promises, { lookup: resolve })
   })

@@ -88,12 +88,12 @@ export class RunningContainer {
     const { root, script } = prepareRoot(container, pod)
     const { runAsUser, runAsGroup, fsGroup } = pod.spec.securityContext
     const environment = environmentOf(container, pod)
-    const args = pod.network.enter(
-      ...['setpriv', '--pdeathsig=KILL', 'unshare', '--mount', '--pid', '--kill-child', 'sh', '-ec', script, 'sh'],
-      ...['unshare', `--root=${root}`, '--wd=/opt/holdfast', 'setpriv', '--no-new-privs', '--pdeathsig=KILL'],
-      ...[`--reuid=${runAsUser}`, `--regid=${runAsGroup}`, `--groups=${fsGroup}`, '--bounding-set=-all'],
-      ...(command ?? commandOf(container, environment)),
-    )
+    const isolate = ['setpriv', '--pdeathsig=KILL', 'unshare', '--mount', '--pid', '--kill-child']
+    const changeRoot = ['sh', '-ec', script, 'sh', 'unshare', `--root=${root}`, '--wd=/opt/holdfast']
+    const user = [`--reuid=${runAsUser}`, `--regid=${runAsGroup}`, `--groups=${fsGroup}`]
+    const dropRights = ['setpriv', '--no-new-privs', '--pdeathsig=KILL', '--bounding-set=-all', ...user]
+    const program = command ?? commandOf(container, environment)
+    const args = pod.network.enter(...isolate, ...changeRoot, ...dropRights, ...program)
     this.#child = spawn('nsenter', args, { env: { ...imageEnvironment, ...environment }, stdio: 'pipe' })
     for (const stream of [this.#child.stdout, this.#child.stderr]) {
       stream?.on('data', (piece: Buffer) => (this.output = (this.output + piece.toString()).slice(-200_000)))

@@ -40,13 +40,13 @@ export class Release {
 
   #s3(method: string, path: string, body = ''): Promise<string> {
     const { address } = this.#kubelet.pod('holdfast-gateway-0')
-    return this.#kubelet.curl(
-      ...['--aws-sigv4', 'aws:amz:us-east-1:s3', '--user', `${this.#key?.accessKeyId}:${this.#key?.secretAccessKey}`],
-      ...['--header', `x-amz-content-sha256: ${createHash('sha256').update(body).digest('hex')}`],
-      ...['--request', method, ...(body === '' ? [] : ['--data-binary', body])],
-      ...['--resolve', `${s3Host}:7480:${address}`, ...(this.#caFile === undefined ? [] : ['--cacert', this.#caFile])],
-      `${this.#caFile === undefined ? 'http' : 'https'}://${s3Host}:7480/${path}`,
-    )
+    const key = `${this.#key?.accessKeyId}:${this.#key?.secretAccessKey}`
+    const hash = `x-amz-content-sha256: ${createHash('sha256').update(body).digest('hex')}`
+    const signature = ['--aws-sigv4', 'aws:amz:us-east-1:s3', '--user', key, '--header', hash]
+    const request = ['--request', method, ...(body === '' ? [] : ['--data-binary', body])]
+    const trust = this.#caFile === undefined ? [] : ['--cacert', this.#caFile]
+    const url = `${this.#caFile === undefined ? 'http' : 'https'}://${s3Host}:7480/${path}`
+    return this.#kubelet.curl(...signature, ...request, ...trust, '--resolve', `${s3Host}:7480:${address}`, url)
   }
 
   /** Puts a new object through the first gateway, and reads it and all earlier ones. */

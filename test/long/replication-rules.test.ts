@@ -5,9 +5,21 @@ import { join } from 'node:path'
 import { expect } from 'chai'
 import { Prng } from '../../src/base/prng.ts'
 import type { NoteView } from '../../src/cli/replication/rules.ts'
+import type { Job } from '../../src/model/replication/jobs.ts'
+import { isAnswered, request } from '../../src/replication/admin/requests.ts'
+import { ruleName } from '../../src/replication/rule/rule.ts'
 import { content } from '../support/content.ts'
 import { type Running, until } from '../support/processes.ts'
-import { addRule, createAtBoth, keysOf, lagOf, textOf, untilConverged, untilState } from '../support/replication.ts'
+import {
+  addRule,
+  createAtBoth,
+  keysOf,
+  lagOf,
+  operatorAt,
+  textOf,
+  untilConverged,
+  untilState,
+} from '../support/replication.ts'
 import { kill, type TestSite, TwoSites } from '../support/two-sites.ts'
 
 describe('real processes: replication under crashes', () => {
@@ -148,6 +160,24 @@ describe('real processes: replication lag and limits', () => {
     expect(await untilConverged(sites, 'quota')).to.have.length(2)
   })
 
+  it('3: parks objects whose only replica is on a node that is down', async () => {
+    await startRule('down', [])
+    await a.ok(['replication', 'pause', 'down'])
+    const nodes = new Map<string, string>()
+    for (let i = 0; new Set(nodes.values()).size < 2; i++) {
+      await a.store.put('down', `k${i}`, content(i, i % 2 === 0 ? 400_000 : 1000), { replicas: 1 })
+      nodes.set(`k${i}`, (await a.store.stat('down', `k${i}`)).chunks[0]?.replicas[0]?.node ?? '')
+    }
+    const victim = nodes.get('k0') ?? ''
+    await a.cluster.kill(victim, 'SIGTERM')
+    await a.ok(['replication', 'resume', 'down'])
+    const unreadable = [...nodes.values()].filter((node) => node === victim).length
+    await until('they are parked', async () => (await lagOf(a, 'down')).parked === unreadable)
+    expect(await keysOf(b, 'down')).to.have.length(nodes.size - unreadable)
+    await a.restart()
+    await untilConverged(sites, 'down')
+  })
+
   it('5: never reports a smaller RPO than an independent client measures', async () => {
     await startRule('rpo', [])
     const acknowledged = new Map<string, number>()
@@ -206,6 +236,9 @@ describe('real processes: replication lag and limits', () => {
 
   it('4: deletes and replaces nothing after a restore of the source, until an operator asks for it', async () => {
     await startRule('restored', ['old'])
+    await createAtBoth(sites, 'refilled')
+    await addRule(sites, 'refilled', '--rate', '1KiB')
+    await untilConverged(sites, 'refilled')
     const file = join(a.cluster.directory, 'meta.hfb')
     await a.ok(['backup', file])
     for (const key of ['old', 'new']) await a.store.put('restored', key, 'after the backup')
@@ -217,10 +250,27 @@ describe('real processes: replication lag and limits', () => {
     await a.restart()
     expect((await untilState(a, 'restored', 'held')).error).to.contain('restored')
     expect((await a.run(['replication', 'resume', 'restored'])).code).to.equal(4)
+    // As if it had been asked for before the replicator noticed the restore.
+    const job = (): Promise<Job> => a.store.admin.jobs.get(ruleName('restored'))
+    await request(operatorAt(a), await job(), 'repair', { repairDeletes: true })
+    await until('the repair is dropped', async () => isAnswered(await job(), 'repair'))
     await a.ok(['replication', 'resume', 'restored', '--force'])
     await untilState(a, 'restored', 'following')
     for (const key of ['old', 'new']) expect(await textOf(b, 'restored', key)).to.equal('after the backup')
     await a.ok(['replication', 'verify', 'restored', '--repair', '--delete'])
     expect([await keysOf(b, 'restored'), await textOf(b, 'restored', 'old')]).to.deep.equal([['old'], 'old'])
+  })
+
+  it('5: does not call a restored source complete while it is refilled from the promoted copy', async () => {
+    sites.link.cut()
+    await b.ok(['replication', 'failover', 'refilled', '--force'])
+    // At the rule's rate, this object keeps the copy running.
+    await b.store.put('refilled', 'slow', content(1, 100_000))
+    sites.link.restore()
+    const job = await until('the rule is reversed', async () => {
+      const found = await a.store.admin.jobs.get(ruleName('refilled'))
+      return found.flows[0]?.direction === 'in' && found
+    })
+    expect(job.flows[0]).to.include({ phase: 'copying', completeToMs: 0 })
   })
 })

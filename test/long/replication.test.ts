@@ -2,6 +2,8 @@
 
 import { expect } from 'chai'
 import type { NoteView } from '../../src/cli/replication/rules.ts'
+import { isAnswered, request } from '../../src/replication/admin/requests.ts'
+import { ruleName } from '../../src/replication/rule/rule.ts'
 import { content } from '../support/content.ts'
 import { codeOf, failureOf } from '../support/outcomes.ts'
 import { freePort, until } from '../support/processes.ts'
@@ -11,6 +13,7 @@ import {
   createAtBoth,
   keysOf,
   lagOf,
+  operatorAt,
   textOf,
   untilConverged,
   untilState,
@@ -135,6 +138,15 @@ describe('real processes: replication commands', () => {
     expect(await untilConverged(sites, 'used')).to.have.length(2)
   })
 
+  it('lists a key that a versioned destination already had as a conflict', async () => {
+    await createAtBoth(sites, 'merged', { versioning: 'Enabled' })
+    for (const site of [a, b]) await site.store.put('merged', 'both', site === a ? 'of a!' : 'of b')
+    expect((await a.run(['replication', 'add', 'merged', '--to', 'b/merged'])).stderr).to.contain('is not empty')
+    const lag = await untilState(a, 'merged', 'following')
+    // Two clusters can give unrelated versions the same id. Such a version is parked.
+    expect(lag.conflicts + lag.parked).to.equal(1)
+  })
+
   it('converges on one winner of concurrent two-way writes, keeps the loser, and sends nothing back', async () => {
     await createAtBoth(sites, 'docs', { versioning: 'Enabled' })
     await addRule(sites, 'docs', '--two-way')
@@ -158,6 +170,39 @@ describe('real processes: replication commands', () => {
     expect((await lagOf(a, 'docs')).conflicts).to.equal(0)
     const { changes } = await a.store.changes('docs', { after: cursor })
     expect(changes.map(({ cause }) => cause)).to.deep.equal(['client', 'replication'])
+  })
+
+  it('copies the delete of a version whose lock was lifted or bypassed just before', async () => {
+    await createAtBoth(sites, 'locked', { versioning: 'Enabled', objectLock: {} })
+    await addRule(sites, 'locked')
+    const retention = { mode: 'GOVERNANCE', untilMs: Date.now() + 86_400_000 } as const
+    const { versionId } = await a.store.put('locked', 'key', 'text', { legalHold: true, retention })
+    await untilConverged(sites, 'locked')
+    await a.ok(['replication', 'pause', 'locked'])
+    await a.store.update('locked', 'key', { versionId, legalHold: false })
+    await a.store.remove('locked', [{ key: 'key', versionId }], { bypassGovernance: true })
+    await a.ok(['replication', 'resume', 'locked'])
+    expect(await untilConverged(sites, 'locked')).to.deep.equal([])
+  })
+
+  it('does not keep a deleted version that a two-way synchronization copies back', async () => {
+    await createAtBoth(sites, 'back', { versioning: 'Enabled' })
+    await addRule(sites, 'back', '--two-way')
+    const { versionId } = await a.store.put('back', 'key', 'text')
+    await untilConverged(sites, 'back')
+    await a.ok(['replication', 'pause', 'back'])
+    await a.store.remove('back', [{ key: 'key', versionId }])
+    await request(operatorAt(a), await a.store.admin.jobs.get(ruleName('back')), 'repair')
+    await until('the repair ends', async () => isAnswered(await a.store.admin.jobs.get(ruleName('back')), 'repair'))
+    expect(await untilConverged(sites, 'back')).to.deep.equal([])
+  })
+
+  it('enables versioning at the destination when the source does', async () => {
+    await createAtBoth(sites, 'resumed', { versioning: 'Suspended' })
+    await addRule(sites, 'resumed')
+    await untilConverged(sites, 'resumed')
+    await a.store.buckets.configure('resumed', { versioning: 'Enabled' })
+    await until('b follows', async () => (await b.store.buckets.get('resumed')).config.versioning === 'Enabled')
   })
 
   for (const versioning of [undefined, 'Enabled'] as const) {

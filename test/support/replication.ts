@@ -2,7 +2,9 @@
 
 import { expect } from 'chai'
 import type { RuleView } from '../../src/cli/replication/rules.ts'
+import { createNodeClock } from '../../src/drivers/system/clock.ts'
 import type { JobLag } from '../../src/model/replication/jobs.ts'
+import type { Operator } from '../../src/replication/admin/requests.ts'
 import type { BucketConfig } from '../../src/sdk/api/bucket-types.ts'
 import { sha256 } from './content.ts'
 import { until } from './processes.ts'
@@ -54,6 +56,10 @@ export async function createAtBoth({ a, b }: TwoSites, bucket: string, config: B
 
 export function addRule({ a }: TwoSites, bucket: string, ...flags: string[]): Promise<RuleView> {
   return a.json(['replication', 'add', bucket, '--to', `b/${bucket}`, ...flags])
+}
+
+export function operatorAt({ store }: TestSite): Operator {
+  return { store, clock: createNodeClock(), signal: new AbortController().signal }
 }
 
 export async function textOf({ store }: TestSite, bucket: string, key: string, versionId?: string): Promise<string> {

@@ -71,10 +71,16 @@ export async function add(run: Run, bucket: string, flags: AddFlags): Promise<vo
   }
   const { remote, bucket: remoteBucket } = await chooseRemote(flags, run.surroundings)
   await suggestBucket(run, bucket, () => run.store.buckets.get(bucket, run.limits))
-  await withRemote(run, remote, (store) => {
+  const job = await withRemote(run, remote, (store) => {
     const sites = { source: { store: run.store, bucket }, destination: { store, bucket: remoteBucket } }
     return addRule({ ...settings, ...sites, remote, target: flags.to }, { bytes: randomBytes }, run.limits.signal)
   })
+  if (!settings.twoWay && !stateOf(job).isMirror) {
+    warn(
+      run.surroundings,
+      `${showName(flags.to)} is not empty. Its own objects stay, and "holdfast replication verify ${bucket}" lists them`,
+    )
+  }
   const rule = await ruleView(run, bucket)
   const readOnly = settings.twoWay ? '' : `; ${showName(flags.to)} is now read-only`
   run.result(rule, `added ${showRoute(rule)}${readOnly}\nsee its progress with "holdfast replication status ${bucket}"`)

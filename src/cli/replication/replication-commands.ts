@@ -46,7 +46,7 @@ export function addReplicationCommands(program: Command, surroundings: Surroundi
     .option('--repair', "first copy what is missing or different, replacing the destination's version")
     .option('--delete', 'with --repair, also remove what only the destination has')
   command('conflicts <bucket>', actions.conflicts)
-    .description('list the versions that lost a two-way conflict, and the writes that a forced failover stranded')
+    .description('list the versions that lost a conflict, and the writes that a forced failover stranded')
     .option('--clear', 'empty the list afterwards; the versions stay')
   command('failover <bucket>', actions.failover)
     .description('make the copy writable and reverse the rule, without losing a write')

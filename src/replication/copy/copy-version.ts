@@ -1,7 +1,7 @@
 /** Copies one version or delete marker from the source of a link to its destination. */
 
 import { emptyBytes } from '../../base/bytes.ts'
-import { isStoreError } from '../../model/errors.ts'
+import { isStoreError, StoreError } from '../../model/errors.ts'
 import { nullVersionId } from '../../model/objects/attributes.ts'
 import type {
   Imported,
@@ -52,7 +52,7 @@ async function importVersion(link: Link, { version, object }: SourceVersion, opt
   if (!hasParts && version.size <= smallBytes && content.chunks <= 1) {
     if (version.size === 0) return session.put(object.attributes, emptyBytes, limits)
     await link.throttle(version.size)
-    return session.put(object.attributes, await content.bytes(), limits)
+    return session.put(object.attributes, await content.bytes().catch(unreadable), limits)
   }
   const known = await withoutContent(link, object, limits)
   if (known !== undefined) return known
@@ -88,8 +88,18 @@ async function* throttledParts(link: Link, object: SourceObject): AsyncGenerator
 }
 
 async function* throttled(link: Link, pieces: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void, void> {
-  for await (const piece of pieces) {
-    await link.throttle(piece.length)
-    yield piece
+  try {
+    for await (const piece of pieces) {
+      await link.throttle(piece.length)
+      yield piece
+    }
+  } catch (error) {
+    unreadable(error)
   }
+}
+
+/** Chunks on a node that is down concern only their object. No import was committed, so the outcome is definite. */
+function unreadable(error: unknown): never {
+  if (!isStoreError(error) || (error.code !== 'UNAVAILABLE' && error.code !== 'TIMEOUT')) throw error
+  throw new StoreError('DATA_LOST', `the source cannot be read now: ${error.message}`, { cause: error })
 }

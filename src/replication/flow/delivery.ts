@@ -4,9 +4,9 @@ import type { FlowDirection } from '../../model/replication/jobs.ts'
 import { sleep } from '../../sdk/call/scope.ts'
 import type { Copied, Link } from '../copy/types.ts'
 import type { RuleContext } from '../rule/context.ts'
-import { KeyQueue } from './key-queue.ts'
+import type { KeyQueue } from './key-queue.ts'
 import { parkedMax } from './parked.ts'
-import { isObjectError, runStep, type Step } from './step.ts'
+import { isObjectError, removeAgain, runStep, type Step } from './step.ts'
 
 const fullCheckMs = 1_000
 
@@ -19,13 +19,15 @@ export class Delivery {
   readonly rule: RuleContext
   readonly direction: FlowDirection
   readonly link: Link
+  /** The opposite direction of a two-way rule. */
+  back: Link | undefined
   readonly #queue: KeyQueue
 
-  constructor(rule: RuleContext, direction: FlowDirection, link: Link, onFailure: (error: unknown) => void) {
+  constructor(rule: RuleContext, direction: FlowDirection, link: Link, queue: KeyQueue) {
     this.rule = rule
     this.direction = direction
     this.link = link
-    this.#queue = new KeyQueue(onFailure)
+    this.#queue = queue
   }
 
   /** Resolves when the step is queued. `onDone` is called once it is delivered or parked. */
@@ -71,6 +73,7 @@ export class Delivery {
     const step = given.action === 'update' && earlier?.action === 'copy' ? earlier : given
     try {
       const copied = await runStep(this.link, step, spec.deletes)
+      if (step.action === 'remove' && this.back !== undefined) await removeAgain(this.back, step)
       if (earlier !== undefined) parked.remove(this.direction, step)
       return copied
     } catch (error) {

@@ -10,12 +10,13 @@ import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
 import type { Change, ChangePage } from '../../model/replication/changes.ts'
 import type { FlowDirection, FlowProgress } from '../../model/replication/jobs.ts'
 import { sideOfSequence } from '../../model/replication/sequence.ts'
-import { Scope, sleep } from '../../sdk/call/scope.ts'
+import { Scope, sleep, withSignal } from '../../sdk/call/scope.ts'
 import type { Copied } from '../copy/types.ts'
 import { openLink, type RuleContext } from '../rule/context.ts'
 import { alignVersioning } from '../rule/versioning.ts'
 import { Checkpoints } from './checkpoints.ts'
 import { Delivery } from './delivery.ts'
+import { KeyQueue } from './key-queue.ts'
 import { stepOfChange } from './step.ts'
 import { synchronize } from './synchronize.ts'
 
@@ -33,14 +34,15 @@ export class Flow {
   /** The time that the cursor stands for. Parked changes do not hold it back. */
   #passedMs = 0
   #reportedMs = 0
+  #synchronized: Promise<void> | undefined
 
   private constructor(delivery: Delivery, scope: Scope) {
     this.#delivery = delivery
     this.#scope = scope
   }
 
-  /** Fences the calls of all earlier runs. */
-  static async open(rule: RuleContext, direction: FlowDirection): Promise<Flow> {
+  /** Fences the calls of all earlier runs. The flows of a two-way rule share a queue, which orders both sides' steps of a key. */
+  static async open(rule: RuleContext, direction: FlowDirection, shared?: KeyQueue): Promise<Flow> {
     const scope = new Scope(rule.env.clock, { signal: rule.signal }, 'replicate')
     const link = await openLink({ ...rule, signal: scope.signal }, direction, false)
     rule.progress.setFlow(direction, { error: '' })
@@ -50,10 +52,13 @@ export class Flow {
     )
   }
 
-  /** Runs until the rule's signal aborts or a call fails. */
-  follow(): Promise<void> {
+  /** Runs until the rule's signal aborts or a call fails. `opposite` is the other flow of a two-way rule. */
+  follow(opposite: Flow | undefined): Promise<void> {
     return this.#withBackgroundWork(async () => {
-      if (this.#saved().phase === 'copying') await synchronize(this.#delivery)
+      // A synchronization can copy a deleted version back, so the deletes of both directions wait for its end.
+      if (opposite !== undefined) this.#delivery.back = opposite.#delivery.link
+      const flows = opposite === undefined ? [this] : [this, opposite]
+      await withSignal(Promise.all(flows.map((flow) => flow.#synchronize())), this.#scope.signal)
       await this.#readFeed(() => false)
     })
   }
@@ -67,6 +72,11 @@ export class Flow {
       await this.#delivery.retryParked()
       await this.#report()
     })
+  }
+
+  #synchronize(): Promise<void> {
+    this.#synchronized ??= this.#saved().phase === 'copying' ? synchronize(this.#delivery) : Promise.resolve()
+    return this.#synchronized
   }
 
   #saved(): FlowProgress {
@@ -104,7 +114,7 @@ export class Flow {
     for (let waitMs = 0; ; waitMs = idleMs) {
       const page = await link.source.store.changes(link.source.bucket, { ...options, after, waitMs })
       for (const change of page.changes) {
-        const step = stepOfChange(change, rule.spec.deletes)
+        const step = stepOfChange(change, rule.spec)
         if (step === undefined) continue
         const done = checkpoints.begin()
         await this.#delivery.add(step, async (copied) => {
@@ -158,14 +168,12 @@ export class Flow {
     const { rule, link, direction } = this.#delivery
     const backoff = new Backoff(retryBackoff)
     for (;;) {
+      // The source's versioning may have changed since the run began.
+      await alignVersioning(link.source, link.destination, link.signal).catch((error: unknown) => {
+        if (!isStoreError(error) || error.code !== 'PERMISSION_DENIED') throw error
+      })
       if (rule.parked.all(direction).length === 0) backoff.reset()
-      else {
-        // The source may have been given versioning since the run began.
-        await alignVersioning(link.source, link.destination, link.signal).catch((error: unknown) => {
-          if (!isStoreError(error) || error.code !== 'PERMISSION_DENIED') throw error
-        })
-        await this.#delivery.retryParked()
-      }
+      else await this.#delivery.retryParked()
       await sleep(rule.env.clock, backoff.next(rule.env.entropy.unit()), link.signal)
     }
   }

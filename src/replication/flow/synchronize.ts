@@ -15,6 +15,7 @@ const checkpointEvery = 100
 /** What a synchronization may destroy at the destination. */
 interface Permits {
   readonly removes: boolean
+  readonly unlocks: boolean
   replace(source: ReplicaVersion): Step['replace']
 }
 
@@ -25,6 +26,7 @@ function permitsOf({ rule, direction }: Delivery): Permits {
   const isRepair = isPending(spec, progress.state, 'repair') && (!spec.twoWay || direction === 'out')
   return {
     removes: !spec.twoWay && (isRepair ? spec.repairDeletes : isMirror && spec.deletes),
+    unlocks: isMirror,
     replace: ({ sequence }) => {
       if (isRepair) return 'always'
       return isMirror || timeOfSequence(sequence) >= job.createdMs ? 'older' : 'never'
@@ -36,7 +38,8 @@ function stepOf({ kind, source, destination }: Comparison, permits: Permits, del
   if (kind === 'equal' || (source === undefined && !permits.removes)) return undefined
   if (source?.isDeleteMarker === true && !deletes) return undefined
   const { key, versionId, sequence, size, modifiedMs: timeMs } = source ?? destination
-  if (source === undefined) return { key, versionId, sequence, timeMs, action: 'remove', bytes: 0 }
+  if (source === undefined)
+    return { key, versionId, sequence, timeMs, action: 'remove', unlocks: permits.unlocks, bytes: 0 }
   const action = kind === 'attributes' ? 'update' : 'copy'
   return { key, versionId, sequence, timeMs, action, bytes: size, replace: permits.replace(source) }
 }
@@ -74,7 +77,7 @@ export async function synchronize(delivery: Delivery): Promise<void> {
     progress.setFlow(direction, left)
   })
   const permits = permitsOf(delivery)
-  const findConflict = spec.twoWay ? conflictFinder(delivery) : undefined
+  const findConflict = progress.state.isMirror ? undefined : conflictFinder(delivery)
   const options = { prefix: spec.prefix, signal: link.signal, ...(after === '' ? {} : { after }) }
   let lastKey = after
   let sinceCheckpoint = 0

@@ -43,10 +43,12 @@ export async function adoptPromotion(rule: RuleContext, pairings: Pairings, dire
   const isAllKept = isDrained || (await rescueStranded(rule, { direction: former, completeToMs, promotedMs }))
   await setRole(rule, former, 'replica', failovers)
   const destinationCursor = await feedEnd(sources[former], signal)
-  const flow =
-    isReversed && promotion !== undefined
-      ? newFlow(direction, promotion.cursor, promotion.atMs)
-      : newFlow(direction, oldFlow.cursor, oldFlow.completeToMs)
+  // Unless it was verified, the former primary may lack versions of any age until the copy ends.
+  const flow = newFlow(
+    direction,
+    (isReversed ? promotion?.cursor : undefined) ?? oldFlow.cursor,
+    isDrained ? promotedMs : 0,
+  )
   if (isReversed) parked.clear()
   progress.setFlows([isDrained ? { ...flow, phase: 'following' } : flow])
   progress.setState({

@@ -5,6 +5,7 @@ import type { FlowDirection } from '../../model/replication/jobs.ts'
 import type { Pairing } from '../../model/replication/pairing.ts'
 import { Scope, sleep } from '../../sdk/call/scope.ts'
 import { Flow } from '../flow/flow.ts'
+import { KeyQueue } from '../flow/key-queue.ts'
 import { ParkedSteps } from '../flow/parked.ts'
 import type { JobRunner, OpenRemote } from '../jobs/types.ts'
 import { type RuleContext, setRole } from './context.ts'
@@ -35,6 +36,8 @@ async function hold(rule: RuleContext): Promise<void> {
   const error = `${progress.state.held}: ${advice}`
   if (isPending(spec, progress.state, 'failover')) throw new StoreError('CONDITION_FAILED', error)
   for (const { direction } of progress.flows) progress.setFlow(direction, { phase: 'held', error })
+  // The operator who asked for a repair did not know why the rule is held.
+  progress.answer(spec, 'repair')
   await progress.save()
   await sleep(env.clock, heldCheckMs, signal)
 }
@@ -54,10 +57,13 @@ async function restoreRoles(rule: RuleContext, pairings: Pairings): Promise<void
 
 async function followAll(rule: RuleContext): Promise<void> {
   const scope = new Scope(rule.env.clock, { signal: rule.signal }, 'replicate')
-  const follow = async (direction: FlowDirection): Promise<void> =>
-    (await Flow.open({ ...rule, signal: scope.signal }, direction)).follow()
-  const stopAll = (error: unknown): void => scope.abort(asStoreError(error, 'replicate'))
-  await Promise.all(rule.progress.flows.map(({ direction }) => follow(direction).catch(stopAll)))
+  const stopAll = (error: unknown): undefined => void scope.abort(asStoreError(error, 'replicate'))
+  const queue = new KeyQueue(stopAll)
+  const scoped = { ...rule, signal: scope.signal }
+  const [one, other] = await Promise.all(
+    rule.progress.flows.map(({ direction }) => Flow.open(scoped, direction, queue).catch(stopAll)),
+  )
+  await Promise.all([one?.follow(other).catch(stopAll), other?.follow(one).catch(stopAll)])
   scope.close()
   const error: unknown = scope.signal.reason
   // The next run resynchronizes, or holds the rule.

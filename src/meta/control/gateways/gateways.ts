@@ -34,12 +34,14 @@ interface Known {
   closedMs: number | undefined
   /** When it goes down or, if it is down, when it is forgotten. */
   dueMs: number
+  /** True once its heartbeat is overdue. */
+  isSuspected?: boolean
 }
 
 /** Twice the most workers of a gateway. */
 const streamsMax = 128
-/** An alarm this late means that this process was paused, so heartbeats may wait to be read. */
-const pauseMs = 500
+/** The end of the silence is timed separately: after a pause of this process, a heartbeat may wait to be read. */
+const confirmMs = 1000
 const namedMax = 8
 
 export class Gateways {
@@ -62,7 +64,7 @@ export class Gateways {
     for (const record of stored?.gateways ?? []) {
       const dueMs =
         record.state === 'up'
-          ? this.#loadedMs + gatewayTimes.newLeaderMs
+          ? this.#loadedMs + gatewayTimes.newLeaderMs - confirmMs
           : Math.max(this.#loadedMs, this.#context.fromWallMs(record.sinceMs) + gatewayTimes.forgetMs)
       this.#known.set(record.id, { record, streams: new Set(), heardMs: undefined, closedMs: undefined, dueMs })
       this.#alarm.setEarlier(dueMs)
@@ -86,7 +88,8 @@ export class Gateways {
     const known = before?.record.state === 'up' && isSame(before.record, identity) ? before : this.#admit(identity)
     known.heardMs = this.#context.nowMs()
     known.closedMs = undefined
-    this.#setDue(known, known.heardMs + gatewayTimes.silenceMs)
+    known.isSuspected = false
+    this.#setDue(known, known.heardMs + gatewayTimes.silenceMs - confirmMs)
     if (stream === undefined) return
     if (known.streams.size < streamsMax) known.streams.add(stream)
     stream.onClose((isAbrupt) => this.#closed(known, stream, isAbrupt))
@@ -178,8 +181,10 @@ export class Gateways {
         this.#known.delete(id)
         this.#context.log.info('gateway forgotten', { gateway: id })
         this.#saveSoon()
-      } else if (nowMs - known.dueMs > pauseMs) this.#setDue(known, nowMs + gatewayTimes.heartbeatMs)
-      else this.#markDown(known)
+      } else if (known.closedMs === undefined && known.isSuspected !== true) {
+        known.isSuspected = true
+        this.#setDue(known, nowMs + confirmMs)
+      } else this.#markDown(known)
     }
   }
 

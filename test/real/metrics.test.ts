@@ -28,7 +28,8 @@ describe('metrics of real nodes', () => {
     await cluster.ok(['get', 'bucket/key', '-'])
     const store = await cluster.connect()
     const job = { kind: 'replication', name: 'bucket', bucket: 'bucket', target: 'far/bucket' } as const
-    await store.admin.jobs.create({ ...job, spec: '{}', state: '{}', flows: [] }).finally(() => store.close())
+    await store.admin.jobs.create({ ...job, spec: '{}', state: '{}', flows: [] })
+    await store.close()
     const s3 = `127.0.0.1:${await freePort()}`
     gateway = spawnCli(['s3', '--meta', cluster.meta.join(','), '--listen', s3])
     await until('the gateway refuses a request', async () => (await fetch(`http://${s3}/bucket/key`)).status === 403)

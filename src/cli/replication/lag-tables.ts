@@ -10,8 +10,8 @@ export function showLag(seconds: number): string {
 
 /** The destination, with the direction in which changes travel. */
 export function showTarget({ directions, target }: JobLag): string {
-  const arrow = !directions.includes('in') ? 'to' : directions.includes('out') ? 'to and from' : 'from'
-  return `${arrow} ${target}`
+  if (!directions.includes('in')) return `to ${target}`
+  return directions.includes('out') ? `to and from ${target}` : `from ${target}`
 }
 
 export function showRole({ role, twoWay }: PairedBucket): string {

@@ -184,12 +184,8 @@ export class Leadership {
       refuses: () => putCodes(this.topology, context.config.placement).length > 0,
       attached,
     })
-    this.#postRepair = new PostRepairVerification(context, {
-      topology: this.topology,
-      verifier: this.verifier,
-      attached,
-      repairing: () => this.repair.copiesShort,
-    })
+    const repairing = (): boolean => this.repair.copiesShort
+    this.#postRepair = new PostRepairVerification(context, { topology, verifier: this.verifier, attached, repairing })
     this.repairReport = new RepairReport(context, topology, this.repair, this.trim)
     this.nodeAdmin = new NodeAdmin(context, topology)
     this.#held = context.deletesHeld

@@ -56,6 +56,7 @@ export class Site {
     this.keys = { masterKey }
     const faults = { delayMinMs: 0.5, delayMeanMs: 1, lossRate: 0, duplicateRate: 0 }
     this.#net = new SimNet(this.world, this.#random.fork('net'), faults)
+    // A meta host uses no more of it until a simulation checks its invariants.
     const context = {
       world: this.world,
       net: this.#net,
@@ -64,7 +65,7 @@ export class Site {
       fail: (error: unknown) => {
         throw error
       },
-    } as SimContext
+    } as unknown as SimContext
     const times = { writeMs: 0.1, syncMs: 1, stallRate: 0, stallMs: 0 }
     this.metas = peers.map((peer) => new MetaHost(context, configOf(peer), times, {}))
     for (const meta of this.metas) meta.start()

@@ -46,10 +46,8 @@ export class Flow {
     const scope = new Scope(rule.env.clock, { signal: rule.signal }, 'replicate')
     const link = await openLink({ ...rule, signal: scope.signal }, direction, false)
     rule.progress.setFlow(direction, { error: '' })
-    return new Flow(
-      new Delivery(rule, direction, link, (error) => scope.abort(asStoreError(error, 'replicate'))),
-      scope,
-    )
+    const queue = shared ?? new KeyQueue((error) => scope.abort(asStoreError(error, 'replicate')))
+    return new Flow(new Delivery(rule, direction, link, queue), scope)
   }
 
   /** Runs until the rule's signal aborts or a call fails. `opposite` is the other flow of a two-way rule. */

@@ -41,6 +41,11 @@ export function builtInPolicy(name: BuiltInPolicyName): Policy {
   return policy
 }
 
+/** Lets a replicator run with a gateway's certificate. That certificate can already read every key's secret. */
+export function runJobsPolicy(): Policy {
+  return compilePolicy('run jobs', documentOf(allow(['holdfast:RunJobs'], '*')))
+}
+
 /** A policy that a recovery dropped, or that only a newer binary can parse, denies everything: it may have held a Deny. */
 export function parseStoredPolicy(name: string, document: string): Policy {
   try {

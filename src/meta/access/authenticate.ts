@@ -6,7 +6,7 @@
  */
 
 import { utf8 } from '../../base/bytes.ts'
-import { builtInPolicy } from '../../core/auth/built-in.ts'
+import { builtInPolicy, runJobsPolicy } from '../../core/auth/built-in.ts'
 import { formatDate } from '../../core/auth/dates.ts'
 import type { Policy } from '../../core/auth/policy.ts'
 import { contextOf } from '../../core/auth/request.ts'
@@ -23,11 +23,11 @@ const cachedMs = 1_000
 /** Compared in place of the hash of a key that does not exist. */
 const noHash = new Uint8Array(32)
 
-const nodePolicies = {
-  meta: ['admin'],
-  gateway: ['readwrite', 'monitor'],
-  storage: [],
-} as const satisfies Record<NodeRole, unknown>
+const nodePolicies: Readonly<Record<NodeRole, () => Policy[]>> = {
+  meta: () => [builtInPolicy('admin')],
+  gateway: () => [builtInPolicy('readwrite'), builtInPolicy('monitor'), runJobsPolicy()],
+  storage: () => [],
+}
 
 export interface Identified {
   readonly principal: UserPrincipal | NodePrincipal
@@ -144,7 +144,7 @@ export class Authenticator {
       return refusal(`${what} was revoked at ${formatDate(revokedMs)}: ${advice}`)
     }
     const principal = { kind: 'node', role, node, expiresMs, epoch: points.access().epoch } as const
-    return this.#withRights(principal, nodePolicies[role].map(builtInPolicy), nowMs)
+    return this.#withRights(principal, nodePolicies[role](), nowMs)
   }
 
   #withRights(principal: Identified['principal'], policies: readonly Policy[], nowMs: number): Identified {

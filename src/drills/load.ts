@@ -317,7 +317,7 @@ export class Load {
   }
 }
 
-async function inParallel<T>(items: readonly T[], work: (item: T) => Promise<void>): Promise<void> {
+export async function inParallel<T>(items: readonly T[], work: (item: T) => Promise<void>): Promise<void> {
   let next = 0
   const reader = async (): Promise<void> => {
     while (next < items.length) await work(items[next++] as T)

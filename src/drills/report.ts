@@ -2,7 +2,7 @@
 
 import type { CheckVerdict } from '../model/states.ts'
 import { latencyChart, latencyLine } from './chart.ts'
-import type { DrillCheck, DrillReport, TimelinePoint } from './types.ts'
+import type { DrillCheck, DrillReport, SiteLoss, TimelinePoint } from './types.ts'
 
 /** "2026-12-21 14:05:09", in UTC. The formatter is slow to create, so it is not created when the module loads. */
 const clock = (wallMs: number): string =>
@@ -56,15 +56,48 @@ export function timelineRows(timeline: readonly TimelinePoint[]): string[][] {
   return timeline.map((point) => [point.name, showSince(point), point.what])
 }
 
-/** One sentence on the workload and one on the verification. */
-export function loadLines({ load, verified }: DrillReport): string[] {
+function siteLossLines(loss: SiteLoss): string[] {
+  const show = (ms: number | null): string => (ms === null ? 'not measured' : showSpan(ms))
+  const count = loss.measuredRpoMs === null ? 'not measured' : loss.notArrived.length
+  return [
+    `RTO: ${show(loss.rtoMs)}, from the kill to the first acknowledged write at site B.`,
+    `RPO: ${show(loss.measuredRpoMs)} by the drill's reads, and ${show(loss.reportedRpoMs)} as the promotion reported it.`,
+    `Acknowledged writes that had not arrived: ${count}.`,
+    `Writes refused during the failback: ${loss.failbackRefusedWrites}, for ${show(loss.failbackRefusedMs)}.`,
+  ]
+}
+
+export const notArrivedHeader: readonly string[] = ['not arrived', 'version', 'write', 'acknowledged', 'listed', 'kept']
+
+/** The acknowledged writes that site B lacked after its promotion. Other drills have none. */
+export function notArrivedRows({ siteLoss }: DrillReport): string[][] {
+  const show = (fact: boolean | null): string => (fact === null ? '-' : fact ? 'yes' : 'FAILED')
+  return (siteLoss?.notArrived ?? []).map((write) => {
+    const what = write.kind === 'put' ? `put of ${write.bytes} bytes` : 'delete'
+    return [write.key, write.versionId, what, showSince(write), show(write.listed), show(write.kept)]
+  })
+}
+
+/** One sentence on the workload and one on the verification, after the figures of a lost site. */
+export function loadLines({ load, verified, siteLoss }: DrillReport): string[] {
   const { puts, gets, deletes, failed, acknowledgedBytes, longestGapMs } = load
   const mib = (bytes: number): string => `${(bytes / 1024 / 1024).toFixed(1)} MiB`
   const gap =
     longestGapMs === 0 ? 'service was never interrupted' : `the longest interruption was ${showSpan(longestGapMs)}`
   const lost = verified.lost.length
+  const clients = `Clients made ${puts} puts (${mib(acknowledgedBytes)}), ${gets} gets and ${deletes} deletes; ${failed} failed, and ${gap}.`
+  if (siteLoss !== undefined) {
+    const isVerified = verified.objects + verified.deleted > 0
+    const outcome =
+      lost > 0 ? ` ${lost} WRITES DO NOT MATCH WHAT WAS ACKNOWLEDGED.` : isVerified ? ' Nothing was lost.' : ''
+    return [
+      ...siteLossLines(siteLoss),
+      clients,
+      `Read back at both sites and verified byte for byte: ${verified.objects} versions, ${mib(verified.bytes)}, and ${verified.deleted} delete markers.${outcome}`,
+    ]
+  }
   return [
-    `Clients made ${puts} puts (${mib(acknowledgedBytes)}), ${gets} gets and ${deletes} deletes; ${failed} failed, and ${gap}.`,
+    clients,
     `Read back and verified byte for byte: ${verified.objects} objects, ${mib(verified.bytes)}; ${verified.deleted} deleted objects stayed deleted. ${lost === 0 ? 'Nothing was lost.' : `${lost} OBJECTS DO NOT MATCH WHAT WAS ACKNOWLEDGED.`}`,
   ]
 }
@@ -73,8 +106,9 @@ function aboutOf({ scenario: { about } }: DrillReport): string {
   return `${about.slice(0, 1).toUpperCase()}${about.slice(1)}.`
 }
 
-export function verdictOf({ passed, failures }: DrillReport): string {
-  return passed ? 'passed: nothing was lost and all metrics are within tolerance' : `NOT passed: ${failures.join('; ')}`
+export function verdictOf({ passed, failures, siteLoss }: DrillReport): string {
+  if (!passed) return `NOT passed: ${failures.join('; ')}`
+  return `passed: nothing was lost and ${siteLoss === undefined ? 'all metrics are within tolerance' : 'both sites are equal'}`
 }
 
 function markdownTable(header: readonly string[], rows: readonly (readonly string[])[]): string {
@@ -102,11 +136,13 @@ export function renderMarkdown(report: DrillReport): string {
     aboutOf(report),
     `${clock(t0Ms)} UTC, ${cluster.about}${settings}, seed ${load.seed}.`,
     markdownTable(['', 'since T0', ''], timelineRows(timeline)),
-    markdownTable(['service', 'before', 'after', 'tolerance', ''], checkRows(checks)),
+    ...(checks.length === 0 ? [] : [markdownTable(['service', 'before', 'after', 'tolerance', ''], checkRows(checks))]),
     'Mean client latency over time (log scale), with T0 to T4 below:',
     `\`\`\`text\n${latencyLine(series, timeline)}\n\`\`\``,
     loadLines(report).join('\n'),
   ]
+  const notArrived = notArrivedRows(report)
+  if (notArrived.length > 0) parts.push(markdownTable(notArrivedHeader, notArrived))
   if (verified.lost.length > 0) parts.push(verified.lost.map((line) => `- ${line}`).join('\n'))
   parts.push(markdownTable(['when', 'what'], storyRows(report)))
   return `${parts.join('\n\n')}\n`
@@ -139,6 +175,8 @@ export function renderHtml(report: DrillReport): string {
   const where = [`${clock(t0Ms)} UTC`, cluster.about, ...cluster.settings, `seed ${load.seed}`].join(' · ')
   const lost =
     verified.lost.length === 0 ? '' : `<ul>${verified.lost.map((line) => `<li>${escaped(line)}</li>`).join('')}</ul>`
+  const service = `<h2>Service before and after</h2>${htmlTable(['', 'before', 'after', 'tolerance', ''], checkRows(checks))}`
+  const notArrived = notArrivedRows(report)
   return `<!doctype html>
 <html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width,initial-scale=1"><title>${escaped(title)}</title><style>${style}</style></head>
 <body><h1>${escaped(title)}</h1>
@@ -147,10 +185,10 @@ export function renderHtml(report: DrillReport): string {
 <h2>Latency</h2><div class="wide">${latencyChart(series, timeline)}</div>
 <p class="soft">Thick line: mean latency. Thin line: maximum latency. Dots: failed calls.</p>
 <h2>Timeline</h2>${htmlTable(['', 'since T0', ''], timelineRows(timeline))}
-<h2>Service before and after</h2>${htmlTable(['', 'before', 'after', 'tolerance', ''], checkRows(checks))}
+${checks.length === 0 ? '' : service}
 <h2>Data</h2>${loadLines(report)
     .map((line) => `<p>${escaped(line)}</p>`)
-    .join('')}${lost}
+    .join('')}${notArrived.length === 0 ? '' : htmlTable(notArrivedHeader, notArrived)}${lost}
 <h2>Event log</h2>${htmlTable([], storyRows(report))}
 </body></html>
 `

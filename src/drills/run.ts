@@ -43,9 +43,9 @@ export interface DrillWorld {
   readonly disposable: boolean
 }
 
-const measureDefaultMs = 10_000
-const warmDefaultMs = 5000
-const recoveryTimeoutDefaultMs = 60_000
+export const measureDefaultMs = 10_000
+export const warmDefaultMs = 5000
+export const recoveryTimeoutDefaultMs = 60_000
 /** Latency must stay normal for this long before clients count as recovered. */
 const steadyMs = 3000
 const pollMs = 500

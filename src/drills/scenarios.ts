@@ -5,6 +5,7 @@
 
 import { StoreError } from '../model/errors.ts'
 import type { ClusterStatus } from '../sdk/api/admin-types.ts'
+import { loseSite } from './site/summary.ts'
 import type { Stage } from './stage.ts'
 import type { Targets } from './state.ts'
 import type { ScenarioSummary } from './types.ts'
@@ -246,4 +247,10 @@ export const scenarios: readonly Scenario[] = [
     selectTargets: allNodes,
     play: cutPower,
   },
+]
+
+/** Every drill that a user can name. */
+export const allDrills: readonly ScenarioSummary[] = [
+  ...scenarios.map(({ name, title, about, needs }) => ({ name, title, about, needs })),
+  loseSite,
 ]

@@ -93,6 +93,34 @@ export interface LoadSeries {
   readonly maxMs: readonly number[]
 }
 
+/** A write that site A had acknowledged, and that site B lacked after its promotion. */
+export interface NotArrived {
+  readonly key: string
+  readonly versionId: string
+  readonly kind: 'put' | 'delete'
+  readonly bytes: number
+  /** The acknowledgement, since T0. */
+  readonly atMs: number
+  /** After site A returned: the rule lists it as stranded, and site B has it as a version. Null if not checked. */
+  readonly listed: boolean | null
+  readonly kept: boolean | null
+}
+
+/** The figures of the drill lose-site. A time is null if the drill ended before it was measured. */
+export interface SiteLoss {
+  /** From the kill to the first write that site B acknowledged. */
+  readonly rtoMs: number | null
+  /** The age at the kill of the oldest write in `notArrived`, or 0. */
+  readonly measuredRpoMs: number | null
+  /** The age at the kill of the time up to which the promotion called the copy complete. */
+  readonly reportedRpoMs: number | null
+  /** Oldest first. */
+  readonly notArrived: readonly NotArrived[]
+  /** From the first write that the failback refused to the first that site A acknowledged. */
+  readonly failbackRefusedMs: number | null
+  readonly failbackRefusedWrites: number
+}
+
 export interface DrillReport {
   readonly scenario: ScenarioSummary
   /** True if nothing was lost and all metrics are within tolerance. */
@@ -127,6 +155,8 @@ export interface DrillReport {
     /** Objects that are missing, differ, or reappeared after a delete. */
     readonly lost: readonly string[]
   }
+  /** Only in a report of lose-site, which has no `checks`. */
+  readonly siteLoss?: SiteLoss
   readonly series: LoadSeries
   /** The incidents that the drill caused, with their decisions. */
   readonly incidents: readonly Incident[]

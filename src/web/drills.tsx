@@ -145,8 +145,8 @@ function LatencyChart({ drill, slices }: { readonly drill: Drill; readonly slice
 function stepsOf(drill: Drill): readonly Step[] {
   return points.map(([name, what]) => {
     const point = drill.points.find((one) => one.name === name)
-    // T2 and T3 depend on the scenario, so the drill supplies their text.
-    const said = name === 'T2' || name === 'T3' ? point?.what : undefined
+    // T2 and T3 depend on the scenario, so the drill supplies their text. In lose-site, all points do.
+    const said = name === 'T2' || name === 'T3' || drill.scenario === 'lose-site' ? point?.what : undefined
     return {
       name,
       what: said ?? what,
@@ -178,11 +178,13 @@ function Report({ number }: { readonly number: number }): VNode {
       <p class={value.passed ? 'outcome good' : 'outcome bad'} role="status">
         <StatusIcon tone={value.passed ? 'good' : 'bad'} /> {sentence.charAt(0).toUpperCase() + sentence.slice(1)}.
       </p>
-      <Table
-        label="Service before and after"
-        head={['Service', 'Before#', 'After#', 'Tolerance#', 'Verdict']}
-        rows={rows}
-      />
+      {rows.length > 0 && (
+        <Table
+          label="Service before and after"
+          head={['Service', 'Before#', 'After#', 'Tolerance#', 'Verdict']}
+          rows={rows}
+        />
+      )}
       {loadLines(value).map((line) => (
         <p key={line}>{line}</p>
       ))}

@@ -79,7 +79,7 @@ async function valuesOf(placeholder: string, environment: Environment): Promise<
     case 'preset':
       return plain(repairPresets)
     case 'scenario':
-      return plain((await import('../../drills/scenarios.ts')).scenarios.map(({ name }) => name))
+      return plain((await import('../../drills/scenarios.ts')).allDrills.map(({ name }) => name))
     default:
       return []
   }

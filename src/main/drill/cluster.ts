@@ -116,6 +116,11 @@ export class DrillCluster implements FaultInjector {
     return this.#plan.meta.map(({ address }) => address)
   }
 
+  /** The ids of all processes. */
+  get ids(): readonly string[] {
+    return [...this.#nodes.keys()]
+  }
+
   /** How a client reaches the ready cluster. In a secure one it is a user, whose calls are checked like any others. */
   async connection(signal: AbortSignal): Promise<Connection> {
     const { meta } = this
@@ -153,6 +158,22 @@ export class DrillCluster implements FaultInjector {
       credentials,
       ca: plan.secure ? await readFile(securityEntry(plan.dir).ca, 'utf8') : undefined,
     }
+  }
+
+  /** Starts a replicator in the ready cluster. Faults can then name it as r1. */
+  async startReplicator(signal: AbortSignal): Promise<void> {
+    const plan = this.#plan
+    const taken = new Set([...this.#listen.values(), ...this.meta].map(plannedPort))
+    const [port] = await findPorts(upHost, Math.max(...taken) + 1, 1, taken)
+    signal.throwIfAborted()
+    const id = 'r1'
+    this.#listen.set(id, `${upHost}:${port}`)
+    const { ca, certificate } = supervisorSecurity(plan)
+    const security = ca && certificate ? ['--ca', ca, '--cert', certificate.cert, '--cert-key', certificate.key] : []
+    const args = ['replicator', '--id', id, '--meta', this.meta.join(','), '--http', this.#httpOf(id), ...security]
+    const replicator = new NodeProcess(id, 'replicator', args, join(plan.dir, 'logs'))
+    this.#nodes.set(id, replicator)
+    await this.#ready(replicator)
   }
 
   async #openProxies(): Promise<void> {

@@ -8,11 +8,14 @@ import {
   renderMarkdown,
   checkRows,
   loadLines,
+  notArrivedHeader,
+  notArrivedRows,
   showSince,
   timelineRows,
   verdictOf,
 } from '../../drills/report.ts'
 import { renderSchedule } from '../../drills/schedule.ts'
+import { loseSite } from '../../drills/site/summary.ts'
 import type { DrillEvent, DrillReport, DrillRequest } from '../../drills/types.ts'
 import { ExitWith, parseTime, type Surroundings, withSecurity } from '../../cli/context.ts'
 import { fileError } from '../../cli/data/local/files.ts'
@@ -44,6 +47,9 @@ interface DrillFlags extends LiveFlags {
 
 const toleranceNames = ['responseTime', 'throughput', 'errorRate', 'cpu'] as const
 
+/** The terminal shows this many of the writes that had not arrived at a second site. */
+const notArrivedShown = 20
+
 const renderers: Readonly<Record<string, (report: DrillReport) => string>> = {
   '.md': renderMarkdown,
   '.html': renderHtml,
@@ -74,6 +80,29 @@ export function checkWritable(file: string): void {
   throw new StoreError('USAGE', `--report ${quote(file)}: ${why}`)
 }
 
+function optionOf(flag: string): string {
+  return `--${flag.replace(/[A-Z]/, (letter) => `-${letter.toLowerCase()}`)}`
+}
+
+/** Throws CONDITION_FAILED for an existing cluster, as any refused drill does, and USAGE for a tolerance. */
+function checkSiteFlags(flags: DrillFlags): void {
+  const existing = (['live', 'compose', 'yes', 'dir', 'meta', 'profile', 'faultCommand', 'ca', 'cert'] as const).find(
+    (name) => flags[name] !== undefined,
+  )
+  if (existing !== undefined) {
+    throw new StoreError(
+      'CONDITION_FAILED',
+      `${loseSite.name} is refused, nothing was touched: it kills a whole cluster, so it runs only on two temporary ones: omit ${optionOf(existing)}`,
+    )
+  }
+  const tolerance = toleranceNames.find((name) => flags[name] !== undefined)
+  if (tolerance === undefined) return
+  throw new StoreError(
+    'USAGE',
+    `${loseSite.name} measures RPO and RTO and has no tolerances: omit ${optionOf(tolerance)}`,
+  )
+}
+
 function requestOf(scenario: string, flags: DrillFlags): DrillRequest {
   const time = (text: string | undefined, option: string): number | undefined =>
     text === undefined ? undefined : parseTime(text, option)
@@ -97,8 +126,7 @@ function requestOf(scenario: string, flags: DrillFlags): DrillRequest {
     tolerances: Object.fromEntries(
       toleranceNames.flatMap((name) => {
         const text = flags[name]
-        const option = `--${name.replace(/[A-Z]/, (letter) => `-${letter.toLowerCase()}`)}`
-        return text === undefined ? [] : [[name, parsePercent(text, option)]]
+        return text === undefined ? [] : [[name, parsePercent(text, optionOf(name))]]
       }),
     ),
   }
@@ -116,12 +144,23 @@ function narrator(write: (line: string) => void): (event: DrillEvent) => void {
   }
 }
 
+function showNotArrived(report: DrillReport): string[] {
+  const rows = notArrivedRows(report)
+  if (rows.length === 0) return []
+  const header = notArrivedHeader.map((name) => name.toUpperCase())
+  const more = rows.length - notArrivedShown
+  const rest = more > 0 ? `\nand ${more} more: --json and --report list all` : ''
+  return [table(header, rows.slice(0, notArrivedShown)) + rest]
+}
+
 function showReport(report: DrillReport): string {
+  const checks = checkRows(report.checks)
   return [
     `${report.scenario.name} ${verdictOf(report)}`,
     table([], timelineRows(report.timeline)),
-    table(['SERVICE', 'BEFORE', 'AFTER', 'TOLERANCE', ''], checkRows(report.checks)),
+    ...(checks.length === 0 ? [] : [table(['SERVICE', 'BEFORE', 'AFTER', 'TOLERANCE', ''], checks)]),
     loadLines(report).join('\n'),
+    ...showNotArrived(report),
   ].join('\n\n')
 }
 
@@ -155,7 +194,8 @@ function printSchedule(scenario: string): void {
 async function run(name: string, flags: DrillFlags): Promise<void> {
   const { drillOnLiveCluster, drillOnTemporaryCluster, findScenario } = await import('./runner.ts')
   const request = requestOf(name, flags)
-  findScenario(name)
+  if (name === loseSite.name) checkSiteFlags(flags)
+  else findScenario(name)
   if (flags.schedule === true) {
     if (flags.live === true && flags.yes !== true) {
       throw new StoreError('USAGE', '--schedule with --live needs --yes: a scheduled run cannot ask for confirmation')
@@ -225,6 +265,7 @@ export function addDrillCommand(program: Command): void {
       examples(
         'holdfast drill ls',
         'holdfast drill kill-storage-node --report drill.html',
+        'holdfast drill lose-site --json',
         'holdfast drill pause-node --live --yes',
         'holdfast drill kill-meta-leader --compose --schedule',
       ),

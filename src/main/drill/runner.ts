@@ -1,9 +1,12 @@
 /** Runs a drill on a temporary cluster or on a live one. */
 
+import { randomBytes } from 'node:crypto'
+import { readFile } from 'node:fs/promises'
 import { createNodeClock } from '../../drivers/system/clock.ts'
 import { closest } from '../../base/suggest.ts'
 import { checkDrill, runDrill } from '../../drills/run.ts'
-import { type Scenario, scenarios } from '../../drills/scenarios.ts'
+import { allDrills, type Scenario, scenarios } from '../../drills/scenarios.ts'
+import { loseSite } from '../../drills/site/summary.ts'
 import type { DrillEvent, DrillReport, DrillRequest, DrillRunner } from '../../drills/types.ts'
 import { warn } from '../../cli/context.ts'
 import { type SecurityFlags, securityOfFlags } from '../../config/client-security.ts'
@@ -21,13 +24,13 @@ import { openStore } from '../open-store.ts'
 /** Long enough for calls to outlast any injected fault. */
 export const drillRetryMs = 60_000
 
-/** Throws NOT_FOUND with the closest name there is. */
+/** Finds a drill for one cluster. Throws NOT_FOUND with the closest name there is. */
 export function findScenario(name: string): Scenario {
   const found = scenarios.find((scenario) => scenario.name === name)
   if (found !== undefined) return found
   const suggestion = closest(
     name,
-    scenarios.map((scenario) => scenario.name),
+    allDrills.map((drill) => drill.name),
   )
   throw new StoreError('NOT_FOUND', `there is no drill ${quote(name)}: "holdfast drill ls" lists them`, {
     details: suggestion === undefined ? {} : { suggestion },
@@ -59,6 +62,34 @@ export async function onTemporaryCluster<T>(
   }
 }
 
+/** Site B is planned once site A listens, so that they get different ports. */
+async function drillOnTwoSites(
+  request: DrillRequest,
+  watch: (event: DrillEvent) => void,
+  signal: AbortSignal,
+  options: DrillClusterOptions,
+): Promise<DrillReport> {
+  const { runSiteDrill } = await import('../../drills/site/run.ts')
+  const clock = createNodeClock()
+  watch({ kind: 'step', atMs: clock.wallMs(), text: 'starting two clusters and a replicator for the drill' })
+  return onTemporaryCluster(options, signal, (A, siteA) =>
+    onTemporaryCluster(options, signal, async (B, siteB) => {
+      await withSignal(siteA.startReplicator(signal), signal)
+      const { meta, ca, credentials } = await siteB.connection(signal)
+      const world = {
+        clock,
+        entropy: { bytes: randomBytes },
+        stores: { A, B },
+        remote: { meta, credentials, ca: ca === undefined ? undefined : await readFile(ca, 'utf8') },
+        killA: () => siteA.act('kill', siteA.ids),
+        startA: () => siteA.act('start', siteA.ids),
+        cluster: { about: 'two temporary local clusters and a replicator', settings: siteA.settings },
+      }
+      return runSiteDrill(world, request, watch, signal)
+    }),
+  )
+}
+
 /** Rejects as `DrillRunner.run` does. */
 export async function drillOnTemporaryCluster(
   request: DrillRequest,
@@ -66,6 +97,7 @@ export async function drillOnTemporaryCluster(
   signal: AbortSignal = new AbortController().signal,
   { onReady, ...options }: TemporaryClusterOptions = {},
 ): Promise<DrillReport> {
+  if (request.scenario === loseSite.name) return drillOnTwoSites(request, watch, signal, { proxies: false, ...options })
   const scenario = findScenario(request.scenario)
   const clock = createNodeClock()
   watch({ kind: 'step', atMs: clock.wallMs(), text: 'starting a cluster for the drill' })
@@ -147,6 +179,6 @@ export async function drillOnLiveCluster(
 }
 
 export const temporaryClusterRunner: DrillRunner = {
-  scenarios: scenarios.map(({ name, title, about, needs }) => ({ name, title, about, needs })),
+  scenarios: allDrills,
   run: (request, watch, signal) => drillOnTemporaryCluster(request, watch, signal),
 }

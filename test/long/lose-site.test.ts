@@ -8,7 +8,7 @@ import type { DrillReport } from '../../src/drills/types.ts'
 import { runCli, runCommand, spawnCli, until } from '../support/processes.ts'
 
 describe('long: the drill lose-site', () => {
-  const quick = ['drill', 'lose-site', '--warm', '500ms', '--measure', '1s']
+  const quick = ['drill', 'lose-site', '--warm', '500ms', '--measure', '1s', '--recovery-timeout', '2m']
   let directory: string
 
   beforeEach(async () => {

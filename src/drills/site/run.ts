@@ -152,6 +152,17 @@ class SiteDrill {
     })
   }
 
+  /** Waits until the replica has all changes up to now, so that the figures do not include the backlog of a full copy. */
+  #caughtUp(replica: SiteName): Promise<void> {
+    const { clock, stores } = this.#world
+    const nowMs = clock.wallMs()
+    return this.#within(`the catch-up of site ${replica}`, async (signal) => {
+      while (((await stores[replica].replica.pairing(bucket, { signal }))?.completeToMs ?? 0) < nowMs) {
+        await sleep(clock, pollMs, signal)
+      }
+    })
+  }
+
   #firstWrite(what: string, which: 'atB' | 'backAtA'): Promise<Write> {
     return this.#within(what, async (signal) => {
       for (; ; await withSignal(this.#load.nextWrite(), signal)) {
@@ -177,12 +188,7 @@ class SiteDrill {
     await addRule({ ...sites, prefix: '', twoWay: false, deletes: true, bytesPerSecond: 0 }, entropy, signal)
     this.#step('added a replication rule from site A to site B')
     await this.#following('the first copy', 'out')
-    // Before site B knows such a time, a promotion has no RPO to report.
-    await this.#within('the first copy', async (within) => {
-      while (!(await stores.B.replica.pairing(bucket, { signal: within }))?.completeToMs) {
-        await sleep(clock, pollMs, within)
-      }
-    })
+    await this.#caughtUp('B')
     this.#phase('baseline')
     await this.#measure()
   }
@@ -234,6 +240,7 @@ class SiteDrill {
 
   async #failBack(seen: Observations): Promise<void> {
     const { clock, stores } = this.#world
+    await this.#caughtUp('A')
     const job = await this.#following('the reversal of the rule', 'in')
     this.#step('failing back to site A under load')
     this.#load.followsPrimary = true

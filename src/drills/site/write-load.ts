@@ -13,13 +13,13 @@ import { Series } from '../series.ts'
 import { type LoadSlice, sliceMs } from '../types.ts'
 
 const workers = 4
-const everyMs = 50
+const everyMs = 100
 const keysPerWorker = 32
 const deleteChance = 0.15
 const leastBytes = 1024
 const mostBytes = 64 * 1024
 const errorsMax = 5
-/** Bounds the memory. The load needs at least 40 minutes to reach it. */
+/** Bounds the memory. The load needs over an hour to reach it. */
 const writesMax = 200_000
 
 export type SiteName = 'A' | 'B'

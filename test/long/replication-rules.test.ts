@@ -51,7 +51,7 @@ describe('real processes: replication under crashes', () => {
       const { s3Etag } = await a.store.put('load', 'probe', String(random.unit()))
       await until('a new write arrives', async () => (await b.store.head('load', 'probe')).s3Etag === s3Etag)
     }
-    const faults = [
+    const faults: (() => Promise<void> | void)[] = [
       () => link.reset(),
       async () => {
         await kill(replicator)

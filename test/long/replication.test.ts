@@ -79,6 +79,12 @@ describe('real processes: replication commands', () => {
       input: key.secretAccessKey,
     })
     await untilConverged(sites, 'photos')
+    const next = await b.store.access.keys.add('replicator')
+    await a.ok(['replication', 'add', 'photos', ...remote, '--remote-access-key', next.accessKeyId, '--replace'], {
+      input: next.secretAccessKey,
+    })
+    await b.store.access.keys.revoke(key.accessKeyId)
+    await refused(['add', 'photos', '--to', 'b/plain', '--replace'], 2, /not the destination/)
     await a.store.update('photos', 'old', { versionId, tags: { year: '2021' } })
     await a.store.put('photos', 'new', 'text')
     await a.store.delete('photos', 'old')
@@ -183,6 +189,31 @@ describe('real processes: replication commands', () => {
     await a.store.remove('locked', [{ key: 'key', versionId }], { bypassGovernance: true })
     await a.ok(['replication', 'resume', 'locked'])
     expect(await untilConverged(sites, 'locked')).to.deep.equal([])
+  })
+
+  it('keeps a version that got a legal hold after the cut, although the promoted copy deleted it', async () => {
+    await createAtBoth(sites, 'held', { versioning: 'Enabled', objectLock: {} })
+    await addRule(sites, 'held')
+    const { versionId, modifiedMs } = await a.store.put('held', 'key', 'evidence')
+    await until('b knows', async () => ((await b.store.replica.pairing('held'))?.completeToMs ?? 0) > modifiedMs + 1)
+    sites.link.cut()
+    await a.store.update('held', 'key', { versionId, legalHold: true })
+    await b.ok(['replication', 'failover', 'held', '--force'])
+    await b.store.remove('held', [{ key: 'key', versionId }])
+    sites.link.restore()
+    await until('the rule is reversed', async () => (await lagOf(a, 'held')).directions[0] === 'in')
+    await untilConverged(sites, 'held')
+    for (const site of [a, b]) expect(await textOf(site, 'held', 'key', versionId)).to.equal('evidence')
+  })
+
+  it('notices a promotion during a slow first copy', async () => {
+    await createAtBoth(sites, 'slow')
+    await a.store.put('slow', 'large', content(1, 200_000))
+    await addRule(sites, 'slow', '--rate', '1KiB')
+    await untilState(a, 'slow', 'copying')
+    expect(await b.ok(['replication', 'failover', 'slow', '--force'])).to.contain('has not finished')
+    await until('a is read-only', async () => (await a.store.replica.pairing('slow'))?.role === 'replica')
+    await a.ok(['replication', 'rm', 'slow'])
   })
 
   it('does not keep a deleted version that a two-way synchronization copies back', async () => {

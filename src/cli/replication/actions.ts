@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto'
 import { parseBytes } from '../../config/units.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import { checkBucketName, quote } from '../../model/names.ts'
-import { addRule, atRemote } from '../../replication/admin/add.ts'
+import { addRule, atRemote, replaceRule } from '../../replication/admin/add.ts'
 import { isAnswered, plannedFailover, request } from '../../replication/admin/requests.ts'
 import { type Difference, repairRule, verifyRule } from '../../replication/admin/verify.ts'
 import { specOf, stateOf } from '../../replication/rule/rule.ts'
@@ -35,6 +35,7 @@ export interface AddFlags extends RemoteFlags {
   readonly twoWay?: boolean
   readonly deletes: boolean
   readonly rate?: string
+  readonly replace?: boolean
 }
 
 function parseRate(text: string | undefined): number {
@@ -73,8 +74,10 @@ export async function add(run: Run, bucket: string, flags: AddFlags): Promise<vo
   await suggestBucket(run, bucket, () => run.store.buckets.get(bucket, run.limits))
   const job = await withRemote(run, remote, (store) => {
     const sites = { source: { store: run.store, bucket }, destination: { store, bucket: remoteBucket } }
-    return addRule({ ...settings, ...sites, remote, target: flags.to }, { bytes: randomBytes }, run.limits.signal)
+    const [rule, { signal }] = [{ ...settings, ...sites, remote, target: flags.to }, run.limits]
+    return flags.replace === true ? replaceRule(rule, signal) : addRule(rule, { bytes: randomBytes }, signal)
   })
+  if (flags.replace === true) return run.result(await ruleView(run, bucket), `changed the rule of ${bucket}`)
   if (!settings.twoWay && !stateOf(job).isMirror) {
     warn(
       run.surroundings,

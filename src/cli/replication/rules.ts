@@ -8,7 +8,8 @@ import type { Clock } from '../../ports/clock.ts'
 import type { Operator } from '../../replication/admin/requests.ts'
 import { ruleName, specOf, stateOf } from '../../replication/rule/rule.ts'
 import { type Run, suggestBucket } from '../context.ts'
-import { plural, showBytes, showName, showSeconds, showTime, table } from '../format.ts'
+import { plural, showBytes, showName, showTime, table } from '../format.ts'
+import { showLag } from './lag-tables.ts'
 
 const clock: Clock = {
   monotonicMs: () => performance.now(),
@@ -84,10 +85,6 @@ const arrows = { out: '->', in: '<-', 'two-way': '<->' } as const
 
 export function showRoute({ bucket, direction, target }: Pick<RuleView, 'bucket' | 'direction' | 'target'>): string {
   return `${bucket} ${arrows[direction]} ${showName(target)}`
-}
-
-function showLag(seconds: number): string {
-  return seconds < 10 ? `${seconds.toFixed(1)}s` : showSeconds(seconds)
 }
 
 export function showRules(rules: readonly RuleView[]): string {

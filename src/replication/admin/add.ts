@@ -8,7 +8,7 @@ import type { Entropy } from '../../ports/entropy.ts'
 import type { Site } from '../copy/types.ts'
 import type { Remote } from '../jobs/types.ts'
 import { feedEnd, isEmpty } from '../rule/cursors.ts'
-import { newFlow, noRequests, ruleName, type RuleSpec, type RuleState } from '../rule/rule.ts'
+import { newFlow, noRequests, ruleName, type RuleSpec, type RuleState, specOf } from '../rule/rule.ts'
 import { alignVersioning } from '../rule/versioning.ts'
 
 export interface NewRule extends Pick<RuleSpec, 'prefix' | 'twoWay' | 'deletes' | 'bytesPerSecond'> {
@@ -141,4 +141,26 @@ export async function addRule(rule: NewRule, entropy: Pick<Entropy, 'bytes'>, si
     if (!isStoreError(error) || error.code !== 'ALREADY_EXISTS') throw error
     throw new StoreError(error.code, `${error.message} (a bucket has at most one rule)`, { cause: error })
   }
+}
+
+/** Gives an existing rule another address, CA, key or rate. It keeps its place in the feed. */
+export async function replaceRule(rule: NewRule, signal: AbortSignal): Promise<Job> {
+  const { source, destination, target, prefix, twoWay, deletes, bytesPerSecond } = rule
+  const { jobs } = source.store.admin
+  const job = await jobs.get(ruleName(source.bucket), { signal })
+  const before = specOf(job)
+  if (prefix !== before.prefix || twoWay !== before.twoWay || deletes !== before.deletes) {
+    refuse('--replace keeps --prefix, --two-way and --no-deletes: repeat them as they are, or remove the rule first')
+  }
+  const pairing = await atRemote(target, () => destination.store.replica.pairing(destination.bucket, { signal }))
+  if (pairing?.id !== before.pairId || pairing.side !== 1) {
+    refuse(`${target} is not the destination of this rule: remove the rule to choose another one`)
+  }
+  const { credentials, ...remote } = rule.remote
+  const spec = JSON.stringify({ ...before, remote, bytesPerSecond } satisfies RuleSpec)
+  return jobs.change(
+    job,
+    { ifRevision: job.revision, spec, secret: credentials && JSON.stringify(credentials) },
+    { signal },
+  )
 }

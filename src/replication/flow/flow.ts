@@ -33,7 +33,7 @@ export class Flow {
   readonly #scope: Scope
   /** The time that the cursor stands for. Parked changes do not hold it back. */
   #passedMs = 0
-  #reportedMs = 0
+  #reported = { completeToMs: 0, atMs: -Infinity }
   #synchronized: Promise<void> | undefined
 
   private constructor(delivery: Delivery, scope: Scope) {
@@ -157,9 +157,11 @@ export class Flow {
     const completeToMs = Math.min(this.#passedMs || savedMs, ...rule.parked.all(direction).map(({ timeMs }) => timeMs))
     if (completeToMs !== savedMs) rule.progress.setFlow(direction, { completeToMs })
     await rule.progress.save()
-    if (completeToMs <= this.#reportedMs) return
+    // A report is also how the flow learns of a promotion.
+    const atMs = rule.env.clock.monotonicMs()
+    if (completeToMs <= this.#reported.completeToMs && atMs - this.#reported.atMs < idleMs) return
     await link.session.reportComplete(completeToMs, { signal: link.signal })
-    this.#reportedMs = completeToMs
+    this.#reported = { completeToMs, atMs }
   }
 
   async #keepRetrying(): Promise<never> {

@@ -81,6 +81,8 @@ const objectCodes: readonly ErrorCode[] = [
   'NO_SPACE',
   'PERMISSION_DENIED',
   'QUOTA_EXCEEDED',
+  // An encrypted object, and a destination without a master key.
+  'USAGE',
 ]
 
 /**

@@ -57,7 +57,9 @@ async function restoreRoles(rule: RuleContext, pairings: Pairings): Promise<void
 
 async function followAll(rule: RuleContext): Promise<void> {
   const scope = new Scope(rule.env.clock, { signal: rule.signal }, 'replicate')
-  const stopAll = (error: unknown): undefined => void scope.abort(asStoreError(error, 'replicate'))
+  const stopAll = (error: unknown): undefined => {
+    scope.abort(asStoreError(error, 'replicate'))
+  }
   const queue = new KeyQueue(stopAll)
   const scoped = { ...rule, signal: scope.signal }
   const [one, other] = await Promise.all(

@@ -51,7 +51,9 @@ class Rescue {
     if (source === undefined) return this.#listDelete(destination)
     try {
       if (kind !== 'attributes') {
-        if (writtenMs(source) >= this.#cut.completeToMs) await this.#keep(source)
+        // A late legal hold protects a version that the new primary has deleted meanwhile.
+        const changedMs = Math.max(writtenMs(source), timeOfSequence(source.updated))
+        if (changedMs >= this.#cut.completeToMs) await this.#keep(source)
       } else if (source.updated > destination.updated) {
         await copyVersion(this.#link, source, { updateOnly: true })
         await this.#list(source, 'update', 'its tags or lock changed; the change is applied now')

@@ -11,7 +11,7 @@ import { showSpace } from '../cli/admin/space.ts'
 import type { Contact, History, HistoryPoint, LiveState } from './protocol.ts'
 
 /** The polling interval while no page is open. */
-const unwatchedMs = 15_000
+const unwatchedMs = 60_000
 /** The pause after a status call is at least this multiple of its duration, to limit the load on the leader. */
 const restPerCall = 9
 /** Limits the data rate to a page. The state of a thousand nodes is then sent every few seconds. */

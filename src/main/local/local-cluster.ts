@@ -18,7 +18,7 @@ import { followMembers, metaArguments, storageArguments, type UpPlan } from './u
 
 const stopMs = 10_000
 /** Interval between membership checks. Each costs the leader a full status, and a removal is noticed without them. */
-const followMs = 15_000
+const followMs = 60_000
 /** A meta node that exits may have been removed. The leader confirms that within this time. */
 export const verdictMs = 5_000
 

@@ -8,7 +8,8 @@ import { Semaphore } from '../../base/async/semaphore.ts'
 
 /** Tasks that wait or run. */
 export const queuedMax = 512
-const runningMax = 64
+/** Fewer share fewer commits at the destination, and more gained nothing. */
+const runningMax = 128
 
 export class KeyQueue {
   readonly #queued = new Semaphore(queuedMax)

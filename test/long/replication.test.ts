@@ -67,7 +67,7 @@ describe('real processes: replication commands', () => {
 
   it('copies what exists and what follows with the key that the manual describes, and fails over and back', async () => {
     await a.store.buckets.create('photos', { config: { versioning: 'Enabled' } })
-    await b.store.buckets.create('photos')
+    await b.ok(['mb', 'photos', '--profile', 'b'])
     const key = await b.store.access.users.add('replicator')
     const statement = { Effect: 'Allow', Action: 's3:*', Resource: ['arn:aws:s3:::photos', 'arn:aws:s3:::photos/*'] }
     await b.store.access.policies.put('photos', { Version: '2012-10-17', Statement: [statement] })

@@ -92,8 +92,10 @@ export const runbooks: readonly Runbook[] = [
   ['grant', { by: 'test/long/securing.test.ts' }],
   ['storage --config **', { by: 'test/long/securing.test.ts' }],
   ...['s3', 's3 **'].map((pattern): Runbook => [pattern, { by: 'test/long/gateway.test.ts' }]),
+  ['watch', { by: 'test/cli/data/watch.test.ts' }],
+  ['mb * --profile *', { by: 'test/long/replication.test.ts' }],
   ['watch **', { by: 'test/cli/data/watch.test.ts' }],
-  ...['bucket', 'bucket **', 'revert **', 'share **'].map(
+  ...['bucket', 'bucket **', 'revert', 'revert **', 'share **'].map(
     (pattern): Runbook => [pattern, { by: 'test/cli/data/versions.test.ts' }],
   ),
   ...['replicator', 'replicator **', 'webhook **'].map(

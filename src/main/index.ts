@@ -22,6 +22,7 @@ export type * from '../sdk/api/replication/change-types.ts'
 export type * from '../sdk/api/replication/job-types.ts'
 export type * from '../sdk/api/replication/replica-types.ts'
 export type * from '../sdk/api/upload-types.ts'
+export type * from '../sdk/api/volume-types.ts'
 export type * from '../sdk/api/types.ts'
 export type * from '../sdk/api/maintenance-types.ts'
 

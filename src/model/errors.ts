@@ -86,10 +86,6 @@ export const errorReasons = [
   'wrong-key',
   'encryption-required',
   'invalid-tag',
-  'acls-disabled',
-  'acl-in-use',
-  'public-blocked',
-  'malformed-policy',
   'no-master-key',
   'no-feed',
   'cursor-trimmed',
@@ -98,6 +94,7 @@ export const errorReasons = [
   'not-paired',
   'promoted',
   'import-fenced',
+  'attached',
 ] as const
 export type ErrorReason = (typeof errorReasons)[number]
 

@@ -12,13 +12,24 @@ import { StoreError } from './errors.ts'
 
 export const keyBytesMax = 1024
 
+/** The reserved bucket that holds block volumes. No user's bucket can have this name, because it starts with a dot. */
+export const volumesBucket = '.volumes'
+
 /** Throws INVALID_ARGUMENT unless `name` is 3 to 63 of `a-z 0-9 . -`, starting and ending with a letter or digit. */
 export function checkBucketName(name: string): void {
   const rule = 'use 3 to 63 of a-z, 0-9, "." and "-", starting and ending with a letter or digit'
   if (name === '') throw new StoreError('INVALID_ARGUMENT', `bucket name is empty: ${rule}`)
+  if (name === volumesBucket) {
+    throw new StoreError('INVALID_ARGUMENT', `bucket name ${quote(name)} is reserved: use \`holdfast volume\``)
+  }
   if (!/^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$/.test(name) || name.includes('..')) {
     throw new StoreError('INVALID_ARGUMENT', `bucket name ${quote(name)} is not valid: ${rule}`)
   }
+}
+
+/** Also accepts the reserved bucket. For the calls that volumes are made of, and for quotas and permissions. */
+export function checkBucketOrVolumes(name: string): void {
+  if (name !== volumesBucket) checkBucketName(name)
 }
 
 /** Fast path for common keys. Every key that matches is valid. */

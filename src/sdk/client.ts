@@ -39,6 +39,9 @@ import { Scope, sleep, within } from './call/scope.ts'
 import { Traces } from './call/trace.ts'
 import type { Store } from './api/types.ts'
 import { stragglerMs, WritePolicy } from './write/write-policy.ts'
+import type { VolumeTuning } from './volumes/engine/tuning.ts'
+import { storeObjects } from './volumes/store-objects.ts'
+import { createVolumes } from './volumes/volumes.ts'
 import { testWrites } from './admin/write-test.ts'
 
 const MiB = 1024 * 1024
@@ -78,8 +81,8 @@ export interface ClientOptions {
   readonly write?: WriteConcern | undefined
 }
 
-/** Opens a client. Nothing is sent before the first call. Throws INVALID_ARGUMENT. */
-export function createClient(env: Env, options: ClientOptions): Store {
+/** Opens a client. Nothing is sent before the first call. Throws INVALID_ARGUMENT. `tuning` is for tests. */
+export function createClient(env: Env, options: ClientOptions, tuning?: Partial<VolumeTuning>): Store {
   checkAddresses(options.meta)
   const retryMs = options.retryMs ?? metaTimesDefault.retryMs
   const chunkBytes = chunkBytesOf(options)
@@ -120,9 +123,11 @@ export function createClient(env: Env, options: ClientOptions): Store {
     download: { ...shared, budget: new ByteBudget(downloadBytesMax), parts: new ByteBudget(partsBytesMax) },
   }
   const objects = new Objects(deps)
+  const volumes = createVolumes({ ...env, objects: storeObjects(deps, objects) }, { write: options.write, tuning })
   let closing: Promise<void> | undefined
 
   async function closeAll(): Promise<void> {
+    await volumes.close(retryMs)
     const scope = new Scope(env.clock, {}, 'close')
     const over = sleep(env.clock, stragglerMs, scope.signal).catch(() => undefined)
     await Promise.race([over, Promise.all(backgroundWork)])
@@ -157,6 +162,7 @@ export function createClient(env: Env, options: ClientOptions): Store {
     buckets: createBuckets(env, deps.traces, meta),
     uploads: createUploads(deps),
     replica: createReplica(deps),
+    volumes: volumes.volumes,
     chunks: createChunks(deps),
     admin: { ...createAdmin(env, meta, options.meta), testWrites: (limited = {}) => testWrites(deps, limited) },
     access: createAccess(env, meta),

@@ -2,7 +2,7 @@
 
 import { utf8Length } from '../../base/bytes.ts'
 import { StoreError } from '../../model/errors.ts'
-import { checkBucketName, keyBytesMax, quote } from '../../model/names.ts'
+import { checkBucketOrVolumes, keyBytesMax, quote } from '../../model/names.ts'
 import { unknownKey } from './conditions.ts'
 import { formatDate, parseDate } from './dates.ts'
 import { unknownAction } from './policy.ts'
@@ -50,7 +50,7 @@ export function parseCheck(named: string, resource: string, given: Readonly<Reco
   }
   const [bucket = '', ...segments] = place.split('/')
   const key = segments.join('/')
-  checkBucketName(bucket)
+  checkBucketOrVolumes(bucket)
   if (utf8Length(key) > keyBytesMax) invalid(`the object name is too long: use at most ${keyBytesMax} bytes`)
   if (listings.includes(action))
     return { action, resource: bucketResource(bucket), context: { 's3:prefix': key, ...context } }

@@ -19,7 +19,7 @@ import {
   withAllowedSources,
   withAllowedTarget,
 } from './object-rules.ts'
-import { checkBucketName, keyBytesMax } from '../../model/names.ts'
+import { checkBucketName, checkBucketOrVolumes, keyBytesMax } from '../../model/names.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { metaCalls } from '../../wire/methods.ts'
 import { jobRules } from '../jobs/call-rules.ts'
@@ -86,7 +86,7 @@ function hideBuckets(
 
 /** The handler refuses longer values. Cutting them here bounds the work of matching. */
 function listNeeds({ bucket, prefix, delimiter, limit }: holdfast.v1.ListObjectsRequest): Need[] {
-  checkBucketName(bucket)
+  checkBucketOrVolumes(bucket)
   return [onListing(bucket, prefix.slice(0, keyBytesMax + 1), delimiter.slice(0, keyBytesMax), limit)]
 }
 

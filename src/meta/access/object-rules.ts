@@ -5,7 +5,7 @@ import type { Context } from '../../core/auth/request.ts'
 import type { S3Action } from '../../model/access/actions.ts'
 import { StoreError } from '../../model/errors.ts'
 import { limits } from '../../model/limits.ts'
-import { checkBucketName, checkKey, keyBytesMax } from '../../model/names.ts'
+import { checkBucketName, checkBucketOrVolumes, checkKey, keyBytesMax } from '../../model/names.ts'
 import { attributeLimits } from '../../model/objects/attributes.ts'
 import { attributesFromWire } from '../../wire/attributes.ts'
 import type { holdfast } from '../../wire/messages.ts'
@@ -22,7 +22,7 @@ interface Named {
 
 /** Names are checked first, because a bucket name with a slash would look like a key of another bucket. */
 function checkNames(bucket: string, key: string): void {
-  checkBucketName(bucket)
+  checkBucketOrVolumes(bucket)
   checkKey(key)
 }
 

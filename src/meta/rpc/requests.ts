@@ -14,7 +14,7 @@ import { EtagBuilder, type SumInto } from '../../core/object/sums.ts'
 import { StoreError } from '../../model/errors.ts'
 import { isNodeId } from '../../model/ids.ts'
 import { limits } from '../../model/limits.ts'
-import { checkBucketName, checkKey, quote } from '../../model/names.ts'
+import { checkBucketName, checkBucketOrVolumes, checkKey, quote } from '../../model/names.ts'
 import { repairPresets, writeConcerns } from '../../model/states.ts'
 import { boundedCount, exactBytes, hexId, nameOf, safeCounter } from '../../wire/checks.ts'
 import type { holdfast } from '../../wire/messages.ts'
@@ -102,7 +102,7 @@ export function toCloseSession(request: holdfast.v1.SessionIdRequest, nowMs: num
 /** `bucket` empty: the cluster. */
 export function toSetQuota(request: holdfast.v1.SetQuotaRequest, nowMs: number): Of<'setQuota'> {
   const { bucket } = request
-  if (bucket !== '') checkBucketName(bucket)
+  if (bucket !== '') checkBucketOrVolumes(bucket)
   const bytesMax = safeCounter(request.bytesMax, 'bytes_max')
   return { kind: 'setQuota', nowMs, bucket, bytesMax, objectsMax: safeCounter(request.objectsMax, 'objects_max') }
 }
@@ -254,6 +254,6 @@ function toCondition(condition: holdfast.v1.Condition | null): Operation['condit
 }
 
 function checkNames(bucket: string, key: string): void {
-  checkBucketName(bucket)
+  checkBucketOrVolumes(bucket)
   checkKey(key)
 }

@@ -5,7 +5,7 @@
 
 import { utf8Length } from '../../base/bytes.ts'
 import { StoreError } from '../errors.ts'
-import { checkBucketName, keyBytesMax, quote } from '../names.ts'
+import { checkBucketOrVolumes, keyBytesMax, quote } from '../names.ts'
 
 export const accessLimits = {
   usersMax: 10_000,
@@ -84,7 +84,7 @@ export function checkGrantLevel(level: string): asserts level is GrantLevel | 'n
 }
 
 export function checkGrantPlace(bucket: string, prefix: string): void {
-  checkBucketName(bucket)
+  checkBucketOrVolumes(bucket)
   const length = utf8Length(prefix)
   if (length > keyBytesMax) invalid(`the prefix is ${length} bytes long: use at most ${keyBytesMax}`)
   if (prefix.includes('\0')) invalid(`prefix ${quote(prefix)} has a NUL character: remove it`)

@@ -30,6 +30,7 @@ import type { Body, Conditions, ObjectEntry, PutOptions, PutResult, WriteResult 
 import type { Replica } from './replication/replica-types.ts'
 import type { StoredObject } from './stored-types.ts'
 import type { Uploads } from './upload-types.ts'
+import type { Volumes } from './volume-types.ts'
 import type { ByteRange } from '../../core/object/range.ts'
 import type { StoreError } from '../../model/errors.ts'
 import type { ParkReason, RepairClass, ReplicaState, WriteConcern } from '../../model/states.ts'
@@ -260,10 +261,12 @@ export interface Store extends ChangeFeed {
   readonly uploads: Uploads
   /** Pairs a bucket with one in another cluster, and imports that one's versions. */
   readonly replica: Replica
+  /** Block volumes. */
+  readonly volumes: Volumes
   readonly chunks: Chunks
   readonly admin: Admin
   /** Users, access keys, policies and the security mode. */
   readonly access: Access
-  /** Waits up to 2 s for slow replica writes, releases the writer lease and closes every connection. */
+  /** Closes open volumes, waits up to 2 s for slow replica writes, releases the writer lease and closes every connection. */
   close(): Promise<void>
 }

@@ -7,7 +7,7 @@ import { utf8Length } from '../../base/bytes.ts'
 import { isAddress } from '../../model/address.ts'
 import { StoreError } from '../../model/errors.ts'
 import { copiesDefault, limits } from '../../model/limits.ts'
-import { checkBucketName, checkKey } from '../../model/names.ts'
+import { checkBucketOrVolumes, checkKey } from '../../model/names.ts'
 import { writeConcerns } from '../../model/states.ts'
 import { safeCounter } from '../../wire/checks.ts'
 import type { holdfast } from '../../wire/messages.ts'
@@ -67,7 +67,7 @@ function refuse(message: string): never {
 
 export function checkBucket(bucket: unknown): asserts bucket is string {
   checkText(bucket, 'the bucket')
-  checkBucketName(bucket)
+  checkBucketOrVolumes(bucket)
 }
 
 export function checkObjectName(bucket: unknown, key: unknown): void {

@@ -97,6 +97,13 @@ interface Storing {
 
 type Answer = Pick<holdfast.v1.CommitReply, 'objects' | 'durable' | 'zones'>
 
+/** Sends a commit whose data is stored, with one more operation that has no data. It may do so again after a rejection. */
+export type CommitGuard = (send: (last: CommitOperation) => Promise<Answer['objects']>) => Promise<void>
+
+interface GuardedCall extends Call {
+  readonly guard?: CommitGuard
+}
+
 function uploadsOf(attempts: Attempts): Uploaded[] {
   return [...attempts.values()].flatMap(({ upload }) => upload ?? [])
 }
@@ -137,6 +144,12 @@ export class Commits {
     }
   }
 
+  /** Lets the caller choose a condition at the last moment. The list may be empty, and its bodies must be replayable. */
+  async runGuarded(operations: readonly CommitOperation[], call: Call, guard: CommitGuard): Promise<void> {
+    if (operations.length > 0) await this.#commitChecked(operations, { ...call, guard })
+    else await guard(async (last) => (await this.#commitChecked([last], call)).objects)
+  }
+
   /** Stores a body as a part of a multipart upload, encrypted with the upload's key. Always closes the body. */
   async runPart(put: PutOperation['put'], part: Part, call: Call): Promise<holdfast.v1.ObjectEntry> {
     const { uploadId, number, customerKey } = part
@@ -159,7 +172,7 @@ export class Commits {
     return present((await this.#commitChecked([operation], call)).objects[0], 'objects')
   }
 
-  async #commitChecked(operations: readonly CommitOperation[], call: Call): Promise<Answer> {
+  async #commitChecked(operations: readonly CommitOperation[], call: GuardedCall): Promise<Answer> {
     checkOperations(operations)
     const puts: PutOperation[] = operations.filter((operation) => 'put' in operation)
     const given = puts.map(({ put }) => put.body)
@@ -211,7 +224,7 @@ export class Commits {
   async #commitOnce(
     operations: readonly CommitOperation[],
     bodies: ReadonlyMap<PutOperation, PutBody>,
-    call: Call,
+    call: GuardedCall,
     slot: PutSlot,
   ): Promise<Answer> {
     const { env, leases, chunkBytes } = this.#deps
@@ -275,12 +288,14 @@ export class Commits {
     operations: readonly CommitOperation[],
     attempts: Attempts,
     commitId: string,
-    call: Call,
+    call: GuardedCall,
     tell: (outcome: Outcome) => void,
   ): Promise<Answer> {
+    const { guard } = call
     const all = uploadsOf(attempts)
     const upload = all.find(({ lease }) => lease > 0) ?? all[0]
-    const put = this.#running > 1 && upload !== undefined ? this.#sharablePut(operations, upload) : undefined
+    const mayShare = this.#running > 1 && guard === undefined
+    const put = mayShare && upload !== undefined ? this.#sharablePut(operations, upload) : undefined
     if (put !== undefined && upload !== undefined) {
       const { bucket, key } = put.put
       const operation = (): holdfast.v1.ObjectOperation.$Properties =>
@@ -291,12 +306,13 @@ export class Commits {
       if (reply !== undefined) return reply
       tell('definite')
     }
+    const bare = { upload: this.#nothing }
     const attemptLimit = stagedCommitLimit(upload?.stagedPages ?? 0)
-    const send = async (): Promise<holdfast.v1.CommitReply> => {
+    const sendAll = async (sent: readonly CommitOperation[]): Promise<Answer> => {
       const request = {
         commitId,
         lease: upload?.lease ?? 0,
-        operations: operations.map((operation) => wireOperation(operation, attempts.get(operation), this.#write)),
+        operations: sent.map((operation) => wireOperation(operation, attempts.get(operation) ?? bare, this.#write)),
       }
       const release = await this.#slots.acquire(1, call.signal)
       tell('unknown')
@@ -308,6 +324,11 @@ export class Commits {
       } finally {
         release()
       }
+    }
+    const send = async (): Promise<Answer> => {
+      if (guard === undefined) return sendAll(operations)
+      await guard(async (last) => (await sendAll([...operations, last])).objects)
+      return { objects: [], durable: 0, zones: [] }
     }
     if (upload === undefined) return send()
     return upload.retryFenced(
@@ -338,7 +359,7 @@ function sum(counts: readonly (number | undefined)[], unknown: number): number {
 
 function wireOperation(
   operation: CommitOperation,
-  attempt: Attempt | undefined,
+  attempt: Pick<Attempt, 'upload' | 'attributes'> | undefined,
   write: WriteConcern | undefined,
 ): holdfast.v1.ObjectOperation.$Properties {
   if (!('put' in operation)) return removalOrCopyOf(operation)

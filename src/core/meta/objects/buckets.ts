@@ -1,6 +1,7 @@
 /** Buckets and usage totals. Invariant: totals reflect every change and always fit in a record. */
 
-import { checkBucketName } from '../../../model/names.ts'
+import { checkBucketName, volumesBucket } from '../../../model/names.ts'
+import { volumesVersion } from '../../../model/volumes.ts'
 import type { CommitId } from '../../../model/ids.ts'
 import { getBucketSettings, initSettings, removeSettings } from '../access/bucket-settings.ts'
 import { announceFeed } from '../feed/record.ts'
@@ -24,10 +25,15 @@ export function createBucket(tx: Transaction, name: string, commitId: CommitId):
       refuse('ALREADY_EXISTS', `bucket ${name} exists: use it, or choose another name`)
     return { ok: true, kind: 'bucket', name, createdMs: existing.createdMs }
   }
-  const cluster = tx.cluster()
-  if (cluster.buckets >= bucketsMax) {
+  if (tx.cluster().buckets >= bucketsMax) {
     refuse('OVERLOADED', `the cluster has ${bucketsMax} buckets: remove one, or use prefixes in one bucket`)
   }
+  addBucket(tx, name, commitId)
+  return { ok: true, kind: 'bucket', name, createdMs: tx.nowMs }
+}
+
+function addBucket(tx: Transaction, name: string, commitId: CommitId): void {
+  const cluster = tx.cluster()
   // A recovery may have dropped an earlier bucket of this name and kept its settings.
   if (cluster.incarnation > 1) removeSettings(tx, name)
   tx.put(keys.bucket(name), bucketRecord, {
@@ -44,7 +50,11 @@ export function createBucket(tx: Transaction, name: string, commitId: CommitId):
     nextBucket: cluster.nextBucket + 1,
     buckets: cluster.buckets + 1,
   })
-  return { ok: true, kind: 'bucket', name, createdMs: tx.nowMs }
+}
+
+/** Refuses a bucket name that the active cluster version does not allow. */
+export function checkBucketAt(tx: Transaction, name: string): void {
+  if (name !== volumesBucket || tx.cluster().version < volumesVersion) checkBucketName(name)
 }
 
 export function createOwnedBucket(tx: Transaction, body: Extract<Command, { kind: 'createOwnedBucket' }>): void {
@@ -67,9 +77,10 @@ export function deleteBucket(tx: Transaction, name: string): void {
   removeSettings(tx, name)
 }
 
-/** Throws NOT_FOUND if the bucket does not exist. */
+/** Throws NOT_FOUND if the bucket does not exist. The reserved bucket is created on first use, so that no user owns it. */
 export function mustBucket(tx: Transaction, name: string, at: Uint8Array = keys.bucket(name)): BucketRecord {
-  checkBucketName(name)
+  checkBucketAt(tx, name)
+  if (name === volumesBucket && tx.get(at, bucketRecord) === undefined) addBucket(tx, name, '0'.repeat(32))
   const bucket = tx.get(at, bucketRecord)
   if (bucket === undefined) refuse('NOT_FOUND', `bucket ${name} does not exist: make it first`, 'no-bucket')
   return bucket

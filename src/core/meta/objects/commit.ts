@@ -9,7 +9,7 @@
 import { assert } from '../../../base/assert.ts'
 import { toHex } from '../../../base/bytes.ts'
 import { merged } from '../../../base/merged.ts'
-import { checkBucketName, quote } from '../../../model/names.ts'
+import { quote } from '../../../model/names.ts'
 import { s3Version } from '../../../model/objects/attributes.ts'
 import { limits } from '../../../model/limits.ts'
 import type { CommitId, LeaseId } from '../../../model/ids.ts'
@@ -17,7 +17,7 @@ import type { CommittedChunk, Operation, Reply } from '../schema/commands.ts'
 import type { StoredAttributes } from '../schema/attributes.ts'
 import type { OperationOptions } from '../schema/object-commands.ts'
 import { type Intake, takeChunk } from './acks.ts'
-import { count, mustBucket, Totals } from './buckets.ts'
+import { checkBucketAt, count, mustBucket, Totals } from './buckets.ts'
 import {
   checkCondition,
   checkKeyAt,
@@ -182,7 +182,7 @@ function checkShape(tx: Transaction, body: CommitBody): void {
   const seen = operations.length === 1 ? undefined : new Set<string>()
   let chunks = 0
   for (const operation of operations) {
-    checkBucketName(operation.bucket)
+    checkBucketAt(tx, operation.bucket)
     checkKeyAt(tx, operation.key)
     const name = `${operation.bucket}/${operation.key}`
     if (seen?.has(name) === true) {

@@ -15,7 +15,7 @@ import type { ChunkRecord, ObjectRecord, PageChunk, StoredReplicaState } from '.
 import { StoreError } from '../../../model/errors.ts'
 import { type ChunkId, type DiskNumber, formatChunkId } from '../../../model/ids.ts'
 import { limits } from '../../../model/limits.ts'
-import { checkBucketName, checkKey, isCleanPath, keyBytesMax, quote } from '../../../model/names.ts'
+import { checkBucketOrVolumes, checkKey, isCleanPath, keyBytesMax, quote } from '../../../model/names.ts'
 import { nullVersionId } from '../../../model/objects/attributes.ts'
 import { type ReplicaState, replicaStates } from '../../../model/states.ts'
 import { hexId, safeCounter } from '../../../wire/checks.ts'
@@ -65,7 +65,7 @@ export async function openObject(
 ): Promise<holdfast.v1.OpenObjectReply.$Properties> {
   const { bucket: name, key, versionId, head } = request
   const { points } = view
-  checkBucketName(name)
+  checkBucketOrVolumes(name)
   const bucket = points.bucket(name)
   if (bucket === undefined) throw await bucketNotFound(view.queries, name)
   checkKey(key)
@@ -222,7 +222,7 @@ export async function checkListing(
   view: MetaQueries,
   request: Pick<holdfast.v1.ListObjectsRequest, 'bucket' | 'prefix' | 'after' | 'delimiter' | 'limit'>,
 ): Promise<{ readonly bucket: number; readonly limit: number }> {
-  checkBucketName(request.bucket)
+  checkBucketOrVolumes(request.bucket)
   const bucket = await view.bucket(request.bucket)
   if (bucket === undefined) throw await bucketNotFound(view, request.bucket)
   for (const field of ['prefix', 'after', 'delimiter'] as const) {

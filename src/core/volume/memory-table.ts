@@ -1,0 +1,95 @@
+/** The recent writes of one region. An extent is never modified, so a list of them stays valid while writes continue. */
+
+import { firstAfter, type SortedRanges } from './extents.ts'
+import { type Layout, LayoutBuilder } from './format.ts'
+
+/** The memory of an extent and its buffer, without the data. */
+export const extentOverheadBytes = 256
+
+export interface TableExtent {
+  readonly start: number
+  readonly end: number
+  /** Undefined for zeros. */
+  readonly bytes: Uint8Array | undefined
+  /** The number of the write in this table, from 1. */
+  readonly write: number
+}
+
+/** The writes that a flush has taken from a table. */
+export interface Unflushed {
+  readonly extents: readonly TableExtent[]
+  /** Records that they are durable. */
+  markDurable(): void
+}
+
+export class MemoryTable implements SortedRanges {
+  readonly #extents: TableExtent[] = []
+  #writes = 0
+  #durable = { writes: 0, memoryBytes: 0 }
+  /** Overwritten data still counts, because a part of its buffer may be in use. */
+  memoryBytes = 0
+  /** The total length of its trims. */
+  trimmedBytes = 0
+
+  get extents(): readonly TableExtent[] {
+    return this.#extents
+  }
+
+  get count(): number {
+    return this.#extents.length
+  }
+
+  /** The memory of the writes that are not durable. */
+  get dirtyBytes(): number {
+    return this.memoryBytes - this.#durable.memoryBytes
+  }
+
+  startAt(index: number): number {
+    return (this.#extents[index] as TableExtent).start
+  }
+
+  endAt(index: number): number {
+    return (this.#extents[index] as TableExtent).end
+  }
+
+  /** Keeps `bytes`. Returns the memory that the write adds. */
+  put(start: number, end: number, bytes: Uint8Array | undefined): number {
+    const first = firstAfter(this, start)
+    let after = first
+    while (after < this.count && this.startAt(after) < end) after++
+    const replacement: TableExtent[] = [{ start, end, bytes, write: ++this.#writes }]
+    if (after > first) {
+      const left = this.#extents[first] as TableExtent
+      const right = this.#extents[after - 1] as TableExtent
+      if (left.start < start) replacement.unshift(partOf(left, left.start, start))
+      if (right.end > end) replacement.push(partOf(right, end, right.end))
+    }
+    this.#extents.splice(first, after - first, ...replacement)
+    const added = extentOverheadBytes + (bytes?.length ?? 0)
+    this.memoryBytes += added
+    if (bytes === undefined) this.trimmedBytes += end - start
+    return added
+  }
+
+  /** A flush that fails does not call `markDurable`, so the next one takes the same writes again. */
+  unflushed(): Unflushed {
+    const upTo = { writes: this.#writes, memoryBytes: this.memoryBytes }
+    return {
+      extents: this.#extents.filter(({ write }) => write > this.#durable.writes),
+      markDurable: () => {
+        this.#durable = upTo
+      },
+    }
+  }
+}
+
+export function partOf({ start, bytes, write }: TableExtent, from: number, to: number): TableExtent {
+  return { start: from, end: to, bytes: bytes?.subarray(from - start, to - start), write }
+}
+
+/** The layout of an object with these sorted extents. */
+export function layoutOf(extents: readonly TableExtent[]): Layout {
+  const builder = new LayoutBuilder(extents.length)
+  for (const { start, end, bytes } of extents) builder.add(start, end - start, bytes !== undefined)
+  return builder.finish()
+}

@@ -1,0 +1,83 @@
+/**
+ * The two records of a volume, stored as JSON in the metadata of empty objects. They need no space on storage nodes, so
+ * a volume can be attached and deleted while the disks are full.
+ */
+
+import { StoreError } from '../../model/errors.ts'
+import { type WriteConcern, writeConcerns } from '../../model/states.ts'
+import { type AttachMode, type VolumeState, volumeStates } from '../../model/volumes.ts'
+
+export const volumeFormat = 1
+/** How long a hold lasts unless it is renewed. */
+export const holdMs = 30_000
+
+/** Asks the writer to delete nothing, because the volume's objects are being copied. */
+export interface Hold {
+  readonly id: string
+  readonly untilMs: number
+}
+
+/** Changes rarely. Any client may change it, on condition of its version. */
+export interface Head {
+  readonly format: number
+  /** Random. It tells the volume from an earlier one of the same name. */
+  readonly id: string
+  readonly size: number
+  readonly regionBytes: number
+  readonly state: VolumeState
+  readonly readOnly: boolean
+  readonly createdMs: number
+  readonly replicas: number
+  readonly write: WriteConcern
+  readonly source: string | null
+  /** The random token of the only client that may commit. It stays after a detach, so that the client can free space. */
+  readonly writer: string
+  readonly attachment: { readonly client: string; readonly mode: AttachMode; readonly sinceMs: number } | null
+  readonly holds: readonly Hold[]
+}
+
+/** Replaced by every commit of the writer, on condition of its version. A change of the head raises that version too. */
+export interface FenceRecord {
+  readonly commits: number
+  /** Totals of the layers and log records. */
+  readonly objects: number
+  readonly bytes: number
+}
+
+/** A hold from a clock that is far ahead is ignored. That is safe: a copy fails if its source is deleted. */
+export function activeHolds({ holds }: Head, wallMs: number): Hold[] {
+  return holds.filter(({ untilMs }) => untilMs > wallMs && untilMs < wallMs + 2 * holdMs)
+}
+
+function parse<T>(key: string, text: string, isValid: (record: Partial<T>) => boolean): T {
+  let record: unknown
+  try {
+    record = JSON.parse(text)
+  } catch {
+    record = undefined
+  }
+  if (typeof record === 'object' && record !== null && isValid(record)) return record as T
+  throw new StoreError('CORRUPT', `volume record ${key} is malformed`)
+}
+
+const isCount = (value: unknown): boolean => Number.isSafeInteger(value) && (value as number) >= 0
+
+/** Throws CORRUPT or INCOMPATIBLE_VERSION. */
+export function parseHead(key: string, text: string): Head {
+  return parse<Head>(key, text, (head) => {
+    if ((head.format ?? 0) > volumeFormat) {
+      throw new StoreError('INCOMPATIBLE_VERSION', `volume record ${key} has a newer format: update this client`)
+    }
+    return (
+      [head.format, head.size, head.regionBytes, head.replicas].every((count) => isCount(count) && count !== 0) &&
+      volumeStates.some((state) => state === head.state) &&
+      writeConcerns.some((write) => write === head.write) &&
+      typeof head.attachment === 'object' &&
+      Array.isArray(head.holds)
+    )
+  })
+}
+
+export function parseFence(key: string, text: string): FenceRecord {
+  return parse<FenceRecord>(key, text, ({ commits, objects, bytes }) => [commits, objects, bytes].every(isCount))
+}

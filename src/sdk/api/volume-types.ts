@@ -1,0 +1,127 @@
+/** The public types of block volumes. Volumes need cluster version 3. */
+
+import type { StoreError } from '../../model/errors.ts'
+import type { WriteConcern } from '../../model/states.ts'
+import type { AttachMode, VolumeState } from '../../model/volumes.ts'
+import type { CallLimits } from './call-limits.ts'
+
+export type { AttachMode, VolumeState }
+
+/** Who has a volume open. It stays on record if that client ends without detaching. */
+export interface VolumeAttachment {
+  /** The client's description of itself. It is not verified. */
+  readonly client: string
+  readonly mode: AttachMode
+  readonly sinceMs: number
+  /** The last change of the volume's records. A running client makes one at least every 1.5 s. */
+  readonly seenMs: number
+}
+
+export interface VolumeEntry {
+  /** `VOLUME`, or `VOLUME@SNAPSHOT`. */
+  readonly name: string
+  readonly size: number
+  /** `creating` and `deleting` remain if that operation was interrupted. Such a volume can only be deleted. */
+  readonly state: VolumeState
+  /** True for a snapshot. */
+  readonly readOnly: boolean
+  readonly createdMs: number
+  readonly replicas: number
+  readonly write: WriteConcern
+  /** What a snapshot or clone was made from. It does not depend on its source, which may be gone. */
+  readonly source: string | null
+  /** The size of its objects before replication. Objects that it shares with snapshots and clones count in full. */
+  readonly storedBytes: number
+  readonly objects: number
+  readonly attachment: VolumeAttachment | null
+}
+
+export interface CreateVolumeOptions extends CallLimits {
+  /** 1 byte to 64 TiB. No space is reserved. */
+  readonly size: number
+  /** Default 3. */
+  readonly replicas?: number | undefined
+  /** Default: the client's write concern. */
+  readonly write?: WriteConcern | undefined
+  /** Writes the first content. The volume becomes ready only after it has resolved, and is deleted if it rejects. */
+  readonly fill?: ((volume: Volume) => Promise<void>) | undefined
+}
+
+export interface OpenVolumeOptions extends CallLimits {
+  /** Default `write-back`, and `read-only` for a snapshot. In `write-through` mode every write includes a flush. */
+  readonly mode?: AttachMode | undefined
+  /** Attaches even if another client has the volume. That client can then commit nothing, and loses its unflushed writes. */
+  readonly takeOver?: boolean | undefined
+  /** Shown as `attachment.client`; at most 200 characters. */
+  readonly client?: string | undefined
+}
+
+export interface DeleteVolumeOptions extends CallLimits {
+  /** Deletes the volume even if it is attached. */
+  readonly force?: boolean | undefined
+}
+
+/** A range that holds data, or a hole, which reads as zeros. */
+export interface VolumeExtent {
+  readonly offset: number
+  readonly length: number
+  readonly isData: boolean
+}
+
+/**
+ * An open volume. Offsets and lengths are bytes and need no alignment. Calls may overlap. A range beyond the end is
+ * INVALID_ARGUMENT, and a change of a read-only volume is CONDITION_FAILED with the reason `read-only`.
+ *
+ * Calls wait for as long as the cluster is unavailable, unless their limits end them. A full cluster gives NO_SPACE or
+ * QUOTA_EXCEEDED. Accepted writes then stay in memory, and a later flush stores them.
+ */
+export interface Volume {
+  readonly name: string
+  /** As it was when the volume was opened. */
+  readonly size: number
+  readonly mode: AttachMode
+  /** Resolves if the volume becomes unusable, for example with FENCED after a takeover. Every call then rejects with that error. */
+  readonly failed: Promise<StoreError>
+  /** True if a write or trim was accepted and is not durable yet. After a failure it tells whether writes were lost. */
+  readonly isDirty: boolean
+  /** Reads at most 32 MiB. */
+  read(offset: number, length: number, options?: CallLimits): Promise<Uint8Array>
+  /** Writes at most 32 MiB. The bytes may be reused once the call has settled. */
+  write(offset: number, bytes: Uint8Array, options?: CallLimits): Promise<void>
+  /** Makes a range of any length read as zeros, and frees its space. */
+  trim(offset: number, length: number, options?: CallLimits): Promise<void>
+  /** Makes every write and trim durable that resolved before this call. */
+  flush(options?: CallLimits): Promise<void>
+  /** Data and holes from `offset` on, in order and without gaps. The list may end before `length` does; ask again from there. */
+  extents(offset: number, length: number, options?: CallLimits): Promise<VolumeExtent[]>
+  /** Flushes, then lets other clients attach. If the flush fails, the volume stays open. */
+  detach(options?: CallLimits): Promise<void>
+  /**
+   * Detaches, and then frees overwritten space unless another client attaches first. It always releases the memory. If it
+   * rejects, unflushed writes may be lost, and the volume stays marked as attached.
+   */
+  close(options?: CallLimits): Promise<void>
+}
+
+export interface Volumes {
+  /** ALREADY_EXISTS if the name is taken. A name has 1 to 63 of `A-Z a-z 0-9 . _ -` and starts with a letter or digit. */
+  create(name: string, options: CreateVolumeOptions): Promise<VolumeEntry>
+  /** Volumes and snapshots, sorted by name. */
+  list(options?: CallLimits): Promise<VolumeEntry[]>
+  info(name: string, options?: CallLimits): Promise<VolumeEntry>
+  /** Grows the volume. A client sees the new size when it opens the volume again. */
+  resize(name: string, size: number, options?: CallLimits): Promise<VolumeEntry>
+  /** Creates the read-only `name@snapshot`. It has every write that was flushed before the call. No data is moved. */
+  snapshot(name: string, snapshot: string, options?: CallLimits): Promise<VolumeEntry>
+  /** Creates a writable copy of a volume or snapshot. No data is moved. */
+  clone(source: string, name: string, options?: CallLimits): Promise<VolumeEntry>
+  /** Deletes a volume or snapshot. Its snapshots and clones stay. */
+  delete(name: string, options?: DeleteVolumeOptions): Promise<void>
+  /**
+   * Attaches a volume to this client alone. A snapshot may be open in any number of clients.
+   *
+   * Rejects with CONDITION_FAILED and the reason `attached` if another client has the volume, or ended in `write-back`
+   * mode without detaching. A client in another mode can lose no write, so it is replaced after 4.5 s of silence.
+   */
+  open(name: string, options?: OpenVolumeOptions): Promise<Volume>
+}

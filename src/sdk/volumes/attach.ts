@@ -1,0 +1,133 @@
+/** Opens a volume: becomes its writer, lists its objects, and replays its log. */
+
+import { onAbort } from '../../base/async/on-abort.ts'
+import type { Head } from '../../core/volume/records.ts'
+import { StoreError } from '../../model/errors.ts'
+import { quote } from '../../model/names.ts'
+import type { AttachMode } from '../../model/volumes.ts'
+import type { OpenVolumeOptions } from '../api/volume-types.ts'
+import { abortReason, Scope, sleep, throwIfAborted } from '../call/scope.ts'
+import { replayLog } from './engine/replay.ts'
+import { type EngineEnv, VolumeState } from './engine/state.ts'
+import { WriteBuffer } from './engine/write-buffer.ts'
+import { Fence, totalSize } from './fence.ts'
+import { changeHead, checkReady, listData, randomToken, readRecords, type VolumeRecords } from './heads.ts'
+import { heartbeatMs, OpenVolume } from './open-volume.ts'
+import { noRetry, retryOutages } from './outages.ts'
+
+/** A client that has missed three heartbeats counts as gone. */
+const silenceMs = 3 * heartbeatMs
+const pollMs = 250
+
+export function attachedError(name: string, attachment: NonNullable<Head['attachment']>, advice: string): StoreError {
+  const since = new Date(attachment.sinceMs).toISOString()
+  const message = `volume ${name} is attached to ${quote(attachment.client)} since ${since}: ${advice}`
+  return new StoreError('CONDITION_FAILED', message, { details: { reason: 'attached' } })
+}
+
+/**
+ * Returns the token of a client that may be replaced without being asked, if there is one. A client in write-back mode never
+ * may: its user could reconnect without noticing, and the next flush would vouch for writes that were lost.
+ */
+export async function silentWriter(
+  env: EngineEnv,
+  { name, head, fence }: VolumeRecords,
+  signal: AbortSignal,
+): Promise<string | undefined> {
+  if (head.attachment === null || head.attachment.mode === 'write-back') return undefined
+  for (const endMs = env.clock.monotonicMs() + silenceMs; env.clock.monotonicMs() < endMs; ) {
+    await sleep(env.clock, pollMs, signal)
+    const now = await readRecords(env, name, signal)
+    if (now.fence.commits !== fence.commits || now.head.attachment === null) return undefined
+  }
+  return head.writer
+}
+
+export async function attach(
+  env: EngineEnv,
+  name: string,
+  options: OpenVolumeOptions,
+  signal: AbortSignal,
+): Promise<OpenVolume> {
+  const found = await readRecords(env, name, signal)
+  checkReady(found)
+  const mode = options.mode ?? (found.head.readOnly ? 'read-only' : 'write-back')
+  if (found.head.readOnly) {
+    if (mode === 'read-only') return load(env, found, { mode, token: undefined }, signal)
+    const details = { reason: 'read-only' } as const
+    throw new StoreError('CONDITION_FAILED', `snapshot ${name} is read-only: clone it to write`, { details })
+  }
+  const silent = options.takeOver === true ? undefined : await silentWriter(env, found, signal)
+  const token = randomToken(env)
+  const attachment = { client: options.client ?? 'an SDK client', mode, sinceMs: env.clock.wallMs() }
+  let before: Head['attachment'] = null
+  // The old writer is fenced before the listing, so that the listing has all of its commits.
+  const records = await changeHead(env, name, signal, (now) => {
+    checkReady(now)
+    before = now.head.attachment
+    if (before !== null && options.takeOver !== true && now.head.writer !== silent) {
+      throw attachedError(name, before, 'detach it there, or take it over (--take-over)')
+    }
+    return { writer: token, attachment }
+  })
+  try {
+    return await load(env, records, { mode, token }, signal)
+  } catch (error) {
+    // This client wrote nothing. An earlier unclean end stays on record.
+    const scope = new Scope(env.clock, { timeoutMs: 2_000 }, `detach volume ${name}`)
+    await changeHead(env, name, scope.signal, ({ head }) =>
+      head.writer === token ? { attachment: before } : undefined,
+    )
+      .catch(() => undefined)
+      .finally(() => scope.close())
+    throw error
+  }
+}
+
+/** Opens a volume whose writer is `token`, or a snapshot. `signal` applies only to the opening. */
+export async function load(
+  env: EngineEnv,
+  records: VolumeRecords,
+  { mode, token }: { readonly mode: AttachMode; readonly token: string | undefined },
+  signal: AbortSignal,
+): Promise<OpenVolume> {
+  const { name, head } = records
+  const scope = new Scope(env.clock, {}, `volume ${name}`)
+  const stopListening = onAbort(signal, () => scope.abort(abortReason(signal)))
+  // A reader cannot spill its replayed log, so that memory must not count against writers.
+  const buffer = mode === 'read-only' ? new WriteBuffer(env.tuning.memoryBytes) : env.buffer
+  const state = new VolumeState({ ...env, buffer }, name, head.regionBytes, scope.signal)
+  const retry = head.state === 'creating' ? noRetry : retryOutages(env, name)
+  try {
+    const writer = token === undefined ? undefined : { token, fence: new Fence(env, records, token, scope, retry) }
+    const listing = await listData(env, name, scope.signal)
+    await (writer?.fence.confirm() ?? checkUnchanged(env, records, scope.signal))
+    if (listing.length !== records.fence.objects || totalSize(listing) !== records.fence.bytes) {
+      const counts = `${listing.length} objects where ${records.fence.objects} were committed, or one has another size`
+      throw new StoreError('CORRUPT', `volume ${name} is damaged: it has ${counts}`)
+    }
+    state.load(listing)
+    await replayLog(state)
+    throwIfAborted(scope.signal)
+    return new OpenVolume({ state, size: head.size, mode, scope, retry, writer })
+  } catch (error) {
+    scope.abort(new StoreError('CANCELLED', `volume ${name} could not be opened`))
+    state.release()
+    throw error
+  } finally {
+    stopListening()
+  }
+}
+
+/** A listing of a volume is complete if the volume is still ready afterwards. Returns the current records. */
+export async function checkUnchanged(
+  env: EngineEnv,
+  { name, head }: VolumeRecords,
+  signal: AbortSignal,
+): Promise<VolumeRecords> {
+  const now = await readRecords(env, name, signal)
+  checkReady(now)
+  if (now.head.id !== head.id)
+    throw new StoreError('CHANGED', `volume ${name} was deleted and created again: try again`)
+  return now
+}

@@ -1,0 +1,142 @@
+/** Reads layers. A layer's index is loaded on first use, and stays in a cache that all volumes of a client share. */
+
+import { Semaphore } from '../../../base/async/semaphore.ts'
+import { emptyBytes } from '../../../base/bytes.ts'
+import { decodeIndex, indexBytesOf, type Layout } from '../../../core/volume/format.ts'
+import { limits } from '../../../model/limits.ts'
+import type { DataObject, ObjectPort, RangeReader } from '../object-port.ts'
+
+/** Pieces that lie closer than a checksum block are read together, because the block is transferred anyway. */
+const gapBytesMax = limits.blockBytes
+/** Limits what a read of sparse pieces transfers at once. */
+const rangeBytesMax = 4 * 1024 * 1024
+const rangesAtOnce = 4
+const loadsAtOnce = 16
+/** The memory of an opened object and its chunk locations. */
+const openedBytes = 8 * 1024
+
+/** An immutable object with the writes of one region up to `sequence`, above the layers before it. */
+export interface Layer extends DataObject {
+  readonly sequence: number
+  /** The other fields belong to the cache. */
+  layout?: Layout | undefined
+  loading?: Promise<Layout> | undefined
+  reader?: Promise<RangeReader> | undefined
+  isUsed?: boolean
+  isRetired?: boolean
+}
+
+/** `length` bytes at `position` of an object, wanted at `at` of a buffer. */
+export interface Piece {
+  readonly position: number
+  readonly length: number
+  readonly at: number
+}
+
+/** Evicts by second chance, because reordering a list would cost more than the lookup that a read makes in each layer. */
+export class IndexCache {
+  readonly #bytesMax: number
+  readonly #layers = new Map<Layer, number>()
+  #bytes = 0
+
+  constructor(bytesMax: number) {
+    this.#bytesMax = bytesMax
+  }
+
+  add(layer: Layer, layout: Layout): void {
+    if (layer.isRetired === true || this.#layers.has(layer)) return
+    const bytes = openedBytes + layout.extents.memoryBytes
+    layer.layout = layout
+    this.#layers.set(layer, bytes)
+    this.#bytes += bytes
+    for (const [oldest, itsBytes] of this.#layers) {
+      if (this.#bytes <= this.#bytesMax) return
+      if (oldest.isUsed === true) {
+        oldest.isUsed = false
+        this.#layers.delete(oldest)
+        this.#layers.set(oldest, itsBytes)
+      } else this.#evict(oldest)
+    }
+  }
+
+  /** The layer was deleted, or its volume closed. */
+  retire(layer: Layer): void {
+    layer.isRetired = true
+    this.#evict(layer)
+  }
+
+  #evict(layer: Layer): void {
+    this.#bytes -= this.#layers.get(layer) ?? 0
+    this.#layers.delete(layer)
+    layer.layout = undefined
+    layer.reader = undefined
+  }
+}
+
+export class LayerReader {
+  readonly #objects: ObjectPort
+  readonly #cache: IndexCache
+  readonly #signal: AbortSignal
+  readonly #loads = new Semaphore(loadsAtOnce)
+
+  constructor(objects: ObjectPort, cache: IndexCache, signal: AbortSignal) {
+    this.#objects = objects
+    this.#cache = cache
+    this.#signal = signal
+  }
+
+  load(layer: Layer): Promise<Layout> {
+    if (layer.layout !== undefined) return Promise.resolve(layer.layout)
+    return (layer.loading ??= this.#load(layer).finally(() => {
+      layer.loading = undefined
+    }))
+  }
+
+  async #load(layer: Layer): Promise<Layout> {
+    const { key, size } = layer
+    const release = await this.#loads.acquire()
+    try {
+      let bytes = size === 0 ? emptyBytes : await this.read(layer, 0, Math.min(size, limits.blockBytes))
+      const indexBytes = indexBytesOf(key, bytes, size)
+      if (indexBytes > bytes.length) bytes = await this.read(layer, 0, indexBytes)
+      const layout = decodeIndex(key, bytes, size)
+      this.#cache.add(layer, layout)
+      return layout
+    } finally {
+      release()
+    }
+  }
+
+  async read(layer: Layer, from: number, to: number): Promise<Uint8Array> {
+    const reader = layer.reader ?? this.#objects.open(layer.key, this.#signal)
+    // Only a cached layer keeps its reader, so that the cache bounds their memory too.
+    if (layer.layout !== undefined) layer.reader = reader
+    try {
+      return await (await reader)(from, to)
+    } catch (error) {
+      layer.reader = undefined
+      throw error
+    }
+  }
+}
+
+/** Copies pieces of one object into `out`. The pieces are sorted by position. */
+export async function readPieces(read: RangeReader, pieces: readonly Piece[], out: Uint8Array): Promise<void> {
+  let next = 0
+  const work = async (): Promise<void> => {
+    while (next < pieces.length) {
+      const first = next
+      const from = (pieces[first] as Piece).position
+      let to = from
+      for (let piece = pieces[next]; piece !== undefined; piece = pieces[++next]) {
+        if (next > first && (piece.position - to > gapBytesMax || to - from >= rangeBytesMax)) break
+        to = piece.position + piece.length
+      }
+      const group = pieces.slice(first, next)
+      const bytes = await read(from, to)
+      for (const { position, length, at } of group)
+        out.set(bytes.subarray(position - from, position - from + length), at)
+    }
+  }
+  await Promise.all(Array.from({ length: Math.min(rangesAtOnce, pieces.length) }, work))
+}

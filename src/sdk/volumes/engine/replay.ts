@@ -1,0 +1,54 @@
+/** Reads the log of a volume back into its memory tables. */
+
+import { emptyBytes } from '../../../base/bytes.ts'
+import { zeros } from '../../../core/volume/extents.ts'
+import { decodeIndex } from '../../../core/volume/format.ts'
+import { allocateUninitialized } from '../../../wire/byte-pool.ts'
+import { throwIfAborted } from '../../call/scope.ts'
+import type { LogRecord, VolumeState } from './state.ts'
+
+const aheadRecords = 32
+const aheadBytes = 16 * 1024 * 1024
+
+/** A copy with a buffer of its own, so that it keeps no larger buffer alive. */
+export function ownCopy(bytes: Uint8Array): Uint8Array {
+  const copy = allocateUninitialized(bytes.length)
+  copy.set(bytes)
+  return copy
+}
+
+export async function replayLog(state: VolumeState): Promise<void> {
+  const records = [...state.log]
+  const reads: Promise<Uint8Array>[] = []
+  let started = 0
+  let readingBytes = 0
+  for (const record of records) {
+    for (; started < records.length && reads.length < aheadRecords && readingBytes < aheadBytes; started++) {
+      const { key, size } = records[started] as LogRecord
+      const read = size === 0 ? Promise.resolve(emptyBytes) : state.reader.read({ key, size, sequence: 0 }, 0, size)
+      read.catch(() => undefined) // thrown where it is awaited
+      reads.push(read)
+      readingBytes += size
+    }
+    const bytes = await (reads.shift() as Promise<Uint8Array>)
+    throwIfAborted(state.signal)
+    apply(state, record, bytes)
+    readingBytes -= record.size
+  }
+  for (const region of state.buffered) region.active?.unflushed().markDurable()
+}
+
+function apply(state: VolumeState, record: LogRecord, bytes: Uint8Array): void {
+  const { extents, dataStart } = decodeIndex(record.key, bytes, record.size)
+  for (let index = 0; index < extents.count; index++) {
+    state.split(extents.startAt(index), extents.endAt(index), (number, from, to) => {
+      const region = state.region(number)
+      // A newer layer has this write, and may have later ones that the record would undo.
+      if ((region.layers.at(-1)?.sequence ?? 0) > record.sequence) return
+      const position = extents.positionAt(index, from)
+      const at = dataStart + position
+      state.put(region, from, to, position === zeros ? undefined : ownCopy(bytes.subarray(at, at + to - from)))
+      record.uncovered.add(region)
+    })
+  }
+}

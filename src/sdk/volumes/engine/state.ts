@@ -1,0 +1,136 @@
+/** What an open volume knows: its regions and its log. Apart from the memory tables, all of it comes from one listing. */
+
+import { type DataName, parseDataKey, volumeKeys } from '../../../core/volume/keys.ts'
+import { MemoryTable } from '../../../core/volume/memory-table.ts'
+import { totalSize } from '../fence.ts'
+import { randomToken } from '../heads.ts'
+import type { DataObject, VolumeEnv } from '../object-port.ts'
+import { type IndexCache, type Layer, LayerReader } from './layers.ts'
+import { Region } from './region.ts'
+import type { VolumeTuning } from './tuning.ts'
+import type { WriteBuffer } from './write-buffer.ts'
+
+/** What the volumes of one client share. */
+export interface EngineEnv extends VolumeEnv {
+  readonly tuning: VolumeTuning
+  readonly buffer: WriteBuffer
+  readonly cache: IndexCache
+}
+
+/** The writes of one flush. */
+export interface LogRecord extends DataObject {
+  readonly sequence: number
+  /** The regions whose part of it is in no committed layer yet. The record may be deleted once there is none. */
+  readonly uncovered: Set<Region>
+  isCommitted: boolean
+}
+
+export class VolumeState {
+  readonly env: EngineEnv
+  readonly name: string
+  readonly regionBytes: number
+  /** Aborts when the volume fails or is closed. */
+  readonly signal: AbortSignal
+  readonly reader: LayerReader
+  readonly regions: Map<number, Region> = new Map()
+  /** The regions that have a memory table. */
+  readonly buffered: Set<Region> = new Set()
+  /** From the oldest. It includes a record that is being committed. */
+  readonly log: Set<LogRecord> = new Set()
+  #sequence = 0
+
+  constructor(env: EngineEnv, name: string, regionBytes: number, signal: AbortSignal) {
+    this.env = env
+    this.name = name
+    this.regionBytes = regionBytes
+    this.signal = signal
+    this.reader = new LayerReader(env.objects, env.cache, signal)
+  }
+
+  /** Takes the layers and log records from a listing. The records must be replayed next. */
+  load(listing: readonly DataObject[]): void {
+    const named = listing.map(({ key, size }) => ({ key, size, ...parseDataKey(key) }))
+    for (const { key, size, region: number, sequence } of named.sort((a, b) => a.sequence - b.sequence)) {
+      this.#sequence = sequence
+      if (number === undefined) this.log.add({ key, size, sequence, uncovered: new Set(), isCommitted: true })
+      else {
+        const region = this.region(number)
+        region.liveBytes = region.layers.length === 0 ? size : 0
+        region.layers = [...region.layers, { key, size, sequence }]
+      }
+    }
+  }
+
+  region(number: number): Region {
+    const known = this.regions.get(number)
+    if (known !== undefined) return known
+    const region = new Region(number)
+    this.regions.set(number, region)
+    return region
+  }
+
+  /** Calls `visit` for the part of a range in each region. */
+  split(start: number, end: number, visit: (region: number, from: number, to: number) => void): void {
+    for (let from = start; from < end; ) {
+      const number = Math.floor(from / this.regionBytes)
+      const to = Math.min(end, (number + 1) * this.regionBytes)
+      visit(number, from, to)
+      from = to
+    }
+  }
+
+  /** Adds a write, or a trim without `bytes`, to the region's active table. */
+  put(region: Region, start: number, end: number, bytes: Uint8Array | undefined): MemoryTable {
+    const table = (region.active ??= new MemoryTable())
+    this.buffered.add(region)
+    this.env.buffer.count(table.put(start, end, bytes), 0)
+    return table
+  }
+
+  nextSequence(): number {
+    return ++this.#sequence
+  }
+
+  newKey(name: DataName): string {
+    return volumeKeys.data(this.name, name, randomToken(this.env))
+  }
+
+  /** The log is this many times its limit. */
+  logFill(records: readonly LogRecord[] = [...this.log]): number {
+    const { logBytes, logRecords } = this.env.tuning
+    return Math.max(records.length / logRecords, totalSize(records) / logBytes)
+  }
+
+  /** Replaces the `inputs` of a committed merge or delete. `output` takes the place that its sequence gives it. */
+  replaceLayers(region: Region, inputs: readonly Layer[], output?: Layer): void {
+    const layers = region.layers.filter((layer) => !inputs.includes(layer))
+    region.layers = (output === undefined ? layers : [...layers, output]).sort((a, b) => a.sequence - b.sequence)
+    for (const layer of inputs) this.env.cache.retire(layer)
+    if (output !== undefined && this.signal.aborted) this.env.cache.retire(output)
+  }
+
+  /** Frees the region's frozen tables up to `sequence`, which a committed layer now holds. */
+  spilled(region: Region, sequence: number): void {
+    while (region.frozen[0] !== undefined && region.frozen[0].sequence <= sequence) {
+      const { memoryBytes, trimmedBytes } = region.frozen[0].table
+      region.frozen.shift()
+      region.trimmedBytes += trimmedBytes
+      region.liveBytes = Math.max(0, region.liveBytes - trimmedBytes)
+      this.env.buffer.count(0, -memoryBytes)
+    }
+    region.isChanged = true
+    if (region.frozen.length === 0 && region.active === undefined) this.buffered.delete(region)
+    for (const record of this.log) if (record.sequence < sequence) record.uncovered.delete(region)
+  }
+
+  /** Returns all memory. Call it after the signal has aborted. */
+  release(): void {
+    for (const region of this.regions.values()) {
+      for (const layer of region.layers) this.env.cache.retire(layer)
+      for (const { table } of region.frozen.splice(0)) this.env.buffer.count(0, -table.memoryBytes)
+      this.env.buffer.count(-(region.active?.memoryBytes ?? 0), 0)
+      region.active = undefined
+    }
+    this.buffered.clear()
+  }
+}

@@ -1,0 +1,29 @@
+/** The sizes and times of the volume engine. Tests use small ones. */
+
+const MiB = 1024 * 1024
+
+export interface VolumeTuning {
+  /** The region size of new volumes. A region is the unit of merging. At most 1 GiB, so that a layer fits in one commit. */
+  readonly regionBytes: number
+  /** A memory table of this size becomes a layer. */
+  readonly spillBytes: number
+  /** The memory tables of all volumes of a client. */
+  readonly memoryBytes: number
+  /** The layer indexes of all volumes of a client. */
+  readonly indexCacheBytes: number
+  /** The log of one volume. These limits bound the replay after a crash. */
+  readonly logBytes: number
+  readonly logRecords: number
+  /** A volume without a write for this long is idle. */
+  readonly idleMs: number
+}
+
+export const defaultTuning: VolumeTuning = {
+  regionBytes: 1024 * MiB,
+  spillBytes: 32 * MiB,
+  memoryBytes: 192 * MiB,
+  indexCacheBytes: 128 * MiB,
+  logBytes: 128 * MiB,
+  logRecords: 1024,
+  idleMs: 10_000,
+}

@@ -1,0 +1,136 @@
+/** Reads and changes the records of a volume, and checks listings against them. */
+
+import { toHex } from '../../base/bytes.ts'
+import { volumeKeys } from '../../core/volume/keys.ts'
+import { type FenceRecord, type Head, parseFence, parseHead } from '../../core/volume/records.ts'
+import { isStoreError, StoreError } from '../../model/errors.ts'
+import type { VolumeEntry } from '../api/volume-types.ts'
+import type { DataObject, VolumeEnv } from './object-port.ts'
+
+export interface VolumeRecords {
+  readonly name: string
+  readonly head: Head
+  readonly headVersion: number
+  readonly fence: FenceRecord
+  readonly fenceVersion: number
+  readonly changedMs: number
+}
+
+export function randomToken({ entropy }: VolumeEnv): string {
+  return toHex(entropy.bytes(8))
+}
+
+export function hasCode(error: unknown, code: StoreError['code']): error is StoreError {
+  return isStoreError(error) && error.code === code
+}
+
+/** Undefined if the volume does not exist. */
+export async function findRecords(
+  { objects }: VolumeEnv,
+  name: string,
+  signal: AbortSignal,
+): Promise<VolumeRecords | undefined> {
+  // The fence comes first. If the head changes in between, the fence's version is stale, and a commit with it fails.
+  const fence = await objects.record(volumeKeys.fence(name), signal)
+  const head = fence && (await objects.record(volumeKeys.head(name), signal))
+  if (fence === undefined || head === undefined) return undefined
+  return {
+    name,
+    head: parseHead(volumeKeys.head(name), head.text),
+    headVersion: head.version,
+    fence: parseFence(volumeKeys.fence(name), fence.text),
+    fenceVersion: fence.version,
+    changedMs: fence.modifiedMs,
+  }
+}
+
+export async function readRecords(env: VolumeEnv, name: string, signal: AbortSignal): Promise<VolumeRecords> {
+  const records = await findRecords(env, name, signal)
+  if (records !== undefined) return records
+  throw new StoreError('NOT_FOUND', `volume ${name} does not exist: see \`holdfast volume ls\``)
+}
+
+export function checkReady({ name, head }: VolumeRecords): void {
+  if (head.state === 'ready') return
+  const doing = head.state === 'creating' ? 'created' : 'deleted'
+  throw new StoreError(
+    'CONDITION_FAILED',
+    `volume ${name} is being ${doing}: wait, or delete it if that was interrupted`,
+  )
+}
+
+/** Rejects with ALREADY_EXISTS. */
+export async function createRecords(env: VolumeEnv, name: string, head: Head, signal: AbortSignal): Promise<void> {
+  const fence: FenceRecord = { commits: 0, objects: 0, bytes: 0 }
+  try {
+    await env.objects.commit(
+      [
+        { kind: 'record', key: volumeKeys.head(name), text: JSON.stringify(head), ifVersion: 'absent' },
+        { kind: 'record', key: volumeKeys.fence(name), text: JSON.stringify(fence), ifVersion: 'absent' },
+      ],
+      { signal },
+    )
+  } catch (error) {
+    if (!hasCode(error, 'CONDITION_FAILED')) throw error
+    throw new StoreError('ALREADY_EXISTS', `volume ${name} exists: use it, or choose another name`)
+  }
+}
+
+/**
+ * Applies `change` to the head, and returns the records from after the change. `change` may throw, and returns undefined
+ * to change nothing. The fence gets a new version in the same commit, so the writer reads the head before it commits again.
+ */
+export async function changeHead(
+  env: VolumeEnv,
+  name: string,
+  signal: AbortSignal,
+  change: (records: VolumeRecords) => Partial<Head> | undefined,
+): Promise<VolumeRecords> {
+  const fence = volumeKeys.fence(name)
+  for (;;) {
+    const records = await readRecords(env, name, signal)
+    const changed = change(records)
+    if (changed === undefined) return records
+    const text = JSON.stringify({ ...records.head, ...changed })
+    try {
+      await env.objects.commit(
+        [
+          { kind: 'record', key: volumeKeys.head(name), text, ifVersion: records.headVersion },
+          { kind: 'copy', key: fence, from: fence },
+        ],
+        { signal },
+      )
+      return await readRecords(env, name, signal)
+    } catch (error) {
+      if (!hasCode(error, 'CONDITION_FAILED')) throw error
+    }
+  }
+}
+
+/** The layers and log records at one instant. */
+export async function listData({ objects }: VolumeEnv, name: string, signal: AbortSignal): Promise<DataObject[]> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await objects.list(volumeKeys.dataPrefix(name), signal)
+    } catch (error) {
+      if (!hasCode(error, 'CHANGED') || attempt === 3) throw error
+    }
+  }
+}
+
+export function entryOf({ name, head, fence, changedMs }: VolumeRecords): VolumeEntry {
+  const { size, state, readOnly, createdMs, replicas, write, source, attachment } = head
+  return {
+    name,
+    size,
+    state,
+    readOnly,
+    createdMs,
+    replicas,
+    write,
+    source,
+    storedBytes: fence.bytes,
+    objects: fence.objects,
+    attachment: attachment && { ...attachment, seenMs: changedMs },
+  }
+}

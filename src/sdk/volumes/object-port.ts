@@ -1,0 +1,72 @@
+/** What volumes need of the object store. All keys are in the reserved bucket. Tests replace it with one in memory. */
+
+import type { WriteConcern } from '../../model/states.ts'
+import type { Clock } from '../../ports/clock.ts'
+import type { Entropy } from '../../ports/entropy.ts'
+import type { Log } from '../../ports/log.ts'
+
+/** An empty object that carries a text. */
+export interface StoredRecord {
+  readonly text: string
+  readonly version: number
+  readonly modifiedMs: number
+}
+
+export interface DataObject {
+  readonly key: string
+  readonly size: number
+}
+
+export interface RecordChange {
+  readonly kind: 'record'
+  readonly key: string
+  readonly text: string
+  readonly ifVersion: number | 'absent'
+}
+
+export type Pieces = Iterable<Uint8Array> | AsyncIterable<Uint8Array>
+
+/** A failed condition is CONDITION_FAILED. A missing source or deleted key is NOT_FOUND. */
+export type ObjectChange =
+  | RecordChange
+  | { readonly kind: 'put'; readonly key: string; readonly size: number; readonly body: () => Pieces }
+  | { readonly kind: 'copy'; readonly key: string; readonly from: string }
+  | { readonly kind: 'delete'; readonly key: string; readonly ifVersion?: number }
+
+/**
+ * Decides when a commit is sent, after its data is stored. `send` adds a record to the commit and resolves to that record's
+ * new version. It may be called again after a rejection. The commit counts as done when the guard resolves.
+ */
+export type Guard = (send: (record: RecordChange) => Promise<number>) => Promise<void>
+
+export interface CommitOptions {
+  readonly signal: AbortSignal
+  readonly replicas?: number
+  readonly write?: WriteConcern
+  readonly guard?: Guard
+}
+
+/** Reads verified bytes from `from` to `to`, exclusive. */
+export type RangeReader = (from: number, to: number) => Promise<Uint8Array>
+
+export interface ObjectPort {
+  /** Rejects with INCOMPATIBLE_VERSION if the cluster cannot hold volumes. */
+  checkVersion(signal: AbortSignal): Promise<void>
+  /** Linearizable. Undefined if the key does not exist. */
+  record(key: string, signal: AbortSignal): Promise<StoredRecord | undefined>
+  /** The objects under a prefix at one instant. Rejects with CHANGED if that cannot be done. */
+  list(prefix: string, signal: AbortSignal): Promise<DataObject[]>
+  /** The distinct first segments of all keys. */
+  names(signal: AbortSignal): Promise<string[]>
+  /** The signal applies to the reads too. */
+  open(key: string, signal: AbortSignal): Promise<RangeReader>
+  /** Applies all changes or none. */
+  commit(changes: readonly ObjectChange[], options: CommitOptions): Promise<void>
+}
+
+export interface VolumeEnv {
+  readonly clock: Clock
+  readonly entropy: Entropy
+  readonly log: Log
+  readonly objects: ObjectPort
+}

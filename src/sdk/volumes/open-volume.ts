@@ -1,0 +1,232 @@
+/** An open volume: checks each call, passes it to the engine, and ends the attachment. */
+
+import { onAbort } from '../../base/async/on-abort.ts'
+import { emptyBytes } from '../../base/bytes.ts'
+import { extentOverheadBytes } from '../../core/volume/memory-table.ts'
+import { StoreError } from '../../model/errors.ts'
+import { type AttachMode, volumeLimits } from '../../model/volumes.ts'
+import type { CallLimits } from '../api/call-limits.ts'
+import type { Volume, VolumeExtent } from '../api/volume-types.ts'
+import { abortReason, type Scope, sleep, throwIfAborted, within, withSignal } from '../call/scope.ts'
+import { checkWholeNumber, kindOf } from '../call/shapes.ts'
+import { Maintenance } from './engine/maintenance.ts'
+import { Reads } from './engine/reads.ts'
+import type { VolumeState } from './engine/state.ts'
+import type { Fence } from './fence.ts'
+import { changeHead } from './heads.ts'
+import type { Retry } from './outages.ts'
+
+/** An attached client commits at least this often. That shows that it is alive, and tells it of a takeover. */
+export const heartbeatMs = 1_500
+
+export interface OpenParts {
+  readonly state: VolumeState
+  readonly size: number
+  readonly mode: AttachMode
+  /** The scope of the state's signal. */
+  readonly scope: Scope
+  readonly retry: Retry
+  /** A snapshot has no writer. */
+  readonly writer: { readonly fence: Fence; readonly token: string } | undefined
+}
+
+export class OpenVolume implements Volume {
+  readonly name: string
+  readonly size: number
+  readonly mode: AttachMode
+  readonly failed: Promise<StoreError>
+  readonly #parts: OpenParts
+  readonly #reads: Reads
+  readonly #maintenance: Maintenance | undefined
+  /** Changes are refused while a detach flushes, and all calls once it has. */
+  #detaching = 0
+  #isFlushed = false
+  #isDetached = false
+  #hasLostWrites = false
+
+  constructor(parts: OpenParts) {
+    const { state, writer, mode } = parts
+    this.name = state.name
+    this.size = parts.size
+    this.mode = mode
+    this.#parts = parts
+    this.#reads = new Reads(state, writer?.fence)
+    const maintenance = writer === undefined || mode === 'read-only' ? undefined : new Maintenance(state, writer.fence)
+    this.#maintenance = maintenance
+    if (maintenance !== undefined) state.env.buffer.users.add(maintenance.writes)
+    this.failed = new Promise((resolve) => {
+      onAbort(state.signal, () => {
+        this.#hasLostWrites = this.isDirty
+        if (maintenance !== undefined) state.env.buffer.users.delete(maintenance.writes)
+        state.release()
+        if (!this.#isFlushed) resolve(abortReason(state.signal))
+      })
+    })
+    // Both loops end with the abort of the signal.
+    maintenance?.run().catch(() => undefined)
+    if (writer !== undefined) this.#sendHeartbeats(writer.fence).catch(() => undefined)
+  }
+
+  get isDirty(): boolean {
+    return this.#hasLostWrites || this.#maintenance?.writes.isDirty === true
+  }
+
+  /** Calls `handler` when the volume has failed or is closed. */
+  onEnd(handler: () => void): void {
+    onAbort(this.#parts.state.signal, handler)
+  }
+
+  read(offset: number, length: number, options: CallLimits = {}): Promise<Uint8Array> {
+    return this.#call(options, 'read', (signal) => {
+      this.#checkRange(offset, length, volumeLimits.requestBytesMax)
+      if (length === 0) return Promise.resolve(emptyBytes)
+      return this.#waitFor(() => this.#reads.read(offset, offset + length), options, signal)
+    })
+  }
+
+  extents(offset: number, length: number, options: CallLimits = {}): Promise<VolumeExtent[]> {
+    return this.#call(options, 'map', (signal) => {
+      this.#checkRange(offset, length, this.size)
+      return this.#waitFor(() => this.#reads.extents(offset, offset + length), options, signal)
+    })
+  }
+
+  write(offset: number, bytes: Uint8Array, options: CallLimits = {}): Promise<void> {
+    return this.#call(options, 'write', (signal) => {
+      if (!(bytes instanceof Uint8Array)) {
+        throw new StoreError('INVALID_ARGUMENT', `the data to write is ${kindOf(bytes)}: give a Uint8Array`)
+      }
+      this.#checkRange(offset, bytes.length, volumeLimits.requestBytesMax)
+      return this.#change(offset, offset + bytes.length, bytes, signal)
+    })
+  }
+
+  trim(offset: number, length: number, options: CallLimits = {}): Promise<void> {
+    return this.#call(options, 'trim', (signal) => {
+      this.#checkRange(offset, length, this.size)
+      return this.#change(offset, offset + length, undefined, signal)
+    })
+  }
+
+  flush(options: CallLimits = {}): Promise<void> {
+    return this.#call(options, 'flush', (signal) => this.#flush(signal))
+  }
+
+  detach(options: CallLimits = {}): Promise<void> {
+    const { state, writer, retry } = this.#parts
+    return within(state.env.clock, options, `detach volume ${this.name}`, async (signal) => {
+      if (this.#isDetached) return
+      this.#detaching++
+      try {
+        if (!this.#isFlushed) await this.#flush(signal)
+      } finally {
+        this.#detaching--
+      }
+      this.#isFlushed = true
+      const release = (): Promise<unknown> =>
+        changeHead(state.env, this.name, state.signal, ({ head }) =>
+          head.writer === writer?.token && head.attachment !== null ? { attachment: null } : undefined,
+        )
+      try {
+        if (writer !== undefined) await withSignal(retry(release, state.signal), signal)
+      } catch (error) {
+        // Nothing is left to do if the volume was taken over or deleted after the flush.
+        if (!this.#isFenced() && (error as StoreError).code !== 'NOT_FOUND') throw error
+      }
+      this.#isDetached = true
+    })
+  }
+
+  async close(options: CallLimits = {}): Promise<void> {
+    const { state, scope } = this.#parts
+    try {
+      if (state.signal.aborted && !this.#hasLostWrites) return
+      await within(state.env.clock, options, `close volume ${this.name}`, async (signal) => {
+        await this.detach({ signal })
+        // The data is safe. Whoever attaches next frees what is left.
+        await withSignal(this.#maintenance?.finish() ?? Promise.resolve(), signal).catch(() => undefined)
+      })
+    } finally {
+      this.#isFlushed = true
+      scope.abort(this.#closed())
+      scope.close()
+    }
+  }
+
+  #isFenced(): boolean {
+    const { signal } = this.#parts.state
+    return signal.aborted && abortReason(signal).code === 'FENCED'
+  }
+
+  #closed(): StoreError {
+    return new StoreError('CONDITION_FAILED', `volume ${this.name} is closed: open it again`)
+  }
+
+  #call<T>(options: CallLimits, verb: string, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    const { env, signal: lifetime } = this.#parts.state
+    return within(env.clock, options, `${verb} volume ${this.name}`, (signal) => {
+      throwIfAborted(lifetime)
+      throwIfAborted(signal)
+      if (this.#isFlushed) throw this.#closed()
+      return work(signal)
+    })
+  }
+
+  /** Waits out an outage, unless the call's limits end it. */
+  #waitFor<T>(work: () => Promise<T>, options: CallLimits, signal: AbortSignal): Promise<T> {
+    const { retry, state } = this.#parts
+    if (options.signal === undefined && options.timeoutMs === undefined) return retry(work, state.signal)
+    const attempt = (): Promise<T> =>
+      signal.aborted ? Promise.reject(new StoreError('CANCELLED', 'cancelled')) : work()
+    return withSignal(retry(attempt, state.signal), signal)
+  }
+
+  #checkRange(offset: number, length: number, lengthMax: number): void {
+    checkWholeNumber(offset, 'the offset')
+    checkWholeNumber(length, 'the length')
+    if (length > this.size - offset) {
+      const range = `${length} bytes at offset ${offset}`
+      throw new StoreError(
+        'INVALID_ARGUMENT',
+        `${range} are beyond the end of volume ${this.name} (${this.size} bytes)`,
+      )
+    }
+    if (length > lengthMax) {
+      throw new StoreError('INVALID_ARGUMENT', `a request of ${length} bytes is too large: use at most ${lengthMax}`)
+    }
+  }
+
+  async #change(start: number, end: number, bytes: Uint8Array | undefined, signal: AbortSignal): Promise<void> {
+    const { state } = this.#parts
+    const { buffer } = state.env
+    if (this.#maintenance === undefined) {
+      throw new StoreError('CONDITION_FAILED', `volume ${this.name} is read-only`, { details: { reason: 'read-only' } })
+    }
+    const memoryBytes = extentOverheadBytes + (bytes?.length ?? 0)
+    const isTrim = bytes === undefined
+    while (!buffer.hasRoom(memoryBytes, isTrim)) await buffer.waitForRoom(memoryBytes, isTrim, signal)
+    throwIfAborted(state.signal)
+    if (this.#detaching > 0 || this.#isFlushed) throw this.#closed()
+    this.#maintenance.writes.put(start, end, bytes)
+    this.#maintenance.noteWrite()
+    if (this.mode === 'write-through') await this.#flush(signal)
+  }
+
+  async #flush(signal: AbortSignal): Promise<void> {
+    if (this.#maintenance !== undefined) await withSignal(this.#maintenance.writes.flush(), signal)
+  }
+
+  async #sendHeartbeats(fence: Fence): Promise<void> {
+    const { env, signal } = this.#parts.state
+    let triedMs = fence.committedMs
+    while (!this.#isDetached) {
+      const waitMs = Math.max(triedMs, fence.committedMs) + heartbeatMs - env.clock.monotonicMs()
+      if (waitMs > 0) await sleep(env.clock, waitMs, signal)
+      else {
+        triedMs = env.clock.monotonicMs()
+        // Reads confirm the attachment themselves if this keeps failing.
+        await fence.commit({}).catch(() => undefined)
+      }
+    }
+  }
+}

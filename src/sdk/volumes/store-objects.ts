@@ -1,0 +1,85 @@
+/** Implements the object port of volumes with the SDK's own object calls. */
+
+import { isStoreError } from '../../model/errors.ts'
+import { limits } from '../../model/limits.ts'
+import { volumesBucket as bucket } from '../../model/names.ts'
+import type { CommitOperation } from '../api/types.ts'
+import { present } from '../call/required-fields.ts'
+import type { ObjectDeps, Objects } from '../objects.ts'
+import { BufferPool } from '../write/body.ts'
+import { Commits } from '../write/commits.ts'
+import type { CommitOptions, DataObject, ObjectChange, ObjectPort } from './object-port.ts'
+
+const recordField = 'volume'
+
+function operationOf(change: ObjectChange, { replicas, write }: CommitOptions): CommitOperation {
+  const { key } = change
+  if (change.kind === 'delete') return { delete: { bucket, key, ifMatch: change.ifVersion } }
+  if (change.kind === 'copy') return { copy: { bucket, key, fromBucket: bucket, fromKey: change.from } }
+  if (change.kind === 'record') {
+    const condition = change.ifVersion === 'absent' ? { ifAbsent: true } : { ifMatch: change.ifVersion }
+    return { put: { bucket, key, body: '', metadata: { [recordField]: change.text }, ...condition } }
+  }
+  const { size, body } = change
+  return { put: size === 0 ? { bucket, key, body: '' } : { bucket, key, body, size, replicas, write } }
+}
+
+/** The bucket does not exist before its first commit. */
+async function unlessMissing<T>(work: () => Promise<T>, otherwise: T): Promise<T> {
+  try {
+    return await work()
+  } catch (error) {
+    if (isStoreError(error) && error.code === 'NOT_FOUND') return otherwise
+    throw error
+  }
+}
+
+/** A commit holds 512 chunks, so a whole region needs chunks of the default size. */
+function commitsOf({ commits, upload }: ObjectDeps): Commits {
+  const chunkBytes = limits.chunkBytesDefault
+  if (upload.chunkBytes >= chunkBytes) return commits
+  return new Commits({ ...upload, chunkBytes, pool: new BufferPool(chunkBytes, 4) })
+}
+
+export function storeObjects(deps: ObjectDeps, objects: Objects): ObjectPort {
+  const { traces, upload } = deps
+  const { clock } = upload.env
+  const commits = commitsOf(deps)
+  return {
+    checkVersion: (signal) =>
+      traces.within(clock, { signal }, 'head', { bucket }, (call) => upload.version.requireS3('a volume', call)),
+    record: (key, signal) =>
+      unlessMissing(async () => {
+        const { metadata, version, modifiedMs } = await objects.head(bucket, key, { signal })
+        return { text: metadata[recordField] ?? '', version, modifiedMs }
+      }, undefined),
+    list: async (prefix, signal) => {
+      const found: DataObject[] = []
+      for await (const { key, size } of objects.list(bucket, { prefix, consistent: true, signal })) {
+        found.push({ key, size })
+      }
+      return found
+    },
+    names: (signal) =>
+      unlessMissing(async () => {
+        const names: string[] = []
+        for await (const { isPrefix, key } of objects.list(bucket, { delimiter: '/', signal })) {
+          if (isPrefix) names.push(key.slice(0, -1))
+        }
+        return names
+      }, []),
+    open: async (key, signal) => {
+      const opened = await objects.get(bucket, key, { signal })
+      return (from, to) => opened.range(from, to - 1).bytes()
+    },
+    commit: (changes, options) =>
+      traces.within(clock, { signal: options.signal }, 'commit', { bucket }, async (call) => {
+        const operations = changes.map((change) => operationOf(change, options))
+        const { guard } = options
+        if (guard === undefined) return void (await commits.run(operations, call))
+        await commits.runGuarded(operations, call, (send) =>
+          guard(async (record) => present((await send(operationOf(record, options))).at(-1), 'objects').version),
+        )
+      }),
+  }
+}

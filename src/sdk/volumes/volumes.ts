@@ -1,0 +1,139 @@
+/** `store.volumes`: checks the arguments of each call, and keeps the volumes that the client has open. */
+
+import { StoreError } from '../../model/errors.ts'
+import type { WriteConcern } from '../../model/states.ts'
+import { attachModes, checkNewVolumeName, checkVolumeName, volumeLimits } from '../../model/volumes.ts'
+import type { CallLimits } from '../api/call-limits.ts'
+import type { OpenVolumeOptions, Volume, VolumeEntry, Volumes } from '../api/volume-types.ts'
+import { within } from '../call/scope.ts'
+import { checkRecord, checkText, checkWholeNumber } from '../call/shapes.ts'
+import { checkedWrite } from '../call/validate.ts'
+import { attach } from './attach.ts'
+import { IndexCache } from './engine/layers.ts'
+import type { EngineEnv } from './engine/state.ts'
+import { defaultTuning, type VolumeTuning } from './engine/tuning.ts'
+import { WriteBuffer } from './engine/write-buffer.ts'
+import { changeHead, checkReady, entryOf, findRecords, readRecords } from './heads.ts'
+import { copyVolume, createVolume, deleteVolume } from './lifecycle.ts'
+import type { VolumeEnv } from './object-port.ts'
+
+const listedAtOnce = 32
+
+export interface VolumesOptions {
+  /** The write concern of new volumes that name none. */
+  readonly write?: WriteConcern | undefined
+  readonly tuning?: Partial<VolumeTuning> | undefined
+}
+
+export interface VolumeClient {
+  readonly volumes: Volumes
+  /** Closes the open volumes. One that cannot be flushed within `timeoutMs` stays marked as attached. */
+  close(timeoutMs: number): Promise<void>
+}
+
+function refuse(message: string): never {
+  throw new StoreError('INVALID_ARGUMENT', message)
+}
+
+function checkName(name: unknown, check: (name: string) => void = checkVolumeName): void {
+  checkText(name, 'the volume name')
+  check(name)
+}
+
+function checkSize(size: unknown): void {
+  checkWholeNumber(size, 'the size')
+  if (size < 1 || size > volumeLimits.sizeMax) refuse(`a volume cannot have ${size} bytes: use 1 byte to 64 TiB`)
+}
+
+function checkOpenOptions({ mode, client = '' }: OpenVolumeOptions): void {
+  if (mode !== undefined && !attachModes.includes(mode)) {
+    refuse(`mode ${JSON.stringify(mode)} is unknown: use ${attachModes.join(', ')}`)
+  }
+  checkText(client, 'the client')
+  if (client.length > volumeLimits.clientCharsMax)
+    refuse(`the client has over ${volumeLimits.clientCharsMax} characters`)
+}
+
+async function listVolumes(env: EngineEnv, signal: AbortSignal): Promise<VolumeEntry[]> {
+  const names = (await env.objects.names(signal)).sort()
+  const entries: VolumeEntry[] = []
+  for (let at = 0; at < names.length; at += listedAtOnce) {
+    const found = await Promise.all(names.slice(at, at + listedAtOnce).map((name) => findRecords(env, name, signal)))
+    for (const records of found) if (records !== undefined) entries.push(entryOf(records))
+  }
+  return entries
+}
+
+async function resize(env: EngineEnv, name: string, size: number, signal: AbortSignal): Promise<VolumeEntry> {
+  const resized = await changeHead(env, name, signal, (records) => {
+    const { head } = records
+    checkReady(records)
+    if (head.readOnly) {
+      throw new StoreError('CONDITION_FAILED', `snapshot ${name} is read-only`, { details: { reason: 'read-only' } })
+    }
+    if (size < head.size) refuse(`volume ${name} has ${head.size} bytes and cannot shrink to ${size}`)
+    return size === head.size ? undefined : { size }
+  })
+  return entryOf(resized)
+}
+
+export function createVolumes(base: VolumeEnv, { write, tuning: changed }: VolumesOptions = {}): VolumeClient {
+  const tuning = { ...defaultTuning, ...changed }
+  const buffer = new WriteBuffer(tuning.memoryBytes)
+  const env: EngineEnv = { ...base, tuning, buffer, cache: new IndexCache(tuning.indexCacheBytes) }
+  const opened = new Set<Volume>()
+  const call = async <T>(options: CallLimits, doing: string, work: (signal: AbortSignal) => Promise<T>): Promise<T> => {
+    checkRecord(options, `the options to ${doing}`)
+    return within(env.clock, options, doing, async (signal) => {
+      await env.objects.checkVersion(signal)
+      return work(signal)
+    })
+  }
+  const volumes: Volumes = {
+    create: async (name, options) => {
+      checkName(name, checkNewVolumeName)
+      checkSize(options?.size)
+      const { copies: replicas, concern } = checkedWrite(options, write)
+      const settings = { size: options.size, replicas, write: concern, fill: options.fill }
+      return entryOf(await call(options, 'create a volume', (signal) => createVolume(env, name, settings, signal)))
+    },
+    list: (options = {}) => call(options, 'list volumes', (signal) => listVolumes(env, signal)),
+    info: async (name, options = {}) => {
+      checkName(name)
+      return entryOf(await call(options, 'describe a volume', (signal) => readRecords(env, name, signal)))
+    },
+    resize: async (name, size, options = {}) => {
+      checkName(name)
+      checkSize(size)
+      return call(options, 'resize a volume', (signal) => resize(env, name, size, signal))
+    },
+    snapshot: async (from, snapshot, options = {}) => {
+      checkName(from, checkNewVolumeName)
+      checkName(snapshot, (part) => checkNewVolumeName(part, 'snapshot'))
+      const copy = { from, name: `${from}@${snapshot}`, readOnly: true }
+      return entryOf(await call(options, 'snapshot a volume', (signal) => copyVolume(env, copy, signal)))
+    },
+    clone: async (from, name, options = {}) => {
+      checkName(from)
+      checkName(name, checkNewVolumeName)
+      const copy = { from, name, readOnly: false }
+      return entryOf(await call(options, 'clone a volume', (signal) => copyVolume(env, copy, signal)))
+    },
+    delete: async (name, options = {}) => {
+      checkName(name)
+      await call(options, 'delete a volume', (signal) => deleteVolume(env, name, options.force === true, signal))
+    },
+    open: async (name, options = {}) => {
+      checkName(name)
+      checkOpenOptions(options ?? {})
+      const volume = await call(options, 'open a volume', (signal) => attach(env, name, options, signal))
+      opened.add(volume)
+      volume.onEnd(() => opened.delete(volume))
+      return volume
+    },
+  }
+  return {
+    volumes,
+    close: async (timeoutMs) => void (await Promise.allSettled([...opened].map((one) => one.close({ timeoutMs })))),
+  }
+}

@@ -5,7 +5,7 @@
 
 import type { IoKind } from '../core/health/disk.ts'
 import type { ChunkId } from '../model/ids.ts'
-import type { ScrubStatus } from '../model/scrub.ts'
+import type { ScrubStatus } from '../model/disks/scrub.ts'
 import type { DiskState } from '../model/states.ts'
 
 export type { ScrubStatus }

@@ -1,6 +1,6 @@
 /** The cluster's capacity in one line, for `status` and the console. */
 
-import { sumSpace } from '../../model/space.ts'
+import { sumSpace } from '../../model/disks/space.ts'
 import type { StatusNode } from '../../sdk/api/admin-types.ts'
 import { plural, showBytes } from '../format.ts'
 

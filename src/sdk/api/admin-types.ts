@@ -5,7 +5,7 @@ import type { GatewaysAdmin, GatewayStatus } from './gateway-types.ts'
 import type { Incident, IncidentsAdmin } from './incident-types.ts'
 import type { JobLag, JobsAdmin, PairedBucket } from './replication/job-types.ts'
 import type { CallLimits } from './call-limits.ts'
-import type { ScrubStatus } from '../../model/scrub.ts'
+import type { ScrubStatus } from '../../model/disks/scrub.ts'
 import type { DiskState, Health, Mode, RepairClass, RepairHold, RepairPreset } from '../../model/states.ts'
 
 export interface StatusDisk {

@@ -20,8 +20,7 @@ const silenceMs = 3 * heartbeatMs
 const pollMs = 250
 
 export function attachedError(name: string, attachment: NonNullable<Head['attachment']>, advice: string): StoreError {
-  const since = new Date(attachment.sinceMs).toISOString()
-  const message = `volume ${name} is attached to ${quote(attachment.client)} since ${since}: ${advice}`
+  const message = `volume ${name} is attached to ${quote(attachment.client)} in ${attachment.mode} mode: ${advice}`
   return new StoreError('CONDITION_FAILED', message, { details: { reason: 'attached' } })
 }
 

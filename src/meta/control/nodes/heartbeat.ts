@@ -3,7 +3,7 @@
 import type { SpeedFigures } from '../../../core/health/slow.ts'
 import type { ClientLoad } from '../../../core/repair/budget.ts'
 import type { DiskNumber } from '../../../model/ids.ts'
-import type { ScrubStatus } from '../../../model/scrub.ts'
+import type { ScrubStatus } from '../../../model/disks/scrub.ts'
 import { type DiskState, diskStates, scrubStates } from '../../../model/states.ts'
 import { nameOf, safeCounter } from '../../../wire/checks.ts'
 import type { holdfast } from '../../../wire/messages.ts'

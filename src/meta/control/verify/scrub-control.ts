@@ -8,7 +8,7 @@
 import type { FindingRecord } from '../../../core/meta/schema/records.ts'
 import { asStoreError, StoreError } from '../../../model/errors.ts'
 import type { ChunkId, DiskNumber, NodeId } from '../../../model/ids.ts'
-import type { ScrubStatus } from '../../../model/scrub.ts'
+import type { ScrubStatus } from '../../../model/disks/scrub.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import { formerNodes, withStates } from './findings.ts'
 import type { Session, Sessions } from '../nodes/sessions.ts'

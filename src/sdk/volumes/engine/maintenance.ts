@@ -60,10 +60,14 @@ export class Maintenance {
   }
 
   #committed(spilled: Region | undefined): void {
-    if (spilled !== undefined || this.#state.logFill() > 1) void this.#attempt(() => this.#logWorker.run())
+    if (spilled !== undefined || this.#state.logFill() > 1) this.#start(this.#logWorker)
     if (spilled === undefined) return
     this.#changed.add(spilled)
-    void this.#attempt(() => this.#mergeWorker.run())
+    this.#start(this.#mergeWorker)
+  }
+
+  #start(worker: Coalescer<void>): void {
+    this.#attempt(() => worker.run()).catch(() => undefined)
   }
 
   async #attempt(work: () => Promise<void>): Promise<void> {

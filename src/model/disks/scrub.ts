@@ -1,6 +1,6 @@
 /** The scrub status of one disk, as the disk engine reports it, the meta leader keeps it and the SDK returns it. */
 
-import type { ScrubState } from './states.ts'
+import type { ScrubState } from '../states.ts'
 
 /** Times are milliseconds since 1970 by the storage node's clock; 0 means never. */
 export interface ScrubStatus {

@@ -58,15 +58,16 @@ process.once('exit', () => {
 
 /** Starts `holdfast ARGS`, as users do: without source maps, which make each start a fifth dearer. */
 export function spawnCli(args: readonly string[], options: SpawnOptions = {}): Running {
-  return start(process.execPath, [options.cli ?? cliPath, ...args], options)
+  return spawnProgram(process.execPath, [options.cli ?? cliPath, ...args], options)
 }
 
 /** Runs a shell script to its end; `$0` is node, `$1` the command line of this build, `$2` and so on are `args`. */
 export async function shell(script: string, ...args: string[]): Promise<Ended> {
-  return await start('sh', ['-c', script, process.execPath, cliPath, ...args]).ended
+  return await spawnProgram('sh', ['-c', script, process.execPath, cliPath, ...args]).ended
 }
 
-function start(program: string, args: readonly string[], options: SpawnOptions = {}): Running {
+/** Starts any program. Like a node, it does not outlive this process. */
+export function spawnProgram(program: string, args: readonly string[], options: SpawnOptions = {}): Running {
   const { cwd } = options
   const child = spawn(program, args, {
     stdio: ['pipe', 'pipe', 'pipe'],

@@ -25,11 +25,13 @@ import { addProfileCommands } from './shell/profile-commands.ts'
 import { addStatusCommands } from './admin/status.ts'
 import { addReplicationCommands } from './replication/replication-commands.ts'
 import { addWebhookCommands } from './replication/webhook.ts'
+import { addVolumeCommands } from './volumes/volume-commands.ts'
 
 export function addOtherCommands(program: Command, surroundings: Surroundings): void {
   addBucketCommands(program, surroundings)
   addWatchCommand(program, surroundings)
   addChunkCommands(program, surroundings)
+  addVolumeCommands(program, surroundings)
   addStatusCommands(program, surroundings)
   addDoctorCommand(program, surroundings)
   addNodeCommands(program, surroundings)

@@ -10,14 +10,14 @@ import { constants, open as openFd, type Stats } from 'node:fs'
 import { lstat, mkdir, open, readlink, rename, stat, type FileHandle } from 'node:fs/promises'
 import { Socket } from 'node:net'
 import { dirname, isAbsolute, sep } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { type ErrorCode, isStoreError, StoreError } from '../../../model/errors.ts'
 import type { Body, FillSource } from '../../../sdk/api/types.ts'
 import { type Attributes, attributesOfFile } from './attributes.ts'
 import { flushDirectory, flushFile } from './flush.ts'
 import { decodeName, encodeName, quotePath } from './names.ts'
-import { discard, removeLeftovers, type TemporaryFile, writeAll, writeTemporary } from './temporary.ts'
+import { discard, type Piece, removeLeftovers, type TemporaryFile, writeAll, writeTemporary } from './temporary.ts'
 
 const reasons: Readonly<Record<string, string>> = {
   ENOENT: 'there is no such file or directory',
@@ -255,6 +255,24 @@ async function throughLinks(path: string): Promise<string> {
   throw fileError({ code: 'ELOOP' }, `write ${quotePath(path)}`)
 }
 
+/** Replaces holes by zeros, for a target that cannot have holes. `signal` ends a long one. */
+export async function* withoutHoles(pieces: AsyncIterable<Piece>, signal?: AbortSignal): AsyncGenerator<Uint8Array> {
+  let zeros: Uint8Array | undefined
+  for await (const piece of pieces) {
+    if (!('holeBytes' in piece)) {
+      yield piece
+      continue
+    }
+    zeros ??= new Uint8Array(2 ** 20)
+    for (let left = piece.holeBytes; left > 0; left -= zeros.length) {
+      // A file as stdout is written synchronously, so signals and timers need this turn of the event loop.
+      await nextTurn()
+      signal?.throwIfAborted()
+      yield zeros.subarray(0, Math.min(left, zeros.length))
+    }
+  }
+}
+
 async function writeDevice(path: string, pieces: AsyncIterable<Uint8Array>): Promise<void> {
   const handle = await open(encodeName(path), 'w')
   try {
@@ -270,7 +288,7 @@ async function writeDevice(path: string, pieces: AsyncIterable<Uint8Array>): Pro
  */
 export async function writeTarget(
   path: string,
-  pieces: AsyncIterable<Uint8Array>,
+  pieces: AsyncIterable<Piece>,
   options: TargetOptions = {},
 ): Promise<void> {
   const doing = `write ${quotePath(path)}`
@@ -280,7 +298,8 @@ export async function writeTarget(
       outcome: 'definite',
     })
   if (there !== undefined && !there.isFile()) {
-    const writing = there.isFIFO() ? writePipe(path, pieces, options.signal) : writeDevice(path, pieces)
+    const bytes = withoutHoles(pieces, options.signal)
+    const writing = there.isFIFO() ? writePipe(path, bytes, options.signal) : writeDevice(path, bytes)
     return writing.catch((error: unknown) => {
       throw fileError(error, doing)
     })
@@ -295,7 +314,7 @@ export async function writeTarget(
  */
 export async function replaceFile(
   path: string,
-  pieces: AsyncIterable<Uint8Array>,
+  pieces: AsyncIterable<Piece>,
   { durable = true, attributes = {} }: TargetOptions = {},
   doing = `write ${quotePath(path)}`,
 ): Promise<void> {

@@ -70,9 +70,28 @@ export async function removeLeftovers(directory: Directory): Promise<void> {
   }
 }
 
-export async function writeAll(handle: FileHandle, bytes: Uint8Array): Promise<void> {
-  let at = 0
-  while (at < bytes.length) at += (await handle.write(bytes, at)).bytesWritten
+/** Bytes, or a run of zeros that a regular file stores as a hole. */
+export type Piece = Uint8Array | { readonly holeBytes: number }
+
+/** Writes at `position`, or else at the file's own position. */
+export async function writeAll(handle: FileHandle, bytes: Uint8Array, position?: number): Promise<void> {
+  for (let at = 0; at < bytes.length; ) {
+    at += (await handle.write(bytes, at, bytes.length - at, position === undefined ? null : position + at)).bytesWritten
+  }
+}
+
+async function writePieces(handle: FileHandle, pieces: AsyncIterable<Piece> | Iterable<Piece>): Promise<void> {
+  let position = 0
+  let endsInHole = false
+  for await (const piece of pieces) {
+    endsInHole = 'holeBytes' in piece
+    if ('holeBytes' in piece) position += piece.holeBytes
+    else {
+      await writeAll(handle, piece, position)
+      position += piece.length
+    }
+  }
+  if (endsInHole) await handle.truncate(position)
 }
 
 /** False if this user or this filesystem (FAT, some network mounts) cannot make the change. */
@@ -115,7 +134,7 @@ export function temporaryPath(directory: Directory): string {
  */
 export async function writeTemporary(
   directory: Directory,
-  pieces: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
+  pieces: AsyncIterable<Piece> | Iterable<Piece>,
   attributes: Attributes,
   old: Stats | undefined,
 ): Promise<TemporaryFile> {
@@ -125,7 +144,7 @@ export async function writeTemporary(
   try {
     const oldMode = old === undefined ? undefined : await inheritOwner(handle, old)
     const { mode = oldMode, modifiedMs } = attributes
-    for await (const piece of pieces) await writeAll(handle, piece)
+    await writePieces(handle, pieces)
     const time = modifiedMs === undefined ? undefined : utimesValue(modifiedMs)
     const applied = await Promise.all([
       // New content does not inherit setuid or setgid unless root writes it, as with write(2).

@@ -1,0 +1,99 @@
+/** Writes a volume as a raw image. Only its data is read. A file gets holes for the rest, and other targets get zeros. */
+
+import { stat } from 'node:fs/promises'
+import { StoreError } from '../../model/errors.ts'
+import type { CallLimits } from '../../sdk/api/types.ts'
+import type { Volume } from '../../sdk/api/volume-types.ts'
+import type { Run } from '../context.ts'
+import { fileError, withoutHoles, writeTarget } from '../data/local/files.ts'
+import { flushFile } from '../data/local/flush.ts'
+import { encodeName, quotePath } from '../data/local/names.ts'
+import type { Piece } from '../data/local/temporary.ts'
+import { dataRuns, deviceSize } from './raw-image.ts'
+
+const readBytes = 4 * 2 ** 20
+const readsAtOnce = 8
+
+interface Span {
+  readonly start: number
+  end: number
+}
+
+/** Ranges of at most `readBytes` that cover all data. They include small holes, so scattered data needs few reads. */
+async function* dataSpans(volume: Volume, limits: CallLimits): AsyncGenerator<Span> {
+  let span: Span | undefined
+  for (let mapped = 0; mapped < volume.size; ) {
+    for (const { offset, length, isData } of await volume.extents(mapped, volume.size - mapped, limits)) {
+      mapped = offset + length
+      for (let at = offset; isData && at < mapped; at = span.end) {
+        if (span === undefined || at >= span.start + readBytes) {
+          if (span !== undefined) yield span
+          span = { start: at, end: at }
+        }
+        span.end = Math.min(mapped, span.start + readBytes)
+      }
+    }
+  }
+  if (span !== undefined) yield span
+}
+
+/** Yields the spans' bytes in order, with several reads in flight. */
+async function* readSpans(volume: Volume, limits: CallLimits): AsyncGenerator<readonly [number, Uint8Array]> {
+  const reads: Promise<readonly [number, Uint8Array]>[] = []
+  for await (const { start, end } of dataSpans(volume, limits)) {
+    const read = volume.read(start, end - start, limits).then((bytes) => [start, bytes] as const)
+    // A failure is thrown in its turn, or not at all if the export ends before that.
+    read.catch(() => undefined)
+    reads.push(read)
+    if (reads.length === readsAtOnce) yield* reads.splice(0, 1)
+  }
+  yield* reads
+}
+
+async function* imagePieces(volume: Volume, limits: CallLimits): AsyncGenerator<Piece> {
+  let position = 0
+  for await (const [offset, bytes] of readSpans(volume, limits)) {
+    for (const [start, end] of dataRuns(bytes)) {
+      if (offset + start > position) yield { holeBytes: offset + start - position }
+      yield bytes.subarray(start, end)
+      position = offset + end
+    }
+  }
+  if (volume.size > position) yield { holeBytes: volume.size - position }
+}
+
+/** A device is overwritten in place, so one that is too small is refused before the first write. */
+async function writeBlockDevice(run: Run, path: string, size: number, pieces: AsyncIterable<Piece>): Promise<void> {
+  const doing = `write ${quotePath(path)}`
+  try {
+    const room = await deviceSize(path)
+    if (room < size) throw new StoreError('NO_SPACE', `${doing}: the device has ${room} bytes, and ${size} are needed`)
+    await writeTarget(path, pieces, run.limits)
+    await flushFile(path)
+  } catch (error) {
+    throw fileError(error, doing)
+  }
+}
+
+/** Exports to the file or device `path`, or to stdout for "-". Returns the number of bytes outside holes. */
+export async function exportImage(run: Run, volume: Volume, path: string): Promise<number> {
+  const progress = run.progress(`export ${volume.name}`, volume.size)
+  let dataBytes = 0
+  async function* counted(): AsyncGenerator<Piece> {
+    for await (const piece of imagePieces(volume, run.limits)) {
+      yield piece
+      if (piece instanceof Uint8Array) dataBytes += piece.length
+      progress.add(piece instanceof Uint8Array ? piece.length : piece.holeBytes)
+    }
+  }
+  try {
+    if (path === '-') {
+      for await (const bytes of withoutHoles(counted(), run.limits.signal)) await run.surroundings.writeOut(bytes)
+    } else if ((await stat(encodeName(path)).catch(() => undefined))?.isBlockDevice() === true) {
+      await writeBlockDevice(run, path, volume.size, counted())
+    } else await writeTarget(path, counted(), run.limits)
+  } finally {
+    progress.end()
+  }
+  return dataBytes
+}

@@ -1,0 +1,48 @@
+/** Volumes as text. `table` escapes control characters, which a client could put into its description. */
+
+import type { VolumeAttachment, VolumeEntry } from '../../sdk/api/volume-types.ts'
+import { plural, showBytes, showSeconds, showTime, table } from '../format.ts'
+
+/** The time comes from a meta node, whose clock may be ahead. */
+export function showLastSeen({ seenMs }: VolumeAttachment, nowMs: number): string {
+  return `${showSeconds(Math.max(0, nowMs - seenMs) / 1000)} ago`
+}
+
+export function showState({ state, readOnly, attachment }: VolumeEntry): string {
+  if (state !== 'ready') return state
+  if (readOnly) return 'snapshot'
+  return attachment === null ? 'detached' : `attached, ${attachment.mode}`
+}
+
+export function showVolumes(volumes: readonly VolumeEntry[], nowMs: number): string {
+  if (volumes.length === 0) return 'no volumes: create one with "holdfast volume create NAME --size SIZE"'
+  const rows = volumes.map((volume) => [
+    volume.name,
+    showBytes(volume.size),
+    showBytes(volume.storedBytes),
+    showState(volume),
+    volume.attachment === null ? '-' : showLastSeen(volume.attachment, nowMs),
+    volume.attachment?.client ?? '-',
+  ])
+  return table(['VOLUME', 'SIZE', 'STORED', 'STATE', 'LAST SEEN', 'CLIENT'], rows, ['SIZE', 'STORED'])
+}
+
+export function showVolume(volume: VolumeEntry, nowMs: number): string {
+  const { attachment } = volume
+  const facts = [
+    ['volume', volume.name],
+    ['size', `${showBytes(volume.size)} (${plural(volume.size, 'byte')})`],
+    ['stored', `${showBytes(volume.storedBytes)} in ${plural(volume.objects, 'object')}, before replication`],
+    ['replicas', `${volume.replicas}, write concern ${volume.write}`],
+    ['created', `${showTime(volume.createdMs)} UTC${volume.source === null ? '' : ` from ${volume.source}`}`],
+    ['state', showState(volume)],
+  ]
+  if (attachment !== null) {
+    facts.push(
+      ['client', attachment.client],
+      ['since', `${showTime(attachment.sinceMs)} UTC`],
+      ['last seen', showLastSeen(attachment, nowMs)],
+    )
+  }
+  return table([], facts)
+}

@@ -8,7 +8,7 @@ import { StoreError } from '../../model/errors.ts'
 import { extentBytesMax, ExtentList, zeros } from './extents.ts'
 
 /** "HFV1" */
-const magic = 0x3156_4648
+const magic = 0x4846_5631
 const headerBytes = 12
 const entryBytes = 12
 const zerosFlag = extentBytesMax + 1

@@ -70,7 +70,7 @@ export async function attach(
     return { writer: token, attachment }
   })
   try {
-    return await load(env, records, { mode, token }, signal)
+    return await env.buffer.whileOpening(() => load(env, records, { mode, token }, signal))
   } catch (error) {
     // This client wrote nothing. An earlier unclean end stays on record.
     const scope = new Scope(env.clock, { timeoutMs: 2_000 }, `detach volume ${name}`)

@@ -48,8 +48,9 @@ function after(record: FenceRecord, { put, copies = [], deletes = [] }: FencedCo
   const added = put === undefined ? copies : [put, ...copies]
   return {
     commits: record.commits + 1,
-    objects: record.objects + added.length - deletes.length,
-    bytes: record.bytes + totalSize(added) - totalSize(deletes),
+    // A damaged volume may have more than was counted, and its deletion must still leave a valid record.
+    objects: Math.max(0, record.objects + added.length - deletes.length),
+    bytes: Math.max(0, record.bytes + totalSize(added) - totalSize(deletes)),
   }
 }
 

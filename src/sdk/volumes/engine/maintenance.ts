@@ -53,6 +53,8 @@ export class Maintenance {
 
   /** Empties the memory and the log, and merges what this client has changed. */
   async finish(): Promise<void> {
+    // The head in memory may still have the hold of a snapshot that is complete.
+    await this.#fence.confirm()
     await this.#spill(() => true)
     await this.#logWorker.run()
     for (const region of this.#state.regions.values()) if (region.isChanged) this.#changed.add(region)

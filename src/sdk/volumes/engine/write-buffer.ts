@@ -64,6 +64,17 @@ export class WriteBuffer {
     }
   }
 
+  /** A volume fills the buffer from its log before it can spill. Writers wait for it as they do for a spill. */
+  async whileOpening<T>(open: () => Promise<T>): Promise<T> {
+    this.#spills++
+    try {
+      return await open()
+    } finally {
+      this.#spills--
+      this.#wake()
+    }
+  }
+
   /** Rejects with the error of the last spill if no table can be stored, as in a full cluster. */
   async waitForRoom(bytes: number, isTrim: boolean, signal: AbortSignal): Promise<void> {
     for (let isRetried = false; !this.hasRoom(bytes, isTrim); ) {

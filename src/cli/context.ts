@@ -129,10 +129,10 @@ export function parseTime(text: string, option: string, maxMs: number = timerMax
 }
 
 /** Splits `bucket/key`. The key may be empty. Throws INVALID_ARGUMENT. */
-export function parseTarget(text: string): { bucket: string; key: string } {
+export function parseTarget(text: string, checkBucket = checkBucketName): { bucket: string; key: string } {
   const at = text.indexOf('/')
   const bucket = at < 0 ? text : text.slice(0, at)
-  checkBucketName(bucket)
+  checkBucket(bucket)
   return { bucket, key: at < 0 ? '' : text.slice(at + 1) }
 }
 

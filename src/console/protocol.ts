@@ -8,6 +8,7 @@ import type { PolicyEntry, UserEntry } from '../sdk/api/access-types.ts'
 import type { ClusterStatus, ServiceStatus, StatusMeta } from '../sdk/api/admin-types.ts'
 import type { VersionEntry } from '../sdk/api/object-types.ts'
 import type { BucketEntry, ChunkEntry, ListEntry, ObjectDetails } from '../sdk/api/types.ts'
+import type { VolumeEntry } from '../sdk/api/volume-types.ts'
 
 /** What the page may offer to its visitor. */
 export interface SessionView {
@@ -57,6 +58,13 @@ export interface HistoryPoint {
 
 /** The `history` event, which opens a feed: the chart samples, oldest first. */
 export type History = readonly HistoryPoint[]
+
+export interface VolumesPage {
+  /** The first thousand. */
+  readonly volumes: readonly VolumeEntry[]
+  readonly total: number
+  readonly nowMs: number
+}
 
 export interface BucketsPage {
   /** The first thousand. */

@@ -16,6 +16,7 @@ import { Quotas } from './manage/quotas.tsx'
 import type { UploadQueue } from './manage/upload-queue.ts'
 import { Uploads, useUploads } from './manage/uploads.tsx'
 import { Access } from './manage/users.tsx'
+import { Volumes } from './manage/volumes.tsx'
 import { type Right, SessionContext, useRights, useSessionView } from './session.ts'
 import { StatusIcon } from './labels.tsx'
 
@@ -31,6 +32,7 @@ const views: readonly ViewEntry[] = [
   { name: 'Overview', at: '', needs: ['Monitor'] },
   { name: 'Incidents', at: 'incidents', needs: ['Monitor'] },
   { name: 'Objects', at: 'objects', needs: [] },
+  { name: 'Volumes', at: 'volumes', needs: [] },
   { name: 'Nodes', at: 'nodes', needs: ['Monitor', 'Operate'], changes: true },
   { name: 'Quotas', at: 'quotas', needs: ['Quotas'], changes: true },
   { name: 'Access', at: 'access', needs: ['ReadAccess'], changes: true },
@@ -50,6 +52,7 @@ function View({ route, live, uploads }: ViewProps): VNode {
   }
   if (view === 'drills') return <Drills />
   if (view === 'nodes') return <Nodes state={live.state} />
+  if (view === 'volumes') return <Volumes name={id ?? ''} />
   if (view === 'quotas') return <Quotas />
   if (view === 'access') return <Access name={id} />
   return view === 'objects' || view === 'object' ? (

@@ -104,6 +104,19 @@ describe('real processes: the console of a secure cluster', () => {
     expect(statuses).to.deep.equal([200, 200, 200, 403, 403, 403])
   })
 
+  it('shows a user with a grant on one volume only that volume', async () => {
+    for (const name of ['vm1', 'vm2']) await store.volumes.create(name, { size: MiB })
+    const cookie = await cookieOf(await store.access.users.add('guest'))
+    await store.access.grant('guest', 'read', '.volumes/vm1/')
+    const statuses: number[] = []
+    for (const name of ['vm1', 'vm2', 'vm1@snapshot', '']) {
+      const answer = await ask('GET', `/api/volumes?name=${name}`, cookie)
+      await answer.arrayBuffer()
+      statuses.push(answer.status)
+    }
+    expect(statuses).to.deep.equal([200, 403, 403, 403])
+  })
+
   it('refuses to take logins in plain text beyond loopback', async () => {
     // The check comes before the console listens. The port is taken, so a console without the check could not start.
     const { port } = new URL(file.console ?? '')
@@ -331,7 +344,7 @@ describe('real processes: the console of a secure cluster', () => {
       await press('Log out')
       await logIn({ accessKeyId, secretAccessKey })
       await checkPage(page, 'Buckets')
-      expect(await page.locator('.top nav a').allTextContents()).to.deep.equal(['Objects'])
+      expect(await page.locator('.top nav a').allTextContents()).to.deep.equal(['Objects', 'Volumes'])
       expect(await page.locator('td:first-child').allTextContents()).to.deep.equal(['photos'])
       await follow('photos')
       await upload(await local('note.txt', 'from ann'))

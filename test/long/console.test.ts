@@ -5,6 +5,7 @@ import { createServer, type Server } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect } from 'chai'
+import { connect } from '../../src/main/index.ts'
 import type { ClusterFile } from '../../src/main/local/cluster-file.ts'
 import { checkPage, findBrowser, type Opened, openBrowser } from '../support/browser.ts'
 import { freePort, type Running, runCli, spawnCli, until } from '../support/processes.ts'
@@ -45,6 +46,26 @@ if (browserPath === undefined) {
       taken?.close()
       await rm(directory, { recursive: true, force: true })
       expect(ended?.code, ended?.stderr).to.equal(0)
+    })
+
+    it('lists volumes, and shows the client of each as plain text', async () => {
+      const { page, trouble } = opened
+      const store = await connect({ dir: directory })
+      try {
+        await store.volumes.create('vm1', { size: 2 ** 40 })
+        await store.volumes.snapshot('vm1', 'monday')
+        await store.volumes.open('vm1', { client: '<img src=x> on host7' })
+        await page.goto(`${file.console}#/volumes`)
+        await page.getByText('<img src=x> on host7').waitFor()
+        await checkPage(page, 'Volumes')
+        await page.getByLabel('Volume name', { exact: true }).fill('vm1@monday')
+        await page.keyboard.press('Enter')
+        await page.getByText('on host7').waitFor({ state: 'hidden' })
+        await page.getByText('vm1@monday').waitFor()
+        expect(trouble).to.deep.equal([])
+      } finally {
+        await store.close()
+      }
     })
 
     it('shows a healthy cluster, then a killed node, the repair, and the incident', async () => {

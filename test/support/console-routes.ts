@@ -28,7 +28,7 @@ export const expectedRoutes: ReadonlyMap<string, Expected> = new Map([
   ...rows(monitors, true, 'GET /api/drill', 'GET /api/drill/report', 'GET /api/drill/report.html'),
   ...rows(admins, true, 'POST /api/drill', 'POST /api/drill/stop'),
   ...rows(builtInPolicyNames, true, 'GET /api/buckets'),
-  ...rows(readers, true, 'GET /api/objects', 'GET /api/object'),
+  ...rows(readers, true, 'GET /api/objects', 'GET /api/object', 'GET /api/volumes'),
   ...rows(readers, false, 'GET /api/download'),
   ...rows([...owners, 'writeonly'], false, 'PUT /api/upload'),
   ...rows(owners, false, 'POST /api/object/delete'),

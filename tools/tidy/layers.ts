@@ -70,6 +70,7 @@ export const layers: Readonly<Record<string, Layer>> = {
       'cli/format.ts',
       'cli/bucket-settings.ts',
       'cli/replication/lag-tables.ts',
+      'cli/volumes/tables.ts',
       'sdk/api/replication/job-types.ts',
       'sdk/api/types.ts',
       'sdk/api/bucket-types.ts',

@@ -4,7 +4,7 @@ import type { Command } from 'commander'
 import { parseDuration } from '../../config/units.ts'
 import { checkGrantLevel, formatPlace } from '../../model/access/rules.ts'
 import { StoreError } from '../../model/errors.ts'
-import { quote } from '../../model/names.ts'
+import { checkBucketOrVolumes, quote } from '../../model/names.ts'
 import type { CallerIdentity, KeyEntry, NewKey, UserEntry } from '../../sdk/api/access-types.ts'
 import {
   type CommonOptions,
@@ -173,7 +173,7 @@ function addKey(program: Command, surroundings: Surroundings): void {
 
 async function grant(run: Run, user: string, level: string, place: string): Promise<void> {
   checkGrantLevel(level)
-  const { bucket, key: prefix } = parseTarget(place)
+  const { bucket, key: prefix } = parseTarget(place, checkBucketOrVolumes)
   await run.store.access.grant(user, level, place, run.limits)
   if (level !== 'none' && /[*?]/.test(prefix)) {
     warn(run.surroundings, `prefix ${quote(prefix)} is literal text, not a pattern: wildcards need a policy`)
@@ -197,6 +197,7 @@ export function addUserCommands(program: Command, surroundings: Surroundings): v
         'holdfast grant alice write photos',
         'holdfast grant bob read photos/public/',
         'holdfast grant bob none photos/public/',
+        'holdfast grant hypervisor write .volumes/vm1/',
       ),
     )
     .action((user: string, level: string, place: string, flags: CommonOptions) =>

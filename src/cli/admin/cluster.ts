@@ -93,6 +93,7 @@ function addQuota(program: Command, surroundings: Surroundings): void {
       'after',
       examples(
         'holdfast quota set photos --bytes 500GiB',
+        'holdfast quota set .volumes --bytes 10TiB',
         'holdfast quota set --cluster --objects 10000000 --bytes none',
       ),
     )

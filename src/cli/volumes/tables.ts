@@ -4,7 +4,7 @@ import type { VolumeAttachment, VolumeEntry } from '../../sdk/api/volume-types.t
 import { plural, showBytes, showSeconds, showTime, table } from '../format.ts'
 
 /** The time comes from a meta node, whose clock may be ahead. */
-export function showLastSeen({ seenMs }: VolumeAttachment, nowMs: number): string {
+function showLastSeen({ seenMs }: VolumeAttachment, nowMs: number): string {
   return `${showSeconds(Math.max(0, nowMs - seenMs) / 1000)} ago`
 }
 

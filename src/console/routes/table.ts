@@ -9,6 +9,7 @@ import { calling, type Route } from './route.ts'
 import { logIn, logOut, pageFile, showSession } from './session.ts'
 import { download, upload } from './transfers.ts'
 import { listVersions, restoreVersion, setEncryption, setVersioning, shareObject } from './versions.ts'
+import { listVolumes } from './volumes.ts'
 
 export const routes: readonly Route[] = [
   { method: 'GET', path: '/', permission: 'open', public: true, answer: pageFile },
@@ -93,6 +94,7 @@ export const routes: readonly Route[] = [
     permission: 's3:PutEncryptionConfiguration',
     answer: calling(setEncryption),
   },
+  { method: 'GET', path: '/api/volumes', permission: 's3:ListBucket', public: true, answer: calling(listVolumes) },
 
   {
     method: 'GET',

@@ -254,8 +254,7 @@ describe('holdfast volume', () => {
       `put ${dir}/head ${bucket}/vm1/head`,
       `cp ${bucket}/vm1/head ${bucket}/vm1/copy`,
       `mv ${bucket}/vm1/copy ${bucket}/vm1/fence`,
-      `rm ${bucket}/vm1/fence`,
-      `sync ${dir} ${bucket}/vm1 --delete`,
+      `sync ${dir} ${bucket}/vm1 --delete --yes`,
       `rm ${bucket}/vm1/head`,
       `rb ${bucket}`,
     ]

@@ -7,6 +7,7 @@ import { capabilities } from './mutant-capabilities.ts'
 import { engine } from './mutant-engine.ts'
 import { lifecycle } from './mutant-lifecycle.ts'
 import { incidents, repair } from './mutant-repair.ts'
+import { volumes } from './mutant-volumes.ts'
 import { type Finder, type Mutant, mutant } from './mutant.ts'
 
 const raft: Finder = { by: 'raft' }
@@ -415,4 +416,5 @@ export const mutants: readonly Mutant[] = [
   ...capabilities,
   ...versioning,
   ...uploads,
+  ...volumes,
 ]

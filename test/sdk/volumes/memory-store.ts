@@ -1,0 +1,181 @@
+/** An object store in memory, on the simulated clock, and the object port of one client with its faults. */
+
+import { concatBytes } from '../../../src/base/bytes.ts'
+import { StoreError } from '../../../src/model/errors.ts'
+import { limits } from '../../../src/model/limits.ts'
+import { throwIfAborted, withSignal } from '../../../src/sdk/call/scope.ts'
+import type {
+  CommitOptions,
+  DataObject,
+  ObjectChange,
+  ObjectPort,
+  RangeReader,
+  StoredRecord,
+} from '../../../src/sdk/volumes/object-port.ts'
+import type { SimProcess, World } from '../../../src/sim/world/clock.ts'
+import type { Seeded } from '../../../src/sim/world/seed.ts'
+
+interface StoredObject extends StoredRecord {
+  readonly bytes: Uint8Array
+}
+
+type Uploads = ReadonlyMap<string, Uint8Array>
+
+const sizeOf = (objects: ReadonlyMap<string, StoredObject>): number =>
+  [...objects.values()].reduce((sum, { bytes }) => sum + bytes.length, 0)
+
+export class MemoryStore {
+  objects: Map<string, StoredObject> = new Map()
+  /** As in the cluster, a commit that does not add bytes is allowed above the quota. */
+  quotaBytes: number = Number.POSITIVE_INFINITY
+  /** The disks are full, so no data can be uploaded. */
+  isFull = false
+  #version = 0
+
+  get bytes(): number {
+    return sizeOf(this.objects)
+  }
+
+  list(prefix: string): DataObject[] {
+    const keys = [...this.objects.keys()].filter((key) => key.startsWith(prefix)).sort()
+    return keys.map((key) => ({ key, size: (this.objects.get(key) as StoredObject).bytes.length }))
+  }
+
+  /** Returns a function that restores the present state. */
+  backUp(): () => void {
+    const saved = new Map(this.objects)
+    return () => {
+      this.objects = new Map(saved)
+    }
+  }
+
+  /** Applies all changes or none, and returns their version. */
+  apply(changes: readonly ObjectChange[], uploads: Uploads, modifiedMs: number): number {
+    if (changes.length > limits.commitObjectsMax) throw new StoreError('INVALID_ARGUMENT', 'too many operations')
+    const next = new Map(this.objects)
+    const empty = { version: ++this.#version, modifiedMs, text: '', bytes: new Uint8Array(0) }
+    for (const change of changes) {
+      const { key } = change
+      const wanted = 'ifVersion' in change ? change.ifVersion : undefined
+      if (wanted !== undefined && wanted !== (next.get(key)?.version ?? 'absent')) {
+        throw new StoreError('CONDITION_FAILED', `${key} has another version`)
+      }
+      if (change.kind === 'record') next.set(key, { ...empty, text: change.text })
+      else if (change.kind === 'put') next.set(key, { ...empty, bytes: uploads.get(key) as Uint8Array })
+      else if (change.kind === 'copy') next.set(key, { ...this.get(change.from), version: empty.version, modifiedMs })
+      else if (!next.delete(key)) throw new StoreError('NOT_FOUND', `${key} does not exist`)
+    }
+    if (sizeOf(next) > Math.max(this.quotaBytes, this.bytes)) throw new StoreError('QUOTA_EXCEEDED', 'over the quota')
+    this.objects = next
+    return empty.version
+  }
+
+  get(key: string): StoredObject {
+    const found = this.objects.get(key)
+    if (found === undefined) throw new StoreError('NOT_FOUND', `${key} does not exist`)
+    return found
+  }
+}
+
+/** What happens to a commit. Except with `done`, the client gets a timeout. A `late` commit arrives after that. */
+export type Fate = 'done' | 'lost-request' | 'lost-reply' | 'late'
+export const lateMs = 300
+
+export type Request = 'record' | 'list' | 'open' | 'read' | 'upload' | 'commit'
+
+export class MemoryPort implements ObjectPort {
+  /** Called when a commit is sent. If it crashes the process, the commit is still on its way. */
+  fate: (changes: readonly ObjectChange[]) => Fate = () => 'done'
+  /** The extra time that a request takes to arrive. A commit gives its first key. */
+  delayMs: (request: Request, key: string) => number = () => 0
+  isDown = false
+  readonly #store: MemoryStore
+  readonly #world: World
+  readonly #host: SimProcess
+  readonly #random: Seeded
+
+  constructor(store: MemoryStore, world: World, host: SimProcess, random: Seeded) {
+    this.#store = store
+    this.#world = world
+    this.#host = host
+    this.#random = random
+  }
+
+  checkVersion(): Promise<void> {
+    return Promise.resolve()
+  }
+
+  record(key: string, signal: AbortSignal): Promise<StoredRecord | undefined> {
+    return this.#call('record', key, signal, () => this.#store.objects.get(key))
+  }
+
+  list(prefix: string, signal: AbortSignal): Promise<DataObject[]> {
+    return this.#call('list', prefix, signal, () => this.#store.list(prefix))
+  }
+
+  names(signal: AbortSignal): Promise<string[]> {
+    const names = (): string[] => this.#store.list('').map(({ key }) => key.slice(0, key.indexOf('/')))
+    return this.#call('list', '', signal, () => [...new Set(names())])
+  }
+
+  /** A deleted object is unreadable at once, as if the cluster had no grace period. */
+  async open(key: string, signal: AbortSignal): Promise<RangeReader> {
+    await this.#call('open', key, signal, () => this.#store.get(key))
+    return (from, to) => this.#call('read', key, signal, () => this.#store.get(key).bytes.slice(from, to))
+  }
+
+  async commit(changes: readonly ObjectChange[], { signal, guard }: CommitOptions): Promise<void> {
+    const uploads = new Map<string, Uint8Array>()
+    for (const change of changes) {
+      if (change.kind !== 'put') continue
+      const pieces: Uint8Array[] = []
+      for await (const piece of change.body()) pieces.push(piece.slice())
+      const bytes = concatBytes(pieces)
+      if (bytes.length !== change.size) throw new Error(`${change.key} has ${bytes.length} of ${change.size} bytes`)
+      await this.#call('upload', change.key, signal, () => {
+        if (this.#store.isFull && bytes.length > 0) throw new StoreError('NO_SPACE', 'the disks are full')
+        uploads.set(change.key, bytes)
+      })
+    }
+    if (guard === undefined) await this.#send(changes, uploads, signal)
+    else await guard((record) => this.#send([...changes, record], uploads, signal))
+  }
+
+  async #send(changes: readonly ObjectChange[], uploads: Uploads, signal: AbortSignal): Promise<number> {
+    const fate = this.fate(changes)
+    const apply = (): number => this.#store.apply(changes, uploads, this.#world.nowMs)
+    if (fate === 'late') this.#world.after(this.#random.between(10, lateMs), 'late', undefined, () => attempt(apply))
+    return this.#call('commit', changes[0]?.key ?? '', signal, () => {
+      if (fate === 'done') return apply()
+      if (fate === 'lost-reply') attempt(apply)
+      throw new StoreError('TIMEOUT', 'no reply')
+    })
+  }
+
+  /** The request arrives even if the process has crashed or cancelled. The reply waits while the process is paused. */
+  #call<T>(request: Request, key: string, signal: AbortSignal, serve: () => T): Promise<T> {
+    const reply = new Promise<T>((resolve, reject) => {
+      throwIfAborted(signal)
+      this.#world.after(this.#random.between(0.1, 2) + this.delayMs(request, key), request, undefined, () => {
+        const { value, error } = attempt(this.isDown ? unavailable : serve)
+        if (!this.#host.alive) return
+        const deliver = (): void => (error === undefined ? resolve(value as T) : reject(error))
+        this.#world.after(this.#random.between(0.1, 2), 'reply', this.#host, deliver)
+      })
+    })
+    return withSignal(reply, signal)
+  }
+}
+
+function attempt<T>(work: () => T): { value?: T; error?: StoreError } {
+  try {
+    return { value: work() }
+  } catch (error) {
+    if (error instanceof StoreError) return { error }
+    throw error
+  }
+}
+
+function unavailable(): never {
+  throw new StoreError('UNAVAILABLE', 'no node answers')
+}

@@ -1,0 +1,88 @@
+/** Mutants of the block volume engine. Each name has the number of its rule in test/COVERAGE.md. */
+
+import { type Finder, type Mutant, mutant } from './mutant.ts'
+
+const durability: Finder = { by: 'test', file: 'test/sdk/volumes/durability.test.js' }
+const attachments: Finder = { by: 'test', file: 'test/sdk/volumes/attachments.test.js' }
+
+const writes = 'sdk/volumes/engine/writes.js'
+const merges = 'sdk/volumes/engine/merges.js'
+const reads = 'sdk/volumes/engine/reads.js'
+const state = 'sdk/volumes/engine/state.js'
+const fence = 'sdk/volumes/fence.js'
+const attach = 'sdk/volumes/attach.js'
+const lifecycle = 'sdk/volumes/lifecycle.js'
+
+export const volumes: readonly Mutant[] = [
+  mutant('volume rule 1: a flush does not wait for spills', writes, durability, [
+    'work.push(this.#spillFrozen(region))',
+    'this.#spillFrozen(region).catch(() => undefined)',
+  ]),
+  mutant('volume rule 2: a record is replayed over a newer layer', 'sdk/volumes/engine/replay.js', durability, [
+    '(region.layers.at(-1)?.sequence ?? 0) > record.sequence',
+    'false',
+  ]),
+  mutant(
+    'volume rule 3: spills of a region overtake each other',
+    writes,
+    durability,
+    ['region.spilling.run(spillAll)', 'spillAll()'],
+    ['this.#commitLayer(region, region.frozen[0])', 'this.#commitLayer(region, region.frozen.at(-1))'],
+  ),
+  mutant('volume rule 3: a merged layer takes a new sequence', merges, durability, [
+    'absorbed?.sequence ?? layers.at(-1).sequence',
+    'absorbed?.sequence ?? state.nextSequence()',
+  ]),
+  mutant('volume rule 4: one region covers a whole record', state, durability, [
+    'record.uncovered.delete(region)',
+    'record.uncovered.clear()',
+  ]),
+  mutant('volume rule 4: a layer covers newer records', state, durability, ['record.sequence < sequence', 'true']),
+  mutant('volume rule 5: every merge drops trims', 'core/volume/merge-policy.js', durability, [
+    'isData || !includesOldest',
+    'isData',
+  ]),
+  mutant('volume rule 5: an empty layer goes before older records', merges, durability, [
+    'this.#hasRecordsBefore(oldest.sequence)',
+    'false',
+  ]),
+  mutant('volume rule 6: a spill frees later writes too', state, durability, [
+    ' && region.frozen[0].sequence <= sequence',
+    '',
+  ]),
+  mutant('volume rule 6: a read that meets a merge fails', reads, durability, ['layer.isRetired === true', 'false']),
+  mutant('volume rule 7: a replaced writer goes on', fence, attachments, ['head.writer === this.#token', 'true']),
+  mutant('volume rule 7: a takeover leaves the fence as it is', 'sdk/volumes/heads.js', attachments, [
+    "{ kind: 'copy', key: fence, from: fence },",
+    '',
+  ]),
+  mutant('volume rule 7: a replaced writer serves reads', reads, attachments, [
+    'this.#fence?.isConfirmed === false',
+    'false',
+  ]),
+  mutant('volume rule 8: a commit may land after it has failed', fence, attachments, [
+    'this.#version !== sentVersion',
+    'true',
+  ]),
+  mutant('volume rule 9: a failed flush counts as durable', writes, durability, [
+    'state.log.add(record);',
+    'state.log.add(record); for (const part of parts) part.markDurable();',
+  ]),
+  mutant('volume rule 9: a trim at the quota frees nothing', writes, durability, ['!hasTrims(region)', 'true']),
+  mutant('volume rule 10: a crashed write-back client is replaced', attach, attachments, [
+    " || head.attachment.mode === 'write-back'",
+    '',
+  ]),
+  mutant('volume rule 11: a copy is ready before it is complete', lifecycle, attachments, [
+    "newHead(env, settings, 'creating')",
+    "newHead(env, settings, 'ready')",
+  ]),
+  mutant('volume rule 11: a writer deletes during a snapshot', 'core/volume/records.js', attachments, [
+    'untilMs > wallMs &&',
+    'false &&',
+  ]),
+  mutant('volume rule 12: a writer goes on after a restore', fence, attachments, [
+    'commits !== this.#record.commits && commits !== pending.commits',
+    'false',
+  ]),
+]

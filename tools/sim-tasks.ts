@@ -28,6 +28,7 @@ export interface Task {
   readonly faults?: readonly FaultKind[] | undefined
   readonly clients?: number | undefined
   readonly storage?: StorageKind | undefined
+  readonly volumes?: boolean | undefined
   /** A Raft scenario, as JSON, to run instead of the seed's plan. */
   readonly scenario?: string | undefined
   /** Run it a second time and compare. */
@@ -80,9 +81,9 @@ function differ(): Error {
 }
 
 async function runCluster(task: Task, trace: (line: string) => void): Promise<Ended> {
-  const { seed, chaosMs, untilMs, faults, clients, storage } = task
+  const { seed, chaosMs, untilMs, faults, clients, storage, volumes } = task
   const startMs = performance.now()
-  const options = { seed, turns, chaosMs, untilMs, healMs, faults, clients, storage }
+  const options = { seed, turns, chaosMs, untilMs, healMs, faults, clients, storage, volumes }
   const result = await simulate({ ...options, trace: tracer(task, trace) })
   if (task.twice && (await simulate(options)).hash !== result.hash) throw differ()
   const seconds = ((performance.now() - startMs) / 1000).toFixed(1)

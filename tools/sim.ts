@@ -46,7 +46,8 @@ cluster level only:
   --chaos MS        duration of fault injection, in virtual milliseconds (default: ${chaosDefaultMs})
   --faults A,B      inject these faults instead of random ones: ${faultKinds.join(', ')}
   --clients N       number of clients
-  --storage KIND    real or model storage nodes`
+  --storage KIND    real or model storage nodes
+  --volumes         add two clients of block volumes, on real storage nodes`
 
 class UsageError extends Error {}
 
@@ -78,6 +79,7 @@ function parseFlags() {
         faults: { type: 'string' },
         clients: { type: 'string' },
         storage: { type: 'string' },
+        volumes: { type: 'boolean' },
         chaos: { type: 'string' },
         trace: { type: 'boolean', default: false },
         node: { type: 'string' },
@@ -120,7 +122,7 @@ interface Settings {
 }
 
 /** Options that only the cluster simulator uses. */
-const clusterOptions = ['chaos', 'clients', 'faults', 'storage'] as const
+const clusterOptions = ['chaos', 'clients', 'faults', 'storage', 'volumes'] as const
 
 /** Rejects options that the run would ignore, because the user expects them to have an effect. */
 function checkTogether(flags: Flags, level: Level | 'all'): void {
@@ -134,6 +136,7 @@ function checkTogether(flags: Flags, level: Level | 'all'): void {
   }
   if (flags.seed !== undefined) refuse(['swarm', 'from'], '--seed')
   if (level === 'raft') refuse(clusterOptions, '--level raft')
+  if (flags.storage === 'model') refuse(['volumes'], '--storage model')
   if (!flags.trace) refuse(['node'], 'a run without --trace')
 }
 
@@ -157,6 +160,7 @@ function settingsOf(flags: Flags): Settings {
       node: flags.node,
       faults,
       storage,
+      volumes: flags.volumes,
       scenario,
       shrinkRuns: flags.shrink ? shrinkRunsMax : 0,
     },
@@ -189,6 +193,7 @@ function repeatLine(task: Task, replay: string | undefined): string {
     if (task.faults !== undefined) parts.push(`--faults ${task.faults.join(',')}`)
     if (task.clients !== undefined) parts.push(`--clients ${task.clients}`)
     if (task.storage !== undefined) parts.push(`--storage ${task.storage}`)
+    if (task.volumes === true) parts.push('--volumes')
   }
   return `npm run sim -- ${parts.join(' ')} --trace`
 }

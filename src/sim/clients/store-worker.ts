@@ -4,6 +4,7 @@ import { asStoreError, type StoreError } from '../../model/errors.ts'
 import type { Env } from '../../ports/env.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import { createClient } from '../../sdk/client.ts'
+import type { VolumeTuning } from '../../sdk/volumes/engine/tuning.ts'
 import type { SimWorker, WorkloadOptions } from './workload.ts'
 
 export const chunkBytes = 64 * 1024
@@ -20,12 +21,12 @@ export abstract class StoreWorker<Options extends StoreWorkerOptions> implements
   trouble = ''
   done = 0
 
-  constructor(options: Options) {
+  constructor(options: Options, tuning?: VolumeTuning) {
     this.options = options
     const { random, env, meta } = options
     // Pinned seeds depend on the order of these draws.
     const reads = random.chance(0.5) ? 'any' : 'leader'
-    this.store = createClient(env, { meta, retryMs: 6000, chunkBytes, sessions: random.chance(0.7), reads })
+    this.store = createClient(env, { meta, retryMs: 6000, chunkBytes, sessions: random.chance(0.7), reads }, tuning)
   }
 
   abstract run(): Promise<void>

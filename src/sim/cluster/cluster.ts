@@ -7,7 +7,6 @@
  * The same seed gives the same events, and so the same `hash`.
  */
 
-import type { MetaConfig } from '../../config/types.ts'
 import type { Env } from '../../ports/env.ts'
 import { ClientHost } from './client-host.ts'
 import { SimProcess, simClock, type TraceLine, type Turns, World } from '../world/clock.ts'
@@ -15,6 +14,7 @@ import type { SimContext } from './context.ts'
 import { checkHistory, History } from '../check/history.ts'
 import { Invariants } from '../check/invariants.ts'
 import { MetaCaller } from '../clients/meta-caller.ts'
+import { metaAddress, metaConfig } from './meta-config.ts'
 import { MetaHost } from './meta-host.ts'
 import { ModelClient } from '../clients/model-client.ts'
 import { type FaultKind, Nemesis } from './nemesis.ts'
@@ -28,6 +28,8 @@ import { describeSwarm, drawSwarm, type Swarm, type SwarmOverrides } from './swa
 import { UploadClient } from '../clients/upload-client.ts'
 import { Values } from '../clients/values.ts'
 import { VersionClient } from '../clients/version-client.ts'
+import { VolumeClient } from '../clients/volume-client.ts'
+import { VolumeLedger } from '../check/volume-ledger.ts'
 import type { SimWorker, WorkloadOptions } from '../clients/workload.ts'
 
 export interface SimOptions extends SwarmOverrides {
@@ -60,6 +62,8 @@ export interface SimResult {
   /** Highest Raft index applied. */
   readonly applied: number
   readonly plan: string
+  /** How often a volume was checked after its writer had ended with unflushed writes. */
+  readonly volumeRecoveries: number
   /** Timers, messages and disk operations a second during `idleMs`. The median, since a load leaves some cleanup. */
   readonly idleEventsPerSecond: number | undefined
 }
@@ -81,10 +85,6 @@ export class SimFailure extends Error {
 const bucket = 'bucket'
 const copies = 3
 
-function metaAddress(i: number): string {
-  return `10.0.0.${i + 1}:7400`
-}
-
 class Simulation implements SimContext {
   readonly world: World
   readonly random: Seeded
@@ -101,6 +101,7 @@ class Simulation implements SimContext {
   readonly #nemesis: Nemesis
   readonly #operator: Operator
   readonly #keys: readonly string[]
+  readonly #volumes: readonly VolumeLedger[]
   #failure: Error | undefined
   #idleEventsPerSecond: number | undefined
 
@@ -116,6 +117,7 @@ class Simulation implements SimContext {
     this.#storages = Array.from({ length: swarm.storageCount }, (_, i) => this.#storage(i))
     const disks = this.#storages.flatMap((storage) => storage.disks)
     this.invariants = new Invariants(disks, this.#history, () => this.#newest()?.peek())
+    this.#volumes = Array.from({ length: swarm.volumeClients }, (_, i) => new VolumeLedger(`b${i + 1}`))
     this.#clients = [
       ...swarm.sdkClients.map(
         (sdk, i) => new ClientHost(this, `c${i + 1}`, (env, host) => this.#worker(sdk, env, host)),
@@ -126,6 +128,7 @@ class Simulation implements SimContext {
       ),
       // It needs cluster version 3, which only runs with version clients have.
       ...(swarm.versionClients > 0 ? [new ClientHost(this, 'u1', (env, host) => this.#uploadClient(env, host))] : []),
+      ...this.#volumes.map((one) => new ClientHost(this, one.name, (env, host) => this.#volumeClient(one, env, host))),
     ]
     this.#nemesis = new Nemesis({
       world: this.world,
@@ -137,6 +140,7 @@ class Simulation implements SimContext {
       intactCopies: (id) => this.invariants.intactCopies(id),
       everOn: (id) => disks.filter((disk) => disk.everHad(id)).length,
       kinds: options.faults,
+      addedKinds: swarm.volumeClients > 0 ? ['crash-client'] : [],
       leader: () => this.#metas.find((meta) => meta.node?.status().role === 'leader')?.host.id,
       operate: (kind) => this.#operator.strike(kind, (error) => this.fail(error)),
     })
@@ -252,11 +256,30 @@ class Simulation implements SimContext {
     })
   }
 
-  /** Repeats a step of a version client that is exempt from faults, until it succeeds. Skipped in runs without any. */
+  #volumeClient(ledger: VolumeLedger, env: Env, host: SimProcess): VolumeClient {
+    return new VolumeClient({ ...this.#workload(host), env, meta: this.#metaAddresses, ledger })
+  }
+
+  async #probeVolumes(what: string, step: (client: VolumeClient) => Promise<boolean>): Promise<void> {
+    for (const ledger of this.#volumes) {
+      const host = this.#bystander(`probe: ${what} ${ledger.name}`)
+      await this.#repeat(what, this.#volumeClient(ledger, this.env(host), host), step)
+    }
+  }
+
+  /** Skipped in runs without version clients. */
   async #probeVersions(what: string, step: (client: VersionClient) => Promise<boolean>): Promise<void> {
     if (this.#swarm.versionClients === 0) return
     const host = this.#bystander(`probe: ${what}`)
-    const client = this.#versionClient(this.env(host), host)
+    await this.#repeat(what, this.#versionClient(this.env(host), host), step)
+  }
+
+  /** Repeats a step of a client that is exempt from faults, until it succeeds. */
+  async #repeat<Client extends VersionClient | VolumeClient>(
+    what: string,
+    client: Client,
+    step: (client: Client) => Promise<boolean>,
+  ): Promise<void> {
     await this.#during(what, this.#options.healMs, async () => {
       while (!(await step(client))) {
         this.world.note('probe', client.trouble)
@@ -319,6 +342,7 @@ class Simulation implements SimContext {
     const made = await this.#during('form the cluster and make a bucket', 60_000, () => probe.makeBucket())
     if (!made) throw new Error('the bucket was not made in a quiet cluster')
     await this.#probeVersions('make a bucket with versions', (client) => client.makeBucket())
+    await this.#probeVolumes('create a volume', (client) => client.create())
     for (const client of this.#clients) client.start()
     this.world.note('run', this.#plan)
     this.#nemesis.start()
@@ -332,6 +356,7 @@ class Simulation implements SimContext {
     await this.#during('the cluster comes back to health', healMs, () => this.#healthy(probe))
     await this.#during('what rotted is found and repaired', healMs, () => this.#scrubbed(probe))
     await this.#probeVersions('read all versions', (client) => client.readAll())
+    await this.#probeVolumes('read a volume', (client) => client.takeOver())
     await this.#during('all nodes apply the same', healMs, () => this.#until(() => this.#isLevel()))
     checkHistory(this.#history)
     if (this.#options.idleMs !== undefined) await this.#idle(this.#options.idleMs)
@@ -360,6 +385,7 @@ class Simulation implements SimContext {
       operations: this.#clients.reduce((sum, client) => sum + client.done, 0),
       applied: this.invariants.highestApplied,
       plan: this.#plan,
+      volumeRecoveries: this.#volumes.reduce((sum, { recoveries }) => sum + recoveries, 0),
       idleEventsPerSecond: this.#idleEventsPerSecond,
     }
   }
@@ -411,28 +437,6 @@ class Simulation implements SimContext {
     const running = this.#metas.filter((meta) => !meta.gone)
     const ends = running.flatMap((meta) => [meta.node?.status().applied, meta.node?.status().commit])
     return new Set(ends).size === 1
-  }
-}
-
-function metaConfig(i: number, count: number): MetaConfig {
-  const id = `m${i + 1}`
-  return {
-    id,
-    listen: metaAddress(i),
-    advertise: [metaAddress(i)],
-    dataDir: `/sim/${id}`,
-    // The founding members, and the node itself if it joined later.
-    peers: [...Array(count).keys(), ...(i < count ? [] : [i])].map((peer) => ({
-      id: `m${peer + 1}`,
-      address: metaAddress(peer),
-    })),
-    raft: { tickMs: 20, heartbeatTicks: 2, electionTicks: 10, electionSpreadTicks: 10, leaseReads: false },
-    witness: false,
-    reserveBytes: 64 * 1024 * 1024,
-    repair: { waitDegradedMs: 1500, waitAtRiskMs: 500, stopGraceMs: 0, copiesMax: 16, copiesPerNode: 4, stormMs: 5000 },
-    placement: { minCopies: 1, minZones: 1, scatterWidth: 0 },
-    health: { heartbeatMs: 200, suspectMs: 700, downMs: 2000 },
-    gcGraceMs: 3000,
   }
 }
 

@@ -19,6 +19,8 @@ export interface NemesisOptions extends DiskFaultOptions {
   readonly clients: readonly Victim[]
   /** The faults to choose from. If undefined, the seed selects a subset. */
   readonly kinds: readonly FaultKind[] | undefined
+  /** Faults that are added to the seed's subset. */
+  readonly addedKinds: readonly FaultKind[]
   /** The current metadata leader, if one is known. */
   readonly leader: () => string | undefined
   /** Starts an operator action. It is not a fault, but it runs concurrently with faults. */
@@ -64,7 +66,7 @@ export class Nemesis {
     this.#options = options
     const { random } = options
     const drawn = random.shuffle(drawnKinds).slice(0, 1 + random.below(10))
-    this.#kinds = options.kinds ?? drawn
+    this.#kinds = options.kinds ?? [...new Set([...drawn, ...options.addedKinds])]
     this.#meanMs = random.between(200, 1500)
     this.#disks = new DiskFaults(options, (lowMs, highMs, heal) => this.#later(lowMs, highMs, heal))
   }

@@ -15,6 +15,8 @@ export type StorageKind = 'real' | 'model'
 export interface SwarmOverrides {
   readonly storage?: StorageKind | undefined
   readonly clients?: number | undefined
+  /** Runs clients of block volumes beside one other client, on real storage nodes. No seed selects this by itself. */
+  readonly volumes?: boolean | undefined
 }
 
 export interface Swarm {
@@ -26,6 +28,8 @@ export interface Swarm {
   readonly sdkClients: readonly boolean[]
   /** Further clients, which use a bucket with versioning and object lock. */
   readonly versionClients: number
+  /** Further clients, each with a block volume of its own. */
+  readonly volumeClients: number
   readonly keyCount: number
   readonly net: NetFaults
   readonly metaTimes: DiskTimes
@@ -57,7 +61,8 @@ export function drawSwarm(random: Seeded, overrides: SwarmOverrides): Swarm {
   const clients = 3 + shape.below(4)
   const twoDisks = shape.chance(0.3)
   const sdkShare = shape.pick([0.5, 0.8, 1])
-  const storage = overrides.storage ?? kind
+  const hasVolumes = overrides.volumes === true
+  const storage = hasVolumes ? 'real' : (overrides.storage ?? kind)
   return {
     metaCount: shape.chance(0.15) ? 5 : 3,
     storageCount: 5,
@@ -65,10 +70,11 @@ export function drawSwarm(random: Seeded, overrides: SwarmOverrides): Swarm {
     storage,
     keyCount: 3 + shape.below(6),
     sdkClients: Array.from(
-      { length: overrides.clients ?? clients },
+      { length: overrides.clients ?? (hasVolumes ? 1 : clients) },
       () => shape.chance(sdkShare) && storage === 'real',
     ),
-    versionClients: storage === 'real' && random.fork('versions').chance(0.5) ? 2 : 0,
+    volumeClients: hasVolumes ? 2 : 0,
+    versionClients: !hasVolumes && storage === 'real' && random.fork('versions').chance(0.5) ? 2 : 0,
     net: {
       delayMinMs: net.between(0.1, 5),
       delayMeanMs: net.between(0.1, 10),
@@ -83,6 +89,7 @@ export function drawSwarm(random: Seeded, overrides: SwarmOverrides): Swarm {
 
 export function describeSwarm(swarm: Swarm): string {
   const sdk = swarm.sdkClients.filter(Boolean).length
-  const clients = `${swarm.sdkClients.length - sdk}+${sdk}+${swarm.versionClients} clients`
+  const volumes = swarm.volumeClients > 0 ? `, ${swarm.volumeClients} volumes` : ''
+  const clients = `${swarm.sdkClients.length - sdk}+${sdk}+${swarm.versionClients} clients${volumes}`
   return `${swarm.metaCount} meta, ${swarm.storageCount} ${swarm.storage} storage of ${swarm.disksPerNode}, ${clients}, ${swarm.keyCount} keys`
 }

@@ -1,0 +1,29 @@
+/** The addresses and settings of simulated meta nodes. */
+
+import type { MetaConfig } from '../../config/types.ts'
+
+export function metaAddress(i: number): string {
+  return `10.0.0.${i + 1}:7400`
+}
+
+export function metaConfig(i: number, count: number): MetaConfig {
+  const id = `m${i + 1}`
+  return {
+    id,
+    listen: metaAddress(i),
+    advertise: [metaAddress(i)],
+    dataDir: `/sim/${id}`,
+    // The founding members, and the node itself if it joined later.
+    peers: [...Array(count).keys(), ...(i < count ? [] : [i])].map((peer) => ({
+      id: `m${peer + 1}`,
+      address: metaAddress(peer),
+    })),
+    raft: { tickMs: 20, heartbeatTicks: 2, electionTicks: 10, electionSpreadTicks: 10, leaseReads: false },
+    witness: false,
+    reserveBytes: 64 * 1024 * 1024,
+    repair: { waitDegradedMs: 1500, waitAtRiskMs: 500, stopGraceMs: 0, copiesMax: 16, copiesPerNode: 4, stormMs: 5000 },
+    placement: { minCopies: 1, minZones: 1, scatterWidth: 0 },
+    health: { heartbeatMs: 200, suspectMs: 700, downMs: 2000 },
+    gcGraceMs: 3000,
+  }
+}

@@ -16,15 +16,20 @@ export const keyBytesMax = 1024
 export const volumesBucket = '.volumes'
 
 /** Throws INVALID_ARGUMENT unless `name` is 3 to 63 of `a-z 0-9 . -`, starting and ending with a letter or digit. */
-export function checkBucketName(name: string): void {
+export function checkBucketSyntax(name: string): void {
   const rule = 'use 3 to 63 of a-z, 0-9, "." and "-", starting and ending with a letter or digit'
   if (name === '') throw new StoreError('INVALID_ARGUMENT', `bucket name is empty: ${rule}`)
-  if (name === volumesBucket) {
-    throw new StoreError('INVALID_ARGUMENT', `bucket name ${quote(name)} is reserved: use \`holdfast volume\``)
-  }
   if (!/^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$/.test(name) || name.includes('..')) {
     throw new StoreError('INVALID_ARGUMENT', `bucket name ${quote(name)} is not valid: ${rule}`)
   }
+}
+
+/** Like `checkBucketSyntax`, with advice for the reserved bucket. */
+export function checkBucketName(name: string): void {
+  if (name === volumesBucket) {
+    throw new StoreError('INVALID_ARGUMENT', `bucket name ${quote(name)} is reserved: use \`holdfast volume\``)
+  }
+  checkBucketSyntax(name)
 }
 
 /** Also accepts the reserved bucket. For the calls that volumes are made of, and for quotas and permissions. */

@@ -122,6 +122,14 @@ describe('the Objects service', () => {
       .and.include('holdfast_s3_inflight_requests 0')
   })
 
+  it('refuses the reserved bucket of volumes, even to an administrator', async () => {
+    await kit.store.volumes.create('vm1', { size: 1 })
+    for (const name of ['Put', 'Get', 'Stat', 'List', 'Delete']) {
+      const request = { bucket: '.volumes', key: 'vm1/head', last: true }
+      expect(await codeOf(call(name, [request], kit.keys.admin)), name).to.equal('INVALID_ARGUMENT')
+    }
+  })
+
   it('puts, gets, describes, lists and deletes an object of several chunks', async () => {
     const content = randomBytes(9 << 20)
     const pieces = Array.from({ length: 9 }, (_, at) => ({ data: content.subarray(at << 20, (at + 1) << 20) }))

@@ -17,6 +17,7 @@ import {
   type SurvivorReport,
 } from '../../../src/meta/recovery/recover.ts'
 import { simClock } from '../../../src/sim/world/clock.ts'
+import { emptyPut } from '../../core/meta/feed/kit.ts'
 import { Cluster, hexId, type Host } from '../raft-cluster.ts'
 
 /** Three members with the real state machine, which a recovery replays into. Each proposal is a bucket name. */
@@ -39,10 +40,10 @@ class MetaCluster extends Cluster {
   }
 
   /** Starts all members, founds the cluster, waits until that is durable, and returns the leader. */
-  async found(): Promise<Host> {
+  async found(version = 2): Promise<Host> {
     await this.startAll()
     const leader = await this.untilLeader()
-    await this.carryOut(leader, { kind: 'found', nowMs: 1, clusterId: hexId(0xc1), version: 2 })
+    await this.carryOut(leader, { kind: 'found', nowMs: 1, clusterId: hexId(0xc1), version })
     await this.run(1000)
     return leader
   }
@@ -151,6 +152,24 @@ describe('raft recovery', () => {
     expect(cluster.bucketsOf(survivor)).to.deep.equal(ten)
     await cluster.propose(survivor, 'after')
     expect(survivor.running.status().peers.map((peer) => peer.id)).to.deep.equal([id])
+  })
+
+  it('keeps the reserved bucket of volumes with its objects', async () => {
+    const cluster = new MetaCluster()
+    const leader = await cluster.found(3)
+    const create = (key: string): Promise<Reply> => {
+      const operations = [{ ...emptyPut(key, { ifAbsent: true, ifMatch: '' }), bucket: '.volumes' }]
+      return cluster.carryOut(leader, { kind: 'commit', nowMs: 1, commitId: hexId(++drawn), lease: 0, operations })
+    }
+    expect(await create('vm1/head')).to.include({ ok: true })
+    for (const host of cluster.hosts) cluster.crash(host)
+    leader.process.alive = true
+    await recover(cluster, leader)
+    cluster.crash(leader)
+    await cluster.start(leader)
+    await cluster.untilLeader()
+    expect(await create('vm1/head')).to.include({ code: 'CONDITION_FAILED' })
+    expect(await create('vm2/head')).to.include({ ok: true })
   })
 
   it('refuses a node that runs, an empty directory, another node, and changes nothing when it inspects', async () => {

@@ -15,6 +15,7 @@ import { restoreMeta, type RestoreOptions } from '../../../src/meta/recovery/res
 import { simHasher } from '../../../src/sim/world/sinks.ts'
 import { MemoryExtents, MemoryFiles } from '../../support/fakes/memory-extents.ts'
 import { MemoryKvFactory } from '../../support/fakes/memory-kv.ts'
+import { emptyPut } from '../../core/meta/feed/kit.ts'
 import { id, MetaKit } from '../kit.ts'
 
 function emptyNode() {
@@ -168,6 +169,17 @@ describe('restore', () => {
     expect(await machine.queries.bucket('photos')).to.not.equal(undefined)
     await machine.close()
     expect(await codeOf(restoreMeta(stores, simHasher, of(backup), options))).to.equal('CONDITION_FAILED')
+  })
+
+  it('keeps the reserved bucket of volumes with its objects', async () => {
+    const source = await MetaKit.open(3)
+    const operations = [{ ...emptyPut('vm1/head'), bucket: '.volumes' }]
+    await source.log.command({ kind: 'commit', commitId: id(0x77), lease: 0, operations })
+    const stores = emptyNode()
+    await restoreMeta(stores, simHasher, of(await backupOf(source.machine)), options)
+    const record = await (await restored(stores)).queries.bucket('.volumes')
+    expect(record).to.include({ objects: 1 })
+    expect(record).to.deep.equal(await source.machine.queries.bucket('.volumes'))
   })
 
   it('accepts no input that is damaged, truncated, refused or not a backup', async () => {

@@ -14,6 +14,7 @@ import {
   formatPlace,
 } from '../../../model/access/rules.ts'
 import { quote } from '../../../model/names.ts'
+import { checkBucketAt } from '../objects/buckets.ts'
 import { demand, refuse, totalLeft } from '../refuse.ts'
 import { keyRecord, type UserRecord, userRecord } from '../schema/access-records.ts'
 import type { Command, NewKey } from '../schema/commands.ts'
@@ -93,6 +94,7 @@ export function revokeKey(tx: Transaction, id: string): void {
 export function setGrant(tx: Transaction, body: Extract<Command, { kind: 'setGrant' }>): void {
   const { bucket, prefix } = body
   const [level] = body.level
+  checkBucketAt(tx, bucket)
   checkGrantPlace(bucket, prefix)
   const user = getUser(tx, body.user)
   const before = user.grants.find((grant) => grant.bucket === bucket && grant.prefix === prefix)

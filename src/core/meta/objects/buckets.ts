@@ -1,6 +1,6 @@
 /** Buckets and usage totals. Invariant: totals reflect every change and always fit in a record. */
 
-import { checkBucketName, volumesBucket } from '../../../model/names.ts'
+import { checkBucketSyntax, volumesBucket } from '../../../model/names.ts'
 import { volumesVersion } from '../../../model/volumes.ts'
 import type { CommitId } from '../../../model/ids.ts'
 import { getBucketSettings, initSettings, removeSettings } from '../access/bucket-settings.ts'
@@ -14,11 +14,11 @@ import { removePairingRecord } from '../replica/guards.ts'
 import { orphanUploads } from '../uploads/open-uploads.ts'
 import type { Transaction } from '../view.ts'
 
-/** Keeps the bucket list within one message. */
+/** Keeps the bucket list within one message. The reserved bucket does not count. */
 export const bucketsMax = 10_000
 
 export function createBucket(tx: Transaction, name: string, commitId: CommitId): Reply {
-  checkBucketName(name)
+  checkBucketSyntax(name)
   const existing = tx.get(keys.bucket(name), bucketRecord)
   if (existing !== undefined) {
     if (existing.commitId !== commitId)
@@ -48,13 +48,16 @@ function addBucket(tx: Transaction, name: string, commitId: CommitId): void {
   tx.put(keys.cluster(), clusterRecord, {
     ...cluster,
     nextBucket: cluster.nextBucket + 1,
-    buckets: cluster.buckets + 1,
+    buckets: cluster.buckets + (name === volumesBucket ? 0 : 1),
   })
 }
 
-/** Refuses a bucket name that the active cluster version does not allow. */
+/**
+ * Also accepts the reserved bucket, from the cluster version of volumes on. Below it the refusal has the words of earlier
+ * releases, because sessions store it and all members must store the same.
+ */
 export function checkBucketAt(tx: Transaction, name: string): void {
-  if (name !== volumesBucket || tx.cluster().version < volumesVersion) checkBucketName(name)
+  if (name !== volumesBucket || tx.cluster().version < volumesVersion) checkBucketSyntax(name)
 }
 
 export function createOwnedBucket(tx: Transaction, body: Extract<Command, { kind: 'createOwnedBucket' }>): void {
@@ -77,8 +80,14 @@ export function deleteBucket(tx: Transaction, name: string): void {
   removeSettings(tx, name)
 }
 
-/** Throws NOT_FOUND if the bucket does not exist. The reserved bucket is created on first use, so that no user owns it. */
-export function mustBucket(tx: Transaction, name: string, at: Uint8Array = keys.bucket(name)): BucketRecord {
+/** A user's bucket. Throws NOT_FOUND if it does not exist. */
+export function mustBucket(tx: Transaction, name: string): BucketRecord {
+  checkBucketSyntax(name)
+  return mustBucketOrVolumes(tx, name)
+}
+
+/** For commits and quotas. The reserved bucket is created on first use, so that no user owns it. */
+export function mustBucketOrVolumes(tx: Transaction, name: string, at: Uint8Array = keys.bucket(name)): BucketRecord {
   checkBucketAt(tx, name)
   if (name === volumesBucket && tx.get(at, bucketRecord) === undefined) addBucket(tx, name, '0'.repeat(32))
   const bucket = tx.get(at, bucketRecord)
@@ -112,7 +121,7 @@ export class Totals {
   bucket(tx: Transaction, name: string): Changed {
     for (const one of this.#buckets) if (one.name === name) return one
     const at = keys.bucket(name)
-    const changed = { name, at, before: mustBucket(tx, name, at), settings: undefined, objects: 0, bytes: 0 }
+    const changed = { name, at, before: mustBucketOrVolumes(tx, name, at), settings: undefined, objects: 0, bytes: 0 }
     this.#buckets.push(changed)
     return changed
   }

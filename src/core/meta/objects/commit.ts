@@ -17,7 +17,7 @@ import type { CommittedChunk, Operation, Reply } from '../schema/commands.ts'
 import type { StoredAttributes } from '../schema/attributes.ts'
 import type { OperationOptions } from '../schema/object-commands.ts'
 import { type Intake, takeChunk } from './acks.ts'
-import { checkBucketAt, count, mustBucket, Totals } from './buckets.ts'
+import { checkBucketAt, count, mustBucketOrVolumes, Totals } from './buckets.ts'
 import {
   checkCondition,
   checkKeyAt,
@@ -239,7 +239,7 @@ function sourceOf(tx: Transaction, { fromBucket, fromKey }: Copy, options: Opera
   const { fromVersionId = '', fromIfMatch = '*' } = options
   checkKeyAt(tx, fromKey)
   checkVersionId(fromVersionId)
-  const found = findVersion(tx, mustBucket(tx, fromBucket).number, fromKey, fromVersionId)
+  const found = findVersion(tx, mustBucketOrVolumes(tx, fromBucket).number, fromKey, fromVersionId)
   const { object } = mustHaveContent(found, fromBucket, fromKey, fromVersionId)
   const name = quote(`${fromBucket}/${fromKey}`)
   if ((options.fromVersion ?? object.version) !== object.version) {

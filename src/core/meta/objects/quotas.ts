@@ -4,7 +4,7 @@
  * Invariant: a commit is refused only if it increases a total and leaves it over quota. Shrinking is always allowed.
  */
 
-import { type Before, mustBucket, type Usage } from './buckets.ts'
+import { type Before, mustBucketOrVolumes, type Usage } from './buckets.ts'
 import { putCluster } from '../cluster.ts'
 import type { Command } from '../schema/commands.ts'
 import { keys } from '../schema/keys.ts'
@@ -18,7 +18,7 @@ export function setQuota(tx: Transaction, body: Extract<Command, { kind: 'setQuo
     putCluster(tx, { ...tx.cluster(), bytesMax, objectsMax })
     return
   }
-  tx.put(keys.bucket(name), bucketRecord, { ...mustBucket(tx, name), bytesMax, objectsMax })
+  tx.put(keys.bucket(name), bucketRecord, { ...mustBucketOrVolumes(tx, name), bytesMax, objectsMax })
 }
 
 interface QuotaLimits {

@@ -62,7 +62,8 @@ async function listQuotas(deps: HandlerDeps, caller: Caller): Promise<holdfast.v
     const [cluster, applied, buckets] = [
       await image.cluster(),
       await image.applied(),
-      await image.buckets('', bucketsMax),
+      // The reserved bucket may have a quota too.
+      await image.buckets('', bucketsMax + 1),
     ]
     const quota = (
       bucket: string,

@@ -24,7 +24,7 @@ import type { Caller } from '../callers.ts'
 import { type IndexLookup, mayReturn } from '../../control/repair/lost-chunks.ts'
 import { foldedPrefix } from '../../state/version-list.ts'
 import { openedEntry, s3Entry, toEntry, withoutKey } from './entries.ts'
-import { bucketNotFound } from './suggest.ts'
+import { bucketNotFound, userBuckets } from './suggest.ts'
 import type { MetaPoints, MetaQueries } from '../../state/queries.ts'
 import { chunkId } from '../requests.ts'
 
@@ -46,7 +46,7 @@ const chunksAtOnce = 16
 const foldingBatch = 128
 
 export async function listBuckets(view: MetaQueries): Promise<holdfast.v1.ListBucketsReply.$Properties> {
-  const buckets = await view.buckets('', bucketsMax)
+  const buckets = await userBuckets(view, bucketsMax)
   return {
     buckets: buckets.map(({ name, record }) => ({
       name,

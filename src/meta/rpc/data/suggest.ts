@@ -9,6 +9,11 @@ const comparedMax = 1_000
 /** Maximum edit distance of a suggestion. */
 const changesMax = 2
 
+/** The first buckets by name. The reserved bucket sorts before "0", the lowest start of a user's bucket. */
+export function userBuckets(queries: MetaQueries, limit: number): ReturnType<MetaQueries['buckets']> {
+  return queries.buckets('0', limit)
+}
+
 /** The NOT_FOUND of a bucket. It keeps the name, so that the hint can be chosen again for a restricted caller. */
 export class MissingBucket extends StoreError {
   readonly bucket: string
@@ -29,7 +34,7 @@ export async function bucketNotFound(
   name: string,
   isVisible: (bucket: string) => boolean = () => true,
 ): Promise<StoreError> {
-  const buckets = await queries.buckets('', comparedMax)
+  const buckets = await userBuckets(queries, comparedMax)
   let best: string | undefined
   let bestChanges = changesMax + 1
   for (const bucket of buckets) {

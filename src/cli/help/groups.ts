@@ -7,7 +7,7 @@ import type { Command } from 'commander'
 const groups: Readonly<Record<string, readonly string[]>> = {
   'Store and read data:': 'mb rb bucket put get cat ls find du stat cp mv rm revert sync watch share chunk'.split(' '),
   'Use block volumes:': ['volume'],
-  'Run a cluster:': ['up', 'meta', 'witness', 'storage', 's3', 'replicator'],
+  'Run a cluster:': ['up', 'meta', 'witness', 'storage', 's3', 'nbd', 'replicator'],
   'Check health:': ['status', 'doctor', 'console', 'incident', 'fsck'],
   'Maintain a cluster:': ['node', 'gateway', 'repair', 'scrub', 'balance', 'quota', 'webhook', 'upgrade'],
   'Control access:': ['user', 'key', 'policy', 'grant', 'whoami', 'security', 'cert'],

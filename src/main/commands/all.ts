@@ -5,6 +5,7 @@ import type { Surroundings } from '../../cli/context.ts'
 import { addCertCommands } from '../certs/cert-commands.ts'
 import { addBenchRepair } from '../drill/bench-repair-command.ts'
 import { addGatewayCommand } from '../gateway/command.ts'
+import { addNbdCommand } from '../nbd/command.ts'
 import { addNodeCommands } from '../node/node-commands.ts'
 import { addReplicatorCommand } from '../replicator/command.ts'
 import { addBackupCommands } from './backup-commands.ts'
@@ -14,6 +15,7 @@ import { addShareCommand } from './share-command.ts'
 export function addMainCommands(program: Command, surroundings: Surroundings): void {
   addNodeCommands(program)
   addGatewayCommand(program, surroundings)
+  addNbdCommand(program, surroundings)
   addReplicatorCommand(program, surroundings)
   addConsoleCommand(program, surroundings)
   addShareCommand(program, surroundings)

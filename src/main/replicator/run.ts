@@ -8,16 +8,12 @@ import type { Environment } from '../../config/environment.ts'
 import { checkAddress } from '../../drivers/grpc/server.ts'
 import { listenAdmin } from '../../drivers/net/http-admin.ts'
 import type { HttpServer } from '../../drivers/net/http-listen.ts'
-import { createNodeClock } from '../../drivers/system/clock.ts'
-import { createJsonLog } from '../../drivers/telemetry/log-json.ts'
-import { watchMaterial } from '../../drivers/tls/reloading-material.ts'
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import { Supervisor } from '../../replication/jobs/supervisor.ts'
 import { createClient } from '../../sdk/client.ts'
-import { createNodeEnv, type NodeEnv } from '../compose.ts'
-import { type Connection, findConnection } from '../find-cluster.ts'
-import { loadClientSecurity } from '../open-store.ts'
+import { findConnection } from '../find-cluster.ts'
+import { openServerEnv } from '../process/server-env.ts'
 import { runners } from './runners.ts'
 
 const fields = { by: 'replicator' }
@@ -42,16 +38,6 @@ function idOf({ id }: ReplicatorFlags): string {
   throw new StoreError('USAGE', `--id ${quote(id)} is not valid: use 1 to 64 letters, digits and "._-"`)
 }
 
-/** A replicator runs for longer than a certificate is valid, so it follows the files until `close`. */
-async function openEnv(connection: Connection): Promise<{ readonly env: NodeEnv; readonly close: () => void }> {
-  const { ca, certificate } = connection
-  const loaded = await loadClientSecurity(connection)
-  const watching = { clock: createNodeClock(), log: createJsonLog({ level: 'info', fields }) }
-  const material = certificate && (await watchMaterial(watching, { ca, ...certificate }, undefined, () => undefined))
-  const clientSecurity = material ? { material: () => material.current(), allowsPlainText: () => false } : loaded
-  return { env: await createNodeEnv({ role: 'replicator', fields, clientSecurity }), close: () => material?.stop() }
-}
-
 /** Resolves when the replicator has stopped. Throws USAGE or PORT_IN_USE, or the error with which the cluster refuses it. */
 export async function runReplicator(
   flags: ReplicatorFlags,
@@ -65,7 +51,7 @@ export async function runReplicator(
   const address = flags.http === undefined ? undefined : checkAddress(flags.http)
   const waitMs = flags.timeout === undefined ? undefined : parseTime(flags.timeout, '--timeout')
   const connection = findConnection({ meta, dir, profile, ...securityOfFlags(flags) }, environment)
-  const { env, close } = await openEnv(connection)
+  const { env, close } = await openServerEnv(connection, { role: 'replicator', fields })
   const store = createClient(env, { meta: connection.meta })
   let http: string | undefined
   const supervisor = new Supervisor({ env, store, holder: id, runners, onReady: () => onReady({ id, http }) })

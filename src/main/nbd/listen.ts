@@ -1,0 +1,82 @@
+/** Opens the TCP port or the Unix socket of `holdfast nbd`. */
+
+import { once } from 'node:events'
+import { lstat, rm } from 'node:fs/promises'
+import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net'
+import { StoreError } from '../../model/errors.ts'
+
+export type NbdAddress = { readonly path: string } | { readonly host: string; readonly port: number }
+
+export interface NbdListener {
+  readonly uri: string
+  /** Stops accepting and removes the socket file. Connections stay open. */
+  close(): void
+}
+
+/** A longer path would be cut off silently. */
+const socketPathBytesMax = process.platform === 'linux' ? 107 : 103
+const keepAliveMs = 30_000
+
+function hostAndPort(host: string, port: number | undefined): string {
+  return `${host.includes(':') ? `[${host}]` : host}:${port}`
+}
+
+/** A killed process leaves its socket file behind. Any other file, and a socket that answers, stay. */
+async function removeStaleSocket(path: string): Promise<void> {
+  const found = await lstat(path).catch(() => undefined)
+  if (found === undefined) return
+  if (!found.isSocket()) throw new StoreError('USAGE', `listen on ${path}: it exists and is not a socket`)
+  const probe = connect({ path })
+  const isStale = await once(probe, 'connect').then(
+    () => false,
+    (error: NodeJS.ErrnoException) => error.code === 'ECONNREFUSED',
+  )
+  probe.destroy()
+  if (isStale) await rm(path, { force: true })
+}
+
+async function bind(server: Server, address: NbdAddress): Promise<void> {
+  if ('path' in address) {
+    if (Buffer.byteLength(address.path) > socketPathBytesMax) {
+      throw new StoreError('USAGE', `listen on ${address.path}: the path has over ${socketPathBytesMax} bytes`)
+    }
+    await removeStaleSocket(address.path)
+    // `listen` creates the file before it returns. A chmod afterwards would leave a moment in which others can connect.
+    const umask = process.umask(0o177)
+    try {
+      server.listen(address)
+    } finally {
+      process.umask(umask)
+    }
+  } else server.listen(address)
+  await once(server, 'listening')
+}
+
+/** Throws PORT_IN_USE or USAGE. */
+export async function listenNbd(
+  address: NbdAddress,
+  scheme: 'nbd' | 'nbds',
+  accept: (socket: Socket, peer: string) => void,
+): Promise<NbdListener> {
+  // Keep-alive ends the connections of a machine that lost power, so that its volumes are detached.
+  const settings = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: keepAliveMs }
+  const server = createServer(settings, (socket) => {
+    const { remoteAddress, remotePort } = socket
+    accept(socket, remoteAddress === undefined ? 'local' : hostAndPort(remoteAddress, remotePort))
+  })
+  await bind(server, address).catch((error: unknown) => {
+    if (error instanceof StoreError) throw error
+    const { code } = error as NodeJS.ErrnoException
+    const where = 'path' in address ? address.path : hostAndPort(address.host, address.port)
+    const isTaken = code === 'EADDRINUSE'
+    const why = isTaken ? 'it is taken; stop what uses it or choose another' : String(code)
+    throw new StoreError(isTaken ? 'PORT_IN_USE' : 'USAGE', `listen on ${where} for NBD: ${why}`, { cause: error })
+  })
+  // After listening only accept errors (no file descriptors left) come here; the next connection may work again.
+  server.on('error', () => undefined)
+  const uri =
+    'path' in address
+      ? `${scheme}+unix://?socket=${address.path.split('/').map(encodeURIComponent).join('/')}`
+      : `${scheme}://${hostAndPort(address.host, (server.address() as AddressInfo).port)}`
+  return { uri, close: () => void server.close() }
+}

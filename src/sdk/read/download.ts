@@ -465,12 +465,18 @@ function checkGiven(given: number, span: Span): void {
   throw new StoreError('CORRUPT', `get: the manifest holds ${given} bytes where ${promised} were promised`)
 }
 
-/** The single slice of a `span` that lies within the first chunk, as for most small objects. */
+/** The single slice of a `span` that lies within one chunk of the first page, as for small objects and short ranges. */
 function onlySlice(opened: OpenedManifest, span: Span): WantedSlice | undefined {
-  const [chunk] = opened.first
-  if (chunk === undefined || opened.key !== undefined) return undefined
-  if (span.end > chunk.length || span.start >= span.end) return undefined
-  return { chunk, from: span.start, to: span.end, at: span.start }
+  if (opened.key !== undefined || span.start >= span.end) return undefined
+  let offset = 0
+  for (const chunk of opened.first) {
+    if (span.start < offset) return undefined
+    if (span.end <= offset + chunk.length) {
+      return { chunk, from: span.start - offset, to: span.end - offset, at: span.start }
+    }
+    offset += chunk.length
+  }
+  return undefined
 }
 
 /** Yields the slices of `span` in order. Prefetches the next manifest page if it is needed. */

@@ -95,6 +95,7 @@ export const errorReasons = [
   'promoted',
   'import-fenced',
   'attached',
+  'replicas-away',
 ] as const
 export type ErrorReason = (typeof errorReasons)[number]
 

@@ -1,6 +1,7 @@
 /** The parameters of a request. Each method throws INVALID_ARGUMENT for a missing or malformed value. */
 
 import { StoreError } from '../../model/errors.ts'
+import { checkBucketName } from '../../model/names.ts'
 import { quote } from '../../model/names.ts'
 
 export class Input {
@@ -26,6 +27,13 @@ export class Input {
     const value = this.#values.get(name) ?? ''
     if (typeof value === 'string') return value
     throw new StoreError('INVALID_ARGUMENT', `the ${name} parameter is not a string`)
+  }
+
+  /** The `bucket` parameter of a request that changes an object. The reserved bucket of volumes is refused. */
+  userBucket(): string {
+    const name = this.text('bucket')
+    checkBucketName(name)
+    return name
   }
 
   text(name: string): string {

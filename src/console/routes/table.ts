@@ -58,7 +58,7 @@ export const routes: readonly Route[] = [
     method: 'POST',
     path: '/api/object/delete',
     permission: 's3:DeleteObject',
-    answer: calling((store, input, limits) => store.delete(input.text('bucket'), input.text('key'), limits)),
+    answer: calling((store, input, limits) => store.delete(input.userBucket(), input.text('key'), limits)),
   },
   {
     method: 'POST',

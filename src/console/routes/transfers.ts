@@ -35,7 +35,7 @@ function beginTransfer({ request, caller, shared: { open } }: Context): AbortSig
 export async function upload(context: Context): Promise<WebPage> {
   const { request, input, caller } = context
   const length = request.headers['content-length']
-  const stored = await caller.store.put(input.text('bucket'), input.text('key'), request.body.stream(), {
+  const stored = await caller.store.put(input.userBucket(), input.text('key'), request.body.stream(), {
     size: length === undefined ? undefined : Number(length),
     contentType: request.headers['content-type'] || undefined,
     ifAbsent: !input.flag('replace'),

@@ -21,7 +21,7 @@ export async function listVersions(store: Store, input: Input, limits: CallLimit
 }
 
 export function restoreVersion(store: Store, input: Input, limits: CallLimits): Promise<unknown> {
-  const name = { bucket: input.text('bucket'), key: input.text('key') }
+  const name = { bucket: input.userBucket(), key: input.text('key') }
   return store.copy({ ...name, versionId: input.text('versionId') }, name, limits)
 }
 

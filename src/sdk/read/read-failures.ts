@@ -104,12 +104,13 @@ export function lostError(
   const id = formatChunkId(chunk.id)
   // An unresponsive current replica means unavailable. Without one, the data is lost for now.
   const away = mayRecover && candidates.some(({ state }) => state === 'current')
+  const mayReturn = isRuined !== true && candidates.some(({ state }) => state === 'lost' || state === 'stale')
   return new StoreError(
     away ? 'UNAVAILABLE' : 'DATA_LOST',
     away
       ? `chunk ${id}: no node with a replica responds (${known}): try again when the nodes are back`
       : `chunk ${id}: no intact copy can be reached (${known}): ${isRuined === true ? lostAdvice(1, 1) : 'bring a node that held it back'}`,
-    last === undefined ? {} : { cause: last },
+    { cause: last, details: !away && mayReturn ? { reason: 'replicas-away' } : {} },
   )
 }
 

@@ -12,6 +12,7 @@ import { type EngineEnv, VolumeState } from './engine/state.ts'
 import { WriteBuffer } from './engine/write-buffer.ts'
 import { Fence, totalSize } from './fence.ts'
 import { changeHead, checkReady, listData, randomToken, readRecords, type VolumeRecords } from './heads.ts'
+import type { DataObject } from './object-port.ts'
 import { heartbeatMs, OpenVolume } from './open-volume.ts'
 import { noRetry, retryOutages } from './outages.ts'
 
@@ -25,21 +26,24 @@ export function attachedError(name: string, attachment: NonNullable<Head['attach
 }
 
 /**
- * Returns the token of a client that may be replaced without being asked, if there is one. A client in write-back mode never
- * may: its user could reconnect without noticing, and the next flush would vouch for writes that were lost.
+ * Watches the attached client. Returns a test of whether it may be replaced without being asked. A client in write-back mode
+ * never may: its user could reconnect without noticing, and the next flush would vouch for writes that were lost.
  */
-export async function silentWriter(
+export async function watchWriter(
   env: EngineEnv,
   { name, head, fence }: VolumeRecords,
   signal: AbortSignal,
-): Promise<string | undefined> {
-  if (head.attachment === null || head.attachment.mode === 'write-back') return undefined
-  for (const endMs = env.clock.monotonicMs() + silenceMs; env.clock.monotonicMs() < endMs; ) {
+): Promise<(now: VolumeRecords) => boolean> {
+  if (head.attachment === null || head.attachment.mode === 'write-back') return () => false
+  const isSilent = (now: VolumeRecords): boolean =>
+    now.head.writer === head.writer && now.fence.commits === fence.commits
+  // Answers are counted instead of time, because the client cannot commit during an outage.
+  for (let polls = 0; polls < silenceMs / pollMs; polls++) {
     await sleep(env.clock, pollMs, signal)
     const now = await readRecords(env, name, signal)
-    if (now.fence.commits !== fence.commits || now.head.attachment === null) return undefined
+    if (!isSilent(now) || now.head.attachment === null) break
   }
-  return head.writer
+  return isSilent
 }
 
 export async function attach(
@@ -56,20 +60,20 @@ export async function attach(
     const details = { reason: 'read-only' } as const
     throw new StoreError('CONDITION_FAILED', `snapshot ${name} is read-only: clone it to write`, { details })
   }
-  const silent = options.takeOver === true ? undefined : await silentWriter(env, found, signal)
+  const mayReplace = options.takeOver === true ? () => true : await watchWriter(env, found, signal)
   const token = randomToken(env)
   const attachment = { client: options.client ?? 'an SDK client', mode, sinceMs: env.clock.wallMs() }
   let before: Head['attachment'] = null
-  // The old writer is fenced before the listing, so that the listing has all of its commits.
-  const records = await changeHead(env, name, signal, (now) => {
-    checkReady(now)
-    before = now.head.attachment
-    if (before !== null && options.takeOver !== true && now.head.writer !== silent) {
-      throw attachedError(name, before, 'detach it there, or take it over (--take-over)')
-    }
-    return { writer: token, attachment }
-  })
   try {
+    // The old writer is fenced before the listing, so that the listing has all of its commits.
+    const records = await changeHead(env, name, signal, (now) => {
+      checkReady(now)
+      before = now.head.attachment
+      if (before !== null && !mayReplace(now)) {
+        throw attachedError(name, before, 'detach it there, or take it over (--take-over)')
+      }
+      return { writer: token, attachment }
+    })
     return await env.buffer.whileOpening(() => load(env, records, { mode, token }, signal))
   } catch (error) {
     // This client wrote nothing. An earlier unclean end stays on record.
@@ -101,10 +105,7 @@ export async function load(
     const writer = token === undefined ? undefined : { token, fence: new Fence(env, records, token, scope, retry) }
     const listing = await listData(env, name, scope.signal)
     await (writer?.fence.confirm() ?? checkUnchanged(env, records, scope.signal))
-    if (listing.length !== records.fence.objects || totalSize(listing) !== records.fence.bytes) {
-      const counts = `${listing.length} objects where ${records.fence.objects} were committed, or one has another size`
-      throw new StoreError('CORRUPT', `volume ${name} is damaged: it has ${counts}`)
-    }
+    checkListing(records, listing)
     state.load(listing)
     await replayLog(state)
     throwIfAborted(scope.signal)
@@ -129,4 +130,11 @@ export async function checkUnchanged(
   if (now.head.id !== head.id)
     throw new StoreError('CHANGED', `volume ${name} was deleted and created again: try again`)
   return now
+}
+
+/** Throws CORRUPT unless the listing has what the fence record counts. A missing layer would otherwise read as zeros. */
+export function checkListing({ name, fence }: VolumeRecords, listing: readonly DataObject[]): void {
+  if (listing.length === fence.objects && totalSize(listing) === fence.bytes) return
+  const counts = `${listing.length} objects where ${fence.objects} were committed, or one has another size`
+  throw new StoreError('CORRUPT', `volume ${name} is damaged: it has ${counts}`)
 }

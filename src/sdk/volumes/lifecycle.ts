@@ -8,7 +8,7 @@ import { activeHolds, type Head, holdMs, volumeFormat } from '../../core/volume/
 import { StoreError } from '../../model/errors.ts'
 import type { CreateVolumeOptions } from '../api/volume-types.ts'
 import { Scope } from '../call/scope.ts'
-import { attachedError, checkUnchanged, load, silentWriter } from './attach.ts'
+import { attachedError, checkListing, checkUnchanged, load, watchWriter } from './attach.ts'
 import type { EngineEnv } from './engine/state.ts'
 import { changesMax, Fence, type FencedCommit } from './fence.ts'
 import {
@@ -162,13 +162,16 @@ export async function copyVolume(
         const hold = new DeleteHold(env, source)
         try {
           await hold.renew(signal)
+          const before = await readRecords(env, from, signal)
           const listing = await listData(env, from, signal)
-          const { head } = await checkUnchanged(env, source, signal)
+          const after = await checkUnchanged(env, source, signal)
+          // The count of a source that commits meanwhile cannot be compared. It was checked when its writer attached.
+          if (after.fence.commits === before.fence.commits) checkListing(after, listing)
           await commitInBatches(env, { records, token, signal }, listing, async (batch) => {
             await hold.renew(signal)
             return { copies: batch.map(({ key, size }) => ({ key: name + key.slice(from.length), size, from: key })) }
           })
-          return { size: head.size }
+          return { size: after.head.size }
         } finally {
           await hold.release()
         }
@@ -181,9 +184,10 @@ export async function copyVolume(
 }
 
 export async function deleteVolume(env: EngineEnv, name: string, force: boolean, signal: AbortSignal): Promise<void> {
-  const silent = force ? undefined : await silentWriter(env, await readRecords(env, name, signal), signal)
-  await remove(env, name, signal, ({ head }) => {
-    if (head.attachment === null || force || head.writer === silent) return
+  const mayReplace = force ? () => true : await watchWriter(env, await readRecords(env, name, signal), signal)
+  await remove(env, name, signal, (now) => {
+    const { head } = now
+    if (head.attachment === null || mayReplace(now)) return
     throw attachedError(name, head.attachment, 'detach it there, or force the deletion (--force)')
   })
 }

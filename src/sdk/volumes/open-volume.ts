@@ -204,6 +204,7 @@ export class OpenVolume implements Volume {
     }
     const memoryBytes = extentOverheadBytes + (bytes?.length ?? 0)
     const isTrim = bytes === undefined
+    if (!isTrim && this.#maintenance.writes.isOverShare) await withSignal(this.#maintenance.writes.drain(), signal)
     while (!buffer.hasRoom(memoryBytes, isTrim)) await buffer.waitForRoom(memoryBytes, isTrim, signal)
     throwIfAborted(state.signal)
     if (this.#detaching > 0 || this.#isFlushed) throw this.#closed()

@@ -9,6 +9,8 @@ import type { VolumeEnv } from './object-port.ts'
 export type Retry = <T>(work: () => Promise<T>, signal: AbortSignal) => Promise<T>
 
 const warnEveryMs = 30_000
+/** How long a read waits for nodes that are down and have the only replicas. They may never return. */
+const replicasAwayMs = 600_000
 
 /** True if the cluster is full or at a quota. With `retryAfterMs`, the nodes with space are only away. */
 export function isFull({ code, details }: StoreError): boolean {
@@ -22,13 +24,17 @@ export function retryOutages({ clock, entropy, log }: VolumeEnv, volume: string)
   let warnedMs = Number.NEGATIVE_INFINITY
   return async (work, signal) => {
     let backoff: Backoff | undefined
+    let awaySinceMs: number | undefined
     for (;;) {
       try {
         return await work()
       } catch (error) {
         throwIfAborted(signal)
         const failure = asStoreError(error, `volume ${volume}`)
-        if (!failure.retryable || failure.code === 'CORRUPT' || isFull(failure)) throw failure
+        if (failure.details.reason === 'replicas-away') {
+          awaySinceMs ??= clock.monotonicMs()
+          if (clock.monotonicMs() - awaySinceMs >= replicasAwayMs) throw failure
+        } else if (!failure.retryable || failure.code === 'CORRUPT' || isFull(failure)) throw failure
         if (clock.monotonicMs() - warnedMs >= warnEveryMs) {
           warnedMs = clock.monotonicMs()
           log.warn('volume waits for the cluster', { volume, reason: failure.message })

@@ -37,6 +37,8 @@ export class VolumeState {
   readonly buffered: Set<Region> = new Set()
   /** From the oldest. It includes a record that is being committed. */
   readonly log: Set<LogRecord> = new Set()
+  /** The memory of its frozen tables. */
+  frozenBytes = 0
   #sequence = 0
 
   constructor(env: EngineEnv, name: string, regionBytes: number, signal: AbortSignal) {
@@ -116,6 +118,7 @@ export class VolumeState {
       region.frozen.shift()
       region.trimmedBytes += trimmedBytes
       region.liveBytes = Math.max(0, region.liveBytes - trimmedBytes)
+      this.frozenBytes -= memoryBytes
       this.env.buffer.count(0, -memoryBytes)
     }
     region.isChanged = true

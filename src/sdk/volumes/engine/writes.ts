@@ -43,6 +43,9 @@ export class Writes implements BufferUser {
   readonly #onCommit: (spilled?: Region) => void
   readonly #spills = new Semaphore(spillsAtOnce)
   readonly #flushes = new Coalescer(() => this.#flush())
+  readonly #drains = new Coalescer(() =>
+    settleAll([...this.#state.buffered].map((region) => this.#spillFrozen(region))),
+  )
 
   /** `onCommit` is called after each log record, and with the region after each spill. */
   constructor(state: VolumeState, fence: Fence, merges: Merges, onCommit: (spilled?: Region) => void) {
@@ -54,6 +57,17 @@ export class Writes implements BufferUser {
 
   get isDirty(): boolean {
     return [...this.#state.buffered].some((region) => region.tables.some(isDirty))
+  }
+
+  /** True if the volume holds so much of a shared buffer that it would stall the others if it could not store. */
+  get isOverShare(): boolean {
+    const { frozenBytes, env } = this.#state
+    return env.buffer.users.size > 1 && frozenBytes > env.tuning.memoryBytes / 2
+  }
+
+  /** Stores its frozen tables. Concurrent callers share the work. */
+  drain(): Promise<void> {
+    return this.#drains.run()
   }
 
   /** Copies `bytes`. Without them it trims. The caller has found room in the write buffer. */
@@ -155,6 +169,7 @@ export class Writes implements BufferUser {
     if (table === undefined) return
     region.active = undefined
     region.frozen.push({ table, sequence: this.#state.nextSequence() })
+    this.#state.frozenBytes += table.memoryBytes
     this.#state.env.buffer.count(-table.memoryBytes, table.memoryBytes)
   }
 

@@ -92,6 +92,7 @@ describe('console: actions', () => {
 
   it('refuses malformed parameters before it asks the cluster', async () => {
     for (const [path, body, message] of [
+      ['/api/object/delete', { bucket: '.volumes', key: 'vm/head' }, 'is reserved'],
       ['/api/quota', { bucket: 'abc', bytes: '0' }, 'use 1 or more'],
       ['/api/quota', { bucket: 'abc', bytes: 'much' }, 'is not a size'],
       ['/api/quota', { bucket: 'abc', objects: '-1' }, 'use 1 or more'],

@@ -205,6 +205,8 @@ export class OpenVolume implements Volume {
     const memoryBytes = extentOverheadBytes + (bytes?.length ?? 0)
     const isTrim = bytes === undefined
     if (!isTrim && this.#maintenance.writes.isOverShare) await withSignal(this.#maintenance.writes.drain(), signal)
+    // The rest of the buffer may belong to a volume that cannot store, so this one makes its own room.
+    if (buffer.users.size > 1 && !buffer.hasRoom(memoryBytes, isTrim)) this.#maintenance.writes.spillFrozen()
     while (!buffer.hasRoom(memoryBytes, isTrim)) await buffer.waitForRoom(memoryBytes, isTrim, signal)
     throwIfAborted(state.signal)
     if (this.#detaching > 0 || this.#isFlushed) throw this.#closed()

@@ -81,10 +81,23 @@ describe('a volume in trouble', () => {
         return 'done'
       }
       const fill = async (): Promise<void> => {
-        for (let count = 0; count < 100; count++) await volume.write(0, filled(tiny.spillBytes / 4, 1))
+        for (let count = 0; count < 100; count++) await volume.write((count % 4) * tiny.regionBytes, filled(500, 1))
       }
       expect(await codeOf(fill())).to.equal('PERMISSION_DENIED')
-      await store(other, 0, 2000, 2)
+      for (let count = 0; count < 10; count++) await store(other, 0, 2000, 2)
       expect(runsOf(await rig.stored('w'))).to.deep.equal(['0+2000=2'])
+    }))
+})
+
+describe('the map of a fragmented volume', () => {
+  it('ends soon after the first extent, however long the range is', () =>
+    simulate(async (rig) => {
+      const MiB = 1024 * 1024
+      const { volumes } = rig.client({ regionBytes: 1024 * MiB, spillBytes: MiB, memoryBytes: 8 * MiB })
+      await volumes.create('v', { size: 1024 * MiB })
+      const volume = await volumes.open('v')
+      for (let at = 100; at < 1000; at++) await volume.write(at * MiB, filled(1, 1))
+      expect((await volume.extents(0, volume.size))[0]).to.deep.equal({ offset: 0, length: 100 * MiB, isData: false })
+      expect(await volume.extents(100 * MiB, 900 * MiB)).to.have.length(2)
     }))
 })

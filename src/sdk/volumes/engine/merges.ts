@@ -13,8 +13,10 @@ import {
   smallLayerRun,
   wasteFactors,
 } from '../../../core/volume/merge-policy.ts'
+import { StoreError } from '../../../model/errors.ts'
 import { allocateUninitialized } from '../../../wire/byte-pool.ts'
 import { changesMax, type Fence } from '../fence.ts'
+import { hasCode } from '../heads.ts'
 import type { RangeReader } from '../object-port.ts'
 import { type Layer, type Piece, readPieces } from './layers.ts'
 import type { FrozenTable, Region } from './region.ts'
@@ -56,6 +58,11 @@ async function* mergedBytes({ visible, layout }: MergePlan, inputs: readonly Inp
     await Promise.all(Array.from({ length: inputsAtOnce }, work))
     yield out
   }
+}
+
+/** A merge does not wait for nodes that are down, because spills may be waiting for the merge. */
+function giveUp(error: unknown): never {
+  throw hasCode(error, 'DATA_LOST') ? new StoreError(error.code, error.message, { cause: error }) : error
 }
 
 function tableInput({ table }: FrozenTable): Input {
@@ -153,7 +160,7 @@ export class Merges {
     return Promise.all(
       layers.map(async (layer) => ({
         layout: await reader.load(layer),
-        read: (from: number, to: number) => reader.read(layer, from, to),
+        read: (from: number, to: number) => reader.read(layer, from, to).catch(giveUp),
       })),
     )
   }

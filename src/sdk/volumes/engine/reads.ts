@@ -12,7 +12,7 @@ import type { VolumeState } from './state.ts'
 
 /** Bounds the work of one call of `extents`. */
 const mappedRegionsMax = 4
-const mappedExtentsMax = 16_384
+const firstWindowBytes = 1024 * 1024
 
 /** Where the data of a range is. */
 interface Sources {
@@ -51,6 +51,7 @@ export class Reads {
     })
   }
 
+  /** Maps growing windows until data and a hole meet. QEMU uses one extent of each call, so more would be wasted. */
   async extents(start: number, wantedEnd: number): Promise<VolumeExtent[]> {
     let end = start
     let regions = 0
@@ -58,13 +59,6 @@ export class Reads {
       if (this.#state.regions.get(number)?.isEmpty === false) regions++
       if (regions <= mappedRegionsMax) end = to
     })
-    const { memory, layers } = await this.#despiteMerges((used) => this.#locate(start, end, used))
-    const data = [
-      ...memory,
-      ...layers.flatMap(({ pieces }) =>
-        pieces.map(({ at, length }) => ({ start: start + at, end: start + at + length })),
-      ),
-    ].sort((a, b) => a.start - b.start)
     const extents: VolumeExtent[] = []
     let offset = start
     const add = (to: number, isData: boolean): void => {
@@ -73,12 +67,23 @@ export class Reads {
       extents.push({ offset: from, length: to - from, isData })
       offset = to
     }
-    for (const range of data) {
-      add(range.start, false)
-      add(range.end, true)
+    for (let bytes = firstWindowBytes; offset < end && extents.length < 2; bytes *= 2) {
+      const to = Math.min(end, offset + bytes)
+      for (const range of await this.#dataRanges(offset, to)) {
+        add(range.start, false)
+        add(range.end, true)
+      }
+      add(to, false)
     }
-    add(end, false)
-    return extents.slice(0, mappedExtentsMax)
+    return extents
+  }
+
+  async #dataRanges(start: number, end: number): Promise<{ start: number; end: number }[]> {
+    const { memory, layers } = await this.#despiteMerges((used) => this.#locate(start, end, used))
+    const stored = layers.flatMap(({ pieces }) =>
+      pieces.map(({ at, length }) => ({ start: start + at, end: start + at + length })),
+    )
+    return [...memory, ...stored].sort((a, b) => a.start - b.start)
   }
 
   /** Starts again on the new layers if a merge has deleted one that the attempt used. */

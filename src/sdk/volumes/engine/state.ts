@@ -37,8 +37,8 @@ export class VolumeState {
   readonly buffered: Set<Region> = new Set()
   /** From the oldest. It includes a record that is being committed. */
   readonly log: Set<LogRecord> = new Set()
-  /** The memory of its frozen tables. */
-  frozenBytes = 0
+  /** The memory of its tables. */
+  memoryBytes = 0
   #sequence = 0
 
   constructor(env: EngineEnv, name: string, regionBytes: number, signal: AbortSignal) {
@@ -85,7 +85,9 @@ export class VolumeState {
   put(region: Region, start: number, end: number, bytes: Uint8Array | undefined): MemoryTable {
     const table = (region.active ??= new MemoryTable())
     this.buffered.add(region)
-    this.env.buffer.count(table.put(start, end, bytes), 0)
+    const added = table.put(start, end, bytes)
+    this.memoryBytes += added
+    this.env.buffer.count(added, 0)
     return table
   }
 
@@ -118,7 +120,7 @@ export class VolumeState {
       region.frozen.shift()
       region.trimmedBytes += trimmedBytes
       region.liveBytes = Math.max(0, region.liveBytes - trimmedBytes)
-      this.frozenBytes -= memoryBytes
+      this.memoryBytes -= memoryBytes
       this.env.buffer.count(0, -memoryBytes)
     }
     region.isChanged = true

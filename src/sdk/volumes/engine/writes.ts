@@ -22,6 +22,8 @@ import type { LogRecord, VolumeState } from './state.ts'
 import type { BufferUser } from './write-buffer.ts'
 
 const spillsAtOnce = 8
+/** The part of the write buffer that one of several volumes may fill. It is above the point where spills begin. */
+const shareMax = 13 / 16
 
 function* objectBytes(layout: Layout, extents: readonly TableExtent[]): Generator<Uint8Array> {
   yield encodeIndex(layout)
@@ -61,8 +63,8 @@ export class Writes implements BufferUser {
 
   /** True if the volume holds so much of a shared buffer that it would stall the others if it could not store. */
   get isOverShare(): boolean {
-    const { frozenBytes, env } = this.#state
-    return env.buffer.users.size > 1 && frozenBytes > env.tuning.memoryBytes / 2
+    const { memoryBytes, env } = this.#state
+    return env.buffer.users.size > 1 && memoryBytes > shareMax * env.tuning.memoryBytes
   }
 
   /** Stores its frozen tables. Concurrent callers share the work. */
@@ -169,7 +171,6 @@ export class Writes implements BufferUser {
     if (table === undefined) return
     region.active = undefined
     region.frozen.push({ table, sequence: this.#state.nextSequence() })
-    this.#state.frozenBytes += table.memoryBytes
     this.#state.env.buffer.count(-table.memoryBytes, table.memoryBytes)
   }
 

@@ -19,8 +19,8 @@ export interface AttachSettings {
   readonly client: string
   /** Snapshots are read-only in every mode. */
   readonly mode: AttachMode
-  /** Applies to the first attachment of each name. Otherwise two gateways would take a volume from each other in turns. */
-  readonly takeOver: boolean
+  /** All volumes, or the named ones. Only a first attachment takes over. Otherwise two gateways would take a volume from each other in turns. */
+  readonly takeOver: boolean | readonly string[]
 }
 
 export interface ExportFacts {
@@ -36,8 +36,8 @@ export interface Attachment extends ExportFacts {
 
 export interface Lease {
   readonly attachment: Attachment
-  /** Call it once, after the connection's last request has settled. */
-  release(): void
+  /** Call it once, after the connection's last request has settled. After the last one, it waits for the detach. */
+  release(): Promise<void>
 }
 
 interface Shared extends Attachment {
@@ -169,7 +169,8 @@ export class Attachments {
   async #attach({ name, readOnly, createdMs }: VolumeEntry): Promise<Shared> {
     const { volumes, client, log } = this.#settings
     const mode = readOnly ? 'read-only' : this.#settings.mode
-    const takeOver = this.#settings.takeOver && !this.#attachedBefore.has(name)
+    const wanted = this.#settings.takeOver
+    const takeOver = (typeof wanted === 'boolean' ? wanted : wanted.includes(name)) && !this.#attachedBefore.has(name)
     // A client that leaves does not cancel this: a cancelled call could leave the volume marked as attached.
     const volume = await volumes.open(name, { mode, client, takeOver, signal: this.#givingUp.signal })
     if (takeOver) this.#attachedBefore.add(name)
@@ -185,14 +186,14 @@ export class Attachments {
   #lease(shared: Shared): Lease {
     shared.users++
     clearTimeout(shared.retry)
-    const release = (): void => {
-      if (--shared.users === 0) this.#detachIfUnused(shared)
+    const release = async (): Promise<void> => {
+      if (--shared.users === 0) await this.#detachIfUnused(shared)
     }
     return { attachment: shared, release }
   }
 
-  #detachIfUnused(shared: Shared): void {
-    void this.#inTurn(shared.volume.name, async () => {
+  #detachIfUnused(shared: Shared): Promise<void> {
+    return this.#inTurn(shared.volume.name, async () => {
       if (shared.users === 0) await this.#detach(shared)
     })
   }
@@ -212,7 +213,7 @@ export class Attachments {
         log.warn('volume could not be detached', { volume: volume.name, reason: failure.message })
       }
       shared.reported = failure.code
-      shared.retry = setTimeout(() => this.#detachIfUnused(shared), this.#limits.detachRetryMs)
+      shared.retry = setTimeout(() => void this.#detachIfUnused(shared), this.#limits.detachRetryMs)
       return failure
     }
     log.info('volume detached', { volume: volume.name })
@@ -224,7 +225,8 @@ export class Attachments {
     const { name, isDirty } = shared.volume
     shared.failure = error
     if (!this.#open.has(shared)) return
-    if (isDirty) this.#lost.add(name)
+    // In write-through mode no client was told that those writes had succeeded.
+    if (isDirty && shared.volume.mode === 'write-back') this.#lost.add(name)
     this.#settings.log.error('volume failed', { volume: name, reason: error.message, lostWrites: isDirty })
     this.#close(shared)
   }

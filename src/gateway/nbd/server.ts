@@ -78,7 +78,8 @@ export class NbdServer {
       const agreement = await new Handshake(link, { attachments: this.#attachments, limits, log, tls }).run()
       if (agreement !== undefined) {
         connection.transmission = new Transmission(link, agreement, { budget: this.#budget, limits, log })
-        await connection.transmission.run().finally(() => agreement.lease.release())
+        // libnbd waits for the end of the connection. A snapshot after `nbdcopy` therefore has its unflushed writes.
+        await connection.transmission.run().finally(() => atMost(limits.flushMs, agreement.lease.release()))
       }
       link.end(limits.drainMs)
     } catch (error) {

@@ -66,6 +66,8 @@ export class Transmission {
   readonly #agreement: Agreement
   readonly #volume: Volume
   readonly #parts: TransmissionParts
+  /** Cancels the requests of a client that has left. They may be waiting for the cluster, and hold shared memory. */
+  readonly #limits: { readonly signal: AbortSignal }
   /** Requests that hold memory, and how much. */
   #requests = 0
   #bytes = 0
@@ -82,6 +84,9 @@ export class Transmission {
     this.#agreement = agreement
     this.#volume = agreement.lease.attachment.volume
     this.#parts = parts
+    const left = new AbortController()
+    this.#limits = { signal: left.signal }
+    link.closed.then(() => left.abort()).catch(() => undefined)
   }
 
   /** Settles when the client has left and its requests have ended. Rejects with a ProtocolError. */
@@ -158,20 +163,22 @@ export class Transmission {
   async #serve(request: Request, cost: number, payload: Buffer | undefined): Promise<void> {
     const { command, flags, offset, length } = request
     const volume = this.#volume
+    const limits = this.#limits
     try {
       if (command === commands.read) {
-        const data = await volume.read(offset, length)
+        const data = await volume.read(offset, length, limits)
         const head = this.#agreement.isStructured ? dataChunkHeader(request, offset, length) : simpleReply(request, 0)
         return this.#reply(cost, head, length === 0 ? undefined : data)
       }
       if (command === commands.blockStatus)
         return this.#reply(cost, blockStatusChunk(request, await this.#map(request)))
-      if (length > 0) await (payload === undefined ? volume.trim(offset, length) : volume.write(offset, payload))
-      if (command === commands.flush || (flags & commandFlags.fua) !== 0) await volume.flush()
+      if (length > 0)
+        await (payload === undefined ? volume.trim(offset, length, limits) : volume.write(offset, payload, limits))
+      if (command === commands.flush || (flags & commandFlags.fua) !== 0) await volume.flush(limits)
       this.#reply(cost, simpleReply(request, 0))
     } catch (error) {
       const failure = asStoreError(error, `a request to volume ${volume.name}`)
-      if (failure.code !== this.#loggedCode) {
+      if (failure.code !== this.#loggedCode && !limits.signal.aborted) {
         this.#parts.log.warn('nbd request failed', { volume: volume.name, reason: failure.message })
       }
       this.#loggedCode = failure.code
@@ -180,7 +187,7 @@ export class Transmission {
   }
 
   async #map({ flags, offset, length }: Request): Promise<VolumeExtent[]> {
-    const extents = await this.#volume.extents(offset, length)
+    const extents = await this.#volume.extents(offset, length, this.#limits)
     return extents.slice(0, (flags & commandFlags.requestOne) === 0 ? extentsMax : 1)
   }
 

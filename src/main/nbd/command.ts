@@ -22,7 +22,10 @@ export function addNbdCommand(program: Command, surroundings: Surroundings): voi
     .description('export volumes by name over NBD; --timeout limits only its wait for the cluster')
     .option('--listen <host:port>', 'listen address; port 0 is any free port (default: 127.0.0.1:10809)')
     .option('--socket <path>', 'listen on this Unix socket instead; only its owner can connect')
-    .option('--take-over', 'attach each volume the first time even if another client has it or crashed with it')
+    .option(
+      '--take-over [volumes]',
+      'attach these volumes (comma-separated; default: all) once, even if another client has them or crashed with them',
+    )
     .option('--write-through', 'answer a write only when it is durable')
     .option('--read-only', 'refuse all writes')
     .option('--tls-cert <file>', 'require TLS with this certificate, which is reloaded when the file changes')
@@ -34,7 +37,8 @@ export function addNbdCommand(program: Command, surroundings: Surroundings): voi
       'after',
       examples(
         'holdfast nbd',
-        'holdfast nbd --socket /run/holdfast/nbd.sock --take-over',
+        'holdfast nbd --socket /run/holdfast/nbd.sock',
+        'holdfast nbd --take-over vm1',
         'holdfast nbd --listen 0.0.0.0:10809 --tls-cert nbd.crt --tls-key nbd.key --tls-client-ca clients.crt',
       ),
     )

@@ -27,7 +27,7 @@ const tlsFlags = '--tls-cert, --tls-key and --tls-client-ca'
 export interface NbdFlags extends CommonOptions {
   readonly listen?: string
   readonly socket?: string
-  readonly takeOver?: true
+  readonly takeOver?: true | string
   readonly writeThrough?: true
   readonly readOnly?: true
   readonly tlsCert?: string
@@ -104,7 +104,8 @@ export async function runNbd(
   stopped: Promise<NodeJS.Signals>,
   onReady: (uri: string) => void,
 ): Promise<void> {
-  const { meta, dir, profile, takeOver = false } = flags
+  const { meta, dir, profile } = flags
+  const takeOver = typeof flags.takeOver === 'string' ? flags.takeOver.split(',') : flags.takeOver === true
   if (meta === '') usage('--meta is empty: give host:port, or leave it out')
   const tlsFiles = tlsFilesOf(flags)
   const address = addressOf(flags, tlsFiles !== undefined)

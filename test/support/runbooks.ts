@@ -13,7 +13,7 @@ export interface DocumentedCommand {
 
 /** Commands in code blocks and between backquotes; `holdfast meta ...` stands for any and is none. */
 export function documentedCommands(): DocumentedCommand[] {
-  const pages = readdirSync(folder).filter((name) => name.endsWith('.md'))
+  const pages = [...readdirSync(folder).filter((name) => name.endsWith('.md')), '../VOLUMES.md']
   return pages.flatMap((page) => {
     const text = readFileSync(join(folder, page), 'utf8').replace(/\\\n\s*/g, '')
     const found = text.matchAll(/(?:^[ \t]*(?:npx )?|`(?:npx )?|"\$\()holdfast ([a-z][^`\n|#]*)/gm)
@@ -56,6 +56,8 @@ export const runbooks: readonly Runbook[] = [
   ['quota set photos --bytes *', { args: 'quota set photos --bytes 500GiB' }],
   ['quota set photos --objects *', { args: 'quota set photos --objects 1000000' }],
   ['quota set --cluster --bytes *', { args: 'quota set --cluster --bytes 40TiB' }],
+  ['quota set .volumes --bytes *', { by: 'test/cli/volumes/volumes.test.ts' }],
+  ['volume **', { by: 'test/cli/volumes/volumes.test.ts' }],
   ['repair status', { args: 'repair status' }],
   ['repair pause', { args: 'repair pause' }],
   ['repair pause --for *', { args: 'repair pause --for 2h' }],

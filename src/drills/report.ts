@@ -2,7 +2,7 @@
 
 import type { CheckVerdict } from '../model/states.ts'
 import { latencyChart, latencyLine } from './chart.ts'
-import type { DrillCheck, DrillReport, SiteLoss, TimelinePoint } from './types.ts'
+import type { DrillCheck, DrillReport, SiteLoss, TimelinePoint, VolumeTakeover } from './types.ts'
 
 /** "2026-12-21 14:05:09", in UTC. The formatter is slow to create, so it is not created when the module loads. */
 const clock = (wallMs: number): string =>
@@ -67,6 +67,20 @@ function siteLossLines(loss: SiteLoss): string[] {
   ]
 }
 
+const mib = (bytes: number): string => `${(bytes / 1024 / 1024).toFixed(1)} MiB`
+
+function takeoverLines({ load, verified }: DrillReport, takeover: VolumeTakeover): string[] {
+  const { outageMs, flushes, unflushedSectors, verifiedSectors } = takeover
+  const lost = verified.lost.length
+  const outcome = lost > 0 ? ` ${lost} SECTORS HAVE A WRONG CONTENT.` : verifiedSectors > 0 ? ' Nothing was lost.' : ''
+  return [
+    `Outage: ${outageMs === null ? 'not measured' : showSpan(outageMs)}, from the kill to the first successful flush.`,
+    `The client made ${load.puts} writes (${mib(load.acknowledgedBytes)}), ${flushes} flushes and ${load.gets} reads; ${load.failed} failed.`,
+    `Sectors with unflushed writes at the kill, which may hold the old or the new content: ${unflushedSectors}.`,
+    `Read back and verified byte for byte: ${verifiedSectors} sectors, ${mib(verified.bytes)}.${outcome}`,
+  ]
+}
+
 export const notArrivedHeader: readonly string[] = ['not arrived', 'version', 'write', 'acknowledged', 'listed', 'kept']
 
 /** The acknowledged writes that site B lacked after its promotion. Other drills have none. */
@@ -78,10 +92,11 @@ export function notArrivedRows({ siteLoss }: DrillReport): string[][] {
   })
 }
 
-/** One sentence on the workload and one on the verification, after the figures of a lost site. */
-export function loadLines({ load, verified, siteLoss }: DrillReport): string[] {
+/** One sentence on the workload and one on the verification, after the figures of a lost site or a takeover. */
+export function loadLines(report: DrillReport): string[] {
+  const { load, verified, siteLoss, takeover } = report
+  if (takeover !== undefined) return takeoverLines(report, takeover)
   const { puts, gets, deletes, failed, acknowledgedBytes, longestGapMs } = load
-  const mib = (bytes: number): string => `${(bytes / 1024 / 1024).toFixed(1)} MiB`
   const gap =
     longestGapMs === 0 ? 'service was never interrupted' : `the longest interruption was ${showSpan(longestGapMs)}`
   const lost = verified.lost.length
@@ -106,8 +121,9 @@ function aboutOf({ scenario: { about } }: DrillReport): string {
   return `${about.slice(0, 1).toUpperCase()}${about.slice(1)}.`
 }
 
-export function verdictOf({ passed, failures, siteLoss }: DrillReport): string {
+export function verdictOf({ passed, failures, siteLoss, takeover }: DrillReport): string {
   if (!passed) return `NOT passed: ${failures.join('; ')}`
+  if (takeover !== undefined) return 'passed: no flushed write was lost'
   return `passed: nothing was lost and ${siteLoss === undefined ? 'all metrics are within tolerance' : 'both sites are equal'}`
 }
 

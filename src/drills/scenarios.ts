@@ -9,6 +9,7 @@ import { loseSite } from './site/summary.ts'
 import type { Stage } from './stage.ts'
 import type { Targets } from './state.ts'
 import type { ScenarioSummary } from './types.ts'
+import { killVolumeGateway } from './volume/summary.ts'
 
 export interface Scenario extends ScenarioSummary {
   /** True if the cluster records an incident for this failure. */
@@ -252,5 +253,6 @@ export const scenarios: readonly Scenario[] = [
 /** Every drill that a user can name. */
 export const allDrills: readonly ScenarioSummary[] = [
   ...scenarios.map(({ name, title, about, needs }) => ({ name, title, about, needs })),
+  killVolumeGateway,
   loseSite,
 ]

@@ -121,6 +121,16 @@ export interface SiteLoss {
   readonly failbackRefusedWrites: number
 }
 
+/** The figures of the drill kill-volume-gateway. Its `load.puts` and `load.gets` count writes and reads. */
+export interface VolumeTakeover {
+  /** From the kill to the first successful flush of a new write. Null if there was none. */
+  readonly outageMs: number | null
+  readonly flushes: number
+  /** Sectors with a write that no flush had covered at the kill. Such a write may be lost. */
+  readonly unflushedSectors: number
+  readonly verifiedSectors: number
+}
+
 export interface DrillReport {
   readonly scenario: ScenarioSummary
   /** True if nothing was lost and all metrics are within tolerance. */
@@ -157,6 +167,8 @@ export interface DrillReport {
   }
   /** Only in a report of lose-site, which has no `checks`. */
   readonly siteLoss?: SiteLoss
+  /** Only in a report of kill-volume-gateway, which has no `checks`. */
+  readonly takeover?: VolumeTakeover
   readonly series: LoadSeries
   /** The incidents that the drill caused, with their decisions. */
   readonly incidents: readonly Incident[]

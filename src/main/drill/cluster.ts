@@ -9,6 +9,7 @@
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { setTimeout as delay } from 'node:timers/promises'
 import { ownersAreKnown } from '../../drivers/net/connection-owner.ts'
 import type { DiskFaults } from '../../drivers/fs/faulty-extents.ts'
 import { adminPortOffset } from '../../model/address.ts'
@@ -29,6 +30,7 @@ import {
   adminUser,
   ensureUser,
   gatewayFlags,
+  gatewayIdentityFlags,
   prepareSecurity,
   s3User,
   securityEntry,
@@ -53,6 +55,7 @@ const extentSize = '16MiB'
 /** Above the I/O latency that marks a disk suspect, and below the timeout that fails it. */
 const slowMs = 6000
 const stopMs = 10_000
+const pollMs = 10
 
 export interface DrillClusterOptions {
   /** Put a proxy in front of every node, which `cut` needs. */
@@ -174,6 +177,26 @@ export class DrillCluster implements FaultInjector {
     const replicator = new NodeProcess(id, 'replicator', args, join(plan.dir, 'logs'))
     this.#nodes.set(id, replicator)
     await this.#ready(replicator)
+  }
+
+  /** Starts `holdfast nbd` on a free port, and returns its address when it listens. Faults can then name it as `id`. */
+  async startNbdGateway(
+    id: string,
+    flags: readonly string[],
+    signal: AbortSignal,
+  ): Promise<{ host: string; port: number }> {
+    signal.throwIfAborted()
+    const security = gatewayIdentityFlags(this.#plan)
+    const args = ['nbd', '--listen', `${upHost}:0`, '--meta', this.meta.join(','), ...security, ...flags]
+    const gateway = new NodeProcess(id, 'gateway', args, join(this.#plan.dir, 'logs'))
+    this.#nodes.set(id, gateway)
+    for (;;) {
+      const port = /nbd:\/\/[\d.]+:(\d+)\D/.exec(await readFile(gateway.logPath, 'utf8'))?.[1]
+      if (port !== undefined) return { host: upHost, port: Number(port) }
+      const failure = this.#startFailure(gateway)
+      if (failure !== undefined) throw failure
+      await delay(pollMs, undefined, { signal })
+    }
   }
 
   async #openProxies(): Promise<void> {

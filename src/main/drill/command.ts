@@ -17,6 +17,7 @@ import {
 import { renderSchedule } from '../../drills/schedule.ts'
 import { loseSite } from '../../drills/site/summary.ts'
 import type { DrillEvent, DrillReport, DrillRequest } from '../../drills/types.ts'
+import { killVolumeGateway } from '../../drills/volume/summary.ts'
 import { ExitWith, parseTime, type Surroundings, withSecurity } from '../../cli/context.ts'
 import { fileError } from '../../cli/data/local/files.ts'
 import { examples, table } from '../../cli/format.ts'
@@ -84,22 +85,36 @@ function optionOf(flag: string): string {
   return `--${flag.replace(/[A-Z]/, (letter) => `-${letter.toLowerCase()}`)}`
 }
 
+/** The drills with their own runner: why each needs temporary clusters, and what it measures instead of tolerances. */
+const ownRunners = [
+  {
+    name: loseSite.name,
+    why: 'it kills a whole cluster, so it runs only on two temporary ones',
+    measures: 'RPO and RTO',
+  },
+  {
+    name: killVolumeGateway.name,
+    why: 'it starts gateways of its own, so it runs only on a temporary cluster',
+    measures: 'the outage',
+  },
+] as const
+
 /** Throws CONDITION_FAILED for an existing cluster, as any refused drill does, and USAGE for a tolerance. */
-function checkSiteFlags(flags: DrillFlags): void {
+function checkOwnRunnerFlags(drill: (typeof ownRunners)[number], flags: DrillFlags): void {
   const existing = (['live', 'compose', 'yes', 'dir', 'meta', 'profile', 'faultCommand', 'ca', 'cert'] as const).find(
     (name) => flags[name] !== undefined,
   )
   if (existing !== undefined) {
     throw new StoreError(
       'CONDITION_FAILED',
-      `${loseSite.name} is refused, nothing was touched: it kills a whole cluster, so it runs only on two temporary ones: omit ${optionOf(existing)}`,
+      `${drill.name} is refused, nothing was touched: ${drill.why}: omit ${optionOf(existing)}`,
     )
   }
   const tolerance = toleranceNames.find((name) => flags[name] !== undefined)
   if (tolerance === undefined) return
   throw new StoreError(
     'USAGE',
-    `${loseSite.name} measures RPO and RTO and has no tolerances: omit ${optionOf(tolerance)}`,
+    `${drill.name} measures ${drill.measures} and has no tolerances: omit ${optionOf(tolerance)}`,
   )
 }
 
@@ -194,8 +209,9 @@ function printSchedule(scenario: string): void {
 async function run(name: string, flags: DrillFlags): Promise<void> {
   const { drillOnLiveCluster, drillOnTemporaryCluster, findScenario } = await import('./runner.ts')
   const request = requestOf(name, flags)
-  if (name === loseSite.name) checkSiteFlags(flags)
-  else findScenario(name)
+  const own = ownRunners.find((drill) => drill.name === name)
+  if (own === undefined) findScenario(name)
+  else checkOwnRunnerFlags(own, flags)
   if (flags.schedule === true) {
     if (flags.live === true && flags.yes !== true) {
       throw new StoreError('USAGE', '--schedule with --live needs --yes: a scheduled run cannot ask for confirmation')

@@ -8,6 +8,8 @@ import { checkDrill, runDrill } from '../../drills/run.ts'
 import { allDrills, type Scenario, scenarios } from '../../drills/scenarios.ts'
 import { loseSite } from '../../drills/site/summary.ts'
 import type { DrillEvent, DrillReport, DrillRequest, DrillRunner } from '../../drills/types.ts'
+import type { VolumeWorld } from '../../drills/volume/run.ts'
+import { killVolumeGateway } from '../../drills/volume/summary.ts'
 import { warn } from '../../cli/context.ts'
 import { type SecurityFlags, securityOfFlags } from '../../config/client-security.ts'
 import { StoreError } from '../../model/errors.ts'
@@ -18,6 +20,7 @@ import { BalancedClient } from './balanced-client.ts'
 import { DrillCluster, type DrillClusterOptions } from './cluster.ts'
 import { clusterDirDefault } from '../local/cluster-file.ts'
 import { commandCluster, composeCluster, type LiveCluster, upCluster } from './fault-injectors.ts'
+import { NbdClient } from './nbd-client.ts'
 import { type Connection, findConnection } from '../find-cluster.ts'
 import { openStore } from '../open-store.ts'
 
@@ -90,6 +93,33 @@ async function drillOnTwoSites(
   )
 }
 
+async function drillOnVolume(
+  request: DrillRequest,
+  watch: (event: DrillEvent) => void,
+  signal: AbortSignal,
+  options: DrillClusterOptions,
+): Promise<DrillReport> {
+  const { runVolumeDrill } = await import('../../drills/volume/run.ts')
+  const clock = createNodeClock()
+  watch({ kind: 'step', atMs: clock.wallMs(), text: 'starting a cluster and an NBD gateway for the drill' })
+  return onTemporaryCluster(options, signal, (store, cluster) => {
+    const world: VolumeWorld = {
+      clock,
+      store,
+      startGateway: async ({ takeOver }, starting) => {
+        const id = takeOver ? 'n2' : 'n1'
+        const { host, port } = await cluster.startNbdGateway(id, takeOver ? ['--take-over'] : [], starting)
+        return {
+          connect: (volume, connecting) => NbdClient.connect(host, port, volume, connecting),
+          kill: () => cluster.act('kill', [id]),
+        }
+      },
+      cluster: { about: 'a temporary local cluster and two NBD gateways', settings: cluster.settings },
+    }
+    return runVolumeDrill(world, request, watch, signal)
+  })
+}
+
 /** Rejects as `DrillRunner.run` does. */
 export async function drillOnTemporaryCluster(
   request: DrillRequest,
@@ -98,6 +128,8 @@ export async function drillOnTemporaryCluster(
   { onReady, ...options }: TemporaryClusterOptions = {},
 ): Promise<DrillReport> {
   if (request.scenario === loseSite.name) return drillOnTwoSites(request, watch, signal, { proxies: false, ...options })
+  if (request.scenario === killVolumeGateway.name)
+    return drillOnVolume(request, watch, signal, { proxies: false, ...options })
   const scenario = findScenario(request.scenario)
   const clock = createNodeClock()
   watch({ kind: 'step', atMs: clock.wallMs(), text: 'starting a cluster for the drill' })

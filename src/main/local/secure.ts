@@ -121,6 +121,13 @@ export function gatewayFlags({ dir, secure }: UpPlan): string[] {
   return ['--ca', ca, '--cert', cert, '--cert-key', key, '--tls-cert', cert, '--tls-key', key]
 }
 
+/** The flags with which a gateway reaches the cluster. Unlike `gatewayFlags`, they leave its own port without TLS. */
+export function gatewayIdentityFlags({ dir, secure }: UpPlan): string[] {
+  if (!secure) return []
+  const { ca, cert, key } = nodeFiles(securityFiles(dir).certificates, 'gateway', gatewayId)
+  return ['--ca', ca, '--cert', cert, '--cert-key', key]
+}
+
 /**
  * Creates the files that the nodes of `plan` need, and returns the plan with the flags for them. An open cluster gets a
  * master key too, because the secrets of its access keys are stored under it. Throws USAGE or IO.

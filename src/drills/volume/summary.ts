@@ -1,0 +1,10 @@
+/** Describes the drill kill-volume-gateway. Its load is block I/O, so it has its own runner instead of a `Scenario`. */
+
+import type { ScenarioSummary } from '../types.ts'
+
+export const killVolumeGateway: ScenarioSummary = {
+  name: 'kill-volume-gateway',
+  title: 'Kill a volume gateway',
+  about: 'SIGKILL of an NBD gateway: a second one takes the volume over, and every flushed write survives',
+  needs: ['kill'],
+}

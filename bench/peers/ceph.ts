@@ -79,7 +79,14 @@ class Ceph {
 
   /** Runs one of its tools to the end. */
   async tool(name: string, ...args: string[]): Promise<string> {
-    return (await run(name, ['-c', this.#config, ...args], { maxBuffer: 1 << 26 })).stdout
+    for (let tries = 1; ; tries++) {
+      try {
+        return (await run(name, ['-c', this.#config, ...args], { maxBuffer: 1 << 26 })).stdout
+      } catch (error) {
+        // `ceph` fails like this now and then on a busy machine, before it has sent the command.
+        if (tries === 3 || !String(error).includes('problem getting command descriptions')) throw error
+      }
+    }
   }
 
   client(...args: string[]): ChildProcess {
@@ -96,7 +103,8 @@ class Ceph {
     return daemon
   }
 
-  async start(): Promise<void> {
+  /** Starting the OSDs together is faster, but leaves `daemons` in no fixed order. */
+  async start(osds: 'in order' | 'together' = 'in order'): Promise<void> {
     const at = (name: string): string => join(this.#directory, name)
     for (const name of ['mon', 'mgr', ...this.#osds.map((osd) => `osd.${osd}`)])
       mkdirSync(at(name), { recursive: true })
@@ -118,7 +126,8 @@ class Ceph {
     await this.tool('ceph-mon', '--mkfs', '-i', 'a', '--monmap', at('monmap'), '--keyring', at('keyring'))
     this.#daemon('ceph-mon', 'a')
     this.#daemon('ceph-mgr', 'x')
-    for (const osd of this.#osds) await this.#startOsd(osd)
+    if (osds === 'together') await Promise.all(this.#osds.map((osd) => this.#startOsd(osd)))
+    else for (const osd of this.#osds) await this.#startOsd(osd)
     await this.tool('ceph', 'osd', 'pool', 'create', 'bench', groups, groups)
     await this.clean()
   }
@@ -202,6 +211,26 @@ export async function startCeph(directory: string): Promise<BenchStore> {
   const ceph = new Ceph(directory)
   await ceph.start()
   return { name: 'ceph', can: (work) => work.write === 'all', run: (work) => measure(ceph, work) }
+}
+
+/** An RBD image with the default features and client cache, as fio's `rbd` engine needs it. */
+export interface RbdImage {
+  readonly fioArgs: readonly string[]
+  readonly env: Readonly<Record<string, string>>
+}
+
+export async function startRbd(directory: string, mebibytes: number): Promise<RbdImage> {
+  // BlueStore writes new data before it frees the old, and keeps its database on the same device.
+  const ceph = new Ceph(directory, { count: 3, mebibytes: (Math.ceil((mebibytes * 1.5) / 1024) + 2) * 1024 })
+  await ceph.start('together')
+  // Off is the default. `--force` accepts the option before the manager has declared it.
+  await ceph.tool('ceph', 'config', 'set', 'mgr', 'mgr/telemetry/enabled', 'false', '--force')
+  await ceph.tool('rbd', 'pool', 'init', 'bench')
+  await ceph.tool('rbd', 'create', 'bench/image', '--size', `${mebibytes}M`)
+  return {
+    fioArgs: ['--ioengine=rbd', '--clientname=admin', '--pool=bench', '--rbdname=image'],
+    env: { CEPH_CONF: join(directory, 'ceph.conf') },
+  }
 }
 
 /** Lifts Ceph's recovery throttles, so that it recovers as fast as it can. */

@@ -1,0 +1,250 @@
+/**
+ * Block volumes through fio against Ceph RBD, the attach after a crash, and the gateway's memory.
+ *
+ * Usage: npm run bench -- volumes [--jobs write,read,random-write,flush,random-read,attach,wide] [--with ceph]
+ *          [--size 256MiB] [--seconds 20] [--rounds 3]
+ * bench/README.md describes the method.
+ */
+
+import { execFile, execFileSync } from 'node:child_process'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { parseArgs, promisify } from 'node:util'
+import { table } from '../src/cli/format.ts'
+import { parseBytes } from '../src/config/units.ts'
+import { connect, type Store } from '../src/main/index.ts'
+import { StoreError } from '../src/model/errors.ts'
+import { quote, volumesBucket } from '../src/model/names.ts'
+import { defaultTuning } from '../src/sdk/volumes/engine/tuning.ts'
+import { circumstances, median, nowMs, pause, rounded, say, writeResults } from './lib/figures.ts'
+import { alone, cpuSeconds, endProcess, runInScratch, startCluster, stopAtEnd } from './lib/processes.ts'
+import { countOf, wordsOf } from './lib/words.ts'
+import { cephVersion, startRbd } from './peers/ceph.ts'
+import { freePorts, isOnPath } from './peers/daemons.ts'
+import {
+  type FioFigures,
+  type Gateway,
+  type JobName,
+  jobs,
+  randomWrites,
+  runFio,
+  runJob,
+  startFio,
+  startGateway,
+  type Target,
+} from './volumes/fio.ts'
+
+const MiB = 2 ** 20
+const attachGoalSeconds = 5
+const memoryGoalMiB = 768
+const quietMs = 1500
+const settleMaxMs = 300_000
+const logWaitMaxMs = 30_000
+
+interface Holdfast {
+  readonly store: Store
+  gateway(args?: readonly string[]): Promise<Gateway>
+}
+
+interface Subject {
+  readonly name: 'holdfast' | 'ceph'
+  readonly target: Target
+  /** Waits for the background work of a job, and resolves with its seconds. */
+  settle(isWrite: boolean): Promise<number>
+}
+
+interface Run extends FioFigures {
+  readonly store: Subject['name']
+  readonly job: JobName
+  readonly afterSeconds: number
+  /** In the job's unit. */
+  readonly rate: number
+}
+
+interface Attach {
+  readonly seconds: number
+  readonly logRecords: number
+  readonly logMiB: number
+}
+
+interface Results {
+  readonly runs: Run[]
+  readonly attaches: Attach[]
+  wide?: FioFigures
+  /** The gateways' peak resident memory, by what they did. */
+  readonly peaksMiB: Record<string, number>
+}
+
+const jobNames = Object.keys(jobs) as JobName[]
+const allNames = [...jobNames, 'attach', 'wide'] as const
+const { values } = parseArgs({
+  options: {
+    jobs: { type: 'string', default: allNames.join(',') },
+    with: { type: 'string', default: '' },
+    size: { type: 'string', default: '256MiB' },
+    seconds: { type: 'string', default: '20' },
+    rounds: { type: 'string', default: '3' },
+  },
+})
+const chosen = wordsOf('--jobs', values.jobs, allNames)
+const compared = jobNames.filter((job) => chosen.has(job))
+const withCeph = wordsOf('--with', values.with, ['ceph']).has('ceph') && compared.length > 0
+const seconds = countOf('--seconds', values.seconds)
+const rounds = countOf('--rounds', values.rounds)
+const size = parseBytes(values.size) ?? 0
+if (size < 8 * MiB || size % MiB !== 0) {
+  throw new StoreError('USAGE', `--size ${quote(values.size)} is not valid: use whole MiB, 8MiB or more`)
+}
+if (chosen.size === 0) throw new StoreError('USAGE', `--jobs is empty: use ${allNames.join(', ')}`)
+const programs = ['fio', ...(chosen.has('attach') ? ['qemu-io'] : []), ...(withCeph ? ['ceph-osd', 'rbd'] : [])]
+const missing = programs.find((program) => !isOnPath(program))
+if (missing !== undefined) throw new StoreError('USAGE', `${missing} is not installed`)
+
+async function startHoldfast(scratch: string): Promise<Holdfast> {
+  const directory = join(scratch, 'holdfast')
+  const [port] = await freePorts(32)
+  await startCluster(directory, ['--port', `${port}`, '--storage', '3', '--zones', '3'], { HOLDFAST_GC_GRACE: '1s' })
+  const store = await connect({ dir: directory })
+  stopAtEnd(() => store.close())
+  let gateways = 0
+  return { store, gateway: (args) => startGateway(directory, join(scratch, `nbd-${++gateways}.sock`), args) }
+}
+
+/** The gateway merges after it has detached, and does not announce the end. Its CPU use and the objects show it. */
+async function settle(store: Store, gateway: Gateway, name: string, isWrite: boolean): Promise<number> {
+  const startMs = nowMs()
+  let activeMs = startMs
+  let [cpu, objects] = [cpuSeconds(gateway.pid), '']
+  for (; nowMs() - startMs < settleMaxMs; await pause(100)) {
+    const entry = await store.volumes.info(name)
+    const [cpuNow, objectsNow] = [cpuSeconds(gateway.pid), `${entry.objects} ${entry.storedBytes}`]
+    // An idle process is charged a tick of 10 ms now and then.
+    if (entry.attachment !== null || objectsNow !== objects || cpuNow - cpu > 0.015) activeMs = nowMs()
+    cpu = cpuNow
+    objects = objectsNow
+    if (entry.attachment === null && (!isWrite || nowMs() - activeMs >= quietMs)) return (activeMs - startMs) / 1000
+  }
+  throw new Error(`volume ${name} is still attached or merging ${settleMaxMs / 1000} s after the job`)
+}
+
+async function measureJob(subject: Subject, job: JobName): Promise<Run> {
+  const figures = await runJob(subject.target, jobs[job], seconds)
+  const afterSeconds = await subject.settle(!job.endsWith('read'))
+  const amount = jobs[job].unit === 'MB/s' ? figures.bytes / 1e6 : figures.operations
+  const rate = amount / (figures.seconds + (job === 'random-write' ? afterSeconds : 0))
+  say(`${subject.name}, ${job}: ${rounded(rate)} ${jobs[job].unit}`)
+  return { store: subject.name, job, ...figures, afterSeconds, rate }
+}
+
+async function compare(holdfast: Holdfast, directory: string, results: Results): Promise<void> {
+  const { store } = holdfast
+  const rbd = withCeph ? await startRbd(directory, size / MiB) : undefined
+  await store.volumes.create('bench', { size, write: 'all' })
+  const gateway = await holdfast.gateway()
+  const subjects: Subject[] = [
+    {
+      name: 'holdfast',
+      target: gateway.target('bench'),
+      settle: (isWrite) => settle(store, gateway, 'bench', isWrite),
+    },
+  ]
+  if (rbd !== undefined) subjects.push({ name: 'ceph', target: rbd, settle: () => Promise.resolve(0) })
+  // A read of a hole reaches no disk.
+  for (const subject of subjects) {
+    await runFio(subject.target, jobs.write.args)
+    await subject.settle(true)
+  }
+  for (let round = 0; round < rounds; round++) {
+    for (const job of compared) for (const subject of subjects) results.runs.push(await measureJob(subject, job))
+    subjects.reverse()
+  }
+  results.peaksMiB['the compared jobs'] = await gateway.kill()
+}
+
+async function logOf(store: Store, name: string): Promise<Omit<Attach, 'seconds'>> {
+  let [logRecords, bytes] = [0, 0]
+  for await (const record of store.list(volumesBucket, { prefix: `${name}/data/log/` })) {
+    logRecords++
+    bytes += record.size
+  }
+  return { logRecords, logMiB: bytes / MiB }
+}
+
+async function measureAttach(holdfast: Holdfast, name: string, results: Results): Promise<void> {
+  const { store } = holdfast
+  // With 64 regions none fills a layer, so the writes stay in the log. Records of 30 blocks reach both limits together.
+  await store.volumes.create(name, { size: 64 * 2 ** 30, write: 'all' })
+  const victim = await holdfast.gateway()
+  const fio = startFio(victim.target(name), [...randomWrites, '--iodepth=30', '--fsync=30'], 'ignore')
+  for (const endMs = nowMs() + logWaitMaxMs; nowMs() < endMs; await pause(250)) {
+    if (fio.exitCode !== null) throw new Error(`fio ended with ${fio.exitCode} while it filled the log`)
+    const { logRecords, logMiB } = await logOf(store, name)
+    if (Math.max(logRecords / defaultTuning.logRecords, (logMiB * MiB) / defaultTuning.logBytes) >= 0.9) break
+  }
+  const victimMiB = await victim.kill()
+  await endProcess(fio, 'SIGKILL')
+  const log = await logOf(store, name)
+  const startMs = nowMs()
+  const gateway = await holdfast.gateway(['--take-over'])
+  await promisify(execFile)('qemu-io', ['-f', 'raw', '-c', 'read 0 4k', gateway.uri(name)], { timeout: settleMaxMs })
+  const attach = { seconds: (nowMs() - startMs) / 1000, ...log }
+  say(`holdfast, attach: ${rounded(attach.seconds, 2)} s`)
+  results.attaches.push(attach)
+  results.peaksMiB['attach'] = Math.max(results.peaksMiB['attach'] ?? 0, victimMiB, await gateway.kill())
+}
+
+async function measureWide(holdfast: Holdfast, results: Results): Promise<void> {
+  await holdfast.store.volumes.create('wide', { size: 16 * 2 ** 40, write: 'all' })
+  const gateway = await holdfast.gateway()
+  results.wide = await runJob(gateway.target('wide'), jobs['random-write'], seconds)
+  const rate = rounded(results.wide.operations / results.wide.seconds)
+  results.peaksMiB[`16 TiB at ${rate} IOPS`] = await gateway.kill()
+}
+
+function report({ runs, attaches, peaksMiB }: Results): string {
+  const verdict = (isMet: boolean): string => (isMet ? 'met' : 'missed')
+  const rates: string[][] = []
+  const goals: string[][] = []
+  for (const job of compared) {
+    const { unit, goal } = jobs[job]
+    const of = (store: Run['store'], figure: 'rate' | 'bytes' | 'afterSeconds'): number =>
+      median(runs.filter((run) => run.job === job && run.store === store).map((run) => run[figure]))
+    const [ours, theirs, passes] = [of('holdfast', 'rate'), of('ceph', 'rate'), of('holdfast', 'bytes') / size]
+    const figures = [rounded(ours), withCeph ? rounded(theirs) : '-', rounded(of('holdfast', 'afterSeconds'), 1)]
+    rates.push([job, unit, ...figures.map(String), `${rounded(passes, 2)}`])
+    const caveat = job === 'random-write' && passes < 1 ? ', but too short for a rewrite' : ''
+    const reached = withCeph
+      ? [`${rounded(ours / theirs, 2)}`, verdict(ours / theirs >= goal) + caveat]
+      : ['-', `needs --with ceph${caveat}`]
+    goals.push([job, `${goal} of RBD`, ...reached])
+  }
+  const [worst] = attaches.toSorted((a, b) => b.seconds - a.seconds)
+  if (worst !== undefined) {
+    const name = `attach, log of ${worst.logRecords} records and ${rounded(worst.logMiB)} MiB`
+    const isMet = worst.seconds < attachGoalSeconds
+    goals.push([name, `under ${attachGoalSeconds} s`, `${rounded(worst.seconds, 2)} s`, verdict(isMet)])
+  }
+  for (const [what, peak] of Object.entries(peaksMiB)) {
+    goals.push([`gateway RSS, ${what}`, `under ${memoryGoalMiB} MiB`, `${peak} MiB`, verdict(peak < memoryGoalMiB)])
+  }
+  const first = rates.length === 0 ? '' : `${table(['JOB', 'UNIT', 'HOLDFAST', 'RBD', 'AFTER S', 'PASSES'], rates)}\n\n`
+  return `${first}${table(['GOAL', 'TARGET', 'REACHED', ''], goals)}\n`
+}
+
+await runInScratch(tmpdir(), async (scratch) => {
+  const holdfast = await startHoldfast(scratch)
+  const results: Results = { runs: [], attaches: [], peaksMiB: {} }
+  try {
+    if (compared.length > 0) await alone(join(scratch, 'ceph'), (directory) => compare(holdfast, directory, results))
+    if (chosen.has('attach')) {
+      for (let round = 1; round <= rounds; round++) await measureAttach(holdfast, `crashed-${round}`, results)
+    }
+    if (chosen.has('wide')) await measureWide(holdfast, results)
+  } finally {
+    // A late failure must not cost the figures before it.
+    if (Object.keys(results.peaksMiB).length > 0) process.stdout.write(report(results))
+  }
+  const fio = execFileSync('fio', ['--version'], { encoding: 'utf8' }).trim()
+  const plan = { size, seconds, rounds, fio, ceph: withCeph ? cephVersion() : undefined }
+  say(`results in ${writeResults('volumes', { ...circumstances(), ...plan, ...results })}`)
+})

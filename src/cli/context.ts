@@ -40,6 +40,8 @@ export interface Surroundings {
   readonly promptSecret?: ((prompt: string) => Promise<string>) | undefined
   /** Resolves when stdout has accepted all the bytes. */
   writeOut(bytes: Uint8Array): Promise<void>
+  /** After this call a failure of stdout only rejects `writeOut`. Without it, the process ends at once. */
+  readonly surviveStdoutFailure?: () => void
   /** Recent warnings and errors of the nodes whose logs are on this machine, oldest first. */
   recentLogs(dir: string | undefined): readonly LogLine[]
   /** Calls `handler` on SIGINT and SIGTERM with the matching exit code. Returns a function that unsubscribes. */
@@ -74,6 +76,9 @@ export interface Run {
   result(value: unknown, text: string): void
   progress(label: string, totalBytes: number | undefined): Progress
 }
+
+/** 128 + SIGPIPE, as a shell reports it. */
+export const exitOfBrokenPipe = 141
 
 /** Thrown to exit with a code and no error message. */
 export class ExitWith extends Error {

@@ -12,7 +12,13 @@ import { asStoreError, StoreError } from '../model/errors.ts'
 import { clusterDirDefault, readClusterFile } from './local/cluster-file.ts'
 import { readRecentLogs } from './local/logs.ts'
 import { packageVersion } from './process/package-version.ts'
-import { exitAfterOutput, readStdin, watchStdout, writeStdout } from './process/standard-streams.ts'
+import {
+  exitAfterOutput,
+  readStdin,
+  surviveStdoutFailure,
+  watchStdout,
+  writeStdout,
+} from './process/standard-streams.ts'
 
 /** How long the exit waits for trace spans to be exported. */
 const spansMs = 2_000
@@ -42,6 +48,7 @@ function processSurroundings(): Surroundings {
     stdin: readStdin(),
     promptSecret: isatty(0) ? async (prompt) => (await import('./process/prompt.ts')).promptSecret(prompt) : undefined,
     writeOut: writeStdout,
+    surviveStdoutFailure,
     recentLogs: (dir) =>
       // HOLDFAST_META names a cluster that need not be the one of the directory.
       dir === undefined && process.env['HOLDFAST_META'] !== undefined ? [] : readRecentLogs(dir ?? clusterDirDefault),

@@ -1,10 +1,11 @@
 /** Writes a volume as a raw image. Only its data is read. A file gets holes for the rest, and other targets get zeros. */
 
 import { stat } from 'node:fs/promises'
-import { StoreError } from '../../model/errors.ts'
+import { isStoreError, StoreError } from '../../model/errors.ts'
 import type { CallLimits } from '../../sdk/api/types.ts'
 import type { Volume } from '../../sdk/api/volume-types.ts'
-import type { Run } from '../context.ts'
+import { withSignal } from '../../sdk/call/scope.ts'
+import { exitOfBrokenPipe, ExitWith, type Run } from '../context.ts'
 import { fileError, withoutHoles, writeTarget } from '../data/local/files.ts'
 import { flushFile } from '../data/local/flush.ts'
 import { encodeName, quotePath } from '../data/local/names.ts'
@@ -75,6 +76,17 @@ async function writeBlockDevice(run: Run, path: string, size: number, pieces: As
   }
 }
 
+/** The process must outlive a reader that leaves, or the volume would stay marked as attached. */
+async function writeStdout({ surroundings, limits }: Run, pieces: AsyncIterable<Piece>): Promise<void> {
+  surroundings.surviveStdoutFailure?.()
+  for await (const bytes of withoutHoles(pieces, limits.signal)) {
+    await withSignal(surroundings.writeOut(bytes), limits.signal).catch((error: unknown) => {
+      const isBrokenPipe = isStoreError(error) && (error.cause as NodeJS.ErrnoException | undefined)?.code === 'EPIPE'
+      throw isBrokenPipe ? new ExitWith(exitOfBrokenPipe) : error
+    })
+  }
+}
+
 /** Exports to the file or device `path`, or to stdout for "-". Returns the number of bytes outside holes. */
 export async function exportImage(run: Run, volume: Volume, path: string): Promise<number> {
   const progress = run.progress(`export ${volume.name}`, volume.size)
@@ -87,9 +99,8 @@ export async function exportImage(run: Run, volume: Volume, path: string): Promi
     }
   }
   try {
-    if (path === '-') {
-      for await (const bytes of withoutHoles(counted(), run.limits.signal)) await run.surroundings.writeOut(bytes)
-    } else if ((await stat(encodeName(path)).catch(() => undefined))?.isBlockDevice() === true) {
+    if (path === '-') await writeStdout(run, counted())
+    else if ((await stat(encodeName(path)).catch(() => undefined))?.isBlockDevice() === true) {
       await writeBlockDevice(run, path, volume.size, counted())
     } else await writeTarget(path, counted(), run.limits)
   } finally {

@@ -7,12 +7,9 @@
  */
 
 import { fstatSync, readFileSync, statSync, type Stats } from 'node:fs'
-import { reportError } from '../../cli/context.ts'
+import { exitOfBrokenPipe, reportError } from '../../cli/context.ts'
 import { fileError } from '../../cli/data/local/files.ts'
 import { StoreError } from '../../model/errors.ts'
-
-/** 128 + SIGPIPE, as a shell reports it. */
-const exitOfBrokenPipe = 141
 
 /** True if fd 0 is Node's substitute for a closed stdin: /dev/null, opened read-write. */
 function isClosedStdin(stats: Stats): boolean {

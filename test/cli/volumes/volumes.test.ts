@@ -15,6 +15,7 @@ import { StoreError } from '../../../src/model/errors.ts'
 import type { Store } from '../../../src/sdk/api/types.ts'
 import type { VolumeEntry } from '../../../src/sdk/api/volume-types.ts'
 import { runHoldfast, type Said } from '../../support/command-line.ts'
+import { spawnCli } from '../../support/processes.ts'
 import { type SmallCluster, startSmallCluster } from '../../support/s3/cluster.ts'
 
 const MiB = 2 ** 20
@@ -177,6 +178,15 @@ describe('holdfast volume', () => {
     })
     expect(hung.code).to.equal(130)
     expect(await names()).to.deep.equal(['exact', 'short'])
+  })
+
+  it('detaches the volume when the reader of stdout leaves', async function () {
+    this.timeout(30_000)
+    await ok('volume create vm1 --size 1GiB')
+    const { child, ended } = spawnCli(['volume', 'export', 'vm1', '-', '--meta', cluster.meta])
+    child.stdout?.once('data', () => child.stdout?.destroy())
+    expect(await ended).to.include({ code: 141, stderr: '' })
+    expect((await json('volume info vm1')).attachment).to.equal(null)
   })
 
   it('warns of a qcow2 image', async () => {

@@ -40,6 +40,7 @@ const memoryGoalMiB = 768
 const quietMs = 1500
 const settleMaxMs = 300_000
 const logWaitMaxMs = 30_000
+const wideFlushMaxMs = 10_000
 
 interface Holdfast {
   readonly store: Store
@@ -196,9 +197,12 @@ async function measureAttach(holdfast: Holdfast, name: string, results: Results)
 async function measureWide(holdfast: Holdfast, results: Results): Promise<void> {
   await holdfast.store.volumes.create('wide', { size: 16 * 2 ** 40, write: 'all' })
   const gateway = await holdfast.gateway()
-  results.wide = await runJob(gateway.target('wide'), jobs['random-write'], seconds)
-  const rate = rounded(results.wide.operations / results.wide.seconds)
-  results.peaksMiB[`16 TiB at ${rate} IOPS`] = await gateway.kill()
+  const job = runJob(gateway.target('wide'), jobs['random-write'], seconds)
+  // The final flush may store a layer for each of 16,384 regions, which takes minutes. fio fails once the gateway is killed.
+  const figures = await Promise.race([job, pause(seconds * 1000 + wideFlushMaxMs)])
+  if (figures !== undefined) results.wide = figures
+  const outcome = figures === undefined ? 'flush unfinished' : `${rounded(figures.operations / figures.seconds)} IOPS`
+  results.peaksMiB[`16 TiB, ${outcome}`] = await gateway.kill()
 }
 
 function report({ runs, attaches, peaksMiB }: Results): string {

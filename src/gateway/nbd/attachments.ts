@@ -178,7 +178,7 @@ export class Attachments {
     const shared: Shared = { ...facts, volume, failure: undefined, users: 0, retry: undefined, reported: undefined }
     this.#current.set(name, shared)
     this.#open.add(shared)
-    void volume.failed.then((error) => this.#onFailure(shared, error))
+    volume.failed.then((error) => this.#onFailure(shared, error)).catch(() => undefined)
     log.info('volume attached', { volume: name, mode })
     return shared
   }

@@ -78,8 +78,12 @@ export class NbdServer {
       const agreement = await new Handshake(link, { attachments: this.#attachments, limits, log, tls }).run()
       if (agreement !== undefined) {
         connection.transmission = new Transmission(link, agreement, { budget: this.#budget, limits, log })
-        // libnbd waits for the end of the connection. A snapshot after `nbdcopy` therefore has its unflushed writes.
-        await connection.transmission.run().finally(() => atMost(limits.flushMs, agreement.lease.release()))
+        try {
+          await connection.transmission.run()
+        } finally {
+          // libnbd waits for the end of the connection. A snapshot after `nbdcopy` therefore has its unflushed writes.
+          await atMost(limits.flushMs, agreement.lease.release())
+        }
       }
       link.end(limits.drainMs)
     } catch (error) {

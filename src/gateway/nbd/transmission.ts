@@ -136,10 +136,13 @@ export class Transmission {
         if (payload === undefined) return this.#release(cost)
       }
       if (this.#isStopping) this.#refuse(request, cost, { error: errors.ESHUTDOWN, message: stoppingError().message })
-      else if (refusal === undefined) void this.#serve(request, cost, payload)
+      else if (refusal === undefined) this.#serve(request, cost, payload).catch(this.#giveUp)
       else this.#refuse(request, cost, refusal)
     }
   }
+
+  /** A request without a reply would make the client wait forever. */
+  readonly #giveUp = (): void => this.#link.destroy()
 
   #hasRoom(cost: number): boolean {
     const { requestsPerConnection, bytesPerConnection } = this.#parts.limits

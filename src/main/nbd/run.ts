@@ -16,7 +16,7 @@ import { asStoreError, StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import type { AttachMode } from '../../model/volumes.ts'
 import type { Log } from '../../ports/log.ts'
-import type { Volumes } from '../../sdk/api/volume-types.ts'
+import type { Store } from '../../sdk/api/types.ts'
 import { createClient } from '../../sdk/client.ts'
 import { findConnection } from '../find-cluster.ts'
 import { openServerEnv } from '../process/server-env.ts'
@@ -80,16 +80,16 @@ async function watchTls(files: TlsFiles, log: Log): Promise<{ readonly current: 
 }
 
 /** Resolves when the cluster answers or `signal` aborts. Throws the error with which the cluster refuses this client. */
-async function waitForCluster(volumes: Volumes, log: Log, signal: AbortSignal, waitMs?: number): Promise<void> {
+async function waitForCluster(store: Store, log: Log, signal: AbortSignal, waitMs?: number): Promise<void> {
   const endMs = performance.now() + (waitMs ?? Number.POSITIVE_INFINITY)
   while (!signal.aborted) {
     const timeoutMs = waitMs === undefined ? undefined : Math.max(1, Math.ceil(endMs - performance.now()))
     try {
-      // Any name will do. A key may be limited to some volumes, so a denial is an answer too.
-      return void (await volumes.info('probe', { signal, timeoutMs }))
+      // A key may be limited to some volumes, so a denial is an answer too.
+      return void (await store.buckets.list({ signal, timeoutMs }))
     } catch (error) {
       const failure = asStoreError(error, 'reach the cluster')
-      if (signal.aborted || failure.code === 'NOT_FOUND' || failure.code === 'PERMISSION_DENIED') return
+      if (signal.aborted || failure.code === 'PERMISSION_DENIED') return
       if (!failure.retryable || performance.now() + 1000 >= endMs) throw failure
       log.warn('nbd gateway waits for the cluster', { reason: failure.message })
       await delay(1000)
@@ -116,7 +116,7 @@ export async function runNbd(
   const { log } = env
   const store = createClient(env, { meta: connection.meta })
   const stopping = new AbortController()
-  void stopped.then(() => stopping.abort())
+  stopped.then(() => stopping.abort()).catch(() => undefined)
   let tls: Awaited<ReturnType<typeof watchTls>> | undefined
   let lost: readonly string[]
   try {
@@ -125,7 +125,7 @@ export async function runNbd(
     const server = new NbdServer({ volumes: store.volumes, log, client, mode, takeOver, tls: tls?.current })
     const listener = await listenNbd(address, tls ? 'nbds' : 'nbd', (socket, peer) => server.accept(socket, peer))
     try {
-      await waitForCluster(store.volumes, log, stopping.signal, waitMs)
+      await waitForCluster(store, log, stopping.signal, waitMs)
       if (!stopping.signal.aborted) onReady(listener.uri)
       await stopped
     } finally {

@@ -24,17 +24,21 @@ export const changesMax: number = limits.commitObjectsMax - 1
 /** A replaced writer serves reads for at most this long. */
 const readLeaseMs = 5_000
 
+export interface NewObject extends DataObject {
+  readonly body: () => Pieces
+}
+
 export interface FencedCommit {
-  readonly put?: (DataObject & { readonly body: () => Pieces }) | undefined
+  readonly puts?: readonly NewObject[]
   readonly copies?: readonly (DataObject & { readonly from: string })[]
   readonly deletes?: readonly DataObject[]
   /** Updates the state in memory. It runs once, before any later commit or confirmation. */
   readonly applied?: () => void
 }
 
-function changesOf({ put, copies = [], deletes = [] }: FencedCommit): ObjectChange[] {
+function changesOf({ puts = [], copies = [], deletes = [] }: FencedCommit): ObjectChange[] {
   return [
-    ...(put === undefined ? [] : [{ kind: 'put', key: put.key, size: put.size, body: put.body } as const]),
+    ...puts.map(({ key, size, body }) => ({ kind: 'put', key, size, body }) as const),
     ...copies.map(({ key, from }) => ({ kind: 'copy', key, from }) as const),
     ...deletes.map(({ key }) => ({ kind: 'delete', key }) as const),
   ]
@@ -44,8 +48,8 @@ export function totalSize(objects: readonly DataObject[]): number {
   return objects.reduce((sum, { size }) => sum + size, 0)
 }
 
-function after(record: FenceRecord, { put, copies = [], deletes = [] }: FencedCommit): FenceRecord {
-  const added = put === undefined ? copies : [put, ...copies]
+function after(record: FenceRecord, { puts = [], copies = [], deletes = [] }: FencedCommit): FenceRecord {
+  const added = [...puts, ...copies]
   return {
     commits: record.commits + 1,
     // A damaged volume may have more than was counted, and its deletion must still leave a valid record.

@@ -101,3 +101,19 @@ describe('the map of a fragmented volume', () => {
       expect(await volume.extents(100 * MiB, 900 * MiB)).to.have.length(2)
     }))
 })
+
+describe('a volume with writes in many regions', () => {
+  it('stores their layers in few commits', () =>
+    simulate(async (rig) => {
+      const { volumes, port } = rig.client({ regionBytes: 16, memoryBytes: 1 << 20 })
+      const content = Uint8Array.from({ length: 200 * 16 }, (_, at) => 1 + (at % 251))
+      let commits = 0
+      port.fate = () => {
+        commits++
+        return 'done'
+      }
+      await volumes.create('v', { size: content.length, fill: (volume) => volume.write(0, content) })
+      expect(commits).to.be.below(25)
+      expect(await rig.stored()).to.deep.equal(content)
+    }))
+})

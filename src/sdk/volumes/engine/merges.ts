@@ -90,15 +90,17 @@ export class Merges {
   /** Merges until the region has few layers and stores at most `factor` times its live bytes. */
   compact(region: Region, factor: number): Promise<void> {
     return region.merging.run(async () => {
-      for (let isDone = false; !isDone; ) {
-        const release = await this.#slots.acquire()
-        try {
-          isDone = !(await this.#step(region, factor))
-        } finally {
-          release()
-        }
-      }
+      for (let isDone = false; !isDone; ) isDone = !(await this.#inSlot(() => this.#step(region, factor)))
     })
+  }
+
+  async #inSlot<T>(work: () => Promise<T>): Promise<T> {
+    const release = await this.#slots.acquire()
+    try {
+      return await work()
+    } finally {
+      release()
+    }
   }
 
   /** Returns false if there was nothing to do. */
@@ -140,7 +142,7 @@ export class Merges {
    * volume if enough was trimmed, so a quota allows it where it refuses even the smallest new layer.
    */
   absorbFrozen(region: Region): Promise<void> {
-    return region.merging.run(async () => {
+    const absorb = async (): Promise<void> => {
       const { layers } = region
       const frozen = [...region.frozen]
       const { sequence } = frozen.at(-1) as FrozenTable
@@ -151,7 +153,8 @@ export class Merges {
         .sort((a, b) => b.size - a.size)
         .slice(0, Math.max(0, changesMax - 1 - layers.length))
       await this.#commit(region, layers, inputs, planOf(inputs, true), { sequence, records })
-    })
+    }
+    return region.merging.run(() => this.#inSlot(absorb))
   }
 
   #inputs(layers: readonly Layer[]): Promise<Input[]> {
@@ -177,7 +180,7 @@ export class Merges {
     const sequence = absorbed?.sequence ?? (layers.at(-1) as Layer).sequence
     const output: Layer = { key: state.newKey({ region: region.number, sequence }), size: plan.layout.size, sequence }
     return this.#fence.commit({
-      put: { ...output, body: () => mergedBytes(plan, inputs) },
+      puts: [{ ...output, body: () => mergedBytes(plan, inputs) }],
       deletes: [...layers, ...(absorbed?.records ?? [])],
       applied: () => {
         state.replaceLayers(region, layers, output)

@@ -6,7 +6,6 @@
  */
 
 import { Coalescer } from '../../../base/async/coalescer.ts'
-import { Semaphore } from '../../../base/async/semaphore.ts'
 import { encodeIndex, type Layout } from '../../../core/volume/format.ts'
 import { layoutOf, type MemoryTable, type TableExtent } from '../../../core/volume/memory-table.ts'
 import { wasteFactors } from '../../../core/volume/merge-policy.ts'
@@ -18,10 +17,10 @@ import type { Layer } from './layers.ts'
 import type { Merges } from './merges.ts'
 import type { FrozenTable, Region } from './region.ts'
 import { ownCopy } from './replay.ts'
+import { SpillBatches } from './spill-batches.ts'
 import type { LogRecord, VolumeState } from './state.ts'
 import type { BufferUser } from './write-buffer.ts'
 
-const spillsAtOnce = 8
 /** The part of the write buffer that one of several volumes may fill. It is above the point where spills begin. */
 const shareMax = 13 / 16
 
@@ -43,7 +42,7 @@ export class Writes implements BufferUser {
   readonly #fence: Fence
   readonly #merges: Merges
   readonly #onCommit: (spilled?: Region) => void
-  readonly #spills = new Semaphore(spillsAtOnce)
+  readonly #batches: SpillBatches
   readonly #flushes = new Coalescer(() => this.#flush())
   readonly #drains = new Coalescer(() =>
     settleAll([...this.#state.buffered].map((region) => this.#spillFrozen(region))),
@@ -54,6 +53,7 @@ export class Writes implements BufferUser {
     this.#state = state
     this.#fence = fence
     this.#merges = merges
+    this.#batches = new SpillBatches(fence)
     this.#onCommit = onCommit
   }
 
@@ -128,7 +128,7 @@ export class Writes implements BufferUser {
     state.log.add(record)
     try {
       await this.#fence.commit({
-        put: { key, size: layout.size, body: () => objectBytes(layout, extents) },
+        puts: [{ key, size: layout.size, body: () => objectBytes(layout, extents) }],
         applied: () => {
           record.isCommitted = true
           for (const part of parts) part.markDurable()
@@ -186,7 +186,6 @@ export class Writes implements BufferUser {
   async #spillOldest(region: Region): Promise<void> {
     // This wait slows writers down to the speed of merges. A merge that fails must not stop them.
     if (this.#merges.isOverdue(region)) await this.#merges.compact(region, wasteFactors.busy).catch(() => undefined)
-    const release = await this.#spills.acquire()
     try {
       throwIfAborted(this.#state.signal)
       await this.#commitLayer(region, region.frozen[0] as FrozenTable)
@@ -194,8 +193,6 @@ export class Writes implements BufferUser {
       if (!isStoreError(error) || !isFull(error) || !hasTrims(region)) throw error
       this.#freeze(region)
       await this.#merges.absorbFrozen(region).catch(() => Promise.reject(error))
-    } finally {
-      release()
     }
     this.#onCommit(region)
   }
@@ -204,13 +201,10 @@ export class Writes implements BufferUser {
     const state = this.#state
     const layout = layoutOf(table.extents)
     const layer: Layer = { key: state.newKey({ region: region.number, sequence }), size: layout.size, sequence }
-    return this.#fence.commit({
-      put: { ...layer, body: () => objectBytes(layout, table.extents) },
-      applied: () => {
-        state.replaceLayers(region, [], layer)
-        state.spilled(region, sequence)
-        region.liveBytes = Math.max(region.liveBytes, layout.size - layout.dataStart)
-      },
+    return this.#batches.commit({ ...layer, body: () => objectBytes(layout, table.extents) }, () => {
+      state.replaceLayers(region, [], layer)
+      state.spilled(region, sequence)
+      region.liveBytes = Math.max(region.liveBytes, layout.size - layout.dataStart)
     })
   }
 }

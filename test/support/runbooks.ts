@@ -58,6 +58,8 @@ export const runbooks: readonly Runbook[] = [
   ['quota set --cluster --bytes *', { args: 'quota set --cluster --bytes 40TiB' }],
   ['quota set .volumes --bytes *', { by: 'test/cli/volumes/volumes.test.ts' }],
   ['volume **', { by: 'test/cli/volumes/volumes.test.ts' }],
+  ['nbd', { by: 'test/main/nbd/start.test.ts' }],
+  ['nbd **', { by: 'test/main/nbd/start.test.ts' }],
   ['repair status', { args: 'repair status' }],
   ['repair pause', { args: 'repair pause' }],
   ['repair pause --for *', { args: 'repair pause --for 2h' }],

@@ -49,6 +49,11 @@ interface Shared extends Attachment {
   reported: string | undefined
 }
 
+/** Only answered writes count. In write-through mode, a write is answered after it is durable. */
+function hasUnflushedWrites({ isDirty, mode }: Volume): boolean {
+  return isDirty && mode === 'write-back'
+}
+
 export function stoppingError(): StoreError {
   return new StoreError('SHUTTING_DOWN', 'the NBD gateway is stopping')
 }
@@ -111,7 +116,7 @@ export class Attachments {
     await atMost(flushMs, Promise.all([...names].map((name) => this.#inTurn(name, () => detachAll(name)))))
     const left = [...this.#open]
     for (const shared of left) {
-      if (shared.volume.isDirty) this.#lost.add(shared.volume.name)
+      if (hasUnflushedWrites(shared.volume)) this.#lost.add(shared.volume.name)
       this.#settings.log.warn('volume stays marked as attached', { volume: shared.volume.name })
       this.#close(shared)
     }
@@ -158,7 +163,7 @@ export class Attachments {
     }
     if (!this.#open.has(shared)) return undefined
     if (shared.createdMs !== createdMs) {
-      if (shared.volume.isDirty) this.#lost.add(name)
+      if (hasUnflushedWrites(shared.volume)) this.#lost.add(name)
       return undefined
     }
     if (shared.size >= size) return shared
@@ -222,12 +227,12 @@ export class Attachments {
   }
 
   #onFailure(shared: Shared, error: StoreError): void {
-    const { name, isDirty } = shared.volume
+    const { name } = shared.volume
     shared.failure = error
     if (!this.#open.has(shared)) return
-    // In write-through mode no client was told that those writes had succeeded.
-    if (isDirty && shared.volume.mode === 'write-back') this.#lost.add(name)
-    this.#settings.log.error('volume failed', { volume: name, reason: error.message, lostWrites: isDirty })
+    const lostWrites = hasUnflushedWrites(shared.volume)
+    if (lostWrites) this.#lost.add(name)
+    this.#settings.log.error('volume failed', { volume: name, reason: error.message, lostWrites })
     this.#close(shared)
   }
 

@@ -31,13 +31,17 @@ describe('the attachments of an NBD server', function () {
   })
 
   it('open a volume anew after its detach, without waiting for its close', async () => {
-    const { volumes, attached } = await serve()
+    const { volumes, attached } = await serve({ limits: { flushMs: 20_000 } })
     const [endDetach, endClose] = [volumes.hold('detach'), volumes.hold('close')]
-    await (await attached()).disconnect()
+    const first = await attached()
+    const ended = first.disconnect()
+    await turnsUntil(() => volumes.count('detach') === 1)
     const next = attached()
     await turns(100)
     expect(volumes.count('open')).to.equal(1)
+    expect(first.socket.readableEnded, 'the connection ends only after the detach').to.equal(false)
     endDetach()
+    await ended
     expect(await (await next).write(0, 'x')).to.equal(0)
     expect(volumes.count('open')).to.equal(2)
     endClose()
@@ -116,6 +120,25 @@ describe('an NBD server that loses a volume (rule 10)', function () {
     volumes.opened[0]?.fence('another client')
     expect(await go('a')).to.deep.equal({ type: rep.policy, message: 'volume a is attached' })
     expect((await go('b')).type).to.equal(rep.ack)
+  })
+
+  it('takes over only the named volumes', async () => {
+    const { volumes, go } = await serve({ takeOver: ['b'] })
+    for (const name of ['a', 'b']) volumes.add(name, 1).holder = 'another client'
+    expect([(await go('a')).type, (await go('b')).type]).to.deep.equal([rep.policy, rep.ack])
+  })
+
+  it('counts no unanswered write as lost in write-through mode', async () => {
+    const { volumes, attached, server } = await serve({ mode: 'write-through' })
+    await attached()
+    for (const volume of volumes.opened) {
+      volume.isDirty = true
+      volume.fence(undefined)
+    }
+    await attached()
+    for (const volume of volumes.opened) volume.isDirty = true
+    volumes.failures.set('detach', full)
+    expect(await server.stop()).to.deep.equal([])
   })
 
   it('fails the old connections with EIO, and serves new ones if no write was lost', async () => {

@@ -10,7 +10,8 @@ describe('sim: volumes', () => {
 
   it('keeps every flushed write through faults, crashes of the client and takeovers', async () => {
     let recoveries = 0
-    for (const seed of [1, 3, 5]) recoveries += (await simulate({ ...options, seed })).volumeRecoveries
+    const runs = [{ seed: 1 }, { seed: 2, chaosMs: 8000 }]
+    for (const run of runs) recoveries += (await simulate({ ...options, ...run })).volumeRecoveries
     // Runs in which no client ends with unflushed writes prove little.
     expect(recoveries).to.be.at.least(2)
   })

@@ -9,6 +9,7 @@ import { WaitQueue } from '../../base/async/wait-queue.ts'
 import { asStoreError } from '../../model/errors.ts'
 import type { Log } from '../../ports/log.ts'
 import type { Volume, VolumeExtent } from '../../sdk/api/volume-types.ts'
+import { pieceMemory } from '../../wire/byte-pool.ts'
 import { stoppingError } from './attachments.ts'
 import type { Agreement } from './handshake.ts'
 import type { NbdLimits } from './limits.ts'
@@ -203,6 +204,7 @@ export class Transmission {
     this.#link.send(head, body, () => {
       this.#unsentReplies--
       this.#sentReplies++
+      if (body !== undefined && !this.#link.isClosed) pieceMemory.giveBack(body)
       this.#release(cost)
     })
   }

@@ -397,8 +397,8 @@ export async function downloadWhole(
   opened: OpenedManifest,
   span: Span,
   callLimits: CallLimits,
+  out: Uint8Array = allocateOutput(span.end - span.start),
 ): Promise<Uint8Array> {
-  const out = allocateOutput(span.end - span.start)
   let given = 0
   if (opened.key !== undefined) {
     // Blocks are decrypted in order, so that their sequence is checked.

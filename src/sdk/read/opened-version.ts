@@ -31,6 +31,7 @@ interface Source extends CallLimits {
 
 export class OpenedVersion implements StoredVersion {
   readonly #source: Source
+  readonly #begin: () => Reading
   #head: ObjectHead | undefined
   readonly bucket: string
   readonly key: string
@@ -57,6 +58,7 @@ export class OpenedVersion implements StoredVersion {
     const begin = (): Reading => ({ env, meta, streams, retryMs, budget, parts, trace: trace.part('read') })
     const bytes = (): Promise<Uint8Array> => downloadWhole(begin, manifest, span, source)
     this.#source = source
+    this.#begin = begin
     this.bucket = record.bucket
     this.key = record.key
     this.size = record.size
@@ -76,6 +78,12 @@ export class OpenedVersion implements StoredVersion {
   /** Built on demand, because most gets do not need it. */
   get head(): ObjectHead {
     return (this.#head ??= headOf(this.#source.opened.entry, this.bucket))
+  }
+
+  /** Fills `out` from offset `start`, which the caller has checked. Static for the same reason as `dataKeyOf`. */
+  static readInto(version: OpenedVersion, start: number, out: Uint8Array): Promise<Uint8Array> {
+    const source = version.#source
+    return downloadWhole(version.#begin, source.opened.manifest, { start, end: start + out.length }, source, out)
   }
 
   /** The data key of an encrypted version. Static, so that it is no member of what the caller gets. */

@@ -46,7 +46,7 @@ export interface CommitOptions {
   readonly guard?: Guard
 }
 
-/** Reads verified bytes from `from` to `to`, exclusive. */
+/** Reads verified bytes from `from` to `to`, exclusive. The last user of the result may return it to `pieceMemory`. */
 export type RangeReader = (from: number, to: number) => Promise<Uint8Array>
 
 export interface ObjectPort {

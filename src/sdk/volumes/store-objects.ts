@@ -1,16 +1,20 @@
 /** Implements the object port of volumes with the SDK's own object calls. */
 
+import { concatBytes } from '../../base/bytes.ts'
 import { isStoreError } from '../../model/errors.ts'
 import { limits } from '../../model/limits.ts'
 import { volumesBucket as bucket } from '../../model/names.ts'
+import { pieceMemory } from '../../wire/byte-pool.ts'
 import type { CommitOperation } from '../api/types.ts'
 import { present } from '../call/required-fields.ts'
 import type { ObjectDeps, Objects } from '../objects.ts'
+import { OpenedVersion } from '../read/opened-version.ts'
 import { BufferPool } from '../write/body.ts'
 import { Commits } from '../write/commits.ts'
 import type { CommitOptions, DataObject, ObjectChange, ObjectPort } from './object-port.ts'
 
 const recordField = 'volume'
+const inMemoryBytesMax = 256 * 1024
 
 function operationOf(change: ObjectChange, { replicas, write }: CommitOptions): CommitOperation {
   const { key } = change
@@ -21,7 +25,11 @@ function operationOf(change: ObjectChange, { replicas, write }: CommitOptions): 
     return { put: { bucket, key, body: '', metadata: { [recordField]: change.text }, ...condition } }
   }
   const { size, body } = change
-  return { put: size === 0 ? { bucket, key, body: '' } : { bucket, key, body, size, replicas, write } }
+  if (size === 0) return { put: { bucket, key, body: '' } }
+  // A small object goes as bytes, because a stream takes a buffer of a whole chunk.
+  const pieces = size <= inMemoryBytesMax ? body() : undefined
+  const bytes = pieces !== undefined && Symbol.iterator in pieces ? concatBytes([...pieces]) : undefined
+  return { put: { bucket, key, body: bytes ?? body, size, replicas, write } }
 }
 
 /** The bucket does not exist before its first commit. */
@@ -69,8 +77,8 @@ export function storeObjects(deps: ObjectDeps, objects: Objects): ObjectPort {
         return names
       }, []),
     open: async (key, signal) => {
-      const opened = await objects.get(bucket, key, { signal })
-      return (from, to) => opened.range(from, to - 1).bytes()
+      const opened = (await objects.get(bucket, key, { signal })) as OpenedVersion
+      return (from, to) => OpenedVersion.readInto(opened, from, pieceMemory.take(to - from))
     },
     commit: (changes, options) =>
       traces.within(clock, { signal: options.signal }, 'commit', { bucket }, async (call) => {

@@ -4,6 +4,7 @@ import { Semaphore } from '../../../base/async/semaphore.ts'
 import { emptyBytes } from '../../../base/bytes.ts'
 import { decodeIndex, indexBytesOf, type Layout } from '../../../core/volume/format.ts'
 import { limits } from '../../../model/limits.ts'
+import { pieceMemory } from '../../../wire/byte-pool.ts'
 import type { DataObject, ObjectPort, RangeReader } from '../object-port.ts'
 
 /** Pieces that lie closer than a checksum block are read together, because the block is transferred anyway. */
@@ -136,6 +137,7 @@ export async function readPieces(read: RangeReader, pieces: readonly Piece[], ou
       const bytes = await read(from, to)
       for (const { position, length, at } of group)
         out.set(bytes.subarray(position - from, position - from + length), at)
+      pieceMemory.giveBack(bytes)
     }
   }
   await Promise.all(Array.from({ length: Math.min(rangesAtOnce, pieces.length) }, work))

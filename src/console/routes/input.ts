@@ -1,8 +1,7 @@
 /** The parameters of a request. Each method throws INVALID_ARGUMENT for a missing or malformed value. */
 
 import { StoreError } from '../../model/errors.ts'
-import { checkBucketName } from '../../model/names.ts'
-import { quote } from '../../model/names.ts'
+import { checkBucketName, quote } from '../../model/names.ts'
 
 export class Input {
   readonly #values: ReadonlyMap<string, unknown>

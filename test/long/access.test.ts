@@ -129,17 +129,21 @@ describe('real processes: permissions', function () {
   it('answers every RPC for every kind of caller as the matrix says (security rule 1)', async () => {
     const callers = await everyCaller()
     expect([...callers.keys()]).to.have.members([...callerKinds])
-    const leader = await leaderAddress()
+    let leader = await leaderAddress()
     const wrong: string[] = []
     for (const [rpc, method] of rpcs) {
-      const address = rpc.startsWith('Storage/') ? cluster.node('s1').address : leader
+      const address = (): string => (rpc.startsWith('Storage/') ? cluster.node('s1').address : leader)
       const [body] = Object.entries(metaCalls).find(([, one]) => one === method) ?? []
       for (const [allowed, given] of matrix[rpc] ?? []) {
         const request = typeof given === 'function' ? (given(outsider) as object) : given
         const check = async (kind: CallerKind, net: NetClient, via: AnyMethod, message: object): Promise<void> => {
-          let code = await ask(net, address, via, message)
-          // A node closes a connection that it has refused, and a call may be on its way then.
-          for (let tries = 0; tries < 3 && code === 'UNAVAILABLE'; tries++) code = await ask(net, address, via, message)
+          let code = await ask(net, address(), via, message)
+          // A node closes a connection that it has refused, and a call may be on its way then. On a busy machine, so many
+          // TLS handshakes can also cause an election.
+          for (let tries = 0; tries < 3 && (code === 'UNAVAILABLE' || code === 'NOT_LEADER'); tries++) {
+            if (code === 'NOT_LEADER') leader = await leaderAddress()
+            code = await ask(net, address(), via, message)
+          }
           // The handler of Attach refuses a registration without a version.
           if (rpc === 'NodeControl/Attach' && code === 'INCOMPATIBLE_VERSION') code = 'none'
           const isRight = allowed.includes(kind) ? handled.has(code) : code === refusalOf(rpc, kind)

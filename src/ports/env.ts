@@ -2,6 +2,7 @@
 
 import type { Clock } from './clock.ts'
 import type { Entropy } from './entropy.ts'
+import type { ErasureKernel } from './erasure/kernel.ts'
 import type { Hasher } from './hasher.ts'
 import type { Log } from './log.ts'
 import type { Metrics } from './metrics.ts'
@@ -19,6 +20,8 @@ export interface Env {
   readonly metrics: Metrics
   /** A client needs it for encrypted objects and MD5. */
   readonly crypto?: Crypto | undefined
+  /** Without it, stripes are computed in plain JavaScript, which is much slower. */
+  readonly erasureKernel?: ErasureKernel | undefined
   /** Present in every node process. A client has none, and a simulated node without it is in mode `off`. */
   readonly security?: NodeSecurity | undefined
   /** Present only when traces are recorded. */

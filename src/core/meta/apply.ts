@@ -52,6 +52,7 @@ import { pauseRepair, resumeRepair, setBalance, setRepair } from './replicas/rep
 import { decodeReply, encodeReply, isSessionCommand, type SessionCommand } from './schema/replies.ts'
 import { changeReplicas, deleted, forgetReplicas, reclaim, trim } from './replicas/replicas.ts'
 import { closeSession, expireSessions, findCall, keepSession, openSession, settleCall } from './sessions.ts'
+import { type ErasureCommand, executeErasureCommand, isErasureCommand } from './stripes/execute.ts'
 import { completeUpload } from './uploads/complete.ts'
 import { abortMultipart, createUpload, sweepUploads } from './uploads/uploads.ts'
 import { type StateView, Transaction } from './view.ts'
@@ -190,6 +191,7 @@ function execute(tx: Transaction, command: Command): Reply {
     default:
       if (isJobCommand(command)) return executeJobCommand(tx, command)
       if (isAccessCommand(command)) executeAccessCommand(tx, command)
+      else if (isErasureCommand(command)) executeErasureCommand(tx, command)
       else executeWithoutResult(tx, command)
       return done
   }
@@ -214,7 +216,7 @@ type KindWithResult =
   | 'registerNode'
   | 'openSession'
 
-type CommandWithoutResult = Exclude<Command, { kind: KindWithResult } | JobCommand | AccessCommand>
+type CommandWithoutResult = Exclude<Command, { kind: KindWithResult } | JobCommand | AccessCommand | ErasureCommand>
 
 type ClusterKind =
   | 'raiseVersion'

@@ -459,6 +459,8 @@ export class Leadership {
         return this.#feedTrimmer.changed(effect.bucket)
       case 'jobs':
         return this.jobs.changed()
+      case 'erasure':
+        return
       case 'lifecycle':
         return this.#lifecycle.rulesSet(effect.bucket)
       case 'corrupt':

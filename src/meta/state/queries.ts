@@ -67,6 +67,7 @@ import { createJobQueries, type JobQueries } from '../jobs/queries.ts'
 import { compositePage } from '../uploads/composite.ts'
 import { createUploadQueries, type UploadQueries } from '../uploads/queries.ts'
 import { type AccessPoints, createAccessPoints } from './access-points.ts'
+import { createStripeQueries, type StripeQueries } from './stripe-queries.ts'
 
 /** The reads that queries need. `WriteBackBuffer` and `KvSnapshot` both provide them. */
 export interface KvReader {
@@ -146,7 +147,7 @@ export interface DiskEntry {
 }
 
 /** Reads of the state. Byte fields of the answers belong to the caller. */
-export interface MetaQueries extends JobQueries, UploadQueries {
+export interface MetaQueries extends JobQueries, StripeQueries, UploadQueries {
   /** Undefined until the first command was applied. */
   cluster(): Promise<ClusterRecord | undefined>
   /** Undefined until the first entry was applied. */
@@ -251,6 +252,7 @@ export function createQueries(current: () => KvReader): MetaQueries {
     ...scanQueries(current),
     ...uploads,
     ...createJobQueries(current),
+    ...createStripeQueries(current),
     page: async (manifest, page) =>
       (await single.page(manifest, page)) ?? compositePage(uploads, single.page, manifest, page),
   }
@@ -358,7 +360,9 @@ function diskEntryOf({ key, value }: KvEntry): DiskEntry {
   return { chunk: keyParts.diskChunk(key).chunk, record: decode(diskChunkRecord, value) }
 }
 
-function scanQueries(current: () => KvReader): Omit<MetaQueries, Single | keyof JobQueries | keyof UploadQueries> {
+function scanQueries(
+  current: () => KvReader,
+): Omit<MetaQueries, Single | keyof JobQueries | keyof StripeQueries | keyof UploadQueries> {
   async function scan<T>(range: KvRange, take: (entry: KvEntry) => T): Promise<T[]> {
     const out: T[] = []
     for await (const entry of current().iterate(range)) out.push(take(entry))

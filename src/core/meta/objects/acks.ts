@@ -130,6 +130,10 @@ function knownChunk(tx: Transaction, chunk: CommittedChunk, intake: Intake, know
   if (isReclaimed(known)) {
     refuse('FENCED', `chunk ${formatChunkId(chunk.id)} was garbage-collected: write it again under a fresh id`)
   }
+  // A second reference could outlive the other members of the stripe.
+  if (known.stripe !== undefined) {
+    refuse('FENCED', `chunk ${formatChunkId(chunk.id)} is erasure-coded: write it again under a fresh id`)
+  }
   const acked = new Map(chunk.acks.map((ack) => [ack.disk, ack.generation]))
   const replicas = known.replicas.map((replica): ReplicaRecord => {
     const generation = acked.get(replica.disk)

@@ -12,6 +12,7 @@ import { type BucketRecord, bucketRecord, clusterRecord, type ObjectRecord } fro
 import { refuse, totalLeft } from '../refuse.ts'
 import { removePairingRecord } from '../replica/guards.ts'
 import { orphanUploads } from '../uploads/open-uploads.ts'
+import { putPolicy } from '../stripes/totals.ts'
 import type { Transaction } from '../view.ts'
 
 /** Keeps the bucket list within one message. The reserved bucket does not count. */
@@ -75,6 +76,7 @@ export function deleteBucket(tx: Transaction, name: string): void {
   if (getBucketSettings(tx, name).feed !== undefined) announceFeed(tx, name)
   tx.del(keys.bucket(name))
   orphanUploads(tx, bucket.number)
+  putPolicy(tx, bucket.number, name, [])
   const cluster = tx.cluster()
   tx.put(keys.cluster(), clusterRecord, { ...cluster, buckets: cluster.buckets - 1 })
   removeSettings(tx, name)

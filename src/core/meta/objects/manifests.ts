@@ -33,6 +33,7 @@ import {
 } from '../schema/records.ts'
 import { demand, expectLost, refuse } from '../refuse.ts'
 import { type PartRecord, type TableRecord, uploadKeys } from '../schema/upload-records.ts'
+import { releaseChunk } from '../stripes/dissolve.ts'
 import { getGroup, getTable } from '../uploads/table.ts'
 import { noValue, type Transaction } from '../view.ts'
 
@@ -293,7 +294,7 @@ export function dropPage(tx: Transaction, id: string, page: number): void {
   if (table !== undefined) dropGroup(tx, id, table, page, manifest.trashedMs)
   else {
     if (chunks === undefined) expectLost(tx, `page ${page} of manifest ${id} is there until it is dropped`)
-    for (const chunk of chunks ?? []) dropReference(tx, chunk.id, manifest.trashedMs)
+    for (const chunk of chunks ?? []) releaseChunk(tx, chunk.id, manifest.trashedMs)
     tx.del(keys.page(id, page))
   }
   if (page + 1 < (table?.groups.length ?? manifest.pages)) {

@@ -2,7 +2,7 @@
  * The only writer of chunk records, which keeps their secondary indexes consistent.
  *
  * Invariants, after every entry:
- * - Each replica has a disk -> chunk entry that repeats the chunk's replication factor and replicas.
+ * - Each replica has a disk -> chunk entry that repeats the chunk's replication factor, replicas and stripe.
  * - A referenced or pinned chunk is listed under exactly the repair class of its stored replicas, if any.
  * - An unreferenced chunk with a replica not yet `deleting` has exactly one garbage entry and no repair class.
  * - A chunk without references and replicas is removed.
@@ -126,16 +126,15 @@ function updateDiskIndex(
     if (after?.replicas.some((kept) => kept.disk === disk) !== true) tx.del(keys.diskChunk(disk, id))
   }
   if (after === undefined) return
-  if (before !== undefined && before.copies === after.copies && sameReplicas(before.replicas, after.replicas)) return
-  for (const replica of after.replicas) {
-    tx.put(keys.diskChunk(replica.disk, id), diskChunkRecord, { copies: after.copies, replicas: after.replicas })
-  }
+  const { copies, replicas, stripe } = after
+  if (before?.copies === copies && before.stripe === stripe && sameReplicas(before.replicas, replicas)) return
+  for (const { disk } of replicas) tx.put(keys.diskChunk(disk, id), diskChunkRecord, { copies, replicas, stripe })
 }
 
 /** Derives the disk -> chunk index entries from an encoded chunk record. */
 export function diskIndexEntriesOf(id: ChunkId, stored: Uint8Array): { key: Uint8Array; value: Uint8Array }[] {
-  const { copies, replicas } = decode(rawChunkRecord, stored)
-  const value = encode(diskChunkRecord, { copies, replicas })
+  const { copies, replicas, stripe } = decode(rawChunkRecord, stored)
+  const value = encode(diskChunkRecord, { copies, replicas, stripe })
   return replicas.map(({ disk }) => ({ key: keys.diskChunk(disk, id), value }))
 }
 

@@ -180,7 +180,7 @@ function restartGrace(tx: Transaction, id: ChunkId, chunk: ChunkRecord): void {
   if (chunk.garbageMs !== tx.nowMs) putChunk(tx, id, { ...chunk, garbageMs: tx.nowMs })
 }
 
-function putDeleting(tx: Transaction, id: ChunkId, chunk: ChunkRecord, chosen: readonly ReplicaRecord[]): void {
+export function putDeleting(tx: Transaction, id: ChunkId, chunk: ChunkRecord, chosen: readonly ReplicaRecord[]): void {
   const replicas = chunk.replicas.map((replica): ReplicaRecord => {
     if (replica.state === 'deleting' || !chosen.includes(replica)) return replica
     return { ...replica, state: 'deleting' }

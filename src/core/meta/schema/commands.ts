@@ -25,6 +25,7 @@ import { diskStates, incidentKinds, modeStates, repairPresets, writeConcerns } f
 import type { ChunkId, DiskNumber, NodeId } from '../../../model/ids.ts'
 import { feedCommands } from '../feed/schema.ts'
 import { jobCommands } from '../jobs/schema.ts'
+import { erasureCommands } from '../stripes/schema.ts'
 import { bucketCommands } from './bucket-settings.ts'
 import { grantLevels } from '../../../model/access/rules.ts'
 import { nodeRoles, securityVersion } from '../../../model/access/security.ts'
@@ -294,6 +295,7 @@ export const command = union({
   ...uploadCommands,
   ...jobCommands,
   ...pairingCommands,
+  ...erasureCommands,
   ...accessCommands,
   /** Like `grantLease`, and records the principal that may use the lease. */
   grantOwnedLease: { tag: 82, body: struct({ ...now, ttlMs: uint, owner: text }) },
@@ -311,6 +313,7 @@ const versionThree: ReadonlySet<string> = new Set([
   ...Object.keys(uploadCommands),
   ...Object.keys(jobCommands),
   ...Object.keys(pairingCommands),
+  ...Object.keys(erasureCommands),
   'commitObjects',
   'grantOwnedLease',
 ])
@@ -442,6 +445,7 @@ export type Effect =
   | { readonly kind: 'repair' }
   | { readonly kind: 'jobs' }
   | { readonly kind: 'feed'; readonly bucket: number }
+  | { readonly kind: 'erasure'; readonly bucket: number }
   | { readonly kind: 'lifecycle'; readonly bucket: string }
   | { readonly kind: 'session'; readonly session: string; readonly open: boolean; readonly expiresMs: number }
   | { readonly kind: 'incident'; readonly incident: number }

@@ -43,6 +43,7 @@
  * | `f` | see feed/schema.ts | change feeds |
  * | `Y` | see pairing-records.ts | a bucket's pairing and clock |
  * | `J`, `z` | see jobs/schema.ts | replication rules and webhooks, and their notes |
+ * | `E`, `Z`, `Q` | see stripes/schema.ts | erasure coding policies and stripes |
  * | `M`, `T`, `N`, `D` | see upload-records.ts | multipart uploads and their parts |
  */
 

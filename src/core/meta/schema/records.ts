@@ -224,13 +224,15 @@ const chunkFields = {
   garbageMs: uint,
   replicas: list(replicaRecord),
 }
-export const chunkRecord = struct(chunkFields)
+/** Since cluster version 3: the stripe that the chunk is a member of (../stripes/schema.ts). */
+const stripeField = { stripe: uint }
+export const chunkRecord = trailing(struct(chunkFields), stripeField)
 export type ChunkRecord = TypeOf<typeof chunkRecord>
 /** The same record with `commitId` left as bytes, for scans over millions of chunks. */
-export const rawChunkRecord = struct({ ...chunkFields, commitId: fixed(16) })
+export const rawChunkRecord = trailing(struct({ ...chunkFields, commitId: fixed(16) }), stripeField)
 
 /** Value of a disk -> chunk entry: enough to know the copies left without reading the chunk. */
-export const diskChunkRecord = struct({ copies: uint, replicas: list(replicaRecord) })
+export const diskChunkRecord = trailing(struct({ copies: uint, replicas: list(replicaRecord) }), stripeField)
 export type DiskChunkRecord = TypeOf<typeof diskChunkRecord>
 
 export const shortRecord = struct({ sinceMs: uint })

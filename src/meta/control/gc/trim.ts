@@ -92,7 +92,8 @@ export class Trim {
     return proven.atMs + provenMs > this.#context.nowMs()
   }
 
-  #proved(chunk: ChunkId, victim: DiskNumber): void {
+  /** Notes that the replicas which stay were just verified, so the first delete command needs no second read. */
+  proved(chunk: ChunkId, victim: DiskNumber): void {
     const nowMs = this.#context.nowMs()
     for (const [old, { atMs }] of this.#proven) {
       if (atMs + provenMs > nowMs) break
@@ -190,7 +191,7 @@ export class Trim {
       this.#later.add(chunk)
       return
     }
-    this.#proved(chunk, victim)
+    this.proved(chunk, victim)
     const reply = await this.#context.propose({ kind: 'trim', chunk, disk: victim, proof })
     if (!reply.ok) this.#goes(victim, -bytes)
     const fields = { chunk: formatChunkId(chunk), disk: victim, proof: proof.map((ack) => ack.disk).join(',') }

@@ -19,7 +19,7 @@ import type { LeaderContext } from '../runtime/leader-context.ts'
 export type NodeStream = Duplex<holdfast.v1.MetaOrder.$Properties, holdfast.v1.NodeMessage>
 export type OrderBody = Pick<
   holdfast.v1.MetaOrder.$Properties,
-  'check' | 'copy' | 'verify' | 'delete' | 'scrub' | 'digestIds'
+  'check' | 'copy' | 'combine' | 'verify' | 'delete' | 'scrub' | 'digestIds'
 >
 
 export interface OrderDone {
@@ -31,6 +31,8 @@ export interface OrderDone {
   readonly bytes: number
   /** The source disk of a copy. 0: none, or an older node did not report it. */
   readonly source: DiskNumber
+  /** The root of the member that a combine stored. Otherwise empty. */
+  readonly root: Uint8Array
   readonly digests: readonly SpanDigest[]
   /** The span to ask for next; 0: there are no more. */
   readonly digestsUntil: ChunkId
@@ -168,7 +170,7 @@ export class Orders {
     }
     const { generation, ids, quarantined, bytes, source, digests, digestsUntil } = result
     const lists = { ids: [...ids], quarantined: [...quarantined], digests: [...digests] }
-    waiting.done({ generation, ...lists, bytes, source, digestsUntil })
+    waiting.done({ generation, ...lists, bytes, source, root: Uint8Array.from(result.root), digestsUntil })
   }
 
   onReport(report: holdfast.v1.RangeReport): void {

@@ -24,7 +24,16 @@ async function ranges(held: readonly number[], known: ReadonlyMap<number, State>
   const give = async ({ digestIds }: Parameters<Orders['send']>[0]) => {
     const [digest, next] = digestsOf(held).filter(({ from }) => from >= (digestIds?.from ?? 0))
     const digests = digest === undefined ? [] : [digest]
-    return { generation: 1, ids: [], quarantined: [], bytes: 0, source: 0, digests, digestsUntil: next?.from ?? 0 }
+    return {
+      generation: 1,
+      ids: [],
+      quarantined: [],
+      bytes: 0,
+      source: 0,
+      root: new Uint8Array(0),
+      digests,
+      digestsUntil: next?.from ?? 0,
+    }
   }
   const found = []
   const nothing = (): void => undefined

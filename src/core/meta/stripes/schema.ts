@@ -1,0 +1,112 @@
+/**
+ * The records, keys and commands of erasure coding, since cluster version 3 (docs/formats/meta-state.md).
+ *
+ * | prefix | key | value |
+ * | --- | --- | --- |
+ * | `E` | bucket number u32 | the bucket's policy and totals |
+ * | `Z` | stripe u64 | stripe |
+ * | `Q` | bucket number u32, stripe u64 | - : the stripes that were made for the bucket |
+ */
+
+import { allocateBytes, getU32, getU64, putU32, putU64 } from '../../../base/bytes.ts'
+import { bool, list, struct, text, type TypeOf, uint } from '../../../base/schema.ts'
+import type { ChunkId } from '../../../model/ids.ts'
+import { hexId, root } from '../schema/records.ts'
+
+/** A stripe has the id of its first parity chunk. */
+export type StripeId = ChunkId
+
+const policy = struct({ k: uint, m: uint, afterMs: uint })
+export type ErasurePolicy = TypeOf<typeof policy>
+
+/** Exists while the bucket has a policy or a stripe. It outlives a deleted bucket until the last stripe is gone. */
+export const bucketErasureRecord = struct({
+  name: text,
+  /** One or none. */
+  policy: list(policy),
+  /** All stripes, including those that are being unsealed. */
+  stripes: uint,
+  /** The data bytes of the sealed stripes, and the disk space that they save. */
+  codedBytes: uint,
+  savedBytes: uint,
+  /** The data bytes of the stripes that are being unsealed. */
+  unsealingBytes: uint,
+})
+export type BucketErasureRecord = TypeOf<typeof bucketErasureRecord>
+
+export const stripeRecord = struct({
+  bucket: uint,
+  /** The manifest of the object that the data members belong to. */
+  manifest: hexId,
+  /** `copies`: the chunk's replication factor before the seal. */
+  data: list(struct({ id: uint, length: uint, copies: uint })),
+  parity: list(uint),
+  /** The data members want their former replicas again. The parity stays until those are verified. */
+  isUnsealing: bool,
+})
+export type StripeRecord = TypeOf<typeof stripeRecord>
+
+/** The k + m chunks of a stripe, in stripe order. */
+export function memberIds({ data, parity }: StripeRecord): ChunkId[] {
+  return [...data.map(({ id }) => id), ...parity]
+}
+
+function keyOf(prefix: string, length: number): Uint8Array {
+  const key = allocateBytes(1 + length)
+  key[0] = prefix.charCodeAt(0)
+  return key
+}
+
+export const erasureKeys = {
+  bucket: (bucket: number): Uint8Array => {
+    const key = keyOf('E', 4)
+    putU32(key, 1, bucket)
+    return key
+  },
+  stripe: (id: StripeId): Uint8Array => {
+    const key = keyOf('Z', 8)
+    putU64(key, 1, id)
+    return key
+  },
+  bucketStripe: (bucket: number, id: StripeId): Uint8Array => {
+    const key = keyOf('Q', 12)
+    putU32(key, 1, bucket)
+    putU64(key, 5, id)
+    return key
+  },
+} as const
+
+/** Reads back the parts of scanned keys. */
+export const erasureKeyParts = {
+  bucket: (key: Uint8Array): number => getU32(key, 1),
+  stripe: (key: Uint8Array): StripeId => getU64(key, key.length - 8),
+} as const
+
+/** A replica that was read and verified under this generation of its disk. */
+const verified = { disk: uint, generation: uint }
+const now = { nowMs: uint }
+
+export const erasureCommands = {
+  /** An empty `policy` turns erasure coding off. */
+  setErasure: { tag: 200, body: struct({ ...now, bucket: text, policy: list(policy) }) },
+  /** Creates a stripe whose parity was proved by decoding, and gives up all other replicas of its data. */
+  sealStripe: {
+    tag: 201,
+    body: struct({
+      ...now,
+      bucket: uint,
+      manifest: hexId,
+      /** The leader's writer lease, which the ids of the parity chunks come from. */
+      lease: uint,
+      /** The zones of the cluster, including those that are down. */
+      zones: uint,
+      /** `part`: the part number in a multipart object, otherwise 0. `page`: in the manifest of that part or object. */
+      data: list(struct({ id: uint, part: uint, page: uint, ...verified })),
+      parity: list(struct({ id: uint, root, ...verified })),
+    }),
+  },
+  /** Raises the replication factor of the data members to its former value. */
+  unsealStripe: { tag: 202, body: struct({ ...now, stripe: uint }) },
+  /** Ends an unsealed stripe and frees its parity. `proof` has the verified replicas of each data member. */
+  dropStripe: { tag: 203, body: struct({ ...now, stripe: uint, proof: list(list(struct(verified))) }) },
+}

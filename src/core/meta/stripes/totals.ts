@@ -1,0 +1,52 @@
+/** A bucket's erasure coding policy, and the totals of its stripes. */
+
+import { savedBytesOf } from '../../erasure/parity-layout.ts'
+import { totalLeft } from '../refuse.ts'
+import type { Transaction } from '../view.ts'
+import {
+  type BucketErasureRecord,
+  bucketErasureRecord,
+  erasureKeys,
+  type ErasurePolicy,
+  type StripeRecord,
+} from './schema.ts'
+
+const unused: BucketErasureRecord = {
+  name: '',
+  policy: [],
+  stripes: 0,
+  codedBytes: 0,
+  savedBytes: 0,
+  unsealingBytes: 0,
+}
+
+export function getBucketErasure(tx: Transaction, bucket: number): BucketErasureRecord {
+  return tx.get(erasureKeys.bucket(bucket), bucketErasureRecord) ?? unused
+}
+
+function store(tx: Transaction, bucket: number, record: BucketErasureRecord): void {
+  if (record.policy.length === 0 && record.stripes === 0) tx.del(erasureKeys.bucket(bucket))
+  else tx.put(erasureKeys.bucket(bucket), bucketErasureRecord, record)
+}
+
+/** Writes nothing for a bucket that has no policy and gets none, so older cluster versions keep their digest. */
+export function putPolicy(tx: Transaction, bucket: number, name: string, policy: readonly ErasurePolicy[]): void {
+  const before = getBucketErasure(tx, bucket)
+  if (policy.length === 0 && before.policy.length === 0) return
+  store(tx, bucket, { ...before, name, policy })
+  tx.effect({ kind: 'erasure', bucket })
+}
+
+/** Adds a stripe to its bucket's totals, or subtracts it. */
+export function countStripe(tx: Transaction, stripe: StripeRecord, sign: 1 | -1): void {
+  const before = getBucketErasure(tx, stripe.bucket)
+  const add = (total: number, amount: number): number => totalLeft(tx, total + sign * amount, 'stripes')
+  const bytes = stripe.data.reduce((sum, { length }) => sum + length, 0)
+  const changed = stripe.isUnsealing
+    ? { unsealingBytes: add(before.unsealingBytes, bytes) }
+    : {
+        codedBytes: add(before.codedBytes, bytes),
+        savedBytes: add(before.savedBytes, savedBytesOf(stripe.data, stripe.parity.length)),
+      }
+  store(tx, stripe.bucket, { ...before, ...changed, stripes: add(before.stripes, 1) })
+}

@@ -1,0 +1,53 @@
+/** Erasure coding schemes, their limits, and the reasons for which data stays replicated. */
+
+import { StoreError } from '../errors.ts'
+import { quote } from '../names.ts'
+
+/** The cluster version that erasure coding needs. */
+export const erasureVersion = 3
+
+/** A stripe has up to `k` data chunks and exactly `m` parity chunks. It survives the loss of any `m` of them. */
+export interface Scheme {
+  readonly k: number
+  readonly m: number
+}
+
+export const erasureLimits = {
+  /** One parity chunk would tolerate fewer failures than three replicas. */
+  parityMin: 2,
+  parityMax: 4,
+  /** A rebuild reads k chunks at once. */
+  dataMax: 10,
+  /** The default age at which an object is converted. */
+  afterDefaultMs: 3_600_000,
+  afterMaxMs: 3650 * 86_400_000,
+} as const
+
+export function formatScheme({ k, m }: Scheme): string {
+  return `${k}+${m}`
+}
+
+export function isValidScheme({ k, m }: Scheme): boolean {
+  const { parityMin, parityMax, dataMax } = erasureLimits
+  return Number.isInteger(k) && Number.isInteger(m) && m >= parityMin && m <= parityMax && k >= m && k <= dataMax
+}
+
+/** Parses `K+M`. Throws INVALID_ARGUMENT for any other text, and for a scheme outside the limits. */
+export function parseScheme(text: string): Scheme {
+  const [, k, m] = /^(\d{1,2})\+(\d{1,2})$/.exec(text) ?? []
+  const scheme = { k: Number(k), m: Number(m) }
+  if (isValidScheme(scheme)) return scheme
+  const { parityMin, parityMax, dataMax } = erasureLimits
+  const rule = `use K+M, such as 4+2, with M from ${parityMin} to ${parityMax} and K from M to ${dataMax}`
+  throw new StoreError('INVALID_ARGUMENT', `erasure scheme ${quote(text)} is not valid: ${rule}`)
+}
+
+/** Why data in a bucket with a policy stays replicated. */
+export const skipReasons = {
+  'too-small': 'too few chunks for a stripe that saves space',
+  'chunk-too-large': 'the chunks are too large to add checksums to their parity',
+  'more-replicas': 'the replicas tolerate more failures than the scheme',
+  'no-saving': 'the replicas take no more space than a stripe',
+  shared: 'the chunks also belong to an object outside the policy',
+} as const
+export type SkipReason = keyof typeof skipReasons

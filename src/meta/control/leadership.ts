@@ -27,6 +27,7 @@ import { SlowDisks } from './nodes/disk-health.ts'
 import { Discards } from './repair/discarded.ts'
 import { DiskScan } from './repair/disk-scan.ts'
 import { change, ReplicaVerifier } from './verify/replica-verifier.ts'
+import { Erasure } from './erasure/erasure.ts'
 import { Garbage } from './gc/garbage.ts'
 import { Gateways } from './gateways/gateways.ts'
 import { safeToDelete } from './gc/pending-deletion.ts'
@@ -84,6 +85,7 @@ export class Leadership {
   readonly nodeAdmin: NodeAdmin
   readonly feedWaiters: FeedWaiters
   readonly jobs: JobControl
+  readonly erasure: Erasure
   /** Concurrent callers share a run: the status may read many chunks, and callers that time out ask again. */
   readonly status = new Coalescer(() => this.#readStatus())
   /** Resolves when the topology is loaded. Rejects with NOT_LEADER if the term ends first. */
@@ -188,6 +190,7 @@ export class Leadership {
     this.#postRepair = new PostRepairVerification(context, { topology, verifier: this.verifier, attached, repairing })
     this.repairReport = new RepairReport(context, topology, this.repair, this.trim)
     this.nodeAdmin = new NodeAdmin(context, topology)
+    this.erasure = new Erasure(context)
     this.#held = context.deletesHeld
     this.#incarnation = context.appliedIncarnation
     this.context.run('become leader', () => this.#start())

@@ -24,6 +24,7 @@ import {
   objectRecord,
   pageRecord,
 } from '../../../src/core/meta/schema/records.ts'
+import { checkStripes, stripesOf } from './stripes/invariants.ts'
 import { checkUploads } from './uploads/kit.ts'
 import type { World } from './world.ts'
 
@@ -49,6 +50,7 @@ export function checkInvariants(world: World): void {
   const chunks = chunksOf(world)
   checkReferences(world, chunks)
   checkMirrors(world, chunks)
+  checkStripes(world, chunks)
   checkQueues(world, chunks)
   const uploads = checkUploads(world)
   checkManifests(world, uploads.manifests)
@@ -96,14 +98,15 @@ function checkReferences(world: World, chunks: Map<number, ChunkRecord>): void {
   for (const { value } of entriesOf(world, 'p')) {
     for (const { id } of decode(pageRecord, value)) counted.set(id, (counted.get(id) ?? 0) + 1)
   }
+  for (const { parity } of stripesOf(world).values()) for (const id of parity) counted.set(id, 1)
   for (const [id, chunk] of chunks) expect(chunk.references, `references of ${id}`).to.equal(counted.get(id) ?? 0)
   for (const id of counted.keys()) expect(chunks.has(id), `chunk ${id} of a page`).to.equal(true)
 }
 
 function checkMirrors(world: World, chunks: Map<number, ChunkRecord>): void {
   const wanted = new Map<string, unknown>()
-  for (const [id, { copies, replicas }] of chunks) {
-    for (const { disk } of replicas) wanted.set(`${disk}/${id}`, { copies, replicas })
+  for (const [id, { copies, replicas, stripe }] of chunks) {
+    for (const { disk } of replicas) wanted.set(`${disk}/${id}`, { copies, replicas, ...(stripe && { stripe }) })
   }
   const found = new Map<string, unknown>()
   for (const { key, value } of entriesOf(world, 'd')) {

@@ -18,7 +18,7 @@ export interface PutRequest {
   readonly lease: number
   /** 8 bytes a block. Absent: computed while the bytes come in. */
   readonly blockSums?: Uint8Array
-  /** 8 bytes; present exactly when blockSums is. */
+  /** 8 bytes; required with blockSums. A chunk with another root is not stored. */
   readonly root?: Uint8Array
   /** Overwrite the existing replica, even a corrupt one (repair). */
   readonly replace?: boolean

@@ -1,5 +1,6 @@
 /**
- * Adds the secret parts to the leader's messages to a storage node: its keys, and capabilities for the sources of copies.
+ * Adds the secret parts to the leader's messages to a storage node: its keys, and capabilities for the sources of
+ * copies and combines.
  *
  * Invariant: only a stream with a storage certificate gets either, and the keys are those of the node that the
  * certificate names, whatever id the stream claims.
@@ -14,6 +15,8 @@ import { nodeMethods } from '../../wire/methods.ts'
 import type { CapabilityIssuer } from './issuer.ts'
 
 type MetaOrder = holdfast.v1.MetaOrder.$Properties
+/** A copy, or a member in a combine. */
+type Pulled = Pick<holdfast.v1.Copy.$Properties, 'chunk' | 'sources'>
 
 export interface NodeStreamDeps {
   readonly issuer: CapabilityIssuer
@@ -33,11 +36,8 @@ export function withNodeKeys(server: NetServer, { issuer, clock, access }: NodeS
     return { required, epoch, timeMs, keys }
   }
 
-  const complete = (order: MetaOrder, node: NodeId | undefined): MetaOrder => {
-    const { beat, registered, copy } = order
-    if (beat) return { ...order, beat: { ...beat, security: securityFor(node) } }
-    if (registered) return { ...order, registered: { ...registered, security: securityFor(node) } }
-    if (!copy || node === undefined) return order
+  /** Lets `node` read the chunk from each of its sources. */
+  const withCapabilities = <T extends Pulled>(pulled: T, node: NodeId): T => {
     const signFor = issuer.issue({
       kind: 'copy',
       // No copy has a longer deadline.
@@ -45,10 +45,21 @@ export function withNodeKeys(server: NetServer, { issuer, clock, access }: NodeS
       epoch: access().epoch,
       who: `storage:${node}`,
       key: '',
-      ranges: [{ first: copy.chunk ?? 0, count: 1 }],
+      ranges: [{ first: pulled.chunk ?? 0, count: 1 }],
     })
-    const sources = (copy.sources ?? []).map((source) => ({ ...source, capability: signFor(source.node ?? '') }))
-    return { ...order, copy: { ...copy, sources } }
+    const sources = (pulled.sources ?? []).map((source) => ({ ...source, capability: signFor(source.node ?? '') }))
+    return { ...pulled, sources }
+  }
+
+  const complete = (order: MetaOrder, node: NodeId | undefined): MetaOrder => {
+    const { beat, registered, copy, combine } = order
+    if (beat) return { ...order, beat: { ...beat, security: securityFor(node) } }
+    if (registered) return { ...order, registered: { ...registered, security: securityFor(node) } }
+    if (node === undefined) return order
+    if (copy) return { ...order, copy: withCapabilities(copy, node) }
+    if (!combine) return order
+    const members = (combine.members ?? []).map((one) => (one.sources?.length ? withCapabilities(one, node) : one))
+    return { ...order, combine: { ...combine, members } }
   }
 
   return {

@@ -10,13 +10,16 @@ import { limits } from '../../model/limits.ts'
 import type { Env } from '../../ports/env.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { storageMethods } from '../../wire/methods.ts'
-import { type CopyOrder, type CopySource, checkSums, deadlineError, sourceTimeoutMs } from './copy-order.ts'
+import {
+  type CopyOrder,
+  checkSums,
+  deadlineError,
+  type Place,
+  placesOf,
+  sourceTimeoutMs,
+  type WantedChunk,
+} from './copy-order.ts'
 import type { ChunkWriter, DiskEngine } from '../types.ts'
-
-interface Place {
-  readonly source: CopySource
-  readonly address: string
-}
 
 interface Block {
   readonly begin: holdfast.v1.GetBegin
@@ -36,7 +39,7 @@ export async function salvageBlocks(
   signal: AbortSignal,
 ): Promise<boolean> {
   const { chunk, length, root, replace, sources } = order
-  const places = new Set(sources.flatMap((source) => source.addresses.map((address) => ({ source, address }))))
+  const places = new Set(placesOf(sources))
   const gone: number[] = []
   let writer: ChunkWriter | undefined
   try {
@@ -62,9 +65,9 @@ export async function salvageBlocks(
 }
 
 /** The block at `at`, if any source has it intact. Removes sources that lack the chunk or do not answer. */
-async function readBlock(
+export async function readBlock(
   env: Env,
-  order: CopyOrder,
+  order: WantedChunk,
   places: Set<Place>,
   at: number,
   signal: AbortSignal,

@@ -7,13 +7,20 @@
  * source is intact, block-salvage.ts combines their good blocks.
  */
 
-import { hasHostName } from '../../model/address.ts'
-import { asStoreError, type ErrorCode, StoreError } from '../../model/errors.ts'
+import { asStoreError, StoreError } from '../../model/errors.ts'
 import type { Timer } from '../../ports/clock.ts'
 import type { Env } from '../../ports/env.ts'
 import { pieceMemory } from '../../wire/byte-pool.ts'
 import type { holdfast } from '../../wire/messages.ts'
-import { type CopyOrder, type CopySource, checkSums, deadlineError, sourceTimeoutMs } from './copy-order.ts'
+import {
+  type CopyOrder,
+  type CopySource,
+  checkSums,
+  deadlineError,
+  lacksReplica,
+  refusalOf,
+  sourceTimeoutMs,
+} from './copy-order.ts'
 import { salvageBlocks } from './block-salvage.ts'
 import type { PullStream, PullStreams } from './pull-streams.ts'
 import type { ChunkWriter, DiskEngine } from '../types.ts'
@@ -27,9 +34,6 @@ export interface CopyDone {
 }
 
 type ChunkReply = holdfast.v1.ChunkReply
-
-/** Errors that mean the source has no intact replica. Other errors say nothing about it. */
-const lacks: readonly ErrorCode[] = ['NOT_FOUND', 'CORRUPT']
 
 /** One pull from one address. Resolves when the chunk is durable. */
 class Pull {
@@ -111,11 +115,9 @@ class Pull {
     }
   }
 
-  #refused({ code, message }: holdfast.v1.Failure): void {
-    const own = lacks.find((one) => one === code) ?? 'UNAVAILABLE'
-    // An outdated DNS answer may have led to another node. A new stream looks the name up again.
-    const isReusable = own !== 'NOT_FOUND' || !hasHostName(this.#stream.address)
-    this.fail(new StoreError(own, `${this.#doing}: the source answered ${code}: ${message}`), isReusable)
+  #refused(failure: holdfast.v1.Failure): void {
+    const { error, isReusable } = refusalOf(this.#doing, this.#stream.address, failure)
+    this.fail(error, isReusable)
   }
 
   #begin(message: holdfast.v1.GetBegin): void {
@@ -224,7 +226,7 @@ function isOwnFault(error: StoreError): boolean {
 }
 
 /** True if the disk already has an intact replica. */
-async function isAlreadyStored({ engine }: CopyParts, { chunk, root, replace }: CopyOrder): Promise<boolean> {
+export async function isAlreadyStored(engine: DiskEngine, { chunk, root, replace }: CopyOrder): Promise<boolean> {
   if (replace || (await engine.missing([chunk], [root])).length > 0) return false
   return (await engine.verify(chunk, root)) === 'intact'
 }
@@ -235,7 +237,7 @@ async function isAlreadyStored({ engine }: CopyParts, { chunk, root, replace }: 
  * (`signal` aborted) end the attempt at once.
  */
 export async function copyChunk(parts: CopyParts, order: CopyOrder, signal: AbortSignal): Promise<CopyDone> {
-  if (await isAlreadyStored(parts, order)) return { bytes: 0, source: 0, without: [] }
+  if (await isAlreadyStored(parts.engine, order)) return { bytes: 0, source: 0, without: [] }
   let last = new StoreError('UNAVAILABLE', `copy chunk ${order.chunk}: the order names no source`)
   let told: StoreError | undefined
   const without: number[] = []
@@ -256,7 +258,7 @@ export async function copyChunk(parts: CopyParts, order: CopyOrder, signal: Abor
           reason: last.message,
         })
         if (signal.aborted || isOwnFault(last)) throw last
-        if (lacks.includes(last.code)) lacking = last
+        if (lacksReplica(last.code)) lacking = last
       }
     }
     if (lacking !== undefined) without.push(source.disk)

@@ -1,7 +1,8 @@
 /** A repair copy command, and the validation of a source's reply. */
 
 import { equalBytes } from '../../base/bytes.ts'
-import { StoreError } from '../../model/errors.ts'
+import { hasHostName } from '../../model/address.ts'
+import { type ErrorCode, StoreError } from '../../model/errors.ts'
 import { formatChunkId } from '../../model/ids.ts'
 import { blockCount } from '../../model/limits.ts'
 import type { Env } from '../../ports/env.ts'
@@ -27,10 +28,44 @@ export interface CopySource {
   readonly capability?: Uint8Array
 }
 
+/** One address of a source. */
+export interface Place {
+  readonly source: CopySource
+  readonly address: string
+}
+
+/** What a source must have. */
+export type WantedChunk = Pick<CopyOrder, 'chunk' | 'length' | 'root'>
+
+export function copySourcesOf(sources: readonly holdfast.v1.DiskAddress[]): CopySource[] {
+  return sources.map(({ disk, node, addresses, capability }) => ({ disk, node, addresses: [...addresses], capability }))
+}
+
+export function placesOf(sources: readonly CopySource[]): Place[] {
+  return sources.flatMap((source) => source.addresses.map((address) => ({ source, address })))
+}
+
+/** True for the errors that mean the source has no intact replica. Other errors say nothing about it. */
+export function lacksReplica(code: string): code is Extract<ErrorCode, 'NOT_FOUND' | 'CORRUPT'> {
+  return code === 'NOT_FOUND' || code === 'CORRUPT'
+}
+
+/** The error for a source's refusal, and whether the stream to `address` can serve another pull. */
+export function refusalOf(
+  doing: string,
+  address: string,
+  { code, message }: holdfast.v1.Failure,
+): { error: StoreError; isReusable: boolean } {
+  const own = lacksReplica(code) ? code : 'UNAVAILABLE'
+  // An outdated DNS answer may have led to another node. A new stream looks the name up again.
+  const isReusable = own !== 'NOT_FOUND' || !hasHostName(address)
+  return { error: new StoreError(own, `${doing}: the source answered ${code}: ${message}`), isReusable }
+}
+
 /** Throws CORRUPT unless the block sums are those of a chunk with this length and root, and `size` bytes follow from `at` on. */
 export function checkSums(
   env: Env,
-  order: CopyOrder,
+  order: WantedChunk,
   begin: holdfast.v1.GetBegin,
   at = 0,
   size: number = order.length,
@@ -52,6 +87,6 @@ export function checkSums(
   }
 }
 
-export function deadlineError({ chunk }: CopyOrder): StoreError {
+export function deadlineError({ chunk }: WantedChunk): StoreError {
   return new StoreError('TIMEOUT', `copy chunk ${formatChunkId(chunk)}: not done before the order's deadline`)
 }

@@ -52,17 +52,19 @@ export class PullStream {
     return this.#request > 1 && !this.#answered
   }
 
-  /** Asks for a whole chunk. */
+  /** Asks for a chunk from `offset` to its end. */
   get(
     chunk: number,
     { disk, capability = emptyBytes }: Pick<CopySource, 'disk' | 'capability'>,
     events: PullEvents,
+    offset = 0,
   ): void {
     this.#idle?.cancel()
     this.#events = events
     this.#answered = false
     this.#request++
-    this.#stream.send({ request: this.#request, get: { id: chunk, disk, repair: true, capability } })
+    const get = { id: chunk, disk, repair: true, capability }
+    this.#stream.send({ request: this.#request, get: offset === 0 ? get : { ...get, offset } })
   }
 
   /** Rises with every byte, also of a message that is not whole yet. */

@@ -33,7 +33,7 @@ export function checkPut(request: PutRequest): void {
   if (!Number.isSafeInteger(length) || length < 1 || length > limits.chunkBytesMax) {
     refuse(`a chunk has 1 to ${limits.chunkBytesMax} bytes, not ${length}`)
   }
-  if ((blockSums === undefined) !== (root === undefined)) refuse('give both root and block sums, or neither')
+  if (blockSums !== undefined && root === undefined) refuse('block sums need a root')
   if (blockSums !== undefined && blockSums.length !== blockCount(length) * sumBytes) {
     refuse(`${length} bytes have ${blockCount(length)} block sums of ${sumBytes} bytes`)
   }

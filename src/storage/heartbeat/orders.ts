@@ -1,9 +1,9 @@
 /**
- * Executes the meta leader's commands: report, digest, check, copy, verify, delete and scrub.
+ * Executes the meta leader's commands: report, digest, check, copy, combine, verify, delete and scrub.
  *
  * Each command has a deadline, shorter here than at the leader, and is answered exactly once while its stream lives.
- * When the stream ends, running commands are cancelled and the next leader reissues them. Copies have one limited queue
- * and other commands one per disk, so neither a long copy nor another disk's hang delays a check.
+ * When the stream ends, running commands are cancelled and the next leader reissues them. Copies and combines share one
+ * limited queue. Other commands have one per disk, so neither a long copy nor another disk's hang delays a check.
  * Invariants: a delete starts only for the disk's current generation and before its deadline. A chunk is not copied to
  * a disk that is deleting it.
  */
@@ -16,7 +16,10 @@ import { limits } from '../../model/limits.ts'
 import type { Env } from '../../ports/env.ts'
 import { exactBytes, safeCounter } from '../../wire/checks.ts'
 import type { holdfast } from '../../wire/messages.ts'
+import { combineOrderOf } from '../combine/combine-order.ts'
+import { Combiner } from '../combine/combiner.ts'
 import { copyChunk } from '../copy/copier.ts'
+import { copySourcesOf } from '../copy/copy-order.ts'
 import type { Disks, DiskSlot } from '../disks.ts'
 import { PullStreams } from '../copy/pull-streams.ts'
 
@@ -48,6 +51,7 @@ interface Outcome {
   readonly source?: DiskNumber
   readonly digests?: readonly SpanDigest[]
   readonly digestsUntil?: ChunkId
+  readonly root?: Uint8Array
 }
 
 /** A limited FIFO queue that runs `atOnce` commands concurrently. */
@@ -96,12 +100,14 @@ export class Orders {
   readonly #others = new Map<DiskNumber, OrderQueue>()
   readonly #over = new AbortController()
   readonly #streams: PullStreams
+  readonly #combiner: Combiner
 
   constructor(env: Env, disks: Disks, replies: OrderReplies) {
     this.#env = env
     this.#disks = disks
     this.#replies = replies
     this.#streams = new PullStreams(env)
+    this.#combiner = new Combiner({ env, streams: this.#streams })
   }
 
   /** Queues a command. It is answered later, unless the stream ends first. */
@@ -109,7 +115,7 @@ export class Orders {
     const order = safeCounter(message.order, 'order')
     const deadlineMs = safeCounter(message.deadlineMs, 'deadline_ms') || deadlineMsDefault
     const due = this.#env.clock.monotonicMs() + deadlineMs
-    const queue = message.copy ? this.#copies : this.#queueOf(message)
+    const queue = message.copy || message.combine ? this.#copies : this.#queueOf(message)
     if (!queue.add(() => this.#run(order, message, due))) {
       const full = new StoreError(
         'OVERLOADED',
@@ -170,6 +176,7 @@ export class Orders {
       source: outcome.source ?? 0,
       digests: [...(outcome.digests ?? [])],
       digestsUntil: outcome.digestsUntil ?? 0,
+      ...(outcome.root === undefined ? {} : { root: outcome.root }),
     })
   }
 
@@ -197,6 +204,7 @@ export class Orders {
     if (message.verify) return this.#verify(slot, chunkIds(message.verify.ids), chunkRoots(message.verify), signal)
     if (message.delete) return this.#delete(slot, message.delete, signal)
     if (message.copy) return this.#copy(slot, message.copy, signal)
+    if (message.combine) return this.#combine(slot, message.combine, signal)
     if (message.scrub) return controlScrub(slot, message.scrub)
     throw new StoreError('INCOMPATIBLE_VERSION', 'this node does not support this kind of order')
   }
@@ -259,29 +267,37 @@ export class Orders {
       chunk: safeCounter(order.chunk, 'chunk'),
       length: safeCounter(order.length, 'length', limits.chunkBytesMax),
       root: exactBytes(order.root, 'root', 8).slice(),
-      sources: order.sources.map(({ disk, node, addresses, capability }) => ({
-        disk,
-        node,
-        addresses: [...addresses],
-        capability,
-      })),
+      sources: copySourcesOf(order.sources),
       replace: order.replace,
     }
-    // A delete that its leader has abandoned may still be running on a slow disk.
-    if ([...slot.deleting].some((ids) => ids.has(copy.chunk))) {
-      throw new StoreError('OVERLOADED', `copy chunk ${copy.chunk}: an older copy is still being deleted here`)
-    }
+    checkNotDeleting(slot, copy.chunk)
     const parts = { env: this.#env, engine: slot.engine, streams: this.#streams }
     const { bytes, source, without } = await copyChunk(parts, copy, signal)
     this.#replies.copied(slot, copy.chunk, signal.aborted)
     return { bytes, source, ids: without }
   }
+
+  async #combine(slot: DiskSlot, message: holdfast.v1.Combine, signal: AbortSignal): Promise<Outcome> {
+    const order = combineOrderOf(message)
+    if (order.purpose === 'proof') return this.#combiner.run(slot.engine, order, signal)
+    checkNotDeleting(slot, order.target.chunk)
+    const done = await this.#combiner.run(slot.engine, order, signal)
+    this.#replies.copied(slot, order.target.chunk, signal.aborted)
+    return done
+  }
+}
+
+/** A delete that its leader has abandoned may still be running on a slow disk. */
+function checkNotDeleting(slot: DiskSlot, chunk: ChunkId): void {
+  if ([...slot.deleting].some((ids) => ids.has(chunk))) {
+    throw new StoreError('OVERLOADED', `copy chunk ${chunk}: an older copy is still being deleted here`)
+  }
 }
 
 /** The command's body; undefined if this node does not know its kind. */
 function bodyOf(message: MetaOrder): { readonly disk: DiskNumber } | null | undefined {
-  const { reportRange, digestIds: digest, check, copy, verify, scrub } = message
-  return reportRange ?? digest ?? check ?? copy ?? verify ?? message.delete ?? scrub
+  const { reportRange, digestIds: digest, check, copy, combine, verify, scrub } = message
+  return reportRange ?? digest ?? check ?? copy ?? combine ?? verify ?? message.delete ?? scrub
 }
 
 /** Digests of the non-empty spans from `order.from` on, as many as fit one reply. */

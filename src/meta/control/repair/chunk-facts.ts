@@ -1,11 +1,70 @@
 /** The inputs to repair decisions about a chunk. */
 
-import type { ReplicaRecord } from '../../../core/meta/schema/records.ts'
-import type { DiskNumber } from '../../../model/ids.ts'
+import type { ChunkRecord, ReplicaRecord } from '../../../core/meta/schema/records.ts'
+import { readStripe, type Stripe } from '../../../core/meta/stripes/read.ts'
+import type { ChunkId, DiskNumber, ZoneId } from '../../../model/ids.ts'
+import type { MetaPoints } from '../../state/queries.ts'
 
 export interface ChunkFacts {
   readonly wanted: number
   readonly replicas: readonly ReplicaRecord[]
   /** The disk that the balancer is moving a replica off. */
   readonly moving?: DiskNumber | undefined
+  /** Undefined for a replicated chunk. */
+  readonly stripe?: StripeFacts | undefined
+}
+
+/** A stripe as one of its members sees it. */
+export interface StripeFacts {
+  readonly k: number
+  readonly m: number
+  readonly isParity: boolean
+  readonly isUnsealing: boolean
+  /** The replicas of each member, in stripe order. A summary lists only those that are not `settled`. */
+  readonly members: readonly (readonly ReplicaRecord[])[]
+  /** This member's index in `members`. */
+  readonly position: number
+  /** Set in the facts that the repair queue keeps (stripes/summary.ts). */
+  readonly summary?: StripeSummary
+}
+
+/** Why a member has to move: it shares its node with another member, or its zone with more than m - 1. */
+export type Crowding = 'node' | 'zone'
+
+export interface StripeSummary {
+  /** The zones of the other members that have one valid replica, on a node of their own. */
+  readonly settled: readonly ZoneId[]
+  readonly crowding: Crowding | undefined
+  /** The nodes of the settled members. Undefined in a cluster so large that few stripes would share them. */
+  readonly nodes: string | undefined
+}
+
+/** The facts of a chunk with this record. For a member, it reads the stripe from the applied state. */
+export function factsOf(
+  points: Pick<MetaPoints, 'records'>,
+  chunk: ChunkId,
+  { copies, replicas, stripe: id }: Pick<ChunkRecord, 'copies' | 'replicas' | 'stripe'>,
+): ChunkFacts {
+  const stripe = id === undefined ? undefined : readStripe(points.records, id)
+  const position = stripe?.members.findIndex((member) => member.id === chunk) ?? -1
+  if (stripe === undefined || position < 0) return { wanted: copies, replicas }
+  const facts = stripeFactsOf(stripe, position)
+  const members = facts.members.map((listed, i) => (i === position ? replicas : listed))
+  return { wanted: copies, replicas, stripe: { ...facts, members } }
+}
+
+/** The facts of the member at `position`. */
+export function memberFactsOf(stripe: Stripe, position: number, moving?: DiskNumber): MemberFacts {
+  const chunk = stripe.members[position]?.chunk
+  const facts = stripeFactsOf(stripe, position)
+  return { wanted: chunk?.copies ?? 0, replicas: chunk?.replicas ?? [], moving, stripe: facts }
+}
+
+export interface MemberFacts extends ChunkFacts {
+  readonly stripe: StripeFacts
+}
+
+function stripeFactsOf({ k, m, record, members }: Stripe, position: number): StripeFacts {
+  const replicas = members.map(({ chunk }) => chunk?.replicas ?? [])
+  return { k, m, isParity: position >= k, isUnsealing: record.isUnsealing, members: replicas, position }
 }

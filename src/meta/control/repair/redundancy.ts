@@ -3,12 +3,17 @@
  *
  * A replica pending deletion never justifies a trim or delete (gc/pending-deletion.ts). But if no other is left, it is
  * still read and copied, so the chunk is at its last replica and not lost.
+ *
+ * A member of a stripe is judged by its stripe. It is lost only if it is a data member that cannot be decoded.
  */
 
+import { type StripeHealth, stripeHealth } from '../../../core/erasure/stripe-health.ts'
 import type { ReplicaRecord } from '../../../core/meta/schema/records.ts'
 import { classify, type CountedCopy, type RepairNeed } from '../../../core/repair/class.ts'
 import type { DiskNumber } from '../../../model/ids.ts'
-import type { ChunkFacts } from './chunk-facts.ts'
+import { type RepairClass, repairClasses } from '../../../model/states.ts'
+import type { ChunkFacts, StripeFacts } from './chunk-facts.ts'
+import { copiesOf, crowdingOf } from './stripes/spread.ts'
 import { isSingleZone } from './single-zone.ts'
 import type { Topology } from '../nodes/topology.ts'
 import { isUnavailable } from '../nodes/views.ts'
@@ -20,11 +25,54 @@ export interface Redundancy {
   readonly spared: readonly DiskNumber[]
 }
 
-export function redundancyOf(topology: Topology, { wanted, replicas, moving }: ChunkFacts): Redundancy {
+export function redundancyOf(topology: Topology, { wanted, replicas, moving, stripe }: ChunkFacts): Redundancy {
   const counted = topology.counted(replicas, moving)
   const spared = counted.length > 0 ? [] : pendingDeletionOn(topology, replicas)
+  if (stripe !== undefined && wanted > 0) {
+    const need =
+      counted.length === 0 ? missingNeed(topology, stripe, spared) : presentNeed(topology, stripe, wanted, counted)
+    return { need, counted, spared }
+  }
   const need = classify(wanted, counted, topology.zones, spared.length > 0)
   return { need: need === 'none' && isSingleZone(topology, wanted, counted) ? 'misplaced' : need, counted, spared }
+}
+
+/** The health of a member's stripe, by its valid replicas. */
+export function healthOf(topology: Topology, stripe: StripeFacts): StripeHealth {
+  return stripeHealth(stripe.k, copiesOf(topology, stripe))
+}
+
+/** True when k members have a valid replica or one that is pending deletion. */
+export function canDecode(topology: Topology, { k, members, summary }: StripeFacts): boolean {
+  const readable = members.filter((own) => topology.counted(own).length + pendingDeletionOn(topology, own).length > 0)
+  return readable.length + (summary?.settled.length ?? 0) >= k
+}
+
+function missingNeed(topology: Topology, stripe: StripeFacts, spared: readonly DiskNumber[]): RepairNeed {
+  const health = healthOf(topology, stripe)
+  if (health.isDecodable || spared.length > 0 || canDecode(topology, stripe)) return riskOf(topology, health)
+  return stripe.isParity ? 'none' : 'lost'
+}
+
+function riskOf(topology: Topology, { spare, zoneSpare }: StripeHealth): RepairClass {
+  if (spare <= 0) return 'last-copy'
+  return zoneSpare < 0 && topology.zones > 1 ? 'at-risk' : 'degraded'
+}
+
+function presentNeed(
+  topology: Topology,
+  stripe: StripeFacts,
+  wanted: number,
+  counted: readonly CountedCopy[],
+): RepairNeed {
+  if (counted.length < wanted) {
+    // A data member on its way back to replicas. It is as safe as the safer of the two forms.
+    const health = healthOf(topology, stripe)
+    if (health.isWhole) return 'misplaced'
+    const [coded, replicated] = [riskOf(topology, health), classify(wanted, counted, topology.zones)]
+    return repairClasses.findLast((name) => name === coded || name === replicated) ?? coded
+  }
+  return crowdingOf(topology, stripe) === undefined ? classify(wanted, counted, topology.zones) : 'misplaced'
 }
 
 /**

@@ -228,7 +228,7 @@ async function acquire(
   const before = mustJob(deps.machine.points.records, name)
   // Standby replicators ask again and again, which must not fill the log.
   if ((currentHolder(deps, before) ?? holder) !== holder) return {}
-  // Nobody gets the lease of a job that cannot run.
+  // No replicator gets the lease of a job that cannot run.
   secretOf(deps, before)
   const command = {
     kind: 'acquireJob',

@@ -5,7 +5,7 @@
  * After a rejection the records tell the cases apart. Another token means a takeover. The expected count means a resize or a
  * hold. A lower count means that the metadata was restored to an earlier state.
  *
- * Invariant: when `commit` rejects, its changes never take effect, unless the fence has failed for good.
+ * Invariant: when `commit` rejects, its changes never take effect, unless the fence has failed permanently.
  */
 
 import { Coalescer } from '../../base/async/coalescer.ts'

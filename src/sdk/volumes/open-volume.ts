@@ -143,7 +143,7 @@ export class OpenVolume implements Volume {
       if (state.signal.aborted && !this.#hasLostWrites) return
       await within(state.env.clock, options, `close volume ${this.name}`, async (signal) => {
         await this.detach({ signal })
-        // The data is safe. Whoever attaches next frees what is left.
+        // The data is safe. The next client that attaches frees what is left.
         await withSignal(this.#maintenance?.finish() ?? Promise.resolve(), signal).catch(() => undefined)
       })
     } finally {

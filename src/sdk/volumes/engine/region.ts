@@ -20,7 +20,7 @@ export class Region {
   active: MemoryTable | undefined
   /** Makes spills commit in order. Otherwise a replay would skip records for data that no layer has. */
   readonly spilling: Mutex = new Mutex()
-  /** Taken after `spilling` by whoever needs both. */
+  /** Code that needs both locks takes `spilling` first. */
   readonly merging: Mutex = new Mutex()
   /** A lower bound of the size that a rewrite would give. It saves loading the indexes after each spill. */
   liveBytes = 0

@@ -30,7 +30,7 @@ import { change, ReplicaVerifier } from './verify/replica-verifier.ts'
 import { Erasure } from './erasure/erasure.ts'
 import { Garbage } from './gc/garbage.ts'
 import { Gateways } from './gateways/gateways.ts'
-import { safeToDelete } from './gc/pending-deletion.ts'
+import { deletionCheck } from './gc/pending-deletion.ts'
 import { DiskStates } from './nodes/disk-states.ts'
 import type { HeartbeatFacts } from './nodes/heartbeat.ts'
 import { HealthControl } from './nodes/health-control.ts'
@@ -139,11 +139,10 @@ export class Leadership {
     this.verifier = new ReplicaVerifier(context, this.sessions, this.#changes)
     const { topology, sessions } = this
     const hasNoTarget = (chunk: ChunkId): boolean => this.repair.hasNoTarget(chunk)
-    const takeProof = (disk: DiskNumber, chunk: ChunkId): boolean => this.trim.takeProof(disk, chunk)
-    const pendingDeletion = { topology, sessions, verifier: this.verifier, takeProof, hasNoTarget }
+    const takeProof: Trim['takeProof'] = (...replica) => this.trim.takeProof(...replica)
     this.#deletes = new Deletes(context, {
       sessions,
-      safeToDelete: (disk, given) => safeToDelete(context, pendingDeletion, disk, given),
+      safeToDelete: deletionCheck(context, { topology, sessions, verifier: this.verifier, takeProof, hasNoTarget }),
       orphans: (disk, chunks) => this.reconcile.strays.orphans(disk, chunks),
       fenced: (disk) => this.topology.disks.get(disk)?.record.live !== true,
       ended: (chunks) => this.repair.deleted(chunks),

@@ -2,8 +2,8 @@
  * Replica state changes after the commit: copied, missing, corrupt, trimmed, reclaimed, deleted.
  *
  * Invariants (docs/RULES.md, rules 3 and 4): a disk's report is accepted only while it is live, and for its current
- * generation. A replica enters `deleting` only by `trim`, with proof of enough other replicas, or because the chunk is
- * reclaimed. Only the deletion itself ends `deleting`.
+ * generation. A replica enters `deleting` only by `trim`, with proof of enough other replicas or of a whole stripe,
+ * by the seal of a stripe, or because the chunk is reclaimed. Only the deletion itself ends `deleting`.
  */
 
 import type { ChunkId, DiskNumber } from '../../../model/ids.ts'
@@ -13,6 +13,7 @@ import { isValidReplica } from '../objects/acks.ts'
 import { getChunk, isReferenced, isReclaimed, putChunk, withFreeSlot } from './chunks.ts'
 import type { Command, ReplicaChange } from '../schema/commands.ts'
 import { keys } from '../schema/keys.ts'
+import { guardingStripe, isStoredWhole, mayTrimMember } from './members.ts'
 import { noteRepaired } from './incidents.ts'
 import { writerIsOpen } from '../objects/leases.ts'
 import { noteLostCopy } from '../objects/losses.ts'
@@ -50,7 +51,7 @@ function copied(tx: Transaction, change: ReplicaChange, chunk: ChunkRecord, repl
   forgetRemoved(tx, change.chunk, chunk.copies)
 }
 
-/** Drops a chunk's replicas on removed disks, if it has `enough` others or is unreferenced. */
+/** Drops a chunk's replicas on removed disks, if it is unreferenced, has `enough` others, or its stripe is whole. */
 function forgetRemoved(tx: Transaction, id: ChunkId, enough: number): void {
   const chunk = getChunk(tx, id)
   const removed = chunk?.replicas.filter((replica) => getDisk(tx, replica.disk)?.removed === true) ?? []
@@ -59,8 +60,10 @@ function forgetRemoved(tx: Transaction, id: ChunkId, enough: number): void {
   const sound = chunk.replicas.filter(
     ({ disk, state }) => state === 'current' && getDisk(tx, disk)?.reconciled === true,
   )
+  const stripe = guardingStripe(tx, chunk)
   const rest = chunk.replicas.filter((replica) => {
     if (!removed.includes(replica)) return true
+    if (stripe !== undefined) return replica.state === 'current' && !isStoredWhole(tx, stripe)
     // Keep only a good replica that may still be needed: it records where the data was.
     return replica.state === 'current' && isReferenced(chunk) && sound.length < enough
   })
@@ -145,6 +148,10 @@ export function trim(tx: Transaction, body: Extract<Command, { kind: 'trim' }>):
   const replica = chunk.replicas.find((one) => one.disk === body.disk)
   if (replica === undefined) refuse('NOT_FOUND', `${name} has no replica on disk ${body.disk}: nothing to trim`)
   if (replica.state === 'deleting') return
+  const stripe = guardingStripe(tx, chunk)
+  if (stripe !== undefined && !mayTrimMember(tx, stripe, body)) {
+    refuse('CONDITION_FAILED', `the stripe of ${name} is not proven whole and well spread without disk ${body.disk}`)
+  }
   const proven = new Set<DiskNumber>()
   for (const { disk: number, generation } of body.proof) {
     const disk = getDisk(tx, number)

@@ -3,25 +3,19 @@
  * been lost since, so one may now be the last intact replica.
  *
  * Such a replica is kept until there are enough others, and can be a repair source (repair/salvage.ts). It never
- * becomes valid again, because an earlier delete command may still be in flight.
+ * becomes valid again, because an earlier delete command may still be in flight. pending-members.ts judges the
+ * members of stripes.
  */
 
 import { isReferenced } from '../../../core/meta/replicas/chunks.ts'
 import type { ChunkRecord } from '../../../core/meta/schema/records.ts'
 import type { ChunkId, DiskNumber } from '../../../model/ids.ts'
-import { type ReplicaVerifier, type Kept, proveKept, provenOf } from '../verify/replica-verifier.ts'
-import type { Sessions } from '../nodes/sessions.ts'
+import { type Kept, proveKept, provenOf } from '../verify/replica-verifier.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
-import type { Topology } from '../nodes/topology.ts'
+import { type PendingMember, type PendingMemberParts, PendingMembers } from './pending-members.ts'
 
-export interface PendingDeletionParts {
-  readonly topology: Topology
-  readonly sessions: Sessions
-  readonly verifier: Pick<ReplicaVerifier, 'missing' | 'examine'>
-  /** True, once, if the trim that marked this replica has just verified the others. */
-  takeProof(disk: DiskNumber, chunk: ChunkId): boolean
-  /** True when the chunk needs a replica and no node can take it. */
-  hasNoTarget(chunk: ChunkId): boolean
+interface PendingDeletionParts extends PendingMemberParts {
+  readonly members: PendingMembers
 }
 
 export interface PendingDeletion {
@@ -34,8 +28,17 @@ interface Unverified extends Kept {
   readonly enough: number
 }
 
+/** Returns the check that the delete queues of all disks share. */
+export function deletionCheck(
+  context: LeaderContext,
+  parts: PendingMemberParts,
+): (disk: DiskNumber, marked: readonly PendingDeletion[]) => Promise<Set<ChunkId>> {
+  const all = { ...parts, members: new PendingMembers(context, parts) }
+  return (disk, marked) => safeToDelete(context, all, disk, marked)
+}
+
 /** The chunks whose replica on the disk is safe to delete now. */
-export async function safeToDelete(
+async function safeToDelete(
   context: LeaderContext,
   parts: PendingDeletionParts,
   disk: DiskNumber,
@@ -44,11 +47,15 @@ export async function safeToDelete(
   const go = new Set<ChunkId>()
   const needed: ChunkId[] = []
   const unverified: Unverified[] = []
+  const members: PendingMember[] = []
   for (const { chunk, record } of marked) {
     const keepers = keepersOf(parts, record)
     // Without another target, one replica is enough: this disk may have to take the next.
     const enough = parts.hasNoTarget(chunk) ? 1 : record.copies
+    // A member that wants several replicas again is judged by those, as long as it has one.
+    const stripe = record.copies === 1 || keepers.length === 0 ? record.stripe : undefined
     if (!isReferenced(record)) go.add(chunk)
+    else if (stripe !== undefined) members.push({ chunk, stripe })
     else if (keepers.length < enough) needed.push(chunk)
     else if (parts.takeProof(disk, chunk)) go.add(chunk)
     else unverified.push({ chunk, keepers, enough })
@@ -56,6 +63,11 @@ export async function safeToDelete(
   if (unverified.length > 0) {
     const proofs = await proveKept(context, parts.verifier, unverified)
     for (const one of unverified) if (provenOf(one, proofs).length >= one.enough) go.add(one.chunk)
+  }
+  if (members.length > 0) {
+    const checked = await parts.members.check(disk, members)
+    for (const chunk of checked.go) go.add(chunk)
+    needed.push(...checked.needed)
   }
   if (needed.length > 0) {
     // An earlier command may already have deleted the replica. Its entry would otherwise stay forever.

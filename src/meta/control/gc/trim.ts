@@ -1,12 +1,15 @@
 /**
  * Trims surplus replicas, and corrupt ones once enough good ones exist. It picks a victim, verifies every other
  * replica, then proposes a `trim` with the intact ones as proof, which `apply` rechecks (docs/RULES.md, rule 4 a).
+ * For a member of a stripe it verifies all members (trim-members.ts).
  *
  * Deleting is never urgent, so a chunk is skipped while one of its nodes is suspected or detached.
  */
 
 import { isReferenced } from '../../../core/meta/replicas/chunks.ts'
+import { guardingStripe } from '../../../core/meta/replicas/members.ts'
 import type { ChunkRecord } from '../../../core/meta/schema/records.ts'
+import type { StripeId } from '../../../core/meta/stripes/schema.ts'
 import { type CountedCopy, surplusCopy } from '../../../core/repair/class.ts'
 import { type ChunkId, type DiskNumber, formatChunkId } from '../../../model/ids.ts'
 import { repairClasses } from '../../../model/states.ts'
@@ -15,11 +18,21 @@ import { type ReplicaVerifier, type Kept, type Proof, proveKept, provenOf } from
 import type { Session, Sessions } from '../nodes/sessions.ts'
 import { Alarm, Worker, type LeaderContext } from '../runtime/leader-context.ts'
 import type { Topology } from '../nodes/topology.ts'
+import { MemberTrims } from './trim-members.ts'
 
 interface Decision extends Kept {
   readonly bytes: number
   readonly wanted: number
   readonly victim: DiskNumber
+  /** Set if the proof must cover this stripe. */
+  readonly stripe: StripeId | undefined
+}
+
+/** A replica that was given up right after the others were verified. */
+interface Victim {
+  readonly disk: DiskNumber
+  readonly atMs: number
+  readonly session: Session | undefined
 }
 
 const batchMax = 32
@@ -47,8 +60,8 @@ export class Trim {
   /** Bytes trimmed per disk in this round. Reported usage drops only after compaction. */
   readonly #going = new Map<DiskNumber, number>()
   #roundEndMs = 0
-  /** Recently verified chunks, oldest first, with the session of the victim's node. */
-  readonly #proven = new Map<ChunkId, { readonly atMs: number; readonly session: Session | undefined }>()
+  /** Recently verified chunks, oldest first. */
+  readonly #proven = new Map<ChunkId, readonly Victim[]>()
   readonly #worker: Worker
   readonly #alarm: Alarm
 
@@ -84,10 +97,16 @@ export class Trim {
     this.#worker.kick()
   }
 
-  /** Consumes the proof of a recent trim of this replica. Returns false if there is none. */
-  takeProof(disk: DiskNumber, chunk: ChunkId): boolean {
-    const proven = this.#proven.get(chunk)
-    this.#proven.delete(chunk)
+  /**
+   * Consumes the proof of a recent trim or seal that gave up this replica. Returns false if there is none. A seal gives
+   * up several replicas of a member, so its proof stays valid for the others.
+   */
+  takeProof(disk: DiskNumber, chunk: ChunkId, isMember = false): boolean {
+    const victims = this.#proven.get(chunk) ?? []
+    const proven = victims.find((victim) => victim.disk === disk)
+    const rest = isMember ? victims.filter((victim) => victim !== proven) : []
+    if (rest.length > 0) this.#proven.set(chunk, rest)
+    else this.#proven.delete(chunk)
     if (proven?.session === undefined || proven.session !== this.#sessions.ofDisk(disk)) return false
     return proven.atMs + provenMs > this.#context.nowMs()
   }
@@ -95,12 +114,14 @@ export class Trim {
   /** Notes that the replicas which stay were just verified, so the first delete command needs no second read. */
   proved(chunk: ChunkId, victim: DiskNumber): void {
     const nowMs = this.#context.nowMs()
-    for (const [old, { atMs }] of this.#proven) {
-      if (atMs + provenMs > nowMs) break
+    const isFresh = ({ atMs }: Victim): boolean => atMs + provenMs > nowMs
+    for (const [old, victims] of this.#proven) {
+      if (victims.some(isFresh) && this.#proven.size < chunksMax) break
       this.#proven.delete(old)
     }
+    const others = this.#proven.get(chunk)?.filter((other) => other.disk !== victim && isFresh(other)) ?? []
     this.#proven.delete(chunk)
-    this.#proven.set(chunk, { atMs: nowMs, session: this.#sessions.ofDisk(victim) })
+    this.#proven.set(chunk, [...others, { disk: victim, atMs: nowMs, session: this.#sessions.ofDisk(victim) }])
   }
 
   /** Deletes are no longer held. */
@@ -111,14 +132,15 @@ export class Trim {
   async #pass(): Promise<void> {
     while (!this.#context.deletesHeld && (this.#chunks.size > 0 || (await this.#takeLeft()))) {
       const decisions: Decision[] = []
+      const members = new MemberTrims(this.#topology, this.#sessions)
       for (const chunk of this.#chunks) {
         if (decisions.length >= batchMax) break
         this.#chunks.delete(chunk)
-        const decision = this.#decide(chunk, await this.#context.queries.chunk(chunk))
+        const decision = this.#decide(chunk, await this.#context.queries.chunk(chunk), members)
         if (decision === 'later') this.#later.add(chunk)
         else if (decision !== 'none') decisions.push(decision)
       }
-      if (decisions.length > 0) await this.#verifyAndTrim(decisions)
+      if (decisions.length > 0) await this.#verifyAndTrim(decisions, members)
     }
     const { size } = this.#later
     if (size > 0) this.#alarm.setEarlier(this.#context.nowMs() + retryMs + size * retryEachMs)
@@ -136,7 +158,7 @@ export class Trim {
     return last !== undefined
   }
 
-  #decide(chunk: ChunkId, record: ChunkRecord | undefined): Decision | 'later' | 'none' {
+  #decide(chunk: ChunkId, record: ChunkRecord | undefined, members: MemberTrims): Decision | 'later' | 'none' {
     if (record === undefined || !isReferenced(record)) return 'none'
     const counted = this.#topology.counted(record.replicas, this.#moving(chunk))
     const corrupt = record.replicas.find((replica) => replica.state === 'corrupt')?.disk
@@ -144,11 +166,17 @@ export class Trim {
     const ready = (copy: CountedCopy): boolean =>
       (copy.healthy || copy.leaving) && this.#sessions.ofDisk(copy.disk) !== undefined
     if (!counted.every(ready)) return 'later'
-    const victim = corrupt ?? surplusCopy(this.#candidates(counted), (disk) => this.#victimRank(disk))
+    const stripe = guardingStripe(this.#context.points.records, record)
+    const candidates = stripe === undefined ? this.#candidates(counted) : members.candidates(stripe, chunk, counted)
+    const victim = corrupt ?? surplusCopy(candidates, (disk) => this.#victimRank(disk))
+    if (stripe !== undefined) {
+      if (victim === undefined || !members.allows(stripe, chunk, victim)) return 'later'
+      members.choose(stripe, chunk, victim)
+    }
     if (victim === undefined) return 'none'
     this.#goes(victim, record.length)
     const keepers = counted.map((copy) => copy.disk).filter((disk) => disk !== victim)
-    return { chunk, bytes: record.length, wanted: record.copies, victim, keepers }
+    return { chunk, bytes: record.length, wanted: record.copies, victim, keepers, stripe: stripe?.id }
   }
 
   /**
@@ -178,14 +206,15 @@ export class Trim {
       : 2
   }
 
-  async #verifyAndTrim(decisions: readonly Decision[]): Promise<void> {
-    const proofs = await proveKept(this.#context, this.#verifier, decisions)
-    await Promise.all(decisions.map((decision) => this.#trim(decision, proofs)))
+  async #verifyAndTrim(decisions: readonly Decision[], members: MemberTrims): Promise<void> {
+    const replicated = decisions.filter(({ stripe }) => stripe === undefined)
+    const proofs = await proveKept(this.#context, this.#verifier, [...replicated, ...members.reads])
+    await Promise.all(decisions.map((decision) => this.#trim(decision, proofs, members)))
   }
 
-  async #trim(decision: Decision, proofs: ReadonlyMap<DiskNumber, Proof>): Promise<void> {
-    const { chunk, bytes, victim, wanted } = decision
-    const proof = provenOf(decision, proofs)
+  async #trim(decision: Decision, proofs: ReadonlyMap<DiskNumber, Proof>, members: MemberTrims): Promise<void> {
+    const { chunk, bytes, victim, wanted, stripe } = decision
+    const proof = stripe === undefined ? provenOf(decision, proofs) : (members.proofOf(stripe, proofs) ?? [])
     if (proof.length < wanted || this.#context.deletesHeld) {
       this.#goes(victim, -bytes)
       this.#later.add(chunk)
@@ -194,6 +223,8 @@ export class Trim {
     this.proved(chunk, victim)
     const reply = await this.#context.propose({ kind: 'trim', chunk, disk: victim, proof })
     if (!reply.ok) this.#goes(victim, -bytes)
+    // The cause may be another member, whose recovery does not change this chunk's record.
+    if (!reply.ok && stripe !== undefined) this.#later.add(chunk)
     const fields = { chunk: formatChunkId(chunk), disk: victim, proof: proof.map((ack) => ack.disk).join(',') }
     if (reply.ok) this.#context.log.debug('surplus copy given up', fields)
     else this.#context.log.warn('trim was refused', { ...fields, code: reply.code, reason: reply.message })

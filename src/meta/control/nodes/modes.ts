@@ -5,6 +5,7 @@
  * Modes are replicated state, so a new leader resumes this work. core/repair/class.ts has their effect on repair.
  */
 
+import { guardingStripe, isStoredWhole } from '../../../core/meta/replicas/members.ts'
 import type { DiskChunkRecord, NodeRecord } from '../../../core/meta/schema/records.ts'
 import type { ChunkId, DiskNumber, NodeId } from '../../../model/ids.ts'
 import { majority } from '../../../model/limits.ts'
@@ -158,6 +159,7 @@ export class Modes {
   /**
    * True when the removed disk's replica can be forgotten: the chunk is fully replicated, or has a majority and no
    * target for more, which may never change. If the disk returns, reconciliation finds its replicas again.
+   * A member of a stripe is forgotten once the stripe is whole.
    */
   #isDispensable(
     disk: DiskNumber,
@@ -165,6 +167,9 @@ export class Modes {
   ): boolean {
     const own = record.replicas.find((replica) => replica.disk === disk)
     if (own?.state !== 'current') return true
+    const { records } = this.#context.points
+    const stripe = guardingStripe(records, record)
+    if (stripe !== undefined) return isStoredWhole(records, stripe)
     const counted = this.#topology.counted(record.replicas).length
     return counted >= record.copies || (counted >= majority(record.copies) && this.#hasNoTarget(chunk))
   }

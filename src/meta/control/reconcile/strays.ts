@@ -5,13 +5,20 @@
  * (docs/RULES.md, rules 1 and 3). If its chunk is referenced, enough listed replicas must first pass verification (rule
  * 4). A stray of an under-replicated chunk is adopted. Ids above every granted lease are newer than this metadata, and
  * are kept. The target of an abandoned copy is checked later, since the copy may have arrived.
+ *
+ * A stray of a stripe member is deleted only once its whole stripe is verified. If the stripe is not whole, the stray
+ * is adopted, and a later trim removes it.
  */
 
 import { isReferenced } from '../../../core/meta/replicas/chunks.ts'
+import { guardingStripe } from '../../../core/meta/replicas/members.ts'
+import type { Stripe } from '../../../core/meta/stripes/read.ts'
 import { isStoreError } from '../../../model/errors.ts'
 import type { ChunkId, DiskNumber, NodeId } from '../../../model/ids.ts'
 import type { ReplicaChanges } from '../runtime/replica-changes.ts'
 import type { Deletes } from '../gc/deletes.ts'
+import { canDropExtra, provenCopies, readsOf } from '../gc/member-copies.ts'
+import { validCopiesOf } from '../repair/stripes/spread.ts'
 import { change, type ReplicaVerifier, type Kept, proveKept, provenOf } from '../verify/replica-verifier.ts'
 import { Alarm, Worker, type LeaderContext } from '../runtime/leader-context.ts'
 import type { Topology } from '../nodes/topology.ts'
@@ -46,6 +53,8 @@ export interface HeldBack {
 /** A stray whose chunk has enough other replicas. Those must be verified before it is deleted. */
 interface Spare extends Kept {
   readonly copies: number
+  /** Set for a member, whose whole stripe must be verified. */
+  readonly stripe: Stripe | undefined
 }
 
 /** Strays, classified. */
@@ -158,14 +167,24 @@ export class Strays {
 
   /** Verifies the listed replicas, and returns the strays that are then safe to delete. */
   async #spared(disk: DiskNumber, spares: readonly Spare[]): Promise<ChunkId[]> {
-    const proofs = await proveKept(this.#context, this.#parts.verifier, spares)
+    const { topology, verifier } = this.#parts
+    const stripes = new Map(spares.flatMap(({ stripe }) => (stripe === undefined ? [] : [[stripe.id, stripe]])))
+    const proofs = await proveKept(this.#context, verifier, [
+      ...spares.filter(({ stripe }) => stripe === undefined),
+      ...[...stripes.values()].flatMap((stripe) => readsOf(stripe, validCopiesOf(topology, stripe))),
+    ])
     // Classify again, because the verification may have invalidated replicas.
     const now = await this.#classify(
       disk,
       spares.map(({ chunk }) => chunk),
     )
-    const { disks } = this.#parts.topology
+    const { disks } = topology
     const isProven = (spare: Spare): boolean => {
+      const { chunk, stripe } = spare
+      if (stripe !== undefined) {
+        const intact = provenCopies(topology, stripe, validCopiesOf(topology, stripe), proofs)
+        return canDropExtra(topology, stripe, intact, { chunk, disk })
+      }
       const proof = provenOf(spare, proofs)
       return proof.filter((one) => disks.get(one.disk)?.record.generation === one.generation).length >= spare.copies
     }
@@ -200,9 +219,11 @@ export class Strays {
       }
       const { copies } = record
       const keepers = topology.counted(record.replicas).map((copy) => copy.disk)
+      const stripe = guardingStripe(this.#context.points.records, record)
+      const helpsStripe = stripe && !canDropExtra(topology, stripe, validCopiesOf(topology, stripe), { chunk, disk })
       // A committed, under-replicated chunk is adopted even while its lease is open.
-      if (keepers.length < copies) wanted.push(chunk)
-      else if (!isOpen) spares.push({ chunk, copies, keepers })
+      if (keepers.length < copies || helpsStripe === true) wanted.push(chunk)
+      else if (!isOpen) spares.push({ chunk, copies, keepers, stripe })
     }
     return { orphans, spares, wanted, newer }
   }

@@ -11,6 +11,7 @@ import { addChunkCommands } from './data/chunks.ts'
 import { addWatchCommand } from './data/watch.ts'
 import { addBalanceCommands } from './admin/balance.ts'
 import { addDoctorCommand } from './admin/doctor.ts'
+import { addErasureCommands } from './erasure/erasure-commands.ts'
 import { addFsckCommand } from './admin/fsck.ts'
 import { addHelpCommand } from './help/help-command.ts'
 import { addGatewayCommands } from './admin/gateways.ts'
@@ -40,6 +41,7 @@ export function addOtherCommands(program: Command, surroundings: Surroundings): 
   addBalanceCommands(program, surroundings)
   addMetaCommands(program, surroundings)
   addClusterCommands(program, surroundings)
+  addErasureCommands(program, surroundings)
   addScrubCommands(program, surroundings)
   addRepairCommands(program, surroundings)
   addIncidentCommands(program, surroundings)

@@ -16,6 +16,7 @@ export { type ErrorCode, type ErrorDetails, isStoreError, type Outcome, StoreErr
 export type * from '../sdk/api/access-types.ts'
 export type * from '../sdk/api/admin-types.ts'
 export type * from '../sdk/api/bucket-types.ts'
+export type * from '../sdk/api/erasure-types.ts'
 export type * from '../sdk/api/gateway-types.ts'
 export type * from '../sdk/api/object-types.ts'
 export type * from '../sdk/api/replication/change-types.ts'

@@ -12,6 +12,7 @@ import type { WriteConcern } from '../model/states.ts'
 import type { Env } from '../ports/env.ts'
 import { createAccess } from './access/access.ts'
 import { createAdmin } from './admin/admin.ts'
+import { createErasure } from './admin/erasure.ts'
 import { FollowerReadClient } from './meta/follower-reads.ts'
 import { BufferPool } from './write/body.ts'
 import { ByteBudget } from './call/byte-budget.ts'
@@ -163,6 +164,7 @@ export function createClient(env: Env, options: ClientOptions, tuning?: Partial<
     uploads: createUploads(deps),
     replica: createReplica(deps),
     volumes: volumes.volumes,
+    erasure: createErasure(env, meta, upload.version),
     chunks: createChunks(deps),
     admin: { ...createAdmin(env, meta, options.meta), testWrites: (limited = {}) => testWrites(deps, limited) },
     access: createAccess(env, meta),

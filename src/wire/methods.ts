@@ -210,6 +210,9 @@ export const metaCalls = {
 
   setQuota: metaCall('SetQuota', 'holdfast:Quotas', v1.SetQuotaRequest, v1.Empty),
   listQuotas: metaCall('ListQuotas', 'holdfast:Quotas', v1.Empty, v1.ListQuotasReply),
+  setErasure: metaCall('SetErasure', 'holdfast:Quotas', v1.SetErasureRequest, v1.SetErasureReply),
+  clearErasure: metaCall('ClearErasure', 'holdfast:Quotas', v1.NameRequest, v1.ClearErasureReply),
+  erasureStatus: metaCall('ErasureStatus', 'holdfast:Monitor', v1.ErasureStatusRequest, v1.ErasureStatusReply),
   addMetaMember: metaCall('AddMetaMember', 'holdfast:Membership', v1.AddMetaMemberRequest, v1.MetaMembersReply),
   removeMetaMember: metaCall(
     'RemoveMetaMember',

@@ -4,11 +4,15 @@ import { sumSpace } from '../../model/disks/space.ts'
 import type { StatusNode } from '../../sdk/api/admin-types.ts'
 import { plural, showBytes } from '../format.ts'
 
-/** Counts the nodes that are not down. */
-export function showSpace(nodes: readonly StatusNode[]): string {
-  const disks = nodes
+/** The disks whose space counts: those that have reported, have not failed, and are on a node that is not down. */
+export function usableDisks(nodes: readonly StatusNode[]): StatusNode['disks'] {
+  return nodes
     .filter(({ health }) => health !== 'down')
     .flatMap((node) => node.disks.filter(({ heard, state }) => heard && state !== 'failed'))
+}
+
+export function showSpace(nodes: readonly StatusNode[]): string {
+  const disks = usableDisks(nodes)
   if (disks.length === 0) return 'unknown'
   const { filesystems, capacityBytes, freeForNewBytes } = sumSpace(disks)
   // Older nodes do not name their filesystems, so those may be counted more than once.

@@ -9,7 +9,7 @@ const groups: Readonly<Record<string, readonly string[]>> = {
   'Use block volumes:': ['volume'],
   'Run a cluster:': ['up', 'meta', 'witness', 'storage', 's3', 'nbd', 'replicator'],
   'Check health:': ['status', 'doctor', 'console', 'incident', 'fsck'],
-  'Maintain a cluster:': ['node', 'gateway', 'repair', 'scrub', 'balance', 'quota', 'webhook', 'upgrade'],
+  'Maintain a cluster:': ['node', 'gateway', 'repair', 'scrub', 'balance', 'quota', 'erasure', 'webhook', 'upgrade'],
   'Control access:': ['user', 'key', 'policy', 'grant', 'whoami', 'security', 'cert'],
   'Back up and recover:': ['backup', 'restore', 'deletes', 'replication'],
   'Test and measure:': ['drill', 'bench'],

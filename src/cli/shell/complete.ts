@@ -17,6 +17,8 @@ export interface Candidate {
 /** The shell completes local paths itself, because it knows how to quote them. */
 export type Completion = readonly Candidate[] | 'files' | 'directories'
 
+const commonSchemes = ['2+2', '4+2', '6+3', '8+4']
+
 /** Their arguments can be local paths or objects. */
 const transferCommands = ['put', 'get', 'cp', 'mv', 'sync']
 
@@ -78,6 +80,8 @@ async function valuesOf(placeholder: string, environment: Environment): Promise<
       return plain(writeConcerns)
     case 'preset':
       return plain(repairPresets)
+    case 'scheme':
+      return plain(commonSchemes)
     case 'scenario':
       return plain((await import('../../drills/scenarios.ts')).allDrills.map(({ name }) => name))
     default:

@@ -200,6 +200,9 @@ export const callRules: CallRules = {
 
   setQuota: { subject: ({ bucket }) => (bucket === '' ? 'cluster' : `bucket/${bucket}`) },
   listQuotas: { readsOnly: true },
+  setErasure: { subject: ({ bucket, scheme }) => `bucket/${bucket} ${scheme}` },
+  clearErasure: { subject: ({ name }) => `bucket/${name}` },
+  erasureStatus: byPermission,
   addMetaMember: { subject: ({ id, address }) => `meta/${id} ${address}` },
   removeMetaMember: { subject: ({ id }) => `meta/${id}` },
   transferLeadership: { subject: ({ to }) => `meta/${to || '*'}` },

@@ -49,6 +49,7 @@ import {
 } from './requests.ts'
 import { composeStatus } from './admin/status.ts'
 import { createMaintenanceCalls } from './admin/maintenance-calls.ts'
+import { createErasureCalls } from './admin/erasure-calls.ts'
 import { createGatewayTableCalls } from './admin/gateway-table-calls.ts'
 import { createAccessCalls } from './admin/access-calls.ts'
 import { createSecurityCalls } from './admin/security-calls.ts'
@@ -88,6 +89,7 @@ function storedFormCalls(deps: HandlerDeps): MetaCalls {
   return {
     ...createAdminCalls(deps),
     ...createMaintenanceCalls(deps),
+    ...createErasureCalls(deps),
     ...createGatewayTableCalls(deps),
     ...createAccessCalls(deps),
     ...createSecurityCalls(deps),

@@ -28,6 +28,7 @@ import type {
 } from './object-types.ts'
 import type { Body, Conditions, ObjectEntry, PutOptions, PutResult, WriteResult } from './put-types.ts'
 import type { Replica } from './replication/replica-types.ts'
+import type { Erasure } from './erasure-types.ts'
 import type { StoredObject } from './stored-types.ts'
 import type { Uploads } from './upload-types.ts'
 import type { Volumes } from './volume-types.ts'
@@ -263,6 +264,8 @@ export interface Store extends ChangeFeed {
   readonly replica: Replica
   /** Block volumes. */
   readonly volumes: Volumes
+  /** Erasure coding of cold data, for each bucket. */
+  readonly erasure: Erasure
   readonly chunks: Chunks
   readonly admin: Admin
   /** Users, access keys, policies and the security mode. */

@@ -59,6 +59,8 @@ const onceKinds: ReadonlySet<SessionCall> = new Set<SessionCall>([
   'changePairing',
   'importChange',
   'setQuota',
+  'setErasure',
+  'clearErasure',
   'createUser',
   'deleteUser',
   'createKey',

@@ -5,8 +5,9 @@
 
 import { asStoreError, StoreError, withOutcome } from '../../model/errors.ts'
 import { s3Version } from '../../model/objects/attributes.ts'
-import type { Call } from '../call/trace.ts'
-import type { MetaCaller } from './calls.ts'
+import type { MetaCaller, MetaCallOptions } from './calls.ts'
+
+type Call = Pick<MetaCallOptions<'whoAmI'>, 'signal' | 'trace'>
 
 export class ClusterVersion {
   readonly #meta: MetaCaller

@@ -77,6 +77,7 @@ const sessionKinds = [
   'removeJob',
   'acquireJob',
   'saveJob',
+  'setErasure',
 ] as const
 export type SessionKind = (typeof sessionKinds)[number]
 export type SessionCommand = Extract<Command, { kind: SessionKind }>

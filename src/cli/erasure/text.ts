@@ -1,0 +1,121 @@
+/** Erasure coding in words and tables, for `erasure`, `status` and the console. */
+
+import type {
+  BucketErasure,
+  ErasureOffResult,
+  ErasureProgress,
+  ErasureSetResult,
+  ErasureStatus,
+  SurvivedFailures,
+} from '../../sdk/api/erasure-types.ts'
+import { plural, showBytes, showName, table } from '../format.ts'
+
+const ageUnits = [
+  ['d', 86_400_000],
+  ['h', 3_600_000],
+  ['m', 60_000],
+  ['s', 1000],
+] as const
+
+/** An age exactly, in a form that `--after` accepts. */
+export function showAge(ms: number): string {
+  if (ms === 0) return '0s'
+  const [unit, unitMs] = ageUnits.find(([, size]) => ms % size === 0) ?? ['ms', 1]
+  return `${ms / unitMs}${unit}`
+}
+
+function showSurvived({ nodes, zone, zoneAndNode }: SurvivedFailures): string {
+  const any = `any ${nodes} nodes`
+  if (!zone) return any
+  return zoneAndNode ? `${any}, or of one zone and one more node` : `${any}, or of one zone`
+}
+
+function showComparison({ survives, replicasSurvive }: ErasureSetResult): string {
+  const isSame = showSurvived(survives) === showSurvived(replicasSurvive)
+  return isSame
+    ? 'Three replicas survive the same.'
+    : `Three replicas survive the loss of ${showSurvived(replicasSurvive)}.`
+}
+
+function showRebuild({ spareNodes, canRebuild, survives }: ErasureSetResult): string {
+  if (canRebuild) return `There ${spareNodes === 1 ? 'is' : 'are'} ${plural(spareNodes, 'spare node')} to rebuild on.`
+  if (spareNodes === 0) {
+    return 'There is no spare node to rebuild on: after a node is lost, stripes stay degraded until you replace it.'
+  }
+  const spare = `There ${spareNodes === 1 ? 'is' : 'are'} ${plural(spareNodes, 'spare node')} to rebuild on`
+  const crowded = `a rebuild may put more than ${survives.nodes} chunks of a stripe into one zone`
+  return `${spare}, but not in every zone: ${crowded}, and that stripe would not survive the zone's loss.`
+}
+
+export function showPolicySet(result: ErasureSetResult): string {
+  const { bucket, scheme, afterMs, survives } = result
+  const when = afterMs === 0 ? 'at once' : `when they are ${showAge(afterMs)} old`
+  const cluster = `${plural(result.nodes, 'node')} in ${plural(result.zones, 'zone')}`
+  const fatal = survives.zone ? 'one zone and one more node' : 'the zone'
+  return [
+    `${bucket}: objects are converted to ${scheme} in the background, ${when}.`,
+    `A full stripe takes ${Number(result.spacePerByte.toFixed(2))} bytes of disk for each byte. Three replicas take 3.`,
+    `On this cluster (${cluster}), ${scheme} survives the loss of ${showSurvived(survives)}.`,
+    ...(survives.zoneAndNode ? [] : [`The loss of ${fatal} can lose data.`]),
+    showComparison(result),
+    showRebuild(result),
+    `"holdfast erasure status ${bucket}" shows the progress.`,
+  ].join('\n')
+}
+
+export function showPolicyOff({ bucket, returningBytes, neededBytes }: ErasureOffResult): string {
+  const off = `${bucket}: erasure coding is off.`
+  if (returningBytes === 0) return `${off} All its data is replicated.`
+  const space = neededBytes > 0 ? `, which needs ${showBytes(neededBytes)} more disk space` : ''
+  return [
+    off,
+    `${showBytes(returningBytes)} of data returns to replicas in the background${space}.`,
+    `"holdfast erasure status ${bucket}" shows the progress.`,
+  ].join('\n')
+}
+
+function sumSkipped({ skipped }: ErasureProgress): number {
+  return skipped.reduce((sum, { bytes }) => sum + bytes, 0)
+}
+
+function progressCells(progress: ErasureProgress): string[] {
+  const counted = (bytes: number): string => `${progress.isComplete ? '' : '>= '}${showBytes(bytes)}`
+  return [
+    showBytes(progress.codedBytes),
+    counted(progress.pendingBytes),
+    showBytes(progress.savedBytes),
+    showBytes(progress.returningBytes),
+    counted(sumSkipped(progress)),
+  ]
+}
+
+/** What the figures of a bucket do not say: why data is still replicated. */
+export function erasureNotes({ blocked, isComplete, youngBytes, afterMs, skipped }: BucketErasure): string[] {
+  return [
+    ...(blocked === '' ? [] : [`blocked: ${blocked}`]),
+    ...(isComplete ? [] : ['pending and skipped data are still being counted']),
+    ...(youngBytes > 0 ? [`${showBytes(youngBytes)} of the pending data is not ${showAge(afterMs ?? 0)} old yet`] : []),
+    ...skipped.map(
+      ({ reason, explanation, objects, bytes }) =>
+        `${showBytes(bytes)} in ${plural(objects, 'object')} stays replicated (${reason}): ${explanation}`,
+    ),
+  ]
+}
+
+export function showErasureStatus(status: ErasureStatus): string {
+  const { buckets } = status
+  if (buckets.length === 0) return 'no bucket uses erasure coding: "holdfast erasure set BUCKET 4+2" turns it on'
+  const rows = buckets.map((one) => [
+    one.bucket,
+    one.scheme ?? 'off',
+    one.afterMs === null ? '-' : showAge(one.afterMs),
+    ...progressCells(one),
+  ])
+  if (buckets.length > 1) rows.push(['(total)', '', '', ...progressCells(status)])
+  const sizes = ['CODED', 'PENDING', 'SAVED', 'RETURNING', 'SKIPPED']
+  const notes = buckets.flatMap((one) => erasureNotes(one).map((note) => showName(`${one.bucket}: ${note}`)))
+  return [
+    table(['BUCKET', 'SCHEME', 'AFTER', ...sizes], rows, sizes),
+    ...(notes.length > 0 ? ['', ...notes] : []),
+  ].join('\n')
+}

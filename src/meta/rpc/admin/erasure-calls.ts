@@ -1,0 +1,164 @@
+/** Admin calls for erasure coding: a bucket's policy, and the progress of conversion. */
+
+import { toleranceOf, whyUnfit } from '../../../core/erasure/tolerance.ts'
+import { type BucketErasureRecord, bucketErasureRecord, erasureKeys } from '../../../core/meta/stripes/schema.ts'
+import { erasureVersion, formatScheme, parseScheme, skipReasons } from '../../../model/erasure/scheme.ts'
+import { StoreError } from '../../../model/errors.ts'
+import { checkBucketOrVolumes, volumesBucket } from '../../../model/names.ts'
+import { safeCounter } from '../../../wire/checks.ts'
+import type { holdfast } from '../../../wire/messages.ts'
+import type { Leadership } from '../../control/leadership.ts'
+import type { NodeView } from '../../control/nodes/views.ts'
+import type { Caller } from '../callers.ts'
+import { bucketNotFound } from '../data/suggest.ts'
+import type { HandlerDeps, MetaCalls, Ticket } from '../deps.ts'
+import { requireVersion } from '../proposals.ts'
+import { proposeTo, requireLeader } from '../propose.ts'
+
+const pageMax = 256
+/** A page ends after this long, because the survey of each bucket may have to read it. */
+const pageMs = 1000
+/** Maximum number of nodes named in a warning. */
+const namedMax = 8
+
+interface ErasureBucket {
+  readonly bucket: number
+  readonly record: BucketErasureRecord
+}
+
+export function createErasureCalls(deps: HandlerDeps) {
+  return {
+    setErasure: (request, ticket, caller) => setErasure(deps, request, ticket, caller),
+    clearErasure: async ({ name: bucket }, ticket, caller) => {
+      checkBucketOrVolumes(bucket)
+      await currentLeader(deps, caller)
+      const record = (await findBucket(deps, bucket, true))?.record
+      const nowMs = deps.env.clock.wallMs()
+      await proposeTo(deps, { kind: 'setErasure', nowMs, bucket, policy: [] }, ticket, caller)
+      if (record === undefined) return {}
+      return { returningBytes: record.codedBytes + record.unsealingBytes, neededBytes: record.savedBytes }
+    },
+    erasureStatus: (request, _ticket, caller) => erasureStatus(deps, request, caller),
+  } satisfies Partial<MetaCalls>
+}
+
+/** The leader, once it has applied all earlier writes. Throws INCOMPATIBLE_VERSION below cluster version 3. */
+async function currentLeader(deps: HandlerDeps, caller: Caller): Promise<Leadership> {
+  requireLeader(deps)
+  await caller.wait(deps.replicator.barrier())
+  requireVersion(erasureVersion, deps.machine.cluster()?.version)
+  return caller.wait(deps.control.loadedLeader())
+}
+
+/**
+ * Undefined for a bucket without a policy or a stripe. Throws NOT_FOUND for an unknown one, and suggests a similar name
+ * only if `suggests`: the right to read the status does not include the names of other buckets.
+ */
+async function findBucket(deps: HandlerDeps, name: string, suggests: boolean): Promise<ErasureBucket | undefined> {
+  const { queries, points } = deps.machine
+  const bucket = (await queries.bucket(name))?.number
+  // The reserved bucket comes into being with its first use.
+  if (bucket === undefined && name === volumesBucket) return undefined
+  if (bucket === undefined) throw await bucketNotFound(queries, name, () => suggests)
+  const record = points.records.get(erasureKeys.bucket(bucket), bucketErasureRecord)
+  return record && { bucket, record }
+}
+
+/** The nodes that have a disk and are not leaving. One that is down or in maintenance is expected back. */
+function nodesInService({ topology }: Leadership): NodeView[] {
+  const disks = [...topology.disks.values()].filter(({ record }) => !record.removed)
+  const owners = new Set(disks.map(({ record }) => record.node))
+  return [...topology.nodes.values()].filter(
+    ({ id, record }) => owners.has(id) && (record.mode === 'active' || record.mode === 'maintenance'),
+  )
+}
+
+function zoneSizes(nodes: readonly NodeView[]): number[] {
+  const sizes = new Map<string, number>()
+  for (const { record } of nodes) sizes.set(record.zone, (sizes.get(record.zone) ?? 0) + 1)
+  return [...sizes.values()]
+}
+
+function awayWarnings(nodes: readonly NodeView[]): string[] {
+  const away = nodes.filter(({ health, record }) => health === 'down' || record.mode === 'maintenance')
+  if (away.length === 0) return []
+  const ids = away.map(({ id }) => id).sort()
+  const named = ids.slice(0, namedMax).join(', ') + (ids.length > namedMax ? ` and ${ids.length - namedMax} more` : '')
+  const [who, them] = ids.length === 1 ? [`node ${named} is`, 'it'] : [`nodes ${named} are`, 'them']
+  return [`${who} down or in maintenance: the scheme counts on ${them}, and conversion may wait for ${them}`]
+}
+
+async function setErasure(
+  deps: HandlerDeps,
+  request: holdfast.v1.SetErasureRequest,
+  ticket: Ticket | undefined,
+  caller: Caller,
+): Promise<holdfast.v1.SetErasureReply.$Properties> {
+  const { bucket } = request
+  checkBucketOrVolumes(bucket)
+  const scheme = parseScheme(request.scheme)
+  const policy = [{ ...scheme, afterMs: safeCounter(request.afterMs, 'after_ms') }]
+  const leader = await currentLeader(deps, caller)
+  await findBucket(deps, bucket, true)
+  const nodes = nodesInService(leader)
+  const zones = zoneSizes(nodes)
+  const why = whyUnfit(scheme, zones, leader.context.config.placement.scatterWidth)
+  if (why !== undefined) {
+    const message = `erasure scheme ${formatScheme(scheme)} does not fit this cluster: ${why}`
+    throw new StoreError('CONDITION_FAILED', message, { outcome: 'definite' })
+  }
+  await proposeTo(deps, { kind: 'setErasure', nowMs: deps.env.clock.wallMs(), bucket, policy }, ticket, caller)
+  return { tolerance: toleranceOf(scheme, zones), warnings: awayWarnings(nodes) }
+}
+
+async function erasureStatus(
+  deps: HandlerDeps,
+  request: holdfast.v1.ErasureStatusRequest,
+  caller: Caller,
+): Promise<holdfast.v1.ErasureStatusReply.$Properties> {
+  const from = safeCounter(request.from, 'from')
+  if (request.bucket !== '') checkBucketOrVolumes(request.bucket)
+  const leader = await currentLeader(deps, caller)
+  if (request.bucket !== '') {
+    const found = await findBucket(deps, request.bucket, false)
+    if (found === undefined) return { buckets: [{ bucket: request.bucket, complete: true }] }
+    return { buckets: [await caller.wait(bucketStatus(deps, leader, found))] }
+  }
+  const { clock } = deps.env
+  const endMs = clock.monotonicMs() + pageMs
+  const buckets: holdfast.v1.BucketErasure.$Properties[] = []
+  for (const one of await deps.machine.queries.erasureBuckets()) {
+    if (one.bucket < from) continue
+    const isFull = buckets.length === pageMax || (buckets.length > 0 && clock.monotonicMs() >= endMs)
+    if (isFull) return { buckets, next: one.bucket }
+    buckets.push(await caller.wait(bucketStatus(deps, leader, one)))
+  }
+  return { buckets }
+}
+
+async function bucketStatus(
+  deps: HandlerDeps,
+  leader: Leadership,
+  { bucket, record: before }: ErasureBucket,
+): Promise<holdfast.v1.BucketErasure.$Properties> {
+  const survey = await leader.erasure.survey(bucket)
+  // Read after the survey: a stripe sealed meanwhile would otherwise be neither pending nor coded.
+  const record = deps.machine.points.records.get(erasureKeys.bucket(bucket), bucketErasureRecord)
+  if (record === undefined) return { bucket: before.name, complete: true }
+  const { name, stripes, codedBytes, savedBytes, unsealingBytes } = record
+  const common = { bucket: name, stripes, savedBytes, blocked: survey.blocked }
+  const [policy] = record.policy
+  if (policy === undefined) return { ...common, returningBytes: codedBytes + unsealingBytes, complete: true }
+  return {
+    ...common,
+    scheme: formatScheme(policy),
+    afterMs: policy.afterMs,
+    codedBytes,
+    returningBytes: unsealingBytes,
+    pendingBytes: survey.pendingBytes,
+    youngBytes: survey.youngBytes,
+    skipped: survey.skipped.map((skipped) => ({ ...skipped, explanation: skipReasons[skipped.reason] })),
+    surveyedMs: survey.surveyedMs,
+    complete: survey.isComplete,
+  }
+}

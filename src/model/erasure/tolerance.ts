@@ -1,0 +1,28 @@
+/** The failures that an erasure coding scheme survives on one cluster. */
+
+/** Simultaneous failures that lose no data. */
+export interface SurvivedFailures {
+  /** Any nodes, up to this number. */
+  readonly nodes: number
+  /** Any one zone. False in a cluster of one zone. */
+  readonly zone: boolean
+  /** Any one zone and any one other node. */
+  readonly zoneAndNode: boolean
+}
+
+export interface ErasureTolerance {
+  /** The storage nodes in service, including those that are down or in maintenance. */
+  readonly nodes: number
+  /** The zones of those nodes. */
+  readonly zones: number
+  /** What every stripe survives. */
+  readonly survives: SurvivedFailures
+  /** What three replicas survive on the same cluster. */
+  readonly replicasSurvive: SurvivedFailures
+  /** The nodes beyond the k + m that a stripe takes. */
+  readonly spareNodes: number
+  /** True if repair can restore all of `survives` after the loss of any one node, without a replacement for it. */
+  readonly canRebuild: boolean
+  /** Bytes on disk for each byte in a full stripe. Three replicas take 3. */
+  readonly spacePerByte: number
+}

@@ -1,0 +1,90 @@
+/** Public types for erasure coding. Sizes are logical bytes, except those of disk space: `savedBytes`, `neededBytes`. */
+
+import type { ErasureTolerance } from '../../model/erasure/tolerance.ts'
+import type { CallLimits } from './call-limits.ts'
+
+export type { ErasureTolerance, SurvivedFailures } from '../../model/erasure/tolerance.ts'
+
+export interface ErasureOptions extends CallLimits {
+  /** The age at which an object is converted. 0 converts at once. Default: one hour. */
+  readonly afterMs?: number | undefined
+}
+
+/** A policy that was set, and the failures that its scheme survives on this cluster. */
+export interface ErasureSetResult extends ErasureTolerance {
+  readonly bucket: string
+  /** `K+M`. */
+  readonly scheme: string
+  readonly afterMs: number
+  /** One line each, for example about nodes that are down. */
+  readonly warnings: readonly string[]
+}
+
+export interface ErasureOffResult {
+  readonly bucket: string
+  /** The data that returns to replicas in the background. */
+  readonly returningBytes: number
+  /** The additional disk space that this takes. Excludes stripes whose return had already begun. */
+  readonly neededBytes: number
+}
+
+/** Data that stays replicated for one reason. */
+export interface ErasureSkipped {
+  /** `too-small`, `chunk-too-large`, `more-replicas`, `no-saving` or `shared`. Later versions may add others. */
+  readonly reason: string
+  /** The reason in words. */
+  readonly explanation: string
+  /** Objects with at least one such chunk. */
+  readonly objects: number
+  readonly bytes: number
+}
+
+/** The progress of conversion in one bucket or in several. */
+export interface ErasureProgress {
+  /** Stripes, including those that return to replicas. */
+  readonly stripes: number
+  /** Data in stripes that stay. */
+  readonly codedBytes: number
+  /** Data that will be converted. */
+  readonly pendingBytes: number
+  /** The part of `pendingBytes` that is younger than the policy's age. */
+  readonly youngBytes: number
+  /** The disk space that stripes save over replicas. */
+  readonly savedBytes: number
+  /** Data in stripes that return to replicas. */
+  readonly returningBytes: number
+  readonly skipped: readonly ErasureSkipped[]
+  /** False while the leader is still counting. `pendingBytes` and `skipped` are then lower bounds. */
+  readonly isComplete: boolean
+}
+
+export interface BucketErasure extends ErasureProgress {
+  readonly bucket: string
+  /** `K+M`. Null without a policy. */
+  readonly scheme: string | null
+  /** The age at which an object is converted. Null without a policy. */
+  readonly afterMs: number | null
+  /** When the count of pending and skipped data began, in milliseconds since 1970 UTC. Null without a policy. */
+  readonly surveyedMs: number | null
+  /** Why conversion or the return to replicas makes no progress. Empty if nothing holds it back. */
+  readonly blocked: string
+}
+
+/** The sums over `buckets`. */
+export interface ErasureStatus extends ErasureProgress {
+  /** Sorted by name. */
+  readonly buckets: readonly BucketErasure[]
+}
+
+/** Erasure coding of cold data. Needs cluster version 3. The bucket `.volumes` stands for all block volumes. */
+export interface Erasure {
+  /**
+   * Sets or replaces a bucket's policy. `scheme` is `K+M`, for example `4+2`. Conversion runs in the background.
+   * NOT_FOUND for an unknown bucket. CONDITION_FAILED if the nodes and zones cannot hold the scheme.
+   */
+  set(bucket: string, scheme: string, options?: ErasureOptions): Promise<ErasureSetResult>
+  /** Removes a bucket's policy, if it has one. Its data returns to replicas in the background. */
+  off(bucket: string, options?: CallLimits): Promise<ErasureOffResult>
+  /** Reports on one bucket, or on all that have a policy or a stripe. */
+  status(bucket?: string, options?: CallLimits): Promise<ErasureStatus>
+}

@@ -7,12 +7,12 @@ inputs='src proto tools package.json package-lock.json tsconfig.json node_module
 # No tool can set a file's change time (ctime) back, and a deleted or renamed file changes that of its folder.
 # A run of the compiler alone leaves the bundle out of date. A missing path makes `find` print an error.
 changes() {
-  find $inputs -path src/wire/gen -prune -o -cnewer $stamp -print
+  find $inputs -path 'src/*/gen' -prune -o -cnewer $stamp -print
   find dist/.tsbuildinfo -cnewer dist/bundle/launch.cjs
 }
 if [ "${1:-}" = --if-changed ] && [ -z "$(changes 2>&1)" ]; then exit 0; fi
 
-mkdir -p src/wire/gen dist/src/wire/gen
+mkdir -p src/wire/gen src/drivers/erasure/gen dist/src/wire/gen
 rm -f $stamp
 touch $stamp-next
 npm run -s gen

@@ -12,6 +12,8 @@ import { createNodeClock } from '../drivers/system/clock.ts'
 import { nodeCrypto } from '../drivers/system/crypto.ts'
 import { createNodeEntropy } from '../drivers/system/entropy.ts'
 import { createGrpcClient } from '../drivers/grpc/client.ts'
+import { plainKernel } from '../core/erasure/field.ts'
+import { createSimdKernel } from '../drivers/erasure/simd-kernel.ts'
 import { createXxHasher } from '../drivers/system/hasher.ts'
 import { createJsonLog, type LogLevel } from '../drivers/telemetry/log-json.ts'
 import { findTracer } from '../drivers/telemetry/open-telemetry.ts'
@@ -72,6 +74,7 @@ export async function createNodeEnv(options: NodeEnvOptions = {}): Promise<NodeE
     entropy: createNodeEntropy(),
     crypto: nodeCrypto,
     hasher: await createXxHasher(),
+    erasureKernel: createSimdKernel(plainKernel),
     net: createGrpcClient(dialing),
     log,
     metrics,

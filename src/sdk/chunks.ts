@@ -128,9 +128,9 @@ export function createChunks(deps: ObjectDeps): Chunks {
           if (call.signal.aborted || asStoreError(error, 'chunk get').code === 'INVALID_ARGUMENT') throw error
         }
       }
-      const reply = chunksReplyOf(await meta.call('statChunk', { id }, call))
+      const reply = chunksReplyOf(await meta.call('statChunk', { id, knowsStripes: true }, call))
       const again = async (signal: AbortSignal): Promise<ChunksReply> =>
-        chunksReplyOf(await meta.call('statChunk', { id }, { signal }).catch(changedIfGone))
+        chunksReplyOf(await meta.call('statChunk', { id, knowsStripes: true }, { signal }).catch(changedIfGone))
       const chunk = locateAll(env.clock, reply, again)[0] as LocatedChunk
       known.set(id, chunk)
       return read(chunk, options.range, call)
@@ -140,7 +140,7 @@ export function createChunks(deps: ObjectDeps): Chunks {
   async function stat(text: string, options: CallLimits = {}): Promise<ChunkDetails> {
     const id = chunkIdOf(text)
     return deps.traces.within(env.clock, options, 'chunk stat', { chunk: text }, async (call) => {
-      const reply = await meta.call('statChunk', { id }, call)
+      const reply = await meta.call('statChunk', { id, knowsStripes: true }, call)
       const entry = chunkOf(present(reply.chunk, 'chunk'), targetsOf(reply.disks))
       return { ...entry, copies: reply.copies, references: reply.references, pinned: reply.pinned }
     })

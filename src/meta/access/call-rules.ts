@@ -154,7 +154,7 @@ export const callRules: CallRules = {
   },
   manifestPage: {
     needs: pageNeeds,
-    request: ({ manifest, page }, scope) => ({ manifest: scope.manifestOf(manifest), page }),
+    request: ({ manifest, page, stripesOf }, scope) => ({ manifest: scope.manifestOf(manifest), page, stripesOf }),
     reply: (reply, { manifest }, scope) => {
       if (parseHandle(manifest) === undefined) scope.requireUpload(manifest)
       return reply

@@ -19,6 +19,7 @@ import type { CapabilityIssuer } from './issuer.ts'
 type Holder = UserPrincipal | NodePrincipal
 type DiskAddress = holdfast.v1.DiskAddress.$Properties
 type ChunkRef = holdfast.v1.ChunkRef.$Properties
+type Stripe = holdfast.v1.Stripe.$Properties
 type Lease = holdfast.v1.Lease.$Properties
 
 export interface ReplyDeps {
@@ -86,6 +87,9 @@ export function withCapabilities(calls: MetaCalls, { issuer, clock, queries }: R
     for (const disk of disks) disk.capability = signed.get(disk.node ?? '') ?? emptyBytes
   }
 
+  const allowMembers = (stripe: Stripe | null | undefined, holder: Holder): void =>
+    allowReads(stripe?.members, stripe?.disks, holder)
+
   const allowWrites = async (lease: Lease, holder: Holder): Promise<void> => {
     const nodes = await queries.nodes()
     const signFor = issue('write', holder, [{ first: lease.id ?? 0, count: lease.count ?? 0 }])
@@ -95,8 +99,14 @@ export function withCapabilities(calls: MetaCalls, { issuer, clock, queries }: R
   return {
     ...calls,
     openObject: adding(calls.openObject, ({ first }, holder) => allowReads(first?.chunks, first?.disks, holder)),
-    manifestPage: adding(calls.manifestPage, ({ chunks, disks }, holder) => allowReads(chunks, disks, holder)),
-    statChunk: adding(calls.statChunk, ({ chunk, disks }, holder) => allowReads(chunk && [chunk], disks, holder)),
+    manifestPage: adding(calls.manifestPage, ({ chunks, disks, stripes }, holder) => {
+      allowReads(chunks, disks, holder)
+      for (const stripe of stripes ?? []) allowMembers(stripe, holder)
+    }),
+    statChunk: adding(calls.statChunk, ({ chunk, disks, stripe }, holder) => {
+      allowReads(chunk && [chunk], disks, holder)
+      allowMembers(stripe, holder)
+    }),
     grantLease: adding(calls.grantLease, allowWrites),
     renewLease: adding(calls.renewLease, allowWrites),
   }

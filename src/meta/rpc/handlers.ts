@@ -29,6 +29,7 @@ import {
   manifestPage,
   openObject,
   type ReadView,
+  requireMemberReplica,
   statChunk,
 } from './data/reads.ts'
 import { createObjectCalls } from './data/object-calls.ts'
@@ -124,6 +125,7 @@ function storedFormCalls(deps: HandlerDeps): MetaCalls {
       diskNumber(request.disk, 'disk')
       requireLeader(deps)
       if (reports.admits(caller.principal)) control.leader().reported(request.chunk, request.disk, request.code)
+      requireMemberReplica(deps.machine.points, request)
       return {}
     },
     status: async () => {
@@ -156,11 +158,11 @@ function readCalls(deps: HandlerDeps): ReadCalls {
       await linearizable(deps, caller)
       return openObject(view, await disksOf(deps, caller), request)
     },
-    /** Committed pages never change, so they need no barrier. Any other answer does, because this node may lag. */
+    /** Committed pages never change, so they need no barrier. Stripes and errors do, because this node may lag. */
     manifestPage: async (request, _ticket, caller) => {
       if (!followersRead(deps)) requireLeader(deps)
       const disks = await disksOf(deps, caller)
-      if (isCommitted(view, request)) {
+      if (request.stripesOf.length === 0 && isCommitted(view, request)) {
         const page = await manifestPage(view, disks, request).catch(() => undefined)
         if (page !== undefined) return page
       }
@@ -176,7 +178,7 @@ function readCalls(deps: HandlerDeps): ReadCalls {
       requireLeader(deps)
       await linearizable(deps, caller)
       await caller.wait(deps.control.loadedLeader())
-      const stat = await statChunk(view, deps.control, request)
+      const stat = await statChunk(view, deps.control, { id: request.id, knowsStripes: true })
       const record = points.chunk(request.id)
       return {
         stat,

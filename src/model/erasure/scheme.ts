@@ -18,6 +18,8 @@ export const erasureLimits = {
   parityMax: 4,
   /** A rebuild reads k chunks at once. */
   dataMax: 10,
+  /** The chunks whose stripes a reader may look up in one call. Meta reads their records synchronously. */
+  lookupChunksMax: 16,
   /** The default age at which an object is converted. */
   afterDefaultMs: 3_600_000,
   afterMaxMs: 3650 * 86_400_000,

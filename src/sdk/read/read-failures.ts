@@ -141,7 +141,11 @@ export async function fetchLocations(
   const { capabilities } = chunk
   if (capabilities?.areIssued === true) return renewLocations(chunk, capabilities.serial, signal)
   try {
-    const { chunk: ref, disks, ruined } = await deps.meta.call('statChunk', { id: chunk.id }, { signal })
+    const {
+      chunk: ref,
+      disks,
+      ruined,
+    } = await deps.meta.call('statChunk', { id: chunk.id, knowsStripes: true }, { signal })
     const candidates = ref === null || ref === undefined ? [] : locate(ref, targetsOf(disks)).candidates
     return { candidates, isUnrecoverable: ruined }
   } catch (error) {

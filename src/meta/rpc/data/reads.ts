@@ -5,13 +5,16 @@
  * state, usable ones first. A replica on an unreconciled disk is never shown as current.
  */
 
-import { compareBytes, utf8 } from '../../../base/bytes.ts'
+import { compareBytes, emptyBytes, utf8 } from '../../../base/bytes.ts'
+import { parityLayout } from '../../../core/erasure/parity-layout.ts'
 import { isReferenced } from '../../../core/meta/replicas/chunks.ts'
 import { hasManifest } from '../../../core/meta/objects/manifests.ts'
 import { bucketsMax } from '../../../core/meta/objects/buckets.ts'
 import { checkVersionId, mustHaveContent, sequenceOf, shownVersionId } from '../../../core/meta/objects/versions.ts'
 import { keyAfterPrefix } from '../../../core/meta/schema/keys.ts'
 import type { ChunkRecord, ObjectRecord, PageChunk, StoredReplicaState } from '../../../core/meta/schema/records.ts'
+import { readStripe, type Stripe } from '../../../core/meta/stripes/read.ts'
+import { erasureLimits } from '../../../model/erasure/scheme.ts'
 import { StoreError } from '../../../model/errors.ts'
 import { type ChunkId, type DiskNumber, formatChunkId } from '../../../model/ids.ts'
 import { limits } from '../../../model/limits.ts'
@@ -143,7 +146,67 @@ export async function manifestPage(
   }
   const page = view.points.page(id, number) ?? (await view.queries.page(id, number))
   if (page === undefined) throw gone()
+  if (request.stripesOf.length > 0) return { stripes: stripesInPage(view, disks, id, page, request.stripesOf) }
   return toPage(view, disks, page)
+}
+
+/** The caller may read the manifest, and gets capabilities for all members. So no stripe of other data is returned. */
+function stripesInPage(
+  { points }: ReadView,
+  disks: DiskLookup,
+  manifest: string,
+  page: readonly PageChunk[],
+  chunks: readonly number[],
+): holdfast.v1.Stripe.$Properties[] {
+  if (chunks.length > erasureLimits.lookupChunksMax) {
+    const advice = `name at most ${erasureLimits.lookupChunksMax} chunks`
+    throw new StoreError('INVALID_ARGUMENT', `field stripes_of is too long: ${advice}`)
+  }
+  const ids = new Set<number | undefined>()
+  for (const given of chunks) {
+    const id = chunkId(given, 'stripes_of')
+    if (!page.some((chunk) => chunk.id === id)) {
+      throw new StoreError('INVALID_ARGUMENT', `chunk ${formatChunkId(id)} is not in this page of manifest ${manifest}`)
+    }
+    ids.add(points.chunk(id)?.stripe)
+  }
+  return [...ids].flatMap((id) => {
+    const stripe = readStripe(points.records, id)
+    return stripe?.record.manifest === manifest ? [toStripe(disks, stripe)] : []
+  })
+}
+
+function toStripe(disks: DiskLookup, { id, record, k, members }: Stripe): holdfast.v1.Stripe.$Properties {
+  const lengths = record.data.map(({ length }) => length)
+  const parityLength = parityLayout(lengths).length
+  const refs = members.map(({ id: member, chunk }, position) => ({
+    id: member,
+    length: lengths[position] ?? parityLength,
+    root: chunk?.root ?? emptyBytes,
+    replicas: chunk === undefined ? [] : toReplicas(disks, chunk),
+    stripe: id,
+  }))
+  const named = new Set(refs.flatMap(({ replicas }) => replicas.map(({ disk }) => disk)))
+  return {
+    id,
+    dataMembers: k,
+    members: refs,
+    disks: disks.diskAddresses([...named].sort((a, b) => a - b)),
+    unsealing: record.isUnsealing,
+    ruined: members.flatMap(({ chunk }, position) => (mayReturn(chunk?.replicas ?? [], disks) ? [] : [position])),
+  }
+}
+
+/**
+ * Throws CHANGED if a reader reported a replica that a member of a stripe does not have. Its locations may be from
+ * before the seal, and nothing else tells it so while it finds the remaining replica.
+ */
+export function requireMemberReplica(points: MetaPoints, { chunk, disk }: holdfast.v1.ReportReplicaRequest): void {
+  const record = points.chunk(chunk)
+  if (record?.stripe === undefined) return
+  if (record.replicas.some((replica) => replica.disk === disk && replica.state !== 'deleting')) return
+  const text = `chunk ${formatChunkId(chunk)} is erasure-coded and has no replica on disk ${disk}: locate it again`
+  throw new StoreError('CHANGED', text)
 }
 
 async function toPage(
@@ -160,7 +223,7 @@ async function toPage(
     // An unknown chunk was overwritten and collected, and its page is about to be dropped too.
     const replicas = record === undefined ? [] : toReplicas(disks, record)
     for (const replica of replicas) named.add(replica.disk)
-    chunks.push({ id, length, root, replicas })
+    chunks.push({ id, length, root, replicas, stripe: record?.stripe ?? 0 })
   }
   return { chunks, disks: disks.diskAddresses([...named].sort((a, b) => a - b)) }
 }
@@ -171,7 +234,7 @@ interface ShownReplica {
   readonly state: ReplicaState
 }
 
-function toReplicas(disks: DiskLookup, record: ChunkRecord): ShownReplica[] {
+function toReplicas(disks: Pick<DiskLookup, 'replicaState'>, record: ChunkRecord): ShownReplica[] {
   const shown = record.replicas.map(({ disk, generation, state }) => ({
     disk,
     generation,
@@ -180,26 +243,38 @@ function toReplicas(disks: DiskLookup, record: ChunkRecord): ShownReplica[] {
   return shown.sort((a, b) => replicaStates.indexOf(a.state) - replicaStates.indexOf(b.state) || a.disk - b.disk)
 }
 
-/** One chunk with all its replicas. */
+/** One chunk with all its replicas, and its stripe. */
 export async function statChunk(
   view: ReadView,
   disks: DiskLookup,
-  request: holdfast.v1.ChunkIdRequest,
+  request: Pick<holdfast.v1.ChunkIdRequest, 'id' | 'knowsStripes'>,
 ): Promise<holdfast.v1.StatChunkReply.$Properties> {
   const id: ChunkId = chunkId(request.id, 'id')
   const record = view.points.chunk(id)
   if (record === undefined || !isReferenced(record)) {
     throw new StoreError('NOT_FOUND', `chunk ${formatChunkId(id)} does not exist: check the id`)
   }
-  const replicas = toReplicas(disks, record)
+  const stripe = readStripe(view.points.records, record.stripe)
+  const canRebuild = (isLeft: (member: ChunkRecord) => boolean): boolean =>
+    stripe !== undefined &&
+    stripe.members.filter(({ chunk }) => chunk !== undefined && isLeft(chunk)).length >= stripe.k
+  // A client of version 0.2 reports UNAVAILABLE, and not DATA_LOST, only if a current replica does not respond.
+  const hidesOutage =
+    !request.knowsStripes && canRebuild((member) => toReplicas(disks, member).some(({ state }) => state === 'current'))
+  const replicas = toReplicas(hidesOutage ? withoutOutages(disks) : disks, record)
   return {
-    chunk: { id, length: record.length, root: record.root, replicas },
+    chunk: { id, length: record.length, root: record.root, replicas, stripe: record.stripe ?? 0 },
     disks: disks.diskAddresses(replicas.map((replica) => replica.disk).sort((a, b) => a - b)),
     copies: record.copies,
     references: record.references,
     pinned: record.pinned,
-    ruined: !mayReturn(record.replicas, disks),
+    ruined: !mayReturn(record.replicas, disks) && !canRebuild((member) => mayReturn(member.replicas, disks)),
+    ...(stripe && { stripe: toStripe(disks, stripe) }),
   }
+}
+
+function withoutOutages(disks: DiskLookup): Pick<DiskLookup, 'replicaState'> {
+  return { replicaState: (disk, stored) => (stored === 'current' ? stored : disks.replicaState(disk, stored)) }
 }
 
 /** One page of a bucket's objects in byte order, folded at the delimiter. Stops if the caller leaves. */

@@ -5,6 +5,7 @@ import { uploads } from './mutant-uploads.ts'
 import { versioning } from './mutant-versions.ts'
 import { capabilities } from './mutant-capabilities.ts'
 import { engine } from './mutant-engine.ts'
+import { erasureCombine } from './mutant-erasure/combine.ts'
 import { erasureSeal } from './mutant-erasure/seal.ts'
 import { lifecycle } from './mutant-lifecycle.ts'
 import { incidents, repair } from './mutant-repair.ts'
@@ -418,5 +419,6 @@ export const mutants: readonly Mutant[] = [
   ...versioning,
   ...uploads,
   ...volumes,
+  ...erasureCombine,
   ...erasureSeal,
 ]

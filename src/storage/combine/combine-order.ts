@@ -32,10 +32,11 @@ function refuse(reason: string): never {
 }
 
 function memberOf({ chunk, length, root, sources, lastResort }: holdfast.v1.CombineMember): Member {
+  if (chunkId(chunk) === 0) refuse('0 is not a chunk id')
   if (safeCounter(length, 'length', limits.chunkBytesMax) === 0) refuse('a member is empty')
   if (root.length !== 0 && root.length !== sumBytes) refuse(`a root has ${sumBytes} bytes, not ${root.length}`)
   if (root.length === 0 && sources.length > 0) refuse('a member with sources has no root')
-  return { chunk: chunkId(chunk), length, root: new Uint8Array(root), sources: copySourcesOf(sources), lastResort }
+  return { chunk, length, root: new Uint8Array(root), sources: copySourcesOf(sources), lastResort }
 }
 
 /** Throws INVALID_ARGUMENT unless the command's fields fit each other and its purpose. */

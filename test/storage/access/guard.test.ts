@@ -248,4 +248,18 @@ describe("the leader's stream to a storage node", () => {
     ])
     expect(pair.audit[0]?.who).to.equal('storage:s2')
   })
+
+  it('lets a node that combines read each member from its source, which may be the node itself', () => {
+    const pair = new Pair(true).beat()
+    const combine = { members: [copy, { ...copy, chunk: 101 }, { chunk: 102 }] }
+    const capabilities = (tls: ReturnType<typeof certificate>): Uint8Array[] =>
+      (pair.sent({ combine }, tls).combine?.members ?? []).map(({ sources }) => sources[0]?.capability ?? none)
+    for (const node of ['s1', 's2']) {
+      const readable = capabilities(certificate('storage', node)).map((capability) =>
+        [100, 101, 102].filter((chunk) => pair.get(capability, chunk, true) === 'ok'),
+      )
+      expect(readable).to.deep.equal([[100], [101], []])
+    }
+    expect(capabilities(certificate('gateway', 's1')).map(({ length }) => length)).to.deep.equal([0, 0, 0])
+  })
 })

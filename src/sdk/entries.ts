@@ -166,7 +166,7 @@ const findingStates = ['quarantined', 'repaired', 'deleted'] as const
 export function impactOf(impact: holdfast.v1.NodeImpact | null | undefined): NodeImpact {
   const message = present(impact, 'impact')
   return {
-    ...pick(message, 'chunks', 'lost', 'lastCopy', 'belowFloor', 'stuck'),
+    ...pick(message, 'chunks', 'lost', 'lastCopy', 'belowFloor', 'stuck', 'members', 'erasureRefused'),
     ...pick(message, 'fewerZones', 'putsRefused', 'moveBytes', 'roomBytes'),
     examples: message.examples.map(formatChunkId),
   }

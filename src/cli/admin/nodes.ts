@@ -95,7 +95,8 @@ export function showImpact(impact: NodeImpact): string {
   // The examples are sorted worst first. The remaining ones are merely under-replicated.
   const meant = some.slice(0, Math.max(belowFloor, lost + lastCopy) + fewerZones)
   const named = left.length === 0 ? '' : ` (${meant.slice(0, 3).join(', ')}${meant.length > 3 ? ', ...' : ''})`
-  return `${held}; without it: ${worst}${named}${puts}`
+  const coded = impact.members > 0 ? ', counting a stripe that can lose n more nodes as n + 1 replicas' : ''
+  return `${held}; without it: ${worst}${named}${coded}${puts}`
 }
 
 function showFewerZones({ fewerZones }: NodeImpact): string {
@@ -213,10 +214,11 @@ async function runAction(run: Run, action: NodeAction, id: string, flags: NodeFl
 function refusal(action: NodeAction, id: string, impact: NodeImpact, nodes: ClusterStatus['nodes']): StoreError {
   const isDown = nodes.some((node) => node.id === id && node.health === 'down')
   const first = action !== 'remove' ? 'wait for repair, add a node' : isDown ? 'bring it back' : 'drain it first'
+  const notTakenOut = impact.erasureRefused === '' ? `${showImpact(impact)}: ${first}` : impact.erasureRefused
   const why =
     action === 'drain'
       ? `${whyNotDrained(id, impact, nodes)}, or give --yes to move what can be moved`
-      : `${showImpact(impact)}: ${first}, or give --yes`
+      : `${notTakenOut}, or give --yes`
   return new StoreError('CONDITION_FAILED', `not done: ${action} ${id}: ${why}`)
 }
 
@@ -230,6 +232,7 @@ export function whyNotDrained(id: string, impact: NodeImpact, nodes: ClusterStat
       : '',
     fewerZones > 0 ? `it would leave ${showFewerZones(impact)}: add a node in another zone` : '',
     putsRefused === '' ? '' : showRefused(impact),
+    impact.erasureRefused,
   ]
   return reasons.filter((reason) => reason !== '').join('; ')
 }

@@ -18,6 +18,10 @@ export interface NodeImpact {
   readonly stuck: number
   /** Why ordinary puts would start to be refused. Empty if they would not. */
   readonly putsRefused: string
+  /** Chunks there that are members of stripes. A stripe that can lose n more nodes counts as n + 1 replicas. */
+  readonly members: number
+  /** For a drain or removal: why an erasure coding policy or a stripe would no longer fit. Otherwise empty. */
+  readonly erasureRefused: string
   /** For a drain: bytes to move to other nodes. `roomBytes` is how many of them fit there. */
   readonly moveBytes: number
   readonly roomBytes: number

@@ -31,6 +31,8 @@ export const bucketErasureRecord = struct({
   savedBytes: uint,
   /** The data bytes of the stripes that are being unsealed. */
   unsealingBytes: uint,
+  /** The number of sealed stripes of each scheme that has any. They tell how many nodes the bucket needs. */
+  schemes: list(struct({ k: uint, m: uint, stripes: uint })),
 })
 export type BucketErasureRecord = TypeOf<typeof bucketErasureRecord>
 

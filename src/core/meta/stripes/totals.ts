@@ -18,6 +18,7 @@ const unused: BucketErasureRecord = {
   codedBytes: 0,
   savedBytes: 0,
   unsealingBytes: 0,
+  schemes: [],
 }
 
 export function getBucketErasure(tx: Transaction, bucket: number): BucketErasureRecord {
@@ -42,11 +43,16 @@ export function countStripe(tx: Transaction, stripe: StripeRecord, sign: 1 | -1)
   const before = getBucketErasure(tx, stripe.bucket)
   const add = (total: number, amount: number): number => totalLeft(tx, total + sign * amount, 'stripes')
   const bytes = stripe.data.reduce((sum, { length }) => sum + length, 0)
+  const [k, m] = [stripe.data.length, stripe.parity.length]
+  const same = before.schemes.find((scheme) => scheme.k === k && scheme.m === m)
   const changed = stripe.isUnsealing
     ? { unsealingBytes: add(before.unsealingBytes, bytes) }
     : {
         codedBytes: add(before.codedBytes, bytes),
-        savedBytes: add(before.savedBytes, savedBytesOf(stripe.data, stripe.parity.length)),
+        savedBytes: add(before.savedBytes, savedBytesOf(stripe.data, m)),
+        schemes: [...before.schemes.filter((scheme) => scheme !== same), { k, m, stripes: add(same?.stripes ?? 0, 1) }]
+          .filter(({ stripes }) => stripes > 0)
+          .sort((a, b) => b.k - a.k || b.m - a.m),
       }
   store(tx, stripe.bucket, { ...before, ...changed, stripes: add(before.stripes, 1) })
 }

@@ -7,16 +7,21 @@
  * recomputed on every pass, so that a stuck round can use a new node.
  *
  * Invariants: at most `marksMax` chunks move at once; none while any is under-replicated; no move loses a zone.
+ * Only one member of a stripe moves at a time, and never to a node that holds another.
  */
 
+import { stripeHealth } from '../../../core/erasure/stripe-health.ts'
 import { isReferenced } from '../../../core/meta/replicas/chunks.ts'
 import type { ReplicaRecord } from '../../../core/meta/schema/records.ts'
+import { readStripe, type Stripe } from '../../../core/meta/stripes/read.ts'
 import { type BalancePlan, type DiskFill, planBalance } from '../../../core/placement/balance.ts'
 import type { ChunkId, DiskNumber, ZoneId } from '../../../model/ids.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import type { Repair } from '../repair/repair.ts'
+import { validCopiesOf } from '../repair/stripes/spread.ts'
 import { Alarm, Worker, type LeaderContext } from '../runtime/leader-context.ts'
 import type { Topology } from '../nodes/topology.ts'
+import { canMoveTo } from './stripe-room.ts'
 
 const marksMax = 64
 const pageEntries = 256
@@ -202,6 +207,18 @@ export class Balance {
     return others.has(own) || this.#takerZones.has(own) || [...this.#takerZones].some((zone) => !others.has(zone))
   }
 
+  /** True when the stripe is whole and at rest, and some target can take this member. */
+  #mayMove(chunk: ChunkId, stripe: Stripe): boolean {
+    if (stripe.record.isUnsealing || stripe.members.some(({ id }) => this.#marks.has(id))) return false
+    const copies = validCopiesOf(this.#topology, stripe)
+    if (!stripeHealth(stripe.k, copies).isWhole) return false
+    const position = stripe.members.findIndex(({ id }) => id === chunk)
+    return [...this.#takers].some((disk) => {
+      const node = this.#topology.nodeOf(disk)
+      return node !== undefined && canMoveTo(stripe.m, copies, position, { node: node.id, zone: node.record.zone })
+    })
+  }
+
   /** Marks up to `bytes` of healthy chunks, from the disk's cursor on. Returns false when no more can move. */
   async #markOn(disk: DiskNumber, bytes: number): Promise<boolean> {
     let left = bytes
@@ -219,7 +236,8 @@ export class Balance {
           return true
         }
         if (!whole || record.replicas.length !== record.copies || length === 0 || this.#marks.has(chunk)) continue
-        if (!this.#mayLeave(disk, record.replicas)) continue
+        const stripe = readStripe(this.#context.points.records, record.stripe)
+        if (!(stripe ? this.#mayMove(chunk, stripe) : this.#mayLeave(disk, record.replicas))) continue
         this.#marks.set(chunk, { disk, bytes: length })
         left -= length
         this.#repair().changed(chunk)

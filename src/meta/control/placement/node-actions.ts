@@ -3,18 +3,23 @@
  *
  * Each disk entry repeats its chunk's replicas, so one range scan gives the impact (docs/RULES.md, rule 12). An action
  * needs `force` if it would take chunks below their minimum (a majority, --min-copies, --min-zones), cause puts to be
- * refused, or start a drain that cannot finish.
+ * refused, start a drain that cannot finish, or leave no room for a stripe. A member of a stripe with m parity chunks
+ * counts like a chunk with m + 1 replicas.
  */
 
 import { Mutex } from '../../../base/async/mutex.ts'
+import { stripeHealth } from '../../../core/erasure/stripe-health.ts'
 import type { DiskChunkRecord } from '../../../core/meta/schema/records.ts'
+import { readStripe, type Stripe } from '../../../core/meta/stripes/read.ts'
 import { StoreError } from '../../../model/errors.ts'
 import type { ChunkId, DiskNumber, NodeId, ZoneId } from '../../../model/ids.ts'
 import { limits, majority } from '../../../model/limits.ts'
 import type { Mode } from '../../../model/states.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import { discardedOf } from '../repair/discarded.ts'
+import { validCopiesOf } from '../repair/stripes/spread.ts'
 import { DrainCapacity } from './drain-capacity.ts'
+import { erasureRefusedWithout } from './stripe-room.ts'
 import { type Floors, refusedWithout } from './write-capacity.ts'
 import type { Proposal, LeaderContext } from '../runtime/leader-context.ts'
 import type { Topology } from '../nodes/topology.ts'
@@ -42,7 +47,7 @@ function takesAway(action: NodeAction): boolean {
 
 type ModeByNode = ReadonlyMap<NodeId, Mode>
 type Impact = Required<Omit<holdfast.v1.NodeImpact.$Properties, '$unknowns'>>
-type Count = 'chunks' | 'lost' | 'lastCopy' | 'belowFloor' | 'fewerZones' | 'stuck'
+type Count = 'chunks' | 'members' | 'lost' | 'lastCopy' | 'belowFloor' | 'fewerZones' | 'stuck'
 
 const pageEntries = 1024
 const examplesMax = 10
@@ -65,7 +70,7 @@ async function runNodeAction(
   const unmoved = action === 'remove' && disk === 0 && node.health !== 'down' && impact.chunks > 0
   const cannotEnd = impact.stuck > 0 || impact.roomBytes < impact.moveBytes
   const isHarmful = action === 'drain' ? cannotEnd : impact.belowFloor > 0 || unmoved
-  const hurts = isHarmful || impact.fewerZones > 0 || impact.putsRefused !== ''
+  const hurts = isHarmful || impact.fewerZones > 0 || impact.putsRefused !== '' || impact.erasureRefused !== ''
   if (action === 'show' || (action !== 'activate' && hurts && !force)) return { done: false, impact }
   const reply = await context.propose(commandOf(context, request))
   if (!reply.ok) throw new StoreError(reply.code, reply.message)
@@ -82,8 +87,8 @@ function commandOf(context: LeaderContext, { node, action, forMs, disk }: NodeAc
 }
 
 function noImpact(): Impact {
-  const counts = { chunks: 0, lost: 0, lastCopy: 0, belowFloor: 0, fewerZones: 0, stuck: 0 }
-  return { ...counts, putsRefused: '', moveBytes: 0, roomBytes: 0, examples: [] }
+  const counts = { chunks: 0, members: 0, lost: 0, lastCopy: 0, belowFloor: 0, fewerZones: 0, stuck: 0 }
+  return { ...counts, putsRefused: '', erasureRefused: '', moveBytes: 0, roomBytes: 0, examples: [] }
 }
 
 /** The inputs to `impactOnChunk`. */
@@ -124,7 +129,11 @@ async function impactOf(
     let from: ChunkId = 0
     for (;;) {
       const page = await context.queries.diskChunks(disk, from, pageEntries)
-      const impacts = page.flatMap(({ chunk, record }) => impactOnChunk(inputs, chunk, record, disk) ?? [])
+      const impacts = page.flatMap(({ chunk, record }) => {
+        const stripe = readStripe(context.points.records, record.stripe)
+        const one = stripe ? impactOnMember(inputs, chunk, stripe, disk) : impactOnChunk(inputs, chunk, record, disk)
+        return one ?? []
+      })
       const matter = impacts.filter(({ counts }) => counts.some((name) => impact[name] < exactMax))
       const { unused, lengths } = await lookUp(context, matter)
       for (const { chunk, counts, rank, moves, wanted, keepers } of impacts) {
@@ -142,7 +151,11 @@ async function impactOf(
   const active = ({ id }: NodeView): boolean => modes.get(id) === 'active'
   // A single removable disk is not in use, so writes are unaffected.
   const putsRefused = only === 0 ? refusedWithout(topology, floors, active, node) : ''
-  return { ...impact, putsRefused, moveBytes, roomBytes, examples: worst.map(({ chunk }) => chunk) }
+  const leaves = only === 0 && (action === 'drain' || action === 'remove')
+  const erasureRefused = leaves
+    ? erasureRefusedWithout(topology, modes, await context.queries.erasureBuckets(), node)
+    : ''
+  return { ...impact, putsRefused, erasureRefused, moveBytes, roomBytes, examples: worst.map(({ chunk }) => chunk) }
 }
 
 /** Other nodes that accept replicas. */
@@ -223,6 +236,55 @@ function impactOnChunk(
   const rank = losesZones ? left.length - 0.5 : left.length < wanted ? left.length : undefined
   const moves = drains && !isStuck && kept.length < wanted
   return { chunk, counts, rank, moves, wanted, keepers: kept.map(({ node }) => node) }
+}
+
+/** Like `impactOnChunk`. A stripe that can lose n more nodes counts as n + 1 replicas. */
+function impactOnMember(
+  inputs: ImpactInputs,
+  chunk: ChunkId,
+  stripe: Stripe,
+  disk: DiskNumber,
+): ChunkImpact | undefined {
+  const { topology, modes, floors, disks, drains } = inputs
+  const {
+    k,
+    m,
+    members,
+    record: { isUnsealing },
+  } = stripe
+  const position = members.findIndex(({ id }) => id === chunk)
+  const record = members[position]?.chunk
+  const own = record?.replicas.find((replica) => replica.disk === disk)?.state
+  const valid = validCopiesOf(topology, stripe)
+  const isLastResort = own === 'deleting' && valid[position]?.length === 0
+  if (record === undefined || (own !== 'current' && !isLastResort)) return undefined
+  const replicated = record.copies > 1 ? impactOnChunk(inputs, chunk, record, disk) : undefined
+  // A data member that has its replicas again no longer depends on the stripe.
+  if (replicated !== undefined && !replicated.counts.includes('belowFloor')) return replicated
+  const goes = (copy: { readonly disk: DiskNumber }): boolean => disks.includes(copy.disk)
+  const isAway = (node: NodeId): boolean => modes.get(node) === 'maintenance' || modes.get(node) === 'decommissioned'
+  const now = valid.map((copies) => copies.filter((copy) => goes(copy) || !isAway(copy.node)))
+  const after = stripeHealth(
+    k,
+    now.map((copies) => copies.filter((copy) => !goes(copy))),
+  )
+  const left = after.isDecodable ? Math.max(1, after.spare + 1) : 0
+  const counts: Count[] = isGone(topology, disk) ? ['members'] : ['chunks', 'members']
+  if (left < 2) counts.push(left === 0 ? 'lost' : 'lastCopy')
+  const floor = Math.max(majority(m + 1), Math.min(floors.minCopies, stripeHealth(k, now).spare + 1))
+  if (left < floor) counts.push('belowFloor')
+  const rank = left <= m ? left : undefined
+  if (isUnsealing) {
+    // The parity is dropped instead of moved, and the data needs nodes only for its own replicas.
+    if (replicated?.counts.includes('stuck') === true) counts.push('stuck')
+    return { moves: false, wanted: 0, keepers: [], ...replicated, chunk, counts, rank }
+  }
+  const kept = valid.map((copies) => copies.filter((copy) => !goes(copy) && modes.get(copy.node) !== 'draining'))
+  const isStuck = placesFor(inputs, kept.flat()).nodes < k + m
+  if (isStuck) counts.push('stuck')
+  const keepers = [...new Set(kept.flat().map(({ node }) => node))]
+  const moves = drains && !isStuck && kept[position]?.length === 0
+  return { chunk, counts, rank, moves, wanted: keepers.length + 1, keepers }
 }
 
 /** True when the disk's data is gone: the disk failed or was replaced. */

@@ -50,5 +50,9 @@ export function checkStripes(world: World, chunks: Map<number, ChunkRecord>): vo
       unsealingBytes: bytesOf(own) - bytesOf(sealed),
       savedBytes: sealed.reduce((sum, { data, parity }) => sum + savedBytesOf(data, parity.length), 0),
     })
+    const { schemes } = decode(bucketErasureRecord, value)
+    expect(schemes.flatMap(({ k, m, stripes: count }) => Array<string>(count).fill(`${k}+${m}`))).to.have.members(
+      sealed.map(({ data, parity }) => `${data.length}+${parity.length}`),
+    )
   }
 }

@@ -24,6 +24,7 @@ import { TtlCache } from './meta/ttl-cache.ts'
 import { withSignal } from './call/scope.ts'
 import type { Call } from './call/trace.ts'
 import { restartIfFenced } from './write/upload.ts'
+import { stripeOf } from './admin/stripes.ts'
 import type { CallLimits, ChunkDetails, ChunkExplained, ChunkPutOptions, Chunks, GetOptions } from './api/types.ts'
 
 /** Caches the locations of at least 16,000 chunks. Asking meta costs nearly as much as reading a small chunk. */
@@ -142,7 +143,8 @@ export function createChunks(deps: ObjectDeps): Chunks {
     return deps.traces.within(env.clock, options, 'chunk stat', { chunk: text }, async (call) => {
       const reply = await meta.call('statChunk', { id, knowsStripes: true }, call)
       const entry = chunkOf(present(reply.chunk, 'chunk'), targetsOf(reply.disks))
-      return { ...entry, copies: reply.copies, references: reply.references, pinned: reply.pinned }
+      const { copies, references, pinned, stripe } = reply
+      return { ...entry, copies, references, pinned, ...(stripe && { stripeDetails: stripeOf(stripe) }) }
     })
   }
 

@@ -16,6 +16,7 @@ import {
 } from '../model/states.ts'
 import { nameOf, safeCounter } from '../wire/checks.ts'
 import type { holdfast } from '../wire/messages.ts'
+import { stripeOf } from './admin/stripes.ts'
 import { pick, present } from './call/required-fields.ts'
 import { type Targets, targetsOf } from './write/placements.ts'
 import type {
@@ -68,6 +69,7 @@ export function chunkOf(ref: holdfast.v1.ChunkRef, targets: Targets): ChunkEntry
       disk,
       state: nameOf(state, replicaStates, 'state'),
     })),
+    ...(ref.stripe > 0 && { stripe: formatChunkId(ref.stripe) }),
   }
 }
 
@@ -226,6 +228,7 @@ export function explainedOf(reply: holdfast.v1.WhyChunkReply): ChunkExplained {
   return {
     ...chunk,
     ...pick(stat, 'copies', 'references', 'pinned'),
+    ...(stat.stripe && { stripeDetails: stripeOf(stat.stripe, reply.memberSummaries) }),
     replicas: chunk.replicas.map((one) => ({ ...one, ...(worth.get(one.disk) ?? { counts: false, reason: '' }) })),
     need: nameOf(reply.need, chunkNeeds, 'need'),
     state: nameOf(reply.state, chunkStates, 'state'),

@@ -4,6 +4,8 @@ import type { ComponentChildren, VNode } from 'preact'
 import { useState } from 'preact/hooks'
 import { plural, showBytes, showName, showTime } from '../cli/format.ts'
 import type { BucketsPage, LiveState, ObjectPage, ObjectsPage } from '../console/protocol.ts'
+import { stripeOutlook } from '../model/erasure/outlook.ts'
+import type { StripeDetails } from '../sdk/api/erasure-types.ts'
 import type { ChunkExplained, ListEntry } from '../sdk/api/types.ts'
 import { useQuery, withQuery } from './api.ts'
 import { useReload } from './manage/forms.tsx'
@@ -180,13 +182,37 @@ function replicaTone(state: string): Tone {
 function Why({ id }: { readonly id: string }): VNode {
   const { value, error } = useQuery<ChunkExplained>(withQuery('/api/chunk', { id }))
   if (error !== undefined) return <ErrorNote error={error} />
-  return <p class="note">{value?.summary ?? 'loading'}</p>
+  return (
+    <>
+      <p class="note">{value?.summary ?? 'loading'}</p>
+      {value?.stripeDetails !== undefined && <Stripe stripe={value.stripeDetails} />}
+    </>
+  )
+}
+
+function Stripe({ stripe }: { readonly stripe: StripeDetails }): VNode {
+  return (
+    <>
+      <p class="note">
+        Stripe {stripe.scheme}: {stripeOutlook(stripe)}
+      </p>
+      <ul class="members">
+        {stripe.members.map(({ id, role, replicas, summary }) => (
+          <li key={id}>
+            <StatusIcon tone={replicaTone(replicas[0]?.state ?? 'lost')} /> {role} <code>{id}</code>{' '}
+            <strong>{replicas.map(({ node, zone, state }) => `${node} (zone ${zone}, ${state})`).join(', ')}</strong>{' '}
+            <span>{summary}</span>
+          </li>
+        ))}
+      </ul>
+    </>
+  )
 }
 
 function Chunk({ chunk, number }: { readonly chunk: ObjectPage['chunks'][number]; readonly number: number }): VNode {
   const [asked, setAsked] = useState(false)
   const mayAsk = useRights().may('Monitor')
-  const { id, size, root, replicas, repaired } = chunk
+  const { id, size, root, replicas, repaired, stripe } = chunk
   return (
     <li class="chunk">
       <p>
@@ -194,6 +220,11 @@ function Chunk({ chunk, number }: { readonly chunk: ObjectPage['chunks'][number]
         <span>
           checksum <code>{root}</code>
         </span>
+        {stripe !== undefined && (
+          <span>
+            erasure-coded in stripe <code>{stripe}</code>
+          </span>
+        )}
         {mayAsk && (
           <button type="button" aria-expanded={asked} onClick={() => setAsked(!asked)}>
             Explain

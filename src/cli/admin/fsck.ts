@@ -3,7 +3,7 @@
 import type { Command } from 'commander'
 import { errorTable } from '../../model/errors.ts'
 import { lostAdvice } from '../../model/lost.ts'
-import type { BadCopy, ChunkObject, Fsck } from '../../sdk/api/maintenance-types.ts'
+import type { BadCopy, ChunkObject, Fsck, LostRange } from '../../sdk/api/maintenance-types.ts'
 import { type CommonOptions, ExitWith, type Run, runWithStore, type Surroundings, withCommon } from '../context.ts'
 import { examples, plural, showBytes, showName, showTime, table } from '../format.ts'
 
@@ -34,13 +34,29 @@ function showObjects([first, ...others]: BadCopy['objects']): string {
   return others.length === 0 ? name : `${name} and ${others.length} more`
 }
 
+function showVerdict({ verdict, lost, ruined, stripes, badStripes }: Fsck): string {
+  if (verdict === 'lost') {
+    const undecodable = stripes === 0 ? '' : ' and cannot be decoded'
+    return `${verdicts.lost}${undecodable}: ${lostAdvice(lost, ruined)}`
+  }
+  if (badStripes.length > 0)
+    return 'corrupt: the records of some stripes contradict those of their chunks; nothing is lost'
+  return verdict === 'whole' && stripes > 0 ? `${verdicts.whole} or in a complete stripe` : verdicts[verdict]
+}
+
+function showReturn({ chunkCount, ruined }: LostRange): string {
+  if (ruined === 0) return 'readable'
+  return ruined === chunkCount ? 'still lost' : `${ruined} of ${chunkCount} chunks still lost`
+}
+
 export function showFsck(found: Fsck): string {
-  const { objects, chunks, bytes, short, lost, ruined, copiesRead, copiesUnread } = found
+  const { objects, chunks, bytes, stripes, parityChunks, short, lost, copiesRead, copiesUnread } = found
   const lines = [
-    found.verdict === 'lost' ? `${verdicts.lost}: ${lostAdvice(lost, ruined)}` : verdicts[found.verdict],
+    showVerdict(found),
     '',
     `${plural(objects, 'object')}, ${plural(chunks, 'chunk')} (${showBytes(bytes)}): ${short} under-replicated, ${lost} lost`,
   ]
+  if (stripes > 0) lines.push(`${plural(stripes, 'stripe')}; ${parityChunks} of the chunks are parity`)
   if (copiesRead + copiesUnread > 0) {
     const unread =
       copiesUnread === 0
@@ -52,20 +68,41 @@ export function showFsck(found: Fsck): string {
     ...shown(
       found.lostRanges,
       'range',
-      ({ range, sinceMs, chunkCount, chunks: [first = ''], ...object }) => [
-        showObject(object),
-        `${range[0]}-${range[1]}`,
-        sinceMs === null ? '?' : showTime(sinceMs),
-        chunkCount === 1 ? first : `${first} and ${chunkCount - 1} more`,
-      ],
-      ['OBJECT', 'LOST BYTES', 'SINCE (UTC)', 'CHUNK'],
+      (lostRange) => {
+        const {
+          range,
+          sinceMs,
+          chunkCount,
+          chunks: [first = ''],
+        } = lostRange
+        return [
+          showObject(lostRange),
+          `${range[0]}-${range[1]}`,
+          sinceMs === null ? '?' : showTime(sinceMs),
+          chunkCount === 1 ? first : `${first} and ${chunkCount - 1} more`,
+          // A missing member can return through other disks than its own, which the nodes' states do not show.
+          ...(stripes > 0 ? [showReturn(lostRange)] : []),
+        ]
+      },
+      ['OBJECT', 'LOST BYTES', 'SINCE (UTC)', 'CHUNK', ...(stripes > 0 ? ['IF THE DISKS RETURN'] : [])],
     ),
     ...shown(
       found.badCopies,
       'replica',
-      ({ chunk, node, disk, kind, objects }) => [chunk, node, String(disk), kind, showObjects(objects)],
+      ({ chunk, node, disk, kind, parity, objects }) => [
+        chunk,
+        node,
+        String(disk),
+        parity ? `${kind} parity` : kind,
+        showObjects(objects),
+      ],
       ['CHUNK', 'NODE', 'DISK', 'PROBLEM', 'OBJECT'],
     ),
+    ...shown(found.badStripes, 'problem', ({ stripe, chunk, problem }) => [stripe, chunk, problem], [
+      'STRIPE',
+      'CHUNK',
+      'PROBLEM',
+    ]),
   )
   return lines.join('\n')
 }

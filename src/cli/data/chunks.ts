@@ -8,6 +8,7 @@ import { showPath } from './local/names.ts'
 import { openSource, writeTarget } from './local/files.ts'
 import { showBytes, table } from '../format.ts'
 import { showWhy } from '../admin/repair.ts'
+import { showStripe } from './stripes.ts'
 import { putOptions, type PutFlags } from '../put-options.ts'
 
 const dryRunHelp = 'show what would be done, and change nothing'
@@ -96,7 +97,10 @@ export function addChunkCommands(program: Command, surroundings: Surroundings): 
           ['pinned', found.pinned ? 'yes' : 'no'],
         ]
         const rows = found.replicas.map(({ node, disk, state }) => [node, String(disk), state])
-        run.result(found, `${table([], facts)}\n\n${table(['NODE', 'DISK', 'STATE'], rows)}`)
+        run.result(
+          found,
+          `${table([], facts)}\n\n${table(['NODE', 'DISK', 'STATE'], rows)}${showStripe(found.stripeDetails)}`,
+        )
       }),
     )
   withCommon(chunk.command('why <id>'))
@@ -104,7 +108,7 @@ export function addChunkCommands(program: Command, surroundings: Surroundings): 
     .action((id: string, flags: CommonOptions) =>
       runWithStore(surroundings, flags, async (run) => {
         const found = await run.store.chunks.why(id, run.limits)
-        run.result(found, showWhy(found))
+        run.result(found, showWhy(found) + showStripe(found.stripeDetails))
       }),
     )
   withCommon(chunk.command('rm <id>'))

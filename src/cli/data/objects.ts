@@ -32,6 +32,7 @@ import {
   versionsBelow,
 } from './versions.ts'
 import { plural, showBytes, showName, showTime, table } from '../format.ts'
+import { showNodes, showStripes, stripesOf } from './stripes.ts'
 
 const removalsAtOnce = 32
 const dryRunHelp = 'show what would be done, and change nothing'
@@ -119,16 +120,19 @@ async function statOne(run: Run, target: string, versionId: string | undefined):
     ['type', showName(object.contentType)],
     ...Object.entries(object.metadata).map(([name, value]) => [`meta ${showName(name)}`, showName(value)]),
   ]
-  const chunks = object.chunks.map((chunk) => [
-    chunk.id,
-    showBytes(chunk.size),
-    chunk.replicas.map(({ node, state }) => (state === 'current' ? node : `${node} (${state})`)).join(', '),
-  ])
   const text = table([], facts)
-  run.result(
-    object,
-    chunks.length === 0 ? text : `${text}\n\n${table(['CHUNK', 'SIZE', 'REPLICAS'], chunks, ['SIZE'])}`,
-  )
+  const { chunks } = object
+  if (chunks.length === 0) return run.result(object, text)
+  const isCoded = chunks.some(({ stripe }) => stripe !== undefined)
+  const rows = chunks.map(({ id, size, replicas, stripe = '-' }) => [
+    id,
+    showBytes(size),
+    showNodes(replicas),
+    ...(isCoded ? [stripe] : []),
+  ])
+  const listed = table(['CHUNK', 'SIZE', 'REPLICAS', ...(isCoded ? ['STRIPE'] : [])], rows, ['SIZE'])
+  const stripes = await stripesOf(run, chunks)
+  run.result(isCoded ? { ...object, stripes } : object, `${text}\n\n${listed}${showStripes(stripes, chunks)}`)
 }
 
 async function removeOne(run: Run, target: string, flags: RemoveFlags): Promise<void> {

@@ -6,7 +6,7 @@
 import { type ChunkId, formatChunkId } from '../../model/ids.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { limits } from '../../model/limits.ts'
-import type { BadCopy, ChunkObject, Fsck, FsckOptions, LostRange } from '../api/maintenance-types.ts'
+import type { BadCopy, BadStripe, ChunkObject, Fsck, FsckOptions, LostRange } from '../api/maintenance-types.ts'
 import type { MetaCaller } from '../meta/calls.ts'
 import { progressFailure } from '../call/progress.ts'
 import { withSignal } from '../call/scope.ts'
@@ -14,6 +14,18 @@ import { withSignal } from '../call/scope.ts'
 const problemsMax = 10_000
 /** Timeout for verifying one page of replicas. */
 const deepMs = 120_000
+
+const counts = [
+  'chunks',
+  'bytes',
+  'stripes',
+  'parityChunks',
+  'short',
+  'lost',
+  'ruined',
+  'copiesRead',
+  'copiesUnread',
+] as const
 
 type Mutable<T> = { -readonly [K in keyof T]: T[K] }
 
@@ -23,28 +35,35 @@ export async function fsck(meta: MetaCaller, options: FsckOptions, signal: Abort
     objects: 0,
     chunks: 0,
     bytes: 0,
+    stripes: 0,
+    parityChunks: 0,
     short: 0,
     lost: 0,
     ruined: 0,
     copiesRead: 0,
     copiesUnread: 0,
     badCopies: [],
+    badStripes: [],
     lostRanges: [],
     more: false,
   }
   const badCopies: BadCopy[] = []
+  const badStripes: BadStripe[] = []
   const references = new ChunkReferences()
   const deep = options.deep === true
   let from: ChunkId = 0
   do {
     const page = await meta.call('checkChunks', { from, deep }, { signal, ...(deep ? { attemptMs: deepMs } : {}) })
-    for (const name of ['chunks', 'bytes', 'short', 'lost', 'ruined', 'copiesRead', 'copiesUnread'] as const) {
-      found[name] += page[name]
+    for (const name of counts) found[name] += page[name]
+    for (const { stripe, chunk, problem } of page.mismatches) {
+      if (badStripes.length >= problemsMax) found.more = true
+      else badStripes.push({ stripe: formatChunkId(stripe), chunk: formatChunkId(chunk), problem })
     }
-    for (const { chunk, node, disk, kind } of page.problems) {
+    for (const { chunk, node, disk, kind, parity } of page.problems) {
       if (kind !== 'corrupt' && kind !== 'missing') continue
       if (badCopies.length < problemsMax) {
-        badCopies.push({ chunk: formatChunkId(chunk), node, disk, kind, objects: references.of(chunk) })
+        const objects = references.of(chunk)
+        badCopies.push({ chunk: formatChunkId(chunk), node, disk, kind, ...(parity && { parity }), objects })
       } else found.more = true
     }
     try {
@@ -66,13 +85,20 @@ export async function fsck(meta: MetaCaller, options: FsckOptions, signal: Abort
   }
   // The object scan also finds chunks that were lost after the chunk scan.
   found.lost = Math.max(found.lost, ranges.chunks.size)
-  const all = { ...found, badCopies, lostRanges: ranges.list, more: found.more || ranges.more || references.more }
+  found.ruined = Math.max(found.ruined, ranges.ruined.size)
+  const all = {
+    ...found,
+    badCopies,
+    badStripes,
+    lostRanges: ranges.list,
+    more: found.more || ranges.more || references.more,
+  }
   return { verdict: verdictOf(all), ...all }
 }
 
-function verdictOf({ lost, short, badCopies, lostRanges }: Omit<Fsck, 'verdict'>): Fsck['verdict'] {
+function verdictOf({ lost, short, badCopies, badStripes, lostRanges }: Omit<Fsck, 'verdict'>): Fsck['verdict'] {
   if (lost > 0 || lostRanges.length > 0) return 'lost'
-  if (badCopies.length > 0) return 'corrupt'
+  if (badCopies.length > 0 || badStripes.length > 0) return 'corrupt'
   return short > 0 ? 'degraded' : 'whole'
 }
 
@@ -130,6 +156,8 @@ class Ranges {
   readonly list: OpenRange[] = []
   /** Distinct damaged chunks, up to `problemsMax`. */
   readonly chunks = new Set<ChunkId>()
+  /** Likewise, those that no returning disk restores. */
+  readonly ruined = new Set<ChunkId>()
   more = false
   /** Chunks listed beyond the first of each range, in total. Capped because a range can be arbitrarily long. */
   #furtherChunks = 0
@@ -137,12 +165,15 @@ class Ranges {
   add(damage: holdfast.v1.ObjectDamage): void {
     const { offset, length, sinceMs, chunk } = damage
     if (this.chunks.size < problemsMax) this.chunks.add(chunk)
+    if (damage.ruined && this.chunks.has(chunk)) this.ruined.add(chunk)
+    const ruined = damage.ruined ? 1 : 0
     const last = this.list.at(-1)
     const end = offset + length - 1
     if (last !== undefined && isSameObject(last, damage) && last.range[1] + 1 === offset) {
       last.range = [last.range[0], end]
       last.sinceMs = Math.max(last.sinceMs ?? 0, sinceMs) || null
       last.chunkCount++
+      last.ruined += ruined
       if (this.#furtherChunks >= problemsMax) this.more = true
       else {
         this.#furtherChunks++
@@ -155,6 +186,13 @@ class Ranges {
       return
     }
     const chunks = [formatChunkId(chunk)]
-    this.list.push({ ...objectOf(damage), range: [offset, end], sinceMs: sinceMs || null, chunkCount: 1, chunks })
+    this.list.push({
+      ...objectOf(damage),
+      range: [offset, end],
+      sinceMs: sinceMs || null,
+      chunkCount: 1,
+      ruined,
+      chunks,
+    })
   }
 }

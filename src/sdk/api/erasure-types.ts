@@ -1,6 +1,7 @@
 /** Public types for erasure coding. Sizes are logical bytes, except those of disk space: `savedBytes`, `neededBytes`. */
 
 import type { ErasureTolerance } from '../../model/erasure/tolerance.ts'
+import type { ReplicaState } from '../../model/states.ts'
 import type { CallLimits } from './call-limits.ts'
 
 export type { ErasureTolerance, SurvivedFailures } from '../../model/erasure/tolerance.ts'
@@ -74,6 +75,40 @@ export interface BucketErasure extends ErasureProgress {
 export interface ErasureStatus extends ErasureProgress {
   /** Sorted by name. */
   readonly buckets: readonly BucketErasure[]
+}
+
+/** A chunk in a stripe. It normally has one replica. */
+export interface StripeMemberEntry {
+  /** Chunk id. */
+  readonly id: string
+  readonly role: 'data' | 'parity'
+  readonly size: number
+  readonly replicas: readonly {
+    readonly node: string
+    readonly zone: string
+    readonly disk: number
+    readonly state: ReplicaState
+  }[]
+  /** Only from `chunks.why`: the member's state and what repair does about it, in one line. */
+  readonly summary?: string
+}
+
+/** A stripe of K data chunks and M parity chunks. Any K of them decode the others. */
+export interface StripeDetails {
+  readonly id: string
+  /** `K+M`. The K of a stripe may be below that of the bucket's policy. */
+  readonly scheme: string
+  /** The data members, and then the parity members. */
+  readonly members: readonly StripeMemberEntry[]
+  /** Members without a valid, available replica. */
+  readonly missing: number
+  readonly isDecodable: boolean
+  /** The number of further nodes that can fail without data loss. */
+  readonly canLose: number
+  /** True if any one zone can fail instead. */
+  readonly canLoseZone: boolean
+  /** True while the data members return to replicas. */
+  readonly isUnsealing: boolean
 }
 
 /** Erasure coding of cold data. Needs cluster version 3. The bucket `.volumes` stands for all block volumes. */

@@ -90,7 +90,7 @@ export interface FsckOptions extends CallLimits {
   readonly onProgress?: ((bytes: number) => unknown) | undefined
 }
 
-/** A range of an object that has no available replica. */
+/** A range of an object that has no available replica, and cannot be decoded from a stripe. */
 export interface LostRange {
   readonly bucket: string
   readonly key: string
@@ -105,6 +105,8 @@ export interface LostRange {
   readonly sinceMs: number | null
   /** Number of chunks in the range. */
   readonly chunkCount: number
+  /** Those of them that stay lost even if every unavailable disk returns. */
+  readonly ruined: number
   /** Chunk ids: always the first, and more up to a total of 10,000 over all ranges. */
   readonly chunks: readonly string[]
 }
@@ -116,8 +118,17 @@ export interface BadCopy {
   readonly node: string
   readonly disk: number
   readonly kind: 'corrupt' | 'missing'
+  /** Set if the chunk is a parity member of a stripe. `objects` are then those of the stripe's data. */
+  readonly parity?: true
   /** Objects that reference the chunk, if any. Filled in for the first 1,024 chunks; see `Fsck.more`. */
   readonly objects: readonly ChunkObject[]
+}
+
+/** A stripe whose record contradicts that of a chunk. The stripe may survive fewer failures than its scheme. */
+export interface BadStripe {
+  readonly stripe: string
+  readonly chunk: string
+  readonly problem: string
 }
 
 export interface ChunkObject {
@@ -131,23 +142,28 @@ export interface ChunkObject {
 }
 
 export interface Fsck {
-  /** `whole`: healthy. `degraded`: under-replicated. `corrupt`: bad replicas, nothing lost. `lost`: unreadable data. */
+  /** `whole`: healthy. `degraded`: under-replicated. `corrupt`: bad replicas or stripes. `lost`: unreadable data. */
   readonly verdict: 'whole' | 'degraded' | 'corrupt' | 'lost'
   readonly objects: number
   readonly chunks: number
+  /** Logical bytes, without replicas and parity. */
   readonly bytes: number
-  /** Under-replicated chunks that have at least one replica. */
+  readonly stripes: number
+  /** The parity chunks among `chunks`. */
+  readonly parityChunks: number
+  /** Under-replicated chunks that have a replica or can be decoded, and missing parity chunks. */
   readonly short: number
-  /** Chunks with no available replica, including those lost during the check. */
+  /** Data chunks that can be neither read nor decoded, including those lost during the check. */
   readonly lost: number
-  /** Unrecoverable chunks: the `lost` chunks of which no disk has an intact replica. */
+  /** Unrecoverable chunks: the `lost` chunks that no returning disk would restore. */
   readonly ruined: number
   /** Zero without `deep`. */
   readonly copiesRead: number
   /** Replicas that were not checked because their node did not respond or could not read them. */
   readonly copiesUnread: number
-  /** At most 10,000, like `lostRanges`. `more` is true when either list, or a list inside one, was truncated. */
+  /** At most 10,000, like the next two. `more` is true when a list, or a list inside one, was truncated. */
   readonly badCopies: readonly BadCopy[]
+  readonly badStripes: readonly BadStripe[]
   readonly lostRanges: readonly LostRange[]
   readonly more: boolean
 }

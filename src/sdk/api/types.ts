@@ -28,7 +28,7 @@ import type {
 } from './object-types.ts'
 import type { Body, Conditions, ObjectEntry, PutOptions, PutResult, WriteResult } from './put-types.ts'
 import type { Replica } from './replication/replica-types.ts'
-import type { Erasure } from './erasure-types.ts'
+import type { Erasure, StripeDetails } from './erasure-types.ts'
 import type { StoredObject } from './stored-types.ts'
 import type { Uploads } from './upload-types.ts'
 import type { Volumes } from './volume-types.ts'
@@ -120,6 +120,8 @@ export interface ChunkEntry {
   /** Root checksum, 16 hex digits. */
   readonly root: string
   readonly replicas: readonly ReplicaEntry[]
+  /** The id of the stripe that the chunk is a member of. Absent for a replicated chunk. */
+  readonly stripe?: string
 }
 
 /** An object with its metadata and the locations of its chunks. */
@@ -134,6 +136,8 @@ export interface ChunkDetails extends ChunkEntry {
   /** Objects that refer to it. */
   readonly references: number
   readonly pinned: boolean
+  /** Set with `stripe`. */
+  readonly stripeDetails?: StripeDetails
 }
 
 /** A `StoredObject` as the store returns it. */
@@ -187,7 +191,7 @@ export interface ChunkExplained extends Omit<ChunkDetails, 'replicas'> {
     /** Why, in a few words. */
     readonly reason: string
   })[]
-  /** `none`, `lost` (no available replica), or the chunk's repair class. */
+  /** `none`, `lost` (neither readable nor decodable), or the chunk's repair class. */
   readonly need: 'none' | 'lost' | RepairClass
   readonly state: 'idle' | 'waiting' | 'ready' | 'running' | 'parked'
   /** Why its repair is blocked (parked); null when it is not. */

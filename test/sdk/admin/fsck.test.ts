@@ -17,7 +17,7 @@ function afterLoss(objects: number, chunks: number): MetaCaller {
   const lost = objects * chunks
   const call = (name: string, place: { page?: number }): Promise<unknown> => {
     const whole = { chunks: lost, bytes: 4 * lost, short: 0, lost, copiesRead: 0, copiesUnread: 0 }
-    if (name === 'checkChunks') return Promise.resolve({ ...whole, problems: [], next: 0 })
+    if (name === 'checkChunks') return Promise.resolve({ ...whole, problems: [], mismatches: [], next: 0 })
     const from = place.page ?? 0
     const until = Math.min(objects, from + pageObjects)
     const damage = Array.from({ length: until - from }, (_, i) => damageOf(from + i)).flat()
@@ -42,7 +42,7 @@ describe('fsck while chunks are lost', () => {
   it('counts chunks that were healthy in the chunk scan but lost in the object scan', async () => {
     const call = async (name: string): Promise<unknown> => {
       const whole = { chunks: 3, bytes: 12, short: 0, lost: 0, ruined: 0, copiesRead: 0, copiesUnread: 0 }
-      if (name === 'checkChunks') return { ...whole, problems: [], next: 0 }
+      if (name === 'checkChunks') return { ...whole, problems: [], mismatches: [], next: 0 }
       const place = { bucket: 'pets', version: 1, offset: 0, length: 4, sinceMs: 0 }
       const damage = [
         { ...place, key: 'cat', chunk: 1 },

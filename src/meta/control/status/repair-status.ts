@@ -2,12 +2,13 @@
 
 import { isReferenced } from '../../../core/meta/replicas/chunks.ts'
 import type { ChunkRecord, ReplicaRecord } from '../../../core/meta/schema/records.ts'
+import { readStripe, type Stripe } from '../../../core/meta/stripes/read.ts'
 import type { QueuePlace } from '../../../core/repair/queue.ts'
 import type { ChunkId } from '../../../model/ids.ts'
 import { limits } from '../../../model/limits.ts'
 import { type ParkReason, repairClasses } from '../../../model/states.ts'
 import type { holdfast } from '../../../wire/messages.ts'
-import type { ChunkFacts } from '../repair/chunk-facts.ts'
+import { type ChunkFacts, factsOf } from '../repair/chunk-facts.ts'
 import { discardedOf } from '../repair/discarded.ts'
 import type { LastCopySize } from './last-copy-bytes.ts'
 import { mayReturn } from '../repair/lost-chunks.ts'
@@ -28,11 +29,12 @@ import type { Topology } from '../nodes/topology.ts'
 import type { Trim } from '../gc/trim.ts'
 import { isUnavailable } from '../nodes/views.ts'
 import { redundancyOf } from '../repair/redundancy.ts'
+import { memberSummary, roleOf } from './why-member.ts'
 
 type Status = Required<holdfast.v1.RepairStatus.$Properties>
 /** The controllers' part of the reply. The rest comes from StatChunk. */
 export type WhyPart = Omit<holdfast.v1.WhyChunkReply.$Properties, 'stat'>
-export type AskedChunk = Pick<ChunkRecord, 'copies' | 'replicas' | 'references' | 'pinned' | 'commitId'>
+export type AskedChunk = Pick<ChunkRecord, 'copies' | 'replicas' | 'references' | 'pinned' | 'commitId' | 'stripe'>
 
 /** Maximum number of running copies listed. */
 const copiesMax = 256
@@ -130,21 +132,26 @@ async function whyChunk(
   chunk: ChunkId,
   record: AskedChunk,
 ): Promise<WhyPart> {
-  const { copies, replicas } = record
+  const { replicas } = record
+  const stripe = readStripe(context.points.records, record.stripe)
+  const position = stripe?.members.findIndex(({ id }) => id === chunk) ?? -1
   // A deleted chunk is repaired during its grace period, but is never reported as lost.
   const hasCopy = topology.counted(replicas).length > 0
   const isNeeded = hasCopy
     ? isReferenced(record)
     : !(await discardedOf(context.queries, [{ chunk, record }])).has(chunk)
-  const { need, counted } = redundancyOf(topology, { wanted: isNeeded ? copies : 0, replicas })
-  const place = repair.queue.get(chunk)
+  const facts = isNeeded ? factsOf(context.points, chunk, record) : { wanted: 0, replicas }
+  const { need, counted } = redundancyOf(topology, facts)
   const failures = repair.failuresOf(chunk)
-  const ahead = place?.at === 'ready' ? repair.queue.ahead(chunk) : 0
-  const held = need === 'lost' ? holdOfLost(repair, replicas) : holdOf(repair, place)
-  const startsMs = Math.max(place?.item.readyMs ?? 0, held?.untilMs ?? 0)
-  const readyInMs = place?.at === 'waiting' ? Math.max(0, Math.ceil(startsMs - context.nowMs())) : 0
-  const summary =
-    need === 'lost' ? lostSummary(replicas, topology, held) : summaryOf(need, place, held, ahead, readyInMs)
+  const queued = queuedOf(context, repair, chunk)
+  const { place, ahead, readyInMs } = queued
+  const held = need === 'lost' ? holdOfLost(repair, replicas) : queued.held
+  const members = stripe === undefined ? [] : memberSummaries(context, topology, repair, stripe)
+  let summary = need === 'lost' ? lostSummary(replicas, topology, held) : summaryOf(need, queued)
+  const isSalvageHeld = need === 'lost' && held !== undefined
+  if (stripe !== undefined && position >= 0) {
+    summary = `${roleOf(stripe, position)}: ${isSalvageHeld ? summary : members[position]}`
+  }
   return {
     worth: replicas.map((replica) => ({
       disk: replica.disk,
@@ -154,6 +161,7 @@ async function whyChunk(
     need,
     ...stateOf(place),
     summary: isNeeded ? summary : unneeded,
+    memberSummaries: members,
     ahead,
     readyInMs,
     attempts: failures?.attempts ?? 0,
@@ -163,6 +171,29 @@ async function whyChunk(
 }
 
 type Place = QueuePlace<Plan, ChunkFacts> | undefined
+
+/** A chunk's place in the repair queue. */
+interface Queued {
+  readonly place: Place
+  readonly held: ActiveHold | undefined
+  readonly ahead: number
+  readonly readyInMs: number
+}
+
+function queuedOf(context: LeaderContext, repair: Repair, chunk: ChunkId): Queued {
+  const place = repair.queue.get(chunk)
+  const ahead = place?.at === 'ready' ? repair.queue.ahead(chunk) : 0
+  const held = holdOf(repair, place)
+  const startsMs = Math.max(place?.item.readyMs ?? 0, held?.untilMs ?? 0)
+  const readyInMs = place?.at === 'waiting' ? Math.max(0, Math.ceil(startsMs - context.nowMs())) : 0
+  return { place, held, ahead, readyInMs }
+}
+
+function memberSummaries(context: LeaderContext, topology: Topology, repair: Repair, stripe: Stripe): string[] {
+  return stripe.members.map(({ id }, position) =>
+    memberSummary(topology, stripe, position, (need) => summaryOf(need, queuedOf(context, repair, id))),
+  )
+}
 
 function stateOf(place: Place): { readonly state: string; readonly reason: string } {
   if (place === undefined) return { state: 'idle', reason: '' }
@@ -193,7 +224,7 @@ function holdOf({ holds }: Repair, place: Place): ActiveHold | undefined {
     .sort((a, b) => b.untilMs - a.untilMs)[0]
 }
 
-function summaryOf(need: string, place: Place, held: ActiveHold | undefined, ahead: number, readyInMs: number): string {
+function summaryOf(need: string, { place, held, ahead, readyInMs }: Queued): string {
   if (place === undefined) {
     if (need === 'none') return 'fully replicated'
     return need === 'surplus'

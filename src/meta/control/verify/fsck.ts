@@ -17,10 +17,10 @@ import { isStoreError, StoreError } from '../../../model/errors.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import type { Caller } from '../../rpc/callers.ts'
 import { discardedOf } from '../repair/discarded.ts'
+import { checkStripes, type IsBad, type ListedChunk, PageStripes, parityByData, strayMember } from './fsck-stripes.ts'
 import { firstUploadKey, isUploadPlace, partsFrom, uploadsFrom } from './fsck-uploads.ts'
 import type { ReplicaVerifier } from './replica-verifier.ts'
 import type { HealthControl } from '../nodes/health-control.ts'
-import { mayReturn } from '../repair/lost-chunks.ts'
 import type { Reconcile } from '../reconcile/reconcile.ts'
 import type { Sessions } from '../nodes/sessions.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
@@ -100,48 +100,61 @@ export async function checkChunks(
   const page = await context.queries.chunksFrom(from, limit)
   const held = page.filter(({ record }) => isReferenced(record))
   const read = deep ? await readCopies(parts, held) : { copies: 0, bad: [], unread: 0 }
-  const reply = { chunks: held.length, short: 0, lost: 0, ruined: 0, bytes: 0 }
-  const badCopies = deep ? [...knownBad(topology, held), ...read.bad] : []
   const bad = new Set(read.bad.map(({ chunk, disk }) => `${chunk}/${disk}`))
-  const failures = await failuresFor(
-    context,
-    topology,
-    held.map(({ record }) => record),
-  )
-  const checked = held.map(({ chunk, record }) => {
-    const isGood = (disk: DiskNumber): boolean => !bad.has(`${chunk}/${disk}`)
-    const redundancy = redundancyOf(topology, { wanted: record.copies, replicas: record.replicas })
-    const counted = redundancy.counted.filter(({ disk }) => isGood(disk))
-    return { chunk, record, counted, lost: counted.length === 0 && !redundancy.spared.some(isGood) }
-  })
-  const spoiled = new Set(badCopies.map(({ chunk }) => chunk))
-  const harmed = checked.filter(({ chunk, counted }) => counted.length === 0 || spoiled.has(chunk))
-  const discarded = await discardedOf(context.queries, harmed)
-  // Skip deleted chunks, which would otherwise be reported until their grace period ends.
-  const problems = badCopies.filter(({ chunk }) => !discarded.has(chunk))
-  for (const { chunk, record, counted, lost } of checked) {
-    reply.bytes += record.length
-    if (counted.length >= record.copies || discarded.has(chunk)) continue
-    if (!lost) reply.short++
-    else {
-      checkReported(parts, record)
-      reply.lost++
-      const notRead = record.replicas.filter(({ disk }) => !bad.has(`${chunk}/${disk}`))
-      if (!mayReturn(notRead, topology)) reply.ruined++
-    }
-    const { length, copies } = record
-    const kind = lost ? 'lost' : 'short'
-    problems.push({
-      chunk,
-      length,
-      copies,
-      counted: counted.length,
-      kind,
-      sinceMs: awaySince(context, topology, record, failures),
-    })
-  }
+  const isBad: IsBad = (chunk, disk) => bad.has(`${chunk}/${disk}`)
+  const records = held.map(({ record }) => record)
+  const stripes = await PageStripes.read(parts, records, isBad)
+  const failures = await failuresFor(context, topology, records)
   const next = page.length < limit ? 0 : (page.at(-1)?.chunk ?? 0) + 1
-  return { ...reply, copiesRead: read.copies, copiesUnread: read.unread, problems, next }
+  const compared = await checkStripes(context, from, next)
+  const checked = held.flatMap((listed) => {
+    const { chunk, record } = listed
+    if (record.stripe !== undefined && stripes.of(listed) === undefined) {
+      const stray = strayMember(context, chunk)
+      // The stripe has ended since the page was read, so the record is outdated.
+      if (stray === undefined) return []
+      compared.mismatches.push(stray)
+    }
+    const counted = topology.counted(record.replicas).filter(({ disk }) => !isBad(chunk, disk)).length
+    return [{ ...listed, counted, isParity: stripes.isParity(listed) }]
+  })
+  const badCopies = deep ? [...knownBad(topology, held), ...read.bad] : []
+  const spoiled = new Set(badCopies.map(({ chunk }) => chunk))
+  const harmed = checked.filter(({ chunk, counted }) => counted === 0 || spoiled.has(chunk))
+  const discarded = await discardedAmong(context, stripes, harmed)
+  const parity = new Set(checked.flatMap(({ chunk, isParity }) => (isParity ? [chunk] : [])))
+  // Skip deleted chunks, which would otherwise be reported until their grace period ends.
+  const problems = badCopies
+    .filter(({ chunk }) => !discarded.has(chunk))
+    .map((problem) => (parity.has(problem.chunk) ? { ...problem, parity: true } : problem))
+  const reply = { chunks: held.length, parityChunks: parity.size, short: 0, lost: 0, ruined: 0, bytes: 0 }
+  for (const listed of checked) {
+    const { chunk, record, counted, isParity } = listed
+    const { length, copies } = record
+    if (!isParity) reply.bytes += length
+    if ((counted >= copies && !stripes.sharesNode(listed)) || discarded.has(chunk)) continue
+    const loss = stripes.lossOf(listed)
+    if (loss === undefined) reply.short++
+    else {
+      for (const away of loss.away) checkReported(parts, away)
+      reply.lost++
+      if (loss.isRuined) reply.ruined++
+    }
+    const sinceMs = awaySince(context, topology, loss?.away ?? [record], failures)
+    problems.push({ chunk, length, copies, counted, kind: loss === undefined ? 'short' : 'lost', sinceMs })
+  }
+  return { ...reply, ...compared, copiesRead: read.copies, copiesUnread: read.unread, problems, next }
+}
+
+/** The chunks that only deleted objects refer to. Parity is deleted with the data of its stripe. */
+async function discardedAmong(
+  { queries }: LeaderContext,
+  stripes: PageStripes,
+  chunks: readonly ListedChunk[],
+): Promise<Set<ChunkId>> {
+  const named = chunks.map((listed) => stripes.namedAs(listed))
+  const discarded = await discardedOf(queries, named)
+  return new Set(chunks.flatMap(({ chunk }, i) => (discarded.has(named[i]?.chunk ?? chunk) ? [chunk] : [])))
 }
 
 /** If any chunk is lost, the retained incidents, newest first. Only they record when a disk or replica failed. */
@@ -156,17 +169,16 @@ async function failuresFor(
   return (await context.queries.incidentsFrom(head.from, head.next)).map(({ record }) => record).reverse()
 }
 
-/** Wall time at which the chunk last lost a replica. 0 if unknown. */
+/** Wall time at which one of the chunks last lost a replica. 0 if unknown. */
 function awaySince(
   context: LeaderContext,
   topology: Topology,
-  { replicas }: ChunkRecord,
+  records: readonly ChunkRecord[],
   failures: readonly IncidentRecord[],
 ): number {
-  const counted = topology.counted(replicas)
   let sinceMs = 0
-  for (const replica of replicas) {
-    if (counted.some(({ disk }) => disk === replica.disk)) continue
+  for (const replica of records.flatMap(({ replicas }) => replicas)) {
+    if (topology.counted([replica]).length > 0) continue
     const node = topology.nodeOf(replica.disk)
     const wentMs =
       replica.state === 'current' && node?.health === 'down'
@@ -189,10 +201,7 @@ interface CopiesRead {
 }
 
 /** Replicas already known to be corrupt. They are reported without being read again. */
-function knownBad(
-  topology: Topology,
-  page: readonly { readonly chunk: ChunkId; readonly record: ChunkRecord }[],
-): Problem[] {
+function knownBad(topology: Topology, page: readonly ListedChunk[]): Problem[] {
   return page.flatMap(({ chunk, record }) =>
     record.replicas.flatMap(({ disk, state }) =>
       state === 'corrupt' ? [{ chunk, disk, node: topology.nodeOf(disk)?.id ?? '', kind: 'corrupt' }] : [],
@@ -203,7 +212,7 @@ function knownBad(
 /** Verifies every valid replica, or those pending deletion if no other is left. All disks run in parallel. */
 async function readCopies(
   { context, topology, verifier }: FsckParts,
-  page: readonly { readonly chunk: ChunkId; readonly record: ChunkRecord }[],
+  page: readonly ListedChunk[],
 ): Promise<CopiesRead> {
   const byDisk = new Map<DiskNumber, ChunkId[]>()
   const needed = new Set<ChunkId>()
@@ -251,7 +260,7 @@ export async function checkObjects(
   if (bucket === undefined) return {}
   const { name, record } = bucket
   const within = name === from && place !== null && place !== undefined ? place : undefined
-  const walk = { ...parts, named: new Set(place?.named) }
+  const walk = { ...parts, named: new Set(place?.named), parity: await parityByData(parts, place?.named ?? []) }
   if (within !== undefined && isUploadPlace(within)) return checkUploads(walk, record.number, within)
   // A version that is checked in part comes again.
   const afterVersionId = within?.version ? versionIdAt(within.version + (within.page > 0 ? 1 : 0)) : ''
@@ -353,6 +362,8 @@ function smallOnes(objects: readonly ListedVersion[], at: number): readonly List
 interface Walk extends FsckParts {
   /** Chunks whose objects the caller wants listed. */
   readonly named: ReadonlySet<ChunkId>
+  /** The parity chunks in `named`, by the data chunk that stands for them in a manifest. */
+  readonly parity: ReadonlyMap<ChunkId, readonly ChunkId[]>
 }
 
 /** An object or a part. */
@@ -385,35 +396,39 @@ async function checkObject(walk: Walk, object: Content, { page: from, offset: st
   return { damage, named, chunks }
 }
 
-function isLost(topology: Topology, { copies, replicas }: ChunkRecord): boolean {
-  return redundancyOf(topology, { wanted: copies, replicas }).need === 'lost'
-}
-
 interface PageRead {
   readonly chunks: number
   readonly end: number
-  readonly damage: { offset: number; length: number; sinceMs: number; chunk: ChunkId }[]
+  readonly damage: { offset: number; length: number; sinceMs: number; chunk: ChunkId; ruined: boolean }[]
   /** The page's chunks that are in `Walk.named`. */
   readonly named: readonly ChunkId[]
 }
 
 async function checkPage(walk: Walk, object: Content, page: number, from: number): Promise<PageRead> {
-  const { context, topology, named } = walk
+  const { context, topology, named, parity } = walk
   // The page is missing if the object was replaced or deleted meanwhile.
   const entries = (await context.queries.page(object.manifest, page)) ?? []
   const ids = entries.map(({ id }) => id)
   const records = await context.queries.chunks(ids)
   const failures = await failuresFor(context, topology, records)
+  const stripes = await PageStripes.read(
+    walk,
+    records.filter((record) => record !== undefined && topology.counted(record.replicas).length === 0),
+  )
   const damage: PageRead['damage'] = []
   let offset = from
   for (const [i, { id, length: stored }] of entries.entries()) {
     const length = object.attributes?.encryption === undefined ? stored : plainLength(stored)
     const record = records[i]
-    if (record !== undefined && isLost(topology, record)) {
-      checkReported(walk, record)
-      damage.push({ offset, length, sinceMs: awaySince(context, topology, record, failures), chunk: id })
+    const loss = record && stripes.lossOf({ chunk: id, record })
+    // The record is outdated if its stripe has ended since it was read.
+    if (loss !== undefined && (record?.stripe === undefined || context.points.chunk(id)?.stripe !== undefined)) {
+      for (const away of loss.away) checkReported(walk, away)
+      const sinceMs = awaySince(context, topology, loss.away, failures)
+      damage.push({ offset, length, sinceMs, chunk: id, ruined: loss.isRuined })
     }
     offset += length
   }
-  return { chunks: entries.length, end: offset, damage, named: ids.filter((id) => named.has(id)) }
+  const found = ids.flatMap((id) => [...(named.has(id) ? [id] : []), ...(parity.get(id) ?? [])])
+  return { chunks: entries.length, end: offset, damage, named: found }
 }

@@ -90,6 +90,8 @@ export const metricTable = {
   ),
   holdfast_available_bytes: gauge('leader', 'Space available for new chunks. A shared filesystem counts once.'),
   holdfast_capacity_bytes: gauge('leader', 'Size of the filesystems in service. A shared one counts once.'),
+  holdfast_erasure_converted_bytes_total: counter('leader', 'Data bytes converted to stripes or replicas.', 'to'),
+  holdfast_erasure_failures_total: counter('leader', 'Conversions to a stripe that failed.'),
   holdfast_node_address_problems: gauge('leader', 'Running storage nodes whose advertised address is wrong.'),
   holdfast_lifecycle_expired_total: counter('leader', 'Versions, markers and uploads that rules expired.', 'kind'),
   holdfast_object_bytes: gauge('leader', 'Logical size of all objects, before replication.'),

@@ -158,7 +158,7 @@ export class Leadership {
       verifier: this.verifier,
       deletes: this.#deletes,
       inOpenLease: (chunk) => this.leases.inOpenLease(chunk),
-      copying: (disk, chunk) => this.repair.copying(disk, chunk),
+      copying: (disk, chunk) => this.repair.copying(disk, chunk) || this.erasure.copyTarget(chunk) === disk,
       changed: (chunk) => this.repair.changed(chunk),
     })
     this.#diskStates = new DiskStates(context, this.topology)
@@ -189,7 +189,7 @@ export class Leadership {
     this.#postRepair = new PostRepairVerification(context, { topology, verifier: this.verifier, attached, repairing })
     this.repairReport = new RepairReport(context, topology, this.repair, this.trim)
     this.nodeAdmin = new NodeAdmin(context, topology)
-    this.erasure = new Erasure(context)
+    this.erasure = this.#makeErasure()
     this.#held = context.deletesHeld
     this.#incarnation = context.appliedIncarnation
     this.context.run('become leader', () => this.#start())
@@ -209,7 +209,10 @@ export class Leadership {
   }
 
   onApplied(results: readonly AppliedReply[]): void {
-    for (const { effects } of results) for (const effect of effects) this.#effect(effect)
+    for (const { reply, effects } of results) {
+      for (const effect of effects) this.#effect(effect)
+      this.erasure.applied(reply)
+    }
   }
 
   /** Throws NO_PLACEMENT, NO_SPACE or INVALID_ARGUMENT. */
@@ -340,6 +343,7 @@ export class Leadership {
     this.#postRepair.wake()
     await this.repair.scanShort()
     this.balance.settingsChanged()
+    this.erasure.start()
   }
 
   #clusterChanged(): void {
@@ -381,7 +385,9 @@ export class Leadership {
       sessions: this.sessions,
       changes: this.#changes,
       verifier: this.verifier,
-      surplus: (chunk) => this.trim.add(chunk),
+      surplus: (chunk) => {
+        if (this.erasure.copyTarget(chunk) === undefined) this.trim.add(chunk)
+      },
       lost: (chunk) => this.reconcile.strays.lost(chunk),
       repaired: (chunk, disks, source) => this.scrub.repaired(chunk, disks, source),
       rescanAll: () => this.#scanAll(),
@@ -395,6 +401,21 @@ export class Leadership {
       ordered: (replicas, need, from, to) => this.incidents.ordered(replicas, need, from, to),
       copyEnded: () => this.#postRepair.copyEnded(),
       becameIdle: () => this.incidents.repairIdle(),
+    })
+  }
+
+  #makeErasure(): Erasure {
+    const { topology, sessions, verifier, repair, trim } = this
+    return new Erasure(this.context, {
+      topology,
+      sessions,
+      verifier,
+      repair,
+      trim,
+      changes: this.#changes,
+      scanned: () => this.#scanned,
+      beingDeleted: (disk, chunk) => this.#deletes.pending(disk, chunk),
+      doubt: (disk, chunk) => this.reconcile.strays.doubt(disk, chunk),
     })
   }
 
@@ -462,7 +483,7 @@ export class Leadership {
       case 'jobs':
         return this.jobs.changed()
       case 'erasure':
-        return
+        return this.erasure.policiesChanged()
       case 'lifecycle':
         return this.#lifecycle.rulesSet(effect.bucket)
       case 'corrupt':

@@ -1,18 +1,104 @@
-/** The leader's erasure coding controller. */
+/**
+ * The leader's erasure coding controller: converts buckets that have a policy, and reverts those that lost theirs.
+ *
+ * It keeps no state of its own across terms. Without a policy or a stripe it sets no timer and sends nothing.
+ */
 
+import type { Reply } from '../../../core/meta/schema/commands.ts'
+import { bucketErasureRecord, erasureKeys } from '../../../core/meta/stripes/schema.ts'
 import type { ErasureSurvey } from '../../../model/erasure/progress.ts'
+import { erasureVersion } from '../../../model/erasure/scheme.ts'
+import type { ChunkId, DiskNumber } from '../../../model/ids.ts'
+import { Coalescer } from '../../../base/async/coalescer.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
+import { BucketWork, Conversion } from './conversion.ts'
+import type { ErasureParts } from './parts.ts'
+import { SharedManifests } from './shared-manifests.ts'
+import { StripeMaker } from './stripe-maker.ts'
+import { Surveys } from './surveys.ts'
+import { Unsealing } from './unsealing.ts'
+import { SettledManifests } from './walk.ts'
 
 export class Erasure {
+  /** The numbers of all buckets that have a policy or a stripe. One whose last stripe has ended may still be listed. */
+  buckets: readonly number[] = []
   readonly #context: LeaderContext
+  readonly #settled = new SettledManifests()
+  readonly #maker: StripeMaker
+  readonly #conversion: Conversion
+  readonly #surveys: Surveys
+  readonly #unsealing: Unsealing
+  readonly #loads = new Coalescer(() => this.#load())
+  /** Resolves when the policies in memory are those that were applied last. */
+  #loading: Promise<void> | undefined
+  #isStarted = false
 
-  constructor(context: LeaderContext) {
+  constructor(context: LeaderContext, parts: ErasureParts) {
     this.#context = context
+    const shared = new SharedManifests(context, (bucket) => this.#conversion.buckets.has(bucket))
+    const walkParts = { context, topology: parts.topology, shared, settled: this.#settled }
+    this.#maker = new StripeMaker(context, parts)
+    this.#conversion = new Conversion(parts, walkParts, this.#maker)
+    this.#surveys = new Surveys(walkParts, this.#conversion)
+    this.#unsealing = new Unsealing(context, parts, () => {
+      this.#settled.clear()
+      this.#conversion.wakeAll()
+    })
+  }
+
+  /** Called once the other controllers know the cluster. */
+  start(): void {
+    this.#isStarted = true
+    if (this.#context.version >= erasureVersion) this.policiesChanged()
+  }
+
+  policiesChanged(): void {
+    const loading = (this.#loading = this.#loads.run())
+    this.#context.run('read the erasure coding policies', () => loading)
+  }
+
+  /** Called for every applied command, so it does little without a policy. */
+  applied(reply: Reply): void {
+    if (this.#conversion.buckets.size === 0 || !reply.ok) return
+    if (reply.kind !== 'committed' && reply.kind !== 'removed') return
+    this.#conversion.referencesChanged()
+    if (reply.kind === 'removed') return
+    for (const { bucket, removed } of reply.objects) if (!removed) this.#conversion.written(bucket)
+  }
+
+  /** The disk that gets a further copy of the chunk for its stripe. That replica is neither a stray nor surplus. */
+  copyTarget(chunk: ChunkId): DiskNumber | undefined {
+    return this.#maker.copyTarget(chunk)
   }
 
   /** What is left to convert in the bucket. */
-  survey(_bucket: number): Promise<ErasureSurvey> {
-    const surveyedMs = this.#context.env.clock.wallMs()
-    return Promise.resolve({ pendingBytes: 0, youngBytes: 0, skipped: [], surveyedMs, isComplete: false, blocked: '' })
+  async survey(bucket: number): Promise<ErasureSurvey> {
+    const context = this.#context
+    await (this.#loading ??= this.#loads.run())
+    const work = this.#conversion.buckets.get(bucket)
+    // Read before the walk, so that a stripe that is dropped meanwhile is not missed.
+    const record = context.points.records.get(erasureKeys.bucket(bucket), bucketErasureRecord)
+    if (work === undefined) {
+      const blocked = record === undefined ? '' : this.#unsealing.obstacle(bucket)
+      const surveyedMs = context.env.clock.wallMs()
+      return { pendingBytes: 0, youngBytes: 0, skipped: [], surveyedMs, isComplete: true, blocked }
+    }
+    const survey = await this.#surveys.survey(work)
+    const returning = record?.unsealingBytes ?? 0
+    if (returning === 0) return survey
+    const blocked = survey.blocked || this.#unsealing.obstacle(bucket)
+    return { ...survey, pendingBytes: survey.pendingBytes + returning, blocked }
+  }
+
+  async #load(): Promise<void> {
+    const buckets = await this.#context.queries.erasureBuckets()
+    this.buckets = buckets.map(({ bucket }) => bucket)
+    this.#settled.clear()
+    this.#conversion.setPolicies(
+      buckets.flatMap(({ bucket, record }) =>
+        record.policy.map((policy) => new BucketWork(bucket, record.name, policy)),
+      ),
+    )
+    if (this.#isStarted && buckets.length > 0) this.#unsealing.wake()
   }
 }

@@ -1,0 +1,86 @@
+/**
+ * Chooses a disk for each member of a new stripe: on distinct nodes, and with a limit for each zone.
+ *
+ * This is a bipartite matching with zone capacities, found by augmenting paths. So it finds a placement whenever one
+ * exists, and as many data members as possible keep a replica that they already have.
+ */
+
+import type { NodeId, ZoneId } from '../../model/ids.ts'
+import type { MemberCopy } from './stripe-health.ts'
+
+/** Both lists have the preferred disks first. */
+export interface MemberOptions {
+  /** The replicas that could stay. Empty for a parity chunk. */
+  readonly held: readonly MemberCopy[]
+  /** The disks that the member could be written to. */
+  readonly targets: readonly MemberCopy[]
+}
+
+/** The most members of one stripe that these nodes can take. */
+export function membersMax(zoneOfEachNode: readonly ZoneId[], zoneMax: number): number {
+  const nodes = new Map<ZoneId, number>()
+  for (const zone of zoneOfEachNode) nodes.set(zone, (nodes.get(zone) ?? 0) + 1)
+  return [...nodes.values()].reduce((sum, count) => sum + Math.min(count, zoneMax), 0)
+}
+
+/** One disk for each member, or undefined if there are too few nodes or zones. */
+export function chooseKeepers(members: readonly MemberOptions[], zoneMax: number): MemberCopy[] | undefined {
+  const options = members.map(({ held }) => held)
+  const matching = new Matching(options, zoneMax)
+  const homeless = [...members.entries()].filter(([member]) => !matching.add(member))
+  const widen = (member: number, { held, targets }: MemberOptions): void => {
+    options[member] = [...held, ...targets]
+  }
+  for (const [member, one] of homeless) {
+    widen(member, one)
+    if (matching.add(member)) continue
+    // A member that has a replica must make way, because this one cannot be written to the nodes that are left.
+    for (const [other, its] of members.entries()) widen(other, its)
+    if (!matching.add(member)) return undefined
+  }
+  return matching.result()
+}
+
+class Matching {
+  readonly #options: readonly (readonly MemberCopy[])[]
+  readonly #zoneMax: number
+  readonly #taken = new Map<NodeId, { readonly member: number; readonly copy: MemberCopy }>()
+
+  constructor(options: readonly (readonly MemberCopy[])[], zoneMax: number) {
+    this.#options = options
+    this.#zoneMax = zoneMax
+  }
+
+  /** Places the member, and moves others if necessary. Changes nothing if that fails. */
+  add(member: number, tried = new Set<NodeId>()): boolean {
+    const options = this.#options[member] ?? []
+    const isFree = ({ node, zone }: MemberCopy): boolean =>
+      !tried.has(node) && !this.#taken.has(node) && this.#nodesIn(zone).length < this.#zoneMax
+    const copy = options.find(isFree) ?? options.find((one) => this.#makeRoom(one, tried))
+    if (copy !== undefined) this.#taken.set(copy.node, { member, copy })
+    return copy !== undefined
+  }
+
+  result(): MemberCopy[] {
+    return [...this.#taken.values()].sort((a, b) => a.member - b.member).map(({ copy }) => copy)
+  }
+
+  #nodesIn(zone: ZoneId): NodeId[] {
+    return [...this.#taken].flatMap(([node, { copy }]) => (copy.zone === zone ? [node] : []))
+  }
+
+  /** Moves the member that has the node, or else one of those that fill its zone. */
+  #makeRoom({ node, zone }: MemberCopy, tried: Set<NodeId>): boolean {
+    if (this.#taken.has(node)) return this.#vacate(node, tried)
+    if (tried.has(node)) return false
+    tried.add(node)
+    return this.#nodesIn(zone).some((other) => this.#vacate(other, tried))
+  }
+
+  #vacate(node: NodeId, tried: Set<NodeId>): boolean {
+    const holder = this.#taken.get(node)
+    if (holder === undefined || tried.has(node)) return false
+    tried.add(node)
+    return this.add(holder.member, tried) && this.#taken.delete(node)
+  }
+}

@@ -1,0 +1,234 @@
+/**
+ * Schedules the conversion of the buckets that have a policy. They take turns, and a walk that was interrupted resumes.
+ *
+ * A bucket is walked at the start of a term, when its policy changes, after it was written to, and when a young object
+ * is due. A rest after each walk keeps the walks of a large, busy bucket to a small share of the leader's time.
+ */
+
+import type { ErasurePolicy } from '../../../core/meta/stripes/schema.ts'
+import { Alarm, type LeaderContext, Worker } from '../runtime/leader-context.ts'
+import type { ErasureParts } from './parts.ts'
+import { clusterObstacle, schemeObstacle } from './readiness.ts'
+import type { Outcome, StripeMaker } from './stripe-maker.ts'
+import { type Group, type Steps, Walk, type WalkParts } from './walk.ts'
+
+/** Stripes in flight while no client is active. Otherwise there is one. */
+const idleStripes = 4
+const turnMs = 10_000
+/** A walk pauses for as long after it has run for this long, which leaves the node to its clients. */
+const sliceMs = 5
+const restMinMs = 500
+/** The rest after a walk, as a multiple of the time that it spent reading. */
+const restFactor = 50
+/** How often a bucket with work checks whether its obstacle is gone. */
+const obstacleMs = 500
+const backoffMs = 1000
+const backoffMaxMs = 60_000
+/** A copy or an import may be older than its commit, so a write never waits longer than this for a walk. */
+const writtenMaxMs = 600_000
+/** The delay after a change elsewhere, for a bucket that skipped shared chunks. */
+const sharedMs = 2000
+
+interface Pass {
+  readonly walk: Walk
+  readonly steps: Steps
+  readMs: number
+  sealed: number
+  /** The group that an obstacle held back. */
+  next: Group | undefined
+  /** Some group was not sealed. */
+  isUnfinished: boolean
+  hasFailed: boolean
+}
+
+/** All times are monotonic. */
+export class BucketWork {
+  readonly number: number
+  readonly name: string
+  readonly policy: ErasurePolicy
+  /** When the next walk is wanted. */
+  wantedMs = 0
+  /** No work begins before this. */
+  restsUntilMs = 0
+  pass: Pass | undefined
+  hasShared = false
+  /** Failures since the last seal, and the reason for the latest. */
+  failures = 0
+  trouble = ''
+
+  constructor(number: number, name: string, policy: ErasurePolicy) {
+    this.number = number
+    this.name = name
+    this.policy = policy
+  }
+
+  get dueMs(): number {
+    return Math.max(this.restsUntilMs, this.pass === undefined ? this.wantedMs : 0)
+  }
+}
+
+export class Conversion {
+  readonly buckets = new Map<number, BucketWork>()
+  readonly #context: LeaderContext
+  readonly #parts: ErasureParts
+  readonly #walkParts: WalkParts
+  readonly #maker: StripeMaker
+  readonly #worker: Worker
+  readonly #alarm: Alarm
+  #byName = new Map<string, BucketWork>()
+  #withShared: readonly BucketWork[] = []
+
+  constructor(parts: ErasureParts, walkParts: WalkParts, maker: StripeMaker) {
+    this.#context = walkParts.context
+    this.#parts = parts
+    this.#walkParts = walkParts
+    this.#maker = maker
+    this.#worker = new Worker(this.#context, 'convert to stripes', () => this.#takeTurns())
+    this.#alarm = new Alarm(this.#context, () => this.#worker.kick())
+  }
+
+  /** Replaces the policies. Every bucket is walked again, because it may share chunks with one that has changed. */
+  setPolicies(policies: readonly BucketWork[]): void {
+    const before = new Map(this.buckets)
+    this.buckets.clear()
+    for (const fresh of policies) {
+      const known = before.get(fresh.number)
+      const { k, m, afterMs } = fresh.policy
+      const isSame = known?.policy.k === k && known.policy.m === m && known.policy.afterMs === afterMs
+      this.buckets.set(fresh.number, isSame ? known : fresh)
+    }
+    this.#byName = new Map([...this.buckets.values()].map((work) => [work.name, work]))
+    this.#withShared = []
+    this.#alarm.set(undefined)
+    this.wakeAll()
+  }
+
+  wakeAll(): void {
+    for (const work of this.buckets.values()) this.wake(work, 0)
+  }
+
+  wake(work: BucketWork, delayMs: number): void {
+    work.wantedMs = Math.min(work.wantedMs, this.#context.nowMs() + delayMs)
+    this.#alarm.setEarlier(work.dueMs)
+  }
+
+  /** An object was written to the bucket. */
+  written(bucket: string): void {
+    const work = this.#byName.get(bucket)
+    if (work !== undefined) this.wake(work, Math.min(work.policy.afterMs, writtenMaxMs))
+  }
+
+  /** An object was written or removed in any bucket, which may have been the copy that kept chunks replicated. */
+  referencesChanged(): void {
+    for (const work of this.#withShared)
+      this.wake(work, Math.max(sharedMs, Math.min(work.policy.afterMs, writtenMaxMs)))
+  }
+
+  /** Why no stripe of the bucket can be made now. Empty if one can. */
+  obstacle({ policy }: BucketWork): string {
+    return clusterObstacle(this.#context, this.#parts) || schemeObstacle(this.#context, this.#parts, policy)
+  }
+
+  async #takeTurns(): Promise<void> {
+    for (const work of this.buckets.values()) {
+      if (work.dueMs > this.#context.nowMs()) continue
+      try {
+        await this.#turn(work)
+      } catch (error) {
+        // A generator cannot resume after an error.
+        work.pass = undefined
+        work.wantedMs = 0
+        work.restsUntilMs = this.#context.nowMs() + backoffMs
+        this.#context.report('convert to stripes', error)
+      }
+      this.#context.check()
+    }
+    let dueMs = Number.POSITIVE_INFINITY
+    for (const work of this.buckets.values()) dueMs = Math.min(dueMs, work.dueMs)
+    this.#alarm.set(dueMs)
+  }
+
+  #begin(work: BucketWork): Pass {
+    work.wantedMs = Number.POSITIVE_INFINITY
+    const walk = new Walk(this.#walkParts, work.number, work.policy)
+    return { walk, steps: walk.steps(), readMs: 0, sealed: 0, next: undefined, isUnfinished: false, hasFailed: false }
+  }
+
+  async #turn(work: BucketWork): Promise<void> {
+    const context = this.#context
+    const pass = (work.pass ??= this.#begin(work))
+    const endMs = context.nowMs() + turnMs
+    const running = new Set<Promise<void>>()
+    const goesOn = (): boolean =>
+      !context.ended && this.buckets.get(work.number) === work && work.restsUntilMs <= context.nowMs()
+    try {
+      for (;;) {
+        if (!goesOn() || context.nowMs() >= endMs) return
+        if (running.size >= this.#stripesMax) await Promise.race(running)
+        else if (pass.next === undefined) {
+          if (!(await this.#readOn(pass))) break
+        } else if (this.obstacle(work) === '') {
+          const converting = this.#maker.convert(pass.next).then((outcome) => {
+            running.delete(converting)
+            this.#converted(work, pass, outcome)
+          })
+          running.add(converting)
+          pass.next = undefined
+        } else work.restsUntilMs = context.nowMs() + obstacleMs
+      }
+    } finally {
+      await Promise.all(running)
+    }
+    this.#finish(work, pass)
+  }
+
+  get #stripesMax(): number {
+    return this.#parts.repair.budget.view().bytesPerSecond === 0 ? idleStripes : 1
+  }
+
+  /** Reads up to the next group, or for one slice. False at the end of the bucket. */
+  async #readOn(pass: Pass): Promise<boolean> {
+    const context = this.#context
+    const startMs = context.nowMs()
+    for (;;) {
+      const step = await pass.steps.next()
+      const tookMs = context.nowMs() - startMs
+      if (step.done !== true && step.value === undefined && tookMs < sliceMs) continue
+      pass.readMs += tookMs
+      if (step.done === true) return false
+      pass.next = step.value
+      if (step.value === undefined) await context.sleep(sliceMs)
+      return true
+    }
+  }
+
+  #converted(work: BucketWork, pass: Pass, outcome: Outcome): void {
+    if (outcome.kind === 'sealed') {
+      pass.sealed++
+      work.failures = 0
+      work.trouble = ''
+      return
+    }
+    pass.isUnfinished = true
+    if (!('reason' in outcome)) return
+    pass.hasFailed = true
+    work.trouble = outcome.reason
+    // Stripes that were in flight together fail together, and count once.
+    if (work.restsUntilMs > this.#context.nowMs()) return
+    work.restsUntilMs = this.#context.nowMs() + Math.min(backoffMaxMs, backoffMs * 2 ** work.failures++)
+  }
+
+  #finish(work: BucketWork, { walk, readMs, sealed, isUnfinished, hasFailed }: Pass): void {
+    const context = this.#context
+    const nowMs = context.nowMs()
+    work.pass = undefined
+    work.restsUntilMs = Math.max(work.restsUntilMs, nowMs + Math.max(restMinMs, readMs * restFactor))
+    work.wantedMs = Math.min(work.wantedMs, context.fromWallMs(walk.nextDueMs) + 1)
+    if (isUnfinished) work.wantedMs = nowMs
+    else if (walk.unreadableBytes > 0) work.wantedMs = Math.min(work.wantedMs, nowMs + backoffMaxMs)
+    if (!hasFailed) work.trouble = ''
+    work.hasShared = walk.hasShared
+    this.#withShared = [...this.buckets.values()].filter(({ hasShared }) => hasShared)
+    if (sealed > 0) context.log.info('stripes made', { bucket: work.name, stripes: sealed })
+  }
+}

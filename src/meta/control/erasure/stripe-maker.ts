@@ -1,0 +1,241 @@
+/**
+ * Converts one group of chunks: further copies if needed, parity, the proof, a read of every keeper, and the seal.
+ *
+ * Invariant: only the seal gives up a replica, and it is proposed only after a node that computed none of the parity
+ * has decoded data from it. A failure at any step leaves replicated data, and parity that the lease's expiry sweeps.
+ */
+
+import type { MemberCopy } from '../../../core/erasure/stripe-health.ts'
+import { isStoreError, StoreError } from '../../../model/errors.ts'
+import { type ChunkId, type DiskNumber, formatChunkId } from '../../../model/ids.ts'
+import type { holdfast } from '../../../wire/messages.ts'
+import type { OrderBody, OrderDone } from '../nodes/orders.ts'
+import type { LeaderContext } from '../runtime/leader-context.ts'
+import { change, proveKept, provenOf } from '../verify/replica-verifier.ts'
+import { ParityLease, type ParityIds } from './parity-lease.ts'
+import type { ErasureParts } from './parts.ts'
+import { type DataChunk, type StripePlan, StripePlanner } from './stripe-planner.ts'
+import type { Group } from './walk.ts'
+
+/** `outdated`: the object or its chunks have changed since the walk. */
+export type Outcome =
+  | { readonly kind: 'sealed' | 'outdated' }
+  | { readonly kind: 'unplaced' | 'failed'; readonly reason: string }
+
+interface Member {
+  readonly chunk: ChunkId
+  readonly length: number
+  readonly root: Uint8Array
+  readonly keeper: MemberCopy
+}
+
+const orderDeadlineMs = 60_000
+const budgetPollMs = 20
+
+export class StripeMaker {
+  readonly #context: LeaderContext
+  readonly #parts: ErasureParts
+  readonly #planner: StripePlanner
+  readonly #lease: ParityLease
+  /** The chunks that get a further copy for their stripe, with its disk. */
+  readonly #copies = new Map<ChunkId, DiskNumber>()
+
+  constructor(context: LeaderContext, parts: ErasureParts) {
+    this.#context = context
+    this.#parts = parts
+    this.#planner = new StripePlanner(context, parts)
+    this.#lease = new ParityLease(context)
+  }
+
+  copyTarget(chunk: ChunkId): DiskNumber | undefined {
+    return this.#copies.get(chunk)
+  }
+
+  /** Never rejects. */
+  async convert(group: Group): Promise<Outcome> {
+    try {
+      const data = await this.#read(group)
+      if (data === undefined) return { kind: 'outdated' }
+      const plan = this.#planner.plan(data, group.m)
+      if (plan !== undefined) return await this.#make(group, data, plan)
+      return { kind: 'unplaced', reason: 'too few healthy nodes have room for a stripe' }
+    } catch (error) {
+      return this.#failed(group, error)
+    } finally {
+      // Repair trims a further copy that no seal has made the keeper.
+      for (const { id } of group.data) if (this.#copies.delete(id)) this.#parts.repair.changed(id)
+    }
+  }
+
+  /** Undefined if `apply` would refuse the seal. */
+  async #read({ manifest, data }: Group): Promise<DataChunk[] | undefined> {
+    const { queries } = this.#context
+    if ((await queries.manifest(manifest))?.state !== 'committed') return undefined
+    const records = await queries.chunks(data.map(({ id }) => id))
+    const ready = data.flatMap(({ id }, i) => {
+      const record = records[i]
+      if (record === undefined || record.stripe !== undefined || record.references !== 1) return []
+      return record.replicas.some(({ state }) => state === 'copying') ? [] : [{ id, record }]
+    })
+    return ready.length === data.length ? ready : undefined
+  }
+
+  async #make(group: Group, chunks: readonly DataChunk[], plan: StripePlan): Promise<Outcome> {
+    const data = chunks.map(({ id, record: { length, root } }, i): Member => {
+      return { chunk: id, length, root, keeper: plan.keepers[i] as MemberCopy }
+    })
+    for (const [i, chunk] of chunks.entries()) await this.#bringTo(plan.keepers[i] as MemberCopy, chunk)
+    const ids = await this.#lease.take(group.m)
+    let isSealed = false
+    try {
+      const parity = await this.#writeParity(data, plan, ids)
+      await this.#prove(data, parity, plan.prover)
+      isSealed = await this.#seal(group, chunks, [...data, ...parity], ids)
+    } finally {
+      ids.release(isSealed)
+    }
+    return { kind: isSealed ? 'sealed' : 'outdated' }
+  }
+
+  /** Makes a further copy, unless the keeper has a replica already. */
+  async #bringTo(keeper: MemberCopy, { id: chunk, record }: DataChunk): Promise<void> {
+    const { topology, changes, verifier, doubt } = this.#parts
+    const { disk } = keeper
+    if (record.replicas.some((replica) => replica.disk === disk)) return
+    const counted = topology.counted(record.replicas).sort((a, b) => Number(b.healthy) - Number(a.healthy))
+    const sources = counted.flatMap((copy) => topology.addresses([copy.disk]))
+    const { length, root } = record
+    this.#copies.set(chunk, disk)
+    await this.#pay(keeper, [{ node: sources[0]?.node ?? keeper.node, bytes: length }])
+    try {
+      const done = await this.#store(disk, length, { copy: { disk, chunk, length, root, sources } })
+      for (const bad of done.ids) verifier.report(chunk, bad)
+      await changes.add([change(chunk, disk, done.generation, 'copied', '')])
+    } catch (error) {
+      doubt(disk, chunk)
+      if (isBadSource(error)) for (const source of counted) verifier.report(chunk, source.disk)
+      throw error
+    }
+  }
+
+  async #writeParity(data: readonly Member[], plan: StripePlan, { ids }: ParityIds): Promise<Member[]> {
+    const blank = ids.map((chunk, j): Member => {
+      const keeper = plan.keepers[data.length + j] as MemberCopy
+      return { chunk, length: plan.parityBytes, root: new Uint8Array(0), keeper }
+    })
+    const parity: Member[] = []
+    // One after the other: parallel stripes keep an idle cluster busy, and a busy one gets smaller bursts.
+    for (const [j, member] of blank.entries()) {
+      const order = { purpose: 'parity', position: data.length + j, dataMembers: data.length }
+      const { root } = await this.#combine(member.keeper, order, [...data, ...blank], data)
+      parity.push({ ...member, root })
+    }
+    return parity
+  }
+
+  /** Leaves out the m longest data members, so that every byte of the parity takes part. */
+  async #prove(data: readonly Member[], parity: readonly Member[], prover: MemberCopy): Promise<void> {
+    const sources = [...data.slice(parity.length), ...parity]
+    await this.#combine(prover, { purpose: 'proof', dataMembers: data.length }, [...data, ...parity], sources)
+  }
+
+  async #combine(
+    on: MemberCopy,
+    order: Pick<holdfast.v1.Combine.$Properties, 'purpose' | 'position' | 'dataMembers'>,
+    all: readonly Member[],
+    read: readonly Member[],
+  ): Promise<OrderDone> {
+    const { topology, verifier } = this.#parts
+    await this.#pay(
+      on,
+      read.map(({ keeper, length }) => ({ node: keeper.node, bytes: length })),
+    )
+    const members = all.map((member) => {
+      const { chunk, length, root, keeper } = member
+      return { chunk, length, root, sources: read.includes(member) ? topology.addresses([keeper.disk]) : [] }
+    })
+    const storedBytes = order.purpose === 'parity' ? (all.at(-1)?.length ?? 0) : 0
+    try {
+      return await this.#store(on.disk, storedBytes, { combine: { ...order, disk: on.disk, members } })
+    } catch (error) {
+      if (isBadSource(error)) for (const { chunk, keeper } of read) verifier.report(chunk, keeper.disk)
+      throw error
+    }
+  }
+
+  /** Sends a command that writes `bytes` to the disk. */
+  async #store(disk: DiskNumber, bytes: number, body: OrderBody): Promise<OrderDone> {
+    const { topology, sessions } = this.#parts
+    const session = sessions.ofDisk(disk)
+    if (session === undefined) throw new StoreError('UNAVAILABLE', `the node of disk ${disk} is not attached`)
+    topology.copying(disk, bytes)
+    try {
+      return await session.orders.send(body, orderDeadlineMs)
+    } catch (error) {
+      if (isStoreError(error) && error.code === 'NO_SPACE') topology.refused(disk)
+      throw error
+    } finally {
+      topology.copied(disk, bytes)
+    }
+  }
+
+  /** Waits until the repair budget of all nodes concerned is open, and charges the transfers to it. */
+  async #pay({ node: target }: MemberCopy, reads: readonly { node: string; bytes: number }[]): Promise<void> {
+    const { budget } = this.#parts.repair
+    const nodes = [target, ...reads.map(({ node }) => node)]
+    while (budget.capped || !nodes.every((node) => budget.isFree(node))) {
+      const nowMs = this.#context.nowMs()
+      await this.#context.sleep(Math.min(1000, Math.max(budgetPollMs, (budget.nextMs ?? nowMs) - nowMs)))
+    }
+    for (const { node: source, bytes } of reads) budget.charge({ source, target, urgent: false }, bytes)
+  }
+
+  /** Reads every keeper first. False if `apply` refuses, because something has changed meanwhile. */
+  async #seal(
+    group: Group,
+    chunks: readonly DataChunk[],
+    members: readonly Member[],
+    ids: ParityIds,
+  ): Promise<boolean> {
+    const context = this.#context
+    const { topology, verifier, trim } = this.#parts
+    const kept = members.map(({ chunk, keeper }) => ({ chunk, keepers: [keeper.disk] }))
+    const proofs = await proveKept(context, verifier, kept)
+    const verified = members.map(({ chunk, root, keeper: { disk } }) => {
+      const [proof] = provenOf({ chunk, keepers: [disk] }, proofs)
+      if (proof !== undefined) return { id: chunk, root, ...proof }
+      throw new StoreError('UNAVAILABLE', `chunk ${formatChunkId(chunk)} could not be verified on disk ${disk}`)
+    })
+    for (const [i, { id, record }] of chunks.entries()) {
+      for (const { disk } of record.replicas) if (disk !== members[i]?.keeper.disk) trim.proved(id, disk)
+    }
+    const { bucket, manifest, m } = group
+    const data = group.data.map(({ part, page }, i) => ({ ...(verified[i] as (typeof verified)[number]), part, page }))
+    const parity = verified.slice(data.length)
+    const zones = topology.memberZones
+    const reply = await context.propose({ kind: 'sealStripe', bucket, manifest, lease: ids.lease, zones, data, parity })
+    const stripe = formatChunkId(ids.ids[0] as ChunkId)
+    if (!reply.ok) {
+      context.log.info('seal was refused', { stripe, code: reply.code, reason: reply.message })
+      return false
+    }
+    const bytes = group.data.reduce((sum, { length }) => sum + length, 0)
+    context.env.metrics.count('holdfast_erasure_converted_bytes_total', bytes, { to: 'stripes' })
+    context.log.debug('stripe sealed', { stripe, manifest, k: data.length, m, bytes })
+    return true
+  }
+
+  #failed({ manifest }: Group, error: unknown): Outcome {
+    const code = isStoreError(error) ? error.code : 'INTERNAL'
+    const reason = error instanceof Error ? error.message : String(error)
+    if (this.#context.ended || code === 'NOT_LEADER') return { kind: 'outdated' }
+    this.#context.env.metrics.count('holdfast_erasure_failures_total')
+    this.#context.log.warn('conversion to a stripe failed', { manifest, code, reason })
+    return { kind: 'failed', reason: `a conversion failed: ${reason}` }
+  }
+}
+
+/** The error does not say which source it was, so the verifier checks all of them. */
+function isBadSource(error: unknown): boolean {
+  return isStoreError(error) && ['CORRUPT', 'NOT_FOUND', 'DATA_LOST'].includes(error.code)
+}

@@ -1,0 +1,82 @@
+/** Plans where the members of a new stripe stay, and which node proves it. */
+
+import { chooseKeepers, type MemberOptions } from '../../../core/erasure/keepers.ts'
+import { parityLayout } from '../../../core/erasure/parity-layout.ts'
+import type { MemberCopy } from '../../../core/erasure/stripe-health.ts'
+import type { ChunkRecord } from '../../../core/meta/schema/records.ts'
+import type { ChunkId, DiskNumber } from '../../../model/ids.ts'
+import type { LeaderContext } from '../runtime/leader-context.ts'
+import type { ErasureParts } from './parts.ts'
+import { zoneMaxOf } from './readiness.ts'
+
+export interface DataChunk {
+  readonly id: ChunkId
+  readonly record: ChunkRecord
+}
+
+export interface StripePlan {
+  /** The disks of the k data members and the m parity members. A data member may have to be copied there first. */
+  readonly keepers: readonly MemberCopy[]
+  /** On a node that computes none of the parity. */
+  readonly prover: MemberCopy
+  readonly parityBytes: number
+}
+
+export class StripePlanner {
+  readonly #context: LeaderContext
+  readonly #parts: ErasureParts
+  /** Bytes of members planned for each disk in this term. Reported usage lags, because it falls only with compaction. */
+  readonly #planned = new Map<DiskNumber, number>()
+
+  constructor(context: LeaderContext, parts: ErasureParts) {
+    this.#context = context
+    this.#parts = parts
+  }
+
+  /** Undefined if too few nodes are healthy or have room. */
+  plan(data: readonly DataChunk[], m: number): StripePlan | undefined {
+    const { topology } = this.#parts
+    const parityBytes = parityLayout(data.map(({ record }) => record.length)).length
+    const usable = this.#usableDisks()
+    const targets = usable.filter(({ disk }) => {
+      const view = topology.disks.get(disk)
+      return view !== undefined && topology.roomForMoves(view) >= parityBytes
+    })
+    const members = [
+      ...data.map((chunk) => this.#optionsOf(chunk, usable, targets)),
+      ...Array.from({ length: m }, () => ({ held: [], targets })),
+    ]
+    const keepers = chooseKeepers(members, zoneMaxOf(topology, m))
+    if (keepers === undefined) return undefined
+    for (const [i, { disk }] of keepers.entries()) {
+      this.#planned.set(disk, (this.#planned.get(disk) ?? 0) + (data[i]?.record.length ?? parityBytes))
+    }
+    // The proof reads the data members after the first m, so their keepers save one transfer.
+    const provers = keepers.slice(data.length > m ? m : 0, data.length)
+    const prover = provers[Math.floor(this.#context.env.entropy.unit() * provers.length)] as MemberCopy
+    return { keepers, prover, parityBytes }
+  }
+
+  #optionsOf({ id, record }: DataChunk, usable: readonly MemberCopy[], targets: readonly MemberCopy[]): MemberOptions {
+    const { topology, beingDeleted } = this.#parts
+    const stateOn = (disk: DiskNumber): string | undefined => record.replicas.find((one) => one.disk === disk)?.state
+    const isOpen = ({ disk }: MemberCopy): boolean => stateOn(disk) === undefined && !beingDeleted(disk, id)
+    return {
+      held: usable.filter(({ disk }) => stateOn(disk) === 'current'),
+      targets: topology.hasRoom(record.replicas) ? targets.filter(isOpen) : [],
+    }
+  }
+
+  /** The disks that may keep a member, those with the fewest planned bytes for their free space first. */
+  #usableDisks(): MemberCopy[] {
+    const { topology, sessions } = this.#parts
+    const ranked = [...topology.disks.values()].flatMap(({ number: disk, record, healthy, freeForNewBytes }) => {
+      const node = topology.nodes.get(record.node)?.record
+      const isUsable = healthy && record.live && record.reconciled && node?.mode === 'active'
+      if (!isUsable || sessions.ofDisk(disk) === undefined) return []
+      const load = ((this.#planned.get(disk) ?? 0) + 1) / Math.max(1, freeForNewBytes)
+      return [{ copy: { disk, node: record.node, zone: node.zone }, load }]
+    })
+    return ranked.sort((a, b) => a.load - b.load).map(({ copy }) => copy)
+  }
+}

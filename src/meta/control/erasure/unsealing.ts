@@ -1,0 +1,194 @@
+/**
+ * Returns stripes to replicas, for buckets whose policy is off. Stripes that are unsealed already finish in any case.
+ *
+ * It unseals a small batch, waits for repair to make the replicas, reads those, and drops the parity. A batch begins
+ * only when repair has nothing else to do, which bounds the under-replicated chunks that this causes.
+ */
+
+import type { ChunkRecord } from '../../../core/meta/schema/records.ts'
+import { readStripe, type Stripe } from '../../../core/meta/stripes/read.ts'
+import { bucketErasureRecord, erasureKeys, type StripeId } from '../../../core/meta/stripes/schema.ts'
+import { formatChunkId, type NodeId } from '../../../model/ids.ts'
+import { Alarm, type LeaderContext, Worker } from '../runtime/leader-context.ts'
+import { type Kept, proveKept, provenOf } from '../verify/replica-verifier.ts'
+import type { ErasureParts } from './parts.ts'
+import { clusterObstacle } from './readiness.ts'
+
+const batchMax = 8
+const pageStripes = 64
+const pollMs = 50
+const obstacleMs = 500
+/** A batch is left behind when repair has had nothing to do for this long. A later pass takes it up again. */
+const stalledMs = 2000
+const retryMinMs = 2000
+/** The pause before a pass is repeated, as a multiple of the time that a pass without progress took. */
+const retryFactor = 20
+
+export class Unsealing {
+  readonly #context: LeaderContext
+  readonly #parts: ErasureParts
+  readonly #dropped: () => void
+  readonly #worker: Worker
+  readonly #retry: Alarm
+  /** Why stripes of a bucket were left in the latest pass. */
+  readonly #troubles = new Map<number, string>()
+  #drops = 0
+
+  constructor(context: LeaderContext, parts: ErasureParts, dropped: () => void) {
+    this.#context = context
+    this.#parts = parts
+    this.#dropped = dropped
+    this.#worker = new Worker(context, 'return stripes to replicas', () => this.#pass())
+    this.#retry = new Alarm(context, () => this.wake())
+  }
+
+  wake(): void {
+    this.#worker.kick()
+  }
+
+  /** Why the stripes of the bucket do not return to replicas now. Empty if they do. */
+  obstacle(bucket: number): string {
+    const isHeld = this.#context.deletesHeld || this.#parts.repair.holds.active.length > 0
+    return isHeld ? clusterObstacle(this.#context, this.#parts) : (this.#troubles.get(bucket) ?? '')
+  }
+
+  async #pass(): Promise<void> {
+    const context = this.#context
+    const [startMs, drops] = [context.nowMs(), this.#drops]
+    const left = new Set<number>()
+    for (const { bucket, record } of await context.queries.erasureBuckets()) {
+      const before = this.#drops
+      if (!(await this.#returnBucket(bucket))) left.add(bucket)
+      if (this.#drops === before) continue
+      context.log.info('stripes returned to replicas', { bucket: record.name, stripes: this.#drops - before })
+    }
+    for (const bucket of this.#troubles.keys()) if (!left.has(bucket)) this.#troubles.delete(bucket)
+    const idleMs = this.#drops === drops ? Math.min(60_000, (context.nowMs() - startMs) * retryFactor) : 0
+    this.#retry.set(left.size === 0 ? undefined : context.nowMs() + Math.max(retryMinMs, idleMs))
+  }
+
+  /** `all` while the policy is off. */
+  #wanted(bucket: number): 'all' | 'unsealed' | 'none' {
+    const record = this.#context.points.records.get(erasureKeys.bucket(bucket), bucketErasureRecord)
+    if (record === undefined) return 'none'
+    return record.policy.length === 0 ? 'all' : record.unsealingBytes > 0 ? 'unsealed' : 'none'
+  }
+
+  /** False if stripes are left for a later pass. */
+  async #returnBucket(bucket: number): Promise<boolean> {
+    let isDone = true
+    for (let from: StripeId = 0; this.#wanted(bucket) !== 'none'; await this.#context.sleep(1)) {
+      const page = await this.#context.queries.bucketStripes(bucket, from, pageStripes)
+      for (let at = 0; at < page.length; at += batchMax) {
+        if (!(await this.#returnBatch(bucket, page.slice(at, at + batchMax)))) isDone = false
+      }
+      if (page.length < pageStripes) break
+      from = (page.at(-1) as StripeId) + 1
+    }
+    return isDone
+  }
+
+  /** The stripes of a deleted object are left out: they go with it. */
+  #live(bucket: number, ids: readonly StripeId[]): Stripe[] {
+    const { points } = this.#context
+    const takesAll = this.#wanted(bucket) === 'all'
+    return ids
+      .flatMap((id) => readStripe(points.records, id) ?? [])
+      .filter(
+        ({ record }) => (takesAll || record.isUnsealing) && points.manifest(record.manifest)?.state === 'committed',
+      )
+  }
+
+  async #returnBatch(bucket: number, ids: readonly StripeId[]): Promise<boolean> {
+    const context = this.#context
+    if (this.#live(bucket, ids).length === 0) return true
+    await this.#awaitTurn(bucket)
+    const stripes = this.#live(bucket, ids)
+    let bytes = 0
+    const taken = stripes.filter((stripe) => {
+      if (stripe.record.isUnsealing) return true
+      const trouble = this.#unfit(stripe, bytes + bytesOf(stripe))
+      if (trouble === '') bytes += bytesOf(stripe)
+      else this.#troubles.set(bucket, trouble)
+      return trouble === ''
+    })
+    const sealed = taken.filter(({ record }) => !record.isUnsealing)
+    await Promise.all(sealed.map(({ id }) => context.propose({ kind: 'unsealStripe', stripe: id })))
+    const isDropped = await this.#dropWhenReplicated(bucket, taken)
+    return isDropped && taken.length === stripes.length
+  }
+
+  async #awaitTurn(bucket: number): Promise<void> {
+    const { budget } = this.#parts.repair
+    for (let waitMs = pollMs; ; waitMs = Math.min(obstacleMs, waitMs * 2)) {
+      const obstacle = clusterObstacle(this.#context, this.#parts)
+      if (obstacle === '' && budget.nextMs === undefined) return
+      if (obstacle !== '' && waitMs === obstacleMs) this.#troubles.set(bucket, obstacle)
+      await this.#context.sleep(waitMs)
+    }
+  }
+
+  /** Why repair could not replicate the data members. `bytes`: the most that one node gets from this batch. */
+  #unfit({ k, record, members }: Stripe, bytes: number): string {
+    const { topology } = this.#parts
+    const holders = members.map(({ chunk }) => this.#nodesOf(chunk))
+    if (holders.filter((nodes) => nodes.length > 0).length < k) return 'a stripe has too few members to be decoded'
+    const takers = [...topology.disks.values()].flatMap((disk) =>
+      topology.roomForMoves(disk) >= bytes ? [disk.record.node] : [],
+    )
+    const fits = record.data.every(({ copies }, i) => new Set([...takers, ...(holders[i] ?? [])]).size >= copies)
+    return fits ? '' : 'too few nodes have room for the replicas'
+  }
+
+  #nodesOf(chunk: ChunkRecord | undefined): NodeId[] {
+    const { topology } = this.#parts
+    return topology.counted(chunk?.replicas ?? []).flatMap(({ disk }) => topology.nodeOf(disk)?.id ?? [])
+  }
+
+  /** False if some of the stripes keep their parity for now. */
+  async #dropWhenReplicated(bucket: number, stripes: readonly Stripe[]): Promise<boolean> {
+    const context = this.#context
+    let waiting = stripes.map(({ id }) => id)
+    let isDropped = true
+    let busyMs = context.nowMs()
+    for (let waitMs = pollMs; ; waitMs = Math.min(obstacleMs, waitMs * 1.2)) {
+      const live = this.#live(bucket, waiting)
+      const ready = live.filter(({ record, members }) =>
+        record.data.every(({ copies }, i) => new Set(this.#nodesOf(members[i]?.chunk)).size >= copies),
+      )
+      const dropped = await Promise.all(ready.map((stripe) => this.#drop(stripe)))
+      if (dropped.includes(true)) this.#troubles.delete(bucket)
+      isDropped &&= !dropped.includes(false)
+      waiting = live.filter((stripe) => !ready.includes(stripe)).map(({ id }) => id)
+      if (clusterObstacle(context, this.#parts) !== '') busyMs = context.nowMs()
+      if (waiting.length === 0 || context.nowMs() > busyMs + stalledMs) break
+      await context.sleep(waitMs)
+    }
+    if (waiting.length > 0) this.#troubles.set(bucket, 'repair cannot make all replicas of a stripe')
+    else if (!isDropped) this.#troubles.set(bucket, 'the replicas of a stripe could not be verified')
+    return isDropped && waiting.length === 0
+  }
+
+  async #drop(stripe: Stripe): Promise<boolean> {
+    const context = this.#context
+    const { topology, verifier } = this.#parts
+    const kept = stripe.members.slice(0, stripe.k).map(({ id, chunk }): Kept => {
+      return { chunk: id, keepers: topology.counted(chunk?.replicas ?? []).map(({ disk }) => disk) }
+    })
+    const proofs = await proveKept(context, verifier, kept)
+    const proof = kept.map((one) => provenOf(one, proofs))
+    const reply = await context.propose({ kind: 'dropStripe', stripe: stripe.id, proof })
+    if (!reply.ok) {
+      context.log.info('stripe keeps its parity', { stripe: formatChunkId(stripe.id), reason: reply.message })
+      return false
+    }
+    this.#drops++
+    context.env.metrics.count('holdfast_erasure_converted_bytes_total', bytesOf(stripe), { to: 'replicas' })
+    this.#dropped()
+    return true
+  }
+}
+
+function bytesOf({ record }: Stripe): number {
+  return record.data.reduce((sum, { length }) => sum + length, 0)
+}

@@ -130,9 +130,17 @@ export function createChunks(deps: ObjectDeps): Chunks {
         }
       }
       const reply = chunksReplyOf(await meta.call('statChunk', { id, knowsStripes: true }, call))
-      const again = async (signal: AbortSignal): Promise<ChunksReply> =>
-        chunksReplyOf(await meta.call('statChunk', { id, knowsStripes: true }, { signal }).catch(changedIfGone))
-      const chunk = locateAll(env.clock, reply, again)[0] as LocatedChunk
+      const statAgain = (signal: AbortSignal): Promise<holdfast.v1.StatChunkReply> =>
+        meta.call('statChunk', { id, knowsStripes: true }, { signal }).catch(changedIfGone)
+      const chunk = locateAll(
+        env.clock,
+        reply,
+        async (signal) => chunksReplyOf(await statAgain(signal)),
+        async (_ids, signal) => {
+          const { stripe } = await statAgain(signal)
+          return stripe ? [stripe] : []
+        },
+      )[0] as LocatedChunk
       known.set(id, chunk)
       return read(chunk, options.range, call)
     })

@@ -26,6 +26,7 @@ import { createChangeFeed } from './feed/changes.ts'
 import { createReplica } from './replica/replica.ts'
 import { createUploads } from './uploads/uploads.ts'
 import { createVersionCalls } from './versions.ts'
+import { StripeReads } from './read/stripes/stripe-reads.ts'
 import { GatherBudget } from './body/gather-budget.ts'
 import { ClusterVersion } from './meta/cluster-version.ts'
 import { Commits } from './write/commits.ts'
@@ -121,7 +122,12 @@ export function createClient(env: Env, options: ClientOptions, tuning?: Partial<
     traces: new Traces(env),
     upload,
     commits: new Commits(upload, options.write),
-    download: { ...shared, budget: new ByteBudget(downloadBytesMax), parts: new ByteBudget(partsBytesMax) },
+    download: {
+      ...shared,
+      budget: new ByteBudget(downloadBytesMax),
+      parts: new ByteBudget(partsBytesMax),
+      stripes: new StripeReads(env.clock, streams.readPolicy.choice),
+    },
   }
   const objects = new Objects(deps)
   const volumes = createVolumes({ ...env, objects: storeObjects(deps, objects) }, { write: options.write, tuning })

@@ -6,60 +6,51 @@
  * complete the unit continues alone. When all replicas have failed, the read fetches fresh locations from meta and
  * retries while a replica may still come back. Reads beyond a node's concurrency limit are queued.
  *
+ * For a member of a stripe, decoding (stripes/) takes the place of a further replica, both after a failure and as a
+ * hedge.
+ *
  * If a node asks for a new capability, the read renews it and continues. That is no failure of the replica.
  *
- * Invariants: each byte is delivered once, in order and verified. At most two replicas are read at once, and none after
- * the read ends.
+ * Invariants: each byte is delivered once, in order and verified. At most two replicas, or one and the stripe, are
+ * read at once, and none after the read ends.
  */
 
+import { LightSignal } from '../../base/async/light-signal.ts'
 import { onAbort } from '../../base/async/on-abort.ts'
 import type { Release } from '../../base/async/semaphore.ts'
-import type { Sum } from '../../core/chunk/sums.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
-import { limits } from '../../model/limits.ts'
-import type { Env } from '../../ports/env.ts'
-import type { holdfast } from '../../wire/messages.ts'
-import { BlockCheck } from '../transport/block-check.ts'
 import { isUntrusted, needsRenewal, renewalDelayMs } from '../transport/capabilities.ts'
-import type { ChunkStreams, GetReceiver } from '../transport/chunk-streams.ts'
 import type { MetaCaller } from '../meta/calls.ts'
 import {
   abortError,
-  isDiskFailure,
   type LocatedChunk,
   lostError,
   isTransient,
   report,
   type ChunkLocations,
   fetchLocations,
+  locationsOf,
   renewLocations,
+  StripeShortage,
 } from './read-failures.ts'
+import { probeAway, type ReplicaOwner, ReplicaRead, type StreamDeps, unitBytes } from './replica-read.ts'
 import type { WatchedRead, ReadPolicy } from '../transport/read-policy.ts'
 import { type Candidate, weightOf } from '../transport/replica-choice.ts'
 import { abortReason, sleep } from '../call/scope.ts'
 import type { Target } from '../transport/target.ts'
-import { noTrace, type Trace } from '../call/trace.ts'
 
 /** A replica without progress for this long is abandoned. The timeout doubles each time, in case the link is slow. */
 const timeoutMinMs = 2_000
 const timeoutMaxMs = 16_000
-/**
- * The timeout while the stream delivers at least `slowLineBytesPerMs`. The link is then the bottleneck, and failing
- * over would only fill it with unwanted bytes. If the stream has delivered `othersMax` times the awaited bytes to other
- * reads, the link is fast enough and the disk is slow.
- */
-const slowLineMs = 32_000
-const slowLineBytesPerMs = 16
-const othersMax = 16
-const linkCheckMs = 1_000
-/** The unit of progress. Fewer bytes do not reset the timeout, unless they end the read. */
-const unitBytes = limits.frameBytes
+/** The hedges that a decode counts as, because it reads several members. */
+const decodeHedges = 4
+/** If meta has not named the stripe by then, a replica that seemed to be away is asked after all. */
+const lookupMs = 1_000
 
-export interface ReadDeps {
-  readonly env: Env
+export interface ReadDeps extends StreamDeps {
   readonly meta: MetaCaller
-  readonly streams: ChunkStreams
-  readonly trace?: Trace
+  /** Absent where chunks cannot be members of stripes, as in an upload. */
+  readonly stripes?: StripeDecoder
   /** How long a read waits for replicas that may come back. */
   readonly retryMs: number
 }
@@ -78,6 +69,36 @@ interface Wanted {
   readonly to: number
   readonly give: (bytes: Uint8Array) => void
   readonly signal: AbortSignal
+  readonly member?: MemberOptions
+}
+
+interface MemberOptions {
+  /** Called while the read is slow and has no other replica to ask. */
+  readonly late: (target: Target, lateMs: number) => void
+  /** Also asks for the intact blocks of a replica that its node has quarantined. */
+  readonly damaged: boolean
+}
+
+export interface DecodedRange extends Omit<Wanted, 'member'> {
+  /** Disks that have just failed the read or kept it waiting. */
+  readonly avoided: readonly number[]
+  /** Called when meta has named the stripe. */
+  readonly located: () => void
+}
+
+export interface StripeDecoder {
+  /** Resolves to false if the chunk is in no stripe. Rejects with a StripeShortage if too few members are left. */
+  read(deps: ReadDeps, range: DecodedRange): Promise<boolean>
+  /** Makes the next read of the chunk ask meta for its stripe again. */
+  forget(chunk: LocatedChunk): void
+}
+
+/** A read from the stripe. */
+interface StripeRead {
+  /** Offset in the chunk of its next byte. */
+  at: number
+  isLocated: boolean
+  readonly stop: LightSignal
 }
 
 /** Reads bytes [from, to) of `chunk` into `give`. Rejects with DATA_LOST, CHANGED, UNAVAILABLE or the signal's reason. */
@@ -89,147 +110,22 @@ export function readChunk(
   give: (bytes: Uint8Array) => void,
   signal: AbortSignal,
 ): Promise<void> {
-  if (signal.aborted) return Promise.reject(abortReason(signal))
+  return startRead(deps, { chunk, from, to, give, signal })
+}
+
+/** Reads a source for decoding. It tries each replica once, never decodes, and rejects with a replica's failure. */
+export function readMember(deps: ReadDeps, range: Omit<Wanted, 'member'>, member: MemberOptions): Promise<void> {
+  return startRead(deps, { ...range, member })
+}
+
+function startRead(deps: ReadDeps, wanted: Wanted): Promise<void> {
+  if (wanted.signal.aborted) return Promise.reject(abortReason(wanted.signal))
   return new Promise((resolve, reject) => {
-    new ChunkRead(deps, { chunk, from, to, give, signal }, resolve, reject).start()
+    new ChunkRead(deps, wanted, resolve, reject).start()
   })
 }
 
-/** A read from one replica. */
-class ReplicaRead implements GetReceiver {
-  readonly #read: ChunkRead
-  readonly #deps: ReadDeps
-  readonly #policy: ReadPolicy
-  readonly #wanted: Wanted
-  readonly #check: BlockCheck
-  readonly #get: { cancel(): void; readonly streamBytes: number }
-  readonly #weight: number
-  /** Releases its read slot at the node. */
-  readonly #releaseSlot: Release
-  readonly target: Target
-  readonly askedMs: number
-  /** Of the capabilities that it was sent with. */
-  readonly serial: number
-  /** Offset in the chunk of its next byte. */
-  at: number
-  /** When the last complete unit arrived. */
-  unitMs: number
-  #over = false
-  /** Bytes received on the stream at the last check and at the unit's first check, and whether the link was slow. */
-  #line = { unitMs: -1, unitBytes: 0, atMs: 0, bytes: 0, isSlow: false }
-
-  constructor(
-    read: ChunkRead,
-    deps: ReadDeps,
-    { target, state }: Candidate,
-    wanted: Wanted,
-    at: number,
-    releaseSlot: Release,
-  ) {
-    const { hasher, clock } = deps.env
-    const sumInto: Sum = hasher.sumInto.bind(hasher)
-    this.#read = read
-    this.#deps = deps
-    this.#policy = deps.streams.readPolicy
-    this.#wanted = wanted
-    this.target = target
-    this.#weight = weightOf(wanted.to - at)
-    this.#releaseSlot = releaseSlot
-    this.at = at
-    this.askedMs = clock.monotonicMs()
-    this.unitMs = this.askedMs
-    this.#check = new BlockCheck(wanted.chunk, at, wanted.to, sumInto, (bytes) => read.take(this, bytes))
-    this.#policy.choice.asked(target, this.#weight)
-    const damaged = state === 'corrupt'
-    const { id, capabilities } = wanted.chunk
-    const capability = capabilities?.of(target.node)
-    this.serial = capabilities?.serial ?? 0
-    this.#get = deps.streams.get(
-      target,
-      { id, offset: at, length: wanted.to - at, trace: deps.trace ?? noTrace, damaged, capability },
-      this,
-    )
-  }
-
-  begin(begin: holdfast.v1.GetBegin): void {
-    this.#policy.choice.heard(this.target, this.#policy.nowMs())
-    this.#check.begin(begin)
-  }
-
-  piece(bytes: Uint8Array): boolean {
-    const nowMs = this.#policy.nowMs()
-    this.#policy.choice.heard(this.target, nowMs)
-    if (!this.#check.frame(bytes)) return false
-    this.#over = true
-    this.#releaseSlot()
-    this.#policy.choice.over(this.target, this.#weight, nowMs - this.askedMs)
-    this.#read.done()
-    return true
-  }
-
-  failed(error: StoreError): void {
-    if (this.#over) return
-    this.#over = true
-    this.#releaseSlot()
-    this.#policy.choice.over(this.target, this.#weight, undefined)
-    if (isDiskFailure(error)) this.#policy.choice.failed(this.target)
-    this.#read.failed(this, error)
-  }
-
-  /** The current timeout for a unit. Call it repeatedly while the read is slow, because it samples the link. */
-  timeoutMs(nowMs: number, silentMs: number): number {
-    const before = this.#line
-    const passedMs = nowMs - before.atMs
-    if (before.unitMs !== this.unitMs) {
-      const { streamBytes: bytes } = this.#get
-      this.#line = { unitMs: this.unitMs, unitBytes: bytes, atMs: nowMs, bytes, isSlow: false }
-    } else if (passedMs >= linkCheckMs) {
-      const { streamBytes: bytes } = this.#get
-      const waitsFor = Math.min(unitBytes, this.#wanted.to - this.at)
-      const isSlow =
-        bytes - before.bytes >= slowLineBytesPerMs * passedMs && bytes - before.unitBytes < othersMax * waitsFor
-      this.#line = { ...before, atMs: nowMs, bytes, isSlow }
-    }
-    return this.#line.isSlow ? slowLineMs : silentMs
-  }
-
-  /** Cancels the read. */
-  leave(): void {
-    if (this.#over) return
-    this.#over = true
-    this.#releaseSlot()
-    this.#policy.choice.over(this.target, this.#weight, this.#policy.nowMs() - this.askedMs, true)
-    this.#get.cancel()
-    if (this.#policy.choice.mayProbe(this.target)) probe(this.#deps, this.target, this.#wanted.chunk)
-  }
-}
-
-/** Reads one byte from an unavailable disk to detect its return. Call only after `mayProbe` returned true. */
-function probe(deps: ReadDeps, target: Target, { id, capabilities }: LocatedChunk): void {
-  const { choice } = deps.streams.readPolicy
-  const heard = (): void => {
-    choice.probed(target)
-    choice.heard(target, deps.env.clock.monotonicMs())
-  }
-  const get = deps.streams.get(
-    target,
-    { id, offset: 0, length: 1, trace: deps.trace ?? noTrace, capability: capabilities?.of(target.node) },
-    {
-      begin: () => {
-        heard()
-        get.cancel()
-      },
-      piece: () => true,
-      failed: (error) => {
-        if (!isDiskFailure(error)) return heard()
-        choice.probed(target)
-        choice.failed(target)
-      },
-    },
-  )
-}
-
-class ChunkRead implements WatchedRead {
+class ChunkRead implements WatchedRead, ReplicaOwner {
   readonly #deps: ReadDeps
   readonly #policy: ReadPolicy
   readonly #wanted: Wanted
@@ -242,11 +138,16 @@ class ChunkRead implements WatchedRead {
   #tried: number[] = []
   #replicas: ReplicaRead[] = []
   /** The hedged read, started because another one was slow. */
-  #hedge: ReplicaRead | undefined
+  #hedge: ReplicaRead | StripeRead | undefined
+  #decoding: StripeRead | undefined
+  /** The stripe has failed in this round, or does not exist any more. */
+  #hasTriedStripe = false
+  /** Why the stripe could not supply the bytes in this round. */
+  #shortage: StripeShortage | undefined
   #round = 1
   #mayRecover = false
   #last: StoreError | undefined
-  /** The latest refusal in this round, if a node and the client did not accept each other. */
+  /** The latest refusal in this round: a node and the client did not accept each other, or meta named no stripe. */
   #distrust: StoreError | undefined
   /** Renewals of the capabilities since the last progress. */
   #renewals = 0
@@ -266,7 +167,7 @@ class ChunkRead implements WatchedRead {
     this.#wanted = wanted
     this.#resolve = resolve
     this.#reject = reject
-    this.#where = wanted.chunk.source?.locationsOf(wanted.chunk) ?? wanted.chunk
+    this.#where = locationsOf(wanted.chunk)
     this.#at = wanted.from
     this.#unitAt = wanted.from
     this.#movedMs = deps.env.clock.monotonicMs()
@@ -277,8 +178,7 @@ class ChunkRead implements WatchedRead {
   start(): void {
     const { chunk, from, to } = this.#wanted
     chunk.source?.renewAhead()
-    const away = this.#policy.choice.toProbe(this.#where.candidates)
-    if (away !== undefined) probe(this.#deps, away, chunk)
+    probeAway(this.#deps, chunk)
     const first = this.#pickNext()
     if (first !== undefined) this.kind = this.#policy.kindOf(to - from, first.target)
     this.#policy.budget.earn()
@@ -296,8 +196,59 @@ class ChunkRead implements WatchedRead {
     return replica
   }
 
-  /** Reads from `candidate` once its node has a free slot. Without a candidate, starts the next round. */
+  /** The decoder, if the chunk is in a stripe that is still to be tried in this round. */
+  #decoder(): StripeDecoder | undefined {
+    const { chunk, member } = this.#wanted
+    if (member !== undefined || this.#hasTriedStripe) return undefined
+    // The source may have learned of a seal since this round began.
+    return (this.#where.stripe ?? locationsOf(chunk).stripe) === undefined ? undefined : this.#deps.stripes
+  }
+
+  #decode(decoder: StripeDecoder): StripeRead {
+    const decoding: StripeRead = { at: this.#at, isLocated: false, stop: new LightSignal() }
+    this.#decoding = decoding
+    const { chunk, to } = this.#wanted
+    const give = (bytes: Uint8Array): void => this.take(decoding, bytes)
+    const located = (): void => {
+      decoding.isLocated = true
+    }
+    const { signal } = decoding.stop
+    decoder.read(this.#deps, { chunk, from: this.#at, to, give, signal, avoided: [...this.#tried], located }).then(
+      () => this.#decoded(decoding, undefined),
+      (error: unknown) => this.#decoded(decoding, asStoreError(error, 'decode a chunk')),
+    )
+    return decoding
+  }
+
+  #decoded(decoding: StripeRead, error: StoreError | undefined): void {
+    if (this.#decoding !== decoding) return
+    this.#decoding = undefined
+    if (this.#at >= this.#wanted.to) return this.#end(undefined)
+    this.#hasTriedStripe = true
+    if (error instanceof StripeShortage) {
+      this.#shortage = error
+      this.#mayRecover ||= error.mayRecover
+    } else if (error !== undefined) this.#distrust = error
+    // Before it reports a shortage, the decoder has also tried the chunk's own replicas.
+    if (this.#replicas.length === 0) this.#next(this.#shortage === undefined ? this.#pickNext() : undefined)
+  }
+
+  #stopDecoding(): void {
+    this.#decoding?.stop.abort(new StoreError('CANCELLED', 'the stripe is no longer needed'))
+    this.#decoding = undefined
+  }
+
+  /**
+   * Reads from `candidate` once its node has a free slot, or from the stripe if the candidate is away. Without either,
+   * starts the next round.
+   */
   #next(candidate: Candidate | undefined): void {
+    const decoder = this.#decoder()
+    if (decoder !== undefined && (candidate === undefined || this.#policy.choice.isAway(candidate))) {
+      this.#decode(decoder)
+      this.#policy.watch(this)
+      return
+    }
     const releaseSlot = candidate && this.#policy.slotsAt(candidate.target).tryAcquire()
     if (candidate !== undefined && releaseSlot !== undefined) {
       this.#ask(candidate, releaseSlot)
@@ -323,7 +274,8 @@ class ChunkRead implements WatchedRead {
     this.#movedMs += waitedMs
     // The disk may have fallen silent meanwhile.
     const other = choice.isUnavailable(target) ? this.#pickNext() : undefined
-    if (other !== undefined && choice.isGood(other)) {
+    const isReplaced = other !== undefined && choice.isGood(other)
+    if (isReplaced || (this.#decoder() !== undefined && choice.isAway(candidate))) {
       releaseSlot()
       this.#next(other)
       return
@@ -332,30 +284,33 @@ class ChunkRead implements WatchedRead {
     this.#policy.watch(this)
   }
 
-  /** Accepts verified bytes from one replica. Of two racing reads, the first to complete the unit continues alone. */
-  take(replica: ReplicaRead, bytes: Uint8Array): void {
-    replica.at += bytes.length
-    const fresh = replica.at - this.#at
+  /** Accepts verified bytes from one read. Of two racing reads, the first to complete the unit continues alone. */
+  take(read: ReplicaRead | StripeRead, bytes: Uint8Array): void {
+    read.at += bytes.length
+    const fresh = read.at - this.#at
     if (fresh <= 0) return
-    this.#at = replica.at
+    this.#at = read.at
     this.#renewals = 0
     this.#wanted.give(fresh < bytes.length ? bytes.subarray(bytes.length - fresh) : bytes)
     if (this.#at < this.#wanted.to && this.#at - this.#unitAt < unitBytes) return
-    if (this.#replicas.length > 1) this.#settleRace(replica)
+    if (this.#replicas.length > (this.#decoding === undefined ? 1 : 0)) this.#settleRace(read)
     const nowMs = this.#policy.nowMs()
-    this.#policy.observe(this, nowMs - this.#unitMs)
-    replica.unitMs = nowMs
+    if (read instanceof ReplicaRead) {
+      this.#policy.observe(this, nowMs - this.#unitMs)
+      read.unitMs = nowMs
+    }
     this.#unitMs = nowMs
     this.#movedMs = nowMs
     this.#unitAt = this.#at
     if (this.#at < this.#wanted.to) this.#policy.watch(this)
   }
 
-  #settleRace(winner: ReplicaRead): void {
+  #settleRace(winner: ReplicaRead | StripeRead): void {
     this.#policy.budget.settled(winner === this.#hedge)
     this.#hedge = undefined
     const others = this.#replicas.filter((replica) => replica !== winner)
-    this.#replicas = [winner]
+    this.#replicas = winner instanceof ReplicaRead ? [winner] : []
+    if (winner !== this.#decoding) this.#stopDecoding()
     for (const replica of others) {
       replica.leave()
       // The slower replica may still be needed.
@@ -375,15 +330,16 @@ class ChunkRead implements WatchedRead {
       this.#renew(replica).catch((cause: unknown) => this.#end(asStoreError(cause, 'read a chunk')))
       return
     }
-    this.#last = error
+    // The caller of `readMember` must learn that the member may come back.
+    if (this.#wanted.member === undefined || !this.#mayRecover || isTransient(error)) this.#last = error
     if (isUntrusted(error)) this.#distrust = error
     const { reasons, reported } = this.#failureLog()
     reasons.set(target.node, error.message)
     if (isTransient(error)) this.#mayRecover = true
     if (error.code === 'OVERLOADED') this.#policy.budget.overloaded(this.#policy.nowMs())
-    report(this.#deps, this.#wanted.chunk.id, target, error, reported)
+    report(this.#deps, this.#wanted.chunk, replica, error, reported)
     this.#replicas = this.#replicas.filter((one) => one !== replica)
-    if (this.#replicas.length === 0) this.#next(this.#pickNext())
+    if (this.#replicas.length === 0 && this.#decoding === undefined) this.#next(this.#pickNext())
   }
 
   /** Stops reading, renews the capability that `refused` was sent with, and continues at the same offset. */
@@ -393,6 +349,7 @@ class ChunkRead implements WatchedRead {
     const stopped = this.#replicas
     this.#replicas = []
     this.#hedge = undefined
+    this.#stopDecoding()
     this.#policy.forget(this)
     for (const replica of stopped) replica.leave()
     this.#tried = this.#tried.filter((disk) => !stopped.some(({ target }) => target.disk === disk))
@@ -405,7 +362,7 @@ class ChunkRead implements WatchedRead {
 
   /** Called when the next unit is overdue, and periodically until it arrives. */
   late(): void {
-    if (this.#replicas.length === 0) return
+    if (this.#replicas.length === 0) return this.#lookupLate()
     this.#policy.watchOn(this)
     const nowMs = this.#policy.nowMs()
     const waiting = this.#replicas
@@ -416,10 +373,27 @@ class ChunkRead implements WatchedRead {
     }
     const [replica] = this.#replicas
     if (replica === undefined || !waiting.includes(replica) || this.#replicas.length > 1) return
+    if (this.#decoding === undefined) this.#startHedge(replica.target, nowMs - replica.unitMs)
+  }
+
+  #startHedge(slow: Target, lateMs: number): void {
     const other = this.#pickNext()
-    if (other === undefined || !this.#policy.mayHedge(replica.target, nowMs - replica.unitMs, other)) return
-    // Hedges are rare and have reserved capacity, so they take no slot.
-    this.#hedge = this.#ask(other, () => undefined)
+    if (other !== undefined && this.#policy.choice.isGood(other)) {
+      // Hedges are rare and have reserved capacity, so they take no slot.
+      if (this.#policy.mayHedge(slow, lateMs, other)) this.#hedge = this.#ask(other, () => undefined)
+      return
+    }
+    const decoder = this.#decoder()
+    if (decoder === undefined) this.#wanted.member?.late(slow, lateMs)
+    else if (this.#policy.mayDecode(slow, lateMs, decodeHedges)) this.#hedge = this.#decode(decoder)
+  }
+
+  /** A replica that seemed to be away may be back while meta is not. */
+  #lookupLate(): void {
+    if (this.#decoding?.isLocated !== false) return
+    this.#policy.watchOn(this)
+    const other = this.#policy.nowMs() - this.#unitMs >= lookupMs ? this.#pickNext() : undefined
+    if (other !== undefined) this.#hedge = this.#ask(other, () => undefined)
   }
 
   #leave(replica: ReplicaRead, waitedMs: number): void {
@@ -432,16 +406,20 @@ class ChunkRead implements WatchedRead {
   /** After all replicas failed: backs off, fetches fresh locations and starts the next round. */
   async #again(): Promise<void> {
     const { env, retryMs } = this.#deps
-    const { chunk, signal } = this.#wanted
+    const { chunk, signal, member } = this.#wanted
+    if (member !== undefined) throw this.#distrust ?? this.#last ?? new StoreError('NOT_FOUND', 'no replica is known')
     const elapsedMs = env.clock.monotonicMs() - this.#movedMs
     // The replica on such a node may be intact, so the data is not lost.
     if (this.#distrust !== undefined && (!this.#mayRecover || elapsedMs >= retryMs)) throw this.#distrust
     if ((!this.#mayRecover && this.#round >= 2) || elapsedMs >= retryMs) {
-      throw lostError(chunk, this.#where, this.#mayRecover, this.#last, this.#failureLog().reasons)
+      throw this.#shortage ?? lostError(chunk, this.#where, this.#mayRecover, this.#last, this.#failureLog().reasons)
     }
     await sleep(env.clock, this.#policy.retries.delayMs(this.#round + 2, this.#last?.details.retryAfterMs), signal)
     this.#where = await fetchLocations(this.#deps, chunk, signal)
     if (this.#over) return
+    if (this.#hasTriedStripe) this.#deps.stripes?.forget(chunk)
+    this.#hasTriedStripe = false
+    this.#shortage = undefined
     this.#round++
     this.#mayRecover = false
     this.#distrust = undefined
@@ -460,6 +438,8 @@ class ChunkRead implements WatchedRead {
     for (const { target } of this.#replicas) {
       if (!reasons.has(target.node)) reasons.set(target.node, 'no answer yet')
     }
+    if (this.#decoding !== undefined) reasons.set('its stripe', 'not decoded yet')
+    if (this.#shortage !== undefined) reasons.set('its stripe', this.#shortage.message)
     return abortError(this.#wanted.chunk, reasons, this.#wanted.signal)
   }
 
@@ -468,6 +448,7 @@ class ChunkRead implements WatchedRead {
     this.#over = true
     this.#stopListening()
     this.#policy.forget(this)
+    this.#stopDecoding()
     for (const replica of this.#replicas) replica.leave()
     this.#replicas = []
     if (error === undefined) this.#resolve()

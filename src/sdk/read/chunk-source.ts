@@ -20,21 +20,32 @@ export interface ChunksReply {
 /** Several reads share a renewal, so none of them may cancel it. The client's retry limit and its `close` end it. */
 const uncancelled = new AbortController().signal
 
+type FetchChunks = (signal: AbortSignal) => Promise<ChunksReply>
+type FetchStripes = (ids: readonly number[], signal: AbortSignal) => Promise<readonly holdfast.v1.Stripe[]>
+
 class ReplySource implements ChunkSource {
   readonly capabilities: Capabilities
+  readonly chunks: LocatedChunk[]
+  readonly #fetchStripes: FetchStripes | undefined
   /** The locations from the latest renewal. */
   #renewed: Map<number, ChunkLocations> | undefined
 
-  constructor(clock: Clock, { disks }: ChunksReply, fetch: (signal: AbortSignal) => Promise<ChunksReply>) {
+  constructor(clock: Clock, { chunks, disks }: ChunksReply, fetch: FetchChunks, fetchStripes?: FetchStripes) {
+    this.#fetchStripes = fetchStripes
     this.capabilities = new Capabilities(clock, disks, async () => {
       const reply = await fetch(uncancelled)
       const targets = targetsOf(reply.disks)
       const isUnrecoverable = reply.ruined === true
       this.#renewed = new Map(
-        reply.chunks.map((ref) => [ref.id, { candidates: locate(ref, targets).candidates, isUnrecoverable }]),
+        reply.chunks.map((ref) => {
+          const { candidates, stripe } = locate(ref, targets)
+          return [ref.id, { candidates, stripe, isUnrecoverable }]
+        }),
       )
       return reply.disks
     })
+    const targets = targetsOf(disks)
+    this.chunks = chunks.map((ref) => locate(ref, targets, this))
   }
 
   locationsOf(chunk: LocatedChunk): ChunkLocations {
@@ -44,17 +55,27 @@ class ReplySource implements ChunkSource {
   renewAhead(): void {
     const { capabilities } = this
     if (!capabilities.areIssued || capabilities.ageMs < capabilityLifeMs / 2) return
-    capabilities.renew(capabilities.serial).catch(() => undefined)
+    this.refresh(capabilities.serial)
+  }
+
+  refresh(serial: number): void {
+    this.capabilities.renew(serial).catch(() => undefined)
+  }
+
+  fetchStripes(ids: readonly number[]): Promise<readonly holdfast.v1.Stripe[]> {
+    return this.#fetchStripes?.(ids, uncancelled) ?? Promise.resolve([])
   }
 }
 
-/** Joins the chunks of a reply to their nodes and capabilities. `fetch` asks meta for the same chunks again. */
+/**
+ * Joins the chunks of a reply to their nodes and capabilities. `fetch` asks meta for the same chunks again, and
+ * `fetchStripes` for the stripes of some of them.
+ */
 export function locateAll(
   clock: Clock,
   reply: ChunksReply,
-  fetch: (signal: AbortSignal) => Promise<ChunksReply>,
+  fetch: FetchChunks,
+  fetchStripes?: FetchStripes,
 ): LocatedChunk[] {
-  const targets = targetsOf(reply.disks)
-  const source = new ReplySource(clock, reply, fetch)
-  return reply.chunks.map((ref) => locate(ref, targets, source))
+  return new ReplySource(clock, reply, fetch, fetchStripes).chunks
 }

@@ -5,7 +5,7 @@
  * current chunk never waits for budget, so idle readers cannot starve others: without budget it is read in small parts.
  * Only bytes that fit in memory are requested, so a stalled reader blocks nobody. Manifest pages are fetched one ahead.
  *
- * Invariants: memory is both budgets plus one block per large stream. A read cancels everything that it started when it
+ * Invariants: memory is both budgets plus one block per large stream, and the budgets for stripes. A read cancels everything that it started when it
  * ends, fails, times out while idle, or is garbage collected half read.
  */
 
@@ -20,6 +20,8 @@ import type { ByteBudget } from '../call/byte-budget.ts'
 import { readChunk, type ReadDeps } from './chunk-read.ts'
 import { locateAll } from './chunk-source.ts'
 import { changedIfGone, locatedBytes, type LocatedChunk } from './read-failures.ts'
+import { linkMates, type MemberSlice, SharedMembers } from './stripes/shared-members.ts'
+import type { StripeReads } from './stripes/stripe-reads.ts'
 import { limited, Scope, throwIfAborted, withSignal } from '../call/scope.ts'
 import type { OperationTrace } from '../call/trace.ts'
 import { blocksOfSlice, type ObjectKey, SpanDecryptor } from '../encryption/decrypt.ts'
@@ -38,6 +40,7 @@ export interface DownloadDeps extends ReadDeps {
   readonly budget: ByteBudget
   /** For reads that get nothing of `budget`. A read that gets nothing here either takes one block at a time. */
   readonly parts: ByteBudget
+  readonly stripes: StripeReads
 }
 
 export interface Reading extends DownloadDeps {
@@ -84,8 +87,14 @@ export function chunksOfPage(
   reply: holdfast.v1.ManifestPageReply | null | undefined,
 ): LocatedChunk[] {
   if (reply === null || reply === undefined) return []
-  return locateAll(env.clock, reply, (signal) =>
-    meta.call('manifestPage', { manifest, page }, { signal }).catch(changedIfGone),
+  return locateAll(
+    env.clock,
+    reply,
+    (signal) => meta.call('manifestPage', { manifest, page }, { signal }).catch(changedIfGone),
+    async (ids, signal) => {
+      const request = { manifest, page, stripesOf: [...ids] }
+      return (await meta.call('manifestPage', request, { signal }).catch(changedIfGone)).stripes
+    },
   )
 }
 
@@ -190,10 +199,7 @@ class Slice {
 }
 
 /** A range of a chunk that is still to be read. */
-interface WantedSlice {
-  readonly chunk: LocatedChunk
-  readonly from: number
-  readonly to: number
+interface WantedSlice extends MemberSlice {
   /** Offset in the object. */
   readonly at: number
 }
@@ -203,6 +209,7 @@ class ReadAhead {
   readonly #deps: DownloadDeps
   readonly #wanted: AsyncGenerator<WantedSlice, void, void>
   readonly #signal: AbortSignal
+  readonly #members: SharedMembers
   readonly #slices: Slice[] = []
   #bytes = 0
   #chunks = aheadChunksFirst
@@ -216,6 +223,7 @@ class ReadAhead {
     this.#deps = deps
     this.#wanted = wanted
     this.#signal = signal
+    this.#members = new SharedMembers(deps, signal)
   }
 
   /** Starts the reads that fit, and returns the slice to consume; undefined at the end. */
@@ -241,10 +249,12 @@ class ReadAhead {
     const slice = new Slice(this.#deps.budget, admitted ? bytes : 0, to - wanted.from, wanted.at)
     this.#slices.push(slice)
     this.#bytes += slice.bytes
-    readChunk(this.#deps, wanted.chunk, wanted.from, to, (piece) => slice.push(piece), this.#signal).then(
-      () => slice.finish(undefined),
-      (error: unknown) => slice.finish(asStoreError(error, 'get')),
-    )
+    this.#members
+      .read({ ...wanted, to }, (piece) => slice.push(piece))
+      .then(
+        () => slice.finish(undefined),
+        (error: unknown) => slice.finish(asStoreError(error, 'get')),
+      )
     this.#waiting = to < wanted.to ? { ...wanted, from: to, at: wanted.at + to - wanted.from } : undefined
     return true
   }
@@ -261,6 +271,7 @@ class ReadAhead {
 
   close(): void {
     for (const slice of this.#slices) slice.close()
+    this.#members.close()
     this.#releasePart()
   }
 
@@ -391,6 +402,9 @@ function allocateOutput(bytes: number): Uint8Array {
   }
 }
 
+/** Returns the consumer of a slice's bytes. */
+type Placer = (wanted: WantedSlice) => (piece: Uint8Array) => void
+
 /** Reads `span` into one buffer. Chunks are read concurrently, each directly to its offset. */
 export async function downloadWhole(
   begin: () => Reading,
@@ -410,20 +424,23 @@ export async function downloadWhole(
     return out
   }
   const deps = begin()
-  const read = ({ chunk, from, to, at }: WantedSlice, signal: AbortSignal): Promise<void> => {
+  const placeOf: Placer = ({ at }) => {
     let next = at - span.start
-    const place = (piece: Uint8Array): void => {
+    return (piece) => {
       out.set(piece, next)
       next += piece.length
       pieceMemory.giveBack(piece)
       given += piece.length
     }
-    return readChunk(deps, chunk, from, to, place, signal)
   }
   const only = onlySlice(opened, span)
   try {
-    if (only !== undefined) await limited(deps.env.clock, callLimits, 'get', (signal) => read(only, signal))
-    else await readAll(deps, opened, span, callLimits, read)
+    if (only === undefined) await readAll(deps, opened, span, callLimits, placeOf)
+    else {
+      await limited(deps.env.clock, callLimits, 'get', (signal) =>
+        readChunk(deps, only.chunk, only.from, only.to, placeOf(only), signal),
+      )
+    }
     checkGiven(given, span)
   } catch (error) {
     throw deps.trace.failed(error)
@@ -439,14 +456,15 @@ async function readAll(
   opened: OpenedManifest,
   span: Span,
   callLimits: CallLimits,
-  read: (wanted: WantedSlice, signal: AbortSignal) => Promise<void>,
+  placeOf: Placer,
 ): Promise<void> {
   const scope = new Scope(deps.env.clock, callLimits, 'get')
   const { signal } = scope
   const wanted = slicesOf(deps, opened, span, signal)
+  const members = new SharedMembers(deps, signal)
   const worker = async (): Promise<void> => {
     for (let next = await wanted.next(); next.value !== undefined; next = await wanted.next()) {
-      await read(next.value, signal)
+      await members.read(next.value, placeOf(next.value))
     }
   }
   try {
@@ -455,6 +473,7 @@ async function readAll(
     scope.abort(asStoreError(error, 'get'))
     throw error
   } finally {
+    members.close()
     scope.close()
   }
 }
@@ -496,15 +515,18 @@ async function* slicesOf(
     const isLast = pageEnd >= span.end || ++page >= opened.pages
     const next = isLast ? undefined : fetchPage(deps, opened.manifest, page, signal)
     next?.catch(() => undefined) // thrown where it is awaited
+    const slices: WantedSlice[] = []
     for (const chunk of chunks) {
       const length = lengthIn(opened, chunk.length)
       const slice = sliceOfChunk(span, offset, length)
       if (slice !== undefined) {
         const { from, to, at } = opened.key ? blocksOfSlice(slice, chunk.length) : { ...slice, at: slice.from }
-        yield { chunk, from, to, at: offset + at }
+        slices.push({ chunk, from, to, at: offset + at })
       }
       offset += length
     }
+    linkMates(slices)
+    for (const slice of slices) yield slice
     if (next === undefined) return
     chunks = await next
   }

@@ -53,9 +53,9 @@ export class OpenedVersion implements StoredVersion {
   constructor(source: Source, range: ByteRange | undefined) {
     const { opened, trace, signal, timeoutMs } = source
     const { record, manifest } = opened
-    const { env, meta, streams, retryMs, budget, parts } = source.deps
+    const { env, meta, streams, retryMs, budget, parts, stripes } = source.deps
     const span = spanOfRange(record.size, range)
-    const begin = (): Reading => ({ env, meta, streams, retryMs, budget, parts, trace: trace.part('read') })
+    const begin = (): Reading => ({ env, meta, streams, retryMs, budget, parts, stripes, trace: trace.part('read') })
     const bytes = (): Promise<Uint8Array> => downloadWhole(begin, manifest, span, source)
     this.#source = source
     this.#begin = begin

@@ -2,7 +2,7 @@
  * Handles replica failures in reads: classifies them, refreshes locations, reports to meta and builds the final error.
  */
 
-import { asStoreError, StoreError } from '../../model/errors.ts'
+import { asStoreError, type ErrorCode, StoreError } from '../../model/errors.ts'
 import { formatChunkId } from '../../model/ids.ts'
 import { lostAdvice } from '../../model/lost.ts'
 import type { Env } from '../../ports/env.ts'
@@ -21,8 +21,7 @@ interface ReplicaDeps {
 }
 
 /** A chunk and its candidate replicas. */
-export interface LocatedChunk extends KnownChunk {
-  readonly candidates: readonly Candidate[]
+export interface LocatedChunk extends KnownChunk, ChunkLocations {
   readonly capabilities?: Capabilities | undefined
   /** Absent for a chunk that is not committed yet. Its capabilities are those of its writer lease. */
   readonly source?: ChunkSource | undefined
@@ -31,14 +30,21 @@ export interface LocatedChunk extends KnownChunk {
 /** The reply that named a chunk (chunk-source.ts). */
 export interface ChunkSource {
   readonly capabilities: Capabilities
+  readonly chunks: readonly LocatedChunk[]
   /** The chunk's replicas as last reported. The current capabilities are for their nodes. */
   locationsOf(chunk: LocatedChunk): ChunkLocations
   /** Renews capabilities in the background after half of their life. A read that they fail renews them itself. */
   renewAhead(): void
+  /** Fetches the locations again in the background, unless they are newer than the capabilities of `serial`. */
+  refresh(serial: number): void
+  /** Asks meta for the stripes of some of its chunks. */
+  fetchStripes(ids: readonly number[]): Promise<readonly holdfast.v1.Stripe[]>
 }
 
 export interface ChunkLocations {
   readonly candidates: readonly Candidate[]
+  /** The id of the stripe that the chunk is a member of. */
+  readonly stripe?: number | undefined
   /** Meta reports the chunk as unrecoverable: no disk has an intact replica. */
   readonly isUnrecoverable?: boolean
 }
@@ -54,7 +60,33 @@ export function locate(ref: holdfast.v1.ChunkRef, targets: Targets, source?: Chu
     if (target !== undefined) candidates.push({ target, state })
   }
   const root = new Uint8Array(ref.root)
-  return { id: ref.id, length: ref.length, root, candidates, capabilities: source?.capabilities, source }
+  const stripe = ref.stripe > 0 ? ref.stripe : undefined
+  return { id: ref.id, length: ref.length, root, candidates, stripe, capabilities: source?.capabilities, source }
+}
+
+/** The chunk's locations as last reported. */
+export function locationsOf(chunk: LocatedChunk): ChunkLocations {
+  return chunk.source?.locationsOf(chunk) ?? chunk
+}
+
+/** A stripe could not supply a range. The read ends with this error unless a later round succeeds. */
+export class StripeShortage extends StoreError {
+  readonly #mayRecover: boolean
+
+  constructor(
+    code: ErrorCode,
+    message: string,
+    options: ConstructorParameters<typeof StoreError>[2],
+    mayRecover: boolean,
+  ) {
+    super(code, message, options)
+    this.#mayRecover = mayRecover
+  }
+
+  /** Enough members failed only transiently. */
+  get mayRecover(): boolean {
+    return this.#mayRecover
+  }
 }
 
 /** True for transient failures. */
@@ -74,7 +106,7 @@ export function isDiskFailure(error: StoreError): boolean {
 
 const reasonChars = 120
 
-function reasonSuffix(reason: string | undefined): string {
+export function reasonSuffix(reason: string | undefined): string {
   return reason === undefined ? '' : `: ${reason.slice(0, reasonChars)}`
 }
 
@@ -128,7 +160,7 @@ export async function renewLocations(
   signal: AbortSignal,
 ): Promise<ChunkLocations> {
   if (chunk.capabilities !== undefined) await withSignal(chunk.capabilities.renew(serial), signal)
-  return chunk.source?.locationsOf(chunk) ?? chunk
+  return locationsOf(chunk)
 }
 
 /** Fetches the current replicas from meta. Rejects with CHANGED if the chunk is gone. */
@@ -146,8 +178,8 @@ export async function fetchLocations(
       disks,
       ruined,
     } = await deps.meta.call('statChunk', { id: chunk.id, knowsStripes: true }, { signal })
-    const candidates = ref === null || ref === undefined ? [] : locate(ref, targetsOf(disks)).candidates
-    return { candidates, isUnrecoverable: ruined }
+    const located = ref === null || ref === undefined ? undefined : locate(ref, targetsOf(disks))
+    return { candidates: located?.candidates ?? [], stripe: located?.stripe, isUnrecoverable: ruined }
   } catch (error) {
     // A reply without replicas has no capabilities, even for an authenticated user.
     if (capabilities === undefined || asStoreError(error, 'find a chunk').code !== 'PERMISSION_DENIED')
@@ -156,10 +188,11 @@ export async function fetchLocations(
   }
 }
 
+/** Tells meta of a failed replica. `serial` is that of the capabilities that it was read with. */
 export function report(
   deps: ReplicaDeps,
-  chunk: number,
-  target: Target,
+  { id: chunk, source }: LocatedChunk,
+  { target, serial }: { readonly target: Target; readonly serial: number },
   error: StoreError,
   reported: Set<string>,
 ): void {
@@ -179,7 +212,11 @@ export function report(
     .call('reportReplica', { chunk, disk: target.disk, code }, { signal: scope.signal })
     .then(
       () => undefined,
-      () => undefined, // the scrub finds it too; the read does not depend on it
+      // CHANGED: the chunk is erasure-coded, and the locations are outdated. Other failures do not matter, because the
+      // scrub finds a bad replica too.
+      (refusal: unknown) => {
+        if (asStoreError(refusal, 'report a replica').code === 'CHANGED') source?.refresh(serial)
+      },
     )
     .finally(() => scope.close())
     .catch(() => undefined)

@@ -57,10 +57,10 @@ export class HedgeBudget {
     this.#tokens = Math.min(burst, this.#tokens + this.#share)
   }
 
-  /** Takes one hedge. False when none is left or the cluster is overloaded. */
-  take(nowMs: number): boolean {
-    if (this.#tokens < 1 || nowMs - this.#overloadedMs < overloadMs) return false
-    this.#tokens -= 1
+  /** Takes `count` hedges. False when too few are left or the cluster is overloaded. */
+  take(nowMs: number, count = 1): boolean {
+    if (this.#tokens < count || nowMs - this.#overloadedMs < overloadMs) return false
+    this.#tokens -= count
     return true
   }
 

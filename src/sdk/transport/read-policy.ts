@@ -111,6 +111,13 @@ export class ReadPolicy {
     return this.budget.take(this.nowMs())
   }
 
+  /** Like `mayHedge`, for a read that would be hedged with other members of its stripe at the cost of `hedges`. */
+  mayDecode(target: Target, lateMs: number, hedges: number): boolean {
+    // A download that waits for its only replica asks no other disk, so the silence of the others means nothing.
+    if (lateMs >= againMs && this.choice.isUnavailable(target)) return true
+    return this.budget.take(this.nowMs(), hedges)
+  }
+
   close(): void {
     this.#late.close()
     for (const { watched } of this.#kinds) watched.close()

@@ -31,6 +31,8 @@ const togetherMs = 0.2
 const togetherMax = 12
 /** A read counts as one unit of work, plus one per this many bytes. */
 const weightBytes = 256 * 1024
+/** A disk counts as away after this much silence. A shorter one is common under load. */
+const awayMs = 250
 const probeMinMs = 100
 const probeMaxMs = 5_000
 
@@ -42,6 +44,8 @@ interface DiskStats {
   waiting: number
   heardMs: number
   unavailable: boolean
+  /** When it last became unavailable. */
+  unavailableMs: number
   /** A probe is in flight. */
   probing: boolean
   probeAtMs: number
@@ -90,6 +94,7 @@ export class ReplicaChoice {
       waiting: 0,
       heardMs: Number.NEGATIVE_INFINITY,
       unavailable: false,
+      unavailableMs: 0,
       probing: false,
       probeAtMs: 0,
       failures: 0,
@@ -192,12 +197,21 @@ export class ReplicaChoice {
   #markUnavailable(seen: DiskStats): void {
     if (seen.unavailable) return
     seen.unavailable = true
+    seen.unavailableMs = this.#env.clock.monotonicMs()
     this.#unavailableCount++
   }
 
   /** True for a replica that is expected to answer at once. */
   isGood(candidate: Candidate): boolean {
     return rankOf(candidate, this.isUnavailable(candidate.target)) < 2
+  }
+
+  /** True for a replica that is so unlikely to answer that decoding from k other chunks is the better start. */
+  isAway(candidate: Candidate): boolean {
+    if (rankOf(candidate, false) >= 2) return true
+    const seen = this.#disks.get(candidate.target.disk)
+    if (seen?.unavailable !== true) return false
+    return seen.failures > 0 || this.#env.clock.monotonicMs() - seen.unavailableMs >= awayMs
   }
 
   /** Marks the disk of a slow read unavailable if it has sent nothing since `askedMs`. */

@@ -26,9 +26,17 @@ export function reciprocal(a: number): number {
   return powers[order - (logarithms[a] as number)] as number
 }
 
+/** By factor. Building a table takes longer than multiplying a small block. */
+const productTables: Uint8Array[] = []
+
+function productsOf(factor: number): Uint8Array {
+  productTables[factor] ??= Uint8Array.from({ length: 256 }, (_, value) => multiply(factor, value))
+  return productTables[factor]
+}
+
 function addProducts(target: Uint8Array, sources: readonly Uint8Array[], factors: ArrayLike<number>): void {
   for (const [i, source] of sources.entries()) {
-    const products = Uint8Array.from({ length: 256 }, (_, value) => multiply(factors[i] as number, value))
+    const products = productsOf(factors[i] as number)
     const length = Math.min(target.length, source.length)
     for (let at = 0; at < length; at++) {
       target[at] = (target[at] as number) ^ (products[source[at] as number] as number)

@@ -116,6 +116,26 @@ describe('a Combine command for a lost member', () => {
     await stripe.expectStored(0, await stripe.rebuild(0, stripe.members([0, 5], { 1: { sources } })))
   })
 
+  it('lets the event loop run while it computes', async () => {
+    const stripe = await bench
+      .stripe(
+        Array.from({ length: 4 }, () => 32 * block),
+        2,
+      )
+      .store(0)
+    let [bytes, bytesMax] = [0, 0]
+    bench.kernel = {
+      addProducts: (target, sources, factors) => {
+        if (bytes === 0) setImmediate(() => (bytes = 0))
+        bytes += target.length * sources.length
+        bytesMax = Math.max(bytesMax, bytes)
+        simd.addProducts(target, sources, factors)
+      },
+    }
+    await stripe.expectStored(0, await stripe.rebuild(0))
+    expect(bytesMax).to.be.within(4 * block, 1024 * 1024)
+  })
+
   it('fails without k members', async () => {
     const stripe = await bench.stripe(even, 2).store(0, 1, 2)
     await stripe.expectRefused(0, await stripe.rebuild(0), 'NOT_FOUND')

@@ -35,7 +35,7 @@ export const healthCodes = {
   },
   CHUNKS_LOST: {
     meaning:
-      'Some chunks have no replica on any available disk. Their data is still on the unavailable disks, unless the message says that no intact replica is left.',
+      'Some chunks have no replica on any available disk, and cannot be decoded from a stripe. Their data is still on the unavailable disks, unless the message says that no intact replica is left.',
     check: '`holdfast node ls` shows which nodes and disks are down. `holdfast fsck` lists the affected objects.',
     act: 'Bring back any node or disk that held a replica. Restart nodes with a failed disk or a damaged index. Reactivate removed nodes with `holdfast node activate ID`. Do not wipe or replace their disks. If no intact replica is left, upload the objects again.',
     verify: '`holdfast status` shows 0 lost chunks.',
@@ -43,7 +43,8 @@ export const healthCodes = {
     page: 'nodes.md#node-down',
   },
   CHUNKS_LAST_COPY: {
-    meaning: 'Some chunks have only one replica left. They are repaired first.',
+    meaning:
+      'Some chunks have only one replica left, or are missing from erasure-coded stripes that have no spare member. They are repaired first.',
     check: '`holdfast repair status` shows whether repair is running, or what blocks it.',
     act: 'Do not stop or restart any node now. If repair makes no progress, add a node or bring one back.',
     verify: '`holdfast status` shows no chunk with a single replica.',
@@ -60,7 +61,8 @@ export const healthCodes = {
     page: 'nodes.md#placement',
   },
   CHUNKS_DEGRADED: {
-    meaning: 'Some chunks are under-replicated, but have more than one replica.',
+    meaning:
+      'Some chunks are under-replicated, but have more than one replica. Or they are missing from erasure-coded stripes that survive another failure.',
     check: '`holdfast repair status` shows which repairs are waiting, why, and until when.',
     act: 'Usually nothing: repair starts automatically after the repair delay. If the message says that no node can take another replica, add a node or bring one back.',
     verify: '`holdfast status` shows all chunks as healthy.',
@@ -103,6 +105,15 @@ export const healthCodes = {
     verify: 'The notice clears.',
     undo: '`holdfast node activate ID` ends a drain.',
     page: 'disks.md#shared-filesystems',
+  },
+  STRIPES_NEED_NODE: {
+    meaning:
+      'Each member of an erasure-coded stripe needs its own node, and too few nodes are in service. The data is readable, but survives fewer failures until there is another node.',
+    check: '`holdfast node ls` shows which nodes are down or draining.',
+    act: 'Add a storage node or bring one back. Repair then starts automatically. To stay at fewer nodes, turn erasure coding off for the bucket.',
+    verify: 'The code clears.',
+    undo: 'Nothing to undo.',
+    page: 'repair.md#stripes',
   },
   REPLICAS_UNMET: {
     meaning:

@@ -42,6 +42,8 @@ export type PlanAnswer<P extends CopyPlan> =
   | { readonly kind: 'park'; readonly reason: ParkReason; readonly alone?: boolean }
   /** The group no longer needs repair. */
   | { readonly kind: 'drop' }
+  /** This chunk's facts are out of date. It leaves the queue, and the caller checks it again. */
+  | { readonly kind: 'stale' }
   /** The group's class or delay changed, so it is requeued. */
   | { readonly kind: 'again'; readonly class: RepairClass; readonly readyMs: number }
 
@@ -274,6 +276,8 @@ export class RepairQueue<P extends CopyPlan, F> {
       const answer = plan(item, this.#slots)
       if (answer.kind === 'start') {
         started.push(this.#run(item, answer.plan, nowMs))
+      } else if (answer.kind === 'stale') {
+        this.#remove(item.chunk)
       } else if (answer.kind === 'park' && answer.alone === true && group.size > 1) {
         this.#remove(item.chunk)
         this.#order.park(this.#newGroup(item, item.chunk), answer.reason)

@@ -182,6 +182,7 @@ export class Leadership {
       scanned: () => this.#scanned,
       missed: () => this.repair.missed,
       lost: () => this.repair.lost.size,
+      hasStripes: () => this.repair.members.exist,
       refuses: () => putCodes(this.topology, context.config.placement).length > 0,
       attached,
     })
@@ -431,12 +432,12 @@ export class Leadership {
     const { queue } = this.repair
     return new DiskScan(this.context, {
       reading: () => this.repair.trackRead(),
-      visit: (disk, chunk, record, overtaken) => {
+      visit: (disk, chunk, record, overtaken, isRoutine) => {
         const own = record.replicas.find((replica) => replica.disk === disk)
         // Safe on a stale entry: `deleting` is final and is rechecked before the delete. Nothing else may find it.
         if (own?.state === 'deleting') this.#deleting(disk, chunk)
         // The change handler deals with a stale entry. Using it here would undo the newer result.
-        if (!overtaken) this.repair.consider(chunk, { wanted: record.copies, replicas: record.replicas })
+        if (!overtaken) this.repair.scanned(chunk, record, isRoutine)
       },
       sliceDone: () => this.repair.schedule(),
       overflowed: () => {

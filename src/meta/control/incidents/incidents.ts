@@ -30,6 +30,7 @@ import type { DiskView, NodeView } from '../nodes/views.ts'
 
 export interface IncidentParts extends ProgressParts {
   absence(node: NodeId): Absence | undefined
+  hasStripes(): boolean
 }
 
 interface IncidentTimes {
@@ -278,7 +279,9 @@ export class Incidents {
     this.#opening.set(`${of} ${subject}`, { kind: of, disks, decision: undefined })
     this.#context.run('open an incident', async () => {
       const applied = await this.#context.queries.applied()
-      const meanBytes = applied === undefined || applied.chunks === 0 ? 0 : applied.bytes / applied.chunks
+      const ofObjects = applied === undefined || applied.chunks === 0 ? 0 : applied.bytes / applied.chunks
+      // Parity counts as chunks but not as bytes of objects, so with stripes that mean is too low.
+      const meanBytes = (this.#parts.hasStripes() ? this.#meanBytesOn(disks) : undefined) ?? ofObjects
       const chunksAtRisk = of === 'corruption' ? 1 : await this.#chunksOn(disks)
       const level = serviceLevel(this.#parts.traffic.meter, went.lastGoodMs - beforeMs, went.lastGoodMs)
       const reply = await this.#context.propose({
@@ -298,6 +301,13 @@ export class Incidents {
       this.#opening.delete(`${of} ${subject}`)
       this.#context.log.warn('incident not recorded', { of, subject, reason: reply.message })
     })
+  }
+
+  /** By the last heartbeat. Undefined if the disks have reported no chunks in this term. */
+  #meanBytesOn(disks: readonly DiskNumber[]): number | undefined {
+    const views = disks.flatMap((disk) => this.#parts.topology.disks.get(disk) ?? [])
+    const chunks = views.reduce((sum, view) => sum + view.chunks, 0)
+    return chunks === 0 ? undefined : views.reduce((sum, view) => sum + view.liveBytes, 0) / chunks
   }
 
   /** Uses the last heartbeat, or the metadata if the node has not reported in this term. */

@@ -38,7 +38,9 @@ export function remainingBytes(
 ): number {
   const { short } = repair.queue
   if (short === 0) return 0
-  const mean = stored.bytes === 0 && known.chunks > 0 ? known.bytes / known.chunks : meanBytes(repair, stored)
+  // Parity counts as chunks but not as stored bytes.
+  const isSampled = (stored.bytes === 0 || repair.members.exist) && known.chunks > 0
+  const mean = isSampled ? known.bytes / known.chunks : meanBytes(repair, stored)
   const once = known.bytes + Math.max(0, short - known.chunks) * mean
   return Math.round((once / short) * repair.copiesMissing)
 }
@@ -98,7 +100,12 @@ function takersOf({ disks }: Topology): ReadonlySet<NodeId> {
 }
 
 /** True when there are enough nodes to fully replicate such a chunk, even if no down node returns. */
-function canFullyReplicate(topology: Topology, takers: ReadonlySet<NodeId>, { wanted, replicas }: ChunkFacts): boolean {
+function canFullyReplicate(
+  topology: Topology,
+  takers: ReadonlySet<NodeId>,
+  { wanted, replicas, stripe }: ChunkFacts,
+): boolean {
+  if (stripe?.isUnsealing === false) return takers.size >= stripe.k + stripe.m
   const holders = topology.counted(replicas).map(({ disk }) => topology.nodeOf(disk)?.id ?? '')
   return holders.length + [...takers].filter((node) => !holders.includes(node)).length >= wanted
 }
@@ -134,8 +141,9 @@ export interface BelowFloor {
 
 /** Counts chunks below their minimum replicas, in class `from` and less urgent classes, with examples. */
 export function belowFloorOf({ queue }: Repair, topology: Topology, from: RepairClass = 'last-copy'): BelowFloor {
-  const isBelow = (need: RepairClass, { wanted, replicas }: ChunkFacts): boolean =>
-    repairClasses.indexOf(need) >= repairClasses.indexOf(from) && topology.counted(replicas).length < majority(wanted)
+  const isBelow = (need: RepairClass, { wanted, replicas, stripe }: ChunkFacts): boolean =>
+    repairClasses.indexOf(need) >= repairClasses.indexOf(from) &&
+    (stripe === undefined ? topology.counted(replicas).length < majority(wanted) : need === 'last-copy')
   const running = queue.runningCopies().filter(({ item }) => isBelow(item.class, item.facts))
   const examples = running.slice(0, examplesMax).map(({ item }) => item.chunk)
   let count = running.length

@@ -19,6 +19,11 @@ interface NodePace {
   copiedBytes: number
 }
 
+interface Charged extends CopyPlan {
+  readonly urgent: boolean
+  readonly rebuild?: { readonly nodes: readonly NodeId[] }
+}
+
 /** The current rate limit and its cause. */
 export interface BudgetView {
   /** Sum over the nodes that serve clients. 0: no limit. */
@@ -87,14 +92,18 @@ export class RepairBudget {
     return throttled.length === 0 ? undefined : Math.min(...throttled.map(({ openMs }) => openMs))
   }
 
-  /** Charges a copy to both nodes. `charged`: the estimate that was already charged for it. */
-  charge({ source, target, urgent }: CopyPlan & { readonly urgent: boolean }, bytes: number, charged?: number): void {
+  /**
+   * Charges a copy to both nodes. A rebuild counts as one copy from each of its sources. `charged`: the estimate that
+   * was already charged for it.
+   */
+  charge({ source, target, urgent, rebuild }: Charged, bytes: number, charged?: number): void {
     const nowMs = this.#context.nowMs()
-    if (urgent) this.#all.overrun(bytes, nowMs)
-    else this.#all.charge(bytes - (charged ?? 0), nowMs)
+    const sources = rebuild?.nodes ?? [source]
+    if (urgent) this.#all.overrun(bytes * sources.length, nowMs)
+    else this.#all.charge((bytes - (charged ?? 0)) * sources.length, nowMs)
     const before = charged === undefined ? 0 : Math.max(copyBytesMin, charged)
     const cost = Math.max(copyBytesMin, bytes) - before
-    for (const node of [source, target]) {
+    for (const node of sources.flatMap((from) => [from, target])) {
       const pace = this.#paceOf(node)
       pace.copiedBytes += cost
       if (urgent) pace.pacer.overrun(before + cost, nowMs)

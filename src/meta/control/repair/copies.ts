@@ -1,22 +1,26 @@
 /**
- * Runs repair copies: sends the command to the target node, commits the result, and records failures.
+ * Runs repair copies and rebuilds: sends the command to the target node, commits the result, and records failures.
  *
  * Invariant: a new replica is valid only after `copied` or `repaired` commits with the acknowledged disk generation.
  */
 
+import { assert } from '../../../base/assert.ts'
 import { isReferenced } from '../../../core/meta/replicas/chunks.ts'
+import type { ChunkRecord } from '../../../core/meta/schema/records.ts'
+import { readStripe } from '../../../core/meta/stripes/read.ts'
 import type { RepairItem } from '../../../core/repair/queue.ts'
 import { isStoreError } from '../../../model/errors.ts'
 import { type ChunkId, type DiskNumber, formatChunkId, type NodeId } from '../../../model/ids.ts'
 import type { ReplicaChanges } from '../runtime/replica-changes.ts'
-import type { ChunkFacts } from './chunk-facts.ts'
+import { type ChunkFacts, factsOf } from './chunk-facts.ts'
 import { change, type ReplicaVerifier } from '../verify/replica-verifier.ts'
 import type { RepairBudget } from './budget.ts'
 import { coarse, type Plan } from './planner.ts'
-import type { Sessions } from '../nodes/sessions.ts'
+import type { Session, Sessions } from '../nodes/sessions.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
 import type { Topology } from '../nodes/topology.ts'
 import { redundancyOf } from './redundancy.ts'
+import { rebuildOf } from './stripes/rebuild.ts'
 
 /** A chunk's failed copies since it became under-replicated. */
 export interface CopyFailures {
@@ -27,6 +31,16 @@ export interface CopyFailures {
 }
 
 type CopyItem = Pick<RepairItem<ChunkFacts>, 'chunk' | 'class' | 'attempts'>
+
+/** The target's answer to a copy or a rebuild. */
+type Done = Awaited<ReturnType<Session['orders']['send']>>
+
+interface Sending {
+  readonly chunk: ChunkId
+  readonly record: ChunkRecord
+  readonly replace: boolean
+  readonly deadlineMs: number
+}
 
 /** `ended`: the leader term ended, so the result is irrelevant. */
 export type CopyOutcome =
@@ -59,6 +73,8 @@ const copyDeadlineMs = 30_000
 const copyDeadlineMaxMs = 600_000
 /** Error codes that guarantee that the copy wrote no replica. */
 const copyNotMade: readonly string[] = ['CORRUPT', 'CONFLICT', 'NOT_FOUND', 'NO_SPACE', 'DISK_FAILED']
+/** Error codes that put the sources in doubt. */
+const sourceBad: readonly string[] = ['CORRUPT', 'NOT_FOUND', 'DATA_LOST']
 const replaceMax = 4096
 const failuresMax = 4096
 const timedOutMax = 3
@@ -71,6 +87,7 @@ export class RepairCopies {
   readonly #parts: CopyParts
   readonly #budget: RepairBudget
   readonly #running = new Set<string>()
+  readonly #targets = new Map<ChunkId, DiskNumber>()
   readonly #replaceNext = new Set<string>()
   /** Recent failures, oldest first. */
   readonly #failures = new Map<ChunkId, CopyFailures>()
@@ -86,6 +103,11 @@ export class RepairCopies {
     return this.#running.has(`${disk}/${chunk}`)
   }
 
+  /** The target of the chunk's copy in flight. */
+  targetOf(chunk: ChunkId): DiskNumber | undefined {
+    return this.#targets.get(chunk)
+  }
+
   failuresOf(chunk: ChunkId): CopyFailures | undefined {
     return this.#failures.get(chunk)
   }
@@ -95,6 +117,7 @@ export class RepairCopies {
     const { chunk } = item
     const key = `${plan.targetDisk}/${chunk}`
     this.#running.add(key)
+    this.#targets.set(chunk, plan.targetDisk)
     try {
       const bytes = await this.#order(item, plan, expectedBytes, landed)
       this.#failures.delete(chunk)
@@ -104,6 +127,7 @@ export class RepairCopies {
       return this.#context.ended ? { kind: 'over' } : { kind: 'failed', retryMs: this.#failed(item, plan, error) }
     } finally {
       this.#running.delete(key)
+      if (this.#targets.get(chunk) === plan.targetDisk) this.#targets.delete(chunk)
     }
   }
 
@@ -122,22 +146,25 @@ export class RepairCopies {
     // The plan may be stale. Never overwrite a valid replica or one pending deletion.
     if (stored === 'current' || stored === 'deleting') return undefined
     // The chunk may have become healthy meanwhile.
-    const facts = { wanted: record.copies, replicas: record.replicas, moving: this.#parts.moving(chunk) }
-    const { need } = redundancyOf(topology, facts)
+    const facts = { ...factsOf(this.#context.points, chunk, record), moving: this.#parts.moving(chunk) }
+    const { need, counted } = redundancyOf(topology, facts)
     if (need === 'none' || need === 'surplus') return undefined
+    if (plan.rebuild !== undefined && (facts.stripe === undefined || counted.length > 0)) return undefined
     // Other copies of the same round may have been larger than estimated.
     if (item.class === 'misplaced' && topology.disks.get(plan.targetDisk)?.takesMoves === false) return undefined
     const session = sessions.ofDisk(plan.targetDisk)
     if (session === undefined) return undefined
-    const sources = plan.sourceDisks.flatMap((disk) => topology.addresses([disk]))
-    const { length, root } = record
+    const { length } = record
     this.#budget.charge(plan, length, expectedBytes)
     const replace = stored === 'corrupt' || this.#replaceNext.has(`${plan.targetDisk}/${chunk}`)
-    const copy = { disk: plan.targetDisk, chunk, length, root, sources, replace }
     const deadlineMs = Math.min(copyDeadlineMaxMs, copyDeadlineMs * 2 ** attempts)
     topology.copying(plan.targetDisk, length)
-    const done = await session.orders.send({ copy }, deadlineMs).finally(() => topology.copied(plan.targetDisk, length))
-    for (const disk of done.ids) if (plan.sourceDisks.includes(disk)) this.#parts.verifier.report(chunk, disk)
+    const sending = { chunk, record, replace, deadlineMs }
+    const sent = plan.rebuild === undefined ? this.#copy(session, plan, sending) : this.#rebuild(session, plan, sending)
+    const done = await sent.finally(() => topology.copied(plan.targetDisk, length))
+    if (plan.rebuild === undefined) {
+      for (const disk of done.ids) if (plan.sourceDisks.includes(disk)) this.#parts.verifier.report(chunk, disk)
+    }
     // Cluster version 1 has no `repaired`.
     const news = this.#context.version >= 2 ? 'repaired' : 'copied'
     const counts = changes.gather([change(chunk, plan.targetDisk, done.generation, news, '')])
@@ -153,8 +180,35 @@ export class RepairCopies {
     const from = topology.nodeOf(done.source)?.id
     const fields = { chunk: formatChunkId(chunk), disk: plan.targetDisk, node: plan.target, from }
     if (replace) this.#context.log.info('corrupt replica replaced', fields)
-    else this.#context.log.debug('chunk copied', fields)
+    else this.#context.log.debug(plan.rebuild === undefined ? 'chunk copied' : 'member rebuilt', fields)
     return length
+  }
+
+  #copy(
+    session: Session,
+    plan: Plan,
+    { chunk, record: { length, root }, replace, deadlineMs }: Sending,
+  ): Promise<Done> {
+    const sources = plan.sourceDisks.flatMap((disk) => this.#parts.topology.addresses([disk]))
+    return session.orders.send({ copy: { disk: plan.targetDisk, chunk, length, root, sources, replace } }, deadlineMs)
+  }
+
+  /** Has the members verified that the target could not read. A failure does not say which those are. */
+  async #rebuild(session: Session, plan: Plan, { chunk, record, replace, deadlineMs }: Sending): Promise<Done> {
+    const stripe = readStripe(this.#context.points.records, record.stripe)
+    assert(stripe !== undefined, 'a member is rebuilt in the turn in which its stripe was read')
+    const target = { chunk, disk: plan.targetDisk, replace }
+    const { combine, reads } = rebuildOf(this.#parts, stripe, target, plan.rebuild?.members ?? [])
+    try {
+      const done = await session.orders.send({ combine }, deadlineMs)
+      for (const read of reads) if (done.ids.includes(read.chunk)) this.#parts.verifier.report(read.chunk, read.disk)
+      return done
+    } catch (error) {
+      if (isStoreError(error) && sourceBad.includes(error.code)) {
+        for (const read of reads) this.#parts.verifier.report(read.chunk, read.disk)
+      }
+      throw error
+    }
   }
 
   /** Records the failure and returns the retry time. */
@@ -174,7 +228,7 @@ export class RepairCopies {
     if (code === 'CONFLICT' && this.#replaceNext.size < replaceMax) this.#replaceNext.add(`${plan.targetDisk}/${chunk}`)
     if (!copyNotMade.includes(code)) this.#parts.doubt(plan.targetDisk, chunk)
     if (code === 'NO_SPACE') this.#parts.topology.refused(plan.targetDisk)
-    if (code === 'CORRUPT' || code === 'NOT_FOUND' || code === 'DATA_LOST') {
+    if (plan.rebuild === undefined && sourceBad.includes(code)) {
       for (const disk of plan.sourceDisks) this.#parts.verifier.report(chunk, disk)
     }
     this.#noteFailure(chunk, `${code}: ${reason}`, code === 'TIMEOUT' ? [plan.target] : [])

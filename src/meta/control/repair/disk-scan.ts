@@ -16,8 +16,8 @@ import { Alarm, Worker, type LeaderContext } from '../runtime/leader-context.ts'
 export interface DiskScanParts {
   /** Starts tracking the chunks that change while a page is read. */
   reading(): TrackedRead
-  /** Handles one entry. `isStale`: the chunk changed during the read. */
-  visit(disk: DiskNumber, chunk: ChunkId, record: DiskChunkRecord, isStale: boolean): void
+  /** Handles one entry. `isStale`: the chunk changed during the read. `isRoutine`: neither urgent nor a rescan. */
+  visit(disk: DiskNumber, chunk: ChunkId, record: DiskChunkRecord, isStale: boolean, isRoutine: boolean): void
   /** After each slice of a page. */
   sliceDone(): void
   /** True if the queue has dropped entries since the last call. */
@@ -43,6 +43,8 @@ export class DiskScan {
   readonly #urgent = new Set<DiskNumber>()
   readonly #background = new Set<DiskNumber>()
   readonly #again = new Set<DiskNumber>()
+  /** Background scans that make up for an overflow. */
+  readonly #rescans = new Set<DiskNumber>()
   readonly #worker: Worker
   readonly #alarm: Alarm
   #done = false
@@ -106,10 +108,11 @@ export class DiskScan {
   async #scan(disk: DiskNumber, urgent: boolean): Promise<void> {
     let from = 0
     let limit = pageEntries
+    const isRoutine = !urgent && !this.#rescans.has(disk)
     for (;;) {
       this.#scanning = true
       const startedMs = this.#context.nowMs()
-      const next = await this.#page(disk, from, limit)
+      const next = await this.#page(disk, from, limit, isRoutine)
       if (next === undefined) break
       from = next
       if (urgent) {
@@ -120,11 +123,12 @@ export class DiskScan {
       if (tookMs > 0) await this.#context.sleep(tookMs * backgroundPauses)
       await this.#scanUrgent()
     }
+    if (!isRoutine && !this.#background.has(disk)) this.#rescans.delete(disk)
     if (this.#parts.overflowed()) this.#again.add(disk)
   }
 
   /** Returns the start of the next page, or undefined after the last. */
-  async #page(disk: DiskNumber, from: ChunkId, limit: number): Promise<ChunkId | undefined> {
+  async #page(disk: DiskNumber, from: ChunkId, limit: number, isRoutine: boolean): Promise<ChunkId | undefined> {
     const reading = this.#parts.reading()
     let last = from
     let seen = 0
@@ -136,7 +140,7 @@ export class DiskScan {
           await this.#context.sleep(0)
           untilMs = this.#context.nowMs() + sliceMs
         }
-        this.#parts.visit(disk, chunk, record, reading.isStale(chunk))
+        this.#parts.visit(disk, chunk, record, reading.isStale(chunk), isRoutine)
         last = chunk
         seen++
       }
@@ -152,7 +156,10 @@ export class DiskScan {
       this.#alarm.setEarlier(this.#context.nowMs() + roomRetryMs)
       return
     }
-    for (const disk of this.#again) this.#background.add(disk)
+    for (const disk of this.#again) {
+      this.#background.add(disk)
+      this.#rescans.add(disk)
+    }
     this.#again.clear()
     this.#worker.kick()
   }

@@ -7,6 +7,7 @@
 import type { ReplicaRecord } from '../../../core/meta/schema/records.ts'
 import type { ChunkId, DiskNumber } from '../../../model/ids.ts'
 import { lostCountedMax } from '../../../model/lost.ts'
+import type { ChunkFacts } from './chunk-facts.ts'
 
 /** Tells whether a disk's index is known to be damaged. */
 export interface IndexLookup {
@@ -22,6 +23,12 @@ export function mayReturn(replicas: readonly ReplicaRecord[], disks: IndexLookup
     if (state === 'corrupt') return disks.restartRepairs(disk)
     return state === 'current' || state === 'deleting'
   })
+}
+
+/** True when a lost chunk may become readable again: by a replica of its own, or by k members of its stripe. */
+export function mayRecover({ replicas, stripe }: ChunkFacts, disks: IndexLookup): boolean {
+  if (mayReturn(replicas, disks)) return true
+  return stripe !== undefined && stripe.members.filter((own) => mayReturn(own, disks)).length >= stripe.k
 }
 
 export class LostChunks {
@@ -48,6 +55,10 @@ export class LostChunks {
 
   get isFull(): boolean {
     return this.#chunks.size >= this.#max
+  }
+
+  has(chunk: ChunkId): boolean {
+    return this.#chunks.has(chunk)
   }
 
   /** Records an overflow. */

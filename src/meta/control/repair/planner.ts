@@ -2,6 +2,7 @@
  * Plans one copy: picks the source and target, or says why the copy cannot start or is not needed.
  *
  * Except for `beingDeleted`, a plan depends only on the chunk's disks, so it holds for the whole repair group.
+ * Members of stripes have their own rules (stripes/member-planner.ts).
  */
 
 import type { ReplicaRecord } from '../../../core/meta/schema/records.ts'
@@ -16,6 +17,8 @@ import type { Sessions } from '../nodes/sessions.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
 import type { Topology } from '../nodes/topology.ts'
 import { type Redundancy, redundancyOf } from './redundancy.ts'
+import type { CopyHistory, MemberPlanner } from './stripes/member-planner.ts'
+import { replicasKindOf, stripeKindOf, summarize } from './stripes/summary.ts'
 
 export interface Plan extends CopyPlan {
   /** Bypasses the rate limit. */
@@ -23,6 +26,8 @@ export interface Plan extends CopyPlan {
   readonly targetDisk: DiskNumber
   /** Best first. */
   readonly sourceDisks: readonly DiskNumber[]
+  /** Set if the chunk is decoded from these other members of its stripe, on these nodes. */
+  readonly rebuild?: { readonly members: readonly ChunkId[]; readonly nodes: readonly NodeId[] }
 }
 
 interface Classification extends Redundancy {
@@ -39,6 +44,8 @@ export interface PlannerParts {
   settledMs(disk: DiskNumber, need: RepairClass): number
   /** Until when to wait for the node after a full cluster restart. 0: do not wait. */
   awaitedMs(node: NodeId): number
+  /** The disk that the balancer is moving the chunk off. */
+  moving(chunk: ChunkId): DiskNumber | undefined
   /** True if the disk is a target of the balancer. */
   takesMoved(disk: DiskNumber): boolean
 }
@@ -50,18 +57,20 @@ type Target = DiskNumber | { readonly reason: ParkReason; readonly alone?: boole
 const ageMs = 1000
 
 /** A key that is equal for chunks with the same facts. */
-export function kindOf({ wanted, replicas, moving = 0 }: ChunkFacts): string {
-  const sorted = [...replicas].sort((a, b) => a.disk - b.disk)
-  let kind = `${wanted} ${moving}`
-  for (const { disk, state } of sorted) kind += ` ${disk}${state}`
-  return kind
+export function kindOf({ wanted, replicas, moving = 0, stripe }: ChunkFacts): string {
+  const kind = `${wanted} ${moving}${replicasKindOf(replicas)}`
+  return stripe === undefined ? kind : `${kind} ${stripeKindOf(stripe)}`
 }
+
+/** Park reasons that end soon, so a whole group can wait for what only its first member needs. */
+const passing: readonly ParkReason[] = ['source-busy', 'target-busy', 'budget']
 
 export class Planner {
   readonly #context: LeaderContext
   readonly #parts: PlannerParts
   readonly #budget: RepairBudget
-  readonly #timedOutFor: (chunk: ChunkId) => readonly NodeId[]
+  readonly #history: CopyHistory
+  readonly #members: MemberPlanner
   /** When each node went down. Converted once, because the offset between the two clocks jitters. */
   readonly #down = new Map<NodeId, { readonly wallMs: number; readonly sinceMs: number }>()
   /** Nodes with no budget left, and nodes with no free space. Cached for one round. */
@@ -70,17 +79,18 @@ export class Planner {
   /** Disks whose remaining space is reserved for client writes and urgent copies. */
   #kept: readonly DiskNumber[] | undefined
 
-  /** `timedOutFor`: the target nodes that timed out for the chunk. */
   constructor(
     context: LeaderContext,
     parts: PlannerParts,
     budget: RepairBudget,
-    timedOutFor: (chunk: ChunkId) => readonly NodeId[],
+    history: CopyHistory,
+    members: MemberPlanner,
   ) {
     this.#context = context
     this.#parts = parts
     this.#budget = budget
-    this.#timedOutFor = timedOutFor
+    this.#history = history
+    this.#members = members
   }
 
   /** Called before a round of plans. */
@@ -116,7 +126,10 @@ export class Planner {
   readyMs(need: RepairClass, facts: ChunkFacts, counted: readonly CountedCopy[], sinceMs: number): number {
     const { topology, settledMs, awaitedMs } = this.#parts
     const returnable = topology.returnable(facts.replicas)
-    let readyMs = sinceMs + waitMs(need, facts.wanted, counted, returnable.length, this.#context.config.repair)
+    // No node that returns would put a misplaced member right, or give an unsealed one its replicas.
+    const isDue = facts.stripe !== undefined && need === 'misplaced' && returnable.length === 0
+    const { repair } = this.#context.config
+    let readyMs = sinceMs + (isDue ? 0 : waitMs(need, facts.wanted, counted, returnable.length, repair))
     // Even a last replica waits while a node or the whole cluster restarts.
     for (const disk of returnable) {
       const { stoppedMs } = topology.nodeOf(disk) ?? {}
@@ -127,7 +140,9 @@ export class Planner {
     // A last replica does not wait for maintenance to end, since it may be lost first. Nor does a drain, which needs
     // enough replicas without either node.
     const isDrained = counted.some((copy) => copy.leaving && copy.disk !== facts.moving)
-    if (need !== 'last-copy' && !isDrained && waitsForReturn(facts.wanted, counted, expected.copies)) {
+    // The stripe of a missing member that is not `last-copy` has a spare one.
+    const isCovered = facts.stripe !== undefined && counted.length === 0 && expected.copies > 0
+    if (need !== 'last-copy' && !isDrained && (isCovered || waitsForReturn(facts.wanted, counted, expected.copies))) {
       // Rounded, so that clock jitter does not split up the chunks that wait for the same node.
       readyMs = Math.max(readyMs, coarse(this.#context.fromWallMs(expected.untilMs)) + ageMs)
     }
@@ -152,6 +167,8 @@ export class Planner {
     if (need !== item.class || readyMs > this.#context.nowMs()) return { kind: 'again', class: need, readyMs }
     const urgent = need === 'last-copy'
     if (!urgent && this.#budget.capped) return { kind: 'park', reason: 'budget' }
+    const ofMember = item.facts.stripe === undefined ? undefined : this.#planMember(item, counted, slots, urgent)
+    if (ofMember !== undefined) return ofMember
     const copies = counted.length > 0 ? counted : salvageSources(spared, item.facts.replicas)
     const sources = this.#sources(item.chunk, copies, slots, urgent)
     if (typeof sources === 'string') return { kind: 'park', reason: sources }
@@ -163,6 +180,26 @@ export class Planner {
       kind: 'start',
       plan: { source, target: this.#node(target), targetDisk: target, sourceDisks: sources, urgent },
     }
+  }
+
+  /** Undefined for an unsealed data member that has a replica, which is copied like any chunk. */
+  #planMember(
+    item: RepairItem<ChunkFacts>,
+    counted: readonly CountedCopy[],
+    slots: SlotView,
+    urgent: boolean,
+  ): PlanAnswer<Plan> | undefined {
+    const { topology } = this.#parts
+    const member = this.#members.read(item.chunk)
+    if (member === undefined || kindOf(summarize(topology, member.facts)) !== item.kind) return { kind: 'stale' }
+    if (counted.length > 0 && item.facts.wanted > 1) return undefined
+    const answer = this.#members.plan(member, { slots, urgent, attempts: item.attempts })
+    if (answer.kind === 'start') this.#spent = undefined
+    if (answer.kind === 'start' || passing.includes(answer.reason)) return answer
+    const hasSameNodes = item.facts.stripe?.summary?.nodes !== undefined || topology.placement.openZones === 0
+    // A running copy of another member may have taken the last free node. Its end has this member checked again.
+    const isInTheWay = member.stripe.members.some(({ id }) => this.#history.targetOf(id) !== undefined)
+    return { ...answer, alone: answer.reason === 'being-deleted' || isInTheWay || !hasSameNodes }
   }
 
   /** Source disks, healthy ones first. The chunk id spreads the load over equally good ones. */
@@ -185,7 +222,7 @@ export class Planner {
 
   /** A node that timed out for this chunk is used again only if no other node can take it, even later. */
   #targetFor(item: RepairItem<ChunkFacts>, counted: readonly CountedCopy[], slots: SlotView, urgent: boolean): Target {
-    const late = this.#timedOutFor(item.chunk)
+    const late = this.#history.timedOutFor(item.chunk)
     const target = this.#target(item, counted, slots, urgent, late)
     if (late.length === 0 || typeof target === 'number') return target
     const isBusy = target.reason === 'target-busy' || target.reason === 'budget'

@@ -7,17 +7,17 @@
 
 import { IndexedHeap } from '../../../base/heap.ts'
 import { isReferenced } from '../../../core/meta/replicas/chunks.ts'
-import type { ChunkRecord, ReplicaRecord } from '../../../core/meta/schema/records.ts'
+import type { ChunkRecord, DiskChunkRecord, ReplicaRecord } from '../../../core/meta/schema/records.ts'
 import { type PlanAnswer, type RepairItem, RepairQueue } from '../../../core/repair/queue.ts'
 import type { SlotView } from '../../../core/repair/slots.ts'
 import { type ChunkId, type DiskNumber, formatChunkId, type NodeId } from '../../../model/ids.ts'
 import { type ParkReason, type RepairClass, repairClasses, underReplicatedClasses } from '../../../model/states.ts'
-import type { ChunkFacts } from './chunk-facts.ts'
+import { type ChunkFacts, factsOf } from './chunk-facts.ts'
 import { discardedOf } from './discarded.ts'
 import { copyingMs } from '../verify/replica-verifier.ts'
 import { LastCopyBytes } from '../status/last-copy-bytes.ts'
 import { MinReplicationFactor } from '../status/min-replication.ts'
-import { LostChunks, mayReturn } from './lost-chunks.ts'
+import { LostChunks, mayRecover } from './lost-chunks.ts'
 import { type TrackedRead, StaleReadTracker } from '../runtime/stale-read-tracker.ts'
 import { RepairBudget } from './budget.ts'
 import { type CopyFailures, type CopyOutcome, type CopyParts, RepairCopies } from './copies.ts'
@@ -27,6 +27,9 @@ import { coarse, kindOf, type Plan, Planner, type PlannerParts } from './planner
 import { Salvage } from './salvage.ts'
 import { Alarm, Worker, type LeaderContext } from '../runtime/leader-context.ts'
 import { type Redundancy, redundancyOf } from './redundancy.ts'
+import { type CopyHistory, MemberPlanner } from './stripes/member-planner.ts'
+import { countSharing, StripeMembers } from './stripes/members.ts'
+import { summarize } from './stripes/summary.ts'
 
 export interface RepairParts extends PlannerParts, CopyParts {
   /** A chunk is over-replicated. */
@@ -63,6 +66,7 @@ export class Repair {
   readonly lost: LostChunks
   readonly lastCopyBytes: LastCopyBytes
   readonly minReplication: MinReplicationFactor
+  readonly members: StripeMembers
   readonly #context: LeaderContext
   readonly #parts: RepairParts
   readonly #dirty = new Set<ChunkId>()
@@ -95,8 +99,20 @@ export class Repair {
     this.budget = new RepairBudget(context)
     this.holds = new RepairHolds(context, parts.topology, parts.sessions, () => this.#holdsChanged())
     this.#copies = new RepairCopies(context, parts, this.budget)
-    this.#planner = new Planner(context, parts, this.budget, (chunk) => this.#copies.failuresOf(chunk)?.late ?? [])
-    this.#salvage = new Salvage(context, parts, this.#copies, () => this.holds.from === 'last-copy')
+    const history: CopyHistory = {
+      targetOf: (chunk) => this.queue.get(chunk)?.running?.plan.targetDisk ?? this.#copies.targetOf(chunk),
+      timedOutFor: (chunk) => this.#copies.failuresOf(chunk)?.late ?? [],
+    }
+    const memberPlanner = new MemberPlanner(context, parts, this.budget, history)
+    this.members = new StripeMembers(context, {
+      topology: parts.topology,
+      moving: (chunk) => parts.moving(chunk),
+      isKnown: (chunk) => this.lost.has(chunk) || this.queue.get(chunk) !== undefined,
+      seemsLost: (chunk) => this.#seemsLost(chunk),
+      judged: (chunk, facts, redundancy, sinceMs) => this.#enqueue(chunk, facts, redundancy, sinceMs),
+    })
+    this.#planner = new Planner(context, parts, this.budget, history, memberPlanner)
+    this.#salvage = new Salvage(context, parts, this.#copies, memberPlanner, () => this.holds.from === 'last-copy')
     this.#dirtyPump = new Worker(context, 'check changed chunks', () => this.#checkDirty())
     this.#alarm = new Alarm(context, () => this.schedule())
     this.#budgetAlarm = new Alarm(context, () => {
@@ -152,7 +168,7 @@ export class Repair {
       (reason, { class: need, facts }) =>
         noTargetReasons.includes(reason) && underReplicatedClasses.includes(need) && this.#hasAll(facts, nodes.length),
     )
-    return this.short - asBefore
+    return this.short - asBefore + (this.members.exist ? countSharing(this.queue, nodes.length) : 0)
   }
 
   /** True when the chunk needs a replica and no node can take it. */
@@ -168,8 +184,9 @@ export class Repair {
     )
   }
 
-  /** True when every listed replica is valid, or every node has one. */
-  #hasAll({ replicas }: ChunkFacts, nodes: number): boolean {
+  /** True when every listed replica is valid, or every node has one. For a member: when every node has a member. */
+  #hasAll({ replicas, stripe }: ChunkFacts, nodes: number): boolean {
+    if (stripe?.isUnsealing === false) return nodes < stripe.k + stripe.m
     const counted = new Set(this.#parts.topology.counted(replicas).map(({ disk }) => disk))
     if (counted.size === 0) return false
     return counted.size >= nodes || replicas.every(({ disk, state }) => state === 'deleting' || counted.has(disk))
@@ -241,10 +258,11 @@ export class Repair {
   }
 
   /** Checks a chunk from a disk scan. The entry has no reference count, so a chunk that seems lost is looked up. */
-  consider(chunk: ChunkId, facts: ChunkFacts): void {
-    const known = { ...facts, moving: this.#parts.moving(chunk) }
+  scanned(chunk: ChunkId, record: DiskChunkRecord, isRoutine: boolean): void {
+    if (record.stripe !== undefined) return this.members.scanned(chunk, record.stripe, record, isRoutine)
+    const facts = { wanted: record.copies, replicas: record.replicas, moving: this.#parts.moving(chunk) }
     // Computed only once: a new leader does this for every replica in the cluster.
-    const redundancy = redundancyOf(this.#parts.topology, known)
+    const redundancy = redundancyOf(this.#parts.topology, facts)
     const copying = facts.replicas.some((replica) => replica.state === 'copying')
     const none = facts.wanted > 0 && redundancy.counted.length === 0
     if (redundancy.need === 'lost' && this.lost.isFull) this.lost.leaveOut()
@@ -253,7 +271,23 @@ export class Repair {
     else if (copying || none) {
       if (none) this.#unclear.add(chunk)
       this.changed(chunk)
-    } else this.#enqueue(chunk, known, redundancy, undefined)
+    } else this.#enqueue(chunk, facts, redundancy, undefined)
+  }
+
+  /** Has a member looked up that cannot be decoded. Returns false if it is already known to be lost. */
+  #seemsLost(chunk: ChunkId): boolean {
+    if (this.lost.has(chunk)) return false
+    if (this.lost.isFull) this.lost.leaveOut()
+    else if (this.#dirty.size >= dirtyMax) this.queue.overflowed = true
+    else this.#recheck(chunk)
+    return true
+  }
+
+  /** Bypasses `dirtyMax`: no other index lists the chunk if its missing replicas are on down disks. */
+  #recheck(chunk: ChunkId): void {
+    this.#dirty.add(chunk)
+    this.#unclear.add(chunk)
+    this.changed(chunk)
   }
 
   /** Starts all copies that can start. Called after any change that may allow more. */
@@ -263,9 +297,11 @@ export class Repair {
     const expectedBytes = this.meter.meanBytes
     this.queue.expect(this.meter.recentBytes)
     this.#planner.begin()
+    const stale: ChunkId[] = []
     const planOf = (item: RepairItem<ChunkFacts>, slots: SlotView): PlanAnswer<Plan> => {
       const answer = this.#planner.plan(item, slots)
       if (answer.kind === 'start') this.budget.charge(answer.plan, expectedBytes)
+      else if (answer.kind === 'stale') stale.push(item.chunk)
       // Trim the surplus replica now, because a better placement may never appear.
       else if (answer.kind === 'park' && answer.reason === 'no-better-zone' && answer.alone === true) {
         this.#parts.surplus(item.chunk)
@@ -273,6 +309,7 @@ export class Repair {
       return answer
     }
     const started = this.queue.start(nowMs, planOf, () => this.#context.nowMs() - nowMs >= roundMs)
+    for (const chunk of stale) this.#recheck(chunk)
     if (started.length > 0) this.meter.started(this.queue, started.length)
     for (const { item, plan } of started) {
       this.#parts.ordered(item.facts.replicas, item.class, plan.source, plan.target)
@@ -333,10 +370,18 @@ export class Repair {
     const { queries } = this.#context
     const records = await queries.chunks(chunks)
     const entries = chunks.map((chunk, i) => ({ chunk, record: records[i] }))
-    const { topology } = this.#parts
-    const lost = entries.filter(({ record }) => record !== undefined && topology.counted(record.replicas).length === 0)
+    const lost = entries.filter(({ chunk, record }) => record !== undefined && this.#hasNoSource(chunk, record))
     const discarded = await discardedOf(queries, lost)
     return entries.map(({ chunk, record }) => (discarded.has(chunk) ? undefined : record))
+  }
+
+  #hasNoSource(chunk: ChunkId, record: ChunkRecord): boolean {
+    const { topology } = this.#parts
+    if (topology.counted(record.replicas).length > 0) return false
+    return (
+      record.stripe === undefined ||
+      redundancyOf(topology, factsOf(this.#context.points, chunk, record)).need === 'lost'
+    )
   }
 
   #checkChunk(chunk: ChunkId, record: ChunkRecord | undefined, sinceMs: number | undefined): void {
@@ -346,6 +391,7 @@ export class Repair {
       this.minReplication.forget(chunk)
       return
     }
+    if (record.stripe !== undefined) return this.members.check(record.stripe, { chunk, sinceMs })
     if (this.#stillCopying(chunk, record)) return
     const facts = { wanted: record.copies, replicas: record.replicas, moving: this.#parts.moving(chunk) }
     this.#enqueue(chunk, facts, redundancyOf(this.#parts.topology, facts), sinceMs)
@@ -383,13 +429,14 @@ export class Repair {
 
   #enqueue(chunk: ChunkId, facts: ChunkFacts, { need, counted }: Redundancy, sinceMs: number | undefined): void {
     const { topology } = this.#parts
-    if (facts.wanted > 0) this.minReplication.saw(chunk, facts.wanted)
+    if (facts.stripe !== undefined) this.minReplication.sawMember(chunk, facts.stripe.m)
+    else if (facts.wanted > 0) this.minReplication.saw(chunk, facts.wanted)
     if (need !== 'lost') this.lost.delete(chunk)
-    else if (this.lost.add(chunk, mayReturn(facts.replicas, this.#parts.topology))) {
+    else if (this.lost.add(chunk, mayRecover(facts, topology))) {
       this.#context.log.debug('chunk without a copy', { chunk: formatChunkId(chunk) })
       this.#parts.lost(chunk)
     }
-    if (need === 'lost') this.#salvage.add(chunk, facts.replicas)
+    if (need === 'lost') this.#salvage.add(chunk, facts)
     const quarantined =
       counted.length >= facts.wanted &&
       facts.wanted > 0 &&
@@ -406,7 +453,8 @@ export class Repair {
       sinceMs === undefined ? this.#planner.since(facts, counted) : coarse(sinceMs),
     )
     const readyMs = this.#planner.readyMs(need, facts, counted, since)
-    this.queue.put(chunk, { class: need, sinceMs: since, readyMs, facts, kind: kindOf(facts) })
+    const kept = summarize(topology, facts)
+    this.queue.put(chunk, { class: need, sinceMs: since, readyMs, facts: kept, kind: kindOf(kept) })
   }
 
   /** Frees the copy's slot before its commit, which is batched with those of later copies. */
@@ -423,10 +471,7 @@ export class Repair {
     this.queue.finish(chunk, outcome.kind === 'failed' ? outcome.retryMs : undefined)
     // The copy may have been smaller than estimated.
     this.queue.wake('budget')
-    // Bypasses `dirtyMax`: no other index lists the chunk if its missing replicas are on down disks.
-    this.#dirty.add(chunk)
-    this.#unclear.add(chunk)
-    this.changed(chunk)
+    this.#recheck(chunk)
     this.#replace()
   }
 

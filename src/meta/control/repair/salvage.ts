@@ -1,6 +1,7 @@
 /**
  * Salvages chunks that have only quarantined replicas or replicas pending deletion left. The target node assembles one
- * intact replica from the good blocks of all of them, and normal repair then copies it.
+ * intact replica from the good blocks of all of them, and normal repair then copies it. A member of a stripe is
+ * also decoded from the good blocks of the other members.
  *
  * Retries back off exponentially: a block may be bad everywhere, or a node may be down or too old to serve quarantined
  * data. The backoff resets when the chunk or one of its disks changes, or when a missing target or a pause may have
@@ -11,10 +12,13 @@ import { IndexedHeap } from '../../../base/heap.ts'
 import { isReferenced } from '../../../core/meta/replicas/chunks.ts'
 import type { ReplicaRecord } from '../../../core/meta/schema/records.ts'
 import type { ChunkId, DiskNumber } from '../../../model/ids.ts'
+import { type ChunkFacts, factsOf } from './chunk-facts.ts'
 import type { RepairCopies } from './copies.ts'
-import type { PlannerParts } from './planner.ts'
+import type { Plan, PlannerParts } from './planner.ts'
 import { Alarm, Worker, type LeaderContext } from '../runtime/leader-context.ts'
 import { redundancyOf } from './redundancy.ts'
+import type { MemberPlanner } from './stripes/member-planner.ts'
+import { sourcesOf } from './stripes/rebuild.ts'
 
 interface Waiting {
   readonly dueMs: number
@@ -29,11 +33,14 @@ const firstMs = 1000
 /** Backoff multiplier. */
 const factor = 8
 const longestMs = 6 * 3_600_000
+/** Salvage has its own limit, `atOnce`. */
+const noSlots = { sourceFree: (): boolean => true, targetFree: (): boolean => true }
 
 export class Salvage {
   readonly #context: LeaderContext
   readonly #parts: Pick<PlannerParts, 'topology' | 'sessions' | 'beingDeleted'>
   readonly #copies: RepairCopies
+  readonly #members: MemberPlanner
   readonly #isPaused: () => boolean
   readonly #waiting = new IndexedHeap<ChunkId, Waiting>((a, b) => a.dueMs - b.dueMs)
   /** Chunks that had no target, or were held by a pause. */
@@ -46,19 +53,23 @@ export class Salvage {
     context: LeaderContext,
     parts: Pick<PlannerParts, 'topology' | 'sessions' | 'beingDeleted'>,
     copies: RepairCopies,
+    members: MemberPlanner,
     isPaused: () => boolean,
   ) {
     this.#context = context
     this.#parts = parts
     this.#copies = copies
+    this.#members = members
     this.#isPaused = isPaused
     this.#worker = new Worker(context, 'salvage chunks', () => this.#pass())
     this.#alarm = new Alarm(context, () => this.#worker.kick())
   }
 
   /** Adds a chunk that has no valid replica. */
-  add(chunk: ChunkId, replicas: readonly ReplicaRecord[]): void {
-    if (this.#sources(replicas).length > 0) this.#wait(chunk, 0)
+  add(chunk: ChunkId, { replicas, stripe }: ChunkFacts): void {
+    const readable = stripe?.members.filter((own) => sourcesOf(this.#parts, own).disks.length > 0) ?? []
+    if (this.#sources(replicas).length > 0 || (stripe !== undefined && readable.length >= stripe.k))
+      this.#wait(chunk, 0)
   }
 
   /** Retries the chunks that had no target, after a change in the cluster. */
@@ -93,7 +104,9 @@ export class Salvage {
     const { topology } = this.#parts
     const record = await this.#context.queries.chunk(chunk)
     if (record === undefined || !isReferenced(record)) return
-    if (redundancyOf(topology, { wanted: record.copies, replicas: record.replicas }).need !== 'lost') return
+    const facts = factsOf(this.#context.points, chunk, record)
+    if (redundancyOf(topology, facts).need !== 'lost') return
+    if (facts.stripe !== undefined) return this.#tryMember(chunk, attempts)
     const sourceDisks = this.#sources(record.replicas)
     const targetDisk = this.#isPaused() ? undefined : this.#target(chunk, record.replicas)
     const source = topology.nodeOf(sourceDisks[0] ?? 0)?.id
@@ -106,6 +119,21 @@ export class Salvage {
     if (targetDisk === undefined && this.#noTarget.size < chunksMax) this.#noTarget.add(chunk)
     // If the chunk was added again meanwhile, keep that earlier retry.
     if (!this.#waiting.has(chunk)) this.#wait(chunk, attempts + 1)
+  }
+
+  async #tryMember(chunk: ChunkId, attempts: number): Promise<void> {
+    const plan = this.#isPaused() ? undefined : this.#planMember(chunk, attempts)
+    if (plan !== undefined) {
+      const { kind } = await this.#copies.make({ chunk, class: 'last-copy', attempts }, plan, 0)
+      if (kind !== 'failed') return
+    } else if (this.#noTarget.size < chunksMax) this.#noTarget.add(chunk)
+    if (!this.#waiting.has(chunk)) this.#wait(chunk, attempts + 1)
+  }
+
+  #planMember(chunk: ChunkId, attempts: number): Plan | undefined {
+    const member = this.#members.read(chunk)
+    const answer = member && this.#members.plan(member, { slots: noSlots, urgent: true, attempts })
+    return answer?.kind === 'start' ? answer.plan : undefined
   }
 
   /** Attached source disks. Replicas pending deletion come first, because they are usually intact. */

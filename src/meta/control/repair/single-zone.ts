@@ -17,8 +17,8 @@ export function isSingleZone(topology: Topology, wanted: number, counted: readon
 
 /** Reads every group of the repair queue. */
 export function countSingleZone(topology: Topology, queue: RepairQueue<CopyPlan, ChunkFacts>): number {
-  const matches = ({ wanted, replicas }: ChunkFacts): boolean =>
-    isSingleZone(topology, wanted, topology.counted(replicas))
+  const matches = ({ wanted, replicas, stripe }: ChunkFacts): boolean =>
+    stripe === undefined && isSingleZone(topology, wanted, topology.counted(replicas))
   let count = queue.runningCopies().filter(({ item }) => item.class !== 'surplus' && matches(item.facts)).length
   for (const { facts, size } of queue.groups) if (matches(facts)) count += size
   return count

@@ -19,6 +19,7 @@ import type { Repair } from '../repair/repair.ts'
 import type { ActiveHold } from '../repair/holds.ts'
 import { nothingStored } from '../repair/backlog.ts'
 import { repairSummary } from './repair-status.ts'
+import { countStripes, stripeCodes, type StripeCounts } from './stripe-status.ts'
 import type { ScrubControl } from '../verify/scrub-control.ts'
 import type { Sessions } from '../nodes/sessions.ts'
 import { countSingleZone } from '../repair/single-zone.ts'
@@ -58,6 +59,8 @@ export interface Counts {
   readonly short: number
   /** Overlaps with the other counts. */
   readonly singleZone: number
+  /** The missing members of stripes are among the counts above. */
+  readonly stripes: StripeCounts
 }
 
 export async function controlStatus(context: LeaderContext, sources: StatusSources): Promise<ControlStatus> {
@@ -119,7 +122,15 @@ export function countsOf(repair: Repair, topology: Topology): Counts {
   const lastCopy = repair.queue.count('last-copy')
   const atRisk = repair.queue.count('at-risk')
   const degraded = repair.queue.count('degraded')
-  return { lost, lastCopy, atRisk, degraded, short: repair.short, singleZone: countSingleZone(topology, repair.queue) }
+  return {
+    lost,
+    lastCopy,
+    atRisk,
+    degraded,
+    short: repair.short,
+    singleZone: countSingleZone(topology, repair.queue),
+    stripes: countStripes(topology, repair),
+  }
 }
 
 async function canLose(sources: StatusSources, counts: Counts): Promise<number> {
@@ -127,7 +138,8 @@ async function canLose(sources: StatusSources, counts: Counts): Promise<number> 
   const wanted = await sources.repair.minReplication.find()
   if (wanted === undefined) return sources.topology.nodes.size
   // No chunk is at its last replica, so every under-replicated one has at least two.
-  return Math.max(0, counts.short > 0 ? Math.min(1, wanted - 1) : wanted - 1)
+  const { missing, leastSpare } = counts.stripes
+  return Math.max(0, Math.min(leastSpare, counts.short > missing ? Math.min(1, wanted - 1) : wanted - 1))
 }
 
 function verdictOf(counts: Counts, codes: readonly HealthFinding[]): string {
@@ -145,10 +157,15 @@ function summaryOf(verdict: string, counts: Counts, codes: readonly HealthFindin
   if (counts.lost > 0) parts.push(`${lostChunks(counts.lost)} with no available replica`)
   if (counts.singleZone > 0) parts.push(`${plural(counts.singleZone, 'chunk')} in one zone only`)
   // Lost chunks are not counted as under-replicated, here or in fsck and the repair status.
-  const short = counts.short - counts.lost
-  if (short > 0 && counts.lastCopy === short) parts.push(`${plural(short, 'chunk')} with one replica left`)
+  const { missing, withoutSpare, withoutNode } = counts.stripes
+  const short = counts.short - counts.lost - missing
+  const lastCopy = counts.lastCopy - withoutSpare
+  if (short > 0 && lastCopy === short) parts.push(`${plural(short, 'chunk')} with one replica left`)
   else if (short > 0) parts.push(`${plural(short, 'chunk')} under-replicated`)
-  if (counts.lastCopy > 0 && counts.lastCopy < short) parts.push(`${counts.lastCopy} of them with one replica left`)
+  if (lastCopy > 0 && lastCopy < short) parts.push(`${lastCopy} of them with one replica left`)
+  if (missing > 0) parts.push(`${plural(missing, 'stripe member')} to rebuild`)
+  if (withoutSpare > 0) parts.push(`${withoutSpare} of them in stripes with no spare member`)
+  if (missing > 0 && withoutNode > 0) parts.push('another storage node is needed')
   if (parts.length === 0) parts.push(...codes.slice(0, 2).map((code) => code.summary))
   else if (codes.some(({ code }) => code === 'PUTS_REFUSED')) parts.push('new objects are refused')
   if (counts.short > 0 && etaSeconds > 0) parts.push(`${duration(etaSeconds)} to full redundancy`)
@@ -164,7 +181,10 @@ function outdatedCodes({ topology, sessions }: StatusSources, own: number): Heal
   return [{ code: 'META_OUTDATED', severity: 'critical', summary }]
 }
 
-function chunkCodes(repair: Repair, { lost, lastCopy, atRisk, degraded, singleZone }: Counts): HealthFinding[] {
+function chunkCodes(
+  repair: Repair,
+  { lost, lastCopy, atRisk, degraded, singleZone, stripes }: Counts,
+): HealthFinding[] {
   const codes: HealthFinding[] = []
   const helpFor = (...classes: readonly RepairClass[]): string => {
     const stuck = repair.stuck(classes)
@@ -175,7 +195,7 @@ function chunkCodes(repair: Repair, { lost, lastCopy, atRisk, degraded, singleZo
     codes.push({ code: 'CHUNKS_LOST', severity: 'critical', summary })
   }
   if (lastCopy > 0) {
-    const summary = `${plural(lastCopy, 'chunk')} with one replica left${helpFor('last-copy')}`
+    const summary = `${both(lastCopy, 'with one replica left', stripes.withoutSpare, 'with no spare member')}${helpFor('last-copy')}`
     codes.push({ code: 'CHUNKS_LAST_COPY', severity: 'critical', summary })
   }
   if (singleZone > 0) {
@@ -184,14 +204,28 @@ function chunkCodes(repair: Repair, { lost, lastCopy, atRisk, degraded, singleZo
   }
   const rest = atRisk + degraded
   if (rest > 0) {
-    const summary = `${plural(rest, 'chunk')} under-replicated, with at least two replicas left${helpFor('at-risk', 'degraded')}`
+    const members = stripes.missing - stripes.withoutSpare
+    const what = both(
+      rest,
+      'under-replicated, with at least two replicas left',
+      members,
+      'that still have a spare member',
+    )
+    const summary = `${what}${helpFor('at-risk', 'degraded')}`
     codes.push({ code: 'CHUNKS_DEGRADED', severity: 'warning', summary })
   }
   return codes
 }
 
+/** Describes `count` chunks of a class, of which `members` are missing members of stripes. */
+function both(count: number, ofChunks: string, members: number, ofStripes: string): string {
+  const parts = count > members ? [`${plural(count - members, 'chunk')} ${ofChunks}`] : []
+  if (members > 0) parts.push(`${plural(members, 'member')} missing from stripes ${ofStripes}`)
+  return parts.join(', and ')
+}
+
 function codesOf(context: LeaderContext, sources: StatusSources, counts: Counts, open: number): HealthFinding[] {
-  const codes = chunkCodes(sources.repair, counts)
+  const codes = [...chunkCodes(sources.repair, counts), ...stripeCodes(sources.topology, counts.stripes)]
   const nodes = [...sources.topology.nodes.values()].sort((a, b) => (a.id < b.id ? -1 : 1))
   const missed = nodes.filter((node) => node.health === 'down' && node.record.mode !== 'decommissioned')
   const down = missed.filter((node) => node.record.mode !== 'maintenance').map((node) => node.id)

@@ -41,6 +41,13 @@ export class MinReplicationFactor {
     else if (!group.leftOut && !group.chunks.has(chunk)) group.leftOut = true
   }
 
+  /** A member of a stripe with m parity chunks survives as many failures as a chunk with m + 1 replicas. */
+  sawMember(chunk: ChunkId, m: number): void {
+    if (this.#groups.get(m + 1)?.chunks.has(chunk) === true) return
+    this.forget(chunk)
+    this.saw(chunk, m + 1)
+  }
+
   forget(chunk: ChunkId): void {
     for (const { chunks } of this.#groups.values()) chunks.delete(chunk)
   }

@@ -1,0 +1,62 @@
+/**
+ * Reduces the facts of a member to what the repair queue needs, so that many stripes share one repair group.
+ *
+ * Hardly two stripes have the same disks. So a summary leaves out the settled members and keeps only their zones. It
+ * stays true until one of their disks changes, and the scan of that disk then judges the stripe again.
+ */
+
+import type { ReplicaRecord } from '../../../../core/meta/schema/records.ts'
+import type { NodeId, ZoneId } from '../../../../model/ids.ts'
+import type { Topology } from '../../nodes/topology.ts'
+import type { ChunkFacts, StripeFacts } from '../chunk-facts.ts'
+import { copiesOf, crowdingOf } from './spread.ts'
+
+/** With up to this many nodes beyond k + m, a group is split by nodes: they decide whether it has a target at all. */
+const fewSpareNodes = 4
+
+export function summarize(topology: Topology, facts: ChunkFacts): ChunkFacts {
+  const { stripe } = facts
+  if (stripe === undefined) return facts
+  const copies = copiesOf(topology, stripe)
+  const used = copies.flat().map(({ node }) => node)
+  const members = [facts.replicas]
+  const zones: ZoneId[] = []
+  const nodes: NodeId[] = []
+  for (const [i, replicas] of stripe.members.entries()) {
+    if (i === stripe.position) continue
+    const [only, second] = copies[i] ?? []
+    if (only === undefined || second !== undefined || used.indexOf(only.node) !== used.lastIndexOf(only.node)) {
+      members.push(replicas)
+      continue
+    }
+    zones.push(only.zone)
+    nodes.push(only.node)
+  }
+  const isSmall = topology.nodes.size <= stripe.k + stripe.m + fewSpareNodes
+  const summary = {
+    settled: renamed(zones, new Set(members.flat().map(({ disk }) => topology.nodeOf(disk)?.record.zone))),
+    crowding: crowdingOf(topology, stripe),
+    nodes: isSmall ? nodes.sort().join() : undefined,
+  }
+  return { ...facts, stripe: { ...stripe, members, position: 0, summary } }
+}
+
+/** Of a zone that is not `named` by any listed replica, only the number of members matters. */
+function renamed(zones: readonly ZoneId[], named: ReadonlySet<ZoneId | undefined>): ZoneId[] {
+  const others = zones.filter((zone) => !named.has(zone))
+  const sizes = [...new Set(others)].map((zone) => others.filter((one) => one === zone).length).sort((a, b) => b - a)
+  const unnamed = sizes.flatMap((size, i) => Array.from({ length: size }, () => ` ${i}`))
+  return [...zones.filter((zone) => named.has(zone)).sort(), ...unnamed]
+}
+
+/** A key that is equal for equal summaries. */
+export function stripeKindOf({ k, m, isParity, isUnsealing, members, summary }: StripeFacts): string {
+  const others = members.slice(1).map(replicasKindOf).sort()
+  return JSON.stringify([k, m, isParity, isUnsealing, others, summary])
+}
+
+export function replicasKindOf(replicas: readonly ReplicaRecord[]): string {
+  let kind = ''
+  for (const { disk, state } of [...replicas].sort((a, b) => a.disk - b.disk)) kind += ` ${disk}${state}`
+  return kind
+}

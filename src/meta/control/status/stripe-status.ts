@@ -1,0 +1,55 @@
+/** What the repair queue says about stripes. A missing member is queued like a chunk, but is described in its own words. */
+
+import type { HealthFinding } from '../../../model/health-codes.ts'
+import type { RepairClass } from '../../../model/states.ts'
+import type { Topology } from '../nodes/topology.ts'
+import type { ChunkFacts } from '../repair/chunk-facts.ts'
+import { healthOf } from '../repair/redundancy.ts'
+import type { Repair } from '../repair/repair.ts'
+
+export interface StripeCounts {
+  /** Members that have no valid replica and can be rebuilt. */
+  readonly missing: number
+  /** Those of them whose stripe has no spare member. */
+  readonly withoutSpare: number
+  /** The fewest node failures that a stripe with a queued member survives. Infinite if there is none. */
+  readonly leastSpare: number
+  /** Members that are missing or share a node, in stripes with more members than there are nodes in service. */
+  readonly withoutNode: number
+  /** The most members of such a stripe. */
+  readonly nodesNeeded: number
+}
+
+/** Reads every group of the repair queue. */
+export function countStripes(topology: Topology, { queue }: Pick<Repair, 'queue'>): StripeCounts {
+  const counts = { missing: 0, withoutSpare: 0, leastSpare: Number.POSITIVE_INFINITY, withoutNode: 0, nodesNeeded: 0 }
+  const nodes = nodesInService(topology)
+  const add = (need: RepairClass, { stripe, replicas }: ChunkFacts, size: number): void => {
+    if (stripe === undefined || need === 'surplus') return
+    const isMissing = need !== 'misplaced' && topology.counted(replicas).length === 0
+    if (isMissing) counts.missing += size
+    if (isMissing && need === 'last-copy') counts.withoutSpare += size
+    counts.leastSpare = Math.min(counts.leastSpare, healthOf(topology, stripe).spare)
+    if (stripe.isUnsealing || nodes >= stripe.k + stripe.m || !(isMissing || stripe.summary?.crowding === 'node'))
+      return
+    counts.withoutNode += size
+    counts.nodesNeeded = Math.max(counts.nodesNeeded, stripe.k + stripe.m)
+  }
+  for (const { item } of queue.runningCopies()) add(item.class, item.facts, 1)
+  for (const group of queue.groups) add(group.class, group.facts, group.size)
+  return counts
+}
+
+/** A node in maintenance counts, because it is expected back. */
+function nodesInService({ nodes, disks }: Topology): number {
+  return [...nodes.values()].filter(({ health, record }) => {
+    if (record.mode !== 'active') return record.mode === 'maintenance'
+    return health !== 'down' && record.disks.some((disk) => disks.get(disk)?.record.live === true)
+  }).length
+}
+
+export function stripeCodes(topology: Topology, { withoutNode, nodesNeeded }: StripeCounts): HealthFinding[] {
+  if (withoutNode === 0) return []
+  const summary = `erasure-coded stripes need ${nodesNeeded} storage nodes, but only ${nodesInService(topology)} are in service: add a node or bring one back`
+  return [{ code: 'STRIPES_NEED_NODE', severity: 'warning', summary }]
+}

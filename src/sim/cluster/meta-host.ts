@@ -10,6 +10,8 @@ import type { MetaConfig } from '../../config/types.ts'
 import type { RaftLimits } from '../../core/raft/types.ts'
 import { asStoreError, type ErrorCode } from '../../model/errors.ts'
 import { createMetaNode, type MetaNode } from '../../meta/meta.ts'
+import type { NodeStores } from '../../meta/wal/backend.ts'
+import type { Entropy } from '../../ports/entropy.ts'
 import { SimProcess } from '../world/clock.ts'
 import { exitProcess, killProcess, type SimContext, type Victim } from './context.ts'
 import { type DiskTimes, SimDevice } from '../world/disk.ts'
@@ -78,14 +80,7 @@ export class MetaHost implements Victim {
     const { host } = this
     host.alive = true
     const env = this.#context.env(host, () => this.device.faulted || this.#damaged || this.removed)
-    const stores = {
-      files: this.#files.port(host),
-      kv: this.kv.factory(host),
-      segments: () => Promise.resolve(this.#log.over(this.#extents.port(host))),
-      entropy: env.entropy,
-      segmentSizes,
-    }
-    const node = createMetaNode(env, stores, this.#config, this.#limits)
+    const node = createMetaNode(env, this.stores(env.entropy), this.#config, this.#limits)
     this.node = node
     this.#fresh = true
     this.#installed = false
@@ -95,6 +90,18 @@ export class MetaHost implements Victim {
     node.start().catch((error: unknown) => {
       if (host.incarnation === incarnation) this.#refused(error)
     })
+  }
+
+  /** The data directory, as the running process sees it. */
+  stores(entropy: Entropy): NodeStores {
+    const { host } = this
+    return {
+      files: this.#files.port(host),
+      kv: this.kv.factory(host),
+      segments: () => Promise.resolve(this.#log.over(this.#extents.port(host))),
+      entropy,
+      segmentSizes,
+    }
   }
 
   get address(): string {

@@ -47,6 +47,11 @@ export function soundDisk(reader: Reader, number: DiskNumber, generation?: numbe
   return node && { disk: number, node: disk.node, zone: node.zone }
 }
 
+/** A write to a disk that is down does not count, because it stays unresolved until the disk returns. */
+export function isBeingWritten(reader: Reader, { replicas }: ChunkRecord): boolean {
+  return replicas.some(({ disk, state }) => state === 'copying' && soundDisk(reader, disk) !== undefined)
+}
+
 /** The valid replicas of each member, by the stored state alone. */
 export function storedCopiesOf(reader: Reader, { members }: Stripe): MemberCopy[][] {
   return members.map(({ chunk }) =>

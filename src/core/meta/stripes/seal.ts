@@ -20,7 +20,7 @@ import { keys } from '../schema/keys.ts'
 import { type ChunkRecord, pageRecord } from '../schema/records.ts'
 import { getTable, partsNear } from '../uploads/table.ts'
 import { noValue, type Transaction } from '../view.ts'
-import { soundDisk } from './read.ts'
+import { isBeingWritten, soundDisk } from './read.ts'
 import { erasureKeys, memberIds, type StripeRecord, stripeRecord } from './schema.ts'
 import { countStripe, getBucketErasure } from './totals.ts'
 
@@ -72,7 +72,7 @@ function checkData(tx: Transaction, body: Seal, member: DataMember): ChunkRecord
   mustHold(body.parity.length >= chunk.copies - 1, `the replicas of ${name} tolerate more failures`)
   const isKept = chunk.replicas.some(({ disk, state }) => disk === member.disk && state === 'current')
   mustHold(isKept, `${name} has no current replica on disk ${member.disk}`)
-  mustHold(!chunk.replicas.some(({ state }) => state === 'copying'), `${name} is still being written`)
+  mustHold(!isBeingWritten(tx, chunk), `${name} is still being written`)
   return chunk
 }
 

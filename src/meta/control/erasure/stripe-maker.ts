@@ -6,6 +6,7 @@
  */
 
 import type { MemberCopy } from '../../../core/erasure/stripe-health.ts'
+import { isBeingWritten } from '../../../core/meta/stripes/read.ts'
 import { isStoreError, StoreError } from '../../../model/errors.ts'
 import { type ChunkId, type DiskNumber, formatChunkId } from '../../../model/ids.ts'
 import type { holdfast } from '../../../wire/messages.ts'
@@ -57,10 +58,11 @@ export class StripeMaker {
       const data = await this.#read(group)
       if (data === undefined) return { kind: 'outdated' }
       const plan = this.#planner.plan(data, group.m)
-      if (plan !== undefined) return await this.#make(group, data, plan)
-      return { kind: 'unplaced', reason: 'too few healthy nodes have room for a stripe' }
+      if (plan === undefined) return { kind: 'unplaced', reason: 'too few healthy nodes have room for a stripe' }
+      await this.#make(group, data, plan)
+      return { kind: 'sealed' }
     } catch (error) {
-      return this.#failed(group, error)
+      return await this.#failed(group, error)
     } finally {
       // Repair trims a further copy that no seal has made the keeper.
       for (const { id } of group.data) if (this.#copies.delete(id)) this.#parts.repair.changed(id)
@@ -69,18 +71,18 @@ export class StripeMaker {
 
   /** Undefined if `apply` would refuse the seal. */
   async #read({ manifest, data }: Group): Promise<DataChunk[] | undefined> {
-    const { queries } = this.#context
+    const { queries, points } = this.#context
     if ((await queries.manifest(manifest))?.state !== 'committed') return undefined
     const records = await queries.chunks(data.map(({ id }) => id))
     const ready = data.flatMap(({ id }, i) => {
       const record = records[i]
       if (record === undefined || record.stripe !== undefined || record.references !== 1) return []
-      return record.replicas.some(({ state }) => state === 'copying') ? [] : [{ id, record }]
+      return isBeingWritten(points.records, record) ? [] : [{ id, record }]
     })
     return ready.length === data.length ? ready : undefined
   }
 
-  async #make(group: Group, chunks: readonly DataChunk[], plan: StripePlan): Promise<Outcome> {
+  async #make(group: Group, chunks: readonly DataChunk[], plan: StripePlan): Promise<void> {
     const data = chunks.map(({ id, record: { length, root } }, i): Member => {
       return { chunk: id, length, root, keeper: plan.keepers[i] as MemberCopy }
     })
@@ -90,11 +92,11 @@ export class StripeMaker {
     try {
       const parity = await this.#writeParity(data, plan, ids)
       await this.#prove(data, parity, plan.prover)
-      isSealed = await this.#seal(group, chunks, [...data, ...parity], ids)
+      await this.#seal(group, chunks, [...data, ...parity], ids)
+      isSealed = true
     } finally {
       ids.release(isSealed)
     }
-    return { kind: isSealed ? 'sealed' : 'outdated' }
   }
 
   /** Makes a further copy, unless the keeper has a replica already. */
@@ -190,13 +192,13 @@ export class StripeMaker {
     for (const { node: source, bytes } of reads) budget.charge({ source, target, urgent: false }, bytes)
   }
 
-  /** Reads every keeper first. False if `apply` refuses, because something has changed meanwhile. */
+  /** Reads every keeper first. `apply` refuses the seal if something has changed meanwhile. */
   async #seal(
     group: Group,
     chunks: readonly DataChunk[],
     members: readonly Member[],
     ids: ParityIds,
-  ): Promise<boolean> {
+  ): Promise<void> {
     const context = this.#context
     const { topology, verifier, trim } = this.#parts
     const kept = members.map(({ chunk, keeper }) => ({ chunk, keepers: [keeper.disk] }))
@@ -215,22 +217,24 @@ export class StripeMaker {
     const zones = topology.memberZones
     const reply = await context.propose({ kind: 'sealStripe', bucket, manifest, lease: ids.lease, zones, data, parity })
     const stripe = formatChunkId(ids.ids[0] as ChunkId)
-    if (!reply.ok) {
-      context.log.info('seal was refused', { stripe, code: reply.code, reason: reply.message })
-      return false
-    }
+    if (!reply.ok) throw new StoreError(reply.code, reply.message)
     const bytes = group.data.reduce((sum, { length }) => sum + length, 0)
     context.env.metrics.count('holdfast_erasure_converted_bytes_total', bytes, { to: 'stripes' })
     context.log.debug('stripe sealed', { stripe, manifest, k: data.length, m, bytes })
-    return true
   }
 
-  #failed({ manifest }: Group, error: unknown): Outcome {
+  async #failed(group: Group, error: unknown): Promise<Outcome> {
+    const { manifest } = group
     const code = isStoreError(error) ? error.code : 'INTERNAL'
     const reason = error instanceof Error ? error.message : String(error)
     if (this.#context.ended || code === 'NOT_LEADER') return { kind: 'outdated' }
+    // A failed read leaves the question open, so the error counts.
+    if ((await this.#read(group).catch(() => [])) === undefined) return { kind: 'outdated' }
     this.#context.env.metrics.count('holdfast_erasure_failures_total')
-    this.#context.log.warn('conversion to a stripe failed', { manifest, code, reason })
+    // A node that goes down is logged elsewhere, and a refused seal is the normal end of a race.
+    const fields = { manifest, code, reason }
+    if (code === 'UNAVAILABLE' || code === 'CONDITION_FAILED') this.#context.log.info('conversion put off', fields)
+    else this.#context.log.warn('conversion to a stripe failed', fields)
     return { kind: 'failed', reason: `a conversion failed: ${reason}` }
   }
 }

@@ -13,6 +13,7 @@ import { mkdirSync, openSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { dropPageCache } from '../../src/cli/bench/baselines.ts'
+import type { Scheme } from '../../src/model/erasure/scheme.ts'
 import { pause } from '../lib/figures.ts'
 import { endProcess, outputOf, stopAtEnd } from '../lib/processes.ts'
 import { type BenchStore, type Figures, figuresOf, type Work } from '../data/store.ts'
@@ -63,12 +64,13 @@ function configuration(directory: string, id: string): string {
   return `[global]\n${lines.join('\n')}\n`
 }
 
-class Ceph {
+export class Ceph {
   readonly #directory: string
   readonly #config: string
   readonly #osds: readonly number[]
   readonly #osdMebibytes: number
   readonly daemons: ChildProcess[] = []
+  readonly osdDaemons = new Map<number, ChildProcess>()
 
   constructor(directory: string, { count, mebibytes } = dataOsds) {
     this.#directory = directory
@@ -104,7 +106,7 @@ class Ceph {
   }
 
   /** Starting the OSDs together is faster, but leaves `daemons` in no fixed order. */
-  async start(osds: 'in order' | 'together' = 'in order'): Promise<void> {
+  async start(osds: 'in order' | 'together' = 'in order', code?: Scheme): Promise<void> {
     const at = (name: string): string => join(this.#directory, name)
     for (const name of ['mon', 'mgr', ...this.#osds.map((osd) => `osd.${osd}`)])
       mkdirSync(at(name), { recursive: true })
@@ -128,7 +130,12 @@ class Ceph {
     this.#daemon('ceph-mgr', 'x')
     if (osds === 'together') await Promise.all(this.#osds.map((osd) => this.#startOsd(osd)))
     else for (const osd of this.#osds) await this.#startOsd(osd)
-    await this.tool('ceph', 'osd', 'pool', 'create', 'bench', groups, groups)
+    const kind = code === undefined ? [] : ['erasure', 'bench']
+    if (code !== undefined) {
+      const profile = [`k=${code.k}`, `m=${code.m}`, 'crush-failure-domain=osd']
+      await this.tool('ceph', 'osd', 'erasure-code-profile', 'set', 'bench', ...profile)
+    }
+    await this.tool('ceph', 'osd', 'pool', 'create', 'bench', groups, groups, ...kind)
     await this.clean()
   }
 
@@ -148,9 +155,10 @@ class Ceph {
       if (tries++ === 5) throw new Error(`osd.${osd} of Ceph exits immediately after starting`)
       daemon = this.#daemon('ceph-osd', `${osd}`)
     }
+    this.osdDaemons.set(osd, daemon)
   }
 
-  /** Waits until every placement group has its three copies. */
+  /** Waits until every placement group has all its copies. */
   async clean(): Promise<void> {
     let stat = ''
     for (const endMs = Date.now() + cleanMs; Date.now() < endMs; await pause(500)) {
@@ -173,7 +181,7 @@ class Ceph {
   }
 }
 
-function numberAfter(text: string, label: RegExp): number {
+export function numberAfter(text: string, label: RegExp): number {
   return Number(new RegExp(`${label.source}[^\\n:]*:\\s*([0-9.e+-]+)`).exec(text)?.[1] ?? Number.NaN)
 }
 
@@ -255,19 +263,31 @@ async function soon(holds: () => boolean): Promise<void> {
 export async function cephRepair(directory: string, gib: number): Promise<PeerRepair> {
   const ceph = new Ceph(directory, { count: 4, mebibytes: Math.ceil(gib * 2) * 1024 })
   await ceph.start()
+  await fillForRepair(ceph, Math.round((gib * 1024) / 3))
+  return loseOsd(ceph, 3)
+}
+
+/** Writes objects of 4 MiB, and prepares Ceph to recover at full speed. */
+export async function fillForRepair(ceph: Ceph, objects: number): Promise<void> {
   await ceph.tool('ceph', 'config', 'set', 'mgr', 'mgr_stats_period', '1')
   for (const [name, value] of Object.entries(lifted)) await ceph.tool('ceph', 'config', 'set', 'osd', name, `${value}`)
-  const objects = Math.round((gib * 1024) / 3)
   await outputOf(ceph.client('bench', '600', 'write', '-t', '16', '--no-cleanup', '--max-objects', `${objects}`))
   await ceph.clean()
   await pause(3000)
-  const victim = 3
+}
+
+/** The bytes of object data on each OSD. */
+export async function dataBytesOf(ceph: Ceph): Promise<Map<number, number>> {
   const { nodes } = JSON.parse(await ceph.tool('ceph', 'osd', 'df', '-f', 'json')) as {
     nodes: { id: number; kb_used_data: number }[]
   }
-  const bytes = (nodes.find(({ id }) => id === victim)?.kb_used_data ?? Number.NaN) * 1024
+  return new Map(nodes.map((node) => [node.id, node.kb_used_data * 1024]))
+}
+
+export async function loseOsd(ceph: Ceph, victim: number): Promise<PeerRepair> {
+  const bytes = (await dataBytesOf(ceph)).get(victim) ?? Number.NaN
   const killedMs = Date.now()
-  await endProcess(ceph.daemons.at(-1) as ChildProcess, 'SIGKILL')
+  await endProcess(ceph.osdDaemons.get(victim) as ChildProcess, 'SIGKILL')
   const noticed = (): number[] => ceph.events((line) => line.includes(`osd.${victim} failed`))
   await soon(() => noticed().length > 0)
   await ceph.tool('ceph', 'osd', 'out', `${victim}`)

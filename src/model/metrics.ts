@@ -93,6 +93,8 @@ export const metricTable = {
   holdfast_erasure_converted_bytes_total: counter('leader', 'Data bytes converted to stripes or replicas.', 'to'),
   holdfast_erasure_failures_total: counter('leader', 'Conversions to a stripe that failed.'),
   holdfast_node_address_problems: gauge('leader', 'Running storage nodes whose advertised address is wrong.'),
+  holdfast_erasure_coded_bytes: gauge('leader', 'Logical size of the data in stripes. Absent until a policy is set.'),
+  holdfast_erasure_saved_bytes: gauge('leader', 'Disk space that stripes save. Absent until a policy is set.'),
   holdfast_lifecycle_expired_total: counter('leader', 'Versions, markers and uploads that rules expired.', 'kind'),
   holdfast_object_bytes: gauge('leader', 'Logical size of all objects, before replication.'),
   holdfast_objects: gauge('leader', 'Number of objects.'),

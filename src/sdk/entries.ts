@@ -268,6 +268,7 @@ export function statusOf(reply: holdfast.v1.StatusReply): ClusterStatus {
     gateways: reply.gateways.map(gatewayOf),
     replication: reply.replication.map(lagOf),
     pairedBuckets: reply.pairedBuckets.map(pairedBucketOf),
+    erasure: reply.erasure ? pick(reply.erasure, 'buckets', 'codedBytes', 'savedBytes', 'returningBytes') : null,
     incidents: reply.incidents.map(incidentOf),
     service: reply.service === null || reply.service === undefined ? null : serviceOf(reply.service),
   }

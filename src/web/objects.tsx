@@ -8,6 +8,7 @@ import { stripeOutlook } from '../model/erasure/outlook.ts'
 import type { StripeDetails } from '../sdk/api/erasure-types.ts'
 import type { ChunkExplained, ListEntry } from '../sdk/api/types.ts'
 import { useQuery, withQuery } from './api.ts'
+import { BucketErasure } from './manage/erasure.tsx'
 import { useReload } from './manage/forms.tsx'
 import { CreateBucket, DeleteBucket, ObjectActions, Search } from './manage/object-actions.tsx'
 import type { UploadQueue } from './manage/upload-queue.ts'
@@ -116,7 +117,7 @@ interface ListingProps {
 }
 
 function Listing({ bucket, prefix, search, uploads }: ListingProps): VNode {
-  const { canChange } = useRights()
+  const { canChange, may } = useRights()
   const [version, reload] = useReload()
   /** The start key of each page visited. The last one is the current page. */
   const [starts, setStarts] = useState<readonly string[]>([''])
@@ -167,6 +168,7 @@ function Listing({ bucket, prefix, search, uploads }: ListingProps): VNode {
           )}
         </Panel>
       )}
+      {may('Monitor') && prefix + search === '' && <BucketErasure bucket={bucket} />}
       {canChange && prefix + search === '' && <BucketSettings bucket={bucket} />}
     </>
   )

@@ -33,9 +33,12 @@ function asSentence(text: string): string {
 }
 
 /** The status summary without its leading verdict, which the heading already shows. */
-function sentenceOf({ verdict, summary, chunks }: Status): string {
+function sentenceOf({ verdict, summary, chunks, erasure }: Status): string {
   if (verdict === 'healthy') {
-    return chunks.total === 0 ? 'Nothing is stored yet.' : 'Every chunk is fully replicated.'
+    if (chunks.total === 0) return 'Nothing is stored yet.'
+    return erasure === null
+      ? 'Every chunk is fully replicated.'
+      : 'Every chunk is fully replicated or in a whole stripe.'
   }
   const rest = summary.startsWith(verdict) ? summary.slice(verdict.length).replace(/^[:;\s]+/, '') : summary
   return asSentence(rest)
@@ -55,7 +58,7 @@ export function verdictOf(state: LiveState): readonly [Tone, string] {
 }
 
 function Facts({ status }: { readonly status: Status }): VNode {
-  const { canLose, nodes, objects, bytes, chunks } = status
+  const { canLose, nodes, objects, bytes, chunks, erasure } = status
   const isEmpty = chunks.total === 0 || canLose >= nodes.length
   const spare = isEmpty ? 'nothing to lose yet' : canLose === 0 ? 'none' : `any ${plural(canLose, 'node')}`
   return (
@@ -72,6 +75,12 @@ function Facts({ status }: { readonly status: Status }): VNode {
         <dt>Stored</dt>
         <dd>{showBytes(bytes)}</dd>
       </div>
+      {erasure !== null && (
+        <div>
+          <dt>Saved by erasure coding</dt>
+          <dd>{showBytes(erasure.savedBytes)}</dd>
+        </div>
+      )}
     </dl>
   )
 }

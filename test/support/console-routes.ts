@@ -23,7 +23,7 @@ function rows(allowed: Expected['allowed'], isPublic: boolean, ...names: string[
 export const expectedRoutes: ReadonlyMap<string, Expected> = new Map([
   ...rows('anyone', true, 'GET /', 'GET /console.js', 'GET /console.css'),
   ...rows('anyone', true, 'GET /api/session', 'POST /api/login', 'POST /api/logout'),
-  ...rows(monitors, true, 'GET /api/state', 'GET /api/feed', 'GET /api/chunk'),
+  ...rows(monitors, true, 'GET /api/state', 'GET /api/feed', 'GET /api/chunk', 'GET /api/erasure'),
   ...rows(monitors, true, 'GET /api/incidents', 'GET /api/incident'),
   ...rows(monitors, true, 'GET /api/drill', 'GET /api/drill/report', 'GET /api/drill/report.html'),
   ...rows(admins, true, 'POST /api/drill', 'POST /api/drill/stop'),

@@ -57,6 +57,8 @@ export const runbooks: readonly Runbook[] = [
   ['quota set photos --objects *', { args: 'quota set photos --objects 1000000' }],
   ['quota set --cluster --bytes *', { args: 'quota set --cluster --bytes 40TiB' }],
   ['quota set .volumes --bytes *', { by: 'test/cli/volumes/volumes.test.ts' }],
+  ['erasure **', { by: 'test/long/erasure.test.ts' }],
+  ['mb photos', { by: 'test/long/erasure.test.ts' }],
   ['volume **', { by: 'test/cli/volumes/volumes.test.ts' }],
   ['nbd', { by: 'test/long/nbd-clients.test.ts' }],
   ['nbd **', { by: 'test/long/nbd-clients.test.ts' }],

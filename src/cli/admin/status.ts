@@ -14,6 +14,7 @@ import {
   type Surroundings,
   withCommon,
 } from '../context.ts'
+import { showSaving } from '../erasure/text.ts'
 import { plural, showBytes, showTime, table } from '../format.ts'
 import { showJobLags, showPairedBuckets } from '../replication/lag-tables.ts'
 import { showGateways } from './gateways.ts'
@@ -81,6 +82,7 @@ function withoutLeader(survey: MetaSurvey, waitedMs: number): ClusterStatus {
     gateways: [],
     replication: [],
     pairedBuckets: [],
+    erasure: null,
     incidents: [],
     service: null,
   }
@@ -146,6 +148,7 @@ export function showStatus(status: ClusterStatus): string {
         ['cluster', `${status.clusterId}, version ${status.clusterVersion}`],
         ['stored', `${plural(status.objects, 'object')}, ${showBytes(status.bytes)}`],
         ['space', showSpace(status.nodes)],
+        ...(status.erasure === null ? [] : [['erasure', showSaving(status.erasure)]]),
         [
           'chunks',
           `${chunks.total}: ${chunks.full} healthy, ${chunks.degraded - chunks.lost} under-replicated${chunks.lastCopy > 0 ? ` (${lastCopies})` : ''}, ${chunks.lost} lost${chunks.lost >= lostCountedMax ? ', possibly more: "holdfast fsck" counts them' : ''}`,

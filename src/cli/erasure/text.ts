@@ -6,6 +6,7 @@ import type {
   ErasureProgress,
   ErasureSetResult,
   ErasureStatus,
+  ErasureTotals,
   SurvivedFailures,
 } from '../../sdk/api/erasure-types.ts'
 import { plural, showBytes, showName, table } from '../format.ts'
@@ -78,14 +79,18 @@ function sumSkipped({ skipped }: ErasureProgress): number {
   return skipped.reduce((sum, { bytes }) => sum + bytes, 0)
 }
 
+/** A size from the leader's count, which may be unfinished. */
+export function showCounted({ isComplete }: ErasureProgress, bytes: number): string {
+  return `${isComplete ? '' : 'at least '}${showBytes(bytes)}`
+}
+
 function progressCells(progress: ErasureProgress): string[] {
-  const counted = (bytes: number): string => `${progress.isComplete ? '' : '>= '}${showBytes(bytes)}`
   return [
     showBytes(progress.codedBytes),
-    counted(progress.pendingBytes),
+    showCounted(progress, progress.pendingBytes),
     showBytes(progress.savedBytes),
     showBytes(progress.returningBytes),
-    counted(sumSkipped(progress)),
+    showCounted(progress, sumSkipped(progress)),
   ]
 }
 
@@ -118,4 +123,10 @@ export function showErasureStatus(status: ErasureStatus): string {
     table(['BUCKET', 'SCHEME', 'AFTER', ...sizes], rows, sizes),
     ...(notes.length > 0 ? ['', ...notes] : []),
   ].join('\n')
+}
+
+/** The line in `holdfast status`. */
+export function showSaving({ codedBytes, savedBytes, returningBytes }: ErasureTotals): string {
+  const returning = returningBytes > 0 ? `, ${showBytes(returningBytes)} returning to replicas` : ''
+  return `${showBytes(codedBytes)} coded, ${showBytes(savedBytes)} of disk space saved${returning}`
 }

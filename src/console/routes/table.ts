@@ -95,6 +95,13 @@ export const routes: readonly Route[] = [
     answer: calling(setEncryption),
   },
   { method: 'GET', path: '/api/volumes', permission: 's3:ListBucket', public: true, answer: calling(listVolumes) },
+  {
+    method: 'GET',
+    path: '/api/erasure',
+    permission: 'holdfast:Monitor',
+    public: true,
+    answer: calling(({ erasure }, input, limits) => erasure.status(input.text('bucket'), limits)),
+  },
 
   {
     method: 'GET',

@@ -229,6 +229,7 @@ export class Leadership {
       ...this.incidents.samples(),
       ...this.gateways.samples(),
       ...this.jobs.samples(),
+      ...this.erasure.samples(),
     ]
   }
 

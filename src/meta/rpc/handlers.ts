@@ -18,6 +18,7 @@ import { ownerOf } from '../access/principal.ts'
 import { ReportLimit } from '../access/report-limit.ts'
 import { createAdminCalls } from './admin/cluster-calls.ts'
 import type { Caller } from './callers.ts'
+import { erasureTotals } from '../control/status/erasure-totals.ts'
 import type { HandlerDeps, MetaCalls, Ticket } from './deps.ts'
 import type { ListImage } from '../state/list-images.ts'
 import { type Accepted, finish, requireLeader, proposeTo, suggestBucket, unexpected, withLeader } from './propose.ts'
@@ -131,7 +132,9 @@ function storedFormCalls(deps: HandlerDeps): MetaCalls {
     status: async () => {
       requireLeader(deps)
       const leader = await control.loadedLeader()
-      return composeStatus(deps, await leader.status.run())
+      const status = composeStatus(deps, await leader.status.run())
+      const buckets = await deps.machine.queries.erasureBuckets()
+      return buckets.length === 0 ? status : { ...status, erasure: erasureTotals(buckets.map(({ record }) => record)) }
     },
     openSession: async (request) => {
       const reply = await write(toOpenSession(request, now()))

@@ -3,9 +3,9 @@
 /** Their resource is the cluster, which a policy names as `*`. The texts appear in the manual. */
 export const clusterActions = {
   'holdfast:Monitor':
-    'Read the status of the cluster, its nodes, repair, scrub, incidents, replication rules and webhooks',
+    'Read the status of the cluster, its nodes, repair, scrub, incidents, erasure coding, replication rules and webhooks',
   'holdfast:Operate': 'Maintain, drain and remove storage nodes; control repair, scrub, balancing and leadership',
-  'holdfast:Quotas': 'List and set quotas, which shows bucket names',
+  'holdfast:Quotas': 'List and set quotas, which shows bucket names; turn erasure coding on and off',
   'holdfast:CheckObjects': 'List damaged objects, which shows their names',
   'holdfast:Membership': 'Add and remove meta nodes, raise the cluster version and resume deletes',
   'holdfast:Backup': 'Download the metadata, which holds every name and the encrypted secrets',

@@ -11,7 +11,11 @@ import { checkBucket, checkText, checkWholeNumber } from '../call/validate.ts'
 import type { MetaCaller } from '../meta/calls.ts'
 import type { ClusterVersion } from '../meta/cluster-version.ts'
 
-export function createErasure({ clock }: Env, meta: MetaCaller, version: ClusterVersion): Erasure {
+export function createErasure(
+  { clock }: Pick<Env, 'clock'>,
+  meta: MetaCaller,
+  version: Pick<ClusterVersion, 'requireS3'>,
+): Erasure {
   // A node of an earlier release would answer that the request is empty.
   const requireVersion = (signal: AbortSignal): Promise<void> => version.requireS3('erasure coding', { signal })
   return {

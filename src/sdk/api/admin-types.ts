@@ -1,6 +1,7 @@
 /** Public types of `store.admin`: cluster status and the settings that operators can change. */
 
 import type { BalanceAdmin, Fsck, FsckOptions, NodesAdmin } from './maintenance-types.ts'
+import type { ErasureTotals } from './erasure-types.ts'
 import type { GatewaysAdmin, GatewayStatus } from './gateway-types.ts'
 import type { Incident, IncidentsAdmin } from './incident-types.ts'
 import type { JobLag, JobsAdmin, PairedBucket } from './replication/job-types.ts'
@@ -161,6 +162,8 @@ export interface ClusterStatus {
   readonly replication: readonly JobLag[]
   /** Paired buckets whose rule is in the other cluster, sorted by name. At most 256. */
   readonly pairedBuckets: readonly PairedBucket[]
+  /** Null while no bucket has an erasure coding policy or a stripe. */
+  readonly erasure: ErasureTotals | null
   /** Open and recently closed incidents, newest first, without their decisions. */
   readonly incidents: readonly Incident[]
   /** Null when there is no leader, or it runs an older version. */

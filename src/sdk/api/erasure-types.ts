@@ -111,6 +111,12 @@ export interface StripeDetails {
   readonly isUnsealing: boolean
 }
 
+/** The saving of the whole cluster, in `admin.status()`. */
+export interface ErasureTotals extends Pick<ErasureProgress, 'codedBytes' | 'savedBytes' | 'returningBytes'> {
+  /** Buckets with a policy. */
+  readonly buckets: number
+}
+
 /** Erasure coding of cold data. Needs cluster version 3. The bucket `.volumes` stands for all block volumes. */
 export interface Erasure {
   /**

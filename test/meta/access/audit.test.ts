@@ -15,6 +15,16 @@ describe('meta guard: audit', () => {
       [who, call, action, resource, result, coalesce ? 'coalesced' : undefined].filter(Boolean).join(' '),
     )
 
+  it('records changes of an erasure coding policy', async () => {
+    const ann = await kit.user('ann', 'admin')
+    await ann.refused('setErasure', { bucket: 'gone', scheme: '4+2' })
+    await ann.call('clearErasure', { name: 'photos' })
+    expect(lines()).to.deep.equal([
+      'user:ann SetErasure holdfast:Quotas bucket/gone 4+2 NOT_FOUND',
+      'user:ann ClearErasure holdfast:Quotas bucket/photos ok',
+    ])
+  })
+
   it('records who made an admin call, on what, from where, and its result', async () => {
     const ann = await kit.user('ann', 'admin')
     await ann.call('setQuota', { bucket: 'photos', bytesMax: 5 }, { trace: 0xabc })

@@ -10,7 +10,9 @@ import type { ErasureSurvey } from '../../../model/erasure/progress.ts'
 import { erasureVersion } from '../../../model/erasure/scheme.ts'
 import type { ChunkId, DiskNumber } from '../../../model/ids.ts'
 import { Coalescer } from '../../../base/async/coalescer.ts'
+import type { Sample } from '../../../ports/metrics.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
+import { erasureTotals } from '../status/erasure-totals.ts'
 import { BucketWork, Conversion } from './conversion.ts'
 import type { ErasureParts } from './parts.ts'
 import { SharedManifests } from './shared-manifests.ts'
@@ -88,6 +90,18 @@ export class Erasure {
     if (returning === 0) return survey
     const blocked = survey.blocked || this.#unsealing.obstacle(bucket)
     return { ...survey, pendingBytes: survey.pendingBytes + returning, blocked }
+  }
+
+  /** The gauges of the saving. None without a bucket, so a leader that is still loading reports no false 0. */
+  samples(): Sample[] {
+    if (this.buckets.length === 0) return []
+    const { records } = this.#context.points
+    const found = this.buckets.flatMap((bucket) => records.get(erasureKeys.bucket(bucket), bucketErasureRecord) ?? [])
+    const { codedBytes, savedBytes } = erasureTotals(found)
+    return [
+      { name: 'holdfast_erasure_coded_bytes', value: codedBytes },
+      { name: 'holdfast_erasure_saved_bytes', value: savedBytes },
+    ]
   }
 
   async #load(): Promise<void> {

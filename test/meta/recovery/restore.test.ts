@@ -3,6 +3,7 @@
 import { expect } from 'chai'
 import { utf8 } from '../../../src/base/bytes.ts'
 import { BackupWriter } from '../../../src/core/meta/schema/backup-format.ts'
+import { readStripe } from '../../../src/core/meta/stripes/read.ts'
 import type { MetaConfig } from '../../../src/config/types.ts'
 import { isStoreError, StoreError } from '../../../src/model/errors.ts'
 import { leaseSpan } from '../../../src/model/ids.ts'
@@ -16,6 +17,7 @@ import { simHasher } from '../../../src/sim/world/sinks.ts'
 import { MemoryExtents, MemoryFiles } from '../../support/fakes/memory-extents.ts'
 import { MemoryKvFactory } from '../../support/fakes/memory-kv.ts'
 import { emptyPut } from '../../core/meta/feed/kit.ts'
+import { CodedWorld } from '../control/gc/coded-world.ts'
 import { id, MetaKit } from '../kit.ts'
 
 function emptyNode() {
@@ -75,6 +77,27 @@ describe('restore', () => {
     kit = await MetaKit.open(2)
     await kit.log.command({ kind: 'grantLease', ttlMs: 60_000 })
     backup = await backupOf(kit.machine)
+  })
+
+  it('keeps policies and stripes, and rebuilds the disk index with the stripe of each member', async () => {
+    const coded = await CodedWorld.make('abcabc')
+    const stripe = (await coded.settled())[4]
+    coded.world.resign()
+    const stateOf = async ({ queries, points }: MetaMachine) => {
+      const buckets = await queries.erasureBuckets()
+      return {
+        buckets,
+        ids: await queries.bucketStripes(buckets[0]?.bucket ?? 0, 0, 10),
+        stripe: readStripe(points.records, stripe),
+        onDisk: (await queries.diskChunks(1, 0, 10)).map(({ record }) => record.stripe),
+      }
+    }
+    const stores = emptyNode()
+    await restoreMeta(stores, simHasher, of(await backupOf(coded.world.machine)), options)
+    const state = await stateOf(await restored(stores))
+    expect(state).to.deep.equal(await stateOf(coded.world.machine))
+    expect(state).to.deep.include({ ids: [stripe], onDisk: [stripe] })
+    await coded.world.stopWithoutErrors()
   })
 
   it('creates a node with the state of the backup, and skips all ids allocated after it', async () => {

@@ -5,15 +5,16 @@
  * Those replicas are on several disks, each with its own delete queue. The queues share one read of each stripe.
  */
 
-import { type StripeCopies, stripeHealth } from '../../../core/erasure/stripe-health.ts'
+import { type MemberCopy, type StripeCopies, stripeHealth } from '../../../core/erasure/stripe-health.ts'
 import { readStripe, type Stripe } from '../../../core/meta/stripes/read.ts'
 import type { StripeId } from '../../../core/meta/stripes/schema.ts'
 import type { ChunkId, DiskNumber } from '../../../model/ids.ts'
 import type { Sessions } from '../nodes/sessions.ts'
 import type { Topology } from '../nodes/topology.ts'
+import { distinctOf, stayingOf } from '../repair/stripes/spread.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
 import { type Proof, proveKept, type ReplicaVerifier } from '../verify/replica-verifier.ts'
-import { canDropExtra, usableCopies, provenCopies, readsOf } from './member-copies.ts'
+import { canDropExtra, positionOf, usableCopies, provenCopies, readsOf } from './member-copies.ts'
 
 export interface PendingMemberParts {
   readonly topology: Topology
@@ -85,8 +86,9 @@ export class PendingMembers {
     if (stripe === undefined || node === undefined) return false
     const valid = this.#copiesOf(stripe)
     const copies = proofs === undefined ? valid : provenCopies(topology, stripe, valid, proofs)
+    const here = { disk, node: node.id, zone: node.record.zone }
     // Repair cannot put the member on a disk that lists it as `deleting`, and may have no other choice.
-    const isTarget = topology.eligible(disk) && !valid.some((held) => held.some((copy) => copy.node === node.id))
+    const isTarget = topology.eligible(disk) && isOpenTo(stayingOf(topology, valid), positionOf(stripe, chunk), here)
     if (isTarget && hasNoTarget(chunk)) return stripeHealth(stripe.k, copies).spare >= 0
     const mayLoseZone = isTarget || node.record.mode === 'draining'
     return canDropExtra(topology, stripe, copies, { chunk, disk, mayLoseZone })
@@ -131,4 +133,9 @@ export class PendingMembers {
     }
     return reads
   }
+}
+
+/** True when the member would have the node to itself, because no other member needs its replica there. */
+function isOpenTo(copies: StripeCopies, position: number, here: MemberCopy): boolean {
+  return distinctOf(copies.with(position, [here])) > distinctOf(copies.with(position, []))
 }

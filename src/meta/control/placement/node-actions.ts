@@ -181,7 +181,13 @@ async function lookUp(
 ): Promise<{ readonly unused: ReadonlySet<ChunkId>; readonly lengths: ReadonlyMap<ChunkId, number> }> {
   const records = await context.queries.chunks(chunks.map(({ chunk }) => chunk))
   const entries = chunks.map(({ chunk }, i) => ({ chunk, record: records[i] }))
-  const unused = await discardedOf(context.queries, entries)
+  // No manifest names a parity chunk, so each member is judged by the first data member of its stripe.
+  const judged = entries.map((entry) => {
+    const first = readStripe(context.points.records, entry.record?.stripe)?.members[0]
+    return first === undefined ? entry : { chunk: first.id, record: first.chunk }
+  })
+  const discarded = await discardedOf(context.queries, judged)
+  const unused = new Set(entries.flatMap(({ chunk }, i) => (discarded.has(judged[i]?.chunk ?? chunk) ? [chunk] : [])))
   return { unused, lengths: new Map(entries.map(({ chunk, record }) => [chunk, record?.length ?? 0])) }
 }
 

@@ -32,7 +32,7 @@ export function erasureRefusedWithout(
       const problem = problemWith(scheme, zones, node.record.zone)
       if (problem === '') continue
       const unseal = record.policy.length > 0 ? `run "holdfast erasure off ${record.name}" and wait` : 'wait'
-      return `bucket ${record.name} uses erasure coding ${formatScheme(scheme)}, ${problem}, or ${unseal} until "holdfast erasure status" shows no stripes`
+      return `bucket ${record.name} uses erasure coding ${formatScheme(scheme)}, ${problem}, or ${unseal} until its data is replicated again`
     }
   }
   return ''

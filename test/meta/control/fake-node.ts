@@ -361,12 +361,25 @@ export class FakeNode {
 
   #note(order: Order): void {
     if (order.copy) this.orders.push(`copy ${order.copy.chunk}${order.copy.replace ? ' replace' : ''}`)
+    else if (order.combine) this.orders.push(`combine ${order.combine.members[order.combine.position]?.chunk}`)
     else if (order.verify) this.orders.push(`verify ${order.verify.ids.join(' ')}`)
     else if (order.check) this.orders.push(`check ${order.check.ids.join(' ')}`)
     else if (order.delete) this.orders.push(`delete ${order.delete.ids.join(' ')}`)
     else if (order.digestIds) this.orders.push('digest')
     else if (order.reportRange) this.orders.push(`report ${order.reportRange.from}`)
     else if (order.scrub) this.orders.push(`scrub ${order.scrub.action}`)
+  }
+
+  /** Succeeds if k members have an intact source on a running node. Returns the error code. */
+  #rebuild({ members, dataMembers, position }: NonNullable<Order['combine']>): string {
+    const intact = members.filter(({ chunk, sources }) =>
+      sources.some(({ node }) =>
+        this.#around.nodes.some(({ id, alive, chunks }) => id === node && alive && chunks.get(chunk) === 'good'),
+      ),
+    )
+    if (intact.length < dataMembers) return 'UNAVAILABLE'
+    this.chunks.set(members[position]?.chunk ?? 0, 'good')
+    return ''
   }
 
   #carryOut(order: Order): { code: string; ids: number[]; source?: number } {
@@ -393,6 +406,7 @@ export class FakeNode {
       for (const id of order.delete.ids) this.chunks.delete(id)
       return { code: '', ids: [] }
     }
+    if (order.combine) return { code: this.#rebuild(order.combine), ids: [] }
     if (!order.copy) return { code: 'INTERNAL', ids: [] }
     const { chunk, replace, sources } = order.copy
     const alive = sources.filter(({ node }) => this.#around.nodes.some(({ id, alive: lives }) => id === node && lives))

@@ -39,16 +39,18 @@ describe('recovering metadata with stripes', () => {
     const { world } = coded
     const members = await coded.settled()
     const [first = 0, second = 0] = members
+    await world.propose({ kind: 'pauseRepair', forMs: 600_000, all: true })
     await recover(() => {
       world.node(1).chunks.delete(first)
       world.node(7).chunks.set(first, 'good')
       world.node(2).chunks.delete(second)
     })
+    await world.until('adopted', async () => (await world.copiesOf(first)).join() === 's7')
+    await world.propose({ kind: 'resumeRepair' })
     await world.until('whole', async () => {
       const copies = await Promise.all(members.map((id) => world.copiesOf(id)))
       return copies.every((nodes, i) => nodes.some((node) => coded.holders(members[i] ?? 0).includes(node)))
     })
-    await world.until('adopted', async () => (await world.copiesOf(first)).includes('s7'))
     expect(coded.orders('delete')).to.deep.equal([])
     expect((await world.control.status()).chunks).to.include({ lost: 0 })
   })

@@ -6,6 +6,7 @@ import { versioning } from './mutant-versions.ts'
 import { capabilities } from './mutant-capabilities.ts'
 import { engine } from './mutant-engine.ts'
 import { erasureCombine } from './mutant-erasure/combine.ts'
+import { erasureGuard } from './mutant-erasure/guard.ts'
 import { erasureSeal } from './mutant-erasure/seal.ts'
 import { lifecycle } from './mutant-lifecycle.ts'
 import { incidents, repair } from './mutant-repair.ts'
@@ -420,5 +421,6 @@ export const mutants: readonly Mutant[] = [
   ...uploads,
   ...volumes,
   ...erasureCombine,
+  ...erasureGuard,
   ...erasureSeal,
 ]

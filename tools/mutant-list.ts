@@ -6,6 +6,7 @@ import { versioning } from './mutant-versions.ts'
 import { capabilities } from './mutant-capabilities.ts'
 import { engine } from './mutant-engine.ts'
 import { erasureCombine } from './mutant-erasure/combine.ts'
+import { erasureConvert } from './mutant-erasure/convert.ts'
 import { erasureGuard } from './mutant-erasure/guard.ts'
 import { erasureSeal } from './mutant-erasure/seal.ts'
 import { lifecycle } from './mutant-lifecycle.ts'
@@ -421,6 +422,7 @@ export const mutants: readonly Mutant[] = [
   ...uploads,
   ...volumes,
   ...erasureCombine,
+  ...erasureConvert,
   ...erasureGuard,
   ...erasureSeal,
 ]

@@ -193,12 +193,7 @@ export class StripeMaker {
   }
 
   /** Reads every keeper first. `apply` refuses the seal if something has changed meanwhile. */
-  async #seal(
-    group: Group,
-    chunks: readonly DataChunk[],
-    members: readonly Member[],
-    ids: ParityIds,
-  ): Promise<void> {
+  async #seal(group: Group, chunks: readonly DataChunk[], members: readonly Member[], ids: ParityIds): Promise<void> {
     const context = this.#context
     const { topology, verifier, trim } = this.#parts
     const kept = members.map(({ chunk, keeper }) => ({ chunk, keepers: [keeper.disk] }))

@@ -37,6 +37,7 @@ export interface StripeClusterOptions {
   /** A number of zones, which the nodes fill in turn, or the zone of each node. Default: 3. */
   readonly zones?: number | readonly string[]
   readonly disksPerNode?: number
+  readonly diskSizes?: SimContext['diskSizes']
   /** Default: 1. */
   readonly metas?: number
   readonly seed?: number
@@ -87,6 +88,7 @@ export class StripeCluster {
       world: this.world,
       net: this.net,
       random: this.#random,
+      diskSizes: options.diskSizes,
       invariants: { replicaDeleted: (chunk: ChunkId) => this.onDelete(chunk) } as unknown as SimContext['invariants'],
       env: (host, excused) => this.#env(host, excused),
       watch: (check) => {

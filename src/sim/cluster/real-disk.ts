@@ -148,7 +148,16 @@ export class RealDisk implements ReplicaDisk {
     const env = this.#context.env(host, () => this.#damaged || this.device.faulted)
     const engine = await openDisk(
       { ...env, files: this.#files.port(host), extents: this.#extents.port(host), kv: this.#kv.factory(host) },
-      { path: this.#path, nodeId: this.#node, extentBytes, reserveBytes, arenaBytes, earlyBytes, scrub },
+      {
+        path: this.#path,
+        nodeId: this.#node,
+        extentBytes,
+        reserveBytes,
+        arenaBytes,
+        earlyBytes,
+        scrub,
+        ...this.#context.diskSizes,
+      },
     )
     await this.#checkPromises(engine)
     this.#engine = engine

@@ -12,15 +12,14 @@ import { firstBadBlock, type Sum, sumsMatchRoot } from '../../../core/chunk/sums
 import { plainKernel } from '../../../core/erasure/field.ts'
 import { factorsFor } from '../../../core/erasure/matrix.ts'
 import { StoreError } from '../../../model/errors.ts'
-import { formatChunkId } from '../../../model/ids.ts'
 import { limits } from '../../../model/limits.ts'
 import { pieceMemory } from '../../../wire/byte-pool.ts'
 import type { ByteBudget } from '../../call/byte-budget.ts'
 import { Scope, throwIfAborted } from '../../call/scope.ts'
 import type { ReadDeps } from '../chunk-read.ts'
-import { type LocatedChunk, StripeShortage } from '../read-failures.ts'
+import type { LocatedChunk } from '../read-failures.ts'
 import { probeAway } from '../replica-read.ts'
-import { gather, type Gathered, joined } from './gather.ts'
+import { gather, type Gathered, type GatherPlan, joined } from './gather.ts'
 import { isAway, type LocatedStripe } from './lookup.ts'
 import { shortageOf } from './shortage.ts'
 
@@ -28,6 +27,8 @@ import { shortageOf } from './shortage.ts'
 const windowBytes = limits.frameBytes
 const windowsAtOnce = 4
 const { blockBytes } = limits
+
+type Failures = Gathered['failures']
 
 /** A data member to deliver. */
 export interface Output {
@@ -74,7 +75,7 @@ class Decoding {
   /** The position of each output. */
   readonly #wanted: readonly number[]
   /** Reads of block checksums, by output. The windows share them. */
-  readonly #sums = new Map<number, Promise<Uint8Array>>()
+  readonly #sums = new Map<number, Promise<Uint8Array | Failures>>()
 
   constructor(deps: ReadDeps, budget: ByteBudget, request: DecodeRequest, signal: AbortSignal) {
     const { members } = request.stripe
@@ -131,16 +132,27 @@ class Decoding {
     const { stripe, avoided } = this.#request
     const plan = { stripe, from, to, needed: stripe.k, wanted: this.#wanted, avoided, damaged }
     const gathered = await gather(this.#deps, { ...plan, among: this.#all }, this.#signal)
-    const missing = this.#wanted.find((position) => !gathered.found.has(position)) ?? 0
+    const { found, failures } = gathered
     if (!gathered.isEnough) {
-      const hasBadBlocks = [...gathered.failures.values()].some(({ code }) => code === 'CORRUPT')
+      const hasBadBlocks = [...failures.values()].some(({ code }) => code === 'CORRUPT')
       if (hasBadBlocks && !damaged) return this.#blockByBlock(from, to)
-      throw shortageOf(stripe, missing, gathered, stripe.k)
+      const problem = `only ${found.size} of the ${this.#all.length} members of its stripe can be read, and ${stripe.k} are needed`
+      throw shortageOf(stripe, {
+        position: this.#firstMissing(found),
+        problem,
+        lacking: stripe.k - found.size,
+        failures,
+      })
+    }
+    for (const [i, position] of this.#wanted.entries()) {
+      const sums = found.has(position) ? undefined : await this.#sumsOf(i)
+      if (sums === undefined || sums instanceof Uint8Array) continue
+      return this.#readDirectly(plan, 'no parity member of its stripe supplies its checksums', sums)
     }
     const pieces = await this.#complete(gathered, from, to)
     if (pieces !== undefined) return pieces
     // Every source matched its own root, so a parity member was computed wrongly.
-    for (const doubted of [...gathered.found.keys()].filter((position) => position >= stripe.k)) {
+    for (const doubted of [...found.keys()].filter((position) => position >= stripe.k)) {
       const among = this.#all.filter((position) => position !== doubted)
       const others = await gather(this.#deps, { ...plan, among }, this.#signal)
       const second = others.isEnough ? await this.#complete(others, from, to) : undefined
@@ -148,9 +160,19 @@ class Decoding {
       stripe.suspects.add(doubted)
       return second
     }
-    const name = `chunk ${formatChunkId((stripe.members[missing] as LocatedChunk).id)}`
-    const why = 'the bytes decoded from its stripe do not match their checksums: bring a node that held it back'
-    throw new StripeShortage('DATA_LOST', `${name}: ${why}`, {}, false)
+    return this.#readDirectly(plan, 'the bytes decoded from its stripe do not match their checksums', new Map())
+  }
+
+  /** The last resort if decoded bytes cannot be verified. An output that seemed to be away was not asked so far. */
+  async #readDirectly(plan: Omit<GatherPlan, 'among'>, problem: string, earlier: Failures): Promise<Uint8Array[]> {
+    const { isEnough, found, failures } = await gather(this.#deps, { ...plan, among: this.#wanted }, this.#signal)
+    if (isEnough) return this.#wanted.map((position) => found.get(position) as Uint8Array)
+    const position = this.#firstMissing(found)
+    throw shortageOf(plan.stripe, { position, problem, lacking: 1, failures: new Map([...earlier, ...failures]) })
+  }
+
+  #firstMissing(found: Gathered['found']): number {
+    return this.#wanted.find((position) => !found.has(position)) as number
   }
 
   /** More than m members may have a bad block, as long as no more than m have the same one. */
@@ -174,6 +196,7 @@ class Decoding {
         continue
       }
       const sums = await this.#sumsOf(i)
+      if (!(sums instanceof Uint8Array)) return undefined
       const decoded = pieceMemory.take(Math.min(to, (outputs[i] as Output).chunk.length) - from).fill(0)
       kernel.addProducts(decoded, sources, factorsFor(stripe.k, positions, position))
       if (firstBadBlock(this.#sumInto, decoded, from / blockBytes, sums) !== undefined) return undefined
@@ -183,14 +206,14 @@ class Decoding {
     return pieces
   }
 
-  #sumsOf(output: number): Promise<Uint8Array> {
+  #sumsOf(output: number): Promise<Uint8Array | Failures> {
     const sums = this.#sums.get(output) ?? this.#readSums(output)
     this.#sums.set(output, sums)
     return sums
   }
 
-  /** The block checksums of an output, from the first parity member whose trailer matches the manifest's root. */
-  async #readSums(output: number): Promise<Uint8Array> {
+  /** An output's block checksums from the first trailer that matches the manifest's root, or why there is none. */
+  async #readSums(output: number): Promise<Uint8Array | Failures> {
     const { stripe, outputs, avoided } = this.#request
     const position = this.#wanted[output] as number
     const known = stripe.sums.get(position)
@@ -202,9 +225,7 @@ class Decoding {
     for (;;) {
       const among = this.#all.slice(stripe.k).filter((parity) => !wrong.has(parity))
       const gathered = await gather(this.#deps, { ...plan, among }, this.#signal)
-      if (!gathered.isEnough) {
-        throw shortageOf(stripe, position, { ...gathered, failures: new Map([...gathered.failures, ...wrong]) }, 1)
-      }
+      if (!gathered.isEnough) return new Map([...gathered.failures, ...wrong])
       for (const [parity, bytes] of gathered.found) {
         const sums = new Uint8Array(bytes)
         pieceMemory.giveBack(bytes)

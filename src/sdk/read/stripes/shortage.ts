@@ -11,12 +11,18 @@ import { isTransient, type LocatedChunk, locationsOf, reasonSuffix, StripeShorta
 import type { Gathered } from './gather.ts'
 import type { LocatedStripe } from './lookup.ts'
 
-/** `position`: the member that was wanted. `needed`: k for its bytes, or 1 for its checksums in a parity trailer. */
+interface Shortage {
+  /** The member that was wanted. */
+  readonly position: number
+  readonly problem: string
+  /** How many of the failed members would have to answer, unless the wanted one does. */
+  readonly lacking: number
+  readonly failures: Gathered['failures']
+}
+
 export function shortageOf(
   { k, members, ruined }: LocatedStripe,
-  position: number,
-  { found, failures }: Gathered,
-  needed: number,
+  { position, problem, lacking, failures }: Shortage,
 ): StoreError {
   const failed = [...failures].sort(([a], [b]) => a - b)
   // The member may be intact, so the data is not lost.
@@ -28,7 +34,7 @@ export function shortageOf(
   /** True if the read would succeed with the failed members that `returns` accepts. */
   const wouldSuffice = (returns: (at: number, error: StoreError) => boolean): boolean => {
     const back = failed.filter(([at, error]) => returns(at, error)).map(([at]) => at)
-    return back.includes(position) || found.size + back.length >= needed
+    return back.includes(position) || back.length >= lacking
   }
   const isSilent = (at: number, error: StoreError): boolean => isTransient(error) && hasState(at, 'current')
   const mayRecover = wouldSuffice((_, error) => isTransient(error))
@@ -37,10 +43,6 @@ export function shortageOf(
     (at, error) => isSilent(at, error) || (!ruined.includes(at) && hasState(at, 'lost', 'stale')),
   )
   const isRuined = ruined.includes(position) && members.length - ruined.length < k
-  const left =
-    needed === k
-      ? `only ${found.size} of the ${members.length} members of its stripe can be read, and ${k} are needed`
-      : 'no parity member of its stripe supplies its checksums'
   const why = failed.map(([at, error]) => {
     const replicas = replicasOf(at).map(({ target, state }) => `${target.node} ${state}`)
     return replicas.length === 0 ? `member ${at}: no replica` : replicas.join(', ') + reasonSuffix(error.message)
@@ -49,7 +51,7 @@ export function shortageOf(
   const advice = isAway ? 'try again when the nodes are back' : lost
   return new StripeShortage(
     isAway ? 'UNAVAILABLE' : 'DATA_LOST',
-    `chunk ${formatChunkId((members[position] as LocatedChunk).id)}: ${left} (${why.join('; ')}): ${advice}`,
+    `chunk ${formatChunkId((members[position] as LocatedChunk).id)}: ${problem} (${why.join('; ')}): ${advice}`,
     { cause: failed[0]?.[1], details: !isAway && mayReturn ? { reason: 'replicas-away' } : {} },
     mayRecover,
   )

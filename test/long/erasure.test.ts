@@ -7,6 +7,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import {
+  type CompletedPart,
   CompleteMultipartUploadCommand,
   CreateMultipartUploadCommand,
   GetObjectCommand,
@@ -35,13 +36,12 @@ const browserPath = findBrowser()
 
 async function uploadParts(s3: S3Client, { Key, partBytes, body }: (typeof uploads)[number]): Promise<void> {
   const { UploadId } = await s3.send(new CreateMultipartUploadCommand({ Bucket, Key }))
-  const Parts = await Promise.all(
-    Array.from({ length: body.length / partBytes }, async (_, at) => {
-      const part = { PartNumber: at + 1, Body: body.subarray(at * partBytes, (at + 1) * partBytes) }
-      const { ETag } = await s3.send(new UploadPartCommand({ Bucket, Key, UploadId, ...part }))
-      return { PartNumber: part.PartNumber, ETag }
-    }),
-  )
+  const Parts: CompletedPart[] = []
+  for (let start = 0; start < body.length; start += partBytes) {
+    const part = { PartNumber: Parts.length + 1, Body: body.subarray(start, start + partBytes) }
+    const { ETag } = await s3.send(new UploadPartCommand({ Bucket, Key, UploadId, ...part }))
+    Parts.push({ PartNumber: part.PartNumber, ETag })
+  }
   await s3.send(new CompleteMultipartUploadCommand({ Bucket, Key, UploadId, MultipartUpload: { Parts } }))
 }
 

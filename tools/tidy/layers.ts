@@ -66,14 +66,17 @@ export const layers: Readonly<Record<string, Layer>> = {
   web: {
     folders: [
       'model/health-codes.ts',
+      'model/erasure/outlook.ts',
       'console/protocol.ts',
       'cli/format.ts',
       'cli/bucket-settings.ts',
+      'cli/erasure/text.ts',
       'cli/replication/lag-tables.ts',
       'cli/volumes/tables.ts',
       'sdk/api/replication/job-types.ts',
       'sdk/api/types.ts',
       'sdk/api/bucket-types.ts',
+      'sdk/api/erasure-types.ts',
       'sdk/api/access-types.ts',
       'sdk/api/admin-types.ts',
       'sdk/api/gateway-types.ts',

@@ -11,6 +11,7 @@ import type { Store } from '../../../src/sdk/api/types.ts'
 import type { MetaCaller } from '../../../src/sdk/meta/calls.ts'
 import { v1 } from '../../../src/wire/messages.ts'
 import { jsonOf, runHoldfast, type Said } from '../../support/command-line.ts'
+import { fakeStore } from '../../support/console.ts'
 import { ManualClock } from '../../support/fakes/manual-clock.ts'
 import { failureOf } from '../../support/outcomes.ts'
 import { until } from '../../support/processes.ts'
@@ -113,6 +114,22 @@ describe('erasure coding in words', () => {
     expect(said('6+3', 2, 2, 2, 2, 2))
       .to.include('any 3 nodes, or of one zone and one more node.')
       .and.not.include('can lose data')
+  })
+
+  it('warns if the replicas need more space than is free', async () => {
+    const off = (freeForNewBytes: number): Promise<Said> => {
+      const disks = [{ heard: true, state: 'ok', filesystem: '', capacityBytes: 900, usedBytes: 0, freeForNewBytes }]
+      const store = fakeStore((name) =>
+        Promise.resolve(
+          name === 'erasure.off'
+            ? { bucket: 'photos', returningBytes: 200, neededBytes: 300 }
+            : { nodes: [{ health: 'up', disks }] },
+        ),
+      )
+      return runHoldfast(['erasure', 'off', 'photos'], { connect: async () => store })
+    }
+    expect((await off(299)).err).to.include('the replicas need 300 B, and only 299 B is free')
+    expect(await off(300)).to.include({ code: 0, err: '' })
   })
 
   it('sums all pages of the status, and explains what is not coded', async () => {

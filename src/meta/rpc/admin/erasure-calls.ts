@@ -2,7 +2,7 @@
 
 import { toleranceOf, whyUnfit } from '../../../core/erasure/tolerance.ts'
 import { type BucketErasureRecord, bucketErasureRecord, erasureKeys } from '../../../core/meta/stripes/schema.ts'
-import { erasureVersion, formatScheme, parseScheme, skipReasons } from '../../../model/erasure/scheme.ts'
+import { erasureVersion, formatScheme, parseScheme, type Scheme, skipReasons } from '../../../model/erasure/scheme.ts'
 import { StoreError } from '../../../model/errors.ts'
 import { checkBucketOrVolumes, volumesBucket } from '../../../model/names.ts'
 import { safeCounter } from '../../../wire/checks.ts'
@@ -88,6 +88,17 @@ function awayWarnings(nodes: readonly NodeView[]): string[] {
   return [`${who} down or in maintenance: the scheme counts on ${them}, and conversion may wait for ${them}`]
 }
 
+/** The tolerance in the reply does not apply to stripes of an earlier scheme. */
+function schemeWarnings(before: BucketErasureRecord | undefined, { k, m }: Scheme): string[] {
+  if (before === undefined || before.codedBytes === 0) return []
+  // A stripe may be narrower than its policy.
+  const differs = before.policy.some((old) => old.k !== k) || before.schemes.some((old) => old.m !== m || old.k > k)
+  if (!differs) return []
+  return [
+    'existing stripes keep their scheme: to convert them, turn erasure coding off, wait, and set the policy again',
+  ]
+}
+
 async function setErasure(
   deps: HandlerDeps,
   request: holdfast.v1.SetErasureRequest,
@@ -99,7 +110,7 @@ async function setErasure(
   const scheme = parseScheme(request.scheme)
   const policy = [{ ...scheme, afterMs: safeCounter(request.afterMs, 'after_ms') }]
   const leader = await currentLeader(deps, caller)
-  await findBucket(deps, bucket, true)
+  const before = (await findBucket(deps, bucket, true))?.record
   const nodes = nodesInService(leader)
   const zones = zoneSizes(nodes)
   const why = whyUnfit(scheme, zones, leader.context.config.placement.scatterWidth)
@@ -108,7 +119,10 @@ async function setErasure(
     throw new StoreError('CONDITION_FAILED', message, { outcome: 'definite' })
   }
   await proposeTo(deps, { kind: 'setErasure', nowMs: deps.env.clock.wallMs(), bucket, policy }, ticket, caller)
-  return { tolerance: toleranceOf(scheme, zones), warnings: awayWarnings(nodes) }
+  return {
+    tolerance: toleranceOf(scheme, zones),
+    warnings: [...awayWarnings(nodes), ...schemeWarnings(before, scheme)],
+  }
 }
 
 async function erasureStatus(

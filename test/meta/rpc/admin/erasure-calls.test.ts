@@ -3,6 +3,7 @@
 import { expect } from 'chai'
 import type { ErasureSurvey } from '../../../../src/model/erasure/progress.ts'
 import { metaMethods as meta } from '../../../../src/wire/methods.ts'
+import { bucket as stripedBucket, chunkBytes, onStripes } from '../../../support/stripes.ts'
 import { id, MetaKit } from '../../kit.ts'
 
 const photos = { bucket: 'photos', scheme: '4+2', afterMs: 5000 }
@@ -92,6 +93,26 @@ describe('meta service: erasure coding', () => {
       ['NOT_FOUND', undefined],
     ])
   })
+
+  it(
+    'warns that stripes keep their scheme, and counts them as returning once the policy is off',
+    onStripes({}, async (cluster) => {
+      const { erasure, admin } = cluster.store
+      await cluster.put('a', 7)
+      await cluster.convert('4+2')
+      expect((await erasure.set(stripedBucket, '4+2')).warnings).to.deep.equal([])
+      expect((await erasure.set(stripedBucket, '2+2')).warnings.join()).to.include('existing stripes keep their scheme')
+      const { codedBytes, savedBytes } = await erasure.status()
+      expect(codedBytes).to.equal(7 * chunkBytes)
+      await admin.repair.pause({ forMs: 60_000 })
+      expect(await erasure.off(stripedBucket)).to.include({ returningBytes: codedBytes, neededBytes: savedBytes })
+      const returning = { codedBytes: 0, savedBytes, returningBytes: codedBytes }
+      const [status] = (await erasure.status()).buckets
+      expect(status).to.include({ ...returning, scheme: null })
+      expect(status?.blocked).to.include('repair is held')
+      expect((await admin.status()).erasure).to.deep.equal({ ...returning, buckets: 0 })
+    }),
+  )
 
   it('needs cluster version 3', async () => {
     const { kit } = await openLeader(2)

@@ -71,7 +71,8 @@ export async function shrink(
   await fewerFaults()
   await shorter()
   await fewerClients()
-  if (best.storage === 'real' && best.volumes !== true) await attempt({ ...best, storage: 'model' })
+  if (best.storage === 'real' && best.volumes !== true && best.erasure !== true)
+    await attempt({ ...best, storage: 'model' })
   await fewerFaults()
   return { task: best, reason: found, runs }
 }

@@ -2,7 +2,9 @@
  * The worker side of the simulator's command line. A task is one seed at one level. Tasks and results are plain data.
  */
 
-import { simulate, SimFailure } from '../src/sim/cluster/cluster.ts'
+import { simulate } from '../src/sim/cluster/cluster.ts'
+import { SimFailure } from '../src/sim/cluster/outcome.ts'
+import { describeErasureCounts, type ErasureCounts } from '../src/sim/erasure/counts.ts'
 import type { FaultKind } from '../src/sim/cluster/nemesis.ts'
 import { drawPlan } from '../src/sim/raft/draw.ts'
 import { planOf, type RaftPlan, shortPlan } from '../src/sim/raft/plan.ts'
@@ -29,6 +31,7 @@ export interface Task {
   readonly clients?: number | undefined
   readonly storage?: StorageKind | undefined
   readonly volumes?: boolean | undefined
+  readonly erasure?: boolean | undefined
   /** A Raft scenario, as JSON, to run instead of the seed's plan. */
   readonly scenario?: string | undefined
   /** Run it a second time and compare. */
@@ -46,7 +49,13 @@ export interface Drawn {
 
 /** How a run ended. */
 export type Ended =
-  | { readonly kind: 'passed'; readonly line: string; readonly events: number; readonly level: Level }
+  | {
+      readonly kind: 'passed'
+      readonly line: string
+      readonly events: number
+      readonly level: Level
+      readonly erasure?: ErasureCounts | undefined
+    }
   | {
       readonly kind: 'failed'
       readonly reason: string
@@ -81,15 +90,16 @@ function differ(): Error {
 }
 
 async function runCluster(task: Task, trace: (line: string) => void): Promise<Ended> {
-  const { seed, chaosMs, untilMs, faults, clients, storage, volumes } = task
+  const { seed, chaosMs, untilMs, faults, clients, storage, volumes, erasure } = task
   const startMs = performance.now()
-  const options = { seed, turns, chaosMs, untilMs, healMs, faults, clients, storage, volumes }
+  const options = { seed, turns, chaosMs, untilMs, healMs, faults, clients, storage, volumes, erasure }
   const result = await simulate({ ...options, trace: tracer(task, trace) })
   if (task.twice && (await simulate(options)).hash !== result.hash) throw differ()
   const seconds = ((performance.now() - startMs) / 1000).toFixed(1)
   const { events, virtualMs, operations, applied, plan } = result
   const line = `cluster seed ${seed}: ${events} events, ${virtualMs} ms virtual in ${seconds} s, ${operations} operations, applied ${applied}, hash ${hex(result.hash)}; ${plan}`
-  return { kind: 'passed', line, events, level: 'cluster' }
+  const counts = result.erasure === undefined ? '' : `; ${describeErasureCounts(result.erasure)}`
+  return { kind: 'passed', line: line + counts, events, level: 'cluster', erasure: result.erasure }
 }
 
 /** The smallest plan that fails as the task's did. */

@@ -9,7 +9,8 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { availableParallelism, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
-import { type FaultKind, faultKinds } from '../src/sim/cluster/nemesis.ts'
+import { type FaultKind, faultKinds, stripeFaultKinds } from '../src/sim/cluster/nemesis.ts'
+import { addErasureCounts, describeErasureCounts, noErasureCounts } from '../src/sim/erasure/counts.ts'
 import { planOf } from '../src/sim/raft/plan.ts'
 import type { StorageKind } from '../src/sim/cluster/swarm.ts'
 import { Runner } from './sim-runner.ts'
@@ -22,6 +23,8 @@ const clusterEvery = 8
 const twiceEvery = 100
 const shrinkRunsMax = 150
 const chaosDefaultMs = 8000
+/** Runs with erasure coding have more nodes and more checks, and their faults are aimed. */
+const erasureChaosMs = 6000
 
 function printLine(line: string): void {
   process.stdout.write(`${line}\n`)
@@ -43,11 +46,12 @@ const usage = `usage: npm run sim -- [--seed N [--trace] | --swarm N [--from S]]
   --shrink          reduce a failing run to a minimal one
   --verbose         print a line for passing seeds too
 cluster level only:
-  --chaos MS        duration of fault injection, in virtual milliseconds (default: ${chaosDefaultMs})
+  --chaos MS        duration of fault injection, in virtual milliseconds (default: ${chaosDefaultMs}; ${erasureChaosMs} with --erasure)
   --faults A,B      inject these faults instead of random ones: ${faultKinds.join(', ')}
   --clients N       number of clients
   --storage KIND    real or model storage nodes
-  --volumes         add two clients of block volumes, on real storage nodes`
+  --volumes         add two clients of block volumes, on real storage nodes
+  --erasure         convert, lose and rebuild stripes, on real storage nodes; adds the faults ${stripeFaultKinds.join(', ')}`
 
 class UsageError extends Error {}
 
@@ -80,6 +84,7 @@ function parseFlags() {
         clients: { type: 'string' },
         storage: { type: 'string' },
         volumes: { type: 'boolean' },
+        erasure: { type: 'boolean' },
         chaos: { type: 'string' },
         trace: { type: 'boolean', default: false },
         node: { type: 'string' },
@@ -122,7 +127,7 @@ interface Settings {
 }
 
 /** Options that only the cluster simulator uses. */
-const clusterOptions = ['chaos', 'clients', 'faults', 'storage', 'volumes'] as const
+const clusterOptions = ['chaos', 'clients', 'faults', 'storage', 'volumes', 'erasure'] as const
 
 /** Rejects options that the run would ignore, because the user expects them to have an effect. */
 function checkTogether(flags: Flags, level: Level | 'all'): void {
@@ -136,12 +141,14 @@ function checkTogether(flags: Flags, level: Level | 'all'): void {
   }
   if (flags.seed !== undefined) refuse(['swarm', 'from'], '--seed')
   if (level === 'raft') refuse(clusterOptions, '--level raft')
-  if (flags.storage === 'model') refuse(['volumes'], '--storage model')
+  if (flags.storage === 'model') refuse(['volumes', 'erasure'], '--storage model')
+  if (flags.erasure === true) refuse(['volumes'], '--erasure')
   if (!flags.trace) refuse(['node'], 'a run without --trace')
 }
 
 function settingsOf(flags: Flags): Settings {
-  const faults = flags.faults?.split(',').map((name): FaultKind => oneOf(name, 'faults', faultKinds))
+  const known = flags.erasure === true ? [...faultKinds, ...stripeFaultKinds] : faultKinds
+  const faults = flags.faults?.split(',').map((name): FaultKind => oneOf(name, 'faults', known))
   const storage =
     flags.storage === undefined ? undefined : oneOf<StorageKind>(flags.storage, 'storage', ['real', 'model'])
   const scenario = flags.replay === undefined ? undefined : readScenario(flags.replay)
@@ -150,17 +157,19 @@ function settingsOf(flags: Flags): Settings {
   const level = oneOf(flags.level ?? byDefault, 'level', ['raft', 'cluster', 'all'] as const)
   checkTogether(flags, level)
   const from = flags.seed === undefined ? wholeNumber(flags.from ?? '1', 'from', 0) : wholeNumber(flags.seed, 'seed', 0)
+  const chaosMs = flags.erasure === true ? erasureChaosMs : chaosDefaultMs
   return {
     levels: level === 'all' ? ['raft', 'cluster'] : [level],
     common: {
-      chaosMs: flags.chaos === undefined ? chaosDefaultMs : wholeNumber(flags.chaos, 'chaos', 0),
+      chaosMs: flags.chaos === undefined ? chaosMs : wholeNumber(flags.chaos, 'chaos', 0),
       untilMs: flags.until === undefined ? undefined : wholeNumber(flags.until, 'until', 0),
-      clients: flags.clients === undefined ? undefined : wholeNumber(flags.clients, 'clients', 1),
+      clients: flags.clients === undefined ? undefined : wholeNumber(flags.clients, 'clients', flags.erasure ? 0 : 1),
       trace: flags.trace,
       node: flags.node,
       faults,
       storage,
       volumes: flags.volumes,
+      erasure: flags.erasure,
       scenario,
       shrinkRuns: flags.shrink ? shrinkRunsMax : 0,
     },
@@ -194,6 +203,7 @@ function repeatLine(task: Task, replay: string | undefined): string {
     if (task.clients !== undefined) parts.push(`--clients ${task.clients}`)
     if (task.storage !== undefined) parts.push(`--storage ${task.storage}`)
     if (task.volumes === true) parts.push('--volumes')
+    if (task.erasure === true) parts.push('--erasure')
   }
   return `npm run sim -- ${parts.join(' ')} --trace`
 }
@@ -211,6 +221,9 @@ class Swarm {
   readonly #tasks: Generator<Task>
   readonly #endMs: number
   readonly #tallies = new Map<Level, Tally>()
+  readonly #erasure = noErasureCounts()
+  /** Runs with erasure coding in which no stripe was sealed, and in which no member was rebuilt. */
+  readonly #without = { conversion: 0, rebuild: 0 }
   failed = 0
   passed = 0
 
@@ -246,6 +259,9 @@ class Swarm {
       tally.events += ended.events * (task.twice ? 2 : 1)
       tally.busyMs += performance.now() - startMs
       this.#tallies.set(task.level, tally)
+      if (ended.erasure !== undefined) addErasureCounts(this.#erasure, ended.erasure)
+      if (ended.erasure?.conversions === 0) this.#without.conversion++
+      if (ended.erasure?.rebuilds === 0) this.#without.rebuild++
       if (this.#settings.single || this.#flags.verbose) printLine(ended.line)
       return
     }
@@ -278,6 +294,11 @@ class Swarm {
       const perSecond = Math.round(events / (busyMs / 1000))
       const each = (busyMs / 1000 / runs).toFixed(3)
       printLine(`${level}: ${runs} runs, ${events} events, ${perSecond} events/s on one core, ${each} s a run`)
+    }
+    if (this.#settings.common.erasure === true) {
+      const { conversion, rebuild } = this.#without
+      printLine(`erasure: ${describeErasureCounts(this.#erasure)}`)
+      printLine(`erasure: ${conversion} runs without a conversion, ${rebuild} without a rebuild`)
     }
     printLine(`${this.passed} runs passed\n${this.failed} runs failed`)
     if (this.#tasks.next().done !== true)

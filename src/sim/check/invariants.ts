@@ -13,7 +13,7 @@
 
 import { equalBytes, toHex } from '../../base/bytes.ts'
 import { decode, uint } from '../../base/schema.ts'
-import { decodeCommand, isCommit } from '../../core/meta/schema/commands.ts'
+import { type Command, decodeCommand, isCommit } from '../../core/meta/schema/commands.ts'
 import { keys } from '../../core/meta/schema/keys.ts'
 import { chunkRecord } from '../../core/meta/schema/records.ts'
 import type { Entry } from '../../core/raft/types.ts'
@@ -29,8 +29,8 @@ export interface ReplicaDisk {
   intactIds(): number[]
   /** True if this disk, or one that it replaced, ever acknowledged the chunk. */
   everHad(id: number): boolean
-  /** Damages the stored bytes of a chunk; false when they cannot be reached now. */
-  rot(id: number): boolean
+  /** Damages the stored bytes of a chunk; false when they cannot be reached now. `isTotal`: beyond local healing. */
+  rot(id: number, isTotal?: boolean): boolean
 }
 
 /** An object version that was acknowledged to a client. */
@@ -43,10 +43,18 @@ interface AckedObject {
 /** Reads a metadata key at the highest applied index. Undefined if no running node has reached that index. */
 export type StatePeek = () => ((key: Uint8Array) => Uint8Array | undefined) | undefined
 
+/** Receives the changes that further checks depend on. */
+export interface ChangeObserver {
+  /** Called once for each entry, whether it succeeds or is refused. */
+  applied(command: Command): void
+  replicaDeleted(id: number): void
+}
+
 /** Checks the invariants of one run. Every method throws on a violation. */
 export class Invariants {
   readonly ledger: VersionLedger = new VersionLedger()
   readonly uploads: UploadLedger = new UploadLedger()
+  observer: ChangeObserver | undefined
   readonly #leaders = new Map<number, string>()
   readonly #digests = new Map<number, { readonly digest: number; readonly by: string }>()
   readonly #entries = new Map<number, { readonly entry: Entry; readonly by: string }>()
@@ -102,6 +110,7 @@ export class Invariants {
   #learn(entry: Entry): void {
     if (entry.type !== 'command') return
     const command = decodeCommand(entry.payload)
+    this.observer?.applied(command)
     if (command.kind === 'expireLease') this.#expired.add(command.id)
     if (!isCommit(command)) return
     if (this.#expired.has(command.lease)) this.#late.set(entry.index, command.lease)
@@ -133,6 +142,7 @@ export class Invariants {
   replicaDeleted(id: number, diskId: string): void {
     this.#checkGivenUp(id, diskId)
     this.replicaGone(id)
+    this.observer?.replicaDeleted(id)
   }
 
   /** After a replica is deleted or corrupted, checks that live acknowledged objects still have an intact one. */

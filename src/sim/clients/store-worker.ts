@@ -12,6 +12,7 @@ export const chunkBytes = 64 * 1024
 export interface StoreWorkerOptions extends Pick<WorkloadOptions, 'random' | 'copies' | 'values'> {
   readonly env: Env
   readonly meta: readonly string[]
+  readonly chunkBytes?: number | undefined
 }
 
 export abstract class StoreWorker<Options extends StoreWorkerOptions> implements SimWorker {
@@ -26,7 +27,8 @@ export abstract class StoreWorker<Options extends StoreWorkerOptions> implements
     const { random, env, meta } = options
     // Pinned seeds depend on the order of these draws.
     const reads = random.chance(0.5) ? 'any' : 'leader'
-    this.store = createClient(env, { meta, retryMs: 6000, chunkBytes, sessions: random.chance(0.7), reads }, tuning)
+    const settings = { meta, retryMs: 6000, chunkBytes: options.chunkBytes ?? chunkBytes, sessions: random.chance(0.7) }
+    this.store = createClient(env, { ...settings, reads }, tuning)
   }
 
   abstract run(): Promise<void>

@@ -9,22 +9,25 @@
 
 import type { Env } from '../../ports/env.ts'
 import { ClientHost } from './client-host.ts'
-import { SimProcess, simClock, type TraceLine, type Turns, World } from '../world/clock.ts'
+import { SimProcess, simClock, World } from '../world/clock.ts'
 import type { SimContext } from './context.ts'
 import { checkHistory, History } from '../check/history.ts'
 import { Invariants } from '../check/invariants.ts'
 import { MetaCaller } from '../clients/meta-caller.ts'
-import { metaAddress, metaConfig } from './meta-config.ts'
+import { calmRaft, metaAddress, metaConfig } from './meta-config.ts'
 import { MetaHost } from './meta-host.ts'
 import { ModelClient } from '../clients/model-client.ts'
-import { type FaultKind, Nemesis } from './nemesis.ts'
+import { Nemesis } from './nemesis.ts'
+import { SimFailure, type SimOptions, type SimResult } from './outcome.ts'
+import type { ErasurePlan } from '../erasure/plan.ts'
+import { ErasureScenario } from '../erasure/scenario.ts'
 import { SimNet } from '../world/net.ts'
 import { Operator } from './operator.ts'
 import { SdkClient } from '../clients/sdk-client.ts'
 import { Seeded } from '../world/seed.ts'
 import { type LoggedEvent, simEntropy, simHasher, simLog, simMetrics } from '../world/sinks.ts'
 import { ModelStorageHost, RealStorageHost, type StorageHost } from './storage-host.ts'
-import { describeSwarm, drawSwarm, type Swarm, type SwarmOverrides } from './swarm.ts'
+import { describeSwarm, drawSwarm, type Swarm } from './swarm.ts'
 import { UploadClient } from '../clients/upload-client.ts'
 import { Values } from '../clients/values.ts'
 import { VersionClient } from '../clients/version-client.ts'
@@ -32,55 +35,8 @@ import { VolumeClient } from '../clients/volume-client.ts'
 import { VolumeLedger } from '../check/volume-ledger.ts'
 import type { SimWorker, WorkloadOptions } from '../clients/workload.ts'
 
-export interface SimOptions extends SwarmOverrides {
-  readonly seed: number
-  readonly turns: Turns
-  readonly trace?: TraceLine | undefined
-  /** The faults to choose from. By default the seed selects a subset. */
-  readonly faults?: readonly FaultKind[] | undefined
-  /** Virtual time during which faults are injected. */
-  readonly chaosMs: number
-  /** Virtual time allowed for recovery afterwards. */
-  readonly healMs: number
-  /** Stops the run at this virtual time and skips the final checks. */
-  readonly untilMs?: number | undefined
-  /** After the final checks, the cluster is observed for this long without clients. */
-  readonly idleMs?: number | undefined
-}
-
 /** The run was asked to end early. */
 class EndedEarly extends Error {}
-
-export interface SimResult {
-  readonly seed: number
-  /** Equal for equal runs. */
-  readonly hash: number
-  readonly events: number
-  readonly virtualMs: number
-  /** The number of successful client operations. */
-  readonly operations: number
-  /** Highest Raft index applied. */
-  readonly applied: number
-  readonly plan: string
-  /** How often a volume was checked after its writer had ended with unflushed writes. */
-  readonly volumeRecoveries: number
-  /** Timers, messages and disk operations a second during `idleMs`. The median, since a load leaves some cleanup. */
-  readonly idleEventsPerSecond: number | undefined
-}
-
-/** A failed run, with the options that reproduce it. */
-export class SimFailure extends Error {
-  readonly faults: readonly FaultKind[]
-  readonly clients: number
-  readonly storage: Swarm['storage']
-
-  constructor(cause: Error, faults: readonly FaultKind[], swarm: Swarm) {
-    super(cause.message, { cause })
-    this.faults = faults
-    this.clients = swarm.sdkClients.length
-    this.storage = swarm.storage
-  }
-}
 
 const bucket = 'bucket'
 const copies = 3
@@ -102,6 +58,7 @@ class Simulation implements SimContext {
   readonly #operator: Operator
   readonly #keys: readonly string[]
   readonly #volumes: readonly VolumeLedger[]
+  readonly #erasure: ErasureScenario | undefined
   #failure: Error | undefined
   #idleEventsPerSecond: number | undefined
 
@@ -118,7 +75,10 @@ class Simulation implements SimContext {
     const disks = this.#storages.flatMap((storage) => storage.disks)
     this.invariants = new Invariants(disks, this.#history, () => this.#newest()?.peek())
     this.#volumes = Array.from({ length: swarm.volumeClients }, (_, i) => new VolumeLedger(`b${i + 1}`))
+    this.#erasure = swarm.erasure && this.#createErasure(swarm.erasure)
+    this.invariants.observer = this.#erasure?.watch
     this.#clients = [
+      ...(this.#erasure?.clients ?? []),
       ...swarm.sdkClients.map(
         (sdk, i) => new ClientHost(this, `c${i + 1}`, (env, host) => this.#worker(sdk, env, host)),
       ),
@@ -141,10 +101,24 @@ class Simulation implements SimContext {
       everOn: (id) => disks.filter((disk) => disk.everHad(id)).length,
       kinds: options.faults,
       addedKinds: swarm.volumeClients > 0 ? ['crash-client'] : [],
+      stripes: this.#erasure,
       leader: () => this.#metas.find((meta) => meta.node?.status().role === 'leader')?.host.id,
       operate: (kind) => this.#operator.strike(kind, (error) => this.fail(error)),
     })
     this.#operator = this.#createOperator()
+  }
+
+  #createErasure(plan: ErasurePlan): ErasureScenario {
+    return new ErasureScenario({
+      context: this,
+      plan,
+      storages: this.#storages.filter((storage) => storage instanceof RealStorageHost),
+      meta: this.#metaAddresses,
+      plainBucket: bucket,
+      healMs: this.#options.healMs,
+      state: () => this.#newest()?.peek(),
+      provoke: () => this.#nemesis.provoke(),
+    })
   }
 
   #createOperator(): Operator {
@@ -167,8 +141,8 @@ class Simulation implements SimContext {
   }
 
   #meta(i: number): MetaHost {
-    const { metaCount, metaTimes, limits } = this.#swarm
-    return new MetaHost(this, metaConfig(i, metaCount), metaTimes, limits)
+    const { metaCount, metaTimes, limits, erasure } = this.#swarm
+    return new MetaHost(this, metaConfig(i, metaCount, erasure && calmRaft), metaTimes, limits)
   }
 
   /** A process that is exempt from faults. */
@@ -184,17 +158,19 @@ class Simulation implements SimContext {
 
   #storage(i: number): StorageHost {
     const meta = this.#metaAddresses
-    const place = { id: `s${i + 1}`, zone: `z${(i % 2) + 1}`, address: `10.0.1.${i + 1}:7500`, meta }
+    const zone = `z${(i % (this.#swarm.erasure?.zones ?? 2)) + 1}`
+    const place = { id: `s${i + 1}`, zone, address: `10.0.1.${i + 1}:7500`, meta }
     if (this.#swarm.storage === 'model') return new ModelStorageHost(this, place)
     return new RealStorageHost(this, place, this.#swarm.storageTimes, this.#swarm.disksPerNode)
   }
 
   env(host: SimProcess, excused: (event: LoggedEvent) => boolean = () => false): Env {
+    const net = this.net.client(host)
     return {
       clock: simClock(this.world, host),
       entropy: simEntropy(this.random.fork(`${host.id} entropy ${host.incarnation}`)),
       hasher: simHasher,
-      net: this.net.client(host),
+      net: this.#erasure?.watch.tap(host.id, net) ?? net,
       log: simLog(this.world, host.id, (event) => this.#logged(event, excused)),
       metrics: simMetrics,
     }
@@ -304,6 +280,13 @@ class Simulation implements SimContext {
     // A process changes state only in its own events and in events without a process.
     const { last } = this.world
     for (const meta of this.#metas) if (last === undefined || last === meta.host) meta.check()
+    this.#erasure?.watch.check()
+  }
+
+  /** Skipped in runs without erasure coding. Each step has its own time limits, and names what it waits for. */
+  async #erasureStep(step: 'prepare' | 'settle' | 'verify'): Promise<void> {
+    const erasure = this.#erasure
+    if (erasure !== undefined) await this.#during(`${step} stripes`, 2 * this.#options.healMs, () => erasure[step]())
   }
 
   /** Runs until `step` has settled; fails after `forMs` of virtual time. */
@@ -343,6 +326,7 @@ class Simulation implements SimContext {
     if (!made) throw new Error('the bucket was not made in a quiet cluster')
     await this.#probeVersions('make a bucket with versions', (client) => client.makeBucket())
     await this.#probeVolumes('create a volume', (client) => client.create())
+    await this.#erasureStep('prepare')
     for (const client of this.#clients) client.start()
     this.world.note('run', this.#plan)
     this.#nemesis.start()
@@ -353,10 +337,12 @@ class Simulation implements SimContext {
     for (const client of this.#clients) client.stop()
     await this.#during('the operator brings the members in order', healMs, () => this.#operator.settle())
     await this.#during('clients come to their end', healMs, () => this.#until(() => this.#clients.every((c) => c.over)))
+    await this.#erasureStep('settle')
     await this.#during('the cluster comes back to health', healMs, () => this.#healthy(probe))
     await this.#during('what rotted is found and repaired', healMs, () => this.#scrubbed(probe))
     await this.#probeVersions('read all versions', (client) => client.readAll())
     await this.#probeVolumes('read a volume', (client) => client.takeOver())
+    await this.#erasureStep('verify')
     await this.#during('all nodes apply the same', healMs, () => this.#until(() => this.#isLevel()))
     checkHistory(this.#history)
     if (this.#options.idleMs !== undefined) await this.#idle(this.#options.idleMs)
@@ -386,6 +372,7 @@ class Simulation implements SimContext {
       applied: this.invariants.highestApplied,
       plan: this.#plan,
       volumeRecoveries: this.#volumes.reduce((sum, { recoveries }) => sum + recoveries, 0),
+      erasure: this.#erasure?.watch.counts,
       idleEventsPerSecond: this.#idleEventsPerSecond,
     }
   }

@@ -1,8 +1,9 @@
 /**
  * Disk faults: full, failing, slow, corrupted and lost disks.
  *
- * Two limits (the fault atlas) keep them survivable. Every chunk that metadata may reference keeps one intact replica.
- * Only a minority of the meta nodes ever lose their log, through corruption or a lost directory.
+ * Two limits (the fault atlas) keep them survivable. Every chunk that metadata may reference keeps one intact replica,
+ * or k members of its stripe. Only a minority of the meta nodes ever lose their log, through corruption or a lost
+ * directory.
  */
 
 import type { Victim } from './context.ts'
@@ -27,7 +28,21 @@ export type DiskFaultKind = (typeof diskFaultKinds)[number]
 /** Free space on a full disk: less than any reserve. */
 const leftBytes = 512 * 1024
 
+/** What the nemesis needs to know in a run with erasure coding. */
+export interface StripeTargets {
+  /** The m of the run's scheme. */
+  readonly parityCount: number
+  /** True if all data survives the loss of these replicas. */
+  allows(disk: ReplicaDisk, ids: readonly number[]): boolean
+  /** Reports the chunks that have just lost a replica. */
+  destroyed(ids: readonly number[]): void
+  /** The members of one stripe, in random order. Empty if there is no stripe. */
+  pickMembers(): number[]
+  changePolicy(): void
+}
+
 export interface DiskFaultOptions {
+  readonly stripes?: StripeTargets | undefined
   readonly random: Seeded
   readonly metas: readonly MetaHost[]
   readonly storages: readonly StorageHost[]
@@ -107,23 +122,53 @@ export class DiskFaults {
   }
 
   #rot(): void {
-    const { random, storages, intactCopies } = this.#options
+    const { random, storages, intactCopies, stripes } = this.#options
     const disk = random.pick(storages.flatMap((storage) => storage.disks))
-    const ids = disk.intactIds().filter((id) => intactCopies(id) > 1)
-    if (ids.length > 0) disk.rot(random.pick(ids))
+    const ids = disk.intactIds().filter((id) => stripes?.allows(disk, [id]) ?? intactCopies(id) > 1)
+    if (ids.length > 0) this.#rotReplica(disk, random.pick(ids), false)
+  }
+
+  #rotReplica(disk: ReplicaDisk, id: number, isTotal: boolean): boolean {
+    const isDone = disk.rot(id, isTotal)
+    if (isDone) this.#options.stripes?.destroyed([id])
+    return isDone
+  }
+
+  /** Destroys members of one stripe at once, by corruption or with their disks. Half the time, as many as it tolerates. */
+  loseMembers(stripes: StripeTargets): void {
+    const { random, storages } = this.#options
+    let left = random.chance(0.5) ? stripes.parityCount : 1
+    for (const id of stripes.pickMembers()) {
+      const holders = storages.flatMap((storage) =>
+        storage.disks.filter((disk) => disk.intact(id)).map((disk) => ({ storage, disk })),
+      )
+      let isHit = false
+      for (const { storage, disk } of holders) {
+        const isWiped = holders.length === 1 && random.chance(0.3) && this.#wipe(storage, disk)
+        if (isWiped || (stripes.allows(disk, [id]) && this.#rotReplica(disk, id, true))) isHit = true
+      }
+      if (isHit && --left === 0) return
+    }
   }
 
   /** Replaces a disk with an empty one. Metadata never references a chunk that only one disk acknowledged. */
   #wipeDisk(): void {
     const { random, storages } = this.#options
     const storage: StorageHost = random.pick(storages)
-    const disk: ReplicaDisk = random.pick(storage.disks)
-    if (!disk.intactIds().every((id) => this.#maySpare(id))) return
+    this.#wipe(storage, random.pick(storage.disks))
+  }
+
+  #wipe(storage: StorageHost, disk: ReplicaDisk): boolean {
+    const { stripes } = this.#options
+    const ids = disk.intactIds()
+    if (!(stripes?.allows(disk, ids) ?? ids.every((id) => this.#maySpare(id)))) return false
     if (storage.host.alive) storage.crash()
     storage.replaceDisk(disk)
+    stripes?.destroyed(ids)
     this.#later(50, 3000, () => {
       if (!storage.host.alive) storage.start()
     })
+    return true
   }
 
   #maySpare(id: number): boolean {

@@ -11,6 +11,7 @@ import type { Victim } from './context.ts'
 import { type DiskFaultKind, diskFaultKinds, type DiskFaultOptions, DiskFaults } from './disk-faults.ts'
 import type { MetaHost } from './meta-host.ts'
 import { nodeModeKind, type OperatorKind, operatorKinds } from './operator.ts'
+import type { Seeded } from '../world/seed.ts'
 import type { SimNet } from '../world/net.ts'
 
 export interface NemesisOptions extends DiskFaultOptions {
@@ -43,7 +44,10 @@ const processFaultKinds = [
   'clock',
 ] as const
 type ProcessFaultKind = (typeof processFaultKinds)[number]
-export type FaultKind = ProcessFaultKind | DiskFaultKind | OperatorKind
+/** Only in runs with erasure coding. */
+export const stripeFaultKinds = ['lose-members', 'outage', 'policy'] as const
+type StripeFaultKind = (typeof stripeFaultKinds)[number]
+export type FaultKind = ProcessFaultKind | DiskFaultKind | OperatorKind | StripeFaultKind
 const drawnKinds: readonly FaultKind[] = [...processFaultKinds, ...diskFaultKinds, ...operatorKinds]
 export const faultKinds: readonly FaultKind[] = [...drawnKinds, nodeModeKind]
 
@@ -53,6 +57,16 @@ function isDiskFault(kind: FaultKind): kind is DiskFaultKind {
 
 function isOperatorWork(kind: FaultKind): kind is OperatorKind {
   return kind === nodeModeKind || (operatorKinds as readonly FaultKind[]).includes(kind)
+}
+
+function isStripeFault(kind: FaultKind): kind is StripeFaultKind {
+  return (stripeFaultKinds as readonly FaultKind[]).includes(kind)
+}
+
+/** Every run with stripes loses members. */
+function drawStripeKinds(random: Seeded): FaultKind[] {
+  const optional = ['outage', 'policy', nodeModeKind] as const
+  return ['lose-members', ...optional.filter(() => random.chance(0.4))]
 }
 
 export class Nemesis {
@@ -66,7 +80,8 @@ export class Nemesis {
     this.#options = options
     const { random } = options
     const drawn = random.shuffle(drawnKinds).slice(0, 1 + random.below(10))
-    this.#kinds = options.kinds ?? [...new Set([...drawn, ...options.addedKinds])]
+    const aimed = options.stripes === undefined ? [] : drawStripeKinds(random)
+    this.#kinds = options.kinds ?? [...new Set([...drawn, ...options.addedKinds, ...aimed])]
     this.#meanMs = random.between(200, 1500)
     this.#disks = new DiskFaults(options, (lowMs, highMs, heal) => this.#later(lowMs, highMs, heal))
   }
@@ -108,13 +123,38 @@ export class Nemesis {
     const delayMs = -Math.log(1 - this.#options.random.unit()) * this.#meanMs
     this.#options.world.after(delayMs, 'nemesis', undefined, () => {
       if (!this.#active) return
-      const kind = this.#options.random.pick(this.#kinds)
-      this.#options.world.note('nemesis', kind)
-      if (isDiskFault(kind)) this.#disks.strike(kind)
-      else if (isOperatorWork(kind)) this.#options.operate(kind)
-      else this.#strike(kind)
+      const { random, stripes } = this.#options
+      const isAimed = stripes !== undefined && this.#kinds.includes('lose-members') && random.chance(0.2)
+      this.#inject(isAimed ? 'lose-members' : random.pick(this.#kinds))
       this.#next()
     })
+  }
+
+  /** Sometimes adds a fault within the next moments. Steps that take milliseconds would otherwise rarely meet one. */
+  provoke(): void {
+    const { random } = this.#options
+    if (this.#active && random.chance(0.06)) this.#later(0, 120, () => this.#inject(random.pick(this.#kinds)))
+  }
+
+  #inject(kind: FaultKind): void {
+    this.#options.world.note('nemesis', kind)
+    if (isDiskFault(kind)) this.#disks.strike(kind)
+    else if (isOperatorWork(kind)) this.#options.operate(kind)
+    else if (isStripeFault(kind)) this.#strikeStripes(kind)
+    else this.#strike(kind)
+  }
+
+  #strikeStripes(kind: StripeFaultKind): void {
+    const { random, storages, stripes } = this.#options
+    if (stripes === undefined) return
+    if (kind === 'policy') return stripes.changePolicy()
+    if (kind === 'lose-members') return this.#disks.loseMembers(stripes)
+    // Long enough for repair to rebuild the members elsewhere, so that the nodes return with surplus copies.
+    for (const victim of random.shuffle(storages).slice(0, 1 + random.below(stripes.parityCount))) {
+      if (!victim.host.alive) continue
+      victim.crash()
+      this.#later(2500, 6000, () => this.#startAgain(victim))
+    }
   }
 
   #later(lowMs: number, highMs: number, heal: () => void): void {

@@ -55,6 +55,8 @@ const sum: Sum = (bytes, out, at) => simHasher.sumInto(bytes, out, at)
 
 export class RealDisk implements ReplicaDisk {
   readonly device: SimDevice
+  /** The id that the engine gave the disk. Undefined while the disk is empty. */
+  id: string | undefined
   readonly #path: string
   readonly #node: string
   readonly #random: Seeded
@@ -88,6 +90,20 @@ export class RealDisk implements ReplicaDisk {
     return promised !== undefined && !promised.corrupted && !promised.quarantined
   }
 
+  /** True if the disk stores the chunk, intact or not. */
+  holds(id: ChunkId): boolean {
+    return this.#promised.has(id)
+  }
+
+  /** The chunk's bytes in the log. Undefined until the index has them. */
+  bytesOf(id: ChunkId): Uint8Array | undefined {
+    const value = this.#kv.peek(indexName, indexKeys.chunk(id))
+    const record = value === undefined ? undefined : decodeChunkRecord(id, value, sum)
+    if (record === undefined) return undefined
+    const { extent, payload } = record.location
+    return this.#extents.peek(extent)?.subarray(payload, payload + record.length)
+  }
+
   everHad(id: ChunkId): boolean {
     return this.#ever.has(id)
   }
@@ -96,22 +112,24 @@ export class RealDisk implements ReplicaDisk {
     return [...this.#promised.keys()].filter((id) => this.intact(id)).sort((a, b) => a - b)
   }
 
-  /** Flips a bit of the chunk's bytes: in the log, or of a small one's copy in the index. */
-  rot(id: ChunkId): boolean {
+  /** Flips a bit of the chunk's bytes: in the log, or of a small one's copy in the index. `isTotal`: in both. */
+  rot(id: ChunkId, isTotal = false): boolean {
     const key = indexKeys.chunk(id)
     const value = this.#kv.peek(indexName, key)
     const record = value === undefined ? undefined : decodeChunkRecord(id, value, sum)
     const promised = this.#promised.get(id)
     if (record === undefined || promised === undefined) return false
-    if (record.inline !== undefined && this.#random.chance(0.5)) {
+    const inIndex = record.inline !== undefined && (isTotal || this.#random.chance(0.5))
+    if (isTotal || !inIndex) {
+      const { extent, payload } = record.location
+      if (!this.#extents.flip(extent, payload + this.#random.below(record.length))) return false
+    }
+    if (inIndex) {
       this.#kv.tamper(indexName, key, (bytes) => {
         const at = bytes.length - 1 - this.#random.below(record.length)
         bytes[at] = (bytes[at] as number) ^ 0x08
         return bytes
       })
-    } else {
-      const { extent, payload } = record.location
-      if (!this.#extents.flip(extent, payload + this.#random.below(record.length))) return false
     }
     promised.corrupted = true
     this.#damaged = true
@@ -133,6 +151,7 @@ export class RealDisk implements ReplicaDisk {
 
   /** Replaces the disk with an empty one. */
   replace(): void {
+    this.id = undefined
     this.#kv.wipe()
     this.#files.wipe()
     this.#extents.wipe()
@@ -159,6 +178,7 @@ export class RealDisk implements ReplicaDisk {
         ...this.#context.diskSizes,
       },
     )
+    this.id = engine.id
     await this.#checkPromises(engine)
     this.#engine = engine
     // By default the scrub waits after startup for longer than most runs last.
@@ -219,13 +239,19 @@ export class RealDisk implements ReplicaDisk {
     }
   }
 
+  /** Records the small chunks that the engine has healed from their other copy. */
+  noteHealed(): void {
+    for (const [id, promised] of this.#promised) {
+      if (promised.corrupted && !promised.quarantined && this.#isSound(id)) promised.corrupted = false
+    }
+  }
+
   /** Both copies of a small chunk are right. */
   #isSound(id: ChunkId): boolean {
     const value = this.#kv.peek(indexName, indexKeys.chunk(id))
     const record = value === undefined ? undefined : decodeChunkRecord(id, value, sum)
     if (record?.inline === undefined) return false
-    const { extent, payload } = record.location
-    const logged = this.#extents.peek(extent)?.subarray(payload, payload + record.length)
+    const logged = this.bytesOf(id)
     const right = (bytes: Uint8Array): boolean => equalBytes(blockSumsOf(sum, bytes), record.blockSums)
     return logged !== undefined && right(logged) && right(record.inline)
   }

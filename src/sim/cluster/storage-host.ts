@@ -99,6 +99,7 @@ export class RealStorageHost implements StorageHost {
   readonly devices: readonly SimDevice[]
   readonly gone = false
   readonly disks: readonly RealDisk[]
+  readonly zone: string
   readonly #context: SimContext
   readonly #place: StoragePlace
 
@@ -106,6 +107,7 @@ export class RealStorageHost implements StorageHost {
     this.#context = context
     this.#place = place
     this.host = new SimProcess(place.id)
+    this.zone = place.zone
     const random = context.random.fork(`storage ${place.id}`)
     this.devices = Array.from(
       { length: diskCount },

@@ -4,6 +4,7 @@
  */
 
 import type { RaftLimits } from '../../core/raft/types.ts'
+import { describeErasurePlan, drawErasurePlan, type ErasurePlan } from '../erasure/plan.ts'
 import type { DiskTimes } from '../world/disk.ts'
 import type { NetFaults } from '../world/net.ts'
 import type { Seeded } from '../world/seed.ts'
@@ -17,6 +18,8 @@ export interface SwarmOverrides {
   readonly clients?: number | undefined
   /** Runs clients of block volumes beside one other client, on real storage nodes. No seed selects this by itself. */
   readonly volumes?: boolean | undefined
+  /** Runs clients of a bucket with erasure coding, on enough real storage nodes. No seed selects this by itself. */
+  readonly erasure?: boolean | undefined
 }
 
 export interface Swarm {
@@ -30,6 +33,7 @@ export interface Swarm {
   readonly versionClients: number
   /** Further clients, each with a block volume of its own. */
   readonly volumeClients: number
+  readonly erasure?: ErasurePlan
   readonly keyCount: number
   readonly net: NetFaults
   readonly metaTimes: DiskTimes
@@ -53,6 +57,13 @@ function drawLimits(random: Seeded): Partial<RaftLimits> {
 }
 
 export function drawSwarm(random: Seeded, overrides: SwarmOverrides): Swarm {
+  if (overrides.erasure !== true) return drawReplicated(random, overrides)
+  const swarm = drawReplicated(random, { storage: 'real', clients: overrides.clients ?? 0 })
+  const erasure = drawErasurePlan(random.fork('erasure'))
+  return { ...swarm, erasure, storageCount: erasure.nodes, versionClients: 0, keyCount: 2 }
+}
+
+function drawReplicated(random: Seeded, overrides: SwarmOverrides): Swarm {
   const shape = random.fork('shape')
   const net = random.fork('net')
   const disks = random.fork('disks')
@@ -90,6 +101,7 @@ export function drawSwarm(random: Seeded, overrides: SwarmOverrides): Swarm {
 export function describeSwarm(swarm: Swarm): string {
   const sdk = swarm.sdkClients.filter(Boolean).length
   const volumes = swarm.volumeClients > 0 ? `, ${swarm.volumeClients} volumes` : ''
-  const clients = `${swarm.sdkClients.length - sdk}+${sdk}+${swarm.versionClients} clients${volumes}`
+  const erasure = swarm.erasure === undefined ? '' : `, ${describeErasurePlan(swarm.erasure)}`
+  const clients = `${swarm.sdkClients.length - sdk}+${sdk}+${swarm.versionClients} clients${volumes}${erasure}`
   return `${swarm.metaCount} meta, ${swarm.storageCount} ${swarm.storage} storage of ${swarm.disksPerNode}, ${clients}, ${swarm.keyCount} keys`
 }

@@ -1,0 +1,55 @@
+/** The options of a simulated run, and its result or failure. */
+
+import type { ErasureCounts } from '../erasure/counts.ts'
+import type { TraceLine, Turns } from '../world/clock.ts'
+import type { FaultKind } from './nemesis.ts'
+import type { Swarm, SwarmOverrides } from './swarm.ts'
+
+export interface SimOptions extends SwarmOverrides {
+  readonly seed: number
+  readonly turns: Turns
+  readonly trace?: TraceLine | undefined
+  /** The faults to choose from. By default the seed selects a subset. */
+  readonly faults?: readonly FaultKind[] | undefined
+  /** Virtual time during which faults are injected. */
+  readonly chaosMs: number
+  /** Virtual time allowed for recovery afterwards. */
+  readonly healMs: number
+  /** Stops the run at this virtual time and skips the final checks. */
+  readonly untilMs?: number | undefined
+  /** After the final checks, the cluster is observed for this long without clients. */
+  readonly idleMs?: number | undefined
+}
+
+export interface SimResult {
+  readonly seed: number
+  /** Equal for equal runs. */
+  readonly hash: number
+  readonly events: number
+  readonly virtualMs: number
+  /** The number of successful client operations. */
+  readonly operations: number
+  /** Highest Raft index applied. */
+  readonly applied: number
+  readonly plan: string
+  /** How often a volume was checked after its writer had ended with unflushed writes. */
+  readonly volumeRecoveries: number
+  /** What a run with erasure coding has exercised. */
+  readonly erasure: ErasureCounts | undefined
+  /** Timers, messages and disk operations a second during `idleMs`. The median, since a load leaves some cleanup. */
+  readonly idleEventsPerSecond: number | undefined
+}
+
+/** A failed run, with the options that reproduce it. */
+export class SimFailure extends Error {
+  readonly faults: readonly FaultKind[]
+  readonly clients: number
+  readonly storage: Swarm['storage']
+
+  constructor(cause: Error, faults: readonly FaultKind[], swarm: Swarm) {
+    super(cause.message, { cause })
+    this.faults = faults
+    this.clients = swarm.sdkClients.length
+    this.storage = swarm.storage
+  }
+}

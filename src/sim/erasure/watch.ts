@@ -1,0 +1,112 @@
+/**
+ * Observes stripes during a run: the Combine commands that reach storage nodes, the entries that are applied, and the
+ * replicas that are deleted. It runs the checks that hold at all times, and counts what the run has exercised.
+ */
+
+import type { Command } from '../../core/meta/schema/commands.ts'
+import type { StripeRecord } from '../../core/meta/stripes/schema.ts'
+import type { ChunkId } from '../../model/ids.ts'
+import type { NetClient } from '../../ports/net.ts'
+import type { holdfast } from '../../wire/gen/holdfast.js'
+import { nodeMethods } from '../../wire/methods.ts'
+import type { ChangeObserver } from '../check/invariants.ts'
+import { checkDecodable, checkDropped, checkSeal, checkTotals } from './checks.ts'
+import { codedBucket } from './client.ts'
+import { type ErasureCounts, noErasureCounts } from './counts.ts'
+import { StripeTolerance } from './tolerance.ts'
+import type { Truth } from './truth.ts'
+
+export class StripeWatch implements ChangeObserver {
+  readonly counts: ErasureCounts = noErasureCounts()
+  readonly tolerance: StripeTolerance = new StripeTolerance()
+  readonly #truth: () => Truth | undefined
+  readonly #onCombine: (node: string, text: string) => void
+  /** The stripes that were sealed and not yet dropped, by id. */
+  readonly #sealed = new Map<ChunkId, StripeRecord>()
+  /** Checks that wait until a running node has applied the newest entry. */
+  #due: ((truth: Truth) => void)[] = []
+
+  constructor(truth: () => Truth | undefined, onCombine: (node: string, text: string) => void) {
+    this.#truth = truth
+    this.#onCombine = onCombine
+  }
+
+  /** The same network, with the node's heartbeat stream observed. */
+  tap(node: string, net: NetClient): NetClient {
+    return {
+      ...net,
+      open: (address, method, ...rest) => {
+        const isAttach = method.path === nodeMethods.attach.path
+        return net.open(address, isAttach ? (this.#tapped(node) as unknown as typeof method) : method, ...rest)
+      },
+    }
+  }
+
+  #tapped(node: string): typeof nodeMethods.attach {
+    const { attach } = nodeMethods
+    const rebuilds = new Set<number>()
+    return {
+      ...attach,
+      decodeReply: (bytes) => {
+        const order = attach.decodeReply(bytes)
+        if (order.combine) this.#ordered(node, order.combine)
+        if (order.combine?.purpose === 'rebuild') rebuilds.add(order.order)
+        return order
+      },
+      encodeRequest: (message) => {
+        const { result } = message
+        if (result && rebuilds.delete(result.order ?? 0) && !result.code) this.counts.rebuilds++
+        return attach.encodeRequest(message)
+      },
+    }
+  }
+
+  #ordered(node: string, { purpose, dataMembers, members, position }: holdfast.v1.Combine.$Properties): void {
+    const ids = (members ?? []).map(({ chunk }) => chunk ?? 0)
+    this.tolerance.ordered(dataMembers ?? 0, ids)
+    this.#onCombine(node, `combine: ${purpose}, position ${position} of ${ids.join(' ')}`)
+  }
+
+  applied(command: Command): void {
+    if (command.kind === 'sealStripe') {
+      const id = command.parity[0]?.id ?? 0
+      this.#due.push((truth) => {
+        const stripe = truth.stripe(id)
+        // The seal was refused, or it is a repetition.
+        if (stripe === undefined || this.#sealed.has(id)) return
+        this.#sealed.set(id, stripe)
+        this.counts.conversions++
+        checkSeal(truth, command, stripe)
+      })
+    } else if (command.kind === 'dropStripe') {
+      this.#due.push((truth) => this.#dropped(truth, command.stripe))
+    } else if (command.kind !== 'unsealStripe') return
+    this.#due.push((truth) => checkTotals(truth, codedBucket, this.tolerance.stripeIds))
+  }
+
+  #dropped(truth: Truth, id: ChunkId): void {
+    const stripe = this.#sealed.get(id)
+    if (stripe === undefined || truth.stripe(id) !== undefined) return
+    this.#sealed.delete(id)
+    // The deletion of its object has ended the stripe first.
+    if (stripe.data.some((member) => (truth.chunk(member.id)?.references ?? 0) === 0)) return
+    this.counts.unseals++
+    checkDropped(truth, stripe)
+  }
+
+  replicaDeleted(id: ChunkId): void {
+    this.#due.push((truth) => {
+      const stripe = truth.stripe(truth.chunk(id)?.stripe)
+      if (stripe !== undefined) checkDecodable(truth, stripe)
+    })
+  }
+
+  /** Called after every event. */
+  check(): void {
+    const truth = this.#due.length === 0 ? undefined : this.#truth()
+    if (truth === undefined) return
+    const due = this.#due
+    this.#due = []
+    for (const check of due) check(truth)
+  }
+}

@@ -6,6 +6,7 @@ import { versioning } from './mutant-versions.ts'
 import { capabilities } from './mutant-capabilities.ts'
 import { engine } from './mutant-engine.ts'
 import { erasureCombine } from './mutant-erasure/combine.ts'
+import { erasureFsck } from './mutant-erasure/fsck.ts'
 import { erasureConvert } from './mutant-erasure/convert.ts'
 import { erasureGuard } from './mutant-erasure/guard.ts'
 import { erasureSeal } from './mutant-erasure/seal.ts'
@@ -425,4 +426,5 @@ export const mutants: readonly Mutant[] = [
   ...erasureConvert,
   ...erasureGuard,
   ...erasureSeal,
+  ...erasureFsck,
 ]

@@ -232,6 +232,7 @@ function summaryOf(need: string, { place, held, ahead, readyInMs }: Queued): str
       : 'about to be queued for repair'
   }
   const { at, item, running } = place
+  if (running?.plan.rebuild !== undefined) return `rebuilding it on ${running.plan.target}`
   if (running !== undefined) return `copying from ${running.plan.source} to ${running.plan.target}`
   if (held !== undefined) return `repair of ${item.class} chunks is on hold: ${held.reason}`
   if (at === 'waiting') {

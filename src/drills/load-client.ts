@@ -1,5 +1,6 @@
 /** How the workload of a drill reaches the cluster. The default is the native client. */
 
+import type { WriteConcern } from '../model/states.ts'
 import type { CallLimits } from '../sdk/api/call-limits.ts'
 import type { Store } from '../sdk/api/types.ts'
 
@@ -11,9 +12,9 @@ export interface LoadClient {
   delete(bucket: string, key: string, limits: CallLimits): Promise<unknown>
 }
 
-export function nativeClient(store: Store): LoadClient {
+export function nativeClient(store: Store, write?: WriteConcern): LoadClient {
   return {
-    put: (bucket, key, body, limits) => store.put(bucket, key, body, limits),
+    put: (bucket, key, body, limits) => store.put(bucket, key, body, { ...limits, ...(write && { write }) }),
     get: async (bucket, key, limits) => (await store.get(bucket, key, limits)).bytes(),
     delete: (bucket, key, limits) => store.delete(bucket, key, limits),
   }

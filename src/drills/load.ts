@@ -13,6 +13,7 @@
 import { equalBytes } from '../base/bytes.ts'
 import { Prng } from '../base/prng.ts'
 import { asStoreError, isStoreError, type StoreError } from '../model/errors.ts'
+import type { WriteConcern } from '../model/states.ts'
 import type { Clock, Timer } from '../ports/clock.ts'
 import { sleep } from '../sdk/call/scope.ts'
 import type { Store } from '../sdk/api/types.ts'
@@ -25,8 +26,7 @@ const workers = 8
 const everyMs = 80
 const keysPerWorker = 32
 /** The immutable objects. They are large enough to be stored only in a disk's extent log. */
-const keptCount = 48
-const keptBytes = 192 * 1024
+const keptDefault = { count: 48, bytes: 192 * 1024 }
 /** The byte range that identifies a replica on disk. It is unique and far from any header. */
 const pieceAt = 100_000
 const pieceBytes = 32
@@ -51,7 +51,15 @@ interface Key {
   readonly acceptable: readonly Expected[]
 }
 
-export interface LoadParts {
+/** What a scenario changes about the load. */
+export interface LoadShape {
+  /** The immutable objects. */
+  readonly kept?: { readonly count: number; readonly bytes: number }
+  /** The write concern of the native client's puts. */
+  readonly write?: WriteConcern
+}
+
+export interface LoadParts extends LoadShape {
   readonly clock: Clock
   readonly store: Store
   /** Makes the measured operations and the verification. Default: `store`. */
@@ -93,25 +101,34 @@ export class Load {
 
   constructor(parts: LoadParts) {
     this.#parts = parts
-    this.#client = parts.client ?? nativeClient(parts.store)
+    this.#client = parts.client ?? nativeClient(parts.store, parts.write)
     this.#random = new Prng(parts.seed)
     this.#startMs = parts.clock.monotonicMs()
     this.series = new Series(this.#startMs)
   }
 
+  get bucket(): string {
+    return this.#parts.bucket
+  }
+
+  /** The keys of the immutable objects. */
+  get keptNames(): string[] {
+    return this.#kept.map(({ name }) => name)
+  }
+
   /** Creates the bucket and stores the immutable objects. */
   async prepare(): Promise<void> {
-    const { store, bucket, signal } = this.#parts
+    const { store, bucket, signal, kept = keptDefault } = this.#parts
     await store.buckets.create(bucket, { signal })
-    const names = Array.from({ length: keptCount }, (_, at) => `kept/${String(at).padStart(3, '0')}`)
+    const names = Array.from({ length: kept.count }, (_, at) => `kept/${String(at).padStart(3, '0')}`)
     await inParallel(names, async (name) => {
-      const held = { seed: this.#newSeed(), length: keptBytes }
+      const held = { seed: this.#newSeed(), length: kept.bytes }
       await store.put(bucket, name, contentOf(held.seed, held.length), {
         write: 'all',
         signal,
         timeoutMs: operationTimeoutMs,
       })
-      this.#acknowledged(keptBytes)
+      this.#acknowledged(kept.bytes)
       this.#kept.push({ name, acceptable: [held] })
     })
     this.#kept.sort((a, b) => (a.name < b.name ? -1 : 1))

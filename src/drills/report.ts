@@ -2,7 +2,7 @@
 
 import type { CheckVerdict } from '../model/states.ts'
 import { latencyChart, latencyLine } from './chart.ts'
-import type { DrillCheck, DrillReport, SiteLoss, TimelinePoint, VolumeTakeover } from './types.ts'
+import type { ConversionLoss, DrillCheck, DrillReport, SiteLoss, TimelinePoint, VolumeTakeover } from './types.ts'
 
 /** "2026-12-21 14:05:09", in UTC. The formatter is slow to create, so it is not created when the module loads. */
 const clock = (wallMs: number): string =>
@@ -81,6 +81,12 @@ function takeoverLines({ load, verified }: DrillReport, takeover: VolumeTakeover
   ]
 }
 
+function conversionLine({ scheme, stripesAtKill, pendingBytesAtKill, stripesAtEnd }: ConversionLoss): string {
+  const end =
+    stripesAtEnd === null ? 'The conversion did not end.' : `The conversion ended with ${stripesAtEnd} stripes.`
+  return `At the kill, ${stripesAtKill} stripes (${scheme}) were sealed and ${mib(pendingBytesAtKill)} were pending. ${end}`
+}
+
 export const notArrivedHeader: readonly string[] = ['not arrived', 'version', 'write', 'acknowledged', 'listed', 'kept']
 
 /** The acknowledged writes that site B lacked after its promotion. Other drills have none. */
@@ -94,7 +100,7 @@ export function notArrivedRows({ siteLoss }: DrillReport): string[][] {
 
 /** One sentence on the workload and one on the verification, after the figures of a lost site or a takeover. */
 export function loadLines(report: DrillReport): string[] {
-  const { load, verified, siteLoss, takeover } = report
+  const { load, verified, siteLoss, takeover, conversion } = report
   if (takeover !== undefined) return takeoverLines(report, takeover)
   const { puts, gets, deletes, failed, acknowledgedBytes, longestGapMs } = load
   const gap =
@@ -112,6 +118,7 @@ export function loadLines(report: DrillReport): string[] {
     ]
   }
   return [
+    ...(conversion === undefined ? [] : [conversionLine(conversion)]),
     clients,
     `Read back and verified byte for byte: ${verified.objects} objects, ${mib(verified.bytes)}; ${verified.deleted} deleted objects stayed deleted. ${lost === 0 ? 'Nothing was lost.' : `${lost} OBJECTS DO NOT MATCH WHAT WAS ACKNOWLEDGED.`}`,
   ]

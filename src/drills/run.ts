@@ -118,6 +118,7 @@ class Drill {
     this.#cpu = new CpuWatch(clock, hands)
     const offsetMs = clock.wallMs() - clock.monotonicMs()
     this.#load = new Load({
+      ...scenario.load,
       clock,
       store,
       client,
@@ -161,7 +162,7 @@ class Drill {
       )
       this.#hit = hit
       this.#phase('failure')
-      await this.#play(() => this.#scenario.play(stage, hit))
+      await this.#play(() => this.#scenario.play(stage, hit, this.#seed))
       stage.end()
       const recovery = await this.#recovered(stage, baseline)
       this.#phase('verification')
@@ -354,7 +355,7 @@ class Drill {
     const { name, title, about, needs } = this.#scenario
     const { series, counts } = this.#load
     const checks = this.#checks(baseline, recovery)
-    const failures = [...this.#failures]
+    const failures = [...stage.failures, ...this.#failures]
     if (verified.lost.length > 0) failures.push(`${verified.lost.length} objects do not match what was acknowledged`)
     for (const check of checks) if (check.verdict === 'failed') failures.push(`${check.name} is out of tolerance`)
     const zones = new Set(nodes.map(({ zone }) => zone)).size
@@ -381,6 +382,7 @@ class Drill {
         longestGapMs: series.longestGapMs(stage.t0MonotonicMs, recovery.toMs),
       },
       verified,
+      ...(stage.conversion && { conversion: stage.conversion }),
       series: series.columns(baseline.fromMs, recovery.toMs, stage.t0MonotonicMs),
       incidents,
       cluster: { about: `${this.#world.about}: ${size}`, settings: this.#world.settings },
@@ -396,12 +398,13 @@ class Drill {
  */
 export async function checkDrill(
   { store, hands, about, disposable }: DrillWorld,
-  { name, needs, gateways, selectTargets: aim }: Scenario,
+  { name, needs, gateways, cluster, selectTargets: aim }: Scenario,
   { seed = 1 }: DrillRequest,
   signal: AbortSignal,
 ): Promise<Targets> {
-  if (gateways !== undefined && !disposable) {
-    const message = `${name} is refused: it starts gateways of its own: omit --live and --compose to run it on a temporary cluster`
+  if ((gateways ?? cluster) !== undefined && !disposable) {
+    const why = gateways === undefined ? 'it loses nodes for good' : 'it starts gateways of its own'
+    const message = `${name} is refused: ${why}: omit --live and --compose to run it on a temporary cluster`
     throw new StoreError('CONDITION_FAILED', message)
   }
   const missing = needs.filter((action) => !hands.abilities.has(action))

@@ -15,7 +15,7 @@ import { sleep } from '../sdk/call/scope.ts'
 import type { Store } from '../sdk/api/types.ts'
 import type { Load } from './load.ts'
 import { firstProblem } from './state.ts'
-import type { DrillEvent, TimelineName, TimelinePoint } from './types.ts'
+import type { ConversionLoss, DrillEvent, TimelineName, TimelinePoint } from './types.ts'
 
 const pollMs = 100
 /** The timeout of a status call. */
@@ -70,6 +70,9 @@ export class Stage {
   /** The id of the newest incident before the failure. */
   incidentsBefore = 0
   readonly steps: { readonly atMs: number; readonly text: string }[] = []
+  /** Reasons why the drill fails, which the scenario has found. */
+  readonly failures: string[] = []
+  conversion: ConversionLoss | undefined
   /** The time of the failure, on the wall clock and on the monotonic clock. */
   t0Ms = 0
   t0MonotonicMs = 0
@@ -184,15 +187,23 @@ export class Stage {
   }
 
   /** Polls until a status satisfies `passes`. Rejects with TIMEOUT after `recoverMaxMs`. */
-  async until(what: string, passes: (status: ClusterStatus) => boolean): Promise<ClusterStatus> {
+  until(what: string, passes: (status: ClusterStatus) => boolean): Promise<ClusterStatus> {
+    return this.poll(what, async () => {
+      const status = await this.#pollStatus()
+      if (status === undefined) return 'there is no meta leader'
+      return passes(status) ? status : (firstProblem(status) ?? '')
+    })
+  }
+
+  /** Polls until `ask` returns an object. A text describes what is in the way. Rejects like `until`. */
+  async poll<T extends object>(what: string, ask: () => Promise<T | string>): Promise<T> {
     const { clock, signal } = this.#parts
     const endMs = clock.monotonicMs() + recoverMaxMs
     for (;;) {
-      const status = await this.#pollStatus()
-      if (status !== undefined && passes(status)) return status
+      const answer = await ask()
+      if (typeof answer !== 'string') return answer
       if (clock.monotonicMs() > endMs) {
-        const trouble = status === undefined ? 'there is no meta leader' : firstProblem(status)
-        throw new StoreError('TIMEOUT', `${what}: not within ${recoverMaxMs / 1000} s${trouble ? `; ${trouble}` : ''}`)
+        throw new StoreError('TIMEOUT', `${what}: not within ${recoverMaxMs / 1000} s${answer ? `; ${answer}` : ''}`)
       }
       await sleep(clock, pollMs, signal)
     }

@@ -131,6 +131,20 @@ export interface VolumeTakeover {
   readonly verifiedSectors: number
 }
 
+/** The figures of the drill lose-stripe-nodes. */
+export interface ConversionLoss {
+  /** `K+M`. */
+  readonly scheme: string
+  /** The storage nodes that were killed. */
+  readonly nodes: readonly string[]
+  /** Counted before the kill. */
+  readonly stripesAtKill: number
+  /** Data that was still to be converted, counted after the kill. */
+  readonly pendingBytesAtKill: number
+  /** Null if the conversion did not end. */
+  readonly stripesAtEnd: number | null
+}
+
 export interface DrillReport {
   readonly scenario: ScenarioSummary
   /** True if nothing was lost and all metrics are within tolerance. */
@@ -169,6 +183,8 @@ export interface DrillReport {
   readonly siteLoss?: SiteLoss
   /** Only in a report of kill-volume-gateway, which has no `checks`. */
   readonly takeover?: VolumeTakeover
+  /** Only in a report of lose-stripe-nodes. */
+  readonly conversion?: ConversionLoss
   readonly series: LoadSeries
   /** The incidents that the drill caused, with their decisions. */
   readonly incidents: readonly Incident[]

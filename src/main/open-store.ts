@@ -3,7 +3,7 @@
 import { type SecuritySettings, usesTls } from '../config/client-security.ts'
 import type { ClientSecurity } from '../drivers/tls/types.ts'
 import type { Store } from '../sdk/api/types.ts'
-import { createClient } from '../sdk/client.ts'
+import { type ClientOptions, createClient } from '../sdk/client.ts'
 import { createNodeEnv } from './compose.ts'
 import type { Connection } from './find-cluster.ts'
 
@@ -35,9 +35,12 @@ export async function loadClientSecurity(settings: SecuritySettings): Promise<Cl
 }
 
 /** Uses exactly the settings of `connection`: no variable, profile or directory adds to them. */
-export async function openStore(connection: Connection, options: StoreOptions = {}): Promise<Store> {
+export async function openStore(
+  connection: Connection,
+  options: StoreOptions & Pick<ClientOptions, 'chunkBytes'> = {},
+): Promise<Store> {
   const clientSecurity = await loadClientSecurity(connection)
   const env = await createNodeEnv({ level: options.logLevel ?? 'error', clientSecurity })
-  const { retryMs, sessions, reads, zone, gatherBytes } = options
-  return createClient(env, { meta: connection.meta, retryMs, sessions, reads, zone, gatherBytes })
+  const { retryMs, sessions, reads, zone, gatherBytes, chunkBytes } = options
+  return createClient(env, { meta: connection.meta, retryMs, sessions, reads, zone, gatherBytes, chunkBytes })
 }

@@ -35,7 +35,8 @@ async function drillDirectories(): Promise<string[]> {
 }
 
 describe('long: drills', () => {
-  for (const { name } of scenarios) {
+  // A drill with a cluster of another size has its own file.
+  for (const { name } of scenarios.filter(({ cluster }) => cluster === undefined)) {
     it(`${name} loses nothing and ends`, async () => {
       check(await drillOnTemporaryCluster({ scenario: name, ...quick }, () => undefined))
     })
@@ -87,9 +88,11 @@ describe('long: drills', () => {
       expect((await runCli(['ls', '--dir', directory])).stdout).not.to.match(/holdfast-drill/)
     })
 
-    it('refuses kill-gateway, which starts gateways of its own', async () => {
-      const refused = await drill('kill-gateway', '--dir', directory, '--yes')
-      expect([refused.code, refused.stderr.includes('omit --live')], refused.stderr).to.deep.equal([4, true])
+    it('refuses the drills that need gateways or a cluster of their own', async () => {
+      for (const name of ['kill-gateway', 'lose-stripe-nodes']) {
+        const refused = await drill(name, '--dir', directory, '--yes')
+        expect([refused.code, refused.stderr.includes('omit --live')], refused.stderr).to.deep.equal([4, true])
+      }
     })
 
     it('uses a fault command, and refuses drills that the command does not support', async () => {

@@ -4,7 +4,7 @@
  * that were measured until then.
  */
 
-import { isStoreError, StoreError } from '../../model/errors.ts'
+import { isStoreError } from '../../model/errors.ts'
 import type { FlowDirection, Job } from '../../model/replication/jobs.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { Entropy } from '../../ports/entropy.ts'
@@ -14,17 +14,10 @@ import { verifyRule } from '../../replication/admin/verify.ts'
 import type { Site } from '../../replication/copy/types.ts'
 import type { Remote } from '../../replication/jobs/types.ts'
 import { ruleName, stateOf } from '../../replication/rule/rule.ts'
-import { Scope, sleep, throwIfAborted, withSignal } from '../../sdk/call/scope.ts'
-import { measureDefaultMs, recoveryTimeoutDefaultMs, untilHealthy, warmDefaultMs } from '../run.ts'
-import {
-  type DrillEvent,
-  type DrillPhase,
-  type DrillReport,
-  type DrillRequest,
-  type TimelineName,
-  timelineNames,
-  type TimelinePoint,
-} from '../types.ts'
+import { sleep, throwIfAborted, withSignal } from '../../sdk/call/scope.ts'
+import { Recorder, since } from '../recorder.ts'
+import { untilHealthy, warmDefaultMs } from '../run.ts'
+import type { DrillEvent, DrillReport, DrillRequest } from '../types.ts'
 import { firstWrites, judge, nameOf, type Observations } from './judge.ts'
 import { readBack } from './read-back.ts'
 import { loseSite } from './summary.ts'
@@ -48,31 +41,23 @@ const pollMs = 100
 class SiteDrill {
   readonly #world: TwoSiteWorld
   readonly #request: DrillRequest
-  readonly #emit: (event: DrillEvent) => void
+  readonly #record: Recorder
   readonly #signal: AbortSignal
   readonly #load: WriteLoad
-  /** The wall clock minus the monotonic clock. */
-  readonly #offsetMs: number
-  readonly #steps: { readonly atMs: number; readonly text: string }[] = []
-  readonly #points = new Map<TimelineName, TimelinePoint>()
 
   constructor(world: TwoSiteWorld, request: DrillRequest, emit: (event: DrillEvent) => void, signal: AbortSignal) {
     const { clock, stores } = world
     this.#world = world
     this.#request = request
-    this.#emit = emit
+    this.#record = new Recorder({ clock: world.clock, request, emit, signal })
     this.#signal = signal
-    this.#offsetMs = clock.wallMs() - clock.monotonicMs()
     this.#load = new WriteLoad({
       clock,
       stores,
       bucket,
       seed: request.seed ?? 1,
       signal,
-      onSlice: (slice) => {
-        const atMs = Math.round(slice.atMs + this.#offsetMs)
-        emit({ kind: 'load', atMs, slice: { ...slice, atMs } })
-      },
+      onSlice: (slice) => this.#record.slice(slice),
     })
   }
 
@@ -100,52 +85,15 @@ class SiteDrill {
     return { store: this.#world.stores[name], bucket }
   }
 
-  #phase(phase: DrillPhase): void {
-    this.#emit({ kind: 'phase', atMs: this.#world.clock.wallMs(), phase })
-  }
-
-  #step(text: string): void {
-    const step = { atMs: this.#world.clock.wallMs(), text }
-    this.#steps.push(step)
-    this.#emit({ kind: 'step', ...step })
-  }
-
-  #point({ killedMs }: Observations, name: TimelineName, what: string, atMs = this.#world.clock.wallMs()): void {
-    const point = { name, atMs: Math.round(atMs - killedMs), what }
-    this.#points.set(name, point)
-    this.#emit({ kind: 'point', atMs, point })
-  }
-
-  #measure(): Promise<void> {
-    return sleep(this.#world.clock, this.#request.measureMs ?? measureDefaultMs, this.#signal)
-  }
-
-  /** Runs `work` within the recovery timeout. Throws TIMEOUT. */
-  async #within<T>(what: string, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
-    const timeoutMs = this.#request.patienceMs ?? recoveryTimeoutDefaultMs
-    const scope = new Scope(this.#world.clock, { signal: this.#signal, timeoutMs }, what)
-    try {
-      return await withSignal(work(scope.signal), scope.signal)
-    } catch (error) {
-      throwIfAborted(this.#signal)
-      if (!scope.signal.aborted) throw error
-      throw new StoreError('TIMEOUT', `${what} took more than ${timeoutMs} ms: raise --recovery-timeout`, {
-        cause: error,
-      })
-    } finally {
-      scope.close()
-    }
-  }
-
   /** Waits until the rule follows the feed in `direction`. */
   #following(what: string, direction: FlowDirection): Promise<Job> {
     const { clock, stores } = this.#world
     let lastError = ''
-    return this.#within(what, async (signal) => {
+    return this.#record.within(what, async (signal) => {
       for (; ; await sleep(clock, pollMs, signal)) {
         const job = await stores.A.admin.jobs.get(ruleName(bucket), { signal })
         const { phase, error = '' } = job.flows[0] ?? {}
-        if (error !== '' && error !== lastError) this.#step(`the rule reports: ${error}`)
+        if (error !== '' && error !== lastError) this.#record.step(`the rule reports: ${error}`)
         lastError = error
         if (stateOf(job).direction === direction && phase === 'following' && error === '') return job
       }
@@ -156,7 +104,7 @@ class SiteDrill {
   #caughtUp(replica: SiteName): Promise<void> {
     const { clock, stores } = this.#world
     const nowMs = clock.wallMs()
-    return this.#within(`the catch-up of site ${replica}`, async (signal) => {
+    return this.#record.within(`the catch-up of site ${replica}`, async (signal) => {
       while (((await stores[replica].replica.pairing(bucket, { signal }))?.completeToMs ?? 0) < nowMs) {
         await sleep(clock, pollMs, signal)
       }
@@ -164,7 +112,7 @@ class SiteDrill {
   }
 
   #firstWrite(what: string, which: 'atB' | 'backAtA'): Promise<Write> {
-    return this.#within(what, async (signal) => {
+    return this.#record.within(what, async (signal) => {
       for (; ; await withSignal(this.#load.nextWrite(), signal)) {
         const write = firstWrites(this.#load.writes)[which]
         if (write !== undefined) return write
@@ -176,31 +124,31 @@ class SiteDrill {
   async #prepare(): Promise<void> {
     const { clock, entropy, stores, remote } = this.#world
     const signal = this.#signal
-    this.#phase('start')
+    this.#record.phase('start')
     for (const store of [stores.A, stores.B]) {
       await untilHealthy({ clock, store }, signal)
       await store.buckets.create(bucket, { config: { versioning: 'Enabled' }, signal })
     }
-    this.#phase('warm-up')
+    this.#record.phase('warm-up')
     this.#load.start('A')
     await sleep(clock, this.#request.warmMs ?? warmDefaultMs, signal)
     const sites = { source: this.#site('A'), destination: this.#site('B'), remote, target: `site-b/${bucket}` }
     await addRule({ ...sites, prefix: '', twoWay: false, deletes: true, bytesPerSecond: 0 }, entropy, signal)
-    this.#step('added a replication rule from site A to site B')
+    this.#record.step('added a replication rule from site A to site B')
     await this.#following('the first copy', 'out')
     await this.#caughtUp('B')
-    this.#phase('baseline')
-    await this.#measure()
+    this.#record.phase('baseline')
+    await this.#record.measure()
   }
 
   async #kill(): Promise<Observations> {
-    this.#phase('failure')
+    this.#record.phase('failure')
     // Right after an acknowledgement, at least that write has had no time to arrive.
-    await this.#within('a write at site A', () => this.#load.nextWrite())
+    await this.#record.within('a write at site A', () => this.#load.nextWrite())
     throwIfAborted(this.#signal)
     const seen = { writes: this.#load.writes, killedMs: this.#world.clock.wallMs() }
     const killed = this.#world.killA()
-    this.#point(seen, 'T0', 'killed all nodes and the replicator of site A', seen.killedMs)
+    this.#record.point('T0', 'killed all nodes and the replicator of site A', seen.killedMs)
     await killed
     await this.#load.cancel()
     return seen
@@ -209,57 +157,59 @@ class SiteDrill {
   async #failOver(seen: Observations): Promise<void> {
     const { replica } = this.#world.stores.B
     const ofA = [...seen.writes]
-    const promoted = await this.#within('the promotion of site B', async (signal) => {
+    const promoted = await this.#record.within('the promotion of site B', async (signal) => {
       const id = (await replica.pairing(bucket, { signal }))?.id ?? ''
       return replica.promote(bucket, { id, forced: true, signal })
     })
     seen.completeToMs = promoted.promotion?.completeToMs ?? promoted.completeToMs
-    this.#point(seen, 'T1', 'site B is promoted by a forced failover')
+    this.#record.point('T1', 'site B is promoted by a forced failover')
     this.#load.start('B')
     const first = await this.#firstWrite('the first write at site B', 'atB')
-    this.#point(seen, 'T2', 'site B acknowledged its first write', first.acknowledgedMs)
+    this.#record.point('T2', 'site B acknowledged its first write', first.acknowledgedMs)
     seen.promoted = await readBack(this.#site('B'), ofA, this.#signal)
-    this.#step(`site B lacks ${seen.promoted.absent.length} of the ${ofA.length} writes that site A acknowledged`)
-    await this.#measure()
+    this.#record.step(
+      `site B lacks ${seen.promoted.absent.length} of the ${ofA.length} writes that site A acknowledged`,
+    )
+    await this.#record.measure()
   }
 
   async #bringBack(seen: Observations): Promise<void> {
     const signal = this.#signal
-    this.#phase('recovery')
-    this.#step('starting site A again')
-    await this.#within('the start of site A', () => this.#world.startA())
+    this.#record.phase('recovery')
+    this.#record.step('starting site A again')
+    await this.#record.within('the start of site A', () => this.#world.startA())
     const job = await this.#following('the reversal of the rule', 'in')
-    this.#point(seen, 'T3', 'the rule is reversed, and site A is the replica of site B')
+    this.#record.point('T3', 'the rule is reversed, and site A is the replica of site B')
     const listed = new Set<string>()
     for await (const note of this.#world.stores.A.admin.jobs.notes(job, 'stranded', { signal })) {
       listed.add(nameOf(note))
     }
     seen.reversed = { ...(await readBack(this.#site('B'), seen.promoted?.absent ?? [], signal)), listed }
-    this.#step(`stranded writes that the rule lists: ${listed.size}`)
+    this.#record.step(`stranded writes that the rule lists: ${listed.size}`)
   }
 
   async #failBack(seen: Observations): Promise<void> {
     const { clock, stores } = this.#world
     await this.#caughtUp('A')
     const job = await this.#following('the reversal of the rule', 'in')
-    this.#step('failing back to site A under load')
+    this.#record.step('failing back to site A under load')
     this.#load.followsPrimary = true
     seen.refused = this.#load.refused
-    await this.#within('the failback', (signal) => plannedFailover({ store: stores.A, clock, signal }, job))
+    await this.#record.within('the failback', (signal) => plannedFailover({ store: stores.A, clock, signal }, job))
     const first = await this.#firstWrite('the first write after the failback', 'backAtA')
-    this.#point(seen, 'T4', 'site A acknowledged its first write after a planned failover', first.acknowledgedMs)
-    await this.#measure()
+    this.#record.point('T4', 'site A acknowledged its first write after a planned failover', first.acknowledgedMs)
+    await this.#record.measure()
   }
 
   async #verify(seen: Observations): Promise<void> {
     const { clock, stores } = this.#world
     const [a, b] = [this.#site('A'), this.#site('B')]
-    this.#phase('verification')
-    await this.#within('the last writes', () => this.#load.stop())
+    this.#record.phase('verification')
+    await this.#record.within('the last writes', () => this.#load.stop())
     await this.#load.close()
     const job = await this.#following('the return of the rule', 'out')
     // This also waits for the changes that are still on their way.
-    const { differences } = await this.#within('the comparison of the sites', (signal) =>
+    const { differences } = await this.#record.within('the comparison of the sites', (signal) =>
       verifyRule({ store: stores.A, clock, signal }, job, { out: a, in: b }, () => undefined),
     )
     const [A, B] = await Promise.all([readBack(a, seen.writes, this.#signal), readBack(b, seen.writes, this.#signal)])
@@ -270,38 +220,26 @@ class SiteDrill {
     const { clock, cluster } = this.#world
     const { series, writes, startMs, failed, errors } = this.#load
     const judged = judge(seen)
-    const sinceKill = ({ atMs, text }: { atMs: number; text: string }): { atMs: number; text: string } => ({
-      atMs: Math.round(atMs - seen.killedMs),
-      text,
-    })
-    const killedMs = seen.killedMs - this.#offsetMs
-    const lastWriteMs = (writes.at(-1)?.acknowledgedMs ?? seen.killedMs) - this.#offsetMs
+    const killedMs = seen.killedMs - this.#record.offsetMs
+    const lastWriteMs = (writes.at(-1)?.acknowledgedMs ?? seen.killedMs) - this.#record.offsetMs
     const endMs = seen.final === undefined ? clock.monotonicMs() : lastWriteMs
     const puts = writes.filter(({ kind }) => kind === 'put').length
-    const report = {
+    return this.#record.report({
       scenario: loseSite,
-      passed: judged.failures.length === 0,
       ...judged,
-      t0Ms: Math.round(seen.killedMs),
-      timeline: timelineNames.map((name) => this.#points.get(name) ?? { name, atMs: null, what: 'not reached' }),
-      steps: this.#steps.map(sinceKill),
-      checks: [],
       load: {
         seed: this.#request.seed ?? 1,
         puts,
         gets: 0,
         deletes: writes.length - puts,
         failed,
-        errors: errors.map(sinceKill),
+        errors: since(seen.killedMs, errors),
         acknowledgedBytes: writes.reduce((sum, { bytes }) => sum + bytes, 0),
         longestGapMs: series.longestGapMs(killedMs, endMs),
       },
       series: series.columns(startMs, endMs, killedMs),
-      incidents: [],
       cluster,
-    }
-    this.#emit({ kind: 'report', atMs: clock.wallMs(), report })
-    return report
+    })
   }
 }
 

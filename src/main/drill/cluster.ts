@@ -10,6 +10,7 @@ import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
+import type { ClusterShape } from '../../drills/scenarios.ts'
 import { ownersAreKnown } from '../../drivers/net/connection-owner.ts'
 import type { DiskFaults } from '../../drivers/fs/faulty-extents.ts'
 import { adminPortOffset } from '../../model/address.ts'
@@ -62,6 +63,10 @@ export interface DrillClusterOptions {
   readonly proxies: boolean
   /** Run the nodes in the mode `required`. */
   readonly secure?: boolean | undefined
+  /** Default: that of `holdfast up`. */
+  readonly shape?: ClusterShape | undefined
+  /** The chunk size of the drill's client. */
+  readonly chunkBytes?: number | undefined
   readonly metaFlags?: readonly string[] | undefined
   readonly storageFlags?: readonly string[] | undefined
 }
@@ -95,8 +100,10 @@ export class DrillCluster implements FaultInjector {
     const directory = await mkdtemp(join(tmpdir(), 'holdfast-drill-'))
     // Concurrent drills search different port ranges.
     const port = firstPort + (process.pid % portSteps.count) * portSteps.ports
+    const { meta, storage, zones } = options.shape ?? {}
+    const shape = { meta: meta?.toString(), storage: storage?.toString(), zones: zones?.toString() }
     const plan = await prepareSecurity(
-      await planUp({ dir: directory, port: String(port), secure: options.secure }),
+      await planUp({ dir: directory, port: String(port), secure: options.secure, ...shape }),
       process.env,
     )
     const nodes = [...plan.meta, ...plan.storage]

@@ -54,7 +54,8 @@ export async function onTemporaryCluster<T>(
   const cluster = await DrillCluster.start(options)
   try {
     await withSignal(cluster.ready(), signal)
-    const store = await openStore(await cluster.connection(signal), { retryMs: drillRetryMs })
+    const { chunkBytes } = options
+    const store = await openStore(await cluster.connection(signal), { retryMs: drillRetryMs, chunkBytes })
     try {
       return await work(store, cluster)
     } finally {
@@ -133,7 +134,12 @@ export async function drillOnTemporaryCluster(
   const scenario = findScenario(request.scenario)
   const clock = createNodeClock()
   watch({ kind: 'step', atMs: clock.wallMs(), text: 'starting a cluster for the drill' })
-  return onTemporaryCluster({ proxies: scenario.needs.includes('cut'), ...options }, signal, async (store, cluster) => {
+  const needed = {
+    proxies: scenario.needs.includes('cut'),
+    shape: scenario.cluster,
+    chunkBytes: scenario.cluster?.chunkBytes,
+  }
+  return onTemporaryCluster({ ...needed, ...options }, signal, async (store, cluster) => {
     onReady?.(cluster.meta)
     const about = 'a temporary local cluster'
     const client =

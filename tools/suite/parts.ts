@@ -107,6 +107,12 @@ function swarmParts(count: number): Part[] {
   })
 }
 
+/** Whole-cluster runs with erasure coding, which no seed of a swarm selects. */
+function erasureSwarmPart(count: number): Part {
+  const flags = ['--level', 'cluster', '--erasure', '--swarm', String(count), '--workers', '1', '--limit', '600']
+  return { name: `swarm/erasure-1-${count}`, group: 'background', command: node('dist/tools/sim.js', ...flags) }
+}
+
 function simParts(inputs: Inputs, seeds: number): Part[] {
   // The simulator's command line gives each seed a limit in real time.
   const groupOf = (file: string): Group => (file === 'sim/command-line' ? 'real' : 'background')
@@ -155,7 +161,7 @@ function longParts(inputs: Inputs): Part[] {
   const shards = Array.from({ length: mutantShards }, (_, i) =>
     mutantPart(String(i + 1), 'pairs', ['--shard', `${i + 1}/${mutantShards}`]),
   )
-  return [...longFileParts(inputs), ...shards, ...swarmParts(1000)]
+  return [...longFileParts(inputs), ...shards, ...swarmParts(1000), erasureSwarmPart(60)]
 }
 
 export const stages = {

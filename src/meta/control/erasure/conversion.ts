@@ -20,6 +20,8 @@ const sliceMs = 5
 const restMinMs = 500
 /** The rest after a walk, as a multiple of the time that it spent reading. */
 const restFactor = 50
+/** The same after a walk that sealed stripes and failed on others. Those should not wait long because a node died. */
+const retryRestFactor = 2
 /** How often a bucket with work checks whether its obstacle is gone. */
 const obstacleMs = 500
 const backoffMs = 1000
@@ -222,7 +224,8 @@ export class Conversion {
     const context = this.#context
     const nowMs = context.nowMs()
     work.pass = undefined
-    work.restsUntilMs = Math.max(work.restsUntilMs, nowMs + Math.max(restMinMs, readMs * restFactor))
+    const factor = isUnfinished && sealed > 0 ? retryRestFactor : restFactor
+    work.restsUntilMs = Math.max(work.restsUntilMs, nowMs + Math.max(restMinMs, readMs * factor))
     work.wantedMs = Math.min(work.wantedMs, context.fromWallMs(walk.nextDueMs) + 1)
     if (isUnfinished) work.wantedMs = nowMs
     else if (walk.unreadableBytes > 0) work.wantedMs = Math.min(work.wantedMs, nowMs + backoffMaxMs)

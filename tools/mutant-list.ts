@@ -9,6 +9,7 @@ import { erasureCombine } from './mutant-erasure/combine.ts'
 import { erasureFsck } from './mutant-erasure/fsck.ts'
 import { erasureConvert } from './mutant-erasure/convert.ts'
 import { erasureGuard } from './mutant-erasure/guard.ts'
+import { erasureRead } from './mutant-erasure/read.ts'
 import { erasureSeal } from './mutant-erasure/seal.ts'
 import { lifecycle } from './mutant-lifecycle.ts'
 import { incidents, repair } from './mutant-repair.ts'
@@ -425,6 +426,7 @@ export const mutants: readonly Mutant[] = [
   ...erasureCombine,
   ...erasureConvert,
   ...erasureGuard,
+  ...erasureRead,
   ...erasureSeal,
   ...erasureFsck,
 ]

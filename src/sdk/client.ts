@@ -174,10 +174,7 @@ export function createClient(env: Env, options: ClientOptions, tuning?: Partial<
     chunks: createChunks(deps),
     admin: { ...createAdmin(env, meta, options.meta), testWrites: (limited = {}) => testWrites(deps, limited) },
     access: createAccess(env, meta),
-    close: () => {
-      closing ??= closeAll()
-      return closing
-    },
+    close: () => (closing ??= closeAll()),
   }
 }
 

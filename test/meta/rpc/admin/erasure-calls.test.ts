@@ -137,7 +137,7 @@ describe('meta service: erasure coding', () => {
     expect([first.buckets.length, second.next]).to.deep.equal([256, 0])
     expect([...first.buckets, ...second.buckets].map(({ bucket }) => bucket)).to.deep.equal(names)
     erasure.survey = async () => {
-      await kit.clock.advance(600)
+      kit.clock.advance(600)
       return survey
     }
     const slow = await kit.call(meta.erasureStatus, {})

@@ -17,7 +17,7 @@ import type { Store } from '../sdk/api/types.ts'
 import { CpuWatch } from './cpu-watch.ts'
 import { Load, type Verified } from './load.ts'
 import type { LoadClient } from './load-client.ts'
-import type { Scenario } from './scenarios.ts'
+import type { Scenario } from './scenario.ts'
 import { Stage } from './stage.ts'
 import { unsafeReason, type Targets, otherFailure, firstProblem } from './state.ts'
 import {

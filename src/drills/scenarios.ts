@@ -5,33 +5,13 @@
 
 import { StoreError } from '../model/errors.ts'
 import type { ClusterStatus } from '../sdk/api/admin-types.ts'
-import type { LoadShape } from './load.ts'
+import type { Scenario } from './scenario.ts'
 import { loseSite } from './site/summary.ts'
 import type { Stage } from './stage.ts'
 import type { Targets } from './state.ts'
-import { loseStripeNodes } from './stripes/scenario.ts'
+import { loseStripeNodes } from './stripes/lose-nodes.ts'
 import type { ScenarioSummary } from './types.ts'
 import { killVolumeGateway } from './volume/summary.ts'
-
-/** Numbers of nodes and zones. */
-export interface ClusterShape {
-  readonly meta: number
-  readonly storage: number
-  readonly zones: number
-}
-
-export interface Scenario extends ScenarioSummary {
-  /** True if the cluster records an incident for this failure. */
-  readonly recorded: boolean
-  /** The workload uses S3, through this many gateways that are started for the drill. */
-  readonly gateways?: number
-  /** The drill needs a temporary cluster of this size, whose client writes chunks of `chunkBytes`. */
-  readonly cluster?: ClusterShape & { readonly chunkBytes: number }
-  readonly load?: LoadShape
-  /** Selects the targets. Throws CONDITION_FAILED if the cluster has none. */
-  readonly selectTargets: (status: ClusterStatus, seed: number) => Targets
-  readonly play: (stage: Stage, hit: Targets, seed: number) => Promise<void>
-}
 
 const corruptReplicas = 5
 /** If reads have not found all corrupt replicas after this long, the drill runs a deep fsck. */

@@ -3,7 +3,7 @@
 import { expect } from 'chai'
 import { createNodeClock } from '../../src/drivers/system/clock.ts'
 import { type DrillWorld, runDrill } from '../../src/drills/run.ts'
-import type { Scenario } from '../../src/drills/scenarios.ts'
+import type { Scenario } from '../../src/drills/scenario.ts'
 import { StoreError } from '../../src/model/errors.ts'
 import type { FaultAction } from '../../src/ports/fault-injector.ts'
 

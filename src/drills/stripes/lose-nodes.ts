@@ -8,7 +8,7 @@
 import { formatScheme } from '../../model/erasure/scheme.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { ErasureStatus } from '../../sdk/api/erasure-types.ts'
-import type { Scenario } from '../scenarios.ts'
+import type { Scenario } from '../scenario.ts'
 import type { Stage } from '../stage.ts'
 
 const scheme = { k: 4, m: 2 }

@@ -25,9 +25,9 @@ import { controlStatus, type ControlStatus } from './status/cluster-status.ts'
 import { Deletes } from './gc/deletes.ts'
 import { SlowDisks } from './nodes/disk-health.ts'
 import { Discards } from './repair/discarded.ts'
-import { DiskScan } from './repair/disk-scan.ts'
+import type { DiskScan } from './repair/disk-scan.ts'
 import { change, ReplicaVerifier } from './verify/replica-verifier.ts'
-import { Erasure } from './erasure/erasure.ts'
+import type { Erasure } from './erasure/erasure.ts'
 import { Garbage } from './gc/garbage.ts'
 import { Gateways } from './gateways/gateways.ts'
 import { deletionCheck } from './gc/pending-deletion.ts'
@@ -54,14 +54,13 @@ import { placeChunks } from './placement/place-chunks.ts'
 import { RepairReport } from './status/repair-status.ts'
 import { type Session, Sessions } from './nodes/sessions.ts'
 import { Alarm, type LeaderContext } from './runtime/leader-context.ts'
+import { diskScanOf, erasureOf } from './runtime/wiring.ts'
 import { Topology } from './nodes/topology.ts'
 import { Trim } from './gc/trim.ts'
 import type { DiskView, NodeView } from './nodes/views.ts'
 
 /** Minimum interval between reclassifications of the repair queue. Free space changes with every heartbeat. */
 const reclassifyMs = 1000
-/** Once the repair queue is less full than this, disks whose chunks did not fit are scanned again. */
-const rescanFill = 0.5
 
 type LeaderStatus = ControlStatus &
   Pick<holdfast.v1.StatusReply.$Properties, 'incidents' | 'service'> & { jobs: JobsStatus }
@@ -169,7 +168,7 @@ export class Leadership {
     this.jobs = new JobControl(context, (failure) => this.incidents.jobFailed(failure))
     this.#discards = new Discards(context, this.repair)
     this.#modes = new Modes(context, this.topology, hasNoTarget)
-    this.#scan = this.#makeScan()
+    this.#scan = diskScanOf(context, this.repair, (disk, chunk) => this.#deleting(disk, chunk))
     this.#clientSessions = new ClientSessions(context)
     this.#traffic = new ClientTraffic(context)
     const attached = (disk: DiskNumber): boolean => this.sessions.ofDisk(disk) !== undefined
@@ -190,7 +189,7 @@ export class Leadership {
     this.#postRepair = new PostRepairVerification(context, { topology, verifier: this.verifier, attached, repairing })
     this.repairReport = new RepairReport(context, topology, this.repair, this.trim)
     this.nodeAdmin = new NodeAdmin(context, topology)
-    this.erasure = this.#makeErasure()
+    this.erasure = erasureOf(this, this.#changes, this.#deletes, () => this.#scanned)
     this.#held = context.deletesHeld
     this.#incarnation = context.appliedIncarnation
     this.context.run('become leader', () => this.#start())
@@ -406,48 +405,12 @@ export class Leadership {
     })
   }
 
-  #makeErasure(): Erasure {
-    const { topology, sessions, verifier, repair, trim } = this
-    return new Erasure(this.context, {
-      topology,
-      sessions,
-      verifier,
-      repair,
-      trim,
-      changes: this.#changes,
-      scanned: () => this.#scanned,
-      beingDeleted: (disk, chunk) => this.#deletes.pending(disk, chunk),
-      doubt: (disk, chunk) => this.reconcile.strays.doubt(disk, chunk),
-    })
-  }
-
   async #readStatus(): Promise<LeaderStatus> {
     const { context, topology, health, incidents, repair, scrub, sessions, trim } = this
     const sources = { topology, health, incidents, repair, scrub, sessions, trim, scanned: () => this.#scanned }
     const status = await controlStatus(context, sources)
     const jobs = await this.jobs.status()
     return { ...status, jobs, incidents: await latestIncidents(context), service: this.#traffic.status() }
-  }
-
-  #makeScan(): DiskScan {
-    const { queue } = this.repair
-    return new DiskScan(this.context, {
-      reading: () => this.repair.trackRead(),
-      visit: (disk, chunk, record, overtaken, isRoutine) => {
-        const own = record.replicas.find((replica) => replica.disk === disk)
-        // Safe on a stale entry: `deleting` is final and is rechecked before the delete. Nothing else may find it.
-        if (own?.state === 'deleting') this.#deleting(disk, chunk)
-        // The change handler deals with a stale entry. Using it here would undo the newer result.
-        if (!overtaken) this.repair.scanned(chunk, record, isRoutine)
-      },
-      sliceDone: () => this.repair.schedule(),
-      overflowed: () => {
-        const { overflowed } = queue
-        queue.overflowed = false
-        return overflowed
-      },
-      room: () => queue.fill < rescanFill,
-    })
   }
 
   #effect(effect: Effect): void {

@@ -56,7 +56,7 @@ export class StripeMaker {
   async convert(group: Group): Promise<Outcome> {
     try {
       const data = await this.#read(group)
-      if (data === undefined) return { kind: 'outdated' }
+      if (data === undefined || data.some((chunk) => this.#awaitsTrim(chunk))) return { kind: 'outdated' }
       const plan = this.#planner.plan(data, group.m)
       if (plan === undefined) return { kind: 'unplaced', reason: 'too few healthy nodes have room for a stripe' }
       await this.#make(group, data, plan)
@@ -67,6 +67,12 @@ export class StripeMaker {
       // Repair trims a further copy that no seal has made the keeper.
       for (const { id } of group.data) if (this.#copies.delete(id)) this.#parts.repair.changed(id)
     }
+  }
+
+  /** The trim might delete the keeper. It acts only if all replicas are healthy, so it cannot hold conversion up. */
+  #awaitsTrim({ record }: DataChunk): boolean {
+    const counted = this.#parts.topology.counted(record.replicas)
+    return counted.length > record.copies && counted.every(({ healthy }) => healthy)
   }
 
   /** Undefined if `apply` would refuse the seal. */

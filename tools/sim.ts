@@ -24,7 +24,7 @@ const twiceEvery = 100
 const shrinkRunsMax = 150
 const chaosDefaultMs = 8000
 /** Runs with erasure coding have more nodes and more checks, and their faults are aimed. */
-const erasureChaosMs = 6000
+const erasureChaosMs = 5000
 
 function printLine(line: string): void {
   process.stdout.write(`${line}\n`)

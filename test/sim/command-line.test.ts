@@ -36,6 +36,8 @@ describe('sim command line', () => {
       ['--sed', '1'],
       ['--level', 'raft', '--clients', '3'],
       ['--seed', '1', '--swarm', '3'],
+      ['--erasure', '--storage', 'model'],
+      ['--faults', 'lose-members'],
     ]) {
       const { code, stdout, stderr } = runSim(...args)
       expect(code, args.join(' ')).to.equal(2)

@@ -14,7 +14,7 @@ import type { SimContext } from './context.ts'
 import { checkHistory, History } from '../check/history.ts'
 import { Invariants } from '../check/invariants.ts'
 import { MetaCaller } from '../clients/meta-caller.ts'
-import { calmRaft, metaAddress, metaConfig } from './meta-config.ts'
+import { metaAddress, metaConfig } from './meta-config.ts'
 import { MetaHost } from './meta-host.ts'
 import { ModelClient } from '../clients/model-client.ts'
 import { Nemesis } from './nemesis.ts'
@@ -141,8 +141,8 @@ class Simulation implements SimContext {
   }
 
   #meta(i: number): MetaHost {
-    const { metaCount, metaTimes, limits, erasure } = this.#swarm
-    return new MetaHost(this, metaConfig(i, metaCount, erasure && calmRaft), metaTimes, limits)
+    const { metaCount, metaTimes, limits, timers } = this.#swarm
+    return new MetaHost(this, metaConfig(i, metaCount, timers), metaTimes, limits)
   }
 
   /** A process that is exempt from faults. */
@@ -159,7 +159,8 @@ class Simulation implements SimContext {
   #storage(i: number): StorageHost {
     const meta = this.#metaAddresses
     const zone = `z${(i % (this.#swarm.erasure?.zones ?? 2)) + 1}`
-    const place = { id: `s${i + 1}`, zone, address: `10.0.1.${i + 1}:7500`, meta }
+    const { heartbeatMs } = this.#swarm.timers.health
+    const place = { id: `s${i + 1}`, zone, address: `10.0.1.${i + 1}:7500`, meta, heartbeatMs }
     if (this.#swarm.storage === 'model') return new ModelStorageHost(this, place)
     return new RealStorageHost(this, place, this.#swarm.storageTimes, this.#swarm.disksPerNode)
   }
@@ -339,7 +340,9 @@ class Simulation implements SimContext {
     await this.#during('clients come to their end', healMs, () => this.#until(() => this.#clients.every((c) => c.over)))
     await this.#erasureStep('settle')
     await this.#during('the cluster comes back to health', healMs, () => this.#healthy(probe))
-    await this.#during('what rotted is found and repaired', healMs, () => this.#scrubbed(probe))
+    // A run with erasure coding has scrubbed already.
+    if (this.#erasure === undefined)
+      await this.#during('what rotted is found and repaired', healMs, () => this.#scrubbed(probe))
     await this.#probeVersions('read all versions', (client) => client.readAll())
     await this.#probeVolumes('read a volume', (client) => client.takeOver())
     await this.#erasureStep('verify')

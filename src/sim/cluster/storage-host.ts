@@ -30,6 +30,7 @@ export interface StoragePlace {
   readonly zone: string
   readonly address: string
   readonly meta: readonly string[]
+  readonly heartbeatMs?: number
 }
 
 export interface StorageHost extends Victim {
@@ -63,9 +64,9 @@ export class ModelStorageHost implements StorageHost {
     const { host } = this
     const { world, net, invariants } = this.#context
     const agent = new Agent({
+      heartbeatMs,
       ...this.#place,
       disks: this.disks,
-      heartbeatMs,
       metaSilenceMs,
       syncMs: 5,
       clock: simClock(world, host),
@@ -135,7 +136,7 @@ export class RealStorageHost implements StorageHost {
     const { net } = this.#context
     const engines = await this.#openDisks()
     const env = this.#context.env(host, (event) => event.event === 'disk failed' && this.#faulted())
-    const config = { ...this.#place, advertise: [this.#place.address], heartbeatMs, metaSilenceMs, acceptsEmpty }
+    const config = { heartbeatMs, ...this.#place, advertise: [this.#place.address], metaSilenceMs, acceptsEmpty }
     const node = createStorageNode(env, engines, config, (error) => this.#context.fail(error))
     node.bind(net.listen(host, [this.#place.address]))
     node.start()

@@ -5,6 +5,7 @@
 
 import type { RaftLimits } from '../../core/raft/types.ts'
 import { describeErasurePlan, drawErasurePlan, type ErasurePlan } from '../erasure/plan.ts'
+import { calmTimers, fastTimers, type Timers } from './meta-config.ts'
 import type { DiskTimes } from '../world/disk.ts'
 import type { NetFaults } from '../world/net.ts'
 import type { Seeded } from '../world/seed.ts'
@@ -35,6 +36,7 @@ export interface Swarm {
   readonly volumeClients: number
   readonly erasure?: ErasurePlan
   readonly keyCount: number
+  readonly timers: Timers
   readonly net: NetFaults
   readonly metaTimes: DiskTimes
   readonly storageTimes: DiskTimes
@@ -60,7 +62,7 @@ export function drawSwarm(random: Seeded, overrides: SwarmOverrides): Swarm {
   if (overrides.erasure !== true) return drawReplicated(random, overrides)
   const swarm = drawReplicated(random, { storage: 'real', clients: overrides.clients ?? 0 })
   const erasure = drawErasurePlan(random.fork('erasure'))
-  return { ...swarm, erasure, storageCount: erasure.nodes, versionClients: 0, keyCount: 2 }
+  return { ...swarm, erasure, timers: calmTimers, storageCount: erasure.nodes, versionClients: 0, keyCount: 2 }
 }
 
 function drawReplicated(random: Seeded, overrides: SwarmOverrides): Swarm {
@@ -77,6 +79,7 @@ function drawReplicated(random: Seeded, overrides: SwarmOverrides): Swarm {
   return {
     metaCount: shape.chance(0.15) ? 5 : 3,
     storageCount: 5,
+    timers: fastTimers,
     disksPerNode: storage === 'real' && twoDisks ? 2 : 1,
     storage,
     keyCount: 3 + shape.below(6),

@@ -216,14 +216,16 @@ export class ErasureScenario implements StripeTargets {
     return stripes.length === 0 ? [] : this.#random.shuffle(memberIds(this.#random.pick(stripes)))
   }
 
-  /** Sets the last policy once the faults and the clients have ended, and waits for the stripes to come to rest. */
+  /** Sets the last policy once the faults and the clients have ended, scrubs, and waits for the stripes to come to rest. */
   async settle(): Promise<void> {
     const { scheme, endsCoded, awaitsLeases } = this.#options.plan
     await this.#policyChange
     await this.#until('set the last policy', () => this.#setPolicy(endsCoded ? scheme : undefined))
     if (!awaitsLeases) await this.#releaseLeases()
     await this.#until('open all disks', async () => this.#disks.find(({ disk }) => !disk.isOpen)?.node)
-    for (const { disk } of this.#disks) disk.beginScrub()
+    const scrubs = this.#disks.map(({ disk, node }) => ({ node, isOver: disk.beginScrub() }))
+    await this.#until('scrub all disks', async () => scrubs.find(({ isOver }) => !isOver())?.node)
+    for (const { disk } of this.#disks) disk.checkScrubbed()
     await this.#awaitRest()
   }
 

@@ -232,7 +232,9 @@ export class ErasureScenario implements StripeTargets {
   async #releaseLeases(): Promise<void> {
     const { clock, net } = this.#bystander()
     const caller = new MetaCaller({ clock, net, random: this.#random, meta: this.#options.meta })
-    await Promise.all((this.#truth()?.openLeases() ?? []).map((id) => caller.ask(metaMethods.releaseLease, { id })))
+    const truth = this.#truth()
+    const open = this.watch.formerLeases.filter((id) => truth?.isOpen(id) !== false)
+    await Promise.all(open.map((id) => caller.ask(metaMethods.releaseLease, { id })))
   }
 
   async #liveObjects(): Promise<LiveObject[]> {

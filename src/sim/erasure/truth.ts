@@ -8,13 +8,12 @@ import { keys } from '../../core/meta/schema/keys.ts'
 import {
   type ChunkRecord,
   chunkRecord,
-  clusterRecord,
   type DiskRecord,
   diskRecord,
   leaseRecord,
 } from '../../core/meta/schema/records.ts'
 import { erasureKeys, type StripeRecord, stripeRecord } from '../../core/meta/stripes/schema.ts'
-import { type ChunkId, type DiskNumber, type LeaseId, leaseSpan } from '../../model/ids.ts'
+import type { ChunkId, DiskNumber, LeaseId } from '../../model/ids.ts'
 import type { RealDisk } from '../cluster/real-disk.ts'
 
 /** A disk, and where it really is. */
@@ -68,10 +67,8 @@ export class Truth {
     return (this.chunk(id)?.replicas ?? []).filter(({ state }) => state === 'current').map(({ disk }) => disk)
   }
 
-  openLeases(): LeaseId[] {
-    const count = Math.ceil((this.get(keys.cluster(), clusterRecord)?.nextChunk ?? 0) / leaseSpan)
-    const ids = Array.from({ length: count }, (_, i) => i * leaseSpan)
-    return ids.filter((id) => this.get(keys.lease(id), leaseRecord)?.open === true)
+  isOpen(lease: LeaseId): boolean {
+    return this.get(keys.lease(lease), leaseRecord)?.open === true
   }
 
   /** The stored bytes of an intact copy. */

@@ -3,9 +3,9 @@
  * replicas that are deleted. It runs the checks that hold at all times, and counts what the run has exercised.
  */
 
-import type { Command } from '../../core/meta/schema/commands.ts'
+import { type Command, isCommit } from '../../core/meta/schema/commands.ts'
 import type { StripeRecord } from '../../core/meta/stripes/schema.ts'
-import type { ChunkId } from '../../model/ids.ts'
+import { type ChunkId, type LeaseId, leaseSpan } from '../../model/ids.ts'
 import type { NetClient } from '../../ports/net.ts'
 import type { holdfast } from '../../wire/gen/holdfast.js'
 import { nodeMethods } from '../../wire/methods.ts'
@@ -23,12 +23,20 @@ export class StripeWatch implements ChangeObserver {
   readonly #onCombine: (node: string, text: string) => void
   /** The stripes that were sealed and not yet dropped, by id. */
   readonly #sealed = new Map<ChunkId, StripeRecord>()
+  /** The leases that chunks were written under, each with its leader's term, or 0 for a client's. */
+  readonly #leases = new Map<LeaseId, number>()
+  #term = 0
   /** Checks that wait until a running node has applied the newest entry. */
   #due: ((truth: Truth) => void)[] = []
 
   constructor(truth: () => Truth | undefined, onCombine: (node: string, text: string) => void) {
     this.#truth = truth
     this.#onCombine = onCombine
+  }
+
+  /** The leases of clients and of deposed leaders. */
+  get formerLeases(): LeaseId[] {
+    return [...this.#leases].flatMap(([lease, term]) => (term < this.#term ? [lease] : []))
   }
 
   /** The same network, with the node's heartbeat stream observed. */
@@ -49,7 +57,8 @@ export class StripeWatch implements ChangeObserver {
       ...attach,
       decodeReply: (bytes) => {
         const order = attach.decodeReply(bytes)
-        if (order.combine) this.#ordered(node, order.combine)
+        this.#term = Math.max(this.#term, order.term)
+        if (order.combine) this.#ordered(node, order.term, order.combine)
         if (order.combine?.purpose === 'rebuild') rebuilds.add(order.order)
         return order
       },
@@ -61,13 +70,20 @@ export class StripeWatch implements ChangeObserver {
     }
   }
 
-  #ordered(node: string, { purpose, dataMembers, members, position }: holdfast.v1.Combine.$Properties): void {
+  #ordered(
+    node: string,
+    term: number,
+    { purpose, dataMembers, members, position }: holdfast.v1.Combine.$Properties,
+  ): void {
     const ids = (members ?? []).map(({ chunk }) => chunk ?? 0)
     this.tolerance.ordered(dataMembers ?? 0, ids)
+    const parity = ids.at(-1) ?? 0
+    if (purpose === 'parity') this.#leases.set(parity - (parity % leaseSpan), term)
     this.#onCombine(node, `combine: ${purpose}, position ${position} of ${ids.join(' ')}`)
   }
 
   applied(command: Command): void {
+    if (isCommit(command)) this.#leases.set(command.lease, 0)
     if (command.kind === 'sealStripe') {
       const id = command.parity[0]?.id ?? 0
       this.#due.push((truth) => {

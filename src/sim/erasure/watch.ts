@@ -3,7 +3,7 @@
  * replicas that are deleted. It runs the checks that hold at all times, and counts what the run has exercised.
  */
 
-import { type Command, isCommit } from '../../core/meta/schema/commands.ts'
+import type { Command } from '../../core/meta/schema/commands.ts'
 import type { StripeRecord } from '../../core/meta/stripes/schema.ts'
 import { type ChunkId, type LeaseId, leaseSpan } from '../../model/ids.ts'
 import type { NetClient } from '../../ports/net.ts'
@@ -83,7 +83,7 @@ export class StripeWatch implements ChangeObserver {
   }
 
   applied(command: Command): void {
-    if (isCommit(command)) this.#leases.set(command.lease, 0)
+    if ('lease' in command && command.kind !== 'sealStripe') this.#leases.set(command.lease, 0)
     if (command.kind === 'sealStripe') {
       const id = command.parity[0]?.id ?? 0
       this.#due.push((truth) => {

@@ -102,6 +102,9 @@ export class StripeMaker {
       isSealed = true
     } finally {
       ids.release(isSealed)
+      // The sweep of the lease misses parity that was stored after it: the lease had lapsed, or the command outlived it.
+      const disks = isSealed ? [] : plan.keepers.slice(data.length)
+      for (const [j, { disk }] of disks.entries()) this.#parts.doubt(disk, ids.ids[j] as ChunkId)
     }
   }
 

@@ -76,6 +76,8 @@ export const runbooks: readonly Runbook[] = [
   ['scrub start --node *', { args: 'scrub start --node s1' }],
   ['scrub resume', { args: 'scrub resume' }],
   ['chunk why *', { args: 'chunk why CHUNK' }],
+  ['chunk stat *', { args: 'chunk stat CHUNK' }],
+  ['stat', { by: 'test/real/store.test.ts' }],
   ['fsck', { args: 'fsck' }],
   ['fsck --deep', { args: 'fsck --deep' }],
   ['balance plan', { args: 'balance plan' }],

@@ -57,7 +57,13 @@ describe('help', () => {
 
   it('prints one section with its subsections, or the whole page for an unknown section', async () => {
     const { out } = await run('help nodes/planned-work')
-    expect(out.match(/^#+ .*/gm)).to.deep.equal(['## Planned work', '### Maintenance', '### Drain', '### Removal'])
+    expect(out.match(/^#+ .*/gm)).to.deep.equal([
+      '## Planned work',
+      '### Maintenance',
+      '### Drain',
+      '### Removal',
+      '### Nodes with stripes',
+    ])
     expect((await run('help docs/operating/nodes.md#planned-work')).out).to.equal(out)
     expect((await run('help install/the-services')).out).to.include('# /etc/holdfast/s1.yaml')
     expect((await run('help nodes/none')).out).to.equal((await run('help nodes')).out)

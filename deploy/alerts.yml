@@ -21,7 +21,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: '{{ $value }} chunks have had only one replica for 5 minutes'
+          summary: '{{ $value }} chunks have had only one replica, or no spare member in their stripe, for 5 minutes'
           description: 'One more disk failure can lose them. Repair copies them first, so it is probably blocked.'
           runbook: docs/operating/nodes.md#node-down
 

@@ -10,6 +10,7 @@ import { erasureFsck } from './mutant-erasure/fsck.ts'
 import { erasureConvert } from './mutant-erasure/convert.ts'
 import { erasureGuard } from './mutant-erasure/guard.ts'
 import { erasureRead } from './mutant-erasure/read.ts'
+import { erasureRepair } from './mutant-erasure/repair.ts'
 import { erasureSeal } from './mutant-erasure/seal.ts'
 import { lifecycle } from './mutant-lifecycle.ts'
 import { incidents, repair } from './mutant-repair.ts'
@@ -427,6 +428,7 @@ export const mutants: readonly Mutant[] = [
   ...erasureConvert,
   ...erasureGuard,
   ...erasureRead,
+  ...erasureRepair,
   ...erasureSeal,
   ...erasureFsck,
 ]

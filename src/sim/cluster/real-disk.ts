@@ -113,7 +113,7 @@ export class RealDisk implements ReplicaDisk {
   }
 
   /** Flips a bit of the chunk's bytes: in the log, or of a small one's copy in the index. `isTotal`: in both. */
-  rot(id: ChunkId, isTotal = false): boolean {
+  rot(id: ChunkId, isTotal = false, offset?: number): boolean {
     const key = indexKeys.chunk(id)
     const value = this.#kv.peek(indexName, key)
     const record = value === undefined ? undefined : decodeChunkRecord(id, value, sum)
@@ -122,7 +122,7 @@ export class RealDisk implements ReplicaDisk {
     const inIndex = record.inline !== undefined && (isTotal || this.#random.chance(0.5))
     if (isTotal || !inIndex) {
       const { extent, payload } = record.location
-      if (!this.#extents.flip(extent, payload + this.#random.below(record.length))) return false
+      if (!this.#extents.flip(extent, payload + (offset ?? this.#random.below(record.length)))) return false
     }
     if (inIndex) {
       this.#kv.tamper(indexName, key, (bytes) => {

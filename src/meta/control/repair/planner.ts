@@ -8,46 +8,20 @@
 import type { ReplicaRecord } from '../../../core/meta/schema/records.ts'
 import { type CountedCopy, waitMs, waitsForReturn } from '../../../core/repair/class.ts'
 import type { PlanAnswer, RepairItem } from '../../../core/repair/queue.ts'
-import type { CopyPlan, SlotView } from '../../../core/repair/slots.ts'
+import type { SlotView } from '../../../core/repair/slots.ts'
 import type { ChunkId, DiskNumber, NodeId, ZoneId } from '../../../model/ids.ts'
 import type { ParkReason, RepairClass } from '../../../model/states.ts'
 import type { ChunkFacts } from './chunk-facts.ts'
 import type { RepairBudget } from './budget.ts'
-import type { Sessions } from '../nodes/sessions.ts'
+import type { Plan, PlannerParts } from './plan.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
-import type { Topology } from '../nodes/topology.ts'
 import { type Redundancy, redundancyOf } from './redundancy.ts'
 import type { CopyHistory, MemberPlanner } from './stripes/member-planner.ts'
 import { replicasKindOf, stripeKindOf, summarize } from './stripes/summary.ts'
 
-export interface Plan extends CopyPlan {
-  /** Bypasses the rate limit. */
-  readonly urgent: boolean
-  readonly targetDisk: DiskNumber
-  /** Best first. */
-  readonly sourceDisks: readonly DiskNumber[]
-  /** Set if the chunk is decoded from these other members of its stripe, on these nodes. */
-  readonly rebuild?: { readonly members: readonly ChunkId[]; readonly nodes: readonly NodeId[] }
-}
-
 interface Classification extends Redundancy {
   readonly class: RepairClass
   readonly readyMs: number
-}
-
-export interface PlannerParts {
-  readonly topology: Topology
-  readonly sessions: Sessions
-  /** True while the chunk is being deleted from the disk, which rules it out as a target. */
-  beingDeleted(disk: DiskNumber, chunk: ChunkId): boolean
-  /** Until when to wait for the report of a newly attached disk. 0: do not wait. */
-  settledMs(disk: DiskNumber, need: RepairClass): number
-  /** Until when to wait for the node after a full cluster restart. 0: do not wait. */
-  awaitedMs(node: NodeId): number
-  /** The disk that the balancer is moving the chunk off. */
-  moving(chunk: ChunkId): DiskNumber | undefined
-  /** True if the disk is a target of the balancer. */
-  takesMoved(disk: DiskNumber): boolean
 }
 
 type Source = Pick<CountedCopy, 'disk' | 'healthy'>

@@ -23,7 +23,7 @@ import {
   type Stored,
   waitsOf,
 } from '../repair/backlog.ts'
-import type { Plan } from '../repair/planner.ts'
+import type { Plan } from '../repair/plan.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
 import type { Topology } from '../nodes/topology.ts'
 import type { Trim } from '../gc/trim.ts'

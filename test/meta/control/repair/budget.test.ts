@@ -44,6 +44,13 @@ describe('repair budget', () => {
     expect(budget.capped).to.equal(false)
   })
 
+  it('charges a rebuild once for each member that it reads', () => {
+    const budget = new RepairBudget({ nowMs: () => 0 } as LeaderContext)
+    budget.set('balanced', 4 * MiB)
+    budget.charge({ ...plan, rebuild: { nodes: ['s1', 's3', 's4', 's5'] } }, 2 * MiB)
+    expect(budget.nextMs).to.equal(2000)
+  })
+
   it('charges a small chunk as 128 KiB, and a large one by its size', () => {
     expect(closedMs(1000)).to.be.greaterThan(50)
     expect(closedMs(1000)).to.equal(closedMs(128 * 1024))

@@ -359,6 +359,16 @@ describe('admin commands', () => {
     )
   })
 
+  it('report that a stripe would no longer fit, and how stripes are counted', async () => {
+    const erasureRefused = 'bucket pets uses erasure coding 4+2, which needs 6 nodes, but 5 would be left: add a node'
+    fake.impact = { chunks: 5, members: 5, belowFloor: 5, lastCopy: 5, erasureRefused, examples: [65536] }
+    for (const action of ['drain', 'remove']) {
+      expect((await run('node', action, 's1')).err).to.include(`${action} s1: ${erasureRefused}, or give --yes`)
+    }
+    fake.impact = { ...fake.impact, erasureRefused: '' }
+    expect((await run('node', 'maintenance', 's1')).err).to.include('can lose n more nodes as n + 1 replicas')
+  })
+
   describe('incident', () => {
     const incident = {
       id: 7,

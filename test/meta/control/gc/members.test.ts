@@ -42,6 +42,15 @@ describe('controllers: deleting replicas of stripe members', () => {
     expect(coded.orders('delete')).to.deep.equal([])
   })
 
+  it('keeps the given-up replicas while a member cannot be verified', async () => {
+    coded = await CodedWorld.make('abcabc')
+    const members = await coded.seal(() => (coded.world.node(6).checkAnswerMs = 60_000))
+    await coded.world.advance(14_000)
+    expect(coded.orders('delete')).to.deep.equal([])
+    coded.world.node(6).checkAnswerMs = 0
+    await coded.atRest(members)
+  })
+
   it('saves the data from the given-up replicas when m + 1 members are lost after the seal', async () => {
     coded = await CodedWorld.make('abcabcabc')
     await pause()
@@ -63,10 +72,10 @@ describe('controllers: deleting replicas of stripe members', () => {
   })
 
   it('frees the only target of a rebuild, which still lists the member as given up', async () => {
-    coded = await CodedWorld.make('abcabca')
+    coded = await CodedWorld.make('aaaaaaa')
     const members = await coded.seal(
       () => coded.world.node(1).kill(),
-      (node) => [node + 1, 7],
+      (node) => [node + 1, node === 1 ? 7 : node + 2],
     )
     await coded.atRest(members)
     expect(coded.holders(members[0] ?? 0)).to.deep.equal(['s7'])

@@ -1,6 +1,7 @@
 /** Maintenance, drain, removal and balancing count a stripe by its parity, and keep its members apart. */
 
 import { expect } from 'chai'
+import { bucket, onStripes } from '../../../support/stripes.ts'
 import { CodedWorld } from '../gc/coded-world.ts'
 import { always } from '../world.ts'
 
@@ -138,4 +139,33 @@ describe('controllers: taking out nodes that hold stripes', () => {
       }
     })
   }
+})
+
+describe('a simulated cluster with stripes', () => {
+  it(
+    'retires a running node and replaces a dead one, and keeps every byte',
+    onStripes({ nodes: 6, zones: 3 }, async (cluster) => {
+      const { nodes } = cluster.store.admin
+      const bytes = await cluster.put('cat', 12)
+      await cluster.convert('4+2')
+      const isWithout = async (gone: string): Promise<boolean> =>
+        (await cluster.stripes()).every(({ members, nodes: listed }) => {
+          const holders = members.flatMap(({ id }) =>
+            cluster.holders(id).filter((node) => node !== 's2' || gone === 's1'),
+          )
+          return !listed.flat().includes(gone) && holders.length === 6 && new Set(holders).size === 6
+        })
+      expect((await nodes.drain('s1')).impact.erasureRefused).to.include('needs 6 nodes')
+      cluster.addNode('z1')
+      await cluster.ready()
+      expect(await nodes.drain('s1')).to.include({ done: true })
+      await cluster.until('drained', () => isWithout('s1'))
+      cluster.node('s2').crash()
+      await cluster.until('down', () => cluster.leadership.topology.nodes.get('s2')?.health === 'down')
+      expect(await nodes.remove('s2')).to.include({ done: true })
+      cluster.addNode('z2')
+      await cluster.until('rebuilt and forgotten', () => isWithout('s2'))
+      expect(await (await cluster.store.get(bucket, 'cat')).bytes()).to.deep.equal(bytes)
+    }),
+  )
 })

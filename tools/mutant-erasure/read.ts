@@ -16,9 +16,9 @@ export const erasureRead: readonly Mutant[] = [
     'sumsMatchRoot(this.#sumInto, chunk.length, sums, chunk.root)',
     'true',
   ]),
-  mutant('erasure rule 5: a read asks a short member for bytes beyond its end', 'sdk/read/stripes/gather.js', bytes, [
+  mutant('erasure rule 5: a read drops the last bytes of a short member', 'sdk/read/stripes/gather.js', bytes, [
     'this.#member(position).length <= plan.from',
-    'false',
+    'this.#member(position).length < plan.to',
   ]),
   mutant('erasure rule 7: a read gives up a whole member for one bad block', decode, bytes, [
     'hasBadBlocks && !damaged',

@@ -128,8 +128,8 @@ export interface DiskEngine {
   verify(id: ChunkId, root?: Uint8Array): Promise<'intact' | 'corrupt' | 'missing'>
   /** The ids that are absent, quarantined, or stored with a root other than in `roots` (empty: any root). */
   missing(ids: readonly ChunkId[], roots?: readonly Uint8Array[]): Promise<ChunkId[]>
-  /** The ids with quarantined bytes, even if a newer replica replaced them. */
-  quarantined(ids: readonly ChunkId[]): Promise<ChunkId[]>
+  /** The ids with quarantined bytes, even if a newer replica replaced them. Without `ids`: the first 4,096. */
+  quarantined(ids?: readonly ChunkId[]): Promise<ChunkId[]>
   /** Held ids from `from` up to `to`, exclusive; every held id below `until` is listed. */
   list(from: ChunkId, to: ChunkId, limit: number): Promise<{ ids: ChunkId[]; until: ChunkId }>
   /** Durable when it resolves. Ignores unknown ids. Returns the ids kept because their index entry is unreadable. */

@@ -95,6 +95,10 @@ export class RealDisk implements ReplicaDisk {
     return this.#promised.has(id)
   }
 
+  quarantinedIds(): ChunkId[] {
+    return [...this.#promised].flatMap(([id, { quarantined }]) => (quarantined ? [id] : []))
+  }
+
   /** The chunk's bytes in the log. Undefined until the index has them. */
   bytesOf(id: ChunkId): Uint8Array | undefined {
     const value = this.#kv.peek(indexName, indexKeys.chunk(id))
@@ -369,7 +373,7 @@ class WatchedEngine implements DiskEngine {
     return this.#engine.missing(ids, roots)
   }
 
-  quarantined(ids: readonly ChunkId[]): Promise<ChunkId[]> {
+  quarantined(ids?: readonly ChunkId[]): Promise<ChunkId[]> {
     return this.#engine.quarantined(ids)
   }
 

@@ -5,7 +5,7 @@
 
 import { plainKernel } from '../../core/erasure/field.ts'
 import { memberIds } from '../../core/meta/stripes/schema.ts'
-import { formatScheme, type Scheme } from '../../model/erasure/scheme.ts'
+import { erasureLimits, formatScheme, type Scheme } from '../../model/erasure/scheme.ts'
 import { asStoreError } from '../../model/errors.ts'
 import { type ChunkId, parseChunkId } from '../../model/ids.ts'
 import type { Env } from '../../ports/env.ts'
@@ -149,13 +149,13 @@ export class ErasureScenario implements StripeTargets {
     }
   }
 
-  async #setPolicy(scheme: Scheme | undefined): Promise<undefined> {
+  async #setPolicy(scheme: Scheme | undefined, afterMs = this.#options.plan.afterMs): Promise<undefined> {
     const { erasure } = this.#admin.sdk
-    const { context, plan } = this.#options
+    const { context } = this.#options
     this.#scheme = scheme
     context.world.note('coder', `policy ${scheme === undefined ? 'off' : formatScheme(scheme)}`)
     if (scheme === undefined) await erasure.off(codedBucket)
-    else await erasure.set(codedBucket, formatScheme(scheme), { afterMs: plan.afterMs })
+    else await erasure.set(codedBucket, formatScheme(scheme), { afterMs })
   }
 
   /** Creates the bucket and its first objects. Most runs also wait for a stripe, so that the faults have a target. */
@@ -220,12 +220,18 @@ export class ErasureScenario implements StripeTargets {
   async settle(): Promise<void> {
     const { scheme, endsCoded, awaitsLeases } = this.#options.plan
     await this.#policyChange
-    await this.#until('set the last policy', () => this.#setPolicy(endsCoded ? scheme : undefined))
+    // The leader looks for quarantined strays only while a policy or a stripe exists. This one converts nothing.
+    await this.#until('set a policy', () => this.#setPolicy(scheme, endsCoded ? undefined : erasureLimits.afterMaxMs))
     if (!awaitsLeases) await this.#releaseLeases()
     await this.#until('open all disks', async () => this.#disks.find(({ disk }) => !disk.isOpen)?.node)
     const scrubs = this.#disks.map(({ disk, node }) => ({ node, isOver: disk.beginScrub() }))
     await this.#until('scrub all disks', async () => scrubs.find(({ isOver }) => !isOver())?.node)
     for (const { disk } of this.#disks) disk.checkScrubbed()
+    if (!endsCoded) {
+      const holder = (): Problem => this.#disks.find(({ disk }) => disk.quarantinedIds().length > 0)?.node
+      await this.#until('delete quarantined replicas', async () => holder())
+      await this.#until('turn the policy off', () => this.#setPolicy(undefined))
+    }
     await this.#awaitRest()
   }
 

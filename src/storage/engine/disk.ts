@@ -344,8 +344,9 @@ export class Disk implements DiskEngine {
     return out
   }
 
-  async quarantined(ids: readonly ChunkId[]): Promise<ChunkId[]> {
+  async quarantined(ids?: readonly ChunkId[]): Promise<ChunkId[]> {
     this.#gate.check()
+    if (ids === undefined) return [...new Set((await this.#parts.index.quarantines(4096, 0)).map(({ id }) => id))]
     const out: ChunkId[] = []
     for (const id of ids) if ((await this.#parts.index.quarantinesOf(id)).length > 0) out.push(id)
     return out

@@ -197,6 +197,7 @@ export class Orders {
   ): Promise<Outcome | undefined> {
     if (message.reportRange) return this.#reportRange(order, slot, message.reportRange, signal)
     if (message.digestIds) return digestIds(slot, message.digestIds, signal)
+    if (message.check?.listQuarantined === true) return { ids: [], quarantined: await slot.engine.quarantined() }
     if (message.check) {
       const ids = await slot.engine.missing(chunkIds(message.check.ids), chunkRoots(message.check))
       return { ids, quarantined: await slot.engine.quarantined(ids) }

@@ -11,6 +11,7 @@ import type { RepairClass } from '../../../model/states.ts'
 import { differences } from './differences.ts'
 import type { ReportPage } from '../nodes/orders.ts'
 import type { Session, SessionDisk } from '../nodes/sessions.ts'
+import { QuarantinedStrays } from './quarantined-strays.ts'
 import { ReportLeases } from './report-leases.ts'
 import { type StrayParts, Strays } from './strays.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
@@ -59,6 +60,7 @@ export class Reconcile {
   /** Attached disks with a pending or running report: when they attached, and when the last page arrived. */
   readonly #reporting = new Map<DiskNumber, Reporting>()
   readonly #leases: ReportLeases
+  readonly #quarantined: QuarantinedStrays
   /** Reconciled disks that are being compared again. True: another run is queued. */
   readonly #again = new Map<SessionDisk, boolean>()
   /** Disks fully compared since deletes were held. */
@@ -71,6 +73,7 @@ export class Reconcile {
     this.#parts = parts
     this.#leases = new ReportLeases(context)
     this.strays = new Strays(context, parts)
+    this.#quarantined = new QuarantinedStrays(context, this.strays)
   }
 
   /** Reconciles the disks of a newly attached node, one at a time. */
@@ -216,6 +219,7 @@ export class Reconcile {
     }
     if (reply.ok) this.#context.log.info('disk reconciled', fields)
     else this.#context.log.warn('disk not reconciled', { ...fields, code: reply.code, reason: reply.message })
+    this.#quarantined.compared(session, disk.number)
   }
 
   /** Merges the sorted ids of the page with the sorted entries of the same range. */

@@ -1,4 +1,4 @@
-/** Parity that reaches its disk after the sweep of its lease. */
+/** Unsealed parity that the sweep of its lease cannot see. */
 
 import assert from 'node:assert/strict'
 import { leaseSpan } from '../../../../src/model/ids.ts'
@@ -25,6 +25,27 @@ describe('conversion under a lease that has lapsed', () => {
       await atStep('parity', lapse, () => cluster.convert())
       assert.equal(logged(cluster, 'conversion to a stripe failed'), 1)
       await cluster.until('the parity is deleted', () => !stored(cluster).some((id) => parity.includes(id)), 20_000)
+    }),
+  )
+})
+
+describe('conversion whose parity is damaged before the proof', () => {
+  it(
+    'has the quarantined parity deleted after a scrub',
+    onStripes({}, async (cluster) => {
+      await cluster.put('a', 4, { write: 'all' })
+      const disks = cluster.storages.flatMap((storage) => storage.disks)
+      let parity = 0
+      const damage = async ({ body }: Step): Promise<void> => {
+        parity = body?.combine?.members?.[4]?.chunk ?? 0
+        await cluster.until('the parity is damaged', () =>
+          disks.some((disk) => disk.intact(parity) && disk.rot(parity)),
+        )
+      }
+      await atStep('proof', damage, () => cluster.convert())
+      assert.ok(cluster.logged.some(({ event }) => event === 'corrupt replica'))
+      for (const disk of disks) disk.beginScrub()
+      await cluster.until('the parity is deleted', () => !disks.some((disk) => disk.holds(parity)), 20_000)
     }),
   )
 })

@@ -10,7 +10,7 @@ import type { ChunkId } from '../../model/ids.ts'
 import { expectedParity, expectedSaving } from './parity.ts'
 import type { PlacedDisk, Truth } from './truth.ts'
 
-export type Seal = Extract<Command, { kind: 'sealStripe' }>
+type Seal = Extract<Command, { kind: 'sealStripe' }>
 
 /** What is wrong, or undefined. */
 export type Problem = string | undefined

@@ -44,8 +44,8 @@ describe('controllers: deleting replicas of stripe members', () => {
 
   it('keeps the given-up replicas while a member cannot be verified', async () => {
     coded = await CodedWorld.make('abcabc')
-    const members = await coded.seal(() => (coded.world.node(6).checkAnswerMs = 60_000))
-    await coded.world.advance(14_000)
+    const members = await coded.seal(() => (coded.world.node(6).checkAnswerMs = 600_000))
+    await coded.world.advance(25_000)
     expect(coded.orders('delete')).to.deep.equal([])
     coded.world.node(6).checkAnswerMs = 0
     await coded.atRest(members)

@@ -43,7 +43,7 @@ class Fixture {
       },
     }
     const propose = async (): Promise<unknown> => ({ ok: true, kind: 'done' })
-    const machine = { queries, cluster: () => ({ version: 2, incarnation: 1, deletesHeld: this.held }) }
+    const machine = { queries, points: {}, cluster: () => ({ version: 2, incarnation: 1, deletesHeld: this.held }) }
     const term = new LeaderContext(
       1,
       env as never,

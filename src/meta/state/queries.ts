@@ -67,6 +67,7 @@ import { createJobQueries, type JobQueries } from '../jobs/queries.ts'
 import { compositePage } from '../uploads/composite.ts'
 import { createUploadQueries, type UploadQueries } from '../uploads/queries.ts'
 import { type AccessPoints, createAccessPoints } from './access-points.ts'
+import { scanOf } from './scan.ts'
 import { createStripeQueries, type StripeQueries } from './stripe-queries.ts'
 
 /** The reads that queries need. `WriteBackBuffer` and `KvSnapshot` both provide them. */
@@ -363,12 +364,7 @@ function diskEntryOf({ key, value }: KvEntry): DiskEntry {
 function scanQueries(
   current: () => KvReader,
 ): Omit<MetaQueries, Single | keyof JobQueries | keyof StripeQueries | keyof UploadQueries> {
-  async function scan<T>(range: KvRange, take: (entry: KvEntry) => T): Promise<T[]> {
-    const out: T[] = []
-    for await (const entry of current().iterate(range)) out.push(take(entry))
-    return out
-  }
-
+  const scan = scanOf(current)
   return {
     buckets: (from, limit) =>
       scan({ gte: keys.bucket(from), lt: prefixEnd('b'), limit }, (entry) => ({

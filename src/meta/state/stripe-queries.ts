@@ -12,6 +12,7 @@ import {
   stripeRecord,
 } from '../../core/meta/stripes/schema.ts'
 import type { KvEntry, KvRange } from '../../ports/kv.ts'
+import { scanOf } from './scan.ts'
 
 export interface StripeQueries {
   /** The buckets that have a policy or a stripe, by number. */
@@ -23,11 +24,7 @@ export interface StripeQueries {
 }
 
 export function createStripeQueries(current: () => { iterate(range: KvRange): AsyncIterable<KvEntry> }): StripeQueries {
-  async function scan<T>(range: KvRange, read: (entry: KvEntry) => T): Promise<T[]> {
-    const found: T[] = []
-    for await (const entry of current().iterate(range)) found.push(read(entry))
-    return found
-  }
+  const scan = scanOf(current)
   return {
     erasureBuckets: () =>
       scan({ gte: erasureKeys.bucket(0), lt: prefixEnd('E') }, ({ key, value }) => ({

@@ -2,6 +2,7 @@
 
 import { membersMax } from '../../../core/erasure/keepers.ts'
 import { formatScheme, type Scheme } from '../../../model/erasure/scheme.ts'
+import type { ChunkId } from '../../../model/ids.ts'
 import { type ParkReason, underReplicatedClasses } from '../../../model/states.ts'
 import type { Topology } from '../nodes/topology.ts'
 import type { NodeView } from '../nodes/views.ts'
@@ -19,6 +20,12 @@ function repairable({ queue }: Repair): number {
     (reason, { class: need }) => hopeless.includes(reason) && underReplicatedClasses.includes(need),
   )
   return queue.short - stuck
+}
+
+/** True while repair is making a replica of the chunk, or will. */
+export function isBeingRepaired({ queue }: Repair, chunk: ChunkId): boolean {
+  const at = queue.get(chunk)?.at
+  return at !== undefined && !hopeless.some((reason) => reason === at)
 }
 
 /** Why no stripe may be made or unsealed now. Empty if nothing is in the way. */

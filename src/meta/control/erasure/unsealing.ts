@@ -12,7 +12,7 @@ import { formatChunkId, type NodeId } from '../../../model/ids.ts'
 import { Alarm, type LeaderContext, Worker } from '../runtime/leader-context.ts'
 import { type Kept, proveKept, provenOf } from '../verify/replica-verifier.ts'
 import type { ErasureParts } from './parts.ts'
-import { clusterObstacle } from './readiness.ts'
+import { clusterObstacle, isBeingRepaired } from './readiness.ts'
 
 const batchMax = 8
 const pageStripes = 64
@@ -160,7 +160,8 @@ export class Unsealing {
       if (dropped.includes(true)) this.#troubles.delete(bucket)
       isDropped &&= !dropped.includes(false)
       waiting = live.filter((stripe) => !ready.includes(stripe)).map(({ id }) => id)
-      if (clusterObstacle(context, this.#parts) !== '') busyMs = context.nowMs()
+      const isCopying = live.some(({ record }) => record.data.some(({ id }) => isBeingRepaired(this.#parts.repair, id)))
+      if (isCopying || clusterObstacle(context, this.#parts) !== '') busyMs = context.nowMs()
       if (waiting.length === 0 || context.nowMs() > busyMs + stalledMs) break
       await context.sleep(waitMs)
     }

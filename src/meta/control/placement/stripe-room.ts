@@ -51,14 +51,20 @@ function survivesZone({ k, m }: Scheme, zones: readonly ZoneId[]): boolean {
   return room.reduce((sum, members) => sum + members, 0) >= k + m
 }
 
-/** True when the member at `position` may move to `target`: a node without a member, in a zone that has room. */
+/** True when the member at `position` may move to `target`: a node without another member, in a zone that has room. */
 export function canMoveTo(
   m: number,
   copies: StripeCopies,
   position: number,
   target: Pick<MemberCopy, 'node' | 'zone'>,
 ): boolean {
-  if (copies.flat().some(({ node }) => node === target.node)) return false
+  if (
+    copies
+      .toSpliced(position, 1)
+      .flat()
+      .some(({ node }) => node === target.node)
+  )
+    return false
   const inZone = copies.flatMap((own, i) => (own.some(({ zone }) => zone === target.zone) ? [i] : []))
   return inZone.includes(position) || inZone.length < m
 }

@@ -47,6 +47,8 @@ class HeldMember {
   #wake: (() => void) | undefined
   /** What it holds of the budget. */
   readonly bytes: number
+  /** Resolves when the slices that were asked for so far have ended. */
+  turn: Promise<void> = Promise.resolve()
 
   constructor(bytes: number) {
     this.bytes = bytes
@@ -102,12 +104,14 @@ export class SharedMembers {
     this.#signal = signal
   }
 
-  /** Like `readChunk`. The slices of one chunk must be read in order, one at a time. */
+  /** Like `readChunk`. The slices of one chunk must be asked for in order. */
   read({ chunk, from, to, mates }: MemberSlice, give: (bytes: Uint8Array) => void): Promise<void> {
     if (mates !== undefined && from === 0 && !this.#held.has(chunk)) this.#share(chunk, mates, to < chunk.length)
     const held = this.#held.get(chunk)
     if (held === undefined) return readChunk(this.#deps, chunk, from, to, give, this.#signal)
-    return this.#readHeld(held, { chunk, from, to }, give)
+    const reading = held.turn.then(() => this.#readHeld(held, { chunk, from, to }, give))
+    held.turn = reading.catch(() => undefined)
+    return reading
   }
 
   async #readHeld(

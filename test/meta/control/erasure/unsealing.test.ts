@@ -35,6 +35,28 @@ describe('turning erasure coding off', () => {
   )
 
   it(
+    'finishes each batch before the next when repair is slow',
+    onStripes({}, async (cluster) => {
+      await cluster.put('a', 48)
+      await cluster.convert()
+      await cluster.store.admin.repair.set({ rateMax: 2 ** 20 })
+      let [open, most] = [0, 0]
+      const count = ({ name }: { name: string }): void => {
+        open += Number(name === 'unsealStripe') - Number(name === 'dropStripe')
+        most = Math.max(most, open)
+      }
+      await withSteps(count, async () => {
+        await cluster.setPolicy('off')
+        await cluster.until('no stripe is left', async () => {
+          assert.equal((await cluster.survey()).blocked, '')
+          return (await cluster.stripes()).length === 0
+        })
+      })
+      assert.equal(most, 8)
+    }),
+  )
+
+  it(
     'keeps the parity until the new replicas have been read',
     onStripes({}, async (cluster) => {
       await cluster.put('a', 4)

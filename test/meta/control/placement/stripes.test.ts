@@ -143,6 +143,30 @@ describe('controllers: taking out nodes that hold stripes', () => {
 
 describe('a simulated cluster with stripes', () => {
   it(
+    'balances members to another disk of their own node',
+    onStripes({ nodes: 6, zones: 3, disksPerNode: 2 }, async (cluster) => {
+      const bytes = await cluster.put('cat', 16)
+      await cluster.convert('4+2')
+      const { topology, context } = cluster.leadership
+      const held = async (disk: number) => (await context.queries.diskChunks(disk, 0, 100)).length
+      const [first = 0, second = 0] = topology.nodes.get('s1')?.record.disks ?? []
+      const [full, other] = (await held(first)) > 0 ? [first, second] : [second, first]
+      const heartbeat = topology.heartbeat.bind(topology)
+      topology.heartbeat = (node, inflightBytes, disks, facts) => {
+        const usage = disks.map((disk) => {
+          const usedBytes = (disk.number === full ? 50 : 10) * gib
+          return { ...disk, capacityBytes: 100 * gib, usedBytes, freeForNewBytes: 100 * gib - usedBytes }
+        })
+        heartbeat(node, inflightBytes, usage, facts)
+      }
+      await context.propose({ kind: 'setBalance', tolerance: 5 })
+      await cluster.until('the full disk is empty', async () => (await held(full)) === 0)
+      expect(await held(other)).to.equal(4)
+      expect(await (await cluster.store.get(bucket, 'cat')).bytes()).to.deep.equal(bytes)
+    }),
+  )
+
+  it(
     'retires a running node and replaces a dead one, and keeps every byte',
     onStripes({ nodes: 6, zones: 3 }, async (cluster) => {
       const { nodes } = cluster.store.admin

@@ -3,6 +3,7 @@
 import { expect } from 'chai'
 import { formatChunkId } from '../../../../src/model/ids.ts'
 import type { holdfast } from '../../../../src/wire/messages.ts'
+import { ByteBudget } from '../../../../src/sdk/call/byte-budget.ts'
 import { MetaClient } from '../../../../src/sdk/meta/session.ts'
 import { metaAddress } from '../../../../src/sim/cluster/meta-config.ts'
 import { failureOf } from '../../../support/outcomes.ts'
@@ -33,6 +34,27 @@ describe('degraded reads: outages', function () {
       const reader = new Reader(cluster)
       assertBytes(await reader.stream('a'), bytes)
       expect(reader).to.deep.include({ calls: ['openObject'], gets: 8, receivedBytes: bytes.length })
+    }),
+  )
+
+  it(
+    'deliver a shared member in order when the client has budget only for parts of it',
+    withReaders({}, async (cluster) => {
+      const bytes = await put(cluster, 'a', 4 * memberBytes)
+      const [stripe] = await convert(cluster)
+      const node = nodeOf(stripe!, 1)
+      cluster.node(node).crash()
+      await untilDown(cluster, [node])
+      // oxlint-disable-next-line typescript/unbound-method
+      const { tryTake } = ByteBudget.prototype
+      ByteBudget.prototype.tryTake = function (this: ByteBudget, wanted) {
+        return wanted !== memberBytes && tryTake.call(this, wanted)
+      }
+      try {
+        assertBytes(await new Reader(cluster).stream('a'), bytes)
+      } finally {
+        ByteBudget.prototype.tryTake = tryTake
+      }
     }),
   )
 

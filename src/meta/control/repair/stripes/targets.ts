@@ -60,7 +60,7 @@ function rankingFor(
   const isBalanced = own.some(({ disk }) => disk === moving)
   const distinct = distinctOf(others)
   return (node, zone) => {
-    if (own.some((copy) => copy.node === node)) return undefined
+    if (own.some((copy) => copy.node === node && copy.disk !== moving)) return undefined
     const isFull = (inZone.get(zone) ?? 0) >= stripe.m
     if (isFull && (leavesZone || (isBalanced && own.every((copy) => copy.zone !== zone)))) return undefined
     const rank = isFull ? inFullZone : 0

@@ -250,14 +250,17 @@ export class RealDisk implements ReplicaDisk {
     }
   }
 
-  /** Both copies of a small chunk are right. */
+  /**
+   * The stored bytes are right, in both copies of a small chunk. Rot misses a chunk that was rewritten if its node is
+   * down and the index has lost the new location.
+   */
   #isSound(id: ChunkId): boolean {
     const value = this.#kv.peek(indexName, indexKeys.chunk(id))
     const record = value === undefined ? undefined : decodeChunkRecord(id, value, sum)
-    if (record?.inline === undefined) return false
+    if (record === undefined) return false
     const logged = this.bytesOf(id)
     const right = (bytes: Uint8Array): boolean => equalBytes(blockSumsOf(sum, bytes), record.blockSums)
-    return logged !== undefined && right(logged) && right(record.inline)
+    return logged !== undefined && right(logged) && right(record.inline ?? logged)
   }
 
   /** A commit of the chunk resolved. */

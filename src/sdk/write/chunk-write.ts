@@ -396,8 +396,10 @@ export class ChunkWrite implements WatchedWrite {
       const { target: other, away } = await placements.replacement(have, unusable, signal)
       if (this.#over) return
       if (other !== undefined) {
-        // A concurrent search for this chunk may have got the same disk.
-        if (this.#open.has(other.disk) || this.#acks.some((ack) => ack.target.disk === other.disk)) continue
+        // A concurrent search for this chunk may have got the same disk, or another disk of the same node.
+        const taken = [...this.#acks, ...this.#open.values()].map((one) => one.target)
+        if (taken.some(({ disk, node }) => disk === other.disk || (node === other.node && !have.includes(disk))))
+          continue
         this.#ask(other)
         return
       }

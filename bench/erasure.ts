@@ -1,7 +1,7 @@
 /**
  * Erasure coding at 4+2 against Ceph's erasure-coded pool: space, reads, rebuild, and the cost of conversion.
  *
- * Usage: npm run bench -- erasure [--part kernel,cluster] [--with ceph] [--objects 32] [--seconds 4] [--rounds 3]
+ * Usage: npm run bench -- erasure [--part kernel,cluster,allocation] [--with ceph] [--objects 32] [--seconds 4] [--rounds 3]
  * bench/README.md describes the method.
  */
 
@@ -15,7 +15,7 @@ import { factorsFor } from '../src/core/erasure/matrix.ts'
 import { createSimdKernel } from '../src/drivers/erasure/simd-kernel.ts'
 import { StoreError } from '../src/model/errors.ts'
 import { limits } from '../src/model/limits.ts'
-import { type HoldfastFigures, holdfastErasure, objectBytes } from './erasure/holdfast.ts'
+import { type HoldfastFigures, holdfastAllocation, holdfastErasure, objectBytes } from './erasure/holdfast.ts'
 import { type CodedFigures, layout } from './erasure/plan.ts'
 import { circumstances, median, rounded, say, writeResults } from './lib/figures.ts'
 import { alone, runInScratch } from './lib/processes.ts'
@@ -32,7 +32,7 @@ const { values } = parseArgs({
     rounds: { type: 'string', default: '3' },
   },
 })
-const chosen = wordsOf('--part', values.part, ['kernel', 'cluster'])
+const chosen = wordsOf('--part', values.part, ['kernel', 'cluster', 'allocation'])
 const withCeph = wordsOf('--with', values.with, ['ceph']).has('ceph')
 const objects = countOf('--objects', values.objects)
 const seconds = countOf('--seconds', values.seconds)
@@ -67,7 +67,6 @@ function clusterGoals(ours: HoldfastFigures, ceph: CodedFigures | undefined): st
   return [
     goal('stored bytes per byte', 'at most', 1.55, ours.space),
     goal('the same with 5 MiB parts', 'at most', 1.55, ours.multipartSpace),
-    goal('allocated bytes per byte', 'at most', 1.55, ours.allocatedSpace),
     goal('healthy reads, of replicated', 'at least', 0.95, ours.healthyRate / ours.replicatedRate),
     goal('degraded reads, of healthy', 'at least', 0.4, ours.degradedRate / ours.healthyRate),
     goal(`put p99 during conversion${note}`, 'at most', 1.5, converting.putP99Ms / quiet.putP99Ms),
@@ -96,12 +95,16 @@ await runInScratch(tmpdir(), async (scratch) => {
         cephErasure(directory, 2 * objects * objectBytes, seconds, rounds),
       )
     : undefined
+  const allocation = chosen.has('allocation')
+    ? await alone(join(scratch, 'allocation'), (directory) => holdfastAllocation(directory, objects))
+    : undefined
   const rows = [...(holdfast ? [rowOf('holdfast', holdfast)] : []), ...(ceph ? [rowOf('ceph', ceph)] : [])]
   const goals = holdfast ? clusterGoals(holdfast, ceph) : []
+  if (allocation !== undefined) goals.push(goal('allocated bytes per byte', 'at most', 1.55, allocation.idle))
   if (kernel !== undefined) goals.push(goal('kernel, GB/s per core', 'at least', 1.2, kernel))
   if (rows.length > 0)
     process.stdout.write(`${table(['STORE', 'SPACE', 'HEALTHY MB/S', 'DEGRADED MB/S', 'REBUILD MB/S'], rows)}\n\n`)
   process.stdout.write(`${table(['GOAL', 'TARGET', 'REACHED', ''], goals)}\n`)
   const plan = { objects, seconds, rounds, cephVersion: withCeph ? cephVersion() : undefined }
-  say(`results in ${writeResults('erasure', { ...circumstances(), ...plan, kernel, holdfast, ceph })}`)
+  say(`results in ${writeResults('erasure', { ...circumstances(), ...plan, kernel, holdfast, ceph, allocation })}`)
 })

@@ -18,6 +18,9 @@ const parts = 20
 const readers = 4
 const clientBytes = 64 * 1024
 const clientObjects = 100
+const settledMs = 5000
+/** A disk counts as idle after five minutes, and only then returns all the space that it can. */
+const idleMs = 420_000
 const waitMaxMs = 600_000
 
 interface ClientFigures {
@@ -28,8 +31,6 @@ interface ClientFigures {
 export interface HoldfastFigures extends CodedFigures {
   /** Like `space`, for an object with parts of 5 MiB. */
   readonly multipartSpace: number
-  /** Like `space`, by the blocks that the filesystem has allocated for the whole cluster. */
-  readonly allocatedSpace: number
   readonly replicatedRate: number
   readonly conversionRate: number
   readonly quiet: ClientFigures
@@ -40,17 +41,6 @@ async function until(what: string, holds: () => Promise<boolean>): Promise<void>
   for (const endMs = nowMs() + waitMaxMs; !(await holds()); await pause(200)) {
     if (nowMs() > endMs) throw new Error(`timeout while waiting for ${what}`)
   }
-}
-
-/** Waits until the figure has not fallen for `forMs`. */
-async function settled(read: () => Promise<number>, forMs: number): Promise<number> {
-  let [lowest, sinceMs] = [Number.POSITIVE_INFINITY, 0]
-  await until('the disk space to settle', async () => {
-    const value = await read()
-    if (value < lowest * 0.999) [lowest, sinceMs] = [value, nowMs()]
-    return nowMs() - sinceMs >= forMs
-  })
-  return read()
 }
 
 class Run {
@@ -64,19 +54,27 @@ class Run {
     this.#objects = objects
   }
 
-  async fill(bucket: string): Promise<void> {
-    await this.#store.buckets.create(bucket)
-    for (let i = 0; i < this.#objects; i++)
-      await this.#store.put(bucket, `${i}`, randomBytes(objectBytes), { write: 'all' })
+  /** Closing the client ends its lease, so that the cluster deletes the extra replicas of hedged writes. */
+  async #write(bucket: string, work: (writer: Store) => Promise<void>): Promise<void> {
+    const writer = await connect({ dir: this.#cluster.directory })
+    await writer.buckets.create(bucket)
+    await work(writer).finally(() => writer.close())
   }
 
-  async fillMultipart(bucket: string): Promise<void> {
-    const { buckets, uploads } = this.#store
-    await buckets.create(bucket)
-    const upload = await uploads.create(bucket, 'parts')
-    const stored = []
-    for (let part = 1; part <= parts; part++) stored.push(await uploads.putPart(upload, part, randomBytes(partBytes)))
-    await uploads.complete(upload, stored)
+  fill(bucket: string): Promise<void> {
+    return this.#write(bucket, async (writer) => {
+      for (let i = 0; i < this.#objects; i++)
+        await writer.put(bucket, `${i}`, randomBytes(objectBytes), { write: 'all' })
+    })
+  }
+
+  fillMultipart(bucket: string): Promise<void> {
+    return this.#write(bucket, async ({ uploads }) => {
+      const upload = await uploads.create(bucket, 'parts')
+      const stored = []
+      for (let part = 1; part <= parts; part++) stored.push(await uploads.putPart(upload, part, randomBytes(partBytes)))
+      await uploads.complete(upload, stored)
+    })
   }
 
   /** Resolves with the rate. */
@@ -88,16 +86,16 @@ class Run {
     return (await erasure.status(bucket)).codedBytes / 1000 / (nowMs() - startMs)
   }
 
-  storedBytes(): Promise<number> {
-    return settled(async () => {
+  /** Waits until the figure has not changed for a while, because deletes follow a conversion. */
+  async storedBytes(): Promise<number> {
+    let [last, sinceMs] = [0, 0]
+    await until('the stored bytes to settle', async () => {
       const { nodes } = await this.#store.admin.status()
-      return nodes.flatMap(({ disks }) => disks).reduce((sum, disk) => sum + disk.storedBytes, 0)
-    }, 4000)
-  }
-
-  allocatedBytes(): Promise<number> {
-    const read = (): string => execFileSync('du', ['-sB1', this.#cluster.directory], { encoding: 'utf8' })
-    return settled(() => Promise.resolve(Number.parseInt(read(), 10)), 15_000)
+      const bytes = nodes.flatMap(({ disks }) => disks).reduce((sum, disk) => sum + disk.storedBytes, 0)
+      if (bytes !== last) [last, sinceMs] = [bytes, nowMs()]
+      return nowMs() - sinceMs >= settledMs
+    })
+    return last
   }
 
   async readRate(bucket: string, seconds: number): Promise<number> {
@@ -170,6 +168,36 @@ class Run {
   }
 }
 
+async function startRun(directory: string, objects: number): Promise<Run> {
+  const [port] = await freePorts(48)
+  const args = ['--port', `${port}`, '--storage', `${layout.nodes}`, '--zones', '1']
+  const cluster = await startCluster(directory, args, { HOLDFAST_GC_GRACE: '1s' })
+  const store = await connect({ dir: directory })
+  stopAtEnd(() => store.close())
+  return new Run(store, cluster, objects)
+}
+
+/** The bytes that the filesystem has allocated for the whole cluster, for each byte of content. */
+export interface Allocation {
+  readonly replicated: number
+  readonly converted: number
+  readonly idle: number
+}
+
+export async function holdfastAllocation(directory: string, objects: number): Promise<Allocation> {
+  const allocated = (): number =>
+    Number.parseInt(execFileSync('du', ['-sB1', directory], { encoding: 'utf8' }), 10) / (objects * objectBytes)
+  const run = await startRun(directory, objects)
+  await run.fill('coded')
+  await run.storedBytes()
+  const replicated = allocated()
+  await run.convert('coded')
+  await run.storedBytes()
+  const converted = allocated()
+  await pause(idleMs)
+  return { replicated, converted, idle: allocated() }
+}
+
 /** Two buckets get `objects` objects each. */
 export async function holdfastErasure(
   directory: string,
@@ -177,17 +205,11 @@ export async function holdfastErasure(
   seconds: number,
   rounds: number,
 ): Promise<HoldfastFigures> {
-  const [port] = await freePorts(48)
-  const args = ['--port', `${port}`, '--storage', `${layout.nodes}`, '--zones', '1']
-  const cluster = await startCluster(directory, args, { HOLDFAST_GC_GRACE: '1s' })
-  const store = await connect({ dir: directory })
-  stopAtEnd(() => store.close())
-  const run = new Run(store, cluster, objects)
+  const run = await startRun(directory, objects)
   const bytes = objects * objectBytes
   await run.fill('coded')
   const conversionRate = await run.convert('coded')
   const stored = await run.storedBytes()
-  const allocatedSpace = (await run.allocatedBytes()) / bytes
   say(`holdfast: converted at ${rounded(conversionRate)} MB/s`)
   await run.fillMultipart('multipart')
   await run.convert('multipart')
@@ -209,7 +231,6 @@ export async function holdfastErasure(
   return {
     space: stored / bytes,
     multipartSpace,
-    allocatedSpace,
     conversionRate,
     healthyRate: median(rates.coded),
     replicatedRate: median(rates.replicated),

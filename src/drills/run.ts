@@ -403,7 +403,7 @@ export async function checkDrill(
   signal: AbortSignal,
 ): Promise<Targets> {
   if ((gateways ?? cluster) !== undefined && !disposable) {
-    const why = gateways === undefined ? 'it loses nodes for good' : 'it starts gateways of its own'
+    const why = gateways === undefined ? 'it destroys nodes' : 'it starts gateways of its own'
     const message = `${name} is refused: ${why}: omit --live and --compose to run it on a temporary cluster`
     throw new StoreError('CONDITION_FAILED', message)
   }

@@ -87,8 +87,13 @@ describe('test/COVERAGE.md: the map of the scenarios', () => {
   it('has tests for each other rule', () => {
     const section = sectionOf('The rules of the metadata', 20)
     const rules = [...section.matchAll(/^\| rule (\d+) \|/gm)].map(([, rule]) => rule as string)
-    const all = Array.from({ length: 23 }, (_, i) => String(i + 1))
+    const all = Array.from({ length: 24 }, (_, i) => String(i + 1))
     expect([...rules, ...diskRules].sort()).to.deep.equal(all.sort())
+  })
+
+  it('has tests for each rule of erasure coding', () => {
+    const rules = sectionOf('The erasure coding rules', 13).match(/^\| erasure rule \d+ /gm)
+    expect(rules).to.deep.equal(Array.from({ length: 13 }, (_, i) => `| erasure rule ${i + 1} `))
   })
 
   it('names only tests that exist', () => {

@@ -24,7 +24,7 @@ export const erasureRead: readonly Mutant[] = [
     'hasBadBlocks && !damaged',
     'false',
   ]),
-  mutant('erasure rule 10: a read is told that a member with a stripe is lost for good', reads, outages, [
+  mutant('erasure rule 10: a read is told that a member with a stripe is unrecoverable', reads, outages, [
     ' && !canRebuild((member) => mayReturn(member.replicas, disks))',
     '',
   ]),

@@ -1,5 +1,5 @@
 /**
- * The drill lose-stripe-nodes: m storage nodes die for good while the bucket of the load is converted to stripes.
+ * The drill lose-stripe-nodes: m storage nodes die permanently while the bucket of the load is converted to stripes.
  *
  * The victims hold data members of one sealed stripe, which is the worst loss that the scheme survives. The drill fails
  * unless that stripe existed before the kill, and part of the data was still replicated after it.

@@ -204,7 +204,7 @@ describe('degraded reads: outages', function () {
   )
 
   it(
-    'say at once that a member is lost for good, but only beyond m losses (erasure rule 10)',
+    'say at once that a member is unrecoverable, but only beyond m losses (erasure rule 10)',
     withReaders({}, async (cluster) => {
       await put(cluster, 'a', 4 * blockBytes, blockBytes)
       const stripe = (await convert(cluster))[0]!

@@ -14,7 +14,7 @@ export interface CountedCopy {
   readonly zone: ZoneId
   /** False on a suspected or draining node: the replica is valid, but may be gone soon. */
   readonly healthy: boolean
-  /** On a draining node, or being moved by the balancer. Valid until replaced. */
+  /** On a draining node, being moved by the balancer, or the second one on its node. Valid until replaced. */
   readonly leaving: boolean
 }
 

@@ -28,6 +28,7 @@ import {
   diskView,
   isUnavailable,
   isHealthy,
+  isSecondOnNode,
   isSuspect,
   type NodeView,
   shownReplicaState,
@@ -235,7 +236,7 @@ export class Topology {
         disk: number,
         zone: node.record.zone,
         healthy: isHealthy(disk, node) && !leaving,
-        leaving: leaving || number === moving,
+        leaving: leaving || number === moving || isSecondOnNode(out, node),
       })
     }
     return out

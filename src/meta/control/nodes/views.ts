@@ -2,6 +2,7 @@
 
 import type { SpeedFigures } from '../../../core/health/slow.ts'
 import type { DiskRecord, NodeRecord, StoredReplicaState } from '../../../core/meta/schema/records.ts'
+import type { CountedCopy } from '../../../core/repair/class.ts'
 import type { DiskNumber, NodeId } from '../../../model/ids.ts'
 import type { Health, ReplicaState } from '../../../model/states.ts'
 import type { NodeCheck } from './heartbeat.ts'
@@ -134,4 +135,9 @@ export function shownReplicaState(
   if (stored === 'missing' || disk === undefined || away) return 'lost'
   if (stored === 'copying') return 'copying'
   return disk.reconciled ? 'current' : 'stale'
+}
+
+/** A second replica on one node adds no safety, so it is replaced like one that is leaving. */
+export function isSecondOnNode(earlier: readonly CountedCopy[], { record: { disks } }: NodeView): boolean {
+  return disks.length > 1 && earlier.some(({ disk, leaving }) => !leaving && disks.includes(disk))
 }

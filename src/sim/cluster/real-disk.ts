@@ -227,9 +227,12 @@ export class RealDisk implements ReplicaDisk {
     assert(engine !== undefined, 'a disk is open before it is read through')
     const before = engine.scrub().pass
     engine.startScrub()
+    let isOver = false
     return () => {
       const { pass, state, suspects } = engine.scrub()
-      return pass > before && state !== 'running' && suspects === 0
+      // A later pass is not hurried, and may take long.
+      isOver ||= pass > before + 1 || (pass > before && state !== 'running')
+      return isOver && suspects === 0
     }
   }
 
@@ -387,7 +390,10 @@ class WatchedEngine implements DiskEngine {
   async delete(ids: readonly ChunkId[]): Promise<readonly ChunkId[]> {
     this.#disk.deleting(ids, this.#engine.id)
     const kept = await this.#engine.delete(ids)
-    this.#disk.deletedAll(ids.filter((id) => !kept.includes(id)))
+    const deleted = ids.filter((id) => !kept.includes(id))
+    // A put that was in flight has committed meanwhile, and the delete took its replica.
+    this.#disk.deleting(deleted, this.#engine.id)
+    this.#disk.deletedAll(deleted)
     return kept
   }
 

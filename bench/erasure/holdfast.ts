@@ -130,12 +130,19 @@ class Run {
     const store = this.#store
     await store.buckets.create('clients')
     for (let i = 0; i < clientObjects; i++) await store.put('clients', `r${i}`, randomBytes(clientBytes))
-    const quiet = await this.clients(seconds, 5)
+    // Cold code would raise the quiet latency, and so flatter the ratio.
+    const before = await this.clients(seconds, 20)
     await store.erasure.set(bucket, formatScheme(layout.scheme), { afterMs: 0 })
     const loaded = await this.clients(seconds, 0)
     const { codedBytes, pendingBytes } = await store.erasure.status(bucket)
-    for await (const { key } of store.list('clients')) await store.delete('clients', key)
     await this.convert(bucket)
+    await this.storedBytes()
+    const after = await this.clients(seconds, 2)
+    const quiet = {
+      putP99Ms: Math.min(before.putP99Ms, after.putP99Ms),
+      getP99Ms: Math.min(before.getP99Ms, after.getP99Ms),
+    }
+    for await (const { key } of store.list('clients')) await store.delete('clients', key)
     await this.storedBytes()
     return {
       quiet,

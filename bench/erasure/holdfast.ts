@@ -57,8 +57,12 @@ class Run {
   /** Closing the client ends its lease, so that the cluster deletes the extra replicas of hedged writes. */
   async #write(bucket: string, work: (writer: Store) => Promise<void>): Promise<void> {
     const writer = await connect({ dir: this.#cluster.directory })
-    await writer.buckets.create(bucket)
-    await work(writer).finally(() => writer.close())
+    try {
+      await writer.buckets.create(bucket)
+      await work(writer)
+    } finally {
+      await writer.close()
+    }
   }
 
   fill(bucket: string): Promise<void> {

@@ -257,6 +257,7 @@ describe('unsealing a stripe', () => {
     checkInvariants(world)
     expect(world.refused({ kind: 'dropStripe', stripe, proof }, 'CONDITION_FAILED')).to.include('1 of 3')
     for (const { id: chunk } of seal.data) {
+      world.ok({ kind: 'deleted', ...coder.on(6), chunks: [chunk] })
       const changes = [6, 7].map((disk) => ({ chunk, ...coder.on(disk), change: 'copied', finding: '' }) as const)
       world.ok({ kind: 'replicas', changes })
     }

@@ -96,10 +96,11 @@ describe('conversion to stripes', () => {
       const steps: string[] = []
       queries.objects = () => Promise.resolve((steps.push('walk'), []))
       await withSteps(
-        ({ name }) => void steps.push(name),
+        ({ name, body }) => void steps.push(body?.check?.listQuarantined === true ? 'listQuarantined' : name),
         () => cluster.sleep(12_000),
       )
-      const periodic = ['digestIds', 'reconciled', 'noteService']
+      // These follow each pass of the scrub.
+      const periodic = ['digestIds', 'listQuarantined', 'reconciled', 'noteService']
       assert.deepEqual(
         steps.filter((name) => !periodic.includes(name)),
         [],

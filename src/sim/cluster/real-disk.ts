@@ -203,6 +203,11 @@ export class RealDisk implements ReplicaDisk {
     const still = new Set(await engine.missing(deleted))
     const back = deleted.filter((id) => !still.has(id))
     if (back.length > 0) this.#broken(`has chunk ${back.join(', ')} again, which it had deleted`)
+    // Rot beyond the watermark looks like a torn write, and the recovery drops that record (docs/RULES.md, rule 7).
+    for (const [id, { corrupted, quarantined }] of this.#promised) {
+      if (engine.clean || !corrupted || quarantined || this.bytesOf(id) !== undefined) continue
+      if ((await engine.quarantined([id])).length === 0) this.#promised.delete(id)
+    }
     // A write that was in flight at the crash may have survived. The node now reports it, so it is recorded.
     for (const id of (await engine.list(0, Number.MAX_SAFE_INTEGER, idsMax)).ids) this.#enter(id)
   }

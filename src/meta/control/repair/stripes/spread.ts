@@ -1,6 +1,11 @@
 /** Where the members of a stripe are by the leader's topology, and which of them has to move. */
 
-import { type MemberCopy, type StripeCopies, stripeHealth } from '../../../../core/erasure/stripe-health.ts'
+import {
+  canDropCopy,
+  type MemberCopy,
+  type StripeCopies,
+  stripeHealth,
+} from '../../../../core/erasure/stripe-health.ts'
 import type { ReplicaRecord } from '../../../../core/meta/schema/records.ts'
 import type { Stripe } from '../../../../core/meta/stripes/read.ts'
 import type { ZoneId } from '../../../../model/ids.ts'
@@ -55,7 +60,12 @@ export function moverOf(
   if (topology.zones * m < k + m) return undefined
   const zones = staying.map(onlyZoneOf)
   const position = zones.findLastIndex((zone) => zone !== undefined && zones.filter((one) => one === zone).length > m)
-  return position < 0 ? undefined : { position, crowding: 'zone' }
+  if (position >= 0) return { position, crowding: 'zone' }
+  // One replica may give a member its own node, and another its zone. A third that gives both frees the two.
+  const stuck = staying.findLastIndex(
+    (own, i) => own.length > 1 && !own.some(({ disk }) => canDropCopy(k, staying, { position: i, disk })),
+  )
+  return stuck < 0 ? undefined : { position: stuck, crowding: 'zone' }
 }
 
 /** Why this member has to move, if it does. */

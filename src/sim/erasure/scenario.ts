@@ -27,6 +27,7 @@ import { StripeWatch } from './watch.ts'
 
 const copies = 3
 const pollMs = 250
+const rescrubPolls = 90_000 / pollMs
 
 export interface ErasureScenarioOptions {
   readonly context: SimContext
@@ -293,6 +294,8 @@ export class ErasureScenario implements StripeTargets {
     await this.#until('stripes come to rest', async () => {
       // A write without an answer may still take effect, so the objects are listed again now and then.
       if (polls++ % 8 === 0) objects = await this.#liveObjects()
+      // A put that lands after its lease's sweep is found after the next scrub pass, which a busy disk drags out.
+      if (polls === rescrubPolls) for (const { disk } of this.#disks) if (disk.isOpen) disk.beginScrub()
       const problem = this.#restProblem(objects)
       if (problem !== undefined) return problem
       const { chunks } = await admin.sdk.admin.status()

@@ -271,6 +271,11 @@ export class RealDisk implements ReplicaDisk {
     return logged !== undefined && right(logged) && right(record.inline ?? logged)
   }
 
+  /** A commit of the chunk began. Even if it fails, the log may have the chunk after a restart. */
+  committing(id: ChunkId): void {
+    this.#deleted.delete(id)
+  }
+
   /** A commit of the chunk resolved. */
   committed(request: PutRequest): void {
     const before = this.#promised.get(request.id)
@@ -364,6 +369,7 @@ class WatchedEngine implements DiskEngine {
     return {
       write: (bytes) => writer.write(bytes),
       commit: async (): Promise<PutResult> => {
+        this.#disk.committing(request.id)
         const result = await writer.commit()
         this.#disk.committed(request)
         return result

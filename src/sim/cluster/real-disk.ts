@@ -12,15 +12,7 @@ import { indexKeys } from '../../core/chunk/keyspace.ts'
 import { blockSumsOf, type Sum } from '../../core/chunk/sums.ts'
 import type { ChunkId } from '../../model/ids.ts'
 import { openDisk } from '../../storage/engine/open.ts'
-import type {
-  ChunkReader,
-  ChunkWriter,
-  DiskEngine,
-  DiskStatus,
-  PutRequest,
-  PutResult,
-  ScrubStatus,
-} from '../../storage/types.ts'
+import type { DiskEngine, PutRequest } from '../../storage/types.ts'
 import type { SimContext } from './context.ts'
 import type { SimProcess } from '../world/clock.ts'
 import type { SimDevice } from '../world/disk.ts'
@@ -30,6 +22,7 @@ import type { ReplicaDisk } from '../check/invariants.ts'
 import { SimKvDisk } from '../world/kv.ts'
 import type { Seeded } from '../world/seed.ts'
 import { simHasher } from '../world/sinks.ts'
+import { WatchedEngine } from './watched-engine.ts'
 
 const indexName = 'index'
 /** Small, so that a run of a few seconds fills, rolls and recycles extents. */
@@ -69,6 +62,8 @@ export class RealDisk implements ReplicaDisk {
   readonly #leaving = new Map<ChunkId, AckedChunk>()
   readonly #deleted = new Set<ChunkId>()
   readonly #ever = new Set<ChunkId>()
+  /** Acknowledged chunks that may lie beyond the log's watermark, because no later commit has covered them. */
+  readonly #tail = new Set<ChunkId>()
   /** The engine of the process that runs; undefined until it is open. */
   #engine: DiskEngine | undefined
   /** Corruption was injected, so the engine's error logs are expected. */
@@ -162,6 +157,7 @@ export class RealDisk implements ReplicaDisk {
     this.#promised.clear()
     this.#leaving.clear()
     this.#deleted.clear()
+    this.#tail.clear()
     this.#damaged = false
   }
 
@@ -190,7 +186,19 @@ export class RealDisk implements ReplicaDisk {
     return new WatchedEngine(engine, this)
   }
 
+  /**
+   * Rot beyond the watermark looks like a torn write, so the recovery drops its group and all later ones (docs/RULES.md,
+   * rule 7). Only then may acknowledged chunks be missing, and only those of the tail.
+   */
+  async #forgetTornTail(engine: DiskEngine): Promise<void> {
+    if (engine.clean || ![...this.#tail].some((id) => this.#promised.get(id)?.corrupted)) return
+    const missing = await engine.missing([...this.#tail].sort((a, b) => a - b))
+    if (!missing.some((id) => this.#promised.get(id)?.corrupted)) return
+    for (const id of missing) if (this.intact(id)) this.#promised.delete(id)
+  }
+
   async #checkPromises(engine: DiskEngine): Promise<void> {
+    await this.#forgetTornTail(engine)
     const ids = this.intactIds()
     const missing = await engine.missing(ids)
     if (missing.length > 0) this.#broken(`has lost chunk ${missing.join(', ')}, which it had acknowledged`)
@@ -203,7 +211,7 @@ export class RealDisk implements ReplicaDisk {
     const still = new Set(await engine.missing(deleted))
     const back = deleted.filter((id) => !still.has(id))
     if (back.length > 0) this.#broken(`has chunk ${back.join(', ')} again, which it had deleted`)
-    // Rot beyond the watermark looks like a torn write, and the recovery drops that record (docs/RULES.md, rule 7).
+    // The recovery may have dropped a corrupted chunk as a torn write.
     for (const [id, { corrupted, quarantined }] of this.#promised) {
       if (engine.clean || !corrupted || quarantined || this.bytesOf(id) !== undefined) continue
       if ((await engine.quarantined([id])).length === 0) this.#promised.delete(id)
@@ -271,19 +279,27 @@ export class RealDisk implements ReplicaDisk {
     return logged !== undefined && right(logged) && right(record.inline ?? logged)
   }
 
-  /** A commit of the chunk began. Even if it fails, the log may have the chunk after a restart. */
-  committing(id: ChunkId): void {
+  /**
+   * A commit of the chunk began. Even if it fails, the log may have the chunk after a restart. Returns the chunks that
+   * its watermark will cover.
+   */
+  committing(id: ChunkId): ChunkId[] {
     this.#deleted.delete(id)
+    return [...this.#tail]
   }
 
   /** A commit of the chunk resolved. */
-  committed(request: PutRequest): void {
+  committed(request: PutRequest, covered: readonly ChunkId[]): void {
     const before = this.#promised.get(request.id)
     this.#deleted.delete(request.id)
     this.#leaving.delete(request.id)
     // The engine does not rewrite a chunk that it already holds, so existing corruption remains.
     const kept = before !== undefined && !before.quarantined && request.replace !== true
-    if (!kept) this.#promised.delete(request.id)
+    if (!kept) {
+      this.#promised.delete(request.id)
+      for (const id of covered) this.#tail.delete(id)
+      this.#tail.add(request.id)
+    }
     this.#enter(request.id)
   }
 
@@ -315,135 +331,5 @@ export class RealDisk implements ReplicaDisk {
       if (this.#deleted.size <= deletedKept) break
       this.#deleted.delete(id)
     }
-  }
-}
-
-/** Wraps the engine and records each commit and delete. */
-class WatchedEngine implements DiskEngine {
-  readonly #engine: DiskEngine
-  readonly #disk: RealDisk
-
-  constructor(engine: DiskEngine, disk: RealDisk) {
-    this.#engine = engine
-    this.#disk = disk
-  }
-
-  get id(): string {
-    return this.#engine.id
-  }
-  get path(): string {
-    return this.#engine.path
-  }
-  get clean(): boolean {
-    return this.#engine.clean
-  }
-  get clusterId(): string | undefined {
-    return this.#engine.clusterId
-  }
-  get rebuilt(): boolean {
-    return this.#engine.rebuilt
-  }
-
-  get clusterIncarnation(): number {
-    return this.#engine.clusterIncarnation
-  }
-
-  adopt(clusterId: string, nodeId: string, incarnation?: number): Promise<void> {
-    return this.#engine.adopt(clusterId, nodeId, incarnation)
-  }
-
-  status(): DiskStatus {
-    return this.#engine.status()
-  }
-
-  async beginPut(request: PutRequest, signal: AbortSignal): Promise<ChunkWriter> {
-    return this.#watched(request, await this.#engine.beginPut(request, signal))
-  }
-
-  tryBeginPut(request: PutRequest): ChunkWriter | undefined {
-    const writer = this.#engine.tryBeginPut(request)
-    return writer === undefined ? undefined : this.#watched(request, writer)
-  }
-
-  #watched(request: PutRequest, writer: ChunkWriter): ChunkWriter {
-    return {
-      write: (bytes) => writer.write(bytes),
-      commit: async (): Promise<PutResult> => {
-        this.#disk.committing(request.id)
-        const result = await writer.commit()
-        this.#disk.committed(request)
-        return result
-      },
-      abort: () => writer.abort(),
-    }
-  }
-
-  openRead(id: ChunkId, offset: number, length: number, damaged?: boolean): Promise<ChunkReader> {
-    return this.#engine.openRead(id, offset, length, damaged)
-  }
-
-  verify(id: ChunkId, root?: Uint8Array): Promise<'intact' | 'corrupt' | 'missing'> {
-    return this.#engine.verify(id, root)
-  }
-
-  missing(ids: readonly ChunkId[], roots?: readonly Uint8Array[]): Promise<ChunkId[]> {
-    return this.#engine.missing(ids, roots)
-  }
-
-  quarantined(ids?: readonly ChunkId[]): Promise<ChunkId[]> {
-    return this.#engine.quarantined(ids)
-  }
-
-  list(from: ChunkId, to: ChunkId, limit: number): Promise<{ ids: ChunkId[]; until: ChunkId }> {
-    return this.#engine.list(from, to, limit)
-  }
-
-  async delete(ids: readonly ChunkId[]): Promise<readonly ChunkId[]> {
-    this.#disk.deleting(ids, this.#engine.id)
-    const kept = await this.#engine.delete(ids)
-    const deleted = ids.filter((id) => !kept.includes(id))
-    // A put that was in flight has committed meanwhile, and the delete took its replica.
-    this.#disk.deleting(deleted, this.#engine.id)
-    this.#disk.deletedAll(deleted)
-    return kept
-  }
-
-  onCorrupt(handler: (id: ChunkId, finding: string) => void): void {
-    this.#engine.onCorrupt((id, finding) => {
-      this.#disk.foundCorrupt(id)
-      handler(id, finding)
-    })
-  }
-
-  scrub(): ScrubStatus {
-    return this.#engine.scrub()
-  }
-
-  startScrub(): void {
-    this.#engine.startScrub()
-  }
-
-  pauseScrub(): void {
-    this.#engine.pauseScrub()
-  }
-
-  resumeScrub(): void {
-    this.#engine.resumeScrub()
-  }
-
-  suspect(id: ChunkId): void {
-    this.#engine.suspect(id)
-  }
-
-  onFailed(handler: (reason: Error) => void): void {
-    this.#engine.onFailed(handler)
-  }
-
-  onHealth(handler: () => void): void {
-    this.#engine.onHealth(handler)
-  }
-
-  close(): Promise<void> {
-    return this.#engine.close()
   }
 }

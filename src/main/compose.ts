@@ -7,6 +7,7 @@ import { parseBoolean } from '../config/units.ts'
 import type { Env } from '../ports/env.ts'
 import type { LogFields } from '../ports/log.ts'
 import { watchActivity } from '../drivers/system/activity.ts'
+import { growHeapWhenBusy } from '../drivers/system/heap-growth.ts'
 import { releaseWhenIdle } from '../drivers/system/idle-memory.ts'
 import { createNodeClock } from '../drivers/system/clock.ts'
 import { nodeCrypto } from '../drivers/system/crypto.ts'
@@ -19,7 +20,7 @@ import { createJsonLog, type LogLevel } from '../drivers/telemetry/log-json.ts'
 import { findTracer } from '../drivers/telemetry/open-telemetry.ts'
 import { createTextMetrics, type NodeRole, type TextMetrics } from '../drivers/telemetry/metrics-text.ts'
 import { processSamples } from '../drivers/telemetry/process-metrics.ts'
-import { adaptCompileMode } from '../drivers/system/v8-compiler.ts'
+import { adaptCompileMode, mayChangeFlags } from '../drivers/system/v8-compiler.ts'
 import type { ClientSecurity } from '../drivers/tls/types.ts'
 import { pieceMemory } from '../wire/byte-pool.ts'
 import { packageVersion } from './process/package-version.ts'
@@ -43,18 +44,20 @@ export interface NodeEnv extends Env {
   readonly metrics: TextMetrics
 }
 
-/** One for the process, which may run several nodes. */
+/** One of each for the process, which may run several nodes. */
 const releaseMemory = releaseWhenIdle(
   () => performance.now(),
   () => pieceMemory.clear(),
 )
+const growHeap = growHeapWhenBusy()
 
-function followActivity(metrics: TextMetrics): void {
+function followActivity(metrics: TextMetrics, role: NodeRole): void {
   const delay = metrics.histogram('holdfast_event_loop_delay_seconds')
   const adaptCompiler = adaptCompileMode((name) => metrics.total(name))
   watchActivity((sample) => {
     delay.observe(sample.delayMs / 1000)
     adaptCompiler(sample.idleMs > 0)
+    if (role === 'storage' && mayChangeFlags()) growHeap(sample)
     releaseMemory(sample)
   })
 }
@@ -64,7 +67,7 @@ export async function createNodeEnv(options: NodeEnvOptions = {}): Promise<NodeE
   if (options.role !== undefined) {
     const version = packageVersion()
     metrics.onScrape(() => processSamples(version))
-    followActivity(metrics)
+    followActivity(metrics, options.role)
   }
   const log = createJsonLog({ level: options.level ?? 'info', ...(options.fields ? { fields: options.fields } : {}) })
   const dialing = { log, lane, security: options.clientSecurity }

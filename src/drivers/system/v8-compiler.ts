@@ -53,6 +53,8 @@ let isAdaptive = false
 /** A flag that changes before `tuneV8` would make V8 reject the code cache. */
 let isTuned = false
 
+export const mayChangeFlags = (): boolean => isTuned
+
 /** Sets the V8 flags that every Holdfast process uses. */
 export function tuneV8(): void {
   // Few young objects survive, so parallel scavenging costs more than it saves. Disabling it cut the CPU per 4 KiB put

@@ -39,4 +39,8 @@ export const erasureSeal: readonly Mutant[] = [
     'openLease(tx, body.lease)',
     '{ end: Infinity }',
   ]),
+  mutant('erasure: a seal waits for a write to a node that is down', 'core/meta/stripes/read.js', test, [
+    "state === 'copying' && soundDisk(reader, disk) !== undefined",
+    "state === 'copying'",
+  ]),
 ]

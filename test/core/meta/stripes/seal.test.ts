@@ -168,6 +168,17 @@ describe('sealing a stripe', () => {
     expect(coder.refuses(coder.seal('slow', chunks))).to.include('still being written')
   })
 
+  it('does not wait for a write to a node that is down', () => {
+    const coder = new Coder()
+    const chunks = [1, 2, 3, 4].map((disk) => coder.chunk([disk, disk + 1], [7]))
+    coder.world.ok(coder.commit('slow', chunks))
+    const seal = coder.seal('slow', chunks)
+    expect(coder.refuses(seal)).to.include('still being written')
+    coder.world.ok({ kind: 'nodeDown', node: 'n7', incarnation: id(2) })
+    coder.world.ok(seal)
+    checkInvariants(coder.world)
+  })
+
   it('is refused while deletes are suspended', () => {
     const coder = new Coder()
     const seal = coder.put()

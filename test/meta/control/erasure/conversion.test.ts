@@ -2,8 +2,19 @@
 
 import assert from 'node:assert/strict'
 import type { MetaConfig } from '../../../../src/config/types.ts'
+import { StoreError } from '../../../../src/model/errors.ts'
 import { bucket, chunkBytes, onStripes, type StripeCluster } from '../../../support/stripes.ts'
-import { assertContent, assertSpread, stored, untilBlocked, untilStored, widths, withSteps } from './kit.ts'
+import {
+  assertContent,
+  assertSpread,
+  atStep,
+  type Step,
+  stored,
+  untilBlocked,
+  untilStored,
+  widths,
+  withSteps,
+} from './kit.ts'
 
 /** Waits without a survey, which would wake the conversion. */
 function untilStripes(cluster: StripeCluster, count: number, forMs: number): Promise<void> {
@@ -241,6 +252,45 @@ describe('conversion and repair', () => {
         await cluster.converted()
       })
       assert.equal(short, 0)
+    }),
+  )
+
+  it(
+    'waits for the trim of a surplus replica, which might be the one to keep',
+    onStripes({ nodes: 7, zones: 1 }, async (cluster) => {
+      await cluster.put('a', 4, { write: 'all' })
+      const [node = ''] = cluster.holders(Math.min(...stored(cluster)))
+      cluster.node(node).crash()
+      await cluster.until('repair has made a replica', () => stored(cluster).length > 12)
+      await cluster.until('repair is done', () => cluster.leadership.repair.short === 0)
+      const steps: string[] = []
+      const delayTrims = async ({ name }: Step): Promise<void> => {
+        if (name === 'trim') await cluster.sleep(3000)
+        steps.push(name)
+      }
+      await withSteps(delayTrims, async () => {
+        cluster.node(node).start()
+        await cluster.ready()
+        await cluster.convert()
+      })
+      assert.deepEqual([...new Set(steps.filter((name) => name === 'trim' || name === 'parity'))], ['trim', 'parity'])
+    }),
+  )
+
+  it(
+    'retries a failed stripe soon, even if the walk over the bucket was slow',
+    onStripes({}, async (cluster) => {
+      await cluster.put('a', 8, { write: 'all' })
+      const { queries } = cluster.leadership.context
+      const objects = queries.objects.bind(queries)
+      queries.objects = (...args) => cluster.sleep(1000).then(() => objects(...args))
+      const fail = (): never => {
+        throw new StoreError('UNAVAILABLE', 'the node is busy')
+      }
+      await atStep('sealStripe', fail, async () => {
+        await cluster.setPolicy('4+2')
+        await untilStripes(cluster, 2, 15_000)
+      })
     }),
   )
 

@@ -44,7 +44,7 @@ export const healthCodes = {
   },
   CHUNKS_LAST_COPY: {
     meaning:
-      'Some chunks have only one replica left, or are missing from erasure-coded stripes that have no spare member. They are repaired first.',
+      'Some chunks have only one replica left, or some erasure-coded stripes have no spare member. One more failure may lose them, so they are repaired first.',
     check: '`holdfast repair status` shows whether repair is running, or what blocks it.',
     act: 'Do not stop or restart any node now. If repair makes no progress, add a node or bring one back.',
     verify: '`holdfast status` shows no chunk with a single replica.',
@@ -62,7 +62,7 @@ export const healthCodes = {
   },
   CHUNKS_DEGRADED: {
     meaning:
-      'Some chunks are under-replicated, but have more than one replica. Or they are missing from erasure-coded stripes that survive another failure.',
+      'Some chunks are under-replicated, but have more than one replica. Or they are missing, or share a node, in erasure-coded stripes that survive another failure.',
     check: '`holdfast repair status` shows which repairs are waiting, why, and until when.',
     act: 'Usually nothing: repair starts automatically after the repair delay. If the message says that no node can take another replica, add a node or bring one back.',
     verify: '`holdfast status` shows all chunks as healthy.',

@@ -59,7 +59,7 @@ export interface Counts {
   readonly short: number
   /** Overlaps with the other counts. */
   readonly singleZone: number
-  /** The missing members of stripes are among the counts above. */
+  /** The members of stripes that are missing or share a node are among the counts above. */
   readonly stripes: StripeCounts
 }
 
@@ -119,17 +119,18 @@ export async function controlStatus(context: LeaderContext, sources: StatusSourc
 
 export function countsOf(repair: Repair, topology: Topology): Counts {
   const lost = repair.lost.size
-  const lastCopy = repair.queue.count('last-copy')
+  const stripes = countStripes(topology, repair)
+  const lastCopy = repair.queue.count('last-copy') + stripes.sharingWithoutSpare
   const atRisk = repair.queue.count('at-risk')
-  const degraded = repair.queue.count('degraded')
+  const degraded = repair.queue.count('degraded') + stripes.sharing - stripes.sharingWithoutSpare
   return {
     lost,
     lastCopy,
     atRisk,
     degraded,
-    short: repair.short,
+    short: repair.short + stripes.sharing,
     singleZone: countSingleZone(topology, repair.queue),
-    stripes: countStripes(topology, repair),
+    stripes,
   }
 }
 
@@ -138,8 +139,8 @@ async function canLose(sources: StatusSources, counts: Counts): Promise<number> 
   const wanted = await sources.repair.minReplication.find()
   if (wanted === undefined) return sources.topology.nodes.size
   // No chunk is at its last replica, so every under-replicated one has at least two.
-  const { missing, leastSpare } = counts.stripes
-  return Math.max(0, Math.min(leastSpare, counts.short > missing ? Math.min(1, wanted - 1) : wanted - 1))
+  const { missing, sharing, leastSpare } = counts.stripes
+  return Math.max(0, Math.min(leastSpare, counts.short > missing + sharing ? Math.min(1, wanted - 1) : wanted - 1))
 }
 
 function verdictOf(counts: Counts, codes: readonly HealthFinding[]): string {
@@ -157,15 +158,16 @@ function summaryOf(verdict: string, counts: Counts, codes: readonly HealthFindin
   if (counts.lost > 0) parts.push(`${lostChunks(counts.lost)} with no available replica`)
   if (counts.singleZone > 0) parts.push(`${plural(counts.singleZone, 'chunk')} in one zone only`)
   // Lost chunks are not counted as under-replicated, here or in fsck and the repair status.
-  const { missing, withoutSpare, withoutNode } = counts.stripes
-  const short = counts.short - counts.lost - missing
+  const { missing, sharing, withoutSpare, withoutNode } = counts.stripes
+  const short = counts.short - counts.lost - missing - sharing
   const lastCopy = counts.lastCopy - withoutSpare
   if (short > 0 && lastCopy === short) parts.push(`${plural(short, 'chunk')} with one replica left`)
   else if (short > 0) parts.push(`${plural(short, 'chunk')} under-replicated`)
   if (lastCopy > 0 && lastCopy < short) parts.push(`${lastCopy} of them with one replica left`)
   if (missing > 0) parts.push(`${plural(missing, 'stripe member')} to rebuild`)
+  if (sharing > 0) parts.push(`${plural(sharing, 'stripe member')} on a node with another member`)
   if (withoutSpare > 0) parts.push(`${withoutSpare} of them in stripes with no spare member`)
-  if (missing > 0 && withoutNode > 0) parts.push('another storage node is needed')
+  if (missing + sharing > 0 && withoutNode > 0) parts.push('another storage node is needed')
   if (parts.length === 0) parts.push(...codes.slice(0, 2).map((code) => code.summary))
   else if (codes.some(({ code }) => code === 'PUTS_REFUSED')) parts.push('new objects are refused')
   if (counts.short > 0 && etaSeconds > 0) parts.push(`${duration(etaSeconds)} to full redundancy`)
@@ -190,12 +192,14 @@ function chunkCodes(
     const stuck = repair.stuck(classes)
     return stuck === 0 ? '' : `; no node can take another replica for ${stuck} of them: add a node or bring one back`
   }
+  const inStripes = stripes.sharing > 0 ? 'missing or sharing a node in stripes' : 'missing from stripes'
   if (lost > 0) {
     const summary = `${lostChunks(lost)} with no available replica: ${lostAdvice(lost, repair.lost.ruined)}`
     codes.push({ code: 'CHUNKS_LOST', severity: 'critical', summary })
   }
   if (lastCopy > 0) {
-    const summary = `${both(lastCopy, 'with one replica left', stripes.withoutSpare, 'with no spare member')}${helpFor('last-copy')}`
+    const what = both(lastCopy, 'with one replica left', stripes.withoutSpare, `${inStripes} with no spare member`)
+    const summary = `${what}${helpFor('last-copy')}`
     codes.push({ code: 'CHUNKS_LAST_COPY', severity: 'critical', summary })
   }
   if (singleZone > 0) {
@@ -204,12 +208,12 @@ function chunkCodes(
   }
   const rest = atRisk + degraded
   if (rest > 0) {
-    const members = stripes.missing - stripes.withoutSpare
+    const members = stripes.missing + stripes.sharing - stripes.withoutSpare
     const what = both(
       rest,
       'under-replicated, with at least two replicas left',
       members,
-      'that still have a spare member',
+      `${inStripes} that still have a spare member`,
     )
     const summary = `${what}${helpFor('at-risk', 'degraded')}`
     codes.push({ code: 'CHUNKS_DEGRADED', severity: 'warning', summary })
@@ -217,10 +221,10 @@ function chunkCodes(
   return codes
 }
 
-/** Describes `count` chunks of a class, of which `members` are missing members of stripes. */
+/** Describes `count` chunks of a class, of which `members` are members of stripes. */
 function both(count: number, ofChunks: string, members: number, ofStripes: string): string {
   const parts = count > members ? [`${plural(count - members, 'chunk')} ${ofChunks}`] : []
-  if (members > 0) parts.push(`${plural(members, 'member')} missing from stripes ${ofStripes}`)
+  if (members > 0) parts.push(`${plural(members, 'member')} ${ofStripes}`)
   return parts.join(', and ')
 }
 

@@ -10,8 +10,11 @@ import type { Repair } from '../repair/repair.ts'
 export interface StripeCounts {
   /** Members that have no valid replica and can be rebuilt. */
   readonly missing: number
-  /** Those of them whose stripe has no spare member. */
+  /** Members on a node with another member. Repair queues them as misplaced, but they protect as little as missing ones. */
+  readonly sharing: number
+  /** The missing and the sharing members of stripes that have no spare member. */
   readonly withoutSpare: number
+  readonly sharingWithoutSpare: number
   /** The fewest node failures that a stripe with a queued member survives. Infinite if there is none. */
   readonly leastSpare: number
   /** Members that are missing or share a node, in stripes with more members than there are nodes in service. */
@@ -22,14 +25,27 @@ export interface StripeCounts {
 
 /** Reads every group of the repair queue. */
 export function countStripes(topology: Topology, { queue }: Pick<Repair, 'queue'>): StripeCounts {
-  const counts = { missing: 0, withoutSpare: 0, leastSpare: Number.POSITIVE_INFINITY, withoutNode: 0, nodesNeeded: 0 }
+  const counts = {
+    missing: 0,
+    sharing: 0,
+    withoutSpare: 0,
+    sharingWithoutSpare: 0,
+    leastSpare: Number.POSITIVE_INFINITY,
+    withoutNode: 0,
+    nodesNeeded: 0,
+  }
   const nodes = nodesInService(topology)
   const add = (need: RepairClass, { stripe, replicas }: ChunkFacts, size: number): void => {
     if (stripe === undefined || need === 'surplus') return
     const isMissing = need !== 'misplaced' && topology.counted(replicas).length === 0
     if (isMissing) counts.missing += size
     if (isMissing && need === 'last-copy') counts.withoutSpare += size
-    counts.leastSpare = Math.min(counts.leastSpare, healthOf(topology, stripe).spare)
+    const { spare } = healthOf(topology, stripe)
+    counts.leastSpare = Math.min(counts.leastSpare, spare)
+    // Only one member of a stripe is queued to move at a time, so it stands for the others.
+    const sharing = need === 'misplaced' && stripe.summary?.crowding === 'node' ? (stripe.m - spare) * size : 0
+    counts.sharing += sharing
+    if (spare <= 0) counts.sharingWithoutSpare += sharing
     if (stripe.isUnsealing || nodes >= stripe.k + stripe.m || !(isMissing || stripe.summary?.crowding === 'node'))
       return
     counts.withoutNode += size
@@ -37,7 +53,7 @@ export function countStripes(topology: Topology, { queue }: Pick<Repair, 'queue'
   }
   for (const { item } of queue.runningCopies()) add(item.class, item.facts, 1)
   for (const group of queue.groups) add(group.class, group.facts, group.size)
-  return counts
+  return { ...counts, withoutSpare: counts.withoutSpare + counts.sharingWithoutSpare }
 }
 
 /** A node in maintenance counts, because it is expected back. */

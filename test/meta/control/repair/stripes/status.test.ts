@@ -2,7 +2,7 @@
 
 import { expect } from 'chai'
 import { onStripes } from '../../../../support/stripes.ts'
-import { config, converted, crash, nodeOf, pause, repaired } from './steps.ts'
+import { codesOf, config, converted, crash, nodeOf, pause, repaired } from './steps.ts'
 
 describe('the status of stripes', () => {
   it(
@@ -33,6 +33,31 @@ describe('the status of stripes', () => {
       c.node(nodeOf(stripe, 5)).start()
       await c.until('nothing is lost', () => c.leadership.repair.lost.size === 0)
       expect((await c.store.admin.status()).chunks).to.include({ lost: 0, lastCopy: 2 })
+    }),
+  )
+
+  it(
+    'keeps its alarm when members were rebuilt beside other members, and agrees with fsck',
+    onStripes({ config, zones: 1 }, async (c) => {
+      await converted(c, 8)
+      await crash(c, 's1', 's2')
+      await c.until('all members are rebuilt', () => repaired(c).length === 4)
+      await c.sleep(2000)
+      const status = await c.store.admin.status()
+      expect(status).to.include({ verdict: 'at-risk', canLose: 0 })
+      expect(status.chunks).to.include({ total: 12, full: 8, degraded: 4, lastCopy: 4 })
+      expect(status.summary).to.contain('4 stripe members on a node with another member, 4 of them in stripes with no')
+      expect(codesOf(status)).to.include.members(['CHUNKS_LAST_COPY', 'STRIPES_NEED_NODE'])
+      expect((await c.store.admin.fsck()).short).to.equal(4)
+
+      c.addNode('z1')
+      await c.until('each stripe has a spare member', async () => (await c.store.admin.status()).canLose === 1)
+      await c.sleep(2000)
+      const better = await c.store.admin.status()
+      expect(better.verdict).to.equal('degraded')
+      expect(better.chunks).to.include({ degraded: 2, lastCopy: 0 })
+      expect(codesOf(better)).to.include('CHUNKS_DEGRADED')
+      expect((await c.store.admin.fsck()).short).to.equal(2)
     }),
   )
 

@@ -39,7 +39,7 @@ const crashShards = 8
 /** Long tests that load the whole machine, or that look at its temporary directory. */
 const alone = ['backup', 'compose', 'disk-full', 'disk-kill', 'drain', 'drills', 'history', 'large', 'upgrade']
 /** Long tests that only compute. */
-const simulated = ['disk-crash', 'disk-crash-points', 'disk-random-crashes', 'disk-rebuilds']
+const simulated = ['disk-crash', 'disk-crash-points', 'disk-random-crashes', 'disk-rebuilds', 'large-coded-object']
 
 /** The mutants of `npm test`: each kind of finder, on Raft, the metadata, the disk engine and repair. */
 export const sampleMutants: readonly string[] = [

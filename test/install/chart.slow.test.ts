@@ -53,7 +53,11 @@ function chart(): void {
   })
 
   it('has each pod scraped through one Service, whatever its own labels are', () => {
-    const objects = render(...everything, 'gateway.podLabels.app\\.kubernetes\\.io/component=meta')
+    const objects = render(
+      ...everything,
+      'updater.enabled=false',
+      'gateway.podLabels.app\\.kubernetes\\.io/component=meta',
+    )
     const [monitor] = ofKind(objects, 'ServiceMonitor')
     const scraped = ofKind(objects, 'Service').filter(
       ({ metadata, spec }) =>
@@ -69,20 +73,26 @@ function chart(): void {
     }
   })
 
-  it('gives the API token only to the init container, and the master key only to the meta nodes', () => {
+  it('gives the API token only to the init container and the updater, and the master key only to the meta nodes', () => {
     const mounts = ofKind(render(...everything), 'StatefulSet', 'Deployment').flatMap(({ spec: { template } }) => {
       expect(template.spec.automountServiceAccountToken).to.equal(false)
       const containers = [...(template.spec.initContainers ?? []), ...template.spec.containers]
       return containers.flatMap(({ name, volumeMounts }) => volumeMounts.map((mount) => `${mount.name} in ${name}`))
     })
     expect(mounts.filter((mount) => /^(api|master-key) /.test(mount))).to.deep.equal([
+      'api in updater',
       'master-key in meta',
       'api in zone',
     ])
   })
 
   it('renders no rights, key or gateway when the values ask for none', () => {
-    const objects = render('zones.source=pod', 'masterKey.existingSecret=mine', 'gateway.replicas=0')
+    const objects = render(
+      'zones.source=pod',
+      'masterKey.existingSecret=mine',
+      'gateway.replicas=0',
+      'updater.enabled=false',
+    )
     expect(new Set(objects.map(({ kind }) => kind))).to.have.all.keys('StatefulSet', 'Service', 'PodDisruptionBudget')
     expect(objects).to.have.length(6)
   })

@@ -82,8 +82,8 @@ function chart(): void {
 
   it('gets all pods admitted at once, and the nodes spread over the zones', async () => {
     const isScheduled = async (): Promise<boolean> =>
-      (await plane.list<Pod>('pods')).filter(({ spec }) => spec.nodeName !== undefined).length === 9
-    await until('nine scheduled pods', isScheduled)
+      (await plane.list<Pod>('pods')).filter(({ spec }) => spec.nodeName !== undefined).length === 10
+    await until('ten scheduled pods', isScheduled)
     for (const role of ['meta', 'storage']) {
       const zones = (await podsOf(role)).map(({ spec }) => spec.nodeName?.[0])
       expect(zones, role).to.have.members(['a', 'b', 'c'])

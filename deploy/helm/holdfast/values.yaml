@@ -111,6 +111,8 @@ gateway:
   service:
     type: ClusterIP
     port: 7480
+    # For NodePort and LoadBalancer. Local keeps the client's address. With Cluster, aws:SourceIp sees a machine's address.
+    externalTrafficPolicy: Local
     annotations: {}
   # Options of "holdfast s3", for example {workers: 4}.
   options: {}
@@ -136,6 +138,15 @@ replicator:
   nodeSelector: {}
   tolerations: []
   priorityClassName: ""
+
+# Replaces meta and storage pods after a change, and waits while one of them is down.
+updater:
+  # false needs no Role. Kubernetes then replaces the pods, and may stop one while another is down.
+  enabled: true
+  resources:
+    requests: {cpu: 10m, memory: 64Mi}
+  podAnnotations: {}
+  podLabels: {}
 
 # Needs the Prometheus Operator.
 serviceMonitor:

@@ -16,6 +16,7 @@ export interface Probe {
 
 export interface Container {
   readonly name: string
+  readonly image: string
   readonly command?: readonly string[]
   readonly args: readonly string[]
   readonly env: readonly { name: string; value?: string; valueFrom?: { fieldRef: { fieldPath: string } } }[]

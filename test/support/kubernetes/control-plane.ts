@@ -8,7 +8,7 @@ import { generateKeyPairSync, randomUUID } from 'node:crypto'
 import { once } from 'node:events'
 import { mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { testAuthority } from '../certificates.ts'
 import { freePort, until } from '../processes.ts'
 
@@ -34,9 +34,14 @@ export class ControlPlane {
   }
 
   #spawn(program: string, flags: Readonly<Record<string, string>>): void {
-    const log = openSync(join(this.directory, `${program}.log`), 'w')
     const args = Object.entries(flags).map(([name, value]) => `--${name}=${value}`)
-    const child = spawn(program, args, { stdio: ['ignore', log, log], env: this.#environment })
+    this.startProgram(program, args)
+  }
+
+  /** The program runs until `stop`. */
+  startProgram(program: string, args: readonly string[], variables: NodeJS.ProcessEnv = {}): void {
+    const log = openSync(join(this.directory, `${basename(program)}.log`), 'w')
+    const child = spawn(program, args, { stdio: ['ignore', log, log], env: { ...this.#environment, ...variables } })
     process.once('exit', () => child.kill('SIGKILL'))
     this.#children.push(child)
   }

@@ -41,6 +41,8 @@ export class Kubelet {
       this.setSecret(metadata.name, Object.fromEntries(Object.entries(data).map(([key, text]) => [key, atob(text)])))
     }
     for (const workload of ofKind(objects, 'StatefulSet', 'Deployment')) {
+      // The updater needs an API server.
+      if (workload.metadata.name.endsWith('-updater')) continue
       for (let i = 0; i < workload.spec.replicas; i++) this.#workloads.set(`${workload.metadata.name}-${i}`, workload)
     }
     this.#publish()

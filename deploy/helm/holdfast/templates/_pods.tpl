@@ -39,7 +39,7 @@ imagePullSecrets:
 {{ include "holdfast.placement" . }}
 {{- end }}
 
-{{/* A volume ties its pod to a zone or a machine for good, so only pods with volumes get strict rules. */}}
+{{/* A volume ties its pod to a zone or a machine permanently, so only pods with volumes get strict rules. */}}
 {{- define "holdfast.placement" -}}
 {{- $root := first . -}}
 {{- $hasVolume := has (last .) (list "meta" "storage") -}}
@@ -147,4 +147,31 @@ storageClassName: {{ quote . }}
 resources:
   requests:
     storage: {{ quote .size }}
+{{- end }}
+
+{{/* Not empty if the updater runs. "helm upgrade --reuse-values" from an older chart has no values for it. */}}
+{{- define "holdfast.hasUpdater" -}}
+{{ if dig "enabled" true (.Values.updater | default dict) }}true{{ end }}
+{{- end }}
+
+{{/*
+A partition above every ordinal keeps Kubernetes from stopping pods: see files/updater.cjs. The type OnDelete would do the
+same, but a server-side apply cannot change an existing StatefulSet to it.
+*/}}
+{{- define "holdfast.updateStrategy" -}}
+updateStrategy:
+  type: RollingUpdate
+  rollingUpdate:
+    partition: {{ if include "holdfast.hasUpdater" . }}1000{{ else }}0{{ end }}
+{{- end }}
+
+{{- define "holdfast.apiVolume" -}}
+- name: api
+  projected:
+    sources:
+      - serviceAccountToken: {path: token, expirationSeconds: 600}
+      - configMap:
+          name: kube-root-ca.crt
+          items:
+            - {key: ca.crt, path: ca.crt}
 {{- end }}

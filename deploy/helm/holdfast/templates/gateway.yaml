@@ -64,6 +64,9 @@ metadata:
   {{- end }}
 spec:
   type: {{ $values.service.type }}
+  {{- if ne $values.service.type "ClusterIP" }}
+  externalTrafficPolicy: {{ $values.service.externalTrafficPolicy | default "Local" }}
+  {{- end }}
   selector:
     {{- include "holdfast.selector" $gateway | nindent 4 }}
   ports:

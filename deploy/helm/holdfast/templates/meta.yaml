@@ -6,8 +6,9 @@ metadata:
 spec:
   serviceName: {{ include "holdfast.name" $meta }}
   replicas: {{ int .Values.meta.replicas }}
-  # No meta node is ready before all have started. Updates still replace one pod at a time.
+  # No meta node is ready before all have started.
   podManagementPolicy: Parallel
+  {{- include "holdfast.updateStrategy" . | nindent 2 }}
   minReadySeconds: {{ int .Values.meta.minReadySeconds }}
   selector:
     matchLabels:

@@ -9,6 +9,7 @@ spec:
   serviceName: {{ include "holdfast.name" $storage }}
   replicas: {{ int .Values.storage.replicas }}
   podManagementPolicy: Parallel
+  {{- include "holdfast.updateStrategy" . | nindent 2 }}
   minReadySeconds: {{ int .Values.storage.minReadySeconds }}
   selector:
     matchLabels:
@@ -89,14 +90,7 @@ spec:
         {{- end }}
         {{- if eq $zones.source "node" }}
         # Only the init container mounts the token.
-        - name: api
-          projected:
-            sources:
-              - serviceAccountToken: {path: token, expirationSeconds: 600}
-              - configMap:
-                  name: kube-root-ca.crt
-                  items:
-                    - {key: ca.crt, path: ca.crt}
+        {{- include "holdfast.apiVolume" . | nindent 8 }}
         {{- end }}
         {{- include "holdfast.volumes" $storage | nindent 8 }}
   volumeClaimTemplates:

@@ -17,8 +17,9 @@ const linesOf = (unit: string): string[] => readFileSync(join(folder, unit), 'ut
 
 describe('systemd units', () => {
   it('wait for the network and restart after a delay, without a limit', () => {
-    expect(units).to.have.length(6)
-    for (const unit of units) {
+    const servers = units.filter((unit) => unit !== 'holdfast-smart@.service')
+    expect(servers).to.have.length(6)
+    for (const unit of servers) {
       const lines = linesOf(unit)
       const wanted = ['Wants=network-online.target', 'Restart=always', 'RestartSec=2', 'StartLimitIntervalSec=0']
       expect(lines, unit).to.include.members(wanted)

@@ -10,7 +10,7 @@ import type { holdfast } from '../wire/messages.ts'
 import type { CommitOperation, CopyOptions, CopySource, WriteResult } from './api/types.ts'
 import { checkAttributes } from './attributes/check.ts'
 import { hasAttributes, wireAttributes } from './attributes/to-wire.ts'
-import { checkFilledText, checkMetadata, copyFields, type CopyOperation } from './call/validate.ts'
+import { checkFilledText, checkMetadata, copyFields, type CopyOperation, wireSourceIp } from './call/validate.ts'
 import { wireEncryption } from './encryption/keys.ts'
 import { OpenedVersion } from './read/opened-version.ts'
 import { requiresEncryption } from './write/preflight.ts'
@@ -61,14 +61,15 @@ export async function copyObject(
 
 /** Undefined for a copy that every cluster version can make. */
 function fieldsOf(from: CopySource, options: CopyOptions): holdfast.v1.CopyObject.$Properties | undefined {
-  const { contentType, metadata } = options
-  if (!hasAttributes(options) && (from.versionId ?? from.ifMatch ?? contentType ?? metadata) === undefined)
+  const { contentType, metadata, sourceIp } = options
+  if (!hasAttributes(options) && (from.versionId ?? from.ifMatch ?? contentType ?? metadata ?? sourceIp) === undefined)
     return undefined
   return {
     fromVersionId: from.versionId ?? '',
     fromIfMatch: from.ifMatch ?? '',
     attributes: wireAttributes(options),
     contentType: contentType ?? '',
+    ...wireSourceIp(options),
     ...(metadata && { metadata: { entries: { ...metadata } } }),
   }
 }

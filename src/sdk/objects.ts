@@ -126,7 +126,7 @@ export class Objects {
   ): Promise<WriteResult> {
     return this.#within(options, 'put', { bucket, key }, async (call) => {
       const { replicas, write, contentType, metadata, size, onProgress, ifAbsent, ifMatch, ifS3Match } = options
-      const { headers, tags, owner, acl, retention, legalHold, encryption, md5, digests } = options
+      const { headers, tags, owner, acl, retention, legalHold, encryption, md5, digests, sourceIp } = options
       const put = {
         bucket,
         key,
@@ -149,6 +149,7 @@ export class Objects {
         encryption,
         md5,
         digests,
+        sourceIp,
       }
       return this.#commitOne({ put }, call)
     })

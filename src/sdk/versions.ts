@@ -15,7 +15,14 @@ import { errorOfDetail } from './call/remote-errors.ts'
 import { present } from './call/required-fields.ts'
 import { checkRecord } from './call/shapes.ts'
 import type { Call, OperationName, Subject } from './call/trace.ts'
-import { checkBucket, checkFilledText, checkObjectName, checkText, checkWholeNumber } from './call/validate.ts'
+import {
+  checkBucket,
+  checkFilledText,
+  checkObjectName,
+  checkText,
+  checkWholeNumber,
+  wireSourceIp,
+} from './call/validate.ts'
 import { listMs, type ObjectDeps } from './objects.ts'
 
 type VersionCalls = Pick<Store, 'update' | 'remove' | 'listPage' | 'listVersions'>
@@ -127,7 +134,7 @@ async function remove(
   { upload: { env, meta } }: ObjectDeps,
   bucket: string,
   targets: readonly RemoveTarget[],
-  { owner, bypassGovernance }: RemoveOptions,
+  { owner, bypassGovernance, sourceIp }: RemoveOptions,
   call: Call,
 ): Promise<(Removed | StoreError)[]> {
   const { removeTargetsMax } = attributeLimits
@@ -142,6 +149,7 @@ async function remove(
     targets: checked.flatMap((target) => (target instanceof StoreError ? [] : [target])),
     bypassGovernance: bypassGovernance === true,
     ...(owner && { owner }),
+    ...wireSourceIp({ sourceIp }),
   }
   const outcomes = request.targets.length === 0 ? [] : (await meta.call('removeObjects', request, call)).outcomes
   let sent = 0

@@ -9,6 +9,7 @@ import { text } from 'node:stream/consumers'
 
 export interface EventRecord {
   readonly eventName: string
+  readonly requestParameters: { readonly sourceIPAddress: string }
   readonly s3: {
     readonly configurationId: string
     readonly bucket: { readonly name: string }

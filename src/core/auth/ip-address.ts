@@ -42,3 +42,9 @@ export function parseRange(text: string): ((address: string) => boolean) | undef
     return address !== undefined && isIpv4(address) === isIpv4(base) && address >> hostBits === base >> hostBits
   }
 }
+
+/** The address without an interface or the prefix of an IPv4-mapped address. Undefined if `text` is no IP address. */
+export function plainAddress(text: string): string | undefined {
+  const address = (text.split('%', 1)[0] ?? '').replace(/^::ffff:(?=\d+\.)/i, '')
+  return parseAddress(address) === undefined ? undefined : address
+}

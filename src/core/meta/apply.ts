@@ -98,7 +98,7 @@ function applyInSession(view: StateView, entry: EntryPosition, body: Extract<Com
   const begin = (): Transaction => new Transaction(view, entry.index, entry.term, body.nowMs)
   let tx = begin()
   checkVersion(tx, body)
-  const command = sessionCommand(body.body)
+  const command = Object.assign(sessionCommand(body.body), { sourceIps: body.sourceIps })
   const { session, known } = findCall(tx, body)
   if (known !== undefined) {
     const reply = decodeReply(known, command)

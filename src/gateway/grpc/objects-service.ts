@@ -34,7 +34,7 @@ export interface ObjectsParts {
   readonly silenceMs?: number | undefined
 }
 
-type Call = Reader & Pick<S3Call, 'user' | 'bucket'> & { readonly progress: CallProgress }
+type Call = Reader & Pick<S3Call, 'user' | 'bucket' | 'sourceIp'> & { readonly progress: CallProgress }
 type Info = holdfast.v1.ObjectInfo.$Properties
 type PutStream = CallStream<Info, holdfast.v1.PutObjectRequest>
 type GetStream = CallStream<holdfast.v1.GetObjectReply.$Properties, holdfast.v1.GetObjectRequest>
@@ -66,6 +66,7 @@ function servingOf({ store, access, clock }: ObjectsParts, context: CallContext,
       return await work({
         ...access.authorizer({ signer, ...facts, ...connection }),
         store,
+        sourceIp: connection.sourceIp,
         signal: context.signal,
         progress,
       })
@@ -128,6 +129,7 @@ async function put(serve: Serve, stream: PutStream, first: holdfast.v1.PutObject
       // The caller decides how long its content takes, and the name may belong to another user's bucket by now.
       digests: () => call.authorize({ action: objectsMethods.put.permission }).then(() => ({})),
       owner: config.ownership === 'BucketOwnerEnforced' ? owner : call.user,
+      sourceIp: call.sourceIp,
       signal: call.signal,
     })
   })
@@ -171,7 +173,11 @@ function remove(serve: Serve, name: holdfast.v1.ObjectName): Promise<holdfast.v1
   return serve(name, async (call) => {
     await authorizeRemoval(call, lookup)
     const target = { key: lookup.key, versionId: lookup.versionId }
-    const [outcome] = await call.store.remove(name.bucket, [target], { owner: call.user, signal: call.signal })
+    const [outcome] = await call.store.remove(name.bucket, [target], {
+      owner: call.user,
+      sourceIp: call.sourceIp,
+      signal: call.signal,
+    })
     if (isStoreError(outcome)) throw outcome
     return { versionId: outcome?.versionId ?? '', deleteMarker: outcome?.deleteMarker === true }
   })

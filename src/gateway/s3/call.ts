@@ -87,6 +87,8 @@ export interface S3Call extends Authorizer {
   /** Bytes that do not come from the request, such as those of a copy source, as a payload that sums them. */
   payloadOf(pieces: AsyncIterable<Uint8Array>): Pick<Payload, 'stream' | 'digests'>
   readonly signal: AbortSignal
+  /** The value of `aws:SourceIp`. */
+  readonly sourceIp: string
   /** Has the gateway's rights, not the caller's: authorize first. */
   readonly store: Store
   /** The region that the gateway reports. Requests may be signed for any. */

@@ -147,6 +147,7 @@ export class Calls {
       origin: `${isTls ? 'https' : 'http'}://${head.headers['host'] ?? ''}`,
       isVirtualHost: head.isVirtualHost,
       isTls,
+      sourceIp,
       isLoopback: isLoopback(sourceIp),
       nowMs,
       payload,

@@ -27,6 +27,8 @@ function late(): StoreError {
 export class Caller {
   /** The monotonic deadline. Infinite if the caller set none. */
   readonly dueMs: number
+  /** The `host:port` of the connection. Set before the handler runs. */
+  peer = ''
   /** Set by the guard before the handler runs. */
   principal: Principal = anonymous
   /** Set with `principal`. Undefined for a caller who may do everything. */

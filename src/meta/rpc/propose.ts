@@ -71,9 +71,9 @@ export async function proposeTo(
   checkProposal(command, rules)
   let logged = agrees(nowMs, command.nowMs) ? command : { ...command, nowMs }
   if (ticket !== undefined) {
-    // The timestamp goes on the wrapper, so that a retry has an identical body.
-    const body = encodeCommand({ ...command, nowMs: 0 })
-    logged = { kind: 'inSession', nowMs, ...ticket, body }
+    // The timestamp and the addresses go on the wrapper, so that a retry has an identical body.
+    const { sourceIps, ...call } = { sourceIps: undefined, ...command, nowMs: 0 }
+    logged = { kind: 'inSession', nowMs, ...ticket, body: encodeCommand(call), sourceIps }
     checkProposal(logged, rules)
   }
   let reply: Reply

@@ -99,11 +99,16 @@ export function serveMeta(
   const outbox = new Outbox()
   for (const name of Object.keys(metaCalls) as SessionCall[]) {
     server.unary(metaCalls[name] as Method<unknown, unknown, unknown, unknown>, (request, context) =>
-      answer({ calls, gate, guard: host.guard?.open(context) }, name, request, new UnaryCaller(context)),
+      answer(
+        { calls, gate, guard: host.guard?.open(context), peer: context.peer },
+        name,
+        request,
+        new UnaryCaller(context),
+      ),
     )
   }
   server.stream(metaMethods.session, (stream, context) =>
-    serveSession(stream, { calls, gate, guard: host.guard?.open(context) }, outbox, host, env),
+    serveSession(stream, { calls, gate, guard: host.guard?.open(context), peer: context.peer }, outbox, host, env),
   )
   return { drain: () => gate.drain() }
 }
@@ -113,6 +118,7 @@ interface Route {
   readonly calls: MetaCalls
   readonly gate: Gate
   readonly guard: ConnectionGuard | undefined
+  readonly peer: string
 }
 
 /**
@@ -120,12 +126,13 @@ interface Route {
  * others. `envelope` is set on the Session stream.
  */
 function answer(
-  { calls, gate, guard }: Route,
+  { calls, gate, guard, peer }: Route,
   name: SessionCall,
   request: unknown,
   caller: Caller,
   envelope?: SessionRequest,
 ): Promise<unknown> {
+  caller.peer = peer
   const handler = calls[name] as AnyHandler
   const trace = envelope?.trace ?? 0
   if (guard === undefined || gate.draining) {

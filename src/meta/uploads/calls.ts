@@ -10,6 +10,7 @@ import { finish, proposeTo, unexpected } from '../rpc/propose.ts'
 import { withDataKey, wrapClusterKey } from '../state/object-keys.ts'
 import { findUpload, listParts, listUploads, manifestParts, seekManifest, uploadEntry } from './reads.ts'
 import { toCompleteUpload, toCreateUpload, toUploadName } from './requests.ts'
+import { withSourceIps } from '../feed/source-ips.ts'
 
 export type UploadCall =
   | 'createUpload'
@@ -56,7 +57,8 @@ export function createUploadCalls(
     listParts: read(listParts),
     completeUpload: async (request, ticket, caller) => {
       if (request.imported) await withNearVersion(queries, toUploadName(request.upload), request.imported)
-      const { object, facts } = await write(toCompleteUpload(request, env.clock.wallMs(), sumInto), ticket, caller)
+      const command = toCompleteUpload(request, env.clock.wallMs(), sumInto)
+      const { object, facts } = await write(withSourceIps(deps, command, [request.sourceIp], caller), ticket, caller)
       return committedEntry(object, facts)
     },
     abortUpload: async (request, ticket, caller) =>

@@ -189,7 +189,13 @@ const notificationRule = object(
     arn: matching(arnPattern, 'an ARN such as arn:holdfast:sqs:::WEBHOOK'),
     events: list(oneOf(eventTypes), 1, 100),
   },
-  { prefix: text(0, keyBytesMax), suffix: text(0, keyBytesMax), element: oneOf(ruleElements) },
+  {
+    prefix: text(0, keyBytesMax),
+    suffix: text(0, keyBytesMax),
+    encodedPrefix: text(0, 3 * keyBytesMax),
+    encodedSuffix: text(0, 3 * keyBytesMax),
+    element: oneOf(ruleElements),
+  },
 )
 
 const notifications: Check = (value, place) => {

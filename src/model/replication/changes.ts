@@ -48,6 +48,8 @@ export interface Change {
   readonly s3Etag: string
   /** For `delete` in a two-way bucket: the changes that the removed version had. */
   readonly stamps?: FieldStamps | undefined
+  /** The IP address of the client that wrote or deleted the version. It is recorded from cluster version 4. */
+  readonly sourceIp?: string
   /** The cluster's time of the commit. */
   readonly timeMs: number
   /** Pass it as `after` to continue with the next change. */

@@ -33,8 +33,12 @@ export interface NotificationRule {
   /** Any ARN whose last part is the name of a webhook, such as `arn:holdfast:sqs:::orders`. */
   readonly arn: string
   readonly events: readonly EventType[]
+  /** Both filters are plain text. */
   readonly prefix?: string
   readonly suffix?: string
+  /** The filters as an S3 client encoded them. They only let S3 return a rule as it was given. */
+  readonly encodedPrefix?: string
+  readonly encodedSuffix?: string
   /** Default `Queue`. */
   readonly element?: RuleElement
 }

@@ -10,6 +10,9 @@ export interface Audience {
   readonly owner: string
 }
 
+/** Amazon S3 sends `s3.amazonaws.com` for its own changes, but some parsers accept only an IP address. */
+const unspecifiedAddress = '0.0.0.0'
+
 /** As a form value, except that slashes stay. */
 function encodeKey(key: string): string {
   return new URLSearchParams({ key }).toString().slice('key='.length).replaceAll('%2F', '/')
@@ -33,9 +36,9 @@ export function eventBody(change: Change, { rules, region, owner }: Audience): s
     awsRegion: region,
     eventTime: new Date(change.timeMs).toISOString(),
     eventName,
-    // The feed does not record the caller, but parsers of S3 events require these members.
+    // The feed does not record the user, but parsers of S3 events require the member.
     userIdentity: { principalId: '' },
-    requestParameters: { sourceIPAddress: '' },
+    requestParameters: { sourceIPAddress: change.sourceIp ?? unspecifiedAddress },
     responseElements: { 'x-amz-request-id': change.cursor, 'x-amz-id-2': '' },
     s3: {
       s3SchemaVersion: '1.0',

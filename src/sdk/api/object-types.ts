@@ -88,6 +88,8 @@ export interface Removed {
 }
 
 export interface RemoveOptions extends CallLimits {
+  /** As in `PutOptions`. */
+  readonly sourceIp?: string | undefined
   readonly bypassGovernance?: boolean | undefined
   /** The owner of new delete markers, as in `ObjectAttributes`. */
   readonly owner?: Owner | undefined

@@ -54,6 +54,8 @@ export interface PartsPage<Part = PartEntry> {
 }
 
 export interface CompleteOptions extends CallLimits, Conditions {
+  /** As in `PutOptions`. */
+  readonly sourceIp?: string | undefined
   /** Computes the object's digests from the chosen parts. If it throws, nothing changes. */
   readonly digests?: ((parts: readonly PartEntry[], upload: UploadEntry) => Digests) | undefined
   /** The smallest size of every part but the last. */

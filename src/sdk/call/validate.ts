@@ -45,14 +45,21 @@ export type PutOperation = Extract<CommitOperation, { put: unknown }> & {
   readonly [importFields]?: ImportFields
 }
 
-/** The field that makes a put a part or an import on the wire, to be spread into it. */
+/** To be spread into a request. */
+export function wireSourceIp({ sourceIp }: Pick<PutOptions, 'sourceIp'>): { sourceIp: string } | undefined {
+  if (sourceIp === undefined) return undefined
+  checkText(sourceIp, 'sourceIp')
+  return { sourceIp }
+}
+
+/** The field that makes a put a part, an import or a write for a gateway's client, to be spread into it. */
 export function wirePurpose(
   operation: PutOperation,
-): Pick<holdfast.v1.PutObject.$Properties, 'part' | 'imported'> | undefined {
+): Pick<holdfast.v1.PutObject.$Properties, 'part' | 'imported' | 'sourceIp'> | undefined {
   const part = operation[partFields]
   if (part !== undefined) return { part: { uploadId: part.uploadId, number: part.number } }
   const imported = operation[importFields]?.imported
-  return imported && { imported }
+  return imported ? { imported } : wireSourceIp(operation.put)
 }
 
 export type CopyOperation = Extract<CommitOperation, { copy: unknown }> & {
@@ -160,6 +167,7 @@ function checkPut(put: Extract<CommitOperation, { put: unknown }>['put']): void 
   checkAttributes(put)
   checkedWrite(put)
   checkDigestOptions(put)
+  wireSourceIp(put)
   if (put.size !== undefined && !(Number.isSafeInteger(put.size) && put.size >= 0)) {
     refuse(`size ${String(put.size)} is not a number of bytes`)
   }

@@ -96,6 +96,6 @@ function changeOf(bucket: string, entry: holdfast.v1.ChangeEntry): Change {
   const { key, version, sequence, previous, size, s3Etag, timeMs, cursor } = entry
   const [kind, cause] = [entry.kind as ChangeKind, entry.cause as ChangeCause]
   const versionId = entry.versionId || undefined
-  const stamps = withStamps(entry.stamps)
-  return { bucket, key, kind, cause, versionId, version, sequence, previous, size, s3Etag, timeMs, cursor, ...stamps }
+  const extra = { ...withStamps(entry.stamps), ...(entry.sourceIp && { sourceIp: entry.sourceIp }) }
+  return { bucket, key, kind, cause, versionId, version, sequence, previous, size, s3Etag, timeMs, cursor, ...extra }
 }

@@ -11,7 +11,7 @@ import { checksumOf, factsOf } from '../attributes/from-wire.ts'
 import { present } from '../call/required-fields.ts'
 import { checkRecord } from '../call/shapes.ts'
 import type { Call } from '../call/trace.ts'
-import { checkText, checkWholeNumber, conditionOf } from '../call/validate.ts'
+import { checkText, checkWholeNumber, conditionOf, wireSourceIp } from '../call/validate.ts'
 import { dataKeyOf } from '../encryption/keys.ts'
 import { objectOf } from '../entries.ts'
 import type { UploadDeps } from '../write/upload.ts'
@@ -97,6 +97,6 @@ export async function complete(
   checkWholeNumber(partBytesMin, 'partBytesMin')
   const { s3Etag = '', checksum } = await digestsOf(deps, upload, listed, options, call)
   const request = { upload, parts: [...listed], partBytesMin, s3Etag, ...(checksum && { checksum }), ...condition }
-  const entry = await deps.meta.call('completeUpload', request, call)
+  const entry = await deps.meta.call('completeUpload', { ...request, ...wireSourceIp(options) }, call)
   return { ...objectOf(entry, upload.bucket), ...factsOf(entry), checksum: checksumOf(entry.attributes?.checksum) }
 }

@@ -167,6 +167,55 @@ function deliveryTests(): void {
   })
 }
 
+/** A filter as an S3 client gives it, a key that it selects, and one that it does not. */
+const encodedFilters = [
+  ['year%3D2026/', 'year=2026/', 'year%3D2026/'],
+  ['month=12', 'month=12', 'month%3D12'],
+  ['a+b', 'a b', 'a+b'],
+  ['c%2b%2B', 'c++', 'c  '],
+  ['caf%C3%A9%20%F0%9F%98%80', 'café 😀', 'cafe 😀'],
+  ['日本%2F', '日本/', '日本'],
+  ['once%253D', 'once%3D', 'once='],
+  ['100%+%zz%C3%3D%ED%A0%80%', '100% %zz%C3=%ED%A0%80%', '100'],
+] as const
+
+function filterTests(): void {
+  for (const name of ['Prefix', 'Suffix']) {
+    it(`decode a ${name} filter, and return it as it was given`, async () => {
+      const bucket = await kit.bucket()
+      const QueueConfigurations = encodedFilters.map(([Value]) => ({
+        Id: Value,
+        QueueArn: arn,
+        Events: ['s3:ObjectCreated:*' as const],
+        Filter: { Key: { FilterRules: [{ Name: name as never, Value }] } },
+      }))
+      await subscribe(bucket, { QueueConfigurations })
+      expect(await rulesOf(bucket)).to.deep.equal({ QueueConfigurations })
+      const keyOf = (text: string): string => (name === 'Prefix' ? `${text}x` : `x${text}`)
+      for (const [, ...keys] of encodedFilters) for (const key of keys) await put(bucket, keyOf(key))
+      const events = (await drain()).map((event) => decodeURIComponent(event.replaceAll('+', ' ')))
+      expect(events).to.have.members(encodedFilters.map(([, key]) => `ObjectCreated:Put ${bucket}/${keyOf(key)}`))
+    })
+  }
+
+  it('keep a native filter plain, also after an S3 client has put it back', async () => {
+    const bucket = await kit.bucket()
+    const rule = {
+      id: 'r',
+      arn,
+      events: ['s3:ObjectCreated:*' as const],
+      prefix: 'c++%3D',
+      encodedSuffix: 'out+of+date',
+    }
+    await kit.store.buckets.configure(bucket, { notifications: [rule] })
+    for (let round = 0; round < 2; round++) {
+      for (const key of ['c++%3D', 'c  =']) await put(bucket, key)
+      expect(await drain()).to.deep.equal([`ObjectCreated:Put ${bucket}/c%2B%2B%253D`])
+      await subscribe(bucket, await rulesOf(bucket))
+    }
+  })
+}
+
 describe('S3 event notifications', function () {
   this.timeout(60_000)
   kit = useGateway()
@@ -185,4 +234,5 @@ describe('S3 event notifications', function () {
   })
   ruleTests()
   deliveryTests()
+  filterTests()
 })

@@ -156,6 +156,7 @@ function changeOf(bucket: string, record: ChangeRecord, cursor: string): Change 
     s3Etag,
     timeMs,
     cursor,
+    ...(record.sourceIp !== undefined && { sourceIp: record.sourceIp }),
   }
   return record.stamps === undefined ? change : { ...change, stamps: record.stamps }
 }

@@ -10,7 +10,7 @@
  */
 
 import { allocateBytes, getU32, putU32, putU64 } from '../../../base/bytes.ts'
-import { bytes, oneOf, type Schema, struct, text, trailing, type TypeOf, uint } from '../../../base/schema.ts'
+import { bytes, list, oneOf, type Schema, struct, text, trailing, type TypeOf, uint } from '../../../base/schema.ts'
 import { changeCauses, changeKinds, type FeedConfig } from '../../../model/replication/changes.ts'
 import { fieldStamps } from '../schema/attributes.ts'
 
@@ -53,9 +53,12 @@ const firstChange = struct({
   /** The head's running total before this change. */
   bytesBefore: uint,
 })
-/** `stamps` exists since cluster version 4. */
-export const changeRecord = trailing(firstChange, { stamps: fieldStamps })
+/** `stamps` and `sourceIp` exist since cluster version 4. */
+export const changeRecord = trailing(firstChange, { stamps: fieldStamps, sourceIp: text })
 export type ChangeRecord = TypeOf<typeof changeRecord>
+
+/** Ends a command that writes or deletes objects (cluster version 4). A commit has one address for each operation. */
+export const fromClients = { sourceIps: list(text) }
 
 export const feedCommands = {
   /** Trims what is due by committed time, and removes a bounded number of trimmed changes. */

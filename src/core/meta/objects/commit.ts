@@ -71,6 +71,7 @@ interface CommitBody {
   readonly lease: LeaseId
   readonly operations: readonly Operation[]
   readonly options?: readonly OperationOptions[]
+  readonly sourceIps?: readonly string[] | undefined
 }
 
 /** What an operation does to its key, whether its bytes are stored yet or not. */
@@ -107,7 +108,7 @@ export function commit(tx: Transaction, body: CommitBody): Reply {
   if (known !== undefined) return repeatedReply(commitId, known, operations)
   checkShape(tx, body)
   const totals = new Totals(tx)
-  const planned = operations.map((operation, i) => plan(tx, totals, operation, body.options?.[i]))
+  const planned = operations.map((operation, i) => plan(tx, totals, operation, body.options?.[i], body.sourceIps?.[i]))
   if (planned.length > 1) for (const { slot, options } of planned) checkSharedImport(tx, slot, options.imported)
   let durable = Number.MAX_SAFE_INTEGER
   const storing: Storing = { commitId, lease: body.lease, open: undefined, disks: new Map() }
@@ -218,14 +219,20 @@ function checkPut(put: Put, operations: number): void {
   }
 }
 
-function plan<T extends Change>(tx: Transaction, totals: Totals, operation: T, options = noOptions): Planned<T> {
+function plan<T extends Change>(
+  tx: Transaction,
+  totals: Totals,
+  operation: T,
+  options = noOptions,
+  sourceIp?: string,
+): Planned<T> {
   // A part changes no object, and the bucket's settings were checked when its upload was created. `store` checks an import.
   if (operation.kind === 'put' && (options.part ?? options.imported) !== undefined) {
     const slot = openAnySlot(tx, totals, operation, 'replication')
     checkCondition(slot, operation.condition, options.ifS3Match)
     return { operation, options, slot, source: undefined }
   }
-  const slot = openSlot(tx, totals, operation, operation.kind === 'copy' ? 'copy' : 'client')
+  const slot = openSlot(tx, totals, operation, operation.kind === 'copy' ? 'copy' : 'client', sourceIp)
   checkCondition(slot, operation.condition, options.ifS3Match)
   const source = operation.kind === 'copy' ? sourceOf(tx, operation, options) : undefined
   if (operation.kind !== 'delete') {

@@ -59,10 +59,16 @@ export function settingsOf(tx: Transaction, bucket: string): BucketSettings {
 }
 
 /** Throws NOT_FOUND if the bucket does not exist, and CONDITION_FAILED if only imports may change the key. */
-export function openSlot(tx: Transaction, totals: Totals, named: Named, cause: ChangeCause = 'client'): KeySlot {
+export function openSlot(
+  tx: Transaction,
+  totals: Totals,
+  named: Named,
+  cause: ChangeCause = 'client',
+  sourceIp?: string,
+): KeySlot {
   const slot = openAnySlot(tx, totals, named, cause)
   checkWritable(tx, named.bucket, slot.bucket.before.number, named.key)
-  return slot
+  return sourceIp ? { ...slot, sourceIp } : slot
 }
 
 /** Like `openSlot`, also in a replica. */
@@ -214,11 +220,15 @@ export function release(tx: Transaction, destroyed: ObjectRecord | undefined): v
  */
 export function makeCurrent(
   tx: Transaction,
-  target: Named & { readonly condition: Operation['condition']; readonly ifS3Match?: string | undefined },
+  target: Named & {
+    readonly condition: Operation['condition']
+    readonly ifS3Match?: string | undefined
+    readonly sourceIps?: readonly string[] | undefined
+  },
   record: ObjectRecord,
   totals: Totals = new Totals(tx),
 ): Omit<Written, 'destroyed'> {
-  const slot = openSlot(tx, totals, target, 'multipart')
+  const slot = openSlot(tx, totals, target, 'multipart', target.sourceIps?.[0])
   checkCondition(slot, target.condition, target.ifS3Match)
   const { object, facts, destroyed } = putCurrent(tx, slot, record)
   checkQuotas(tx, totals.write(tx))

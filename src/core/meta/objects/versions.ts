@@ -43,6 +43,7 @@ export interface KeySlot {
   readonly current: ObjectRecord | undefined
   /** What the change feed says about the change. */
   readonly cause: ChangeCause
+  readonly sourceIp?: string | undefined
 }
 
 /** A version or a delete marker. */
@@ -145,7 +146,7 @@ export function replacedBy(tx: Transaction, { bucket, key, settings, current }: 
  */
 export function recordChange(
   tx: Transaction,
-  { bucket, key, settings, cause }: KeySlot,
+  { bucket, key, settings, cause, sourceIp }: KeySlot,
   kind: ChangeKind,
   { object, isMarker }: Pick<Version, 'object' | 'isMarker'>,
   previous = 0,
@@ -165,6 +166,7 @@ export function recordChange(
     etag: isMarker || s3Etag !== undefined ? emptyBytes : object.etag,
     s3Etag: s3Etag ?? '',
     bytesBefore,
+    sourceIp,
     stamps:
       kind === 'delete' && mergingPairing(tx, bucket.before.number)?.twoWay === true ? stampsOf(object) : undefined,
   }))

@@ -16,6 +16,7 @@ import {
   oneOf,
   struct,
   text,
+  trailing,
   type TypeOf,
   uint,
   union,
@@ -23,7 +24,7 @@ import {
 import type { ErrorCode, ErrorReason } from '../../../model/errors.ts'
 import { diskStates, incidentKinds, modeStates, repairPresets, writeConcerns } from '../../../model/states.ts'
 import type { ChunkId, DiskNumber, NodeId } from '../../../model/ids.ts'
-import { feedCommands } from '../feed/schema.ts'
+import { feedCommands, fromClients } from '../feed/schema.ts'
 import { jobCommands } from '../jobs/schema.ts'
 import { erasureCommands } from '../stripes/schema.ts'
 import { bucketCommands } from './bucket-settings.ts'
@@ -150,7 +151,10 @@ const commands = {
       concern: oneOf(writeConcerns),
     }),
   },
-  commit: { tag: 9, body: struct({ ...now, commitId: hexId, lease: uint, operations: list(operation) }) },
+  commit: {
+    tag: 9,
+    body: trailing(struct({ ...now, commitId: hexId, lease: uint, operations: list(operation) }), fromClients),
+  },
   commitChunks: {
     tag: 10,
     body: struct({
@@ -212,7 +216,10 @@ const commands = {
   /** Removes those of the listed sessions that have expired by committed time. */
   expireSessions: { tag: 28, body: struct({ ...now, sessions: list(hexId) }) },
   /** Wraps another encoded command, applied once per session and sequence (rule 14). Cannot be nested. */
-  inSession: { tag: 29, body: struct({ ...now, session: hexId, sequence: uint, lowest: uint, body: bytes }) },
+  inSession: {
+    tag: 29,
+    body: trailing(struct({ ...now, session: hexId, sequence: uint, lowest: uint, body: bytes }), fromClients),
+  },
   /** First command after `meta recover`: the new incarnation, with physical deletes held (rule 2). */
   recovered: { tag: 30, body: struct({ ...now, incarnation: uint }) },
   /** Never allocate ids below `above`: a disk holds some of them from before a recovery or restore. */
@@ -286,13 +293,10 @@ const commands = {
   /** Like `commit`, with one entry of `options` for each operation. */
   commitObjects: {
     tag: 100,
-    body: struct({
-      ...now,
-      commitId: hexId,
-      lease: uint,
-      operations: list(operation),
-      options: list(operationOptions),
-    }),
+    body: trailing(
+      struct({ ...now, commitId: hexId, lease: uint, operations: list(operation), options: list(operationOptions) }),
+      fromClients,
+    ),
   },
   ...objectCommands,
   ...lifecycleCommands,

@@ -1,8 +1,9 @@
 /** The commands that change attributes and remove versions (cluster version 3). */
 
-import { bool, list, sparse, struct, text, type TypeOf, uint } from '../../../base/schema.ts'
+import { bool, list, sparse, struct, text, trailing, type TypeOf, uint } from '../../../base/schema.ts'
 import { acl, owner, retention, storedAttributes, textMap, versionImport } from './attributes.ts'
 import { hexId, userMetadata } from './records.ts'
+import { fromClients } from '../feed/schema.ts'
 
 /** What an operation of `commitObjects` has in addition to one of `commit`. `from*`, `contentType` and `metadata` are for copies. */
 export const operationOptions = sparse({
@@ -47,13 +48,16 @@ export const objectCommands = {
   /** `owner` is that of new delete markers: one or none. */
   removeObjects: {
     tag: 102,
-    body: struct({
-      nowMs: uint,
-      commitId: hexId,
-      bucket: text,
-      targets: list(removeTarget),
-      bypassGovernance: bool,
-      owner: list(owner),
-    }),
+    body: trailing(
+      struct({
+        nowMs: uint,
+        commitId: hexId,
+        bucket: text,
+        targets: list(removeTarget),
+        bypassGovernance: bool,
+        owner: list(owner),
+      }),
+      fromClients,
+    ),
   },
 }

@@ -19,6 +19,7 @@ import { bool, fixed, list, sparse, struct, text, trailing, type TypeOf, uint } 
 import { checksum, storedAttributes, versionFacts, versionImport } from './attributes.ts'
 import { keyParts } from './keys.ts'
 import { hexId, outcomeObject, userMetadata } from './records.ts'
+import { fromClients } from '../feed/schema.ts'
 
 const described = { contentType: text, metadata: userMetadata, attributes: storedAttributes }
 
@@ -85,7 +86,7 @@ export const uploadCommands = {
         condition: struct({ ifAbsent: bool, ifMatch: text }),
         ifS3Match: text,
       }),
-      importing,
+      { ...importing, ...fromClients },
     ),
   },
   /** `abortUpload` is for the staged pages of a single put. */

@@ -12,9 +12,31 @@ import { S3Error } from '../errors.ts'
 import { element, root, type Xml, type XmlElement } from '../xml.ts'
 import { Fields, present } from './fields.ts'
 
-function readFilter(filter: XmlElement | undefined): Pick<NotificationRule, 'prefix' | 'suffix'> {
+type Filters = Partial<Record<'prefix' | 'suffix' | 'encodedPrefix' | 'encodedSuffix', string>>
+
+/** The escapes of one character: an ASCII byte, or a leading byte of UTF-8 with its continuation bytes. */
+const escapedCharacter = /%[0-7][\da-f]|%[c-f][\da-f](?:%[89ab][\da-f]){1,3}/gi
+
+/** S3's filters are URL-encoded, with `+` for a space. An escape that encodes no character stands for itself. */
+function decodeFilter(encoded: string): string {
+  return encoded.replaceAll('+', ' ').replace(escapedCharacter, (escapes) => {
+    try {
+      return decodeURIComponent(escapes)
+    } catch {
+      return escapes
+    }
+  })
+}
+
+/** A text that decodes to `plain`, so that a client which puts back what it has read changes no rule. */
+function encodeFilter(plain: string | undefined, given = plain): string | undefined {
+  if (given !== undefined && decodeFilter(given) === plain) return given
+  return plain?.replace(/[%+]/g, encodeURIComponent)
+}
+
+function readFilter(filter: XmlElement | undefined): Filters {
   const key = filter && new Fields(filter, ['S3Key']).one('S3Key')
-  const found: { prefix?: string; suffix?: string } = {}
+  const found: Filters = {}
   for (const rule of key === undefined ? [] : new Fields(key, ['FilterRule']).all('FilterRule')) {
     const fields = new Fields(rule, ['Name', 'Value'])
     const name = (fields.text('Name') ?? fields.missing('Name')).trim().toLowerCase()
@@ -22,7 +44,9 @@ function readFilter(filter: XmlElement | undefined): Pick<NotificationRule, 'pre
       throw new S3Error('InvalidArgument', 'The name of a filter rule must be prefix or suffix.')
     }
     if (found[name] !== undefined) throw new S3Error('InvalidArgument', `A filter cannot have more than one ${name}.`)
-    found[name] = fields.text('Value') ?? fields.missing('Value')
+    const given = fields.text('Value') ?? fields.missing('Value')
+    found[name] = decodeFilter(given)
+    if (found[name] !== given) found[name === 'prefix' ? 'encodedPrefix' : 'encodedSuffix'] = given
   }
   return found
 }
@@ -64,7 +88,10 @@ export function readNotifications(document: XmlElement, idPrefix: string): Notif
     .map(({ kind, rule }, at) => readRule(rule, kind, `${idPrefix}-${at + 1}`))
 }
 
-function ruleXml({ id, arn, events, prefix, suffix, element: kind = 'Queue' }: NotificationRule): Xml {
+function ruleXml(rule: NotificationRule): Xml {
+  const { id, arn, events, element: kind = 'Queue' } = rule
+  const prefix = encodeFilter(rule.prefix, rule.encodedPrefix)
+  const suffix = encodeFilter(rule.suffix, rule.encodedSuffix)
   const filters = Object.entries(present({ Prefix: prefix, Suffix: suffix })).map(([name, value]) =>
     element('FilterRule', [element('Name', name), element('Value', value)]),
   )

@@ -62,6 +62,7 @@ export async function completeMultipartUpload(call: S3Call): Promise<S3Response>
     ...(await completionConditions(call)),
     partBytesMin,
     customerKey,
+    sourceIp: call.sourceIp,
     signal: call.signal,
     digests: (parts, upload) => {
       // S3 asks for the key only in this case, and older clients never send it.

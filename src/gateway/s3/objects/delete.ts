@@ -42,7 +42,7 @@ async function removeAll(
   for (const bypassGovernance of [false, true]) {
     const group = targets.filter((_, at) => bypasses[at] === bypassGovernance)
     if (group.length === 0) continue
-    const options = { bypassGovernance, owner: call.user, signal: call.signal }
+    const options = { bypassGovernance, owner: call.user, sourceIp: call.sourceIp, signal: call.signal }
     const results = await call.store.remove(call.bucketName, group, options)
     for (const [at, target] of group.entries()) outcomes.set(target, results[at])
   }
@@ -58,7 +58,12 @@ export async function deleteObject(call: S3Call): Promise<S3Response> {
     headers['x-amz-if-match-last-modified-time'],
   )
   const target = { key, versionId, ...conditions }
-  const options = { bypassGovernance: await authorizeDelete(call, target), owner: call.user, signal: call.signal }
+  const options = {
+    bypassGovernance: await authorizeDelete(call, target),
+    owner: call.user,
+    sourceIp: call.sourceIp,
+    signal: call.signal,
+  }
   const [outcome] = await call.store.remove(call.bucketName, [target], options)
   if (isStoreError(outcome)) throw outcome
   return {

@@ -13,6 +13,7 @@ export async function putObject(call: S3Call): Promise<S3Response> {
   const { createdMs } = await call.bucket()
   const written = await call.store.put(call.bucketName, call.key, payload.stream(), {
     size: payload.size,
+    sourceIp: call.sourceIp,
     signal: call.signal,
     ...attributes,
     ...(await writeConditions(call)),

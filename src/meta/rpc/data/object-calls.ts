@@ -17,6 +17,7 @@ import { proposeTo, requireLeader, unexpected } from '../propose.ts'
 import { committedEntry, openedEntry, s3Entry, withoutKey } from './entries.ts'
 import { toRemoveObjects, toUpdateObject } from './object-requests.ts'
 import { checkListing } from './reads.ts'
+import { withSourceIps } from '../../feed/source-ips.ts'
 
 /** `newestImage` opens a snapshot that includes everything acknowledged before the call. */
 export function createObjectCalls(
@@ -52,7 +53,8 @@ export function createObjectCalls(
       return { object: openedEntry(request, record, versionId, withoutKey(record.attributes)) }
     },
     removeObjects: async (request, ticket, caller) => {
-      const reply = await proposeTo(deps, toRemoveObjects(request, env.clock.wallMs(), caller), ticket, caller)
+      const command = toRemoveObjects(request, env.clock.wallMs(), caller)
+      const reply = await proposeTo(deps, withSourceIps(deps, command, [request.sourceIp], caller), ticket, caller)
       if (reply.kind !== 'removed') throw unexpected(reply)
       const bucket = machine.points.bucket(request.bucket)
       const pairing = bucket && machine.points.pairing(bucket.number)

@@ -30,6 +30,7 @@ import { toOptions } from './object-requests.ts'
 import { stagedPut } from './recount.ts'
 import { toCommit, toCommitChunks, toStagePage } from '../requests.ts'
 import { StagedUploads } from './staged-uploads.ts'
+import { withSourceIps } from '../../feed/source-ips.ts'
 
 type Write = Extract<Command, { kind: 'stagePage' | 'commitChunks' }> | Commit
 type Put = Extract<Operation, { kind: 'put' }>
@@ -53,7 +54,9 @@ export function createWriteCalls(deps: HandlerDeps): Pick<MetaCalls, 'stagePage'
       for (const { put } of request.operations.length > limits.commitObjectsMax ? [] : request.operations) {
         if (put?.imported && !put.part) await withNearVersion(deps.machine.queries, put, put.imported)
       }
-      const command = withOptions(toCommit(request, env.clock.wallMs(), sumInto), request, caller)
+      const requested = withOptions(toCommit(request, env.clock.wallMs(), sumInto), request, caller)
+      const named = request.operations.map(({ put, copy }) => (put ?? copy)?.sourceIp ?? '')
+      const command = withSourceIps(deps, requested, named, caller)
       const staged = stagedPut(command)
       if (staged !== undefined) return commitStaged(deps, uploads, { command, put: staged }, ticket, caller)
       const puts = command.operations.filter((operation) => operation.kind === 'put')

@@ -2,12 +2,12 @@
 
 import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
+import type { Credentials } from '../../src/model/access/security.ts'
 import { Daemons, fetchText, freePorts, loopback } from './daemons.ts'
 import type { S3Store } from './s3-store.ts'
 
-export async function startMinio(directory: string): Promise<S3Store> {
-  const key = { accessKeyId: 'bench', secretAccessKey: randomBytes(16).toString('hex') }
-  const daemons = new Daemons(directory, {
+export function minioEnv(key: Credentials): Record<string, string> {
+  return {
     MINIO_ROOT_USER: key.accessKeyId,
     MINIO_ROOT_PASSWORD: key.secretAccessKey,
     MINIO_STORAGE_CLASS_STANDARD: 'EC:2',
@@ -16,7 +16,12 @@ export async function startMinio(directory: string): Promise<S3Store> {
     MINIO_BROWSER: 'off',
     // Without this, MinIO refuses drives on the root filesystem.
     MINIO_CI_CD: '1',
-  })
+  }
+}
+
+export async function startMinio(directory: string): Promise<S3Store> {
+  const key = { accessKeyId: 'bench', secretAccessKey: randomBytes(16).toString('hex') }
+  const daemons = new Daemons(directory, minioEnv(key))
   const [port] = await freePorts(1)
   const endpoint = `${loopback}:${port}`
   daemons.start('minio', 'minio', ['server', '--quiet', '--address', endpoint, join(directory, 'drive{1...4}')])

@@ -4,6 +4,8 @@ import { type Finder, type Mutant, mutant } from './mutant.ts'
 
 const durability: Finder = { by: 'test', file: 'test/sdk/volumes/durability.test.js' }
 const attachments: Finder = { by: 'test', file: 'test/sdk/volumes/attachments.test.js' }
+const space: Finder = { by: 'test', file: 'test/sdk/volumes/space.test.js' }
+const core: Finder = { by: 'test', file: 'test/core/volume/volume.test.js' }
 
 const writes = 'sdk/volumes/engine/writes.js'
 const merges = 'sdk/volumes/engine/merges.js'
@@ -30,8 +32,8 @@ export const volumes: readonly Mutant[] = [
     ['this.#commitLayer(region, region.frozen[0])', 'this.#commitLayer(region, region.frozen.at(-1))'],
   ),
   mutant('volume rule 3: a merged layer takes a new sequence', merges, durability, [
-    'absorbed?.sequence ?? layers.at(-1).sequence',
-    'absorbed?.sequence ?? state.nextSequence()',
+    'layers.at(-1).sequence - at',
+    'state.nextSequence()',
   ]),
   mutant('volume rule 4: one region covers a whole record', state, durability, [
     'record.uncovered.delete(region)',
@@ -68,7 +70,16 @@ export const volumes: readonly Mutant[] = [
     'state.log.add(record);',
     'state.log.add(record); for (const part of parts) part.markDurable();',
   ]),
-  mutant('volume rule 9: a trim at the quota frees nothing', writes, durability, ['!hasTrims(region)', 'true']),
+  mutant('volume rule 9: a trim at the quota frees nothing', merges, durability, ['appliesTrims ?', 'false ?']),
+  mutant('volume rule 9: a log record undoes a trim at the quota', merges, space, ['trimmed.size === 0', 'true']),
+  mutant('volume rule 5: cleaning drops a zero extent above older data', 'core/volume/cleaning.js', core, [
+    'older < extents.sourceAt(index)',
+    'false',
+  ]),
+  mutant('volume space: cleaning copies what a snapshot keeps', 'sdk/volumes/engine/space.js', space, [
+    'shared[at] === true',
+    'false',
+  ]),
   mutant('volume rule 10: a crashed write-back client is replaced', attach, attachments, [
     " || head.attachment.mode === 'write-back'",
     '',

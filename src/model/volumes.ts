@@ -6,8 +6,9 @@ import { quote } from './names.ts'
 /** The cluster version that volumes need. */
 export const volumesVersion = 3
 
+/** The states that are stored. */
 export const volumeStates = ['creating', 'ready', 'deleting'] as const
-export type VolumeState = (typeof volumeStates)[number]
+export type VolumeState = (typeof volumeStates)[number] | 'unreadable'
 
 export const attachModes = ['write-back', 'write-through', 'read-only'] as const
 export type AttachMode = (typeof attachModes)[number]

@@ -14,17 +14,23 @@ export function showState({ state, readOnly, attachment }: VolumeEntry): string 
   return attachment === null ? 'detached' : `attached, ${attachment.mode}`
 }
 
+/** The size and the stored bytes. */
+export function showSizes({ state, size, storedBytes }: VolumeEntry): string[] {
+  return [size, storedBytes].map((bytes) => (state === 'unreadable' ? '-' : showBytes(bytes)))
+}
+
 export function showVolumes(volumes: readonly VolumeEntry[], nowMs: number): string {
   if (volumes.length === 0) return 'no volumes: create one with "holdfast volume create NAME --size SIZE"'
   const rows = volumes.map((volume) => [
     volume.name,
-    showBytes(volume.size),
-    showBytes(volume.storedBytes),
+    ...showSizes(volume),
     showState(volume),
     volume.attachment === null ? '-' : showLastSeen(volume.attachment, nowMs),
     volume.attachment?.client ?? '-',
   ])
-  return table(['VOLUME', 'SIZE', 'STORED', 'STATE', 'LAST SEEN', 'CLIENT'], rows, ['SIZE', 'STORED'])
+  const problems = volumes.flatMap(({ problem }) => (problem === undefined ? [] : [[problem]]))
+  const listed = table(['VOLUME', 'SIZE', 'STORED', 'STATE', 'LAST SEEN', 'CLIENT'], rows, ['SIZE', 'STORED'])
+  return problems.length === 0 ? listed : `${listed}\n\n${table([], problems)}`
 }
 
 export function showVolume(volume: VolumeEntry, nowMs: number): string {

@@ -9,8 +9,8 @@ import { extentBytesMax, ExtentList, zeros } from './extents.ts'
 
 /** "HFV1" */
 const magic = 0x4846_5631
-const headerBytes = 12
-const entryBytes = 12
+export const headerBytes = 12
+export const entryBytes = 12
 const zerosFlag = extentBytesMax + 1
 /** The data of a larger object is aligned, so that an aligned read of 4 KiB touches one checksum block. */
 const alignBytes = 4096
@@ -38,10 +38,11 @@ export class LayoutBuilder {
     if (isData) this.#dataBytes += length
   }
 
-  finish(): Layout {
+  finish(form: 'aligned' | 'packed' = 'aligned'): Layout {
     const extents = this.#extents
     const indexBytes = extents.count === 0 ? 0 : headerBytes + entryBytes * extents.count
-    const dataStart = this.#dataBytes < alignFromBytes ? indexBytes : Math.ceil(indexBytes / alignBytes) * alignBytes
+    const isPacked = form === 'packed' || this.#dataBytes < alignFromBytes
+    const dataStart = isPacked ? indexBytes : Math.ceil(indexBytes / alignBytes) * alignBytes
     return { extents, dataStart, size: dataStart + this.#dataBytes }
   }
 }

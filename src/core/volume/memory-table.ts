@@ -1,6 +1,6 @@
 /** The recent writes of one region. An extent is never modified, so a list of them stays valid while writes continue. */
 
-import { firstAfter, type SortedRanges } from './extents.ts'
+import { cover, firstAfter, type Gaps, type SortedRanges } from './extents.ts'
 import { type Layout, LayoutBuilder } from './format.ts'
 
 /** The memory of an extent and its buffer, without the data. */
@@ -30,6 +30,8 @@ export class MemoryTable implements SortedRanges {
   memoryBytes = 0
   /** The total length of its trims. */
   trimmedBytes = 0
+  /** All its trims, also those that later writes have replaced. What older layers hold there is dead in any case. */
+  readonly trims: TableExtent[] = []
 
   get extents(): readonly TableExtent[] {
     return this.#extents
@@ -57,7 +59,8 @@ export class MemoryTable implements SortedRanges {
     const first = firstAfter(this, start)
     let after = first
     while (after < this.count && this.startAt(after) < end) after++
-    const replacement: TableExtent[] = [{ start, end, bytes, write: ++this.#writes }]
+    const extent: TableExtent = { start, end, bytes, write: ++this.#writes }
+    const replacement = [extent]
     if (after > first) {
       const left = this.#extents[first] as TableExtent
       const right = this.#extents[after - 1] as TableExtent
@@ -67,7 +70,9 @@ export class MemoryTable implements SortedRanges {
     this.#extents.splice(first, after - first, ...replacement)
     const added = extentOverheadBytes + (bytes?.length ?? 0)
     this.memoryBytes += added
-    if (bytes === undefined) this.trimmedBytes += end - start
+    if (bytes !== undefined) return added
+    this.trimmedBytes += end - start
+    this.trims.push(extent)
     return added
   }
 
@@ -92,4 +97,46 @@ export function layoutOf(extents: readonly TableExtent[]): Layout {
   const builder = new LayoutBuilder(extents.length)
   for (const { start, end, bytes } of extents) builder.add(start, end - start, bytes !== undefined)
   return builder.finish()
+}
+
+const byStart = (a: TableExtent, b: TableExtent): number => a.start - b.start
+
+/** The ranges that any of the extents covers. */
+export function unionOf(extents: readonly TableExtent[]): SortedRanges {
+  const union = new MemoryTable()
+  for (const { start, end } of extents.toSorted(byStart)) union.put(start, end, undefined)
+  return union
+}
+
+function partsIn(extent: TableExtent, gaps: Gaps): TableExtent[] {
+  return gaps.flatMap((from, at) => (at % 2 === 0 ? partOf(extent, from, gaps[at + 1] as number) : []))
+}
+
+/** The sorted extents with zeros in the trimmed ranges. */
+export function withTrims(extents: readonly TableExtent[], trims: SortedRanges): TableExtent[] {
+  return extents.flatMap((extent) => {
+    const parts: TableExtent[] = []
+    const gaps = cover(trims, [extent.start, extent.end], (_, start, end) => {
+      parts.push({ ...extent, start, end, bytes: undefined })
+    })
+    return [...parts, ...partsIn(extent, gaps)].sort(byStart)
+  })
+}
+
+/** The writes of `tables`, from the newest, that are neither durable nor replaced by a later one. */
+export function unflushedOf(tables: readonly MemoryTable[]): Unflushed {
+  const parts = tables.map((table) => table.unflushed())
+  const visible = parts.flatMap(({ extents }, depth) =>
+    extents.flatMap((extent) => {
+      let gaps: Gaps = [extent.start, extent.end]
+      for (const newer of tables.slice(0, depth)) gaps = cover(newer, gaps, () => undefined)
+      return partsIn(extent, gaps)
+    }),
+  )
+  return {
+    extents: visible.sort(byStart),
+    markDurable: () => {
+      for (const part of parts) part.markDurable()
+    },
+  }
 }

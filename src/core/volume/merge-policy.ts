@@ -3,8 +3,8 @@
 import { type ExtentList, overlay, zeros } from './extents.ts'
 import { type Layout, LayoutBuilder } from './format.ts'
 
-/** A region is rewritten when it stores this many times its live bytes. A lower factor means more rewrites. */
-export const wasteFactors = { busy: 2, idle: 1.25 } as const
+/** A region is cleaned when it stores this many times its live bytes. A lower factor means more rewrites. */
+export const wasteFactors = { busy: 2, idle: 1.25, least: 1.1 } as const
 /** The most inputs of one merge. Their deletes must fit in one commit. */
 export const mergeLayersMax = 100
 const tierLayers = 8
@@ -18,7 +18,7 @@ export interface LayerRun {
 
 /**
  * Finds eight layers of one size class that only smaller ones separate. Merging by class rewrites each byte once per class,
- * and keeps the number of layers low. Layers of `largeBytes` or more are left alone, unless the region has too many.
+ * and keeps the number of layers low. Layers of `largeBytes` or more are left alone.
  */
 export function smallLayerRun(sizes: readonly number[], largeBytes: number): LayerRun | undefined {
   const tiers = sizes.map((size) =>
@@ -36,7 +36,7 @@ export function smallLayerRun(sizes: readonly number[], largeBytes: number): Lay
       }
     }
   }
-  return sizes.length >= mergeLayersMax ? { from: 0, to: mergeLayersMax } : undefined
+  return undefined
 }
 
 export interface MergePlan {
@@ -56,9 +56,22 @@ export function planMerge(inputs: readonly ExtentList[], includesOldest: boolean
   return { visible, layout: builder.finish() }
 }
 
-/** The inputs of which nothing is visible. The newest is never among them, because its sequence hides older log records. */
-export function hiddenLayers({ visible }: MergePlan, inputs: number): number[] {
-  const hidden = new Set(Array.from({ length: Math.max(0, inputs - 1) }, (_, index) => index))
-  for (let index = 0; index < visible.count; index++) hidden.delete(visible.sourceAt(index))
-  return [...hidden]
+/** The first of `items` that have at most `bytesMax` together, but at least `least` of them. */
+export function firstWithin<T>(
+  items: readonly T[],
+  bytesOf: (item: T) => number,
+  bytesMax: number,
+  least: number,
+): T[] {
+  let bytes = 0
+  return items.slice(0, mergeLayersMax).filter((item, at) => (bytes += bytesOf(item)) <= bytesMax || at < least)
+}
+
+/**
+ * How many times its live bytes a region may store, if `roomBytes` are left beside `usedBytes`. All volumes apply the same
+ * factor, so they share the room in proportion to their sizes without knowing of each other.
+ */
+export function wasteFactor(roomBytes: number, usedBytes: number): number {
+  if (roomBytes <= 0) return 1
+  return Math.min(wasteFactors.busy, Math.max(wasteFactors.least, 1 + (2 * roomBytes) / usedBytes))
 }

@@ -5,7 +5,8 @@
 
 import { StoreError } from '../../model/errors.ts'
 import { type WriteConcern, writeConcerns } from '../../model/states.ts'
-import { type AttachMode, type VolumeState, volumeStates } from '../../model/volumes.ts'
+import { type AttachMode, attachModes, volumeLimits, type VolumeState, volumeStates } from '../../model/volumes.ts'
+import { extentBytesMax } from './extents.ts'
 
 export const volumeFormat = 1
 /** How long a hold lasts unless it is renewed. */
@@ -44,6 +45,8 @@ export interface FenceRecord {
   readonly bytes: number
 }
 
+export const emptyFence: FenceRecord = { commits: 0, objects: 0, bytes: 0 }
+
 /** A hold from a clock that is far ahead is ignored. That is safe: a copy fails if its source is deleted. */
 export function activeHolds({ holds }: Head, wallMs: number): Hold[] {
   return holds.filter(({ untilMs }) => untilMs > wallMs && untilMs < wallMs + 2 * holdMs)
@@ -57,23 +60,43 @@ function parse<T>(key: string, text: string, isValid: (record: Partial<T>) => bo
     record = undefined
   }
   if (typeof record === 'object' && record !== null && isValid(record)) return record as T
-  throw new StoreError('CORRUPT', `volume record ${key} is malformed`)
+  throw new StoreError('CORRUPT', `volume record ${key} is malformed: remove the volume`)
 }
 
 const isCount = (value: unknown): boolean => Number.isSafeInteger(value) && (value as number) >= 0
 
+const isText = (value: unknown): boolean => typeof value === 'string'
+/** Within the range of a `Date`. */
+const isTime = (value: unknown): boolean => typeof value === 'number' && Math.abs(value) <= 8.64e15
+/** A request visits every region of its range. */
+const regionsMax = 2 ** 20
+
+function hasGeometry({ size = 0, regionBytes = 0 }: Partial<Head>): boolean {
+  return size <= volumeLimits.sizeMax && regionBytes <= extentBytesMax && size / regionBytes <= regionsMax
+}
+
+function isAttachment(value: Partial<Head>['attachment']): boolean {
+  return isText(value?.client) && attachModes.some((mode) => mode === value?.mode) && isTime(value?.sinceMs)
+}
+
 /** Throws CORRUPT or INCOMPATIBLE_VERSION. */
 export function parseHead(key: string, text: string): Head {
   return parse<Head>(key, text, (head) => {
-    if ((head.format ?? 0) > volumeFormat) {
+    if (typeof head.format === 'number' && head.format > volumeFormat) {
       throw new StoreError('INCOMPATIBLE_VERSION', `volume record ${key} has a newer format: update this client`)
     }
     return (
       [head.format, head.size, head.regionBytes, head.replicas].every((count) => isCount(count) && count !== 0) &&
       volumeStates.some((state) => state === head.state) &&
       writeConcerns.some((write) => write === head.write) &&
-      typeof head.attachment === 'object' &&
-      Array.isArray(head.holds)
+      hasGeometry(head) &&
+      [head.id, head.writer].every(isText) &&
+      typeof head.readOnly === 'boolean' &&
+      isTime(head.createdMs) &&
+      (head.source === null || isText(head.source)) &&
+      (head.attachment === null || isAttachment(head.attachment)) &&
+      Array.isArray(head.holds) &&
+      head.holds.every((hold: Partial<Hold> | null) => isText(hold?.id) && isTime(hold?.untilMs))
     )
   })
 }

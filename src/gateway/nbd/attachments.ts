@@ -2,7 +2,8 @@
  * Shares one open volume among all connections to a name, and detaches it after the last one.
  *
  * Invariants: a volume with accepted writes is closed only once they are flushed, it has failed, or the server stops.
- * After writes were lost the name is refused, because a client that reconnects would take its next flush to cover them.
+ * After writes were lost the volume is refused, because a client that reconnects would take its next flush to cover them.
+ * A new volume of the same name has lost nothing.
  */
 
 import { Mutex } from '../../base/async/mutex.ts'
@@ -40,7 +41,7 @@ export interface Lease {
   release(): Promise<void>
 }
 
-interface Shared extends Attachment {
+interface Shared extends Omit<Attachment, 'size'> {
   readonly createdMs: number
   failure: StoreError | undefined
   users: number
@@ -52,10 +53,6 @@ interface Shared extends Attachment {
 /** Only answered writes count. In write-through mode, a write is answered after it is durable. */
 function hasUnflushedWrites({ isDirty, mode }: Volume): boolean {
   return isDirty && mode === 'write-back'
-}
-
-export function stoppingError(): StoreError {
-  return new StoreError('SHUTTING_DOWN', 'the NBD gateway is stopping')
 }
 
 /** Waits for `work`, but at most `ms`. */
@@ -74,7 +71,8 @@ export class Attachments {
   readonly #open = new Set<Shared>()
   readonly #turns = new Map<string, { readonly mutex: Mutex; callers: number }>()
   readonly #attachedBefore = new Set<string>()
-  readonly #lost = new Set<string>()
+  /** The volumes that have lost writes. */
+  readonly #lost: Pick<VolumeEntry, 'name' | 'createdMs'>[] = []
   readonly #closing = new Set<Promise<void>>()
   readonly #givingUp = new AbortController()
   #isStopping = false
@@ -100,7 +98,7 @@ export class Attachments {
       const entry = await this.#find(name)
       const shared = await this.#reusable(entry)
       // The volume may have failed while this call waited.
-      this.#checkServed(name)
+      this.#checkServed(entry)
       return this.#lease(shared ?? (await this.#attach(entry)))
     })
   }
@@ -113,17 +111,21 @@ export class Attachments {
     const detachAll = async (name: string): Promise<void> => {
       for (const shared of this.#open) if (shared.volume.name === name) await this.#detach(shared)
     }
-    await atMost(flushMs, Promise.all([...names].map((name) => this.#inTurn(name, () => detachAll(name)))))
+    const detached = Promise.all([...names].map((name) => this.#inTurn(name, () => detachAll(name))))
+    const dirtyBytes = (): number => [...this.#open].reduce((sum, { volume }) => sum + volume.dirtyBytes, 0)
+    // A cluster that is short of space takes writes slowly.
+    for (let before = Number.POSITIVE_INFINITY; dirtyBytes() < before; await atMost(flushMs, detached))
+      before = dirtyBytes()
     const left = [...this.#open]
     for (const shared of left) {
-      if (hasUnflushedWrites(shared.volume)) this.#lost.add(shared.volume.name)
+      if (hasUnflushedWrites(shared.volume)) this.#lost.push({ name: shared.volume.name, createdMs: shared.createdMs })
       this.#settings.log.warn('volume stays marked as attached', { volume: shared.volume.name })
       this.#close(shared)
     }
     await atMost(cleanMs, Promise.all(this.#closing))
     this.#givingUp.abort()
     await Promise.all(this.#closing)
-    return [...this.#lost].sort()
+    return [...new Set(this.#lost.map(({ name }) => name))].sort()
   }
 
   /** Attaching and detaching one name never overlap. */
@@ -138,37 +140,33 @@ export class Attachments {
     }
   }
 
-  #checkServed(name: string): void {
-    if (this.#isStopping) throw stoppingError()
-    if (!this.#lost.has(name)) return
+  #checkServed({ name, createdMs }: VolumeEntry): void {
+    if (this.#isStopping) throw new StoreError('SHUTTING_DOWN', 'the NBD gateway is stopping')
+    if (!this.#lost.some((lost) => lost.name === name && lost.createdMs === createdMs)) return
     const advice = 'restart its user, then restart this gateway'
     throw new StoreError('CONDITION_FAILED', `volume ${name} lost writes that were not flushed: ${advice}`)
   }
 
   async #find(name: string): Promise<VolumeEntry> {
-    this.#checkServed(name)
     if (name === '') throw new StoreError('NOT_FOUND', 'there is no default export: give the name of a volume')
     const entry = await this.#settings.volumes.info(name, { signal: this.#givingUp.signal })
     if (entry.state !== 'ready') throw new StoreError('NOT_FOUND', `volume ${name} is not ready: it is ${entry.state}`)
+    this.#checkServed(entry)
     return entry
   }
 
   async #reusable({ name, size, createdMs }: VolumeEntry): Promise<Shared | undefined> {
     const shared = this.#current.get(name)
-    if (shared === undefined) return undefined
+    // An earlier volume of this name fails by itself when it notices its deletion.
+    if (shared?.createdMs !== createdMs) return undefined
     if (shared.users === 0) {
       const error = await this.#detach(shared)
       // A detach that failed after its flush leaves a volume that takes no more calls.
       if (error !== undefined && this.#open.has(shared) && !shared.volume.isDirty) throw error
     }
     if (!this.#open.has(shared)) return undefined
-    if (shared.createdMs !== createdMs) {
-      if (hasUnflushedWrites(shared.volume)) this.#lost.add(name)
-      return undefined
-    }
-    if (shared.size >= size) return shared
-    const advice = shared.users > 0 ? 'end its other connections first' : 'try again when its writes are flushed'
-    throw new StoreError('CONDITION_FAILED', `volume ${name} was resized and is still open at its old size: ${advice}`)
+    if (shared.volume.size < size) await shared.volume.refresh({ signal: this.#givingUp.signal })
+    return shared
   }
 
   async #attach({ name, readOnly, createdMs }: VolumeEntry): Promise<Shared> {
@@ -179,7 +177,7 @@ export class Attachments {
     // A client that leaves does not cancel this: a cancelled call could leave the volume marked as attached.
     const volume = await volumes.open(name, { mode, client, takeOver, signal: this.#givingUp.signal })
     if (takeOver) this.#attachedBefore.add(name)
-    const facts = { size: volume.size, isReadOnly: mode === 'read-only', createdMs }
+    const facts = { isReadOnly: mode === 'read-only', createdMs }
     const shared: Shared = { ...facts, volume, failure: undefined, users: 0, retry: undefined, reported: undefined }
     this.#current.set(name, shared)
     this.#open.add(shared)
@@ -194,7 +192,17 @@ export class Attachments {
     const release = async (): Promise<void> => {
       if (--shared.users === 0) await this.#detachIfUnused(shared)
     }
-    return { attachment: shared, release }
+    const { volume, isReadOnly } = shared
+    // A connection keeps the size that it was told.
+    const attachment = {
+      volume,
+      isReadOnly,
+      size: volume.size,
+      get failure() {
+        return shared.failure
+      },
+    }
+    return { attachment, release }
   }
 
   #detachIfUnused(shared: Shared): Promise<void> {
@@ -231,7 +239,7 @@ export class Attachments {
     shared.failure = error
     if (!this.#open.has(shared)) return
     const lostWrites = hasUnflushedWrites(shared.volume)
-    if (lostWrites) this.#lost.add(name)
+    if (lostWrites) this.#lost.push({ name, createdMs: shared.createdMs })
     this.#settings.log.error('volume failed', { volume: name, reason: error.message, lostWrites })
     this.#close(shared)
   }

@@ -19,7 +19,7 @@ export interface NbdLimits {
   readonly stallMs: number
   /** The pause after a failed detach. */
   readonly detachRetryMs: number
-  /** At a stop: the time for running requests and replies, then for flushing, and then for freeing overwritten space. */
+  /** At a stop: the time for running requests and replies, then for a flush without progress, and then for freeing overwritten space. */
   readonly drainMs: number
   readonly flushMs: number
   readonly cleanMs: number

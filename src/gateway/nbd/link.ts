@@ -97,6 +97,7 @@ export class Link {
   /** Closes the connection after what was sent so far, or after `lingerMs` if the client does not read it. */
   end(lingerMs: number): void {
     if (this.isClosed) return this.destroy()
+    if (this.#stream.writableEnded) return
     const timer = setTimeout(() => this.destroy(), lingerMs)
     this.#raw.once('close', () => clearTimeout(timer))
     this.#stream.end(() => this.destroy())

@@ -52,7 +52,7 @@ export const exportFlags = {
 
 export const commands = { read: 0, write: 1, disconnect: 2, flush: 3, trim: 4, writeZeroes: 6, blockStatus: 7 } as const
 export const commandFlags = { fua: 1, noHole: 2, dontFragment: 4, requestOne: 8 } as const
-export const errors = { EPERM: 1, EIO: 5, EINVAL: 22, ENOSPC: 28, EOVERFLOW: 75, ESHUTDOWN: 108 } as const
+export const errors = { EPERM: 1, EIO: 5, EINVAL: 22, ENOSPC: 28, EOVERFLOW: 75 } as const
 
 const chunkTypes = { none: 0, data: 1, blockStatus: 5, error: 0x8001 } as const
 const chunkIsLast = 1

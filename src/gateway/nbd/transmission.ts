@@ -10,20 +10,11 @@ import { asStoreError } from '../../model/errors.ts'
 import type { Log } from '../../ports/log.ts'
 import type { Volume, VolumeExtent } from '../../sdk/api/volume-types.ts'
 import { pieceMemory } from '../../wire/byte-pool.ts'
-import { stoppingError } from './attachments.ts'
 import type { Agreement } from './handshake.ts'
 import type { NbdLimits } from './limits.ts'
 import type { Link } from './link.ts'
 import type { Request } from './parser.ts'
-import {
-  blockStatusChunk,
-  commandFlags,
-  commands,
-  dataChunkHeader,
-  errorChunk,
-  errors,
-  simpleReply,
-} from './protocol.ts'
+import { blockStatusChunk, commandFlags, commands, dataChunkHeader, errorChunk, simpleReply } from './protocol.ts'
 import { checkRequest, type Refusal, refusalOf } from './request-checks.ts'
 
 /** What a request costs besides its data. It also bounds the number of requests of all connections. */
@@ -99,7 +90,10 @@ export class Transmission {
     }
   }
 
-  /** Refuses further requests, and ends the connection after the running ones. */
+  /**
+   * Ends the connection after the running requests. Later ones get no reply. QEMU sends those again when it has
+   * reconnected, whereas it passes ESHUTDOWN on to its guest as an I/O error.
+   */
   stop(): void {
     this.#isStopping = true
     if (this.#requests === 0) this.#link.end(this.#parts.limits.drainMs)
@@ -136,7 +130,7 @@ export class Transmission {
         payload = this.#payload(request, isKept) ?? (await this.#awaitPayload(request, isKept))
         if (payload === undefined) return this.#release(cost)
       }
-      if (this.#isStopping) this.#refuse(request, cost, { error: errors.ESHUTDOWN, message: stoppingError().message })
+      if (this.#isStopping) this.#release(cost)
       else if (refusal === undefined) this.#serve(request, cost, payload).catch(this.#giveUp)
       else this.#refuse(request, cost, refusal)
     }

@@ -62,6 +62,7 @@ import { createFeedCalls } from '../feed/calls.ts'
 import { createReplicaCalls } from '../replica/calls.ts'
 import { createJobCalls } from '../jobs/calls.ts'
 import { createUploadCalls } from '../uploads/calls.ts'
+import { volumeSpace } from './volume-space.ts'
 import { createWriteCalls } from './data/write-calls.ts'
 import { createClockCalls } from '../time/calls.ts'
 import { mayReadObjectChunks } from '../security/raw-chunks.ts'
@@ -176,7 +177,10 @@ function readCalls(deps: HandlerDeps): ReadCalls {
   const { queries, points } = deps.machine
   const view: ReadView = { points, queries }
   return {
-    checkCommit: (request, _ticket, caller) => checkCommit(deps, request, caller),
+    checkCommit: async (request, _ticket, caller) => ({
+      ...(await checkCommit(deps, request, caller)),
+      ...volumeSpace(deps, request),
+    }),
     listBuckets: (_request, _ticket, caller) => bucketList(deps, caller),
     openObject: async (request, _ticket, caller) => {
       await linearizable(deps, caller)

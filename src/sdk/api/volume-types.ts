@@ -23,6 +23,8 @@ export interface VolumeEntry {
   readonly size: number
   /** `creating` and `deleting` remain if that operation was interrupted. Such a volume can only be deleted. */
   readonly state: VolumeState
+  /** Only in the state `unreadable`, which only `list` returns: the reason. The numbers of such an entry are 0. */
+  readonly problem?: string
   /** True for a snapshot. */
   readonly readOnly: boolean
   readonly createdMs: number
@@ -72,18 +74,22 @@ export interface VolumeExtent {
  * An open volume. Offsets and lengths are bytes and need no alignment. Calls may overlap. A range beyond the end is
  * INVALID_ARGUMENT, and a change of a read-only volume is CONDITION_FAILED with the reason `read-only`.
  *
- * Calls wait for as long as the cluster is unavailable, unless their limits end them. A full cluster gives NO_SPACE or
- * QUOTA_EXCEEDED. Accepted writes then stay in memory, and a later flush stores them.
+ * Calls wait for as long as the cluster is unavailable, unless their limits end them. They also wait while space is being
+ * freed. A full cluster gives NO_SPACE or QUOTA_EXCEEDED. Accepted writes then stay in memory, and a later flush stores them.
  */
 export interface Volume {
   readonly name: string
-  /** As it was when the volume was opened. */
+  /** As it was when the volume was opened, or at the last `refresh`. */
   readonly size: number
   readonly mode: AttachMode
   /** Resolves if the volume becomes unusable, for example with FENCED after a takeover. Every call then rejects with that error. */
   readonly failed: Promise<StoreError>
   /** True if a write or trim was accepted and is not durable yet. After a failure it tells whether writes were lost. */
   readonly isDirty: boolean
+  /** The memory of those writes and trims. It falls while a flush makes progress. */
+  readonly dirtyBytes: number
+  /** Updates `size` after a resize. */
+  refresh(options?: CallLimits): Promise<void>
   /** Reads at most 32 MiB. */
   read(offset: number, length: number, options?: CallLimits): Promise<Uint8Array>
   /** Writes at most 32 MiB. The bytes may be reused once the call has settled. */
@@ -109,7 +115,7 @@ export interface Volumes {
   /** Volumes and snapshots, sorted by name. */
   list(options?: CallLimits): Promise<VolumeEntry[]>
   info(name: string, options?: CallLimits): Promise<VolumeEntry>
-  /** Grows the volume. A client sees the new size when it opens the volume again. */
+  /** Grows the volume. A client sees the new size when it opens the volume again or calls `refresh`. */
   resize(name: string, size: number, options?: CallLimits): Promise<VolumeEntry>
   /** Creates the read-only `name@snapshot`. It has every write that was flushed before the call. No data is moved. */
   snapshot(name: string, snapshot: string, options?: CallLimits): Promise<VolumeEntry>

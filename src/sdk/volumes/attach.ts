@@ -7,9 +7,8 @@ import { quote } from '../../model/names.ts'
 import type { AttachMode } from '../../model/volumes.ts'
 import type { OpenVolumeOptions } from '../api/volume-types.ts'
 import { abortReason, Scope, sleep, throwIfAborted } from '../call/scope.ts'
-import { replayLog } from './engine/replay.ts'
+import { replayLog, stackLog } from './engine/replay.ts'
 import { type EngineEnv, VolumeState } from './engine/state.ts'
-import { WriteBuffer } from './engine/write-buffer.ts'
 import { Fence, totalSize } from './fence.ts'
 import { changeHead, checkReady, listData, randomToken, readRecords, type VolumeRecords } from './heads.ts'
 import type { DataObject } from './object-port.ts'
@@ -97,9 +96,7 @@ export async function load(
   const { name, head } = records
   const scope = new Scope(env.clock, {}, `volume ${name}`)
   const stopListening = onAbort(signal, () => scope.abort(abortReason(signal)))
-  // A reader cannot spill its replayed log, so that memory must not count against writers.
-  const buffer = mode === 'read-only' ? new WriteBuffer(env.tuning.memoryBytes) : env.buffer
-  const state = new VolumeState({ ...env, buffer }, name, head.regionBytes, scope.signal)
+  const state = new VolumeState(env, name, head, scope.signal)
   const retry = head.state === 'creating' ? noRetry : retryOutages(env, name)
   try {
     const writer = token === undefined ? undefined : { token, fence: new Fence(env, records, token, scope, retry) }
@@ -107,7 +104,7 @@ export async function load(
     await (writer?.fence.confirm() ?? checkUnchanged(env, records, scope.signal))
     checkListing(records, listing)
     state.load(listing)
-    await replayLog(state)
+    await (mode === 'read-only' ? stackLog(state) : Promise.all([replayLog(state), state.space.refresh()]))
     throwIfAborted(scope.signal)
     return new OpenVolume({ state, size: head.size, mode, scope, retry, writer })
   } catch (error) {

@@ -32,6 +32,8 @@ export interface FencedCommit {
   readonly puts?: readonly NewObject[]
   readonly copies?: readonly (DataObject & { readonly from: string })[]
   readonly deletes?: readonly DataObject[]
+  /** As in `CommitOptions`. */
+  readonly freesSpace?: boolean
   /** Updates the state in memory. It runs once, before any later commit or confirmation. */
   readonly applied?: () => void
 }
@@ -88,6 +90,11 @@ export class Fence {
     this.#checkWriter(records)
   }
 
+  /** The size of the volume when the head was last read. */
+  get size(): number {
+    return this.#head.size
+  }
+
   get isConfirmed(): boolean {
     return this.#env.clock.monotonicMs() - this.#confirmedMs < readLeaseMs
   }
@@ -107,8 +114,9 @@ export class Fence {
     const { signal } = this.#scope
     const { replicas, write } = this.#head
     const guard: Guard = (send) => this.#mutex.run(() => this.#send(commit, send))
+    const options = { signal, replicas, write, guard, freesSpace: commit.freesSpace }
     try {
-      await this.#retry(() => this.#env.objects.commit(changesOf(commit), { signal, replicas, write, guard }), signal)
+      await this.#retry(() => this.#env.objects.commit(changesOf(commit), options), signal)
     } catch (error) {
       // A deleted volume fails the checks that come before the guard.
       if (hasCode(error, 'NOT_FOUND')) await this.confirm()

@@ -2,7 +2,7 @@
 
 import { toHex } from '../../base/bytes.ts'
 import { volumeKeys } from '../../core/volume/keys.ts'
-import { type FenceRecord, type Head, parseFence, parseHead } from '../../core/volume/records.ts'
+import { emptyFence, type FenceRecord, type Head, parseFence, parseHead } from '../../core/volume/records.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import type { VolumeEntry } from '../api/volume-types.ts'
 import type { DataObject, VolumeEnv } from './object-port.ts'
@@ -24,16 +24,24 @@ export function hasCode(error: unknown, code: StoreError['code']): error is Stor
   return isStoreError(error) && error.code === code
 }
 
-/** Undefined if the volume does not exist. */
+/** Undefined if the volume does not exist. `loneVersion` is that of a record which an earlier try found without the other. */
 export async function findRecords(
-  { objects }: VolumeEnv,
+  env: VolumeEnv,
   name: string,
   signal: AbortSignal,
+  loneVersion?: number,
 ): Promise<VolumeRecords | undefined> {
   // The fence comes first. If the head changes in between, the fence's version is stale, and a commit with it fails.
-  const fence = await objects.record(volumeKeys.fence(name), signal)
-  const head = fence && (await objects.record(volumeKeys.head(name), signal))
-  if (fence === undefined || head === undefined) return undefined
+  const fence = await env.objects.record(volumeKeys.fence(name), signal)
+  const head = await env.objects.record(volumeKeys.head(name), signal)
+  if (fence === undefined || head === undefined) {
+    const lone = fence ?? head
+    if (lone === undefined) return undefined
+    // The volume may have been created or deleted between the two reads.
+    if (lone.version !== loneVersion) return findRecords(env, name, signal, lone.version)
+    const key = fence === undefined ? volumeKeys.fence(name) : volumeKeys.head(name)
+    throw new StoreError('CORRUPT', `volume record ${key} is missing: remove the volume`)
+  }
   return {
     name,
     head: parseHead(volumeKeys.head(name), head.text),
@@ -61,12 +69,11 @@ export function checkReady({ name, head }: VolumeRecords): void {
 
 /** Rejects with ALREADY_EXISTS. */
 export async function createRecords(env: VolumeEnv, name: string, head: Head, signal: AbortSignal): Promise<void> {
-  const fence: FenceRecord = { commits: 0, objects: 0, bytes: 0 }
   try {
     await env.objects.commit(
       [
         { kind: 'record', key: volumeKeys.head(name), text: JSON.stringify(head), ifVersion: 'absent' },
-        { kind: 'record', key: volumeKeys.fence(name), text: JSON.stringify(fence), ifVersion: 'absent' },
+        { kind: 'record', key: volumeKeys.fence(name), text: JSON.stringify(emptyFence), ifVersion: 'absent' },
       ],
       { signal },
     )
@@ -131,6 +138,11 @@ export function entryOf({ name, head, fence, changedMs }: VolumeRecords): Volume
     source,
     storedBytes: fence.bytes,
     objects: fence.objects,
-    attachment: attachment && { ...attachment, seenMs: changedMs },
+    attachment: attachment && {
+      client: attachment.client,
+      mode: attachment.mode,
+      sinceMs: attachment.sinceMs,
+      seenMs: changedMs,
+    },
   }
 }

@@ -23,6 +23,7 @@ import {
   type VolumeRecords,
 } from './heads.ts'
 import { noRetry } from './outages.ts'
+import { replaceUnreadable } from './unreadable.ts'
 
 /** Keeps the head small. A copy whose hold is dropped starts again if it must. */
 const holdsMax = 16
@@ -200,8 +201,10 @@ async function checkMayDelete({ objects }: EngineEnv, name: string, signal: Abor
 }
 
 export async function deleteVolume(env: EngineEnv, name: string, force: boolean, signal: AbortSignal): Promise<void> {
-  const mayReplace = force ? () => true : await watchWriter(env, await readRecords(env, name, signal), signal)
   await checkMayDelete(env, name, signal)
+  const settings = { size: 1, regionBytes: 1, replicas: 1, write: 'one', readOnly: true, source: null } as const
+  await replaceUnreadable(env, { name, head: newHead(env, settings, 'deleting'), force }, signal)
+  const mayReplace = force ? () => true : await watchWriter(env, await readRecords(env, name, signal), signal)
   await remove(env, name, signal, (now) => {
     const { head } = now
     if (head.attachment === null || mayReplace(now)) return

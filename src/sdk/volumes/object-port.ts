@@ -44,6 +44,17 @@ export interface CommitOptions {
   readonly replicas?: number
   readonly write?: WriteConcern
   readonly guard?: Guard
+  /** The commit leads to less stored data, so it may use the reserve of a full cluster. */
+  readonly freesSpace?: boolean | undefined
+}
+
+export interface SpaceReport {
+  /** Bytes of replicas. Room includes what can be reclaimed. Undefined if the cluster does not tell. */
+  readonly disks: { readonly roomBytes: number; readonly usedBytes: number } | undefined
+  /** What the quotas would leave without the objects that were asked about. */
+  readonly quotaBytes: number
+  /** For each of those objects, whether a copy keeps its data. */
+  readonly shared: readonly boolean[]
 }
 
 /** Reads verified bytes from `from` to `to`, exclusive. The last user of the result may return it to `pieceMemory`. */
@@ -60,6 +71,8 @@ export interface ObjectPort {
   names(signal: AbortSignal): Promise<string[]>
   /** The signal applies to the reads too. */
   open(key: string, signal: AbortSignal): Promise<RangeReader>
+  /** Asks about as many existing objects as one commit could delete. */
+  space(keys: readonly string[], signal: AbortSignal): Promise<SpaceReport>
   /** Applies all changes or none. */
   commit(changes: readonly ObjectChange[], options: CommitOptions): Promise<void>
 }

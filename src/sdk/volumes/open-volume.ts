@@ -32,7 +32,7 @@ export interface OpenParts {
 
 export class OpenVolume implements Volume {
   readonly name: string
-  readonly size: number
+  size: number
   readonly mode: AttachMode
   readonly failed: Promise<StoreError>
   readonly #parts: OpenParts
@@ -53,11 +53,17 @@ export class OpenVolume implements Volume {
     this.#reads = new Reads(state, writer?.fence)
     const maintenance = writer === undefined || mode === 'read-only' ? undefined : new Maintenance(state, writer.fence)
     this.#maintenance = maintenance
-    if (maintenance !== undefined) state.env.buffer.users.add(maintenance.writes)
+    if (maintenance !== undefined) {
+      state.env.buffer.users.add(maintenance.writes)
+      state.env.shortage.users.add(maintenance)
+    }
     this.failed = new Promise((resolve) => {
       onAbort(state.signal, () => {
         this.#hasLostWrites = this.isDirty
-        if (maintenance !== undefined) state.env.buffer.users.delete(maintenance.writes)
+        if (maintenance !== undefined) {
+          state.env.buffer.users.delete(maintenance.writes)
+          state.env.shortage.users.delete(maintenance)
+        }
         state.release()
         if (!this.#isFlushed) resolve(abortReason(state.signal))
       })
@@ -69,6 +75,20 @@ export class OpenVolume implements Volume {
 
   get isDirty(): boolean {
     return this.#hasLostWrites || this.#maintenance?.writes.isDirty === true
+  }
+
+  get dirtyBytes(): number {
+    const tables = [...this.#parts.state.buffered].flatMap((region) => region.tables)
+    return tables.reduce((sum, { dirtyBytes }) => sum + dirtyBytes, 0)
+  }
+
+  refresh(options: CallLimits = {}): Promise<void> {
+    return this.#call(options, 'refresh', async (signal) => {
+      const fence = this.#parts.writer?.fence
+      if (fence === undefined) return
+      await withSignal(fence.confirm(), signal)
+      this.size = Math.max(this.size, fence.size)
+    })
   }
 
   /** Calls `handler` when the volume has failed or is closed. */
@@ -205,6 +225,12 @@ export class OpenVolume implements Volume {
     const memoryBytes = extentOverheadBytes + (bytes?.length ?? 0)
     const isTrim = bytes === undefined
     if (!isTrim && this.#maintenance.writes.isOverShare) await withSignal(this.#maintenance.writes.drain(), signal)
+    else if (!isTrim && this.#maintenance.writes.isBehind) {
+      await withSignal(
+        this.#maintenance.writes.drain().catch(() => undefined),
+        signal,
+      )
+    }
     // The rest of the buffer may belong to a volume that cannot store, so this one makes its own room.
     if (buffer.users.size > 1 && !buffer.hasRoom(memoryBytes, isTrim)) this.#maintenance.writes.spillFrozen()
     while (!buffer.hasRoom(memoryBytes, isTrim)) await buffer.waitForRoom(memoryBytes, isTrim, signal)

@@ -1,7 +1,7 @@
 /** Waits out an outage. A filesystem takes an I/O error as damage, so a volume retries for as long as that can help. */
 
 import { Backoff } from '../../base/backoff.ts'
-import { asStoreError, type StoreError } from '../../model/errors.ts'
+import { asStoreError, isStoreError, type StoreError } from '../../model/errors.ts'
 import { sleep, throwIfAborted } from '../call/scope.ts'
 import type { VolumeEnv } from './object-port.ts'
 
@@ -13,7 +13,9 @@ const warnEveryMs = 30_000
 const replicasAwayMs = 600_000
 
 /** True if the cluster is full or at a quota. With `retryAfterMs`, the nodes with space are only away. */
-export function isFull({ code, details }: StoreError): boolean {
+export function isFull(error: unknown): error is StoreError & { code: 'QUOTA_EXCEEDED' | 'NO_SPACE' } {
+  if (!isStoreError(error)) return false
+  const { code, details } = error
   return code === 'QUOTA_EXCEEDED' || (code === 'NO_SPACE' && details.retryAfterMs === undefined)
 }
 

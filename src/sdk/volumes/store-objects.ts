@@ -80,6 +80,13 @@ export function storeObjects(deps: ObjectDeps, objects: Objects): ObjectPort {
       const opened = (await objects.get(bucket, key, { signal })) as OpenedVersion
       return (from, to) => OpenedVersion.readInto(opened, from, pieceMemory.take(to - from))
     },
+    space: (keys, signal) =>
+      traces.within(clock, { signal }, 'head', { bucket }, async (call) => {
+        const request = { operations: keys.map((key) => ({ delete: { bucket, key } })), wantsSpace: true }
+        const { usableBytes, liveBytes, bytesLeft, shared } = await upload.meta.call('checkCommit', request, call)
+        const disks = { roomBytes: Math.max(0, usableBytes - liveBytes), usedBytes: liveBytes }
+        return { disks: usableBytes === 0 ? undefined : disks, quotaBytes: bytesLeft, shared }
+      }),
     commit: (changes, options) =>
       traces.within(clock, { signal: options.signal }, 'commit', { bucket }, async (call) => {
         const operations = changes.map((change) => operationOf(change, options))

@@ -10,14 +10,14 @@ import { checkRecord, checkText, checkWholeNumber } from '../call/shapes.ts'
 import { checkedWrite } from '../call/validate.ts'
 import { attach } from './attach.ts'
 import { IndexCache } from './engine/layers.ts'
+import { Shortage } from './engine/shortage.ts'
 import type { EngineEnv } from './engine/state.ts'
 import { defaultTuning, type VolumeTuning } from './engine/tuning.ts'
 import { WriteBuffer } from './engine/write-buffer.ts'
-import { changeHead, checkReady, entryOf, findRecords, readRecords } from './heads.ts'
+import { changeHead, checkReady, entryOf, readRecords } from './heads.ts'
 import { copyVolume, createVolume, deleteVolume } from './lifecycle.ts'
 import type { VolumeEnv } from './object-port.ts'
-
-const listedAtOnce = 32
+import { listVolumes } from './unreadable.ts'
 
 export interface VolumesOptions {
   /** The write concern of new volumes that name none. */
@@ -54,14 +54,13 @@ function checkOpenOptions({ mode, client = '' }: OpenVolumeOptions): void {
     refuse(`the client has over ${volumeLimits.clientCharsMax} characters`)
 }
 
-async function listVolumes(env: EngineEnv, signal: AbortSignal): Promise<VolumeEntry[]> {
-  const names = (await env.objects.names(signal)).sort()
-  const entries: VolumeEntry[] = []
-  for (let at = 0; at < names.length; at += listedAtOnce) {
-    const found = await Promise.all(names.slice(at, at + listedAtOnce).map((name) => findRecords(env, name, signal)))
-    for (const records of found) if (records !== undefined) entries.push(entryOf(records))
+/** Whatever the list shows can be deleted, even if no volume may have its name. */
+async function checkDeletedName({ objects }: EngineEnv, name: string, signal: AbortSignal): Promise<void> {
+  try {
+    checkVolumeName(name)
+  } catch (error) {
+    if (!(await objects.names(signal).catch((): string[] => [])).includes(name)) throw error
   }
-  return entries
 }
 
 async function resize(env: EngineEnv, name: string, size: number, signal: AbortSignal): Promise<VolumeEntry> {
@@ -80,7 +79,8 @@ async function resize(env: EngineEnv, name: string, size: number, signal: AbortS
 export function createVolumes(base: VolumeEnv, { write, tuning: changed }: VolumesOptions = {}): VolumeClient {
   const tuning = { ...defaultTuning, ...changed }
   const buffer = new WriteBuffer(tuning.memoryBytes)
-  const env: EngineEnv = { ...base, tuning, buffer, cache: new IndexCache(tuning.indexCacheBytes) }
+  const shortage = new Shortage(base.clock, tuning)
+  const env: EngineEnv = { ...base, tuning, buffer, shortage, cache: new IndexCache(tuning.indexCacheBytes) }
   const opened = new Set<Volume>()
   const call = async <T>(options: CallLimits, doing: string, work: (signal: AbortSignal) => Promise<T>): Promise<T> => {
     checkRecord(options, `the options to ${doing}`)
@@ -120,8 +120,11 @@ export function createVolumes(base: VolumeEnv, { write, tuning: changed }: Volum
       return entryOf(await call(options, 'clone a volume', (signal) => copyVolume(env, copy, signal)))
     },
     delete: async (name, options = {}) => {
-      checkName(name)
-      await call(options, 'delete a volume', (signal) => deleteVolume(env, name, options.force === true, signal))
+      checkText(name, 'the volume name')
+      await call(options, 'delete a volume', async (signal) => {
+        await checkDeletedName(env, name, signal)
+        await deleteVolume(env, name, options.force === true, signal)
+      })
     },
     open: async (name, options = {}) => {
       checkName(name)

@@ -2,8 +2,8 @@
 
 import type { VNode } from 'preact'
 import { useEffect } from 'preact/hooks'
-import { showBytes, showName } from '../../cli/format.ts'
-import { showState } from '../../cli/volumes/tables.ts'
+import { showName } from '../../cli/format.ts'
+import { showSizes, showState } from '../../cli/volumes/tables.ts'
 import type { VolumesPage } from '../../console/protocol.ts'
 import { useQuery, withQuery } from '../api.ts'
 import { Panel, Pending, showAgo, showCount, StatusIcon, Table, type Tone } from '../labels.tsx'
@@ -15,6 +15,7 @@ const refreshMs = 5000
 const silentMs = 10_000
 
 function toneOf({ state, attachment }: VolumesPage['volumes'][number], nowMs: number): Tone {
+  if (state === 'unreadable') return 'warn'
   if (state !== 'ready') return 'busy'
   if (attachment === null) return 'none'
   return nowMs - attachment.seenMs > silentMs ? 'warn' : 'good'
@@ -24,10 +25,9 @@ function VolumeTable({ volumes, total, nowMs }: VolumesPage): VNode {
   const rows = volumes.map((volume) => ({
     key: volume.name,
     cells: [
-      volume.name,
-      showBytes(volume.size),
-      showBytes(volume.storedBytes),
-      <span key="state" class="state">
+      showName(volume.name),
+      ...showSizes(volume),
+      <span key="state" class="state" title={volume.problem}>
         <StatusIcon tone={toneOf(volume, nowMs)} /> {showState(volume)}
       </span>,
       volume.attachment === null ? '-' : showName(volume.attachment.client),

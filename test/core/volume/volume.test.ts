@@ -6,7 +6,8 @@ import { cover, type ExtentList, overlay, zeros } from '../../../src/core/volume
 import { decodeIndex, encodeIndex, type Layout, LayoutBuilder } from '../../../src/core/volume/format.ts'
 import { parseDataKey, volumeKeys } from '../../../src/core/volume/keys.ts'
 import { MemoryTable, type TableExtent } from '../../../src/core/volume/memory-table.ts'
-import { hiddenLayers, mergeLayersMax, planMerge, smallLayerRun } from '../../../src/core/volume/merge-policy.ts'
+import { layerUses, liveExtents, planCleaning } from '../../../src/core/volume/cleaning.ts'
+import { mergeLayersMax, planMerge, smallLayerRun } from '../../../src/core/volume/merge-policy.ts'
 import { parseFence, parseHead } from '../../../src/core/volume/records.ts'
 import { StoreError } from '../../../src/model/errors.ts'
 
@@ -125,7 +126,7 @@ describe('a volume memory table', () => {
 })
 
 describe('a volume merge', () => {
-  it('keeps visible data, drops zeros only at the bottom, and never calls the newest layer hidden', () => {
+  it('keeps visible data, and drops zeros only at the bottom', () => {
     fc.assert(
       fc.property(extentLists, fc.boolean(), (lists, includesOldest) => {
         const plan = planMerge(lists, includesOldest)
@@ -133,19 +134,31 @@ describe('a volume merge', () => {
         const visible = paint(lists)
         const expected = visible.map(kindOf).map((kind) => (includesOldest && kind === 'zero' ? undefined : kind))
         expect(paint([plan.layout.extents]).map(kindOf)).to.deep.equal(expected)
-        const unseen = [...lists.keys()].slice(0, -1).filter((index) => visible.every((one) => one?.source !== index))
-        expect(hiddenLayers(plan, lists.length)).to.deep.equal(unseen)
       }),
     )
   })
 
-  it('fits in one commit, and is always found for a region with too many layers', () => {
+  it('of any set of layers changes no byte, and is no larger than measured', () => {
+    fc.assert(
+      fc.property(extentLists, fc.nat(), (lists, mask) => {
+        const chosen = [...lists.keys()].filter((index) => (mask >> index) % 2 === 1)
+        const live = liveExtents(lists, new MemoryTable())
+        const { visible, layout } = planCleaning(live, new Set(chosen), Number.POSITIVE_INFINITY)
+        const after = lists.flatMap((list, at) => (at === chosen.at(-1) ? visible : chosen.includes(at) ? [] : list))
+        const positionOf = (byte: Byte): number => byte?.position ?? zeros
+        expect(paint(after).map(positionOf)).to.deep.equal(paint(lists).map(positionOf))
+        const uses = layerUses(live).filter((_, at) => chosen.includes(at))
+        expect(layout.size).to.be.at.most(uses.reduce((sum, { liveBytes }) => sum + liveBytes, 0))
+      }),
+    )
+  })
+
+  it('fits in one commit', () => {
     const sizes = fc.array(fc.constantFrom(0, 10, 100, 1000, 4096, 9999), { maxLength: 150, size: 'max' })
     fc.assert(
       fc.property(sizes, (list) => {
         const run = smallLayerRun(list, 4096)
-        if (run === undefined) expect(list.length).to.be.below(mergeLayersMax)
-        else expect(list.slice(run.from, run.to).length).to.be.within(8, mergeLayersMax)
+        if (run !== undefined) expect(list.slice(run.from, run.to).length).to.be.within(8, mergeLayersMax)
       }),
     )
   })

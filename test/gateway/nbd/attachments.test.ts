@@ -85,17 +85,19 @@ describe('the attachments of an NBD server', function () {
     expect((await go('disk')).type).to.equal(rep.ack)
   })
 
-  it('never give the old size after a resize', async () => {
-    const { volumes, attached, go, greeted } = await serve()
+  it('give the new size after a resize, while older connections keep theirs', async () => {
+    const { volumes, attached, greeted } = await serve()
     const disk = volumes.add('disk', 100)
     const sizeBy = async (code: number): Promise<bigint | undefined> =>
       (await (await greeted()).ask(code, exportQuery('disk')))[0]?.data.readBigUInt64BE(2)
     const first = await attached()
     disk.size = 200
     expect(await sizeBy(opt.info)).to.equal(200n)
-    expect((await go('disk')).message).to.contain('was resized')
-    await first.disconnect()
+    await first.write(0, 'kept')
     expect(await sizeBy(opt.go)).to.equal(200n)
+    const second = await attached()
+    expect([await second.read(0, 4), await second.read(199, 1)]).to.deep.equal(['kept', '\0'])
+    expect((await first.call(cmd.read, 199, 1)).error).to.equal(errno.EINVAL)
   })
 
   it('do not serve the old content of a snapshot that was deleted and made again', async () => {
@@ -155,6 +157,20 @@ describe('an NBD server that loses a volume (rule 10)', function () {
     expect(await server.stop()).to.deep.equal([])
   })
 
+  it('serves a new volume with the name of one that lost writes, but not to the old connections', async () => {
+    for (const isNoticed of [true, false]) {
+      const { volumes, attached } = await serve()
+      const old = await attached()
+      await old.write(0, 'lost')
+      if (isNoticed) volumes.opened[0]?.fence(undefined)
+      volumes.add('disk', 4, 0x62)
+      expect(await (await attached()).read(0, 4)).to.equal('bbbb')
+      volumes.opened[0]?.fence(undefined)
+      expect((await old.call(cmd.flush)).error).to.equal(errno.EIO)
+      expect(await (await attached()).read(0, 4)).to.equal('bbbb')
+    }
+  })
+
   it('refuses a volume that lost writes, even when it is free again', async () => {
     const { volumes, attached, go, server } = await serve({ takeOver: true })
     const old = await attached()
@@ -173,20 +189,35 @@ describe('an NBD server that stops', function () {
   this.timeout(30_000)
   const serve = useServers()
 
-  it('finishes running requests, refuses new ones, and flushes', async () => {
+  it('finishes running requests, leaves new ones unanswered, and flushes', async () => {
     const { volumes, attached, greeted, server, connect } = await serve()
     const [busy, idle, early] = await Promise.all([attached(), attached(), greeted()])
     const resume = volumes.hold('write')
     busy.socket.write(request(cmd.write, 0, 4, { cookie: 1n, data: Buffer.from('last') }))
     await turnsUntil(() => volumes.count('write') === 1)
     const stopped = server.stop()
-    expect(await busy.write(0, 'late')).to.equal(errno.ESHUTDOWN)
+    busy.socket.write(request(cmd.write, 0, 4, { cookie: 2n, data: Buffer.from('late') }))
+    await turns(100)
     resume()
     expect(await busy.reply()).to.include({ cookie: 1n, error: 0 })
     for (const client of [busy, idle, early, connect()]) expect(await client.isDropped()).to.equal(true)
     expect(await stopped).to.deep.equal([])
     expect(stored(volumes, 4)).to.equal('last')
     expect(volumes.disks.get('disk')?.holder).to.equal(undefined)
+  })
+
+  it('waits beyond its limit for a flush that makes progress', async () => {
+    const { volumes, attached, server } = await serve({ limits: { flushMs: 5 } })
+    await (await attached()).write(0, 'slow')
+    const resume = volumes.hold('detach')
+    let left = 20
+    const get = (): number => {
+      if (--left === 5) resume()
+      return left
+    }
+    Object.defineProperty(volumes.opened[0], 'dirtyBytes', { get })
+    expect(await server.stop()).to.deep.equal([])
+    expect(stored(volumes, 4)).to.equal('slow')
   })
 
   it('names the volumes that it cannot flush, in a full cluster or an outage', async () => {

@@ -31,7 +31,7 @@ export const rep = {
   unknown: 0x80000006,
   tooBig: 0x80000009,
 } as const
-export const errno = { EPERM: 1, EIO: 5, EINVAL: 22, ENOSPC: 28, EOVERFLOW: 75, ESHUTDOWN: 108 } as const
+export const errno = { EPERM: 1, EIO: 5, EINVAL: 22, ENOSPC: 28, EOVERFLOW: 75 } as const
 
 export function int(bytes: number, value: number | bigint): Buffer {
   return Buffer.from(value.toString(16).padStart(2 * bytes, '0'), 'hex')

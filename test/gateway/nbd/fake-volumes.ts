@@ -25,10 +25,11 @@ function unsupported(): never {
 
 export class FakeVolume implements Volume {
   readonly name: string
-  readonly size: number
+  size: number
   readonly mode: AttachMode
   readonly failed: Promise<StoreError>
   isDirty = false
+  dirtyBytes = 0
   readonly #volumes: FakeVolumes
   readonly #disk: Disk
   readonly #bytes: Buffer
@@ -71,6 +72,11 @@ export class FakeVolume implements Volume {
     await this.#call('trim', offset, length)
     this.#bytes.subarray(offset, offset + length).fill(0)
     this.isDirty = true
+  }
+
+  async refresh(): Promise<void> {
+    await this.#call('refresh')
+    this.size = this.#disk.size
   }
 
   async flush(): Promise<void> {

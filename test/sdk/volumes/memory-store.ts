@@ -2,7 +2,7 @@
 
 import { concatBytes } from '../../../src/base/bytes.ts'
 import { StoreError } from '../../../src/model/errors.ts'
-import { limits } from '../../../src/model/limits.ts'
+import { copiesDefault, limits } from '../../../src/model/limits.ts'
 import { throwIfAborted, withSignal } from '../../../src/sdk/call/scope.ts'
 import type {
   CommitOptions,
@@ -10,6 +10,7 @@ import type {
   ObjectChange,
   ObjectPort,
   RangeReader,
+  SpaceReport,
   StoredRecord,
 } from '../../../src/sdk/volumes/object-port.ts'
 import type { SimProcess, World } from '../../../src/sim/world/clock.ts'
@@ -30,7 +31,40 @@ export class MemoryStore {
   quotaBytes: number = Number.POSITIVE_INFINITY
   /** The disks are full, so no data can be uploaded. */
   isFull = false
+  /** The size of the disks. Uploads count before their commit, and copies share their bytes. */
+  capacityBytes: number = 2 ** 40
+  /** What commits that free space may use beyond the capacity. */
+  reserveBytes = 0
+  /** False for a cluster that is too old for that. */
+  reportsSpace = true
+  uploadingBytes = 0
+  /** The total size of all uploads. */
+  uploadedBytes = 0
   #version = 0
+
+  get usedBytes(): number {
+    const distinct = new Set([...this.objects.values()].map(({ bytes }) => bytes))
+    return [...distinct].reduce((sum, { length }) => sum + length, 0)
+  }
+
+  space(keys: readonly string[]): SpaceReport {
+    const quotaBytes = Math.max(0, this.quotaBytes - this.bytes)
+    if (!this.reportsSpace) return { disks: undefined, quotaBytes, shared: [] }
+    const roomBytes = this.isFull ? 0 : Math.max(0, this.capacityBytes - this.usedBytes)
+    const all = [...this.objects.values()]
+    return {
+      disks: { roomBytes: copiesDefault * roomBytes, usedBytes: copiesDefault * this.usedBytes },
+      quotaBytes,
+      shared: keys.map((key) => all.filter(({ bytes }) => bytes === this.get(key).bytes).length > 1),
+    }
+  }
+
+  admit(bytes: number, freesSpace: boolean): void {
+    const room = this.capacityBytes + (freesSpace ? this.reserveBytes : 0) - this.usedBytes - this.uploadingBytes
+    if (bytes > 0 && (this.isFull || bytes > room)) throw new StoreError('NO_SPACE', 'the disks are full')
+    this.uploadingBytes += bytes
+    this.uploadedBytes += bytes
+  }
 
   get bytes(): number {
     return sizeOf(this.objects)
@@ -81,7 +115,7 @@ export class MemoryStore {
 export type Fate = 'done' | 'lost-request' | 'lost-reply' | 'late'
 export const lateMs = 300
 
-export type Request = 'record' | 'list' | 'open' | 'read' | 'upload' | 'commit'
+export type Request = 'record' | 'list' | 'space' | 'open' | 'read' | 'upload' | 'commit'
 
 export class MemoryPort implements ObjectPort {
   /** Called when a commit is sent. If it crashes the process, the commit is still on its way. */
@@ -124,8 +158,25 @@ export class MemoryPort implements ObjectPort {
     return (from, to) => this.#call('read', key, signal, () => this.#store.get(key).bytes.slice(from, to))
   }
 
-  async commit(changes: readonly ObjectChange[], { signal, guard }: CommitOptions): Promise<void> {
+  space(keys: readonly string[], signal: AbortSignal): Promise<SpaceReport> {
+    return this.#call('space', keys[0] ?? '', signal, () => this.#store.space(keys))
+  }
+
+  async commit(changes: readonly ObjectChange[], options: CommitOptions): Promise<void> {
     const uploads = new Map<string, Uint8Array>()
+    try {
+      await this.#commit(changes, options, uploads)
+    } finally {
+      for (const { length } of uploads.values()) this.#store.uploadingBytes -= length
+    }
+  }
+
+  async #commit(
+    changes: readonly ObjectChange[],
+    options: CommitOptions,
+    uploads: Map<string, Uint8Array>,
+  ): Promise<void> {
+    const { signal, guard, freesSpace = false } = options
     for (const change of changes) {
       if (change.kind !== 'put') continue
       const pieces: Uint8Array[] = []
@@ -133,7 +184,7 @@ export class MemoryPort implements ObjectPort {
       const bytes = concatBytes(pieces)
       if (bytes.length !== change.size) throw new Error(`${change.key} has ${bytes.length} of ${change.size} bytes`)
       await this.#call('upload', change.key, signal, () => {
-        if (this.#store.isFull && bytes.length > 0) throw new StoreError('NO_SPACE', 'the disks are full')
+        this.#store.admit(bytes.length, freesSpace)
         uploads.set(change.key, bytes)
       })
     }

@@ -22,6 +22,7 @@ class Workload {
   readonly #model: ByteModel
   readonly #lengthMax: number
   readonly #flushShare: number
+  readonly #trimShare: number
   /** The error codes that the faults explain. */
   readonly expected: Set<string> = new Set()
 
@@ -31,6 +32,7 @@ class Workload {
     this.#model = model
     this.#lengthMax = rig.random.pick([40, 400, 5000])
     this.#flushShare = rig.random.pick([0.03, 0.3])
+    this.#trimShare = rig.random.pick([0, 0, 0.7])
   }
 
   async run(): Promise<void> {
@@ -50,7 +52,9 @@ class Workload {
       await this.#volume.flush()
       return flushed()
     }
-    const kind = random.pick(['write', 'write', 'write', 'write', 'trim', 'read', 'read', 'extents'])
+    const kind = random.chance(this.#trimShare)
+      ? 'trim'
+      : random.pick(['write', 'write', 'write', 'write', 'trim', 'read', 'read', 'extents'])
     const offset = random.below(volumeBytes)
     const isLong = kind !== 'write' && random.chance(0.2)
     const length = 1 + random.below(Math.min(isLong ? volumeBytes : this.#lengthMax, volumeBytes - offset))
@@ -106,9 +110,13 @@ async function checkSnapshot(rig: Rig, model: ByteModel): Promise<void> {
 async function limitSpace(rig: Rig, workload: Workload): Promise<void> {
   workload.expected.add('QUOTA_EXCEEDED').add('NO_SPACE')
   await rig.sleep(rig.random.between(0, 200))
-  if (rig.random.chance(0.3)) rig.store.isFull = true
-  else rig.store.quotaBytes = rig.store.bytes
-  await rig.sleep(rig.random.between(0, 300))
+  const { capacityBytes } = rig.store
+  rig.store.reserveBytes = tiny.spillBytes
+  if (rig.random.chance(0.2)) rig.store.isFull = true
+  else if (rig.random.chance(0.4)) rig.store.capacityBytes = rig.store.usedBytes
+  else rig.store.quotaBytes = rig.random.pick([1, rig.store.bytes])
+  await rig.sleep(rig.random.between(0, 4 * idleMs))
+  rig.store.capacityBytes = capacityBytes
   rig.store.isFull = false
   rig.store.quotaBytes = Number.POSITIVE_INFINITY
 }
@@ -144,6 +152,8 @@ async function scenario(rig: Rig): Promise<void> {
   let previous: Client | undefined
   for (let attachment = 1; attachment <= attachments; attachment++) {
     const client = rig.client({ idleMs, logRecords: random.pick([3, 16]), indexCacheBytes: random.pick([1, 1e5, 1e6]) })
+    // Without a report, merges go in steps.
+    rig.store.reportsSpace = attachment === attachments || random.chance(0.5)
     const check = model.since('durable')
     const volume = await client.volumes.open('v', { takeOver: true })
     if (previous !== undefined) rig.world.resume(previous.host)

@@ -19,6 +19,8 @@ const openedBytes = 8 * 1024
 /** An immutable object with the writes of one region up to `sequence`, above the layers before it. */
 export interface Layer extends DataObject {
   readonly sequence: number
+  /** The range around its extents, once the index was read. It outlasts an eviction. */
+  span?: { readonly start: number; readonly end: number } | undefined
   /** The other fields belong to the cache. */
   layout?: Layout | undefined
   loading?: Promise<Layout> | undefined
@@ -101,6 +103,8 @@ export class LayerReader {
       const indexBytes = indexBytesOf(key, bytes, size)
       if (indexBytes > bytes.length) bytes = await this.read(layer, 0, indexBytes)
       const layout = decodeIndex(key, bytes, size)
+      const { extents } = layout
+      if (extents.count > 0) layer.span = { start: extents.startAt(0), end: extents.endAt(extents.count - 1) }
       this.#cache.add(layer, layout)
       return layout
     } finally {

@@ -4,17 +4,19 @@ import { Coalescer } from '../../../base/async/coalescer.ts'
 import { wasteFactors } from '../../../core/volume/merge-policy.ts'
 import { asStoreError } from '../../../model/errors.ts'
 import { sleep } from '../../call/scope.ts'
-import { changesMax, type Fence } from '../fence.ts'
+import { changesMax, type Fence, totalSize } from '../fence.ts'
 import { hasCode } from '../heads.ts'
+import { isFull } from '../outages.ts'
 import { Merges } from './merges.ts'
 import type { Region } from './region.ts'
+import type { SpaceUser } from './shortage.ts'
 import type { VolumeState } from './state.ts'
 import { settleAll, Writes } from './writes.ts'
 
-/** After a failure, such as a merge in a full cluster, background work pauses for this many idle periods. */
+/** After a failure, background work pauses for this many idle periods. In a full cluster only the warnings do. */
 const pausePeriods = 3
 
-export class Maintenance {
+export class Maintenance implements SpaceUser {
   readonly writes: Writes
   readonly #state: VolumeState
   readonly #fence: Fence
@@ -23,8 +25,10 @@ export class Maintenance {
   readonly #changed = new Set<Region>()
   // Two workers, so that a long merge does not let the log grow.
   readonly #logWorker = new Coalescer(() => this.#shortenLog())
+  readonly #recordDeletes = new Coalescer(() => this.#deleteRecords())
   readonly #mergeWorker = new Coalescer(() => this.#mergeChanged())
   #pausedUntilMs = 0
+  #quietUntilMs = 0
   /** The volume was compacted since its last write. */
   #isCompacted = false
   #writtenMs: number
@@ -55,10 +59,29 @@ export class Maintenance {
   async finish(): Promise<void> {
     // The head in memory may still have the hold of a snapshot that is complete.
     await this.#fence.confirm()
+    const { space, regions } = this.#state
     await this.#spill(() => true)
     await this.#logWorker.run()
-    for (const region of this.#state.regions.values()) if (region.isChanged) this.#changed.add(region)
-    await this.#mergeWorker.run()
+    await space.refresh()
+    // No client cleans a detached volume when space runs short later.
+    const factor = space.isAmpleFor() ? wasteFactors.busy : wasteFactors.idle
+    const changed = [...regions.values()].filter(({ isChanged }) => isChanged)
+    await this.#forEach(changed, (region) => this.#merges.compact(region, factor))
+  }
+
+  async free(bytes: number, isQuota: boolean): Promise<number> {
+    const { space, regions } = this.#state
+    await Promise.all([this.#fence.confirm(), space.refresh()])
+    let freed = await this.#recordDeletes.run()
+    const worth = (region: Region): number =>
+      region.hasTrims ? Number.MAX_SAFE_INTEGER : region.storedBytes - region.liveBytes
+    const ranked = [...regions.values()].sort((a, b) => worth(b) - worth(a))
+    await this.#forEach(ranked, async (region) => {
+      if (freed < bytes) freed += await this.#merges.free(region, bytes - freed, isQuota)
+    }).catch((error: unknown) => {
+      if (freed === 0) throw error
+    })
+    return freed
   }
 
   #committed(spilled: Region | undefined): void {
@@ -78,19 +101,29 @@ export class Maintenance {
     try {
       if (!isPaused()) await work()
     } catch (error) {
+      // After a takeover, the new writer may have deleted an input.
+      if (hasCode(error, 'NOT_FOUND')) await this.#fence.confirm().catch(() => undefined)
       // CHANGED is the hold of a snapshot, which the next tick outlasts.
       if (isPaused() || hasCode(error, 'CHANGED')) return
-      this.#pausedUntilMs = env.clock.monotonicMs() + pausePeriods * env.tuning.idleMs
+      const nowMs = env.clock.monotonicMs()
+      if (isFull(error) && nowMs < this.#quietUntilMs) return
+      this.#quietUntilMs = nowMs + pausePeriods * env.tuning.idleMs
+      if (!isFull(error)) this.#pausedUntilMs = this.#quietUntilMs
       env.log.warn('volume cannot free space', { volume: name, reason: asStoreError(error, 'merge').message })
     }
   }
 
   async #tick(): Promise<void> {
     const { clock, tuning } = this.#state.env
+    const { space, regions } = this.#state
+    await space.refresh()
+    // Other writers may need the space, even if this volume is idle.
+    if (space.factor < wasteFactors.busy) for (const region of regions.values()) this.#changed.add(region)
+    const trimBytes = space.isExhausted ? 1 : tuning.spillBytes
     const writtenMs = this.#writtenMs
     const isIdle = (): boolean => this.#writtenMs === writtenMs && clock.monotonicMs() - writtenMs >= tuning.idleMs
     const isDue = ({ frozen, active }: Region): boolean =>
-      isIdle() || frozen.length > 0 || (active?.trimmedBytes ?? 0) >= tuning.spillBytes
+      isIdle() || frozen.length > 0 || (active?.trimmedBytes ?? 0) >= trimBytes
     await settleAll([this.#spill(isDue), this.#logWorker.run(), this.#mergeWorker.run()])
     if (this.#isCompacted || !isIdle()) return
     await this.#logWorker.run()
@@ -105,19 +138,29 @@ export class Maintenance {
     return settleAll([...this.#state.buffered].filter(isDue).map((region) => this.writes.spill(region)))
   }
 
-  /** Deletes the records that layers cover. While the log is too long, spills the regions of its oldest record. */
-  async #shortenLog(): Promise<void> {
+  /** Deletes the records that layers cover, and returns their size. */
+  async #deleteRecords(): Promise<number> {
     const { log } = this.#state
-    for (;;) {
-      const records = [...log].filter(({ isCommitted }) => isCommitted)
-      const deletes = records.filter(({ uncovered }) => uncovered.size === 0).slice(0, changesMax)
+    for (let bytes = 0; ; ) {
+      const deletes = [...log]
+        .filter(({ isCommitted, uncovered }) => isCommitted && uncovered.size === 0)
+        .slice(0, changesMax)
+      if (deletes.length === 0) return bytes
       const applied = (): void => {
         for (const record of deletes) log.delete(record)
       }
-      if (deletes.length > 0) await this.#fence.commit({ deletes, applied })
-      else if (this.#state.logFill(records) > 1)
-        await this.#spill((region) => records[0]?.uncovered.has(region) === true)
-      else return
+      await this.#fence.commit({ deletes, applied })
+      bytes += totalSize(deletes)
+    }
+  }
+
+  /** While the log is too long, spills the regions of its oldest record. */
+  async #shortenLog(): Promise<void> {
+    for (;;) {
+      await this.#recordDeletes.run()
+      const records = [...this.#state.log].filter(({ isCommitted }) => isCommitted)
+      if (this.#state.logFill(records) <= 1) return
+      await this.#spill((region) => records[0]?.uncovered.has(region) === true)
       this.#state.signal.throwIfAborted()
     }
   }

@@ -120,7 +120,8 @@ export class Reads {
           if (extent.bytes !== undefined) sources.memory.push(partOf(extent, from, to))
         })
       }
-      stacks.push({ gaps, layers: region.layers })
+      const mayHold = ({ span }: Layer): boolean => span === undefined || (span.start < end && span.end > start)
+      stacks.push({ gaps, layers: region.layers.filter(mayHold) })
     })
     for (const stack of stacks) {
       let { gaps } = stack

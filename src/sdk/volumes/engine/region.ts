@@ -1,6 +1,7 @@
 /** The state of one region: its layers, the frozen tables that are about to become layers, and the table that takes writes. */
 
 import { Mutex } from '../../../base/async/mutex.ts'
+import type { LayerUse } from '../../../core/volume/cleaning.ts'
 import type { MemoryTable } from '../../../core/volume/memory-table.ts'
 import { totalSize } from '../fence.ts'
 import type { Layer } from './layers.ts'
@@ -28,6 +29,10 @@ export class Region {
   trimmedBytes = 0
   /** This client has added a layer. */
   isChanged = false
+  /** The last measurement. It holds for as long as the list of layers is the same. */
+  measured: { readonly layers: readonly Layer[]; readonly uses: readonly LayerUse[] } | undefined
+  /** Set when space ran out. Until all tables are stored, a spill leaves out what newer tables have trimmed. */
+  trimsGoFirst = false
 
   constructor(number: number) {
     this.number = number
@@ -41,6 +46,10 @@ export class Region {
   get tables(): MemoryTable[] {
     const frozen = this.frozen.map(({ table }) => table).reverse()
     return this.active === undefined ? frozen : [this.active, ...frozen]
+  }
+
+  get hasTrims(): boolean {
+    return this.tables.some(({ trims }) => trims.length > 0)
   }
 
   get isEmpty(): boolean {

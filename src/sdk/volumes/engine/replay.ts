@@ -1,10 +1,11 @@
-/** Reads the log of a volume back into its memory tables. */
+/** Reads the log of a volume back: into the memory tables of a writer, or onto the layers of a reader. */
 
 import { emptyBytes } from '../../../base/bytes.ts'
 import { zeros } from '../../../core/volume/extents.ts'
 import { decodeIndex } from '../../../core/volume/format.ts'
 import { allocateUninitialized } from '../../../wire/byte-pool.ts'
 import { throwIfAborted } from '../../call/scope.ts'
+import type { Layer } from './layers.ts'
 import type { LogRecord, VolumeState } from './state.ts'
 
 const aheadRecords = 32
@@ -51,4 +52,28 @@ function apply(state: VolumeState, record: LogRecord, bytes: Uint8Array): void {
       record.uncovered.add(region)
     })
   }
+}
+
+/**
+ * Makes each record a layer of the regions that it changes. A reader could never spill a memory table. This way it keeps
+ * only indexes, which the cache bounds.
+ */
+export async function stackLog(state: VolumeState): Promise<void> {
+  const located = [...state.log].map(async ({ key, size, sequence }) => {
+    const layer: Layer = { key, size, sequence }
+    const { extents } = await state.reader.load(layer)
+    const numbers = new Set<number>()
+    for (let index = 0; index < extents.count; index++) {
+      state.split(extents.startAt(index), extents.endAt(index), (number) => numbers.add(number))
+    }
+    // The volume may fail to open, and then releases only the layers of its regions.
+    state.env.cache.retire(layer)
+    return { layer: { key, size, sequence, span: layer.span }, numbers }
+  })
+  for (const { layer, numbers } of await Promise.all(located)) {
+    for (const region of [...numbers].map((number) => state.region(number))) {
+      if ((region.layers.at(-1)?.sequence ?? 0) < layer.sequence) region.layers = [...region.layers, layer]
+    }
+  }
+  state.log.clear()
 }

@@ -1,5 +1,6 @@
 /** What an open volume knows: its regions and its log. Apart from the memory tables, all of it comes from one listing. */
 
+import type { Head } from '../../../core/volume/records.ts'
 import { type DataName, parseDataKey, volumeKeys } from '../../../core/volume/keys.ts'
 import { MemoryTable } from '../../../core/volume/memory-table.ts'
 import { totalSize } from '../fence.ts'
@@ -7,6 +8,8 @@ import { randomToken } from '../heads.ts'
 import type { DataObject, VolumeEnv } from '../object-port.ts'
 import { type IndexCache, type Layer, LayerReader } from './layers.ts'
 import { Region } from './region.ts'
+import type { Shortage } from './shortage.ts'
+import { Space } from './space.ts'
 import type { VolumeTuning } from './tuning.ts'
 import type { WriteBuffer } from './write-buffer.ts'
 
@@ -15,10 +18,14 @@ export interface EngineEnv extends VolumeEnv {
   readonly tuning: VolumeTuning
   readonly buffer: WriteBuffer
   readonly cache: IndexCache
+  readonly shortage: Shortage
 }
 
 /** The writes of one flush. */
-export interface LogRecord extends DataObject {
+export interface LogRecord {
+  /** The key and the size change when a trim is applied to the record. */
+  key: string
+  size: number
   readonly sequence: number
   /** The regions whose part of it is in no committed layer yet. The record may be deleted once there is none. */
   readonly uncovered: Set<Region>
@@ -32,6 +39,7 @@ export class VolumeState {
   /** Aborts when the volume fails or is closed. */
   readonly signal: AbortSignal
   readonly reader: LayerReader
+  readonly space: Space
   readonly regions: Map<number, Region> = new Map()
   /** The regions that have a memory table. */
   readonly buffered: Set<Region> = new Set()
@@ -41,12 +49,14 @@ export class VolumeState {
   memoryBytes = 0
   #sequence = 0
 
-  constructor(env: EngineEnv, name: string, regionBytes: number, signal: AbortSignal) {
+  constructor(env: EngineEnv, name: string, { regionBytes, replicas }: Head, signal: AbortSignal) {
     this.env = env
     this.name = name
     this.regionBytes = regionBytes
     this.signal = signal
     this.reader = new LayerReader(env.objects, env.cache, signal)
+    const storedBytes = (): number => [...this.regions.values()].reduce((sum, region) => sum + region.storedBytes, 0)
+    this.space = new Space(env, { name, replicas, signal, storedBytes })
   }
 
   /** Takes the layers and log records from a listing. The records must be replayed next. */
@@ -101,16 +111,15 @@ export class VolumeState {
 
   /** The log is this many times its limit. */
   logFill(records: readonly LogRecord[] = [...this.log]): number {
-    const { logBytes, logRecords } = this.env.tuning
-    return Math.max(records.length / logRecords, totalSize(records) / logBytes)
+    return Math.max(records.length / this.env.tuning.logRecords, totalSize(records) / this.space.logBytes)
   }
 
-  /** Replaces the `inputs` of a committed merge or delete. `output` takes the place that its sequence gives it. */
-  replaceLayers(region: Region, inputs: readonly Layer[], output?: Layer): void {
+  /** Replaces the `inputs` of a committed merge or delete. Each output takes the place that its sequence gives it. */
+  replaceLayers(region: Region, inputs: readonly Layer[], outputs: readonly Layer[]): void {
     const layers = region.layers.filter((layer) => !inputs.includes(layer))
-    region.layers = (output === undefined ? layers : [...layers, output]).sort((a, b) => a.sequence - b.sequence)
+    region.layers = [...layers, ...outputs].sort((a, b) => a.sequence - b.sequence)
     for (const layer of inputs) this.env.cache.retire(layer)
-    if (output !== undefined && this.signal.aborted) this.env.cache.retire(output)
+    if (this.signal.aborted) for (const output of outputs) this.env.cache.retire(output)
   }
 
   /** Frees the region's frozen tables up to `sequence`, which a committed layer now holds. */
@@ -124,7 +133,10 @@ export class VolumeState {
       this.env.buffer.count(0, -memoryBytes)
     }
     region.isChanged = true
-    if (region.frozen.length === 0 && region.active === undefined) this.buffered.delete(region)
+    if (region.frozen.length === 0 && region.active === undefined) {
+      this.buffered.delete(region)
+      region.trimsGoFirst = false
+    }
     for (const record of this.log) if (record.sequence < sequence) record.uncovered.delete(region)
   }
 

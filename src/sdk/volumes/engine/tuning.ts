@@ -3,9 +3,9 @@
 const MiB = 1024 * 1024
 
 export interface VolumeTuning {
-  /** The region size of new volumes. A region is the unit of merging. At most 1 GiB, so that a layer fits in one commit. */
+  /** The region size of new volumes. At most 1 GiB, so that the rewrite of a region fits in one commit. */
   readonly regionBytes: number
-  /** A memory table of this size becomes a layer. */
+  /** A memory table of this size becomes a layer. It is also the most that one step of a merge writes. */
   readonly spillBytes: number
   /** The memory tables of all volumes of a client. */
   readonly memoryBytes: number

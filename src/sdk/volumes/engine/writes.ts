@@ -7,11 +7,18 @@
 
 import { Coalescer } from '../../../base/async/coalescer.ts'
 import { encodeIndex, type Layout } from '../../../core/volume/format.ts'
-import { layoutOf, type MemoryTable, type TableExtent } from '../../../core/volume/memory-table.ts'
+import {
+  layoutOf,
+  MemoryTable,
+  type TableExtent,
+  type Unflushed,
+  unflushedOf,
+  unionOf,
+  withTrims,
+} from '../../../core/volume/memory-table.ts'
 import { wasteFactors } from '../../../core/volume/merge-policy.ts'
-import { isStoreError } from '../../../model/errors.ts'
 import { throwIfAborted } from '../../call/scope.ts'
-import type { Fence } from '../fence.ts'
+import { type Fence, totalSize } from '../fence.ts'
 import { isFull } from '../outages.ts'
 import type { Layer } from './layers.ts'
 import type { Merges } from './merges.ts'
@@ -23,6 +30,8 @@ import type { BufferUser } from './write-buffer.ts'
 
 /** The part of the write buffer that one of several volumes may fill. It is above the point where spills begin. */
 const shareMax = 13 / 16
+/** A table exceeds the size of a spill by at most this factor. */
+const tableShareMax = 17 / 16
 
 function* objectBytes(layout: Layout, extents: readonly TableExtent[]): Generator<Uint8Array> {
   yield encodeIndex(layout)
@@ -35,7 +44,8 @@ export async function settleAll(work: readonly Promise<void>[]): Promise<void> {
 }
 
 const isDirty = (table: MemoryTable): boolean => table.dirtyBytes > 0
-const hasTrims = (region: Region): boolean => region.tables.some(({ trimmedBytes }) => trimmedBytes > 0)
+const isTrim = ({ bytes }: TableExtent): boolean => bytes === undefined
+const byNumber = (a: Region, b: Region): number => a.number - b.number
 
 export class Writes implements BufferUser {
   readonly #state: VolumeState
@@ -67,6 +77,12 @@ export class Writes implements BufferUser {
     return env.buffer.users.size > 1 && memoryBytes > shareMax * env.tuning.memoryBytes
   }
 
+  /** True if spills are slow for lack of space and have a backlog. More of it would only make the next flush longer. */
+  get isBehind(): boolean {
+    const { memoryBytes, space, env } = this.#state
+    return space.isTight && !env.shortage.isStuck && memoryBytes > 2 * env.tuning.spillBytes
+  }
+
   /** Stores its frozen tables. Concurrent callers share the work. */
   drain(): Promise<void> {
     return this.#drains.run()
@@ -78,8 +94,12 @@ export class Writes implements BufferUser {
     state.split(start, end, (number, from, to) => {
       if (bytes === undefined && state.regions.get(number)?.isEmpty !== false) return
       const region = state.region(number)
+      // A larger layer might not fit into the reserve that cleaning has on full disks.
+      const tableBytes = (region.active?.memoryBytes ?? 0) + to - from
+      if (bytes !== undefined && tableBytes > tableShareMax * state.env.tuning.spillBytes)
+        this.#spillInBackground(region)
       const table = state.put(region, from, to, bytes && ownCopy(bytes.subarray(from - start, to - start)))
-      if (table.memoryBytes >= state.env.tuning.spillBytes) this.#spillInBackground(region)
+      if (table.memoryBytes >= state.space.spillBytes) this.#spillInBackground(region)
     })
     state.env.buffer.relieve()
   }
@@ -90,14 +110,37 @@ export class Writes implements BufferUser {
   }
 
   async #flush(): Promise<void> {
+    const { space, env, signal } = this.#state
+    if (space.isExhausted && (await this.#flushTrims())) return
+    const attempt = (): Promise<void> =>
+      this.#commitDirty().catch(async (error: unknown) => {
+        if (!isFull(error) || !(await this.#flushTrims())) throw error
+      })
+    await env.shortage.retry(attempt, signal)
+  }
+
+  /** Flushes without a spill, because that may need space. Returns false if any data is unflushed. */
+  async #flushTrims(): Promise<boolean> {
+    const { buffered, log, env, signal } = this.#state
+    throwIfAborted(signal)
+    const regions = [...buffered].filter(({ tables }) => tables.some(isDirty)).sort(byNumber)
+    const parts = regions.map(({ tables }) => unflushedOf(tables))
+    if (regions.length === 0 || !parts.every(({ extents }) => extents.every(isTrim))) return false
+    // Only the layer of an active table can cover the new record.
+    for (const region of regions) region.active ??= new MemoryTable()
     try {
-      await this.#commitDirty()
+      if (log.size <= 2 * env.tuning.logRecords) return await this.#append(regions, parts).then(() => true)
     } catch (error) {
-      const trimmed = [...this.#state.buffered].filter(hasTrims)
-      if (!isStoreError(error) || !isFull(error) || trimmed.length === 0) throw error
-      await Promise.allSettled(trimmed.map((region) => this.spill(region)))
-      await this.#commitDirty()
+      if (!isFull(error)) throw error
     }
+    // A quota refuses even the smallest new object, but it lets objects shrink.
+    for (const [at, region] of regions.entries()) {
+      const part = parts[at] as Unflushed
+      const erase = (): Promise<void> => region.spilling.run(() => this.#merges.erase(region, unionOf(part.extents)))
+      await env.shortage.afterHolds(erase, signal)
+      part.markDurable()
+    }
+    return true
   }
 
   async #commitDirty(): Promise<void> {
@@ -113,13 +156,13 @@ export class Writes implements BufferUser {
       else if (dirtyBytes > 0) logged.push(region)
       if (region.frozen.some(({ table }) => isDirty(table))) work.push(this.#spillFrozen(region))
     }
-    if (logged.length > 0) work.push(this.#append(logged.sort((a, b) => a.number - b.number)))
+    const parts = logged.sort(byNumber).map(({ active }) => (active as MemoryTable).unflushed())
+    if (logged.length > 0) work.push(this.#append(logged, parts))
     await settleAll(work)
   }
 
-  async #append(regions: readonly Region[]): Promise<void> {
+  async #append(regions: readonly Region[], parts: readonly Unflushed[]): Promise<void> {
     const state = this.#state
-    const parts = regions.map(({ active }) => (active as MemoryTable).unflushed())
     const extents = parts.flatMap((part) => part.extents)
     const layout = layoutOf(extents)
     const sequence = state.nextSequence()
@@ -129,6 +172,7 @@ export class Writes implements BufferUser {
     try {
       await this.#fence.commit({
         puts: [{ key, size: layout.size, body: () => objectBytes(layout, extents) }],
+        freesSpace: extents.every(isTrim),
         applied: () => {
           record.isCommitted = true
           for (const part of parts) part.markDurable()
@@ -137,6 +181,7 @@ export class Writes implements BufferUser {
     } finally {
       if (!record.isCommitted) state.log.delete(record)
     }
+    state.space.noteChange(layout.size)
     this.#onCommit()
   }
 
@@ -184,27 +229,43 @@ export class Writes implements BufferUser {
   }
 
   async #spillOldest(region: Region): Promise<void> {
+    const { space, env, signal } = this.#state
+    await space.refreshIfStale()
     // This wait slows writers down to the speed of merges. A merge that fails must not stop them.
     if (this.#merges.isOverdue(region)) await this.#merges.compact(region, wasteFactors.busy).catch(() => undefined)
-    try {
-      throwIfAborted(this.#state.signal)
-      await this.#commitLayer(region, region.frozen[0] as FrozenTable)
-    } catch (error) {
-      if (!isStoreError(error) || !isFull(error) || !hasTrims(region)) throw error
-      this.#freeze(region)
-      await this.#merges.absorbFrozen(region).catch(() => Promise.reject(error))
+    const attempt = async (): Promise<void> => {
+      throwIfAborted(signal)
+      try {
+        await this.#commitLayer(region, region.frozen[0] as FrozenTable)
+      } catch (error) {
+        if (!isFull(error) || region.trimsGoFirst || !region.hasTrims) throw error
+        region.trimsGoFirst = true
+        await attempt()
+      }
     }
+    await env.shortage.retry(attempt, signal)
     this.#onCommit(region)
   }
 
   #commitLayer(region: Region, { table, sequence }: FrozenTable): Promise<void> {
     const state = this.#state
-    const layout = layoutOf(table.extents)
+    const later = region.trimsGoFirst ? region.tables.slice(0, -1).flatMap(({ trims }) => trims) : []
+    const extents = later.length === 0 ? table.extents : withTrims(table.extents, unionOf(later))
+    const layout = layoutOf(extents)
     const layer: Layer = { key: state.newKey({ region: region.number, sequence }), size: layout.size, sequence }
-    return this.#batches.commit({ ...layer, body: () => objectBytes(layout, table.extents) }, () => {
-      state.replaceLayers(region, [], layer)
+    const put = { ...layer, body: () => objectBytes(layout, extents) }
+    const applied = (): void => {
+      state.replaceLayers(region, [], [layer])
       state.spilled(region, sequence)
       region.liveBytes = Math.max(region.liveBytes, layout.size - layout.dataStart)
-    })
+    }
+    const isCovered = (record: LogRecord): boolean =>
+      record.sequence < sequence && record.uncovered.size === 1 && record.uncovered.has(region)
+    const freesSpace =
+      (state.space.isExhausted || region.trimsGoFirst) &&
+      (extents.every(isTrim) || layout.size < totalSize([...state.log].filter(isCovered)))
+    return state.space.write(layout.size, () =>
+      freesSpace ? this.#fence.commit({ puts: [put], freesSpace, applied }) : this.#batches.commit(put, applied),
+    )
   }
 }

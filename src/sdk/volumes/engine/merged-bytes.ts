@@ -1,0 +1,59 @@
+/** Streams the output of a merge from its inputs. */
+
+import { zeros } from '../../../core/volume/extents.ts'
+import { encodeIndex, type Layout } from '../../../core/volume/format.ts'
+import type { MergePlan } from '../../../core/volume/merge-policy.ts'
+import { StoreError } from '../../../model/errors.ts'
+import { allocateUninitialized } from '../../../wire/byte-pool.ts'
+import { hasCode } from '../heads.ts'
+import type { RangeReader } from '../object-port.ts'
+import { type Layer, type LayerReader, type Piece, readPieces } from './layers.ts'
+
+/** The output that a merge gathers at once. */
+const windowBytes = 8 * 1024 * 1024
+const inputsAtOnce = 4
+
+export interface Input {
+  readonly layout: Layout
+  readonly read: RangeReader
+}
+
+/** Yields the bytes of the merged layer. It reads each input once, from start to end. */
+export async function* mergedBytes(
+  { visible, layout }: MergePlan,
+  inputs: readonly Input[],
+): AsyncGenerator<Uint8Array> {
+  yield encodeIndex(layout)
+  let index = 0
+  let offset = 0
+  for (let left = layout.size - layout.dataStart; left > 0; left -= windowBytes) {
+    const out = allocateUninitialized(Math.min(left, windowBytes))
+    const wanted = inputs.map((input) => ({ ...input, pieces: [] as Piece[] }))
+    for (let at = 0; at < out.length; ) {
+      offset = Math.max(offset, visible.startAt(index))
+      const position = visible.positionAt(index, offset)
+      const length = position === zeros ? 0 : Math.min(visible.endAt(index) - offset, out.length - at)
+      const input = wanted[visible.sourceAt(index)] as (typeof wanted)[number]
+      if (length > 0) input.pieces.push({ position: input.layout.dataStart + position, length, at })
+      at += length
+      offset += length
+      if (length === 0 || offset === visible.endAt(index)) index++
+    }
+    const work = async (): Promise<void> => {
+      for (let input = wanted.pop(); input !== undefined; input = wanted.pop()) {
+        await readPieces(input.read, input.pieces, out)
+      }
+    }
+    await Promise.all(Array.from({ length: inputsAtOnce }, work))
+    yield out
+  }
+}
+
+/** A merge does not wait for nodes that are down, because spills may be waiting for the merge. */
+function giveUp(error: unknown): never {
+  throw hasCode(error, 'DATA_LOST') ? new StoreError(error.code, error.message, { cause: error }) : error
+}
+
+export async function inputOf(reader: LayerReader, layer: Layer): Promise<Input> {
+  return { layout: await reader.load(layer), read: (from, to) => reader.read(layer, from, to).catch(giveUp) }
+}

@@ -1,0 +1,200 @@
+/** Volumes in a cluster that is short of space. The sizes are the defaults divided by 1,024. */
+
+import { expect } from 'chai'
+import type { Volume } from '../../../src/sdk/api/volume-types.ts'
+import { codeOf } from '../../support/outcomes.ts'
+import { type Client, filled, type Rig, runsOf, simulate, store } from './rig.ts'
+
+const KiB = 1024
+const capacityBytes = 900 * KiB
+const liveBytes = 630 * KiB
+const blockBytes = 2 * KiB
+const scaled = {
+  regionBytes: 1024 * KiB,
+  spillBytes: 32 * KiB,
+  memoryBytes: 192 * KiB,
+  indexCacheBytes: 4096 * KiB,
+  logBytes: 128 * KiB,
+  logRecords: 64,
+  idleMs: 1000,
+}
+
+/** Creates a volume full of ones. */
+async function written({ volumes }: Client, name: string, size: number): Promise<Volume> {
+  await volumes.create(name, { size })
+  const volume = await volumes.open(name)
+  for (let at = 0; at < size; at += blockBytes) await volume.write(at, filled(blockBytes, 1))
+  await volume.flush()
+  return volume
+}
+
+interface Load {
+  readonly isRandom: boolean
+  readonly flushEvery: number
+  /** Only every nth block is written. */
+  readonly stride?: number
+}
+
+/** Writes three times the size of the volume, and checks what is stored afterwards. */
+async function overwrite(rig: Rig, volume: Volume, { isRandom, flushEvery, stride = 1 }: Load): Promise<void> {
+  const content = filled(volume.size, 1)
+  const blocks = volume.size / blockBytes
+  for (let count = 1; count <= 3 * blocks; count++) {
+    const block = isRandom ? rig.random.below(blocks) : count % blocks
+    const [at, bytes] = [(block - (block % stride)) * blockBytes, filled(blockBytes, count % 251)]
+    content.set(bytes, at)
+    await volume.write(at, bytes)
+    if (count % flushEvery === 0) await volume.flush()
+  }
+  await volume.close()
+  expect(Buffer.compare(await rig.stored(volume.name), content)).to.equal(0)
+}
+
+function limitDisks(rig: Rig, bytes = capacityBytes): void {
+  Object.assign(rig.store, { capacityBytes: bytes, reserveBytes: 36 * KiB })
+}
+
+describe('volumes with 70 % of the space live', () => {
+  const random = { isRandom: true, flushEvery: 1000 }
+
+  for (const isRandom of [false, true]) {
+    for (const flushEvery of [2, 1000]) {
+      it(`take ${isRandom ? 'random' : 'sequential'} overwrites, flushed every ${flushEvery}, and leave room`, () =>
+        simulate(async (rig) => {
+          limitDisks(rig)
+          const client = rig.client(scaled)
+          let peakBytes = 0
+          client.port.fate = () => {
+            peakBytes = Math.max(peakBytes, rig.store.usedBytes + rig.store.uploadingBytes)
+            return 'done'
+          }
+          await overwrite(rig, await written(client, 'v', liveBytes), { isRandom, flushEvery })
+          expect(peakBytes).to.be.below(capacityBytes - scaled.spillBytes)
+          const amplification = (rig.store.uploadedBytes - liveBytes) / (3 * liveBytes)
+          expect(amplification).to.be.below((isRandom ? 4 : 1.2) + (flushEvery === 2 ? 2 : 0))
+        }))
+    }
+  }
+
+  it('take overwrites under a quota, and in a cluster that does not report its room', async () => {
+    const limits = [{ quotaBytes: capacityBytes }, { capacityBytes, reserveBytes: 36 * KiB, reportsSpace: false }]
+    for (const limit of limits) {
+      await simulate(async (rig) => {
+        Object.assign(rig.store, limit)
+        await overwrite(rig, await written(rig.client(scaled), 'v', liveBytes), random)
+      })
+    }
+  })
+
+  for (const clients of [1, 5]) {
+    it(`share the room among five volumes in ${clients} of the clients`, () =>
+      simulate(async (rig) => {
+        limitDisks(rig)
+        const all = Array.from({ length: clients }, () => rig.client(scaled))
+        const use = async (at: number): Promise<void> =>
+          overwrite(rig, await written(all[at % clients] as Client, `v${at}`, liveBytes / 5), random)
+        await Promise.all([0, 1, 2, 3, 4].map(use))
+      }))
+  }
+
+  it('do not copy what a snapshot keeps', () =>
+    simulate(async (rig) => {
+      limitDisks(rig)
+      const client = rig.client(scaled)
+      const volume = await written(client, 'v', 504 * KiB)
+      await client.volumes.snapshot('v', 's')
+      await overwrite(rig, volume, { ...random, stride: 4 })
+      expect(runsOf(await rig.stored('v@s'))).to.deep.equal([`0+${volume.size}=1`])
+    }))
+})
+
+const shortages: Record<string, (rig: Rig) => void> = {
+  'on full disks': (rig) => limitDisks(rig, rig.store.usedBytes),
+  'at its quota': (rig) => void (rig.store.quotaBytes = rig.store.bytes),
+}
+
+for (const [where, runOut] of Object.entries(shortages)) {
+  describe(`a volume ${where} (volume rule 9)`, () => {
+    /** Fills the write buffer with twos. Returns the end of the accepted writes. */
+    const jam = async (volume: Volume): Promise<number> => {
+      let end = 0
+      while ((await codeOf(volume.write(end, filled(blockBytes, 2)))) === 'none') end += blockBytes
+      expect(await codeOf(volume.flush())).to.be.oneOf(['NO_SPACE', 'QUOTA_EXCEEDED'])
+      return end
+    }
+    const test = (title: string, check: (rig: Rig, volume: Volume) => Promise<void>): void =>
+      void it(title, () =>
+        simulate(async (rig) => {
+          const volume = await written(rig.client(scaled), 'v', liveBytes)
+          await rig.sleep(3 * scaled.idleMs)
+          runOut(rig)
+          await check(rig, volume)
+        }),
+      )
+
+    test('stores its pending writes after scattered trims, even without a flush', async (rig, volume) => {
+      const content = filled(liveBytes, 1).fill(2, 0, await jam(volume))
+      for (let at = 300 * KiB; at < liveBytes; at += 2 * KiB) {
+        await volume.trim(at, KiB)
+        content.fill(0, at, at + KiB)
+      }
+      await rig.sleep(3 * scaled.idleMs)
+      expect(rig.store.bytes).to.be.below(liveBytes - 100 * KiB)
+      expect(Buffer.compare(await rig.stored(), content)).to.equal(0)
+    })
+
+    test('needs no space for pending writes that were trimmed', async (rig, volume) => {
+      const end = await jam(volume)
+      await volume.trim(0, end)
+      await volume.flush()
+      expect(runsOf(await rig.stored())).to.deep.equal([`${end}+${liveBytes - end}=1`])
+    })
+
+    test('takes a write into the range that it has just trimmed', async (rig, volume) => {
+      await volume.trim(0, 11 * KiB)
+      await store(volume, 0, 10 * KiB, 2)
+      expect(runsOf(await rig.stored())[0]).to.equal('0+10240=2')
+    })
+  })
+}
+
+describe('a volume far above its quota', () => {
+  it('flushes trims of layers, log records and holes, and loses no other write', () =>
+    simulate(async (rig) => {
+      const { volume } = await rig.start()
+      await store(volume, 0, 4096, 1)
+      await store(volume, 3900, 400, 2)
+      rig.store.quotaBytes = 1
+      for (const at of [100, 4050, 6000]) {
+        await volume.trim(at, 100)
+        await volume.flush()
+      }
+      await volume.detach()
+      expect(runsOf(await rig.stored())).to.deep.equal(['0+100=1', '200+3700=1', '3900+150=2', '4150+150=2'])
+    }))
+})
+
+describe('a region with a hundred layers', () => {
+  it('joins some, although none is small or has dead data', () =>
+    simulate(async (rig) => {
+      const client = rig.client({ ...scaled, spillBytes: blockBytes })
+      const volume = await written(client, 'v', 120 * blockBytes)
+      await volume.close()
+      expect(rig.sizes(0).length).to.be.below(100)
+      expect(runsOf(await rig.stored())).to.deep.equal([`0+${volume.size}=1`])
+    }))
+})
+
+describe('an open snapshot', () => {
+  it('keeps no data of its log in memory', () =>
+    simulate(async (rig) => {
+      const { volume, volumes } = await rig.start()
+      await store(volume, 4000, 200, 1)
+      await store(volume, 4100, 10, 2)
+      await volumes.snapshot('v', 's')
+      const snapshot = await volumes.open('v@s')
+      expect(runsOf(await snapshot.read(0, 8192))).to.deep.equal(['4000+100=1', '4100+10=2', '4110+90=1'])
+      await volumes.delete('v@s')
+      expect(await codeOf(snapshot.read(4000, 1))).to.equal('DATA_LOST')
+    }))
+})

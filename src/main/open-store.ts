@@ -37,11 +37,11 @@ export async function loadClientSecurity(settings: SecuritySettings): Promise<Cl
 /** Uses exactly the settings of `connection`: no variable, profile or directory adds to them. */
 export async function openStore(
   connection: Connection,
-  options: StoreOptions & Pick<ClientOptions, 'chunkBytes'> & Pick<ClientSecurity, 'relayed'> = {},
+  options: StoreOptions & Pick<ClientOptions, 'chunkBytes' | 'wan'> & Pick<ClientSecurity, 'relayed'> = {},
 ): Promise<Store> {
   const loaded = await loadClientSecurity(connection)
   const clientSecurity = loaded && { ...loaded, relayed: options.relayed }
   const env = await createNodeEnv({ level: options.logLevel ?? 'error', clientSecurity })
-  const { retryMs, sessions, reads, zone, gatherBytes, chunkBytes } = options
-  return createClient(env, { meta: connection.meta, retryMs, sessions, reads, zone, gatherBytes, chunkBytes })
+  const { retryMs, sessions, reads, zone, gatherBytes, chunkBytes, wan } = options
+  return createClient(env, { meta: connection.meta, retryMs, sessions, reads, zone, gatherBytes, chunkBytes, wan })
 }

@@ -18,6 +18,8 @@ export const limits = {
   streamOperationsMax: 512,
   /** Unacknowledged puts on one stream. Further puts queue in the client. */
   streamPutsMax: 192,
+  /** Storage nodes whose addresses one heartbeat asks for. */
+  peerLookupsMax: 64,
   /** Unary PutChunk and GetChunk, for clients without streams. */
   unaryChunkBytesMax: 1 * MiB,
   /** gRPC message limit on every server. A frame and its header fit; a whole chunk does not. */

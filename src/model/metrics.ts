@@ -213,9 +213,16 @@ export const metricTable = {
   holdfast_s3_sent_bytes_total: counter('gateway', 'Bytes of response bodies.'),
 
   // The replicator.
+  holdfast_replicator_content_bytes_total: counter('replicator', 'Bytes of objects that rules have read for copying.'),
   holdfast_replicator_failed_runs_total: counter('replicator', 'Runs of a job that ended with an error.', 'kind'),
   holdfast_replicator_jobs: gauge('replicator', 'Replication rules and webhooks whose lease this replicator holds.'),
   holdfast_replicator_ready: gauge('replicator', '1 while the replicator reaches the cluster, also as a standby.'),
+  holdfast_replicator_wire_bytes_total: counter(
+    'replicator',
+    'Bytes that rules have `sent` to or `received` from the `local` or `remote` cluster, with retries and metadata.',
+    'cluster',
+    'direction',
+  ),
   holdfast_webhook_gaps_total: counter(
     'replicator',
     'Times that changes left a feed before a webhook got their events.',

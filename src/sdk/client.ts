@@ -45,6 +45,7 @@ import type { VolumeTuning } from './volumes/engine/tuning.ts'
 import { storeObjects } from './volumes/store-objects.ts'
 import { createVolumes } from './volumes/volumes.ts'
 import { testWrites } from './admin/write-test.ts'
+import type { WanLink } from './wan/wan-link.ts'
 
 const MiB = 1024 * 1024
 /**
@@ -81,11 +82,15 @@ export interface ClientOptions {
   readonly gatherBytes?: number | undefined
   /** The write concern of objects and parts that name none. Default `quorum`. */
   readonly write?: WriteConcern | undefined
+  /** Set if the cluster may be at another site. */
+  readonly wan?: WanLink | undefined
 }
 
 /** Opens a client. Nothing is sent before the first call. Throws INVALID_ARGUMENT. `tuning` is for tests. */
-export function createClient(env: Env, options: ClientOptions, tuning?: Partial<VolumeTuning>): Store {
+export function createClient(ports: Env, options: ClientOptions, tuning?: Partial<VolumeTuning>): Store {
   checkAddresses(options.meta)
+  const { wan } = options
+  const env = wan === undefined ? ports : { ...ports, net: wan.meter(ports.net) }
   const retryMs = options.retryMs ?? metaTimesDefault.retryMs
   const chunkBytes = chunkBytesOf(options)
   const connectMs = Math.min(metaTimesDefault.connectMs, retryMs)
@@ -93,7 +98,9 @@ export function createClient(env: Env, options: ClientOptions, tuning?: Partial<
   const once = options.sessions === false ? undefined : new ClientSession(env, leader)
   const reads = readsOf(options) === 'any' ? new FollowerReadClient(env, leader, options.meta) : undefined
   const meta = routeCalls({ leader, once, reads })
-  const streams = new ChunkStreams(env, new Set(options.meta.map(hostOf)), options.zone)
+  const openStreams = (): ChunkStreams => new ChunkStreams(env, new Set(options.meta.map(hostOf)), options.zone, wan)
+  const streams = openStreams()
+  const relay = wan && { clock: env.clock, uploads: openStreams(), pulls: streams, suspects: new Set<number>() }
   const writes = new WritePolicy(env)
   const placements = new Placements(env, meta, writes, retryMs)
   const leases = new Leases(env, meta)
@@ -106,6 +113,8 @@ export function createClient(env: Env, options: ClientOptions, tuning?: Partial<
   const shared = { env, meta, streams, retryMs }
   const upload = {
     ...shared,
+    streams: relay?.uploads ?? streams,
+    relay,
     version: new ClusterVersion(meta),
     gathering: gatheringOf(options),
     leases,
@@ -147,6 +156,7 @@ export function createClient(env: Env, options: ClientOptions, tuning?: Partial<
     writes.close()
     upload.turns.close()
     streams.close()
+    relay?.uploads.close()
     reads?.close()
     leader.close()
     await env.net.close()

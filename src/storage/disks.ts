@@ -15,6 +15,7 @@ import { type ChunkId, type DiskNumber, formatChunkId, type Generation } from '.
 import type { DiskState } from '../model/states.ts'
 import type { Clock } from '../ports/clock.ts'
 import type { Log } from '../ports/log.ts'
+import { PeerAddresses } from './copy/peer-addresses.ts'
 import { Limit, overloaded, ArenaStallDetector } from './rpc/limits.ts'
 import { LeasedIds } from './rpc/leased-ids.ts'
 import type { ChunkReader, DiskEngine } from './types.ts'
@@ -85,6 +86,7 @@ export class Disks {
   readonly #metaSilenceMs: number
   readonly #onChange: () => void
   readonly ids: LeasedIds
+  readonly peers: PeerAddresses
   #contactMs: number | undefined
   #stopping = false
 
@@ -94,6 +96,7 @@ export class Disks {
     this.#metaSilenceMs = metaSilenceMs
     this.#onChange = onChange
     this.ids = new LeasedIds(clock, onChange)
+    this.peers = new PeerAddresses(clock, onChange)
     for (const engine of engines) this.add(engine)
   }
 

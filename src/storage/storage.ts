@@ -17,6 +17,7 @@ import type { holdfast } from '../wire/messages.ts'
 import { storageMethods } from '../wire/methods.ts'
 import { beginSpan, failSpan, type Traced } from '../telemetry/request-span.ts'
 import { type ChunkGuard, createGuard } from './access/chunk-guard.ts'
+import { PulledPuts } from './copy/pulled-puts.ts'
 import { Attach } from './heartbeat/attach.ts'
 import { ClientLoad } from './rpc/client-load.ts'
 import { Admission, isShortRead, noMoreStreams, overloaded } from './rpc/limits.ts'
@@ -109,6 +110,7 @@ class StorageNodeService implements StorageNode {
   #attach: Attach | undefined
   #inflightBytes = 0
   readonly #clients: ClientLoad
+  readonly #pulledPuts: PulledPuts
   #streams = 0
   #stopped = false
 
@@ -125,6 +127,7 @@ class StorageNodeService implements StorageNode {
     this.#guard = createGuard(env.security, env.clock)
     const changed = (): void => this.#changed()
     this.#disks = new Disks(engines, env.clock, env.log, config.metaSilenceMs, changed)
+    this.#pulledPuts = new PulledPuts(env, this.#disks, this.#clients)
     this.#faults = [...(config.faults ?? [])]
     for (const one of config.late ?? []) {
       this.#disks.opening++
@@ -177,6 +180,7 @@ class StorageNodeService implements StorageNode {
           this.#inflightBytes += deltaBytes
         },
         clients: this.#clients,
+        pulledPuts: this.#pulledPuts,
         tracer: this.#env.tracer,
         access: this.#guard && { guard: this.#guard, caller },
         onOver: () => {
@@ -305,6 +309,7 @@ class StorageNodeService implements StorageNode {
     this.#stopped = true
     this.#check?.stop()
     this.#disks.stop()
+    this.#pulledPuts.close()
     this.#attach?.stop()
     const engines = this.#disks.slots.map(({ engine }) => engine)
     const closed = await Promise.allSettled(engines.map((engine) => engine.close()))

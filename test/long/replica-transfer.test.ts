@@ -35,7 +35,7 @@ let across: Store
 let bucket: string
 let buckets = 0
 let link: Link
-let throttled: number
+let contentBytes: number
 
 async function pair(source: BucketConfig = versioned, destination: BucketConfig = source): Promise<void> {
   bucket = `paired-${++buckets}`
@@ -43,12 +43,12 @@ async function pair(source: BucketConfig = versioned, destination: BucketConfig 
   const terms = { id: randomBytes(16).toString('hex'), prefix: '', twoWay: false, peer: 'the other site' }
   await a.replica.pair(bucket, { ...terms, side: 0, role: 'primary' })
   await b.replica.pair(bucket, { ...terms, side: 1, role: 'replica' })
-  throttled = 0
+  contentBytes = 0
   link = {
     source: { store: a, bucket },
     destination: { store: across, bucket },
     session: await across.replica.open(bucket, { id: terms.id, generation: 1 }),
-    throttle: async (bytes) => void (throttled += bytes),
+    onContent: async (bytes) => void (contentBytes += bytes),
     signal: new AbortController().signal,
   }
 }
@@ -110,7 +110,7 @@ function faithfulCopies(): void {
       await expectCopied(nameOf(await a.put(bucket, 'none', content(6, size))))
     }
     expect(await b.head(bucket, 'all')).to.deep.include(attributes)
-    expect(throttled).to.equal(2 * (1000 + 4 * MiB + 1))
+    expect(contentBytes).to.equal(2 * (1000 + 4 * MiB + 1))
     expect(await kinds()).to.deep.equal(Array(6).fill('equal'))
   })
 
@@ -205,9 +205,9 @@ function repeatsAndChanges(): void {
     const names = [...large, nameOf(await a.put(bucket, 'small', 'small')), marker as VersionName]
     for (const name of names) await copyVersion(link, name)
     const before = await b.listVersions(bucket)
-    throttled = 0
+    contentBytes = 0
     for (const name of names) expect(await copyVersion(link, name)).to.include({ outcome: 'present' })
-    expect(throttled).to.equal('small'.length)
+    expect(contentBytes).to.equal('small'.length)
     expect(await b.listVersions(bucket)).to.deep.equal(before)
   })
 
@@ -241,7 +241,7 @@ function repeatsAndChanges(): void {
       expect(await b.head(bucket, 'key')).to.deep.include(change)
       expect(await kinds()).to.deep.equal(['equal'])
     }
-    expect(throttled).to.equal(MiB)
+    expect(contentBytes).to.equal(MiB)
   })
 
   it('never mixes two null versions when the source is replaced during the copy', async () => {
@@ -249,10 +249,10 @@ function repeatsAndChanges(): void {
     const bodies = [content(12, 9 * MiB), content(13, 9 * MiB)] as const
     await a.put(bucket, 'key', bodies[0], { metadata: { body: '0' } })
     let replacing: Promise<unknown> | undefined
-    const throttle = async (): Promise<void> => {
+    const onContent = async (): Promise<void> => {
       await (replacing ??= a.put(bucket, 'key', bodies[1], { metadata: { body: '1' } }))
     }
-    await copyVersion({ ...link, throttle }, nameOf({ key: 'key' }))
+    await copyVersion({ ...link, onContent }, nameOf({ key: 'key' }))
     const copy = await b.get(bucket, 'key')
     const isNew = copy.metadata['body'] === '1'
     expect(sha256(await copy.bytes())).to.equal(sha256(bodies[isNew ? 1 : 0]))
@@ -306,14 +306,14 @@ function failures(): void {
       const session = await open()
       let fencing = name === marker ? open() : undefined
       await fencing
-      throttled = 0
-      const throttle = async (bytes: number): Promise<void> => {
-        throttled += bytes
+      contentBytes = 0
+      const onContent = async (bytes: number): Promise<void> => {
+        contentBytes += bytes
         await (fencing ??= open())
       }
-      const error = await failureOf(copyVersion({ ...link, session, throttle }, name))
+      const error = await failureOf(copyVersion({ ...link, session, onContent }, name))
       expect([error.code, error.details.reason], name.key).to.deep.equal(['FENCED', 'import-fenced'])
-      if (name === large) expect(throttled, 'the put does not start over').to.be.at.most(MiB)
+      if (name === large) expect(contentBytes, 'the put does not start over').to.be.at.most(MiB)
     }
     expect(await codeOf(link.session.reportComplete(1))).to.equal('FENCED')
     expect(await kinds()).to.deep.equal(Array(4).fill('missing'))
@@ -324,8 +324,8 @@ function failures(): void {
     await pair()
     for (const name of [await putParts('parts'), nameOf(await a.put(bucket, 'large', content(15, MiB)))]) {
       const stop = new AbortController()
-      const throttle = (): Promise<void> => new Promise(() => stop.abort())
-      expect(await codeOf(copyVersion({ ...link, signal: stop.signal, throttle }, name))).to.equal('CANCELLED')
+      const onContent = (): Promise<void> => new Promise(() => stop.abort())
+      expect(await codeOf(copyVersion({ ...link, signal: stop.signal, onContent }, name))).to.equal('CANCELLED')
     }
     expect(await kinds()).to.deep.equal(['missing', 'missing'])
     expect((await b.uploads.list(bucket)).entries).to.deep.equal([])
@@ -335,12 +335,12 @@ function failures(): void {
     await pair()
     const name = await putParts('parts')
     const stop = new AbortController()
-    const throttle = async (): Promise<void> => {
+    const onContent = async (): Promise<void> => {
       sites.link.cut()
       stop.abort()
     }
     try {
-      expect(await codeOf(copyVersion({ ...link, signal: stop.signal, throttle }, name))).to.equal('CANCELLED')
+      expect(await codeOf(copyVersion({ ...link, signal: stop.signal, onContent }, name))).to.equal('CANCELLED')
       expect((await b.uploads.list(bucket)).entries).to.have.length(1)
       const [near, far] = await Promise.all([
         sites.b.run(['ls']),

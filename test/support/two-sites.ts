@@ -17,6 +17,7 @@ import type { Store } from '../../src/sdk/api/types.ts'
 import { type ClientOptions, createClient } from '../../src/sdk/client.ts'
 import { type ClusterOptions, TestCluster } from './cluster.ts'
 import { type Ended, freePort, type Running, spawnCli, type SpawnOptions } from './processes.ts'
+import { WireMeter } from './wire-meter.ts'
 
 /** The source of the connections that cross the link. */
 const far = 'far'
@@ -51,6 +52,11 @@ async function connectThrough(
 
 /** The path from site A to all nodes of site B. */
 export class SiteLink {
+  /** The bytes to site B, and those from it. */
+  readonly there = new WireMeter()
+  readonly back = new WireMeter()
+  /** Both directions, by the port that a node of B listens on. */
+  readonly bytesByPort = new Map<number, number>()
   readonly #proxies: TcpProxy[] = []
   /** For each advertised address, a second proxy that puts all its clients on the far side. */
   readonly #farAddresses = new Map<string, string>()
@@ -67,8 +73,18 @@ export class SiteLink {
       return connectionOwner(from, to, new Map(pids.map((pid) => [String(pid), pid]))) === undefined ? far : near
     }
     const [port, farPort] = [await freePort(), await freePort()]
-    this.#proxies.push(await TcpProxy.open(port, targetPort, sideOf))
-    this.#proxies.push(await TcpProxy.open(farPort, targetPort, () => far))
+    for (const [listen, sourceOf] of [
+      [port, sideOf],
+      [farPort, () => far],
+    ] as const) {
+      const proxy = await TcpProxy.open(listen, targetPort, sourceOf)
+      this.#proxies.push(proxy)
+      proxy.onBytes = (source, way, bytes) => {
+        if (source !== far) return 0
+        this.bytesByPort.set(targetPort, (this.bytesByPort.get(targetPort) ?? 0) + bytes)
+        return this[way].add(bytes)
+      }
+    }
     this.#farAddresses.set(`127.0.0.1:${port}`, `127.0.0.1:${farPort}`)
     return port
   }

@@ -20,7 +20,7 @@ export function addReplicationCommands(program: Command, surroundings: Surroundi
     .option('--prefix <prefix>', 'copy only the keys with this prefix')
     .option('--two-way', 'keep both buckets writable and copy in both directions; needs versioning')
     .option('--no-deletes', 'do not copy deletes')
-    .option('--rate <size>', 'most bytes a second in each direction, for example 20MiB')
+    .option('--rate <size>', 'most bytes a second on the wire in each direction, for example 20MiB')
     .option('--replace', 'give the existing rule this address, CA, key and rate')
     .option('--remote-ca <file>', "CA of the remote cluster (default: the profile's)")
     .option(

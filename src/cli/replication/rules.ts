@@ -6,7 +6,7 @@ import type { Job, JobLag, JobNote, NoteKind } from '../../model/replication/job
 import type { Pairing } from '../../model/replication/pairing.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { Operator } from '../../replication/admin/requests.ts'
-import { ruleName, specOf, stateOf } from '../../replication/rule/rule.ts'
+import { noTraffic, ruleName, specOf, stateOf, type TrafficTotals } from '../../replication/rule/rule.ts'
 import { type Run, suggestBucket } from '../context.ts'
 import { plural, showBytes, showName, showTime, table } from '../format.ts'
 import { showLag } from './lag-tables.ts'
@@ -71,14 +71,22 @@ export interface RuleView extends Omit<JobLag, 'kind' | 'name' | 'directions'> {
   readonly deletes: boolean
   readonly bytesPerSecond: number | null
   readonly failovers: number
+  readonly traffic: TrafficTotals
   readonly replicator: string | null
 }
 
 export function viewOf(job: Job, { kind: _kind, name: _name, directions: _directions, ...lag }: JobLag): RuleView {
   const { twoWay, prefix, deletes, bytesPerSecond } = specOf(job)
-  const { direction, failovers } = stateOf(job)
+  const { direction, failovers, traffic = noTraffic } = stateOf(job)
   const settings = { prefix, deletes, bytesPerSecond: bytesPerSecond === 0 ? null : bytesPerSecond }
-  return { ...lag, direction: twoWay ? 'two-way' : direction, ...settings, failovers, replicator: job.holder ?? null }
+  return {
+    ...lag,
+    direction: twoWay ? 'two-way' : direction,
+    ...settings,
+    failovers,
+    traffic,
+    replicator: job.holder ?? null,
+  }
 }
 
 const arrows = { out: '->', in: '<-', 'two-way': '<->' } as const
@@ -105,6 +113,11 @@ export function showRules(rules: readonly RuleView[]): string {
   ])
 }
 
+function showTraffic({ sentBytes, receivedBytes, contentBytes }: TrafficTotals): string {
+  if (sentBytes === 0) return ''
+  return `${showBytes(sentBytes)} sent and ${showBytes(receivedBytes)} received for ${showBytes(contentBytes)} of objects`
+}
+
 export function showRule(rule: RuleView): string {
   const rate = rule.bytesPerSecond === null ? '' : `${showBytes(rule.bytesPerSecond)}/s`
   const listed = rule.conflicts + rule.stranded > 0 ? `: see "holdfast replication conflicts ${rule.bucket}"` : ''
@@ -115,6 +128,7 @@ export function showRule(rule: RuleView): string {
     ['prefix', rule.prefix],
     ['deletes', rule.deletes ? '' : 'not copied'],
     ['rate', rate],
+    ['traffic', showTraffic(rule.traffic)],
     ['replicator', rule.replicator ?? (rule.state === 'paused' ? '' : 'none: start "holdfast replicator"')],
     ['parked', rule.parked === 0 ? '' : plural(rule.parked, 'change')],
     [

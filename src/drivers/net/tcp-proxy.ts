@@ -31,13 +31,13 @@ class Pipe {
   readonly #from: Socket
   readonly #to: Socket
   readonly #holds: () => boolean
-  readonly #delayMs: () => number
+  readonly #delayMs: (bytes: number) => number
   #queue: Piece[] = []
   #bytes = 0
   #full = false
   #timer: NodeJS.Timeout | undefined
 
-  constructor(from: Socket, to: Socket, holds: () => boolean, delayMs: () => number) {
+  constructor(from: Socket, to: Socket, holds: () => boolean, delayMs: (bytes: number) => number) {
     this.#from = from
     this.#to = to
     this.#holds = holds
@@ -45,7 +45,7 @@ class Pipe {
     from.on('data', (bytes) => {
       this.#bytes += bytes.length
       if (this.#bytes > queueBytesMax) from.pause()
-      this.#put({ kind: 'bytes', bytes: bytes as Buffer, dueMs: this.#due() })
+      this.#put({ kind: 'bytes', bytes: bytes as Buffer, dueMs: this.#due(bytes.length) })
     })
     from.on('end', () => this.#put({ kind: 'end', dueMs: this.#due() }))
     from.on('close', (failed) => {
@@ -57,8 +57,8 @@ class Pipe {
     })
   }
 
-  #due(): number {
-    return performance.now() + this.#delayMs()
+  #due(bytes = 0): number {
+    return performance.now() + this.#delayMs(bytes)
   }
 
   #put(piece: Piece): void {
@@ -103,6 +103,8 @@ interface Connection {
 }
 
 export class TcpProxy {
+  /** Sees every piece that arrives, and returns a further delay for it in milliseconds. */
+  onBytes: (source: string, way: 'there' | 'back', bytes: number) => number = () => 0
   readonly #server: Server
   readonly #targetPort: number
   readonly #sourceOf: (fromPort: number, toPort: number) => string
@@ -149,10 +151,21 @@ export class TcpProxy {
     }
     const far = connect({ port: this.#targetPort, host: '127.0.0.1', allowHalfOpen: true, noDelay: true })
     far.on('error', () => {})
-    const delayMs = (): number => this.#faultsOf(source).delayMs
+    const delayMs = (way: 'there' | 'back', bytes: number): number =>
+      this.#faultsOf(source).delayMs + this.onBytes(source, way, bytes)
     const pipes = [
-      new Pipe(near, far, () => this.#faultsOf(source).holdThere, delayMs),
-      new Pipe(far, near, () => this.#faultsOf(source).holdBack, delayMs),
+      new Pipe(
+        near,
+        far,
+        () => this.#faultsOf(source).holdThere,
+        (bytes) => delayMs('there', bytes),
+      ),
+      new Pipe(
+        far,
+        near,
+        () => this.#faultsOf(source).holdBack,
+        (bytes) => delayMs('back', bytes),
+      ),
     ]
     const connection: Connection = { source, sockets: [near, far], pipes }
     this.#connections.add(connection)

@@ -9,9 +9,9 @@ import { openStore } from '../open-store.ts'
 const retryMs = 5000
 
 /** Uses exactly the given addresses, CA and key. No variable, profile or file of this machine adds to them. */
-export const openRemote: OpenRemote = async ({ meta, ca, credentials }) => {
+export const openRemote: OpenRemote = async ({ meta, ca, credentials }, wan) => {
   if (ca !== undefined && !isPemText(ca)) {
     throw new StoreError('INVALID_ARGUMENT', 'the CA of the remote cluster is not PEM text: add the rule again')
   }
-  return openStore({ meta, ca, credentials }, { retryMs })
+  return openStore({ meta, ca, credentials }, { retryMs, wan })
 }

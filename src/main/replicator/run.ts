@@ -14,7 +14,7 @@ import { Supervisor } from '../../replication/jobs/supervisor.ts'
 import { createClient } from '../../sdk/client.ts'
 import { findConnection } from '../find-cluster.ts'
 import { openServerEnv } from '../process/server-env.ts'
-import { runners } from './runners.ts'
+import { runnersOf } from './runners.ts'
 
 const fields = { by: 'replicator' }
 
@@ -54,6 +54,7 @@ export async function runReplicator(
   const { env, close } = await openServerEnv(connection, { role: 'replicator', fields })
   const store = createClient(env, { meta: connection.meta })
   let http: string | undefined
+  const runners = runnersOf(env, connection.meta)
   const supervisor = new Supervisor({ env, store, holder: id, runners, onReady: () => onReady({ id, http }) })
   env.metrics.onScrape(() => [
     { name: 'holdfast_replicator_jobs', value: supervisor.held },

@@ -2,12 +2,20 @@
 
 import { openPoster } from '../../drivers/net/http-poster.ts'
 import { nodeCrypto } from '../../drivers/system/crypto.ts'
+import type { Env } from '../../ports/env.ts'
+import type { NetClient } from '../../ports/net.ts'
 import type { JobRunners } from '../../replication/jobs/supervisor.ts'
 import { ruleRunner } from '../../replication/rule/runner.ts'
 import { webhookRunner } from '../../replication/webhook/runner.ts'
+import { createClient } from '../../sdk/client.ts'
 import { openRemote } from './open-remote.ts'
 
-export const runners: JobRunners = {
-  replication: ruleRunner(openRemote),
-  webhook: webhookRunner(openPoster, nodeCrypto),
+/** `env` and `meta` are those of the replicator's own client. */
+export function runnersOf(env: Env, meta: readonly string[]): JobRunners {
+  // The connections outlive the client of a rule.
+  const net: NetClient = { call: env.net.call.bind(env.net), open: env.net.open.bind(env.net), close: async () => {} }
+  return {
+    replication: ruleRunner(openRemote, (wan) => createClient({ ...env, net }, { meta, wan })),
+    webhook: webhookRunner(openPoster, nodeCrypto),
+  }
 }

@@ -57,15 +57,15 @@ async function importVersion(
   const hasParts = (version.parts ?? 0) > 0
   if (!hasParts && version.size <= smallBytes && content.chunks <= 1) {
     if (version.size === 0) return session.put(object.attributes, emptyBytes, limits)
-    await link.throttle(version.size)
+    await link.onContent(version.size)
     return session.put(object.attributes, await content.bytes().catch(unreadable), limits)
   }
   const known = await withoutContent(link, object, limits)
   if (known !== undefined) return known
-  if (hasParts) return session.putParts(object.attributes, throttledParts(link, object), limits)
+  if (hasParts) return session.putParts(object.attributes, countedParts(link, object), limits)
   // The native etag depends on the chunks' sizes. That of an encrypted object differs in any case.
   const chunkSizes = version.isEncrypted ? undefined : await object.chunkSizes()
-  return session.put(object.attributes, () => throttled(link, content.stream({ lend: true })), {
+  return session.put(object.attributes, () => counted(link, content.stream({ lend: true })), {
     ...limits,
     chunkSizes,
   })
@@ -87,16 +87,16 @@ async function withoutContent(link: Link, object: SourceObject, limits: ImportOp
     : undefined
 }
 
-async function* throttledParts(link: Link, object: SourceObject): AsyncGenerator<ImportedPart, void, void> {
+async function* countedParts(link: Link, object: SourceObject): AsyncGenerator<ImportedPart, void, void> {
   for await (const { stream, ...part } of object.parts()) {
-    yield { ...part, body: () => throttled(link, stream({ lend: true })) }
+    yield { ...part, body: () => counted(link, stream({ lend: true })) }
   }
 }
 
-async function* throttled(link: Link, pieces: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void, void> {
+async function* counted(link: Link, pieces: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void, void> {
   try {
     for await (const piece of pieces) {
-      await link.throttle(piece.length)
+      await link.onContent(piece.length)
       yield piece
     }
   } catch (error) {

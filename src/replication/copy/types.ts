@@ -15,8 +15,8 @@ export interface Link {
   readonly source: Site
   readonly destination: Site
   readonly session: ImportSession
-  /** Resolves when the rule's rate allows that many more bytes. */
-  throttle(bytes: number): Promise<void>
+  /** Called for each piece of an object's content. The piece is imported when the call has finished. */
+  onContent(bytes: number): Promise<void> | void
   readonly signal: AbortSignal
   /** Called before a changed version is imported. A result replaces that import (unstamped.ts). */
   merge?: (object: ImportedObject) => Promise<Imported | undefined>

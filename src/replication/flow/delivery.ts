@@ -69,6 +69,7 @@ export class Delivery {
 
   async #deliver(given: Step): Promise<Copied | undefined> {
     const { parked, spec } = this.rule
+    await this.rule.traffic.admitChange(this.direction, this.link.signal)
     const earlier = parked.get(this.direction, given)
     // An update must not take the place of the copy that it depends on.
     const step = given.action === 'update' && earlier?.action === 'copy' ? earlier : given

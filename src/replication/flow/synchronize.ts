@@ -107,6 +107,7 @@ export async function synchronize(delivery: Delivery): Promise<void> {
   let sinceCheckpoint = 0
   let highest = 0
   for await (const comparison of compareSites(link.source, link.destination, options)) {
+    await rule.traffic.admitListing(direction, link.signal)
     const { key } = comparison.source ?? comparison.destination
     if (key !== lastKey && sinceCheckpoint >= checkpointEvery) {
       checkpoints.mark({ key: lastKey, copyObjects, copyBytes })

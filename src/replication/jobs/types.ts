@@ -3,6 +3,7 @@
 import type { Env } from '../../ports/env.ts'
 import type { Job, JobSave } from '../../sdk/api/replication/job-types.ts'
 import type { Store } from '../../sdk/api/types.ts'
+import type { WanLink } from '../../sdk/wan/wan-link.ts'
 
 export type JobEnv = Pick<Env, 'clock' | 'entropy' | 'log' | 'metrics'>
 
@@ -35,4 +36,7 @@ export interface Remote {
   readonly credentials?: { readonly accessKeyId: string; readonly secretAccessKey: string } | undefined
 }
 
-export type OpenRemote = (remote: Remote) => Promise<Store>
+export type OpenRemote = (remote: Remote, wan: WanLink) => Promise<Store>
+
+/** Opens a further client of the cluster that stores the job. The job's lease must not wait for a rule's rate. */
+export type OpenLocal = (wan: WanLink) => Store

@@ -3,10 +3,10 @@
 import type { FlowDirection, Job } from '../../model/replication/jobs.ts'
 import type { Link } from '../copy/types.ts'
 import type { ParkedSteps } from '../flow/parked.ts'
-import { createThrottle } from '../flow/throttle.ts'
 import type { JobEnv } from '../jobs/types.ts'
 import type { RuleProgress } from './progress.ts'
 import { opposite, type RuleSpec, type Sources } from './rule.ts'
+import type { RuleTraffic } from './traffic.ts'
 
 export interface RuleContext {
   readonly env: JobEnv
@@ -16,11 +16,12 @@ export interface RuleContext {
   readonly sources: Sources
   readonly progress: RuleProgress
   readonly parked: ParkedSteps
+  readonly traffic: RuleTraffic
   readonly signal: AbortSignal
 }
 
 export async function openLink(rule: RuleContext, direction: FlowDirection, stranded: boolean): Promise<Link> {
-  const { env, spec, generation, sources, signal } = rule
+  const { spec, generation, sources, traffic, signal } = rule
   const destination = sources[opposite(direction)]
   const session = await destination.store.replica.open(destination.bucket, {
     id: spec.pairId,
@@ -28,8 +29,8 @@ export async function openLink(rule: RuleContext, direction: FlowDirection, stra
     stranded,
     signal,
   })
-  const throttle = createThrottle(env.clock, spec.bytesPerSecond, signal)
-  return { source: sources[direction], destination, session, throttle, signal }
+  const onContent = (bytes: number): void => traffic.countContent(bytes)
+  return { source: sources[direction], destination, session, onContent, signal }
 }
 
 /** Makes the source of `direction` writable or read-only. */

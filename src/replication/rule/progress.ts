@@ -14,6 +14,10 @@ import {
 } from '../../model/replication/jobs.ts'
 import type { JobRun } from '../jobs/types.ts'
 import { type Requests, type RuleSpec, type RuleState, stateOf } from './rule.ts'
+import type { RuleTraffic } from './traffic.ts'
+
+/** This much traffic is saved even if nothing else has changed, as during the copy of a large object. */
+const unsavedBytesMax = 1024 * 1024
 
 export function noteId({ kind, key, versionId }: NoteName): string {
   return `${kind}\0${key}\0${versionId}`
@@ -21,6 +25,8 @@ export function noteId({ kind, key, versionId }: NoteName): string {
 
 export class RuleProgress {
   readonly #run: Pick<JobRun, 'save'>
+  readonly #traffic: RuleTraffic
+  #savedBytes = 0
   #state: RuleState
   #flows: readonly FlowProgress[]
   /** An entry without a note is a removal. */
@@ -28,7 +34,8 @@ export class RuleProgress {
   #isDirty = true
   #saving: Promise<void> = Promise.resolve()
 
-  constructor(run: Pick<JobRun, 'job' | 'save'>) {
+  constructor(run: Pick<JobRun, 'job' | 'save'>, traffic: RuleTraffic) {
+    this.#traffic = traffic
     this.#run = run
     this.#state = stateOf(run.job)
     this.#flows = run.job.flows
@@ -91,9 +98,12 @@ export class RuleProgress {
   }
 
   async #saveNow(): Promise<void> {
-    if (!this.#isDirty) return
+    const traffic = this.#traffic.totals
+    const wireBytes = traffic.sentBytes + traffic.receivedBytes
+    if (!this.#isDirty && wireBytes - this.#savedBytes < unsavedBytesMax) return
+    this.#savedBytes = wireBytes
     this.#isDirty = false
-    const last = { state: JSON.stringify(this.#state), flows: this.#flows }
+    const last = { state: JSON.stringify({ ...this.#state, traffic }), flows: this.#flows }
     const notes = [...this.#notes.values()]
     this.#notes = new Map()
     do {

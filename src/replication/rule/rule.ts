@@ -28,6 +28,17 @@ export interface RuleSpec {
   readonly repairDeletes: boolean
 }
 
+/** Counted since the rule was added. A run that fails loses what it counted after its last save. */
+export interface TrafficTotals {
+  /** To and from the remote cluster, with retries and metadata. */
+  readonly sentBytes: number
+  readonly receivedBytes: number
+  /** Of the objects that were read for copying, in either direction. */
+  readonly contentBytes: number
+}
+
+export const noTraffic: TrafficTotals = { sentBytes: 0, receivedBytes: 0, contentBytes: 0 }
+
 export interface RuleState {
   /** Of a one-way rule. A two-way rule has both directions. */
   readonly direction: FlowDirection
@@ -49,6 +60,7 @@ export interface RuleState {
   readonly sharedToMs?: number | undefined
   /** The highest sequence that each direction has passed. A later write has a higher one, even if time was set back. */
   readonly passed?: Readonly<Partial<Record<FlowDirection, number>>> | undefined
+  readonly traffic?: TrafficTotals | undefined
 }
 
 export const noRequests: Requests = { failover: 0, force: 0, repair: 0 }

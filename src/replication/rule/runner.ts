@@ -7,13 +7,14 @@ import { Scope, sleep } from '../../sdk/call/scope.ts'
 import { Flow } from '../flow/flow.ts'
 import { KeyQueue } from '../flow/key-queue.ts'
 import { ParkedSteps } from '../flow/parked.ts'
-import type { JobRunner, OpenRemote } from '../jobs/types.ts'
+import type { JobRunner, OpenLocal, OpenRemote } from '../jobs/types.ts'
 import { type RuleContext, setRole } from './context.ts'
 import { checkCursors } from './cursors.ts'
 import { abandonFailover, failOver } from './failover.ts'
 import { RuleProgress } from './progress.ts'
 import { adoptPromotion, type Pairings, promotedDirection } from './reverse.ts'
-import { isPending, opposite, remoteOf, sourcesOf, specOf } from './rule.ts'
+import { isPending, opposite, remoteOf, sourcesOf, specOf, stateOf } from './rule.ts'
+import { RuleTraffic } from './traffic.ts'
 import { alignVersioning } from './versioning.ts'
 
 /** A held rule looks this often for a promotion of the copy. */
@@ -92,21 +93,33 @@ async function runPhase(rule: RuleContext): Promise<void> {
   return followAll(rule)
 }
 
-export function ruleRunner(openRemote: OpenRemote): JobRunner {
+export function ruleRunner(openRemote: OpenRemote, openLocal: OpenLocal): JobRunner {
   return async (run) => {
     const { env, job, generation, signal } = run
     const spec = specOf(job)
-    const progress = new RuleProgress(run)
+    const traffic = new RuleTraffic(env, spec.bytesPerSecond, stateOf(job).traffic)
+    const progress = new RuleProgress(run, traffic)
     const parked = await ParkedSteps.load(run, progress)
-    const remote = await openRemote(remoteOf(spec, run.secret))
-    const rule = { env, job, spec, generation, signal, progress, parked, sources: sourcesOf(job, run.store, remote) }
+    const remote = await openRemote(remoteOf(spec, run.secret), traffic.remote)
+    const local = openLocal(traffic.local)
+    const rule = {
+      env,
+      job,
+      spec,
+      generation,
+      signal,
+      progress,
+      parked,
+      traffic,
+      sources: sourcesOf(job, local, remote),
+    }
     try {
       for (;;) await runPhase(rule)
     } catch (error) {
       if (signal.aborted || progress.state.drained || !isPending(spec, progress.state, 'failover')) throw error
       await abandonFailover(rule, error)
     } finally {
-      await remote.close()
+      await Promise.all([local.close(), remote.close()])
     }
   }
 }

@@ -125,6 +125,7 @@ export async function rescueStranded(rule: RuleContext, cut: Cut): Promise<boole
   const rescue = new Rescue(rule, link, cut)
   const queue = new KeyQueue()
   for await (const comparison of compareSites(link.source, link.destination, { prefix: spec.prefix, signal })) {
+    await rule.traffic.admitListing(cut.direction, signal)
     if (comparison.kind === 'equal') continue
     await queue.add((comparison.source ?? comparison.destination).key, () => rescue.handle(comparison))
   }

@@ -39,6 +39,7 @@ import type { WatchedRead, ReadPolicy } from '../transport/read-policy.ts'
 import { type Candidate, weightOf } from '../transport/replica-choice.ts'
 import { abortReason, sleep } from '../call/scope.ts'
 import type { Target } from '../transport/target.ts'
+import type { PacedRange } from '../wan/paced-reads.ts'
 
 /** A replica without progress for this long is abandoned. The timeout doubles each time, in case the link is slow. */
 const timeoutMinMs = 2_000
@@ -64,12 +65,8 @@ interface Failures {
 }
 
 /** The range to read and its consumer. */
-interface Wanted {
+interface Wanted extends PacedRange {
   readonly chunk: LocatedChunk
-  readonly from: number
-  readonly to: number
-  readonly give: (bytes: Uint8Array) => void
-  readonly signal: AbortSignal
   readonly member?: MemberOptions
 }
 
@@ -120,6 +117,13 @@ export function readMember(deps: ReadDeps, range: Omit<Wanted, 'member'>, member
 }
 
 function startRead(deps: ReadDeps, wanted: Wanted): Promise<void> {
+  return (
+    deps.streams.pacedReads?.read(wanted, (range) => readRange(deps, { ...wanted, ...range })) ??
+    readRange(deps, wanted)
+  )
+}
+
+function readRange(deps: ReadDeps, wanted: Wanted): Promise<void> {
   if (wanted.signal.aborted) return Promise.reject(abortReason(wanted.signal))
   return new Promise((resolve, reject) => {
     new ChunkRead(deps, wanted, resolve, reject).start()
@@ -152,7 +156,7 @@ class ChunkRead implements WatchedRead, ReplicaOwner {
   #distrust: StoreError | undefined
   /** Renewals of the capabilities since the last progress. */
   #renewals = 0
-  #timeoutMs = timeoutMinMs
+  #timeoutMs: number
   /** Offsets of the next byte to deliver and of the start of the current unit. */
   #at: number
   #unitAt: number
@@ -166,6 +170,7 @@ class ChunkRead implements WatchedRead, ReplicaOwner {
     this.#deps = deps
     this.#policy = deps.streams.readPolicy
     this.#wanted = wanted
+    this.#timeoutMs = deps.streams.pacedReads === undefined ? timeoutMinMs : timeoutMaxMs
     this.#resolve = resolve
     this.#reject = reject
     this.#where = locationsOf(wanted.chunk)
@@ -208,6 +213,7 @@ class ChunkRead implements WatchedRead, ReplicaOwner {
   #decode(decoder: StripeDecoder): StripeRead {
     const decoding: StripeRead = { at: this.#at, isLocated: false, stop: new LightSignal() }
     this.#decoding = decoding
+    this.#wanted.onSuspended?.()
     const { chunk, to } = this.#wanted
     const give = (bytes: Uint8Array): void => this.take(decoding, bytes)
     const located = (): void => {
@@ -367,14 +373,15 @@ class ChunkRead implements WatchedRead, ReplicaOwner {
     this.#policy.watchOn(this)
     const nowMs = this.#policy.nowMs()
     const waiting = this.#replicas
+    const hedges = this.#deps.streams.pacedReads === undefined
     for (const replica of waiting) {
-      this.#policy.choice.late(replica.target, replica.askedMs)
+      if (hedges) this.#policy.choice.late(replica.target, replica.askedMs)
       const timeoutMs = replica.timeoutMs(nowMs, this.#timeoutMs)
       if (nowMs - replica.unitMs >= timeoutMs) this.#leave(replica, timeoutMs)
     }
     const [replica] = this.#replicas
     if (replica === undefined || !waiting.includes(replica) || this.#replicas.length > 1) return
-    if (this.#decoding === undefined) this.#startHedge(replica.target, nowMs - replica.unitMs)
+    if (hedges && this.#decoding === undefined) this.#startHedge(replica.target, nowMs - replica.unitMs)
   }
 
   #startHedge(slow: Target, lateMs: number): void {
@@ -399,6 +406,7 @@ class ChunkRead implements WatchedRead, ReplicaOwner {
 
   #leave(replica: ReplicaRead, waitedMs: number): void {
     this.#timeoutMs = Math.min(timeoutMaxMs, 2 * this.#timeoutMs)
+    if (this.#deps.streams.pacedReads !== undefined) this.#policy.choice.failed(replica.target)
     replica.leave()
     const text = `storage node ${replica.target.node} made no progress for ${waitedMs} ms: another replica is used`
     this.failed(replica, new StoreError('TIMEOUT', text))
@@ -415,6 +423,7 @@ class ChunkRead implements WatchedRead, ReplicaOwner {
     if ((!this.#mayRecover && this.#round >= 2) || elapsedMs >= retryMs) {
       throw this.#shortage ?? lostError(chunk, this.#where, this.#mayRecover, this.#last, this.#failureLog().reasons)
     }
+    this.#wanted.onSuspended?.()
     await sleep(env.clock, this.#policy.retries.delayMs(this.#round + 2, this.#last?.details.retryAfterMs), signal)
     this.#where = await fetchLocations(this.#deps, chunk, signal)
     if (this.#over) return

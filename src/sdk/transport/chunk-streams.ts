@@ -28,6 +28,8 @@ import { ReadPolicy } from './read-policy.ts'
 import { errorOfFailure } from '../call/remote-errors.ts'
 import type { Target } from './target.ts'
 import type { Trace } from '../call/trace.ts'
+import { PacedReads } from '../wan/paced-reads.ts'
+import type { WanLink } from '../wan/wan-link.ts'
 
 export interface PutFields {
   readonly id: number
@@ -37,6 +39,8 @@ export interface PutFields {
   readonly trace: Trace
   /** Those of the lease. The put renews them when the node asks for that. */
   readonly capabilities?: Capabilities | undefined
+  /** The node pulls the chunk from `source`, and the put has no bytes. */
+  readonly pull?: { readonly source: Target; readonly length: number }
 }
 
 export interface GetFields {
@@ -65,6 +69,8 @@ export interface PutReceiver {
   failed(error: StoreError): void
   /** Meta did not renew the capability, so another node is no remedy. Default: `failed`. */
   notRenewed?(error: StoreError): void
+  /** The source of a pull did not supply the chunk. */
+  notPulled?(): void
 }
 
 const stallMs = 3_000
@@ -74,6 +80,8 @@ const idleMs = 60_000
  * until the connection's keepalive fires. Slow replicas are replaced much sooner (write/write-policy.ts).
  */
 const linkBytesPerMs = 128
+/** Between sites, a false timeout sends whole chunks again. A node aborts a stalled put after 10 s. */
+const wanLimits = { stallMs: 8_000, linkBytesPerMs: 8 }
 
 interface Operation {
   onReply(reply: holdfast.v1.ChunkReply): void
@@ -97,12 +105,14 @@ class NodeLink {
   #polledMs = 0
   readonly #clock: Env['clock']
   readonly #idle: TimeoutQueue<NodeLink>
+  readonly #limits: typeof wanLimits
   #hasServed = false
   #isRetired = false
   answered = false
 
   /** `idle` watches the link while it has no operations. */
-  constructor(env: Env, address: string, idle: TimeoutQueue<NodeLink>) {
+  constructor(env: Env, address: string, idle: TimeoutQueue<NodeLink>, wan: WanLink | undefined) {
+    this.#limits = wan === undefined ? { stallMs, linkBytesPerMs } : wanLimits
     this.address = address
     this.#clock = env.clock
     this.#idle = idle
@@ -111,9 +121,10 @@ class NodeLink {
       (message) => this.#stream.send(message),
       () => this.#stream.traffic().sentBytes ?? 0,
       (request) => this.#late(request),
+      wan?.sent,
     )
     this.#silence = new IdleTimer(env.clock, {
-      timeoutMs: stallMs,
+      timeoutMs: this.#limits.stallMs,
       pauseMs: 1_000,
       pollMs: 500,
       poll: () => this.#moves(),
@@ -151,6 +162,7 @@ class NodeLink {
     else if (reply.failure.code === 'NOT_FOUND' && !this.#hasServed) this.#isRetired = hasHostName(this.address)
     const operation = this.#operations.get(reply.request)
     if (operation === undefined) return // cancelled or timed out
+    if (reply.pullProgress) this.#puts.progressed(reply.request)
     if (reply.putDone) this.#arrivedBytes = Math.max(this.#arrivedBytes, this.#puts.endOf(reply.request))
     try {
       if (reply.failure !== null && reply.failure !== undefined) operation.fail(errorOfFailure(reply.failure))
@@ -173,20 +185,23 @@ class NodeLink {
   #moves(): boolean {
     const { receivedBytes, sentBytes = 0, takenBytes } = this.#stream.traffic()
     const nowMs = this.#clock.monotonicMs()
-    const assumedBytes = Math.min(sentBytes, this.#arrivedBytes + linkBytesPerMs * (nowMs - this.#polledMs))
+    const assumedBytes = Math.min(
+      sentBytes,
+      this.#arrivedBytes + this.#limits.linkBytesPerMs * (nowMs - this.#polledMs),
+    )
     const arrivedBytes = takenBytes ?? assumedBytes
     this.#puts.taken(arrivedBytes)
     const moves = receivedBytes !== this.#receivedBytes || arrivedBytes > this.#arrivedBytes
     this.#receivedBytes = receivedBytes
     this.#arrivedBytes = arrivedBytes
     this.#polledMs = nowMs
-    return moves
+    return moves || (takenBytes === undefined && this.#puts.isPaced)
   }
 
   #silent(): void {
     const error = new StoreError(
       'TIMEOUT',
-      `storage node at ${this.address} is silent for ${stallMs} ms: trying another node`,
+      `storage node at ${this.address} is silent for ${this.#limits.stallMs} ms: trying another node`,
     )
     this.#fail(error)
     this.#stream.destroy(error)
@@ -376,14 +391,22 @@ class PutOperation extends NodeOperation {
 
   protected send(link: NodeLink): number {
     // Field by field: an object built from a spread plus more fields takes V8 eight times as long to encode.
-    const { id, lease, blockSums, root, trace, capabilities } = this.#fields
+    const { id, lease, blockSums, root, trace, capabilities, pull } = this.#fields
     const { number, context } = trace
     const { length } = this.#bytes
     const { disk, node } = this.#target
     const capability = capabilities?.of(node) ?? emptyBytes
     this.#serial = capabilities?.serial ?? 0
     const begin = { id, length, disk, lease, blockSums, root, trace: number, traceContext: context, capability }
-    return link.put(begin, this.#bytes, this)
+    if (pull === undefined) return link.put(begin, this.#bytes, this)
+    const from = pull.source
+    const source = {
+      node: from.node,
+      disk: from.disk,
+      length: pull.length,
+      capability: capabilities?.of(from.node) ?? emptyBytes,
+    }
+    return link.put({ ...begin, source }, this.#bytes, this)
   }
 
   override fail(error: StoreError): void {
@@ -412,7 +435,11 @@ class PutOperation extends NodeOperation {
     super.cancel()
   }
 
-  onReply({ putDone }: holdfast.v1.ChunkReply): void {
+  onReply({ putDone, sourceFailure }: holdfast.v1.ChunkReply): void {
+    if (sourceFailure && this.#receiver.notPulled !== undefined) {
+      this.answered()
+      this.#receiver.notPulled()
+    }
     if (!putDone) return
     const link = this.answered()
     if (putDone.takesData) link.joinPuts()
@@ -423,8 +450,11 @@ class PutOperation extends NodeOperation {
 /** All streams of one client. */
 export class ChunkStreams {
   readonly readPolicy: ReadPolicy
+  /** Set if the cluster may be at another site. Reads are then paced and never hedged. */
+  readonly pacedReads: PacedReads | undefined
   readonly clock: Env['clock']
   readonly #env: Env
+  readonly #wan: WanLink | undefined
   readonly #hosts: ReadonlySet<string>
   readonly #links = new Map<string, NodeLink>()
   readonly #idle: TimeoutQueue<NodeLink>
@@ -433,7 +463,9 @@ export class ChunkStreams {
   #closed = false
 
   /** `hosts`: hosts of the client's seeds, whose addresses are tried first. `zone`: the client's zone, if known. */
-  constructor(env: Env, hosts: ReadonlySet<string> = new Set(), zone = '') {
+  constructor(env: Env, hosts: ReadonlySet<string> = new Set(), zone = '', wan?: WanLink) {
+    this.#wan = wan
+    this.pacedReads = wan && new PacedReads(env.clock, wan.received)
     this.#env = env
     this.clock = env.clock
     this.readPolicy = new ReadPolicy(env, zone)
@@ -464,7 +496,7 @@ export class ChunkStreams {
     }
     const known = this.#links.get(address)
     if (known?.takesOperations === true) return known
-    const link = new NodeLink(this.#env, address, this.#idle)
+    const link = new NodeLink(this.#env, address, this.#idle, this.#wan)
     this.#links.set(address, link)
     return link
   }

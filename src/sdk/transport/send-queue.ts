@@ -13,6 +13,8 @@ import { limits } from '../../model/limits.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { TimeoutQueue } from '../call/timeout-queue.ts'
+import { PacedFrames } from '../wan/paced-frames.ts'
+import type { Pacer } from '../wan/pacer.ts'
 
 export const answerMs = 6_000
 
@@ -21,7 +23,8 @@ export type PutAnnounced = Required<
     holdfast.v1.PutBegin.$Properties,
     'id' | 'length' | 'disk' | 'lease' | 'blockSums' | 'root' | 'trace' | 'traceContext' | 'capability'
   >
->
+> &
+  Pick<holdfast.v1.PutBegin.$Properties, 'source'>
 
 interface Sending {
   readonly request: number
@@ -39,6 +42,7 @@ export class SendQueue {
   readonly #open = new ChurnMap<number, QueueNode<Sending>>()
   readonly #sentBytes: () => number
   readonly #unanswered: TimeoutQueue<number>
+  readonly #paced: PacedFrames | undefined
   /** Puts started and not finished. */
   #begun = 0
   #writable = true
@@ -51,7 +55,9 @@ export class SendQueue {
     send: (message: holdfast.v1.ChunkRequest.$Properties) => boolean,
     sentBytes: () => number,
     late: (request: number) => void,
+    pacer?: Pacer,
   ) {
+    if (pacer?.isLimited === true) this.#paced = new PacedFrames(clock, pacer, () => this.#flush())
     this.#send = send
     this.#sentBytes = sentBytes
     this.#unanswered = new TimeoutQueue<number>(clock, () => answerMs, late)
@@ -72,6 +78,16 @@ export class SendQueue {
     if (node.item.at < 0) return
     this.#begun--
     this.#flush()
+  }
+
+  /** True while a put waits for the rate limit. */
+  get isPaced(): boolean {
+    return this.#paced?.isWaiting === true
+  }
+
+  /** Restarts the timeout of a put that its node is still pulling. */
+  progressed(request: number): void {
+    if (this.#open.has(request)) this.#unanswered.watch(request)
   }
 
   drained(): void {
@@ -95,6 +111,7 @@ export class SendQueue {
   close(): void {
     this.#writable = false
     this.#unanswered.close()
+    this.#paced?.close()
   }
 
   #flush(): void {
@@ -106,7 +123,9 @@ export class SendQueue {
         this.#begun++
         this.#begin(head)
       } else {
-        const end = Math.min(head.at + limits.frameBytes, head.bytes.length)
+        const left = head.bytes.length - head.at
+        const end = head.at + (this.#paced?.next(left) ?? Math.min(limits.frameBytes, left))
+        if (end === head.at) return
         const data = head.bytes.subarray(head.at, end)
         head.at = end
         this.#writable = this.#send({ request: head.request, putData: { data } })
@@ -120,7 +139,7 @@ export class SendQueue {
 
   #begin(put: Sending): void {
     const { request, begin, bytes } = put
-    const whole = this.joins && bytes.length <= limits.inlineBytesMax
+    const whole = this.joins && this.#paced === undefined && !begin.source && bytes.length <= limits.inlineBytesMax
     put.at = whole ? bytes.length : 0
     this.#writable = this.#send({ request, putBegin: whole ? withData(begin, bytes) : begin })
   }

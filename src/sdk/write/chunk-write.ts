@@ -28,6 +28,7 @@ import { countZones, type Placements, roomAdvice } from './placements.ts'
 import { abortReason, sleep } from '../call/scope.ts'
 import type { Target } from '../transport/target.ts'
 import type { Trace } from '../call/trace.ts'
+import { ChunkRelay, type RelayDeps } from '../wan/relay.ts'
 import type { WatchedWrite, WritePolicy } from './write-policy.ts'
 
 /** How long a write with concern `all` searches for a replacement disk when no node is expected back. */
@@ -43,6 +44,8 @@ export interface WriteDeps {
   readonly streams: ChunkStreams
   readonly placements: Placements
   readonly writes: WritePolicy
+  /** Set if the cluster may be at another site. One target then gets the bytes, and the others pull them. */
+  readonly relay?: RelayDeps | undefined
   /** How long a write looks for targets before it fails. */
   readonly retryMs: number
 }
@@ -76,7 +79,7 @@ export interface Ack {
 /** An unacknowledged write to one target. */
 interface PendingReplica {
   readonly target: Target
-  readonly askedMs: number
+  askedMs: number
   tries: number
   /** A replacement was requested. This replica still counts if it finishes first. */
   isSlow: boolean
@@ -98,6 +101,7 @@ export class ChunkWrite implements WatchedWrite {
   /** Acknowledgements that the write concern requires. */
   readonly needed: number
   readonly #deps: WriteDeps
+  readonly #relay: ChunkRelay | undefined
   readonly fields: PutFields
   /** Dropped once settled, because the write itself is kept for the manifest page. */
   #bytes: Uint8Array
@@ -135,6 +139,7 @@ export class ChunkWrite implements WatchedWrite {
 
   constructor(deps: WriteDeps, chunk: ChunkToWrite, { targets, ...options }: ChunkWriteOptions) {
     this.#deps = deps
+    this.#relay = deps.relay && new ChunkRelay(deps.relay)
     const { id, lease, bytes, root, blockSums, trace, capabilities } = chunk
     this.fields = { id, lease, blockSums, root, trace, capabilities }
     this.#bytes = bytes
@@ -205,6 +210,7 @@ export class ChunkWrite implements WatchedWrite {
 
   #checkMet(): void {
     if (this.#isMet || !this.suffices(this.#acks) || this.#awaitsSecondZone()) return
+    if (this.#relay?.isUploading === true) return
     this.#isMet = true
     this.#resolveMet()
     this.#deps.writes.straggles(this)
@@ -250,7 +256,10 @@ export class ChunkWrite implements WatchedWrite {
 
   #send(copy: PendingReplica): void {
     copy.tries++
-    const put = this.#deps.streams.put(copy.target, this.fields, this.#bytes, {
+    const put = (this.#relay ?? this.#deps.streams).put(copy.target, this.fields, this.#bytes, {
+      started: () => {
+        copy.askedMs = this.#deps.env.clock.monotonicMs()
+      },
       stored: (done) => this.#onStored(copy, done),
       failed: (error) => this.#onFailed(copy, error),
       notRenewed: (error) => this.#onNotRenewed(copy, error),
@@ -372,7 +381,7 @@ export class ChunkWrite implements WatchedWrite {
       this.abandonStragglers()
       return
     }
-    if (!this.#isNamed && (this.#acks.length > 0 || copies === 1)) {
+    if (this.#relay === undefined && !this.#isNamed && (this.#acks.length > 0 || copies === 1)) {
       for (const copy of this.#open.values()) {
         if (copy.isSlow || !this.#deps.writes.mayReplace(this, copy.target.disk, copy.askedMs)) continue
         copy.isSlow = true

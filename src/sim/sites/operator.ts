@@ -50,7 +50,7 @@ export class SitesOperator {
     const terms = { prefix: plan.prefix, twoWay: plan.rule === 'two-way', deletes: plan.rule !== 'no-deletes' }
     const remote = { meta: this.#sites.b.meta }
     await addRule(
-      { ...ends, ...terms, remote, target: `b/${bucket}`, bytesPerSecond: 0 },
+      { ...ends, ...terms, remote, target: `b/${bucket}`, bytesPerSecond: plan.bytesPerSecond },
       this.#env.entropy,
       this.#stopped.signal,
     )

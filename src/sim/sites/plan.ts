@@ -33,6 +33,8 @@ export interface SitePlan {
 export interface SitesPlan extends Readonly<Record<SiteName, SitePlan>> {
   readonly rule: 'one-way' | 'two-way' | 'no-deletes'
   readonly prefix: string
+  /** The rule's rate. 0 for no limit. */
+  readonly bytesPerSecond: number
   /** The operator pauses and resumes the rule. */
   readonly hasPauses: boolean
   /** The operator enables and suspends versioning at the source. */
@@ -118,6 +120,7 @@ export function drawSitesPlan(random: Seeded): SitesPlan {
       ...random.shuffle(['stop-machine', 'lose-machine', 'cut-sites'] as const).slice(random.below(3)),
       ...processFaults.filter(() => random.chance(0.15)),
     ],
+    bytesPerSecond: 1024 * random.pick([0, 0, 64, 512]),
   }
 }
 

@@ -10,6 +10,7 @@ import { Supervisor } from '../../replication/jobs/supervisor.ts'
 import { ruleRunner } from '../../replication/rule/runner.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import { createClient } from '../../sdk/client.ts'
+import type { WanLink } from '../../sdk/wan/wan-link.ts'
 import { pollMs, retryUntilSolved } from '../check/retry.ts'
 import { VolumeLedger } from '../check/volume-ledger.ts'
 import { chunkBytes, type StoreWorkerOptions } from '../clients/store-worker.ts'
@@ -27,6 +28,7 @@ import { MachineFaults } from './faults.ts'
 import { SitesOperator } from './operator.ts'
 import { Ledger } from './oracle/ledger.ts'
 import { checkSameOrder, hiddenWrites, overdueVersions, owedChanges } from './oracle/progress.ts'
+import { WireWatch } from './oracle/wire.ts'
 import { describeSitesPlan, drawSitesPlan, objectKeys } from './plan.ts'
 import { Site } from './site.ts'
 import { User } from './user.ts'
@@ -35,9 +37,22 @@ import { User } from './user.ts'
 const confirmPolls = 5000 / pollMs
 const quietNet = { delayMinMs: 0.5, delayMeanMs: 3, lossRate: 0, duplicateRate: 0 }
 
-function replicator(env: Env, site: Site): SimWorker {
-  const connect = (meta: readonly string[]): Store => createClient(env, { meta, chunkBytes })
-  const runners = { replication: ruleRunner(async ({ meta }) => connect(meta)) }
+function replicator(env: Env, site: Site, { plan, count }: Ledger): SimWorker {
+  const connect = (meta: readonly string[], wan?: WanLink): Store => {
+    const wire = new WireWatch({
+      ...env,
+      bytesPerSecond: plan.bytesPerSecond,
+      count,
+      fail: (error) => site.fail(error),
+    })
+    return createClient({ ...env, net: wire.watch(env.net) }, { meta, chunkBytes, wan })
+  }
+  const runners = {
+    replication: ruleRunner(
+      async ({ meta }, wan) => connect(meta, wan),
+      (wan) => connect(site.meta, wan),
+    ),
+  }
   const supervisor = new Supervisor({ env, store: connect(site.meta), holder: 'replicator', runners })
   return { stopped: false, done: 0, trouble: '', run: () => supervisor.run(new AbortController().signal) }
 }
@@ -66,7 +81,7 @@ export class SitesScenario extends SimRun {
     this.#sites = [a, b]
     this.#operator = new SitesOperator({ a, b }, this.#ledger)
     this.#users = this.#sites.map((site) => site.addClient('user', (env) => this.#user(site, env)))
-    a.addClient('repl', (env) => replicator(env, a))
+    a.addClient('repl', (env) => replicator(env, a, this.#ledger))
     for (const site of this.#sites.filter((one) => one.plan.hasVolume)) {
       const ledger = new VolumeLedger('disk')
       const client = site.addClient(

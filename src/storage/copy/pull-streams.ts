@@ -52,19 +52,23 @@ export class PullStream {
     return this.#request > 1 && !this.#answered
   }
 
-  /** Asks for a chunk from `offset` to its end. */
+  /** Asks for a chunk from `offset` to its end, as repair traffic. */
   get(
     chunk: number,
     { disk, capability = emptyBytes }: Pick<CopySource, 'disk' | 'capability'>,
     events: PullEvents,
     offset = 0,
   ): void {
+    const get = { id: chunk, disk, repair: true, capability }
+    this.request(offset === 0 ? get : { ...get, offset }, events)
+  }
+
+  request(get: holdfast.v1.Get.$Properties, events: PullEvents): void {
     this.#idle?.cancel()
     this.#events = events
     this.#answered = false
     this.#request++
-    const get = { id: chunk, disk, repair: true, capability }
-    this.#stream.send({ request: this.#request, get: offset === 0 ? get : { ...get, offset } })
+    this.#stream.send({ request: this.#request, get })
   }
 
   /** Rises with every byte, also of a message that is not whole yet. */

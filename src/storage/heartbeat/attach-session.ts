@@ -191,6 +191,7 @@ export class Session {
     if (beat.security) this.#owner.secure(beat.security)
     if (sentMs !== undefined) this.#disks.contact(sentMs)
     this.#disks.ids.update(safeCounter(beat.idsEnd, 'ids_end'), sentMs ?? Number.NEGATIVE_INFINITY)
+    this.#disks.peers.update(beat.peers, sentMs ?? Number.NEGATIVE_INFINITY)
     for (const kept of this.#sent.keys()) {
       if (kept <= sequence) this.#sent.delete(kept)
     }

@@ -246,6 +246,7 @@ export class Attach implements SessionOwner {
       disks: this.#disks.reported.map((slot) => this.#report(slot)),
       inflightBytes: this.#options.inflightBytes(),
       clients: this.#options.clients.take(),
+      wantedPeers: this.#disks.peers.wanted,
       corrupt: this.#findings.take(sequence),
       faults,
       machine: this.#options.host?.id ?? '',

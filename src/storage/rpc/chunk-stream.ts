@@ -24,6 +24,7 @@ import type { holdfast } from '../../wire/messages.ts'
 import { storageMethods } from '../../wire/methods.ts'
 import { beginSpan, failSpan } from '../../telemetry/request-span.ts'
 import type { ChunkGuard } from '../access/chunk-guard.ts'
+import { planPull, type PulledPuts } from '../copy/pulled-puts.ts'
 import type { Disks } from '../disks.ts'
 import { beginPut, finishPut, arenaFull, planPut, arenaCheckMs, tryBeginPut } from './put.ts'
 import { type Admission, noMoreStreams, overloaded } from './limits.ts'
@@ -33,6 +34,7 @@ import {
   type ChunkMethod,
   type Get,
   type Operation,
+  type Pull,
   type Put,
   type Subject,
   subjectOf,
@@ -61,6 +63,7 @@ export interface ChunkStreamDeps {
   /** Counts bytes of puts in flight for heartbeats. */
   readonly inflight: (deltaBytes: number) => void
   readonly clients: ClientLoad
+  readonly pulledPuts: Pick<PulledPuts, 'run'>
   readonly tracer: Tracer | undefined
   /** Absent in security mode `off`. */
   readonly access?: { readonly guard: ChunkGuard; readonly caller: CallContext } | undefined
@@ -243,6 +246,7 @@ class ChunkStream {
       return
     }
     this.#deps.inflight(-operation.plan.request.length)
+    if (operation.kind === 'pull') return operation.abort.abort()
     this.#deps.admission.waitingBytes.giveBack(operation.earlyBytes)
     operation.early = []
     operation.earlyBytes = 0
@@ -287,6 +291,7 @@ class ChunkStream {
     if (!message) return
     const { access } = this.#deps
     access?.guard.checkPut(message, access.caller)
+    if (message.source) return this.#pull(request, message, message.source, span)
     const plan = planPut(this.#deps.disks, message)
     const writer = tryBeginPut(this.#deps.disks, plan)
     if (writer === undefined && plan.slot.room.recordShortage(this.#progressMs)) throw arenaFull(plan)
@@ -315,6 +320,32 @@ class ChunkStream {
     else this.#awaitArena(request, put, abort.signal)
     this.#flow()
     if (message.data.length > 0) this.#putData(request, message.data)
+  }
+
+  #pull(request: number, message: holdfast.v1.PutBegin, source: holdfast.v1.PutSource, span: Span | undefined): void {
+    const plan = planPull(this.#deps.disks, message, source)
+    const pull: Pull = { kind: 'pull', plan, trace: message.trace, span, abort: new AbortController() }
+    const { signal } = pull.abort
+    this.#open(request, pull)
+    this.#deps.inflight(plan.request.length)
+    const onProgress = (): void => {
+      if (signal.aborted || !this.#writable) return
+      this.#progress()
+      this.#send({ request, pullProgress: {} })
+    }
+    this.#deps.pulledPuts.run(plan, signal, onProgress).then(
+      (result) => {
+        if (signal.aborted) return
+        this.#progress()
+        this.#send({ request, ...result })
+        // Like an error reply, it must not pile up for a client that does not read.
+        if (!this.#writable) this.#refusals += 1
+        this.#finish(request)
+      },
+      (error: unknown) => {
+        if (!signal.aborted) this.#finish(request, error)
+      },
+    )
   }
 
   #awaitArena(request: number, put: Put, signal: AbortSignal): void {

@@ -46,7 +46,13 @@ export interface Get {
   over: boolean
 }
 
-export type Operation = Put | Get
+/** A put whose bytes come from another node. */
+export interface Pull extends Pick<Put, 'plan' | 'trace' | 'span'> {
+  readonly kind: 'pull'
+  readonly abort: AbortController
+}
+
+export type Operation = Put | Pull | Get
 
 /** Identifies a failed operation in the log. */
 export interface Subject {
@@ -56,6 +62,6 @@ export interface Subject {
 }
 
 export function subjectOf(operation: Operation): Subject {
-  if (operation.kind === 'put') return { method: 'putChunk', trace: operation.trace, chunk: operation.plan.request.id }
+  if (operation.kind !== 'get') return { method: 'putChunk', trace: operation.trace, chunk: operation.plan.request.id }
   return { method: 'getChunk', trace: operation.message.trace, chunk: operation.message.id }
 }

@@ -18,7 +18,7 @@ import type { ChunkWriter, PutRequest } from '../types.ts'
 /** Interval at which waiting puts check for a stuck arena. */
 export const arenaCheckMs = 500
 
-type PutBegin = holdfast.v1.PutBegin
+type PutBegin = Pick<holdfast.v1.PutBegin, 'id' | 'length' | 'disk' | 'lease' | 'blockSums' | 'root'>
 export type PutDoneOut = holdfast.v1.PutDone.$Properties
 
 export interface PutPlan {
@@ -131,6 +131,7 @@ export async function finishPut(disks: Disks, plan: PutPlan, writer: ChunkWriter
     generation: plan.slot.generation,
     root: result.root,
     takesData: true,
+    pulls: true,
     ...(plan.withSums ? {} : { blockSums: result.blockSums }),
   }
 }

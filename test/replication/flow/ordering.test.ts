@@ -4,8 +4,6 @@ import { expect } from 'chai'
 import fc from 'fast-check'
 import { Checkpoints } from '../../../src/replication/flow/checkpoints.ts'
 import { KeyQueue, queuedMax } from '../../../src/replication/flow/key-queue.ts'
-import { createThrottle } from '../../../src/replication/flow/throttle.ts'
-import { ManualClock } from '../../support/fakes/manual-clock.ts'
 
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
@@ -77,21 +75,5 @@ describe('the checkpoints of a replication flow', () => {
         }
       }),
     )
-  })
-})
-
-describe('the rate limit of a replication rule', () => {
-  it('shares the rate between callers, and saves up little while idle', async () => {
-    const clock = new ManualClock()
-    const throttle = createThrottle(clock, 1000, new AbortController().signal)
-    clock.advance(60_000)
-    let passed = 0
-    const calls = [1, 2, 3, 4].map(() => throttle(500).then(() => passed++))
-    clock.advance(1_000)
-    await turn()
-    expect(passed).to.equal(2)
-    clock.advance(1_000)
-    await Promise.all(calls)
-    expect(passed).to.equal(4)
   })
 })

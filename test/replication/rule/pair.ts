@@ -133,10 +133,13 @@ export function onPair(setup: Setup, work: (pair: Pair) => Promise<void>): () =>
     const ends = { source: { store, bucket: 'near' }, destination: { store, bucket: 'far' }, remote: { meta: [] } }
     await addRule({ ...ends, target: 'far', prefix: '', twoWay, deletes, bytesPerSecond: 0 }, env.entropy, stop.signal)
     let runs = 0
-    const replication = ruleRunner(async () => {
-      const remote = site.client(`remote${++runs}`)
-      return isFarOld ? withoutStamps(remote) : remote
-    })
+    const replication = ruleRunner(
+      async () => {
+        const remote = site.client(`remote${++runs}`)
+        return isFarOld ? withoutStamps(remote) : remote
+      },
+      () => site.client(`local${runs}`),
+    )
     const running = new Supervisor({ env, store, holder: 'one', runners: { replication } }).run(stop.signal)
     await site.sleep(1000)
     await work(new Pair(site, stop.signal)).finally(() => stop.abort())

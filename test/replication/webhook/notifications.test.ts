@@ -8,12 +8,14 @@ import {
   PutObjectCommand,
 } from '@aws-sdk/client-s3'
 import { expect } from 'chai'
+import { openPoster } from '../../../src/drivers/net/http-poster.ts'
 import { createNodeClock } from '../../../src/drivers/system/clock.ts'
+import { nodeCrypto } from '../../../src/drivers/system/crypto.ts'
 import { createNodeEntropy } from '../../../src/drivers/system/entropy.ts'
-import { runners } from '../../../src/main/replicator/runners.ts'
 import { arnOf, webhookLimits } from '../../../src/model/replication/webhooks.ts'
 import { Supervisor } from '../../../src/replication/jobs/supervisor.ts'
 import { addWebhook, listWebhooks, removeWebhook, type WebhookEntry } from '../../../src/replication/webhook/manage.ts'
+import { webhookRunner } from '../../../src/replication/webhook/runner.ts'
 import { silentLog, silentMetrics } from '../../support/fakes/sinks.ts'
 import { codeOf, failureOf } from '../../support/outcomes.ts'
 import { until } from '../../support/processes.ts'
@@ -44,6 +46,7 @@ async function rulesOf(Bucket: string): Promise<NotificationConfiguration> {
 async function drain(): Promise<string[]> {
   const env = { clock: createNodeClock(), entropy: createNodeEntropy(), log: silentLog, metrics: silentMetrics }
   const stopping = new AbortController()
+  const runners = { webhook: webhookRunner(openPoster, nodeCrypto) }
   const running = new Supervisor({ env, store: kit.store, holder: 'test', runners }).run(stopping.signal)
   await until('the webhook has no lag', async () => (await entry()).lagSeconds === 0, 20_000).finally(() =>
     stopping.abort(),

@@ -304,7 +304,8 @@ describe('a storage node under pressure', () => {
     disks.contact(0)
     const clients = new ClientLoad({ clock, log: silentLog, metrics: silentMetrics }, () => 0)
     const admission = new Admission()
-    const others = { onlyPulls: false, tracer: undefined, onOver: () => undefined }
+    const pulledPuts = { run: () => Promise.reject(new Error('no put names a source')) }
+    const others = { onlyPulls: false, pulledPuts, tracer: undefined, onOver: () => undefined }
     return { engines, deps: { disks, clock, admission, inflight, clients, ...others } }
   }
 

@@ -7,10 +7,12 @@
 
 import { asStoreError, StoreError } from '../../../model/errors.ts'
 import type { ChunkId, DiskNumber, NodeId } from '../../../model/ids.ts'
+import { limits } from '../../../model/limits.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import { type HeartbeatFacts, heartbeatFacts } from './heartbeat.ts'
 import { type NodeStream, Orders } from './orders.ts'
 import { overtaken, type RegistrationHost, Registrations, wentAway } from './registrations.ts'
+import type { NodeView } from './views.ts'
 import { notLeader, type LeaderContext } from '../runtime/leader-context.ts'
 
 export interface SessionDisk {
@@ -46,6 +48,7 @@ export interface SessionEvents extends Pick<RegistrationHost, 'keeps' | 'coming'
   lost(session: Session, orderly: boolean): void
   /** The first chunk id that no writer lease has covered. */
   readonly idsEnd: ChunkId
+  readonly topology: { readonly nodes: ReadonlyMap<NodeId, NodeView> }
 }
 
 export class Sessions {
@@ -218,6 +221,10 @@ export class Sessions {
     return told.length > 0 ? told : this.#context.config.peers.map((peer) => peer.address)
   }
 
+  #peerAddress(node: NodeId): holdfast.v1.PeerAddress.$Properties {
+    return { node, addresses: [...(this.#events.topology.nodes.get(node)?.record.addresses ?? [])] }
+  }
+
   #heartbeat(session: Session, stream: NodeStream, heartbeat: holdfast.v1.Heartbeat): void {
     session.security = {
       mode: heartbeat.securityMode,
@@ -230,7 +237,8 @@ export class Sessions {
       if (this.#byNode.get(session.node) !== session) return
       const { idsEnd } = this.#events
       const suspectAfterMs = this.#context.config.health.suspectMs
-      const beat = { sequence: heartbeat.sequence, meta: this.#metaAddresses(), idsEnd, suspectAfterMs }
+      const peers = heartbeat.wantedPeers.slice(0, limits.peerLookupsMax).map((node) => this.#peerAddress(node))
+      const beat = { sequence: heartbeat.sequence, peers, meta: this.#metaAddresses(), idsEnd, suspectAfterMs }
       stream.send({ term: this.#context.fence, beat })
     }
     if (waits === undefined) answer()

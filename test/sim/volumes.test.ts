@@ -16,6 +16,19 @@ describe('sim: volumes', () => {
     expect(recoveries).to.be.at.least(2)
   })
 
+  it('keeps every flushed write and trim on full disks, and every accepted one in a planned restart', async () => {
+    await simulate({ ...options, seed: 3, faults: ['fill-storage'] })
+  })
+
+  it('has a model that lets only an unflushed trim take effect in part', () => {
+    const ledger = new VolumeLedger('b1')
+    const written = ledger.begin(0, new Uint8Array([1, 1, 1]))
+    const trimmed = ledger.begin(1, new Uint8Array(2))
+    ledger.check('read', 0, new Uint8Array([1, 0, 1]), written)
+    expect(() => ledger.check('read', 0, new Uint8Array([0, 0, 1]), written)).to.throw('never had')
+    expect(() => ledger.check('read', 0, new Uint8Array([1, 0, 1]), trimmed)).to.throw('never had')
+  })
+
   it('is deterministic for a seed', async () => {
     const short = { ...options, seed: 2, chaosMs: 1000 }
     expect((await simulate(short)).hash).to.equal((await simulate(short)).hash)

@@ -3,6 +3,7 @@
  *
  * Writes are numbered, and are made one at a time. A check takes the number of the last write that must be visible. Each sector
  * must then hold its content after that write or after a later one. Without a later write the check is exact.
+ * When space is short, a later trim may also have taken effect on its own, ahead of the writes before it.
  */
 
 import { equalBytes } from '../../base/bytes.ts'
@@ -13,6 +14,17 @@ export const volumeBytes: number = 384 * sectorBytes
 interface SectorState {
   readonly write: number
   readonly bytes: Uint8Array
+  /** The range of the volume, if the write was a trim. */
+  readonly trim?: { readonly start: number; readonly end: number } | undefined
+}
+
+/** True if `found`, at `offset` of the volume, is the first state apart from zeros that trims among the others explain. */
+function isPartlyTrimmed([first, ...later]: readonly SectorState[], offset: number, found: Uint8Array): boolean {
+  const isTrimmed = (at: number): boolean =>
+    later.some(({ trim }) => trim !== undefined && trim.start <= at && at < trim.end)
+  return found.every(
+    (byte, at) => byte === first?.bytes[(offset + at) % sectorBytes] || (byte === 0 && isTrimmed(offset + at)),
+  )
 }
 
 export class VolumeLedger {
@@ -43,8 +55,9 @@ export class VolumeLedger {
   begin(offset: number, bytes: Uint8Array): number {
     const write = ++this.#begun
     this.#content.set(bytes, offset)
+    const trim = bytes.every((byte) => byte === 0) ? { start: offset, end: offset + bytes.length } : undefined
     for (let at = offset - (offset % sectorBytes); at < offset + bytes.length; at += sectorBytes) {
-      this.#sectors[at / sectorBytes]?.push({ write, bytes: this.#content.slice(at, at + sectorBytes) })
+      this.#sectors[at / sectorBytes]?.push({ write, trim, bytes: this.#content.slice(at, at + sectorBytes) })
     }
     return write
   }
@@ -63,6 +76,7 @@ export class VolumeLedger {
       const due = states.findLast(({ write }) => write <= since)?.write ?? 0
       const match = states.findLast((state) => equalBytes(state.bytes.subarray(from - at, to - at), found))
       if (match !== undefined && match.write >= due) continue
+      if (states.some(({ write }, index) => write >= due && isPartlyTrimmed(states.slice(index), from, found))) continue
       const holds = match === undefined ? 'bytes that it never had' : `its content after write ${match.write}`
       throw new Error(
         `volume ${this.name}, ${what}: sector ${at / sectorBytes} holds ${holds}, but write ${due} is due`,

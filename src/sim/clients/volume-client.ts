@@ -1,6 +1,7 @@
 /**
  * A simulated client of one block volume. It runs the real engine with tiny sizes, so that a short run has spills and merges.
- * Writes and trims go one at a time, while flushes, reads and snapshots run beside them. Every start takes the volume over.
+ * Writes and trims go one at a time, while flushes, reads and snapshots run beside them. Every start takes the volume over,
+ * except after a planned restart.
  */
 
 import { type ErrorCode, isStoreError } from '../../model/errors.ts'
@@ -72,11 +73,15 @@ export class VolumeClient extends StoreWorker<VolumeClientOptions> {
   }
 
   /** Opens the volume and checks all of it. An earlier handle may still be committing. False if a call failed. */
-  async takeOver(): Promise<boolean> {
+  takeOver(): Promise<boolean> {
+    return this.#open(true)
+  }
+
+  async #open(takeOver: boolean): Promise<boolean> {
     const { ledger, random } = this.options
     this.#volume = undefined
     const mode = random.chance(0.2) ? 'write-through' : 'write-back'
-    const volume = await this.#call('open', () => this.store.volumes.open(ledger.name, { mode, takeOver: true }))
+    const volume = await this.#call('open', () => this.store.volumes.open(ledger.name, { mode, takeOver }))
     if (volume === failed) return false
     // A flush of the earlier handle counts even if it is answered after the takeover.
     await this.#settle()
@@ -92,6 +97,7 @@ export class VolumeClient extends StoreWorker<VolumeClientOptions> {
     if (dice < 0.55) await this.#change(volume, dice < 0.08)
     else if (dice < 0.7) await this.#start(this.#flush(volume))
     else if (dice < 0.93) await this.#start(this.#read(volume))
+    else if (dice < 0.945) await this.#restart(volume)
     else if (dice < 0.975) await this.#start(this.#checkHoles(volume))
     else if (dice < 0.985) await this.#start(this.#snapshot())
     else if (dice < 0.992) await this.#detach(volume)
@@ -120,7 +126,8 @@ export class VolumeClient extends StoreWorker<VolumeClientOptions> {
     if (!isStoreError(result)) return result
     const { code, message } = result
     this.options.env.log.debug('failed', { what, code, reason: message })
-    if (fatalCodes.includes(code) && (on === undefined || on === this.#volume)) {
+    const isFatal = fatalCodes.includes(code) || result.details.reason === 'attached'
+    if (isFatal && (on === undefined || on === this.#volume)) {
       throw new Error(`volume ${this.options.ledger.name}, ${what}: ${code} ${message}`)
     }
     return failed
@@ -161,6 +168,18 @@ export class VolumeClient extends StoreWorker<VolumeClientOptions> {
     await this.#settle()
     if ((await this.#call('close', () => volume.close(), volume)) !== failed) ledger.noteFlushed(ledger.accepted)
     this.#volume = undefined
+  }
+
+  /**
+   * Stops as a gateway does: it detaches beside running requests, and still merges while its successor attaches. The
+   * successor needs no takeover, and must find every accepted write.
+   */
+  async #restart(volume: Volume): Promise<void> {
+    const { ledger } = this.options
+    if ((await this.#call('detach', () => volume.detach(), volume)) === failed) return
+    ledger.noteFlushed(ledger.accepted)
+    this.#volume = undefined
+    await Promise.all([this.#call('close', () => volume.close(), volume), this.#open(false)])
   }
 
   async #read(volume: Volume): Promise<void> {

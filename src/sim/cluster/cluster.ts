@@ -92,7 +92,7 @@ class Simulation extends SimRun implements SimContext {
       intactCopies: (id) => this.invariants.intactCopies(id),
       everOn: (id) => disks.filter((disk) => disk.everHad(id)).length,
       kinds: options.faults,
-      addedKinds: swarm.volumeClients > 0 ? ['crash-client'] : [],
+      addedKinds: swarm.volumeClients > 0 ? ['crash-client', 'fill-storage'] : [],
       stripes: this.#erasure,
       leader: () => this.#metas.find((meta) => meta.node?.status().role === 'leader')?.host.id,
       operate: (kind) => this.#operator.strike(kind, (error) => this.fail(error)),

@@ -100,6 +100,16 @@ export class DiskFaults {
     }
   }
 
+  /** Fills all storage disks at once, to around their reserve. */
+  fillStorage(): void {
+    const { random, storages } = this.#options
+    const bytes = leftBytes * (1 + random.below(4))
+    for (const device of storages.flatMap(({ devices }) => devices)) device.fill(bytes)
+    this.#later(300, 3000, () => {
+      for (const storage of storages) this.#heal(storage)
+    })
+  }
+
   #servers(): Victim[] {
     return [...this.#options.metas, ...this.#options.storages]
   }

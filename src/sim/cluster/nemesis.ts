@@ -59,9 +59,17 @@ type StripeFaultKind = (typeof stripeFaultKinds)[number]
 /** Only in runs of two sites. */
 export const siteFaultKinds = ['wrong-clock', 'stop-machine', 'lose-machine', 'cut-sites'] as const
 export type SiteFaultKind = (typeof siteFaultKinds)[number]
-export type FaultKind = ProcessFaultKind | DiskFaultKind | OperatorKind | StripeFaultKind | SiteFaultKind
+/** Added to runs with volumes. */
+const fillStorageKind = 'fill-storage'
+export type FaultKind =
+  | typeof fillStorageKind
+  | ProcessFaultKind
+  | DiskFaultKind
+  | OperatorKind
+  | StripeFaultKind
+  | SiteFaultKind
 const drawnKinds: readonly FaultKind[] = [...processFaultKinds, ...diskFaultKinds, ...operatorKinds]
-export const faultKinds: readonly FaultKind[] = [...drawnKinds, nodeModeKind]
+export const faultKinds: readonly FaultKind[] = [...drawnKinds, nodeModeKind, fillStorageKind]
 
 function isDiskFault(kind: FaultKind): kind is DiskFaultKind {
   return (diskFaultKinds as readonly FaultKind[]).includes(kind)
@@ -155,6 +163,7 @@ export class Nemesis {
   #inject(kind: FaultKind): void {
     this.#options.world.note('nemesis', kind)
     if (isDiskFault(kind)) this.#disks.strike(kind)
+    else if (kind === fillStorageKind) this.#disks.fillStorage()
     else if (isOperatorWork(kind)) this.#options.operate(kind)
     else if (isStripeFault(kind)) this.#strikeStripes(kind)
     else if (isSiteFault(kind)) this.#options.sites?.strike(kind, (...heal) => this.#later(...heal))

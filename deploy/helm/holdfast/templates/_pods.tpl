@@ -134,9 +134,11 @@ livenessProbe:
   failureThreshold: 6
 readinessProbe:
   httpGet: {path: /readyz, port: http}
-  periodSeconds: 2
-  timeoutSeconds: 2
-  failureThreshold: 3
+  {{- /* A gateway that cannot serve must leave its Service soon. */}}
+  {{- $isGateway := eq (last .) "gateway" }}
+  periodSeconds: {{ ternary 1 2 $isGateway }}
+  timeoutSeconds: {{ ternary 1 2 $isGateway }}
+  failureThreshold: {{ ternary 2 3 $isGateway }}
 {{- end }}
 
 {{- define "holdfast.claimSpec" -}}

@@ -39,7 +39,7 @@ spec:
           ports:
             - {name: s3, containerPort: 7480}
             - {name: http, containerPort: 8480}
-          {{- include "holdfast.probes" . | nindent 10 }}
+          {{- include "holdfast.probes" $gateway | nindent 10 }}
           volumeMounts:
             {{- if $values.httpsSecret }}
             - {name: https, mountPath: /etc/holdfast/https, readOnly: true}

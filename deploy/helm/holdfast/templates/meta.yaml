@@ -36,7 +36,7 @@ spec:
           ports:
             - {name: rpc, containerPort: 7400}
             - {name: http, containerPort: 8400}
-          {{- include "holdfast.probes" . | nindent 10 }}
+          {{- include "holdfast.probes" $meta | nindent 10 }}
           volumeMounts:
             - {name: data, mountPath: /data}
             - {name: master-key, mountPath: /etc/holdfast/master-key, readOnly: true}

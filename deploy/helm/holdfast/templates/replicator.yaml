@@ -27,7 +27,7 @@ spec:
           {{- include "holdfast.env" $replicator | nindent 10 }}
           ports:
             - {name: http, containerPort: 8470}
-          {{- include "holdfast.probes" . | nindent 10 }}
+          {{- include "holdfast.probes" $replicator | nindent 10 }}
           volumeMounts:
             {{- include "holdfast.mounts" . | nindent 12 }}
       volumes:

@@ -74,7 +74,7 @@ spec:
           ports:
             - {name: rpc, containerPort: 7410}
             - {name: http, containerPort: 8410}
-          {{- include "holdfast.probes" . | nindent 10 }}
+          {{- include "holdfast.probes" $storage | nindent 10 }}
           volumeMounts:
             {{- range $disks }}
             - {name: disk-{{ . }}, mountPath: /disks/{{ . }}}

@@ -4,6 +4,7 @@
  */
 
 import { machineCodes } from './disks/machine-codes.ts'
+import { spaceCodes } from './disks/space-codes.ts'
 
 export interface HealthAdvice {
   readonly meaning: string
@@ -128,6 +129,7 @@ export const healthCodes = {
     page: 'nodes.md#addresses',
   },
   ...machineCodes,
+  ...spaceCodes,
   FILESYSTEM_SHARED: {
     meaning:
       'Several disks are directories of one filesystem. Its space counts once, and its failure destroys every copy on it. This is a notice: it does not change the verdict, and it is expected with `holdfast up`.',

@@ -99,6 +99,8 @@ export const metricTable = {
     'mode',
   ),
   holdfast_available_bytes: gauge('leader', 'Space available for new chunks. A shared filesystem counts once.'),
+  holdfast_backup_kept_until_timestamp_seconds: gauge('leader', 'When the claim of the newest backup expires.'),
+  holdfast_backup_given_up_timestamp_seconds: gauge('leader', 'When data of the newest backup was given up, or 0.'),
   holdfast_capacity_bytes: gauge('leader', 'Size of the filesystems in service. A shared one counts once.'),
   holdfast_erasure_converted_bytes_total: counter('leader', 'Data bytes converted to stripes or replicas.', 'to'),
   holdfast_erasure_failures_total: counter('leader', 'Conversions to a stripe that failed.'),

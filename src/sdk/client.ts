@@ -26,6 +26,7 @@ import { createChangeFeed } from './feed/changes.ts'
 import { createReplica } from './replica/replica.ts'
 import { createUploads } from './uploads/uploads.ts'
 import { createVersionCalls } from './versions.ts'
+import { ReadClaims } from './read/claims.ts'
 import { StripeReads } from './read/stripes/stripe-reads.ts'
 import { GatherBudget } from './body/gather-budget.ts'
 import { ClusterVersion } from './meta/cluster-version.ts'
@@ -135,6 +136,7 @@ export function createClient(ports: Env, options: ClientOptions, tuning?: Partia
       ...shared,
       budget: new ByteBudget(downloadBytesMax),
       parts: new ByteBudget(partsBytesMax),
+      claims: new ReadClaims(env, meta),
       stripes: new StripeReads(env.clock, streams.readPolicy.choice),
     },
   }
@@ -150,7 +152,7 @@ export function createClient(ports: Env, options: ClientOptions, tuning?: Partia
     scope.abort(new StoreError('CANCELLED', 'late copies are in'))
     scope.close()
     const closedMs = env.clock.monotonicMs()
-    await leases.close(releaseMs)
+    await Promise.all([leases.close(releaseMs), deps.download.claims.close(releaseMs)])
     await once?.close(Math.max(releaseMs / 2, releaseMs - (env.clock.monotonicMs() - closedMs)))
     placements.close()
     writes.close()

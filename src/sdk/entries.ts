@@ -39,6 +39,7 @@ import { gatewayOf } from './admin/gateways.ts'
 import { incidentOf } from './admin/incidents.ts'
 import { lagOf, pairedBucketOf } from './admin/job-entries.ts'
 import type { BucketEntry, ChunkEntry, ChunkExplained, ObjectEntry } from './api/types.ts'
+import type { BackupClaim } from './api/space-types.ts'
 
 const metaRoles = ['leader', 'follower', 'learner', 'witness'] as const
 
@@ -281,8 +282,17 @@ export function statusOf(reply: holdfast.v1.StatusReply): ClusterStatus {
     replication: reply.replication.map(lagOf),
     pairedBuckets: reply.pairedBuckets.map(pairedBucketOf),
     erasure: reply.erasure ? pick(reply.erasure, 'buckets', 'codedBytes', 'savedBytes', 'returningBytes') : null,
+    backup: backupClaimOf(reply.backup),
     incidents: reply.incidents.map(incidentOf),
     service: reply.service === null || reply.service === undefined ? null : serviceOf(reply.service),
+  }
+}
+
+export function backupClaimOf(claim: holdfast.v1.BackupClaim | null | undefined): BackupClaim | null {
+  if (!claim) return null
+  return {
+    ...pick(claim, 'state', 'index', 'createdMs', 'keptUntilMs', 'replicated'),
+    givenUpMs: claim.givenUpMs || null,
   }
 }
 

@@ -189,6 +189,8 @@ export const metaCalls = {
   abortUpload: metaCall('AbortUpload', 'per-object', v1.UploadName, v1.Empty),
   listUploads: metaCall('ListUploads', 'per-object', v1.ListUploadsRequest, v1.ListUploadsReply),
   manifestParts: metaCall('ManifestParts', 'per-object', v1.ManifestPartsRequest, v1.ListPartsReply),
+  claimDownloads: metaCall('ClaimDownloads', 'per-object', v1.ClaimDownloadsRequest, v1.Empty),
+  claimBackup: metaCall('ClaimBackup', 'holdfast:Backup', v1.ClaimBackupRequest, v1.ClaimBackupReply),
   seekManifest: metaCall('SeekManifest', 'per-object', v1.SeekManifestRequest, v1.SeekManifestReply),
   getPairing: metaCall('GetPairing', 's3:GetReplicationConfiguration', v1.NameRequest, v1.PairingReply),
   changePairing: metaCall('ChangePairing', 's3:PutReplicationConfiguration', v1.ChangePairingRequest, v1.PairingReply),

@@ -2,7 +2,8 @@
 
 import { sumSpace } from '../../model/disks/space.ts'
 import type { StatusNode } from '../../sdk/api/admin-types.ts'
-import { plural, showBytes } from '../format.ts'
+import type { BackupClaim } from '../../sdk/api/space-types.ts'
+import { plural, showBytes, showTime } from '../format.ts'
 
 /** The disks whose space counts: those that have reported, have not failed, and are on a node that is not down. */
 export function usableDisks(nodes: readonly StatusNode[]): StatusNode['disks'] {
@@ -19,4 +20,16 @@ export function showSpace(nodes: readonly StatusNode[]): string {
   const isExact = disks.length === 1 || disks.every(({ filesystem }) => filesystem !== '')
   const free = `${showBytes(freeForNewBytes)} free of ${showBytes(capacityBytes)} on ${plural(filesystems, 'filesystem')}`
   return isExact ? free : `at most ${free}`
+}
+
+/** Continues the words "its data". */
+export function showBackupClaim({ state, keptUntilMs, givenUpMs, replicated }: BackupClaim): string {
+  if (givenUpMs !== null) return `was given up at ${showTime(givenUpMs)} UTC for lack of space`
+  const until = `kept until ${showTime(keptUntilMs)} UTC`
+  if (state !== 'kept') return `was ${until}`
+  return `is ${until} while space allows${replicated ? '' : ' and the leader stays the same (see "holdfast upgrade")'}`
+}
+
+export function showNewestBackup(claim: BackupClaim): string {
+  return `${showTime(claim.createdMs)} UTC; its data ${showBackupClaim(claim)}`
 }

@@ -26,7 +26,7 @@ import { showNodes } from './nodes.ts'
 import { columnsDefault } from '../progress.ts'
 import { showEta, showLastCopies } from './repair.ts'
 import { showScrubLine } from './scrub.ts'
-import { showSpace } from './space.ts'
+import { showNewestBackup, showSpace } from './space.ts'
 
 const watchMs = 1000
 const rowsDefault = 24
@@ -87,6 +87,7 @@ function withoutLeader(survey: MetaSurvey, waitedMs: number): ClusterStatus {
     replication: [],
     pairedBuckets: [],
     erasure: null,
+    backup: null,
     incidents: [],
     service: null,
   }
@@ -159,6 +160,7 @@ export function showStatus(status: ClusterStatus): string {
         ['cluster', `${status.clusterId}, version ${status.clusterVersion}`],
         ['stored', `${plural(status.objects, 'object')}, ${showBytes(status.bytes)}`],
         ['space', showSpace(status.nodes)],
+        ...(status.backup ? [['backup', showNewestBackup(status.backup)]] : []),
         ...(status.erasure === null ? [] : [['erasure', showSaving(status.erasure)]]),
         [
           'chunks',

@@ -4,6 +4,7 @@ import { StoreError } from '../../model/errors.ts'
 import type { WebDownload, WebPage } from '../../ports/web.ts'
 import { attachmentHeaders, json } from '../answers.ts'
 import type { Context } from './route.ts'
+import { downloadClaimLimits } from '../../model/objects/claim-limits.ts'
 
 /** Bounds the memory of all sessions' clients together. */
 const transfersMax = 16
@@ -53,7 +54,7 @@ export async function download(context: Context): Promise<WebDownload> {
     versionId: input.optional('versionId') || undefined,
   })
   // The buffers are not lent: after an abort, the socket may still be sending one that the client would reuse.
-  const rest = object.stream()
+  const rest = object.stream({ idleMs: downloadClaimLimits.serverIdleMs })
   // Read before the headers are sent, so that an unreadable object gets an error status.
   const first = await rest.next()
   const release = (): void => {

@@ -23,6 +23,7 @@ import {
   type Reply,
   versionOf,
 } from './schema/commands.ts'
+import { backupClaimsRecord } from './schema/backup-claims.ts'
 import { gatewaysRecord } from './schema/gateway-records.ts'
 import { keys } from './schema/keys.ts'
 import { commit, commitChunks } from './objects/commit.ts'
@@ -234,6 +235,7 @@ type ClusterKind =
   | 'resumeRepair'
   | 'setBalance'
   | 'setGateways'
+  | 'setBackupClaims'
   | 'inSession'
   | 'maintain'
   | 'endMaintenance'
@@ -329,6 +331,8 @@ function executeClusterCommand(tx: Transaction, command: Extract<CommandWithoutR
       return setBalance(tx, command.tolerance)
     case 'setGateways':
       return tx.put(keys.gateways(), gatewaysRecord, { gateways: command.gateways })
+    case 'setBackupClaims':
+      return tx.put(keys.backupClaims(), backupClaimsRecord, command.record)
     case 'maintain':
       return maintain(tx, command)
     case 'endMaintenance':

@@ -21,6 +21,7 @@ import {
 import type { CallProgress, CallRecords } from './call-records.ts'
 import { CallStream } from './call-stream.ts'
 import { authenticate, errorForCaller, sourceIpOf } from './caller.ts'
+import { downloadClaimLimits } from '../../model/objects/claim-limits.ts'
 
 /** Below the 4 MiB that gRPC clients accept by default. */
 const replyBytesMax = 1024 * 1024
@@ -144,7 +145,7 @@ function get(serve: Serve, stream: GetStream, request: holdfast.v1.GetObjectRequ
     const end = length === 0 ? whole.size : Math.min(whole.size, offset + length)
     await stream.write({ info: infoOf(whole.head) })
     if (offset === end) return
-    for await (const piece of whole.range(offset, end - 1).stream()) {
+    for await (const piece of whole.range(offset, end - 1).stream({ idleMs: downloadClaimLimits.serverIdleMs })) {
       for (let at = 0; at < piece.length; at += replyBytesMax)
         await stream.write({ data: piece.subarray(at, at + replyBytesMax) })
       call.progress.sentBytes += piece.length

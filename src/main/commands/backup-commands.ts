@@ -3,13 +3,23 @@
 import { open, stat } from 'node:fs/promises'
 import type { Command } from 'commander'
 import { beginsAsBackup } from '../../core/meta/schema/backup-format.ts'
-import { type CommonOptions, type Run, runWithStore, type Surroundings, withCommon } from '../../cli/context.ts'
+import {
+  type CommonOptions,
+  parseTime,
+  type Run,
+  runWithStore,
+  type Surroundings,
+  withCommon,
+} from '../../cli/context.ts'
 import { fileError, writeTarget } from '../../cli/data/local/files.ts'
 import { examples, showBytes } from '../../cli/format.ts'
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
+import { backupClaimLimits } from '../../model/objects/claim-limits.ts'
+import { parseDuration } from '../../config/units.ts'
 import { showBackup } from './backup-summary.ts'
 import type { RestoreFlags } from './restore.ts'
+import { showBackupClaim } from '../../cli/admin/space.ts'
 
 /** Refuses to overwrite a file that is not a backup, in case the name is a typo. */
 async function checkTarget(file: string): Promise<void> {
@@ -33,7 +43,12 @@ async function checkTarget(file: string): Promise<void> {
   )
 }
 
-async function backUp(run: Run, file: string): Promise<void> {
+function keepMsOf(text: string | undefined): number | undefined {
+  if (text === undefined) return undefined
+  return text === '0' || parseDuration(text) === 0 ? 0 : parseTime(text, '--keep', backupClaimLimits.keepMsMax)
+}
+
+async function backUp(run: Run, file: string, keepMs: number | undefined): Promise<void> {
   const progress = run.progress('backup', undefined)
   async function* counted(bytes: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
     for await (const piece of bytes) {
@@ -57,10 +72,13 @@ async function backUp(run: Run, file: string): Promise<void> {
   try {
     const toFile = (bytes: AsyncIterable<Uint8Array>): Promise<void> =>
       writeTarget(file, counted(bytes), { ...run.limits, durable: true })
-    const summary = await run.store.admin.backup(file === '-' ? print : toFile, run.limits)
+    const summary = await run.store.admin.backup(file === '-' ? print : toFile, { ...run.limits, keepMs })
     progress.end()
     if (file === '-') return
-    run.result({ file, ...summary }, `${file}  ${showBytes(summary.fileBytes)}\n\n${showBackup(summary)}`)
+    const kept = summary.claim
+      ? `Its data ${showBackupClaim(summary.claim)}.`
+      : 'The cluster keeps no deleted data for this backup.'
+    run.result({ file, ...summary }, `${file}  ${showBytes(summary.fileBytes)}\n\n${showBackup(summary)}\n\n${kept}`)
   } finally {
     progress.end()
   }
@@ -70,16 +88,17 @@ export function addBackupCommands(program: Command, surroundings: Surroundings):
   withCommon(program.command('backup <file>'))
     .description('back up the metadata of a running cluster to a file (- for stdout)')
     .option('--verify', 'check an existing backup and show its summary; needs no cluster')
+    .option('--keep <time>', 'how long the cluster keeps deleted data that the backup needs, or 0 (default: 48h)')
     .option('--overwrite', 'replace the file even if it is not a backup')
     .addHelpText(
       'after',
       examples('holdfast backup /backups/meta.hfb', 'holdfast backup --verify /backups/meta.hfb') +
         '\n\nA backup holds object names and chunk locations. Object data stays on the storage nodes.\nExit codes of --verify: 0 intact, 6 damaged or not a backup.',
     )
-    .action(async (file: string, flags: CommonOptions & { verify?: boolean; overwrite?: boolean }) => {
+    .action(async (file: string, flags: CommonOptions & { verify?: boolean; overwrite?: boolean; keep?: string }) => {
       if (flags.verify !== true) {
         if (flags.overwrite !== true) await checkTarget(file)
-        return runWithStore(surroundings, flags, (run) => backUp(run, file))
+        return runWithStore(surroundings, flags, (run) => backUp(run, file, keepMsOf(flags.keep)))
       }
       const { verifyBackup } = await import('./restore.ts')
       const summary = await verifyBackup(file, surroundings.stdin)

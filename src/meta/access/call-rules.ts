@@ -30,6 +30,8 @@ import type { CallerScope } from './caller-scope.ts'
 import { parseHandle } from './manifest-handles.ts'
 import { asGateway, type Need, onBucket, onCluster, onListing, type Rights } from './rights.ts'
 import { uploadRules, withManifest } from './upload-rules.ts'
+import { downloadClaimLimits } from '../../model/objects/claim-limits.ts'
+import { boundedCount } from '../rpc/requests.ts'
 
 export interface CallRule<Request, Reply> {
   /**
@@ -96,6 +98,23 @@ function listNeeds({ bucket, prefix, delimiter, limit }: holdfast.v1.ListObjects
 function pageNeeds({ manifest }: { readonly manifest: string }): Need[] {
   const opened = parseHandle(manifest)
   return opened === undefined ? [] : [readNeed(opened.bucket, opened.key, opened.versionId)]
+}
+
+/** One download that has lost its right must not end the claims of the client's other downloads. */
+function withReadableManifests(
+  request: holdfast.v1.ClaimDownloadsRequest,
+  scope: CallerScope,
+): holdfast.v1.ClaimDownloadsRequest {
+  const idsOf = (field: 'keep' | 'release'): string[] => {
+    boundedCount(request[field], field, 0, downloadClaimLimits.batchMax)
+    return request[field].flatMap((handle) => {
+      const opened = scope.openedBy(handle)
+      if (opened === undefined) return []
+      const { id, bucket, key, versionId } = opened
+      return field === 'release' || scope.rights.allows(readNeed(bucket, key, versionId)) ? [id] : []
+    })
+  }
+  return { reader: scope.id(request.reader, 'reader'), keep: idsOf('keep'), release: idsOf('release') }
 }
 
 function withCommitId<Request extends { commitId: string }>(request: Request, scope: CallerScope): Request {
@@ -194,6 +213,8 @@ export const callRules: CallRules = {
   ...replicaRules,
   manifestParts: { needs: pageNeeds, request: withManifest },
   seekManifest: { needs: pageNeeds, request: withManifest },
+  claimDownloads: { needs: () => [], request: withReadableManifests },
+  claimBackup: { subject: ({ step }) => `backup ${step.slice(0, 16)}` },
   commitChunks: {
     lease: ({ lease }) => lease,
     request: withCommitId,

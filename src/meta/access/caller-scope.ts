@@ -61,6 +61,12 @@ export class CallerScope {
     return this.#shared.handles.issue(opened)
   }
 
+  /** Undefined unless a meta node issued this handle. */
+  openedBy(handle: string): OpenedManifest | undefined {
+    const opened = parseHandle(handle)
+    return opened !== undefined && this.#shared.handles.isGenuine(handle, opened) ? opened : undefined
+  }
+
   /** The manifest that a handle stands for, or else the caller's upload with this commit id. */
   manifestOf(given: string): string {
     const opened = parseHandle(given)

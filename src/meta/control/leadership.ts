@@ -18,6 +18,8 @@ import type { AppliedReply, LeaderLoss } from '../common/types.ts'
 import { AddressWatch } from './nodes/address-watch.ts'
 import { Balance } from './placement/balance.ts'
 import { ReplicaChanges } from './runtime/replica-changes.ts'
+import { BackupClaims } from './claims/backups.ts'
+import { DownloadClaims } from './claims/downloads.ts'
 import { ClientSessions } from './gc/client-sessions.ts'
 import { ClientTraffic } from './incidents/client-traffic.ts'
 import { ClusterRestart } from './nodes/cluster-restart.ts'
@@ -80,6 +82,8 @@ export class Leadership {
   readonly leases: Leases
   readonly incidents: Incidents
   readonly gateways: Gateways
+  readonly downloads: DownloadClaims
+  readonly backups: BackupClaims
   readonly topology: Topology
   readonly sessions: Sessions
   readonly scrub: ScrubControl
@@ -137,6 +141,8 @@ export class Leadership {
     this.#restart = new ClusterRestart(context)
     this.leases = new Leases(context, this)
     this.gateways = new Gateways(context, { down: (record) => this.incidents.gatewayDown(record) })
+    this.downloads = new DownloadClaims(context, () => this.#garbage.start())
+    this.backups = new BackupClaims(context, () => this.#garbage.start())
     this.loaded = this.#load()
     this.sessions = new Sessions(context, this, this.loaded)
     this.scrub = new ScrubControl(context, this.sessions, this.topology)
@@ -253,6 +259,7 @@ export class Leadership {
       ...this.#tolerance.samples(),
       ...this.incidents.samples(),
       ...this.gateways.samples(),
+      ...this.backups.samples(),
       ...this.jobs.samples(),
       ...this.erasure.samples(),
     ]
@@ -349,6 +356,7 @@ export class Leadership {
   }
 
   async #load(): Promise<void> {
+    this.backups.load()
     await this.topology.load()
     this.#restart.expect(this.topology.nodes.values())
     await this.leases.load()

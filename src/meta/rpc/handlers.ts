@@ -66,6 +66,7 @@ import { volumeSpace } from './volume-space.ts'
 import { createWriteCalls } from './data/write-calls.ts'
 import { createClockCalls } from '../time/calls.ts'
 import { mayReadObjectChunks } from '../security/raw-chunks.ts'
+import { createClaimCalls } from '../control/claims/calls.ts'
 
 /** Reads are answered by every node from this cluster version on. */
 const followerReadsVersion = 2
@@ -117,6 +118,7 @@ function storedFormCalls(deps: HandlerDeps): MetaCalls {
     ...createAccessCalls(deps),
     ...createSecurityCalls(deps),
     ...createClockCalls(deps),
+    ...createClaimCalls(deps),
     ...createJobCalls(deps),
     ...createCallerCalls(deps),
     ...createObjectCalls(deps, (caller) => newestImage(deps, caller)),

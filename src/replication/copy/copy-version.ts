@@ -13,6 +13,7 @@ import type {
 } from '../../sdk/api/replication/replica-types.ts'
 import { isSameContent } from './compare.ts'
 import type { Copied, CopyOptions, Link } from './types.ts'
+import { downloadClaimLimits } from '../../model/objects/claim-limits.ts'
 
 /** Up to this size, sending an object twice costs less than asking the destination before each copy. */
 const smallBytes = 256 * 1024
@@ -65,10 +66,14 @@ async function importVersion(
   if (hasParts) return session.putParts(object.attributes, countedParts(link, object), limits)
   // The native etag depends on the chunks' sizes. That of an encrypted object differs in any case.
   const chunkSizes = version.isEncrypted ? undefined : await object.chunkSizes()
-  return session.put(object.attributes, () => counted(link, content.stream({ lend: true })), {
-    ...limits,
-    chunkSizes,
-  })
+  return session.put(
+    object.attributes,
+    () => counted(link, content.stream({ lend: true, idleMs: downloadClaimLimits.serverIdleMs })),
+    {
+      ...limits,
+      chunkSizes,
+    },
+  )
 }
 
 /** The result of the import, if the destination does not need the object's bytes. */

@@ -10,6 +10,7 @@ import { asStoreError, StoreError } from '../../model/errors.ts'
 import type { Env } from '../../ports/env.ts'
 import { v1 } from '../../wire/messages.ts'
 import { backup } from './backup.ts'
+import { withBackupClaim } from './backup-claim.ts'
 import { deletesOf, impactOf, membersOf, quotaOf, repairOf, scrubOf, statusOf, versionsOf } from '../entries.ts'
 import type { BalanceAdmin, BalanceStatus, ForceOptions, NodeDirected, NodesAdmin } from '../api/maintenance-types.ts'
 import { fsck } from './fsck.ts'
@@ -126,7 +127,11 @@ export function createAdmin(env: Env, caller: MetaCaller, addresses: readonly st
     incidents: createIncidents(env, meta),
     jobs: createJobs(env, meta),
     backup: (take, options = {}) =>
-      within(clock, options, 'back up the metadata', (signal) => backup(env, meta, addresses, take, signal)),
+      within(clock, options, 'back up the metadata', (signal) =>
+        withBackupClaim(env, meta, { keepMs: options.keepMs, signal }, () =>
+          backup(env, meta, addresses, take, signal),
+        ),
+      ),
     fsck: (options = {}) => within(clock, options, 'fsck', (signal) => fsck(meta, options, signal)),
   }
 }

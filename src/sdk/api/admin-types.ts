@@ -10,6 +10,7 @@ import type { ScrubStatus } from '../../model/disks/scrub.ts'
 import type { FailureTolerance } from '../../model/disks/tolerance.ts'
 import type { DiskState, Health, Mode, RepairClass, RepairHold, RepairPreset } from '../../model/states.ts'
 import type { ClockAdmin } from '../clock/types.ts'
+import type { BackupClaim, BackupOptions } from './space-types.ts'
 
 export interface StatusDisk {
   readonly id: string
@@ -178,6 +179,8 @@ export interface ClusterStatus {
   readonly pairedBuckets: readonly PairedBucket[]
   /** Null while no bucket has an erasure coding policy or a stripe. */
   readonly erasure: ErasureTotals | null
+  /** The claim of the newest backup. Null if there is none. */
+  readonly backup: BackupClaim | null
   /** Open and recently closed incidents, newest first, without their decisions. */
   readonly incidents: readonly Incident[]
   /** Null when there is no leader, or it runs an older version. */
@@ -283,6 +286,8 @@ export interface DeletesStatus {
 
 /** The source and size of a backup. */
 export interface BackupSummary {
+  /** Null if the cluster keeps no deleted data for this backup. Absent in the summary of a file. */
+  readonly claim?: BackupClaim | null
   readonly clusterId: string
   readonly incarnation: number
   /** Cluster version. */
@@ -468,7 +473,7 @@ export interface Admin extends ClockAdmin {
    * Streams a point-in-time metadata backup to `take` while the cluster stays online. If the meta node fails midway,
    * `bytes` throws and `take` is called again with a new stream. Keep only a stream that ended without an error.
    */
-  backup(take: (bytes: AsyncIterable<Uint8Array>) => Promise<void>, options?: CallLimits): Promise<BackupSummary>
+  backup(take: (bytes: AsyncIterable<Uint8Array>) => Promise<void>, options?: BackupOptions): Promise<BackupSummary>
   /** Checks every chunk and object. With `deep` the nodes also read every replica. There is no default timeout. */
   fsck(options?: FsckOptions): Promise<Fsck>
 }

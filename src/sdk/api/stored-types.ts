@@ -8,6 +8,11 @@ export interface StreamOptions {
    * large reads. Use it when each piece is fully consumed before the next is requested.
    */
   readonly lend?: boolean | undefined
+  /**
+   * The cluster keeps the data of a stream, even if its object is replaced or deleted, until no piece was taken for this
+   * long. Default 15 minutes.
+   */
+  readonly idleMs?: number | undefined
 }
 
 /** An opened object. Every byte is verified against its checksum before it is returned. */

@@ -18,6 +18,7 @@ import { limits } from '../../model/limits.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { ByteBudget } from '../call/byte-budget.ts'
 import { readChunk, type ReadDeps } from './chunk-read.ts'
+import type { ReadClaim, ReadClaims } from './claims.ts'
 import { locateAll } from './chunk-source.ts'
 import { changedIfGone, locatedBytes, type LocatedChunk } from './read-failures.ts'
 import { linkMates, type MemberSlice, SharedMembers } from './stripes/shared-members.ts'
@@ -41,10 +42,12 @@ export interface DownloadDeps extends ReadDeps {
   /** For reads that get nothing of `budget`. A read that gets nothing here either takes one block at a time. */
   readonly parts: ByteBudget
   readonly stripes: StripeReads
+  readonly claims: ReadClaims
 }
 
 export interface Reading extends DownloadDeps {
   readonly trace: OperationTrace
+  readonly claim: ReadClaim | undefined
 }
 
 export interface OpenedManifest {
@@ -345,12 +348,16 @@ async function* downloadAhead(
   const { signal } = scope
   const ahead = new ReadAhead(deps, slicesOf(deps, opened, span, signal), signal)
   // Release the budget immediately, not when the next piece is requested.
-  onAbort(signal, () => ahead.close())
+  onAbort(signal, () => {
+    ahead.close()
+    deps.claim?.end(false)
+  })
   let over = false
   exit.end = () => {
     if (!over) scope.abort(new StoreError('CANCELLED', 'get: the reader left'))
     ahead.close()
     scope.close()
+    deps.claim?.end(over)
     deps.trace.over()
   }
   const decryptor = opened.key && new SpanDecryptor(opened.key, span)
@@ -360,6 +367,7 @@ async function* downloadAhead(
       for await (const piece of decryptor?.plain(head.read(), head.bytes, head.at) ?? head.read()) {
         given += piece.length
         yield piece
+        deps.claim?.progress()
         if (options.lend === true) pieceMemory.giveBack(piece)
         throwIfAborted(signal)
       }
@@ -388,6 +396,7 @@ async function downloadPart(deps: Reading, wanted: WantedSlice, callLimits: Call
   } catch (error) {
     throw deps.trace.failed(error)
   } finally {
+    deps.claim?.end(true)
     deps.trace.over()
   }
 }
@@ -429,6 +438,7 @@ export async function downloadWhole(
     return (piece) => {
       out.set(piece, next)
       next += piece.length
+      deps.claim?.progress()
       pieceMemory.giveBack(piece)
       given += piece.length
     }
@@ -445,6 +455,7 @@ export async function downloadWhole(
   } catch (error) {
     throw deps.trace.failed(error)
   } finally {
+    deps.claim?.end(true)
     deps.trace.over()
   }
   return out

@@ -3,10 +3,13 @@
 import { fromUtf8 } from '../../base/bytes.ts'
 import { type ByteRange, spanOfRange } from '../../core/object/range.ts'
 import { StoreError } from '../../model/errors.ts'
+import { downloadClaimLimits } from '../../model/objects/claim-limits.ts'
 import type { ObjectHead } from '../api/object-types.ts'
 import type { CallLimits, StoredVersion } from '../api/types.ts'
 import { headOf } from '../attributes/from-wire.ts'
 import type { OperationTrace } from '../call/trace.ts'
+import { checkWholeNumber } from '../call/validate.ts'
+import type { ReadClaim } from './claims.ts'
 import { download, type DownloadDeps, downloadWhole, type OpenedObject, type Reading } from './download.ts'
 
 /** Throws INVALID_ARGUMENT when `bytes` are not UTF-8 or too long for a string. */
@@ -50,13 +53,27 @@ export class OpenedVersion implements StoredVersion {
   readonly range: StoredVersion['range']
 
   /** Throws INVALID_ARGUMENT for a bad range. */
-  constructor(source: Source, range: ByteRange | undefined) {
+  constructor(source: Source, range: ByteRange | undefined, openedMs: number = source.deps.env.clock.monotonicMs()) {
     const { opened, trace, signal, timeoutMs } = source
     const { record, manifest } = opened
-    const { env, meta, streams, retryMs, budget, parts, stripes } = source.deps
+    const { env, meta, streams, retryMs, budget, parts, stripes, claims } = source.deps
     const span = spanOfRange(record.size, range)
-    const begin = (): Reading => ({ env, meta, streams, retryMs, budget, parts, stripes, trace: trace.part('read') })
-    const bytes = (): Promise<Uint8Array> => downloadWhole(begin, manifest, span, source)
+    const begin = (claim?: ReadClaim): Reading => ({
+      env,
+      meta,
+      streams,
+      retryMs,
+      budget,
+      parts,
+      stripes,
+      claims,
+      claim,
+      trace: trace.part('read'),
+    })
+    const isRange = span.end - span.start < record.size
+    const claimed = (idleMs: number = downloadClaimLimits.idleMs): Reading =>
+      begin(claims.begin({ manifest: manifest.manifest, openedMs, isRange, idleMs }))
+    const bytes = (): Promise<Uint8Array> => downloadWhole(claimed, manifest, span, source)
     this.#source = source
     this.#begin = begin
     this.bucket = record.bucket
@@ -69,10 +86,13 @@ export class OpenedVersion implements StoredVersion {
     this.chunks = record.chunks
     this.metadata = { ...opened.entry.metadata }
     this.length = span.end - span.start
-    this.stream = ({ lend = false } = {}) => download(begin, manifest, span, { lend, signal, timeoutMs })
+    this.stream = ({ lend = false, idleMs } = {}) => {
+      if (idleMs !== undefined) checkWholeNumber(idleMs, 'idleMs')
+      return download(() => claimed(idleMs), manifest, span, { lend, signal, timeoutMs })
+    }
     this.bytes = bytes
     this.text = async () => textOf(await bytes(), `get ${record.bucket}/${record.key}`)
-    this.range = (first, last = Number.MAX_SAFE_INTEGER) => new OpenedVersion(source, [first, last])
+    this.range = (first, last = Number.MAX_SAFE_INTEGER) => new OpenedVersion(source, [first, last], openedMs)
   }
 
   /** Built on demand, because most gets do not need it. */
@@ -80,7 +100,7 @@ export class OpenedVersion implements StoredVersion {
     return (this.#head ??= headOf(this.#source.opened.entry, this.bucket))
   }
 
-  /** Fills `out` from offset `start`, which the caller has checked. Static for the same reason as `dataKeyOf`. */
+  /** Fills `out` from offset `start`, which the caller has checked. Claims nothing. Static for the same reason as `dataKeyOf`. */
   static readInto(version: OpenedVersion, start: number, out: Uint8Array): Promise<Uint8Array> {
     const source = version.#source
     return downloadWhole(version.#begin, source.opened.manifest, { start, end: start + out.length }, source, out)

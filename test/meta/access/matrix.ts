@@ -93,6 +93,9 @@ export const matrix: Readonly<Record<string, readonly Entry[]>> = {
   // These two need a handle that OpenObject issued, and no caller here has one.
   'Meta/ManifestParts': [[[], { manifest: `${id}.${id}.missing/k` }]],
   'Meta/SeekManifest': [[[], { manifest: id }]],
+  // Manifests that the caller may not read are ignored.
+  'Meta/ClaimDownloads': [[clients, { reader: id }]],
+  'Meta/ClaimBackup': [[admins, { id, step: 'abandon' }]],
   'Meta/GetPairing': [[readers, { name: 'missing' }]],
   'Meta/ChangePairing': [[owners, { bucket: 'missing', unpair: {} }]],
   'Meta/ImportChange': ['marker', 'update', 'remove'].map((kind) => [

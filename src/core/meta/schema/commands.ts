@@ -39,6 +39,7 @@ import { pairingCommands, type StoredPairing } from './pairing-records.ts'
 import { hexId, root, serviceLevel, userMetadata, machineReport } from './records.ts'
 import { uploadCommands } from './upload-records.ts'
 import { timeCommands } from '../time/schema.ts'
+import { backupCommands } from './backup-claims.ts'
 
 /** A replica as a storage node acknowledged it. */
 const ack = struct({ disk: uint, generation: uint })
@@ -308,6 +309,7 @@ const commands = {
   ...erasureCommands,
   ...accessCommands,
   ...timeCommands,
+  ...backupCommands,
   /** Like `grantLease`, and records the principal that may use the lease. */
   grantOwnedLease: { tag: 82, body: struct({ ...now, ttlMs: uint, owner: text }) },
 }

@@ -29,6 +29,7 @@ import {
   quoted,
   type ResponseHeaders,
 } from './shared/response-headers.ts'
+import { downloadClaimLimits } from '../../../model/objects/claim-limits.ts'
 
 interface Opened {
   readonly head: ObjectHead
@@ -131,6 +132,6 @@ export async function getObject(call: S3Call): Promise<S3Response> {
   const pieces =
     object === undefined || length === 0
       ? noPieces()
-      : (isPartial ? object.range(...range) : object).stream({ lend: true })
+      : (isPartial ? object.range(...range) : object).stream({ lend: true, idleMs: downloadClaimLimits.serverIdleMs })
   return { status: isPartial ? 206 : 200, headers, body: { length, pieces } }
 }

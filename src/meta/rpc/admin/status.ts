@@ -51,6 +51,8 @@ export function composeStatus(
   const applied = sources.machine.applied()
   const cluster = sources.machine.cluster()
   const gateways = sources.control.current?.gateways
+  const backups = sources.control.current?.backups
+  const backup = backups?.status()
   const clocks = sources.time === undefined ? { codes: [], notices: [] } : clockFindings(sources.time)
   const meta = [
     ...metaCodes(raft, cluster?.version ?? 1),
@@ -71,9 +73,11 @@ export function composeStatus(
     meta: membersStatus(raft, sources.control.current),
     notices: [
       ...(control.notices ?? []),
+      ...(backups?.notices() ?? []),
       ...security.notices,
       ...clocks.notices.filter(({ code }) => !security.notices.some((one) => one.code === code)),
     ],
+    ...(backup && { backup }),
     gateways: gateways?.list() ?? [],
     replication: jobs?.lags.map(lagEntry) ?? [],
     pairedBuckets: jobs?.pairedBuckets ?? [],

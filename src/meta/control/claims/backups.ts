@@ -1,0 +1,182 @@
+/**
+ * Keeps the data that the newest backup names, and that of running backups.
+ *
+ * A backup needs what existed at its snapshot: data that was written before it finished and deleted after it began.
+ * So two times describe a claim, whatever the number of objects. Below cluster version 4 the claims live only in memory.
+ */
+
+import { Semaphore } from '../../../base/async/semaphore.ts'
+import { type BackupClaimRecord, backupClaimsRecord } from '../../../core/meta/schema/backup-claims.ts'
+import { versionOf } from '../../../core/meta/schema/commands.ts'
+import { keys } from '../../../core/meta/schema/keys.ts'
+import { groupRecord, tableRecord, uploadKeys } from '../../../core/meta/schema/upload-records.ts'
+import { StoreError } from '../../../model/errors.ts'
+import type { HealthFinding } from '../../../model/health-codes.ts'
+import { backupClaimLimits } from '../../../model/objects/claim-limits.ts'
+import type { Sample } from '../../../ports/metrics.ts'
+import type { holdfast } from '../../../wire/messages.ts'
+import type { MetaPoints } from '../../state/queries.ts'
+import { Alarm, type LeaderContext } from '../runtime/leader-context.ts'
+
+type Claims = readonly BackupClaimRecord[]
+
+/** Confirmed time can step, so expiry is checked at least this often. */
+const checkMs = 10_000
+
+const isRunning = ({ finishedMs }: BackupClaimRecord): boolean => finishedMs === 0
+
+/** When the first chunk of a manifest was committed. Undefined once its pages are being dropped. */
+function writtenMsOf(points: MetaPoints, manifest: string): number | undefined {
+  const chunk = points.page(manifest, 0)?.[0]
+  if (chunk !== undefined) return points.chunk(chunk.id)?.committedMs
+  const first = points.records.get(uploadKeys.table(manifest), tableRecord)?.groups.find(({ chunks }) => chunks > 0)
+  const parts = first && points.records.get(uploadKeys.group(manifest, first.group), groupRecord)
+  const part = parts?.find(({ chunks }) => chunks > 0)
+  return part && writtenMsOf(points, part.manifest)
+}
+
+export class BackupClaims {
+  readonly #context: LeaderContext
+  readonly #released: () => void
+  readonly #turn = new Semaphore(1)
+  readonly #alarm: Alarm
+  /** In the order in which they began. At most one has finished. */
+  #claims: Claims = []
+  #inForce: Claims = []
+  #isReplicated = true
+
+  /** `released` is called when a claim has ended. */
+  constructor(context: LeaderContext, released: () => void) {
+    this.#context = context
+    this.#released = released
+    this.#alarm = new Alarm(context, () => this.#review())
+  }
+
+  /** Call this when the entries of earlier terms are applied, and before anything is reclaimed. */
+  load(): void {
+    const record = this.#context.points.records.get(keys.backupClaims(), backupClaimsRecord)
+    this.#claims = record?.incarnation === this.#context.incarnation ? record.claims : []
+    this.#review()
+  }
+
+  /** Resolves when the claim is replicated. Abandoned backups make room for it, the oldest first. */
+  begin(id: string): Promise<void> {
+    return this.#change((claims) => {
+      if (claims.some((claim) => claim.id === id)) return claims
+      const running = this.#inForce.filter(isRunning).slice(1 - backupClaimLimits.runningMax)
+      const begun = {
+        id,
+        begunMs: this.#stampMs(),
+        finishedMs: 0,
+        index: 0,
+        keepMs: backupClaimLimits.runMsMax,
+        givenUpMs: 0,
+      }
+      return [...claims.filter((claim) => !isRunning(claim)), ...running, begun]
+    })
+  }
+
+  /** Ends the claims of all backups that began earlier. Resolves to false if this one's claim has ended already. */
+  async finish(id: string, index: number, keepMs: number): Promise<boolean> {
+    await this.#change((claims) => {
+      const claim = this.#inForce.find((one) => one.id === id && isRunning(one))
+      if (claim === undefined) return claims
+      return [{ ...claim, finishedMs: this.#stampMs(), index, keepMs }, ...claims.slice(claims.indexOf(claim) + 1)]
+    })
+    return this.#newest()?.id === id
+  }
+
+  abandon(id: string): Promise<void> {
+    return this.#change((claims) => claims.filter((claim) => claim.id !== id || !isRunning(claim)))
+  }
+
+  /** `trashedMs`: when the manifest lost its last reference. */
+  covers(manifest: string, trashedMs: number): boolean {
+    return this.#needing(manifest, trashedMs).length > 0
+  }
+
+  /** Await this before a covered manifest is dropped, so that the status never promises data that is gone. */
+  giveUp(manifest: string, trashedMs: number): Promise<void> {
+    return this.#change((claims) => {
+      const intact = this.#needing(manifest, trashedMs).filter(({ givenUpMs }) => givenUpMs === 0)
+      if (intact.length === 0) return claims
+      this.#context.log.warn('data of a backup given up', { index: intact[0]?.index })
+      return claims.map((claim) => (intact.includes(claim) ? { ...claim, givenUpMs: this.#stampMs() } : claim))
+    })
+  }
+
+  status(): holdfast.v1.BackupClaim.$Properties | undefined {
+    const newest = this.#newest()
+    if (newest === undefined) return undefined
+    const { index, finishedMs: createdMs, givenUpMs } = newest
+    const state = givenUpMs > 0 ? 'given-up' : this.#inForce.includes(newest) ? 'kept' : 'expired'
+    return { state, index, createdMs, keptUntilMs: this.#untilMs(newest), givenUpMs, replicated: this.#isReplicated }
+  }
+
+  notices(): HealthFinding[] {
+    if (!this.#inForce.some((claim) => !isRunning(claim) && claim.givenUpMs > 0)) return []
+    const summary = 'deleted data that the newest backup needs was reclaimed for lack of space: take a new backup'
+    return [{ code: 'BACKUP_GIVEN_UP', severity: 'notice', summary }]
+  }
+
+  samples(): Sample[] {
+    const newest = this.#newest()
+    if (newest === undefined) return []
+    return [
+      { name: 'holdfast_backup_kept_until_timestamp_seconds', value: this.#untilMs(newest) / 1000 },
+      { name: 'holdfast_backup_given_up_timestamp_seconds', value: newest.givenUpMs / 1000 },
+    ]
+  }
+
+  #newest(): BackupClaimRecord | undefined {
+    return this.#claims.find((claim) => !isRunning(claim))
+  }
+
+  #needing(manifest: string, trashedMs: number): Claims {
+    const earlier = this.#inForce.filter(({ begunMs }) => this.#context.startOf(begunMs) <= trashedMs)
+    const writtenMs = earlier.length === 0 ? undefined : writtenMsOf(this.#context.points, manifest)
+    if (writtenMs === undefined) return []
+    return earlier.filter((claim) => isRunning(claim) || this.#context.startOf(writtenMs) <= claim.finishedMs)
+  }
+
+  /** No applied entry has a later time, and no later entry has an earlier one. */
+  #stampMs(): number {
+    return Math.max(Math.floor(this.#context.env.clock.wallMs()), this.#context.committedMs)
+  }
+
+  #untilMs({ begunMs, finishedMs, keepMs }: BackupClaimRecord): number {
+    return this.#context.startOf(finishedMs || begunMs) + keepMs
+  }
+
+  /** `next` returns its argument to change nothing. */
+  async #change(next: (claims: Claims) => Claims): Promise<void> {
+    const context = this.#context
+    const release = await this.#turn.acquire()
+    try {
+      const claims = next(this.#claims)
+      if (claims === this.#claims) return
+      const isReplicated = context.version >= versionOf('setBackupClaims', false)
+      if (isReplicated) {
+        const reply = await context.propose({
+          kind: 'setBackupClaims',
+          record: { incarnation: context.incarnation, claims },
+        })
+        if (!reply.ok) throw new StoreError(reply.code, `record the claim of a backup: ${reply.message}`)
+      }
+      this.#isReplicated = isReplicated
+      this.#claims = claims
+      this.#review()
+    } finally {
+      release()
+    }
+  }
+
+  #review(): void {
+    const before = this.#inForce
+    const confirmedMs = this.#context.confirmedMs()
+    this.#inForce = this.#claims.filter((claim) => this.#untilMs(claim) > confirmedMs)
+    const waitMs = Math.min(checkMs, ...this.#inForce.map((claim) => this.#untilMs(claim) - confirmedMs))
+    this.#alarm.set(this.#inForce.length === 0 ? undefined : this.#context.nowMs() + Math.max(waitMs, 100))
+    if (before.some((claim) => !this.#inForce.includes(claim))) this.#released()
+  }
+}

@@ -1,0 +1,42 @@
+/** The calls by which downloads and backups claim data. */
+
+import { StoreError } from '../../../model/errors.ts'
+import { backupClaimLimits, downloadClaimLimits } from '../../../model/objects/claim-limits.ts'
+import { hexId, safeCounter } from '../../../wire/checks.ts'
+import type { HandlerDeps, MetaCalls } from '../../rpc/deps.ts'
+import { requireLeader } from '../../rpc/propose.ts'
+import { boundedCount } from '../../rpc/requests.ts'
+
+function manifestsOf(given: readonly string[], field: string): string[] {
+  boundedCount(given, field, 0, downloadClaimLimits.batchMax)
+  return given.map((manifest) => hexId(manifest, field))
+}
+
+export function createClaimCalls(deps: HandlerDeps): Pick<MetaCalls, 'claimDownloads' | 'claimBackup'> {
+  return {
+    claimDownloads: async (request, _ticket, caller) => {
+      const reader = hexId(request.reader, 'reader')
+      const keep = manifestsOf(request.keep, 'keep')
+      const release = manifestsOf(request.release, 'release')
+      requireLeader(deps)
+      const { downloads } = await caller.wait(deps.control.loadedLeader())
+      for (const manifest of release) downloads.release(reader, manifest)
+      downloads.keep(reader, keep, caller.principal.kind === 'user' ? caller.principal.name : undefined)
+      return {}
+    },
+    claimBackup: async (request, _ticket, caller) => {
+      const id = hexId(request.id, 'id')
+      const keepMs = safeCounter(request.keepMs, 'keep_ms', backupClaimLimits.keepMsMax)
+      const index = safeCounter(request.index, 'index', Number.MAX_SAFE_INTEGER)
+      const { step } = request
+      if (step !== 'begin' && step !== 'finish' && step !== 'abandon') {
+        throw new StoreError('INVALID_ARGUMENT', 'field step is unknown: use begin, finish or abandon')
+      }
+      requireLeader(deps)
+      const { backups } = await caller.wait(deps.control.loadedLeader())
+      if (step !== 'finish') return backups[step](id).then(() => ({}))
+      const claim = (await backups.finish(id, index, keepMs)) && backups.status()
+      return claim ? { claim } : {}
+    },
+  }
+}

@@ -1,0 +1,24 @@
+/** What occupies the disks, and what keeps deleted data on them. */
+
+import type { CallLimits } from './call-limits.ts'
+
+/** How long the cluster keeps the data that a backup names, after that data was deleted or overwritten. */
+export interface BackupClaim {
+  /** `kept`, `given-up` (some of the data was reclaimed for lack of space) or `expired`. */
+  readonly state: string
+  /** The Raft index in the backup. */
+  readonly index: number
+  readonly createdMs: number
+  readonly keptUntilMs: number
+  readonly givenUpMs: number | null
+  /** False below cluster version 4, where the claim ends with a change of leader. */
+  readonly replicated: boolean
+}
+
+export interface BackupOptions extends CallLimits {
+  /**
+   * How long the cluster keeps the data that this backup needs, while space allows and until a newer backup finishes.
+   * Default 48 hours, at most 366 days. With 0, the previous backup keeps its claim.
+   */
+  readonly keepMs?: number | undefined
+}

@@ -35,6 +35,7 @@ export interface Task {
   readonly volumes?: boolean | undefined
   readonly erasure?: boolean | undefined
   readonly sites?: boolean | undefined
+  readonly partitions?: boolean | undefined
   /** A Raft scenario, as JSON, to run instead of the seed's plan. */
   readonly scenario?: string | undefined
   /** Run it a second time and compare. */
@@ -97,7 +98,20 @@ async function runCluster(task: Task, trace: (line: string) => void): Promise<En
   const { seed, chaosMs, untilMs, faults, clients, storage, volumes, erasure } = task
   const startMs = performance.now()
   const sites = task.sites === true ? { crypto: nodeCrypto } : undefined
-  const options = { seed, turns, chaosMs, untilMs, healMs, faults, clients, storage, volumes, erasure, sites }
+  const options = {
+    seed,
+    turns,
+    chaosMs,
+    untilMs,
+    healMs,
+    faults,
+    clients,
+    storage,
+    volumes,
+    erasure,
+    sites,
+    partitions: task.partitions,
+  }
   const result = await simulate({ ...options, trace: tracer(task, trace) })
   if (task.twice && (await simulate(options)).hash !== result.hash) throw differ()
   const seconds = ((performance.now() - startMs) / 1000).toFixed(1)

@@ -55,6 +55,7 @@ cluster level only:
   --storage KIND    real or model storage nodes
   --volumes         add two clients of block volumes, on real storage nodes
   --erasure         convert, lose and rebuild stripes, on real storage nodes; adds the faults ${stripeFaultKinds.join(', ')}
+  --partitions      run silent machines and partial cuts one at a time, and bound stalls and leader changes
   --sites           run two sites with all features drawn at random; its faults are ${faultsOfSites.join(', ')}`
 
 class UsageError extends Error {}
@@ -90,6 +91,7 @@ function parseFlags() {
         volumes: { type: 'boolean' },
         erasure: { type: 'boolean' },
         sites: { type: 'boolean' },
+        partitions: { type: 'boolean' },
         chaos: { type: 'string' },
         trace: { type: 'boolean', default: false },
         node: { type: 'string' },
@@ -132,7 +134,7 @@ interface Settings {
 }
 
 /** Options that only the cluster simulator uses. */
-const clusterOptions = ['chaos', 'clients', 'faults', 'storage', 'volumes', 'erasure', 'sites'] as const
+const clusterOptions = ['chaos', 'clients', 'faults', 'storage', 'volumes', 'erasure', 'sites', 'partitions'] as const
 
 /** Rejects options that the run would ignore, because the user expects them to have an effect. */
 function checkTogether(flags: Flags, level: Level | 'all'): void {
@@ -148,6 +150,11 @@ function checkTogether(flags: Flags, level: Level | 'all'): void {
   if (level === 'raft') refuse(clusterOptions, '--level raft')
   if (flags.storage === 'model') refuse(['volumes', 'erasure'], '--storage model')
   if (flags.erasure === true) refuse(['volumes'], '--erasure')
+  if (flags.partitions === true)
+    refuse(
+      clusterOptions.filter((name) => name !== 'partitions'),
+      '--partitions',
+    )
   if (flags.sites === true) refuse(['volumes', 'erasure', 'storage', 'clients'], '--sites')
   if (!flags.trace) refuse(['node'], 'a run without --trace')
 }
@@ -178,6 +185,7 @@ function settingsOf(flags: Flags): Settings {
       volumes: flags.volumes,
       erasure: flags.erasure,
       sites: flags.sites,
+      partitions: flags.partitions,
       scenario,
       shrinkRuns: flags.shrink ? shrinkRunsMax : 0,
     },
@@ -206,12 +214,13 @@ function repeatLine(task: Task, replay: string | undefined): string {
   if (replay !== undefined) return `npm run sim -- --replay ${replay} --trace`
   const parts = [`--level ${task.level} --seed ${task.seed}`]
   if (task.level === 'cluster') {
-    parts.push(`--chaos ${task.chaosMs}`)
+    if (task.partitions !== true) parts.push(`--chaos ${task.chaosMs}`)
     if (task.faults !== undefined) parts.push(`--faults ${task.faults.join(',')}`)
     if (task.clients !== undefined) parts.push(`--clients ${task.clients}`)
     if (task.storage !== undefined) parts.push(`--storage ${task.storage}`)
     if (task.volumes === true) parts.push('--volumes')
     if (task.erasure === true) parts.push('--erasure')
+    if (task.partitions === true) parts.push('--partitions')
     if (task.sites === true) parts.push('--sites')
   }
   return `npm run sim -- ${parts.join(' ')} --trace`

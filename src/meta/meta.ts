@@ -15,6 +15,7 @@ import type { NetServer } from '../ports/net.ts'
 import { Guard } from './access/guard.ts'
 import { capabilityHooks } from './capability/hooks.ts'
 import { Control } from './control/control.ts'
+import { Handover } from './handover/handover.ts'
 import { serveBackups } from './recovery/backup.ts'
 import { createCalls, redirectWithoutState } from './rpc/handlers.ts'
 import { readIdentity } from './common/identity.ts'
@@ -78,6 +79,7 @@ class Node implements MetaNode {
   readonly #replicator: RaftReplicator
   readonly #time: ClusterTime
   readonly #control: Control
+  readonly #handover: Handover
   readonly #security: ClusterSecurity
   readonly #masterKey: MasterKeyGuard
   #guard: Guard | undefined
@@ -108,6 +110,7 @@ class Node implements MetaNode {
     // Commands are stamped, and stamps are compared, with the same cluster clock.
     this.#env = { ...env, clock: this.#time.clock }
     this.#control = new Control(this.#env, { ...parts, time: this.#time }, config)
+    this.#handover = new Handover(env, { replicator: this.#replicator, control: this.#control })
     this.#machine.onCluster((cluster) => this.#clusterChanged(cluster))
     this.#replicator.onApplied((index, results) => {
       this.#control.onApplied(index, results)
@@ -135,16 +138,24 @@ class Node implements MetaNode {
     this.#guard = guard
     const capabilities = capabilityHooks(this.#env, this.#machine)
     const calls = capabilities.calls(
-      createCalls({ ...deps, time: this.#time, minZones: this.#minZones, security: this.#security }),
+      createCalls({
+        ...deps,
+        time: this.#time,
+        minZones: this.#minZones,
+        security: this.#security,
+        handover: this.#handover,
+      }),
     )
     this.#service = serveMeta(server, redirectWithoutState(deps, calls), this.#env, {
       guard,
       clusterId: () => this.#replicator.clusterId(),
       waited: (waitedMs) => this.#control.current?.incidents.waited(waitedMs),
+      served: (host) => this.#handover.served.add(host),
     })
     this.#stopBackups = serveBackups(server, deps, guard)
     const nodes = this.#security.protect(server)
     this.#replicator.bind(nodes, (request, context) => this.#security.answer(request, context))
+    this.#handover.bind(nodes)
     this.#control.bind(capabilities.nodeControl(nodes))
   }
 
@@ -167,6 +178,7 @@ class Node implements MetaNode {
 
   async stop(): Promise<void> {
     this.#stopping = true
+    this.#handover.stop()
     this.#security.stop()
     this.#masterKey.stop()
     this.#stopBackups()
@@ -242,7 +254,10 @@ class Node implements MetaNode {
     this.#becomeLeader(term).then(
       () => {
         if (this.#leaderTerm !== term || this.#stopping) return
-        this.#time.lead(term, () => this.#control.becomeLeader(term, loss))
+        this.#time.lead(term, () => {
+          this.#control.becomeLeader(term, loss)
+          this.#handover.searches.wake()
+        })
       },
       (error: unknown) => {
         const reason = asStoreError(error, 'become leader').message

@@ -71,6 +71,11 @@ export const metricTable = {
   holdfast_raft_commit_index: gauge('meta', 'Highest Raft index known to be committed.'),
   holdfast_raft_frames_refused_total: counter('meta', 'Raft frames rejected as foreign or malformed.'),
   holdfast_raft_is_leader: gauge('meta', '1 while the node is the leader.'),
+  holdfast_raft_handovers_total: counter(
+    'meta',
+    'Times that the node handed leadership to a member that was better off.',
+    'cause',
+  ),
   holdfast_raft_leader_changes_total: counter('meta', 'Leader changes seen by the node.'),
   holdfast_raft_queue_overflows_total: counter('meta', 'Times that the send queue to a Raft peer overflowed.'),
   holdfast_raft_term: gauge('meta', 'Raft term.'),

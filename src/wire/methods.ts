@@ -250,6 +250,7 @@ export const metaCalls = {
   announceGateway: metaCall('AnnounceGateway', 'authenticated', v1.AnnounceGatewayRequest, v1.Empty),
   forgetGateway: metaCall('ForgetGateway', 'holdfast:Operate', v1.NameRequest, v1.Empty),
 
+  findLeader: metaCall('FindLeader', 'authenticated', v1.FindLeaderRequest, v1.FindLeaderReply),
   diskGenerations: metaCall('DiskGenerations', 'authenticated', v1.Empty, v1.DiskGenerationsReply),
   whoAmI: metaCall('WhoAmI', 'authenticated', v1.Empty, v1.WhoAmIReply),
   createUser: metaCall('CreateUser', 'holdfast:ManageAccess', v1.CreateUserRequest, v1.AccessKey),
@@ -327,6 +328,13 @@ export const storageMethods = {
 
 export const nodeMethods = {
   attach: method('/holdfast.v1.NodeControl/Attach', 'stream', 'storage-node', v1.NodeMessage, v1.MetaOrder),
+  findLeader: method(
+    '/holdfast.v1.NodeControl/FindLeader',
+    'stream',
+    'storage-node',
+    v1.FindLeaderRequest,
+    v1.FindLeaderReply,
+  ),
 }
 
 const raftMessages = method(`${raft}Messages`, 'stream', 'meta-node', v1.RaftFrame, v1.RaftWelcome)
@@ -336,6 +344,9 @@ export const raftMethods = {
   snapshot: method(`${raft}Snapshot`, 'stream', 'meta-node', v1.SnapshotPiece, v1.SnapshotDone),
   hello: method(`${raft}Hello`, 'unary', 'meta-node', v1.HelloRequest, v1.HelloReply),
   form: method(`${raft}Form`, 'unary', 'meta-node', v1.FormRequest, v1.FormReply),
+  requestSurvey: method(`${raft}RequestSurvey`, 'unary', 'meta-node', v1.RequestSurveyRequest, v1.LeaderAck),
+  survey: method(`${raft}Survey`, 'unary', 'meta-node', v1.SurveyRequest, v1.SurveyReply),
+  handedOver: method(`${raft}HandedOver`, 'unary', 'meta-node', v1.HandedOverRequest, v1.LeaderAck),
 }
 
 /** Bodies of the Session stream, by the name of their `oneof` field: equal in request and reply. */

@@ -102,7 +102,7 @@ function unitPart(inputs: Inputs, name: 'unit' | 'unit:slow' | 'unit:all'): Part
 }
 
 /** The simulator's seeds from 1 to `count`. No seed selects a `scenario` by itself. */
-function swarmParts(count: number, scenario?: 'erasure' | 'sites'): Part[] {
+function swarmParts(count: number, scenario?: 'erasure' | 'sites' | 'partitions'): Part[] {
   return Array.from({ length: Math.ceil(count / seedsPerPart) }, (_, i) => {
     const from = i * seedsPerPart + 1
     const seeds = Math.min(seedsPerPart, count - from + 1)
@@ -121,6 +121,7 @@ function simParts(inputs: Inputs, seeds: number): Part[] {
     ...filesIn(inputs, 'sim').map((file) => filePart(inputs, file, groupOf(file))),
     ...swarmParts(seeds),
     ...swarmParts(6, 'sites'),
+    ...swarmParts(2, 'partitions'),
   ]
 }
 
@@ -173,6 +174,7 @@ function longParts(inputs: Inputs): Part[] {
     ...swarmParts(1000),
     ...swarmParts(60, 'erasure'),
     ...swarmParts(1000, 'sites'),
+    ...swarmParts(25, 'partitions'),
   ]
 }
 

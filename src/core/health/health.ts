@@ -1,14 +1,15 @@
 /**
  * The failure detector for storage nodes. Its inputs are heartbeats, broken streams, probes and timeouts.
  *
- * - up -> suspected: the stream broke, or no message arrived for `suspectMs`.
+ * - up -> suspected: the stream broke, or no message arrived for `suspectMs`. Less silence suffices if a writer confirms it.
  * - suspected -> down: `refusalsDown` consecutive probes were refused, or no message arrived for `downMs`. A refusal
  *   proves that the process is gone, whereas silence may be a slow network.
  * - any -> up: the node is attached and sent a message. A down node stays down until it attaches again.
  *
  * A node that shut down gracefully is probably restarting, so it is not probed and can only time out.
  * A node that sends heartbeats but is unreachable for clients is probed too. It is suspected after `missesSuspected`
- * consecutive misses and up after `answersUp` replies, but never down for that alone.
+ * consecutive misses and up after `answersUp` replies, but never down for that alone. If most nodes miss their probes,
+ * the fault is the leader's, and none is suspected.
  */
 
 import { IndexedHeap } from '../../base/heap.ts'
@@ -16,6 +17,7 @@ import type { NodeId } from '../../model/ids.ts'
 import type { Health } from '../../model/states.ts'
 
 export interface HealthTimes {
+  readonly heartbeatMs?: number
   readonly suspectMs: number
   readonly downMs: number
   /** Consecutive refused probes that mark a node down. Default: 3. */
@@ -40,6 +42,8 @@ export type HealthEvent =
   | { readonly kind: 'probed'; readonly node: NodeId; readonly outcome: ProbeOutcome }
   /** A client could not reach it. */
   | { readonly kind: 'accused'; readonly node: NodeId }
+  /** A writer found it slow or failing. */
+  | { readonly kind: 'avoided'; readonly node: NodeId }
   /** The leader itself was paused, so the silence so far says nothing about the nodes. */
   | { readonly kind: 'overslept' }
   | { readonly kind: 'time' }
@@ -52,6 +56,9 @@ export type HealthVerdict =
 const refusalsDownDefault = 3
 const missesSuspected = 3
 const answersUp = 2
+/** A node that a writer avoids is suspected after this share of `suspectMs`, but not before an idle heartbeat is overdue. */
+const avoidedShare = 0.6
+const idleHeartbeats = 3.5
 const refusedProbeMs = 300
 /** Most nodes attach to a new leader within this time. */
 const dialMs = 200
@@ -63,11 +70,15 @@ interface Watched {
   attached: boolean
   orderly: boolean
   heardMs: number
+  /** When a writer first reported it since `heardMs`. Any earlier time means no report. */
+  avoidedMs: number
   refusals: number
   /** The node sends heartbeats but does not answer at its address. */
   unreachable: boolean
   /** Consecutive probes that contradict `unreachable`. */
   against: number
+  /** Its last probe failed while its heartbeats arrived. */
+  isMissed: boolean
   probing: boolean
   /** When the node last answered a probe while attached. */
   answeredMs: number
@@ -117,6 +128,7 @@ export class HealthWatch {
     else if (event.kind === 'heard') heard(watched, nowMs, verdicts)
     else if (event.kind === 'lost') this.#lost(watched, event.orderly, nowMs, verdicts)
     else if (event.kind === 'accused') this.#reportedUnreachable(watched, nowMs, verdicts)
+    else if (event.kind === 'avoided') avoided(watched, nowMs)
     else this.#probed(watched, event.outcome, nowMs, verdicts)
     this.#schedule(watched)
     return verdicts
@@ -137,9 +149,11 @@ export class HealthWatch {
       attached: false,
       orderly: false,
       heardMs: nowMs,
+      avoidedMs: Number.NEGATIVE_INFINITY,
       refusals: 0,
       unreachable: false,
       against: 0,
+      isMissed: false,
       probing: false,
       answeredMs: Number.NEGATIVE_INFINITY,
       probeMs: Number.POSITIVE_INFINITY,
@@ -150,6 +164,7 @@ export class HealthWatch {
 
   #attached(watched: Watched, nowMs: number, verdicts: HealthVerdict[]): void {
     watched.attached = true
+    watched.isMissed = false
     watched.orderly = false
     if (watched.health !== 'up') verdicts.push({ kind: 'up', node: watched.id, reason: 'registered' })
     settleUp(watched, nowMs)
@@ -188,18 +203,32 @@ export class HealthWatch {
     this.#probeIfDue(watched, nowMs, verdicts)
   }
 
+  /** True if the probes fail for several nodes, and for most of those whose heartbeats arrive. */
+  #missesMost(): boolean {
+    const attached = [...this.#nodes.values()].filter((one) => one.attached && (one.health === 'up' || one.unreachable))
+    const missed = attached.filter((one) => one.isMissed).length
+    return missed > 1 && 2 * missed > attached.length
+  }
+
   /** Handles a probe result for a node whose heartbeats arrive. */
   #reached(watched: Watched, alive: boolean, nowMs: number, verdicts: HealthVerdict[]): void {
     if (alive) watched.answeredMs = nowMs
-    watched.against = alive === watched.unreachable ? watched.against + 1 : 0
+    watched.isMissed = !alive
+    const isCleared = alive || this.#missesMost()
+    watched.against = isCleared === watched.unreachable ? watched.against + 1 : 0
     if (!watched.unreachable && watched.against >= missesSuspected) {
       watched.unreachable = true
       watched.against = 0
       this.#suspect(watched, 'sends heartbeats, but is unreachable at its address', nowMs, verdicts)
     } else if (watched.unreachable && watched.against >= answersUp) {
-      verdicts.push({ kind: 'up', node: watched.id, reason: 'reachable at its address again' })
+      verdicts.push({
+        kind: 'up',
+        node: watched.id,
+        reason: alive ? 'reachable at its address again' : 'the leader cannot reach most nodes',
+      })
       settleUp(watched, watched.heardMs)
     } else if (watched.unreachable || watched.against > 0) watched.probeMs = nowMs + otherProbeMs
+    if (!alive && isCleared) watched.probeMs = nowMs + otherProbeMs
   }
 
   #probed(watched: Watched, outcome: ProbeOutcome, nowMs: number, verdicts: HealthVerdict[]): void {
@@ -243,11 +272,18 @@ export class HealthWatch {
       if (nowMs >= watched.heardMs + this.#times.downMs) {
         if (watched.health === 'up') verdicts.push({ kind: 'suspected', node: watched.id, reason: 'no heartbeat' })
         this.#down(watched, `no heartbeat for ${Math.round(silentMs)} ms`, verdicts)
-      } else if (watched.health === 'up' && nowMs >= watched.heardMs + this.#times.suspectMs) {
+      } else if (watched.health === 'up' && nowMs >= this.#suspectAtMs(watched)) {
         this.#suspect(watched, `no heartbeat for ${Math.round(silentMs)} ms`, nowMs, verdicts)
       } else this.#probeIfDue(watched, nowMs, verdicts)
       this.#schedule(watched)
     }
+  }
+
+  #suspectAtMs({ heardMs, avoidedMs }: Watched): number {
+    const { suspectMs, heartbeatMs = suspectMs } = this.#times
+    if (avoidedMs <= heardMs) return heardMs + suspectMs
+    const earlyMs = heardMs + Math.max(avoidedShare * suspectMs, idleHeartbeats * heartbeatMs)
+    return Math.min(heardMs + suspectMs, Math.max(avoidedMs, earlyMs))
   }
 
   #schedule(watched: Watched): void {
@@ -255,7 +291,7 @@ export class HealthWatch {
       this.#deadlines.delete(watched.id)
       return
     }
-    const silenceMs = watched.heardMs + (watched.health === 'up' ? this.#times.suspectMs : this.#times.downMs)
+    const silenceMs = watched.health === 'up' ? this.#suspectAtMs(watched) : watched.heardMs + this.#times.downMs
     // Ignore the due time of a running probe, or the timer would fire in an endless loop.
     const probeMs = watched.probing ? Number.POSITIVE_INFINITY : watched.probeMs
     this.#deadlines.set(watched.id, Math.min(silenceMs, probeMs))
@@ -272,6 +308,10 @@ function learn(
   watched.health = health
   watched.heardMs = nowMs
   watched.refusals = 0
+}
+
+function avoided(watched: Watched, nowMs: number): void {
+  if (watched.avoidedMs <= watched.heardMs) watched.avoidedMs = nowMs
 }
 
 function heard(watched: Watched, nowMs: number, verdicts: HealthVerdict[]): void {

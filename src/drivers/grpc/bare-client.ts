@@ -259,7 +259,11 @@ export class BareConnections {
     }
     return {
       messages: call.messages,
-      abort: cancel,
+      abort: ({ code }) => {
+        // The caller found the peer silent. When it returns, a new connection works long before TCP retransmits on this one.
+        if (code === 'TIMEOUT' || code === 'UNAVAILABLE') this.#forget(connection)
+        cancel()
+      },
       receivedBytes: () => call.messages.arrivedBytes,
       drained: () => call.drained(),
       abandon: () => {

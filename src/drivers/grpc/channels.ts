@@ -136,11 +136,16 @@ export class ChannelPool {
     channel.idleTimer.unref()
   }
 
+  /** Lets the calls in progress finish. The next `acquire` of its address makes a new channel. */
+  retire(channel: Channel): void {
+    if (this.#channels.get(channel.key) === channel) this.#channels.delete(channel.key)
+  }
+
   /** Closes a channel; the next `acquire` of its address makes a new one. */
   discard(channel: Channel): void {
     if (!this.#open.delete(channel)) return
     clearTimeout(channel.idleTimer)
-    if (this.#channels.get(channel.key) === channel) this.#channels.delete(channel.key)
+    this.retire(channel)
     channel.client.close()
   }
 

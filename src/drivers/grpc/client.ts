@@ -122,6 +122,8 @@ class GrpcClientDriver implements NetClient {
       const unlisten = options.signal && onAbort(options.signal, () => call.cancel())
       const done = (error: ServiceError | null, reply?: Buffer): void => {
         unlisten?.()
+        // When a silent peer returns, a new connection works long before TCP retransmits on this one.
+        if (error?.code === Status.DEADLINE_EXCEEDED) pool.retire(channel)
         pool.release(channel)
         if (error !== null) {
           // Still connecting at the deadline: the host is down, and the attempt would continue for minutes.

@@ -19,6 +19,7 @@ import { Status } from '@grpc/grpc-js/build/src/constants.js'
 
 /** A peer that is silent for this long may be waiting for HTTP. The time starts after any TLS handshake. */
 const welcomeMs = 1000
+const connectMs = 5000
 const keepaliveMs = 10_000
 
 /** A lane stream, which the caller wraps in a Duplex. */
@@ -153,8 +154,12 @@ function greet(path: string, doing: string, outcome: LaneOutcome, open: (reader:
   const refuse = (): void => {
     if (end()) outcome.refused()
   }
-  const timer = setTimeout(refuse, welcomeMs)
+  let timer = setTimeout(() => {
+    if (end()) outcome.unreachable(lost('No connection established. Last error: ETIMEDOUT'))
+  }, connectMs)
   const hello = (): void => {
+    clearTimeout(timer)
+    timer = setTimeout(refuse, welcomeMs)
     state = 'greeting'
     socket.write(encodeHello(path))
   }

@@ -262,6 +262,7 @@ export const callRules: CallRules = {
   announceGateway: { needs: () => [{ ...onCluster('holdfast:Membership'), otherwise: asGateway }] },
   forgetGateway: { subject: ({ name }) => `gateway/${name}` },
 
+  findLeader: byPermission,
   diskGenerations: byPermission,
   whoAmI: {
     reply: (reply, _request, { rights }) => ({

@@ -247,6 +247,7 @@ export class Leadership {
 
   /** Throws NO_PLACEMENT, NO_SPACE or INVALID_ARGUMENT. */
   place(request: holdfast.v1.PlaceRequest.$Properties): holdfast.v1.PlaceReply.$Properties {
+    this.health.clientAvoids(request)
     const reply = placeChunks(this.context, this.topology, request)
     return request.knowsMachines === true ? reply : this.#olderWriters.adapt(reply, this.topology, this.context.nowMs())
   }

@@ -27,6 +27,8 @@ const queueBytesMax = 8 * 1024 * 1024
 const frameBytesMax = 1024 * 1024
 /** A link that sent a frame more recently needs no keepalive. Peers count a member as silent after 2 s. */
 const keepaliveMs = 750
+/** Calls of `keep` after which the stream to a silent peer is opened again. */
+const redialRounds = 3
 const backoffMinMs = 10
 const backoffMaxMs = 1000
 
@@ -72,6 +74,8 @@ interface Link {
   /** When the last frame was sent. */
   sentMs: number
   attempts: number
+  /** Calls of `keep` on this stream while the peer was silent. Unlike time, these do not pass while this process is paused. */
+  silentRounds: number
   /** A refusal was logged since the peer last accepted this node. */
   refusalLogged: boolean
   retry: Timer | undefined
@@ -161,6 +165,7 @@ export class Transport {
     if (this.#stopped) return
     for (const id of peers) {
       const link = this.#linkTo(id)
+      this.#redialIfSilent(link)
       const isAlive = link.stream !== undefined && this.#env.clock.monotonicMs() - link.sentMs < keepaliveMs
       if (isAlive || link.retry !== undefined || link.blocked) continue
       link.stream ??= this.#open(link)
@@ -176,6 +181,26 @@ export class Transport {
     }
   }
 
+  /** TCP doubles its retransmission delay during an outage, so the old connection would resume seconds after the peer. */
+  #redialIfSilent(link: Link): void {
+    const { id } = link
+    // Version 1 sends no keepalives.
+    const isSilent = !this.#peers.lively(id) && this.infoOf(id)?.versionMax !== 1
+    link.silentRounds = isSilent ? link.silentRounds + 1 : 0
+    if (link.silentRounds >= redialRounds) this.#dropStream(link)
+  }
+
+  /** The next message or keepalive opens a new stream, without a backoff. */
+  #dropStream(link: Link): void {
+    if (link.stream === undefined) return
+    const error = new StoreError('TIMEOUT', `meta node ${link.id} was silent`)
+    if (link.welcome) this.#env.log.info('raft peer disconnected', { peer: link.id, reason: error.message })
+    else link.attempts++
+    link.stream.destroy(error)
+    disconnect(link)
+    this.#handlers.onUnreachable(link.id)
+  }
+
   #linkTo(id: NodeId): Link {
     const known = this.#links.get(id)
     if (known !== undefined) return known
@@ -189,6 +214,7 @@ export class Transport {
       blocked: false,
       sentMs: Number.NEGATIVE_INFINITY,
       attempts: 0,
+      silentRounds: 0,
       refusalLogged: false,
       retry: undefined,
       sentCheckpoint: 0,
@@ -259,6 +285,7 @@ export class Transport {
     const stream = this.#env.net.open(address, raftMethods.messages)
     link.blocked = false
     link.begun = false
+    link.silentRounds = 0
     link.sentCheckpoint = 0
     stream.onMessage((welcome) => {
       if (link.stream !== stream || welcome.node !== link.id) return
@@ -291,11 +318,7 @@ export class Transport {
     }
     // A peer that we cannot reach, but that has a stream to us, is not dead.
     const lost = error !== undefined && !refused && (link.welcome || !this.#senders.has(link.id))
-    link.stream = undefined
-    link.welcome = false
-    link.blocked = false
-    link.queue = []
-    link.queueBytes = 0
+    disconnect(link)
     const backoffMs = Math.min(backoffMaxMs, backoffMinMs * 2 ** Math.min(link.attempts, 10))
     link.attempts++
     link.retry = this.#env.clock.after(backoffMs * (0.5 + this.#env.entropy.unit() / 2), () => {
@@ -328,6 +351,9 @@ export class Transport {
       if (sender === undefined) {
         sender = frame.from
         location = locationOf(frame)
+        const link = this.#links.get(sender)
+        // The peer is back, and the stream to it dates from the outage.
+        if (link !== undefined && link.silentRounds > 0) this.#dropStream(link)
         this.#senders.set(sender, stream)
         this.#peers.learned(sender, frame.addresses)
         stream.send({ node: this.#self.node, versionMax: this.#handlers.news().versionMax })
@@ -384,6 +410,14 @@ export class Transport {
     this.#incoming.clear()
     this.#senders.clear()
   }
+}
+
+function disconnect(link: Link): void {
+  link.stream = undefined
+  link.welcome = false
+  link.blocked = false
+  link.queue = []
+  link.queueBytes = 0
 }
 
 /** True if the peer rejected this node. */

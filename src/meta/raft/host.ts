@@ -40,6 +40,8 @@ export interface RaftReplicator extends Replicator {
   clusterId(): ClusterId | undefined
   /** What a peer's wall clock shows now; undefined unless it was heard from recently. */
   wallMsOf(id: NodeId): number | undefined
+  /** Sets a handler that a leader calls every 20 ticks. It shares Raft's timer, so an idle node wakes no more often. */
+  onHousekeeping(handler: () => void): void
 }
 
 /** Creates a replicator, idle until `start`. A witness has no `machine`. `limits` and `versionMax` are for tests. */
@@ -78,6 +80,7 @@ class RaftHost implements RaftReplicator {
   readonly #leaderWatch: LeaderWatch
   readonly #appliedHandlers: ((index: number, results: readonly AppliedReply[]) => void)[] = []
   readonly #fatalHandlers: ((reason: Error) => void)[] = []
+  #onHousekeeping: (() => void) | undefined
   #running: Running | undefined
   #phase: 'new' | 'running' | 'stopping' | 'stopped' = 'new'
   #pumpQueued = false
@@ -143,6 +146,10 @@ class RaftHost implements RaftReplicator {
 
   onFatal(handler: (reason: Error) => void): void {
     this.#fatalHandlers.push(handler)
+  }
+
+  onHousekeeping(handler: () => void): void {
+    this.#onHousekeeping = handler
   }
 
   addressOf(id: NodeId): string {
@@ -247,7 +254,8 @@ class RaftHost implements RaftReplicator {
     running.transport.keep(others)
     const isAnyLow = this.#space.low || others.some((id) => running.transport.infoOf(id)?.lowSpace === true)
     this.#quorumLacksSpace = isAnyLow && quorumLacksSpace(this.status().peers)
-    const { lastIndex } = running.core.view
+    const { lastIndex, role } = running.core.view
+    if (role === 'leader') this.#onHousekeeping?.()
     if (lastIndex === this.#spaceCheck.index && ++this.#spaceCheck.skipped < idleSpaceRounds) return
     this.#spaceCheck = { index: lastIndex, skipped: 0 }
     running.pipelines.run(() => this.#space.check())

@@ -5,6 +5,7 @@ import type { metaCalls } from '../../wire/methods.ts'
 import type { ClusterSecurity } from '../security/cluster-security.ts'
 import type { Caller } from './callers.ts'
 import type { Control } from '../control/control.ts'
+import type { Handover } from '../handover/handover.ts'
 import type { MetaMachine } from '../state/machine.ts'
 import type { DiskLookup } from './data/reads.ts'
 import type { Replicator } from '../common/types.ts'
@@ -49,6 +50,8 @@ export interface HandlerDeps {
   readonly security?: Pick<ClusterSecurity, 'refresh' | 'overview' | 'findings'>
   /** Absent where the handlers run without a node. */
   readonly time?: ClusterTime
+  /** Absent where the handlers run without a node. */
+  readonly handover?: Pick<Handover, 'searches' | 'notices'>
   /** The value of `--min-zones`. */
   readonly minZones: number
 }

@@ -13,6 +13,7 @@ import type { Env } from '../../ports/env.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { metaCalls, metaMethods, type SessionCall } from '../../wire/methods.ts'
 import type { SessionRequest } from '../../wire/session-frames.ts'
+import { hostOf } from '../access/authenticate.ts'
 import { type CallRule, callRules } from '../access/call-rules.ts'
 import type { ConnectionGuard, Guard } from '../access/guard.ts'
 import { type Caller, Callers, UnaryCaller } from './callers.ts'
@@ -53,6 +54,8 @@ export interface ServeHost {
   clusterId(): string | undefined
   /** A client was answered after it had spent `waitedMs` looking for the leader. */
   waited(waitedMs: number): void
+  /** A client or gateway at this IP address was answered. */
+  served?(host: string): void
   /** Undefined only in a simulated node, which has no security. */
   readonly guard?: Guard | undefined
 }
@@ -252,6 +255,7 @@ function serveSession(
   { clock, tracer }: Pick<Env, 'clock' | 'tracer'>,
 ): void {
   const callers = new Callers(clock)
+  const from = hostOf(route.peer)
   let running = 0
   let ended = false
   let closed = false
@@ -303,6 +307,7 @@ function serveSession(
           // For example, the reply is too large. That must not affect other calls on the stream.
           fail(call, asStoreError(cause, `answer ${body}`))
         }
+        if (clientCalls.has(body) || body === 'announceGateway') host.served?.(from)
         if (request.waitedMs > 0 && clientCalls.has(body)) host.waited(request.waitedMs)
         settle(call)
       },

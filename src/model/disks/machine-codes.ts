@@ -46,4 +46,12 @@ export const machineCodes = {
     undo: 'Put a policy without the new statement.',
     page: 'users.md#a-deny-that-can-never-apply',
   },
+  LEADER_HANDED_OVER: {
+    meaning: 'The meta leader could not do its job and handed over to another member. This is a notice.',
+    check: 'The summary names the former leader and the cause. Its log has the event `leader hands over`.',
+    act: 'Repair the network, firewall or disk of that machine. Until then, the cluster has one able leader fewer.',
+    verify: 'After `holdfast meta transfer ID`, that node stays the leader. The notice also ends after 10 minutes.',
+    undo: 'Nothing to undo.',
+    page: 'metadata.md#automatic-handover',
+  },
 } as const

@@ -24,7 +24,7 @@ export class ClusterPin {
   #foreign: string | undefined
   #asked = false
   #waiting: Promise<void> | undefined
-  readonly #giveUp = new Set<() => void>()
+  readonly #giveUp = new Map<string, () => void>()
 
   /** `onForeign` is called once, with the error for calls in progress, when a node belongs to another cluster. */
   constructor(env: Env, seeds: readonly string[], onForeign: (error: StoreError) => void) {
@@ -57,8 +57,13 @@ export class ClusterPin {
     return this.#waiting
   }
 
+  /** True if the probe of this seed is still unanswered. */
+  isSilent(address: string): boolean {
+    return this.#giveUp.has(address)
+  }
+
   close(): void {
-    for (const giveUp of this.#giveUp) giveUp()
+    for (const giveUp of this.#giveUp.values()) giveUp()
   }
 
   async #askAll(): Promise<void> {
@@ -79,13 +84,13 @@ export class ClusterPin {
     return new Promise((resolve) => {
       const stream = this.#env.net.open(address, metaMethods.session)
       const finish = (): void => {
-        if (!this.#giveUp.delete(finish)) return
+        if (!this.#giveUp.delete(address)) return
         timer.cancel()
         stream.destroy(new StoreError('CANCELLED', `meta node ${address} no longer needs to be probed`))
         resolve()
       }
       const timer = this.#env.clock.after(askMs, finish)
-      this.#giveUp.add(finish)
+      this.#giveUp.set(address, finish)
       stream.onMessage((reply) => {
         this.see(address, reply.clusterId)
         finish()

@@ -4,7 +4,7 @@
  * a second instead of a full attempt timeout, and a busy node is kept.
  *
  * Partial messages and a draining send queue count as activity, so large messages on a slow link are safe. The timeout
- * scales with the first round trip. Pauses of this process are not counted.
+ * scales with the round trip. Pauses of this process are not counted.
  *
  * Invariant: no callback runs while no call waits, or after `stop`.
  */
@@ -17,6 +17,8 @@ import type { Traffic } from '../../ports/net.ts'
 const timeoutMinMs = 200
 /** The same before the node's first reply, because connecting takes longer. */
 const connectTimeoutMs = 1_000
+/** Above its minimum, the timeout is at most this many of the quickest round trips. */
+const roundTripsMax = 8
 /** Assumed minimum link rate. Queued bytes extend the timeout by their send time at this rate. */
 const linkBytesPerMs = 128
 /** A shrinking send queue counts as activity only from this size. A smaller one just fills the kernel's buffers. */
@@ -63,6 +65,14 @@ export class Keepalive {
     if (this.#answered) return
     this.#answered = true
     this.#timer.timeoutMs = Math.max(timeoutMinMs, 2 * (this.#clock.monotonicMs() - this.#openedMs))
+    // The running timer still has the longer timeout for connecting.
+    this.#timer.cancel()
+    this.#timer.start()
+  }
+
+  /** A call took this long. The first reply may have waited for an election, so a quick one lowers the timeout. */
+  onRoundTrip(tookMs: number): void {
+    this.#timer.timeoutMs = Math.min(this.#timer.timeoutMs, Math.max(timeoutMinMs, roundTripsMax * tookMs))
   }
 
   /** Starts the timer when the first call begins to wait. */

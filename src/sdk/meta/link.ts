@@ -31,6 +31,7 @@ interface Waiting {
   /** Deadline on the pause-aware clock; infinite without a timeout. */
   readonly dueMs: number
   readonly timeoutMs: number
+  readonly sentMs: number
   readonly isQuiet: boolean
 }
 
@@ -100,6 +101,7 @@ export class Link {
     this.#onCluster(reply.clusterId)
     const waiting = this.#take(reply.call)
     if (waiting === undefined) return // cancelled or timed out
+    this.#keepalive.onRoundTrip(this.#clock.monotonicMs() - waiting.sentMs)
     if (reply.error !== null && reply.error !== undefined) waiting.reject(errorOfDetail(reply.error))
     else waiting.resolve(reply)
     this.#endWhenIdle()
@@ -158,7 +160,8 @@ export class Link {
     }
     const call = this.#nextCall++
     const dueMs = this.#running.monotonicMs() + timeoutMs
-    const leftMs = deadlineOf(signal) - this.#clock.monotonicMs()
+    const sentMs = this.#clock.monotonicMs()
+    const leftMs = deadlineOf(signal) - sentMs
     if (leftMs < Number.POSITIVE_INFINITY) request.timeoutMs = Math.max(1, Math.ceil(leftMs))
     return new Promise((resolve, reject) => {
       request.call = call
@@ -168,7 +171,7 @@ export class Link {
       const stopListening = onAbort(signal, () => this.#abandon(call, withOutcome(abortReason(signal), 'unknown')))
       // A node that has never answered may be dead, so even a long poll pings it.
       const isQuiet = isLongPoll && this.answered
-      this.#waiting.set(call, { resolve, reject, stopListening, dueMs, timeoutMs, isQuiet })
+      this.#waiting.set(call, { resolve, reject, stopListening, dueMs, timeoutMs, sentMs, isQuiet })
       if (isQuiet) this.#quiet++
       else if (this.#waiting.size === this.#quiet + 1) this.#keepalive.start()
       this.#due.watch(dueMs)

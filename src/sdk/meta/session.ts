@@ -5,6 +5,7 @@
  * decides whether and when to retry. Retrying a write with an unknown outcome is safe because it has a commit id or a
  * session ticket, or is idempotent. Without a session, `afterUnknown` interprets a rejection that follows such an
  * attempt. A refused credential is never retried, and a failed TLS handshake only on other nodes (tls-failures.ts).
+ * While a node is silent or attempts keep failing, the client also asks all nodes for the leader (failover.ts).
  *
  * Invariant: every call settles, by its reply, its signal or the retry timeout.
  */
@@ -16,13 +17,17 @@ import type { SessionCall } from '../../wire/methods.ts'
 import { hostOf, preferHosts } from '../transport/addresses.ts'
 import { ClusterPin } from './cluster-pin.ts'
 import type { MetaCaller, MetaCallOptions, MetaReplyOf, MetaRequestOf } from './calls.ts'
+import { Failover } from './failover.ts'
 import { askLink, Link } from './link.ts'
 import { TlsFailures } from './tls-failures.ts'
 import { RetryPolicy } from '../call/retry.ts'
-import { abortReason, sleep, withSignal } from '../call/scope.ts'
+import { abortReason, withSignal } from '../call/scope.ts'
 
 /** Redirects that are followed without backoff. */
 const redirectsFree = 3
+/** The search for the leader begins after this many failed attempts, or this long without a new link's first reply. */
+const searchAttempts = 3
+const searchAfterMs = 200
 const learnedMax = 16
 /**
  * How long a silent node is skipped. The others redirect to it until they elect a new leader, and a new connection to a
@@ -105,9 +110,12 @@ export class MetaClient implements MetaCaller {
   readonly #times: MetaTimes
   readonly #retries: RetryPolicy
   readonly #pin: ClusterPin
+  readonly #failover: Failover
   #order: readonly string[]
   #at = 0
   #link: Link | undefined
+  /** The link that the last search led to. */
+  #found: Link | undefined
   #everAnswered = false
   /** When a meta node last answered NOT_LEADER or NO_QUORUM. */
   #refusedMs = Number.NEGATIVE_INFINITY
@@ -126,6 +134,7 @@ export class MetaClient implements MetaCaller {
     this.#times = times
     this.#retries = new RetryPolicy(env.entropy)
     this.#order = seeds
+    this.#failover = new Failover(env, (address, hasFailed) => this.#follow(address, hasFailed))
     this.#pin = new ClusterPin(env, seeds, (error) => this.#link?.destroy(error))
   }
 
@@ -170,6 +179,9 @@ export class MetaClient implements MetaCaller {
       if (error.outcome === 'unknown') unknown = true
       tls ??= new TlsFailures()
       const isNewTlsFailure = tls.record(link.address, link.answered, error)
+      const isLost = error.code === 'NOT_LEADER' || (error.code === 'UNAVAILABLE' && link.closed)
+      if (link.silent || (isLost && attempt >= searchAttempts)) this.#search(link)
+      const isSuperseded = this.#link !== link && this.#link === this.#found && this.#found?.closed === false
       const hinted = this.#moveOn(link, error)
       const blocking = tls.blocking(this.#order) ?? tls.blocking(error.details.leader ?? [])
       if (blocking !== undefined) throw unknown ? asUnknown(blocking) : blocking
@@ -178,9 +190,9 @@ export class MetaClient implements MetaCaller {
       const spentMs = this.#running.monotonicMs() - triedSinceMs
       if (spentMs >= limitMs) throw this.#exhausted(kind, last, unknown, spentMs)
       options.failing?.(this.#exhausted(kind, last, unknown, spentMs))
-      if (hinted && redirects++ < redirectsFree) continue
+      if (isSuperseded || (hinted && redirects++ < redirectsFree)) continue
       const delayMs = this.#retries.delayMs(attempt, error.details.retryAfterMs)
-      await sleep(this.#running, delayMs, options.signal).catch(() => undefined)
+      await this.#failover.sleep(this.#running, delayMs, options.signal)
     }
   }
 
@@ -228,14 +240,36 @@ export class MetaClient implements MetaCaller {
 
   #current(): Link {
     if (this.#link?.closed === true) this.#link = undefined
-    const address = this.#order[this.#at] as string
     if (this.#link !== undefined) return this.#link
-    const link = this.openLink(address)
+    const link = this.openLink(this.#order[this.#at] as string)
+    const late = this.#env.clock.after(this.#pin.isSilent(link.address) ? 0 : searchAfterMs, () => {
+      if (!link.answered) this.#search(link)
+    })
     link.onClosed = () => {
+      late.cancel()
       if (this.#link === link) this.onLinkClosed?.()
     }
     this.#link = link
     return link
+  }
+
+  #search(failing: Link): void {
+    if (this.#link === failing && !this.#closed) this.#failover.search(this.#order)
+  }
+
+  /**
+   * Switches to the leader that a search found. `hasFailed`: it was unreachable before, so a link that is still
+   * connecting to it may wait for a TCP retransmission.
+   */
+  #follow(address: string, hasFailed: boolean): void {
+    const link = this.#link
+    if (link?.closed === false && link.address === address && (link.answered || !hasFailed)) return
+    this.#link = undefined
+    if (link?.answered === true) link.retire()
+    else link?.destroy(new StoreError('UNAVAILABLE', `meta node ${link.address} did not respond: trying ${address}`))
+    this.#order = [address, ...this.#seeds.filter((seed) => seed !== address)]
+    this.#at = 0
+    this.#found = this.#current()
   }
 
   /** Switches to the leader named in `error`, or else to the next address. True when the retry needs no backoff. */
@@ -304,6 +338,7 @@ export class MetaClient implements MetaCaller {
   close(): void {
     this.#closed = true
     this.#pin.close()
+    this.#failover.stop()
     this.#link?.destroy()
     this.#link = undefined
   }

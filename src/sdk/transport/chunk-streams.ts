@@ -75,6 +75,8 @@ export interface PutReceiver {
 
 const stallMs = 3_000
 const idleMs = 60_000
+/** An unused link is not used again if its last requests have had no reply for this long. TCP may be in a long backoff. */
+const unansweredMs = 1_500
 /**
  * Assumed minimum link rate when the node does not report received bytes. It delays detecting a hung node, at most
  * until the connection's keepalive fires. Slow replicas are replaced much sooner (write/write-policy.ts).
@@ -108,6 +110,8 @@ class NodeLink {
   readonly #limits: typeof wanLimits
   #hasServed = false
   #isRetired = false
+  /** When the first request after the last reply began. */
+  #askedMs: number | undefined
   answered = false
 
   /** `idle` watches the link while it has no operations. */
@@ -149,6 +153,11 @@ class NodeLink {
     return this.#closed === undefined && !this.#isRetired
   }
 
+  closeIfStale(): void {
+    if (this.#operations.size > 0 || this.#askedMs === undefined) return
+    if (this.#clock.monotonicMs() - this.#askedMs >= unansweredMs) this.#silent()
+  }
+
   /** Total bytes received, including partial messages if the transport reports them. */
   get receivedBytes(): number {
     return this.#stream.traffic().receivedBytes
@@ -156,6 +165,7 @@ class NodeLink {
 
   #onReply(reply: holdfast.v1.ChunkReply): void {
     this.answered = true
+    this.#askedMs = undefined
     this.#silence.touch()
     if (!reply.failure) this.#hasServed = true
     // An outdated DNS answer may have led to another node. The next stream looks the name up again.
@@ -213,6 +223,7 @@ class NodeLink {
       this.#silence.start()
       this.#polledMs = this.#clock.monotonicMs()
     }
+    this.#askedMs ??= this.#clock.monotonicMs()
     const request = this.#nextRequest++
     this.#operations.set(request, operation)
     return request
@@ -495,6 +506,7 @@ export class ChunkStreams {
       throw new StoreError('UNAVAILABLE', `storage node ${target.node} has no address: wait until it registers again`)
     }
     const known = this.#links.get(address)
+    known?.closeIfStale()
     if (known?.takesOperations === true) return known
     const link = new NodeLink(this.#env, address, this.#idle, this.#wan)
     this.#links.set(address, link)

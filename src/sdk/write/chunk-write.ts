@@ -216,6 +216,11 @@ export class ChunkWrite implements WatchedWrite {
     this.#deps.writes.straggles(this)
   }
 
+  /** True if an outstanding replica is on a disk that still answers. */
+  get expectsAcks(): boolean {
+    return [...this.#open.values()].some(({ target, askedMs }) => !this.#deps.writes.isSilent(target.disk, askedMs))
+  }
+
   get acks(): readonly Ack[] {
     return this.#acks
   }

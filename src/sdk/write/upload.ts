@@ -36,6 +36,7 @@ import { stragglerMs } from './write-policy.ts'
 
 /** Maximum attempts for a replayable body whose lease or disks were fenced. */
 const putTries = 3
+const stragglerCheckMs = 50
 /** Minimum budget charge per chunk, which also limits per-chunk overhead. */
 const chargeMin = 16 * 1024
 /**
@@ -369,15 +370,20 @@ export class Upload {
 
   /**
    * Waits for stragglers so that the commit lists them and no repair is needed. The wait equals the upload's duration,
-   * from 50 ms to two seconds, so a hung disk costs a small put only 50 ms.
+   * from 50 ms to two seconds, so a hung disk costs a small put only 50 ms. It ends early if the disks are silent.
    */
   async #waitForStragglers(): Promise<void> {
     if (this.#running.size === 0) return
-    const elapsedMs = this.#deps.env.clock.monotonicMs() - this.#startMs
-    const waitMs = Math.min(stragglerMs, Math.max(50, elapsedMs))
+    const { clock } = this.#deps.env
+    const endMs = clock.monotonicMs() + Math.min(stragglerMs, clock.monotonicMs() - this.#startMs)
     // An abort ends the writes, and with them the wait.
     await new Promise<void>((resolve) => {
-      const timer = this.#deps.env.clock.after(waitMs, resolve)
+      const check = (): void => {
+        const leftMs = endMs - clock.monotonicMs()
+        if (leftMs < 1 || ![...this.#running].some((write) => write.expectsAcks)) resolve()
+        else timer = clock.after(Math.min(leftMs, stragglerCheckMs), check)
+      }
+      let timer = clock.after(stragglerCheckMs, check)
       this.#onQuiet = () => {
         timer.cancel()
         resolve()

@@ -23,6 +23,8 @@ const slowMinMs = 100
 const slowMaxMs = 1_000
 /** Longer than the leader needs to suspect a silent node, so it only ends waits for disks that this client alone cannot reach. */
 const unresponsiveMs = 5_000
+/** A commit does not wait for a straggler whose disk has acknowledged nothing for this long. */
+const silentMs = 500
 const avoidMinMs = 1_000
 const avoidMaxMs = 30_000
 const smallBytes = 64 * 1024
@@ -203,6 +205,12 @@ export class WritePolicy {
     const seen = this.#seen(disk)
     seen.isUnresponsive ||= this.#clock.monotonicMs() - Math.max(askedMs, seen.heardMs) >= unresponsiveMs
     return seen.isUnresponsive
+  }
+
+  /** For a disk that is avoided already, the silence before `askedMs` counts too. */
+  isSilent(disk: number, askedMs: number): boolean {
+    const { heardMs, avoidUntilMs } = this.#seen(disk)
+    return this.#clock.monotonicMs() - (avoidUntilMs === 0 ? Math.max(askedMs, heardMs) : heardMs) >= silentMs
   }
 
   /** Retry delay for a node that was overloaded `tries` times in a row and asked for `afterMs`. */

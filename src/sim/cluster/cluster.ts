@@ -25,6 +25,7 @@ import { SimNet } from '../world/net.ts'
 import { Operator } from './operator.ts'
 import { SdkClient } from '../clients/sdk-client.ts'
 import { bystander, type RunSummary, SimRun } from './run.ts'
+import { PartitionScenario } from '../partitions/scenario.ts'
 import { SitesScenario } from '../sites/scenario.ts'
 import type { LoggedEvent } from '../world/sinks.ts'
 import { ModelStorageHost, RealStorageHost, type StorageHost } from './storage-host.ts'
@@ -353,6 +354,7 @@ class Simulation extends SimRun implements SimContext {
 
 /** Runs one seed. Rejects with a SimFailure on the first safety or liveness violation. */
 export async function simulate(options: SimOptions): Promise<SimResult> {
+  if (options.partitions === true) return await new PartitionScenario(options).run()
   const run = options.sites === undefined ? new Simulation(options) : new SitesScenario(options, options.sites.crypto)
   return await run.run()
 }

@@ -13,6 +13,8 @@ export interface SimOptions extends SwarmOverrides {
   readonly trace?: TraceLine | undefined
   /** Runs two sites with all features. Encryption needs the real primitives, which are deterministic. */
   readonly sites?: { readonly crypto: Crypto } | undefined
+  /** Runs silent faults and partial cuts one at a time, with bounds on stalls and leader changes. */
+  readonly partitions?: boolean | undefined
   /** The faults to choose from. By default the seed selects a subset. */
   readonly faults?: readonly FaultKind[] | undefined
   /** Virtual time during which faults are injected. */

@@ -39,6 +39,9 @@ export abstract class SimRun {
   /** Adds what shrinking needs to know. */
   protected abstract failure(cause: Error): Error
 
+  /** Called for every log event. */
+  protected logged(_event: LoggedEvent): void {}
+
   async run(): Promise<SimResult> {
     try {
       await this.steps()
@@ -73,6 +76,7 @@ export abstract class SimRun {
   }
 
   #logged(event: LoggedEvent, excused: (event: LoggedEvent) => boolean): void {
+    this.logged(event)
     if (event.level !== 'error' || excused(event)) return
     this.fail(new Error(`${event.host} logged an error: ${event.event} ${JSON.stringify(event.fields)}`))
   }

@@ -31,6 +31,7 @@ export interface StoragePlace {
   readonly address: string
   readonly meta: readonly string[]
   readonly heartbeatMs?: number
+  readonly metaSilenceMs?: number
 }
 
 export interface StorageHost extends Victim {
@@ -136,7 +137,7 @@ export class RealStorageHost implements StorageHost {
     const { net } = this.#context
     const engines = await this.#openDisks()
     const env = this.#context.env(host, (event) => event.event === 'disk failed' && this.#faulted())
-    const config = { heartbeatMs, ...this.#place, advertise: [this.#place.address], metaSilenceMs, acceptsEmpty }
+    const config = { heartbeatMs, metaSilenceMs, ...this.#place, advertise: [this.#place.address], acceptsEmpty }
     const node = createStorageNode(env, engines, config, (error) => this.#context.fail(error))
     node.bind(net.listen(host, [this.#place.address]))
     node.start()

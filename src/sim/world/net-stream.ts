@@ -3,6 +3,7 @@
  *
  * While the link is cut, messages are buffered, as with TCP retransmission. After a random time the connection breaks,
  * and each end is notified separately. A break loses the messages in flight, but never leaves a gap.
+ * Dropped packets break nothing: they are sent again after a delay that doubles, also once the link has healed.
  * `send` returns false when the window is full. A paused receiver does not release the sender's window.
  */
 
@@ -13,6 +14,7 @@ import { decodeError, encodeError } from './net-errors.ts'
 import type { Seeded } from './seed.ts'
 
 const windowBytes = 1 << 20
+const retransmitMs = 200
 
 type AnyMethod = Method<unknown, unknown, unknown, unknown>
 /** What a service binds for a streaming method. */
@@ -185,6 +187,7 @@ interface StreamNet {
   readonly faults: { readonly lossRate: number }
   listenerAt(address: string): { host: SimProcess; streams: Map<string, StreamBinding> } | undefined
   isCut(from: SimProcess, to: SimProcess): boolean
+  isDropped(client: SimProcess, server: SimProcess | undefined): boolean
   delayMs(): number
   forget(stream: SimStream): void
 }
@@ -199,6 +202,8 @@ export class SimStream {
   readonly #toServer: Direction = { held: [], lastArrivalMs: 0 }
   readonly #toClient: Direction = { held: [], lastArrivalMs: 0 }
   #broken = false
+  /** What waits for the next retransmission. */
+  readonly #dropped: [StreamEnd, Item][] = []
 
   constructor(net: StreamNet, client: SimProcess, address: string, method: AnyMethod) {
     this.#net = net
@@ -252,6 +257,10 @@ export class SimStream {
 
   transmit(from: StreamEnd, item: Item): void {
     if (this.#broken) return
+    if (this.#dropped.length > 0 || this.#isDropped) {
+      if (this.#dropped.push([from, item]) === 1) this.#retransmit(retransmitMs)
+      return
+    }
     const to = this.#peerProcess(from)
     if (to !== undefined && this.#net.random.chance(this.#net.faults.lossRate)) {
       this.break(new StoreError('UNAVAILABLE', `connection of ${from.host.id} and ${to.id} broke`))
@@ -264,6 +273,17 @@ export class SimStream {
       return
     }
     this.#launch(from, item)
+  }
+
+  get #isDropped(): boolean {
+    return this.#net.isDropped(this.clientEnd.host, this.#peerProcess(this.clientEnd))
+  }
+
+  #retransmit(delayMs: number): void {
+    this.world.after(delayMs, 'retransmission', undefined, () => {
+      if (this.#isDropped) this.#retransmit(2 * delayMs)
+      else for (const [from, item] of this.#dropped.splice(0)) this.transmit(from, item)
+    })
   }
 
   #launch(from: StreamEnd, item: Item): void {

@@ -71,6 +71,8 @@ export class SimNet {
   readonly #listeners = new Map<string, Listener>()
   /** Directed links that carry nothing now, as `from>to`. */
   readonly #cuts = new Set<string>()
+  /** Connections whose packets vanish without an error, as `client>server`. */
+  readonly #drops = new Set<string>()
   readonly #streams = new Set<SimStream>()
   readonly #calls = new Set<PendingCall>()
 
@@ -95,9 +97,19 @@ export class SimNet {
     if (from !== to) this.#cuts.add(`${from.id}>${to.id}`)
   }
 
+  /** Silently drops the packets of the connections that `client` opens to `server`, in both directions. */
+  drop(client: SimProcess, server: SimProcess): void {
+    this.#drops.add(`${client.id}>${server.id}`)
+  }
+
+  isDropped(client: SimProcess, server: SimProcess | undefined): boolean {
+    return this.#drops.size > 0 && this.#drops.has(`${client.id}>${server?.id}`)
+  }
+
   /** Heals all links and sends the messages that streams have buffered. */
   heal(): void {
     this.#cuts.clear()
+    this.#drops.clear()
     for (const stream of this.#streams) stream.flushHeld()
   }
 
@@ -204,6 +216,7 @@ export class SimNet {
     call.twice = times > 1
     for (let i = 0; i < times; i++) {
       const target = this.listenerAt(address)
+      if (this.isDropped(call.client, target?.host)) return
       if (target !== undefined && (this.isCut(call.client, target.host) || this.random.chance(this.faults.lossRate))) {
         if (i === 0) this.#lose(call, target.host)
         continue
@@ -245,6 +258,7 @@ export class SimNet {
     method: AnyMethod,
     outcome: { reply: Uint8Array } | { error: StoreError },
   ): void {
+    if (this.isDropped(call.client, server)) return
     if (this.isCut(server, call.client) || this.random.chance(this.faults.lossRate)) {
       this.#lose(call, server)
       return

@@ -3,6 +3,7 @@
  *
  * Contact with meta counts from when a heartbeat was sent, because a delayed Beat proves nothing about the present. A
  * stream without a Beat for `metaSilenceMs` is dropped, because a paused leader keeps its connections open.
+ * The owner learns of a late answer much sooner, and looks for a newer leader meanwhile.
  */
 
 import { asStoreError, StoreError } from '../../model/errors.ts'
@@ -23,6 +24,8 @@ type MetaOrder = holdfast.v1.MetaOrder
 
 /** Timeout for Register, which is one Raft entry. */
 const registerMs = 10_000
+/** An answer is late after this time, which is below the shortest election. */
+const lateMs = 200
 /** Heartbeats whose sending time is kept. */
 const beatsKept = 64
 
@@ -53,6 +56,11 @@ export interface SessionOwner {
   /** Applies the security settings of Registered or Beat. A leader in mode `off` sends none. */
   secure(settings: holdfast.v1.StorageSecurity): void
   registeredBy(session: Session, term: number): void
+  /** The answer to Register or to a heartbeat is late. */
+  late(session: Session): void
+  answered(session: Session): void
+  /** The leader wants to know which meta nodes this node can reach. */
+  surveyed(): void
   sessionEnded(session: Session, error: StoreError | undefined): void
 }
 
@@ -73,6 +81,8 @@ export class Session {
   readonly #pace: HeartbeatPace
   #lastBeatMs: number
   #timer: Timer
+  /** Set while an answer is awaited. */
+  #late: Timer | undefined
   #drained: (() => void)[] = []
   #registered = false
   #over = false
@@ -103,6 +113,11 @@ export class Session {
     this.#stream.onDrain(() => this.#onDrain())
     this.#stream.onClose((error) => this.#ended(error))
     this.#send({ register: owner.registration() })
+    this.#awaitAnswer()
+  }
+
+  #awaitAnswer(): void {
+    this.#late ??= this.#env.clock.after(lateMs, () => this.#owner.late(this))
   }
 
   get registered(): boolean {
@@ -128,6 +143,7 @@ export class Session {
     if (this.#over) return
     this.#over = true
     this.#timer.cancel()
+    this.#late?.cancel()
     this.#orders.stop()
     this.#onDrain()
     this.#owner.sessionEnded(this, error)
@@ -142,8 +158,14 @@ export class Session {
     }
     // Record fences only after registration, which proves that the leader is of this cluster.
     if (this.#registered) this.#owner.seen(term)
+    if (message.registered || message.beat?.survey === false) {
+      this.#late?.cancel()
+      this.#late = undefined
+      this.#owner.answered(this)
+    }
     if (message.registered) this.#onRegistered(message.registered, term)
     else if (!this.#registered) this.#drop(new StoreError('INVALID_ARGUMENT', 'meta sent an order before Registered'))
+    else if (message.beat?.survey) this.#owner.surveyed()
     else if (message.beat) this.#onBeat(message.beat)
     else this.#orders.take(message)
   }
@@ -223,6 +245,7 @@ export class Session {
     const heartbeat = this.#owner.nextHeartbeat()
     if (this.#sent.size < beatsKept) this.#sent.set(heartbeat.sequence, nowMs)
     this.#send({ heartbeat: heartbeat.message })
+    this.#awaitAnswer()
     this.#timer = this.#env.clock.after(this.#pace.delayAfter(heartbeat.message), () => this.heartbeat())
   }
 

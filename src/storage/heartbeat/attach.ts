@@ -19,7 +19,9 @@ import { fenceOf, incarnationOf } from '../../model/fence.ts'
 import { newestVersion } from '../../model/version.ts'
 import type { Timer } from '../../ports/clock.ts'
 import type { Env } from '../../ports/env.ts'
+import { askOnce, type LeaderAnswer, LeaderSearch } from '../../wire/leader-search.ts'
 import type { holdfast } from '../../wire/messages.ts'
+import { nodeMethods } from '../../wire/methods.ts'
 import type { CapabilityVerifier } from '../access/verifier.ts'
 import { Session, type SessionOwner } from './attach-session.ts'
 import type { ClientLoad } from '../rpc/client-load.ts'
@@ -33,6 +35,8 @@ import { SuccessorProbe } from './successor.ts'
 const hintsMax = 3
 /** Errors that last until a certificate is replaced. That needs no restart, so the node keeps trying with backoff. */
 const rejections: readonly ErrorCode[] = ['UNAUTHENTICATED', 'PERMISSION_DENIED', 'TLS_FAILED']
+/** Errors after which another meta node may be the leader. */
+const outages: readonly ErrorCode[] = ['UNAVAILABLE', 'TIMEOUT', 'NOT_LEADER']
 
 export interface AttachOptions {
   readonly id: NodeId
@@ -85,6 +89,9 @@ export class Attach implements SessionOwner {
   /** The recorded security mode as last applied. */
   #required: boolean | undefined
   readonly #successor: SuccessorProbe
+  readonly #search: LeaderSearch
+  /** The fence of the leader that the search last led to. */
+  #foundFence = 0
   #stopped = false
 
   constructor(env: Env, disks: Disks, options: AttachOptions) {
@@ -95,6 +102,10 @@ export class Attach implements SessionOwner {
     this.#termSeen = fenceOf(0, Math.max(1, ...disks.slots.map(({ engine }) => engine.clusterIncarnation)))
     this.#incarnation = toHex(env.entropy.bytes(16))
     this.#successor = new SuccessorProbe(env, (incarnation, address) => this.#followSuccessor(incarnation, address))
+    this.#search = new LeaderSearch(env.clock, {
+      ask: (...request) => this.#askForLeader(...request),
+      found: (address, fence) => this.#foundLeader(address, fence),
+    })
     for (const slot of disks.slots) this.#listen(slot)
   }
 
@@ -109,11 +120,42 @@ export class Attach implements SessionOwner {
     const session = this.#session
     // Without a session, the node is about to register anyway.
     if (session === undefined || this.#stopped) return
+    this.#replaceSession(session, session.address)
+  }
+
+  #replaceSession(session: Session, address: string): void {
     session.replace()
     this.#session = undefined
     this.#findings.detach(this.#env.clock.monotonicMs(), session.registered)
-    this.#hints = [session.address]
+    this.#hints = [address]
     this.#connect()
+  }
+
+  #askForLeader(address: string, unreachableFence: number, done: (answer: LeaderAnswer | undefined) => void): Timer {
+    const { clock, net } = this.#env
+    return askOnce(clock, net.open(address, nodeMethods.findLeader), { from: this.#options.id, unreachableFence }, done)
+  }
+
+  /** A leader that is only slow keeps its stream. The fence is not recorded, because the answer proves no cluster. */
+  #foundLeader(address: string, fence: number): void {
+    if (this.isOld(fence)) return
+    const session = this.#session
+    const isNew = fence !== (session?.registered === true ? this.#termSeen : this.#foundFence)
+    // After an outage, TCP may wait many seconds before it retransmits on the old connection.
+    const isBroken = this.#search.hasFailed(session?.address ?? address)
+    const isDialing = session?.registered === false && session.address === address
+    if (!isBroken && (!isNew || isDialing)) return
+    this.#foundFence = fence
+    if (session?.registered === true && !isNew) this.#replaceSession(session, address)
+    else {
+      session?.leave(
+        new StoreError('TIMEOUT', `meta node ${session.address} does not answer: the leader is ${address}`),
+      )
+      this.#retry?.cancel()
+      this.#hints = [address]
+      this.#connect()
+    }
+    this.#search.stop()
   }
 
   /** True while a leader knows the node and answers. */
@@ -134,6 +176,7 @@ export class Attach implements SessionOwner {
   stop(): void {
     this.#stopped = true
     this.#retry?.cancel()
+    this.#search.stop()
     this.#session?.goodbye()
   }
 
@@ -156,6 +199,18 @@ export class Attach implements SessionOwner {
   }
 
   // SessionOwner.
+
+  late(session: Session): void {
+    if (session === this.#session) this.#search.start([session.address, ...this.#meta])
+  }
+
+  answered(session: Session): void {
+    if (session === this.#session) this.#search.stop()
+  }
+
+  surveyed(): void {
+    for (const address of this.#meta) this.#askForLeader(address, 0, () => undefined)
+  }
 
   isOld(term: number): boolean {
     return term < this.#termSeen
@@ -333,6 +388,8 @@ export class Attach implements SessionOwner {
     this.#findings.detach(this.#env.clock.monotonicMs(), session.registered)
     if (this.#stopped) return
     this.#logLoss(error, session.registered)
+    const isOutage = error !== undefined && outages.includes(error.code)
+    if (!isOutage) this.#search.stop()
     const fatal = this.#fatalOf(error)
     if (fatal !== undefined) {
       this.#stopped = true
@@ -347,6 +404,7 @@ export class Attach implements SessionOwner {
       return
     }
     this.#hintsInRow = 0
+    if (isOutage) this.#search.start(this.#meta)
     this.#retry = this.#env.clock.after(this.#backoff.next(this.#env.entropy.unit()), () => this.#connect())
   }
 

@@ -176,6 +176,7 @@ export const matrix: Readonly<Record<string, readonly Entry[]>> = {
   'Meta/SaveJob': [[[...admins, 'gateway'], {}]],
   'Meta/ReleaseJob': [[[...admins, 'gateway'], {}]],
   // The test also sends each request above on this stream.
+  'Meta/FindLeader': [[clients, {}]],
   'Meta/Session': [[clients, { call: 1, whoAmI: {} }]],
   'Meta/Backup': [[admins, {}]],
 
@@ -183,6 +184,10 @@ export const matrix: Readonly<Record<string, readonly Entry[]>> = {
   'Raft/Snapshot': [[['meta'], (from) => ({ from })]],
   'Raft/Hello': [[['meta'], (from) => ({ from })]],
   'Raft/Form': [[['meta'], (from) => ({ from })]],
+  'Raft/RequestSurvey': [[['meta'], (from) => ({ from })]],
+  'Raft/Survey': [[['meta'], (from) => ({ from })]],
+  'Raft/HandedOver': [[['meta'], (from) => ({ from })]],
+  'NodeControl/FindLeader': [[['storage'], (from) => ({ from })]],
   'NodeControl/Attach': [[['storage'], (node) => ({ register: { node } })]],
 
   // Only a capability opens a chunk, and no caller here has one.

@@ -10,6 +10,7 @@ import { FlapWatch } from '../../../core/health/flaps.ts'
 import { HealthWatch, type HealthEvent, type HealthVerdict, type ProbeOutcome } from '../../../core/health/health.ts'
 import { isStoreError } from '../../../model/errors.ts'
 import type { NodeId } from '../../../model/ids.ts'
+import type { holdfast } from '../../../wire/messages.ts'
 import { storageMethods } from '../../../wire/methods.ts'
 import type { LeaderLoss } from '../../common/types.ts'
 import type { Sessions } from './sessions.ts'
@@ -39,6 +40,7 @@ export class HealthControl {
   /** Nodes that this leader saw go down. */
   readonly #absences = new Map<NodeId, Absence>()
   readonly #loss: LeaderLoss | undefined
+  #hasClientReports = false
 
   /** `loss`: set if the previous leader stopped responding. Nodes that never attach count as last seen then. */
   constructor(context: LeaderContext, topology: Topology, sessions: Sessions, loss?: LeaderLoss) {
@@ -64,7 +66,24 @@ export class HealthControl {
     this.feed({ kind: 'known', node: node.id, health, dial: dial && health === 'up' })
   }
 
+  /** A request for placements names the disks that failed its client or were slow. */
+  clientAvoids({ slow = [], exclude = [], have = [] }: holdfast.v1.PlaceRequest.$Properties): void {
+    const kept = new Set(have)
+    for (const disk of new Set([...slow, ...exclude.filter((one) => !kept.has(one))])) {
+      const node = this.#topology.nodeOf(disk)?.id
+      if (node !== undefined) this.feed({ kind: 'avoided', node })
+    }
+  }
+
+  /** True if a client had trouble with a node since the last call. */
+  takeClientReports(): boolean {
+    const had = this.#hasClientReports
+    this.#hasClientReports = false
+    return had
+  }
+
   feed(event: HealthEvent): void {
+    if (event.kind === 'accused' || event.kind === 'avoided') this.#hasClientReports = true
     const nowMs = this.#context.nowMs()
     const dueMs = this.#watch.nextMs()
     // After a process or machine pause, timers fire before the pending heartbeats are read.

@@ -29,6 +29,8 @@ export interface Session {
   readonly told: readonly (SessionDisk | undefined)[]
   readonly orders: Orders
   readonly address: string
+  /** Sends a Beat with these fields and the leader's current settings. */
+  beat(fields: holdfast.v1.Beat.$Properties): void
   /** When its last message arrived. */
   heardMs: number
   /** From its last heartbeat. */
@@ -121,7 +123,7 @@ export class Sessions {
           if (this.#registrations.isLatest(session.node, stream)) this.#enter(session)
           else session.orders.close(overtaken(session.node))
         }
-        this.#message(session, stream, message)
+        this.#message(session, message)
       } else if (message.register && !registering) {
         registering = true
         this.#register(stream, message.register)
@@ -145,6 +147,11 @@ export class Sessions {
     for (const node of this.#byNode.keys()) this.fence(node, reason)
   }
 
+  /** Makes every attached node call all meta nodes (meta/handover). */
+  announceSurvey(): void {
+    for (const session of this.#byNode.values()) session.beat({ survey: true })
+  }
+
   /** The term is over. */
   end(): void {
     const error = notLeader(this.#context.replicator)
@@ -163,7 +170,8 @@ export class Sessions {
     const orders = new Orders(this.#context, node, stream, () => ++this.#orders)
     const told = request.disks.map(({ id }) => disks.find((disk) => disk.id === id))
     const heardMs = this.#context.nowMs()
-    const session: Session = { node, incarnation, disks: [...disks], told, orders, address, heardMs }
+    const beat: Session['beat'] = (fields) => this.#beat(stream, fields)
+    const session: Session = { node, incarnation, disks: [...disks], told, orders, address, heardMs, beat }
     this.#versions.set(node, request.versionMax)
     stream.send({
       term: this.#context.fence,
@@ -202,12 +210,12 @@ export class Sessions {
     for (const { number } of session.disks) if (this.#byDisk.get(number) === session) this.#byDisk.delete(number)
   }
 
-  #message(session: Session, stream: NodeStream, message: holdfast.v1.NodeMessage): void {
+  #message(session: Session, message: holdfast.v1.NodeMessage): void {
     if (this.#byNode.get(session.node) !== session) return
     session.heardMs = this.#context.nowMs()
     this.#events.heard(session)
     try {
-      if (message.heartbeat) this.#heartbeat(session, stream, message.heartbeat)
+      if (message.heartbeat) this.#heartbeat(session, message.heartbeat)
       else if (message.result) session.orders.onResult(message.result)
       else if (message.report) session.orders.onReport(message.report)
     } catch (error) {
@@ -225,7 +233,14 @@ export class Sessions {
     return { node, addresses: [...(this.#events.topology.nodes.get(node)?.record.addresses ?? [])] }
   }
 
-  #heartbeat(session: Session, stream: NodeStream, heartbeat: holdfast.v1.Heartbeat): void {
+  #beat(stream: NodeStream, { sequence = 0, survey = false, peers = [] }: holdfast.v1.Beat.$Properties): void {
+    const { idsEnd } = this.#events
+    const suspectAfterMs = this.#context.config.health.suspectMs
+    const beat = { sequence, survey, peers, meta: this.#metaAddresses(), idsEnd, suspectAfterMs }
+    stream.send({ term: this.#context.fence, beat })
+  }
+
+  #heartbeat(session: Session, heartbeat: holdfast.v1.Heartbeat): void {
     session.security = {
       mode: heartbeat.securityMode,
       certificateExpiresMs: heartbeat.certificateExpiresMs,
@@ -235,11 +250,8 @@ export class Sessions {
     const waits = this.#events.heartbeat(session, heartbeatFacts(session.told, heartbeat))
     const answer = (): void => {
       if (this.#byNode.get(session.node) !== session) return
-      const { idsEnd } = this.#events
-      const suspectAfterMs = this.#context.config.health.suspectMs
       const peers = heartbeat.wantedPeers.slice(0, limits.peerLookupsMax).map((node) => this.#peerAddress(node))
-      const beat = { sequence: heartbeat.sequence, peers, meta: this.#metaAddresses(), idsEnd, suspectAfterMs }
-      stream.send({ term: this.#context.fence, beat })
+      session.beat({ sequence: heartbeat.sequence, peers })
     }
     if (waits === undefined) answer()
     else waits.then(answer).catch((error: unknown) => this.#context.report('findings of a heartbeat', error))

@@ -5,6 +5,7 @@ import { newestVersion } from '../../../model/version.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import type { Leadership } from '../../control/leadership.ts'
 import { locateMetaNodes } from '../../control/machines/meta-locations.ts'
+import type { Handover } from '../../handover/handover.ts'
 import type { JobsStatus } from '../../jobs/control.ts'
 import { lagEntry } from '../../jobs/report.ts'
 import type { MetaMachine } from '../../state/machine.ts'
@@ -37,6 +38,7 @@ export interface StatusSources {
   readonly control: { readonly current: Leadership | undefined }
   readonly security?: Pick<ClusterSecurity, 'findings'>
   readonly time?: ClusterTime
+  readonly handover?: Pick<Handover, 'notices'>
 }
 
 const verdicts = ['healthy', 'degraded', 'at-risk', 'data-lost'] as const
@@ -75,6 +77,7 @@ export function composeStatus(
       ...(control.notices ?? []),
       ...(backups?.notices() ?? []),
       ...security.notices,
+      ...(sources.handover?.notices() ?? []),
       ...clocks.notices.filter(({ code }) => !security.notices.some((one) => one.code === code)),
     ],
     ...(backup && { backup }),

@@ -5,9 +5,10 @@ import { writeDomainsOf } from '../../control/placement/place-chunks.ts'
 import type { HandlerDeps, MetaCalls } from '../deps.ts'
 import { requireLeader } from '../propose.ts'
 
-export function createCallerCalls(deps: HandlerDeps): Pick<MetaCalls, 'diskGenerations' | 'whoAmI'> {
+export function createCallerCalls(deps: HandlerDeps): Pick<MetaCalls, 'findLeader' | 'diskGenerations' | 'whoAmI'> {
   const { queries } = deps.machine
   return {
+    findLeader: async (request, _ticket, caller) => (await deps.handover?.searches.answerClient(request, caller)) ?? {},
     /** Advisory, so it needs no barrier: the commit decides which replicas count. */
     diskGenerations: async (_request, _ticket, caller) => {
       requireLeader(deps)

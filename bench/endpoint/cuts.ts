@@ -57,7 +57,7 @@ function goalsOf({ store, balancer, fault, runs }: CutRow): string[] {
   const goals: string[] = []
   const stallMs = Math.max(...runs.map((run) => run.stallMs ?? 0))
   const outMs = Math.max(...runs.map((run) => (balancer === undefined ? run.notReadyMs : run.removedMs) ?? Infinity))
-  if (fault !== 'leader-storage-ports' && stallMs > 0) goals.push(verdict('stall', stallMs, 3000, 1000))
+  if (!fault.startsWith('leader-') && stallMs > 0) goals.push(verdict('stall', stallMs, 3000, 1000))
   else if (stallMs > 0) goals.push(verdict('stall', stallMs, Infinity, 5000))
   if (runs[0]!.hasVictim) goals.push(verdict('out', outMs, 5000, 2000))
   if (runs.some((run) => run.falseFailures.length > 0)) goals.push('MISSED: no false failure')

@@ -7,9 +7,13 @@ export class MetaLine {
   readonly sent: holdfast.v1.NodeMessage.$Properties[] = []
   say: (order: object) => void = () => undefined
   readonly net = {
-    open: () => ({
-      send: (message: holdfast.v1.NodeMessage.$Properties) => this.sent.push(message) > 0,
-      onMessage: (handler: (order: object) => void) => (this.say = handler),
+    // A search for the leader gets no answer.
+    open: (_address: string, { path }: { readonly path: string }) => ({
+      destroy: () => undefined,
+      send: (message: holdfast.v1.NodeMessage.$Properties) => !path.endsWith('/Attach') || this.sent.push(message) > 0,
+      onMessage: (handler: (order: object) => void) => {
+        if (path.endsWith('/Attach')) this.say = handler
+      },
       onDrain: () => undefined,
       onClose: () => undefined,
     }),

@@ -36,6 +36,26 @@ export const cuts = {
   /** The balancer and the clients still reach the leader's server. */
   'isolated-leader': (leader) => ({ victim: leader, blocks: [cutServer(leader)] }),
   'leader-storage-ports': (leader) => ({ victim: leader, blocks: [{ ...cutServer(leader), port: ports.storage }] }),
+  /** The leader's server receives from the others, but cannot send to them. */
+  'mute-leader': (leader) => ({ victim: leader, blocks: [{ ...cutServer(leader), only: 'outgoing' }] }),
+  'deaf-leader': (leader) => ({
+    victim: leader,
+    blocks: [{ between: cutServer(leader).and, and: addressesOf(leader), only: 'outgoing' }],
+  }),
+  /** The other servers' storage nodes cannot call the leader. */
+  'leader-no-heartbeats': (leader) => ({
+    blocks: [
+      {
+        between: othersOf(leader).map(nodesAddress),
+        and: [nodesAddress(leader)],
+        port: ports.meta,
+        only: 'from-storage',
+      },
+    ],
+  }),
+  'leader-no-gateways': (leader) => ({
+    blocks: [{ between: allGateways, and: [nodesAddress(leader)], port: ports.meta }],
+  }),
   'gateway-no-leader': (leader) => cutGateway(next(leader), [nodesAddress(leader)], ports.meta),
   'gateway-no-meta': (leader) => cutGateway(next(leader), allNodes, ports.meta),
   'gateway-no-storage': (leader) => cutGateway(next(leader), allNodes, ports.storage),

@@ -9,7 +9,7 @@ import { type TestAuthority, testAuthority } from '../../certificates.ts'
 import { cliPath, until } from '../../processes.ts'
 import { Balancer, type BalancerKind } from '../balancer.ts'
 import type { Program } from '../network.ts'
-import { gatewayAddress, nodesAddress, ports, type Rack, servers } from './rack.ts'
+import { gatewayAddress, nodesAddress, ports, type Rack, servers, storageGroup } from './rack.ts'
 
 /** `atMs` is by `performance.now()`. */
 export interface ServerEvent {
@@ -135,7 +135,8 @@ export class HoldfastOnRack implements RackStore {
   }
 
   #spawn(address: string, id: string, args: readonly string[]): Program {
-    const program = this.#rack.at(address).spawn([process.execPath, cliPath, ...args])
+    const group = args[0] === 'storage' ? ['setpriv', `--regid=${storageGroup}`, '--keep-groups'] : []
+    const program = this.#rack.at(address).spawn([...group, process.execPath, cliPath, ...args])
     const { logs } = this.#options
     if (logs !== undefined) {
       mkdirSync(logs, { recursive: true })

@@ -10,11 +10,13 @@ import { clientAddress } from '../site.ts'
 
 export const servers = [0, 1, 2] as const
 export const ports = { meta: 7400, storage: 7410, s3: 7480, admin: 8480 } as const
+/** Storage nodes run with this group id, by which the firewall marks their packets. */
+export const storageGroup = 7410
 export const nodesAddress = (server: number): string => `10.0.0.${server + 1}`
 export const gatewayAddress = (server: number): string => `10.0.0.${server + 21}`
 
 export function rackRequirements(): Requirement[] {
-  return ['ip', 'nft', 'unshare', 'nsenter', { 'permission to create namespaces': hasNamespaces() }]
+  return ['ip', 'nft', 'unshare', 'nsenter', 'setpriv', { 'permission to create namespaces': hasNamespaces() }]
 }
 
 /** Blocks the packets between two groups of addresses in both directions; with `port`, only those of that TCP port. */
@@ -22,16 +24,19 @@ export interface Block {
   readonly between: readonly string[]
   readonly and: readonly string[]
   readonly port?: number
+  /** Blocks only the packets from `between`: all of them, or those of its storage nodes. */
+  readonly only?: 'outgoing' | 'from-storage'
 }
 
 export const blockModes = ['drop', 'refuse'] as const
 export type BlockMode = (typeof blockModes)[number]
 
-function rulesOf({ between, and, port }: Block, mode: BlockMode): string[] {
+function rulesOf({ between, and, port, only }: Block, mode: BlockMode): string[] {
   const [one, other] = [between, and].map((addresses) => `{ ${addresses.join(', ')} }`)
   const action = mode === 'drop' ? 'drop' : 'tcp flags & rst == 0 reject with tcp reset'
   const matches = port === undefined ? [''] : [`tcp sport ${port}`, `tcp dport ${port}`]
-  return [`ip saddr ${one} ip daddr ${other}`, `ip saddr ${other} ip daddr ${one}`].flatMap((addresses) =>
+  const outgoing = `ip saddr ${one} ip daddr ${other}${only === 'from-storage' ? ' ip dscp cs1' : ''}`
+  return (only === undefined ? [outgoing, `ip saddr ${other} ip daddr ${one}`] : [outgoing]).flatMap((addresses) =>
     matches.map((match) => `${addresses} ${match} ${action}`),
   )
 }
@@ -66,7 +71,8 @@ export class Rack {
   /** Replaces all blocks. The receiver drops a packet, because the kernel would tell a sender that drops it. */
   async block(blocks: readonly Block[], mode: BlockMode = 'drop'): Promise<void> {
     const rules = ['type filter hook input priority 0', ...blocks.flatMap((one) => rulesOf(one, mode))].join('; ')
-    const script = `nft 'add table ip cuts; flush table ip cuts; table ip cuts { chain input { ${rules}; }; }'`
+    const mark = `chain output { type filter hook output priority 0; meta skgid ${storageGroup} ip dscp set cs1; }`
+    const script = `nft 'add table ip cuts; flush table ip cuts; table ip cuts { ${mark}; chain input { ${rules}; }; }'`
     await Promise.all([...this.#machines.values()].map((machine) => machine.run(script)))
   }
 

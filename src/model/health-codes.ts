@@ -286,7 +286,7 @@ export const healthCodes = {
   META_LOW_SPACE: {
     meaning: 'The filesystem of a meta node is almost full. Operations that add metadata are rejected.',
     check: '`holdfast meta ls` shows which node is affected. Check what else uses its filesystem.',
-    act: 'Free space on that filesystem. If another meta node has space, `holdfast meta transfer` helps immediately.',
+    act: 'Free space on that filesystem. If another meta node has space, a leader hands over to it by itself.',
     verify: 'A put succeeds and the code clears.',
     undo: 'Nothing to undo.',
     page: 'disks.md#full-disks',

@@ -12,6 +12,7 @@ import type { NodeStores } from '../../src/meta/wal/backend.ts'
 import { createReplicator, type RaftReplicator } from '../../src/meta/raft/host.ts'
 import type { AppliedEntry, AppliedReply, LeaderLoss, StateImage, StateMachine } from '../../src/meta/common/types.ts'
 import { SimProcess, simClock, World } from '../../src/sim/world/clock.ts'
+import type { Env } from '../../src/ports/env.ts'
 import { SimDevice } from '../../src/sim/world/disk.ts'
 import { SimExtentDisk } from '../../src/sim/world/extents.ts'
 import { SimFilesDisk } from '../../src/sim/world/files.ts'
@@ -169,6 +170,7 @@ export class Host {
   readonly address: string
   replicator: RaftReplicator | undefined
   machine: ListMachine | undefined
+  env!: Env
   startError: unknown
   fatal: Error | undefined
   leaderships: (number | undefined)[] = []
@@ -304,6 +306,7 @@ export class Cluster {
       options.versionMax ?? 2,
     )
     host.replicator = replicator
+    host.env = env
     host.fatal = undefined
     replicator.setVersion(options.version ?? 2)
     host.leaderships = []

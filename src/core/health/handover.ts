@@ -19,6 +19,10 @@ export type HandoverCause = keyof typeof handoverCauses
 export const handoverMemoryMs: number = 10 * 60_000
 /** A member that handed over waits this long before it takes over again. Each further handover doubles the time. */
 const holdMs = 4000
+/** The same for a gain that puts do not depend on, and for the reports of users. */
+const longHoldMs = 60_000
+/** The weight of a machine, which its storage nodes share. Most small numbers divide it. */
+const machineWeight = 720_720
 /** Surveys in a row that must agree. Faults that stop puts need fewer. */
 const surveysUrgent = 2
 const surveysOther = 4
@@ -34,6 +38,8 @@ interface Fitness {
 export interface LeaderFitness extends Fitness {
   /** Hosts whose clients it has just served. */
   readonly servedHosts: number
+  /** The machine of each storage node. A node without one counts as a machine. */
+  readonly machines?: ReadonlyMap<NodeId, string>
 }
 
 /** A voter with the full state. */
@@ -54,15 +60,18 @@ export interface HandoverChoice {
   readonly surveys: number
 }
 
+/** In weights of machines, because the write concern counts machines. */
 interface Links {
   readonly heard: number
   /** Storage nodes that are connected in both directions. */
   readonly both: number
 }
 
-function linksOf(heard: readonly NodeId[], reached: readonly NodeId[]): Links {
-  const answering = new Set(reached)
-  return { heard: heard.length, both: heard.filter((node) => answering.has(node)).length }
+function weigherOf(alive: readonly NodeId[], { machines }: LeaderFitness): (nodes: readonly NodeId[]) => number {
+  const machineOf = (node: NodeId): string => machines?.get(node) ?? node
+  const sizes = new Map<string, number>()
+  for (const machine of alive.map(machineOf)) sizes.set(machine, (sizes.get(machine) ?? 0) + 1)
+  return (nodes) => nodes.reduce((sum, node) => sum + Math.floor(machineWeight / (sizes.get(machineOf(node)) ?? 1)), 0)
 }
 
 /** Positive if `a` is better. Heartbeats rank first, because a node without them is declared down. */
@@ -70,19 +79,24 @@ function compare(a: Links, b: Links): number {
   return a.heard - b.heard || a.both - b.both
 }
 
-function isEligible({ isStalled, hasQuorum, handoverAgesMs: ages }: MemberFitness): boolean {
-  return !isStalled && hasQuorum && Math.min(...ages) >= holdMs * 2 ** (ages.length - 1)
+function isHeld({ handoverAgesMs: ages }: MemberFitness, firstHoldMs: number): boolean {
+  return Math.min(...ages) < firstHoldMs * 2 ** (ages.length - 1)
 }
 
 export function chooseSuccessor(leader: LeaderFitness, members: readonly MemberFitness[]): HandoverChoice | undefined {
   // A node that calls no member is down. Any other counts for the leader, unless it reports that it is cut off.
-  const alive = new Set([leader, ...members].flatMap(({ heard }) => heard))
+  const alive = [...new Set([leader, ...members].flatMap(({ heard }) => heard))]
+  const weigh = weigherOf(alive, leader)
+  const linksOf = (heard: readonly NodeId[], reached: readonly NodeId[]): Links => ({
+    heard: weigh(heard),
+    both: weigh(heard.filter((node) => reached.includes(node))),
+  })
   const cutOff = new Set(members.flatMap((member) => member.cutOff))
   const own = linksOf(
-    [...alive].filter((node) => !cutOff.has(node)),
+    alive.filter((node) => !cutOff.has(node)),
     leader.reached,
   )
-  const isMajority = (nodes: number): boolean => 2 * nodes > alive.size
+  const isMajority = (weight: number): boolean => 2 * weight > weigh(alive)
   const losesMajority = (from: Links, to: Links): boolean =>
     (isMajority(from.heard) && !isMajority(to.heard)) || (isMajority(from.both) && !isMajority(to.both))
 
@@ -93,7 +107,7 @@ export function chooseSuccessor(leader: LeaderFitness, members: readonly MemberF
     // Members that share a filesystem notice a shortage up to two seconds apart.
     if (leader.lacksSpace && !member.lacksSpace) return { cause: 'space', surveys: surveysOther }
     if (member.trustedHosts > leader.servedHosts) return { cause: 'clients', surveys: surveysUrgent }
-    if (member.handoverAgesMs.length > 0) return undefined
+    if (isHeld(member, longHoldMs)) return undefined
     const gain = compare(links, own)
     if (gain > 0) return { cause: 'storage', surveys: surveysOther }
     // Any user can claim to be cut off, so the claim counts only where a handover disturbs no other client.
@@ -102,7 +116,7 @@ export function chooseSuccessor(leader: LeaderFitness, members: readonly MemberF
   }
 
   const ranked = members
-    .filter(isEligible)
+    .filter((member) => !member.isStalled && member.hasQuorum && !isHeld(member, holdMs))
     .map((member) => ({ member, links: linksOf(member.heard, member.reached) }))
     .sort((a, b) => Number(a.member.lacksSpace) - Number(b.member.lacksSpace) || compare(b.links, a.links))
   for (const { member, links } of ranked) {

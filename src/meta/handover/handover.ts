@@ -158,6 +158,9 @@ export class Handover {
       reached,
       isStalled: this.#isStalled(),
       lacksSpace: this.#parts.replicator.refusesGrowth(),
+      machines: new Map(
+        this.#parts.control.current?.topology.members.nodes.map(({ node, machine }) => [node, machine]),
+      ),
       servedHosts: this.served.list().length,
     }
     return chooseSuccessor(leader, members)

@@ -1,4 +1,4 @@
-/** The rows of the health code table about the layout of machines and zones. */
+/** The rows of the health code table about machines and zones. */
 
 export const machineCodes = {
   MACHINES_FEW: {

@@ -149,7 +149,7 @@ export class Attach implements SessionOwner {
     if (session?.registered === true && !isNew) this.#replaceSession(session, address)
     else {
       session?.leave(
-        new StoreError('TIMEOUT', `meta node ${session.address} does not answer: the leader is ${address}`),
+        new StoreError('TIMEOUT', `the stream to ${session.address} is silent: connecting to the leader at ${address}`),
       )
       this.#retry?.cancel()
       this.#hints = [address]

@@ -25,6 +25,27 @@ describe('health', () => {
     expect(watch.nextMs()).to.equal(undefined)
   })
 
+  it('suspects a silent node sooner if a writer avoids it, until its next heartbeat', () => {
+    const watch = new HealthWatch({ ...times, heartbeatMs: 500 })
+    watch.feed({ kind: 'attached', node }, 0)
+    watch.feed({ kind: 'avoided', node }, 100)
+    expect(watch.nextMs()).to.equal(1800)
+    watch.feed({ kind: 'heard', node }, 1500)
+    expect(watch.nextMs()).to.equal(4500)
+  })
+
+  it('suspects no node for missed probes if most nodes miss them', () => {
+    const watch = new HealthWatch(times)
+    const nodes = ['a', 'b', 'c']
+    for (const id of nodes) watch.feed({ kind: 'attached', node: id }, 0)
+    const miss = (...ids: string[]): string[] => {
+      for (const id of [...ids, ...ids, ...ids]) watch.feed({ kind: 'probed', node: id, outcome: 'silent' }, 100)
+      return nodes.filter((id) => watch.health(id) !== 'up')
+    }
+    expect(miss('a')).to.deep.equal(['a'])
+    expect(miss('a', 'b')).to.deep.equal([])
+  })
+
   it('does not count a pause of the monitor itself as silence', () => {
     const watch = attached()
     watch.feed({ kind: 'overslept' }, 60_000)

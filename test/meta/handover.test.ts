@@ -36,7 +36,7 @@ describe('leader failover and handover', () => {
 
   /** A client with an access key, whose packets to the leader are dropped. */
   async function cutOffUser(): Promise<Store> {
-    const credentials = await cluster.run(admin.access.users.create('ann').then(() => admin.access.keys.create('ann')))
+    const credentials = await cluster.run(admin.access.users.add('ann', { policies: ['admin'] }))
     const env = cluster.process({ tls: true, credentials })
     env.log.warn('user starts')
     cluster.net.drop(new SimProcess(cluster.logged('user starts')[0]!.host), leader.host)
@@ -62,13 +62,13 @@ describe('leader failover and handover', () => {
   })
 
   it('follows a user who is cut off only once it serves no other client', async () => {
-    const listed = (await cutOffUser()).buckets.list()
+    const created = (await cutOffUser()).buckets.create('more')
     for (let second = 0; second < 6; second++) {
       await cluster.run(admin.buckets.list())
       await cluster.pass(1000)
     }
     expect(causes()).to.deep.equal([])
-    await cluster.run(listed, 5000)
+    await cluster.run(created, 5000)
     expect(causes()).to.deep.equal(['clients'])
   })
 

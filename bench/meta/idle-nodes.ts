@@ -43,6 +43,7 @@ function idleDisk(filled: Filled, node: FilledNode): DiskEngine {
       capacityBytes: 2 * filled.chunks * bytesEach + 2 ** 40,
       usedBytes: filled.chunks * bytesEach,
       freeForNewBytes: 2 ** 40,
+      compactableBytes: 0,
       liveBytes: 0,
       reclaimableBytes: 0,
       chunks: filled.chunks,

@@ -70,6 +70,11 @@ export interface ExtentFiles {
    * unchanged, if it cannot grow. Absent if no ballast is kept.
    */
   ballast?(bytes?: number): Promise<number>
+  /**
+   * The ballast for inodes: removes some spare empty files if the filesystem is out of inodes, and creates them while it
+   * has plenty. Returns false while inodes are scarce. Absent if there is no such limit.
+   */
+  balanceInodes?(): Promise<boolean>
   /** Memory that the direct path can write from: page-aligned, `size` bytes. */
   arena(size: number): Uint8Array
   /** Uninitialised read memory; zeroing would cost as much as the read. If absent, any memory works. */

@@ -24,6 +24,8 @@ export interface PutRequest {
   readonly replace?: boolean
   /** No client is waiting (repair), so the chunk is written in one piece, which is cheapest for the disk. */
   readonly unhurried?: boolean
+  /** The chunk belongs to a write that frees space, so it may use the disk's headroom. */
+  readonly freesSpace?: boolean
 }
 
 export interface PutResult {
@@ -82,6 +84,8 @@ export interface DiskStatus {
   readonly usedBytes: number
   /** Bytes that new chunks may still take, net of the reserve. */
   readonly freeForNewBytes: number
+  /** Bytes that compaction adds to `freeForNewBytes` when they are needed. */
+  readonly compactableBytes: number
   /** Bytes of the log that hold chunks, those in quarantine included. */
   readonly liveBytes: number
   /** Bytes of deleted chunks in used extents. Compaction reclaims them, unless the extent has quarantined bytes. */
@@ -112,7 +116,7 @@ export interface DiskEngine {
   /** The kind of I/O whose hang failed the disk, if any. */
   readonly hungIn?: IoKind | undefined
   status(): DiskStatus
-  /** Waits for arena space. Rejects with OVERLOADED if too many wait, and NO_SPACE below the reserve. */
+  /** Waits for arena space and compaction. Rejects with OVERLOADED if too many wait, and NO_SPACE below the reserve. */
   beginPut(request: PutRequest, signal: AbortSignal): Promise<ChunkWriter>
   /** Synchronous `beginPut`. Returns undefined if it would have to wait. */
   tryBeginPut(request: PutRequest): ChunkWriter | undefined

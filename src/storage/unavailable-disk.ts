@@ -51,6 +51,7 @@ export function unavailableDisk({ reason, ...identity }: UnavailableDisk): DiskE
       capacityBytes: 0,
       usedBytes: 0,
       freeForNewBytes: 0,
+      compactableBytes: 0,
       chunks: 0,
       chunkIdMax: 0,
       unnamedLosses: 0,

@@ -18,6 +18,8 @@ import { firstGroupOffset, sectorBytes } from './position.ts'
 const classes = 20
 /** A smaller gain is not worth a move: group padding may cost as much. */
 const gainBytesMin = 4 * sectorBytes
+/** Even a full disk moves no extent for a smaller part of it, so that the padding of moves cannot cause further moves. */
+export const gainPartMin = 0.02
 /** Live ratio up to which extents are compacted when space is low or the disk is idle. */
 const liveRatioEager = 0.95
 /** Cost of a tombstone byte, including the padding of its group. */
@@ -43,6 +45,9 @@ interface Extent {
   solid: boolean
   /** Index of its class, -1 when it is in none. */
   level: number
+  /** What it adds to the totals of the same names. */
+  rankedBytes: number
+  emptyBytes: number
 }
 
 export interface DiskSpace {
@@ -74,6 +79,9 @@ export class ExtentRanking {
   #live = 0
   /** Dead bytes of all extents, excluding punched holes. */
   #dead = 0
+  /** The dead bytes of extents that are in a class, and of empty ones. */
+  #rankedBytes = 0
+  #emptyBytes = 0
 
   constructor(payloadMax: number) {
     this.#payloadMax = payloadMax
@@ -84,13 +92,23 @@ export class ExtentRanking {
     return Math.max(0, this.#dead)
   }
 
+  /** Dead bytes of the extents that `pick` considers. */
+  get rankedBytes(): number {
+    return this.#rankedBytes
+  }
+
+  /** Dead bytes of the extents that only wait for a checkpoint. */
+  get emptyBytes(): number {
+    return this.#emptyBytes
+  }
+
   /** Live fraction of the extent; 0 if the extent is unknown. */
   liveRatio(sequence: number): number {
     const extent = this.#extents.get(sequence)
     return extent === undefined ? 0 : extent.live / extent.room
   }
 
-  /** True if the extent's live bytes can be moved into `writable` bytes. */
+  /** True if the extent's live bytes are worth moving and fit into `writable` bytes. */
   fits(sequence: number, writable: number): boolean {
     const extent = this.#extents.get(sequence)
     return extent !== undefined && fits(extent, writable)
@@ -118,7 +136,7 @@ export class ExtentRanking {
     const written = end ?? (last > 2 * this.#payloadMax ? last - this.#payloadMax : last)
     // If more than one payload would still have fit, the extent was sealed early and the rest is waste.
     const room = (last - written > this.#payloadMax ? last : written) - firstGroupOffset
-    const figures = { live, pinned, notes: 0, punched: holes, solid: false, level: -1 }
+    const figures = { live, pinned, notes: 0, punched: holes, solid: false, level: -1, rankedBytes: 0, emptyBytes: 0 }
     const extent = { sequence, size, room: Math.max(1, room), ...figures }
     this.#extents.set(sequence, extent)
     this.#live += live
@@ -175,6 +193,7 @@ export class ExtentRanking {
     if (extent === undefined) return
     if (extent.level >= 0) this.#levels[extent.level]?.delete(sequence)
     this.#extents.delete(sequence)
+    this.#count(extent, 0, 0)
     this.#live -= extent.live
     this.#dead -= deadOf(extent)
   }
@@ -185,13 +204,23 @@ export class ExtentRanking {
     if (extent === undefined || extent.level < 0) return
     this.#levels[extent.level]?.delete(sequence)
     extent.level = -1
+    this.#count(extent, 0, 0)
+  }
+
+  #count(extent: Extent, rankedBytes: number, emptyBytes: number): void {
+    this.#rankedBytes += rankedBytes - extent.rankedBytes
+    this.#emptyBytes += emptyBytes - extent.emptyBytes
+    extent.rankedBytes = rankedBytes
+    extent.emptyBytes = emptyBytes
   }
 
   #place(extent: Extent): void {
     const { live, room, pinned, solid, sequence } = extent
     const dead = deadOf(extent)
     // An empty extent needs no moves: a checkpoint retires it.
-    const candidate = live > 0 && (pinned === 0 || !solid) && dead >= gainBytesMin
+    const candidate = live > 0 && (isMovable(extent) || !solid) && dead >= gainBytesMin
+    const isEmpty = live === 0 && pinned === 0 && !this.isMostlyTombstones(sequence)
+    this.#count(extent, candidate ? dead : 0, isEmpty ? dead : 0)
     const level = candidate ? Math.min(classes - 1, Math.floor((1 - dead / room) * classes)) : -1
     if (level === extent.level) return
     if (extent.level >= 0) this.#levels[extent.level]?.delete(sequence)
@@ -201,12 +230,12 @@ export class ExtentRanking {
 
   /**
    * Picks an extent from the classes below `ratio` whose live bytes fit into `writable` or, if `punches`, in which
-   * holes can be punched. `head` is the active extent.
+   * holes can be punched. `head` is the active extent; without it, age is ignored and the cheapest gain wins.
    */
-  pick(ratio: number, writable: number, head: number, punches = false): number | undefined {
-    // An extent with quarantined bytes is tried once even without `punches`, or it would block its class.
+  pick(ratio: number, writable: number, head: number | undefined, punches = false): number | undefined {
+    // An extent that cannot be moved is tried once even without `punches`, or it would block its class.
     const usable = (extent: Extent): boolean =>
-      fits(extent, writable) || extent.pinned > 0 || (punches && !extent.solid)
+      fits(extent, writable) || !isMovable(extent) || (punches && !extent.solid)
     let best: Extent | undefined
     let bestScore = 0
     let tooLarge = false
@@ -218,7 +247,7 @@ export class ExtentRanking {
         continue
       }
       const gain = deadOf(extent) / extent.room
-      const score = (gain * (head - extent.sequence)) / (1 + extent.live / extent.room)
+      const score = (gain * (head === undefined ? 1 : head - extent.sequence)) / (1 + extent.live / extent.room)
       if (best === undefined || score > bestScore) [best, bestScore] = [extent, score]
     }
     return best === undefined && tooLarge ? this.#pickSmallest(ratio, usable) : best?.sequence
@@ -244,6 +273,10 @@ export function movedBytes(live: number): number {
   return live + live / 64 + 4 * sectorBytes
 }
 
+function isMovable(extent: Extent): boolean {
+  return extent.pinned === 0 && deadOf(extent) >= extent.room * gainPartMin
+}
+
 function fits(extent: Extent, writable: number): boolean {
-  return extent.pinned === 0 && movedBytes(extent.live) <= writable
+  return isMovable(extent) && movedBytes(extent.live) <= writable
 }

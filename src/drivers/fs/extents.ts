@@ -14,7 +14,7 @@ import type { ExtentFile, ExtentFiles } from '../../ports/extents.ts'
 import { pieceMemory } from '../../wire/byte-pool.ts'
 import { alignedMemory, hugeMemory } from './aligned-memory.ts'
 import { CachedReads, type FileReads } from './cached-reads.ts'
-import { preallocate, punch, resizeBallast } from './file-space.ts'
+import { inodeBallast, preallocate, punch, resizeBallast } from './file-space.ts'
 import { changeNames, fileError, isFull, makeDirectory, syncDirectory, systemCode } from './files.ts'
 import { filesystemSpace } from './filesystem-space.ts'
 import { transferBegan, transferEnded, useSpawner } from '../system/spawner.ts'
@@ -354,6 +354,7 @@ export async function openExtentFiles(directory: string, { isSequential = false 
         throw error instanceof StoreError ? error : fileError(error, `write ${path}`)
       }
     },
+    balanceInodes: inodeBallast(directory),
     scratch: (size) => pieceMemory.take(size),
     ...(direct ? { directScratch: (size) => pieceMemory.takeAligned(size, alignedMemory) } : {}),
     space: () => filesystemSpace(directory),

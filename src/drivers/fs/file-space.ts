@@ -4,11 +4,15 @@
  */
 
 import { randomBytes } from 'node:crypto'
-import { type FileHandle, open } from 'node:fs/promises'
+import { type FileHandle, mkdir, open, readdir, rm, statfs, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
 import { StoreError } from '../../model/errors.ts'
 import type { FileRange } from '../../ports/extents.ts'
 import { runTool } from '../system/spawner.ts'
 
+const spareInodes = 32
+/** LevelDB creates a log, a manifest and some tables before it removes the old ones. */
+const freeInodesMin = 12
 const pieceBytes = 1024 * 1024
 /** The shell's exit code for a command that is not installed. */
 const exitOfMissingCommand = 127
@@ -72,5 +76,31 @@ export async function resizeBallast(path: string, bytes: number): Promise<void> 
     }
   } finally {
     await handle.close()
+  }
+}
+
+/** Returns `ExtentFiles.balanceInodes` for a directory. */
+export function inodeBallast(directory: string): () => Promise<boolean> {
+  const folder = join(directory, 'spare-inodes')
+  let isComplete = false
+  return async () => {
+    const { files, ffree } = await statfs(directory)
+    // Such a filesystem allocates inodes on demand.
+    if (files === 0) return true
+    const hasPlenty = ffree >= freeInodesMin + (isComplete ? 0 : spareInodes + 1)
+    if (ffree < freeInodesMin) {
+      isComplete = false
+      const names = await readdir(folder).catch(() => [])
+      for (const name of names.slice(0, freeInodesMin - ffree)) await rm(join(folder, name), { force: true })
+    } else if (hasPlenty && !isComplete) {
+      try {
+        await mkdir(folder).catch(() => undefined)
+        for (let i = 0; i < spareInodes; i++) await writeFile(join(folder, String(i)), '')
+        isComplete = true
+      } catch {
+        // The filesystem is full or read-only. The next call tries again.
+      }
+    }
+    return hasPlenty
   }
 }

@@ -11,7 +11,6 @@ import { stat } from 'node:fs/promises'
 import { resolve as resolvePath } from 'node:path'
 import type { ChurnSet } from '../../base/churn-map.ts'
 import type { StorageConfig } from '../../config/types.ts'
-import { sectorBytes } from '../../core/chunk/position.ts'
 import { withFaults } from '../../drivers/fs/faulty-extents.ts'
 import { openExtentFiles } from '../../drivers/fs/extents.ts'
 import { createFiles, fileError, systemCode } from '../../drivers/fs/files.ts'
@@ -67,7 +66,10 @@ export function reserveOf(configuredBytes: number, totalBytes: number): number {
 
 /** The extent size, capped at compaction's share of the reserve, so that a full disk can still compact an extent. */
 export function extentBytesOf(configuredBytes: number, reserveBytes: number): number {
-  return Math.min(configuredBytes, Math.floor((reserveBytes * (1 - keptOfReserve.move)) / sectorBytes) * sectorBytes)
+  // Whole chunks and their headers, so that the end of an extent is not wasted.
+  const step = limits.chunkBytesDefault
+  const steps = Math.floor((reserveBytes * (1 - keptOfReserve.move) - step / 8) / step)
+  return Math.min(configuredBytes, steps * step + step / 8)
 }
 
 /**
@@ -147,6 +149,7 @@ async function openOne(
       extentBytes: extentBytesOf(config.extentBytes, reserveBytes),
       extentStepBytes: limits.chunkBytesDefault,
       reserveBytes,
+      headroomBytes: Math.floor(Math.min(reserveBytes / 2, space.total / 16)),
       compaction,
       scrub,
       probeMs: diskProbeMs,

@@ -91,9 +91,10 @@ export class Disk implements DiskEngine {
     this.#sum = sum
     this.#arena = new Arena(deps.extents.arena(options.arenaBytes ?? arenaBytesDefault))
     this.#work = new TaskTracker(gate)
-    this.#budget = new WriteBudget(options.path, parts, options.reserveBytes)
     this.#ballast = new Ballast(deps.extents, parts, options.reserveBytes)
     const { clock, extents } = deps
+    const compactor = (): Compactor => this.#compactor
+    this.#budget = new WriteBudget({ ...parts, clock, ballast: this.#ballast, compactor }, options)
     this.#reading = this.#readParts(extents.scratch ?? ((bytes) => new Uint8Array(bytes)))
     this.#readingCold = { directScratch: extents.directScratch?.bind(extents), ...this.#reading }
     const shared = {
@@ -210,6 +211,7 @@ export class Disk implements DiskEngine {
       capacityBytes: space.totalBytes,
       usedBytes: Math.max(0, space.totalBytes - this.#budget.bytes),
       freeForNewBytes: this.#budget.forChunks,
+      compactableBytes: this.#budget.compactable,
       liveBytes: ledger.totalLiveBytes,
       reclaimableBytes: ledger.ranking.deadBytes,
       chunks: ledger.chunks,
@@ -220,7 +222,7 @@ export class Disk implements DiskEngine {
 
   async beginPut(request: PutRequest, signal: AbortSignal): Promise<ChunkWriter> {
     const slot = this.#slotFor(request)
-    await this.#budget.admit(slot)
+    await this.#budget.admit(slot, request.freesSpace === true, signal)
     try {
       return this.#writer(request, slot, await this.#arena.take(slot, signal))
     } catch (error) {
@@ -231,7 +233,7 @@ export class Disk implements DiskEngine {
 
   tryBeginPut(request: PutRequest): ChunkWriter | undefined {
     const slot = this.#slotFor(request)
-    if (!this.#budget.tryAdmit(slot)) return undefined
+    if (!this.#budget.tryAdmit(slot, request.freesSpace === true)) return undefined
     const memory = this.#arena.tryTake(slot)
     if (memory !== undefined) return this.#writer(request, slot, memory)
     this.#budget.settle(slot)
@@ -258,7 +260,7 @@ export class Disk implements DiskEngine {
   }
 
   #store(request: PutRequest, result: PutResult, item: Omit<LogItem, 'record'>): Promise<void> {
-    const { id, length, lease } = request
+    const { id, length, lease, freesSpace = false } = request
     return this.#locks.run([id], async () => {
       const { index, log } = this.#parts
       const known = await index.get(id)
@@ -271,7 +273,14 @@ export class Disk implements DiskEngine {
       if (known.kind === 'damaged') frees.push(placeUnknown)
       const { clock } = this.#deps
       const startMs = clock.monotonicMs()
-      await log.append({ record: { kind: 'put', id, length, lease, ...result, frees }, ...item })
+      try {
+        await log.append({ record: { kind: 'put', id, length, lease, ...result, frees }, freesSpace, ...item })
+      } catch (error) {
+        if (!isStoreError(error) || error.code !== 'NO_SPACE') throw error
+        // Moves or another program took the space after the chunk was admitted.
+        await this.#parts.space.refresh()
+        throw this.#budget.refusal(length, freesSpace)
+      }
       if (known.kind === 'damaged') this.#replicas.damaged.forget(id)
       this.#compactor.recordClientActivity(clock.monotonicMs() - startMs)
       this.#idMax = Math.max(this.#idMax, id)
@@ -362,6 +371,8 @@ export class Disk implements DiskEngine {
 
   async delete(ids: readonly ChunkId[]): Promise<readonly ChunkId[]> {
     const sorted = [...new Set(ids)].sort((a, b) => a - b)
+    // The index needs space for the deletes, and another program may just have taken the last.
+    await this.#work.run(() => this.#ballast.makeRoom())
     const kept: ChunkId[] = []
     for (let at = 0; at < sorted.length; at += deleteBatch) {
       const batch = sorted.slice(at, at + deleteBatch)

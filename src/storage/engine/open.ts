@@ -110,6 +110,7 @@ async function assembleDisk(
   const { path } = options
   const found = await readIdentity(deps.files, path, sum)
   if (found !== undefined && options.nodeId !== undefined) checkOwner(path, found, options.nodeId)
+  if (found !== undefined) await deps.extents.balanceInodes?.().catch(() => undefined)
   await refuseInUse(deps, path)
   const used = (await deps.extents.list()).length > 0
   if (found === undefined && used) throw identityGone(path)

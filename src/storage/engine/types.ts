@@ -65,6 +65,8 @@ export interface DiskOptions {
   readonly extentStepBytes?: number
   /** New chunks are refused when less than this would be left on the filesystem. */
   readonly reserveBytes: number
+  /** Space above the reserve that only writes which free space may use; none by default. */
+  readonly headroomBytes?: number
   /** For tools: rebuild the index from the log, whatever its state. */
   readonly rebuildIndex?: boolean
   /** For tools: receives the result of replay. */

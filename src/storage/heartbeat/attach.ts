@@ -273,6 +273,7 @@ export class Attach implements SessionOwner {
       liveBytes,
       filesystem: this.#options.host?.filesystems.get(slot.engine.path) ?? '',
       freeForNewBytes,
+      compactableBytes: status.compactableBytes,
       chunks,
       chunkIdMax,
       clean,

@@ -18,7 +18,9 @@ import type { ChunkWriter, PutRequest } from '../types.ts'
 /** Interval at which waiting puts check for a stuck arena. */
 export const arenaCheckMs = 500
 
-type PutBegin = Pick<holdfast.v1.PutBegin, 'id' | 'length' | 'disk' | 'lease' | 'blockSums' | 'root'>
+type PutBegin = Pick<holdfast.v1.PutBegin, 'id' | 'length' | 'disk' | 'lease' | 'blockSums' | 'root'> & {
+  readonly freesSpace?: boolean
+}
 export type PutDoneOut = holdfast.v1.PutDone.$Properties
 
 export interface PutPlan {
@@ -59,7 +61,7 @@ export function planPut(disks: Disks, begin: PutBegin): PutPlan {
   const slot = disks.forPut(safeCounter(begin.disk, 'disk'))
   // Copies: the fields are views on a receive buffer that may be a thousand times larger.
   const sums = withSums ? { blockSums: begin.blockSums.slice(), root: begin.root.slice() } : {}
-  return { slot, request: { id, length, lease, ...sums }, withSums }
+  return { slot, request: { id, length, lease, freesSpace: begin.freesSpace === true, ...sums }, withSums }
 }
 
 export function arenaFull({ slot, request }: PutPlan): StoreError {

@@ -14,6 +14,7 @@ export interface DiskFacts {
   readonly capacityBytes: number
   readonly usedBytes: number
   readonly freeForNewBytes: number
+  readonly compactableBytes: number
   readonly chunks: number
   /** The reason for `state`. */
   readonly reason: string
@@ -139,6 +140,7 @@ export function diskFacts(report: holdfast.v1.DiskReport): DiskFacts {
     capacityBytes: safeCounter(report.capacityBytes, 'capacity_bytes'),
     usedBytes: safeCounter(report.usedBytes, 'used_bytes'),
     freeForNewBytes: safeCounter(report.freeForNewBytes, 'free_for_new_bytes'),
+    compactableBytes: safeCounter(report.compactableBytes, 'compactable_bytes'),
     chunks: safeCounter(report.chunks, 'chunks'),
     reason: oneLine(report.reason),
     restartRepairs: report.restartMends,

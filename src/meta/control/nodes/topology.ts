@@ -195,7 +195,9 @@ export class Topology {
       if (disk === undefined) continue
       disk.capacityBytes = usage.capacityBytes
       disk.usedBytes = usage.usedBytes
+      if (usage.freeForNewBytes > disk.freeForNewBytes || usage.liveBytes < disk.liveBytes) disk.refusedUntilMs = 0
       disk.freeForNewBytes = usage.freeForNewBytes
+      disk.compactableBytes = usage.compactableBytes
       disk.chunks = usage.chunks
       disk.liveBytes = usage.liveBytes
       this.filesystems.set(disk, usage.filesystem)
@@ -214,7 +216,7 @@ export class Topology {
     return (unsteady?.steadyAtMs ?? 0) <= this.#context.nowMs()
   }
 
-  /** The disk rejected a copy for lack of space. The first heartbeat after `refusalMs` restores its weight. */
+  /** The disk rejected a copy for lack of space. It regains its weight when it frees space, or after `refusalMs`. */
   refused(disk: DiskNumber): void {
     const view = this.disks.get(disk)
     if (view === undefined) return
@@ -391,7 +393,7 @@ export class Topology {
     if (node.health !== 'up' || node.record.mode !== 'active' || !disk.record.live || disk.unlisted) return 0
     if (disk.refusedUntilMs > this.#context.nowMs()) return 0
     // The next chunk might not fit.
-    if (disk.freeForNewBytes < limits.chunkBytesMax) return 0
+    if (disk.freeForNewBytes + disk.compactableBytes < limits.chunkBytesMax) return 0
     // Clients prefetch placements and use few of them, so placed bytes lower the weight but never to zero.
     const shareBytes = disk.freeForNewBytes / this.filesystems.groupOf(disk).length
     const freeBytes = Math.max(shareBytes - disk.placedBytes, limits.chunkBytesMax)

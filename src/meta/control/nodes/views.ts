@@ -17,6 +17,8 @@ export interface DiskView {
   usedBytes: number
   /** Writable bytes as of the last heartbeat. Estimated from the record before the first. */
   freeForNewBytes: number
+  /** Bytes that the node's compaction adds to `freeForNewBytes` when they are needed. */
+  compactableBytes: number
   /** Set after NO_SPACE: nothing is placed here until then. */
   refusedUntilMs: number
   chunks: number
@@ -91,6 +93,7 @@ export function diskView(number: DiskNumber, record: DiskRecord): DiskView {
     capacityBytes,
     usedBytes,
     freeForNewBytes,
+    compactableBytes: 0,
     refusedUntilMs: 0,
     chunks: 0,
     liveBytes: 0,

@@ -323,6 +323,7 @@ export function monitorExtents(files: ExtentFiles, watch: IoMonitor): ExtentFile
   const mayOpen = files.mayOpen?.bind(files)
   const holesOf = files.holesOf?.bind(files)
   const ballast = files.ballast?.bind(files)
+  const balanceInodes = files.balanceInodes?.bind(files)
   const scratch = files.scratch?.bind(files)
   const directScratch = files.directScratch?.bind(files)
   return {
@@ -346,6 +347,7 @@ export function monitorExtents(files: ExtentFiles, watch: IoMonitor): ExtentFile
               ballast(bytes),
             ),
         }),
+    ...(balanceInodes === undefined ? {} : { balanceInodes: () => look('inodes', balanceInodes) }),
     ...(scratch === undefined ? {} : { scratch }),
     ...(directScratch === undefined ? {} : { directScratch }),
     alignment: files.alignment,

@@ -36,6 +36,7 @@ export class Checkpointer {
   #headBytes = 0
   #headBytesTotal = 0
   #logBytes = 0
+  #retiredBytes = 0
   #running: Promise<void> | undefined
   #reclaim: Timer | undefined
   #reclaimDue = false
@@ -83,11 +84,21 @@ export class Checkpointer {
     if (!this.#parts.ledger.isEmpty(extent)) return
     this.#emptied.set(extent, this.#position)
     if (extent >= this.#position.extent || this.#stopped) return
-    this.#reclaim ??= this.#parts.clock.after(reclaimMs, () => {
-      this.#reclaim = undefined
-      this.#reclaimDue = true
-      if (!this.#applying) this.#start()
-    })
+    this.#reclaim ??= this.#parts.clock.after(reclaimMs, () => this.reclaimNow())
+  }
+
+  /** Starts the checkpoint that emptied extents are waiting for, if there are any. */
+  reclaimNow(): void {
+    if (this.#reclaim === undefined) return
+    this.#reclaim.cancel()
+    this.#reclaim = undefined
+    this.#reclaimDue = true
+    if (!this.#applying) this.#start()
+  }
+
+  /** Bytes of retired extents whose files are not free yet. */
+  get retiredBytes(): number {
+    return this.#retiredBytes
   }
 
   /**
@@ -157,8 +168,12 @@ export class Checkpointer {
     this.#emptied.delete(extent)
     this.#unsettled.delete(extent)
     const { ledger, table } = this.#parts
+    const { emptyBytes } = ledger.ranking
     ledger.retired(extent)
+    const bytes = emptyBytes - ledger.ranking.emptyBytes
+    this.#retiredBytes += bytes
     table.retire(extent, () => {
+      this.#retiredBytes -= bytes
       for (const other of ledger.recycled(extent)) this.emptied(other)
     })
   }

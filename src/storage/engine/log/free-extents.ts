@@ -88,7 +88,13 @@ export class FreeExtents {
   }
 
   get hasSpare(): boolean {
-    return this.#free.length > freeWhenIdle
+    return this.#free.length > (this.#isShort ? 0 : freeWhenIdle)
+  }
+
+  /** True if most of the reserve is in free files, where the index cannot use it. */
+  get #isShort(): boolean {
+    const { freeBytes } = this.#space
+    return freeBytes < this.#options.reserveBytes / 2 && freeBytes + this.bytes > this.#options.reserveBytes
   }
 
   /** Prevents reuse of sequence numbers up to `sequence`. */
@@ -108,6 +114,7 @@ export class FreeExtents {
   async release(number: number, size: number, unfit: boolean): Promise<void> {
     if (unfit || size % sectorBytes !== 0) {
       await this.#files.remove(number)
+      await this.#space.refresh().catch(() => undefined)
       return
     }
     const free = this.#nextSequence++
@@ -194,8 +201,8 @@ export class FreeExtents {
 
   /** Trims the free list of a busy disk. If space is low, the index needs it, so no file is kept. */
   trimInUse(): Promise<void> {
-    const isShort = this.#space.freeBytes < this.#options.reserveBytes * keptOfReserve.move
-    return this.#trim(isShort ? 0 : freeInUse)
+    const isLow = this.#space.freeBytes < this.#options.reserveBytes * keptOfReserve.move
+    return this.#trim(isLow ? 0 : freeInUse)
   }
 
   trimIdle(): Promise<void> {
@@ -204,7 +211,7 @@ export class FreeExtents {
 
   async #trim(most: number): Promise<void> {
     const affordable = Math.floor((this.#space.freeBytes * freePart) / this.#options.extentBytes)
-    const kept = Math.min(most, Math.max(freeWhenIdle, affordable))
+    const kept = this.#isShort ? 0 : Math.min(most, Math.max(freeWhenIdle, affordable))
     while (this.#free.length > kept) {
       const first = this.#free.shift()
       if (first === undefined) return

@@ -25,6 +25,8 @@ export interface LogItem {
   readonly early?: EarlyWrites
   /** Set for compaction, which frees space in the end and may use part of the reserve. */
   readonly move?: boolean
+  /** Part of a write that frees space. Like a tombstone, it may start a small extent in the reserve. */
+  readonly freesSpace?: boolean
 }
 
 export interface EncodedItem extends LogItem {

@@ -252,7 +252,7 @@ export class LogWriter {
     if (!isFitting || this.#leaveWanted) {
       this.#leaveWanted = false
       try {
-        await this.#roll(needed, purpose)
+        await this.#roll(needed + (purpose === 'note' ? 0 : urgentTailBytes), first?.freesSpace ? 'note' : purpose)
       } catch (error) {
         if (!isStoreError(error) || error.code !== 'NO_SPACE') throw error
         if (first === undefined) this.#markWanted = false
@@ -318,8 +318,7 @@ export class LogWriter {
       await dropTail(this.#parts, { end, tail: this.#rolledBackEnd }, blank)
     }
     this.#rolledBackEnd = 0
-    const tail = purpose === 'note' ? 0 : urgentTailBytes
-    const next = await this.#parts.table.next(needed + tail, purpose)
+    const next = await this.#parts.table.next(needed, purpose)
     this.#active?.release()
     this.#active = next
     this.#layout.enter(next.sequence)

@@ -59,6 +59,8 @@ export class Ballast {
   readonly #bytesMax: number
   readonly #resizing = new Mutex()
   #wanted = 0
+  /** True while the filesystem has so few inodes that only the index and compaction may use them. */
+  lacksInodes = false
 
   constructor(extents: ExtentFiles, parts: IndexFigures, reserveBytes: number) {
     this.#extents = extents
@@ -85,13 +87,19 @@ export class Ballast {
     return this.#resizing.run(() => this.#resize(wanted)).catch(() => undefined)
   }
 
-  async #resize(wanted: number): Promise<void> {
+  /** The part of `maintain` that releases space, which is quick. */
+  makeRoom(): Promise<void> {
+    return this.#resizing.run(() => this.#resize(this.#wanted, false)).catch(() => undefined)
+  }
+
+  async #resize(wanted: number, mayGrow = true): Promise<void> {
     const extents = this.#extents
+    if (extents.balanceInodes !== undefined) this.lacksInodes = !(await extents.balanceInodes())
     if (extents.ballast === undefined) return
     const held = await extents.ballast()
     const { free } = await extents.space()
     if (free < held / 2 && held > wanted * keptInUse) await shrinkBallast(extents)
-    else if (held < wanted && free + held >= 2 * wanted) await extents.ballast(wanted)
+    else if (mayGrow && held < wanted && free + held >= 2 * wanted) await extents.ballast(wanted)
   }
 }
 

@@ -7,7 +7,7 @@
  * needed tombstones is scanned first. One extent is compacted at a time. Work stops at once on close or failure.
  */
 
-import { liveRatioWanted, movedBytes, pressureOf, type DiskSpace } from '../../../core/chunk/compaction.ts'
+import { gainPartMin, liveRatioWanted, movedBytes, pressureOf, type DiskSpace } from '../../../core/chunk/compaction.ts'
 import { BackgroundThrottle } from '../../../core/chunk/pace.ts'
 import { firstGroupOffset } from '../../../core/chunk/position.ts'
 import { ioErrorClass } from '../../../core/health/disk.ts'
@@ -21,6 +21,8 @@ import type { CompactionOptions } from '../types.ts'
 
 /** Delay before compacting, because further deletes may follow and save moves. */
 const settleMs = 5000
+/** The same delay, and that of a retry, while writers need the space. */
+const pressedSettleMs = 200
 /** From this space pressure on, compaction runs at once and at full rate. */
 const pressedFrom = 0.9
 export const compactionDefaults: CompactionOptions = {
@@ -99,14 +101,18 @@ export class Compactor {
 
   /** Starts or schedules compaction if there is work. */
   schedule(): void {
-    if (this.#running || this.#over) return
+    if (this.#over) return
+    const isPressed = this.#isPressed()
+    if (isPressed) this.#disk.parts.checkpointer.reclaimNow()
+    if (this.#running) return
     const { ranking } = this.#disk.parts.ledger
     if (this.#disk.parts.checkpointer.unsettled !== undefined) return this.#start()
     if (this.#pick() !== undefined) {
-      if (this.#pressure() >= pressedFrom) this.#start()
+      if (isPressed) this.#start()
       else this.#startIn(settleMs)
-    } else if (this.#isHeadWanted()) this.#startIn(settleMs)
+    } else if (this.#isHeadWanted()) this.#startIn(pressedSettleMs)
     else if (this.#disk.parts.table.hasSpare && this.#idleInMs() === 0) this.#start()
+    else if (this.#disk.parts.table.hasSpare && isPressed) this.#startIn(pressedSettleMs)
     else if ((ranking.hasExcessWaste || this.#disk.parts.table.hasSpare) && this.#idleInMs() > 0)
       this.#startIn(this.#idleInMs())
   }
@@ -130,12 +136,45 @@ export class Compactor {
     return pressureOf(this.#disk.room())
   }
 
+  /** True if writers will soon need the space. A small disk gets there within seconds, whatever its pressure is. */
+  #isPressed(): boolean {
+    const room = this.#disk.room()
+    return pressureOf(room) >= pressedFrom || room.free < 1.5 * room.reserve
+  }
+
+  /** Bytes that the disk lacks for another chunk; negative if it has more. */
+  #lackingBytes(): number {
+    const { free, reserve } = this.#disk.room()
+    return (this.#disk.options.roomBytes ?? limits.chunkBytesMax) - (free - reserve)
+  }
+
+  /** Dead bytes that will be freed when they are needed. Excludes those that a full disk has no space to reach. */
+  get freeableBytes(): number {
+    if (this.#over) return 0
+    const { ledger, checkpointer } = this.#disk.parts
+    const { rankedBytes, emptyBytes } = ledger.ranking
+    const pendingBytes = emptyBytes + checkpointer.retiredBytes
+    const hasRoom = this.#lackingBytes() <= 0
+    const headBytes = hasRoom || this.#isHeadWanted() ? this.#head().dead : 0
+    const canProceed = hasRoom || this.#running || pendingBytes + headBytes > 0 || this.#pick() !== undefined
+    return pendingBytes + headBytes + (canProceed ? rankedBytes : 0)
+  }
+
+  /** The written bytes of the active extent. */
+  #head(): { extent: number; live: number; dead: number } {
+    const { ledger, checkpointer } = this.#disk.parts
+    const { extent, offset } = checkpointer.position
+    const live = ledger.liveBytes(extent) + ledger.tombstones.tombstoneBytes(extent)
+    return { extent, live, dead: Math.max(0, offset - firstGroupOffset - live) }
+  }
+
   #pick(): number | undefined {
     const { ledger, checkpointer } = this.#disk.parts
     const { ranking } = ledger
     const idle = ranking.hasExcessWaste && this.#idleInMs() === 0
-    const ratio = liveRatioWanted(this.#disk.options.liveRatio, this.#pressure(), idle)
-    return ranking.pick(ratio, this.#disk.room().writable, checkpointer.position.extent, this.#puncher.supported)
+    const ratio = this.#lackingBytes() > 0 ? 1 : liveRatioWanted(this.#disk.options.liveRatio, this.#pressure(), idle)
+    const head = this.#isPressed() ? undefined : checkpointer.position.extent
+    return ranking.pick(ratio, this.#disk.room().writable, head, this.#puncher.supported)
   }
 
   /**
@@ -143,16 +182,13 @@ export class Compactor {
    * Puts are refused, so nothing else would make the log leave that extent.
    */
   #isHeadWanted(): boolean {
-    const { ledger, checkpointer, log } = this.#disk.parts
-    const { extent, offset } = checkpointer.position
-    const live = ledger.liveBytes(extent) + ledger.tombstones.tombstoneBytes(extent)
-    const written = offset - firstGroupOffset
-    const { free, writable, reserve } = this.#disk.room()
-    const { roomBytes = limits.chunkBytesMax, liveRatio } = this.#disk.options
-    const lackingBytes = roomBytes - (free - reserve)
+    const { ledger, log } = this.#disk.parts
+    const { extent, live, dead } = this.#head()
+    const { writable } = this.#disk.room()
+    const { roomBytes = limits.chunkBytesMax } = this.#disk.options
+    const lackingBytes = this.#lackingBytes()
     // Require a gain of an eighth of `roomBytes`, so that one round's own writes do not trigger the next.
-    if (lackingBytes <= 0 || written - live < Math.max(lackingBytes, roomBytes / 8)) return false
-    if (live >= written * liveRatioWanted(liveRatio, this.#pressure(), false)) return false
+    if (lackingBytes <= 0 || dead < Math.max(lackingBytes, roomBytes / 8, live * gainPartMin)) return false
     return this.#puncher.supported || (ledger.pinnedBytes(extent) === 0 && movedBytes(live) <= writable - log.roomBytes)
   }
 
@@ -164,7 +200,7 @@ export class Compactor {
       .run(() => this.#run())
       .then(
         () => {
-          again = this.#later.size > 0 ? settleMs : 0
+          again = this.#later.size === 0 ? 0 : this.#isPressed() ? pressedSettleMs : settleMs
         },
         (error: unknown) => this.#failed(error),
       )
@@ -194,6 +230,7 @@ export class Compactor {
       ledger.ranking.update(extent, ledger.liveBytes(extent), ledger.pinnedBytes(extent))
     this.#later.clear()
     while (!this.#over) {
+      if (this.#isPressed()) checkpointer.reclaimNow()
       const empty = checkpointer.unsettled
       if (empty !== undefined) {
         await this.#settle(empty)
@@ -202,7 +239,7 @@ export class Compactor {
       const next = this.#pick()
       if (next === undefined) {
         if (this.#isHeadWanted()) this.#disk.parts.log.requestRoll()
-        else if (this.#idleInMs() === 0) await this.#disk.parts.table.trim()
+        else if (this.#idleInMs() === 0 || this.#isPressed()) await this.#disk.parts.table.trim()
         return
       }
       try {
@@ -253,7 +290,8 @@ export class Compactor {
       if (!movable || !sparse) {
         const punched = await this.#puncher.punch(held)
         if (punched === 'later') {
-          this.#later.add(extent)
+          if (movable && this.#lackingBytes() > 0) await this.#empty(held)
+          else this.#later.add(extent)
           return false
         }
         if (punched > 0) return true
@@ -279,7 +317,7 @@ export class Compactor {
 
   /** Waits for the rate limit. False if compaction has stopped. */
   async #allow(bytes: number): Promise<boolean> {
-    const waitMs = this.#pace.take(bytes, this.#nowMs(), this.#pressure() >= pressedFrom)
+    const waitMs = this.#pace.take(bytes, this.#nowMs(), this.#isPressed())
     if (waitMs > 0 && !this.#over) {
       await new Promise<void>((resolve) => {
         const timer = this.#disk.deps.clock.after(waitMs, resolve)

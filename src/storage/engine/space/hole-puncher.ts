@@ -21,7 +21,7 @@ import type { MoverParts, MoverPass } from './mover.ts'
 const punchBytesDefault = 256 * 1024
 const batchRanges = 64
 /** Cost of punching one range, for the rate limit. */
-const rangeCostBytes = 1024 * 1024
+const rangeCostBytes = 256 * 1024
 /** Lookup limit per extent. An extent with more records has few large ones. */
 const recordsMax = 65_536
 /** Approximate cost of one index lookup. */
@@ -65,8 +65,9 @@ export class HolePuncher {
     const found = await this.#scan(held)
     if (found === undefined || found.dead.length === 0) return 0
     if (!(await checkpointer.covered(this.#pass.signal))) return 'later'
-    if (ledger.liveBytes(extent) !== booked || ledger.pinnedBytes(extent) !== pinned) return 'later'
-    if (found.liveBytes !== booked) return 0
+    if (ledger.pinnedBytes(extent) !== pinned) return 'later'
+    // A sealed extent only loses live bytes, so deletes after a scan that found them all do not matter.
+    if (found.liveBytes !== booked) return ledger.liveBytes(extent) === booked ? 0 : 'later'
     return (await this.#awaitReaders(extent)) ? this.#punchRanges(extent, found.dead) : 'later'
   }
 

@@ -1,23 +1,48 @@
 /**
- * How much may still be written to a disk. New chunks may not use the reserve. Moves free space in the end and may use
- * part of it. Invariant: incoming chunks count as written, so every admitted chunk fits.
+ * How much may still be written to a disk. Ordinary chunks leave the reserve and the headroom above it. Chunks of writes
+ * that free space may use the headroom, and moves also a part of the reserve. Invariant: incoming chunks count as
+ * written.
  */
 
+import { Semaphore } from '../../../base/async/semaphore.ts'
 import type { DiskSpace } from '../../../core/chunk/compaction.ts'
 import { StoreError } from '../../../model/errors.ts'
+import type { Clock } from '../../../ports/clock.ts'
 import { keptOfReserve } from '../log/free-extents.ts'
 import type { DiskParts } from '../parts.ts'
+import type { DiskOptions } from '../types.ts'
+import type { Ballast } from './ballast.ts'
+import type { Compactor } from './compactor.ts'
+
+/** How long a put waits for compaction. It is shorter than the time after which a node takes its arena for stuck. */
+const waitMs = 1000
+const pollMs = 20
+const retryAfterMs = 100
+/** The part of the reserve that writes which free space get even if another program has taken the headroom. */
+const overdraftPart = 1 / 32
+
+interface BudgetParts extends Pick<DiskParts, 'space' | 'table' | 'log'> {
+  readonly clock: Clock
+  readonly ballast: Ballast
+  readonly compactor: () => Compactor
+}
 
 export class WriteBudget {
   readonly #path: string
-  readonly #parts: Pick<DiskParts, 'space' | 'table' | 'log'>
+  readonly #parts: BudgetParts
   readonly #reserveBytes: number
+  readonly #headroomBytes: number
+  /** Ordinary puts wait in order, so that small ones cannot starve a large one. */
+  readonly #turn = new Semaphore(1)
+  #waiting = 0
   #incoming = 0
+  #overdraftBytes = 0
 
-  constructor(path: string, parts: Pick<DiskParts, 'space' | 'table' | 'log'>, reserveBytes: number) {
+  constructor(parts: BudgetParts, { path, reserveBytes, headroomBytes = 0 }: DiskOptions) {
     this.#path = path
     this.#parts = parts
     this.#reserveBytes = reserveBytes
+    this.#headroomBytes = headroomBytes
   }
 
   /** Free bytes of the filesystem, the free extent files and the active extent. */
@@ -26,10 +51,22 @@ export class WriteBudget {
     return space.freeBytes + table.freeBytes + log.roomBytes
   }
 
-  /** Bytes available to new chunks. 0 if the filesystem is nearly full, even with free extents: the index grows too. */
+  /** Bytes available to ordinary chunks. */
   get forChunks(): number {
-    if (this.#parts.space.freeBytes < this.#reserveBytes * keptOfReserve.move) return 0
-    return Math.max(0, this.#leaving(1))
+    return this.#available(false, 0)
+  }
+
+  /** Bytes that compaction can add to `forChunks`. */
+  get compactable(): number {
+    return Math.floor(this.#available(false, this.#parts.compactor().freeableBytes) - this.forChunks)
+  }
+
+  /** 0 if the filesystem is nearly full, even with free extents: the index grows too. */
+  #available(freesSpace: boolean, freedBytes: number): number {
+    const { space, ballast } = this.#parts
+    if (space.freeBytes + freedBytes < this.#reserveBytes * keptOfReserve.move) return 0
+    if (ballast.lacksInodes && !freesSpace) return 0
+    return Math.max(0, this.#leaving(1) + freedBytes - (freesSpace ? 0 : this.#headroomBytes))
   }
 
   /** Writable bytes if `part` of the reserve stays untouched. */
@@ -42,33 +79,67 @@ export class WriteBudget {
 
   /** Why writes are refused despite free bytes; otherwise empty. */
   get whyRefused(): string {
-    if (!this.#parts.table.isRefused) return ''
+    if (!this.#parts.table.isRefused && !this.#parts.ballast.lacksInodes) return ''
     return 'its filesystem refuses new files despite free space: no inodes are left, or a quota is used up'
   }
 
   /** A part of the reserve is left for the index and for deletes. */
   get forMoves(): DiskSpace {
-    const reserve = this.#reserveBytes
+    const reserve = this.#reserveBytes + this.#headroomBytes
     const { totalBytes: total } = this.#parts.space
-    return { free: this.#leaving(1) + reserve, writable: this.#leaving(keptOfReserve.move), total, reserve }
+    return { free: this.#leaving(1) + this.#reserveBytes, writable: this.#leaving(keptOfReserve.move), total, reserve }
   }
 
-  /** Reserves `bytes` until `settle`. Throws NO_SPACE if they would cut into the disk's reserve. */
-  async admit(bytes: number): Promise<void> {
-    const { space } = this.#parts
+  /** Reserves `bytes` until `settle`. Waits briefly if compaction can make room, and otherwise throws `refusal`. */
+  async admit(bytes: number, freesSpace: boolean, signal: AbortSignal): Promise<void> {
+    const { space, clock, compactor } = this.#parts
     if (space.stale || this.forChunks < bytes) await space.refresh()
-    if (this.forChunks < bytes) {
-      const message = `disk ${this.#path} has no room above its reserve: free some space, add a disk, or write elsewhere`
-      throw new StoreError('NO_SPACE', message)
+    if (this.tryAdmit(bytes, freesSpace)) return
+    if (freesSpace && this.#overdraftBytes + bytes <= this.#reserveBytes * overdraftPart) {
+      this.#overdraftBytes += bytes
+      this.#incoming += bytes
+      return this.#parts.ballast.makeRoom()
     }
-    this.#incoming += bytes
+    const untilMs = clock.monotonicMs() + waitMs
+    let release: (() => void) | undefined
+    this.#waiting++
+    try {
+      if (!freesSpace) release = await this.#turn.acquire(1, signal)
+      while (!this.#take(bytes, freesSpace)) {
+        compactor().schedule()
+        const mayWait = !signal.aborted && clock.monotonicMs() < untilMs
+        if (!mayWait || !this.#isComing(bytes, freesSpace)) throw this.refusal(bytes, freesSpace)
+        await new Promise<void>((resolve) => clock.after(pollMs, resolve))
+      }
+    } finally {
+      this.#waiting--
+      release?.()
+    }
   }
 
-  /** Synchronous `admit`. False if there is no space or the figure is stale. */
-  tryAdmit(bytes: number): boolean {
-    if (this.#parts.space.stale || this.forChunks < bytes) return false
+  /** Synchronous `admit`. False if there is no space, the figure is stale, or other puts are waiting. */
+  tryAdmit(bytes: number, freesSpace: boolean): boolean {
+    return !this.#parts.space.stale && (freesSpace || this.#waiting === 0) && this.#take(bytes, freesSpace)
+  }
+
+  #take(bytes: number, freesSpace: boolean): boolean {
+    if (this.#available(freesSpace, 0) < bytes) return false
+    this.#overdraftBytes = 0
     this.#incoming += bytes
     return true
+  }
+
+  #isComing(bytes: number, freesSpace: boolean): boolean {
+    const { freeableBytes } = this.#parts.compactor()
+    return freeableBytes > 0 && this.#available(freesSpace, freeableBytes) >= bytes
+  }
+
+  /** NO_SPACE, with `retryAfterMs` if compaction will make room for `bytes`. */
+  refusal(bytes: number, freesSpace: boolean): StoreError {
+    const full = `disk ${this.#path} has no room above its reserve`
+    return this.#isComing(bytes, freesSpace)
+      ? new StoreError('NO_SPACE', `${full} until compaction has freed some: try again`, { details: { retryAfterMs } })
+      : new StoreError('NO_SPACE', `${full}: free some space, add a disk, or write elsewhere`)
   }
 
   /** Releases admitted bytes, written or not. */

@@ -247,6 +247,7 @@ export const metaCalls = {
   checkChunks: metaCall('CheckChunks', 'holdfast:Operate', v1.CheckChunksRequest, v1.CheckChunksReply),
   checkObjects: metaCall('CheckObjects', 'holdfast:CheckObjects', v1.FsckPlace, v1.CheckObjectsReply),
   incidents: metaCall('Incidents', 'holdfast:Monitor', v1.IncidentsRequest, v1.IncidentsReply),
+  compareGateway: metaCall('CompareGateway', 'authenticated', v1.CompareGatewayRequest, v1.CompareGatewayReply),
   announceGateway: metaCall('AnnounceGateway', 'authenticated', v1.AnnounceGatewayRequest, v1.Empty),
   forgetGateway: metaCall('ForgetGateway', 'holdfast:Operate', v1.NameRequest, v1.Empty),
 

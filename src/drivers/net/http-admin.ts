@@ -22,6 +22,8 @@ export interface AdminPage {
   readonly metrics: () => string | Promise<string>
   /** The node's cluster id for the `clusterHeader` response header; undefined before it has joined one. */
   readonly cluster: () => string | undefined
+  /** True for a reason of `notReady` that is shown in spite of `security`. */
+  readonly isPublicReason?: (reason: string) => boolean
   /** Undefined in mode `off`. */
   readonly security?: AdminSecurity | undefined
 }
@@ -50,10 +52,11 @@ export interface AdminRoute {
 /** Prometheus detects the format from the version. */
 const metricsHeaders = { 'content-type': 'text/plain; version=0.0.4; charset=utf-8' }
 
-function readiness({ notReady, security }: AdminPage): Reply {
+function readiness({ notReady, security, isPublicReason }: AdminPage): Reply {
   const reason = notReady()
   if (reason === undefined) return { status: 200, body: 'ready\n' }
-  return { status: 503, body: security === undefined ? `not ready: ${reason}\n` : 'not ready\n' }
+  const isShown = security === undefined || isPublicReason?.(reason) === true
+  return { status: 503, body: isShown ? `not ready: ${reason}\n` : 'not ready\n' }
 }
 
 export const adminRoutes: ReadonlyMap<string, AdminRoute> = new Map<string, AdminRoute>([

@@ -1,5 +1,6 @@
-/** Checks that the cluster can serve a gateway, at the start and then with each heartbeat for /readyz. */
+/** Checks that the cluster can serve a gateway, at the start and then with probes and heartbeats for /readyz. */
 
+import { type Unready, unreadyReasons } from '../../core/health/gateway-readiness.ts'
 import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
 import { type GatewayIdentity, gatewayTimes } from '../../model/gateways/gateways.ts'
 import { s3Version } from '../../model/objects/attributes.ts'
@@ -7,13 +8,19 @@ import type { Env } from '../../ports/env.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import { sleep } from '../../sdk/call/scope.ts'
 import { Heartbeat } from '../../sdk/admin/gateway-heartbeat.ts'
+import { ReadinessMonitor } from '../../sdk/readiness/monitor.ts'
 
 const checkMs = 2000
 const retryMs = 200
 /** Keeps a node that closes every stream from causing a busy loop. */
 const reconnectMs = 50
-/** An election takes less. Without this, it would take all gateways out of their load balancer at once. */
+/** Without a leader for this long, a gateway is not ready even if no other is better off. An election takes less. */
 const outageMs = 5000
+
+/** Other reasons may name nodes and addresses. */
+export function isPublicReason(reason: string): boolean {
+  return Object.values<string>(unreadyReasons).includes(reason)
+}
 
 async function checkCluster({ admin, access }: Store, signal: AbortSignal): Promise<void> {
   const limits = { timeoutMs: checkMs, signal }
@@ -38,6 +45,10 @@ export interface WatchParts {
   readonly identity: () => GatewayIdentity
   /** False while the process that hands connections to this one hangs. The gateway must then appear to be down. */
   readonly isSupervised: () => boolean
+  /** The replicas that the gateway's writes wait for. */
+  readonly needed: number
+  /** Called when the probes change the gateway's readiness. */
+  readonly onReadiness: (() => void) | undefined
 }
 
 export class ClusterWatch {
@@ -47,6 +58,7 @@ export class ClusterWatch {
   #reachedMs = Number.NEGATIVE_INFINITY
   #reason = 'the gateway is starting'
   #heartbeat: Heartbeat | undefined
+  #monitor: ReadinessMonitor | undefined
   /** True if the next heartbeat should not wait for its time. */
   #isHurried = false
   #wake: () => void = () => undefined
@@ -60,6 +72,7 @@ export class ClusterWatch {
   /** Why the gateway should get no traffic; undefined if it is ready. */
   notReady(): string | undefined {
     if (this.#stopped.signal.aborted) return 'the gateway is stopping'
+    if (this.#monitor?.unready !== undefined) return unreadyReasons[this.#monitor.unready]
     return this.#env.clock.monotonicMs() - this.#reachedMs < gatewayTimes.heartbeatMs + outageMs
       ? undefined
       : this.#reason
@@ -77,7 +90,15 @@ export class ClusterWatch {
       try {
         await checkCluster(this.#parts.store, signal)
         if (signal.aborted) return
-        const heartbeat = new Heartbeat(this.#env, this.#parts.meta, this.#parts.identity(), () => this.#hurry())
+        const { meta, needed } = this.#parts
+        const identity = this.#parts.identity()
+        this.#monitor = new ReadinessMonitor(this.#env, {
+          meta,
+          needed,
+          identity,
+          onChange: (now) => this.#changed(now),
+        })
+        const heartbeat = new Heartbeat(this.#env, meta, identity, () => this.#hurry())
         this.#heartbeat = heartbeat
         await this.#beat(heartbeat)
         this.#reachedMs = clock.monotonicMs()
@@ -124,6 +145,12 @@ export class ClusterWatch {
     }
   }
 
+  #changed(unready: Unready | undefined): void {
+    if (unready === undefined) this.#env.log.info('the s3 gateway is no longer cut off', {})
+    else this.#env.log.warn('the s3 gateway is cut off', { reason: unreadyReasons[unready] })
+    this.#parts.onReadiness?.()
+  }
+
   #hurry(): void {
     this.#isHurried = true
     this.#wake()
@@ -132,6 +159,7 @@ export class ClusterWatch {
   /** Makes the gateway not ready at once, and resolves when it has left the cluster's status. Never rejects. */
   stop(): Promise<void> {
     this.#stopped.abort()
+    this.#monitor?.stop()
     this.#wake()
     this.#left ??= this.#heartbeat?.leave() ?? Promise.resolve()
     return this.#left

@@ -8,6 +8,7 @@
 import { isLoopback, readHead, type Site } from '../../core/s3/request/head.ts'
 import { adminRoutes } from '../../drivers/net/http-admin.ts'
 import type { RawWebHandler, RawWebRequest } from '../../ports/web.ts'
+import { isPublicReason } from './cluster-watch.ts'
 
 export interface Probes {
   readonly site: Site
@@ -27,8 +28,10 @@ function isProbe(request: RawWebRequest, { site, metrics }: Probes): boolean {
 
 export function withProbes(s3: RawWebHandler, probes: Probes): RawWebHandler {
   const page = {
-    // The reason names nodes and addresses.
-    notReady: () => probes.notReady() && 'see the log of the gateway',
+    notReady: () => {
+      const reason = probes.notReady()
+      return reason === undefined || isPublicReason(reason) ? reason : 'see the log of the gateway'
+    },
     metrics: () => probes.metrics?.() ?? '',
     cluster: () => undefined,
   }

@@ -13,6 +13,7 @@ import type { WatchedCertificate } from '../../drivers/tls/web-certificate.ts'
 import { adminPortOffset } from '../../model/address.ts'
 import { isStoreError } from '../../model/errors.ts'
 import type { Log } from '../../ports/log.ts'
+import { isPublicReason } from './cluster-watch.ts'
 import { type Serving, startServing, watchCertificate } from './serving.ts'
 import type { GatewaySettings } from './settings.ts'
 import { startWorkers } from './workers.ts'
@@ -48,6 +49,7 @@ async function bind(settings: GatewaySettings, certificate: WatchedCertificate |
   let serving: Serving | undefined
   const page = {
     notReady: () => (serving === undefined ? 'the gateway is starting' : serving.notReady()),
+    isPublicReason,
     metrics: () => serving?.metrics() ?? '',
     cluster: () => undefined,
     security: certificate && { server: materialOf(certificate), metricsToken, audit: undefined },

@@ -1,6 +1,7 @@
 /** One process's share of a gateway: its client of the cluster and its S3 port. */
 
 import { parseRange } from '../../core/auth/ip-address.ts'
+import { copiesNeeded } from '../../core/meta/objects/acks.ts'
 import { S3Error } from '../../core/s3/errors.ts'
 import type { Site } from '../../core/s3/request/head.ts'
 import { listenRawWeb, type WebOptions } from '../../drivers/net/http-web.ts'
@@ -14,6 +15,7 @@ import { CallRecords } from '../../gateway/grpc/call-records.ts'
 import { errorXml, xmlDeclaration, xmlType } from '../../gateway/s3/answers.ts'
 import { s3Cors, s3Operations } from '../../gateway/s3/operations.ts'
 import { S3Server, type S3ServerParts } from '../../gateway/s3/server.ts'
+import { copiesDefault } from '../../model/limits.ts'
 import type { Log, LogFields } from '../../ports/log.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import { createClient } from '../../sdk/client.ts'
@@ -48,7 +50,7 @@ export interface Serving {
 /** What tests and workers replace. */
 export type ServingOverrides = Partial<Pick<S3ServerParts, 'operations' | 'silenceMs' | 'accessLog' | 'log'>> &
   Pick<WebOptions, 'times'> &
-  Partial<Pick<WatchParts, 'isSupervised'>>
+  Partial<Pick<WatchParts, 'isSupervised' | 'onReadiness'>>
 
 type Cleanup = () => unknown
 
@@ -108,6 +110,8 @@ async function listen(
     meta: connection.meta,
     identity: () => identityOf(settings, server.port),
     isSupervised: overrides.isSupervised ?? (() => true),
+    needed: copiesNeeded(write ?? 'quorum', copiesDefault),
+    onReadiness: overrides.onReadiness,
   })
   const notReady = (): string | undefined => watch.notReady()
   const metrics = (): string => env.metrics.render()

@@ -26,7 +26,11 @@ function sendState(): void {
 async function obey(request: WorkerRequest): Promise<unknown> {
   switch (request.kind) {
     case 'listen':
-      serving = await startServing(request.settings, { by: 'gateway', worker: request.worker }, { isSupervised })
+      serving = await startServing(
+        request.settings,
+        { by: 'gateway', worker: request.worker },
+        { isSupervised, onReadiness: sendState },
+      )
       return serving.port
     case 'ready':
       await serving?.ready(request.waitMs)

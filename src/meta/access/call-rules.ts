@@ -260,6 +260,7 @@ export const callRules: CallRules = {
   incidents: byPermission,
   // Its row names no cluster action, so that heartbeats stay out of the audit log.
   announceGateway: { needs: () => [{ ...onCluster('holdfast:Membership'), otherwise: asGateway }] },
+  compareGateway: { needs: () => [{ ...onCluster('holdfast:Membership'), otherwise: asGateway }] },
   forgetGateway: { subject: ({ name }) => `gateway/${name}` },
 
   findLeader: byPermission,

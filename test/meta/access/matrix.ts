@@ -144,6 +144,7 @@ export const matrix: Readonly<Record<string, readonly Entry[]>> = {
   'Meta/CheckChunks': [[operators, {}]],
   'Meta/CheckObjects': [[admins, {}]],
   'Meta/Incidents': [[monitors, {}]],
+  'Meta/CompareGateway': [[[...operators, 'gateway'], {}]],
   'Meta/AnnounceGateway': [[[...operators, 'gateway'], {}]],
   'Meta/ForgetGateway': [[operators, { name: 'missing' }]],
   'Meta/DiskGenerations': [[clients, {}]],

@@ -6,6 +6,7 @@ import { s3Version } from '../../../model/objects/attributes.ts'
 import { safeCounter } from '../../../wire/checks.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import type { Gateways } from '../../control/gateways/gateways.ts'
+import { GatewayReports } from '../../control/gateways/reports.ts'
 import type { HandlerDeps, MetaCalls } from '../deps.ts'
 import { requireVersion } from '../proposals.ts'
 import { requireLeader } from '../propose.ts'
@@ -26,7 +27,10 @@ function identityOf({ id, address, version, startedMs }: holdfast.v1.AnnounceGat
   }
 }
 
-export function createGatewayTableCalls(deps: HandlerDeps): Pick<MetaCalls, 'announceGateway' | 'forgetGateway'> {
+export function createGatewayTableCalls(
+  deps: HandlerDeps,
+): Pick<MetaCalls, 'announceGateway' | 'compareGateway' | 'forgetGateway'> {
+  const reports = new GatewayReports()
   const table = async (): Promise<Gateways> => {
     requireLeader(deps)
     requireVersion(s3Version, deps.machine.cluster()?.version ?? 0)
@@ -41,6 +45,16 @@ export function createGatewayTableCalls(deps: HandlerDeps): Pick<MetaCalls, 'ann
       if (request.isLeaving) await gateways.leave(identity)
       else gateways.heartbeat(identity, caller.stream)
       return {}
+    },
+    compareGateway: async ({ id, startedMs, reach }) => {
+      checkGatewayId(id)
+      if (!reach) throw new StoreError('INVALID_ARGUMENT', 'field reach is missing')
+      const nowMs = deps.env.clock.monotonicMs()
+      const compared = reports.exchange(`${id} ${safeCounter(startedMs, 'started_ms')}`, reach, nowMs)
+      if (deps.control.current === undefined)
+        return { ...compared, leader: [...deps.replicator.status().leaderAddresses] }
+      const { topology } = await deps.control.loadedLeader()
+      return { ...compared, isLeader: true, storage: reports.probed(topology, deps.minZones, nowMs) }
     },
     forgetGateway: async ({ name }) => {
       checkGatewayId(name)

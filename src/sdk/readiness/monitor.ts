@@ -1,0 +1,125 @@
+/** Runs a gateway's rounds of probes for core/health/gateway-readiness.ts. They do not depend on its requests. */
+
+import {
+  judgeReadiness,
+  type Reach,
+  type Round,
+  roundMs,
+  roundsKept,
+  steadyReach,
+  type Unready,
+} from '../../core/health/gateway-readiness.ts'
+import { countReplicas } from '../../core/placement/write-concern.ts'
+import type { GatewayIdentity } from '../../model/gateways/gateways.ts'
+import type { Timer } from '../../ports/clock.ts'
+import type { Env } from '../../ports/env.ts'
+import type { holdfast } from '../../wire/messages.ts'
+import { hostOf, preferHosts } from '../transport/addresses.ts'
+import { MetaProbe, StorageProbe } from './probes.ts'
+
+/** A healthy gateway without others probes less often, which keeps a small cluster idle. */
+const aloneMs = 1500
+
+export interface MonitorParts {
+  readonly meta: readonly string[]
+  readonly identity: Pick<GatewayIdentity, 'id' | 'startedMs'>
+  /** The replicas that the gateway's writes wait for. */
+  readonly needed: number
+  readonly onChange: (unready: Unready | undefined) => void
+}
+
+export class ReadinessMonitor {
+  unready: Unready | undefined
+  readonly #env: Pick<Env, 'clock' | 'net'>
+  readonly #parts: MonitorParts
+  readonly #hosts: ReadonlySet<string>
+  readonly #seeds: readonly MetaProbe[]
+  readonly #stopped = new AbortController()
+  readonly #rounds: Round[] = []
+  /** A leader that is not among the seeds. */
+  #leader: { readonly key: string; readonly probe: MetaProbe } | undefined
+  /** Undefined until a leader has named the nodes. An older leader never does. */
+  #storage: holdfast.v1.ProbedStorage | undefined
+  #nodes = new Map<string, StorageProbe>()
+  #timer: Timer | undefined
+
+  constructor(env: Pick<Env, 'clock' | 'net'>, parts: MonitorParts) {
+    this.#env = env
+    this.#parts = parts
+    this.#hosts = new Set(parts.meta.map(hostOf))
+    this.#seeds = [...new Set(parts.meta)].map((address) => new MetaProbe(env.net, [address]))
+    this.#beginRound()
+  }
+
+  stop(): void {
+    this.#timer?.cancel()
+    this.#stopped.abort()
+    for (const probe of this.#metaProbes) probe.close()
+  }
+
+  get #metaProbes(): readonly MetaProbe[] {
+    return this.#leader === undefined ? this.#seeds : [...this.#seeds, this.#leader.probe]
+  }
+
+  #beginRound(): void {
+    const { id, startedMs } = this.#parts.identity
+    const reach = steadyReach(this.#storage === undefined ? [] : this.#rounds)
+    for (const probe of this.#metaProbes) probe.ask({ id, startedMs, reach })
+    const before = this.#nodes
+    this.#nodes = new Map()
+    for (const { node, addresses } of this.#storage?.nodes ?? []) {
+      const probe = before.get(node) ?? new StorageProbe(this.#env.net, node)
+      this.#nodes.set(node, probe)
+      probe.ask(preferHosts(addresses, this.#hosts), this.#stopped.signal)
+    }
+    this.#timer = this.#env.clock.after(roundMs, () => this.#endRound())
+  }
+
+  #endRound(): void {
+    const answers = this.#metaProbes.flatMap(({ answer }) => answer ?? [])
+    const replies = answers.flatMap(({ reply }) => reply ?? [])
+    const leader = replies.find(({ isLeader }) => isLeader)
+    // An older node may be the leader. The gateway's heartbeat finds out.
+    const own = { hasLeader: leader !== undefined || answers.some(({ isOlder }) => isOlder), ...this.#storageReach() }
+    this.#judge({
+      own,
+      isInMinority: 2 * answers.length < this.#seeds.length,
+      isStorageUp: this.#storage?.nodes.some(({ isUp }) => isUp) === true,
+      others: replies.flatMap(({ others }) => others),
+    })
+    this.#storage = leader?.storage ?? this.#storage
+    if (leader === undefined) this.#follow(replies.find((reply) => reply.leader.length > 0)?.leader ?? [])
+    const isCalm = this.unready === undefined && own.missed === 0 && this.#rounds.length === roundsKept
+    if (isCalm && leader?.isAlone === true) {
+      this.#timer = this.#env.clock.after(aloneMs - roundMs, () => this.#beginRound())
+    } else this.#beginRound()
+  }
+
+  #judge(round: Round): void {
+    if (this.#rounds.push(round) > roundsKept) this.#rounds.shift()
+    const before = this.unready
+    this.unready = judgeReadiness(this.#rounds, this.#parts.needed, before !== undefined)
+    if (this.unready !== before) this.#parts.onChange(this.unready)
+  }
+
+  #storageReach(): Omit<Reach, 'hasLeader'> {
+    if (this.#storage === undefined) return { replicas: this.#parts.needed, missed: 0 }
+    const { nodes, memberMachines, memberNodes, minZones } = this.#storage
+    const members = { machine: memberMachines, node: memberNodes }
+    const located = nodes.map(({ node, machine, zone }, disk) => ({ node, machine, zone, disk }))
+    const reached = located.filter(({ node }) => this.#nodes.get(node)?.hasAnswered === true)
+    const missed = located.filter((one) => !reached.includes(one))
+    const zones = new Set(reached.map(({ zone }) => zone)).size
+    const { count } = countReplicas(reached, members)
+    return { replicas: zones < minZones ? Math.min(zones, count) : count, missed: countReplicas(missed, members).count }
+  }
+
+  /** Follows a redirect, as the gateway's requests do. */
+  #follow(addresses: readonly string[]): void {
+    const key = addresses.join()
+    if (key === '' || key === this.#leader?.key) return
+    this.#leader?.probe.close()
+    const unknown = preferHosts(addresses, this.#hosts).filter((address) => !this.#parts.meta.includes(address))
+    this.#leader = unknown.length === 0 ? undefined : { key, probe: new MetaProbe(this.#env.net, unknown) }
+  }
+}

@@ -50,7 +50,8 @@ function oneZone(status: ClusterStatus, seed: number): Targets {
   return { storage: nodes.filter((node) => node.zone === zone).map(({ id }) => id), meta: [] }
 }
 
-function oneMachine(status: ClusterStatus, seed: number): Targets {
+/** `preferred` is selected if it has storage nodes. */
+function oneMachine(status: ClusterStatus, seed: number, preferred?: string): Targets {
   const nodes = storageOf(status)
   const machines = [...new Set(nodes.map(({ machine }) => machine))].sort()
   if (machines.includes(''))
@@ -60,11 +61,15 @@ function oneMachine(status: ClusterStatus, seed: number): Targets {
       'all storage nodes are on one machine, and losing it would stop the whole cluster: omit --live and --compose to drill a temporary cluster'
     throw new StoreError('CONDITION_FAILED', message)
   }
-  const machine = pick(machines, seed, 'machine')
+  const machine = machines.find((one) => one === preferred) ?? pick(machines, seed, 'machine')
   return {
     storage: nodes.filter((node) => node.machine === machine).map(({ id }) => id),
     meta: status.meta.filter((node) => node.machine === machine).map(({ id }) => id),
   }
+}
+
+function leaderMachine(status: ClusterStatus, seed: number): Targets {
+  return oneMachine(status, seed, status.meta.find(({ role }) => role === 'leader')?.machine)
 }
 
 /** The meta leader comes last, so that leadership moves only once. */
@@ -91,20 +96,24 @@ async function loseZone(stage: Stage, { storage }: Targets): Promise<void> {
   await stage.healed(kind)
 }
 
-async function loseMachine(stage: Stage, { storage, meta }: Targets): Promise<void> {
+async function loseMachine(stage: Stage, { storage, meta }: Targets, action: 'kill' | 'pause'): Promise<void> {
   const { admin } = stage.store
   const nodes = storageOf(await admin.status({ signal: stage.signal }))
   const zone = nodes.find(({ id }) => storage.includes(id))?.zone
   const inZone = nodes.filter((node) => node.zone === zone)
   const kind = inZone.length > 1 && inZone.every(({ id }) => storage.includes(id)) ? 'zone' : 'node'
-  await stage.act('kill', [...storage, ...meta])
+  await stage.act(action, [...storage, ...meta])
   await stage.noticed(kind)
+  // The replicas of a silent node count until it is declared down.
+  await stage.until('the nodes of the machine are down', (status) =>
+    status.nodes.every(({ id, health }) => health === 'down' || !storage.includes(id)),
+  )
   await stage.hold(lastMs)
   // The final verification runs after the machine is back, so it would miss chunks that only this machine has.
   const { chunks } = await stage.until('a meta leader answers', () => true)
   if (chunks.lost > 0) stage.failures.push(`${chunks.lost} chunks had no replica on another machine`)
   else stage.step('every chunk is available without the machine')
-  await stage.act('start', [...storage, ...meta])
+  await stage.act(action === 'kill' ? 'start' : 'resume', [...storage, ...meta])
   await stage.healed(kind)
   await stage.untilHealthy()
 }
@@ -229,7 +238,18 @@ export const scenarios: readonly Scenario[] = [
     recorded: true,
     shape: { meta: 3, storage: 9, zones: 1, machines: 3 },
     selectTargets: oneMachine,
-    play: loseMachine,
+    play: (stage, targets) => loseMachine(stage, targets, 'kill'),
+  },
+  {
+    name: 'lose-machine-silently',
+    title: 'Lose a machine silently',
+    about:
+      "SIGSTOP of all nodes of the meta leader's machine: as after a power failure, no connection closes and only timeouts show the loss",
+    needs: ['pause', 'resume'],
+    recorded: true,
+    shape: { meta: 3, storage: 9, zones: 1, machines: 3 },
+    selectTargets: leaderMachine,
+    play: (stage, targets) => loseMachine(stage, targets, 'pause'),
   },
   {
     name: 'lose-zone',

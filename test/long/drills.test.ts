@@ -27,6 +27,10 @@ function check(report: DrillReport): void {
     expect([missing, report.load.failed]).to.deep.equal([[], 0])
     expect(report.incidents.map(({ kind, subject }) => `${kind} ${subject}`)).to.include('gateway g2')
   }
+  if (report.scenario.name === 'lose-machine-silently') {
+    expect(report.timeline[0]?.what).to.match(/^paused s\d, s\d, s\d, m\d$/)
+    expect(report.incidents.map(({ kind }) => kind)).to.include.members(['meta-leader', 'node'])
+  }
   for (const name of missing) expect(without, `${name} did not come`).to.include(name)
 }
 

@@ -43,7 +43,18 @@ const shardCounts: Readonly<Record<string, number>> = {
 }
 
 /** Long tests that load the whole machine, or that look at its temporary directory. */
-const alone = ['backup', 'compose', 'disk-full', 'disk-kill', 'drain', 'drills', 'history', 'large', 'upgrade']
+const alone = [
+  'backup',
+  'compose',
+  'disk-full',
+  'disk-kill',
+  'drain',
+  'drills',
+  'endpoint-cuts',
+  'history',
+  'large',
+  'upgrade',
+]
 /** Long tests that only compute. */
 const simulated = ['disk-crash', 'disk-crash-points', 'disk-random-crashes', 'disk-rebuilds', 'large-coded-object']
 

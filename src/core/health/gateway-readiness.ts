@@ -14,9 +14,11 @@ export const reportMs = 500
 const faultRounds = 4
 const returnRounds = 2
 /** Longer than a gateway needs to reconnect after a fault. */
-const steadyRounds = 7
+export const steadyRounds = 7
 /** Longer than an election. */
-export const roundsKept = 12
+const leaderlessRounds = 10
+/** Longer than an election and `steadyRounds` together. */
+export const roundsKept = 17
 
 export interface Reach {
   readonly hasLeader: boolean
@@ -86,6 +88,7 @@ export function judgeReadiness(rounds: readonly Round[], needed: number, wasOut:
   if (others.some((other) => rankOf(other, needed) > rank)) return shortfallOf(rank, needed)
   if (recent.some((round) => round.others.length > 0)) return undefined
   // Other gateways may be beyond a partition, or too old to report. So one that can read nothing leaves.
-  if (rounds.length >= roundsKept && rounds.every(({ own }) => !own.hasLeader)) return 'leader'
+  if (rounds.length >= leaderlessRounds && rounds.slice(-leaderlessRounds).every(({ own }) => !own.hasLeader))
+    return 'leader'
   return rank === 1 && recent.every(({ isStorageUp }) => isStorageUp) ? 'storage' : undefined
 }

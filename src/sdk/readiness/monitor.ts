@@ -7,6 +7,7 @@ import {
   roundMs,
   roundsKept,
   steadyReach,
+  steadyRounds,
   type Unready,
 } from '../../core/health/gateway-readiness.ts'
 import { countReplicas } from '../../core/placement/write-concern.ts'
@@ -89,7 +90,7 @@ export class ReadinessMonitor {
     })
     this.#storage = leader?.storage ?? this.#storage
     if (leader === undefined) this.#follow(replies.find((reply) => reply.leader.length > 0)?.leader ?? [])
-    const isCalm = this.unready === undefined && own.missed === 0 && this.#rounds.length === roundsKept
+    const isCalm = this.unready === undefined && own.missed === 0 && this.#rounds.length >= steadyRounds
     if (isCalm && leader?.isAlone === true) {
       this.#timer = this.#env.clock.after(aloneMs - roundMs, () => this.#beginRound())
     } else this.#beginRound()

@@ -118,10 +118,14 @@ export class SecureCluster implements SimContext {
 
   /** The environment of a new client process. */
   process(peer: Peer): Env {
+    return this.env(this.clientHost(peer))
+  }
+
+  clientHost(peer: Peer): SimProcess {
     const host = new SimProcess(`c${this.#peers.size}`)
     host.alive = true
     this.#peers.set(host.id, peer)
-    return this.env(host)
+    return host
   }
 
   client(peer: Peer, options: Partial<ClientOptions> = {}): Store {

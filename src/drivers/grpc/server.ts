@@ -47,6 +47,8 @@ export interface GrpcServerOptions extends FrontOptions {
   readonly windows?: WindowPool
   /** Paths of streams that carry bulk data to this server. */
   readonly bulkPaths?: readonly string[]
+  /** How long a client may take to answer a ping. */
+  readonly pingTimeoutMs?: number
   /** Limit on the bytes of unread unary replies; for tests. */
   readonly unreadBytesMax?: number
   /** Limit on the bytes of partial messages; for tests. */
@@ -110,7 +112,7 @@ class GrpcServerDriver implements GrpcServer {
       'grpc.max_send_message_length': limits.messageBytesMax,
       'grpc.max_concurrent_streams': streamsPerConnection,
       'grpc.keepalive_time_ms': keepaliveMs,
-      'grpc.keepalive_timeout_ms': keepaliveTimeoutMs,
+      'grpc.keepalive_timeout_ms': options.pingTimeoutMs ?? keepaliveTimeoutMs,
       'grpc.enable_channelz': 0,
     })
     const services = (): string[] => [...this.#services]

@@ -7,31 +7,41 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import { onAbort } from '../../base/async/on-abort.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { WebBody } from '../../ports/web.ts'
+import { closeAfterDelivery, watchReader } from './reader-watch.ts'
 
-/** Progress is seen once per write, so a large piece is written in parts. */
+/** A longer body is sent with back-pressure. */
 export const writeBytesMax: number = 128 * 1024
-/** A peer that took the last part within `fastWriteMs` gets larger parts, which need fewer system calls. */
+/** TLS copies what is written, so a large piece is written in parts. A peer that is fast gets larger ones. */
 const fastWriteBytesMax = 1024 * 1024
 const fastWriteMs = 200
+/** The slowest rate at which a small body may arrive. */
+const smallBodyBytesPerMs = 4
 
 export interface BodyTimes {
-  /** How long the peer may send or accept nothing. */
+  /** How long the peer may send nothing. A reader gets more time (reader-watch.ts). */
   readonly stallMs: number
-  /** The time in which a small body must arrive completely. */
+  /** The time in which a small body must arrive completely. Each byte that arrives extends it a little. */
   readonly smallBodyMs: number
 }
 
-/** Waits for the `done` of `start`. Rejects with its error, with TIMEOUT after `ms`, or with the signal's reason. */
-function waitForPeer(start: (done: (error?: unknown) => void) => void, ms: number, signal: AbortSignal): Promise<void> {
+/** Starts to watch for a stall, and returns a function that stops it. */
+type StallWatch = (onStall: () => void) => () => void
+
+/** Waits for the `done` of `start`. Rejects with its error, with TIMEOUT at a stall, or with the signal's reason. */
+function waitForPeer(
+  start: (done: (error?: unknown) => void) => void,
+  watch: StallWatch,
+  signal: AbortSignal,
+): Promise<void> {
   return new Promise((resolve, reject) => {
     if (signal.aborted) return reject(signal.reason)
     const done = (error?: unknown): void => {
-      clearTimeout(timer)
+      stopWatching()
       stopListening()
       if (error) reject(error)
       else resolve()
     }
-    const timer = setTimeout(() => done(new StoreError('TIMEOUT', 'the HTTP client has stalled')), ms)
+    const stopWatching = watch(() => done(new StoreError('TIMEOUT', 'the HTTP client has stalled')))
     const stopListening = onAbort(signal, () => done(signal.reason))
     start(done)
   })
@@ -44,8 +54,12 @@ async function waitForInput(request: IncomingMessage, ms: number, signal: AbortS
     wake = () => done()
     request.on('readable', wake).on('close', wake)
   }
+  const watch: StallWatch = (onStall) => {
+    const timer = setTimeout(onStall, ms)
+    return () => clearTimeout(timer)
+  }
   try {
-    await waitForPeer(listen, ms, signal)
+    await waitForPeer(listen, watch, signal)
   } finally {
     request.off('readable', wake).off('close', wake)
   }
@@ -77,7 +91,8 @@ export function requestBody(
       const endMs = performance.now() + smallBodyMs
       const pieces: Uint8Array[] = []
       let bytes = 0
-      for await (const piece of read(() => Math.max(1, endMs - performance.now()))) {
+      const leftMs = (): number => endMs + bytes / smallBodyBytesPerMs - performance.now()
+      for await (const piece of read(() => Math.max(1, Math.min(stallMs, leftMs())))) {
         bytes += piece.length
         if (bytes > bytesMax) return undefined
         pieces.push(piece)
@@ -99,6 +114,8 @@ export async function sendBody(
   signal: AbortSignal,
   { stallMs }: BodyTimes,
 ): Promise<void> {
+  const { socket } = response.req
+  const watch: StallWatch = (onStall) => watchReader(socket, stallMs, onStall)
   let sent = 0
   let partBytes = writeBytesMax
   for await (const piece of pieces) {
@@ -107,12 +124,14 @@ export async function sendBody(
     for (let at = 0; at < piece.length; ) {
       const part = piece.subarray(at, at + partBytes)
       const startMs = performance.now()
-      await waitForPeer((done) => response.write(part, done), stallMs, signal)
+      await waitForPeer((done) => response.write(part, done), watch, signal)
       partBytes = performance.now() - startMs < fastWriteMs ? fastWriteBytesMax : writeBytesMax
       at += part.length
     }
   }
   if (length !== undefined && sent !== length)
     throw new StoreError('INTERNAL', `a response of ${length} bytes has a body of another length`)
+  // Node calls this after an answer with `Connection: close`.
+  if (sent > writeBytesMax) socket.destroySoon = () => void closeAfterDelivery(socket.end(), stallMs)
   response.end()
 }

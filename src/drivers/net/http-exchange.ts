@@ -8,6 +8,7 @@ import { StoreError } from '../../model/errors.ts'
 import type { FeedReader, RawWebRequest, WebAnswer, WebBody, WebFeed, WebStream } from '../../ports/web.ts'
 import { type BodyTimes, type OutgoingBody, requestBody, sendBody, writeBytesMax } from './http-bodies.ts'
 import { tlsVersionOf } from '../../model/access/security.ts'
+import { watchReader } from './reader-watch.ts'
 
 /** Pipelined requests of one connection. */
 const requestsMax = 16
@@ -99,7 +100,7 @@ export class Exchange implements RawWebRequest {
   readonly #siblings: Set<Exchange>
   #awaitsContinue: boolean
   #listener: ((isSent: boolean) => void) | undefined
-  #stallTimer: NodeJS.Timeout | undefined
+  #stopWatching: (() => void) | undefined
 
   constructor(request: IncomingMessage, response: ServerResponse, options: ExchangeOptions) {
     const { socket } = request
@@ -142,7 +143,7 @@ export class Exchange implements RawWebRequest {
 
   end(): void {
     if (!this.#siblings.delete(this)) return
-    clearTimeout(this.#stallTimer)
+    this.#stopWatching?.()
     const { socket, complete } = this.request
     const isSent = this.#response.writableFinished
     if (this.#reusesSignal && isSent && complete && !socket.destroyed) spareControllers.set(socket, this.#ended)
@@ -182,6 +183,7 @@ export class Exchange implements RawWebRequest {
     else if ('pieces' in content || content.length > writeBytesMax)
       return sendBody(response, body, this.signal, this.#times)
     else response.end(content)
-    if (response.writableLength > 0) this.#stallTimer = setTimeout(() => response.destroy(), this.#times.stallMs)
+    if (response.writableLength === 0) return
+    this.#stopWatching = watchReader(this.request.socket, this.#times.stallMs, () => response.destroy())
   }
 }

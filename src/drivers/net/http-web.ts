@@ -5,6 +5,7 @@
 
 import { createServer, type RequestListener, type Server, type ServerOptions } from 'node:http'
 import { createServer as createTlsServer } from 'node:https'
+import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { SecureVersion } from 'node:tls'
 import { StoreError } from '../../model/errors.ts'
@@ -12,6 +13,7 @@ import type { RawWebHandler, WebAnswer, WebHandler, WebRequest, WebStream } from
 import type { BodyTimes } from './http-bodies.ts'
 import { Exchange, lastUnanswered } from './http-exchange.ts'
 import { type HttpServer, type HttpUse, listenHttp } from './http-listen.ts'
+import { closeAfterDelivery } from './reader-watch.ts'
 
 const handshakeMs = 10_000
 const timesDefault: BodyTimes = { stallMs: 30_000, smallBodyMs: 10_000 }
@@ -82,6 +84,8 @@ async function listen(
   }
   // The HTTP server does not know a connection before the end of its TLS handshake, and would wait for it at close.
   const sockets = new Set<Duplex>()
+  // Node takes a connection for idle while the end of an answer is still in the kernel. A new request cancels its close.
+  const closing = new WeakMap<Socket, () => void>()
   let server: Server
   let isDraining = false
   const reusesSignals = audience.reusesSignals === true
@@ -89,6 +93,7 @@ async function listen(
   const serving =
     (awaitsContinue: boolean): RequestListener =>
     (request, response) => {
+      closing.get(request.socket)?.()
       new Exchange(request, response, { times, reusesSignals, awaitsContinue })
         .run(handler, isLast)
         .catch(() => response.destroy())
@@ -99,6 +104,10 @@ async function listen(
     server.on('connection', (socket: Duplex) => {
       sockets.add(socket)
       socket.once('close', () => sockets.delete(socket))
+    })
+    server.on('timeout', (socket: Socket) => {
+      closing.get(socket)?.()
+      closing.set(socket, closeAfterDelivery(socket, times.stallMs))
     })
     audience.prepare?.(server, onRequest)
     return server.on('request', onRequest).on('checkContinue', serving(true))

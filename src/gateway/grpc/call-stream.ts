@@ -1,6 +1,7 @@
 /** The server's end of a streaming call, read and written with `await`. A peer that stalls loses its call. */
 
 import { StoreError } from '../../model/errors.ts'
+import { readerTimeoutMs } from '../../model/gateways/slow-clients.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { Duplex } from '../../ports/net.ts'
 
@@ -41,21 +42,24 @@ export class CallStream<Out, In> {
   /** Undefined after the caller's last message. Throws if the call broke. */
   async read(): Promise<In | undefined> {
     if (this.#received.length === 0) this.#stream.resume()
-    await this.#until(() => this.#received.length > 0 || this.#hasEnded)
+    await this.#until(() => this.#received.length > 0 || this.#hasEnded, this.#silenceMs)
     return this.#received.shift()
   }
 
   /** Resolves when there is room for the next message. Throws if the call broke. */
   async write(message: Out): Promise<void> {
     this.#isFull = !this.#stream.send(message)
-    await this.#until(() => !this.#isFull)
+    await this.#until(() => !this.#isFull, readerTimeoutMs(this.#silenceMs, this.#stream.traffic().sentBytes ?? 0))
   }
 
-  async #until(isDone: () => boolean): Promise<void> {
+  async #until(isDone: () => boolean, timeoutMs: number): Promise<void> {
     while (this.#closed === undefined && !isDone()) {
-      const timer = this.#clock.after(this.#silenceMs, () => {
+      const { receivedBytes } = this.#stream.traffic()
+      const timer = this.#clock.after(timeoutMs, () => {
+        // One message may take longer than the timeout to arrive.
+        if (this.#stream.traffic().receivedBytes > receivedBytes) return this.#wake?.()
         this.#stream.destroy(
-          new StoreError('TIMEOUT', `the caller sent or read nothing for ${this.#silenceMs / 1000} s`),
+          new StoreError('TIMEOUT', `the caller sent or read nothing for ${Math.round(timeoutMs / 1000)} s`),
         )
       })
       await new Promise<void>((resolve) => {

@@ -6,6 +6,9 @@ import type { WatchedCertificate } from '../../drivers/tls/web-certificate.ts'
 import { bindObjects, type ObjectsParts } from '../../gateway/grpc/objects-service.ts'
 import { objectsMethods } from '../../wire/objects-methods.ts'
 
+/** On a slow link, a ping waits behind megabytes of an object. A call that stalls has its own timeout. */
+const pingTimeoutMs = 30 * 60_000
+
 export interface ObjectsPort {
   readonly port: number
   close(graceMs: number): Promise<void>
@@ -34,7 +37,15 @@ export async function listenObjects(
 ): Promise<ObjectsPort> {
   const { log, metrics, ready } = parts
   const security = certificate && securityOf(certificate)
-  const server = createGrpcServer({ log, metrics, ready, security, lane: false, bulkPaths: [objectsMethods.put.path] })
+  const server = createGrpcServer({
+    log,
+    metrics,
+    ready,
+    security,
+    pingTimeoutMs,
+    lane: false,
+    bulkPaths: [objectsMethods.put.path],
+  })
   bindObjects(server, parts)
   const port = await server.listen(address).catch(async (error: unknown) => {
     await server.close(0)

@@ -132,6 +132,27 @@ describe('http for browsers: streams and TLS', () => {
     socket.destroy()
   })
 
+  it('gives a small body more time for each byte', async () => {
+    const handler: WebHandler = async ({ body }) => text(await body.bytes(MiB).then(() => 'whole', String))
+    await serve(handler, { times: { stallMs: 60_000, smallBodyMs: 50 } })
+    const socket = send(`content-length: 40001\r\n\r\n${'x'.repeat(40_000)}`)
+    await sleep(150)
+    socket.write('x')
+    expect(await until('the answer arrives', () => socket.answer || undefined)).to.include('whole')
+  })
+
+  it('gives a client the time to read what it has received', async () => {
+    const body = new Uint8Array(64 * MiB)
+    await serve(async () => ({ status: 200, headers: {}, body }), { times: { stallMs: 200, smallBodyMs: 50 } })
+    const socket = connect(server.port, '127.0.0.1')
+    socket.write('GET / HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n')
+    for await (const { length } of socket as AsyncIterable<Buffer>) {
+      if (received < 4 * MiB && received + length >= 4 * MiB) await sleep(500)
+      received += length
+    }
+    expect(received).to.be.above(body.length)
+  })
+
   it('serves HTTPS, takes a renewed certificate, and keeps the last one while the files are invalid', async () => {
     const directory = await mkdtemp(join(tmpdir(), 'holdfast-web-'))
     const files = { cert: join(directory, 'web.crt'), key: join(directory, 'web.key') }

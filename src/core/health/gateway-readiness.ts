@@ -80,7 +80,10 @@ export function judgeReadiness(rounds: readonly Round[], needed: number, wasOut:
   // The first connections may be slow.
   if (rounds.length < steadyRounds) return undefined
   const recent = rounds.slice(-(wasOut ? returnRounds : faultRounds))
-  if (recent.every(({ own, isInMinority }) => isInMinority && !own.hasLeader)) return 'meta'
+  const isLeaderless = (count: number): boolean =>
+    rounds.length >= count && rounds.slice(-count).every(({ own }) => !own.hasLeader)
+  // A leader that is cut off with the gateway takes some rounds to step down.
+  if (recent.every(({ isInMinority }) => isInMinority) && isLeaderless(2)) return 'meta'
   const ranks = recent.map(({ own }) => rankOf(own, needed))
   const rank = wasOut ? Math.min(...ranks) : Math.max(...ranks)
   // An election interrupts the reports of the others, and must not bring this gateway back.
@@ -88,7 +91,6 @@ export function judgeReadiness(rounds: readonly Round[], needed: number, wasOut:
   if (others.some((other) => rankOf(other, needed) > rank)) return shortfallOf(rank, needed)
   if (recent.some((round) => round.others.length > 0)) return undefined
   // Other gateways may be beyond a partition, or too old to report. So one that can read nothing leaves.
-  if (rounds.length >= leaderlessRounds && rounds.slice(-leaderlessRounds).every(({ own }) => !own.hasLeader))
-    return 'leader'
+  if (isLeaderless(leaderlessRounds)) return 'leader'
   return rank === 1 && recent.every(({ isStorageUp }) => isStorageUp) ? 'storage' : undefined
 }

@@ -61,6 +61,8 @@ export class ClusterWatch {
   #monitor: ReadinessMonitor | undefined
   /** True if the next heartbeat should not wait for its time. */
   #isHurried = false
+  /** True if the last heartbeat failed in a way that no retry helps. */
+  #isRefused = false
   #wake: () => void = () => undefined
   #left: Promise<void> | undefined
 
@@ -73,9 +75,10 @@ export class ClusterWatch {
   notReady(): string | undefined {
     if (this.#stopped.signal.aborted) return 'the gateway is stopping'
     if (this.#monitor?.unready !== undefined) return unreadyReasons[this.#monitor.unready]
-    return this.#env.clock.monotonicMs() - this.#reachedMs < gatewayTimes.heartbeatMs + outageMs
-      ? undefined
-      : this.#reason
+    // The probes may find a leader before the heartbeat does.
+    const probedMs = this.#isRefused ? undefined : this.#monitor?.leaderSeenMs
+    const reachedMs = Math.max(this.#reachedMs, probedMs ?? this.#reachedMs)
+    return this.#env.clock.monotonicMs() - reachedMs < gatewayTimes.heartbeatMs + outageMs ? undefined : this.#reason
   }
 
   /**
@@ -138,10 +141,12 @@ export class ClusterWatch {
       await heartbeat.send(this.#parts.isSupervised(), this.#stopped.signal)
       this.#reachedMs = this.#env.clock.monotonicMs()
       this.#isHurried = false
+      this.#isRefused = false
     } catch (error) {
       const failure = asStoreError(error, 'reach the cluster')
       this.#reason = failure.message
       this.#isHurried = failure.retryable
+      this.#isRefused = !failure.retryable
     }
   }
 

@@ -31,6 +31,8 @@ export interface MonitorParts {
 
 export class ReadinessMonitor {
   unready: Unready | undefined
+  /** When a leader last answered, by the monotonic clock. */
+  leaderSeenMs: number = Number.NEGATIVE_INFINITY
   readonly #env: Pick<Env, 'clock' | 'net'>
   readonly #parts: MonitorParts
   readonly #hosts: ReadonlySet<string>
@@ -89,6 +91,7 @@ export class ReadinessMonitor {
       others: replies.flatMap(({ others }) => others),
     })
     this.#storage = leader?.storage ?? this.#storage
+    if (leader !== undefined) this.leaderSeenMs = this.#env.clock.monotonicMs()
     if (leader === undefined) this.#follow(replies.find((reply) => reply.leader.length > 0)?.leader ?? [])
     const isCalm = this.unready === undefined && own.missed === 0 && this.#rounds.length >= steadyRounds
     if (isCalm && leader?.isAlone === true) {

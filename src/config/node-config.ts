@@ -134,6 +134,7 @@ export function metaConfig(values: ConfigValues, witness = false): MetaConfig {
       refusalsDown: numberOf(values, 'down-after-refusals'),
     },
     gcGraceMs: numberOf(values, 'gc-grace'),
+    gcGraceYields: values.places['gc-grace'] === undefined,
     lifecycleDayMs: numberOf(values, 'lifecycle-day'),
   }
 }

@@ -145,7 +145,13 @@ const leaderOptions: readonly ConfigOption[] = [
     1000,
     'consecutive refused connections, 300 ms apart, that mark a storage node down early',
   ),
-  duration('gc-grace', '15m', secondMs, 30 * dayMs, 'how long unreferenced chunks are kept for reads in progress'),
+  duration(
+    'gc-grace',
+    '15m',
+    secondMs,
+    30 * dayMs,
+    'how long deleted data is kept; the default is shortened when space is short, but a value that you set never is',
+  ),
   duration('lifecycle-day', '24h', secondMs, dayMs, 'length of a day in lifecycle rules; shorten it only for tests'),
 ]
 

@@ -70,6 +70,8 @@ export interface MetaConfig {
   readonly health: HealthConfig
   /** Unreferenced chunks are kept this long, so that running reads finish. */
   readonly gcGraceMs: number
+  /** True if `gcGraceMs` is the default, which is shortened when space is short. */
+  readonly gcGraceYields?: boolean
   /** The length of a day in lifecycle rules. Default: 24 hours. */
   readonly lifecycleDayMs?: number
 }

@@ -113,7 +113,7 @@ export function reasonDetails(sent: { readonly reason: string; readonly versionI
 export interface ErrorDetails {
   /** NOT_LEADER: where the leader is, as `host:port` addresses to try in order. */
   readonly leader?: readonly string[]
-  /** OVERLOADED: the delay before a retry. NO_PLACEMENT, NO_SPACE: the time until nodes are expected back. */
+  /** OVERLOADED: the delay before a retry. NO_PLACEMENT, NO_SPACE: the same, if nodes or space are expected. */
   readonly retryAfterMs?: number
   /** NOT_FOUND: a similar name that exists. */
   readonly suggestion?: string

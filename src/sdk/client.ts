@@ -104,7 +104,7 @@ export function createClient(ports: Env, options: ClientOptions, tuning?: Partia
   const relay = wan && { clock: env.clock, uploads: openStreams(), pulls: streams, suspects: new Set<number>() }
   const writes = new WritePolicy(env)
   const placements = new Placements(env, meta, writes, retryMs)
-  const leases = new Leases(env, meta)
+  const leases = new Leases(env, meta, placements.space)
   const backgroundWork = new Set<Promise<void>>()
   const background = (work: Promise<void>): void => {
     const quiet = work.catch((error: unknown) => env.log.debug('late work failed', { reason: String(error) }))

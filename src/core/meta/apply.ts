@@ -29,7 +29,7 @@ import { keys } from './schema/keys.ts'
 import { commit, commitChunks } from './objects/commit.ts'
 import { expireLease, forgetLease, grantLease, grantOwnedLease, lapseLease, renewLease } from './objects/leases.ts'
 import { beginRecount, recountUpload } from './objects/losses.ts'
-import { abortUpload, dropPage, stagePage } from './objects/manifests.ts'
+import { abandon, abortUpload, dropPage, stagePage } from './objects/manifests.ts'
 import {
   diskState,
   endMaintenance,
@@ -265,6 +265,8 @@ function executeWithoutResult(tx: Transaction, command: CommandWithoutResult): v
       return recountUpload(tx, command)
     case 'unpinChunk':
       return unpinChunk(tx, command.chunk)
+    case 'abandon':
+      return abandon(tx, command)
     case 'abortUpload':
       return abortUpload(tx, command.manifest)
     case 'abortMultipart':

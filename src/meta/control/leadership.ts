@@ -60,7 +60,8 @@ import { placeChunks } from './placement/place-chunks.ts'
 import { RepairReport } from './status/repair-status.ts'
 import { type Session, Sessions } from './nodes/sessions.ts'
 import { Alarm, type LeaderContext } from './runtime/leader-context.ts'
-import { diskScanOf, erasureOf, repairOf } from './runtime/wiring.ts'
+import { diskScanOf, erasureOf, pressureOf, repairOf } from './runtime/wiring.ts'
+import type { SpacePressure } from './space/pressure.ts'
 import { Topology } from './nodes/topology.ts'
 import { Trim } from './gc/trim.ts'
 import type { DiskView, NodeView } from './nodes/views.ts'
@@ -80,6 +81,8 @@ export class Leadership {
   readonly trim: Trim
   readonly reconcile: Reconcile
   readonly leases: Leases
+  readonly garbage: Garbage
+  readonly pressure: SpacePressure
   readonly incidents: Incidents
   readonly gateways: Gateways
   readonly downloads: DownloadClaims
@@ -103,7 +106,6 @@ export class Leadership {
   readonly #deletes: Deletes
   readonly #recompare = new Recompare((session, disk) => this.reconcile.again(session, disk))
   readonly #restart: ClusterRestart
-  readonly #garbage: Garbage
   readonly #lifecycle: Lifecycle
   readonly #feedTrimmer: FeedTrimmer
   readonly #discards: Discards
@@ -141,8 +143,8 @@ export class Leadership {
     this.#restart = new ClusterRestart(context)
     this.leases = new Leases(context, this)
     this.gateways = new Gateways(context, { down: (record) => this.incidents.gatewayDown(record) })
-    this.downloads = new DownloadClaims(context, () => this.#garbage.start())
-    this.backups = new BackupClaims(context, () => this.#garbage.start())
+    this.downloads = new DownloadClaims(context, () => this.garbage.start())
+    this.backups = new BackupClaims(context, () => this.garbage.start())
     this.loaded = this.#load()
     this.sessions = new Sessions(context, this, this.loaded)
     this.scrub = new ScrubControl(context, this.sessions, this.topology)
@@ -178,7 +180,8 @@ export class Leadership {
       changed: (chunk) => this.repair.changed(chunk),
     })
     this.#diskStates = new DiskStates(context, this.topology)
-    this.#garbage = new Garbage(context)
+    this.garbage = new Garbage(context)
+    this.pressure = pressureOf(this, this.garbage, this.#deletes)
     this.#lifecycle = new Lifecycle(context)
     this.#feedTrimmer = new FeedTrimmer(context)
     this.feedWaiters = new FeedWaiters(context.env.clock)
@@ -238,7 +241,7 @@ export class Leadership {
   timeChanged(): void {
     this.context.run('follow the cluster time', async () => {
       await this.loaded
-      this.#garbage.start()
+      this.garbage.start()
       this.#lifecycle.start()
       this.#modes.start()
       await this.leases.expirePostdated()
@@ -317,6 +320,7 @@ export class Leadership {
     this.#addresses.heartbeat(session, facts.machine)
     for (const disk of facts.disks) {
       this.#diskStates.reported(disk)
+      this.pressure.heard(disk.number)
       this.scrub.reported(disk.number, disk.scrub)
     }
     this.#recompare.heard(session, facts.disks)
@@ -371,7 +375,7 @@ export class Leadership {
     for (const { disk } of await this.context.queries.findings()) this.topology.disksWithCorruption.add(disk)
     this.health.start()
     new SlowDisks(this.context, this.topology).start()
-    this.#garbage.start()
+    this.garbage.start()
     this.#lifecycle.start()
     this.#feedTrimmer.start()
     this.jobs.changed()
@@ -389,6 +393,7 @@ export class Leadership {
   }
 
   #clusterChanged(): void {
+    this.garbage.retryLeased()
     this.topology.nodeMachines.update()
     // The cluster version that incidents need may have become active.
     this.context.run('begin to record incidents', () => this.incidents.load(undefined))
@@ -403,7 +408,7 @@ export class Leadership {
     if (this.#held || !wasHeld) return
     this.context.log.info('deletes go on')
     this.#deletes.resume()
-    this.#garbage.start()
+    this.garbage.start()
     this.#lifecycle.start()
     this.trim.resume()
     this.leases.wake()
@@ -423,13 +428,14 @@ export class Leadership {
       case 'chunk':
         return this.repair.changed(effect.chunk)
       case 'garbage':
-        return this.#garbage.garbage(effect.sinceMs)
+        return this.garbage.garbage(effect.sinceMs)
       case 'trash':
-        this.#garbage.trash(effect.sinceMs)
+        this.garbage.trash(effect.sinceMs)
         return this.#discards.add(effect.manifest)
       case 'orphanedUploads':
-        return this.#garbage.orphanedUploads.wake()
+        return this.garbage.orphanedUploads.wake()
       case 'lease':
+        if (!effect.open) this.garbage.retryLeased()
         return this.leases.changed(effect.lease, effect.open, effect.expiresMs)
       case 'deleting':
         return this.#deleting(effect.disk, effect.chunk)

@@ -6,6 +6,8 @@
  * leader's memory.
  */
 
+import { spentIdsVersion } from '../../core/meta/replicas/spent-ids.ts'
+import { placeOrWait } from '../control/space/waiting-writers.ts'
 import { grantedTtlMs } from '../../core/meta/objects/leases.ts'
 import type { Command } from '../../core/meta/schema/commands.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
@@ -42,6 +44,7 @@ import {
   toChanges,
   toCloseSession,
   toDeleteBucket,
+  toAbandon,
   toExpireLease,
   toGrantLease,
   toKeepSession,
@@ -134,15 +137,22 @@ function storedFormCalls(deps: HandlerDeps): MetaCalls {
       if ((control.current?.leases.openCount ?? 0) >= leasesMax) throw tooManyLeases()
       return toLease(await write(owned(deps, toGrantLease(request, now()), caller), ticket, caller), request.ttlMs)
     },
-    renewLease: async (request, ticket, caller) =>
-      toLease(await write(toRenewLease(request, now()), ticket, caller), request.ttlMs),
+    renewLease: async (request, ticket, caller) => {
+      const abandon = toAbandon(request, now())
+      const lease = toLease(await write(toRenewLease(request, now()), ticket, caller), request.ttlMs)
+      if (abandon !== undefined && (deps.machine.cluster()?.version ?? 0) >= spentIdsVersion) {
+        await write(abandon, undefined)
+        control.leader().leases.abandoned(abandon.lease)
+      }
+      return lease
+    },
     // Not cancellable, because a client that releases its lease is often about to disconnect.
     releaseLease: (request, ticket) => finish(write(toExpireLease(request, now()), ticket)),
     place: async (request, _ticket, caller) => {
       checkPlace(request)
       requireLeader(deps)
       await caller.wait(control.loadedLeader())
-      return control.leader().place(request)
+      return caller.wait(placeOrWait(control.leader(), request))
     },
     unpinChunk: (request, ticket, caller) => finish(write(toUnpinChunk(request, now()), ticket, caller)),
     reportReplica: async (request, _ticket, caller) => {

@@ -83,6 +83,16 @@ export function toRenewLease(request: holdfast.v1.RenewLeaseRequest, nowMs: numb
   return { kind: 'renewLease', nowMs, id: chunkId(request.id, 'id'), ttlMs: safeCounter(request.ttlMs, 'ttl_ms') }
 }
 
+/** Undefined if the renewal abandons nothing. */
+export function toAbandon(request: holdfast.v1.RenewLeaseRequest, nowMs: number): Of<'abandon'> | undefined {
+  const { abandonedChunks, abandonedUpload } = request
+  safeCounter(abandonedChunks.length, 'the number of abandoned_chunks', 2 * limits.pageChunksMax)
+  const chunks = abandonedChunks.map((id) => chunkId(id, 'abandoned_chunks'))
+  const uploads = abandonedUpload === '' ? [] : [hexId(abandonedUpload, 'abandoned_upload')]
+  if (chunks.length + uploads.length === 0) return undefined
+  return { kind: 'abandon', nowMs, lease: chunkId(request.id, 'id'), chunks, uploads }
+}
+
 export function toExpireLease(request: holdfast.v1.ReleaseLeaseRequest, nowMs: number): Of<'expireLease'> {
   return { kind: 'expireLease', nowMs, id: chunkId(request.id, 'id') }
 }

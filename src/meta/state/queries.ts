@@ -208,13 +208,9 @@ export interface MetaQueries extends JobQueries, StripeQueries, UploadQueries {
   /** Chunks whose stored copies put them in the class (position in `repairClasses`), by id. */
   short(classIndex: number, fromChunk: ChunkId, limit: number): Promise<{ chunk: ChunkId; sinceMs: number }[]>
   /** Chunks that lost their last reference at or before `beforeMs`, oldest first. */
-  garbage(beforeMs: number, limit: number, fromMs?: number): Promise<{ chunk: ChunkId; sinceMs: number }[]>
+  garbage(beforeMs: number, limit: number, fromMs?: number, after?: GarbageEntry): Promise<GarbageEntry[]>
   /** Manifests trashed at or before `beforeMs` whose references are to be dropped, oldest first, with the next page. */
-  trash(
-    beforeMs: number,
-    limit: number,
-    fromMs?: number,
-  ): Promise<{ manifest: string; sinceMs: number; nextPage: number }[]>
+  trash(beforeMs: number, limit: number, fromMs?: number, after?: TrashEntry): Promise<TrashEntry[]>
   /** Corruption findings that are kept, in no particular order of time; at most `findingSlots`. */
   findings(): Promise<FindingRecord[]>
   session(id: string): Promise<SessionRecord | undefined>
@@ -419,12 +415,12 @@ function scanQueries(
         chunk: keyParts.short(entry.key).chunk,
         sinceMs: decode(shortRecord, entry.value).sinceMs,
       })),
-    garbage: (beforeMs, limit, fromMs = 0) =>
-      scan({ gte: keys.garbage(fromMs, 0), lt: keys.garbage(beforeMs + 1, 0), limit }, (entry) =>
+    garbage: (beforeMs, limit, fromMs = 0, after) =>
+      scan({ gte: garbageStart(fromMs, after), lt: keys.garbage(beforeMs + 1, 0), limit }, (entry) =>
         keyParts.garbage(entry.key),
       ),
-    trash: (beforeMs, limit, fromMs = 0) =>
-      scan({ gte: keys.trash(fromMs, firstId), lt: keys.trash(beforeMs + 1, firstId), limit }, (entry) => ({
+    trash: (beforeMs, limit, fromMs = 0, after) =>
+      scan({ gte: trashStart(fromMs, after), lt: keys.trash(beforeMs + 1, firstId), limit }, (entry) => ({
         ...keyParts.trash(entry.key),
         nextPage: decode(trashRecord, entry.value).nextPage,
       })),
@@ -468,4 +464,17 @@ function objectRange(head: Uint8Array, prefix: Uint8Array, fromKey: Uint8Array, 
   }
   const end = keyAfterPrefix(join(prefix))
   return { gte: join(fromKey), ...(end === undefined ? {} : { lt: end }), limit }
+}
+
+type GarbageEntry = ReturnType<typeof keyParts.garbage>
+export type TrashEntry = ReturnType<typeof keyParts.trash> & { readonly nextPage: number }
+
+function garbageStart(fromMs: number, after: GarbageEntry | undefined): Uint8Array {
+  return after === undefined ? keys.garbage(fromMs, 0) : keys.garbage(after.sinceMs, after.chunk + 1)
+}
+
+function trashStart(fromMs: number, after: TrashEntry | undefined): Uint8Array {
+  return after === undefined
+    ? keys.trash(fromMs, firstId)
+    : Uint8Array.of(...keys.trash(after.sinceMs, after.manifest), 0)
 }

@@ -24,7 +24,7 @@ import type { Env } from '../../ports/env.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { type Capabilities, isUntrusted } from '../transport/capabilities.ts'
 import type { ChunkStreams, PutFields } from '../transport/chunk-streams.ts'
-import { countZones, type Placements, roomAdvice } from './placements.ts'
+import { countZones, type Placements, roomAdvice, shortageWaitMs } from './placements.ts'
 import { abortReason, sleep } from '../call/scope.ts'
 import type { Target } from '../transport/target.ts'
 import type { Trace } from '../call/trace.ts'
@@ -119,6 +119,8 @@ export class ChunkWrite implements WatchedWrite {
   /** Number of nodes that did not know the writer lease. */
   #unleased = 0
   #firstFailureMs: number | undefined
+  /** When the write last waited for space. Its timeouts run from then. */
+  #waitedMs: number | undefined
   /** Searches for replacement disks in progress. */
   #searches = 0
   /** Searches that began although no target had failed. */
@@ -211,6 +213,11 @@ export class ChunkWrite implements WatchedWrite {
   #checkMet(): void {
     if (this.#isMet || !this.suffices(this.#acks) || this.#awaitsSecondZone()) return
     if (this.#relay?.isUploading === true) return
+    const { space } = this.#deps.placements
+    // Writers that outran the slowest disk's reclamation would leave ever more chunks to repair.
+    const awaitsSpace = this.#waitedMs !== undefined && this.#open.size + this.#searches > 0
+    if (awaitsSpace && this.#acks.length < this.#options.copies && space.mayWait(this.#startMs, false)) return
+    space.stored()
     this.#isMet = true
     this.#resolveMet()
     this.#deps.writes.straggles(this)
@@ -438,21 +445,40 @@ export class ChunkWrite implements WatchedWrite {
       const exclude = round === 1 ? [...this.#failed] : round === 2 ? [target.disk] : []
       const unusable = [...exclude, ...this.#misaddressed, ...this.#untrusted]
       const slow = have.filter((disk) => this.#open.get(disk)?.isSlow === true)
-      const { target: other, away } = await placements.replacement(have, unusable, signal, slow)
+      const { target: other, away, reclaiming } = await placements.replacement(have, unusable, signal, slow)
       if (this.#over) return
       if (other !== undefined) {
         if (this.#isTaken(other, have)) continue
         this.#ask(other)
         return
       }
+      if (reason !== undefined && this.#waitsForSpace(reason, reclaiming, round)) {
+        await sleep(env.clock, 50 + env.entropy.unit() * 100, signal)
+        continue
+      }
       // Keep waiting if the target is only slow, or if the remaining targets can meet the concern.
       if (reason === undefined || this.#isMet || this.suffices([...this.#acks, ...this.#open.values()])) return
-      const timeoutMs = concern === 'all' && away < this.#lacking ? Math.min(writeAllTimeoutMs, retryMs) : retryMs
+      const isFull = reason.code === 'NO_SPACE' && away === 0 && this.#open.size === 0
+      const searchMs = concern === 'all' && away < this.#lacking ? writeAllTimeoutMs : retryMs
+      const timeoutMs = Math.min(isFull ? shortageWaitMs : searchMs, retryMs)
       const isHopeless = away === 0 && this.#mayRecover.size === 0 && this.#open.size === 0
-      if (isHopeless || env.clock.monotonicMs() - sinceMs >= timeoutMs) throw this.#noPlacement(target, reason)
-      await sleep(env.clock, 100 + env.entropy.unit() * 200 * round, signal)
+      if (isHopeless || env.clock.monotonicMs() - (this.#waitedMs ?? sinceMs) >= timeoutMs)
+        throw this.#noPlacement(target, reason)
+      await sleep(env.clock, 100 + env.entropy.unit() * 200 * (isFull ? 1 : Math.min(round, 20)), signal)
       if (round >= 2) this.#failed.clear()
     }
+  }
+
+  /** True if the leader, or the node that has just refused, is reclaiming space for a replica that is worth the wait. */
+  #waitsForSpace({ code, details }: StoreError, reclaiming: number, round: number): boolean {
+    const { env, placements } = this.#deps
+    if (code !== 'NO_SPACE' && (round <= 2 || reclaiming === 0)) return false
+    const isNeeded = !this.suffices([...this.#acks, ...this.#open.values()])
+    if (isNeeded) placements.space.blocked()
+    const isComing = reclaiming > 0 || (round <= 2 && details.retryAfterMs !== undefined)
+    if (this.#isNamed || !isComing || !placements.space.mayWait(this.#startMs, isNeeded)) return false
+    this.#waitedMs = env.clock.monotonicMs()
+    return true
   }
 
   /** True if a concurrent search has taken this disk, its node or its machine since the chunk had only `had`. */

@@ -12,7 +12,7 @@ import { asStoreError, type Outcome, type StoreError, withOutcome } from '../../
 import { limits } from '../../model/limits.ts'
 import type { WriteConcern } from '../../model/states.ts'
 import type { holdfast } from '../../wire/messages.ts'
-import { closeUnread, holdBody, isInMemory, isReplayable } from './body.ts'
+import { closeUnread, holdBody, isInMemory, isReplayable, sizeOfBody } from './body.ts'
 import { present } from '../call/required-fields.ts'
 import { objectOf } from '../entries.ts'
 import type { LeaseUse } from './leases.ts'
@@ -267,6 +267,7 @@ export class Commits {
             body.open(secret && { dataKey: secret.dataKey, part: operation[partFields]?.number ?? 0 }),
             {
               commitId,
+              size: put.size ?? (typeof put.body === 'string' ? put.body.length : sizeOfBody(put.body)),
               chunksMax: operations.length === 1 ? undefined : room,
               admit: (bytes) => this.#preflight.admit(operation, bytes, planned, call),
               sourced: (chunk) => slot.sourced(chunk),

@@ -4,7 +4,7 @@
  * Uploads share one lease, which is prefetched so that puts do not wait. Each upload reserves ids for one manifest page
  * at a time. If a lease cannot cover more reservations, another is fetched. A lease in use is renewed after a third of
  * its TTL. It is released when idle, after ten minutes of use, after a failed upload (so that the orphans are
- * collected) and on close.
+ * collected) and on close. If other uploads keep it open, a failed upload abandons its ids at meta.
  *
  * Invariants: an id is handed out once, and reservations are honoured. A lease is not released while an upload uses it.
  * No id is taken after a refused renewal or a full TTL without one. Meta decides whether a commit under it is valid.
@@ -16,16 +16,21 @@ import type { Timer } from '../../ports/clock.ts'
 import type { Env } from '../../ports/env.ts'
 import type { MetaCaller } from '../meta/calls.ts'
 import { Capabilities, type NodeCapability } from '../transport/capabilities.ts'
+import type { SpaceWaits } from '../call/space-waits.ts'
 import { Scope, withSignal } from '../call/scope.ts'
 
 const ttlMs = 60_000
 /** The next lease is fetched when fewer ids are left. */
 const aheadIds = 16_384
 /**
- * The next lease is also fetched at this age. Chunks under an open lease are never collected, because the writer may
- * still commit them. Without this limit, a busy client's deletes would free no space until its ids ran out.
+ * The next lease is also fetched at this age. Replicas that no commit lists are collected only with their lease. Below
+ * cluster version 4, so are the chunks of deleted objects.
  */
 const ageMaxMs = 10 * 60_000
+/** The same while a disk is short of space. */
+const shortAgeMaxMs = 2000
+/** An upload has at most two pages that are not staged. */
+const unstagedMax = 2 * limits.pageChunksMax
 
 interface LeaseState {
   readonly id: number
@@ -50,6 +55,8 @@ export interface LeaseUse {
   readonly lease: number
   /** Those of that lease. */
   readonly capabilities: Capabilities
+  /** Set to the commit id before a page is staged. */
+  stagedUpload?: string
   /** The next chunk id. */
   take(): number
   /** Call between two manifest pages: the next page may come from another lease. */
@@ -61,6 +68,7 @@ export interface LeaseUse {
 export class Leases {
   readonly #env: Env
   readonly #meta: MetaCaller
+  readonly #space: SpaceWaits | undefined
   readonly #held = new Set<LeaseState>()
   readonly #lifetime: Scope
   readonly #releases = new Set<Promise<void>>()
@@ -68,7 +76,8 @@ export class Leases {
   /** Latest failure of the lease request in progress. */
   #lastFailure: StoreError | undefined
 
-  constructor(env: Env, meta: MetaCaller) {
+  constructor(env: Env, meta: MetaCaller, space?: SpaceWaits) {
+    this.#space = space
     this.#env = env
     this.#meta = meta
     this.#lifetime = new Scope(env.clock, {}, 'hold a writer lease')
@@ -79,6 +88,7 @@ export class Leases {
     let held = await this.#acquire(ids, signal)
     let reserved = ids
     const all = [held]
+    const taken: number[] = []
     const giveBack = (): void => {
       held.reserved -= reserved
       reserved = 0
@@ -86,6 +96,7 @@ export class Leases {
     // Plain fields, because a literal with getters is slow to create.
     const use = {
       lease: held.id,
+      stagedUpload: '',
       capabilities: held.capabilities,
       take: () => {
         // Chunks under a lost lease cannot be committed, so fail now instead of after the last byte.
@@ -104,6 +115,7 @@ export class Leases {
           held.reserved--
         }
         held.used = true
+        if (taken.push(held.next) > unstagedMax) taken.shift()
         return held.next++
       },
       turnPage: async (pageSignal: AbortSignal) => {
@@ -123,11 +135,19 @@ export class Leases {
         for (const one of all.splice(0)) {
           one.users--
           if (failed) this.#retire(one)
-          this.#releaseIfDone(one)
+          if (!this.#releaseIfDone(one) && failed) this.#abandon(one, taken, use.stagedUpload)
         }
       },
     }
     return use
+  }
+
+  #abandon({ id, end, lost }: LeaseState, taken: readonly number[], abandonedUpload: string): void {
+    const abandonedChunks = taken.filter((chunk) => chunk >= id && chunk < end)
+    if (lost || (abandonedChunks.length === 0 && abandonedUpload === '')) return
+    this.#meta
+      .call('renewLease', { id, ttlMs, abandonedChunks, abandonedUpload }, { signal: this.#lifetime.signal })
+      .catch(() => undefined) // the end of the lease frees them too
   }
 
   /** True while `ids` more ids can be reserved. */
@@ -142,7 +162,11 @@ export class Leases {
   /** True when new uploads should move to the next lease as soon as there is one. */
   #isNearItsEnd(held: LeaseState): boolean {
     const ageMs = this.#env.clock.monotonicMs() - held.grantedMs
-    return ageMs >= ageMaxMs || held.end - held.next < aheadIds || !this.#isAlive(held)
+    return (
+      ageMs >= (this.#space?.isShort === true ? shortAgeMaxMs : ageMaxMs) ||
+      held.end - held.next < aheadIds ||
+      !this.#isAlive(held)
+    )
   }
 
   /**

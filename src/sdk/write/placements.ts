@@ -14,6 +14,8 @@ import type { Env } from '../../ports/env.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { MetaCaller } from '../meta/calls.ts'
 import { Scope, sleep, withSignal } from '../call/scope.ts'
+import { SpaceWaits } from '../call/space-waits.ts'
+import { UploadOrder } from '../body/upload-order.ts'
 import type { Target } from '../transport/target.ts'
 import { WriteDomains } from './write-domains.ts'
 import type { WritePolicy } from './write-policy.ts'
@@ -30,7 +32,7 @@ const zonesFreshMs = 100
  * How long a put waits for placements when no node is expected back: a cluster that just started briefly has no disks.
  * If the leader expects nodes back, the put waits for `retryMs`.
  */
-const shortageWaitMs = 3_000
+export const shortageWaitMs = 3_000
 const againMs = 200
 /** Replicas in this many zones survive the loss of one zone. */
 const survivingZones = 2
@@ -45,6 +47,8 @@ interface Offer {
   readonly full: number
   /** Further replicas that can be placed once the expected nodes are back. */
   readonly away: number
+  /** Further replicas that can be placed once the space of deleted data is reclaimed. */
+  readonly reclaiming: number
   /** The leader's error, if it placed nothing. `sets` then has one empty set. */
   readonly refusal?: StoreError | undefined
 }
@@ -85,6 +89,8 @@ export class Placements {
   /** The cluster's `--min-zones`, as last reported by the leader. */
   minZones = 1
   readonly domains: WriteDomains = new WriteDomains()
+  readonly space: SpaceWaits
+  readonly order: UploadOrder
   /** Zones that accept chunks, as last reported by the leader. 0 from a leader of version 0.2. */
   #zonesUp = 0
   #zonesAway = 0
@@ -104,6 +110,8 @@ export class Placements {
     this.#meta = meta
     this.#writes = writes
     this.#retryMs = retryMs
+    this.space = new SpaceWaits(env.clock)
+    this.order = new UploadOrder(env.clock)
     this.#lifetime = new Scope(env.clock, {}, 'find places for chunks')
   }
 
@@ -127,16 +135,23 @@ export class Placements {
   async take(copies: number, least: number, signal: AbortSignal): Promise<TargetSet> {
     const { clock } = this.#env
     const startMs = clock.monotonicMs()
+    let shortSinceMs = startMs
     let error: StoreError | undefined
     for (;;) {
       const set = this.#next(copies)
       if (set !== undefined) {
         const counted = this.domains.counted(set)
-        if (counted.count >= least) return set
+        const isEnough = counted.count >= least
+        const soon = Math.min(copies, counted.count + (this.#batches.get(copies)?.reclaiming ?? 0))
+        if (soon > counted.count && soon >= least && this.space.mayWait(startMs, !isEnough))
+          shortSinceMs = Number.POSITIVE_INFINITY
+        else if (isEnough) return set
+        else shortSinceMs = Math.min(shortSinceMs, clock.monotonicMs())
         const shortage = this.#shortage(copies, least, counted)
         error = shortage.error
+        if (!isEnough && error.code === 'NO_SPACE') this.space.blocked()
         const waitMs = shortage.isTransient ? this.#retryMs : Math.min(shortageWaitMs, this.#retryMs)
-        if (clock.monotonicMs() - startMs >= waitMs) throw error
+        if (clock.monotonicMs() - shortSinceMs >= waitMs) throw error
         this.#batches.delete(copies)
         await withSignal(sleep(clock, error.details.retryAfterMs ?? againMs, signal), signal, () => error)
       }
@@ -203,7 +218,7 @@ export class Placements {
     this.#batches.set(copies, {
       chunks,
       fetchedMs,
-      freshMs: lacksZone ? zonesFreshMs : freshMs,
+      freshMs: lacksZone || this.order.roomBytes < chunks * limits.chunkBytesDefault ? zonesFreshMs : freshMs,
       ...offer,
       isLastResort,
     })
@@ -217,10 +232,22 @@ export class Placements {
     slow: readonly number[] = [],
   ): Promise<Offer> {
     const disks = { exclude: [...exclude], have: [...have], slow: [...slow] }
-    const request = { chunks, copies, chunkBytes: limits.chunkBytesDefault, ...disks, knowsMachines: true }
+    const request = {
+      chunks,
+      copies,
+      chunkBytes: limits.chunkBytesDefault,
+      ...disks,
+      knowsMachines: true,
+      waitsForSpace: true,
+      isBlocked: this.space.isBlocked,
+    }
     const failing = (error: StoreError): void => void (this.#lastFailure = error)
     try {
       const reply = await this.#meta.call('place', request, { signal: this.#lifetime.signal, failing })
+      const { full, away, reclaiming } = reply
+      this.space.isShort = reply.isShortOfSpace
+      if (have.length + exclude.length === 0) this.order.roomBytes = reply.roomBytes || Number.POSITIVE_INFINITY
+      if (reply.placements.length === 0) return { sets: [[]], full, away, reclaiming }
       this.minZones = reply.minZones
       this.domains.update(reply.domains)
       this.#zonesUp = reply.zonesUp
@@ -229,13 +256,14 @@ export class Placements {
       const sets = reply.placements.map((placement) =>
         placement.disks.map((disk) => targets.get(disk)).filter((target) => target !== undefined),
       )
-      return { sets, full: reply.full, away: reply.away }
+      return { sets, full, away, reclaiming }
     } catch (error) {
       if (!(error instanceof StoreError)) throw error
       // NO_SPACE is not final if the writes in flight may suffice, or if nodes are expected back.
-      const isOpen = exclude.length + have.length > 0 || error.details.retryAfterMs !== undefined
+      // Under pressure it is not final either: another writer's commit may be about to free space.
+      const isOpen = exclude.length + have.length > 0 || this.space.isShort || error.details.retryAfterMs !== undefined
       if (error.code !== 'NO_PLACEMENT' && !(error.code === 'NO_SPACE' && isOpen)) throw error
-      return { sets: [[]], full: 0, away: 0, refusal: error }
+      return { sets: [[]], full: 0, away: 0, reclaiming: 0, refusal: error }
     }
   }
 
@@ -245,10 +273,10 @@ export class Placements {
     exclude: readonly number[],
     signal: AbortSignal,
     slow: readonly number[] = [],
-  ): Promise<{ readonly target: Target | undefined; readonly away: number }> {
+  ): Promise<{ readonly target: Target | undefined } & Pick<Offer, 'away' | 'reclaiming'>> {
     const not = [...new Set([...have, ...exclude])].sort((a, b) => a - b)
-    const { sets, away } = await withSignal(this.#ask(1, 1, not, have, slow), signal)
-    return { target: sets[0]?.find((target) => !not.includes(target.disk)), away }
+    const { sets, away, reclaiming } = await withSignal(this.#ask(1, 1, not, have, slow), signal)
+    return { target: sets[0]?.find((target) => !not.includes(target.disk)), away, reclaiming }
   }
 
   close(): void {

@@ -6,7 +6,7 @@
  * nor a Raft entry holds a large manifest.
  *
  * Invariants: memory is the shared budget plus one chunk per upload. No write runs after `close`. Nothing is visible
- * before the caller commits. The chunks of a failed upload are collected with its lease.
+ * before the caller commits. The chunks of a failed upload are given up with its ids (leases.ts).
  */
 
 import { LightSignal } from '../../base/async/light-signal.ts'
@@ -20,6 +20,7 @@ import type { WriteConcern } from '../../model/states.ts'
 import type { Env } from '../../ports/env.ts'
 import { type Piece, sizeOfBody } from './body.ts'
 import type { BodyDeps, StoredBytes } from '../body/put-body.ts'
+import type { OrderedUpload } from '../body/upload-order.ts'
 import type { ClusterVersion } from '../meta/cluster-version.ts'
 import type { ByteBudget } from '../call/byte-budget.ts'
 import { ChunkWrite, neededAcks, type WriteDeps } from './chunk-write.ts'
@@ -70,6 +71,8 @@ export interface UploadOptions {
   readonly commitId: string
   readonly copies: number
   readonly concern: WriteConcern
+  /** The size of the body, if it is known. */
+  readonly size?: number | undefined
   /** More chunks are rejected. Without a limit, large manifests are staged in pages. */
   readonly chunksMax: number | undefined
   readonly signal: AbortSignal
@@ -181,6 +184,7 @@ export class Upload {
   readonly #running = new Set<ChunkWrite>()
   readonly #startMs: number
   readonly #source: StoredBytes
+  readonly #turn: OrderedUpload
   #page: ChunkWrite[] = []
   #staged = 0
   #stagedChunks = 0
@@ -198,6 +202,7 @@ export class Upload {
     this.#deps = deps
     this.#options = options
     this.#source = source
+    this.#turn = { leftBytes: options.size ?? Number.POSITIVE_INFINITY, readingMs: undefined, isWaiting: false }
     this.#lease = lease
     this.#scope = new Scope(deps.env.clock, { signal: options.signal }, 'put', new LightSignal())
     this.#startMs = deps.env.clock.monotonicMs()
@@ -213,27 +218,35 @@ export class Upload {
       const failure = asStoreError(error, 'put')
       await upload.close(failure)
       throw failure
+    } finally {
+      deps.placements.order.end(upload.#turn)
     }
   }
 
   async #store(): Promise<void> {
     const source = this.#source
+    const { order } = this.#deps.placements
     // Budget charge per byte.
     const part = source.isHeldByCaller && this.#options.concern === 'all' ? heldByCallerPart : 1
     for (;;) {
       throwIfAborted(this.#scope.signal)
+      this.#turn.readingMs = this.#deps.env.clock.monotonicMs()
       // Bytes in memory cannot keep the put waiting.
       const next = source.next()
       const piece = await (source.isHeldByCaller ? next : withSignal(this.#options.sourced(next), this.#scope.signal))
       if (piece === undefined) break
+      this.#turn.readingMs = undefined
       if (this.#page.length === this.#options.chunksMax) throw tooManyTogether(this.#deps.chunkBytes)
       const bytes = this.#etag.size + piece.bytes.length
       if (bytes > this.#admitted) {
         this.#admitted = await withSignal(this.#options.admit(bytes), this.#scope.signal)
       }
       if (this.#page.length === limits.pageChunksMax) await this.#turnPage()
+      if (this.#turn.leftBytes > piece.bytes.length)
+        await order.admit(this.#turn, piece.bytes.length, this.#scope.signal)
       await this.#send(piece, part)
     }
+    order.end(this.#turn)
     if (this.#staged > 0 && this.#page.length > 0) this.#stagePage()
     await this.#staging
     for (const write of this.#running) await withSignal(write.met, this.#scope.signal)
@@ -340,6 +353,7 @@ export class Upload {
   async #sendPage(page: number, lease: number, chunks: readonly ChunkRef[], signal: AbortSignal): Promise<void> {
     const { commitId, copies, concern, trace } = this.#options
     const request = { commitId, lease, page, chunks: [...chunks], copies, write: concern }
+    this.#lease.stagedUpload = commitId
     await this.#deps.meta.call('stagePage', request, { signal, trace })
     this.#stagedLease = lease
   }

@@ -12,6 +12,7 @@ import { limits, majority } from '../../../model/limits.ts'
 import { type CommitId, formatChunkId, type LeaseId } from '../../../model/ids.ts'
 import type { WriteConcern } from '../../../model/states.ts'
 import { getChunk, isReclaimed, putChunk } from '../replicas/chunks.ts'
+import { isSpent } from '../replicas/spent-ids.ts'
 import type { CommittedChunk } from '../schema/commands.ts'
 import { keys } from '../schema/keys.ts'
 import {
@@ -93,7 +94,12 @@ export function isValidReplica(disk: DiskRecord | undefined, replica: ReplicaRec
   return disk.generation === replica.generation || disk.reconciled
 }
 
+function refuseCollected({ id }: CommittedChunk): never {
+  refuse('FENCED', `chunk ${formatChunkId(id)} was garbage-collected: write it again under a fresh id`)
+}
+
 function newChunk(tx: Transaction, chunk: CommittedChunk, intake: Intake): ChunkRecord {
+  if (isSpent(tx, intake.lease, chunk.id)) refuseCollected(chunk)
   const replicas: ReplicaRecord[] = []
   const seen = new Set<number>()
   for (const ack of chunk.acks) {
@@ -127,9 +133,7 @@ function knownChunk(tx: Transaction, chunk: CommittedChunk, intake: Intake, know
   if (intake.own && known.commitId !== intake.commitId) {
     refuse('CONFLICT', `chunk ${formatChunkId(chunk.id)} belongs to another commit: use a fresh id`)
   }
-  if (isReclaimed(known)) {
-    refuse('FENCED', `chunk ${formatChunkId(chunk.id)} was garbage-collected: write it again under a fresh id`)
-  }
+  if (isReclaimed(known)) refuseCollected(chunk)
   // A second reference could outlive the other members of the stripe.
   if (known.stripe !== undefined) {
     refuse('FENCED', `chunk ${formatChunkId(chunk.id)} is erasure-coded: write it again under a fresh id`)

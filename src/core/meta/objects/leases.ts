@@ -5,8 +5,9 @@
  * clock comparison, so the log alone orders a commit and an expiry.
  */
 
-import { type ChunkId, formatChunkId, type LeaseId, leaseSpan } from '../../../model/ids.ts'
+import { formatChunkId, type LeaseId, leaseSpan } from '../../../model/ids.ts'
 import { securityVersion } from '../../../model/access/security.ts'
+import { forgetSpentIds } from '../replicas/spent-ids.ts'
 import { leaseOwnerRecord } from '../schema/access-records.ts'
 import type { Reply } from '../schema/commands.ts'
 import { keys } from '../schema/keys.ts'
@@ -69,6 +70,7 @@ export function forgetLease(tx: Transaction, id: LeaseId): void {
     refuse('CONDITION_FAILED', `lease ${formatChunkId(id)} has ${lease.uploads} unfinished uploads: abort them first`)
   }
   tx.del(keys.lease(id))
+  forgetSpentIds(tx, id, lease)
   if (tx.cluster().version >= securityVersion) tx.del(keys.leaseOwner(id))
 }
 
@@ -93,9 +95,4 @@ export function countUploads(tx: Transaction, id: LeaseId, by: 1 | -1): void {
     return
   }
   tx.put(keys.lease(id), leaseRecord, { ...lease, uploads: lease.uploads + by })
-}
-
-/** True while the lease that contains `chunk` is open, so that its writer may still commit the chunk. */
-export function writerIsOpen(tx: Transaction, chunk: ChunkId): boolean {
-  return leaseIsOpen(tx, chunk - (chunk % leaseSpan))
 }

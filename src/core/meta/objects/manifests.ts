@@ -18,8 +18,9 @@ import { limits } from '../../../model/limits.ts'
 import type { CommitId, LeaseId } from '../../../model/ids.ts'
 import type { WriteConcern } from '../../../model/states.ts'
 import { type Intake, takeChunk } from './acks.ts'
-import { dropReference } from '../replicas/chunks.ts'
-import type { CommittedChunk } from '../schema/commands.ts'
+import { dropReference, getChunk } from '../replicas/chunks.ts'
+import { spendId } from '../replicas/spent-ids.ts'
+import type { Command, CommittedChunk } from '../schema/commands.ts'
 import { keys } from '../schema/keys.ts'
 import { countUploads, leaseIsOpen, openLease } from './leases.ts'
 import {
@@ -267,6 +268,21 @@ export function abortUpload(tx: Transaction, id: string): void {
   }
   closeUpload(tx, id, manifest)
   trashManifest(tx, id, manifest, tx.nowMs)
+}
+
+/** Gives up the chunks and staged pages of a failed upload. Whatever was committed meanwhile stays. */
+export function abandon(tx: Transaction, { lease, chunks, uploads }: Extract<Command, { kind: 'abandon' }>): void {
+  const { end } = openLease(tx, lease)
+  for (const id of chunks) {
+    demand(id >= lease && id < end, 'an abandoned chunk is outside the lease: use ids of the lease')
+    if (getChunk(tx, id) === undefined) spendId(tx, id)
+  }
+  for (const id of uploads) {
+    const manifest = getManifest(tx, id)
+    if (manifest?.state !== 'staging' || manifest.lease !== lease) continue
+    closeUpload(tx, id, manifest)
+    trashManifest(tx, id, manifest, tx.nowMs)
+  }
 }
 
 /** Lists the upload under the lease. */

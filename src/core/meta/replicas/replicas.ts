@@ -15,7 +15,7 @@ import type { Command, ReplicaChange } from '../schema/commands.ts'
 import { keys } from '../schema/keys.ts'
 import { guardingStripe, isStoredWhole, mayTrimMember } from './members.ts'
 import { noteRepaired } from './incidents.ts'
-import { writerIsOpen } from '../objects/leases.ts'
+import { mayBeCommitted, spendId, spentIdsVersion } from './spent-ids.ts'
 import { noteLostCopy } from '../objects/losses.ts'
 import { getDisk } from './nodes.ts'
 import { type ChunkRecord, findingRecord, findingSlots, type ReplicaRecord } from '../schema/records.ts'
@@ -169,17 +169,18 @@ export function trim(tx: Transaction, body: Extract<Command, { kind: 'trim' }>):
   putDeleting(tx, body.chunk, chunk, [replica])
 }
 
-/** Marks unreferenced chunks for deletion, once their grace period is over and their writer's lease is closed. */
+/** Marks unreferenced chunks for deletion once their grace period is over. No commit can name them afterwards. */
 export function reclaim(tx: Transaction, graceMs: number, chunks: readonly ChunkId[]): void {
   for (const id of chunks) {
     const chunk = getChunk(tx, id)
     if (chunk === undefined || isReferenced(chunk) || isReclaimed(chunk)) continue
     if (chunk.garbageMs + graceMs > tx.nowMs && !isPostdated(chunk.garbageMs, tx.nowMs)) continue
-    if (writerIsOpen(tx, id)) {
+    if (tx.cluster().version < spentIdsVersion && mayBeCommitted(tx, id)) {
       // The writer may still commit the chunk. Requeue it behind those that can be reclaimed now.
       restartGrace(tx, id, chunk)
       continue
     }
+    spendId(tx, id)
     putDeleting(tx, id, chunk, chunk.replicas)
   }
 }

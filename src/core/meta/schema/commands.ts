@@ -140,6 +140,8 @@ const commands = {
   expireLease: { tag: 6, body: struct({ ...now, id: uint }) },
   /** Every reachable disk was swept: forgets the expired lease. An unknown lease is refused like an expired one. */
   forgetLease: { tag: 7, body: struct({ ...now, id: uint }) },
+  /** Cluster version 4: the writer will not commit these chunks and staged uploads of its open lease. */
+  abandon: { tag: 370, body: struct({ ...now, lease: uint, chunks: list(uint), uploads: list(hexId) }) },
   stagePage: {
     tag: 8,
     body: struct({

@@ -23,6 +23,7 @@
  * | `k` | disk u32 | disk |
  * | `i` | disk id (16) | disk number |
  * | `l` | lease u64 | writer lease |
+ * | `y` | first chunk u64 | bitmap of 1,024 ids of a lease that no commit may name |
  * | `u` | lease u64, manifest id (16) | - : uploads staged under the lease and not yet committed |
  * | `w` | commit id (16) | commit reply, kept for a while to answer retries |
  * | `q` | sequence u64 | commit id: the order in which `w` entries are forgotten |
@@ -173,6 +174,7 @@ export const keys = {
   disk: (number: DiskNumber): Uint8Array => ofU32('k', number),
   diskById: (id: string): Uint8Array => ofId('i', id),
   lease: (id: LeaseId): Uint8Array => ofU64('l', id),
+  spentIds: (first: ChunkId): Uint8Array => ofU64('y', first),
   upload: (lease: LeaseId, manifest: string): Uint8Array => ofU64AndId('u', lease, manifest),
   outcome: (commitId: string): Uint8Array => ofId('w', commitId),
   outcomeOrder: (sequence: number): Uint8Array => ofU64('q', sequence),

@@ -302,7 +302,7 @@ const laterDisk = struct({ removed: bool })
 export const diskRecord = extended(firstDisk, laterDisk, { removed: false })
 export type DiskRecord = TypeOf<typeof diskRecord>
 
-export const leaseRecord = struct({
+const firstLease = struct({
   /** Chunk ids from the lease's id to `end`, exclusive. */
   end: uint,
   /** The leader proposes the expiry after this time; `apply` looks only at `open`. */
@@ -311,6 +311,8 @@ export const leaseRecord = struct({
   /** Uploads staged under it and not yet committed or aborted; an expired lease is forgotten only at 0. */
   uploads: uint,
 })
+/** Since cluster version 4: the lease's spent ids are below `spentEnd` (../replicas/spent-ids.ts). */
+export const leaseRecord = trailing(firstLease, { spentEnd: uint })
 export type LeaseRecord = TypeOf<typeof leaseRecord>
 
 /** The result of one operation. A repeated commit supplies the bucket and key to rebuild the reply. */

@@ -85,6 +85,11 @@ export class Deletes {
     return queue.chunks.has(chunk) || queue.orphans.has(chunk) || queue.outstanding.has(chunk)
   }
 
+  isBusy(disk: DiskNumber): boolean {
+    const queue = this.#disks.get(disk)
+    return queue !== undefined && queue.chunks.size + queue.outstanding.size > 0
+  }
+
   /** Deletes are no longer held. */
   resume(): void {
     for (const { worker } of this.#disks.values()) worker.kick()

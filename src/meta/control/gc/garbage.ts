@@ -1,172 +1,140 @@
 /**
- * Garbage collection after the grace period: reclaims unreferenced chunks, and drops the references of trashed
- * manifests page by page. Manifests wait too, because readers of the old version may still fetch their pages.
+ * Garbage collection once no claim is left (docs/RULES.md, rule 27): drops the references of trashed manifests page by
+ * page, and reclaims unreferenced chunks. ../space/pressure.ts makes claims yield earlier.
  *
- * Both key ranges are ordered by time, so each needs one alarm. Scans start at the first known entry (`RangeStart`),
- * because LevelDB would otherwise step over all uncompacted tombstones each time.
+ * Both key ranges are ordered by time, so each needs one alarm. A chunk's grace period runs from the time at which its
+ * manifest went to the trash.
  */
 
+import { Semaphore } from '../../../base/async/semaphore.ts'
+import { mayBeCommitted, spentIdsVersion } from '../../../core/meta/replicas/spent-ids.ts'
+import { fullGraceMs } from '../../../core/space/claims.ts'
 import { StoreError } from '../../../model/errors.ts'
 import type { ChunkId } from '../../../model/ids.ts'
-import { OrphanedUploads } from './orphaned-uploads.ts'
+import type { TrashEntry } from '../../state/queries.ts'
 import { Alarm, Worker, type LeaderContext } from '../runtime/leader-context.ts'
-import { skewMaxMs } from '../../../core/time/agreement.ts'
+import { GarbageUsage } from '../space/usage.ts'
+import { graceEndMs } from './grace.ts'
+import { OrphanedUploads } from './orphaned-uploads.ts'
+import { RangeCursor } from './range-cursor.ts'
+import { type ClaimHolder, Trash } from './trash.ts'
 
-/** With 8 replicas each, an entry touches less than 4,096 records. */
+/** With 8 replicas each, an entry touches about 4,096 records. */
 const reclaimMax = 400
-/**
- * Maximum pages dropped at once. The batch doubles after a fast round and halves after a slow one: small objects need
- * batching to keep up with client deletes, but a page of 512 chunks delays clients.
- */
-const pagesMax = 64
-const roundMs = 50
-const lastMs = Number.MAX_SAFE_INTEGER - 1
-
-type ListRange<T> = (beforeMs: number, limit: number, fromMs: number) => Promise<T[]>
-
-interface TrashedManifest {
-  readonly manifest: string
-  readonly nextPage: number
-}
-
-/** A lower bound on the timestamps in a time-ordered key range. */
-class RangeStart {
-  #ms = 0
-  /** The earliest entry added since the last scan began, which that scan may have missed. */
-  #newMs = Number.POSITIVE_INFINITY
-
-  added(sinceMs: number): void {
-    this.#ms = Math.min(this.#ms, sinceMs)
-    this.#newMs = Math.min(this.#newMs, sinceMs)
-  }
-
-  /** Runs `list` from the bound, and advances the bound to its first result. */
-  async list<T extends { readonly sinceMs: number }>(list: (fromMs: number) => Promise<T[]>): Promise<T[]> {
-    this.#newMs = Number.POSITIVE_INFINITY
-    const found = await list(this.#ms)
-    const [first] = found
-    if (first !== undefined) this.#ms = Math.min(first.sinceMs, this.#newMs)
-    return found
-  }
-}
 
 export class Garbage {
   readonly orphanedUploads: OrphanedUploads
+  readonly manifests: Trash
+  readonly usage: GarbageUsage
   readonly #context: LeaderContext
   readonly #worker: Worker
   readonly #trashWorker: Worker
   readonly #alarm: Alarm
   readonly #trashAlarm: Alarm
-  readonly #start = new RangeStart()
-  readonly #trashStart = new RangeStart()
-  #pages = 1
+  readonly #cursor: RangeCursor<{ chunk: ChunkId; sinceMs: number }>
+  readonly #cursorLock = new Semaphore(1)
+  readonly #trashCursor: RangeCursor<TrashEntry>
 
   constructor(context: LeaderContext) {
     this.#context = context
     this.orphanedUploads = new OrphanedUploads(context)
-    this.#worker = new Worker(context, 'reclaim garbage', () => this.#reclaim())
+    this.manifests = new Trash(context)
+    this.usage = new GarbageUsage(context, this.manifests)
+    this.#cursor = new RangeCursor(context, (...range) => context.queries.garbage(...range))
+    this.#trashCursor = this.manifests.cursor()
+    this.#worker = new Worker(context, 'reclaim garbage', () => this.reclaim(context.config.gcGraceMs))
     this.#trashWorker = new Worker(context, 'empty the trash', () => this.#emptyTrash())
     this.#alarm = new Alarm(context, () => this.#worker.kick())
     this.#trashAlarm = new Alarm(context, () => this.#trashWorker.kick())
   }
 
-  /** At the start of a term, and when deletes are no longer held. */
+  /** At the start of a term, when deletes are no longer held, and when cluster time has stepped. */
   start(): void {
+    this.#cursor.retry('leased')
+    this.manifests.released(0)
     this.#worker.kick()
     this.#trashWorker.kick()
     this.orphanedUploads.wake()
   }
 
+  addClaim(kind: 'backup' | 'download', holder: ClaimHolder): void {
+    this.manifests.holders.set(kind, holder)
+  }
+
+  /** A claim has ended. It covered no manifest that went to the trash before `fromMs` (wall). */
+  released(fromMs = 0): void {
+    this.manifests.released(fromMs)
+    this.#trashAlarm.setEarlier(this.#context.nowMs() + 50)
+  }
+
+  /** A writer lease ended, or the cluster version rose. */
+  retryLeased(): void {
+    if (this.#cursor.retry('leased')) this.#alarm.setEarlier(this.#context.nowMs() + 1000)
+  }
+
   /** A chunk lost its last reference at `sinceMs` (wall). */
   garbage(sinceMs: number): void {
-    this.#start.added(sinceMs)
-    this.#alarm.setEarlier(this.#overMs(sinceMs))
+    this.#cursor.added(sinceMs)
+    this.#alarm.setEarlier(graceEndMs(this.#context, sinceMs, this.#context.config.gcGraceMs))
   }
 
   /** A manifest went to the trash at `sinceMs` (wall). */
   trash(sinceMs: number): void {
-    this.#trashStart.added(sinceMs)
-    this.#trashAlarm.setEarlier(this.#overMs(sinceMs))
+    this.manifests.added(sinceMs)
+    this.#awaitTrash(sinceMs)
   }
 
-  /** When the grace period from `sinceMs` (wall) ends. At least 50 ms ahead, which limits passes to 20 a second. */
-  #overMs(sinceMs: number): number {
-    const context = this.#context
-    const graceMs = context.config.gcGraceMs
-    const waitMs = context.startOf(sinceMs) + graceMs - this.#timeMs()
-    const holdsForMs = context.time.steppedMs + graceMs - context.env.clock.wallMs()
-    // The time of a hold advances in steps, so a short wait would repeat.
-    const dueInMs =
-      holdsForMs > 0 && context.time.heldAtMs !== 0 ? Math.min(Math.max(waitMs, 1000), holdsForMs) : waitMs
-    return context.nowMs() + Math.max(dueInMs + 1, 50)
+  #awaitTrash(sinceMs: number): void {
+    this.#trashAlarm.setEarlier(graceEndMs(this.#context, sinceMs, fullGraceMs(this.#context.config)))
   }
 
-  /** True once a whole grace period has passed since cluster time last stepped, so that the step shortens none. */
-  #isSteady(): boolean {
-    const { time, config, env } = this.#context
-    return time.steppedMs + config.gcGraceMs <= env.clock.wallMs()
-  }
-
-  /** The wall time by which grace periods end. */
-  #timeMs(): number {
-    return this.#isSteady() ? this.#context.env.clock.wallMs() : this.#context.confirmedMs()
-  }
-
-  /** Up to `limit` entries whose grace period is over. Those from before cluster time was set back come last. */
-  async #due<T extends { readonly sinceMs: number }>(
-    start: RangeStart,
-    list: ListRange<T>,
-    limit: number,
-  ): Promise<T[]> {
-    const { time, config, env } = this.#context
-    const beforeMs = this.#timeMs() - config.gcGraceMs
-    const due = beforeMs < 0 ? [] : await start.list((fromMs) => list(beforeMs, limit, fromMs))
-    if (due.length > 0 || time.steppedMs === 0 || !this.#isSteady()) return due
-    const later = await list(lastMs, limit, env.clock.wallMs() + skewMaxMs + 1)
-    return later.filter(({ sinceMs }) => this.#context.startOf(sinceMs) < sinceMs)
-  }
-
-  async #reclaim(): Promise<void> {
-    const graceMs = this.#context.config.gcGraceMs
-    const list: ListRange<{ chunk: ChunkId; sinceMs: number }> = (...range) => this.#context.queries.garbage(...range)
-    for (;;) {
-      // `start` resumes this.
-      if (this.#context.deletesHeld) return
-      const due = await this.#due(this.#start, list, reclaimMax)
-      if (due.length === 0) break
-      const reply = await this.#context.propose({ kind: 'reclaim', graceMs, chunks: due.map((entry) => entry.chunk) })
-      if (!reply.ok) throw new StoreError(reply.code, `reclaim ${due.length} chunks: ${reply.message}`)
-      this.#context.log.info('unreferenced chunks reclaimed', { chunks: due.length })
-      const first = (await this.#due(this.#start, list, 1))[0]
-      // Back off if the entry survived its reclaim.
-      if (first !== undefined && first.chunk === due[0]?.chunk) {
-        this.#alarm.setEarlier(this.#context.nowMs() + 1000)
-        return
-      }
+  /** Marks the chunks for deletion that have had no reference for `graceMs`. */
+  async reclaim(graceMs: number): Promise<void> {
+    const release = await this.#cursorLock.acquire(1)
+    try {
+      await this.#reclaim(graceMs)
+    } finally {
+      release()
     }
-    const next = (await this.#start.list((fromMs) => list(lastMs, 1, fromMs)))[0]
-    if (next !== undefined) this.garbage(next.sinceMs)
+  }
+
+  async #reclaim(graceMs: number): Promise<void> {
+    const context = this.#context
+    const isLeased = (chunk: ChunkId): boolean =>
+      context.version < spentIdsVersion && mayBeCommitted(context.points.records, chunk)
+    let first: ChunkId | undefined
+    for (;;) {
+      const due = await this.#cursor.take(graceMs, reclaimMax, ({ chunk }) => (isLeased(chunk) ? ['leased'] : 'take'))
+      // `start` resumes this.
+      if (context.deletesHeld) return
+      if (due.length === 0) break
+      // Back off if the entry survived its reclaim.
+      if (due[0]?.chunk === first) return this.#alarm.setEarlier(context.nowMs() + 1000)
+      first = due[0]?.chunk
+      const reply = await context.propose({ kind: 'reclaim', graceMs, chunks: due.map((entry) => entry.chunk) })
+      if (!reply.ok) throw new StoreError(reply.code, `reclaim ${due.length} chunks: ${reply.message}`)
+      context.log.info('unreferenced chunks reclaimed', { chunks: due.length })
+    }
+    const next = await this.#cursor.next()
+    if (next !== undefined) this.#alarm.setEarlier(graceEndMs(context, next.sinceMs, context.config.gcGraceMs))
   }
 
   async #emptyTrash(): Promise<void> {
-    const list: ListRange<TrashedManifest & { readonly sinceMs: number }> = (...range) =>
-      this.#context.queries.trash(...range)
+    const context = this.#context
+    const trash = this.manifests
+    if (context.nowMs() < trash.opensMs) return this.#trashAlarm.setEarlier(trash.opensMs)
     for (;;) {
       // Trashed objects may have to be restored. `start` resumes this.
-      if (this.#context.deletesHeld) return
-      const trashed = await this.#due(this.#trashStart, list, this.#pages)
-      if (trashed.length === 0) break
-      const startMs = this.#context.nowMs()
-      await Promise.all(trashed.map((one) => this.#dropPage(one)))
-      const isLong = this.#context.nowMs() - startMs > roundMs
-      this.#pages = Math.min(pagesMax, Math.max(1, isLong ? this.#pages / 2 : this.#pages * 2))
+      if (context.deletesHeld) return
+      const due = await this.#trashCursor.take(fullGraceMs(context.config), trash.batch, (entry) => {
+        const claim = trash.claimOn(entry)
+        if (claim === 'backup' || claim === 'download') return ['claimed']
+        return claim === 'due' ? 'take' : 'stop'
+      })
+      if (due.length === 0) break
+      await trash.drop(due)
     }
-    const next = (await this.#trashStart.list((fromMs) => list(lastMs, 1, fromMs)))[0]
-    if (next !== undefined) this.trash(next.sinceMs)
-  }
-
-  async #dropPage({ manifest, nextPage }: TrashedManifest): Promise<void> {
-    const reply = await this.#context.propose({ kind: 'dropPage', manifest, page: nextPage })
-    if (!reply.ok) throw new StoreError(reply.code, `drop a page of a deleted manifest: ${reply.message}`)
+    const next = await this.#trashCursor.next()
+    if (next !== undefined) this.#awaitTrash(next.sinceMs)
   }
 }

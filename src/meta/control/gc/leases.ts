@@ -3,6 +3,8 @@
  *
  * The sweep starts only after the irreversible expiry entry and a barrier. A lease is forgotten once a sweep of every
  * live disk finds nothing. A disk that is down sends a full report when it returns.
+ *
+ * An open lease is swept when its writer abandons chunks. Only spent ids are deleted then.
  */
 
 import { IndexedHeap } from '../../../base/heap.ts'
@@ -12,6 +14,7 @@ import type { Session, Sessions } from '../nodes/sessions.ts'
 import { Alarm, Worker, type LeaderContext } from '../runtime/leader-context.ts'
 import type { Topology } from '../nodes/topology.ts'
 import { isPostdated } from '../../../core/meta/time/hold.ts'
+import { mayBeCommitted } from '../../../core/meta/replicas/spent-ids.ts'
 import { leaseTtlMaxMs } from '../../../core/meta/objects/leases.ts'
 
 export interface LeaseParts {
@@ -24,6 +27,7 @@ export interface LeaseParts {
 interface Range {
   readonly from: ChunkId
   to: ChunkId
+  /** The expired leases in the range. None: it is one open lease. */
   readonly leases: LeaseId[]
 }
 
@@ -32,6 +36,8 @@ const lapseVersion = 2
 const pageLeases = 512
 const sweepMax = 256
 const reportDeadlineMs = 30_000
+/** Lets cancelled writes arrive, and several failed uploads share a sweep. */
+const abandonedMs = 500
 const againMs = 5000
 /** Sweep interval while deletes are held. Nothing can be deleted then, and each sweep lists the whole range. */
 const heldMs = 600_000
@@ -71,7 +77,10 @@ export class Leases {
     let from = 0
     for (;;) {
       const page = await this.#context.queries.leases(from, pageLeases)
-      for (const { id, record } of page) this.#note(id, record.open, record.end, record.expiresMs)
+      for (const { id, record } of page) {
+        this.#note(id, record.open, record.end, record.expiresMs)
+        if (record.spentEnd !== undefined) this.abandoned(id)
+      }
       const last = page.at(-1)
       if (last === undefined || page.length < pageLeases) break
       from = last.id + 1
@@ -99,13 +108,19 @@ export class Leases {
     if (this.#later.size > 0) this.#sweepAlarm.setEarlier(this.#context.nowMs() + 100)
   }
 
+  abandoned(lease: LeaseId): void {
+    this.#later.add(lease)
+    this.#sweepAlarm.setEarlier(this.#context.nowMs() + abandonedMs)
+  }
+
   get openCount(): number {
     return this.#open.size
   }
 
+  /** True while the chunk's writer may still commit it. */
   inOpenLease(chunk: ChunkId): boolean {
     const lease = this.#open.get(chunk - (chunk % leaseSpan))
-    return lease !== undefined && chunk < lease.end
+    return lease !== undefined && chunk < lease.end && mayBeCommitted(this.#context.points.records, chunk)
   }
 
   #note(id: LeaseId, open: boolean, end: ChunkId, expiresMs: number): void {
@@ -160,6 +175,7 @@ export class Leases {
           return false
         })
         this.#context.check()
+        if (!clean && range.leases.length === 0) this.#later.add(range.from)
         for (const id of range.leases) {
           const forgotten = clean && (await this.#context.propose({ kind: 'forgetLease', id })).ok
           if (!forgotten) this.#later.add(id)
@@ -175,9 +191,10 @@ export class Leases {
     const ranges: Range[] = []
     for (const id of ids) {
       const record = await this.#context.queries.lease(id)
-      if (record === undefined || record.open) continue
+      if (record === undefined) continue
       const last = ranges.at(-1)
-      if (last !== undefined && last.to === id) {
+      if (record.open) ranges.push({ from: id, to: record.end, leases: [] })
+      else if (last !== undefined && last.leases.length > 0 && last.to === id) {
         last.to = record.end
         last.leases.push(id)
       } else ranges.push({ from: id, to: record.end, leases: [id] })

@@ -62,6 +62,10 @@ const unheardCopyFactor = 2
 /** Weight factor of a flapping node: the last choice, but still usable. */
 const flappingShare = 1 / 1024
 
+export function keptForClients({ capacityBytes }: DiskView): number {
+  return Math.min(keptBytesMax, Math.max(keptBytesMin, keptShare * capacityBytes))
+}
+
 export class Topology {
   readonly nodes = new Map<NodeId, NodeView>()
   readonly disks = new Map<DiskNumber, DiskView>()
@@ -402,8 +406,8 @@ export class Topology {
 
   /** Bytes that the disk accepts for drains and rebalancing. */
   roomForMoves(disk: DiskView): number {
-    const { weight, capacityBytes, freeForNewBytes } = disk
-    const keptBytes = Math.min(keptBytesMax, Math.max(keptBytesMin, keptShare * capacityBytes))
+    const { weight, freeForNewBytes } = disk
+    const keptBytes = keptForClients(disk)
     const ordered = this.filesystems.groupOf(disk).reduce((sum, one) => sum + one.copyingBytes + one.copiedBytes, 0)
     const unheardBytes = unheardCopyFactor * ordered
     return weight === 0 ? 0 : Math.max(0, freeForNewBytes - unheardBytes - keptBytes)

@@ -19,6 +19,12 @@ export interface DiskView {
   freeForNewBytes: number
   /** Bytes that the node's compaction adds to `freeForNewBytes` when they are needed. */
   compactableBytes: number
+  /** Its filesystem is under pressure (../space/pressure.ts). */
+  isShort: boolean
+  /** It is short of space, but has room for a chunk once the reclamation in progress has ended. */
+  expectsRoom: boolean
+  /** What that reclamation frees. */
+  comingBytes: number
   /** Set after NO_SPACE: nothing is placed here until then. */
   refusedUntilMs: number
   chunks: number
@@ -94,6 +100,9 @@ export function diskView(number: DiskNumber, record: DiskRecord): DiskView {
     usedBytes,
     freeForNewBytes,
     compactableBytes: 0,
+    isShort: false,
+    expectsRoom: false,
+    comingBytes: 0,
     refusedUntilMs: 0,
     chunks: 0,
     liveBytes: 0,
@@ -155,4 +164,10 @@ export function locationOfNode({ id, machine, record }: NodeView): NodeLocation 
 /** True for a disk that the cluster no longer counts on. */
 export function isLeaving(disk: DiskView, { record: { mode, resumesDrain } }: NodeView): boolean {
   return disk.record.removed || mode === 'draining' || mode === 'decommissioned' || resumesDrain
+}
+
+/** True when only lack of space can keep the disk from accepting chunks. */
+export function isWritable(disk: DiskView, node: NodeView | undefined): boolean {
+  if (node?.health !== 'up' || node.record.mode !== 'active' || !disk.record.live) return false
+  return disk.heard && !disk.absent && !disk.unlisted && (disk.record.state === 'ok' || disk.record.state === 'suspect')
 }

@@ -12,7 +12,7 @@ import { StoreError } from '../../../model/errors.ts'
 import type { HealthFinding } from '../../../model/health-codes.ts'
 import { copiesDefault, limits, majority } from '../../../model/limits.ts'
 import type { Topology } from '../nodes/topology.ts'
-import { comesBack, type DiskView, isSuspect, type NodeView } from '../nodes/views.ts'
+import { comesBack, type DiskView, isSuspect, isWritable, type NodeView } from '../nodes/views.ts'
 
 /** Acknowledgements that a default put needs. */
 const defaultAcks = majority(copiesDefault)
@@ -35,7 +35,7 @@ export interface WriteCapacity extends FloorSpan {
 }
 
 export interface WriteCapacities {
-  /** Writable now, including suspect disks. */
+  /** Writable now or once space is reclaimed, including suspect disks. */
   readonly now: WriteCapacity
   /** The same if no disk were full. */
   readonly emptied: WriteCapacity
@@ -52,9 +52,9 @@ export function capacitiesIn(
   for (const disk of topology.disks.values()) {
     const node = topology.nodes.get(disk.record.node)
     if (node === undefined || !among(node)) continue
-    const takes = hasRoom(topology, disk, node)
+    const takes = hasRoom(topology, disk, node) || expectsRoom(disk, node)
     if (takes) now.push(disk)
-    if (takes || isFull(disk, node)) emptied.push(disk)
+    if (takes || isWritable(disk, node)) emptied.push(disk)
   }
   return { now: capacityOf(topology, now, members), emptied: capacityOf(topology, emptied, members) }
 }
@@ -65,12 +65,16 @@ export function expectedCapacity(topology: Topology, nowMs: number): WriteCapaci
   for (const disk of topology.disks.values()) {
     const node = topology.nodes.get(disk.record.node)
     if (node === undefined) continue
-    if (hasRoom(topology, disk, node) || isExpected(disk, node, nowMs)) soon.push(disk)
+    if (hasRoom(topology, disk, node) || expectsRoom(disk, node) || isExpected(disk, node, nowMs)) soon.push(disk)
   }
   return capacityOf(topology, soon, topology.members.count)
 }
 
-function hasRoom(topology: Topology, disk: DiskView, node: NodeView): boolean {
+export function expectsRoom(disk: DiskView, node: NodeView | undefined): boolean {
+  return disk.expectsRoom && isWritable(disk, node)
+}
+
+export function hasRoom(topology: Topology, disk: DiskView, node: NodeView): boolean {
   return disk.weight > 0 || (isSuspect(disk, node) && topology.roomWeight(disk, node) > 0)
 }
 
@@ -84,12 +88,6 @@ function isExpected(disk: DiskView, { health, turnedMs, record }: NodeView, nowM
 function capacityOf(topology: Topology, disks: readonly DiskView[], members: MemberCounts): WriteCapacity {
   const { count } = new FailureDomains(disks.flatMap(({ number }) => topology.locationOf(number) ?? []))
   return { nodes: count.node, zones: count.zone, replicas: countInSpan(count, members) }
-}
-
-/** True when only lack of space keeps the disk from accepting chunks. */
-function isFull(disk: DiskView, node: NodeView): boolean {
-  if (node.health !== 'up' || node.record.mode !== 'active' || !disk.record.live) return false
-  return disk.heard && !disk.absent && !disk.unlisted && (disk.record.state === 'ok' || disk.record.state === 'suspect')
 }
 
 function adviceFor(isForRoom: boolean): string {
@@ -131,7 +129,13 @@ export function belowFloors(
   )
 }
 
-/** Adds a retry delay to the error if the missing nodes are expected back soon. */
+/** True if full disks leave no disk at all, or too few for --min-copies or --min-zones. */
+export function lacksRoomForFloors(topology: Topology, wanted: number, floors: Floors): boolean {
+  const { now, emptied } = capacitiesIn(topology)
+  return belowFloors(now, emptied, wanted, floors)?.code === 'NO_SPACE'
+}
+
+/** Adds a retry delay to the error if the missing nodes or the missing space are expected soon. */
 export function withRetryHint(refusal: StoreError, soon: WriteCapacity, wanted: number, floors: Floors): StoreError {
   if (soon.nodes === 0 || shortfallOf(soon, wanted, floors) !== undefined) return refusal
   return new StoreError(refusal.code, refusal.message, { details: { retryAfterMs: againMs } })

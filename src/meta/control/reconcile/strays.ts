@@ -28,7 +28,7 @@ export interface StrayParts {
   readonly changes: ReplicaChanges
   readonly verifier: ReplicaVerifier
   readonly deletes: Deletes
-  /** True when the chunk's id is in a lease that is open now. */
+  /** True when the chunk's id is in a lease that is open now, and is not spent. */
   inOpenLease(chunk: ChunkId): boolean
   /** True while a repair copy of the chunk to the disk is in flight. */
   copying(disk: DiskNumber, chunk: ChunkId): boolean

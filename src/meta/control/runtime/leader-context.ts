@@ -201,6 +201,14 @@ export class LeaderContext {
     return timer
   }
 
+  /** Waits for `work`, which continues after `limitMs`. False if it has not ended by then. */
+  within(limitMs: number, work: Promise<unknown>): Promise<boolean> {
+    return new Promise((resolve, reject) => {
+      const timer = this.after(limitMs, () => resolve(false))
+      work.finally(() => timer.cancel()).then(() => resolve(true), reject)
+    })
+  }
+
   /** Yields for one event-loop iteration. Rejects with NOT_LEADER if the term has ended by then. */
   async turn(): Promise<void> {
     const { clock } = this.env

@@ -1,9 +1,11 @@
-/** Connects repair, the disk scan and the erasure coding controller to the other controllers of a term. */
+/** Connects repair, the disk scan, space pressure and the erasure coding controller to the other controllers of a term. */
 
 import type { ChunkId, DiskNumber } from '../../../model/ids.ts'
 import { Erasure } from '../erasure/erasure.ts'
 import type { ErasureParts } from '../erasure/parts.ts'
 import type { Deletes } from '../gc/deletes.ts'
+import type { Garbage } from '../gc/garbage.ts'
+import { SpacePressure } from '../space/pressure.ts'
 import type { Reconcile } from '../reconcile/reconcile.ts'
 import { DiskScan } from '../repair/disk-scan.ts'
 import { Repair } from '../repair/repair.ts'
@@ -109,5 +111,18 @@ export function erasureOf(
     scanned,
     beingDeleted: (disk, chunk) => deletes.pending(disk, chunk),
     doubt: (disk, chunk) => reconcile.strays.doubt(disk, chunk),
+  })
+}
+
+export function pressureOf(
+  { context, topology, repair }: Controllers,
+  garbage: Garbage,
+  deletes: Deletes,
+): SpacePressure {
+  return new SpacePressure(context, {
+    topology,
+    garbage,
+    isDeleting: (disk) => deletes.isBusy(disk),
+    repairLacksSpace: () => repair.queue.countParked((reason) => reason === 'no-space') > 0,
   })
 }

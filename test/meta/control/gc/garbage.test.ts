@@ -2,6 +2,7 @@
 
 import { expect } from 'chai'
 import type { MetaConfig } from '../../../../src/config/types.ts'
+import { graceFloorMs } from '../../../../src/core/space/claims.ts'
 import type { Env } from '../../../../src/ports/env.ts'
 import { type ControlDeps, LeaderContext } from '../../../../src/meta/control/runtime/leader-context.ts'
 import { Garbage } from '../../../../src/meta/control/gc/garbage.ts'
@@ -39,6 +40,7 @@ class Trash {
     const replicator = { propose, clusterIncarnation: () => 1 }
     const deps = { machine: { queries, cluster }, replicator } as unknown as ControlDeps
     this.garbage = new Garbage(new LeaderContext(1, env, deps, { gcGraceMs: 1000 } as MetaConfig))
+    this.clock.advance(graceFloorMs)
   }
 
   async empty(entryMs: number): Promise<void> {

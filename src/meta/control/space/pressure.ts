@@ -1,0 +1,226 @@
+/**
+ * Makes claims on deleted data yield where space is short (docs/RULES.md, rule 27), and tells placement which disks will
+ * have room again. core/space/ has the order and the amounts.
+ *
+ * Each pass takes the oldest manifests that have replicas on a filesystem that lacks room. The grace period yields by
+ * the heartbeats alone. Backups and downloads yield only to a writer or to repair, and only on full filesystems.
+ */
+
+import { Coalescer } from '../../../base/async/coalescer.ts'
+import { leastGraceMs, type YieldingClaim, yieldsWith } from '../../../core/space/claims.ts'
+import { expectedBytes, type FilesystemRoom, isUnderPressure, lackingBytes } from '../../../core/space/pressure.ts'
+import type { DiskNumber } from '../../../model/ids.ts'
+import { limits } from '../../../model/limits.ts'
+import type { Garbage } from '../gc/garbage.ts'
+import { graceTimeMs } from '../gc/grace.ts'
+import type { RangeCursor, Verdict } from '../gc/range-cursor.ts'
+import type { TrashEntry } from '../../state/queries.ts'
+import { keptForClients, type Topology } from '../nodes/topology.ts'
+import { type DiskView, isWritable } from '../nodes/views.ts'
+import { Alarm, type LeaderContext } from '../runtime/leader-context.ts'
+import { type Footprint, footprintOf, hasParts } from './footprint.ts'
+
+export interface PressureParts {
+  readonly topology: Topology
+  readonly garbage: Garbage
+  isDeleting(disk: DiskNumber): boolean
+  /** True while repair or a drain finds no disk with room. */
+  repairLacksSpace(): boolean
+}
+
+type Room = { -readonly [Field in keyof FilesystemRoom]: FilesystemRoom[Field] }
+/** The disks under pressure. Those of one filesystem share an object. */
+type Rooms = ReadonlyMap<DiskNumber, Room>
+
+interface Release {
+  bytes: number
+  /** When the last of them was released. */
+  atMs: number
+}
+
+const passMs = 100
+/** How long a placement waits for a pass. */
+const answerMs = 500
+/** Writers wait for a grace period that ends this soon. */
+const expiringMs = 15_000
+const expiringPage = 256
+/** Released bytes count at most this long, in case their deletion is stuck. */
+const releasedMs = 10_000
+/** Writers still wait this long after a node deleted replicas. An older node does not report its compaction. */
+const compactionMs = 3000
+
+export class SpacePressure {
+  readonly #context: LeaderContext
+  readonly #parts: PressureParts
+  readonly #cursors: Record<YieldingClaim, RangeCursor<TrashEntry>>
+  readonly #passes = new Coalescer(() => this.#pass())
+  readonly #alarm: Alarm
+  readonly #released = new Map<DiskNumber, Release>()
+  /** Each disk's last report, and when it last showed that a chunk's worth of replicas was deleted. */
+  readonly #reported = new Map<DiskNumber, { liveBytes: number; shrankMs: number }>()
+  /** The claims that writers have asked to yield since the last pass. */
+  readonly #demands = new Set<YieldingClaim>()
+
+  constructor(context: LeaderContext, parts: PressureParts) {
+    this.#context = context
+    this.#parts = parts
+    const trash = parts.garbage.manifests
+    this.#cursors = { grace: trash.cursor(), backup: trash.cursor(), download: trash.cursor() }
+    this.#alarm = new Alarm(context, () => context.run('reclaim space', () => this.#passes.run()))
+  }
+
+  /** Call after the topology has taken a heartbeat with this disk. */
+  heard(number: DiskNumber): void {
+    const disk = this.#parts.topology.disks.get(number)
+    if (disk === undefined) return
+    const nowMs = this.#context.nowMs()
+    const before = this.#reported.get(number) ?? { liveBytes: 0, shrankMs: Number.NEGATIVE_INFINITY }
+    const deletedBytes = Math.max(0, before.liveBytes - disk.liveBytes)
+    const shrankMs = deletedBytes >= limits.chunkBytesDefault ? nowMs : before.shrankMs
+    this.#reported.set(number, { liveBytes: disk.liveBytes, shrankMs })
+    const release = this.#released.get(number)
+    if (release !== undefined) {
+      release.bytes -= deletedBytes
+      // New chunks hide deleted ones in the report, so the end of the deletion counts too.
+      const isDone = nowMs - release.atMs > (this.#parts.isDeleting(number) ? releasedMs : passMs)
+      if (release.bytes <= 0 || isDone) this.#released.delete(number)
+    }
+    disk.isShort = isUnderPressure(this.#roomOf(disk))
+    if (disk.isShort) this.#alarm.setEarlier(nowMs + passMs)
+    else Object.assign(disk, { expectsRoom: false, comingBytes: 0 })
+  }
+
+  /** Full disks cost a new chunk a replica. Resolves when `DiskView.expectsRoom` says whether waiting helps. */
+  async demand(isBlocked: boolean): Promise<void> {
+    this.#demands.add('backup')
+    if (isBlocked) this.#demands.add('download')
+    if (await this.#context.within(answerMs, this.#passes.run())) return
+    for (const disk of this.#parts.topology.disks.values()) disk.expectsRoom = disk.isShort
+  }
+
+  #roomOf(disk: DiskView): Room {
+    const group = this.#parts.topology.filesystems.groupOf(disk)
+    const sum = (bytesOf: (one: DiskView) => number): number => group.reduce((all, one) => all + bytesOf(one), 0)
+    return {
+      storedBytes: sum(({ liveBytes }) => liveBytes),
+      roomBytes: disk.freeForNewBytes + sum(({ compactableBytes }) => compactableBytes),
+      releasedBytes: sum(({ number }) => this.#released.get(number)?.bytes ?? 0),
+      expiringBytes: 0,
+      keptBytes: keptForClients(disk),
+    }
+  }
+
+  /** Leaves out the disks that would take no chunk even if they were empty. */
+  #rooms(): Rooms {
+    const { topology } = this.#parts
+    const rooms = new Map<DiskNumber, Room>()
+    for (const disk of topology.disks.values()) {
+      if (!disk.isShort || rooms.has(disk.number) || !isWritable(disk, topology.nodeOf(disk.number))) continue
+      const room = this.#roomOf(disk)
+      for (const { number } of topology.filesystems.groupOf(disk)) rooms.set(number, room)
+    }
+    return rooms
+  }
+
+  async #pass(): Promise<void> {
+    const context = this.#context
+    const { garbage, topology } = this.#parts
+    if (context.nowMs() < garbage.manifests.opensMs && (await this.#cursors.grace.next()) !== undefined) {
+      await context.sleep(Math.max(0, garbage.manifests.opensMs - context.nowMs()))
+    }
+    if (this.#parts.repairLacksSpace()) this.#demands.add('backup')
+    const demanded = (['backup', 'download'] as const).filter((claim) => this.#demands.delete(claim))
+    const rooms = this.#rooms()
+    if (rooms.size > 0 && !context.deletesHeld) {
+      const fromMs = this.#dueBeforeMs()
+      await this.#release('grace', rooms)
+      await this.#countExpiring(rooms, fromMs)
+      for (const claim of demanded) {
+        await this.#release(claim, new Map([...rooms].filter(([disk, room]) => !this.#expectsRoom(disk, room))))
+      }
+    }
+    for (const disk of topology.disks.values()) {
+      const room = rooms.get(disk.number)
+      disk.expectsRoom = room !== undefined && this.#expectsRoom(disk.number, room)
+      disk.comingBytes = room === undefined ? 0 : room.releasedBytes + room.expiringBytes
+      if (room !== undefined && room.expiringBytes > 0) this.#alarm.setEarlier(context.nowMs() + 2 * passMs)
+    }
+  }
+
+  #expectsRoom(disk: DiskNumber, room: Room): boolean {
+    if (expectedBytes(room) >= limits.chunkBytesMax) return true
+    const shrankMs = this.#reported.get(disk)?.shrankMs ?? Number.NEGATIVE_INFINITY
+    return this.#context.nowMs() - shrankMs < compactionMs
+  }
+
+  /** Deleted data up to this wall time is past the part of its grace period that never yields. */
+  #dueBeforeMs(): number {
+    const graceMs = leastGraceMs(this.#context.config)
+    return Math.max(0, graceTimeMs(this.#context, graceMs) - graceMs)
+  }
+
+  /** Drops manifests whose claims yield with `last`, until no room lacks bytes or none is left. */
+  async #release(last: YieldingClaim, rooms: Rooms): Promise<void> {
+    if (rooms.size === 0) return
+    const { points, config, log } = this.#context
+    const { garbage } = this.#parts
+    const trash = garbage.manifests
+    const cursor = this.#cursors[last]
+    const lacks = (room: Room | undefined): boolean => room !== undefined && lackingBytes(last, room) > 0
+    for (const [disk, room] of rooms) if (lacks(room)) cursor.retry(disk)
+    let awaitsParts = false
+    const judge = (entry: TrashEntry): Verdict => {
+      if (awaitsParts) return 'stop'
+      if (!yieldsWith(trash.claimOn(entry), last)) return ['claimed']
+      // Its bytes were counted with its first page.
+      if (entry.nextPage > 0) return 'take'
+      if (![...rooms.values()].some(lacks)) return 'stop'
+      const footprint = footprintOf(points, entry)
+      const disks = [...footprint.keys()]
+      const helps = disks.some((disk) => lacks(rooms.get(disk))) || (disks.length === 0 && last === 'grace')
+      if (!helps) return disks
+      awaitsParts = hasParts(points, entry)
+      if (!awaitsParts) this.#countReleased(footprint, rooms)
+      return 'take'
+    }
+    for (;;) {
+      awaitsParts = false
+      const entries = await cursor.take(leastGraceMs(config), trash.batch, judge)
+      if (entries.length > 0) {
+        if (last !== 'grace') await trash.giveUp(entries)
+        await trash.drop(entries)
+        log.debug('deleted data released for space', { claim: last, manifests: entries.length })
+      }
+      await garbage.reclaim(leastGraceMs(config))
+      if (entries.length === 0) return
+    }
+  }
+
+  #countReleased(footprint: Footprint, rooms: Rooms): void {
+    for (const [disk, bytes] of footprint) {
+      this.#released.set(disk, { bytes: bytes + (this.#released.get(disk)?.bytes ?? 0), atMs: this.#context.nowMs() })
+      const room = rooms.get(disk)
+      if (room !== undefined) room.releasedBytes += bytes
+    }
+  }
+
+  /** Counts the manifests from `fromMs` on that are released within seconds, as far as a decision depends on it. */
+  async #countExpiring(rooms: Rooms, fromMs: number): Promise<void> {
+    const { points, queries } = this.#context
+    const all = [...rooms.values()]
+    const beforeMs = this.#dueBeforeMs() + expiringMs
+    let after: TrashEntry | undefined
+    do {
+      const entries = await queries.trash(beforeMs, expiringPage, fromMs, after)
+      for (const entry of entries) {
+        if (all.every((room) => room.expiringBytes >= lackingBytes('grace', room))) return
+        if (!yieldsWith(this.#parts.garbage.manifests.claimOn(entry, expiringMs), 'grace')) continue
+        for (const [disk, bytes] of footprintOf(points, entry)) {
+          const room = rooms.get(disk)
+          if (room !== undefined) room.expiringBytes += bytes
+        }
+      }
+      after = entries[expiringPage - 1]
+    } while (after !== undefined && all.some((room) => expectedBytes(room) < limits.chunkBytesMax))
+  }
+}

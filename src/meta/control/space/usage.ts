@@ -1,0 +1,103 @@
+/** Sums the bytes of deleted data by the strongest claim on it. The sums only inform, so they may be a little old. */
+
+import type { Claim } from '../../../core/space/claims.ts'
+import type { DiskNumber } from '../../../model/ids.ts'
+import { lastMs, type ListRange } from '../gc/range-cursor.ts'
+import type { Trash } from '../gc/trash.ts'
+import type { LeaderContext } from '../runtime/leader-context.ts'
+import { type Footprint, footprintOf, footprintOfChunks } from './footprint.ts'
+
+/** Bytes of replicas on live disks. */
+type ClaimedBytes = Record<Claim, number>
+
+const pageEntries = 512
+/** After each this many entries, the survey reads the chunks of half as many and extrapolates. */
+const exactEntries = 4096
+const freshMs = 500
+/** Surveys take at most one part in this many of the leader's time. */
+const restFactor = 20
+const sliceMs = 5
+/** A longer survey ends in the background. */
+const readMs = 1000
+
+const nothing = (): ClaimedBytes => ({ due: 0, grace: 0, backup: 0, download: 0, fixed: 0 })
+
+export class GarbageUsage {
+  readonly #context: LeaderContext
+  readonly #trash: Trash
+  #byDisk = new Map<DiskNumber, ClaimedBytes>()
+  #total = nothing()
+  #staleMs = Number.NEGATIVE_INFINITY
+  #running: Promise<void> | undefined
+
+  constructor(context: LeaderContext, trash: Trash) {
+    this.#context = context
+    this.#trash = trash
+  }
+
+  async read(): Promise<Readonly<ClaimedBytes>> {
+    this.latest()
+    if (this.#running !== undefined) await this.#context.within(readMs, this.#running)
+    return this.#total
+  }
+
+  /** The last result. Starts a survey if that is stale. */
+  latest(): Readonly<ClaimedBytes> {
+    if (this.#context.nowMs() < this.#staleMs) return this.#total
+    this.#running ??= this.#survey()
+      .catch((error: unknown) => this.#context.report('sum the bytes of deleted data', error))
+      .finally(() => (this.#running = undefined))
+    return this.#total
+  }
+
+  /** The disk's part of the last result. */
+  onDisk(disk: DiskNumber): Readonly<ClaimedBytes> {
+    return this.#byDisk.get(disk) ?? nothing()
+  }
+
+  async #survey(): Promise<void> {
+    const context = this.#context
+    const { points, queries } = context
+    const startMs = context.nowMs()
+    const byDisk = new Map<DiskNumber, ClaimedBytes>()
+    // Chunks come first, so that a manifest that is dropped meanwhile does not count twice.
+    await this.#sum(byDisk, queries.garbage.bind(queries), ({ chunk }) => footprintOfChunks(points, [chunk]))
+    await this.#sum(byDisk, queries.trash.bind(queries), (entry) => footprintOf(points, entry))
+    this.#byDisk = byDisk
+    this.#total = nothing()
+    for (const [disk, bytes] of byDisk) {
+      if (points.disk(disk)?.live !== true) continue
+      for (const claim of Object.keys(bytes) as Claim[]) this.#total[claim] += bytes[claim]
+    }
+    this.#staleMs = context.nowMs() + Math.max(freshMs, restFactor * (context.nowMs() - startMs))
+  }
+
+  async #sum<T extends { readonly sinceMs: number }>(
+    byDisk: Map<DiskNumber, ClaimedBytes>,
+    list: ListRange<T>,
+    footprint: (entry: T) => Footprint,
+  ): Promise<void> {
+    const context = this.#context
+    let [read, unread] = [0, 0]
+    let after: T | undefined
+    do {
+      const entries = await list(lastMs, pageEntries, 0, after)
+      let sliceEndMs = context.nowMs() + sliceMs
+      for (const entry of entries) {
+        if (++unread < 2 ** Math.floor(read / exactEntries)) continue
+        const claim = this.#trash.claimOn(entry)
+        for (const [disk, bytes] of footprint(entry)) {
+          const sums = byDisk.get(disk) ?? nothing()
+          sums[claim] += Math.round(unread * bytes)
+          byDisk.set(disk, sums)
+        }
+        read++
+        unread = 0
+        if (context.nowMs() < sliceEndMs) continue
+        await context.turn()
+        sliceEndMs = context.nowMs() + sliceMs
+      }
+      after = entries[pageEntries - 1]
+    } while (after !== undefined)
+  }
+}

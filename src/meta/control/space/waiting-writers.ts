@@ -1,0 +1,69 @@
+/** Places chunks while disks may be full: asks for space first, and tells the writer whether waiting helps. */
+
+import { countReplicas } from '../../../core/placement/write-concern.ts'
+import { isStoreError } from '../../../model/errors.ts'
+import { majority } from '../../../model/limits.ts'
+import type { holdfast } from '../../../wire/messages.ts'
+import type { Topology } from '../nodes/topology.ts'
+import { type DiskView, isWritable, type NodeView } from '../nodes/views.ts'
+import { expectsRoom, hasRoom, lacksRoomForFloors } from '../placement/write-capacity.ts'
+import type { LeaderContext } from '../runtime/leader-context.ts'
+import type { SpacePressure } from './pressure.ts'
+
+type Request = holdfast.v1.PlaceRequest.$Properties
+type Reply = holdfast.v1.PlaceReply.$Properties
+
+interface Placer {
+  readonly context: LeaderContext
+  readonly topology: Topology
+  readonly pressure: SpacePressure
+  place(request: Request): Reply
+}
+
+export async function placeOrWait(leader: Placer, request: Request): Promise<Reply> {
+  const { topology, pressure } = leader
+  const disks = [...topology.disks.values()]
+  const have = request.have ?? []
+  const wanted = have.length + Math.max(1, request.copies ?? 0)
+  if (!disks.some(({ isShort }) => isShort)) return { ...leader.place(request), roomBytes: roomOf(topology, wanted) }
+  const replicasWith = (takes: (disk: DiskView, node: NodeView) => boolean): number => {
+    const locations = disks.flatMap((disk) => {
+      const node = topology.nodeOf(disk.number)
+      const counts = have.includes(disk.number) || (node !== undefined && takes(disk, node))
+      return (counts ? topology.locationOf(disk.number) : undefined) ?? []
+    })
+    return Math.min(wanted, countReplicas(locations, topology.members.count).count)
+  }
+  const isOpen = (disk: DiskView, node: NodeView): boolean =>
+    request.exclude?.includes(disk.number) !== true && hasRoom(topology, disk, node)
+  const withRoom = replicasWith((disk, node) => hasRoom(topology, disk, node))
+  const isRefused = lacksRoomForFloors(topology, wanted, leader.context.config.placement)
+  const isBlocked = request.waitsForSpace === true ? request.isBlocked === true : withRoom < majority(wanted)
+  if (isRefused || withRoom < replicasWith(isWritable)) await pressure.demand(isRefused || isBlocked)
+  const soon = replicasWith((disk, node) => isOpen(disk, node) || expectsRoom(disk, node))
+  const space = { isShortOfSpace: true, roomBytes: roomOf(topology, wanted) }
+  try {
+    const reply = leader.place(request)
+    const reclaiming = soon - replicasWith(isOpen)
+    const full = (reply.full ?? 0) + reclaiming
+    // An older client waits for nodes that are away.
+    const away = (reply.away ?? 0) + (request.waitsForSpace === true ? 0 : reclaiming)
+    return { ...reply, ...space, reclaiming, full, away }
+  } catch (error) {
+    const isTransient = isStoreError(error) && error.details.retryAfterMs !== undefined
+    if (request.waitsForSpace !== true || !isTransient || !disks.some((disk) => disk.expectsRoom)) throw error
+    const full = replicasWith(isWritable) - have.length
+    return { ...space, placements: [], reclaiming: Math.max(0, soon - have.length), full }
+  }
+}
+
+/** The bytes of new chunks that fit with this many replicas, once the reclamation in progress has ended. At least 1. */
+function roomOf(topology: Topology, replicas: number): number {
+  let bytes = 0
+  for (const disk of topology.disks.values()) {
+    if (!isWritable(disk, topology.nodeOf(disk.number))) continue
+    bytes +=
+      disk.compactableBytes + (disk.freeForNewBytes + disk.comingBytes) / topology.filesystems.groupOf(disk).length
+  }
+  return Math.max(1, Math.round(bytes / replicas))
+}

@@ -1,0 +1,76 @@
+/**
+ * Orders a client's uploads when the cluster has too little room for all of them at once. An overwrite frees space only
+ * with its commit. Uploads that advance together would fill the disks with unfinished objects, and all of them would fail.
+ *
+ * An upload sends a chunk only if those that are closer to their end fit the room. The closest one never waits.
+ */
+
+import type { Clock } from '../../ports/clock.ts'
+import { sleep } from '../call/scope.ts'
+
+/** Other clients need room too. */
+const roomShare = 1 / 4
+/** What an upload of unknown size is taken to lack. */
+const unknownBytes = 64 * 2 ** 20
+const againMs = 25
+/** An upload whose source is silent for this long holds up no other. That source may depend on the other upload. */
+const stalledMs = 5000
+/** At this interval the oldest waiting upload sends a chunk anyway, so that smaller ones do not starve it. */
+const overtakeMs = 1000
+
+export interface OrderedUpload {
+  /** Infinite if the size is unknown. */
+  leftBytes: number
+  /** Since when it waits for its source. */
+  readingMs: number | undefined
+  isWaiting: boolean
+}
+
+export class UploadOrder {
+  /** As last reported by the leader. */
+  roomBytes: number = Number.POSITIVE_INFINITY
+  readonly #clock: Clock
+  /** Oldest first. */
+  readonly #uploads = new Set<OrderedUpload>()
+  #overtakenMs = Number.NEGATIVE_INFINITY
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  /** Waits until the upload may send `bytes`. Call `end` when it has sent all, or has failed. */
+  async admit(upload: OrderedUpload, bytes: number, signal: AbortSignal): Promise<void> {
+    this.#uploads.add(upload)
+    upload.isWaiting = true
+    while (!this.#fits(upload) && !this.#overtakes(upload))
+      await sleep(this.#clock, againMs + this.#uploads.size / 4, signal)
+    upload.isWaiting = false
+    upload.leftBytes -= bytes
+  }
+
+  end(upload: OrderedUpload): void {
+    this.#uploads.delete(upload)
+  }
+
+  #fits(upload: OrderedUpload): boolean {
+    const nowMs = this.#clock.monotonicMs()
+    let aheadBytes = 0
+    let isOlder = true
+    for (const other of this.#uploads) {
+      if (other === upload) isOlder = false
+      const isAhead = other.leftBytes < upload.leftBytes || (isOlder && other.leftBytes === upload.leftBytes)
+      if (!isAhead || nowMs - (other.readingMs ?? nowMs) >= stalledMs) continue
+      aheadBytes += Number.isFinite(other.leftBytes) ? other.leftBytes : unknownBytes
+      if (aheadBytes > roomShare * this.roomBytes) return false
+    }
+    return true
+  }
+
+  #overtakes(upload: OrderedUpload): boolean {
+    const nowMs = this.#clock.monotonicMs()
+    if (nowMs - this.#overtakenMs < overtakeMs) return false
+    if ([...this.#uploads].find(({ isWaiting }) => isWaiting) !== upload) return false
+    this.#overtakenMs = nowMs
+    return true
+  }
+}

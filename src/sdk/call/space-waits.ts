@@ -1,0 +1,45 @@
+/**
+ * Decides how long a client's writes wait on full disks. They wait while the cluster says that it is reclaiming space, so
+ * writers slow down to the rate of reclamation.
+ */
+
+import type { Clock } from '../../ports/clock.ts'
+
+/** Reclamation counts as stuck if the client stores no chunk for this long. */
+const stuckMs = 120_000
+/** The wait for a replica that the write concern does not need. Repair makes it otherwise. */
+const optionalReplicaMs = 5000
+/** Longer than the pause between two requests of a waiting write. */
+const blockedMs = 500
+
+export class SpaceWaits {
+  /** A disk is short of space, as last reported by the leader. */
+  isShort = false
+  readonly #clock: Clock
+  #storedMs = Number.NEGATIVE_INFINITY
+  #blockedMs = Number.NEGATIVE_INFINITY
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  /** A chunk met its write concern. */
+  stored(): void {
+    this.#storedMs = this.#clock.monotonicMs()
+  }
+
+  /** A write cannot meet its concern for lack of space. */
+  blocked(): void {
+    this.#blockedMs = this.#clock.monotonicMs()
+  }
+
+  get isBlocked(): boolean {
+    return this.#clock.monotonicMs() - this.#blockedMs < blockedMs
+  }
+
+  /** True if a write that began at `startMs` may still wait for a replica whose space is being reclaimed. */
+  mayWait(startMs: number, isNeeded: boolean): boolean {
+    const nowMs = this.#clock.monotonicMs()
+    return isNeeded ? nowMs - Math.max(startMs, this.#storedMs) < stuckMs : nowMs - startMs < optionalReplicaMs
+  }
+}

@@ -2,7 +2,7 @@
 
 import { countReplicas } from '../../../core/placement/write-concern.ts'
 import { isStoreError } from '../../../model/errors.ts'
-import { majority } from '../../../model/limits.ts'
+import { limits, majority } from '../../../model/limits.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import type { Topology } from '../nodes/topology.ts'
 import { type DiskView, isWritable, type NodeView } from '../nodes/views.ts'
@@ -62,8 +62,8 @@ function roomOf(topology: Topology, replicas: number): number {
   let bytes = 0
   for (const disk of topology.disks.values()) {
     if (!isWritable(disk, topology.nodeOf(disk.number))) continue
-    bytes +=
-      disk.compactableBytes + (disk.freeForNewBytes + disk.comingBytes) / topology.filesystems.groupOf(disk).length
+    const sharedBytes = disk.freeForNewBytes + disk.comingBytes - limits.chunkBytesMax
+    bytes += Math.max(0, disk.compactableBytes + sharedBytes / topology.filesystems.groupOf(disk).length)
   }
   return Math.max(1, Math.round(bytes / replicas))
 }

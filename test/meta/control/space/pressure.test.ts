@@ -1,0 +1,92 @@
+import { expect } from 'chai'
+import { content } from '../../../support/content.ts'
+import { codeOf } from '../../../support/outcomes.ts'
+import { body, SmallDisks } from './kit.ts'
+
+describe('space pressure', function () {
+  this.timeout(60_000)
+
+  it('leaves the grace period alone while there is room', async () => {
+    const site = await new SmallDisks().start([500, 500, 500])
+    for (let i = 0; i < 3; i++) await site.put('k')
+    await site.cluster.pass(20_000)
+    expect(Math.min(...(await site.stored()))).to.be.at.least(3)
+  })
+
+  it('slows overwrites down without an error, with more in flight than is free', async () => {
+    const { cluster, store } = await new SmallDisks({}, 1, 'required').start([29, 29, 29])
+    const keys = Array.from({ length: 20 }, (_, i) => `k${i}`)
+    for (let round = 0; round < 3; round++) {
+      const results = await cluster.run(Promise.all(keys.map((key) => store.put('photos', key, body))))
+      expect(results.map(({ durable }) => durable)).to.deep.equal(keys.map(() => 3))
+    }
+  })
+
+  it('refuses promptly when live data fills the disks, and resumes within 15 s of a delete and a leader change', async () => {
+    const site = await new SmallDisks({}, 3).start()
+    const keys = await site.fill()
+    expect(await site.timeOf(async () => expect(await site.put('new')).to.equal('NO_SPACE'))).to.be.below(5000)
+    await site.remove(keys.filter((_, i) => i % 2 === 0))
+    const { leader } = await site.cluster.run(site.store.admin.status())
+    site.cluster.metas[Number(leader.slice(1)) - 1]?.crash()
+    expect(await site.timeOf(async () => expect(await site.put('new')).to.equal('none'))).to.be.below(15_000)
+  })
+
+  it('never shortens a grace period that the operator set, and waits for its last seconds', async () => {
+    const site = await new SmallDisks({ gcGraceMs: 60_000, gcGraceYields: false }).start()
+    const keys = await site.fill()
+    await site.remove(keys)
+    expect(await site.put('new')).to.equal('NO_SPACE')
+    await site.cluster.pass(45_000)
+    expect(Math.min(...(await site.stored()))).to.be.at.least(keys.length)
+    expect(await site.put('new')).to.equal('none')
+  })
+
+  it('reclaims while a node is down', async () => {
+    const site = await new SmallDisks().start()
+    const keys = await site.fill()
+    site.cluster.storages[2]?.crash()
+    await site.remove(keys)
+    expect((await site.fill('new')).length).to.be.closeTo(keys.length, 2)
+  })
+
+  it('releases only the deleted data that is on the full disk', async () => {
+    const site = await new SmallDisks().start([500, 500, 500])
+    const { cluster, store } = site
+    const keys = Array.from({ length: 30 }, (_, i) => `k${i}`)
+    for (const key of keys) await cluster.run(store.put('photos', key, body.subarray(0, 20_000), { replicas: 1 }))
+    await site.remove(keys)
+    await cluster.pass(1000)
+    const [first, ...others] = await site.stored()
+    expect(first).to.be.above(0)
+    cluster.storages[0]?.devices[0]?.fill(4 * 2 ** 20)
+    await cluster.pass(15_000)
+    expect(await site.stored()).to.deep.equal([0, ...others])
+  })
+
+  it('reclaims aborted multipart uploads', async () => {
+    const site = await new SmallDisks().start()
+    const { cluster, store } = site
+    const upload = await cluster.run(store.uploads.create('photos', 'parts'))
+    for (let part = 1; part <= 8; part++) await cluster.run(store.uploads.putPart(upload, part, body))
+    await site.fill()
+    await cluster.run(store.uploads.abort(upload))
+    expect((await site.fill('new')).length).to.be.closeTo(8, 2)
+  })
+
+  it('frees the chunks of a refused put while another upload keeps the lease open', async () => {
+    const site = await new SmallDisks().start()
+    const { cluster, store } = site
+    async function* slow(): AsyncGenerator<Uint8Array> {
+      yield body
+      await cluster.sleep(40_000)
+      yield body
+    }
+    const slowPut = codeOf(store.put('photos', 'slow', slow()))
+    expect(await site.put('large', content(2, 64 * body.length))).to.equal('NO_SPACE')
+    expect(await site.put('small')).to.equal('none')
+    expect(await cluster.run(slowPut)).to.equal('none')
+    const bytes = await cluster.run(store.get('photos', 'slow').then((object) => object.bytes()))
+    expect(Buffer.concat([body, body]).equals(bytes)).to.equal(true)
+  })
+})

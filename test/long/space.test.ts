@@ -49,9 +49,16 @@ requires({ 'permission to mount': tried !== undefined }).describe('objects on sm
     const key = await store.access.users.add('writer', { policies: ['admin'] })
     const listening = { host: '127.0.0.1', port: 0, domains: [], trustedProxies: [], region: 'us-east-1' }
     const running = { startedMs: Date.now(), hasAccessLog: false, showsMetrics: false, drainMs: 100 }
-    gateway = await startServing({ connection: { meta: cluster.meta }, ...listening, ...running }, { by: 'gateway' }, {})
+    gateway = await startServing(
+      { connection: { meta: cluster.meta }, ...listening, ...running },
+      { by: 'gateway' },
+      {},
+    )
     await gateway.ready(undefined)
-    client = s3Client(`http://127.0.0.1:${gateway.port}`, key, { maxAttempts: 1, requestChecksumCalculation: 'WHEN_REQUIRED' })
+    client = s3Client(`http://127.0.0.1:${gateway.port}`, key, {
+      maxAttempts: 1,
+      requestChecksumCalculation: 'WHEN_REQUIRED',
+    })
     await forAllKeys(2, (name) => store.put(Bucket, name, body))
   })
 

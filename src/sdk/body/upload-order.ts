@@ -12,6 +12,8 @@ import { sleep } from '../call/scope.ts'
 const roomShare = 1 / 4
 /** What an upload of unknown size is taken to lack. */
 const unknownBytes = 64 * 2 ** 20
+/** How long a report of the room is trusted. */
+const reportMs = 10_000
 const againMs = 25
 /** An upload whose source is silent for this long holds up no other. That source may depend on the other upload. */
 const stalledMs = 5000
@@ -26,9 +28,13 @@ export interface OrderedUpload {
   isWaiting: boolean
 }
 
+function leftOf({ leftBytes }: OrderedUpload): number {
+  return Number.isFinite(leftBytes) ? leftBytes : unknownBytes
+}
+
 export class UploadOrder {
-  /** As last reported by the leader. */
-  roomBytes: number = Number.POSITIVE_INFINITY
+  #roomBytes = Number.POSITIVE_INFINITY
+  #reportedMs = Number.NEGATIVE_INFINITY
   readonly #clock: Clock
   /** Oldest first. */
   readonly #uploads = new Set<OrderedUpload>()
@@ -36,6 +42,12 @@ export class UploadOrder {
 
   constructor(clock: Clock) {
     this.#clock = clock
+  }
+
+  /** The leader has reported the room for new chunks. */
+  report(roomBytes: number): void {
+    this.#roomBytes = roomBytes
+    this.#reportedMs = this.#clock.monotonicMs()
   }
 
   /** Waits until the upload may send `bytes`. Call `end` when it has sent all, or has failed. */
@@ -54,14 +66,16 @@ export class UploadOrder {
 
   #fits(upload: OrderedUpload): boolean {
     const nowMs = this.#clock.monotonicMs()
+    // The first chunk that is sent brings a new report.
+    const roomBytes = nowMs - this.#reportedMs > reportMs ? Math.min(this.#roomBytes, unknownBytes) : this.#roomBytes
     let aheadBytes = 0
     let isOlder = true
     for (const other of this.#uploads) {
       if (other === upload) isOlder = false
-      const isAhead = other.leftBytes < upload.leftBytes || (isOlder && other.leftBytes === upload.leftBytes)
+      const isAhead = leftOf(other) < leftOf(upload) || (isOlder && leftOf(other) === leftOf(upload))
       if (!isAhead || nowMs - (other.readingMs ?? nowMs) >= stalledMs) continue
-      aheadBytes += Number.isFinite(other.leftBytes) ? other.leftBytes : unknownBytes
-      if (aheadBytes > roomShare * this.roomBytes) return false
+      aheadBytes += leftOf(other)
+      if (aheadBytes > roomShare * roomBytes) return false
     }
     return true
   }

@@ -94,6 +94,7 @@ export class Placements {
   /** Zones that accept chunks, as last reported by the leader. 0 from a leader of version 0.2. */
   #zonesUp = 0
   #zonesAway = 0
+  #roomBytes = Number.POSITIVE_INFINITY
   readonly #env: Env
   readonly #meta: MetaCaller
   readonly #batches = new Map<number, Batch>()
@@ -218,7 +219,7 @@ export class Placements {
     this.#batches.set(copies, {
       chunks,
       fetchedMs,
-      freshMs: lacksZone || this.order.roomBytes < chunks * limits.chunkBytesDefault ? zonesFreshMs : freshMs,
+      freshMs: lacksZone || this.#roomBytes < chunks * limits.chunkBytesDefault ? zonesFreshMs : freshMs,
       ...offer,
       isLastResort,
     })
@@ -246,7 +247,8 @@ export class Placements {
       const reply = await this.#meta.call('place', request, { signal: this.#lifetime.signal, failing })
       const { full, away, reclaiming } = reply
       this.space.isShort = reply.isShortOfSpace
-      if (have.length + exclude.length === 0) this.order.roomBytes = reply.roomBytes || Number.POSITIVE_INFINITY
+      this.#roomBytes = reply.roomBytes || Number.POSITIVE_INFINITY
+      this.order.report(this.#roomBytes)
       if (reply.placements.length === 0) return { sets: [[]], full, away, reclaiming }
       this.minZones = reply.minZones
       this.domains.update(reply.domains)

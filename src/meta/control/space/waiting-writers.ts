@@ -2,7 +2,7 @@
 
 import { countReplicas } from '../../../core/placement/write-concern.ts'
 import { isStoreError } from '../../../model/errors.ts'
-import { limits, majority } from '../../../model/limits.ts'
+import { copiesDefault, limits, majority } from '../../../model/limits.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import type { Topology } from '../nodes/topology.ts'
 import { type DiskView, isWritable, type NodeView } from '../nodes/views.ts'
@@ -25,7 +25,7 @@ export async function placeOrWait(leader: Placer, request: Request): Promise<Rep
   const disks = [...topology.disks.values()]
   const have = request.have ?? []
   const wanted = have.length + Math.max(1, request.copies ?? 0)
-  if (!disks.some(({ isShort }) => isShort)) return { ...leader.place(request), roomBytes: roomOf(topology, wanted) }
+  if (!disks.some(({ isShort }) => isShort)) return { ...leader.place(request), roomBytes: roomOf(topology, request) }
   const replicasWith = (takes: (disk: DiskView, node: NodeView) => boolean): number => {
     const locations = disks.flatMap((disk) => {
       const node = topology.nodeOf(disk.number)
@@ -41,7 +41,7 @@ export async function placeOrWait(leader: Placer, request: Request): Promise<Rep
   const isBlocked = request.waitsForSpace === true ? request.isBlocked === true : withRoom < majority(wanted)
   if (isRefused || withRoom < replicasWith(isWritable)) await pressure.demand(isRefused || isBlocked)
   const soon = replicasWith((disk, node) => isOpen(disk, node) || expectsRoom(disk, node))
-  const space = { isShortOfSpace: true, roomBytes: roomOf(topology, wanted) }
+  const space = { isShortOfSpace: true, roomBytes: roomOf(topology, request) }
   try {
     const reply = leader.place(request)
     const reclaiming = soon - replicasWith(isOpen)
@@ -57,8 +57,10 @@ export async function placeOrWait(leader: Placer, request: Request): Promise<Rep
   }
 }
 
-/** The bytes of new chunks that fit with this many replicas, once the reclamation in progress has ended. At least 1. */
-function roomOf(topology: Topology, replicas: number): number {
+/** The bytes of new chunks that fit once the reclamation in progress has ended. At least 1. */
+function roomOf(topology: Topology, { copies, have, exclude }: Request): number {
+  // A request for a replacement does not name the chunk's replication factor.
+  const replicas = Math.max(copies || 1, have?.length || exclude?.length ? copiesDefault : 1)
   let bytes = 0
   for (const disk of topology.disks.values()) {
     if (!isWritable(disk, topology.nodeOf(disk.number))) continue

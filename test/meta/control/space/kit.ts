@@ -21,7 +21,8 @@ export class SmallDisks {
   /** One storage node for each number, with room for about that many times `body`. */
   async start(rooms: readonly number[] = [16, 16, 16]): Promise<this> {
     this.store = await this.cluster.start(rooms.length)
-    for (const [i, objects] of rooms.entries()) this.cluster.storages[i]?.devices[0]?.fill(unusedBytes + objects * body.length)
+    for (const [i, objects] of rooms.entries())
+      this.cluster.storages[i]?.devices[0]?.fill(unusedBytes + objects * body.length)
     await this.cluster.pass(7000)
     return this
   }

@@ -14,9 +14,9 @@ describe('space pressure', function () {
   })
 
   it('slows overwrites down without an error, with more in flight than is free', async () => {
-    const { cluster, store } = await new SmallDisks({}, 1, 'required').start([29, 29, 29])
+    const { cluster, store } = await new SmallDisks({}, 1, 'required').start([38, 38, 38])
     const keys = Array.from({ length: 20 }, (_, i) => `k${i}`)
-    for (let round = 0; round < 3; round++) {
+    for (let round = 0; round < 4; round++) {
       const results = await cluster.run(Promise.all(keys.map((key) => store.put('photos', key, body))))
       expect(results.map(({ durable }) => durable)).to.deep.equal(keys.map(() => 3))
     }
@@ -27,8 +27,8 @@ describe('space pressure', function () {
     const keys = await site.fill()
     expect(await site.timeOf(async () => expect(await site.put('new')).to.equal('NO_SPACE'))).to.be.below(5000)
     await site.remove(keys.filter((_, i) => i % 2 === 0))
-    const { leader } = await site.cluster.run(site.store.admin.status())
-    site.cluster.metas[Number(leader.slice(1)) - 1]?.crash()
+    const { meta } = await site.cluster.run(site.store.admin.status())
+    site.cluster.metas[meta.findIndex(({ role }) => role === 'leader')]?.crash()
     expect(await site.timeOf(async () => expect(await site.put('new')).to.equal('none'))).to.be.below(15_000)
   })
 
@@ -83,6 +83,7 @@ describe('space pressure', function () {
       yield body
     }
     const slowPut = codeOf(store.put('photos', 'slow', slow()))
+    await cluster.pass(500)
     expect(await site.put('large', content(2, 64 * body.length))).to.equal('NO_SPACE')
     expect(await site.put('small')).to.equal('none')
     expect(await cluster.run(slowPut)).to.equal('none')

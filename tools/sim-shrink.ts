@@ -70,7 +70,7 @@ export async function shrink(
   await fewerFaults()
   await shorter()
   await fewerClients()
-  if (best.storage === 'real' && best.volumes !== true && best.erasure !== true)
+  if (best.storage === 'real' && best.volumes !== true && best.erasure !== true && best.space !== true)
     await attempt({ ...best, storage: 'model' })
   await fewerFaults()
   return { task: best, reason: found, runs }

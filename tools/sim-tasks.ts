@@ -3,7 +3,7 @@
  */
 
 import { nodeCrypto } from '../src/drivers/system/crypto.ts'
-import { describeSiteCounts, type SiteCounts } from '../src/sim/sites/counts.ts'
+import { siteEvents, type SiteCounts } from '../src/sim/sites/counts.ts'
 import { simulate } from '../src/sim/cluster/cluster.ts'
 import { SimFailure } from '../src/sim/cluster/outcome.ts'
 import { describeErasureCounts, type ErasureCounts } from '../src/sim/erasure/counts.ts'
@@ -15,6 +15,8 @@ import { RaftFailure, simulatePlan } from '../src/sim/raft/simulate.ts'
 import type { TraceLine } from '../src/sim/raft/trace.ts'
 import type { StorageKind } from '../src/sim/cluster/swarm.ts'
 import { turns } from './turns.ts'
+import { type Counts, describeCounts } from '../src/sim/check/counts.ts'
+import { spaceEvents } from '../src/sim/space/plan.ts'
 
 export type Level = 'raft' | 'cluster'
 
@@ -34,6 +36,7 @@ export interface Task {
   readonly storage?: StorageKind | undefined
   readonly volumes?: boolean | undefined
   readonly erasure?: boolean | undefined
+  readonly space?: boolean | undefined
   readonly sites?: boolean | undefined
   readonly partitions?: boolean | undefined
   /** A Raft scenario, as JSON, to run instead of the seed's plan. */
@@ -59,6 +62,7 @@ export type Ended =
       readonly events: number
       readonly level: Level
       readonly erasure?: ErasureCounts | undefined
+      readonly space?: Counts | undefined
       readonly sites?: SiteCounts | undefined
     }
   | {
@@ -95,7 +99,7 @@ function differ(): Error {
 }
 
 async function runCluster(task: Task, trace: (line: string) => void): Promise<Ended> {
-  const { seed, chaosMs, untilMs, faults, clients, storage, volumes, erasure } = task
+  const { seed, chaosMs, untilMs, faults, clients, storage, volumes, space, erasure } = task
   const startMs = performance.now()
   const sites = task.sites === true ? { crypto: nodeCrypto } : undefined
   const options = {
@@ -108,6 +112,7 @@ async function runCluster(task: Task, trace: (line: string) => void): Promise<En
     clients,
     storage,
     volumes,
+    space,
     erasure,
     sites,
     partitions: task.partitions,
@@ -118,13 +123,16 @@ async function runCluster(task: Task, trace: (line: string) => void): Promise<En
   const { events, virtualMs, operations, applied, plan } = result
   const line = `cluster seed ${seed}: ${events} events, ${virtualMs} ms virtual in ${seconds} s, ${operations} operations, applied ${applied}, hash ${hex(result.hash)}; ${plan}`
   const counts =
-    (result.erasure && describeErasureCounts(result.erasure)) ?? (result.sites && describeSiteCounts(result.sites))
+    (result.erasure && describeErasureCounts(result.erasure)) ??
+    (result.sites && describeCounts(siteEvents, result.sites)) ??
+    (result.space && describeCounts(spaceEvents, result.space))
   return {
     kind: 'passed',
     line: counts === undefined ? line : `${line}; ${counts}`,
     events,
     level: 'cluster',
     erasure: result.erasure,
+    space: result.space,
     sites: result.sites,
   }
 }

@@ -11,13 +11,15 @@ import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { type FaultKind, faultKinds, stripeFaultKinds } from '../src/sim/cluster/nemesis.ts'
 import { addErasureCounts, describeErasureCounts, noErasureCounts } from '../src/sim/erasure/counts.ts'
-import { type SiteCounts, summarizeSiteCounts } from '../src/sim/sites/counts.ts'
+import { type SiteCounts, siteEvents } from '../src/sim/sites/counts.ts'
 import { faultsOfSites } from '../src/sim/sites/plan.ts'
 import { planOf } from '../src/sim/raft/plan.ts'
 import type { StorageKind } from '../src/sim/cluster/swarm.ts'
 import { Runner } from './sim-runner.ts'
 import { shrink } from './sim-shrink.ts'
 import type { Drawn, Level, Task } from './sim-tasks.ts'
+import { type Counts, summarizeCounts } from '../src/sim/check/counts.ts'
+import { spaceEvents } from '../src/sim/space/plan.ts'
 
 /** A swarm runs the cluster simulator for one seed in this many. */
 const clusterEvery = 8
@@ -28,6 +30,8 @@ const chaosDefaultMs = 8000
 /** Runs with erasure coding have more nodes and more checks, and their faults are aimed. */
 const erasureChaosMs = 5000
 const sitesChaosMs = 6000
+/** Long enough for the writers to use up the free space several times. */
+const spaceChaosMs = 20_000
 
 function printLine(line: string): void {
   process.stdout.write(`${line}\n`)
@@ -49,13 +53,14 @@ const usage = `usage: npm run sim -- [--seed N [--trace] | --swarm N [--from S]]
   --shrink          reduce a failing run to a minimal one
   --verbose         print a line for passing seeds too
 cluster level only:
-  --chaos MS        duration of fault injection, in virtual milliseconds (default: ${chaosDefaultMs}; ${erasureChaosMs} with --erasure, ${sitesChaosMs} with --sites)
+  --chaos MS        duration of fault injection, in virtual milliseconds (default: ${chaosDefaultMs}; ${erasureChaosMs} with --erasure, ${sitesChaosMs} with --sites, ${spaceChaosMs} with --space)
   --faults A,B      inject these faults instead of random ones: ${faultKinds.join(', ')}
   --clients N       number of clients
   --storage KIND    real or model storage nodes
   --volumes         add two clients of block volumes, on real storage nodes
   --erasure         convert, lose and rebuild stripes, on real storage nodes; adds the faults ${stripeFaultKinds.join(', ')}
   --partitions      run silent machines and partial cuts one at a time, and bound stalls and leader changes
+  --space           overwrite and fill small disks, with downloads and backups; adds the fault wrong-clock
   --sites           run two sites with all features drawn at random; its faults are ${faultsOfSites.join(', ')}`
 
 class UsageError extends Error {}
@@ -89,6 +94,7 @@ function parseFlags() {
         clients: { type: 'string' },
         storage: { type: 'string' },
         volumes: { type: 'boolean' },
+        space: { type: 'boolean' },
         erasure: { type: 'boolean' },
         sites: { type: 'boolean' },
         partitions: { type: 'boolean' },
@@ -134,7 +140,17 @@ interface Settings {
 }
 
 /** Options that only the cluster simulator uses. */
-const clusterOptions = ['chaos', 'clients', 'faults', 'storage', 'volumes', 'erasure', 'sites', 'partitions'] as const
+const clusterOptions = [
+  'chaos',
+  'clients',
+  'faults',
+  'storage',
+  'volumes',
+  'erasure',
+  'sites',
+  'partitions',
+  'space',
+] as const
 
 /** Rejects options that the run would ignore, because the user expects them to have an effect. */
 function checkTogether(flags: Flags, level: Level | 'all'): void {
@@ -148,7 +164,7 @@ function checkTogether(flags: Flags, level: Level | 'all'): void {
   }
   if (flags.seed !== undefined) refuse(['swarm', 'from'], '--seed')
   if (level === 'raft') refuse(clusterOptions, '--level raft')
-  if (flags.storage === 'model') refuse(['volumes', 'erasure'], '--storage model')
+  if (flags.storage === 'model') refuse(['volumes', 'erasure', 'space'], '--storage model')
   if (flags.erasure === true) refuse(['volumes'], '--erasure')
   if (flags.partitions === true)
     refuse(
@@ -156,12 +172,20 @@ function checkTogether(flags: Flags, level: Level | 'all'): void {
       '--partitions',
     )
   if (flags.sites === true) refuse(['volumes', 'erasure', 'storage', 'clients'], '--sites')
+  if (flags.space === true) refuse(['volumes', 'erasure', 'sites', 'clients'], '--space')
   if (!flags.trace) refuse(['node'], 'a run without --trace')
 }
 
+/** The faults of the chosen scenario, and their default duration. */
+function faultsOf(flags: Flags): { readonly known: readonly FaultKind[]; readonly chaosMs: number } {
+  if (flags.sites === true) return { known: faultsOfSites, chaosMs: sitesChaosMs }
+  if (flags.erasure === true) return { known: [...faultKinds, ...stripeFaultKinds], chaosMs: erasureChaosMs }
+  if (flags.space === true) return { known: [...faultKinds, 'wrong-clock'], chaosMs: spaceChaosMs }
+  return { known: faultKinds, chaosMs: chaosDefaultMs }
+}
+
 function settingsOf(flags: Flags): Settings {
-  const known =
-    flags.sites === true ? faultsOfSites : flags.erasure === true ? [...faultKinds, ...stripeFaultKinds] : faultKinds
+  const { known, chaosMs } = faultsOf(flags)
   const faults = flags.faults?.split(',').map((name): FaultKind => oneOf(name, 'faults', known))
   const storage =
     flags.storage === undefined ? undefined : oneOf<StorageKind>(flags.storage, 'storage', ['real', 'model'])
@@ -171,7 +195,6 @@ function settingsOf(flags: Flags): Settings {
   const level = oneOf(flags.level ?? byDefault, 'level', ['raft', 'cluster', 'all'] as const)
   checkTogether(flags, level)
   const from = flags.seed === undefined ? wholeNumber(flags.from ?? '1', 'from', 0) : wholeNumber(flags.seed, 'seed', 0)
-  const chaosMs = flags.erasure === true ? erasureChaosMs : flags.sites === true ? sitesChaosMs : chaosDefaultMs
   return {
     levels: level === 'all' ? ['raft', 'cluster'] : [level],
     common: {
@@ -184,6 +207,7 @@ function settingsOf(flags: Flags): Settings {
       storage,
       volumes: flags.volumes,
       erasure: flags.erasure,
+      space: flags.space,
       sites: flags.sites,
       partitions: flags.partitions,
       scenario,
@@ -216,11 +240,12 @@ function repeatLine(task: Task, replay: string | undefined): string {
   if (task.level === 'cluster') {
     if (task.partitions !== true) parts.push(`--chaos ${task.chaosMs}`)
     if (task.faults !== undefined) parts.push(`--faults ${task.faults.join(',')}`)
-    if (task.clients !== undefined) parts.push(`--clients ${task.clients}`)
+    if (task.clients !== undefined && task.space !== true) parts.push(`--clients ${task.clients}`)
     if (task.storage !== undefined) parts.push(`--storage ${task.storage}`)
     if (task.volumes === true) parts.push('--volumes')
     if (task.erasure === true) parts.push('--erasure')
     if (task.partitions === true) parts.push('--partitions')
+    if (task.space === true) parts.push('--space')
     if (task.sites === true) parts.push('--sites')
   }
   return `npm run sim -- ${parts.join(' ')} --trace`
@@ -243,6 +268,7 @@ class Swarm {
   /** Runs with erasure coding in which no stripe was sealed, and in which no member was rebuilt. */
   readonly #without = { conversion: 0, rebuild: 0 }
   readonly #sites: SiteCounts[] = []
+  readonly #space: Counts[] = []
   failed = 0
   passed = 0
 
@@ -281,6 +307,7 @@ class Swarm {
       if (ended.erasure !== undefined) addErasureCounts(this.#erasure, ended.erasure)
       if (ended.erasure?.conversions === 0) this.#without.conversion++
       if (ended.erasure?.rebuilds === 0) this.#without.rebuild++
+      if (ended.space !== undefined) this.#space.push(ended.space)
       if (ended.sites !== undefined) this.#sites.push(ended.sites)
       if (this.#settings.single || this.#flags.verbose) printLine(ended.line)
       return
@@ -320,7 +347,8 @@ class Swarm {
       printLine(`erasure: ${describeErasureCounts(this.#erasure)}`)
       printLine(`erasure: ${conversion} runs without a conversion, ${rebuild} without a rebuild`)
     }
-    if (this.#sites.length > 0) for (const line of summarizeSiteCounts(this.#sites)) printLine(`sites: ${line}`)
+    for (const line of summarizeCounts(spaceEvents, this.#space)) printLine(`space: ${line}`)
+    for (const line of summarizeCounts(siteEvents, this.#sites)) printLine(`sites: ${line}`)
     printLine(`${this.passed} runs passed\n${this.failed} runs failed`)
     if (this.#tasks.next().done !== true)
       printLine('not all seeds were run: the time ran out (--budget), or one failed (--first)')

@@ -53,7 +53,7 @@ describe('sim: the oracle of two sites', () => {
     change('a', 'user', first)
   })
 
-  it('rejects a removal that nobody asked for, and that of a locked version', () => {
+  it('rejects a removal that no user requested, and that of a locked version', () => {
     expect(() => change('a', 'user')).to.throw('no user asked')
     expect(() => change('a', 'replication')).to.throw('without a delete to copy')
     update('a', { retention: { mode: 'COMPLIANCE', untilMs: 9000 } })

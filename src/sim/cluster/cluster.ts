@@ -36,6 +36,8 @@ import { VersionClient } from '../clients/version-client.ts'
 import { VolumeClient } from '../clients/volume-client.ts'
 import { VolumeLedger } from '../check/volume-ledger.ts'
 import type { SimWorker, WorkloadOptions } from '../clients/workload.ts'
+import { spaceDiskSizes, type SpacePlan } from '../space/plan.ts'
+import { SpaceScenario } from '../space/scenario.ts'
 
 const bucket = 'bucket'
 const copies = 3
@@ -43,6 +45,8 @@ const copies = 3
 class Simulation extends SimRun implements SimContext {
   readonly net: SimNet
   readonly invariants: Invariants
+  readonly diskSizes: SimContext['diskSizes']
+  readonly scrubs: boolean
   readonly #history = new History()
   readonly #values = new Values()
   readonly #swarm: Swarm
@@ -55,12 +59,15 @@ class Simulation extends SimRun implements SimContext {
   readonly #keys: readonly string[]
   readonly #volumes: readonly VolumeLedger[]
   readonly #erasure: ErasureScenario | undefined
+  readonly #space: SpaceScenario | undefined
   #idleEventsPerSecond: number | undefined
 
   constructor(options: SimOptions) {
     super(options)
     const swarm = drawSwarm(this.random.fork('swarm'), options)
     this.#swarm = swarm
+    this.diskSizes = swarm.space && spaceDiskSizes
+    this.scrubs = swarm.space === undefined
     this.#keys = Array.from({ length: swarm.keyCount }, (_, at) => `key-${at}`)
     this.net = new SimNet(this.world, this.random.fork('net'), swarm.net)
     this.#metas = Array.from({ length: swarm.metaCount }, (_, i) => this.#meta(i))
@@ -69,9 +76,10 @@ class Simulation extends SimRun implements SimContext {
     this.invariants = new Invariants(disks, this.#history, () => this.#newest()?.peek())
     this.#volumes = Array.from({ length: swarm.volumeClients }, (_, i) => new VolumeLedger(`b${i + 1}`))
     this.#erasure = swarm.erasure && this.#createErasure(swarm.erasure)
-    this.invariants.observer = this.#erasure?.watch
+    this.#space = swarm.space && this.#createSpace(swarm.space)
+    this.invariants.observer = (this.#erasure ?? this.#space)?.watch
     this.#clients = [
-      ...(this.#erasure?.clients ?? []),
+      ...((this.#erasure ?? this.#space)?.clients ?? []),
       ...swarm.sdkClients.map(
         (sdk, i) => new ClientHost(this, `c${i + 1}`, (env, host) => this.#worker(sdk, env, host)),
       ),
@@ -93,7 +101,8 @@ class Simulation extends SimRun implements SimContext {
       intactCopies: (id) => this.invariants.intactCopies(id),
       everOn: (id) => disks.filter((disk) => disk.everHad(id)).length,
       kinds: options.faults,
-      addedKinds: swarm.volumeClients > 0 ? ['crash-client', 'fill-storage'] : [],
+      addedKinds: swarm.volumeClients > 0 ? ['crash-client', 'fill-storage'] : swarm.space ? ['wrong-clock'] : [],
+      sites: { strike: (_kind, later) => this.#space?.setWrongClock(later) },
       stripes: this.#erasure,
       leader: () => this.#metas.find((meta) => meta.node?.status().role === 'leader')?.host.id,
       operate: (kind) => this.#operator.strike(kind, (error) => this.fail(error)),
@@ -112,6 +121,21 @@ class Simulation extends SimRun implements SimContext {
       state: () => this.#newest()?.peek(),
       provoke: () => this.#nemesis.provoke(),
     })
+  }
+
+  #createSpace(plan: SpacePlan): SpaceScenario {
+    const storages = this.#storages.filter((storage) => storage instanceof RealStorageHost)
+    const { healMs } = this.options
+    const space = new SpaceScenario({
+      context: this,
+      plan,
+      metas: this.#metas,
+      storages,
+      meta: this.#metaAddresses,
+      healMs,
+    })
+    this.invariants.onEntry = (entry) => space.watch.entry(entry)
+    return space
   }
 
   #createOperator(): Operator {
@@ -134,8 +158,16 @@ class Simulation extends SimRun implements SimContext {
   }
 
   #meta(i: number): MetaHost {
-    const { metaCount, metaTimes, limits, timers } = this.#swarm
-    return new MetaHost(this, metaConfig(i, metaCount, timers), metaTimes, limits)
+    const { metaCount, metaTimes, limits, timers, space } = this.#swarm
+    const config = {
+      ...metaConfig(i, metaCount, timers),
+      ...(space && {
+        gcGraceMs: space.graceMs ?? 900_000,
+        gcGraceYields: space.graceMs === undefined,
+        machine: `host${i + 1}`,
+      }),
+    }
+    return new MetaHost(this, config, metaTimes, limits)
   }
 
   get #metaAddresses(): readonly string[] {
@@ -144,11 +176,17 @@ class Simulation extends SimRun implements SimContext {
 
   #storage(i: number): StorageHost {
     const meta = this.#metaAddresses
-    const zone = `z${(i % (this.#swarm.erasure?.zones ?? 2)) + 1}`
+    const zone = `z${(i % (this.#swarm.erasure?.zones ?? (this.#swarm.space ? 1 : 2))) + 1}`
     const { heartbeatMs } = this.#swarm.timers.health
     const place = { id: `s${i + 1}`, zone, address: `10.0.1.${i + 1}:7500`, meta, heartbeatMs }
     if (this.#swarm.storage === 'model') return new ModelStorageHost(this, place)
-    return new RealStorageHost(this, place, this.#swarm.storageTimes, this.#swarm.disksPerNode)
+    return new RealStorageHost(
+      this,
+      place,
+      this.#swarm.storageTimes,
+      this.#swarm.disksPerNode,
+      this.#swarm.space?.capacityBytes,
+    )
   }
 
   override env(host: SimProcess, excused?: (event: LoggedEvent) => boolean): Env {
@@ -240,14 +278,16 @@ class Simulation extends SimRun implements SimContext {
   protected checkEvent(): void {
     // A process changes state only in its own events and in events without a process.
     const { last } = this.world
+    this.#space?.noteClocks()
     for (const meta of this.#metas) if (last === undefined || last === meta.host) meta.check()
     this.#erasure?.watch.check()
   }
 
-  /** Skipped in runs without erasure coding. Each step has its own time limits, and names what it waits for. */
-  async #erasureStep(step: 'prepare' | 'settle' | 'verify'): Promise<void> {
-    const erasure = this.#erasure
-    if (erasure !== undefined) await this.during(`${step} stripes`, 2 * this.options.healMs, () => erasure[step]())
+  /** Skipped in runs without erasure coding or space pressure. Each step has its own time limits, and names what it waits for. */
+  async #scenarioStep(step: 'prepare' | 'settle' | 'verify'): Promise<void> {
+    const scenario = this.#erasure ?? this.#space
+    if (scenario !== undefined)
+      await this.during(`${step} the scenario`, 4 * this.options.healMs, () => scenario[step]())
   }
 
   protected failure(cause: Error): Error {
@@ -262,25 +302,25 @@ class Simulation extends SimRun implements SimContext {
     if (!made) throw new Error('the bucket was not made in a quiet cluster')
     await this.#probeVersions('make a bucket with versions', (client) => client.makeBucket())
     await this.#probeVolumes('create a volume', (client) => client.create())
-    await this.#erasureStep('prepare')
+    await this.#scenarioStep('prepare')
     for (const client of this.#clients) client.start()
     this.world.note('run', this.#plan)
     this.#nemesis.start()
     await this.runFor(chaosMs)
     this.#nemesis.stop()
     this.net.faults = { ...this.net.faults, lossRate: 0, duplicateRate: 0 }
-    this.world.note('run', 'mended')
+    this.world.note('run', 'faults healed')
     for (const client of this.#clients) client.stop()
     await this.during('the operator brings the members in order', healMs, () => this.#operator.settle())
     await this.during('clients come to their end', healMs, () => this.until(() => this.#clients.every((c) => c.over)))
-    await this.#erasureStep('settle')
+    await this.#scenarioStep('settle')
     await this.during('the cluster comes back to health', healMs, () => this.#healthy(probe))
     // A run with erasure coding has scrubbed already.
     if (this.#erasure === undefined)
       await this.during('what rotted is found and repaired', healMs, () => this.#scrubbed(probe))
     await this.#probeVersions('read all versions', (client) => client.readAll())
     await this.#probeVolumes('read a volume', (client) => client.takeOver())
-    await this.#erasureStep('verify')
+    await this.#scenarioStep('verify')
     await this.during('all nodes apply the same', healMs, () => this.until(() => this.#isLevel()))
     checkHistory(this.#history)
     if (this.options.idleMs !== undefined) await this.#idle(this.options.idleMs)
@@ -307,6 +347,7 @@ class Simulation extends SimRun implements SimContext {
       plan: this.#plan,
       volumeRecoveries: this.#volumes.reduce((sum, { recoveries }) => sum + recoveries, 0),
       erasure: this.#erasure?.watch.counts,
+      space: this.#space?.claims.counts,
       idleEventsPerSecond: this.#idleEventsPerSecond,
     }
   }

@@ -15,7 +15,7 @@ export interface SimContext {
   readonly invariants: Invariants
   /** Larger extents and write buffers, for tests with chunks of more than 256 KiB. */
   readonly diskSizes?: { readonly extentBytes: number; readonly arenaBytes: number } | undefined
-  /** False if no fault corrupts a disk, so that the run need not pay for scrubs. */
+  /** False if the run saves the cost of continuous scrubs. */
   readonly scrubs?: boolean
   /** The environment of one process. A logged error fails the run unless `excused` accepts it. */
   env(host: SimProcess, excused?: (event: LoggedEvent) => boolean): Env

@@ -56,7 +56,7 @@ type ProcessFaultKind = (typeof processFaultKinds)[number]
 /** Only in runs with erasure coding. */
 export const stripeFaultKinds = ['lose-members', 'outage', 'policy'] as const
 type StripeFaultKind = (typeof stripeFaultKinds)[number]
-/** Only in runs of two sites. */
+/** Only in runs of two sites. Runs under space pressure have the first too. */
 export const siteFaultKinds = ['wrong-clock', 'stop-machine', 'lose-machine', 'cut-sites'] as const
 export type SiteFaultKind = (typeof siteFaultKinds)[number]
 /** Added to runs with volumes. */

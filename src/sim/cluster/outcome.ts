@@ -6,6 +6,8 @@ import type { SiteCounts } from '../sites/counts.ts'
 import type { TraceLine, Turns } from '../world/clock.ts'
 import type { FaultKind } from './nemesis.ts'
 import type { Swarm, SwarmOverrides } from './swarm.ts'
+import type { Counts } from '../check/counts.ts'
+import type { SpaceEvent } from '../space/plan.ts'
 
 export interface SimOptions extends SwarmOverrides {
   readonly seed: number
@@ -44,6 +46,8 @@ export interface SimResult {
   readonly erasure?: ErasureCounts | undefined
   /** What a run of two sites has exercised. */
   readonly sites?: SiteCounts | undefined
+  /** What a run under space pressure has exercised. */
+  readonly space?: Counts<SpaceEvent> | undefined
   /** Timers, messages and disk operations a second during `idleMs`. The median, since a load leaves some cleanup. */
   readonly idleEventsPerSecond?: number | undefined
 }

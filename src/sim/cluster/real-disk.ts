@@ -136,6 +136,13 @@ export class RealDisk implements ReplicaDisk {
     return true
   }
 
+  /** Stores a chunk that no client wrote. */
+  async plant(id: ChunkId): Promise<void> {
+    const writer = await this.#engine?.beginPut({ id, length: 1, lease: 0 }, new AbortController().signal)
+    writer?.write(Uint8Array.of(0))
+    await writer?.commit()
+  }
+
   get isOpen(): boolean {
     return this.#engine !== undefined
   }

@@ -22,7 +22,7 @@ const metaSilenceMs = 1500
 /** Disks are only replaced on purpose here. */
 const acceptsEmpty = true
 /** Far more than a run stores, because placement reserves space for whole chunks. */
-const capacityBytes = 8 * 1024 * 1024 * 1024
+const largeDiskBytes = 8 * 1024 * 1024 * 1024
 
 /** A node's location and the meta nodes that it attaches to. */
 export interface StoragePlace {
@@ -105,7 +105,13 @@ export class RealStorageHost implements StorageHost {
   readonly #context: SimContext
   readonly #place: StoragePlace
 
-  constructor(context: SimContext, place: StoragePlace, times: DiskTimes, diskCount: number) {
+  constructor(
+    context: SimContext,
+    place: StoragePlace,
+    times: DiskTimes,
+    diskCount: number,
+    capacityBytes: number = largeDiskBytes,
+  ) {
     this.#context = context
     this.#place = place
     this.host = new SimProcess(place.id)

@@ -9,6 +9,7 @@ import { calmTimers, fastTimers, type Timers } from './meta-config.ts'
 import type { DiskTimes } from '../world/disk.ts'
 import type { NetFaults } from '../world/net.ts'
 import type { Seeded } from '../world/seed.ts'
+import { describeSpacePlan, drawSpacePlan, type SpacePlan } from '../space/plan.ts'
 
 /** `real`: the service over the real disk engine, and clients of the SDK. `model`: models of both. */
 export type StorageKind = 'real' | 'model'
@@ -21,6 +22,8 @@ export interface SwarmOverrides {
   readonly volumes?: boolean | undefined
   /** Runs clients of a bucket with erasure coding, on enough real storage nodes. No seed selects this by itself. */
   readonly erasure?: boolean | undefined
+  /** Runs clients that fill the small disks of real storage nodes. No seed selects this by itself. */
+  readonly space?: boolean | undefined
 }
 
 export interface Swarm {
@@ -35,6 +38,7 @@ export interface Swarm {
   /** Further clients, each with a block volume of its own. */
   readonly volumeClients: number
   readonly erasure?: ErasurePlan
+  readonly space?: SpacePlan
   readonly keyCount: number
   readonly timers: Timers
   readonly net: NetFaults
@@ -59,6 +63,11 @@ function drawLimits(random: Seeded): Partial<RaftLimits> {
 }
 
 export function drawSwarm(random: Seeded, overrides: SwarmOverrides): Swarm {
+  if (overrides.space === true) {
+    const swarm = drawReplicated(random, { storage: 'real', clients: 0 })
+    const space = drawSpacePlan(random.fork('space'))
+    return { ...swarm, space, timers: calmTimers, storageCount: space.nodes, disksPerNode: 1, versionClients: 0 }
+  }
   if (overrides.erasure !== true) return drawReplicated(random, overrides)
   const swarm = drawReplicated(random, { storage: 'real', clients: overrides.clients ?? 0 })
   const erasure = drawErasurePlan(random.fork('erasure'))
@@ -105,6 +114,7 @@ export function describeSwarm(swarm: Swarm): string {
   const sdk = swarm.sdkClients.filter(Boolean).length
   const volumes = swarm.volumeClients > 0 ? `, ${swarm.volumeClients} volumes` : ''
   const erasure = swarm.erasure === undefined ? '' : `, ${describeErasurePlan(swarm.erasure)}`
-  const clients = `${swarm.sdkClients.length - sdk}+${sdk}+${swarm.versionClients} clients${volumes}${erasure}`
+  const space = swarm.space === undefined ? '' : `, ${describeSpacePlan(swarm.space)}`
+  const clients = `${swarm.sdkClients.length - sdk}+${sdk}+${swarm.versionClients} clients${volumes}${erasure}${space}`
   return `${swarm.metaCount} meta, ${swarm.storageCount} ${swarm.storage} storage of ${swarm.disksPerNode}, ${clients}, ${swarm.keyCount} keys`
 }

@@ -1,4 +1,4 @@
-/** What runs of two sites have exercised. A feature that was drawn but never acted proves nothing. */
+/** What runs of two sites have exercised. */
 
 export const siteEvents = [
   'versions written',
@@ -32,15 +32,3 @@ export const siteEvents = [
 export type SiteEvent = (typeof siteEvents)[number]
 export type SiteCounts = Partial<Record<SiteEvent, number>>
 export type Count = (event: SiteEvent) => void
-
-export function describeSiteCounts(counts: SiteCounts): string {
-  return siteEvents.flatMap((event) => (counts[event] ? `${counts[event]} ${event}` : [])).join(', ')
-}
-
-/** One line for each event. */
-export function summarizeSiteCounts(runs: readonly SiteCounts[]): string[] {
-  return siteEvents.map((event) => {
-    const counts = runs.map((run) => run[event] ?? 0).filter((count) => count > 0)
-    return `${counts.reduce((sum, count) => sum + count, 0)} ${event} in ${counts.length} runs`
-  })
-}

@@ -1,10 +1,5 @@
-/**
- * Shows the oracle every state of a site's bucket. A meta node applies several entries at once, so a version could come
- * and go unseen. This applies the committed log again, one entry at a time. Its digest must equal that of the nodes.
- */
+/** Shows the oracle every state of a site's bucket. */
 
-import { decode, type Schema } from '../../base/schema.ts'
-import { applyEntry, applyNothing } from '../../core/meta/apply.ts'
 import { plainSizeOf, sequenceOf, versionIdOf } from '../../core/meta/objects/versions.ts'
 import { type Command, decodeCommand } from '../../core/meta/schema/commands.ts'
 import { keyParts, keys } from '../../core/meta/schema/keys.ts'
@@ -15,11 +10,12 @@ import {
   type ObjectRecord,
   objectRecord,
 } from '../../core/meta/schema/records.ts'
-import { HotRecords, keyName, nothingApplied, StateView, type StateWrite } from '../../core/meta/view.ts'
+import { keyName, type StateWrite } from '../../core/meta/view.ts'
 import type { Entry } from '../../core/raft/types.ts'
 import type { Count } from './counts.ts'
 import type { Actor, KeyChange, Version } from './oracle/ledger.ts'
 import { bucket } from './plan.ts'
+import { StateReplay } from '../check/state-replay.ts'
 
 function versionOf(object: ObjectRecord, isMarker: boolean): Version {
   const { tags = {}, legalHold = false, retention, encryption } = object.attributes ?? {}
@@ -50,42 +46,26 @@ function actorOf(command: Command): Actor {
 }
 
 export class LogReplay {
-  readonly #state = new Map<string, Uint8Array>()
-  readonly #hot = new HotRecords()
+  readonly #state = new StateReplay()
   readonly #count: Count
-  #applied = nothingApplied
 
   constructor(count: Count) {
     this.#count = count
   }
 
   get digest(): number {
-    return this.#applied.digest
+    return this.#state.digest
   }
 
   /** Returns the keys of the bucket that the entry wrote. */
   apply(entry: Entry): KeyChange[] {
-    if (entry.index !== this.#applied.index + 1) throw new Error(`the oracle has missed an entry before ${entry.index}`)
-    const view = new StateView({ getSync: (_key, name) => this.#state.get(name) }, this.#applied, this.#hot)
-    const command = entry.type === 'command' ? decodeCommand(entry.payload) : undefined
-    const { reply } = command === undefined ? applyNothing(view, entry) : applyEntry(view, entry, command)
+    const { command, reply, writes } = this.#state.apply(entry)
     if (reply.ok && command?.kind === 'sealStripe') this.#count('stripes sealed')
-    const writes = view.finish()
-    this.#applied = view.applied
-    for (const write of writes) {
-      if (write.type === 'put') this.#state.set(write.name, write.value)
-      else this.#state.delete(write.name)
-    }
     return command === undefined ? [] : this.#changes(command, writes)
   }
 
-  #get<T>(key: Uint8Array, schema: Schema<T>): T | undefined {
-    const value = this.#state.get(keyName(key))
-    return value && decode(schema, value)
-  }
-
   #changes(command: Command, writes: readonly StateWrite[]): KeyChange[] {
-    const number = this.#get(keys.bucket(bucket), bucketRecord)?.number
+    const number = this.#state.get(keys.bucket(bucket), bucketRecord)?.number
     if (number === undefined) return []
     const [current, history] = [keyName(keys.object(number, '')), keyName(keys.historyStart(number))]
     const written = new Set<string>()
@@ -97,10 +77,10 @@ export class LogReplay {
   }
 
   #versions(number: number, key: string): Version[] {
-    const current = this.#get(keys.object(number, key), objectRecord)
+    const current = this.#state.get(keys.object(number, key), objectRecord)
     const versions = current === undefined ? [] : [versionOf(current, false)]
-    for (let at = this.#get(keys.historyHead(number, key), historyHead)?.newest ?? 0; at !== 0; ) {
-      const record = this.#get(keys.history(number, key, at), historyRecord)
+    for (let at = this.#state.get(keys.historyHead(number, key), historyHead)?.newest ?? 0; at !== 0; ) {
+      const record = this.#state.get(keys.history(number, key, at), historyRecord)
       if (record === undefined) throw new Error(`the history of ${key} links to the missing version ${at}`)
       versions.push(versionOf(record.object, record.isMarker))
       at = record.older

@@ -137,7 +137,7 @@ export class SitesScenario extends SimRun {
     await this.runFor(this.options.chaosMs)
     for (const part of [...nemeses, ...this.#users]) part.stop()
     this.net.faults = quietNet
-    this.world.note('run', 'mended')
+    this.world.note('run', 'faults healed')
     await this.during('the sites come to rest', limitMs, () => this.#settle())
     await this.during('read everything', limitMs, () => Promise.all(this.#sites.map((site) => this.#readAll(site))))
   }

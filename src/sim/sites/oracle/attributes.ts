@@ -77,7 +77,7 @@ export function checkNewAttributes(ledger: Ledger, life: Life, given: readonly P
       (field === 'retention' && getsDefault && !isCopy)
     )
       continue
-    throw new Error(`${nameOf(life)} was made with ${show(version, field)}, which nobody asked for`)
+    throw new Error(`${nameOf(life)} was made with ${show(version, field)}, which no user requested`)
   }
   if (!getsDefault) return
   const retention = { mode: preset.mode, untilMs: bornMs + (preset.days ?? 0) * calendarDayMs - ledger.toleranceMs }

@@ -1,7 +1,8 @@
 /**
- * Replication between two local clusters: the feed's cost, the first copy against `sync`, the lag, and the replicator's memory.
+ * Replication between two local clusters: the feed's cost, the first copy against `sync`, the lag, the replicator's memory,
+ * and the bytes on the link.
  *
- * Usage: npm run bench -- replication [--part feed,copy,lag,backlog] [--rounds 3] [--seconds 10] [--backlog 1000000]
+ * Usage: npm run bench -- replication [--part feed,copy,lag,wire,backlog] [--rounds 3] [--seconds 10] [--backlog 1000000]
  */
 
 import { randomBytes } from 'node:crypto'
@@ -12,6 +13,7 @@ import { parseArgs } from 'node:util'
 import { connect, type JobLag, type Store } from '../src/main/index.ts'
 import { circumstances, median, nowMs, pause, quantile, rounded, say, writeResults } from './lib/figures.ts'
 import { type BenchCluster, peakMebibytes, runCli, runInScratch, startCluster, stopAtEnd } from './lib/processes.ts'
+import { measureWire } from './lib/replication-wire.ts'
 import { familyOf } from './lib/usage.ts'
 import { countOf, wordsOf } from './lib/words.ts'
 
@@ -171,7 +173,7 @@ async function measureBacklog(setup: Setup): Promise<object> {
   return { changes, watchedSeconds, delivered, peakMiB: rounded(peakMebibytes(pid)) }
 }
 
-const parts = { feed: measureFeed, copy: measureCopy, lag: measureLag, backlog: measureBacklog }
+const parts = { feed: measureFeed, copy: measureCopy, lag: measureLag, wire: measureWire, backlog: measureBacklog }
 const names = Object.keys(parts) as (keyof typeof parts)[]
 const { values } = parseArgs({
   options: {

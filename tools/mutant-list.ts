@@ -13,6 +13,7 @@ import { erasureRead } from './mutant-erasure/read.ts'
 import { erasureRepair } from './mutant-erasure/repair.ts'
 import { erasureSeal } from './mutant-erasure/seal.ts'
 import { lifecycle } from './mutant-lifecycle.ts'
+import { wire } from './mutant-wire.ts'
 import { incidents, repair } from './mutant-repair.ts'
 import { volumes } from './mutant-volumes.ts'
 import { type Finder, type Mutant, mutant } from './mutant.ts'
@@ -430,6 +431,7 @@ export const mutants: readonly Mutant[] = [
   ...repair,
   ...incidents,
   ...lifecycle,
+  ...wire,
   ...clients,
   ...access,
   ...capabilities,

@@ -58,6 +58,8 @@ const uploadBytesMax = 24 * MiB
 const downloadBytesMax = 64 * MiB
 /** Enough for 128 reads that get no share of `downloadBytesMax`. */
 const partsBytesMax = 32 * MiB
+/** The longest delay that a saturated link between sites is expected to add. */
+const wanQueueMs = 6_000
 const releaseMs = 1_000
 
 export interface ClientOptions {
@@ -95,7 +97,12 @@ export function createClient(ports: Env, options: ClientOptions, tuning?: Partia
   const retryMs = options.retryMs ?? metaTimesDefault.retryMs
   const chunkBytes = chunkBytesOf(options)
   const connectMs = Math.min(metaTimesDefault.connectMs, retryMs)
-  const leader = new MetaClient(env, options.meta, { ...metaTimesDefault, retryMs, connectMs })
+  const leader = new MetaClient(env, options.meta, {
+    ...metaTimesDefault,
+    retryMs,
+    connectMs,
+    ...(wan && { queueMs: wanQueueMs }),
+  })
   const once = options.sessions === false ? undefined : new ClientSession(env, leader)
   const reads = readsOf(options) === 'any' ? new FollowerReadClient(env, leader, options.meta) : undefined
   const meta = routeCalls({ leader, once, reads })

@@ -275,6 +275,18 @@ function failures(): void {
     expect(await kinds()).to.deep.equal(['missing'])
   })
 
+  it('sends no content for the retry of a copy that still conflicts', async () => {
+    await pair({})
+    const name = nameOf(await a.put(bucket, 'key', 'first'))
+    await copyVersion(link, name)
+    await a.put(bucket, 'key', content(16, MiB))
+    const refused = await failureOf(copyVersion(link, name, { replace: 'never' }))
+    contentBytes = 0
+    const again = await failureOf(copyVersion(link, name, { replace: 'never', isRetry: true }))
+    expect([again.code, again.outcome, contentBytes]).to.deep.equal(['CONFLICT', 'definite', 0])
+    expect(refused.message).to.include(again.message)
+  })
+
   it('does not take a missing bucket for a removed version', async () => {
     const source = { store: a, bucket: 'no-such-bucket' }
     const error = await failureOf(copyVersion({ ...link, source }, nameOf({ key: 'key' })))

@@ -2,11 +2,13 @@
 
 import { emptyBytes } from '../../base/bytes.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
+import { quote } from '../../model/names.ts'
 import { nullVersionId } from '../../model/objects/attributes.ts'
 import type {
   Imported,
   ImportedPart,
   ImportOptions,
+  ReplicaVersion,
   SourceObject,
   SourceVersion,
   VersionName,
@@ -54,6 +56,7 @@ async function importVersion(
   const merged = version.updated > 0 ? await link.merge?.(object.attributes) : undefined
   if (merged !== undefined) return merged
   if (options.updateOnly === true) return session.update(object.attributes, limits)
+  if (options.isRetry === true && options.replace === 'never') await checkNoConflict(link, version)
   const content = object.content()
   const hasParts = (version.parts ?? 0) > 0
   if (!hasParts && version.size <= smallBytes && content.chunks <= 1) {
@@ -74,6 +77,15 @@ async function importVersion(
       chunkSizes,
     },
   )
+}
+
+/** Throws what the import of a version that may replace nothing would get. */
+async function checkNoConflict({ destination, signal }: Link, version: ReplicaVersion): Promise<void> {
+  const there = await destination.store.replica.version(destination.bucket, version, { signal })
+  if (there === undefined || there.isDeleteMarker) return
+  if (there.sequence === version.sequence && there.s3Etag === version.s3Etag) return
+  const found = `${quote(`${destination.bucket}/${version.key}`)} has another version ${there.versionId}`
+  throw new StoreError('CONFLICT', `${found}: remove it, or repair it with "holdfast replication verify"`)
 }
 
 /** The result of the import, if the destination does not need the object's bytes. */

@@ -27,6 +27,8 @@ export interface CopyOptions extends Pick<ImportOptions, 'replace'> {
   readonly updateOnly?: boolean | undefined
   /** A version that turns out to be a delete marker is not copied, and gives `gone`. */
   readonly skipMarkers?: boolean | undefined
+  /** An earlier copy was refused. The destination is asked first, so that a lasting conflict costs no transfer. */
+  readonly isRetry?: boolean | undefined
 }
 
 /** `gone`: the source no longer has the version. */

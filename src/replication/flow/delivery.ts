@@ -74,7 +74,12 @@ export class Delivery {
     // An update must not take the place of the copy that it depends on.
     const step = given.action === 'update' && earlier?.action === 'copy' ? earlier : given
     try {
-      const copied = await runStep(this.link, step, spec.deletes, this.back)
+      const copied = await runStep(
+        this.link,
+        step === earlier ? { ...step, isRetry: true } : step,
+        spec.deletes,
+        this.back,
+      )
       const isRestored = copied?.outcome === 'applied' && (step.action === 'remove' || step.action === 'restore')
       if (isRestored) await this.#note(step, 'one site removed the version while the other changed it; both keep it')
       if (earlier !== undefined) parked.remove(this.direction, step)

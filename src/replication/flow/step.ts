@@ -17,6 +17,8 @@ export interface Step
   readonly sequence: number
   /** The source has removed this very version, so its lock had been lifted or bypassed there. */
   readonly unlocks?: boolean | undefined
+  /** The step was parked before. */
+  readonly isRetry?: boolean | undefined
   readonly bytes: number
   /** The source's time of the change. */
   readonly timeMs: number
@@ -66,7 +68,7 @@ export async function runStep(link: Link, step: Step, deletes: boolean, back?: L
 
 async function copy(link: Link, step: Step, deletes: boolean, back: Link | undefined): Promise<Copied> {
   const name = { key: step.key, versionId: step.versionId }
-  const options = { replace: step.replace, skipMarkers: !deletes }
+  const options = { replace: step.replace, skipMarkers: !deletes, isRetry: step.isRetry }
   const copied = await copyVersion(link, name, { ...options, updateOnly: step.action === 'update' })
   // A replica's own lifecycle rules may have expired the version before its new tags or lock arrived.
   if (copied.outcome === 'absent' && back === undefined) {

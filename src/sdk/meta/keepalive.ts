@@ -32,6 +32,8 @@ interface WatchedLink {
   readonly ask: () => void
   readonly onSilent: (silentMs: number) => void
   readonly traffic: () => Traffic
+  /** How long the ping may wait behind other traffic on the network. */
+  readonly queueMs?: number
 }
 
 export class Keepalive {
@@ -88,7 +90,7 @@ export class Keepalive {
 
   #onIdle(idleMs: number): void {
     const { timeoutMs } = this.#timer
-    const limitMs = 2 * timeoutMs + this.#seen.queuedBytes / linkBytesPerMs
+    const limitMs = 2 * timeoutMs + this.#seen.queuedBytes / linkBytesPerMs + (this.#link.queueMs ?? 0)
     if (!this.#asked) {
       this.#asked = true
       this.#link.ask()

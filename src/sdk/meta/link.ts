@@ -63,6 +63,7 @@ export class Link {
     address: string,
     running: PauseAwareClock = new PauseAwareClock(env.clock),
     onCluster: (clusterId: string) => void = () => undefined,
+    queueMs = 0,
   ) {
     this.address = address
     this.#onCluster = onCluster
@@ -78,6 +79,7 @@ export class Link {
         this.destroy(silent(address, silentMs))
       },
       traffic: () => this.#stream.traffic(),
+      queueMs,
     })
     this.#stream = env.net.open(address, metaMethods.session)
     this.#stream.onMessage((reply) => this.#onReply(reply))

@@ -42,6 +42,8 @@ export interface MetaTimes {
   readonly connectMs: number
   /** Timeout of one attempt, after which another node is tried. */
   readonly attemptMs: number
+  /** Extends every wait for a silent node, on a link where calls queue behind chunks. */
+  readonly queueMs?: number
 }
 
 export const metaTimesDefault: MetaTimes = { retryMs: 20_000, connectMs: 5_000, attemptMs: 4_000 }
@@ -148,6 +150,7 @@ export class MetaClient implements MetaCaller {
     const triedSinceMs = this.#running.monotonicMs()
     let unknown = false
     let redirects = 0
+    let queuedMs = 0
     /** The last failure other than cancellation. A local resource error takes precedence over later remote errors. */
     let last: StoreError | undefined
     let tls: TlsFailures | undefined
@@ -186,7 +189,8 @@ export class MetaClient implements MetaCaller {
       const blocking = tls.blocking(this.#order) ?? tls.blocking(error.details.leader ?? [])
       if (blocking !== undefined) throw unknown ? asUnknown(blocking) : blocking
       if (isNewTlsFailure) continue
-      const limitMs = this.#everAnswered ? this.#times.retryMs : this.#times.connectMs
+      if (link.silent || error.code === 'TIMEOUT') queuedMs = 2 * (this.#times.queueMs ?? 0)
+      const limitMs = queuedMs + (this.#everAnswered ? this.#times.retryMs : this.#times.connectMs)
       const spentMs = this.#running.monotonicMs() - triedSinceMs
       if (spentMs >= limitMs) throw this.#exhausted(kind, last, unknown, spentMs)
       options.failing?.(this.#exhausted(kind, last, unknown, spentMs))
@@ -203,9 +207,10 @@ export class MetaClient implements MetaCaller {
     options: MetaCallOptions<K>,
     waitedMs: number,
   ): Promise<{ ok: true; reply: MetaReplyOf<K> } | { ok: false; error: StoreError }> {
-    const { attemptMs } = this.#times
+    const { attemptMs, queueMs = 0 } = this.#times
     // A node that has never answered gets less time, because it is probably down.
-    const timeoutMs = link.answered ? (options.attemptMs ?? attemptMs) : Math.max(options.attemptMs ?? 0, attemptMs / 2)
+    const ownMs = link.answered ? (options.attemptMs ?? attemptMs) : Math.max(options.attemptMs ?? 0, attemptMs / 2)
+    const timeoutMs = ownMs + queueMs
     try {
       const ticket = options.ticket?.()
       const { signal, trace, isLongPoll } = options
@@ -235,7 +240,13 @@ export class MetaClient implements MetaCaller {
 
   /** Opens a separate stream to one node. Its replies are checked against the pinned cluster. */
   openLink(address: string): Link {
-    return new Link(this.#env, address, this.#running, (clusterId) => this.#pin.see(address, clusterId))
+    return new Link(
+      this.#env,
+      address,
+      this.#running,
+      (clusterId) => this.#pin.see(address, clusterId),
+      this.#times.queueMs,
+    )
   }
 
   #current(): Link {

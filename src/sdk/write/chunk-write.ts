@@ -438,7 +438,8 @@ export class ChunkWrite implements WatchedWrite {
     const { env, placements, retryMs } = this.#deps
     const { concern, signal } = this.#options
     this.#firstFailureMs ??= env.clock.monotonicMs()
-    const sinceMs = concern === 'all' ? this.#firstFailureMs : this.#startMs
+    // A rate-limited write may have run for minutes before its first failure.
+    const sinceMs = concern === 'all' || this.#relay !== undefined ? this.#firstFailureMs : this.#startMs
     for (let round = 1; !this.#over && this.#lacking > 0; round++) {
       const have = [...this.#acks.map((ack) => ack.target.disk), ...this.#open.keys()].sort((a, b) => a - b)
       // Round 2 allows disks that failed earlier. Later rounds also allow this one, whose node may have restarted.

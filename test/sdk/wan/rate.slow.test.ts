@@ -55,6 +55,18 @@ describe('the rate of a client across a link', () => {
     expect(site.received.bytes / body.length).to.be.below(1.02)
   })
 
+  it('commits a put once when the queue of the link grows to seconds', async () => {
+    const site = await WanSite.start()
+    site.once(
+      ({ putBegin }) => putBegin,
+      () => {
+        site.cluster.net.faults = { ...site.cluster.net.faults, delayMinMs: 2000 }
+      },
+    )
+    expect(await site.put('key', content(3, chunkBytes))).to.equal(3)
+    expect(site.sent.bytes / chunkBytes).to.be.below(1.02)
+  })
+
   it('reads on from another replica when a node goes silent', async () => {
     const site = await WanSite.start(256 * KiB)
     const body = content(4, 4 * chunkBytes)

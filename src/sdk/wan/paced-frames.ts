@@ -5,7 +5,7 @@ import type { Clock, Timer } from '../../ports/clock.ts'
 import type { Pacer } from './pacer.ts'
 
 const frameMs = 20
-const frameBytesMin = 512
+const frameBytesMin = 1024
 /** A stream that waits this long sends one byte, because both ends time out a put without progress. */
 const keepaliveMs = 2_000
 

@@ -9,6 +9,8 @@ import { Pacer } from './pacer.ts'
 
 /** What a frame header and a TLS record add to a message. */
 const framingBytes = 34
+/** The rate also covers the TCP/IP headers of one packet for each message, which matter for small objects. */
+const packetBytes = 52
 
 export type WireDirection = 'sent' | 'received'
 type OnBytes = (direction: WireDirection, bytes: number) => void
@@ -35,7 +37,7 @@ export class WanLink {
   }
 
   #count(direction: WireDirection, message: Uint8Array): Uint8Array {
-    this[direction].record(message.length + framingBytes)
+    this[direction].record(message.length + framingBytes + packetBytes)
     this.#onBytes(direction, message.length + framingBytes)
     return message
   }

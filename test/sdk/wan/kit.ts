@@ -1,7 +1,7 @@
 /** A secure cluster in virtual time, and a client across a link whose messages are counted. */
 
 import type { Clock } from '../../../src/ports/clock.ts'
-import type { NetClient } from '../../../src/ports/net.ts'
+import type { Duplex, NetClient } from '../../../src/ports/net.ts'
 import type { Store } from '../../../src/sdk/api/types.ts'
 import { createClient } from '../../../src/sdk/client.ts'
 import { WanLink } from '../../../src/sdk/wan/wan-link.ts'
@@ -25,6 +25,8 @@ export class WanSite {
   onRequest: (request: Request, storage: RealStorageHost) => void = () => undefined
   /** The process of `far`. */
   host!: SimProcess
+  /** Delays the requests of `far`. It must not decrease. */
+  queueMs = 0
   near!: Store
   far!: Store
 
@@ -62,7 +64,17 @@ export class WanSite {
           return reply
         },
       })
-    return { ...net, open }
+    return { ...net, open: (address, method) => this.#queued(open(address, method)) }
+  }
+
+  #queued<Out, In>(stream: Duplex<Out, In>): Duplex<Out, In> {
+    const send = stream.send.bind(stream)
+    stream.send = (message) => {
+      if (this.queueMs === 0) return send(message)
+      this.cluster.world.after(this.queueMs, 'queue', this.host, () => void send(message))
+      return true
+    }
+    return stream
   }
 
   /** Calls `act` for the first request that matches. */

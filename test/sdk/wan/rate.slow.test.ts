@@ -60,7 +60,7 @@ describe('the rate of a client across a link', () => {
     site.once(
       ({ putBegin }) => putBegin,
       () => {
-        site.cluster.net.faults = { ...site.cluster.net.faults, delayMinMs: 2000 }
+        site.queueMs = 4500
       },
     )
     expect(await site.put('key', content(3, chunkBytes))).to.equal(3)

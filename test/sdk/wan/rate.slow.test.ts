@@ -15,15 +15,19 @@ describe('the rate of a client across a link', () => {
       const { world, net } = site.cluster
       net.faults = { ...net.faults, delayMinMs: delayMs }
       const body = content(1, size)
-      for (const transfer of [() => site.put('key', body), () => site.read('key')]) {
+      for (const [meter, transfer] of [
+        [site.sent, () => site.put('key', body)],
+        [site.received, () => site.read('key')],
+      ] as const) {
+        meter.reset()
         const startMs = world.nowMs
         await transfer()
+        expect(meter.bytes / size).to.be.within(1, 1.05)
         expect(world.nowMs - startMs).to.be.below((1200 * size) / rate)
       }
       expect(site.failures).to.deep.equal([])
       expect(site.sent.peak(250)).to.be.below(0.33 * rate + 2 * KiB)
       expect(site.received.peak(250)).to.be.below(0.33 * rate + 66 * KiB)
-      for (const meter of [site.sent, site.received]) expect(meter.bytes / size).to.be.within(1, 1.05)
       expect(sha256(await site.read('key', site.near))).to.equal(sha256(body))
     })
   }

@@ -26,6 +26,15 @@ describe('config', () => {
     return path
   }
 
+  it('lets only the default grace period yield, even if the same value is set', () => {
+    const yields = (sources: object) =>
+      metaConfig(loadConfig(metaOptions, { flags: metaFlags, environment: {}, ...sources })).gcGraceYields
+    expect(yields({})).to.equal(true)
+    expect(yields({ flags: { ...metaFlags, 'gc-grace': '15m' } })).to.equal(false)
+    expect(yields({ environment: { HOLDFAST_GC_GRACE: '15m' } })).to.equal(false)
+    expect(yields({ file: file('{"gcGrace": "15m"}') })).to.equal(false)
+  })
+
   it('takes flags over environment over the file over defaults', () => {
     const path = file(JSON.stringify({ 'gc-grace': '1m', 'suspect-after': 4000, 'raft-tick': '70ms' }))
     const environment = { HOLDFAST_GC_GRACE: '2m', HOLDFAST_SUSPECT_AFTER: '5s' }

@@ -210,7 +210,7 @@ export class Leadership {
     this.repairReport = new RepairReport(context, topology, this.repair, this.trim)
     this.#olderWriters = new OlderWriters(context.nowMs())
     this.#tolerance = new ToleranceReport(context, topology, this.repair, () => this.#scanned)
-    this.nodeAdmin = new NodeAdmin(context, topology)
+    this.nodeAdmin = new NodeAdmin(context, topology, this.garbage.usage)
     this.erasure = erasureOf(this, this.#changes, this.#deletes, () => this.#scanned)
     this.#held = context.deletesHeld
     this.#incarnation = context.appliedIncarnation

@@ -9,6 +9,8 @@ import type { Clock } from '../../ports/clock.ts'
 const stuckMs = 120_000
 /** The wait for a replica that the write concern does not need. Repair makes it otherwise. */
 const optionalReplicaMs = 5000
+/** After a chunk went without such a replica, none waits for this long: one small disk must not set the pace. */
+const withoutMs = 30_000
 /** Longer than the pause between two requests of a waiting write. */
 const blockedMs = 500
 
@@ -18,6 +20,7 @@ export class SpaceWaits {
   readonly #clock: Clock
   #storedMs = Number.NEGATIVE_INFINITY
   #blockedMs = Number.NEGATIVE_INFINITY
+  #withoutMs = Number.NEGATIVE_INFINITY
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -33,6 +36,11 @@ export class SpaceWaits {
     this.#blockedMs = this.#clock.monotonicMs()
   }
 
+  /** A chunk gets fewer replicas than it wants, because a disk stays full. */
+  wentWithout(): void {
+    this.#withoutMs = this.#clock.monotonicMs()
+  }
+
   get isBlocked(): boolean {
     return this.#clock.monotonicMs() - this.#blockedMs < blockedMs
   }
@@ -40,6 +48,7 @@ export class SpaceWaits {
   /** True if a write that began at `startMs` may still wait for a replica whose space is being reclaimed. */
   mayWait(startMs: number, isNeeded: boolean): boolean {
     const nowMs = this.#clock.monotonicMs()
-    return isNeeded ? nowMs - Math.max(startMs, this.#storedMs) < stuckMs : nowMs - startMs < optionalReplicaMs
+    if (isNeeded) return nowMs - Math.max(startMs, this.#storedMs) < stuckMs
+    return nowMs - startMs < optionalReplicaMs && nowMs - this.#withoutMs >= withoutMs
   }
 }

@@ -454,7 +454,7 @@ export class ChunkWrite implements WatchedWrite {
         return
       }
       if (reason !== undefined && this.#waitsForSpace(reason, reclaiming, round)) {
-        await sleep(env.clock, 50 + env.entropy.unit() * 100, signal)
+        await sleep(env.clock, 50 + env.entropy.unit() * 100 * Math.min(round, 4), signal)
         continue
       }
       // Keep waiting if the target is only slow, or if the remaining targets can meet the concern.

@@ -143,17 +143,19 @@ export class Placements {
       if (set !== undefined) {
         const counted = this.domains.counted(set)
         const isEnough = counted.count >= least
-        const soon = Math.min(copies, counted.count + (this.#batches.get(copies)?.reclaiming ?? 0))
-        if (soon > counted.count && soon >= least && this.space.mayWait(startMs, !isEnough))
-          shortSinceMs = Number.POSITIVE_INFINITY
-        else if (isEnough) return set
-        else shortSinceMs = Math.min(shortSinceMs, clock.monotonicMs())
+        const { reclaiming = 0, full = 0 } = (counted.count < copies && this.#batches.get(copies)) || {}
+        const waits = reclaiming > 0 && counted.count + reclaiming >= least && this.space.mayWait(startMs, !isEnough)
+        if (isEnough && !waits) {
+          if (full > 0 && reclaiming === 0) this.space.wentWithout()
+          return set
+        }
+        shortSinceMs = waits ? Number.POSITIVE_INFINITY : Math.min(shortSinceMs, clock.monotonicMs())
         const shortage = this.#shortage(copies, least, counted)
         error = shortage.error
         if (!isEnough && error.code === 'NO_SPACE') this.space.blocked()
         const waitMs = shortage.isTransient ? this.#retryMs : Math.min(shortageWaitMs, this.#retryMs)
         if (clock.monotonicMs() - shortSinceMs >= waitMs) throw error
-        this.#batches.delete(copies)
+        if (set.length > 0) this.#batches.delete(copies)
         await withSignal(sleep(clock, error.details.retryAfterMs ?? againMs, signal), signal, () => error)
       }
       await withSignal(this.#fetch(copies), signal, () => this.#lastFailure ?? error)
@@ -178,6 +180,8 @@ export class Placements {
     const batch = this.#batches.get(copies)
     const nowMs = this.#env.clock.monotonicMs()
     if (batch === undefined || nowMs - batch.fetchedMs > batch.freshMs) return undefined
+    // One refusal answers all waiting writes.
+    if (batch.sets[0]?.length === 0) return []
     let set = batch.sets.pop()
     while (set !== undefined && !batch.isLastResort && !this.#writes.admits(set)) set = batch.sets.pop()
     if (batch.sets.length < aheadPart * batch.chunks) this.#fetch(copies).catch(() => undefined) // asked again when it is needed
@@ -215,11 +219,12 @@ export class Placements {
       )
     if (isLastResort) offer = await this.#ask(chunks, copies, [], [])
     const lacksZone = this.#zonesUp < survivingZones && this.#zonesAway > 0
+    const lacksRoom = offer.sets[0]?.length === 0 || this.#roomBytes < chunks * limits.chunkBytesDefault
     const fetchedMs = this.#env.clock.monotonicMs()
     this.#batches.set(copies, {
       chunks,
       fetchedMs,
-      freshMs: lacksZone || this.#roomBytes < chunks * limits.chunkBytesDefault ? zonesFreshMs : freshMs,
+      freshMs: lacksZone || lacksRoom ? zonesFreshMs : freshMs,
       ...offer,
       isLastResort,
     })

@@ -22,7 +22,7 @@ import type { Ack, ChunkWrite } from './chunk-write.ts'
 import type { MetaCaller } from '../meta/calls.ts'
 import type { Placements } from './placements.ts'
 import type { LocatedChunk } from '../read/read-failures.ts'
-import { abortReason, throwIfAborted } from '../call/scope.ts'
+import { abortReason, sleep, throwIfAborted } from '../call/scope.ts'
 import type { Target } from '../transport/target.ts'
 import type { WritePolicy } from './write-policy.ts'
 
@@ -115,7 +115,11 @@ async function recopy(
     let made = 0
     while (!write.suffices(have) && failed.length < targetTries) {
       const disks = have.map(({ target }) => target.disk)
-      const { target } = await deps.placements.replacement(disks, failed, signal)
+      const { target, reclaiming } = await deps.placements.replacement(disks, failed, signal)
+      if (target === undefined && reclaiming > failed.length) {
+ await sleep(deps.env.clock, 200, signal)
+ continue
+}
       if (target === undefined) break
       try {
         const done = await putOnce(deps.streams, target, write.fields, bytes, signal)

@@ -8,8 +8,9 @@
 import { addedOverlap, type DiskLocation, lowest } from '../../../core/placement/spread.ts'
 import type { Topology } from '../nodes/topology.ts'
 import type { DiskView, NodeView } from '../nodes/views.ts'
+import type { GarbageUsage } from '../space/usage.ts'
 
-/** The free space of one filesystem. */
+/** The free space of one filesystem, including that of deleted data whose claims yield to a drain. */
 interface Pool {
   freeBytes: number
 }
@@ -21,15 +22,16 @@ export class DrainCapacity {
   readonly #pools: (DiskLocation & { readonly pool: Pool })[] = []
 
   /** `takers`: the target nodes. `leaving`: other draining nodes, which compete for the same space. */
-  constructor(topology: Topology, takers: readonly NodeView[], leaving: readonly NodeView[]) {
+  constructor(topology: Topology, takers: readonly NodeView[], leaving: readonly NodeView[], deleted?: GarbageUsage) {
     const disksOf = (nodes: readonly NodeView[]): DiskView[] =>
       nodes.flatMap(({ record }) => record.disks.flatMap((number) => topology.disks.get(number) ?? []))
     const pools = new Map<string | number, Pool>()
     for (const disk of disksOf(takers)) {
-      const freeBytes = topology.roomForMoves(disk)
       if (disk.weight === 0) continue
       const key = disk.filesystem || disk.number
-      const pool = pools.get(key) ?? { freeBytes }
+      const pool = pools.get(key) ?? { freeBytes: topology.roomForMoves(disk) }
+      const { due = 0, grace = 0, backup = 0 } = deleted?.onDisk(disk.number) ?? {}
+      pool.freeBytes += due + grace + backup
       pools.set(key, pool)
       // Zones are left out, because a drain may give one up down to --min-zones.
       this.#pools.push({ disk: disk.number, node: disk.record.node, machine: disk.machine, zone: '', pool })

@@ -78,10 +78,10 @@ export function hasRoom(topology: Topology, disk: DiskView, node: NodeView): boo
   return disk.weight > 0 || (isSuspect(disk, node) && topology.roomWeight(disk, node) > 0)
 }
 
-/** True if the disk should be writable soon: its node went down recently, or came up recently and is opening it. */
+/** True if the disk should be writable soon: its node went down recently, is opening it, or has yet to report to this leader. */
 function isExpected(disk: DiskView, { health, turnedMs, record }: NodeView, nowMs: number): boolean {
   if (nowMs - turnedMs >= returnMs || (record.mode !== 'active' && !record.stopped)) return false
-  if (health === 'up' && disk.record.live && !disk.absent) return false
+  if (health === 'up' && disk.record.live && !disk.absent) return !disk.heard && disk.record.state === 'ok'
   return comesBack(disk) && disk.record.state !== 'read-only' && disk.freeForNewBytes >= limits.chunkBytesMax
 }
 

@@ -34,7 +34,7 @@ type Rooms = ReadonlyMap<DiskNumber, Room>
 
 interface Release {
   bytes: number
-  /** When the last of them was released. */
+  /** When the last of them was marked for deletion. Infinite until then. */
   atMs: number
 }
 
@@ -46,8 +46,17 @@ const expiringMs = 15_000
 const expiringPage = 256
 /** Released bytes count at most this long, in case their deletion is stuck. */
 const releasedMs = 10_000
-/** Writers still wait this long after a node deleted replicas. An older node does not report its compaction. */
-const compactionMs = 3000
+/**
+ * A disk counts as full only after it was quiet for this long. Its new chunks may belong to overwrites that are about to
+ * commit, deletions take a heartbeat to show, and an older node does not report its compaction.
+ */
+const settleMs = 3000
+
+/** A drain stops before the disks are full. */
+function roomsForMoves(rooms: Rooms): Rooms {
+  const less = new Map([...rooms.values()].map((room) => [room, { ...room, roomBytes: room.roomBytes - room.keptBytes }]))
+  return new Map([...rooms].map(([disk, room]) => [disk, less.get(room) ?? room]))
+}
 
 export class SpacePressure {
   readonly #context: LeaderContext
@@ -56,8 +65,8 @@ export class SpacePressure {
   readonly #passes = new Coalescer(() => this.#pass())
   readonly #alarm: Alarm
   readonly #released = new Map<DiskNumber, Release>()
-  /** Each disk's last report, and when it last showed that a chunk's worth of replicas was deleted. */
-  readonly #reported = new Map<DiskNumber, { liveBytes: number; shrankMs: number }>()
+  /** Each disk's last report, and when a chunk's worth of bytes was last written, deleted or about to be deleted. */
+  readonly #reported = new Map<DiskNumber, { liveBytes: number; activeMs: number }>()
   /** The claims that writers have asked to yield since the last pass. */
   readonly #demands = new Set<YieldingClaim>()
 
@@ -74,10 +83,10 @@ export class SpacePressure {
     const disk = this.#parts.topology.disks.get(number)
     if (disk === undefined) return
     const nowMs = this.#context.nowMs()
-    const before = this.#reported.get(number) ?? { liveBytes: 0, shrankMs: Number.NEGATIVE_INFINITY }
+    const before = this.#reported.get(number) ?? { liveBytes: disk.liveBytes, activeMs: Number.NEGATIVE_INFINITY }
     const deletedBytes = Math.max(0, before.liveBytes - disk.liveBytes)
-    const shrankMs = deletedBytes >= limits.chunkBytesDefault ? nowMs : before.shrankMs
-    this.#reported.set(number, { liveBytes: disk.liveBytes, shrankMs })
+    const activeMs = Math.abs(before.liveBytes - disk.liveBytes) >= limits.chunkBytesDefault ? nowMs : before.activeMs
+    this.#reported.set(number, { liveBytes: disk.liveBytes, activeMs })
     const release = this.#released.get(number)
     if (release !== undefined) {
       release.bytes -= deletedBytes
@@ -128,13 +137,17 @@ export class SpacePressure {
     if (context.nowMs() < garbage.manifests.opensMs && (await this.#cursors.grace.next()) !== undefined) {
       await context.sleep(Math.max(0, garbage.manifests.opensMs - context.nowMs()))
     }
-    if (this.#parts.repairLacksSpace()) this.#demands.add('backup')
+    const repairLacksSpace = this.#parts.repairLacksSpace()
+    if (repairLacksSpace) this.#demands.add('backup')
     const demanded = (['backup', 'download'] as const).filter((claim) => this.#demands.delete(claim))
     const rooms = this.#rooms()
     if (rooms.size > 0 && !context.deletesHeld) {
       const fromMs = this.#dueBeforeMs()
       await this.#release('grace', rooms)
       await this.#countExpiring(rooms, fromMs)
+      if (repairLacksSpace && [...topology.nodes.values()].some(({ record }) => record.mode === 'draining')) {
+        await this.#release('backup', roomsForMoves(rooms))
+      }
       for (const claim of demanded) {
         await this.#release(claim, new Map([...rooms].filter(([disk, room]) => !this.#expectsRoom(disk, room))))
       }
@@ -143,14 +156,16 @@ export class SpacePressure {
       const room = rooms.get(disk.number)
       disk.expectsRoom = room !== undefined && this.#expectsRoom(disk.number, room)
       disk.comingBytes = room === undefined ? 0 : room.releasedBytes + room.expiringBytes
+      const reported = this.#reported.get(disk.number)
+      if (reported !== undefined && disk.comingBytes >= limits.chunkBytesDefault) reported.activeMs = context.nowMs()
       if (room !== undefined && room.expiringBytes > 0) this.#alarm.setEarlier(context.nowMs() + 2 * passMs)
     }
   }
 
   #expectsRoom(disk: DiskNumber, room: Room): boolean {
     if (expectedBytes(room) >= limits.chunkBytesMax) return true
-    const shrankMs = this.#reported.get(disk)?.shrankMs ?? Number.NEGATIVE_INFINITY
-    return this.#context.nowMs() - shrankMs < compactionMs
+    const activeMs = this.#reported.get(disk)?.activeMs ?? Number.NEGATIVE_INFINITY
+    return this.#context.nowMs() - activeMs < settleMs
   }
 
   /** Deleted data up to this wall time is past the part of its grace period that never yields. */
@@ -192,13 +207,14 @@ export class SpacePressure {
         log.debug('deleted data released for space', { claim: last, manifests: entries.length })
       }
       await garbage.reclaim(leastGraceMs(config))
+      for (const release of this.#released.values()) release.atMs = Math.min(release.atMs, this.#context.nowMs())
       if (entries.length === 0) return
     }
   }
 
   #countReleased(footprint: Footprint, rooms: Rooms): void {
     for (const [disk, bytes] of footprint) {
-      this.#released.set(disk, { bytes: bytes + (this.#released.get(disk)?.bytes ?? 0), atMs: this.#context.nowMs() })
+      this.#released.set(disk, { bytes: bytes + (this.#released.get(disk)?.bytes ?? 0), atMs: Number.POSITIVE_INFINITY })
       const room = rooms.get(disk)
       if (room !== undefined) room.releasedBytes += bytes
     }

@@ -1,4 +1,4 @@
-/** Mutants of lifecycle expiry, and of its meeting with replication and locks (see mutant-list.ts). */
+/** Mutants of lifecycle expiry, of its meeting with replication and locks, and of reclamation (see mutant-list.ts). */
 
 import { type Finder, type Mutant, mutant } from './mutant.ts'
 
@@ -6,9 +6,36 @@ const test: Finder = { by: 'test', file: 'test/meta/control/lifecycle/lifecycle.
 const rule = (name: string): Finder => ({ by: 'test', file: `test/replication/rule/${name}.slow.test.js` })
 const clocks: Finder = { by: 'test', file: 'test/meta/time/wrong-clocks.slow.test.js' }
 const sites = (faults: string): Finder => ({ by: 'cluster', sites: true, faults })
+const claimsTest: Finder = { by: 'test', file: 'test/meta/control/space/claims.test.js' }
+const claimRule = 'core/space/claims.js'
 const expire = 'core/meta/objects/expire.js'
 
 export const lifecycle: readonly Mutant[] = [
+  mutant(
+    'space: a grace period that the operator set yields',
+    claimRule,
+    claimsTest,
+    ['policy.gcGraceYields === true', 'true'],
+    ['policy.gcGraceYields !== true', 'false'],
+  ),
+  mutant('space: the grace period has no floor', claimRule, claimsTest, ['? graceFloorMs :', '? 0 :']),
+  mutant('space: all claims yield at once', claimRule, claimsTest, [
+    'yieldOrder.indexOf(claim) <= yieldOrder.indexOf(last)',
+    'true',
+  ]),
+  mutant('space: held deletes yield', claimRule, claimsTest, ['data.deletesHeld', 'false']),
+  mutant('space: a referenced chunk is reclaimed', 'core/meta/replicas/replicas.js', claimsTest, [
+    'isReferenced(chunk) || isReclaimed(chunk)',
+    'isReclaimed(chunk)',
+  ]),
+  mutant('space: a write that may still commit is swept', 'meta/control/gc/leases.js', claimsTest, [
+    'mayBeCommitted(this.#context.points.records, chunk)',
+    'false',
+  ]),
+  mutant('space: a late commit names a reclaimed chunk', 'core/meta/objects/acks.js', claimsTest, [
+    'isSpent(tx, intake.lease, chunk.id)',
+    'false',
+  ]),
   mutant('time: a lock ends by an unconfirmed time', 'core/meta/objects/lock.js', clocks, [
     '=== undefined || retention.untilMs <= confirmedMs(tx)',
     '=== undefined || retention.untilMs <= tx.nowMs',

@@ -117,9 +117,9 @@ async function recopy(
       const disks = have.map(({ target }) => target.disk)
       const { target, reclaiming } = await deps.placements.replacement(disks, failed, signal)
       if (target === undefined && reclaiming > failed.length) {
- await sleep(deps.env.clock, 200, signal)
- continue
-}
+        await sleep(deps.env.clock, 200, signal)
+        continue
+      }
       if (target === undefined) break
       try {
         const done = await putOnce(deps.streams, target, write.fields, bytes, signal)

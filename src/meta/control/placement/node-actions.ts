@@ -19,6 +19,7 @@ import type { Mode } from '../../../model/states.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import { discardedOf } from '../repair/discarded.ts'
 import { validCopiesOf } from '../repair/stripes/spread.ts'
+import type { GarbageUsage } from '../space/usage.ts'
 import { DrainCapacity } from './drain-capacity.ts'
 import { erasureRefusedWithout } from './stripe-room.ts'
 import { type Floors, refusedWithout } from './write-capacity.ts'
@@ -61,13 +62,14 @@ async function runNodeAction(
   context: LeaderContext,
   topology: Topology,
   request: NodeActionRequest,
+  deleted: GarbageUsage,
 ): Promise<holdfast.v1.DirectNodeReply.$Properties> {
   const { node: id, action, disk, force } = request
   const node = topology.nodes.get(id)
   if (node === undefined) {
     throw new StoreError('NOT_FOUND', `${action} node ${id}: it is not registered: "holdfast node ls" lists them`)
   }
-  const impact = action === 'activate' ? noImpact() : await impactOf(context, topology, node, request)
+  const impact = action === 'activate' ? noImpact() : await impactOf(context, topology, node, request, deleted)
   // A running node must be drained before removal. A single removable disk is not in use, so it needs no drain.
   const unmoved = action === 'remove' && disk === 0 && node.health !== 'down' && impact.chunks > 0
   const cannotEnd = impact.stuck > 0 || impact.roomBytes < impact.moveBytes
@@ -115,6 +117,7 @@ async function impactOf(
   topology: Topology,
   node: NodeView,
   { action, disk: only }: NodeActionRequest,
+  deleted: GarbageUsage,
 ): Promise<Impact> {
   const impact = noImpact()
   const worst: Ranked[] = []
@@ -127,7 +130,8 @@ async function impactOf(
   const leaving = [...topology.nodes.values()].filter(
     (other) => other !== node && other.health !== 'down' && modes.get(other.id) === 'draining',
   )
-  const room = new DrainCapacity(topology, takers, leaving)
+  if (action === 'drain') await deleted.read()
+  const room = new DrainCapacity(topology, takers, leaving, deleted)
   for (const disk of disks) {
     let from: ChunkId = 0
     for (;;) {
@@ -352,16 +356,19 @@ function remember(worst: Ranked[], one: Ranked): void {
 export class NodeAdmin {
   readonly #context: LeaderContext
   readonly #topology: Topology
+  readonly #deleted: GarbageUsage
   readonly #takingAway = new Mutex()
 
-  constructor(context: LeaderContext, topology: Topology) {
+  constructor(context: LeaderContext, topology: Topology, deleted: GarbageUsage) {
     this.#context = context
+    this.#deleted = deleted
     this.#topology = topology
   }
 
   /** Rejects with NOT_FOUND, CONDITION_FAILED, or INCOMPATIBLE_VERSION while the cluster version is too low. */
   run(request: NodeActionRequest): Promise<holdfast.v1.DirectNodeReply.$Properties> {
-    const run = (): ReturnType<typeof runNodeAction> => runNodeAction(this.#context, this.#topology, request)
+    const run = (): ReturnType<typeof runNodeAction> =>
+      runNodeAction(this.#context, this.#topology, request, this.#deleted)
     return takesAway(request.action) ? this.#takingAway.run(run) : run()
   }
 }

@@ -54,7 +54,9 @@ const settleMs = 3000
 
 /** A drain stops before the disks are full. */
 function roomsForMoves(rooms: Rooms): Rooms {
-  const less = new Map([...rooms.values()].map((room) => [room, { ...room, roomBytes: room.roomBytes - room.keptBytes }]))
+  const less = new Map(
+    [...rooms.values()].map((room) => [room, { ...room, roomBytes: room.roomBytes - room.keptBytes }]),
+  )
   return new Map([...rooms].map(([disk, room]) => [disk, less.get(room) ?? room]))
 }
 
@@ -141,10 +143,10 @@ export class SpacePressure {
     if (repairLacksSpace) this.#demands.add('backup')
     const demanded = (['backup', 'download'] as const).filter((claim) => this.#demands.delete(claim))
     const rooms = this.#rooms()
-    if (rooms.size > 0 && !context.deletesHeld) {
+    if (rooms.size > 0) {
       const fromMs = this.#dueBeforeMs()
       await this.#release('grace', rooms)
-      await this.#countExpiring(rooms, fromMs)
+      if (!context.deletesHeld) await this.#countExpiring(rooms, fromMs)
       if (repairLacksSpace && [...topology.nodes.values()].some(({ record }) => record.mode === 'draining')) {
         await this.#release('backup', roomsForMoves(rooms))
       }
@@ -186,7 +188,9 @@ export class SpacePressure {
     let awaitsParts = false
     const judge = (entry: TrashEntry): Verdict => {
       if (awaitsParts) return 'stop'
-      if (!yieldsWith(trash.claimOn(entry), last)) return ['claimed']
+      const claim = trash.claimOn(entry)
+      if (claim === 'fixed') return 'stop'
+      if (!yieldsWith(claim, last)) return ['claimed']
       // Its bytes were counted with its first page.
       if (entry.nextPage > 0) return 'take'
       if (![...rooms.values()].some(lacks)) return 'stop'
@@ -214,7 +218,10 @@ export class SpacePressure {
 
   #countReleased(footprint: Footprint, rooms: Rooms): void {
     for (const [disk, bytes] of footprint) {
-      this.#released.set(disk, { bytes: bytes + (this.#released.get(disk)?.bytes ?? 0), atMs: Number.POSITIVE_INFINITY })
+      this.#released.set(disk, {
+        bytes: bytes + (this.#released.get(disk)?.bytes ?? 0),
+        atMs: Number.POSITIVE_INFINITY,
+      })
       const room = rooms.get(disk)
       if (room !== undefined) room.releasedBytes += bytes
     }

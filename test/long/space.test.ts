@@ -1,5 +1,6 @@
 /** Objects on three storage nodes with filesystems of 1 GiB each, with default settings. */
 
+import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import * as s3 from '@aws-sdk/client-s3'
@@ -43,7 +44,9 @@ requires({ 'permission to mount': tried !== undefined }).describe('objects on sm
     this.timeout(timeoutMs)
     for (const id of ['s1', 's2', 's3']) filesystems.set(id, (await smallFilesystem(1024)) as SmallFilesystem)
     const directories = Object.fromEntries([...filesystems].map(([id, { directory }]) => [id, join(directory, id)]))
-    cluster = await TestCluster.start({ meta: 3, storage: 3, directories })
+    const keyFile = `${directories['s1']}.key`
+    await writeFile(keyFile, sha256(body), { mode: 0o600 })
+    cluster = await TestCluster.start({ meta: 3, storage: 3, directories, metaFlags: ['--master-key-file', keyFile] })
     store = await cluster.connect()
     await store.buckets.create(Bucket)
     const key = await store.access.users.add('writer', { policies: ['admin'] })

@@ -69,6 +69,8 @@ describe('the log of a volume', () => {
       client.crash()
       expect(rig.sizes('log')).to.have.length(1)
       expect(runsOf(await rig.stored())).to.deep.equal(['0+4096=2', '4096+10=1'])
+      const writer = await rig.client().volumes.open('v')
+      expect(runsOf(await writer.read(0, volumeBytes))).to.deep.equal(['0+4096=2', '4096+10=1'])
     }))
 
   it('keeps a record until layers cover it in every region (volume rule 4)', () =>

@@ -51,7 +51,7 @@ async function overwrite(rig: Rig, volume: Volume, { isRandom, flushEvery, strid
 }
 
 function limitDisks(rig: Rig, bytes = capacityBytes): void {
-  Object.assign(rig.store, { capacityBytes: bytes, reserveBytes: 36 * KiB })
+  Object.assign(rig.store, { capacityBytes: bytes, reserveBytes: 24 * KiB })
 }
 
 describe('volumes with 70 % of the space live', () => {
@@ -103,7 +103,9 @@ describe('volumes with 70 % of the space live', () => {
       const client = rig.client(scaled)
       const volume = await written(client, 'v', 504 * KiB)
       await client.volumes.snapshot('v', 's')
+      const shared = rig.store.list('v/data/0/')
       await overwrite(rig, volume, { ...random, stride: 4 })
+      expect(rig.store.list('v/data/0/')).to.include.deep.members(shared)
       expect(runsOf(await rig.stored('v@s'))).to.deep.equal([`0+${volume.size}=1`])
     }))
 })
@@ -125,6 +127,7 @@ for (const [where, runOut] of Object.entries(shortages)) {
     const test = (title: string, check: (rig: Rig, volume: Volume) => Promise<void>): void =>
       void it(title, () =>
         simulate(async (rig) => {
+          limitDisks(rig)
           const volume = await written(rig.client(scaled), 'v', liveBytes)
           await rig.sleep(3 * scaled.idleMs)
           runOut(rig)
@@ -139,7 +142,7 @@ for (const [where, runOut] of Object.entries(shortages)) {
         content.fill(0, at, at + KiB)
       }
       await rig.sleep(3 * scaled.idleMs)
-      expect(rig.store.bytes).to.be.below(liveBytes - 100 * KiB)
+      expect(rig.store.bytes).to.be.below(1.25 * content.filter((byte) => byte !== 0).length)
       expect(Buffer.compare(await rig.stored(), content)).to.equal(0)
     })
 
@@ -148,6 +151,12 @@ for (const [where, runOut] of Object.entries(shortages)) {
       await volume.trim(0, end)
       await volume.flush()
       expect(runsOf(await rig.stored())).to.deep.equal([`${end}+${liveBytes - end}=1`])
+    })
+
+    test('frees the space of a small trim', async (rig, volume) => {
+      await volume.trim(0, 2 * KiB)
+      await store(volume, 100 * KiB, KiB, 2)
+      expect(runsOf(await rig.stored()).slice(0, 2)).to.deep.equal(['2048+100352=1', '102400+1024=2'])
     })
 
     test('takes a write into the range that it has just trimmed', async (rig, volume) => {

@@ -170,24 +170,24 @@ export class Merges {
 
   /** Lowers the number of layers. */
   async #join(region: Region): Promise<boolean> {
-    const { space, env } = this.#state
-    const { spillBytes } = env.tuning
+    const { space } = this.#state
+    const { layerBytes } = space
     const { layers } = region
     const runWithout = (left: ReadonlySet<Layer>): Layer[] => {
-      const sizes = layers.map((layer) => (left.has(layer) ? spillBytes : layer.size))
+      const sizes = layers.map((layer) => (left.has(layer) ? layerBytes : layer.size))
       const run = smallLayerRun(sizes, space.spillBytes / 2)
       return run === undefined ? [] : layers.slice(run.from, run.to)
     }
     let run = runWithout(new Set())
     if (run.length > 0 && space.factor < wasteFactors.busy) run = runWithout(await space.shared(layers))
     if (run.length > 0) {
-      const merged = firstWithin(run, ({ size }) => size, spillBytes, 2)
+      const merged = firstWithin(run, ({ size }) => size, layerBytes, 2)
       const inputs = await this.#inputs(merged)
       await this.#commit(region, merged, inputs, [planMerge(listsOf(inputs), merged[0] === layers[0])])
     } else if (layers.length >= mergeLayersMax) {
       const survey = await this.#survey(region, false)
       const smallest = survey.ranked.toSorted((a, b) => a.liveBytes - b.liveBytes)
-      await this.#clean(survey, firstWithin(smallest, liveSize, spillBytes, 2))
+      await this.#clean(survey, firstWithin(smallest, liveSize, layerBytes, 2))
     } else return false
     return true
   }
@@ -241,7 +241,7 @@ export class Merges {
   async #rewrite(survey: Survey): Promise<boolean> {
     const { region, layers } = survey
     const { inputs, live } = await survey.load()
-    const plans = planRewrite(live, this.#state.env.tuning.spillBytes)
+    const plans = planRewrite(live, this.#state.space.layerBytes)
     if (layers.length + plans.length > changesMax || plans.length > (layers.at(-1) as Layer).sequence) return false
     if (plans.reduce((sum, { layout }) => sum + layout.size, 0) >= totalSize(layers)) return false
     try {

@@ -100,7 +100,8 @@ export class Shortage {
     const { spillBytes } = this.#tuning
     let freed = 0
     let hold: Error | undefined
-    for (const user of [...this.users]) {
+    const inOrder = [...this.users]
+    for (const user of inOrder) {
       if (freed >= spillBytes) break
       // The volumes take turns.
       if (this.users.delete(user)) this.users.add(user)

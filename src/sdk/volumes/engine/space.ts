@@ -12,6 +12,9 @@ import type { VolumeTuning } from './tuning.ts'
 const ampleShare = 1 / 8
 /** The report is renewed when this volume has written or freed this share of the room. */
 const staleShare = 1 / 16
+/** A layer takes at most this share of the disks, so that its cleaning fits into their reserve. */
+const layerShare = 1 / 48
+const sectorBytes = 512
 
 interface SpaceEnv extends VolumeEnv {
   readonly tuning: VolumeTuning
@@ -31,6 +34,7 @@ export class Space {
   readonly #volume: Watched
   readonly #refreshes = new Coalescer(() => this.#ask())
   #diskBytes: number | undefined
+  #usableBytes = Number.POSITIVE_INFINITY
   #quotaBytes = Number.POSITIVE_INFINITY
   #factors: { disks: number; quota: number } = { disks: wasteFactors.busy, quota: wasteFactors.busy }
   #changedBytes = 0
@@ -59,8 +63,15 @@ export class Space {
     return this.#factors.quota < this.#factors.disks
   }
 
+  /** The most data that a new layer should have. */
+  get layerBytes(): number {
+    const { spillBytes } = this.#env.tuning
+    const fitting = Math.max(spillBytes / 8, layerShare * this.#usableBytes)
+    return Math.min(spillBytes, Math.ceil(fitting / sectorBytes) * sectorBytes)
+  }
+
   get spillBytes(): number {
-    return this.#limited(this.#env.tuning.spillBytes, 1 / 4)
+    return this.#limited(this.layerBytes, 1 / 4)
   }
 
   get logBytes(): number {
@@ -120,8 +131,9 @@ export class Space {
     const { name, replicas, signal } = this.#volume
     this.#changedBytes = 0
     const { disks, quotaBytes } = await this.#env.objects.space([volumeKeys.fence(name)], signal)
-    // One spill and one step of a merge must always fit.
-    const keptBytes = 2 * this.#env.tuning.spillBytes
+    if (disks !== undefined) this.#usableBytes = (disks.roomBytes + disks.usedBytes) / replicas
+    // Spills and merges in flight must always fit.
+    const keptBytes = Math.min(2 * this.#env.tuning.spillBytes, 4 * this.layerBytes)
     this.#diskBytes = disks && disks.roomBytes / replicas
     this.#quotaBytes = quotaBytes
     this.#factors = {

@@ -30,7 +30,7 @@ import type { BufferUser } from './write-buffer.ts'
 
 /** The part of the write buffer that one of several volumes may fill. It is above the point where spills begin. */
 const shareMax = 13 / 16
-/** A table exceeds the size of a spill by at most this factor. */
+/** A table exceeds the size of a layer by at most this factor. */
 const tableShareMax = 17 / 16
 
 function* objectBytes(layout: Layout, extents: readonly TableExtent[]): Generator<Uint8Array> {
@@ -94,12 +94,16 @@ export class Writes implements BufferUser {
     state.split(start, end, (number, from, to) => {
       if (bytes === undefined && state.regions.get(number)?.isEmpty !== false) return
       const region = state.region(number)
-      // A larger layer might not fit into the reserve that cleaning has on full disks.
-      const tableBytes = (region.active?.memoryBytes ?? 0) + to - from
-      if (bytes !== undefined && tableBytes > tableShareMax * state.env.tuning.spillBytes)
-        this.#spillInBackground(region)
-      const table = state.put(region, from, to, bytes && ownCopy(bytes.subarray(from - start, to - start)))
-      if (table.memoryBytes >= state.space.spillBytes) this.#spillInBackground(region)
+      const { layerBytes, spillBytes } = state.space
+      for (let at = from; at < to; ) {
+        const isWhole = bytes === undefined || to - at <= layerBytes
+        const until = isWhole ? to : at - (at % layerBytes) + layerBytes
+        const part = bytes && ownCopy(bytes.subarray(at - start, until - start))
+        const tableBytes = (region.active?.memoryBytes ?? 0) + (part?.length ?? 0)
+        if (tableBytes > tableShareMax * layerBytes) this.#spillInBackground(region)
+        if (state.put(region, at, until, part).memoryBytes >= spillBytes) this.#spillInBackground(region)
+        at = until
+      }
     })
     state.env.buffer.relieve()
   }

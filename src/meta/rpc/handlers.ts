@@ -191,7 +191,7 @@ function readCalls(deps: HandlerDeps): ReadCalls {
   return {
     checkCommit: async (request, _ticket, caller) => ({
       ...(await checkCommit(deps, request, caller)),
-      ...volumeSpace(deps, request),
+      ...(request.wantsSpace && (await caller.wait(volumeSpace(deps, request)))),
     }),
     listBuckets: (_request, _ticket, caller) => bucketList(deps, caller),
     openObject: async (request, _ticket, caller) => {

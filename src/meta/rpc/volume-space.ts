@@ -2,18 +2,31 @@
 
 import { volumesBucket } from '../../model/names.ts'
 import type { holdfast } from '../../wire/messages.ts'
+import type { Leadership } from '../control/leadership.ts'
 import type { HandlerDeps } from './deps.ts'
 
-/** Empty unless the request asks for it and only deletes objects of volumes. The caller's right to that is checked. */
-export function volumeSpace(
-  { machine: { points } }: HandlerDeps,
-  { wantsSpace, operations }: holdfast.v1.CheckCommitRequest,
-): holdfast.v1.CheckCommitReply.$Properties {
-  const bucket = wantsSpace ? points.bucket(volumesBucket) : undefined
+/** Deleted data never counts as live, even if it must stay for long. More merges would only add to it. */
+async function capacityOf({ topology, garbage }: Leadership): Promise<holdfast.v1.CheckCommitReply.$Properties> {
+  const deletedBytes = Object.values(await garbage.usage.read()).reduce((sum, bytes) => sum + bytes, 0)
+  let [storedBytes, roomBytes] = [0, 0]
+  for (const disk of topology.disks.values()) {
+    if (!disk.record.live || !disk.heard) continue
+    storedBytes += disk.liveBytes
+    roomBytes += disk.compactableBytes + disk.freeForNewBytes / topology.filesystems.groupOf(disk).length
+  }
+  return { usableBytes: Math.floor(storedBytes + roomBytes), liveBytes: Math.max(0, storedBytes - deletedBytes) }
+}
+
+/** Empty unless the request only deletes objects of volumes. The caller's right to that is checked. */
+export async function volumeSpace(
+  { machine: { points }, control }: HandlerDeps,
+  { operations }: holdfast.v1.CheckCommitRequest,
+): Promise<holdfast.v1.CheckCommitReply.$Properties> {
+  const bucket = points.bucket(volumesBucket)
   if (bucket === undefined || operations.some((operation) => operation.delete?.bucket !== volumesBucket)) return {}
   const shared = operations.map((operation) => {
     const object = points.object(bucket.number, operation.delete?.key ?? '')
     return object !== undefined && (points.manifest(object.manifest)?.references ?? 0) > 1
   })
-  return { shared }
+  return { shared, ...(await capacityOf(await control.loadedLeader())) }
 }

@@ -57,6 +57,8 @@ export interface MetaConfig {
   readonly machine?: string | undefined
   /** The host name and the id of the running kernel, which the process detects at its start. */
   readonly host?: { readonly name: string; readonly id: string }
+  /** Id of the filesystem of the data directory, also detected at the start. */
+  readonly filesystem?: string
   /** Default: the zone of the storage nodes on its machine. */
   readonly zone?: ZoneId | undefined
   readonly peers: readonly PeerAddress[]

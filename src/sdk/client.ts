@@ -43,6 +43,7 @@ import { Traces } from './call/trace.ts'
 import type { Store } from './api/types.ts'
 import { stragglerMs, WritePolicy } from './write/write-policy.ts'
 import type { VolumeTuning } from './volumes/engine/tuning.ts'
+import { FreeingCommits } from './volumes/freeing-commits.ts'
 import { storeObjects } from './volumes/store-objects.ts'
 import { createVolumes } from './volumes/volumes.ts'
 import { testWrites } from './admin/write-test.ts'
@@ -148,7 +149,11 @@ export function createClient(ports: Env, options: ClientOptions, tuning?: Partia
     },
   }
   const objects = new Objects(deps)
-  const volumes = createVolumes({ ...env, objects: storeObjects(deps, objects) }, { write: options.write, tuning })
+  const freeing = new FreeingCommits(upload)
+  const volumes = createVolumes(
+    { ...env, objects: storeObjects(deps, objects, freeing) },
+    { write: options.write, tuning },
+  )
   let closing: Promise<void> | undefined
 
   async function closeAll(): Promise<void> {
@@ -159,7 +164,7 @@ export function createClient(ports: Env, options: ClientOptions, tuning?: Partia
     scope.abort(new StoreError('CANCELLED', 'late copies are in'))
     scope.close()
     const closedMs = env.clock.monotonicMs()
-    await Promise.all([leases.close(releaseMs), deps.download.claims.close(releaseMs)])
+    await Promise.all([leases.close(releaseMs), freeing.close(releaseMs), deps.download.claims.close(releaseMs)])
     await once?.close(Math.max(releaseMs / 2, releaseMs - (env.clock.monotonicMs() - closedMs)))
     placements.close()
     writes.close()

@@ -96,6 +96,13 @@ export interface DiskStatus {
   readonly unnamedLosses: number
 }
 
+/** What the leader tells a disk. */
+export interface ClusterSettings {
+  readonly clusterVersion: number
+  /** The reserve of a meta node on the same filesystem; 0 if there is none. */
+  readonly metaReserveBytes: number
+}
+
 export interface DiskEngine {
   /** 32 hex digits, from the identity file. */
   readonly id: string
@@ -115,6 +122,7 @@ export interface DiskEngine {
   adopt(clusterId: string, nodeId: string, incarnation?: number): Promise<void>
   /** The kind of I/O whose hang failed the disk, if any. */
   readonly hungIn?: IoKind | undefined
+  configure?(settings: ClusterSettings): void
   status(): DiskStatus
   /** Waits for arena space and compaction. Rejects with OVERLOADED if too many wait, and NO_SPACE below the reserve. */
   beginPut(request: PutRequest, signal: AbortSignal): Promise<ChunkWriter>

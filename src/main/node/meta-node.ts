@@ -4,8 +4,10 @@
  * ten seconds. After a failed disk write it exits with the reason; acknowledged entries are safe on the other nodes.
  */
 
+import { stat } from 'node:fs/promises'
+import { dirname, resolve } from 'node:path'
 import type { MetaConfig } from '../../config/types.ts'
-import { hostName, machineId } from '../../drivers/system/machine-id.ts'
+import { filesystemId, hostName, machineId } from '../../drivers/system/machine-id.ts'
 import { asStoreError, type StoreError } from '../../model/errors.ts'
 import { LastAliveMarker, readLastAlive } from '../../meta/common/last-alive.ts'
 import { createMetaNode, type MetaNode } from '../../meta/meta.ts'
@@ -17,6 +19,12 @@ import { createSecuredEnv, type SecurityOptions } from './node-env.ts'
 type End =
   | { readonly why: 'signal'; readonly signal: string }
   | { readonly why: 'failure'; readonly reason: StoreError }
+
+/** The device of a directory that may not exist yet. */
+async function deviceOf(path: string): Promise<bigint> {
+  const found = await stat(path, { bigint: true }).catch(() => undefined)
+  return found?.dev ?? (dirname(path) === path ? 0n : deviceOf(dirname(path)))
+}
 
 /**
  * Runs one meta node; resolves when it was `stopped` by a signal. Rejects with PORT_IN_USE, LOCKED, WRONG_CLUSTER,
@@ -30,7 +38,9 @@ export async function runMetaNode(
   const kind = config.witness ? 'witness' : 'meta'
   const env = await createSecuredEnv({ kind, id: config.id, directories: [config.dataDir], ...security })
   const stores = metaStores(config.dataDir)
-  const node = createMetaNode(env, stores, { ...config, host: { name: hostName(), id: machineId() } })
+  const host = { name: hostName(), id: machineId() }
+  const filesystem = filesystemId(host.id, await deviceOf(resolve(config.dataDir)))
+  const node = createMetaNode(env, stores, { ...config, host, filesystem })
   const diedMs = await readLastAlive(stores.files)
   const marker = new LastAliveMarker(stores.files, env.clock)
   env.metrics.onScrape(() => node.samples())

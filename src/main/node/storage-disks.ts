@@ -20,12 +20,13 @@ import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
 import { limits } from '../../model/limits.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { DiskFault, Host, OpenedDisks } from '../../storage/disks.ts'
-import { openDisk } from '../../storage/engine/open.ts'
+import { openReopeningDisk } from '../../storage/engine/recovery/reopening-disk.ts'
 import { keptOfReserve } from '../../storage/engine/log/free-extents.ts'
 import { readIdentity } from '../../storage/engine/recovery/identity-file.ts'
 import { Hang } from '../../storage/engine/types.ts'
 import { unavailableDisk } from '../../storage/unavailable-disk.ts'
 import type { DiskEngine } from '../../storage/types.ts'
+import type { DiskOptions } from '../../storage/engine/types.ts'
 import type { NodeEnv } from '../compose.ts'
 import { rejectForeignFiles, withOwner } from './disk-directory.ts'
 
@@ -65,11 +66,25 @@ export function reserveOf(configuredBytes: number, totalBytes: number): number {
 }
 
 /** The extent size, capped at compaction's share of the reserve, so that a full disk can still compact an extent. */
-export function extentBytesOf(configuredBytes: number, reserveBytes: number): number {
+function extentBytesOf(configuredBytes: number, reserveBytes: number): number {
   // Whole chunks and their headers, so that the end of an extent is not wasted.
   const step = limits.chunkBytesDefault
   const steps = Math.floor((reserveBytes * (1 - keptOfReserve.move) - step / 8) / step)
   return Math.min(configuredBytes, steps * step + step / 8)
+}
+
+/** The sizes of a disk on a filesystem of `totalBytes`. */
+export function diskSizesOf(
+  config: Pick<StorageConfig, 'reserveBytes' | 'extentBytes'>,
+  totalBytes: number,
+): Pick<DiskOptions, 'extentBytes' | 'extentStepBytes' | 'reserveBytes' | 'headroomBytes'> {
+  const reserveBytes = reserveOf(config.reserveBytes, totalBytes)
+  return {
+    extentBytes: extentBytesOf(config.extentBytes, reserveBytes),
+    extentStepBytes: limits.chunkBytesDefault,
+    reserveBytes,
+    headroomBytes: Math.floor(Math.min(reserveBytes / 2, totalBytes / 16)),
+  }
 }
 
 /**
@@ -140,16 +155,12 @@ async function openOne(
     return { extents, space: await extents.space() }
   }
   const { extents, space } = await within(env, diskFailMs, `open disk ${path}`, look())
-  const reserveBytes = reserveOf(config.reserveBytes, space.total)
-  const engine = await openDisk(
+  const engine = await openReopeningDisk(
     { ...env, metrics: env.metrics.with({ path }), files: createFiles(path), extents, kv: createLevelFactory(path) },
     {
       path,
       nodeId: config.id,
-      extentBytes: extentBytesOf(config.extentBytes, reserveBytes),
-      extentStepBytes: limits.chunkBytesDefault,
-      reserveBytes,
-      headroomBytes: Math.floor(Math.min(reserveBytes / 2, space.total / 16)),
+      ...diskSizesOf(config, space.total),
       compaction,
       scrub,
       probeMs: diskProbeMs,

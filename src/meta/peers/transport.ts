@@ -261,6 +261,7 @@ export class Transport {
       diedMs,
       wallMs: this.#env.clock.wallMs(),
       zone: location?.zone ?? '',
+      ...(location?.filesystem && { filesystem: location.filesystem }),
       ...(location?.machine && { machine: location.machine }),
     })
     if (news !== undefined) link.sentCheckpoint = news.index
@@ -432,10 +433,11 @@ function isAllowed({ kind }: Message, standing: SenderKind): boolean {
   return kind === 'append' || kind === 'heartbeat' || kind === 'vote' || kind === 'timeoutNow'
 }
 
-function locationOf({ machine, zone }: holdfast.v1.RaftFrame): ReportedLocation {
+function locationOf({ machine, zone, filesystem }: holdfast.v1.RaftFrame): ReportedLocation {
   return {
     ...(machine &&
       isMachineReport(machine) && { machine: { name: machine.name, declared: machine.declared, boot: machine.boot } }),
     ...(isNodeId(zone) && { zone }),
+    ...(/^[0-9a-f]{1,64}$/.test(filesystem) && { filesystem }),
   }
 }

@@ -145,7 +145,7 @@ function join(host: LaunchHost, identity: Identity, opened: Opened): Running {
     if (outvoted !== undefined) host.fatal(divergedError(node, outvoted.index, outvoted.by))
   }
   const transport = new Transport(env, self, config.advertise, {
-    location: { machine: reportMachine(config), zone: config.zone },
+    location: { machine: reportMachine(config), zone: config.zone, filesystem: config.filesystem },
     incarnationOf: (id) => memberOf(id)?.incarnation,
     addressesOf,
     configIndex: () => core.config.index,

@@ -29,7 +29,10 @@ export function statusOf(source: StatusSource): ReplicatorStatus {
   const { members } = core.config.config
   const peers = members.map((member): PeerStatus => {
     const news = member.id === id ? own : source.infoOf(member.id)
-    const location = member.id === id ? { machine: reportMachine(config), zone: config.zone } : news?.location
+    const location =
+      member.id === id
+        ? { machine: reportMachine(config), zone: config.zone, filesystem: config.filesystem }
+        : news?.location
     return {
       id: member.id,
       addresses: addressesOf(member),
@@ -40,6 +43,7 @@ export function statusOf(source: StatusSource): ReplicatorStatus {
       lowSpace: news?.lowSpace ?? false,
       machine: location?.machine,
       zone: location?.zone,
+      filesystem: location?.filesystem,
     }
   })
   const leading = members.find((member) => member.id === leader)

@@ -76,6 +76,8 @@ const followerReadsVersion = 2
 
 /** Maximum open writer leases. Each costs the leader memory, and a dead client's lease stays until it expires. */
 const leasesMax = 65_536
+/** Further leases for writes that free space. */
+const freeingLeases = 1024
 const leasesRetryMs = 1000
 /** Maximum placements per reply. */
 const placeChunksMax = 256
@@ -134,8 +136,10 @@ function storedFormCalls(deps: HandlerDeps): MetaCalls {
     ...createFeedCalls(deps, barrier),
     deleteBucket: (request, ticket, caller) => finish(write(toDeleteBucket(request, now()), ticket, caller)),
     grantLease: async (request, ticket, caller) => {
-      if ((control.current?.leases.openCount ?? 0) >= leasesMax) throw tooManyLeases()
-      return toLease(await write(owned(deps, toGrantLease(request, now()), caller), ticket, caller), request.ttlMs)
+      if ((control.current?.leases.openCount ?? 0) >= leasesMax + (request.freesSpace ? freeingLeases : 0))
+        throw tooManyLeases()
+      const grant = owned(deps, toGrantLease(request, now()), caller)
+      return toLease(await proposeTo(deps, grant, ticket, caller, request.freesSpace), request.ttlMs)
     },
     renewLease: async (request, ticket, caller) => {
       const abandon = toAbandon(request, now())

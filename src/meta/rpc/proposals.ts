@@ -6,15 +6,17 @@
  *   next ids (rules 1 and 2).
  */
 
-import { type Command, versionOf } from '../../core/meta/schema/commands.ts'
+import { type Command, type Operation, versionOf } from '../../core/meta/schema/commands.ts'
 import { StoreError } from '../../model/errors.ts'
-import { checkStrictKey } from '../../model/names.ts'
+import { checkStrictKey, volumesBucket } from '../../model/names.ts'
 import { s3Version } from '../../model/objects/attributes.ts'
 
 export interface ProposalRules {
   /** The active cluster version. Undefined before the cluster is bootstrapped. */
   readonly version: number | undefined
   readonly lowSpace: boolean
+  /** The client declares the command a part of a write that frees space. */
+  readonly freesSpace?: boolean
   /** The cluster incarnation recorded in the state machine. 1 before bootstrap. */
   readonly told: number
   /** This node's cluster incarnation. */
@@ -32,7 +34,7 @@ export function checkProposal(command: Command, rules: ProposalRules): void {
   if (command.kind === 'commit' && (rules.version ?? s3Version) < s3Version) {
     for (const { key } of command.operations) checkStrictKey(key)
   }
-  if (rules.lowSpace && grows(command)) {
+  if (rules.lowSpace && grows(command, rules.freesSpace === true)) {
     throw new StoreError(
       'NO_SPACE',
       'the metadata disk is almost full: remove objects, or free up space on the meta nodes',
@@ -51,12 +53,13 @@ export function requireVersion(needed: number, version: number | undefined): voi
   )
 }
 
-function grows(command: Command): boolean {
+function grows(command: Command, freesSpace: boolean): boolean {
   switch (command.kind) {
-    case 'createBucket':
-    case 'createOwnedBucket':
     case 'grantLease':
     case 'grantOwnedLease':
+      return !freesSpace
+    case 'createBucket':
+    case 'createOwnedBucket':
     case 'createUpload':
     case 'createJob':
     case 'stagePage':
@@ -64,8 +67,17 @@ function grows(command: Command): boolean {
       return true
     case 'commit':
     case 'commitObjects':
-      return command.operations.some((operation) => operation.kind !== 'delete')
+      return command.operations.some((operation) => addsRecords(operation, freesSpace))
     default:
       return false
   }
+}
+
+/** A volume rewrites its own record to be attached or deleted, and writes objects to trim and merge. */
+function addsRecords(operation: Operation, freesSpace: boolean): boolean {
+  if (operation.kind === 'delete') return false
+  if (operation.bucket !== volumesBucket) return true
+  if (freesSpace) return false
+  if (operation.kind === 'copy') return operation.fromBucket !== volumesBucket || operation.fromKey !== operation.key
+  return operation.size > 0 || operation.condition.ifMatch === ''
 }

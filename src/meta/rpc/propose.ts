@@ -56,6 +56,7 @@ export async function proposeTo(
   command: Command,
   ticket?: Ticket,
   caller?: Caller,
+  freesSpace = false,
 ): Promise<Accepted> {
   requireLeader(deps)
   if (deps.time?.isDecided === false) await deps.time.decided()
@@ -65,6 +66,7 @@ export async function proposeTo(
   const rules = {
     version: cluster?.version,
     lowSpace: deps.replicator.refusesGrowth(),
+    freesSpace,
     told: cluster?.incarnation ?? 1,
     own: deps.replicator.clusterIncarnation(),
   }

@@ -46,4 +46,6 @@ export function reportMachine({ machine, host }: MachineSources): MachineReport 
 export interface ReportedLocation {
   readonly machine?: MachineReport | undefined
   readonly zone?: ZoneId | undefined
+  /** Id of the filesystem of its data. */
+  readonly filesystem?: string | undefined
 }

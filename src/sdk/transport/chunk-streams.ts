@@ -39,6 +39,7 @@ export interface PutFields {
   readonly trace: Trace
   /** Those of the lease. The put renews them when the node asks for that. */
   readonly capabilities?: Capabilities | undefined
+  readonly freesSpace?: boolean | undefined
   /** The node pulls the chunk from `source`, and the put has no bytes. */
   readonly pull?: { readonly source: Target; readonly length: number }
 }
@@ -402,13 +403,24 @@ class PutOperation extends NodeOperation {
 
   protected send(link: NodeLink): number {
     // Field by field: an object built from a spread plus more fields takes V8 eight times as long to encode.
-    const { id, lease, blockSums, root, trace, capabilities, pull } = this.#fields
+    const { id, lease, blockSums, root, trace, capabilities, pull, freesSpace = false } = this.#fields
     const { number, context } = trace
     const { length } = this.#bytes
     const { disk, node } = this.#target
     const capability = capabilities?.of(node) ?? emptyBytes
     this.#serial = capabilities?.serial ?? 0
-    const begin = { id, length, disk, lease, blockSums, root, trace: number, traceContext: context, capability }
+    const begin = {
+      id,
+      length,
+      disk,
+      lease,
+      blockSums,
+      root,
+      trace: number,
+      traceContext: context,
+      capability,
+      freesSpace,
+    }
     if (pull === undefined) return link.put(begin, this.#bytes, this)
     const from = pull.source
     const source = {

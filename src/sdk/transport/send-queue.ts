@@ -24,7 +24,7 @@ export type PutAnnounced = Required<
     'id' | 'length' | 'disk' | 'lease' | 'blockSums' | 'root' | 'trace' | 'traceContext' | 'capability'
   >
 > &
-  Pick<holdfast.v1.PutBegin.$Properties, 'source'>
+  Pick<holdfast.v1.PutBegin.$Properties, 'source' | 'freesSpace'>
 
 interface Sending {
   readonly request: number
@@ -147,6 +147,6 @@ export class SendQueue {
 
 /** A PutBegin with the chunk inline. Built field by field for speed; see chunk-streams.ts. */
 function withData(begin: PutAnnounced, data: Uint8Array): holdfast.v1.PutBegin.$Properties {
-  const { id, length, disk, lease, blockSums, root, trace, traceContext, capability } = begin
-  return { id, length, disk, lease, blockSums, root, data, trace, traceContext, capability }
+  const { id, length, disk, lease, blockSums, root, trace, traceContext, capability, freesSpace = false } = begin
+  return { id, length, disk, lease, blockSums, root, data, trace, traceContext, capability, freesSpace }
 }

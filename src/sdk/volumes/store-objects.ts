@@ -49,10 +49,10 @@ function commitsOf({ commits, upload }: ObjectDeps): Commits {
   return new Commits({ ...upload, chunkBytes, pool: new BufferPool(chunkBytes, 4) })
 }
 
-export function storeObjects(deps: ObjectDeps, objects: Objects): ObjectPort {
+export function storeObjects(deps: ObjectDeps, objects: Objects, freeing: Commits): ObjectPort {
   const { traces, upload } = deps
   const { clock } = upload.env
-  const commits = commitsOf(deps)
+  const ordinary = commitsOf(deps)
   return {
     checkVersion: (signal) =>
       traces.within(clock, { signal }, 'head', { bucket }, (call) => upload.version.requireS3('a volume', call)),
@@ -91,6 +91,7 @@ export function storeObjects(deps: ObjectDeps, objects: Objects): ObjectPort {
       traces.within(clock, { signal: options.signal }, 'commit', { bucket }, async (call) => {
         const operations = changes.map((change) => operationOf(change, options))
         const { guard } = options
+        const commits = options.freesSpace === true ? freeing : ordinary
         if (guard === undefined) return void (await commits.run(operations, call))
         await commits.runGuarded(operations, call, (send) =>
           guard(async (record) => present((await send(operationOf(record, options))).at(-1), 'objects').version),

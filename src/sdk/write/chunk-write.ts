@@ -46,6 +46,8 @@ export interface WriteDeps {
   readonly writes: WritePolicy
   /** Set if the cluster may be at another site. One target then gets the bytes, and the others pull them. */
   readonly relay?: RelayDeps | undefined
+  /** The chunks may use the headroom of full disks. */
+  readonly freesSpace?: boolean
   /** How long a write looks for targets before it fails. */
   readonly retryMs: number
 }
@@ -143,7 +145,7 @@ export class ChunkWrite implements WatchedWrite {
     this.#deps = deps
     this.#relay = deps.relay && new ChunkRelay(deps.relay)
     const { id, lease, bytes, root, blockSums, trace, capabilities } = chunk
-    this.fields = { id, lease, blockSums, root, trace, capabilities }
+    this.fields = { id, lease, blockSums, root, trace, capabilities, freesSpace: deps.freesSpace }
     this.#bytes = bytes
     this.length = bytes.length
     this.#options = options

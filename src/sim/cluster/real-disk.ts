@@ -11,7 +11,7 @@ import { decodeChunkRecord } from '../../core/chunk/index-record.ts'
 import { indexKeys } from '../../core/chunk/keyspace.ts'
 import { blockSumsOf, type Sum } from '../../core/chunk/sums.ts'
 import type { ChunkId } from '../../model/ids.ts'
-import { openDisk } from '../../storage/engine/open.ts'
+import { openReopeningDisk } from '../../storage/engine/recovery/reopening-disk.ts'
 import type { DiskEngine, PutRequest } from '../../storage/types.ts'
 import type { SimContext } from './context.ts'
 import type { SimProcess } from '../world/clock.ts'
@@ -173,7 +173,7 @@ export class RealDisk implements ReplicaDisk {
     this.#engine = undefined
     const env = this.#context.env(host, () => this.#damaged || this.device.faulted)
     const { scrubs = true } = this.#context
-    const engine = await openDisk(
+    const engine = await openReopeningDisk(
       { ...env, files: this.#files.port(host), extents: this.#extents.port(host), kv: this.#kv.factory(host) },
       {
         path: this.#path,

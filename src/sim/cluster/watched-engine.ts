@@ -4,6 +4,7 @@ import type { ChunkId } from '../../model/ids.ts'
 import type {
   ChunkReader,
   ChunkWriter,
+  ClusterSettings,
   DiskEngine,
   DiskStatus,
   PutRequest,
@@ -51,6 +52,10 @@ export class WatchedEngine implements DiskEngine {
 
   adopt(clusterId: string, nodeId: string, incarnation?: number): Promise<void> {
     return this.#engine.adopt(clusterId, nodeId, incarnation)
+  }
+
+  configure(settings: ClusterSettings): void {
+    this.#engine.configure?.(settings)
   }
 
   status(): DiskStatus {

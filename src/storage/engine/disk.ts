@@ -19,7 +19,16 @@ import type { Freed } from '../../core/chunk/record.ts'
 import type { DiskIdentity } from '../../core/chunk/identity.ts'
 import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
 import { type ChunkId, formatChunkId } from '../../model/ids.ts'
-import type { ChunkReader, ChunkWriter, DiskEngine, DiskStatus, PutRequest, PutResult, ScrubStatus } from '../types.ts'
+import type {
+  ChunkReader,
+  ChunkWriter,
+  ClusterSettings,
+  DiskEngine,
+  DiskStatus,
+  PutRequest,
+  PutResult,
+  ScrubStatus,
+} from '../types.ts'
 import type { DiskSpace } from '../../core/chunk/compaction.ts'
 import { Arena, type Slot } from './arena.ts'
 import { Ballast } from './space/ballast.ts'
@@ -28,6 +37,7 @@ import { placeUnknown } from './scrub/damaged-records.ts'
 import { WriteBudget } from './space/write-budget.ts'
 import { adoptIdentity } from './recovery/identity-file.ts'
 import { markCleanShutdown, forgetRebuild, readMark } from './index/state.ts'
+import { hasRoomForCopies, optionalCopiesVersion } from './index/small-copies.ts'
 import { KeyedLocks } from './keyed-locks.ts'
 import type { LogItem } from './log/group-layout.ts'
 import { Probe } from './health/probe.ts'
@@ -196,6 +206,17 @@ export class Disk implements DiskEngine {
 
   get hungIn(): IoKind | undefined {
     return this.#gate.hungIn
+  }
+
+  /** Set if opening the disk again would make it writable: the bytes that the index then writes. */
+  get bytesToReopen(): number | undefined {
+    return this.#gate.isIndexFull && this.#gate.failure === undefined ? this.#parts.index.unflushedBytes : undefined
+  }
+
+  configure({ clusterVersion, metaReserveBytes }: ClusterSettings): void {
+    const { log, ledger, space } = this.#parts
+    log.copiesSmallChunks = () => clusterVersion < optionalCopiesVersion || hasRoomForCopies(ledger, space)
+    space.metaReserveBytes = metaReserveBytes
   }
 
   status(): DiskStatus {

@@ -16,7 +16,6 @@ import type { Sum } from '../../core/chunk/sums.ts'
 import { diskHealthTimes } from '../../core/health/disk.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import { limits } from '../../model/limits.ts'
-import type { DiskEngine } from '../types.ts'
 import { Checkpointer } from './log/checkpointer.ts'
 import { Disk } from './disk.ts'
 import { earlyBytesDefault } from './log/early-writes.ts'
@@ -24,6 +23,7 @@ import { ExtentTable } from './log/extent-table.ts'
 import { FailedReads } from './recovery/failed-reads.ts'
 import { IoMonitor, monitorExtents, monitorFiles, monitorKv } from './health/monitored-io.ts'
 import { checkOwner, createIdentity, identityGone, readIdentity } from './recovery/identity-file.ts'
+import { hasRoomForCopies } from './index/small-copies.ts'
 import { SpaceAccounting } from './index/space-accounting.ts'
 import { useOf } from './log/read-header.ts'
 import { type IndexState, loadIndex, rebuildDone, refuseInUse, requestRebuild } from './index/state.ts'
@@ -186,10 +186,11 @@ async function assembleOver(
   const chain = rebuilt ? undefined : (checkpoint?.chain.slice() ?? new Uint8Array(8))
   const isCovered = checkpoint?.clean === true && !isBefore(from, indexed)
   const stopped = isCovered && !(await logContinues(table, from, extents, sum))
+  const copiesSmallChunks = (): boolean => hasRoomForCopies(ledger, space)
   const reads = new FailedReads()
   const replayed = stopped
     ? { end: from, chain: chain ?? new Uint8Array(8), groups: 0, damage: [], suspects: [], torn: false, tail: 0 }
-    : await replay({ table, index, ledger, sum }, { from, chain, indexed, extents }, reads)
+    : await replay({ table, index, ledger, sum, copiesSmallChunks }, { from, chain, indexed, extents }, reads)
   await reads.retry(table, deps.clock)
   await freeBeyond(table, replayed.end.extent, extents)
   await dropTail({ table, index, ledger, sum }, replayed, deps.extents.arena(sectorBytes))
@@ -357,7 +358,7 @@ async function assembled(ports: DiskDeps, options: DiskOptions, sum: Sum) {
  * Opens the disk in a directory, or creates one in an empty directory. Rejects with LOCKED, INCOMPATIBLE_VERSION,
  * CORRUPT (identity), NO_SPACE or IO.
  */
-export async function openDisk(ports: DiskDeps, options: DiskOptions): Promise<DiskEngine> {
+export async function openDisk(ports: DiskDeps, options: DiskOptions): Promise<Disk> {
   const sum: Sum = (bytes, out, at) => ports.hasher.sumInto(bytes, out, at)
   const { deps, gate, parts } = await assembled(ports, options, sum)
   const { clean, rebuilt, replayed } = parts

@@ -12,7 +12,6 @@ import { indexKeys } from '../../core/chunk/keyspace.ts'
 import { isIntact, type Sum } from '../../core/chunk/sums.ts'
 import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
 import { type ChunkId, formatChunkId } from '../../model/ids.ts'
-import { limits } from '../../model/limits.ts'
 import type { IndexLookup } from './index/chunk-index.ts'
 import { DamagedRecords } from './scrub/damaged-records.ts'
 import type { HeldExtent } from './log/extent-table.ts'
@@ -306,7 +305,7 @@ export class Replicas {
    * if a crash loses it, the corruption is simply found again.
    */
   async healIndex(id: ChunkId, record: ChunkRecord, content: () => Promise<Uint8Array | undefined>): Promise<void> {
-    if (record.length > limits.inlineBytesMax || this.inlineIntact(record) || this.#gate.state === 'read-only') return
+    if (record.inline === undefined || this.inlineIntact(record) || this.#gate.state === 'read-only') return
     const inline = await content()
     if (inline === undefined) return
     await this.#locks.run([id], async () => {

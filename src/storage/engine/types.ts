@@ -115,6 +115,8 @@ export class DiskGate {
   hungIn: IoKind | undefined
   /** Only the index failed, so a restart recovers the disk from the log. */
   repairableByRestart = false
+  /** The disk turned read-only because its index ran out of space or inodes. */
+  isIndexFull = false
   #state: DiskState = 'ok'
   #reason = ''
   #failure: StoreError | undefined
@@ -203,6 +205,7 @@ export class DiskGate {
   ioError(kind: IoKind, error: unknown, place = ''): void {
     const found = ioErrorClass(error)
     this.#world?.metrics.count('holdfast_disk_errors_total', 1, { kind, error: found })
+    if (this.#refusal === undefined) this.isIndexFull = kind === 'index' && found === 'full'
     this.#health.error(kind, found, messageOf(error), place, this.#nowMs())
     this.evaluate(error)
   }

@@ -55,6 +55,7 @@ export interface SessionOwner {
   adopt(clusterId: string, incarnation: number, named: ReadonlySet<string>): Promise<void>
   /** Applies the security settings of Registered or Beat. A leader in mode `off` sends none. */
   secure(settings: holdfast.v1.StorageSecurity): void
+  configureDisks(beat: holdfast.v1.Beat): void
   registeredBy(session: Session, term: number): void
   /** The answer to Register or to a heartbeat is late. */
   late(session: Session): void
@@ -213,6 +214,7 @@ export class Session {
     if (beat.security) this.#owner.secure(beat.security)
     if (sentMs !== undefined) this.#disks.contact(sentMs)
     this.#disks.ids.update(safeCounter(beat.idsEnd, 'ids_end'), sentMs ?? Number.NEGATIVE_INFINITY)
+    this.#owner.configureDisks(beat)
     this.#disks.peers.update(beat.peers, sentMs ?? Number.NEGATIVE_INFINITY)
     for (const kept of this.#sent.keys()) {
       if (kept <= sequence) this.#sent.delete(kept)

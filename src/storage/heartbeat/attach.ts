@@ -284,6 +284,14 @@ export class Attach implements SessionOwner {
     }
   }
 
+  configureDisks({ clusterVersion, metaFilesystems, metaReserveBytes }: holdfast.v1.Beat): void {
+    for (const { engine } of this.#disks.slots) {
+      const filesystem = this.#options.host?.filesystems.get(engine.path)
+      const isShared = filesystem !== undefined && metaFilesystems.includes(filesystem)
+      engine.configure?.({ clusterVersion, metaReserveBytes: isShared ? metaReserveBytes : 0 })
+    }
+  }
+
   get unsent(): boolean {
     return this.#findings.unsent
   }

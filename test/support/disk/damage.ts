@@ -101,13 +101,20 @@ export interface SmallFilesystem {
 }
 
 /** Mounts an in-memory filesystem of this many MiB. Undefined if the user may not mount. */
-export async function smallFilesystem(sizeMiB: number): Promise<SmallFilesystem | undefined> {
+export async function smallFilesystem(sizeMiB: number, inodes = 100_000): Promise<SmallFilesystem | undefined> {
   const directory = await mkdtemp(join(tmpdir(), 'holdfast-small-'))
   const remove = async (): Promise<void> => {
     await runCommand('umount', [directory])
     await rm(directory, { recursive: true, force: true })
   }
-  const mounted = await runCommand('mount', ['-t', 'tmpfs', '-o', `size=${sizeMiB}m`, 'tmpfs', directory])
+  const mounted = await runCommand('mount', [
+    '-t',
+    'tmpfs',
+    '-o',
+    `size=${sizeMiB}m,nr_inodes=${inodes}`,
+    'tmpfs',
+    directory,
+  ])
   if (mounted.code !== 0) {
     await rm(directory, { recursive: true, force: true })
     return undefined

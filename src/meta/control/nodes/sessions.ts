@@ -229,6 +229,12 @@ export class Sessions {
     return told.length > 0 ? told : this.#context.config.peers.map((peer) => peer.address)
   }
 
+  #diskSettings(): holdfast.v1.Beat.$Properties {
+    const { version, config, replicator } = this.#context
+    const metaFilesystems = replicator.status().peers.flatMap(({ filesystem }) => filesystem ?? [])
+    return { clusterVersion: version, metaFilesystems, metaReserveBytes: config.reserveBytes }
+  }
+
   #peerAddress(node: NodeId): holdfast.v1.PeerAddress.$Properties {
     return { node, addresses: [...(this.#events.topology.nodes.get(node)?.record.addresses ?? [])] }
   }
@@ -237,7 +243,7 @@ export class Sessions {
     const { idsEnd } = this.#events
     const suspectAfterMs = this.#context.config.health.suspectMs
     const beat = { sequence, survey, peers, meta: this.#metaAddresses(), idsEnd, suspectAfterMs }
-    stream.send({ term: this.#context.fence, beat })
+    stream.send({ term: this.#context.fence, beat: Object.assign(beat, this.#diskSettings()) })
   }
 
   #heartbeat(session: Session, heartbeat: holdfast.v1.Heartbeat): void {

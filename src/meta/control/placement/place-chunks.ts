@@ -20,7 +20,7 @@ import { membersForReplacement } from './older-writers.ts'
 import { belowFloors, noRoom, capacitiesIn, expectedCapacity, withRetryHint } from './write-capacity.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
 import type { Topology } from '../nodes/topology.ts'
-import { isLeaving, isSuspect } from '../nodes/views.ts'
+import { isInService, isLeaving, isSuspect } from '../nodes/views.ts'
 
 /** Throws INVALID_ARGUMENT, NO_SPACE or NO_PLACEMENT. */
 export function placeChunks(
@@ -38,7 +38,14 @@ export function placeChunks(
   const isOlderReplacement = request.knowsMachines !== true && have.length > 0
   const members = isOlderReplacement ? membersForReplacement(count, locate(topology, have)) : count
   let suspects: PlacementTable | undefined
-  const wanted = { copies, exclude, have, kept, members, suspects: () => (suspects ??= suspectDisks(topology)) }
+  const wanted = {
+    copies,
+    exclude,
+    have,
+    kept,
+    members,
+    suspects: () => (suspects ??= lastResortDisks(topology, request.freesSpace === true)),
+  }
   const used = new Set<DiskNumber>()
   const placements: { disks: DiskNumber[] }[] = []
   for (let i = 0; i < chunks; i++) {
@@ -141,14 +148,15 @@ function chooseDisks(context: LeaderContext, topology: Topology, wanted: Wanted)
   return disks
 }
 
-/** A table in which only the suspect disks have weight. */
-function suspectDisks(topology: Topology): PlacementTable {
+/** A table in which only the suspect disks have weight and, for a write that frees space, the full ones. */
+function lastResortDisks(topology: Topology, freesSpace: boolean): PlacementTable {
   const table = new PlacementTable()
   for (const disk of topology.disks.values()) {
     const node = topology.nodes.get(disk.record.node)
     const location = topology.locationOf(disk.number)
     if (node === undefined || location === undefined) continue
-    const weight = isSuspect(disk, node) ? topology.roomWeight(disk, node) : 0
+    const takesFreeing = freesSpace && isInService(disk, node) && disk.record.state !== 'read-only'
+    const weight = Math.max(isSuspect(disk, node) ? topology.roomWeight(disk, node) : 0, takesFreeing ? 1 : 0)
     table.set({ ...location, weight, isLeaving: isLeaving(disk, node) })
   }
   return table

@@ -60,7 +60,8 @@ export function createWriteCalls(deps: HandlerDeps): Pick<MetaCalls, 'stagePage'
       const staged = stagedPut(command)
       if (staged !== undefined) return commitStaged(deps, uploads, { command, put: staged }, ticket, caller)
       const puts = command.operations.filter((operation) => operation.kind === 'put')
-      const reply = await proposeUnless(deps, await checkDomains(deps, puts, caller), command, ticket, caller)
+      const refusal = await checkDomains(deps, puts, caller)
+      const reply = await proposeUnless(deps, refusal, command, ticket, caller, request.freesSpace)
       const { points } = deps.machine
       const cached = cachedPoints(points)
       const zones = command.operations.map((operation) =>
@@ -148,10 +149,11 @@ async function proposeUnless(
   command: Write,
   ticket: Ticket | undefined,
   caller: Caller,
+  freesSpace = false,
 ): Promise<Accepted> {
-  if (refusal === undefined) return proposeTo(deps, command, ticket, caller)
+  if (refusal === undefined) return proposeTo(deps, command, ticket, caller, freesSpace)
   try {
-    return await proposeTo(deps, { ...command, lease: 0 }, ticket, caller)
+    return await proposeTo(deps, { ...command, lease: 0 }, ticket, caller, freesSpace)
   } catch (error) {
     if (!isStoreError(error) || (error.code !== 'FENCED' && error.code !== 'INVALID_ARGUMENT')) throw error
     throw new StoreError(refusal.code, refusal.message, { outcome: error.outcome })

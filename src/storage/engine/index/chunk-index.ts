@@ -49,6 +49,8 @@ export class ChunkIndex {
   readonly #kv: Kv
   readonly #sum: Sum
   readonly #cache = new IndexCache()
+  /** Approximate size of the changes since the last checkpoint, which LevelDB rewrites when it opens. */
+  unflushedBytes = 0
   /** Ids that have or had quarantined bytes. Complete once `#quarantinesRead` resolves to true. */
   readonly #quarantined = new Set<ChunkId>()
   /** Resolves to false if reading failed. Each id is then looked up. */
@@ -223,7 +225,9 @@ export class ChunkIndex {
   /** Writes changes, unsynced. Callers keep one call in flight. */
   async apply(changes: readonly IndexChange[]): Promise<void> {
     this.#cache.changing(changes)
-    for (const { type, key } of changes) {
+    for (const change of changes) {
+      const { type, key } = change
+      this.unflushedBytes += 2 * key.length + (change.type === 'put' ? change.value.length : 0)
       const added = type === 'put' && isQuarantineKey(key)
       if (added && this.#quarantined.size <= quarantinesMax) this.#quarantined.add(numberOfKey(key))
     }
@@ -277,7 +281,9 @@ export class ChunkIndex {
     checkpoint: Checkpoint,
     live: readonly (readonly [number, number | undefined])[],
   ): Promise<void> {
+    const { unflushedBytes } = this
     await this.#kv.flush()
+    this.unflushedBytes -= unflushedBytes
     const operations: KvOperation[] = live.map(([extent, bytes]) =>
       bytes === undefined
         ? { type: 'del', key: indexKeys.extent(extent) }

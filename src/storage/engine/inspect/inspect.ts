@@ -331,7 +331,7 @@ class Inspector {
       return this.#options.payload ? badPayload(file, content.location.payload, length, blockSums, sum) : undefined
     }
     if (!isIntact(sum, content.inline, put)) return 'its copy in the log does not match its checksum'
-    const isServed = served === undefined || (served.inline !== undefined && isIntact(sum, served.inline, put))
+    const isServed = served?.inline === undefined || isIntact(sum, served.inline, put)
     return isServed ? undefined : 'its copy in the index does not match its checksum'
   }
 

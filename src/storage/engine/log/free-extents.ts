@@ -180,7 +180,7 @@ export class FreeExtents {
     const room = this.#space.freeBytes - reserveBytes * keptOfReserve[purpose]
     const tight = purpose === 'note' && room - reserveBytes < extentBytes
     const wanted = tight ? Math.min(urgentBytes, extentBytes) : extentBytes
-    const most = Math.min(room, this.#space.writableBytes)
+    const most = purpose === 'note' ? this.#space.writableBytes : Math.min(room, this.#space.writableBytes)
     const size = Math.floor(Math.min(Math.max(wanted, needed), most) / sectorBytes) * sectorBytes
     if (size >= needed) return size
     throw new StoreError('NO_SPACE', 'no room for another extent above the reserve: free some space or add a disk')

@@ -98,6 +98,8 @@ export interface LogParts extends LayoutParts {
 }
 
 export class LogWriter {
+  /** Whether the index gets a copy of the small chunks that are appended now. */
+  copiesSmallChunks = (): boolean => true
   readonly #parts: LogParts
   readonly #layout: GroupLayout
   #active: HeldExtent | undefined
@@ -401,8 +403,10 @@ export class LogWriter {
       this.#syncedBatches = []
       const { index, checkpointer, gate, sum } = this.#parts
       const changes: IndexChange[] = []
+      const copies = this.copiesSmallChunks()
       for (const { placed } of batches) {
-        for (const { item, location } of placed) changes.push(...indexChanges(item.record, location, item.inline, sum))
+        for (const { item, location } of placed)
+          changes.push(...indexChanges(item.record, location, copies ? item.inline : undefined, sum))
       }
       const last = batches.at(-1)
       if (changes.length > 0 && last !== undefined) changes.push(indexedChange(last.end, sum))

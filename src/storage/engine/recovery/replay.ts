@@ -27,6 +27,8 @@ export interface ReplayParts {
   readonly index: ChunkIndex
   readonly ledger: SpaceAccounting
   readonly sum: Sum
+  /** False if the index has no room for copies of small chunks. */
+  readonly copiesSmallChunks?: () => boolean
 }
 
 export interface ReplayStart {
@@ -129,7 +131,8 @@ class Replayer {
   async #inlineOf({ record, inline }: Content): Promise<Uint8Array | undefined> {
     if (record.kind !== 'put') return undefined
     this.suspects.delete(record.id)
-    if (inline === undefined || isIntact(this.#parts.sum, inline, record)) return inline
+    if (inline === undefined || isIntact(this.#parts.sum, inline, record))
+      return this.#parts.copiesSmallChunks?.() === false ? undefined : inline
     this.suspects.add(record.id)
     const known = await this.#parts.index.get(record.id)
     const kept = known.kind === 'held' ? known.record.inline : undefined

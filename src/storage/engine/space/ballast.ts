@@ -12,9 +12,10 @@
 import { Mutex } from '../../../base/async/mutex.ts'
 import { firstGroupOffset, sectorBytes } from '../../../core/chunk/position.ts'
 import type { Sum } from '../../../core/chunk/sums.ts'
-import { limits } from '../../../model/limits.ts'
 import type { ExtentFiles } from '../../../ports/extents.ts'
+import { smallBytesMax } from '../index/small-copies.ts'
 import { useOf } from '../log/read-header.ts'
+import type { DiskDeps } from '../types.ts'
 
 /** A sixth of the smallest reserve exceeds LevelDB's largest log, which it rewrites as a table on opening. */
 const partOfReserve = 1 / 6
@@ -27,6 +28,11 @@ const bytesMin = 64 * 1024
 const keptInUse = 1 / 4
 /** How many of the newest extents are searched for a free one. Free files are among the newest. */
 const extentsCheckedMax = 64
+/** What LevelDB writes on opening besides the table: a manifest and a few small files. */
+const openingBytes = 128 * 1024
+const trialNames = ['trial-1', 'trial-2', 'trial-3', 'trial-4', 'trial-5', 'trial-6']
+/** A program that is still filling the filesystem takes released space within this time. */
+const takenMs = 200
 const pieceBytes = 1024 * 1024
 
 /** Halves the ballast. Returns false if there is none or that fails. */
@@ -47,6 +53,27 @@ export async function makeIndexRoom(extents: ExtentFiles): Promise<void> {
   if (held > 0 && (await extents.space()).free < held) await shrinkBallast(extents)
 }
 
+/** Releases ballast for opening an index that must write a table of `tableBytes`. False if the room does not suffice. */
+export async function makeRoomToOpen({ extents, files, clock }: DiskDeps, tableBytes: number): Promise<boolean> {
+  const neededBytes = tableBytes + openingBytes
+  try {
+    await extents.balanceInodes?.()
+    const lackingBytes = neededBytes - (await extents.space()).free
+    const held = (await extents.ballast?.()) ?? 0
+    if (lackingBytes > Math.max(0, held - openingBytes)) return false
+    if (lackingBytes > 0) await shrinkBallast(extents)
+    await new Promise<void>((resolve) => clock.after(takenMs, resolve))
+    if ((await extents.space()).free < neededBytes) return false
+    // The figures do not show a quota.
+    for (const name of trialNames) await files.write(name, new Uint8Array(sectorBytes))
+    return true
+  } catch {
+    return false
+  } finally {
+    for (const name of trialNames) await files.remove(name).catch(() => undefined)
+  }
+}
+
 interface IndexFigures {
   readonly ledger: { readonly totalLiveBytes: number; readonly chunks: number }
   readonly checkpointer: { readonly headBytesTotal: number }
@@ -59,6 +86,7 @@ export class Ballast {
   readonly #bytesMax: number
   readonly #resizing = new Mutex()
   #wanted = 0
+  #releasing: Promise<void> | undefined
   /** True while the filesystem has so few inodes that only the index and compaction may use them. */
   lacksInodes = false
 
@@ -76,8 +104,7 @@ export class Ballast {
   /** The part that a running disk keeps must hold the index, both what it stores and what it has logged. */
   #neededBytes(): number {
     const { ledger, checkpointer } = this.#parts
-    const storedBytes = Math.min(ledger.totalLiveBytes, ledger.chunks * limits.inlineBytesMax)
-    return Math.max(firstBytes, Math.max(storedBytes, checkpointer.headBytesTotal) / keptInUse)
+    return Math.max(firstBytes, Math.max(smallBytesMax(ledger), checkpointer.headBytesTotal) / keptInUse)
   }
 
   /** Shrinks the ballast if the index may soon run out of space, or grows it. The next call retries any failure. */
@@ -89,7 +116,14 @@ export class Ballast {
 
   /** The part of `maintain` that releases space, which is quick. */
   makeRoom(): Promise<void> {
-    return this.#resizing.run(() => this.#resize(this.#wanted, false)).catch(() => undefined)
+    // Concurrent callers share one run.
+    this.#releasing ??= this.#resizing
+      .run(() => this.#resize(this.#wanted, false))
+      .catch(() => undefined)
+      .finally(() => {
+        this.#releasing = undefined
+      })
+    return this.#releasing
   }
 
   async #resize(wanted: number, mayGrow = true): Promise<void> {

@@ -13,6 +13,8 @@ const reportMs = 5000
 export class FilesystemSpace {
   readonly #extents: ExtentFiles
   readonly #clock: Clock
+  /** Free space that a meta node on the same filesystem needs. It counts as used. */
+  metaReserveBytes = 0
   #free = 0
   #ballast = 0
   #total = 0
@@ -26,7 +28,7 @@ export class FilesystemSpace {
 
   /** Includes the ballast, which is part of the reserve. */
   get freeBytes(): number {
-    return this.#free + this.#ballast
+    return Math.max(0, this.#free - this.metaReserveBytes) + this.#ballast
   }
 
   /** What a new file can take. */

@@ -24,6 +24,7 @@ import { isIntact } from '../../../core/chunk/sums.ts'
 import { tombstoneKey, shadowsOf, RewrittenTombstones } from '../../../core/chunk/tombstones.ts'
 import { isStoreError } from '../../../model/errors.ts'
 import type { ChunkId } from '../../../model/ids.ts'
+import { limits } from '../../../model/limits.ts'
 import type { LogCopy } from '../scrub/damaged-records.ts'
 import { type Content, ExtentScanner, scanBufferBytes } from '../log/extent-walk.ts'
 import type { HeldExtent } from '../log/extent-table.ts'
@@ -262,7 +263,7 @@ export class Mover {
   async #rescue(id: ChunkId, record: ChunkRecord, held: HeldExtent): Promise<void> {
     const { length, lease, root, blockSums } = record
     const put: PutRecord = { kind: 'put', id, length, lease, root, blockSums, frees: [] }
-    if (record.inline === undefined) return this.#moveLarge(put, record.location, held)
+    if (length > limits.inlineBytesMax) return this.#moveLarge(put, record.location, held)
     const inline = new Uint8Array(record.length)
     await held.file.read(inline, record.location.payload).catch(() => 0)
     await this.#moveSmall({ record: put, location: record.location, inline }, held)

@@ -278,7 +278,7 @@ describe('rebuilding the index', () => {
       open: async (name) => broken(await world.kv.open(name)),
       destroy: (name) => world.kv.destroy(name),
     }
-    let disk = await openDisk({ ...world.deps, kv: factory }, world.options)
+    let disk: DiskEngine = await openDisk({ ...world.deps, kv: factory }, world.options)
     const failed: string[] = []
     disk.onFailed((reason) => failed.push(reason.message))
     expect(await codeOf(get(disk, 2))).to.equal('DISK_FAILED')
@@ -316,7 +316,7 @@ describe('rebuilding the index', () => {
       list: () => files.list(),
       freeBytes: () => files.freeBytes(),
     }
-    let disk = await openDisk({ ...world.deps, files: slow, kv }, world.options)
+    let disk: DiskEngine = await openDisk({ ...world.deps, files: slow, kv }, world.options)
     expect(disk.rebuilt).to.equal(true)
     const adopted = codeOf(disk.adopt(cluster, 's1'))
     await turns(20)

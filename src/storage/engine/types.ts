@@ -67,6 +67,8 @@ export interface DiskOptions {
   readonly reserveBytes: number
   /** Space above the reserve that only writes which free space may use; none by default. */
   readonly headroomBytes?: number
+  /** How long a put waits for compaction; 1 s by default. */
+  readonly spaceWaitMs?: number
   /** For tools: rebuild the index from the log, whatever its state. */
   readonly rebuildIndex?: boolean
   /** For tools: receives the result of replay. */

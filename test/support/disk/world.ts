@@ -52,7 +52,8 @@ export class DiskWorld {
     this.extents = new MemoryExtents(capacityBytes, this.faults)
     this.kv = new MemoryKvFactory(this.faults)
     this.files = new MemoryFiles(this.faults)
-    const defaults = { path: '/disk', extentBytes: 1 << 20, reserveBytes: 0, arenaBytes: 4 << 20 }
+    // The clock stands still during a put, so a put must not wait.
+    const defaults = { path: '/disk', extentBytes: 1 << 20, reserveBytes: 0, arenaBytes: 4 << 20, spaceWaitMs: 0 }
     this.options = { ...defaults, ...options }
   }
 

@@ -15,7 +15,7 @@ import type { Ballast } from './ballast.ts'
 import type { Compactor } from './compactor.ts'
 
 /** How long a put waits for compaction. It is shorter than the time after which a node takes its arena for stuck. */
-const waitMs = 1000
+const waitMsDefault = 1000
 const pollMs = 20
 const retryAfterMs = 100
 /** The part of the reserve that writes which free space get even if another program has taken the headroom. */
@@ -29,6 +29,7 @@ interface BudgetParts extends Pick<DiskParts, 'space' | 'table' | 'log'> {
 
 export class WriteBudget {
   readonly #path: string
+  readonly #waitMs: number
   readonly #parts: BudgetParts
   readonly #reserveBytes: number
   readonly #headroomBytes: number
@@ -38,8 +39,9 @@ export class WriteBudget {
   #incoming = 0
   #overdraftBytes = 0
 
-  constructor(parts: BudgetParts, { path, reserveBytes, headroomBytes = 0 }: DiskOptions) {
+  constructor(parts: BudgetParts, { path, reserveBytes, headroomBytes = 0, spaceWaitMs = waitMsDefault }: DiskOptions) {
     this.#path = path
+    this.#waitMs = spaceWaitMs
     this.#parts = parts
     this.#reserveBytes = reserveBytes
     this.#headroomBytes = headroomBytes
@@ -100,7 +102,7 @@ export class WriteBudget {
       this.#incoming += bytes
       return this.#parts.ballast.makeRoom()
     }
-    const untilMs = clock.monotonicMs() + waitMs
+    const untilMs = clock.monotonicMs() + this.#waitMs
     let release: (() => void) | undefined
     this.#waiting++
     try {

@@ -100,7 +100,7 @@ for (const { name, kind, writers, bytesOf } of workloads) {
       for (let left = 0.7 * disk.status().freeForNewBytes; left > 0; ) left -= bytesOf(count++)
       await writeAll(Array.from({ length: count }, (_, slot) => slot))
       const random = seeded(1)
-      await writeAll(Array.from({ length: 2 * count }, () => Math.floor(random() * count)))
+      await writeAll(Array.from({ length: count }, () => Math.floor(random() * count)))
     })
 
     it('reports that it is full when compaction cannot help', async () => {

@@ -206,6 +206,18 @@ for (const shortage of shortages) {
       await store.volumes.delete('disk')
     })
 
+    it('takes a new disk', async () => {
+      const node = cluster.node('s2')
+      const disks = `${node.directory},${join(cluster.directory, 'added')}`
+      await cluster.kill(node.id, 'SIGTERM')
+      Object.assign(node, { args: node.args.map((word) => (word === node.directory ? disks : word)) })
+      cluster.startNode(node.id)
+      await until('the node has two disks', async () => {
+        const { nodes } = await cluster.status()
+        return nodes.find(({ id }) => id === node.id)?.disks.filter(({ reconciled }) => reconciled).length === 2
+      })
+    })
+
     it('deletes objects, versions, uploads and buckets, and runs a new lifecycle rule', async () => {
       const Rules = [{ ID: 'old', Status: 'Enabled', Filter: { Prefix: 'expiring' }, Expiration: { Days: 1 } } as const]
       await s3.putBucketLifecycleConfiguration({ Bucket, LifecycleConfiguration: { Rules } })

@@ -83,7 +83,8 @@ export function diskSizesOf(
     extentBytes: extentBytesOf(config.extentBytes, reserveBytes),
     extentStepBytes: limits.chunkBytesDefault,
     reserveBytes,
-    headroomBytes: Math.floor(Math.min(reserveBytes / 2, totalBytes / 16)),
+    // The smallest reserve gives 40 MiB, which holds one step of a volume's merge.
+    headroomBytes: Math.floor(Math.min((reserveBytes * 5) / 8, totalBytes / 16)),
   }
 }
 

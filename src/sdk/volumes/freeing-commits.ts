@@ -26,9 +26,10 @@ export class FreeingCommits extends Commits {
       call: (kind, request, options) =>
         shared.meta.call(kind, flaggedCalls.has(kind) ? { ...request, freesSpace: true } : request, options),
     }
+    const placements = new Placements(env, meta, writes, retryMs)
     const own = {
-      leases: new Leases(env, meta),
-      placements: new Placements(env, meta, writes, retryMs),
+      leases: new Leases(env, meta, placements.space),
+      placements,
       turns: new PutLimiter(env.clock),
       budget: new ByteBudget(chunksInFlight * chunkBytes),
       pool: new BufferPool(chunkBytes, chunksInFlight),

@@ -104,7 +104,8 @@ export interface SmallFilesystem {
 export async function smallFilesystem(sizeMiB: number, inodes = 100_000): Promise<SmallFilesystem | undefined> {
   const directory = await mkdtemp(join(tmpdir(), 'holdfast-small-'))
   const remove = async (): Promise<void> => {
-    await runCommand('umount', [directory])
+    // Lazily, because a loop device releases its file late.
+    await runCommand('umount', ['--lazy', directory])
     await rm(directory, { recursive: true, force: true })
   }
   const mounted = await runCommand('mount', [

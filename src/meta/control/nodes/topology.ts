@@ -31,7 +31,6 @@ import {
   diskView,
   isUnavailable,
   isHealthy,
-  isInService,
   isLeaving,
   isSuspect,
   locationOfNode,
@@ -395,7 +394,7 @@ export class Topology {
 
   /** The placement weight by free space, ignoring the disk's state. 0: the disk accepts nothing. */
   roomWeight(disk: DiskView, node: NodeView): number {
-    if (!isInService(disk, node)) return 0
+    if (node.health !== 'up' || node.record.mode !== 'active' || !disk.record.live || disk.unlisted) return 0
     if (disk.refusedUntilMs > this.#context.nowMs()) return 0
     // The next chunk might not fit.
     if (disk.freeForNewBytes + disk.compactableBytes < limits.chunkBytesMax) return 0

@@ -124,11 +124,6 @@ export function diskView(number: DiskNumber, record: DiskRecord): DiskView {
   }
 }
 
-/** True if only its space or its state can keep new replicas off the disk. */
-export function isInService(disk: DiskView, node: NodeView): boolean {
-  return node.health === 'up' && node.record.mode === 'active' && disk.record.live && !disk.unlisted
-}
-
 /** A suspect disk gets no new replicas and is read last, but its replicas are valid. */
 export function isSuspect(disk: DiskView, node: NodeView): boolean {
   const { state } = disk.record

@@ -20,7 +20,7 @@ import { membersForReplacement } from './older-writers.ts'
 import { belowFloors, noRoom, capacitiesIn, expectedCapacity, withRetryHint } from './write-capacity.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
 import type { Topology } from '../nodes/topology.ts'
-import { isInService, isLeaving, isSuspect } from '../nodes/views.ts'
+import { isLeaving, isSuspect, isWritable } from '../nodes/views.ts'
 
 /** Throws INVALID_ARGUMENT, NO_SPACE or NO_PLACEMENT. */
 export function placeChunks(
@@ -155,7 +155,7 @@ function lastResortDisks(topology: Topology, freesSpace: boolean): PlacementTabl
     const node = topology.nodes.get(disk.record.node)
     const location = topology.locationOf(disk.number)
     if (node === undefined || location === undefined) continue
-    const takesFreeing = freesSpace && isInService(disk, node) && disk.record.state !== 'read-only'
+    const takesFreeing = freesSpace && isWritable(disk, node)
     const weight = Math.max(isSuspect(disk, node) ? topology.roomWeight(disk, node) : 0, takesFreeing ? 1 : 0)
     table.set({ ...location, weight, isLeaving: isLeaving(disk, node) })
   }

@@ -696,3 +696,27 @@ tests:
         exp_samples:
           - labels: 'ALERTS{alertname="HoldfastCannotLoseMachine", alertstate="firing", job="holdfast", severity="warning"}'
             value: 1
+
+  - name: held space and a backup that was given up
+    interval: 1m
+    input_series:
+      - series: 'holdfast_raft_is_leader{job="holdfast",instance="m1"}'
+        values: '1+0x60'
+      - series: 'holdfast_available_bytes{job="holdfast",instance="m1"}'
+        values: '20+0x60'
+      - series: 'holdfast_reclaimable_bytes{job="holdfast",instance="m1",claim="grace"}'
+        values: '50+0x60'
+      - series: 'holdfast_reclaimable_bytes{job="holdfast",instance="m1",claim="held"}'
+        values: '0+0x19 30+0x40'
+      - series: 'holdfast_backup_given_up_timestamp_seconds{job="holdfast",instance="m1"}'
+        values: '0+0x19 1200+0x40'
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 30m
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 40m
+        exp_samples:
+          - labels: 'ALERTS{alertname="HoldfastSpaceHeld", alertstate="firing", job="holdfast", severity="warning"}'
+            value: 1
+          - labels: 'ALERTS{alertname="HoldfastBackupGivenUp", alertstate="firing", job="holdfast", severity="warning"}'
+            value: 1

@@ -192,8 +192,28 @@ groups:
           severity: warning
         annotations:
           summary: '{{ $value }} disks have less than 10 % free space'
-          description: 'Full disks accept no new chunks. When too few disks have space, puts fail with NO_SPACE and repair has no target.'
+          description: 'Full disks accept no new chunks. When too few disks have space, puts fail with NO_SPACE and repair has no target. "holdfast status" shows how much is reclaimable.'
           runbook: docs/operating/disks.md#full-disks
+
+      - alert: HoldfastSpaceHeld
+        expr: sum by (job) (holdfast_reclaimable_bytes{claim="held"}) > sum by (job) (holdfast_available_bytes)
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Deleted data that cannot be reclaimed takes more space than is free'
+          description: 'Held deletes and a --gc-grace that was set never yield. Resume the deletes, or lower or remove the option.'
+          runbook: docs/operating/disks.md#full-disks
+
+      - alert: HoldfastBackupGivenUp
+        expr: max by (job) (holdfast_backup_given_up_timestamp_seconds) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Data that the newest metadata backup needs was reclaimed for lack of space'
+          description: 'A restore would lose objects and volumes that have changed since. Take a new backup.'
+          runbook: docs/operating/backup.md#what-a-backup-keeps
 
   - name: holdfast-clients
     rules:

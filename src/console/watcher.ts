@@ -142,7 +142,7 @@ export class Watcher {
       survey,
       status: status ?? before.status,
       statusMs: status === undefined ? before.statusMs : nowMs,
-      space: status === undefined ? before.space : showSpace(status.nodes),
+      space: status === undefined ? before.space : showSpace(status),
       point,
     }
     if (this.#listeners.size === 0) return

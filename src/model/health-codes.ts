@@ -104,7 +104,7 @@ export const healthCodes = {
     meaning:
       'New objects cannot be placed: too few disks, nodes, machines or zones are up and have free space. Existing objects can still be read.',
     check: '`holdfast node ls` shows which nodes are down, draining, in maintenance or full.',
-    act: 'Bring nodes back or add more. A machine that is down counts towards the write concern until its nodes are removed with `holdfast node remove`. If the nodes are full, add disks or delete objects. Lower `--min-copies` or `--min-zones` on the meta nodes only if you accept lower durability.',
+    act: 'Bring nodes back or add more. A machine that is down counts towards the write concern until its nodes are removed with `holdfast node remove`. If the nodes are full, the message says how to make room. Lower `--min-copies` or `--min-zones` on the meta nodes only if you accept lower durability.',
     verify: 'A put succeeds and the code clears.',
     undo: 'If you lowered a minimum, restore it on each meta node and restart them one at a time.',
     page: 'nodes.md#placement',
@@ -251,7 +251,7 @@ export const healthCodes = {
       'A node is draining, but no other node is eligible or has space for some of its chunks. They keep all their replicas, but the drain cannot finish.',
     check:
       '`holdfast repair status` shows which chunks are blocked and why. `holdfast node show ID` shows what the node still holds.',
-    act: 'Add a node or a disk, or delete objects. The drain resumes automatically.',
+    act: 'Add a node or a disk, unless `holdfast status` shows enough reclaimable space. The drain resumes automatically.',
     verify: '`holdfast node show ID` shows fewer chunks each time.',
     undo: '`holdfast node activate ID` ends the drain.',
     page: 'nodes.md#planned-work',

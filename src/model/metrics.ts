@@ -106,6 +106,13 @@ export const metricTable = {
   holdfast_available_bytes: gauge('leader', 'Space available for new chunks. A shared filesystem counts once.'),
   holdfast_backup_kept_until_timestamp_seconds: gauge('leader', 'When the claim of the newest backup expires.'),
   holdfast_backup_given_up_timestamp_seconds: gauge('leader', 'When data of the newest backup was given up, or 0.'),
+  holdfast_download_claims: gauge('leader', 'Claims of running downloads, one for each client and version.'),
+  holdfast_live_bytes: gauge('leader', 'Replicas of objects, old versions, volumes and unfinished uploads.'),
+  holdfast_reclaimable_bytes: gauge(
+    'leader',
+    'Replicas of deleted data: pending, grace, backup, download or held.',
+    'claim',
+  ),
   holdfast_capacity_bytes: gauge('leader', 'Size of the filesystems in service. A shared one counts once.'),
   holdfast_erasure_converted_bytes_total: counter('leader', 'Data bytes converted to stripes or replicas.', 'to'),
   holdfast_erasure_failures_total: counter('leader', 'Conversions to a stripe that failed.'),

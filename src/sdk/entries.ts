@@ -39,7 +39,7 @@ import { gatewayOf } from './admin/gateways.ts'
 import { incidentOf } from './admin/incidents.ts'
 import { lagOf, pairedBucketOf } from './admin/job-entries.ts'
 import type { BucketEntry, ChunkEntry, ChunkExplained, ObjectEntry } from './api/types.ts'
-import type { BackupClaim } from './api/space-types.ts'
+import type { BackupClaim, SpaceUsage } from './api/space-types.ts'
 
 const metaRoles = ['leader', 'follower', 'learner', 'witness'] as const
 
@@ -283,6 +283,7 @@ export function statusOf(reply: holdfast.v1.StatusReply): ClusterStatus {
     pairedBuckets: reply.pairedBuckets.map(pairedBucketOf),
     erasure: reply.erasure ? pick(reply.erasure, 'buckets', 'codedBytes', 'savedBytes', 'returningBytes') : null,
     backup: backupClaimOf(reply.backup),
+    space: reply.space ? spaceOf(reply.space) : null,
     incidents: reply.incidents.map(incidentOf),
     service: reply.service === null || reply.service === undefined ? null : serviceOf(reply.service),
   }
@@ -293,6 +294,22 @@ export function backupClaimOf(claim: holdfast.v1.BackupClaim | null | undefined)
   return {
     ...pick(claim, 'state', 'index', 'createdMs', 'keptUntilMs', 'replicated'),
     givenUpMs: claim.givenUpMs || null,
+  }
+}
+
+function spaceOf(space: holdfast.v1.SpaceUsage): SpaceUsage {
+  const {
+    pendingBytes: pending,
+    graceBytes: grace,
+    backupBytes: backup,
+    downloadBytes: download,
+    heldBytes: held,
+  } = space
+  return {
+    liveBytes: space.liveBytes,
+    reclaimableBytes: pending + grace + backup + download + held,
+    freeBytes: space.freeBytes,
+    reclaimable: { pending, grace, backup, download, held },
   }
 }
 

@@ -19,6 +19,7 @@ import {
 import { testWriting, type WriteReport } from './doctor-writes.ts'
 import { plural, showName, showTime } from '../format.ts'
 import { showEta } from './repair.ts'
+import { showSpaceLines } from './space.ts'
 import { isLeaderless, screenMs, showFailureTolerance, statusWithin } from './status.ts'
 
 interface Finding {
@@ -106,6 +107,7 @@ async function impactOf(run: Run, status: ClusterStatus, writes: WriteReport): P
   const short = chunks.degraded - chunks.lost
   if (chunks.degraded === 0) impact.push('every chunk is fully replicated')
   else if (short > 0) impact.push(`${plural(short, 'chunk')} under-replicated${eta.join('')}`)
+  impact.push(...showSpaceLines(status).map((line) => line.join(': ')))
   impact.push(...showFailureTolerance(status).map((line) => line.join(': ')))
   return impact
 }

@@ -1,7 +1,7 @@
-/** The cluster's capacity in one line, for `status` and the console. */
+/** The cluster's space and the claims on it, for `status`, `doctor` and the console. */
 
 import { sumSpace } from '../../model/disks/space.ts'
-import type { StatusNode } from '../../sdk/api/admin-types.ts'
+import type { ClusterStatus, StatusNode } from '../../sdk/api/admin-types.ts'
 import type { BackupClaim } from '../../sdk/api/space-types.ts'
 import { plural, showBytes, showTime } from '../format.ts'
 
@@ -12,14 +12,38 @@ export function usableDisks(nodes: readonly StatusNode[]): StatusNode['disks'] {
     .flatMap((node) => node.disks.filter(({ heard, state }) => heard && state !== 'failed'))
 }
 
-export function showSpace(nodes: readonly StatusNode[]): string {
+export function showSpace({ nodes, space }: ClusterStatus): string {
   const disks = usableDisks(nodes)
   if (disks.length === 0) return 'unknown'
   const { filesystems, capacityBytes, freeForNewBytes } = sumSpace(disks)
   // Older nodes do not name their filesystems, so those may be counted more than once.
   const isExact = disks.length === 1 || disks.every(({ filesystem }) => filesystem !== '')
   const free = `${showBytes(freeForNewBytes)} free of ${showBytes(capacityBytes)} on ${plural(filesystems, 'filesystem')}`
-  return isExact ? free : `at most ${free}`
+  const used = space ? `${showBytes(space.liveBytes)} live, ${showBytes(space.reclaimableBytes)} reclaimable, ` : ''
+  return `${used}${isExact ? '' : 'at most '}${free}`
+}
+
+/** Labelled lines: the space, what keeps the reclaimable part, and the newest backup. */
+export function showSpaceLines(status: ClusterStatus): string[][] {
+  const { space, backup, codes } = status
+  const lines = [['space', showSpace(status)]]
+  if (space && space.reclaimableBytes > 0) {
+    const { pending, grace, backup: forBackup, download, held } = space.reclaimable
+    const areDeletesHeld = codes.some(({ code }) => code === 'DELETES_HELD')
+    const parts = [
+      [pending, 'being freed'],
+      [grace, 'in the grace period'],
+      [forBackup, 'kept for the newest backup'],
+      [download, 'kept for downloads'],
+      [held, areDeletesHeld ? 'held until "holdfast deletes resume"' : 'held by --gc-grace'],
+    ] as const
+    lines.push([
+      '  deleted',
+      parts.flatMap(([bytes, why]) => (bytes > 0 ? [`${showBytes(bytes)} ${why}`] : [])).join(', '),
+    ])
+  }
+  if (backup) lines.push(['backup', `${showTime(backup.createdMs)} UTC; its data ${showBackupClaim(backup)}`])
+  return lines
 }
 
 /** Continues the words "its data". */
@@ -28,8 +52,4 @@ export function showBackupClaim({ state, keptUntilMs, givenUpMs, replicated }: B
   const until = `kept until ${showTime(keptUntilMs)} UTC`
   if (state !== 'kept') return `was ${until}`
   return `is ${until} while space allows${replicated ? '' : ' and the leader stays the same (see "holdfast upgrade")'}`
-}
-
-export function showNewestBackup(claim: BackupClaim): string {
-  return `${showTime(claim.createdMs)} UTC; its data ${showBackupClaim(claim)}`
 }

@@ -26,7 +26,7 @@ import { showNodes } from './nodes.ts'
 import { columnsDefault } from '../progress.ts'
 import { showEta, showLastCopies } from './repair.ts'
 import { showScrubLine } from './scrub.ts'
-import { showNewestBackup, showSpace } from './space.ts'
+import { showSpaceLines } from './space.ts'
 
 const watchMs = 1000
 const rowsDefault = 24
@@ -88,6 +88,7 @@ function withoutLeader(survey: MetaSurvey, waitedMs: number): ClusterStatus {
     pairedBuckets: [],
     erasure: null,
     backup: null,
+    space: null,
     incidents: [],
     service: null,
   }
@@ -159,8 +160,7 @@ export function showStatus(status: ClusterStatus): string {
       [
         ['cluster', `${status.clusterId}, version ${status.clusterVersion}`],
         ['stored', `${plural(status.objects, 'object')}, ${showBytes(status.bytes)}`],
-        ['space', showSpace(status.nodes)],
-        ...(status.backup ? [['backup', showNewestBackup(status.backup)]] : []),
+        ...showSpaceLines(status),
         ...(status.erasure === null ? [] : [['erasure', showSaving(status.erasure)]]),
         [
           'chunks',

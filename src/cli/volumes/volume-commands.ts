@@ -143,7 +143,7 @@ function addCopies(parent: Command, surroundings: Surroundings): void {
 async function exportVolume(run: Run, name: string, path: string): Promise<void> {
   const client = `holdfast volume export on ${hostname()}, pid ${process.pid}`.slice(0, volumeLimits.clientCharsMax)
   const volume = await run.store.volumes
-    .open(name, { ...run.limits, mode: 'read-only', client })
+    .open(name, { ...run.limits, mode: 'read-only', client, keep: true })
     .catch(async (error: unknown) => {
       if (!isAttached(error)) throw error
       const { attachment } = await run.store.volumes.info(name, run.limits)

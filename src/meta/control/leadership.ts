@@ -18,8 +18,8 @@ import type { AppliedReply, LeaderLoss } from '../common/types.ts'
 import { AddressWatch } from './nodes/address-watch.ts'
 import { Balance } from './placement/balance.ts'
 import { ReplicaChanges } from './runtime/replica-changes.ts'
-import { BackupClaims } from './claims/backups.ts'
-import { DownloadClaims } from './claims/downloads.ts'
+import { addClaims, type Claims } from './claims/claims.ts'
+import { SpaceReport } from './status/space-report.ts'
 import { ClientSessions } from './gc/client-sessions.ts'
 import { ClientTraffic } from './incidents/client-traffic.ts'
 import { ClusterRestart } from './nodes/cluster-restart.ts'
@@ -48,7 +48,6 @@ import { ToleranceReport } from './machines/tolerance.ts'
 import { Modes } from './nodes/modes.ts'
 import { Reconcile } from './reconcile/reconcile.ts'
 import { Recompare } from './reconcile/recompare.ts'
-import { putCodes } from './placement/write-capacity.ts'
 import type { Repair } from './repair/repair.ts'
 import { DomainWatch } from './repair/spread/domain-watch.ts'
 import { PostRepairVerification } from './verify/post-repair.ts'
@@ -82,11 +81,11 @@ export class Leadership {
   readonly reconcile: Reconcile
   readonly leases: Leases
   readonly garbage: Garbage
+  readonly claims: Claims
+  readonly space: SpaceReport
   readonly pressure: SpacePressure
   readonly incidents: Incidents
   readonly gateways: Gateways
-  readonly downloads: DownloadClaims
-  readonly backups: BackupClaims
   readonly topology: Topology
   readonly sessions: Sessions
   readonly scrub: ScrubControl
@@ -143,8 +142,6 @@ export class Leadership {
     this.#restart = new ClusterRestart(context)
     this.leases = new Leases(context, this)
     this.gateways = new Gateways(context, { down: (record) => this.incidents.gatewayDown(record) })
-    this.downloads = new DownloadClaims(context, () => this.garbage.start())
-    this.backups = new BackupClaims(context, () => this.garbage.start())
     this.loaded = this.#load()
     this.sessions = new Sessions(context, this, this.loaded)
     this.scrub = new ScrubControl(context, this.sessions, this.topology)
@@ -181,6 +178,8 @@ export class Leadership {
     })
     this.#diskStates = new DiskStates(context, this.topology)
     this.garbage = new Garbage(context)
+    this.claims = addClaims(context, this.garbage)
+    this.space = new SpaceReport(context, topology, this.garbage.usage, this.claims)
     this.pressure = pressureOf(this, this.garbage, this.#deletes)
     this.#lifecycle = new Lifecycle(context)
     this.#feedTrimmer = new FeedTrimmer(context)
@@ -202,7 +201,7 @@ export class Leadership {
       missed: () => this.repair.missed,
       lost: () => this.repair.lost.size,
       hasStripes: () => this.repair.members.exist,
-      refuses: () => putCodes(this.topology, context.config.placement).some(({ severity }) => severity === 'critical'),
+      refuses: () => this.space.putCodes().some(({ severity }) => severity === 'critical'),
       attached,
     })
     const repairing = (): boolean => this.repair.copiesShort
@@ -258,12 +257,12 @@ export class Leadership {
   /** Gauges from memory and from the given metadata totals. */
   samples(totals: Totals): readonly Sample[] {
     return [
-      ...clusterSamples(this.topology, this.repair, this.context.config.placement, totals),
+      ...clusterSamples(this.topology, this.repair, totals),
       ...repairSamples(this.repair, this.trim.size, totals),
       ...this.#tolerance.samples(),
       ...this.incidents.samples(),
       ...this.gateways.samples(),
-      ...this.backups.samples(),
+      ...this.space.samples(),
       ...this.jobs.samples(),
       ...this.erasure.samples(),
     ]
@@ -361,7 +360,6 @@ export class Leadership {
   }
 
   async #load(): Promise<void> {
-    this.backups.load()
     await this.topology.load()
     this.#restart.expect(this.topology.nodes.values())
     await this.leases.load()
@@ -418,7 +416,7 @@ export class Leadership {
   async #readStatus(): Promise<LeaderStatus> {
     const { context, topology, health, incidents, repair, scrub, sessions, trim } = this
     const sources = { topology, health, incidents, repair, scrub, sessions, trim, tolerance: this.#tolerance }
-    const status = await controlStatus(context, { ...sources, sawAll: () => this.#scan.sawAll })
+    const status = await controlStatus(context, { ...sources, space: this.space, sawAll: () => this.#scan.sawAll })
     const jobs = await this.jobs.status()
     return { ...status, jobs, incidents: await latestIncidents(context), service: this.#traffic.status() }
   }

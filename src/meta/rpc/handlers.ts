@@ -156,7 +156,7 @@ function storedFormCalls(deps: HandlerDeps): MetaCalls {
       checkPlace(request)
       requireLeader(deps)
       await caller.wait(control.loadedLeader())
-      return caller.wait(placeOrWait(control.leader(), request))
+      return caller.wait(control.leader().space.advise(placeOrWait(control.leader(), request)))
     },
     unpinChunk: (request, ticket, caller) => finish(write(toUnpinChunk(request, now()), ticket, caller)),
     reportReplica: async (request, _ticket, caller) => {

@@ -7,6 +7,8 @@ export const downloadClaimLimits = {
   /** A read that ends this soon after its object was opened claims nothing. The shortest grace period covers it. */
   afterMs: 500,
   renewMs: 2000,
+  /** A new leader waits this long for the renewals: one interval, and a client's search for the leader. */
+  learnMs: 5000,
   /** A claim ends this long after its last renewal. */
   lifeMs: 30_000,
   /** A stream that is not read for this long has stalled. */

@@ -22,3 +22,24 @@ export interface BackupOptions extends CallLimits {
    */
   readonly keepMs?: number | undefined
 }
+
+/** Bytes of replicas on the disks in service. */
+export interface SpaceUsage {
+  /** Objects, old versions, volumes and unfinished uploads. */
+  readonly liveBytes: number
+  /** Deleted and overwritten data: the sum of `reclaimable`. */
+  readonly reclaimableBytes: number
+  /** Available for new chunks now. */
+  readonly freeBytes: number
+  /** By what keeps it. All but `held` yields when space is needed. */
+  readonly reclaimable: {
+    /** Being deleted or compacted. */
+    readonly pending: number
+    /** In the default grace period. */
+    readonly grace: number
+    readonly backup: number
+    readonly download: number
+    /** Kept by held deletes, or by a `--gc-grace` that the operator set. */
+    readonly held: number
+  }
+}

@@ -50,6 +50,8 @@ export interface CreateVolumeOptions extends CallLimits {
 }
 
 export interface OpenVolumeOptions extends CallLimits {
+  /** For a snapshot: keeps it readable like a download, even if it is deleted meanwhile. Opening takes longer. */
+  readonly keep?: boolean | undefined
   /** Default `write-back`, and `read-only` for a snapshot. In `write-through` mode every write includes a flush. */
   readonly mode?: AttachMode | undefined
   /** Attaches even if another client has the volume. That client can then commit nothing, and loses its unflushed writes. */

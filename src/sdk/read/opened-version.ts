@@ -106,6 +106,13 @@ export class OpenedVersion implements StoredVersion {
     return downloadWhole(version.#begin, source.opened.manifest, { start, end: start + out.length }, source, out)
   }
 
+  /** Claims the version for reads with `readInto`. */
+  static claim(version: OpenedVersion, idleMs: number): ReadClaim {
+    const { deps, opened } = version.#source
+    const openedMs = deps.env.clock.monotonicMs()
+    return deps.claims.begin({ manifest: opened.manifest.manifest, openedMs, isRange: false, idleMs })
+  }
+
   /** The data key of an encrypted version. Static, so that it is no member of what the caller gets. */
   static dataKeyOf(version: OpenedVersion): Uint8Array | undefined {
     return version.#source.opened.manifest.key?.dataKey

@@ -55,7 +55,7 @@ export async function attach(
   checkReady(found)
   const mode = options.mode ?? (found.head.readOnly ? 'read-only' : 'write-back')
   if (found.head.readOnly) {
-    if (mode === 'read-only') return load(env, found, { mode, token: undefined }, signal)
+    if (mode === 'read-only') return load(env, found, { mode, token: undefined, keeps: options.keep === true }, signal)
     const details = { reason: 'read-only' } as const
     throw new StoreError('CONDITION_FAILED', `snapshot ${name} is read-only: clone it to write`, { details })
   }
@@ -90,7 +90,7 @@ export async function attach(
 export async function load(
   env: EngineEnv,
   records: VolumeRecords,
-  { mode, token }: { readonly mode: AttachMode; readonly token: string | undefined },
+  { mode, token, keeps }: { readonly mode: AttachMode; readonly token: string | undefined; readonly keeps?: boolean },
   signal: AbortSignal,
 ): Promise<OpenVolume> {
   const { name, head } = records
@@ -101,6 +101,11 @@ export async function load(
   try {
     const writer = token === undefined ? undefined : { token, fence: new Fence(env, records, token, scope, retry) }
     const listing = await listData(env, name, scope.signal)
+    if (keeps === true)
+      await env.objects.keep?.(
+        listing.map(({ key }) => key),
+        scope.signal,
+      )
     await (writer?.fence.confirm() ?? checkUnchanged(env, records, scope.signal))
     checkListing(records, listing)
     state.load(listing)

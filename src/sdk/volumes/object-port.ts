@@ -71,6 +71,8 @@ export interface ObjectPort {
   names(signal: AbortSignal): Promise<string[]>
   /** The signal applies to the reads too. */
   open(key: string, signal: AbortSignal): Promise<RangeReader>
+  /** Keeps the objects readable for `open` with the same signal, even if they are deleted. */
+  keep?(keys: readonly string[], signal: AbortSignal): Promise<void>
   /** Asks about as many existing objects as one commit could delete. */
   space(keys: readonly string[], signal: AbortSignal): Promise<SpaceReport>
   /** Applies all changes or none. */

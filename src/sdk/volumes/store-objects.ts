@@ -12,6 +12,7 @@ import { OpenedVersion } from '../read/opened-version.ts'
 import { BufferPool } from '../write/body.ts'
 import { Commits } from '../write/commits.ts'
 import type { CommitOptions, DataObject, ObjectChange, ObjectPort } from './object-port.ts'
+import { KeptObjects } from './kept-objects.ts'
 
 const recordField = 'volume'
 const inMemoryBytesMax = 256 * 1024
@@ -53,6 +54,9 @@ export function storeObjects(deps: ObjectDeps, objects: Objects, freeing: Commit
   const { traces, upload } = deps
   const { clock } = upload.env
   const ordinary = commitsOf(deps)
+  const keptBy = new WeakMap<AbortSignal, KeptObjects>()
+  const get = (key: string, signal: AbortSignal): Promise<OpenedVersion> =>
+    objects.get(bucket, key, { signal }) as Promise<OpenedVersion>
   return {
     checkVersion: (signal) =>
       traces.within(clock, { signal }, 'head', { bucket }, (call) => upload.version.requireS3('a volume', call)),
@@ -77,8 +81,17 @@ export function storeObjects(deps: ObjectDeps, objects: Objects, freeing: Commit
         return names
       }, []),
     open: async (key, signal) => {
-      const opened = (await objects.get(bucket, key, { signal })) as OpenedVersion
-      return (from, to) => OpenedVersion.readInto(opened, from, pieceMemory.take(to - from))
+      const kept = keptBy.get(signal)
+      const opened = kept?.get(key) ?? (await get(key, signal))
+      return (from, to) => {
+        kept?.progress()
+        return OpenedVersion.readInto(opened, from, pieceMemory.take(to - from))
+      }
+    },
+    keep: (keys, signal) => {
+      const kept = new KeptObjects(clock)
+      keptBy.set(signal, kept)
+      return kept.open(keys, (key) => get(key, signal), signal)
     },
     space: (keys, signal) =>
       traces.within(clock, { signal }, 'head', { bucket }, async (call) => {

@@ -24,7 +24,7 @@ import type { Env } from '../../ports/env.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { type Capabilities, isUntrusted } from '../transport/capabilities.ts'
 import type { ChunkStreams, PutFields } from '../transport/chunk-streams.ts'
-import { countZones, type Placements, roomAdvice, shortageWaitMs } from './placements.ts'
+import { countZones, type Placements, shortageWaitMs } from './placements.ts'
 import { abortReason, sleep } from '../call/scope.ts'
 import type { Target } from '../transport/target.ts'
 import type { Trace } from '../call/trace.ts'
@@ -512,7 +512,9 @@ export class ChunkWrite implements WatchedWrite {
         : `${counted.count} stored and no disk`
     const stored = `store a chunk with ${copies} copies, write ${concern}: ${found} `
     if (reason.code === 'NO_SPACE') {
-      return new StoreError('NO_SPACE', `${stored}with room is left: ${roomAdvice}`, { cause: reason })
+      return new StoreError('NO_SPACE', `${stored}with room is left: ${this.#deps.placements.roomAdvice}`, {
+        cause: reason,
+      })
     }
     if (reason.code === 'OVERLOADED') {
       const { retryAfterMs = busyMs } = reason.details

@@ -37,7 +37,7 @@ const againMs = 200
 /** Replicas in this many zones survive the loss of one zone. */
 const survivingZones = 2
 
-export const roomAdvice = 'add disks, remove objects or ask for fewer copies'
+const roomAdviceDefault = 'add disks, remove objects or ask for fewer copies'
 
 export type TargetSet = readonly Target[]
 
@@ -88,6 +88,8 @@ interface Shortage {
 export class Placements {
   /** The cluster's `--min-zones`, as last reported by the leader. */
   minZones = 1
+  /** What to do about full disks, as last reported by the leader. */
+  roomAdvice: string = roomAdviceDefault
   readonly domains: WriteDomains = new WriteDomains()
   readonly space: SpaceWaits
   readonly order: UploadOrder
@@ -171,7 +173,7 @@ export class Placements {
     const error = new StoreError(
       isForRoom ? 'NO_SPACE' : 'NO_PLACEMENT',
       `${copies} copies wanted, at least ${least} at once, but only ${showCounted(counted)} can take a chunk now` +
-        (isForRoom ? `, the others are full: ${roomAdvice}` : ': ask for fewer copies or bring nodes back'),
+        (isForRoom ? `, the others are full: ${this.roomAdvice}` : ': ask for fewer copies or bring nodes back'),
     )
     return { error, isTransient: found + away >= least }
   }
@@ -251,6 +253,7 @@ export class Placements {
     try {
       const reply = await this.#meta.call('place', request, { signal: this.#lifetime.signal, failing })
       const { full, away, reclaiming } = reply
+      this.roomAdvice = reply.spaceAdvice || roomAdviceDefault
       this.space.isShort = reply.isShortOfSpace
       this.#roomBytes = reply.roomBytes || Number.POSITIVE_INFINITY
       this.order.report(this.#roomBytes)

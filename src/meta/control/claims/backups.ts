@@ -50,10 +50,6 @@ export class BackupClaims {
     this.#context = context
     this.#released = released
     this.#alarm = new Alarm(context, () => this.#review())
-  }
-
-  /** Call this when the entries of earlier terms are applied, and before anything is reclaimed. */
-  load(): void {
     const record = this.#context.points.records.get(keys.backupClaims(), backupClaimsRecord)
     this.#claims = record?.incarnation === this.#context.incarnation ? record.claims : []
     this.#review()

@@ -19,7 +19,7 @@ export function createClaimCalls(deps: HandlerDeps): Pick<MetaCalls, 'claimDownl
       const keep = manifestsOf(request.keep, 'keep')
       const release = manifestsOf(request.release, 'release')
       requireLeader(deps)
-      const { downloads } = await caller.wait(deps.control.loadedLeader())
+      const { downloads } = (await caller.wait(deps.control.loadedLeader())).claims
       for (const manifest of release) downloads.release(reader, manifest)
       downloads.keep(reader, keep, caller.principal.kind === 'user' ? caller.principal.name : undefined)
       return {}
@@ -33,7 +33,7 @@ export function createClaimCalls(deps: HandlerDeps): Pick<MetaCalls, 'claimDownl
         throw new StoreError('INVALID_ARGUMENT', 'field step is unknown: use begin, finish or abandon')
       }
       requireLeader(deps)
-      const { backups } = await caller.wait(deps.control.loadedLeader())
+      const { backups } = (await caller.wait(deps.control.loadedLeader())).claims
       if (step !== 'finish') return backups[step](id).then(() => ({}))
       const claim = (await backups.finish(id, index, keepMs)) && backups.status()
       return claim ? { claim } : {}

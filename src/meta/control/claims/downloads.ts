@@ -3,8 +3,6 @@
  * at every cluster version. A new leader learns them from the next renewals.
  */
 
-import { keys } from '../../../core/meta/schema/keys.ts'
-import { appliedRecord } from '../../../core/meta/schema/records.ts'
 import { downloadClaimLimits } from '../../../model/objects/claim-limits.ts'
 import { Alarm, type LeaderContext } from '../runtime/leader-context.ts'
 
@@ -12,8 +10,6 @@ const claimsMax = 65_536
 /** Leaves room for the other users. */
 const userClaimsMax = claimsMax / 8
 const sweepMs = 5000
-/** A renewal interval, a call to a silent former leader, and the search for the new one. */
-const learningMs = 8000
 
 interface Claim {
   readonly user: string | undefined
@@ -22,30 +18,18 @@ interface Claim {
 
 export class DownloadClaims {
   readonly #context: LeaderContext
-  readonly #released: () => void
+  readonly #released: (trashedMs: number) => void
   /** By manifest, and then by reader. */
   readonly #claims = new Map<string, Map<string, Claim>>()
   readonly #countOf = new Map<string, number>()
   readonly #sweep: Alarm
   #count = 0
-  #isLearning: boolean
 
-  /** `released` is called when a manifest in the trash may have lost its last claim. */
-  constructor(context: LeaderContext, released: () => void) {
+  /** `released` is called when a manifest in the trash has lost its last claim. */
+  constructor(context: LeaderContext, released: (trashedMs: number) => void) {
     this.#context = context
     this.#released = released
     this.#sweep = new Alarm(context, () => this.#expire())
-    this.#isLearning = (context.points.records.get(keys.applied(), appliedRecord)?.chunks ?? 0) > 0
-    if (!this.#isLearning) return
-    context.after(learningMs, () => {
-      this.#isLearning = false
-      released()
-    })
-  }
-
-  /** True while downloads from before this term may still be unknown. No manifest may be dropped then. */
-  get isLearning(): boolean {
-    return this.#isLearning
   }
 
   get count(): number {
@@ -72,7 +56,8 @@ export class DownloadClaims {
     this.#add(claim, -1)
     if (readers.size > 0) return
     this.#claims.delete(manifest)
-    if (this.#context.points.manifest(manifest)?.state === 'dropping') this.#released()
+    const record = this.#context.points.manifest(manifest)
+    if (record?.state === 'dropping') this.#released(record.trashedMs)
   }
 
   #keep(reader: string, manifest: string, claim: Claim): void {

@@ -1,7 +1,10 @@
 /** The manifests of deleted objects and aborted uploads: finds the claims on them, and drops their references. */
 
+import { keys } from '../../../core/meta/schema/keys.ts'
+import { appliedRecord } from '../../../core/meta/schema/records.ts'
 import { type Claim, fullGraceMs, graceFloorMs, strongestClaim } from '../../../core/space/claims.ts'
 import { StoreError } from '../../../model/errors.ts'
+import { downloadClaimLimits } from '../../../model/objects/claim-limits.ts'
 import type { TrashEntry } from '../../state/queries.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
 import { graceTimeMs } from './grace.ts'
@@ -31,7 +34,8 @@ export class Trash {
 
   constructor(context: LeaderContext) {
     this.#context = context
-    this.opensMs = context.nowMs() + graceFloorMs
+    const isEmpty = (context.points.records.get(keys.applied(), appliedRecord)?.chunks ?? 0) === 0
+    this.opensMs = context.nowMs() + (isEmpty ? graceFloorMs : downloadClaimLimits.learnMs)
   }
 
   /** A cursor for the whole term. Skip covered entries with the reason `claimed`. */

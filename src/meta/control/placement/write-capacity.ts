@@ -20,6 +20,8 @@ const defaultAcks = majority(copiesDefault)
 const returnMs = 5 * 60_000
 /** Retry delay while nodes are expected back. */
 const againMs = 300
+/** ../status/space-report.ts replaces this text when it knows a more exact cause. */
+export const fullAdvice = 'add disks or remove objects'
 
 export type Floors = Pick<MetaConfig['placement'], 'minCopies' | 'minZones'>
 
@@ -41,18 +43,19 @@ export interface WriteCapacities {
   readonly emptied: WriteCapacity
 }
 
-/** `among` selects the nodes to count. */
+/** `among` selects the nodes to count. `yields`: a put would make room on the disk. */
 export function capacitiesIn(
   topology: Topology,
   among: (node: NodeView) => boolean = () => true,
   members: MemberCounts = topology.members.count,
+  yields: (disk: DiskView) => boolean = () => false,
 ): WriteCapacities {
   const now: DiskView[] = []
   const emptied: DiskView[] = []
   for (const disk of topology.disks.values()) {
     const node = topology.nodes.get(disk.record.node)
     if (node === undefined || !among(node)) continue
-    const takes = hasRoom(topology, disk, node) || expectsRoom(disk, node)
+    const takes = hasRoom(topology, disk, node) || expectsRoom(disk, node) || (yields(disk) && isWritable(disk, node))
     if (takes) now.push(disk)
     if (takes || isWritable(disk, node)) emptied.push(disk)
   }
@@ -91,7 +94,7 @@ function capacityOf(topology: Topology, disks: readonly DiskView[], members: Mem
 }
 
 function adviceFor(isForRoom: boolean): string {
-  return isForRoom ? 'the others are full: add disks or remove objects' : 'bring nodes back or add some'
+  return isForRoom ? `the others are full: ${fullAdvice}` : 'bring nodes back or add some'
 }
 
 interface Shortfall {
@@ -157,7 +160,7 @@ export function noRoom({ disks, nodes }: Pick<Topology, 'disks' | 'nodes'>): Sto
     if (node?.health !== 'up' || disk.absent) continue
     if (node.record.mode !== 'active') inactive++
     else if (disk.record.live && disk.record.state !== 'read-only') {
-      const message = `place a chunk: every disk that is up is full${obstacleOf(disks.values())}; add disks or remove objects`
+      const message = `place a chunk: every disk that is up is full${obstacleOf(disks.values())}; ${fullAdvice}`
       return new StoreError('NO_SPACE', message)
     } else broken++
   }
@@ -174,8 +177,8 @@ export function noRoom({ disks, nodes }: Pick<Topology, 'disks' | 'nodes'>): Sto
 }
 
 /** Reports PUTS_REFUSED if default puts (three replicas, two acknowledgements) cannot be placed. */
-export function putCodes(topology: Topology, floors: Floors): HealthFinding[] {
-  const { now, emptied } = capacitiesIn(topology)
+export function putCodes(topology: Topology, floors: Floors, yields: (disk: DiskView) => boolean): HealthFinding[] {
+  const { now, emptied } = capacitiesIn(topology, undefined, undefined, yields)
   const found = (why: string, severity: HealthFinding['severity'] = 'critical'): HealthFinding[] => [
     { code: 'PUTS_REFUSED', severity, summary: `new objects are refused: ${why}` },
   ]

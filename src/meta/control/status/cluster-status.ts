@@ -15,7 +15,7 @@ import { withStates, openOf } from '../verify/findings.ts'
 import type { HealthControl } from '../nodes/health-control.ts'
 import type { Incidents } from '../incidents/incidents.ts'
 import type { ToleranceReport } from '../machines/tolerance.ts'
-import { putCodes } from '../placement/write-capacity.ts'
+import type { SpaceReport } from './space-report.ts'
 import type { Repair } from '../repair/repair.ts'
 import type { ActiveHold } from '../repair/holds.ts'
 import { nothingStored } from '../repair/backlog.ts'
@@ -45,7 +45,8 @@ export type ControlStatus = Required<
     | 'corruptions'
     | 'scrub'
   >
->
+> &
+  Pick<holdfast.v1.StatusReply.$Properties, 'space'>
 
 export interface StatusSources {
   readonly topology: Topology
@@ -56,6 +57,7 @@ export interface StatusSources {
   readonly sessions: Pick<Sessions, 'laterOf'>
   readonly trim: Pick<Trim, 'size'>
   readonly tolerance: ToleranceReport
+  readonly space: SpaceReport
   /** True when every chunk's spread was checked since the term began and since the failure domains last changed. */
   readonly sawAll: () => boolean
 }
@@ -77,6 +79,7 @@ export interface Counts {
 }
 
 export async function controlStatus(context: LeaderContext, sources: StatusSources): Promise<ControlStatus> {
+  const { space, codes: putCodes } = await sources.space.status()
   const applied = await context.queries.applied()
   const findings = (await context.queries.findings()).sort((a, b) => b.foundMs - a.foundMs || a.chunk - b.chunk)
   const open = await openOf(context.queries, findings)
@@ -91,7 +94,7 @@ export async function controlStatus(context: LeaderContext, sources: StatusSourc
     ...addressCodes(sources.topology),
     ...codesOf(context, sources, counts, open.size),
     ...(await replicaCodes(sources, counts)),
-    ...putCodes(sources.topology, context.config.placement),
+    ...putCodes,
     ...unchecked,
   ]
   const { canLose, tolerance, notices } = await sources.tolerance.status()
@@ -105,6 +108,7 @@ export async function controlStatus(context: LeaderContext, sources: StatusSourc
     notices: [...sources.topology.filesystems.notices(), ...notices],
     canLose,
     tolerance,
+    ...(space && { space }),
     nodes: nodesStatus(context, sources),
     chunks: {
       total,

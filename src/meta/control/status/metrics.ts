@@ -4,7 +4,6 @@ import type { AppliedRecord } from '../../../core/meta/schema/records.ts'
 import { parkReasons, repairClasses, repairHolds } from '../../../model/states.ts'
 import type { Sample } from '../../../ports/metrics.ts'
 import { countsOf } from './cluster-status.ts'
-import { type Floors, putCodes } from '../placement/write-capacity.ts'
 import type { Repair } from '../repair/repair.ts'
 import { remainingBytes } from '../repair/backlog.ts'
 import type { Topology } from '../nodes/topology.ts'
@@ -12,12 +11,7 @@ import type { Topology } from '../nodes/topology.ts'
 export type Totals = Pick<AppliedRecord, 'chunks' | 'objects' | 'bytes'>
 
 /** Nodes, capacity, and chunks by redundancy as known to the repair queue. */
-export function clusterSamples(
-  topology: Topology,
-  repair: Repair,
-  floors: Floors,
-  { chunks, objects, bytes }: Totals,
-): Sample[] {
+export function clusterSamples(topology: Topology, repair: Repair, { chunks, objects, bytes }: Totals): Sample[] {
   const { lost, lastCopy, atRisk, degraded, short, exposed } = countsOf(repair, topology)
   const states = { full: Math.max(0, chunks - short), lost, 'last-copy': lastCopy, 'at-risk': atRisk, degraded }
   const nodes = [...topology.nodes.values()].filter(({ record }) => record.mode !== 'decommissioned')
@@ -31,7 +25,6 @@ export function clusterSamples(
     { name: 'holdfast_node_address_problems', value: nodes.filter((node) => node.addressProblem !== '').length },
     { name: 'holdfast_objects', value: objects },
     { name: 'holdfast_object_bytes', value: bytes },
-    { name: 'holdfast_puts_refused', value: putCodes(topology, floors).length },
     ...nodes.map(({ id, health, record: { zone, mode } }) => ({
       name: 'holdfast_node_up' as const,
       value: health === 'up' ? 1 : 0,

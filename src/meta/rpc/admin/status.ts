@@ -28,6 +28,7 @@ export type ControlPart = Pick<
   | 'repair'
   | 'corruptions'
   | 'scrub'
+  | 'space'
   | 'incidents'
   | 'service'
 >
@@ -53,7 +54,7 @@ export function composeStatus(
   const applied = sources.machine.applied()
   const cluster = sources.machine.cluster()
   const gateways = sources.control.current?.gateways
-  const backups = sources.control.current?.backups
+  const backups = sources.control.current?.claims.backups
   const backup = backups?.status()
   const clocks = sources.time === undefined ? { codes: [], notices: [] } : clockFindings(sources.time)
   const meta = [

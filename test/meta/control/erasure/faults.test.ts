@@ -4,15 +4,23 @@ import assert from 'node:assert/strict'
 import { decode } from '../../../../src/base/schema.ts'
 import { keys } from '../../../../src/core/meta/schema/keys.ts'
 import { chunkRecord } from '../../../../src/core/meta/schema/records.ts'
-import { restoreMeta } from '../../../../src/meta/recovery/restore.ts'
 import type { Env } from '../../../../src/ports/env.ts'
 import type { Victim } from '../../../../src/sim/cluster/context.ts'
 import type { MetaHost } from '../../../../src/sim/cluster/meta-host.ts'
-import { Seeded } from '../../../../src/sim/world/seed.ts'
-import { simEntropy, simHasher } from '../../../../src/sim/world/sinks.ts'
 import { plainKernel } from '../../../../src/core/erasure/field.ts'
 import { bucket, onStripes, type StripeCluster } from '../../../support/stripes.ts'
-import { assertContent, assertSpread, atStep, logged, type Step, stored, untilBlocked, untilStored } from './kit.ts'
+import {
+  assertContent,
+  assertSpread,
+  atStep,
+  backUp,
+  logged,
+  restore,
+  type Step,
+  stored,
+  untilBlocked,
+  untilStored,
+} from './kit.ts'
 
 /** Fails the test if a delete leaves a data chunk with fewer than three replicas and without a sealed stripe. */
 function watchDeletes(cluster: StripeCluster, data: () => readonly number[]): void {
@@ -195,32 +203,6 @@ describe('conversion by two leaders', () => {
     }),
   )
 })
-
-async function backUp({ store }: StripeCluster): Promise<Uint8Array[]> {
-  const pieces: Uint8Array[] = []
-  await store.admin.backup(async (bytes) => {
-    for await (const piece of bytes) pieces.push(Uint8Array.from(piece))
-  })
-  return pieces
-}
-
-/** Replaces the only meta node with one that is made from the backup. */
-async function restore(cluster: StripeCluster, pieces: readonly Uint8Array[]): Promise<void> {
-  const [meta] = cluster.metas as [MetaHost]
-  meta.crash()
-  meta.wipe()
-  meta.host.alive = true
-  async function* bytes(): AsyncGenerator<Uint8Array> {
-    yield* pieces
-  }
-  await restoreMeta(meta.stores(simEntropy(new Seeded(2))), simHasher, bytes(), {
-    node: 'm1',
-    addresses: [meta.address],
-  })
-  meta.crash()
-  meta.start()
-  await cluster.ready()
-}
 
 describe('conversion and a restored backup', () => {
   it(

@@ -5,6 +5,10 @@ import { type OrderBody, Orders } from '../../../../src/meta/control/nodes/order
 import { LeaderContext } from '../../../../src/meta/control/runtime/leader-context.ts'
 import type { Store } from '../../../../src/sdk/api/types.ts'
 import { bucket, type ListedStripe, type StripeCluster } from '../../../support/stripes.ts'
+import { restoreMeta } from '../../../../src/meta/recovery/restore.ts'
+import type { MetaHost } from '../../../../src/sim/cluster/meta-host.ts'
+import { Seeded } from '../../../../src/sim/world/seed.ts'
+import { simEntropy, simHasher } from '../../../../src/sim/world/sinks.ts'
 
 export interface Step {
   /** The kind of a proposal, the purpose of a Combine, or the name of another command to a node. */
@@ -85,4 +89,30 @@ export function logged(cluster: StripeCluster, event: string): number {
 
 export async function untilBlocked(cluster: StripeCluster, reason: RegExp): Promise<void> {
   await cluster.until(`conversion is blocked by ${reason}`, async () => reason.test((await cluster.survey()).blocked))
+}
+
+export async function backUp({ store }: StripeCluster): Promise<Uint8Array[]> {
+  const pieces: Uint8Array[] = []
+  await store.admin.backup(async (bytes) => {
+    for await (const piece of bytes) pieces.push(Uint8Array.from(piece))
+  })
+  return pieces
+}
+
+/** Replaces the only meta node with one that is made from the backup. */
+export async function restore(cluster: StripeCluster, pieces: readonly Uint8Array[]): Promise<void> {
+  const [meta] = cluster.metas as [MetaHost]
+  meta.crash()
+  meta.wipe()
+  meta.host.alive = true
+  async function* bytes(): AsyncGenerator<Uint8Array> {
+    yield* pieces
+  }
+  await restoreMeta(meta.stores(simEntropy(new Seeded(2))), simHasher, bytes(), {
+    node: 'm1',
+    addresses: [meta.address],
+  })
+  meta.crash()
+  meta.start()
+  await cluster.ready()
 }

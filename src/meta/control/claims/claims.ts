@@ -1,0 +1,25 @@
+/** Connects the claims of downloads and backups to the garbage collector of a term. */
+
+import type { Garbage } from '../gc/garbage.ts'
+import type { LeaderContext } from '../runtime/leader-context.ts'
+import { BackupClaims } from './backups.ts'
+import { DownloadClaims } from './downloads.ts'
+
+export interface Claims {
+  readonly downloads: DownloadClaims
+  readonly backups: BackupClaims
+}
+
+export function addClaims(context: LeaderContext, garbage: Garbage): Claims {
+  const downloads = new DownloadClaims(context, (trashedMs) => garbage.released(trashedMs))
+  const backups = new BackupClaims(context, () => garbage.released())
+  garbage.addClaim('download', {
+    covers: ({ manifest }) => downloads.covers(manifest),
+    giveUp: ({ manifest }) => context.log.warn('data of a download given up', { manifest }),
+  })
+  garbage.addClaim('backup', {
+    covers: ({ manifest, sinceMs }) => backups.covers(manifest, sinceMs),
+    giveUp: ({ manifest, sinceMs }) => backups.giveUp(manifest, sinceMs),
+  })
+  return { downloads, backups }
+}

@@ -1,0 +1,138 @@
+/** Reports live, reclaimable and free bytes, and tells the operator of a full cluster what holds the space. */
+
+import { emptyBytes } from '../../../base/bytes.ts'
+import { bucketsMax } from '../../../core/meta/objects/buckets.ts'
+import { isStoreError, StoreError } from '../../../model/errors.ts'
+import type { HealthFinding } from '../../../model/health-codes.ts'
+import { limits } from '../../../model/limits.ts'
+import { shortList } from '../../../model/short-list.ts'
+import type { Sample } from '../../../ports/metrics.ts'
+import type { holdfast } from '../../../wire/messages.ts'
+import type { Claims } from '../claims/claims.ts'
+import type { Topology } from '../nodes/topology.ts'
+import type { DiskView } from '../nodes/views.ts'
+import { fullAdvice, putCodes } from '../placement/write-capacity.ts'
+import { Alarm, type LeaderContext } from '../runtime/leader-context.ts'
+import type { GarbageUsage } from '../space/usage.ts'
+
+type Placed = holdfast.v1.PlaceReply.$Properties
+type Figures = Record<'live' | 'pending' | 'grace' | 'backup' | 'download' | 'held', number>
+
+/** A scrape cannot wait for a survey, so surveys repeat for a while after each scrape. */
+const surveyMs = 3000
+const scrapedForMs = 120_000
+const versionedBucketsMax = 64
+
+export class SpaceReport {
+  readonly #context: LeaderContext
+  readonly #topology: Topology
+  readonly #usage: GarbageUsage
+  readonly #claims: Claims
+  readonly #survey: Alarm
+  #scrapedMs = 0
+
+  constructor(context: LeaderContext, topology: Topology, usage: GarbageUsage, claims: Claims) {
+    this.#context = context
+    this.#topology = topology
+    this.#usage = usage
+    this.#claims = claims
+    this.#survey = new Alarm(context, () => {
+      usage.latest()
+      if (context.nowMs() - this.#scrapedMs < scrapedForMs) this.#survey.set(context.nowMs() + surveyMs)
+    })
+  }
+
+  async status(): Promise<{ space?: holdfast.v1.SpaceUsage.$Properties; codes: HealthFinding[] }> {
+    await this.#usage.read()
+    const codes = this.putCodes()
+    for (const [at, code] of codes.entries()) {
+      if (!code.summary.includes(fullAdvice)) continue
+      const advice = this.#heldAdvice() ?? (await this.#liveAdvice())
+      codes[at] = { ...code, summary: code.summary.replace(fullAdvice, advice) }
+    }
+    const { filesystems, freeForNewBytes: freeBytes } = this.#topology.space()
+    if (filesystems === 0) return { codes }
+    const { live, pending, grace, backup, download, held } = this.#figures()
+    const kept = { graceBytes: grace, backupBytes: backup, downloadBytes: download, heldBytes: held }
+    return { codes, space: { liveBytes: live, freeBytes, pendingBytes: pending, ...kept } }
+  }
+
+  /** A full disk refuses no put if a claim would yield to that put. */
+  putCodes(): HealthFinding[] {
+    const yields = ({ number, freeForNewBytes }: DiskView): boolean => {
+      const { due, grace, backup, download } = this.#usage.onDisk(number)
+      const bytes = due + grace + backup + download
+      return bytes > 0 && bytes + freeForNewBytes >= limits.chunkBytesMax
+    }
+    return putCodes(this.#topology, this.#context.config.placement, yields)
+  }
+
+  /** Tells a writer that meets full disks if deleted data holds the space. */
+  async advise(placing: Promise<Placed>): Promise<Placed> {
+    const reply = await placing.catch(async (error: unknown) => {
+      if (!isStoreError(error) || !error.message.includes(fullAdvice)) throw error
+      await this.#usage.read()
+      const { code, message, details } = error
+      const advice = details.retryAfterMs === undefined ? this.#heldAdvice() : 'try again shortly'
+      throw new StoreError(code, message.replace(fullAdvice, advice ?? fullAdvice), { details })
+    })
+    if (reply.isShortOfSpace !== true) return reply
+    this.#usage.latest()
+    return { ...reply, spaceAdvice: this.#heldAdvice() ?? '' }
+  }
+
+  samples(): Sample[] {
+    this.#scrapedMs = this.#context.nowMs()
+    this.#survey.setEarlier(this.#scrapedMs)
+    const { live, ...reclaimable } = this.#figures()
+    return [
+      { name: 'holdfast_puts_refused', value: this.putCodes().length },
+      { name: 'holdfast_live_bytes', value: live },
+      ...Object.entries(reclaimable).map(([claim, value]) => ({
+        name: 'holdfast_reclaimable_bytes' as const,
+        value,
+        labels: { claim },
+      })),
+      { name: 'holdfast_download_claims', value: this.#claims.downloads.count },
+      ...this.#claims.backups.samples(),
+    ]
+  }
+
+  #figures(): Figures {
+    const sums = { live: 0, pending: 0, grace: 0, backup: 0, download: 0, held: 0 }
+    for (const disk of this.#topology.disks.values()) {
+      if (!disk.heard || !disk.record.live) continue
+      const { due, grace, backup, download, fixed } = this.#usage.onDisk(disk.number)
+      sums.live += Math.max(0, disk.liveBytes - due - grace - backup - download - fixed)
+      sums.pending += due + disk.compactableBytes
+      sums.grace += grace
+      sums.backup += backup
+      sums.download += download
+      sums.held += fixed
+    }
+    return sums
+  }
+
+  /** Undefined unless deleted data that never yields takes the space. */
+  #heldAdvice(): string | undefined {
+    const { deletesHeld, config } = this.#context
+    if (deletesHeld) return 'deletes are held, so no space is reclaimed: see "holdfast deletes status", or add disks'
+    const { held, live } = this.#figures()
+    if (held <= Math.min(limits.chunkBytesMax, live / 100)) return undefined
+    return `--gc-grace keeps deleted data for ${Math.ceil(config.gcGraceMs / 1000)} s: wait, unset it on the meta nodes, or add disks`
+  }
+
+  /** Removing an object of a versioned bucket frees nothing. */
+  async #liveAdvice(): Promise<string> {
+    const { queries, points } = this.#context
+    const versioned = (await queries.buckets('', bucketsMax))
+      .filter(({ name, record }) => record.bytes > 0 && points.bucketSettings(name).versioning !== undefined)
+      .sort((a, b) => b.record.bytes - a.record.bytes)
+    const names: string[] = []
+    for (const { name, record } of versioned.slice(0, versionedBucketsMax)) {
+      if ((await queries.history(record.number, emptyBytes, emptyBytes, 1)).length > 0) names.push(name)
+    }
+    if (names.length === 0) return fullAdvice
+    return `old versions take space in bucket ${shortList(names)}: remove or expire versions, or add disks`
+  }
+}

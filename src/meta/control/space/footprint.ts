@@ -1,5 +1,7 @@
 /** Finds the bytes that deleted data takes on each disk. */
 
+import { headBytes } from '../../../core/chunk/group.ts'
+import { alignUp } from '../../../core/chunk/position.ts'
 import { type PartRecord, groupRecord, tableRecord, uploadKeys } from '../../../core/meta/schema/upload-records.ts'
 import { erasureKeys, memberIds, stripeRecord } from '../../../core/meta/stripes/schema.ts'
 import type { ChunkId, DiskNumber } from '../../../model/ids.ts'
@@ -7,6 +9,14 @@ import { limits } from '../../../model/limits.ts'
 import type { MetaPoints, TrashEntry } from '../../state/queries.ts'
 
 export type Footprint = Map<DiskNumber, number>
+
+/** The usual size of a put record without its payload. */
+const frameBytes = 48
+
+/** Disks count a replica with its header and padding. Those would otherwise remain in the live bytes. */
+function recordBytes(length: number): number {
+  return length <= limits.inlineBytesMax ? frameBytes + length : headBytes(frameBytes) + alignUp(length)
+}
 
 /** A stripe's parity counts with its first member. */
 export function footprintOfChunks(points: MetaPoints, chunks: readonly ChunkId[], scale = 1): Footprint {
@@ -16,7 +26,7 @@ export function footprintOfChunks(points: MetaPoints, chunks: readonly ChunkId[]
     const chunk = points.chunk(id)
     if (chunk === undefined || chunk.pinned || chunk.references > 1) continue
     for (const { disk, state } of chunk.replicas) {
-      if (state !== 'missing') bytes.set(disk, (bytes.get(disk) ?? 0) + scale * chunk.length)
+      if (state !== 'missing') bytes.set(disk, (bytes.get(disk) ?? 0) + scale * recordBytes(chunk.length))
     }
     const stripe =
       chunk.stripe === undefined ? undefined : points.records.get(erasureKeys.stripe(chunk.stripe), stripeRecord)

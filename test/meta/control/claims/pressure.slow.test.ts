@@ -8,7 +8,8 @@ import { codeOf, failureOf } from '../../../support/outcomes.ts'
 import { body, SmallDisks } from '../space/kit.ts'
 import { begin } from './kit.ts'
 
-const replicaBytes = 3 * body.length
+/** Three replicas of three chunks, each with a header of one sector. */
+const replicaBytes = 3 * (body.length + 3 * 4096)
 const large = Buffer.concat([body, body, body, body])
 
 async function statusOf({ cluster, store }: SmallDisks): Promise<ClusterStatus> {
@@ -64,10 +65,10 @@ describe('space in the status', function () {
     const site = await new SmallDisks().start([500, 500, 500])
     await site.put('a')
     await site.put('b', large)
-    expect((await statusOf(site)).space?.liveBytes).to.be.closeTo(5 * replicaBytes, replicaBytes / 10)
+    expect((await statusOf(site)).space?.liveBytes).to.equal(5 * replicaBytes)
     await site.remove(['b'])
     const { space } = await statusOf(site)
-    expect(space?.liveBytes).to.be.closeTo(replicaBytes, replicaBytes / 10)
+    expect(space?.liveBytes).to.equal(replicaBytes)
     expect(space?.reclaimable.grace).to.equal(4 * replicaBytes)
   })
 

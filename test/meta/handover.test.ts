@@ -10,7 +10,7 @@ import type { MetaHost } from '../../src/sim/cluster/meta-host.ts'
 import { RealStorageHost } from '../../src/sim/cluster/storage-host.ts'
 import { raftMethods } from '../../src/wire/methods.ts'
 import { SimProcess } from '../../src/sim/world/clock.ts'
-import { SecureCluster, storageAddress } from '../storage/access/kit.ts'
+import { identityOf, SecureCluster, storageAddress } from '../storage/access/kit.ts'
 import { Cluster } from './raft-cluster.ts'
 
 const defaults: Partial<MetaConfig> = {
@@ -82,6 +82,25 @@ describe('leader failover and handover', () => {
     for (let i = 0; i < 5; i++) await cluster.run(admin.put('photos', 'a', 'text'))
     expect(leads(leader)).to.equal(true)
     expect(cluster.logged('node attached')).to.have.length(attachments)
+  })
+
+  it('leaves a frozen leader quickly although its first reply was slow', async () => {
+    const store = cluster.client(
+      { tls: true, node: identityOf('meta', 'm1') },
+      { meta: [leader.address, ...cluster.metas.map(({ address }) => address)] },
+    )
+    for (const { device } of cluster.metas) device.stall(1500)
+    await cluster.run(store.buckets.create('slow'))
+    await cluster.pass(100)
+    leader.host.paused = true
+    await cluster.run(store.buckets.create('next'), 1000)
+  })
+
+  it('leaves a frozen leader although each call times out before the keepalive', async () => {
+    await cluster.run(admin.put('photos', 'a', 'text'))
+    leader.host.paused = true
+    const read = (): Promise<unknown> => admin.get('photos', 'a', { timeoutMs: 150 }).catch(read)
+    await cluster.run(read(), 1000)
   })
 
   it('finishes a put within 3 s when the leader and the only node of the second zone freeze', async () => {

@@ -31,6 +31,8 @@ import { clientBulkBytes, lingerMs, type WindowPool } from './windows.ts'
 const idleMs = 60_000
 const keepaliveMs = 10_000
 const keepaliveTimeoutMs = 5_000
+/** A younger connection may still be in its handshakes on a slow link, so a caller's timeout does not replace it. */
+const replaceableMs = 3_500
 const sessionMebibytesMax = 64
 
 const requestHeaders = {
@@ -47,6 +49,7 @@ export type Flow = 'small' | 'up' | 'down'
 
 interface Connection {
   readonly key: string
+  readonly openedMs: number
   readonly reusableUntilMs: number
   /** Undefined while the dialer connects. */
   session: ClientHttp2Session | undefined
@@ -106,6 +109,7 @@ export class BareConnections {
     if (known?.uses === 0) this.#discard(known)
     const connection: Connection = {
       key,
+      openedMs: performance.now(),
       reusableUntilMs: reusableUntilMs(address),
       session: undefined,
       waiting: new Set(),
@@ -261,7 +265,8 @@ export class BareConnections {
       messages: call.messages,
       abort: ({ code }) => {
         // The caller found the peer silent. When it returns, a new connection works long before TCP retransmits on this one.
-        if (code === 'TIMEOUT' || code === 'UNAVAILABLE') this.#forget(connection)
+        const isSilent = code === 'TIMEOUT' || code === 'UNAVAILABLE'
+        if (isSilent && performance.now() - connection.openedMs >= replaceableMs) this.#forget(connection)
         cancel()
       },
       receivedBytes: () => call.messages.arrivedBytes,

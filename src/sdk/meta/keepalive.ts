@@ -17,7 +17,7 @@ import type { Traffic } from '../../ports/net.ts'
 const timeoutMinMs = 200
 /** The same before the node's first reply, because connecting takes longer. */
 const connectTimeoutMs = 1_000
-/** Above its minimum, the timeout is at most this many of the quickest round trips. */
+/** Above its minimum, the timeout is at most this many round trips of a ping. */
 const roundTripsMax = 8
 /** Assumed minimum link rate. Queued bytes extend the timeout by their send time at this rate. */
 const linkBytesPerMs = 128
@@ -66,15 +66,24 @@ export class Keepalive {
     this.#seen = this.#link.traffic()
     if (this.#answered) return
     this.#answered = true
-    this.#timer.timeoutMs = Math.max(timeoutMinMs, 2 * (this.#clock.monotonicMs() - this.#openedMs))
-    // The running timer still has the longer timeout for connecting.
+    this.#setTimeout(Math.max(timeoutMinMs, 2 * (this.#clock.monotonicMs() - this.#openedMs)))
+  }
+
+  /** True while the timeout allows for a slow link. */
+  get isExtended(): boolean {
+    return this.#timer.timeoutMs > timeoutMinMs
+  }
+
+  #setTimeout(timeoutMs: number): void {
+    this.#timer.timeoutMs = timeoutMs
     this.#timer.cancel()
     this.#timer.start()
   }
 
-  /** A call took this long. The first reply may have waited for an election, so a quick one lowers the timeout. */
+  /** A ping took this long. The first reply may have waited for an election, so a quick one lowers the timeout. */
   onRoundTrip(tookMs: number): void {
-    this.#timer.timeoutMs = Math.min(this.#timer.timeoutMs, Math.max(timeoutMinMs, roundTripsMax * tookMs))
+    const timeoutMs = Math.max(timeoutMinMs, roundTripsMax * tookMs)
+    if (timeoutMs < this.#timer.timeoutMs) this.#setTimeout(timeoutMs)
   }
 
   /** Starts the timer when the first call begins to wait. */

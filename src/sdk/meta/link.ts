@@ -31,7 +31,6 @@ interface Waiting {
   /** Deadline on the pause-aware clock; infinite without a timeout. */
   readonly dueMs: number
   readonly timeoutMs: number
-  readonly sentMs: number
   readonly isQuiet: boolean
 }
 
@@ -49,6 +48,8 @@ export class Link {
   /** Pending calls that the keepalive ignores. */
   #quiet = 0
   #closed: StoreError | undefined
+  /** Follows a slow first reply, and shows whether the link is slow or only that call was. */
+  #timedPing: { readonly call: number; readonly sentMs: number } | undefined
   #retired = false
   /** True once the peer has sent any reply. */
   answered = false
@@ -98,12 +99,18 @@ export class Link {
   }
 
   #onReply(reply: holdfast.v1.MetaReply): void {
+    const isFirst = !this.answered
     this.answered = true
     this.#keepalive.onReply()
+    if (isFirst && this.#keepalive.isExtended) {
+      this.#timedPing = { call: this.#nextCall++, sentMs: this.#clock.monotonicMs() }
+      this.#stream.send({ call: this.#timedPing.call })
+    } else if (reply.call === this.#timedPing?.call) {
+      this.#keepalive.onRoundTrip(this.#clock.monotonicMs() - this.#timedPing.sentMs)
+    }
     this.#onCluster(reply.clusterId)
     const waiting = this.#take(reply.call)
     if (waiting === undefined) return // cancelled or timed out
-    this.#keepalive.onRoundTrip(this.#clock.monotonicMs() - waiting.sentMs)
     if (reply.error !== null && reply.error !== undefined) waiting.reject(errorOfDetail(reply.error))
     else waiting.resolve(reply)
     this.#endWhenIdle()
@@ -162,8 +169,7 @@ export class Link {
     }
     const call = this.#nextCall++
     const dueMs = this.#running.monotonicMs() + timeoutMs
-    const sentMs = this.#clock.monotonicMs()
-    const leftMs = deadlineOf(signal) - sentMs
+    const leftMs = deadlineOf(signal) - this.#clock.monotonicMs()
     if (leftMs < Number.POSITIVE_INFINITY) request.timeoutMs = Math.max(1, Math.ceil(leftMs))
     return new Promise((resolve, reject) => {
       request.call = call
@@ -173,7 +179,7 @@ export class Link {
       const stopListening = onAbort(signal, () => this.#abandon(call, withOutcome(abortReason(signal), 'unknown')))
       // A node that has never answered may be dead, so even a long poll pings it.
       const isQuiet = isLongPoll && this.answered
-      this.#waiting.set(call, { resolve, reject, stopListening, dueMs, timeoutMs, sentMs, isQuiet })
+      this.#waiting.set(call, { resolve, reject, stopListening, dueMs, timeoutMs, isQuiet })
       if (isQuiet) this.#quiet++
       else if (this.#waiting.size === this.#quiet + 1) this.#keepalive.start()
       this.#due.watch(dueMs)

@@ -173,6 +173,8 @@ export class MetaClient implements MetaCaller {
       if (answer.ok) return answer.reply
       const { error } = answer
       if (options.signal.aborted) {
+        // Calls with short timeouts end before the keepalive notices a silent node.
+        if (error.code === 'TIMEOUT') this.#search(link)
         // This attempt was in flight, regardless of how earlier ones ended.
         if (error.outcome === 'unknown') unknown = true
         throw abortError()

@@ -20,6 +20,7 @@ import { type ChunkGuard, createGuard } from './access/chunk-guard.ts'
 import { PulledPuts } from './copy/pulled-puts.ts'
 import { Attach } from './heartbeat/attach.ts'
 import { ClientLoad } from './rpc/client-load.ts'
+import { serveIdentity } from './rpc/identity.ts'
 import { Admission, isShortRead, noMoreStreams, overloaded } from './rpc/limits.ts'
 import { serveChunkStream } from './rpc/chunk-stream.ts'
 import { type DiskFault, Disks, type Host, type OpenedDisks } from './disks.ts'
@@ -188,8 +189,8 @@ class StorageNodeService implements StorageNode {
         },
       })
     })
-    const { putChunk, getChunk, identify } = storageMethods
-    server.unary(identify, () => Promise.resolve({ node: this.#config.id, clusterId: this.#attach?.clusterId ?? '' }))
+    const { putChunk, getChunk } = storageMethods
+    serveIdentity(server, () => ({ node: this.#config.id, clusterId: this.#attach?.clusterId ?? '' }))
     server.unary(putChunk, (request, context) =>
       this.#counted(putChunk, request.begin, () => this.#putChunk(request, context)),
     )

@@ -325,6 +325,7 @@ export const storageMethods = {
   putChunk: method(`${storage}PutChunk`, 'unary', 'capability', v1.PutChunkRequest, v1.PutDone),
   getChunk: method(`${storage}GetChunk`, 'unary', 'capability', v1.Get, v1.GetChunkReply),
   identify: method(`${storage}Identify`, 'unary', 'open', v1.IdentifyRequest, v1.IdentifyReply),
+  ping: method(`${storage}Ping`, 'stream', 'open', v1.IdentifyRequest, v1.IdentifyReply),
 }
 
 export const nodeMethods = {

@@ -51,6 +51,7 @@ export interface GrpcClientOptions {
 /** The main direction of a stream. Chunk streams go both ways and are split by TwoWayDuplex. */
 function flowOf(path: string): Flow {
   if (path === '/holdfast.v1.Raft/Snapshot') return 'up'
+  if (path === '/holdfast.v1.Storage/Ping') return 'small'
   return path === '/holdfast.v1.Meta/Backup' || path.startsWith('/holdfast.v1.Storage/') ? 'down' : 'small'
 }
 

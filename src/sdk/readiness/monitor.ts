@@ -37,7 +37,6 @@ export class ReadinessMonitor {
   readonly #parts: MonitorParts
   readonly #hosts: ReadonlySet<string>
   readonly #seeds: readonly MetaProbe[]
-  readonly #stopped = new AbortController()
   readonly #rounds: Round[] = []
   /** A leader that is not among the seeds. */
   #leader: { readonly key: string; readonly probe: MetaProbe } | undefined
@@ -56,8 +55,7 @@ export class ReadinessMonitor {
 
   stop(): void {
     this.#timer?.cancel()
-    this.#stopped.abort()
-    for (const probe of this.#metaProbes) probe.close()
+    for (const probe of [...this.#metaProbes, ...this.#nodes.values()]) probe.close()
   }
 
   get #metaProbes(): readonly MetaProbe[] {
@@ -73,8 +71,9 @@ export class ReadinessMonitor {
     for (const { node, addresses } of this.#storage?.nodes ?? []) {
       const probe = before.get(node) ?? new StorageProbe(this.#env.net, node)
       this.#nodes.set(node, probe)
-      probe.ask(preferHosts(addresses, this.#hosts), this.#stopped.signal)
+      probe.ask(preferHosts(addresses, this.#hosts))
     }
+    for (const [node, probe] of before) if (!this.#nodes.has(node)) probe.close()
     this.#timer = this.#env.clock.after(roundMs, () => this.#endRound())
   }
 

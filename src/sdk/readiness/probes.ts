@@ -11,54 +11,42 @@ const silentRounds = 3
 /** The same for a new connection. TCP repeats its first packet after a second. */
 const connectRounds = 6
 
-export interface MetaAnswer {
-  /** Absent if the node refused the call, or answered only a ping. */
-  reply?: holdfast.v1.CompareGatewayReply
-  /** The node does not know the call. */
-  isOlder?: true
-}
-
-export class MetaProbe {
-  /** What has arrived since the last `ask`. */
-  answer: MetaAnswer | undefined
-  readonly #net: NetClient
-  readonly #addresses: readonly string[]
-  #stream: Duplex<holdfast.v1.MetaRequest.$Properties, holdfast.v1.MetaReply> | undefined
-  #opened = 0
+/** A stream to one node, which is reopened when it has closed or is silent. */
+class ProbeStream<Out, In> {
+  readonly #open: (address: string) => Duplex<Out, In>
+  readonly #accept: (outcome: In | StoreError) => boolean
+  #stream: Duplex<Out, In> | undefined
+  #next = 0
   #roundsLeft = 0
-  /** Reports have even call ids, and pings have odd ones. */
-  #call = 0
 
-  constructor(net: NetClient, addresses: readonly string[]) {
-    this.#net = net
-    this.#addresses = addresses
+  /** `accept` gets each message and each error, and tells whether it is an answer of the wanted node. */
+  constructor(open: (address: string) => Duplex<Out, In>, accept: (outcome: In | StoreError) => boolean) {
+    this.#open = open
+    this.#accept = accept
   }
 
-  ask(compareGateway: holdfast.v1.CompareGatewayRequest.$Properties): void {
-    if (--this.#roundsLeft <= 0) this.close(new StoreError('TIMEOUT', 'the meta node does not answer'))
-    if (this.#stream === undefined) this.#open()
-    this.#call += 2
-    this.#stream?.send({ call: this.#call, timeoutMs: silentRounds * roundMs, compareGateway })
-    // A secure node holds calls back during an election, but rejects a request without a body at once.
-    if (this.answer?.reply === undefined) this.#stream?.send({ call: this.#call + 1 })
-    this.answer = undefined
+  /** Call it once in each round. */
+  send(addresses: readonly string[], messages: readonly Out[]): void {
+    if (--this.#roundsLeft <= 0) this.close(new StoreError('TIMEOUT', 'the node does not answer probes'))
+    if (this.#stream === undefined) this.#connect(addresses)
+    for (const message of messages) this.#stream?.send(message)
   }
 
-  #open(): void {
-    const address = this.#addresses[this.#opened++ % this.#addresses.length] as string
-    const stream = this.#net.open(address, metaMethods.session)
+  #connect(addresses: readonly string[]): void {
+    const at = this.#next++
+    const stream = this.#open(addresses[at % addresses.length] ?? '')
     this.#stream = stream
     this.#roundsLeft = connectRounds
-    stream.onMessage(({ call, compareGateway, error }) => {
+    const receive = (outcome: In | StoreError): void => {
+      if (!this.#accept(outcome)) return
       this.#roundsLeft = silentRounds + 1
-      this.#opened = this.#addresses.indexOf(address)
-      this.answer ??= {}
-      if (compareGateway) this.answer.reply = compareGateway
-      else if (call % 2 === 0 && error?.code === 'INVALID_ARGUMENT') this.answer.isOlder = true
-    })
+      this.#next = at
+    }
+    stream.onMessage(receive)
     stream.onEnd(() => stream.end())
-    stream.onClose(() => {
+    stream.onClose((error) => {
       if (this.#stream === stream) this.#stream = undefined
+      if (error !== undefined) receive(error)
     })
   }
 
@@ -68,36 +56,72 @@ export class MetaProbe {
   }
 }
 
-export class StorageProbe {
-  /** Since the last `ask`. */
-  hasAnswered = false
-  readonly #net: NetClient
-  readonly #node: string
-  #at = 0
-  #isConnected = false
-  #isAsking = false
+interface MetaAnswer {
+  /** Absent if the node refused the call, or answered only a ping. */
+  reply?: holdfast.v1.CompareGatewayReply
+  /** The node does not know the call. */
+  isOlder?: true
+}
 
-  constructor(net: NetClient, node: string) {
-    this.#net = net
-    this.#node = node
-  }
+export class MetaProbe {
+  /** What has arrived since the last `ask`. */
+  answer: MetaAnswer | undefined
+  readonly #addresses: readonly string[]
+  readonly #stream: ProbeStream<holdfast.v1.MetaRequest.$Properties, holdfast.v1.MetaReply>
+  /** Reports have even call ids, and pings have odd ones. */
+  #call = 0
 
-  ask(addresses: readonly string[], signal: AbortSignal): void {
-    this.hasAnswered = false
-    if (this.#isAsking) return
-    this.#isAsking = true
-    const timeoutMs = ((this.#isConnected ? silentRounds : connectRounds) - 0.5) * roundMs
-    const address = addresses[this.#at % addresses.length] ?? ''
-    this.#net.call(address, storageMethods.identify, {}, { timeoutMs, signal }).then(
-      ({ node }) => this.#settle(node === this.#node),
-      () => this.#settle(false),
+  constructor(net: NetClient, addresses: readonly string[]) {
+    this.#addresses = addresses
+    this.#stream = new ProbeStream(
+      (address) => net.open(address, metaMethods.session),
+      (outcome) => {
+        if (outcome instanceof StoreError) return false
+        this.answer ??= {}
+        if (outcome.compareGateway) this.answer.reply = outcome.compareGateway
+        else if (outcome.call % 2 === 0 && outcome.error?.code === 'INVALID_ARGUMENT') this.answer.isOlder = true
+        return true
+      },
     )
   }
 
-  #settle(hasAnswered: boolean): void {
-    if (!hasAnswered && !this.#isConnected) this.#at++
-    this.#isAsking = false
-    this.#isConnected = hasAnswered
-    this.hasAnswered = hasAnswered
+  ask(compareGateway: holdfast.v1.CompareGatewayRequest.$Properties): void {
+    this.#call += 2
+    const report = { call: this.#call, timeoutMs: silentRounds * roundMs, compareGateway }
+    // A secure node holds calls back during an election, but rejects a request without a body at once.
+    const messages = this.answer?.reply === undefined ? [report, { call: this.#call + 1 }] : [report]
+    this.answer = undefined
+    this.#stream.send(this.#addresses, messages)
+  }
+
+  close(): void {
+    this.#stream.close()
+  }
+}
+
+export class StorageProbe {
+  /** Since the last `ask`. */
+  hasAnswered = false
+  readonly #stream: ProbeStream<holdfast.v1.IdentifyRequest.$Properties, holdfast.v1.IdentifyReply>
+
+  constructor(net: NetClient, node: string) {
+    this.#stream = new ProbeStream(
+      (address) => net.open(address, storageMethods.ping),
+      (outcome) => {
+        // An older node answers that it does not know the call.
+        const isAnswer = outcome instanceof StoreError ? outcome.code === 'INCOMPATIBLE_VERSION' : outcome.node === node
+        this.hasAnswered ||= isAnswer
+        return isAnswer
+      },
+    )
+  }
+
+  ask(addresses: readonly string[]): void {
+    this.hasAnswered = false
+    this.#stream.send(addresses, [{}])
+  }
+
+  close(): void {
+    this.#stream.close()
   }
 }

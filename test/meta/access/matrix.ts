@@ -198,6 +198,7 @@ export const matrix: Readonly<Record<string, readonly Entry[]>> = {
   ],
   'Storage/PutChunk': [[[], { begin: { id: 1, disk: 1, length: 1 }, data: new Uint8Array(1) }]],
   'Storage/GetChunk': [[[], { id: 1, disk: 1 }]],
+  'Storage/Ping': [[[...users, ...nodes, ...badKeys, 'revoked certificate', 'none'], {}]],
   'Storage/Identify': [[[...users, ...nodes, ...badKeys, 'revoked certificate', 'none'], {}]],
 }
 

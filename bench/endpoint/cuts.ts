@@ -47,9 +47,6 @@ export async function measureCuts(plan: CutPlan, directory: string): Promise<Cut
   return rows
 }
 
-/** The leader keeps its quorum in these faults, and must hand over. */
-const handovers = new Set<CutName>(['leader-storage-ports', 'leader-no-heartbeats', 'leader-no-gateways'])
-
 function verdict(what: string, worstMs: number, requiredMs: number, targetMs: number): string {
   if (worstMs >= requiredMs) return `MISSED: ${what} under ${requiredMs} ms`
   return `${what} ${worstMs < targetMs ? 'under' : 'not under'} ${targetMs} ms`

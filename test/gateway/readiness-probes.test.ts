@@ -46,7 +46,12 @@ describe('the probes of a gateway', () => {
       )
     const addresses = [await start('s2'), await start('s1')]
     const probe = new StorageProbe(env.net, 's1')
-    await until('the node counts', () => probe.hasAnswered || void probe.ask(addresses), 10_000)
+    const round = (): boolean => {
+      const { hasAnswered } = probe
+      probe.ask(addresses)
+      return hasAnswered
+    }
+    await until('the node counts', round, 10_000)
     expect([...asked]).to.include('s1')
   })
 

@@ -6,7 +6,11 @@ import { Claims, type Life } from '../../src/sim/space/claims.ts'
 /** Chunks 1 to 4 are the versions of one key. Chunk 1 is in the backup, 3 is being read, and 4 is live. */
 function history(atMs: number, graceMs?: number): Claims {
   let nowMs = 0
-  const claims = new Claims(graceMs, () => nowMs)
+  const claims = new Claims(
+    graceMs,
+    () => nowMs,
+    () => true,
+  )
   for (const index of [1, 2, 3, 4]) {
     const life: Life = { name: 'key', chunks: [index], index, wasOpened: index === 3, isBeingRead: index === 3 }
     claims.written(life, 0)

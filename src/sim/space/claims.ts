@@ -42,11 +42,13 @@ export class Claims {
   backupIndex: number | undefined
   readonly #graceMs: number | undefined
   readonly #nowMs: () => number
+  readonly #isOnEveryDisk: (life: Life) => boolean
   readonly #current = new Map<string, Life>()
   readonly #kept = new Map<ChunkId, Life>()
   readonly #reclaimed = new Map<ChunkId, Life>()
 
-  constructor(graceMs: number | undefined, nowMs: () => number) {
+  constructor(graceMs: number | undefined, nowMs: () => number, isOnEveryDisk: (life: Life) => boolean) {
+    this.#isOnEveryDisk = isOnEveryDisk
     this.#graceMs = graceMs
     this.#nowMs = nowMs
   }
@@ -110,7 +112,8 @@ export class Claims {
     const claim = life.isBeingRead ? 'a download' : isBackedUp ? 'the newest backup' : isInGrace && 'its grace period'
     if (claim === false) return undefined
     if (this.#nowMs() - this.pressureMs > pressureLagMs) return `from ${claim} without pressure`
-    const weaker = [...this.#kept.values()].find((other) => this.#goesBefore(other, life))
+    // Garbage that some disk lacks may be of no use against this shortage.
+    const weaker = [...this.#kept.values()].find((other) => this.#goesBefore(other, life) && this.#isOnEveryDisk(other))
     return weaker && `from ${claim} before version ${weaker.index} of ${weaker.name}, which has a weaker claim`
   }
 

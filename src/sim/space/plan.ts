@@ -7,8 +7,8 @@ const mebibyte = 1024 * 1024
 export const spaceDiskSizes = { extentBytes: 2 * mebibyte, arenaBytes: 2 * mebibyte, reserveBytes: 6 * mebibyte }
 /** What one small disk offers to writers. */
 export const usableDiskBytes: number = 24 * mebibyte
-/** Placement leaves out a disk that has no room for a chunk of the default size. */
-const smallDiskBytes = usableDiskBytes + spaceDiskSizes.reserveBytes + 4 * mebibyte
+/** A disk without room for the largest chunk may count as full. */
+const smallDiskBytes = usableDiskBytes + spaceDiskSizes.reserveBytes + 8 * mebibyte
 /** Ten of these fill an extent. */
 export const spaceChunkBytes: number = 192 * 1024
 export const objectBytes: number = 2 * spaceChunkBytes

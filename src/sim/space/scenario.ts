@@ -14,7 +14,7 @@ import type { MetaHost } from '../cluster/meta-host.ts'
 import { bystander } from '../cluster/run.ts'
 import type { RealStorageHost } from '../cluster/storage-host.ts'
 import type { Seeded } from '../world/seed.ts'
-import { Claims } from './claims.ts'
+import { Claims, type Life } from './claims.ts'
 import { largeKey, lockedBucket, spaceBucket, SpaceClient, type SpaceClientOptions } from './client.ts'
 import { objectBytes, spaceChunkBytes, type SpacePlan, usableDiskBytes } from './plan.ts'
 import { SpaceWatch } from './watch.ts'
@@ -59,12 +59,10 @@ export class SpaceScenario {
     const fitting = (plan.nodes * usableDiskBytes) / copies / objectBytes
     const length = plan.isRoomy ? 8 : Math.round(liveShare * fitting) - otherObjects
     this.#keys = Array.from({ length }, (_, at) => `k${at}`)
-    this.claims = new Claims(plan.graceMs, () => context.world.nowMs)
-    this.watch = new SpaceWatch(
-      context.world,
-      this.claims,
-      storages.flatMap(({ disks }) => disks),
-    )
+    const disks = storages.flatMap((storage) => storage.disks)
+    const isOnEveryDisk = ({ chunks }: Life): boolean => disks.every((disk) => chunks.some((id) => disk.holds(id)))
+    this.claims = new Claims(plan.graceMs, () => context.world.nowMs, isOnEveryDisk)
+    this.watch = new SpaceWatch(context.world, this.claims, disks)
     this.clients = (['writer', 'writer', 'reader', 'operator'] as const).map(
       (role, at) => new ClientHost(context, `p${at + 1}`, (env) => this.#client(env, role)),
     )

@@ -16,7 +16,7 @@ import { usableDiskBytes } from './plan.ts'
 
 const [chunkPrefix] = keys.chunk(0)
 /** A disk with more free space is under no pressure. */
-const roomyShare = 0.6
+const roomyShare = 0.75
 /** Headers, the index and extents that are not worth compacting may take the rest. */
 const liveShareMin = 0.8
 

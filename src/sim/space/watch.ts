@@ -76,16 +76,16 @@ export class SpaceWatch implements ChangeObserver {
       throw new Error(`the last replica of the kept chunk ${id} was deleted`)
   }
 
-  /** Live data, or its parity. */
-  #isNeeded(id: ChunkId): boolean {
+  /** Parity has the state of its data. */
+  #has(state: 'isLive' | 'isKept', id: ChunkId): boolean {
     const stripe = this.#replay.get(erasureKeys.stripe(this.#chunk(id)?.stripe ?? 0), stripeRecord)
-    return (stripe?.data ?? [{ id }]).every((member) => this.#claims.isLive(member.id))
+    return (stripe?.data ?? [{ id }]).every((member) => this.#claims[state](member.id))
   }
 
   /** For a cluster that refuses puts: the space that it could still offer. */
   unusedSpace(): string | undefined {
     const shares = this.#disks.map((disk) => {
-      const needed = disk.intactIds().filter((id) => this.#isNeeded(id))
+      const needed = disk.intactIds().filter((id) => this.#has('isLive', id))
       return needed.reduce((sum, id) => sum + (this.#chunk(id)?.length ?? 0), 0) / usableDiskBytes
     })
     // Two disks meet the default write concern.
@@ -96,7 +96,7 @@ export class SpaceWatch implements ChangeObserver {
   /** A chunk that a disk stores, although it is neither needed nor garbage that the cluster still keeps. */
   leak(): string | undefined {
     const stored = this.#disks.flatMap((disk) => disk.intactIds())
-    const id = stored.find((one) => !this.#isNeeded(one) && !this.#chunk(one)?.garbageMs)
+    const id = stored.find((one) => !this.#has('isKept', one) && !this.#chunk(one)?.garbageMs)
     return id === undefined ? undefined : `chunk ${id} is on a disk, but belongs to no object`
   }
 }

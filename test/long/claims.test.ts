@@ -58,10 +58,8 @@ describe('long: the claims of downloads and backups', () => {
     const { child, ended } = start(args)
     const stdout = child.stdout as Readable
     const pieces: Buffer[] = []
-    await once(
-      stdout.on('data', (piece: Buffer) => pieces.push(piece)),
-      'data',
-    )
+    stdout.on('data', (piece: Buffer) => pieces.push(piece))
+    await Promise.race([once(stdout, 'data'), ended])
     stdout.pause()
     return async (expected) => {
       stdout.resume()
@@ -115,15 +113,16 @@ describe('long: the claims of downloads and backups', () => {
     expect(await cluster.ok(['backup', file])).to.match(/Its data is kept until .* UTC while space allows\./)
     const { claim } = await cluster.json<BackupSummary>(['backup', file, '--keep', '30d'])
     expect(claim?.keptUntilMs).to.equal((claim?.createdMs ?? 0) + 30 * 86_400_000)
-    await until(
-      'merges have replaced objects that the backup names',
-      async () => {
-        await writeVolume('vm', content(2, 24 * MiB))
-        await untilGraceIsOver()
-        return ((await store.admin.status()).space?.reclaimable.backup ?? 0) > 0
-      },
-      60_000,
-    )
+    const volume = await store.volumes.open('vm')
+    let at = 0
+    await until('merges have replaced objects that the backup names', async () => {
+      for (const end = at + 24; at < end; at++) await volume.write((at % 64) * MiB, content(2, MiB))
+      await volume.flush()
+      await untilGraceIsOver()
+      return ((await store.admin.status()).space?.reclaimable.backup ?? 0) > 0
+    })
+    await volume.close()
+    await untilGraceIsOver()
     expect(await cluster.ok(['status'])).to.match(/^backup .* its data is kept until /m)
     await store.close()
 
@@ -132,13 +131,12 @@ describe('long: the claims of downloads and backups', () => {
       await cluster.kill(id)
       await rm(directory, { recursive: true })
     }
-    const { directory, listen, address } = cluster.node('m1')
+    const { directory, listen } = cluster.node('m1')
     const restored = await runCli(['restore', file, '--data', directory, '--id', 'm1', '--listen', listen])
     expect(restored.code, restored.stderr).to.equal(0)
     cluster.startNode('m1')
     await cluster.untilReady('m1')
     await cluster.untilUp()
-    store = await cluster.connect({ meta: [address] })
     await (await beginCommand('volume', 'export', 'vm', '-'))(bytes)
   })
 })

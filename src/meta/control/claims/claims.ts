@@ -1,5 +1,8 @@
 /** Connects the claims of downloads and backups to the garbage collector of a term. */
 
+import { keys } from '../../../core/meta/schema/keys.ts'
+import { appliedRecord } from '../../../core/meta/schema/records.ts'
+import { downloadClaimLimits } from '../../../model/objects/claim-limits.ts'
 import type { Garbage } from '../gc/garbage.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
 import { BackupClaims } from './backups.ts'
@@ -11,6 +14,8 @@ export interface Claims {
 }
 
 export function addClaims(context: LeaderContext, garbage: Garbage): Claims {
+  const hasData = (context.points.records.get(keys.applied(), appliedRecord)?.chunks ?? 0) > 0
+  if (hasData) garbage.manifests.opensMs = context.nowMs() + downloadClaimLimits.learnMs
   const downloads = new DownloadClaims(context, (trashedMs) => garbage.released(trashedMs))
   const backups = new BackupClaims(context, () => garbage.released())
   garbage.addClaim('download', {

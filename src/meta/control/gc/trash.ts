@@ -1,10 +1,7 @@
 /** The manifests of deleted objects and aborted uploads: finds the claims on them, and drops their references. */
 
-import { keys } from '../../../core/meta/schema/keys.ts'
-import { appliedRecord } from '../../../core/meta/schema/records.ts'
 import { type Claim, fullGraceMs, graceFloorMs, strongestClaim } from '../../../core/space/claims.ts'
 import { StoreError } from '../../../model/errors.ts'
-import { downloadClaimLimits } from '../../../model/objects/claim-limits.ts'
 import type { TrashEntry } from '../../state/queries.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
 import { graceTimeMs } from './grace.ts'
@@ -26,7 +23,7 @@ export interface ClaimHolder {
 export class Trash {
   readonly holders = new Map<'backup' | 'download', ClaimHolder>()
   /** Readers renew their claims at a new leader. Nothing is dropped before this monotonic time. */
-  readonly opensMs: number
+  opensMs: number
   /** The entries to pass to the next `drop`. */
   batch = 1
   readonly #context: LeaderContext
@@ -34,8 +31,7 @@ export class Trash {
 
   constructor(context: LeaderContext) {
     this.#context = context
-    const isEmpty = (context.points.records.get(keys.applied(), appliedRecord)?.chunks ?? 0) === 0
-    this.opensMs = context.nowMs() + (isEmpty ? graceFloorMs : downloadClaimLimits.learnMs)
+    this.opensMs = context.nowMs() + graceFloorMs
   }
 
   /** A cursor for the whole term. Skip covered entries with the reason `claimed`. */

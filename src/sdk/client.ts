@@ -27,13 +27,15 @@ import { createReplica } from './replica/replica.ts'
 import { createUploads } from './uploads/uploads.ts'
 import { createVersionCalls } from './versions.ts'
 import { ReadClaims } from './read/claims.ts'
+import type { ReadDeps } from './read/chunk-read.ts'
+import type { DownloadDeps } from './read/download.ts'
 import { StripeReads } from './read/stripes/stripe-reads.ts'
 import { GatherBudget } from './body/gather-budget.ts'
 import { ClusterVersion } from './meta/cluster-version.ts'
 import { Commits } from './write/commits.ts'
 import { Leases } from './write/leases.ts'
 import { routeCalls } from './meta/calls.ts'
-import { MetaClient, metaTimesDefault } from './meta/session.ts'
+import { MetaClient, type MetaTimes, metaTimesDefault } from './meta/session.ts'
 import { Objects } from './objects.ts'
 import { checkAddress, checkWholeNumber } from './call/validate.ts'
 import { Placements } from './write/placements.ts'
@@ -97,13 +99,7 @@ export function createClient(ports: Env, options: ClientOptions, tuning?: Partia
   const env = wan === undefined ? ports : { ...ports, net: wan.meter(ports.net) }
   const retryMs = options.retryMs ?? metaTimesDefault.retryMs
   const chunkBytes = chunkBytesOf(options)
-  const connectMs = Math.min(metaTimesDefault.connectMs, retryMs)
-  const leader = new MetaClient(env, options.meta, {
-    ...metaTimesDefault,
-    retryMs,
-    connectMs,
-    ...(wan && { queueMs: wanQueueMs }),
-  })
+  const leader = new MetaClient(env, options.meta, metaTimesOf(retryMs, options))
   const once = options.sessions === false ? undefined : new ClientSession(env, leader)
   const reads = readsOf(options) === 'any' ? new FollowerReadClient(env, leader, options.meta) : undefined
   const meta = routeCalls({ leader, once, reads })
@@ -114,11 +110,6 @@ export function createClient(ports: Env, options: ClientOptions, tuning?: Partia
   const placements = new Placements(env, meta, writes, retryMs)
   const leases = new Leases(env, meta, placements.space)
   const backgroundWork = new Set<Promise<void>>()
-  const background = (work: Promise<void>): void => {
-    const quiet = work.catch((error: unknown) => env.log.debug('late work failed', { reason: String(error) }))
-    const entry = quiet.finally(() => backgroundWork.delete(entry))
-    backgroundWork.add(entry)
-  }
   const shared = { env, meta, streams, retryMs }
   const upload = {
     ...shared,
@@ -134,20 +125,10 @@ export function createClient(ports: Env, options: ClientOptions, tuning?: Partia
     turns: new PutLimiter(env.clock),
     pool: new BufferPool(chunkBytes, Math.ceil(uploadBytesMax / chunkBytes)),
     chunkBytes,
-    background,
+    background: (work: Promise<void>) => trackIn(backgroundWork, env, work),
   }
-  const deps = {
-    traces: new Traces(env),
-    upload,
-    commits: new Commits(upload, options.write),
-    download: {
-      ...shared,
-      budget: new ByteBudget(downloadBytesMax),
-      parts: new ByteBudget(partsBytesMax),
-      claims: new ReadClaims(env, meta),
-      stripes: new StripeReads(env.clock, streams.readPolicy.choice),
-    },
-  }
+  const download = downloadDepsOf(shared)
+  const deps = { traces: new Traces(env), upload, commits: new Commits(upload, options.write), download }
   const objects = new Objects(deps)
   const freeing = new FreeingCommits(upload)
   const volumes = createVolumes(
@@ -200,6 +181,29 @@ export function createClient(ports: Env, options: ClientOptions, tuning?: Partia
     access: createAccess(env, meta),
     close: () => (closing ??= closeAll()),
   }
+}
+
+function metaTimesOf(retryMs: number, { wan }: ClientOptions): MetaTimes {
+  const connectMs = Math.min(metaTimesDefault.connectMs, retryMs)
+  return { ...metaTimesDefault, retryMs, connectMs, queueMs: wan === undefined ? 0 : wanQueueMs }
+}
+
+function downloadDepsOf(shared: ReadDeps): DownloadDeps {
+  const { env, meta, streams } = shared
+  return {
+    ...shared,
+    budget: new ByteBudget(downloadBytesMax),
+    parts: new ByteBudget(partsBytesMax),
+    claims: new ReadClaims(env, meta),
+    stripes: new StripeReads(env.clock, streams.readPolicy.choice),
+  }
+}
+
+/** Keeps `work` in `running` until it settles. */
+function trackIn(running: Set<Promise<void>>, { log }: Env, work: Promise<void>): void {
+  const quiet = work.catch((error: unknown) => log.debug('late work failed', { reason: String(error) }))
+  const entry = quiet.finally(() => running.delete(entry))
+  running.add(entry)
 }
 
 function checkAddresses(addresses: readonly string[]): void {

@@ -25,7 +25,7 @@ import { ClientTraffic } from './incidents/client-traffic.ts'
 import { ClusterRestart } from './nodes/cluster-restart.ts'
 import { clusterSamples, repairSamples, type Totals } from './status/metrics.ts'
 import { controlStatus, type ControlStatus } from './status/cluster-status.ts'
-import { Deletes } from './gc/deletes.ts'
+import type { Deletes } from './gc/deletes.ts'
 import { SlowDisks } from './nodes/disk-health.ts'
 import { Discards } from './repair/discarded.ts'
 import type { DiskScan } from './repair/disk-scan.ts'
@@ -33,7 +33,6 @@ import { change, ReplicaVerifier } from './verify/replica-verifier.ts'
 import type { Erasure } from './erasure/erasure.ts'
 import { Garbage } from './gc/garbage.ts'
 import { Gateways } from './gateways/gateways.ts'
-import { deletionCheck } from './gc/pending-deletion.ts'
 import { DiskStates } from './nodes/disk-states.ts'
 import type { HeartbeatFacts } from './nodes/heartbeat.ts'
 import { HealthControl } from './nodes/health-control.ts'
@@ -59,7 +58,7 @@ import { placeChunks } from './placement/place-chunks.ts'
 import { RepairReport } from './status/repair-status.ts'
 import { type Session, Sessions } from './nodes/sessions.ts'
 import { Alarm, type LeaderContext } from './runtime/leader-context.ts'
-import { diskScanOf, erasureOf, pressureOf, repairOf } from './runtime/wiring.ts'
+import { deletesOf, diskScanOf, erasureOf, pressureOf, repairOf } from './runtime/wiring.ts'
 import type { SpacePressure } from './space/pressure.ts'
 import { Topology } from './nodes/topology.ts'
 import { Trim } from './gc/trim.ts'
@@ -151,17 +150,9 @@ export class Leadership {
     )
     this.#changes = new ReplicaChanges(context)
     this.verifier = new ReplicaVerifier(context, this.sessions, this.#changes)
-    const { topology, sessions } = this
+    const { topology } = this
     const hasNoTarget = (chunk: ChunkId): boolean => this.repair.hasNoTarget(chunk)
-    const takeProof: Trim['takeProof'] = (...replica) => this.trim.takeProof(...replica)
-    this.#deletes = new Deletes(context, {
-      sessions,
-      safeToDelete: deletionCheck(context, { topology, sessions, verifier: this.verifier, takeProof, hasNoTarget }),
-      orphans: (disk, chunks) => this.reconcile.strays.orphans(disk, chunks),
-      fenced: (disk) => this.topology.disks.get(disk)?.record.live !== true,
-      ended: (chunks) => this.repair.deleted(chunks),
-      room: (disk) => this.#scan.add(disk, false),
-    })
+    this.#deletes = deletesOf(this, (disk) => this.#scan.add(disk, false))
     this.balance = new Balance(context, this.topology, () => this.repair)
     const moving = (chunk: ChunkId): DiskNumber | undefined => this.balance.leaving(chunk)
     this.trim = new Trim(context, this.topology, this.sessions, this.verifier, moving)

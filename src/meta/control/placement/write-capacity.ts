@@ -85,7 +85,11 @@ export function hasRoom(topology: Topology, disk: DiskView, node: NodeView): boo
 function isExpected(disk: DiskView, { health, turnedMs, record }: NodeView, nowMs: number): boolean {
   if (nowMs - turnedMs >= returnMs || (record.mode !== 'active' && !record.stopped)) return false
   if (health === 'up' && disk.record.live && !disk.absent) return !disk.heard && disk.record.state === 'ok'
-  return comesBack(disk) && disk.record.state !== 'read-only' && disk.freeForNewBytes >= limits.chunkBytesMax
+  return (
+    comesBack(disk) &&
+    disk.record.state !== 'read-only' &&
+    disk.freeForNewBytes + disk.compactableBytes >= limits.chunkBytesMax
+  )
 }
 
 function capacityOf(topology: Topology, disks: readonly DiskView[], members: MemberCounts): WriteCapacity {

@@ -1,9 +1,10 @@
-/** Connects repair, the disk scan, space pressure and the erasure coding controller to the other controllers of a term. */
+/** Connects repair, deletes, the disk scan, space pressure and erasure coding to the other controllers of a term. */
 
 import type { ChunkId, DiskNumber } from '../../../model/ids.ts'
 import { Erasure } from '../erasure/erasure.ts'
 import type { ErasureParts } from '../erasure/parts.ts'
-import type { Deletes } from '../gc/deletes.ts'
+import { Deletes } from '../gc/deletes.ts'
+import { deletionCheck } from '../gc/pending-deletion.ts'
 import type { Garbage } from '../gc/garbage.ts'
 import { SpacePressure } from '../space/pressure.ts'
 import type { Reconcile } from '../reconcile/reconcile.ts'
@@ -66,6 +67,25 @@ export function repairOf(term: Controllers, own: PrivateControllers): Repair {
     ordered: (replicas, need, from, to) => term.incidents.ordered(replicas, need, from, to),
     copyEnded: () => own.copyEnded(),
     becameIdle: () => term.incidents.repairIdle(),
+  })
+}
+
+/** `rescan` is called for a disk whose deletes did not all fit the queue. */
+export function deletesOf(term: Controllers, rescan: (disk: DiskNumber) => void): Deletes {
+  const { context, topology, sessions, verifier } = term
+  return new Deletes(context, {
+    sessions,
+    safeToDelete: deletionCheck(context, {
+      topology,
+      sessions,
+      verifier,
+      takeProof: (...replica) => term.trim.takeProof(...replica),
+      hasNoTarget: (chunk) => term.repair.hasNoTarget(chunk),
+    }),
+    orphans: (disk, chunks) => term.reconcile.strays.orphans(disk, chunks),
+    fenced: (disk) => topology.disks.get(disk)?.record.live !== true,
+    ended: (chunks) => term.repair.deleted(chunks),
+    room: rescan,
   })
 }
 

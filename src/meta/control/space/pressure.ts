@@ -206,7 +206,10 @@ export class SpacePressure {
       awaitsParts = false
       const entries = await cursor.take(leastGraceMs(config), trash.batch, judge)
       if (entries.length > 0) {
-        if (last !== 'grace') await trash.giveUp(entries)
+        if (last !== 'grace') {
+          await trash.giveUp(entries)
+          if (this.#context.deletesHeld) continue
+        }
         await trash.drop(entries)
         log.debug('deleted data released for space', { claim: last, manifests: entries.length })
       }

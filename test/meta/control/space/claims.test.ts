@@ -66,6 +66,18 @@ describe('claims on deleted data', () => {
     expect(holders.map(({ givenUp }) => givenUp)).to.deep.equal([1, 2])
   })
 
+  it('yield to a drain, which stops before the other disks are full', async () => {
+    await start()
+    const saved = await deleted('saved')
+    claim('backup', [saved])
+    await world.put({ live: [[3]] })
+    for (const node of world.nodes) node.freeForNewBytes = 12 * 2 ** 20
+    await world.advance(5000)
+    expect(isStored(saved)).to.equal(true)
+    await world.propose({ kind: 'setMode', node: 's3', mode: 'draining' })
+    await world.until('the backup has yielded', () => !isStored(saved))
+  })
+
   it('never yield if the operator set the grace period', async () => {
     await start({ gcGraceYields: false })
     const chunk = await deleted('cat')

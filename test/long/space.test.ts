@@ -78,6 +78,15 @@ requires({ 'permission to mount': tried !== undefined }).describe('objects on sm
     await forAllKeys(keys.length, (key) => store.put(Bucket, key, body))
   }).timeout(timeoutMs)
 
+  it('are overwritten by six clients at once without an error', async () => {
+    const stores = await Promise.all(Array.from({ length: 6 }, () => cluster.connect()))
+    try {
+      await forAllKeys(keys.length, (key) => (stores[keys.indexOf(key) % 6] as Store).put(Bucket, key, body))
+    } finally {
+      for (const one of stores) await one.close()
+    }
+  }).timeout(timeoutMs)
+
   it('are overwritten through S3 without an error, by streamed puts and multipart uploads', async () => {
     await forAllKeys(24, async (Key) => {
       const data = { Bucket, Key, Body: Readable.from([body]), ContentLength: body.length }

@@ -8,8 +8,8 @@
 import type { Clock } from '../../ports/clock.ts'
 import { sleep } from '../call/scope.ts'
 
-/** Other clients need room too. */
-const roomShare = 1 / 4
+/** The rest is for the upload that asks, and for clients that the leader has not counted yet. */
+const roomShare = 1 / 3
 /** What an upload of unknown size is taken to lack. */
 const unknownBytes = 64 * 2 ** 20
 /** How long a report of the room is trusted. */
@@ -21,7 +21,7 @@ const stalledMs = 5000
 const overtakeMs = 1000
 
 export interface OrderedUpload {
-  /** Infinite if the size is unknown. */
+  /** The bytes that are not stored yet. Infinite if the size is unknown. */
   leftBytes: number
   /** Since when it waits for its source. */
   readingMs: number | undefined
@@ -44,20 +44,19 @@ export class UploadOrder {
     this.#clock = clock
   }
 
-  /** The leader has reported the room for new chunks. */
+  /** The leader has reported this client's share of the room for new chunks. */
   report(roomBytes: number): void {
     this.#roomBytes = roomBytes
     this.#reportedMs = this.#clock.monotonicMs()
   }
 
-  /** Waits until the upload may send `bytes`. Call `end` when it has sent all, or has failed. */
-  async admit(upload: OrderedUpload, bytes: number, signal: AbortSignal): Promise<void> {
+  /** Waits until the upload may send a chunk. Call `end` when it is stored or has failed. */
+  async admit(upload: OrderedUpload, signal: AbortSignal): Promise<void> {
     this.#uploads.add(upload)
     upload.isWaiting = true
     while (!this.#fits(upload) && !this.#overtakes(upload))
       await sleep(this.#clock, againMs + this.#uploads.size / 4, signal)
     upload.isWaiting = false
-    upload.leftBytes -= bytes
   }
 
   end(upload: OrderedUpload): void {

@@ -226,6 +226,7 @@ export class Upload {
   async #store(): Promise<void> {
     const source = this.#source
     const { order } = this.#deps.placements
+    const { size } = this.#options
     // Budget charge per byte.
     const part = source.isHeldByCaller && this.#options.concern === 'all' ? heldByCallerPart : 1
     for (;;) {
@@ -234,19 +235,18 @@ export class Upload {
       // Bytes in memory cannot keep the put waiting.
       const next = source.next()
       const piece = await (source.isHeldByCaller ? next : withSignal(this.#options.sourced(next), this.#scope.signal))
-      if (piece === undefined) break
       this.#turn.readingMs = undefined
+      if (piece === undefined) break
       if (this.#page.length === this.#options.chunksMax) throw tooManyTogether(this.#deps.chunkBytes)
       const bytes = this.#etag.size + piece.bytes.length
       if (bytes > this.#admitted) {
         this.#admitted = await withSignal(this.#options.admit(bytes), this.#scope.signal)
       }
       if (this.#page.length === limits.pageChunksMax) await this.#turnPage()
-      if (this.#turn.leftBytes > piece.bytes.length)
-        await order.admit(this.#turn, piece.bytes.length, this.#scope.signal)
+      const isOnlyChunk = size === undefined ? bytes < this.#deps.chunkBytes : size <= piece.bytes.length
+      if (!isOnlyChunk) await order.admit(this.#turn, this.#scope.signal)
       await this.#send(piece, part)
     }
-    order.end(this.#turn)
     if (this.#staged > 0 && this.#page.length > 0) this.#stagePage()
     await this.#staging
     for (const write of this.#running) await withSignal(write.met, this.#scope.signal)
@@ -296,6 +296,7 @@ export class Upload {
     write.met
       .then(() => {
         this.#stored += this.#source.isEncrypted ? plainLength(write.length) : write.length
+        this.#turn.leftBytes = Math.max(0, this.#turn.leftBytes - write.length)
         this.#reportProgress()
       })
       .catch((error: unknown) => this.#scope.abort(asStoreError(error, 'put')))

@@ -16,6 +16,7 @@ type Reply = holdfast.v1.PlaceReply.$Properties
 interface Placer {
   readonly context: LeaderContext
   readonly topology: Topology
+  readonly leases: { readonly openCount: number }
   readonly pressure: SpacePressure
   place(request: Request): Reply
 }
@@ -25,7 +26,7 @@ export async function placeOrWait(leader: Placer, request: Request): Promise<Rep
   const disks = [...topology.disks.values()]
   const have = request.have ?? []
   const wanted = have.length + Math.max(1, request.copies ?? 0)
-  if (!disks.some(({ isShort }) => isShort)) return { ...leader.place(request), roomBytes: roomOf(topology, request) }
+  if (!disks.some(({ isShort }) => isShort)) return { ...leader.place(request), roomBytes: roomOf(leader, request) }
   const replicasWith = (takes: (disk: DiskView, node: NodeView) => boolean): number => {
     const locations = disks.flatMap((disk) => {
       const node = topology.nodeOf(disk.number)
@@ -41,7 +42,7 @@ export async function placeOrWait(leader: Placer, request: Request): Promise<Rep
   const isBlocked = request.waitsForSpace === true ? request.isBlocked === true : withRoom < majority(wanted)
   if (isRefused || withRoom < replicasWith(isWritable)) await pressure.demand(isRefused || isBlocked)
   const soon = replicasWith((disk, node) => isOpen(disk, node) || expectsRoom(disk, node))
-  const space = { isShortOfSpace: true, roomBytes: roomOf(topology, request) }
+  const space = { isShortOfSpace: true, roomBytes: roomOf(leader, request) }
   try {
     const reply = leader.place(request)
     const reclaiming = soon - replicasWith(isOpen)
@@ -57,8 +58,8 @@ export async function placeOrWait(leader: Placer, request: Request): Promise<Rep
   }
 }
 
-/** The bytes of new chunks that fit once the reclamation in progress has ended. At least 1. */
-function roomOf(topology: Topology, { copies, have, exclude }: Request): number {
+/** One writer's share of the bytes that fit once the reclamation in progress has ended. At least 1. */
+function roomOf({ topology, leases }: Placer, { copies, have, exclude }: Request): number {
   // A request for a replacement does not name the chunk's replication factor.
   const replicas = Math.max(copies || 1, have?.length || exclude?.length ? copiesDefault : 1)
   let bytes = 0
@@ -67,5 +68,5 @@ function roomOf(topology: Topology, { copies, have, exclude }: Request): number 
     const sharedBytes = disk.freeForNewBytes + disk.comingBytes - limits.chunkBytesMax
     bytes += Math.max(0, disk.compactableBytes + sharedBytes / topology.filesystems.groupOf(disk).length)
   }
-  return Math.max(1, Math.round(bytes / replicas))
+  return Math.max(1, Math.round(bytes / replicas / Math.max(1, leases.openCount)))
 }

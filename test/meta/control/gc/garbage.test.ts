@@ -38,7 +38,8 @@ class Trash {
     const env = { clock: this.clock, log: silentLog } as unknown as Env
     const cluster = () => ({ version: 9, incarnation: 1, deletesHeld: false })
     const replicator = { propose, clusterIncarnation: () => 1 }
-    const deps = { machine: { queries, cluster }, replicator } as unknown as ControlDeps
+    const points = { records: { get: () => undefined } }
+    const deps = { machine: { queries, points, cluster }, replicator } as unknown as ControlDeps
     this.garbage = new Garbage(new LeaderContext(1, env, deps, { gcGraceMs: 1000 } as MetaConfig))
     this.clock.advance(graceFloorMs)
   }

@@ -53,7 +53,8 @@ describe('claims on deleted data', () => {
     const chunks = [await deleted('read'), await deleted('saved'), await deleted('plain')]
     const holders = [claim('download', chunks.slice(0, 1)), claim('backup', chunks.slice(0, 2))]
     const usage = await world.control.leader().garbage.usage.read()
-    expect(usage).to.deep.equal({ due: 0, grace: 3000, backup: 3000, download: 3000, fixed: 0 })
+    // Three replicas of 1,000 bytes, each with its header.
+    expect(usage).to.deep.equal({ due: 0, grace: 3144, backup: 3144, download: 3144, fixed: 0 })
     world.node(1).freeForNewBytes = 0
     await world.advance(1800)
     expect(chunks.map(isStored), 'short reads').to.deep.equal([true, true, true])

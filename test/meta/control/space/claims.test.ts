@@ -108,6 +108,7 @@ describe('claims on deleted data', () => {
     for (const id of [chunk + 1, chunk + 2]) world.node(1).chunks.set(id, 'good')
     await world.propose({ kind: 'abandon', lease: chunk, chunks: [chunk, chunk + 2], uploads: [] })
     await world.propose({ kind: 'reclaim', graceMs: 0, chunks: [chunk] })
+    expect(await world.copiesOf(chunk)).to.deep.equal(['s1'])
     world.control.leader().leases.abandoned(chunk)
     fill()
     await world.advance(5000)

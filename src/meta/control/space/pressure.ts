@@ -146,12 +146,15 @@ export class SpacePressure {
     if (rooms.size > 0) {
       const fromMs = this.#dueBeforeMs()
       await this.#release('grace', rooms)
-      if (!context.deletesHeld) await this.#countExpiring(rooms, fromMs)
+      if (!context.deletesHeld) await this.#countExpiring('grace', rooms, fromMs)
       if (repairLacksSpace && [...topology.nodes.values()].some(({ record }) => record.mode === 'draining')) {
         await this.#release('backup', roomsForMoves(rooms))
       }
       for (const claim of demanded) {
-        await this.#release(claim, new Map([...rooms].filter(([disk, room]) => !this.#expectsRoom(disk, room))))
+        const full = new Map([...rooms].filter(([disk, room]) => !this.#expectsRoom(disk, room)))
+        await this.#release(claim, full)
+        // Data under this claim may still be within the floor. Writers and stronger claims wait for it.
+        if (full.size > 0 && !context.deletesHeld) await this.#countExpiring(claim, full, fromMs)
       }
     }
     for (const disk of topology.disks.values()) {
@@ -231,16 +234,17 @@ export class SpacePressure {
   }
 
   /** Counts the manifests from `fromMs` on that are released within seconds, as far as a decision depends on it. */
-  async #countExpiring(rooms: Rooms, fromMs: number): Promise<void> {
+  async #countExpiring(last: YieldingClaim, rooms: Rooms, fromMs: number): Promise<void> {
     const { points, queries } = this.#context
     const all = [...rooms.values()]
+    for (const room of all) room.expiringBytes = 0
     const beforeMs = this.#dueBeforeMs() + expiringMs
     let after: TrashEntry | undefined
     do {
       const entries = await queries.trash(beforeMs, expiringPage, fromMs, after)
       for (const entry of entries) {
         if (all.every((room) => room.expiringBytes >= lackingBytes('grace', room))) return
-        if (!yieldsWith(this.#parts.garbage.manifests.claimOn(entry, expiringMs), 'grace')) continue
+        if (!yieldsWith(this.#parts.garbage.manifests.claimOn(entry, expiringMs), last)) continue
         for (const [disk, bytes] of footprintOf(points, entry)) {
           const room = rooms.get(disk)
           if (room !== undefined) room.expiringBytes += bytes

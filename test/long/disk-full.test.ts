@@ -25,6 +25,8 @@ const options = {
   extentBytes: 4 * MiB,
   extentStepBytes: MiB / 4,
   reserveBytes: 6 * MiB,
+  // After a restart, compaction gains the unused ends of small extents, and a put that waited would get them.
+  spaceWaitMs: 0,
   compaction: { liveRatio: 0.8, bytesPerSecond: 256 * MiB, idleMs: 200 },
 }
 

@@ -128,7 +128,7 @@ export class ExtentRanking {
 
   /**
    * Adds an extent that the log has left. `end` is the end of its last group; if unknown, room for one payload is
-   * assumed unwritten. `holes` is the bytes already punched.
+   * assumed unwritten, unless the live bytes show otherwise. `holes` is the bytes already punched.
    */
   seal(sequence: number, size: number, end: number | undefined, live: number, pinned: number, holes = 0): void {
     this.drop(sequence)
@@ -137,7 +137,7 @@ export class ExtentRanking {
     // If more than one payload would still have fit, the extent was sealed early and the rest is waste.
     const room = (last - written > this.#payloadMax ? last : written) - firstGroupOffset
     const figures = { live, pinned, notes: 0, punched: holes, solid: false, level: -1, rankedBytes: 0, emptyBytes: 0 }
-    const extent = { sequence, size, room: Math.max(1, room), ...figures }
+    const extent = { sequence, size, room: Math.max(1, room, live + holes), ...figures }
     this.#extents.set(sequence, extent)
     this.#live += live
     this.#dead += deadOf(extent)

@@ -50,6 +50,19 @@ describe('a disk under space pressure', () => {
     })
   }
 
+  it('frees the space of a few deletes after it was restarted while full', async () => {
+    const options = { extentBytes: 20 * MiB, reserveBytes: 28 * MiB, spaceWaitMs: 1000 }
+    const world = new DiskWorld(1, options, 52 * MiB)
+    const large = content(1, MiB)
+    let disk = await world.open()
+    for (let id = 1; (await codeOf(run(world, put(disk, id, large)))) === 'none'; id++);
+    await disk.close()
+    disk = await world.open()
+    await disk.delete([1, 5, 9, 13])
+    await run(world, put(disk, 9000, large))
+    await disk.close()
+  })
+
   it('asks for a retry only while compaction will make room', async () => {
     const world = newWorld(100_000)
     const disk = await world.open()

@@ -24,6 +24,10 @@ export const volumes: readonly Mutant[] = [
     '(region.layers.at(-1)?.sequence ?? 0) > record.sequence',
     'false',
   ]),
+  mutant('volume rule 2: a reader puts a record over a newer layer', 'sdk/volumes/engine/replay.js', durability, [
+    '(region.layers.at(-1)?.sequence ?? 0) < layer.sequence',
+    'true',
+  ]),
   mutant(
     'volume rule 3: spills of a region overtake each other',
     writes,

@@ -167,7 +167,31 @@ for (const [where, runOut] of Object.entries(shortages)) {
   })
 }
 
+describe('a layer that full disks have refused', () => {
+  it('is uploaded again only when it fits', () =>
+    simulate(async (rig) => {
+      const { volume, port } = await rig.start()
+      let uploads = 0
+      port.delayMs = (request) => (request === 'upload' ? ++uploads : 0)
+      rig.store.capacityBytes = 1000
+      expect(await codeOf(store(volume, 0, 2000, 1))).to.equal('NO_SPACE')
+      rig.store.capacityBytes = 3000
+      await volume.flush()
+      expect(uploads).to.equal(2)
+    }))
+})
+
 describe('a volume far above its quota', () => {
+  it('closes promptly after a trim', () =>
+    simulate(async (rig) => {
+      const { volume } = await rig.start()
+      await store(volume, 0, 4096, 1)
+      rig.store.quotaBytes = 1
+      await volume.trim(0, 100)
+      await volume.close()
+      expect(rig.world.nowMs).to.be.below(1000)
+    }))
+
   it('flushes trims of layers, log records and holes, and loses no other write', () =>
     simulate(async (rig) => {
       const { volume } = await rig.start()

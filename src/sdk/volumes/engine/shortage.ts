@@ -59,9 +59,10 @@ export class Shortage {
 
   /**
    * Repeats `commit` for as long as space is being freed. It then waits one idle period, in which the volumes of other
-   * clients notice the shortage. Further commits in the same shortage fail without that wait.
+   * clients notice the shortage. Further commits in the same shortage fail without that wait, and so do those that
+   * are not `isAwaited`.
    */
-  async retry(commit: () => Promise<void>, signal: AbortSignal): Promise<void> {
+  async retry(commit: () => Promise<void>, signal: AbortSignal, isAwaited = true): Promise<void> {
     for (let isRepeat = false; ; isRepeat = true) {
       const progress = this.#progress
       try {
@@ -73,6 +74,7 @@ export class Shortage {
         this.#refusedMs = this.#clock.monotonicMs()
         await this.afterHolds(() => this.#rounds[error.code].run(), signal)
         if (this.#progress !== progress) continue
+        if (!isAwaited) throw error
         this.#stuckMs ??= this.#clock.monotonicMs()
         if (this.#clock.monotonicMs() - this.#stuckMs >= this.#tuning.idleMs) throw error
         await this.#pause(signal)

@@ -3,7 +3,9 @@
 import { Coalescer } from '../../../base/async/coalescer.ts'
 import { volumeKeys } from '../../../core/volume/keys.ts'
 import { wasteFactor, wasteFactors } from '../../../core/volume/merge-policy.ts'
+import type { StoreError } from '../../../model/errors.ts'
 import { changesMax } from '../fence.ts'
+import { hasCode } from '../heads.ts'
 import type { DataObject, VolumeEnv } from '../object-port.ts'
 import type { Shortage } from './shortage.ts'
 import type { VolumeTuning } from './tuning.ts'
@@ -38,6 +40,7 @@ export class Space {
   #quotaBytes = Number.POSITIVE_INFINITY
   #factors: { disks: number; quota: number } = { disks: wasteFactors.busy, quota: wasteFactors.busy }
   #changedBytes = 0
+  #refusal: StoreError | undefined
 
   constructor(env: SpaceEnv, volume: Watched) {
     this.#env = env
@@ -113,6 +116,25 @@ export class Space {
   async write(bytes: number, commit: () => Promise<void>): Promise<void> {
     await (this.isTight ? this.#env.shortage.inTurn(bytes, commit) : commit())
     this.noteChange(bytes)
+  }
+
+  /**
+   * Like `write`, for a commit that adds data. After a refusal it is sent again only when the disks have room for it. A partial
+   * upload would take the last space from other writers, and its reclamation would delay the next answer.
+   */
+  async grow(bytes: number, commit: () => Promise<void>): Promise<void> {
+    const refusal = this.#refusal
+    if (refusal !== undefined) {
+      await this.#refreshes.run().catch(() => (this.#diskBytes = undefined))
+      if (bytes > (this.#diskBytes ?? bytes)) throw refusal
+    }
+    try {
+      await this.write(bytes, commit)
+      this.#refusal = undefined
+    } catch (error) {
+      if (hasCode(error, 'NO_SPACE')) this.#refusal = error
+      throw error
+    }
   }
 
   /** The objects whose data a snapshot or a clone keeps. Rewriting them takes space instead of freeing it. */

@@ -247,7 +247,8 @@ export class Writes implements BufferUser {
         await attempt()
       }
     }
-    await env.shortage.retry(attempt, signal)
+    // Trims become durable without a spill, so only data is worth a wait for other clients.
+    await env.shortage.retry(attempt, signal, !region.tables.every(({ extents }) => extents.every(isTrim)))
     this.#onCommit(region)
   }
 
@@ -268,8 +269,8 @@ export class Writes implements BufferUser {
     const freesSpace =
       (state.space.isExhausted || region.trimsGoFirst) &&
       (extents.every(isTrim) || layout.size < totalSize([...state.log].filter(isCovered)))
-    return state.space.write(layout.size, () =>
-      freesSpace ? this.#fence.commit({ puts: [put], freesSpace, applied }) : this.#batches.commit(put, applied),
-    )
+    if (freesSpace)
+      return state.space.write(layout.size, () => this.#fence.commit({ puts: [put], freesSpace, applied }))
+    return state.space.grow(layout.size, () => this.#batches.commit(put, applied))
   }
 }

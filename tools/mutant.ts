@@ -4,8 +4,8 @@
 export type Finder =
   /** `scenario`: a file in test/sim/raft/seeds, for cases that random runs rarely reach. */
   | { readonly by: 'raft'; readonly scenario?: string }
-  /** `faults`: restricts the faults, where others would hide the bug. `sites` and `space` select a scenario. */
-  | { readonly by: 'cluster'; readonly faults?: string; readonly sites?: boolean; readonly space?: boolean }
+  /** `faults`: restricts the faults, where others would hide the bug. `sites`: the simulation of two sites. */
+  | { readonly by: 'cluster'; readonly faults?: string; readonly sites?: boolean }
   | { readonly by: 'test'; readonly file: string }
 
 export interface Mutant {

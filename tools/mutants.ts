@@ -111,11 +111,10 @@ async function raftFailure(directory: string, args: readonly string[]): Promise<
 
 async function clusterFailure(
   directory: string,
-  { faults, sites, space }: Extract<Mutant['finder'], { by: 'cluster' }>,
+  { faults, sites }: Extract<Mutant['finder'], { by: 'cluster' }>,
   args: readonly string[],
 ) {
   const only = faults === undefined ? [] : ['--faults', faults]
-  if (space === true) only.push('--space')
   if (sites === true) only.push('--sites')
   const sim = [join(directory, 'tools/sim.js'), '--level', 'cluster', '--limit', '120', ...only, ...args]
   const { output, code } = await run(sim)

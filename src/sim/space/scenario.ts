@@ -160,8 +160,7 @@ export class SpaceScenario {
     this.claims.quietSinceMs = context.world.nowMs
     await this.#until('back up', async () => (await admin.backUp())?.message)
     const [cut] = await Promise.all([this.#asReader((reader) => reader.downloadReplaced(1500)), this.#overwrite()])
-    // Garbage within a grace period that the operator set can fill the disks.
-    if (plan.isRoomy || plan.graceMs === undefined) mustSucceed('a steady download of a replaced object', cut)
+    mustSucceed('a steady download of a replaced object', cut)
     if (!plan.isRoomy) await this.#fillAndDelete()
     for (const key of [largeKey, ...this.#keys]) await this.#until('read', () => admin.read(key))
     await this.#until('read', () => admin.read('held', lockedBucket))

@@ -170,7 +170,7 @@ interface Begun {
 
 async function assembleOver(
   deps: DiskDeps,
-  { extentBytes, idleMs, earlyBytes }: DiskOptions,
+  { extentBytes, idleMs, earlyBytes, reserveBytes }: DiskOptions,
   gate: DiskGate,
   sum: Sum,
   { numbers, state, table, space, payloadMax, identity, diskId }: Begun,
@@ -186,7 +186,9 @@ async function assembleOver(
   const chain = rebuilt ? undefined : (checkpoint?.chain.slice() ?? new Uint8Array(8))
   const isCovered = checkpoint?.clean === true && !isBefore(from, indexed)
   const stopped = isCovered && !(await logContinues(table, from, extents, sum))
-  const copiesSmallChunks = (): boolean => hasRoomForCopies(ledger, space)
+  // The cluster version is not known yet, and below 4 the copies must stay. The log since a checkpoint has few of them.
+  const copiesSmallChunks = (): boolean =>
+    hasRoomForCopies(ledger, space) || (!rebuilt && space.freeBytes - 2 * index.unflushedBytes > reserveBytes)
   const reads = new FailedReads()
   const replayed = stopped
     ? { end: from, chain: chain ?? new Uint8Array(8), groups: 0, damage: [], suspects: [], torn: false, tail: 0 }

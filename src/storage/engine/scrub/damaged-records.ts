@@ -138,10 +138,9 @@ export class DamagedRecords {
     }
   }
 
-  /** Appends a large chunk with a damaged log head again, using its index record. False if it is corrupt or gone. */
+  /** Appends a chunk with a damaged log head again, using its index record. False if it is corrupt or gone. */
   async renew(id: ChunkId, record: ChunkRecord, held: HeldExtent, found: string): Promise<boolean> {
     const { length, lease, root, blockSums, location } = record
-    if (length <= limits.inlineBytesMax) return false
     // It is served as it is.
     if (this.#disk.gate.state === 'read-only') return true
     const slot = await this.#disk.arena.take(sectorBytes + alignUp(length), this.#stopped.signal)
@@ -154,8 +153,12 @@ export class DamagedRecords {
         const now = known.kind === 'held' ? known.record.location : undefined
         if (now?.extent !== location.extent || now.payload !== location.payload) return false
         const again = { kind: 'put', id, length, lease, root, blockSums, frees: [freedBy(location, true)] } as const
+        const isSmall = length <= limits.inlineBytesMax
+        const content = isSmall
+          ? { inline: slot.bytes.slice(sectorBytes, sectorBytes + length) }
+          : { payload: slot.bytes }
         // This may be the last good copy, so it may use part of the reserve.
-        await log.append({ record: again, payload: slot.bytes, move: true })
+        await log.append({ record: again, ...content, move: true })
         this.#disk.healed(id, found)
         return true
       })

@@ -59,7 +59,7 @@ export async function findingOf(check: Promise<string | undefined>): Promise<str
   }
 }
 
-/** Reads a large chunk into `slot` in append layout: a head sector, the payload, zero padding. Returns any finding. */
+/** Reads a chunk into `slot` in append layout: a head sector, the payload, zero padding. Returns any finding. */
 export async function readPayload(
   sum: Sum,
   { length, blockSums }: Pick<PutRecord, 'length' | 'blockSums'>,
@@ -68,7 +68,9 @@ export async function readPayload(
   slot: Uint8Array,
 ): Promise<string | undefined> {
   const into = slot.subarray(sectorBytes)
-  const read = await (file.readDirect?.(into, payload) ?? file.read(into, payload))
+  // A small chunk does not start at a sector.
+  const direct = payload % sectorBytes === 0 ? file.readDirect?.(into, payload) : undefined
+  const read = await (direct ?? file.read(into, payload))
   if (read < length) return 'its extent ends early'
   const bad = firstBadBlock(sum, into.subarray(0, length), 0, blockSums)
   if (bad !== undefined) return `block ${bad} does not match its checksum`

@@ -112,6 +112,33 @@ describe('a disk under space pressure', () => {
       await disk.close()
     })
   }
+
+  it('keeps the copies of small chunks in a replay, because a rollback to version 3 needs them', async () => {
+    const world = newWorld()
+    let disk = await world.open()
+    for (let id = 1; id <= 100; id++) await put(disk, id, content(id, 10_000))
+    world.crash()
+    disk = await world.open()
+    let valueBytes = 0
+    world.kv.tamper('index', indexKeys.chunk(100), ({ length }) => (valueBytes = length))
+    expect(valueBytes).to.be.above(10_000)
+    await disk.close()
+  })
+
+  it('heals a small chunk without a copy in the index when only its record in the log is damaged', async () => {
+    const world = newWorld()
+    const disk = await world.open()
+    disk.configure?.({ clusterVersion: 4, metaReserveBytes: 0 })
+    for (let id = 1; id <= 70; id++) await put(disk, id, content(id, 10_000))
+    const bytes = content(70, 10_000)
+    const extent = Buffer.alloc(MiB)
+    await (await world.extents.open(1)).read(extent, 0)
+    world.extents.flip(1, extent.indexOf(bytes) - 1)
+    expect(await disk.verify(70)).to.equal('intact')
+    expect(disk.scrub().healed).to.equal(1)
+    expect(Buffer.compare(await get(disk, 70), bytes)).to.equal(0)
+    await disk.close()
+  })
 })
 
 describe('a disk whose index ran out of space', () => {

@@ -41,15 +41,15 @@ describe('shortage: full session and lease tables', () => {
   after(() => cluster?.stop())
 
   it('lets a new client read, delete and trim', async () => {
-    const store = await connect({ meta: [cluster.meta], retryMs: 3000 })
+    const store = await connect({ meta: [cluster.meta] })
     try {
       expect(await (await store.get('data', 'key')).text()).to.equal('content')
       await store.delete('data', 'key')
       await store.buckets.delete('data')
       const volume = await store.volumes.open('disk')
       await volume.trim(0, 4096)
-      await volume.flush()
-      await store.volumes.delete('disk', { force: true })
+      await volume.close()
+      await store.volumes.delete('disk')
     } finally {
       await store.close()
     }

@@ -31,6 +31,8 @@ export class MemoryStore {
   quotaBytes: number = Number.POSITIVE_INFINITY
   /** The disks are full, so no data can be uploaded. */
   isFull = false
+  /** The table of writer leases is full, except for commits that free space. */
+  lacksLeases = false
   /** The size of the disks. Uploads count before their commit, and copies share their bytes. */
   capacityBytes: number = 2 ** 40
   /** What commits that free space may use beyond the capacity. */
@@ -60,6 +62,7 @@ export class MemoryStore {
   }
 
   admit(bytes: number, freesSpace: boolean): void {
+    if (bytes > 0 && this.lacksLeases && !freesSpace) throw new StoreError('OVERLOADED', 'too many leases')
     const room = this.capacityBytes + (freesSpace ? this.reserveBytes : 0) - this.usedBytes - this.uploadingBytes
     if (bytes > 0 && (this.isFull || bytes > room)) throw new StoreError('NO_SPACE', 'the disks are full')
     this.uploadingBytes += bytes

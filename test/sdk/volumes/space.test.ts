@@ -167,6 +167,19 @@ for (const [where, runOut] of Object.entries(shortages)) {
   })
 }
 
+describe('a volume in a cluster with a full lease table', () => {
+  it('frees the space of scattered trims, and closes', () =>
+    simulate(async (rig) => {
+      const client = rig.client(scaled)
+      await (await written(client, 'v', 600 * KiB)).close()
+      rig.store.lacksLeases = true
+      const volume = await client.volumes.open('v')
+      for (let at = 0; at < volume.size; at += 4 * KiB) await volume.trim(at, 3 * KiB)
+      await volume.close()
+      expect(rig.store.bytes).to.be.within(150 * KiB, 300 * KiB)
+    }))
+})
+
 describe('a layer that full disks have refused', () => {
   it('is uploaded again only when it fits', () =>
     simulate(async (rig) => {

@@ -270,7 +270,7 @@ export class Merges {
     const bytes = totalSize(outputs)
     const mayNeedReserve = bytes > 0 && (space.factor < wasteFactors.busy || env.shortage.isRecent)
     const shared = await space.shared(mayNeedReserve ? layers : [])
-    const freesSpace = plans.length <= 1 && bytes <= totalSize(layers) - totalSize([...shared])
+    const freesSpace = bytes <= totalSize(layers) - totalSize([...shared])
     const applied = (): void => state.replaceLayers(region, layers, outputs)
     await space.write(bytes, () => this.#fence.commit({ puts, deletes: layers, freesSpace, applied }))
     space.noteChange(totalSize(layers))

@@ -20,11 +20,13 @@ interface Waiting {
 /** The queue has at most one entry for each region. */
 export class SpillBatches {
   readonly #fence: Fence
+  readonly #freesSpace: boolean
   readonly #queue = new LinkedQueue<Waiting>()
   #running = 0
 
-  constructor(fence: Fence) {
+  constructor(fence: Fence, { freesSpace }: { readonly freesSpace: boolean }) {
     this.#fence = fence
+    this.#freesSpace = freesSpace
   }
 
   commit(put: NewObject, applied: () => void): Promise<void> {
@@ -51,7 +53,7 @@ export class SpillBatches {
     const applied = (): void => {
       for (const one of batch) one.applied()
     }
-    this.#fence.commit({ puts: batch.map(({ put }) => put), applied }).then(
+    this.#fence.commit({ puts: batch.map(({ put }) => put), freesSpace: this.#freesSpace, applied }).then(
       () => end(({ resolve }) => resolve()),
       (error: unknown) => end(({ reject }) => reject(error)),
     )

@@ -53,6 +53,8 @@ export class Writes implements BufferUser {
   readonly #merges: Merges
   readonly #onCommit: (spilled?: Region) => void
   readonly #batches: SpillBatches
+  /** Layers of trims must not wait behind data that the cluster cannot take. */
+  readonly #trimBatches: SpillBatches
   readonly #flushes = new Coalescer(() => this.#flush())
   readonly #drains = new Coalescer(() =>
     settleAll([...this.#state.buffered].map((region) => this.#spillFrozen(region))),
@@ -63,7 +65,8 @@ export class Writes implements BufferUser {
     this.#state = state
     this.#fence = fence
     this.#merges = merges
-    this.#batches = new SpillBatches(fence)
+    this.#batches = new SpillBatches(fence, { freesSpace: false })
+    this.#trimBatches = new SpillBatches(fence, { freesSpace: true })
     this.#onCommit = onCommit
   }
 
@@ -264,11 +267,11 @@ export class Writes implements BufferUser {
       state.spilled(region, sequence)
       region.liveBytes = Math.max(region.liveBytes, layout.size - layout.dataStart)
     }
+    if (extents.every(isTrim)) return this.#trimBatches.commit(put, applied)
     const isCovered = (record: LogRecord): boolean =>
       record.sequence < sequence && record.uncovered.size === 1 && record.uncovered.has(region)
     const freesSpace =
-      (state.space.isExhausted || region.trimsGoFirst) &&
-      (extents.every(isTrim) || layout.size < totalSize([...state.log].filter(isCovered)))
+      (state.space.isExhausted || region.trimsGoFirst) && layout.size < totalSize([...state.log].filter(isCovered))
     if (freesSpace)
       return state.space.write(layout.size, () => this.#fence.commit({ puts: [put], freesSpace, applied }))
     return state.space.grow(layout.size, () => this.#batches.commit(put, applied))

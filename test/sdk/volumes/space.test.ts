@@ -1,6 +1,7 @@
 /** Volumes in a cluster that is short of space. The sizes are the defaults divided by 1,024. */
 
 import { expect } from 'chai'
+import { StoreError } from '../../../src/model/errors.ts'
 import type { Volume } from '../../../src/sdk/api/volume-types.ts'
 import { codeOf } from '../../support/outcomes.ts'
 import { type Client, filled, type Rig, runsOf, simulate, store } from './rig.ts'
@@ -166,6 +167,41 @@ for (const [where, runOut] of Object.entries(shortages)) {
     })
   })
 }
+
+describe('a volume with a backlog of refused spills', () => {
+  /** A real cluster takes seconds for each refusal, and reports a little room that it cannot use. */
+  async function overfill(rig: Rig): Promise<{ volume: Volume; refusals: () => number }> {
+    limitDisks(rig)
+    const { volumes, port } = rig.client(scaled)
+    await volumes.create('v', { size: 2 * capacityBytes })
+    const volume = await volumes.open('v')
+    const admit = rig.store.admit.bind(rig.store)
+    let refusals = 0
+    rig.store.admit = (bytes, freesSpace) => {
+      if (freesSpace || rig.store.usedBytes + bytes < capacityBytes - 24 * KiB) return admit(bytes, freesSpace)
+      refusals++
+      throw new StoreError('NO_SPACE', 'the disks are full')
+    }
+    port.delayMs = (request) => (request === 'upload' ? 300 : 0)
+    for (let at = 0; (await codeOf(volume.write(at, filled(blockBytes, 1)))) === 'none'; ) at += blockBytes
+    return { volume, refusals: () => refusals }
+  }
+
+  it('reports the full cluster without one attempt for each of them', () =>
+    simulate(async (rig) => {
+      const { refusals } = await overfill(rig)
+      expect(refusals()).to.be.below(16)
+    }))
+
+  it('frees trimmed space ahead of them', () =>
+    simulate(async (rig) => {
+      const { volume, refusals } = await overfill(rig)
+      const before = refusals()
+      for (let at = 0; at < liveBytes; at += 2 * KiB) await volume.trim(at, KiB)
+      await volume.flush()
+      expect(refusals() - before).to.be.below(4)
+    }))
+})
 
 describe('a volume in a cluster with a full lease table', () => {
   it('frees the space of scattered trims, and closes', () =>

@@ -33,6 +33,9 @@ export class Region {
   measured: { readonly layers: readonly Layer[]; readonly uses: readonly LayerUse[] } | undefined
   /** Set when space ran out. Until all tables are stored, a spill leaves out what newer tables have trimmed. */
   trimsGoFirst = false
+  spillRequests = 0
+  /** A refusal takes seconds, so it answers all requests that were waiting when its spill began. */
+  refusal: { readonly error: Error; readonly requests: number } | undefined
 
   constructor(number: number) {
     this.number = number

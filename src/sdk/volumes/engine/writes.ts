@@ -228,8 +228,16 @@ export class Writes implements BufferUser {
 
   #spillFrozen(region: Region): Promise<void> {
     const last = region.frozen.at(-1)
+    const request = ++region.spillRequests
     const spillAll = async (): Promise<void> => {
-      while (last !== undefined && region.frozen.includes(last)) await this.#spillOldest(region)
+      while (last !== undefined && region.frozen.includes(last)) {
+        if (region.refusal !== undefined && request <= region.refusal.requests) throw region.refusal.error
+        const requests = region.spillRequests
+        await this.#spillOldest(region).catch((error: unknown) => {
+          if (isFull(error)) region.refusal = { error, requests }
+          throw error
+        })
+      }
       throwIfAborted(this.#state.signal)
     }
     return this.#state.env.buffer.track(region.spilling.run(spillAll))
@@ -240,6 +248,9 @@ export class Writes implements BufferUser {
     await space.refreshIfStale()
     // This wait slows writers down to the speed of merges. A merge that fails must not stop them.
     if (this.#merges.isOverdue(region)) await this.#merges.compact(region, wasteFactors.busy).catch(() => undefined)
+    // Trims behind a backlog would otherwise free space only after each refusal.
+    if (space.isExhausted && region.frozen.length > 1 && region.hasTrims)
+      await this.#merges.free(region, env.tuning.spillBytes, space.isQuotaNearer).catch(() => undefined)
     const attempt = async (): Promise<void> => {
       throwIfAborted(signal)
       try {

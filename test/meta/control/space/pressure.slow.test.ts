@@ -1,3 +1,5 @@
+/** Writers and repair on disks that are short of space, in virtual time. */
+
 import { expect } from 'chai'
 import { content } from '../../../support/content.ts'
 import { codeOf } from '../../../support/outcomes.ts'

@@ -101,6 +101,8 @@ class FakeControl {
         ofDisk: (disk: number) => (awaited(disk)?.attached ? {} : undefined),
       },
       reconcile: { strays: { heldBack: this.heldBack() }, isCompared: () => false },
+      claims: {},
+      space: { advise: (placing: unknown) => placing },
       leases: { openCount: this.leases },
       scrub: { status: () => this.scrubStatus(), run: this.directScrub.bind(this) },
       repairReport: { details: () => this.repairStatus(), heldByPause: () => this.heldByPause() },

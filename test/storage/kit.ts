@@ -171,7 +171,8 @@ export class World {
 
   async disk(arenaBytes?: number): Promise<DiskEngine> {
     const path = await mkdtemp(join(tmpdir(), 'holdfast-storage-'))
-    this.#undo.unshift(() => rm(path, { recursive: true, force: true }))
+    // Last, because a node that started earlier may be given this disk.
+    this.#undo.push(() => rm(path, { recursive: true, force: true }))
     const extents = this.wrapExtents(await openExtentFiles(path))
     return openDisk(
       { ...this.env, files: this.wrapFiles(createFiles(path)), extents, kv: createLevelFactory(path) },

@@ -49,6 +49,8 @@ describe('method descriptors', () => {
 
   it('have no Meta call that the SDK does not make', async () => {
     const sdk = (await readSources(process.cwd(), 'src/sdk')).map(({ text }) => codeOnly(text, false)).join('\n')
-    expect(Object.keys(metaCalls).filter((name) => !sdk.includes(`'${name}'`))).to.deep.equal([])
+    // The readiness probe has a stream of its own, and reads the reply's field itself.
+    const isMade = (name: string) => sdk.includes(`'${name}'`) || sdk.includes(`outcome.${name})`)
+    expect(Object.keys(metaCalls).filter((name) => !isMade(name))).to.deep.equal([])
   })
 })

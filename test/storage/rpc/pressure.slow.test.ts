@@ -102,8 +102,8 @@ function nodeOf(...opens: ((id: number) => Promise<unknown>)[]) {
   let accept: (stream: Duplex<ReplyOut, Request>) => void = () => undefined
   const unary = new Map<string, GetChunk>()
   node.bind({
-    stream: (_method: unknown, handler: typeof accept) => {
-      accept = handler
+    stream: (method: unknown, handler: typeof accept) => {
+      if (method !== storageMethods.ping) accept = handler
     },
     unary: ({ path }: { readonly path: string }, handler: GetChunk) => void unary.set(path, handler),
   } as unknown as NetServer)

@@ -153,9 +153,9 @@ describe('controllers: the scrub', () => {
     await world.until('found', async () => (await open()) === 1)
     bad.kill()
     await world.until('down', async () => (await world.machine.queries.disk(1))?.live === false)
+    expect(await open()).to.equal(1)
     const removal = { node: 's1', action: 'remove', disk: 0, forMs: 0, force: false } as const
     expect((await world.control.directNode(removal)).done).to.equal(true)
-    expect(await open()).to.equal(1)
     await world.propose({ kind: 'resumeRepair' })
     await world.until('healthy', async () => (await world.control.status()).verdict === 'healthy')
     expect((await world.control.status()).corruptions.map(({ repaired }) => repaired)).to.deep.equal([true])

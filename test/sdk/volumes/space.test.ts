@@ -168,6 +168,42 @@ for (const [where, runOut] of Object.entries(shortages)) {
   })
 }
 
+describe('a volume with one large layer, as release 0.3 wrote it', () => {
+  const size = 300 * KiB
+  const writeOneLayer = async (rig: Rig): Promise<void> => {
+    const client = rig.client({ ...scaled, spillBytes: 1024 * KiB, memoryBytes: 4096 * KiB })
+    await client.volumes.create('v', { size })
+    const volume = await client.volumes.open('v')
+    for (let at = 0; at < size; at += 10 * KiB) await store(volume, at, 10 * KiB, 1)
+    await volume.write(0, filled(size, 1))
+    await rig.sleep(3 * scaled.idleMs)
+    await volume.close()
+    expect(rig.store.list('v/data/0/')).to.have.length(1)
+    limitDisks(rig)
+  }
+
+  it('frees a small trim after the disks have filled', () =>
+    simulate(async (rig) => {
+      await writeOneLayer(rig)
+      const volume = await rig.client(scaled).volumes.open('v')
+      await rig.sleep(3 * scaled.idleMs)
+      limitDisks(rig, rig.store.usedBytes)
+      await volume.trim(0, 20 * KiB)
+      await store(volume, 0, 10 * KiB, 2)
+      expect(runsOf(await rig.stored())).to.deep.equal(['0+10240=2', `20480+${size - 20 * KiB}=1`])
+    }))
+
+  it('keeps sharing the layer with a snapshot', () =>
+    simulate(async (rig) => {
+      await writeOneLayer(rig)
+      const { volumes } = rig.client(scaled)
+      await volumes.snapshot('v', 's')
+      await volumes.open('v')
+      await rig.sleep(3 * scaled.idleMs)
+      expect(rig.store.list('v/data/0/')).to.have.length(1)
+    }))
+})
+
 describe('a volume with a backlog of refused spills', () => {
   /** A real cluster takes seconds for each refusal, and reports a little room that it cannot use. */
   async function overfill(rig: Rig): Promise<{ volume: Volume; refusals: () => number }> {

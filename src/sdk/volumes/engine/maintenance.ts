@@ -32,6 +32,7 @@ export class Maintenance implements SpaceUser {
   /** The volume was compacted since its last write. */
   #isCompacted = false
   #writtenMs: number
+  #splits = 0
 
   constructor(state: VolumeState, fence: Fence) {
     this.#state = state
@@ -125,6 +126,7 @@ export class Maintenance implements SpaceUser {
     const isDue = ({ frozen, active }: Region): boolean =>
       isIdle() || frozen.length > 0 || (active?.trimmedBytes ?? 0) >= trimBytes
     await settleAll([this.#spill(isDue), this.#logWorker.run(), this.#mergeWorker.run()])
+    await this.#splitOne()
     if (this.#isCompacted || !isIdle()) return
     await this.#logWorker.run()
     await this.#forEach([...this.#state.regions.values()], async (region) => {
@@ -132,6 +134,13 @@ export class Maintenance implements SpaceUser {
       if (isIdle()) await this.#merges.compact(region, region.isChanged ? wasteFactors.idle : wasteFactors.busy)
     })
     this.#isCompacted = isIdle()
+  }
+
+  /** One region for each tick bounds the load. They take turns, because some cannot be split yet. */
+  async #splitOne(): Promise<void> {
+    const regions = [...this.#state.regions.values()].filter((region) => this.#merges.hasOversizedLayer(region))
+    const next = regions[this.#splits++ % regions.length]
+    if (next !== undefined) await this.#merges.split(next)
   }
 
   #spill(isDue: (region: Region) => boolean): Promise<void> {

@@ -83,6 +83,20 @@ export class Merges {
     for (let isDone = false; !isDone; ) isDone = !(await this.#exclusively(region, step))
   }
 
+  /** Release 0.3 merged a region into one layer. Cleaning such a layer does not fit into the reserve of full disks. */
+  hasOversizedLayer({ layers }: Region): boolean {
+    return layers.some(({ size }) => size > this.#state.space.stepBytesMax)
+  }
+
+  /** Rewrites the region as small layers, if that leaves room for other writers and ends no sharing. */
+  split(region: Region): Promise<void> {
+    const { space } = this.#state
+    return this.#exclusively(region, async () => {
+      if (!space.hasRoomFor(region.storedBytes) || (await space.shared(region.layers)).size > 0) return
+      await this.#rewrite(await this.#survey(region, false), (sizes) => Math.max(...sizes) <= space.stepBytesMax)
+    })
+  }
+
   /** Frees about `bytes` after a refused commit, also by the trims in memory. Returns how many it has freed. */
   async free(region: Region, bytes: number, isQuota: boolean): Promise<number> {
     const step = async (): Promise<number> => {
@@ -161,7 +175,8 @@ export class Merges {
     const excessBytes = totalSize(layers) - factor * region.liveBytes
     if (excessBytes <= 0) return false
     const mayRewrite = space.factor === wasteFactors.busy && space.isAmpleFor(totalSize(layers))
-    if (mayRewrite && (await this.#rewrite(survey))) return true
+    const shrinks = (sizes: number[]): boolean => sizes.reduce((sum, size) => sum + size) < totalSize(layers)
+    if (mayRewrite && (await this.#rewrite(survey, shrinks))) return true
     const { worthwhile, sharedBytes } = await this.#candidates(survey, space.isQuotaNearer)
     if (worthwhile.length === 0 || excessBytes <= sharedBytes) return false
     await this.#clean(survey, firstWithin(worthwhile, liveSize, space.spillBytes, 1))
@@ -238,12 +253,12 @@ export class Merges {
   }
 
   /** Rewrites the whole region in order, which also undoes its fragmentation. Returns false if that cannot be done. */
-  async #rewrite(survey: Survey): Promise<boolean> {
+  async #rewrite(survey: Survey, isGain: (sizes: number[]) => boolean): Promise<boolean> {
     const { region, layers } = survey
     const { inputs, live } = await survey.load()
     const plans = planRewrite(live, this.#state.space.layerBytes)
     if (layers.length + plans.length > changesMax || plans.length > (layers.at(-1) as Layer).sequence) return false
-    if (plans.reduce((sum, { layout }) => sum + layout.size, 0) >= totalSize(layers)) return false
+    if (!isGain(plans.map(({ layout }) => layout.size))) return false
     try {
       await this.#commit(region, layers, inputs, plans)
       return true

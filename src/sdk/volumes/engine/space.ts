@@ -96,7 +96,16 @@ export class Space {
 
   /** False if the disks are known to have no room for a merge that writes `bytes`. Their reserve holds a normal step. */
   mayMerge(bytes: number): boolean {
-    return bytes <= Math.max(2 * this.#env.tuning.spillBytes, this.#diskBytes ?? Number.POSITIVE_INFINITY)
+    return bytes <= Math.max(this.stepBytesMax, this.#diskBytes ?? Number.POSITIVE_INFINITY)
+  }
+
+  /** True if the disks and the quotas are known to hold another `bytes`, and a step besides. */
+  hasRoomFor(bytes: number): boolean {
+    return this.#diskBytes !== undefined && bytes + this.stepBytesMax <= this.#roomBytes
+  }
+
+  get stepBytesMax(): number {
+    return 2 * this.#env.tuning.spillBytes
   }
 
   /** Never rejects. After a failure the last report stays in use. */

@@ -9,6 +9,8 @@ export const spaceDiskSizes = { extentBytes: 2 * mebibyte, arenaBytes: 2 * mebib
 export const usableDiskBytes: number = 24 * mebibyte
 /** A disk without room for the largest chunk may count as full. */
 const smallDiskBytes = usableDiskBytes + spaceDiskSizes.reserveBytes + 8 * mebibyte
+/** Conversion leaves more room to clients than a small disk has. The disks are this much larger until it has ended. */
+export const conversionBytes: number = 48 * mebibyte
 /** Ten of these fill an extent. */
 export const spaceChunkBytes: number = 192 * 1024
 export const objectBytes: number = 2 * spaceChunkBytes

@@ -16,7 +16,7 @@ import type { RealStorageHost } from '../cluster/storage-host.ts'
 import type { Seeded } from '../world/seed.ts'
 import { Claims, type Life } from './claims.ts'
 import { largeKey, lockedBucket, spaceBucket, SpaceClient, type SpaceClientOptions } from './client.ts'
-import { objectBytes, spaceChunkBytes, type SpacePlan, usableDiskBytes } from './plan.ts'
+import { conversionBytes, objectBytes, spaceChunkBytes, type SpacePlan, usableDiskBytes } from './plan.ts'
 import { SpaceWatch } from './watch.ts'
 
 const copies = 3
@@ -118,19 +118,31 @@ export class SpaceScenario {
   async prepare(): Promise<void> {
     const { plan } = this.#options
     const admin = this.#admin
-    const { buckets, erasure } = admin.sdk
+    const { buckets } = admin.sdk
     await this.#until('raise the cluster version', async () => void (await admin.sdk.admin.version.raise()))
     await this.#until('make the buckets', async () => {
       const names = (await buckets.list()).map(({ name }) => name)
       const config = { versioning: 'Enabled', objectLock: {} } as const
       if (!names.includes(spaceBucket)) await buckets.create(spaceBucket)
       if (!names.includes(lockedBucket)) await buckets.create(lockedBucket, { config })
-      if (plan.hasStripes) await erasure.set(spaceBucket, '2+2', { afterMs: 1000 })
       return (await admin.put('held', lockedBucket))?.message
     })
     await this.#until('put', async () => (await this.#asReader((reader) => reader.put(largeKey)))?.message)
     for (const key of this.#keys) await this.#until('put', async () => (await admin.put(key))?.message)
+    if (plan.hasStripes) await this.#convert()
     if (plan.holdsDeletes) await this.#holdDeletes()
+  }
+
+  async #convert(): Promise<void> {
+    const { erasure } = this.#admin.sdk
+    const devices = this.#options.storages.flatMap(({ disks }) => disks.map(({ device }) => device))
+    for (const device of devices) device.capacityBytes += conversionBytes
+    await this.#until('set the policy', async () => void (await erasure.set(spaceBucket, '2+2', { afterMs: 1000 })))
+    await this.#until('convert the objects', async () => {
+      const { codedBytes } = await erasure.status()
+      return codedBytes < this.#keys.length * objectBytes ? `only ${codedBytes} bytes are coded` : undefined
+    })
+    for (const device of devices) device.capacityBytes -= conversionBytes
   }
 
   /** A disk that is newer than the metadata suspends deletes when its node registers (docs/RULES.md, rule 2). */

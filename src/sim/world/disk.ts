@@ -31,7 +31,7 @@ export class SimDevice {
   failSyncs = 0
   /** Bytes that other programs use on the filesystem. */
   othersBytes = 0
-  readonly capacityBytes: number
+  capacityBytes: number
   readonly #uses: (() => number)[] = []
   /** Nothing completes before this time. */
   #stalledUntilMs = 0

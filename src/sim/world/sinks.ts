@@ -23,13 +23,17 @@ export const simHasher: Hasher = {
     const { length } = bytes
     let a = 0x2545f491 ^ length
     let b = 0x9e3779b1 ^ length
+    // A view reads words much faster, but creating one costs more than hashing a short record.
+    const view = length >= 1024 && length % 4 === 0 ? new DataView(bytes.buffer, bytes.byteOffset, length) : undefined
     for (let i = 0; i < length; i += 4) {
       // Bytes past the end are undefined, which the shifts treat as 0.
       const word =
-        (bytes[i] as number) |
-        ((bytes[i + 1] as number) << 8) |
-        ((bytes[i + 2] as number) << 16) |
-        ((bytes[i + 3] as number) << 24)
+        view !== undefined
+          ? view.getInt32(i, true)
+          : (bytes[i] as number) |
+            ((bytes[i + 1] as number) << 8) |
+            ((bytes[i + 2] as number) << 16) |
+            ((bytes[i + 3] as number) << 24)
       a = Math.imul(a ^ word, 0xcc9e2d51)
       a = (a << 15) | (a >>> 17)
       b = Math.imul(b ^ word, 0x1b873593)

@@ -14,6 +14,9 @@ import type { Traces } from './call/trace.ts'
 import { checkBucket } from './call/validate.ts'
 import { bucketOf } from './entries.ts'
 import type { MetaCaller } from './meta/calls.ts'
+import { type Call, ClusterVersion } from './meta/cluster-version.ts'
+
+const encodedFiltersVersion = 4
 
 export function createBuckets({ clock, entropy }: Env, traces: Traces, meta: MetaCaller): Buckets {
   const newer = withVersionErrors(meta)
@@ -24,7 +27,7 @@ export function createBuckets({ clock, entropy }: Env, traces: Traces, meta: Met
         const { owner, config = {} } = options
         if (owner !== undefined) checkOwner(owner)
         const request = { name, commitId: toHex(entropy.bytes(16)) }
-        const json = changeJson(config)
+        const json = await changeJson(meta, config, call)
         // A call of its own, because an older meta node would ignore new fields.
         const reply = await (owner === undefined && json === '{}'
           ? meta.call('createBucket', request, call)
@@ -39,7 +42,8 @@ export function createBuckets({ clock, entropy }: Env, traces: Traces, meta: Met
     configure: (name, change, options = {}) =>
       traces.within(clock, options, 'configure bucket', { bucket: name }, async (call) => {
         checkBucket(name)
-        return detailsOf(await newer.call('configureBucket', { name, change: changeJson(change) }, call))
+        const json = await changeJson(meta, change, call)
+        return detailsOf(await newer.call('configureBucket', { name, change: json }, call))
       }),
     delete: (name, options = {}) =>
       traces.within(clock, options, 'remove bucket', { bucket: name }, async (call) => {
@@ -59,9 +63,14 @@ export function createBuckets({ clock, entropy }: Env, traces: Traces, meta: Met
   }
 }
 
-function changeJson(change: BucketChange): string {
+/** Release 0.3 rejects a rule with the encoded form of a filter. The rule selects the same keys without it. */
+async function changeJson(meta: MetaCaller, change: BucketChange, call: Call): Promise<string> {
   checkBucketChange(change)
-  return JSON.stringify(change)
+  const rules = change.notifications ?? []
+  const isPlain = rules.every((rule) => (rule.encodedPrefix ?? rule.encodedSuffix) === undefined)
+  if (isPlain || (await new ClusterVersion(meta).reaches(encodedFiltersVersion, call))) return JSON.stringify(change)
+  const notifications = rules.map(({ encodedPrefix: _prefix, encodedSuffix: _suffix, ...rule }) => rule)
+  return JSON.stringify({ ...change, notifications })
 }
 
 export function userIdOf({ name, number }: holdfast.v1.UserId.$Properties): Owner {

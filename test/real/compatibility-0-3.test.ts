@@ -161,3 +161,25 @@ describe('real processes: compatibility with the release 0.3.0', () => {
     await Promise.all([release.connect, connect].map((sdk) => withStore(sdk(options), expectCoded)))
   })
 })
+
+describe('real processes: a cluster of the release 0.3.0', () => {
+  let cluster: TestCluster
+  after(() => cluster?.stop())
+
+  it('takes a notification rule whose filters were URL-encoded', async () => {
+    cluster = await TestCluster.start({ meta: 1, storage: 1, build: (await release030()).cli })
+    await cluster.ok(['webhook', 'add', 'hook', '--url', `http://127.0.0.1:${await freePort()}`])
+    const rule = {
+      id: 'r',
+      arn: 'arn:holdfast:sqs:::hook',
+      events: ['s3:ObjectCreated:*'],
+      prefix: 'a=',
+      suffix: ' ',
+    } as const
+    await withStore(cluster.connect(), async ({ buckets }) => {
+      await buckets.create('events')
+      const notifications = [{ ...rule, encodedPrefix: 'a%3D', encodedSuffix: '+' }]
+      expect((await buckets.configure('events', { notifications })).config.notifications).to.deep.equal([rule])
+    })
+  })
+})

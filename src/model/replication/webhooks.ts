@@ -36,7 +36,7 @@ export interface NotificationRule {
   /** Both filters are plain text. */
   readonly prefix?: string
   readonly suffix?: string
-  /** The filters as an S3 client encoded them. They only let S3 return a rule as it was given. */
+  /** The filters as an S3 client encoded them. They only let S3 return a rule as it was given, from cluster version 4. */
   readonly encodedPrefix?: string
   readonly encodedSuffix?: string
   /** Default `Queue`. */

@@ -7,7 +7,7 @@ import { asStoreError, StoreError, withOutcome } from '../../model/errors.ts'
 import { s3Version } from '../../model/objects/attributes.ts'
 import type { MetaCaller, MetaCallOptions } from './calls.ts'
 
-type Call = Pick<MetaCallOptions<'whoAmI'>, 'signal' | 'trace'>
+export type Call = Pick<MetaCallOptions<'whoAmI'>, 'signal' | 'trace'>
 
 export class ClusterVersion {
   readonly #meta: MetaCaller
@@ -20,20 +20,21 @@ export class ClusterVersion {
   /** Rejects with INCOMPATIBLE_VERSION below cluster version 3. `feature` names what needs it. */
   async requireS3(feature: string, call: Call): Promise<void> {
     if (this.#hasS3) return
-    if (!(await this.#ask(call))) {
+    if (!(await this.reaches(s3Version, call))) {
       const advice = 'update all nodes, then run `holdfast upgrade`'
       throw new StoreError('INCOMPATIBLE_VERSION', `${feature} needs cluster version ${s3Version}: ${advice}`)
     }
     this.#hasS3 = true
   }
 
-  async #ask(call: Call): Promise<boolean> {
-    const hasS3 = async (): Promise<boolean> => (await this.#meta.call('whoAmI', {}, call)).clusterVersion >= s3Version
+  async reaches(version: number, call: Call): Promise<boolean> {
+    const isReached = async (): Promise<boolean> =>
+      (await this.#meta.call('whoAmI', {}, call)).clusterVersion >= version
     try {
-      if (await hasS3()) return true
+      if (await isReached()) return true
       // A follower may lag. Only the leader answers this call, so the next one goes there too.
       await this.#meta.call('diskGenerations', {}, call)
-      return await hasS3()
+      return await isReached()
     } catch (error) {
       const failure = asStoreError(error, 'read the cluster version')
       // An older node does not know these calls.

@@ -167,7 +167,7 @@ describe('real processes: a cluster of the release 0.3.0', () => {
   after(() => cluster?.stop())
 
   it('takes a notification rule whose filters were URL-encoded', async () => {
-    cluster = await TestCluster.start({ meta: 1, storage: 1, build: (await release030()).cli })
+    cluster = await TestCluster.start({ meta: 1, storage: 1, secure: true, build: (await release030()).cli })
     await cluster.ok(['webhook', 'add', 'hook', '--url', `http://127.0.0.1:${await freePort()}`])
     const rule = {
       id: 'r',

@@ -169,7 +169,7 @@ export class Leadership {
     })
     this.#diskStates = new DiskStates(context, this.topology)
     this.garbage = new Garbage(context)
-    this.claims = addClaims(context, this.garbage)
+    this.claims = addClaims(context, this.garbage, this.leases)
     this.space = new SpaceReport(context, topology, this.garbage.usage, this.claims)
     this.pressure = pressureOf(this, this.garbage, this.#deletes)
     this.#lifecycle = new Lifecycle(context)

@@ -6,6 +6,7 @@ import type { Store } from '../../../src/sdk/api/types.ts'
 import type { MetaHost } from '../../../src/sim/cluster/meta-host.ts'
 import { calmTimers } from '../../../src/sim/cluster/meta-config.ts'
 import { SimProcess, simClock } from '../../../src/sim/world/clock.ts'
+import { collect } from '../../sdk/objects/kit.ts'
 import { SecureCluster } from '../../storage/access/kit.ts'
 import { codeOf } from '../../support/outcomes.ts'
 
@@ -205,6 +206,28 @@ describe('a jump of all clocks', () => {
     expect(await cluster.run(store.admin.correctClock())).to.include({ problem: null })
     await expectDate(0)
   })
+
+  for (const when of ['before', 'after']) {
+    it(`keeps the data of a backup that was taken ${when} time was set back`, async () => {
+      await start(1, { machine: 'only', gcGraceMs: 1000 })
+      const backUp = () => cluster.run(store.admin.backup(async (bytes) => void (await collect(bytes))))
+      await setAllClocks(dayMs)
+      await cluster.run(store.admin.confirmClock())
+      await put('new')
+      if (when === 'before') await backUp()
+      await setAllClocks(0)
+      await cluster.run(store.admin.correctClock())
+      await cluster.pass(11_000)
+      if (when === 'after') await backUp()
+      await cluster.run(store.delete('photos', 'new'))
+      // A day later, the wrong dates are no longer in the future.
+      await setAllClocks(dayMs, true)
+      await cluster.run(store.admin.confirmClock())
+      await cluster.pass(10_000)
+      const { backup, chunks } = await cluster.run(store.admin.status())
+      expect([backup?.state, chunks.total]).to.deep.equal(['kept', 3])
+    })
+  }
 
   it('neither shortens a grace period nor leaves garbage with a future date', async () => {
     await start(1, { machine: 'only', gcGraceMs: 30_000 })

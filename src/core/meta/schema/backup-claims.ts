@@ -12,6 +12,8 @@ const backupClaim = struct({
   /** Counts from the later of the two times. */
   keepMs: uint,
   givenUpMs: uint,
+  /** Chunks with lower ids count as older than the backup. Their dates may come from a clock that was ahead. */
+  olderIdsEnd: uint,
 })
 export type BackupClaimRecord = TypeOf<typeof backupClaim>
 

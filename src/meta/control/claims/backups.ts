@@ -9,34 +9,41 @@ import { Semaphore } from '../../../base/async/semaphore.ts'
 import { type BackupClaimRecord, backupClaimsRecord } from '../../../core/meta/schema/backup-claims.ts'
 import { versionOf } from '../../../core/meta/schema/commands.ts'
 import { keys } from '../../../core/meta/schema/keys.ts'
+import { clusterRecord } from '../../../core/meta/schema/records.ts'
 import { groupRecord, tableRecord, uploadKeys } from '../../../core/meta/schema/upload-records.ts'
 import { StoreError } from '../../../model/errors.ts'
 import type { HealthFinding } from '../../../model/health-codes.ts'
+import type { ChunkId } from '../../../model/ids.ts'
 import { backupClaimLimits } from '../../../model/objects/claim-limits.ts'
 import type { Sample } from '../../../ports/metrics.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import type { MetaPoints } from '../../state/queries.ts'
+import { isSteady } from '../gc/grace.ts'
+import type { Leases } from '../gc/leases.ts'
 import { Alarm, type LeaderContext } from '../runtime/leader-context.ts'
 
 type Claims = readonly BackupClaimRecord[]
 
 /** Confirmed time can step, so expiry is checked at least this often. */
 const checkMs = 10_000
+/** For this long after a step of cluster time, an open lease may have chunks with dates from before the step. */
+const leaseUseMs = 3_600_000
 
 const isRunning = ({ finishedMs }: BackupClaimRecord): boolean => finishedMs === 0
 
-/** When the first chunk of a manifest was committed. Undefined once its pages are being dropped. */
-function writtenMsOf(points: MetaPoints, manifest: string): number | undefined {
+/** Undefined once the manifest's pages are being dropped. */
+function firstChunkOf(points: MetaPoints, manifest: string): ChunkId | undefined {
   const chunk = points.page(manifest, 0)?.[0]
-  if (chunk !== undefined) return points.chunk(chunk.id)?.committedMs
+  if (chunk !== undefined) return chunk.id
   const first = points.records.get(uploadKeys.table(manifest), tableRecord)?.groups.find(({ chunks }) => chunks > 0)
   const parts = first && points.records.get(uploadKeys.group(manifest, first.group), groupRecord)
   const part = parts?.find(({ chunks }) => chunks > 0)
-  return part && writtenMsOf(points, part.manifest)
+  return part && firstChunkOf(points, part.manifest)
 }
 
 export class BackupClaims {
   readonly #context: LeaderContext
+  readonly #leases: Leases
   readonly #released: () => void
   readonly #turn = new Semaphore(1)
   readonly #alarm: Alarm
@@ -46,10 +53,14 @@ export class BackupClaims {
   #isReplicated = true
 
   /** `released` is called when a claim has ended. */
-  constructor(context: LeaderContext, released: () => void) {
+  constructor(context: LeaderContext, leases: Leases, released: () => void) {
     this.#context = context
+    this.#leases = leases
     this.#released = released
-    this.#alarm = new Alarm(context, () => this.#review())
+    this.#alarm = new Alarm(context, () => {
+      this.#review()
+      context.run('correct the dates of backups', () => this.#correctDates())
+    })
     const record = this.#context.points.records.get(keys.backupClaims(), backupClaimsRecord)
     this.#claims = record?.incarnation === this.#context.incarnation ? record.claims : []
     this.#review()
@@ -67,6 +78,7 @@ export class BackupClaims {
         index: 0,
         keepMs: backupClaimLimits.runMsMax,
         givenUpMs: 0,
+        olderIdsEnd: 0,
       }
       return [...claims.filter((claim) => !isRunning(claim)), ...running, begun]
     })
@@ -77,7 +89,9 @@ export class BackupClaims {
     await this.#change((claims) => {
       const claim = this.#inForce.find((one) => one.id === id && isRunning(one))
       if (claim === undefined) return claims
-      return [{ ...claim, finishedMs: this.#stampMs(), index, keepMs }, ...claims.slice(claims.indexOf(claim) + 1)]
+      const olderIdsEnd = isSteady(this.#context, leaseUseMs) ? this.#leases.firstOpenId : this.#leases.idsEnd
+      const finished = { ...claim, finishedMs: this.#stampMs(), index, keepMs, olderIdsEnd }
+      return [finished, ...claims.slice(claims.indexOf(claim) + 1)]
     })
     return this.#newest()?.id === id
   }
@@ -130,9 +144,26 @@ export class BackupClaims {
 
   #needing(manifest: string, trashedMs: number): Claims {
     const earlier = this.#inForce.filter(({ begunMs }) => this.#context.startOf(begunMs) <= trashedMs)
-    const writtenMs = earlier.length === 0 ? undefined : writtenMsOf(this.#context.points, manifest)
-    if (writtenMs === undefined) return []
-    return earlier.filter((claim) => isRunning(claim) || this.#context.startOf(writtenMs) <= claim.finishedMs)
+    const id = earlier.length === 0 ? undefined : firstChunkOf(this.#context.points, manifest)
+    const chunk = id === undefined ? undefined : this.#context.points.chunk(id)
+    if (id === undefined || chunk === undefined) return []
+    const writtenMs = this.#context.startOf(chunk.committedMs)
+    return earlier.filter((claim) => isRunning(claim) || id < claim.olderIdsEnd || writtenMs <= claim.finishedMs)
+  }
+
+  /** A date from before cluster time was set back can be recognized only until that time returns. */
+  #correctDates(): Promise<void> {
+    const context = this.#context
+    return this.#change((claims) => {
+      if (claims.every(({ begunMs }) => context.startOf(begunMs) === begunMs)) return claims
+      const olderIdsEnd = context.points.records.get(keys.cluster(), clusterRecord)?.nextChunk ?? 0
+      return claims.map((claim) => ({
+        ...claim,
+        begunMs: context.startOf(claim.begunMs),
+        finishedMs: context.startOf(claim.finishedMs),
+        olderIdsEnd,
+      }))
+    })
   }
 
   /** No applied entry has a later time, and no later entry has an earlier one. */

@@ -4,6 +4,7 @@ import { keys } from '../../../core/meta/schema/keys.ts'
 import { appliedRecord } from '../../../core/meta/schema/records.ts'
 import { downloadClaimLimits } from '../../../model/objects/claim-limits.ts'
 import type { Garbage } from '../gc/garbage.ts'
+import type { Leases } from '../gc/leases.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
 import { BackupClaims } from './backups.ts'
 import { DownloadClaims } from './downloads.ts'
@@ -13,11 +14,11 @@ export interface Claims {
   readonly backups: BackupClaims
 }
 
-export function addClaims(context: LeaderContext, garbage: Garbage): Claims {
+export function addClaims(context: LeaderContext, garbage: Garbage, leases: Leases): Claims {
   const hasData = (context.points.records.get(keys.applied(), appliedRecord)?.chunks ?? 0) > 0
   if (hasData) garbage.manifests.opensMs = context.nowMs() + downloadClaimLimits.learnMs
   const downloads = new DownloadClaims(context, (trashedMs) => garbage.released(trashedMs))
-  const backups = new BackupClaims(context, () => garbage.released())
+  const backups = new BackupClaims(context, leases, () => garbage.released())
   garbage.addClaim('download', {
     covers: ({ manifest }) => downloads.covers(manifest),
     giveUp: ({ manifest }) => context.log.warn('data of a download given up', { manifest }),

@@ -113,6 +113,11 @@ export class Leases {
     this.#sweepAlarm.setEarlier(this.#context.nowMs() + abandonedMs)
   }
 
+  /** No lower id can be committed any more. */
+  get firstOpenId(): ChunkId {
+    return [...this.#open.keys()].reduce((first, id) => Math.min(first, id), this.idsEnd)
+  }
+
   get openCount(): number {
     return this.#open.size
   }

@@ -111,7 +111,9 @@ function withReadableManifests(
       const opened = scope.openedBy(handle)
       if (opened === undefined) return []
       const { id, bucket, key, versionId } = opened
-      return field === 'release' || scope.rights.allows(readNeed(bucket, key, versionId)) ? [id] : []
+      const read = readNeed(bucket, key, versionId)
+      // The ACL and the tags are deleted with their object. A claim gives no access, so the handle is enough then.
+      return field === 'release' || scope.rights.allows(read) || scope.rights.mayDependOnObject(read) ? [id] : []
     })
   }
   return { reader: scope.id(request.reader, 'reader'), keep: idsOf('keep'), release: idsOf('release') }
@@ -153,7 +155,13 @@ export const callRules: CallRules = {
     showsRights: true,
   },
   grantLease: byPermission,
-  renewLease: { lease: ({ id }) => id },
+  renewLease: {
+    lease: ({ id }) => id,
+    request: (request, scope) =>
+      Object.assign(request, {
+        abandonedUpload: request.abandonedUpload && scope.id(request.abandonedUpload, 'abandoned_upload'),
+      }),
+  },
   releaseLease: { lease: ({ id }) => id },
   place: byPermission,
   stagePage: { lease: ({ lease }) => lease, request: withCommitId },

@@ -192,6 +192,32 @@ describe('the claim of a download on a secure cluster', () => {
     await assert.rejects(cluster.run(finish(bytes)), { code: 'PERMISSION_DENIED' })
   })
 
+  for (const source of ['ACL', 'tags']) {
+    it(`outlasts the ${source} that allowed the read`, async () => {
+      const cluster = new SecureCluster('required', 1, { gcGraceMs: 1000 })
+      const admin = await cluster.start()
+      const credentials = await cluster.run(admin.access.users.add('ann'))
+      const Condition = { StringEquals: { 's3:ExistingObjectTag/shared': 'yes' } }
+      const allow = {
+        Effect: 'Allow',
+        Principal: '*',
+        Action: 's3:GetObject',
+        Resource: 'arn:aws:s3:::photos/*',
+        Condition,
+      }
+      const policy = JSON.stringify({ Version: '2012-10-17', Statement: [allow] })
+      const config = source === 'ACL' ? ({ ownership: 'ObjectWriter' } as const) : { policy }
+      await cluster.run(admin.buckets.configure(bucket, { ...config, publicAccessBlock: null }))
+      const acl = [{ grantee: 'AuthenticatedUsers', permission: 'READ' }] as const
+      await cluster.run(admin.put(bucket, 'a', bytes, source === 'ACL' ? { acl } : { tags: { shared: 'yes' } }))
+      const object = await cluster.run(cluster.client({ tls: true, credentials }).get(bucket, 'a'))
+      const finish = await cluster.run(begin(object.stream()))
+      await cluster.run(admin.delete(bucket, 'a'))
+      await cluster.pass(pauseMs)
+      await cluster.run(finish(bytes))
+    })
+  }
+
   it('belongs to one reader, and ends when that reader stops renewing it', async () => {
     const { cluster, ann, manifest, chunks, claim } = await start()
     await claim(manifest)

@@ -1,6 +1,7 @@
 /** Writers and repair on disks that are short of space, in virtual time. */
 
 import { expect } from 'chai'
+import { chunkBytes } from '../../../storage/access/kit.ts'
 import { content } from '../../../support/content.ts'
 import { codeOf } from '../../../support/outcomes.ts'
 import { body, SmallDisks } from './kit.ts'
@@ -74,6 +75,22 @@ describe('space pressure', function () {
     await site.fill()
     await cluster.run(store.uploads.abort(upload))
     expect((await site.fill('new')).length).to.be.closeTo(8, 2)
+  })
+
+  it('frees the staged pages of a failed put on a secure cluster while the lease stays open', async () => {
+    const { cluster, store } = await new SmallDisks({ gcGraceMs: 1000 }, 1, 'required').start([500])
+    async function* failing(chunks: number, afterMs: number): AsyncGenerator<Uint8Array> {
+      yield content(3, chunks * chunkBytes)
+      await cluster.sleep(afterMs)
+      throw new Error('the source failed')
+    }
+    const chunks = async (): Promise<number> => (await cluster.run(store.admin.status())).chunks.total
+    const slow = codeOf(store.put('photos', 'slow', failing(2, 30_000), { replicas: 1 }))
+    await cluster.run(codeOf(store.put('photos', 'large', failing(520, 2000), { replicas: 1 })))
+    expect(await chunks()).to.equal(512)
+    await cluster.pass(5000)
+    expect(await chunks()).to.equal(0)
+    await cluster.run(slow)
   })
 
   it('frees the chunks of a refused put while another upload keeps the lease open', async () => {

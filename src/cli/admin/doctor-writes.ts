@@ -2,7 +2,7 @@
 
 import { countInSpan } from '../../model/disks/counted-replicas.ts'
 import { asStoreError } from '../../model/errors.ts'
-import { copiesDefault, majority } from '../../model/limits.ts'
+import { copiesDefault, limits, majority } from '../../model/limits.ts'
 import { shortList } from '../../model/short-list.ts'
 import type { ClusterStatus, DiskWriteTest } from '../../sdk/api/admin-types.ts'
 import type { Run } from '../context.ts'
@@ -31,6 +31,12 @@ function countedOn({ nodes }: ClusterStatus, disks: readonly DiskWriteTest[]): n
   return countInSpan({ ...spanOf(used), disk }, spanOf(nodes.filter(isMember))).count
 }
 
+function hasFullDisksToReclaim({ nodes, space }: ClusterStatus): boolean {
+  const disks = nodes.filter(({ health }) => health === 'up').flatMap((node) => node.disks)
+  const isFull = disks.some(({ state, freeForNewBytes }) => state === 'ok' && freeForNewBytes < limits.chunkBytesMax)
+  return isFull && (space?.reclaimableBytes ?? 0) - (space?.reclaimable.held ?? 0) >= limits.chunkBytesDefault
+}
+
 function conclusion(status: ClusterStatus, written: readonly DiskWriteTest[], failed: number): string {
   const passed = new Set(written.map(({ node }) => node)).size
   const replicas = countedOn(status, written)
@@ -40,6 +46,9 @@ function conclusion(status: ClusterStatus, written: readonly DiskWriteTest[], fa
   if (failed > 0) {
     const outcome = replicas < majority(copiesDefault) ? 'writing fails' : 'writing is impaired'
     return `${outcome}: the write test failed on ${plural(failed, 'node')} and passed on ${passed}`
+  }
+  if (replicas < copiesDefault && hasFullDisksToReclaim(status)) {
+    return 'writing was not tested on the full disks: deleted data is reclaimed when a put needs its space'
   }
   if (passed === 0) return 'writing was not tested: no disk accepts new chunks'
   if (replicas >= copiesDefault) return `writing works: ${tested}`

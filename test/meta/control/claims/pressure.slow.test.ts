@@ -1,7 +1,9 @@
 /** The order in which claims yield (rule 27), and what the operator sees of it. */
 
 import { expect } from 'chai'
+import { testWriting } from '../../../../src/cli/admin/doctor-writes.ts'
 import { showStatus } from '../../../../src/cli/admin/status.ts'
+import type { Run } from '../../../../src/cli/context.ts'
 import type { ClusterStatus } from '../../../../src/sdk/api/admin-types.ts'
 import { collect } from '../../../sdk/objects/kit.ts'
 import { codeOf, failureOf } from '../../../support/outcomes.ts'
@@ -78,6 +80,18 @@ describe('space in the status', function () {
     expect(showStatus(await statusOf(site))).to.contain('remove objects')
     await site.remove(keys.slice(0, 8))
     for (let i = 0; i < 6; i++) expect((await statusOf(site)).codes).to.deep.equal([])
+  })
+
+  it('lets doctor say that full disks make room, without giving up the backup', async () => {
+    const site = await new SmallDisks().start([16, 16, 500])
+    const { cluster, store } = site
+    const keys = await site.fill()
+    await cluster.run(store.admin.backup(async (bytes) => void (await collect(bytes))))
+    await site.remove(keys)
+    await cluster.pass(5000)
+    const { impact } = await cluster.run(testWriting({ store, limits: {} } as Run, await statusOf(site)))
+    expect(impact.join()).to.contain('reclaimed when a put needs').and.not.contain('--replicas 1')
+    expect((await statusOf(site)).backup?.state).to.equal('kept')
   })
 
   it('names a grace period that the operator set, also to the writer', async () => {

@@ -115,6 +115,10 @@ export class BackupClaims {
     })
   }
 
+  get isGivenUp(): boolean {
+    return this.#inForce.length > 0 && this.#inForce.every(({ givenUpMs }) => givenUpMs > 0)
+  }
+
   status(): holdfast.v1.BackupClaim.$Properties | undefined {
     const newest = this.#newest()
     if (newest === undefined) return undefined

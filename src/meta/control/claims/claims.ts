@@ -26,6 +26,7 @@ export function addClaims(context: LeaderContext, garbage: Garbage, leases: Leas
   garbage.addClaim('backup', {
     covers: ({ manifest, sinceMs }) => backups.covers(manifest, sinceMs),
     giveUp: ({ manifest, sinceMs }) => backups.giveUp(manifest, sinceMs),
+    isGivenUp: () => backups.isGivenUp,
   })
   return { downloads, backups }
 }

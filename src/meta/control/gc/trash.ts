@@ -18,6 +18,8 @@ export interface ClaimHolder {
   covers(entry: TrashEntry): boolean
   /** The claim yields. The entry's first page is dropped only after this has ended. */
   giveUp(entry: TrashEntry): Promise<void> | void
+  /** True if each of its claims has lost some data already. */
+  isGivenUp?(): boolean
 }
 
 export class Trash {

@@ -151,7 +151,9 @@ export class SpacePressure {
         await this.#release('backup', roomsForMoves(rooms))
       }
       for (const claim of demanded) {
-        const full = new Map([...rooms].filter(([disk, room]) => !this.#expectsRoom(disk, room)))
+        // Waiting for quiet disks at each step would stall writers for a backup that is incomplete anyway.
+        const isGivenUp = garbage.manifests.holders.get(claim)?.isGivenUp?.() === true
+        const full = new Map([...rooms].filter(([disk, room]) => isGivenUp || !this.#expectsRoom(disk, room)))
         await this.#release(claim, full)
         // Data under this claim may still be within the floor. Writers and stronger claims wait for it.
         if (full.size > 0 && !context.deletesHeld) await this.#countExpiring(claim, full, fromMs)

@@ -67,6 +67,25 @@ describe('claims on deleted data', () => {
     expect(holders.map(({ givenUp }) => givenUp)).to.deep.equal([1, 2])
   })
 
+  it('make a writer wait for quiet disks only while the backup is intact', async () => {
+    await start()
+    const { backups } = world.control.leader().claims
+    await backups.begin(hex(8))
+    const [first, second] = [await deleted('first'), await deleted('second')]
+    await world.advance(3000)
+    const placeOnBusyDisks = async (): Promise<void> => {
+      fill()
+      for (const node of world.nodes) node.liveBytes += 8 * 2 ** 20
+      await world.advance(1000)
+      await place(false)
+    }
+    await placeOnBusyDisks()
+    expect([first, second].map(isStored)).to.deep.equal([true, true])
+    await backups.giveUp(world.machine.points.chunk(first)?.commitId ?? '', Number.MAX_SAFE_INTEGER)
+    await placeOnBusyDisks()
+    expect(isStored(second)).to.equal(false)
+  })
+
   it('yield to a drain, which stops before the other disks are full', async () => {
     await start()
     const saved = await deleted('saved')

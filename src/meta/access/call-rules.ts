@@ -113,7 +113,7 @@ function withReadableManifests(
       const { id, bucket, key, versionId } = opened
       const read = readNeed(bucket, key, versionId)
       // The ACL and the tags are deleted with their object. A claim gives no access, so the handle is enough then.
-      return field === 'release' || scope.rights.allows(read) || scope.rights.mayDependOnObject(read) ? [id] : []
+      return field === 'release' || opened.isSharedByObject === true || scope.rights.allows(read) ? [id] : []
     })
   }
   return { reader: scope.id(request.reader, 'reader'), keep: idsOf('keep'), release: idsOf('release') }

@@ -6,6 +6,8 @@
  */
 
 import { toHex, utf8 } from '../../base/bytes.ts'
+import { keys } from '../../core/meta/schema/keys.ts'
+import { clusterRecord } from '../../core/meta/schema/records.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { NodeSecurity } from '../../ports/security/node-security.ts'
 import { hexId } from '../../wire/checks.ts'
@@ -16,6 +18,8 @@ import type { Rights } from './rights.ts'
 const idBytes = 16
 /** A list whose cursor is dropped continues from the current state, as after a change of leader. */
 const cursorsMax = 16_384
+/** Older meta nodes would reject a handle with `isSharedByObject`. */
+const sharedHandlesVersion = 4
 
 interface Listing {
   readonly bucket: string
@@ -25,12 +29,12 @@ interface Listing {
 /** What the scopes of all callers on one node share. */
 export class Scopes {
   readonly crypto: NodeSecurity['crypto']
-  readonly points: Pick<MetaPoints, 'manifest'>
+  readonly points: Pick<MetaPoints, 'manifest' | 'records'>
   readonly handles: ManifestHandles
   /** The least recently used first. */
   readonly cursors: Set<string> = new Set<string>()
 
-  constructor(security: NodeSecurity, points: Pick<MetaPoints, 'manifest'>) {
+  constructor(security: NodeSecurity, points: Pick<MetaPoints, 'manifest' | 'records'>) {
     this.crypto = security.crypto
     this.points = points
     this.handles = new ManifestHandles(security)
@@ -58,20 +62,27 @@ export class CallerScope {
   }
 
   handleOf(opened: OpenedManifest): string {
-    return this.#shared.handles.issue(opened)
+    const { handles, points } = this.#shared
+    const isSharedByObject =
+      opened.isSharedByObject === true &&
+      (points.records.get(keys.cluster(), clusterRecord)?.version ?? 0) >= sharedHandlesVersion
+    return handles.issue({ ...opened, isSharedByObject })
   }
 
   /** Undefined unless a meta node issued this handle. */
   openedBy(handle: string): OpenedManifest | undefined {
     const opened = parseHandle(handle)
-    return opened !== undefined && this.#shared.handles.isGenuine(handle, opened) ? opened : undefined
+    return (
+      opened &&
+      [opened, { ...opened, isSharedByObject: true }].find((one) => this.#shared.handles.isGenuine(handle, one))
+    )
   }
 
   /** The manifest that a handle stands for, or else the caller's upload with this commit id. */
   manifestOf(given: string): string {
     const opened = parseHandle(given)
     if (opened === undefined) return this.id(given, 'manifest')
-    if (this.#shared.handles.isGenuine(given, opened)) return opened.id
+    if (this.openedBy(given) !== undefined) return opened.id
     throw new StoreError('PERMISSION_DENIED', 'the manifest id was not issued for this object: open the object again')
   }
 

@@ -17,6 +17,8 @@ export interface OpenedManifest {
   readonly key: string
   /** Empty for the current version. */
   readonly versionId: string
+  /** Only the object's owner, ACL or tags allowed the read. The handle shows this in its MAC alone. */
+  readonly isSharedByObject?: boolean
 }
 
 /** The parts of a handle, not verified. Undefined for any other text. */
@@ -33,9 +35,12 @@ export class ManifestHandles {
     this.#security = security
   }
 
-  issue({ id, bucket, key, versionId }: OpenedManifest): string {
+  issue({ id, bucket, key, versionId, isSharedByObject }: OpenedManifest): string {
     const name = `${bucket}${versionId === '' ? '' : `@${versionId}`}/${key}`
-    const mac = this.#security.crypto.hmac(this.#macKey(), utf8(`${id}.${name}`))
+    const mac = this.#security.crypto.hmac(
+      this.#macKey(),
+      utf8(`${isSharedByObject === true ? 'shared.' : ''}${id}.${name}`),
+    )
     return `${id}.${toHex(mac.subarray(0, macBytes))}.${name}`
   }
 

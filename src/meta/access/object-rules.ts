@@ -282,7 +282,8 @@ export function showOpened(
     }
   }
   hideAttributes(reply.object, request, rights)
-  if (reply.manifest) reply.manifest = scope.handleOf({ id: reply.manifest, bucket, key, versionId })
+  const isSharedByObject = rights.hasReadObjects && !rights.allows({ ...readNeed(bucket, key, versionId), facts: {} })
+  if (reply.manifest) reply.manifest = scope.handleOf({ id: reply.manifest, bucket, key, versionId, isSharedByObject })
   return reply
 }
 

@@ -137,14 +137,6 @@ export class Rights {
     return decide(this.#subject, request, { bucket: rules, object: object && find })
   }
 
-  /** True if the ACL or the tags of an object could allow this read. */
-  mayDependOnObject(read: Need): boolean {
-    const bucket = read.bucket === undefined ? undefined : this.shared.bucketRules(read.bucket)
-    const { user } = this.#subject
-    const acl = user && ([{ grantee: user, permission: 'READ' }] as const)
-    return readsObject(this.#subject, bucket) || (acl !== undefined && this.allows({ ...read, facts: { acl } }))
-  }
-
   /** The caller and the bucket's owner. A grant to one of them shares nothing. */
   ownersIn(bucket: string): (Owner | undefined)[] {
     return [this.#subject.user, this.shared.bucketRules(bucket).owner]

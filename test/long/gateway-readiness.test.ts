@@ -5,6 +5,7 @@ import type { Unready } from '../../src/core/health/gateway-readiness.ts'
 import type { SecurityMode } from '../../src/model/access/security.ts'
 import { ReadinessMonitor } from '../../src/sdk/readiness/monitor.ts'
 import type { SimProcess } from '../../src/sim/world/clock.ts'
+import { metaMethods } from '../../src/wire/methods.ts'
 import { identityOf, SecureCluster } from '../storage/access/kit.ts'
 
 /** The balancer's next check follows within 400 ms. */
@@ -22,16 +23,20 @@ class Site extends SecureCluster {
       (a, b) => Number(a.host === site.leader) - Number(b.host === site.leader),
     )
     const meta = followersFirst.slice(0, seeds).map(({ address }) => address)
-    for (const [at, needed] of needs.entries()) {
-      const identity = { id: `g${at}`, startedMs: 1 }
-      const host = site.clientHost({ tls: mode !== 'off', node: identityOf('gateway', identity.id) })
-      const onChange = (unready = 'ready'): void => void site.changes.push(`${identity.id} ${unready}`)
-      site.gateways.push(host)
-      site.monitors.push(new ReadinessMonitor(site.env(host), { meta, identity, needed, onChange }))
+    for (const needed of needs) {
+      site.addGateway(mode, meta, needed)
       await site.pass(140)
     }
     await site.pass(5000)
     return site
+  }
+
+  addGateway(mode: SecurityMode, meta: readonly string[], needed: number): void {
+    const identity = { id: `g${this.gateways.length}`, startedMs: 1 }
+    const host = this.clientHost({ tls: mode !== 'off', node: identityOf('gateway', identity.id) })
+    const onChange = (unready = 'ready'): void => void this.changes.push(`${identity.id} ${unready}`)
+    this.gateways.push(host)
+    this.monitors.push(new ReadinessMonitor(this.env(host), { meta, identity, needed, onChange }))
   }
 
   get leader(): SimProcess {
@@ -86,6 +91,18 @@ for (const mode of ['off', 'required'] as const) {
       const site = await Site.with(mode, [3, 2, 2], 3, 1)
       site.drop(site.gateways.slice(1, 2), site.storage(1))
       await site.expectOut(site.storage(1), 'writes')
+    })
+
+    it('follows the redirect of a seed that has no state, such as a witness', async () => {
+      const site = await Site.with(mode, [])
+      const leader = site.metas.filter(({ host }) => host === site.leader).map(({ address }) => address)
+      site.net.listen(site.clientHost({ tls: false }), ['witness:7400']).stream(metaMethods.session, (stream) => {
+        stream.onClose(() => undefined)
+        stream.onMessage(({ call }) => stream.send({ call, error: { code: 'NOT_LEADER', leader } }))
+      })
+      site.addGateway(mode, ['dead:7400', 'witness:7400'], 2)
+      await site.pass(10_000)
+      expect(site.changes).to.deep.equal([])
     })
 
     it('takes out a single gateway only if it can read nothing', async () => {

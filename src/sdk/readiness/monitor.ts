@@ -91,7 +91,7 @@ export class ReadinessMonitor {
     })
     this.#storage = leader?.storage ?? this.#storage
     if (leader !== undefined) this.leaderSeenMs = this.#env.clock.monotonicMs()
-    if (leader === undefined) this.#follow(replies.find((reply) => reply.leader.length > 0)?.leader ?? [])
+    if (leader === undefined) this.#follow(answers.find((answer) => answer.leader !== undefined)?.leader ?? [])
     const isCalm = this.unready === undefined && own.missed === 0 && this.#rounds.length >= steadyRounds
     if (isCalm && leader?.isAlone === true) {
       this.#timer = this.#env.clock.after(aloneMs - roundMs, () => this.#beginRound())

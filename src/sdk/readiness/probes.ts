@@ -59,6 +59,8 @@ class ProbeStream<Out, In> {
 interface MetaAnswer {
   /** Absent if the node refused the call, or answered only a ping. */
   reply?: holdfast.v1.CompareGatewayReply
+  /** The leader's addresses. A node without state, such as a witness, gives them in a redirect. */
+  leader?: readonly string[]
   /** The node does not know the call. */
   isOlder?: true
 }
@@ -78,6 +80,8 @@ export class MetaProbe {
       (outcome) => {
         if (outcome instanceof StoreError) return false
         this.answer ??= {}
+        const leader = (outcome.compareGateway ?? outcome.error)?.leader ?? []
+        if (leader.length > 0) this.answer.leader = leader
         if (outcome.compareGateway) this.answer.reply = outcome.compareGateway
         else if (outcome.call % 2 === 0 && outcome.error?.code === 'INVALID_ARGUMENT') this.answer.isOlder = true
         return true

@@ -96,6 +96,25 @@ describe('leader failover and handover', () => {
     await cluster.run(store.buckets.create('next'), 1000)
   })
 
+  it('leaves a frozen leader quickly although the client was overloaded when it connected', async () => {
+    const host = cluster.clientHost({ tls: true, node: identityOf('meta', 'm1') })
+    const meta = [leader.address, ...cluster.metas.map(({ address }) => address)]
+    const store = createClient(cluster.env(host), { meta })
+    const created = store.buckets.create('slow')
+    for (let turn = 0; turn < 8; turn++) {
+      host.paused = true
+      await cluster.pass(900)
+      cluster.world.resume(host)
+      await cluster.pass(0.4)
+    }
+    await cluster.run(created)
+    await cluster.pass(2000)
+    await cluster.run(store.buckets.list())
+    await cluster.pass(100)
+    leader.host.paused = true
+    await cluster.run(store.buckets.create('next'), 1000)
+  })
+
   it('leaves a frozen leader although each call times out before the keepalive', async () => {
     await cluster.run(admin.put('photos', 'a', 'text'))
     leader.host.paused = true

@@ -22,6 +22,9 @@ import { Keepalive } from './keepalive.ts'
 import { abortReason, deadlineOf } from '../call/scope.ts'
 import type { Trace } from '../call/trace.ts'
 
+/** The least time between two pings that measure the round trip. */
+const timedPingMs = 1000
+
 const callsMax = 4096
 
 interface Waiting {
@@ -98,16 +101,21 @@ export class Link {
     return this.#waiting.size
   }
 
+  /** The ping is repeated, because a single one during a load peak would delay every later failover. */
+  #measureRoundTrip(answeredCall: number): void {
+    const nowMs = this.#clock.monotonicMs()
+    const ping = this.#timedPing
+    if (answeredCall === ping?.call) this.#keepalive.onRoundTrip(nowMs - ping.sentMs)
+    else if (ping === undefined || (answeredCall > ping.call && nowMs - ping.sentMs >= timedPingMs)) {
+      this.#timedPing = { call: this.#nextCall++, sentMs: nowMs }
+      this.#stream.send({ call: this.#timedPing.call })
+    }
+  }
+
   #onReply(reply: holdfast.v1.MetaReply): void {
-    const isFirst = !this.answered
     this.answered = true
     this.#keepalive.onReply()
-    if (isFirst && this.#keepalive.isExtended) {
-      this.#timedPing = { call: this.#nextCall++, sentMs: this.#clock.monotonicMs() }
-      this.#stream.send({ call: this.#timedPing.call })
-    } else if (reply.call === this.#timedPing?.call) {
-      this.#keepalive.onRoundTrip(this.#clock.monotonicMs() - this.#timedPing.sentMs)
-    }
+    if (this.#keepalive.isExtended) this.#measureRoundTrip(reply.call)
     this.#onCluster(reply.clusterId)
     const waiting = this.#take(reply.call)
     if (waiting === undefined) return // cancelled or timed out

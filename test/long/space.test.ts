@@ -101,7 +101,8 @@ requires({ 'permission to mount': tried !== undefined }).describe('objects on sm
   it('are refused only when live data fills the disks', async () => {
     let count = keys.length
     while ((await codeOf(store.put(Bucket, `k${count}`, body))) === 'none') count++
-    expect(count * body.length).to.be.greaterThan(880 * MiB)
+    // Puts leave the reserve of 64 MiB, the headroom of 40 MiB and the last 8 MiB. Dead space may cost one more object.
+    expect(count).to.be.at.least(Math.floor((912 * MiB - 1) / body.length) - 1)
     expect(await codeOf(store.put(Bucket, 'more', content(2, 64 * MiB)))).to.equal('NO_SPACE')
   }).timeout(timeoutMs)
 

@@ -31,7 +31,7 @@ export class SpaceWaits {
     this.#storedMs = this.#clock.monotonicMs()
   }
 
-  /** A write cannot meet its concern for lack of space. */
+  /** A write cannot meet its concern for lack of space, and no reclamation is under way that would help. */
   blocked(): void {
     this.#blockedMs = this.#clock.monotonicMs()
   }

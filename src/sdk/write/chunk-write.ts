@@ -477,8 +477,8 @@ export class ChunkWrite implements WatchedWrite {
     const { env, placements } = this.#deps
     if (code !== 'NO_SPACE' && (round <= 2 || reclaiming === 0)) return false
     const isNeeded = !this.suffices([...this.#acks, ...this.#open.values()])
-    if (isNeeded) placements.space.blocked()
     const isComing = reclaiming > 0 || (round <= 2 && details.retryAfterMs !== undefined)
+    if (isNeeded && !isComing) placements.space.blocked()
     if (this.#isNamed || !isComing || !placements.space.mayWait(this.#startMs, isNeeded)) return false
     this.#waitedMs = env.clock.monotonicMs()
     return true

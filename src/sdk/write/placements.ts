@@ -154,7 +154,7 @@ export class Placements {
         shortSinceMs = waits ? Number.POSITIVE_INFINITY : Math.min(shortSinceMs, clock.monotonicMs())
         const shortage = this.#shortage(copies, least, counted)
         error = shortage.error
-        if (!isEnough && error.code === 'NO_SPACE') this.space.blocked()
+        if (!waits && error.code === 'NO_SPACE') this.space.blocked()
         const waitMs = shortage.isTransient ? this.#retryMs : Math.min(shortageWaitMs, this.#retryMs)
         if (clock.monotonicMs() - shortSinceMs >= waitMs) throw error
         if (set.length > 0) this.#batches.delete(copies)

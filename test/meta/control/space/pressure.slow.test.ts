@@ -4,6 +4,7 @@ import { expect } from 'chai'
 import { chunkBytes } from '../../../storage/access/kit.ts'
 import { content } from '../../../support/content.ts'
 import { codeOf } from '../../../support/outcomes.ts'
+import { begin } from '../claims/kit.ts'
 import { body, SmallDisks } from './kit.ts'
 
 describe('space pressure', function () {
@@ -43,6 +44,32 @@ describe('space pressure', function () {
     await site.cluster.pass(45_000)
     expect(Math.min(...(await site.stored()))).to.be.at.least(keys.length)
     expect(await site.put('new')).to.equal('none')
+  })
+
+  it('keeps a download while one disk stays full and the others reclaim enough', async () => {
+    const site = await new SmallDisks().start([30, 30, 30])
+    const { cluster, store } = site
+    const read = content(2, 12 * body.length)
+    await site.put('read', read)
+    const finish = await cluster.run(store.get('photos', 'read').then((object) => begin(object.stream())))
+    await site.remove(['read'])
+    cluster.storages[2]?.devices[0]?.fill(2 * 2 ** 20)
+    await cluster.pass(10_000)
+    for (let i = 0; i < 100; i++) expect(await site.put('k')).to.equal('none')
+    await cluster.run(finish(read))
+  })
+
+  it('ends a download rather than refuse a put', async () => {
+    const site = await new SmallDisks().start([20, 20, 20])
+    const { cluster, store } = site
+    const read = content(2, 12 * body.length)
+    await site.put('read', read)
+    await site.fill()
+    const finish = await cluster.run(store.get('photos', 'read').then((object) => begin(object.stream())))
+    await site.remove(['read'])
+    await cluster.pass(10_000)
+    expect(await site.put('new')).to.equal('none')
+    expect(await cluster.run(codeOf(finish(read)))).to.equal('CHANGED')
   })
 
   it('reclaims while a node is down', async () => {

@@ -17,7 +17,7 @@ const reportMs = 10_000
 const againMs = 25
 /** An upload whose source is silent for this long holds up no other. That source may depend on the other upload. */
 const stalledMs = 5000
-/** At this interval the oldest waiting upload sends a chunk anyway, so that smaller ones do not starve it. */
+/** At this interval the oldest upload that has data sends a chunk anyway, so that smaller ones do not starve it. */
 const overtakeMs = 1000
 
 export interface OrderedUpload {
@@ -25,7 +25,6 @@ export interface OrderedUpload {
   leftBytes: number
   /** Since when it waits for its source. */
   readingMs: number | undefined
-  isWaiting: boolean
 }
 
 function leftOf({ leftBytes }: OrderedUpload): number {
@@ -53,10 +52,8 @@ export class UploadOrder {
   /** Waits until the upload may send a chunk. Call `end` when it is stored or has failed. */
   async admit(upload: OrderedUpload, signal: AbortSignal): Promise<void> {
     this.#uploads.add(upload)
-    upload.isWaiting = true
     while (!this.#fits(upload) && !this.#overtakes(upload))
       await sleep(this.#clock, againMs + this.#uploads.size / 4, signal)
-    upload.isWaiting = false
   }
 
   end(upload: OrderedUpload): void {
@@ -82,7 +79,8 @@ export class UploadOrder {
   #overtakes(upload: OrderedUpload): boolean {
     const nowMs = this.#clock.monotonicMs()
     if (nowMs - this.#overtakenMs < overtakeMs) return false
-    if ([...this.#uploads].find(({ isWaiting }) => isWaiting) !== upload) return false
+    // If each waiting upload had a turn, all of them would start while the first one waits for space.
+    if ([...this.#uploads].find(({ readingMs }) => readingMs === undefined) !== upload) return false
     this.#overtakenMs = nowMs
     return true
   }

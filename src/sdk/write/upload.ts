@@ -202,7 +202,7 @@ export class Upload {
     this.#deps = deps
     this.#options = options
     this.#source = source
-    this.#turn = { leftBytes: options.size ?? Number.POSITIVE_INFINITY, readingMs: undefined, isWaiting: false }
+    this.#turn = { leftBytes: options.size ?? Number.POSITIVE_INFINITY, readingMs: undefined }
     this.#lease = lease
     this.#scope = new Scope(deps.env.clock, { signal: options.signal }, 'put', new LightSignal())
     this.#startMs = deps.env.clock.monotonicMs()

@@ -35,7 +35,7 @@ export const access: readonly Mutant[] = [
     "this.#guard.scopes, ''",
   ]),
   mutant('guard: a forged manifest handle is accepted', scope, isolation, [
-    'this.#shared.handles.isGenuine(given, opened)',
+    'this.#shared.handles.isGenuine(handle, one)',
     'true',
   ]),
   mutant('guard: a copy needs no right on its source', 'meta/access/object-rules.js', isolation, [

@@ -12,15 +12,18 @@ async function admitted(sizes: readonly number[]): Promise<number[]> {
   const clock = new ManualClock()
   const order = new UploadOrder(clock)
   order.report(MiB)
-  const { signal } = new AbortController()
+  const stop = new AbortController()
   const uploads = sizes.map((size) => ({ leftBytes: size * MiB, readingMs: undefined }))
-  for (const upload of uploads) void order.admit(upload, signal)
+  // The first chunks make all uploads known to the order.
+  const first = uploads.map((upload) => order.admit(upload, stop.signal))
   const found: number[] = []
-  for (const [at, upload] of uploads.entries()) void order.admit(upload, signal).then(() => found.push(at))
+  const next = uploads.map((upload, at) => order.admit(upload, stop.signal).then(() => found.push(at)))
   for (let step = 0; step < 80; step++) {
     clock.advance(100)
     await turn()
   }
+  stop.abort()
+  await Promise.allSettled([...first, ...next])
   return found.sort((a, b) => a - b)
 }
 

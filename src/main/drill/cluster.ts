@@ -25,7 +25,6 @@ import { flipPieces } from './damage.ts'
 import { DrillPauses } from './pauses.ts'
 import { DrillProxies } from './proxies.ts'
 import { cpuOf, untilReady } from '../local/node-http.ts'
-import { NodeProcess } from '../local/node-process.ts'
 import { findPorts } from '../local/ports.ts'
 import {
   adminUser,
@@ -38,6 +37,7 @@ import {
   supervisorSecurity,
 } from '../local/secure.ts'
 import { directorySecurity } from '../local/security-files.ts'
+import { NodeProcess } from '../supervisor/node-process.ts'
 import {
   metaArguments,
   planUp,

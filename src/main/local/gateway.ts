@@ -11,8 +11,8 @@ import { s3Version } from '../../model/objects/attributes.ts'
 import type { ClusterStatus } from '../../sdk/api/admin-types.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import { typedCommand } from '../process/typed-command.ts'
+import { type Child, startFailureOf, type Supervisor } from '../supervisor/supervisor.ts'
 import { type ClusterS3, readClusterFile } from './cluster-file.ts'
-import { type LocalNode, startFailureOf, startNode, stopLocalNode } from './local-node.ts'
 import { httpOf, isReady } from './node-http.ts'
 import { findPorts, isPortFree } from './ports.ts'
 import { ensureUser, gatewayFlags, gatewayId, s3User } from './secure.ts'
@@ -24,7 +24,7 @@ const portOffset = 80
 const portTries = 3
 const readyMs = 30_000
 const pollMs = 25
-const stopMs = 8_000
+export const gatewayTitle = 'the S3 gateway'
 
 /** `off`, a port that must be used, or undefined for any. */
 export type GatewayPort = 'off' | number | undefined
@@ -49,18 +49,17 @@ export async function gatewayPort(asked: string | undefined, plan: UpPlan): Prom
 export class LocalGateway {
   readonly #plan: UpPlan
   readonly #asked: GatewayPort
+  readonly #supervisor: Supervisor
   readonly #say: (line: string) => void
   /** The port of the last start, so that clients keep their endpoint. */
   readonly #portBefore: number | undefined
   readonly #grpcPortBefore: number | undefined
-  #running: { readonly child: LocalNode; readonly entry: Omit<ClusterS3, 'pid'> } | undefined
-  #isStopping = false
-  /** Called when `entry` has changed. */
-  onChange: () => void = () => undefined
+  #running: { readonly child: Child; readonly entry: Omit<ClusterS3, 'pid'> } | undefined
 
   /** Create it before cluster.json is written again. */
-  constructor(plan: UpPlan, asked: GatewayPort, say: (line: string) => void) {
+  constructor(plan: UpPlan, asked: GatewayPort, supervisor: Supervisor, say: (line: string) => void) {
     this.#plan = plan
+    this.#supervisor = supervisor
     this.#asked = asked
     this.#say = say
     const before = readClusterFile(plan.dir)?.s3
@@ -71,6 +70,11 @@ export class LocalGateway {
   /** The entry `s3` of cluster.json. */
   get entry(): ClusterS3 | undefined {
     return this.#running && { ...this.#running.entry, pid: this.#running.child.pid }
+  }
+
+  /** The gateway, once it has served. */
+  get child(): Child | undefined {
+    return this.#running?.child
   }
 
   /** Resolves when the gateway serves, or when it was reported that there is none. */
@@ -86,19 +90,18 @@ export class LocalGateway {
       const admitting = ensureUser(store, s3User(this.#plan.dir), clusterId, signal)
       const [started, admitted] = await Promise.allSettled([starting, admitting])
       if (admitted.status === 'rejected' && started.status === 'fulfilled')
-        await stopLocalNode(started.value.child, stopMs)
+        await this.#supervisor.stop(started.value.child)
       const { credentials, note } = await admitting
       if (note !== undefined) this.#say(note)
       const { child, port, grpc } = await starting
       const endpoint = `${this.#plan.secure ? 'https' : 'http'}://${upHost}:${port}`
       this.#running = { child, entry: { endpoint, grpc, ...credentials } }
-      this.#watch(child)
     } catch (error) {
       if (!signal.aborted) this.#say(`there is no S3 gateway: ${asStoreError(error, 'start it').message}`)
     }
   }
 
-  async #startOnFreePort(signal: AbortSignal): Promise<{ child: LocalNode; port: number; grpc: string }> {
+  async #startOnFreePort(signal: AbortSignal): Promise<{ child: Child; port: number; grpc: string }> {
     const plan = this.#plan
     const taken = nodePorts(plan)
     const first = this.#portBefore ?? Math.min(plannedPort(plan.meta[0]?.address ?? '') + portOffset, 64_400)
@@ -110,41 +113,19 @@ export class LocalGateway {
       const listen = ['--listen', `${upHost}:${port}`, '--grpc-listen', grpc]
       const meta = plan.meta.map(({ address }) => address).join(',')
       const args = ['s3', '--id', gatewayId, ...listen, '--meta', meta, '--drain', '5s', ...gatewayFlags(plan)]
-      const child = startNode(plan, gatewayId, 'gateway', args)
+      const spec = { id: gatewayId, kind: 'gateway', title: gatewayTitle, args: () => args, restarts: false } as const
+      const child = this.#supervisor.start(spec)
       if (await becomesReady(child, port, signal)) return { child, port, grpc }
-      await stopLocalNode(child, stopMs)
+      await this.#supervisor.stop(child)
       const failure = startFailureOf(child)
       if (attempt === portTries || !failure.includes('the port is taken'))
         throw new StoreError('UNAVAILABLE', `it ${failure}`)
       taken.add(port)
     }
   }
-
-  #watch(child: LocalNode): void {
-    const report = (): void => {
-      if (this.#isStopping) return
-      this.onChange()
-      this.#say(child.deathLine('the S3 gateway'))
-    }
-    child.ended.then(report).catch(() => undefined)
-  }
-
-  /** Restarts the gateway if it has died. */
-  revive(): void {
-    const child = this.#running?.child
-    if (child === undefined || child.alive || this.#isStopping) return
-    child.restart()
-    this.#say(`the S3 gateway was restarted (pid ${child.pid})`)
-    this.#watch(child)
-  }
-
-  async stop(): Promise<void> {
-    this.#isStopping = true
-    if (this.#running !== undefined) await stopLocalNode(this.#running.child, stopMs)
-  }
 }
 
-async function becomesReady(child: LocalNode, port: number, signal: AbortSignal): Promise<boolean> {
+async function becomesReady(child: Child, port: number, signal: AbortSignal): Promise<boolean> {
   for (const endMs = performance.now() + readyMs; child.alive && !signal.aborted && performance.now() < endMs; ) {
     if (await isReady(httpOf(`${upHost}:${port}`))) return child.alive
     await new Promise((resolve) => setTimeout(resolve, pollMs))

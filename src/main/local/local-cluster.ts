@@ -10,44 +10,56 @@ import { fileError } from '../../cli/data/local/files.ts'
 import { quote } from '../../model/names.ts'
 import type { ClusterStatus } from '../../sdk/api/admin-types.ts'
 import type { Store } from '../../sdk/api/types.ts'
-import { type ClusterFile, type ClusterMeta, writeClusterFile } from './cluster-file.ts'
-import type { LocalGateway } from './gateway.ts'
-import { type LocalNode, startNode, stopLocalNode } from './local-node.ts'
-import { securityEntry } from './secure.ts'
+import { EmbeddedNode } from '../supervisor/embedded-node.ts'
+import type { Child, Supervisor } from '../supervisor/supervisor.ts'
+import { type ClusterFile, type ClusterMeta, reviveSignal, writeClusterFile } from './cluster-file.ts'
+import { gatewayTitle, type LocalGateway } from './gateway.ts'
+import { securityEntry, supervisorSecurity } from './secure.ts'
 import { followMembers, metaArguments, storageArguments, type UpPlan } from './up-plan.ts'
 
-const stopMs = 10_000
 /** Interval between membership checks. Each costs the leader a full status, and a removal is noticed without them. */
 const followMs = 60_000
 /** A meta node that exits may have been removed. The leader confirms that within this time. */
 export const verdictMs = 5_000
 
+function titleOf({ id, kind }: Pick<Child, 'id' | 'kind'>): string {
+  return kind === 'gateway' ? gatewayTitle : `${kind} node ${id}`
+}
+
+function deathLine(child: Child): string {
+  if (child instanceof EmbeddedNode) return `${titleOf(child)} failed (${child.exitReason}): ${child.lastError()}`
+  const again = `to bring it back, stop and start "holdfast up", or: kill -${reviveSignal.slice(3)} ${process.pid}`
+  return `${titleOf(child)} (pid ${child.lastPid}) died: ${child.exitReason}. It is not restarted automatically; ${again}`
+}
+
 export class LocalCluster {
   readonly #plan: UpPlan
   readonly #say: (line: string) => void
   readonly #gateway: LocalGateway
-  /** The nodes that were started. */
-  readonly children: LocalNode[] = []
+  readonly #supervisor: Supervisor
   #meta: readonly ClusterMeta[]
   clusterId: string
   isSecure: boolean
   #stopping = false
   /** URL of the console, once it runs. */
   console: string | undefined
-  /** 0 while no replicator runs. */
-  replicatorPid = 0
   #onFailure: (reason: string) => void = () => undefined
   /** Refreshes the membership, if a leader answers in time. */
   #refreshMembers: (timeoutMs: number) => Promise<void> = async () => undefined
 
-  constructor(plan: UpPlan, gateway: LocalGateway, say: (line: string) => void) {
+  constructor(plan: UpPlan, gateway: LocalGateway, supervisor: Supervisor, say: (line: string) => void) {
     this.#plan = plan
     this.#gateway = gateway
-    gateway.onChange = () => this.save()
+    this.#supervisor = supervisor
     this.#say = say
     this.#meta = plan.meta
     this.clusterId = plan.clusterId
     this.isSecure = plan.secure === true
+  }
+
+  /** The meta and storage nodes that were started. */
+  get children(): Child[] {
+    return this.#supervisor.children.filter(({ kind }) => kind === 'meta' || kind === 'storage')
   }
 
   /** The last known meta members. */
@@ -63,7 +75,8 @@ export class LocalCluster {
         ? plan.meta.flatMap((node) => (node.external === true ? [] : { id: node.id, args: metaArguments(plan, node) }))
         : plan.storage.map((node) => ({ id: node.id, args: storageArguments(plan, node) }))
     try {
-      for (const { id, args } of commands) this.children.push(startNode(plan, id, kind, args))
+      for (const { id, args } of commands)
+        this.#supervisor.start({ id, kind, title: titleOf({ id, kind }), args: () => args, restarts: false })
       // Scripts signal the pids as soon as they appear, and pid 0 would be their own process group.
       if (kind === 'storage') writeClusterFile(plan.dir, this.content())
     } catch (error) {
@@ -73,7 +86,7 @@ export class LocalCluster {
 
   /** The current content of cluster.json. */
   content(): ClusterFile {
-    const pidOf = (id: string): number => this.children.find((one) => one.id === id)?.pid ?? 0
+    const pidOf = (id: string): number => this.#supervisor.children.find((one) => one.id === id)?.pid ?? 0
     return {
       clusterId: this.clusterId,
       pid: this.#stopping ? 0 : process.pid,
@@ -82,7 +95,7 @@ export class LocalCluster {
       storage: this.#plan.storage.map((node) => ({ ...node, pid: pidOf(node.id) })),
       ...(this.console === undefined ? {} : { console: this.console }),
       ...(this.#gateway.entry && { s3: this.#gateway.entry }),
-      ...(this.replicatorPid !== 0 && { replicator: { pid: this.replicatorPid } }),
+      ...(pidOf('replicator') !== 0 && { replicator: { pid: pidOf('replicator') } }),
       ...(this.isSecure ? { security: securityEntry(this.#plan.dir) } : {}),
     }
   }
@@ -127,19 +140,32 @@ export class LocalCluster {
     }
   }
 
-  /** Restarts dead nodes, except removed meta nodes. */
-  revive(): void {
-    for (const child of this.children) {
-      if (this.#stopping || child.alive || this.#isRemoved(child)) continue
-      child.restart()
-      this.#say(`${child.kind} node ${child.id} was restarted (pid ${child.pid})`)
-      this.#watchExit(child)
-    }
-    this.#gateway.revive()
+  /** The fixed id lets a new replicator take the leases of a dead one at once. */
+  replicatorArguments(): string[] {
+    const { ca, certificate } = supervisorSecurity(this.#plan)
+    const security = ca && certificate ? ['--ca', ca, '--cert', certificate.cert, '--cert-key', certificate.key] : []
+    const meta = this.#meta.map(({ address }) => address).join(',')
+    return ['replicator', '--id', 'holdfast-up', '--meta', meta, ...security]
+  }
+
+  /** Stops a node and starts it again. */
+  async restart(child: Child): Promise<void> {
+    child.signal('SIGTERM')
+    await child.ended
+    this.#supervisor.restart(child)
     this.save()
   }
 
-  #isRemoved({ id, kind }: LocalNode): boolean {
+  /** Restarts the gateway and the dead nodes, except removed meta nodes. */
+  revive(): void {
+    for (const child of [...this.children, this.#gateway.child]) {
+      if (child === undefined || this.#stopping || child.alive || this.#isRemoved(child)) continue
+      this.#supervisor.restart(child)
+      this.#say(`${titleOf(child)} was restarted (pid ${child.pid})`)
+    }
+  }
+
+  #isRemoved({ id, kind }: Child): boolean {
     return kind === 'meta' && !this.#meta.some((node) => node.id === id)
   }
 
@@ -147,19 +173,18 @@ export class LocalCluster {
   watch(): Promise<string> {
     return new Promise((resolve) => {
       this.#onFailure = resolve
-      for (const child of this.children) this.#watchExit(child)
+      this.#supervisor.onChange = () => this.save()
+      this.#supervisor.onDeath = (child, { restarts }) => void (restarts || this.#ended(child))
+      for (const child of [...this.children, this.#gateway.child]) if (child?.alive === false) void this.#ended(child)
     })
   }
 
-  #watchExit(child: LocalNode): void {
-    child.ended.then(() => this.#ended(child)).catch(() => undefined)
-  }
-
-  async #ended(child: LocalNode): Promise<void> {
+  async #ended(child: Child): Promise<void> {
     if (this.#stopping) return
-    const { id, kind, exitReason: how } = child
-    const died = child.deathLine(`${kind} node ${id}`)
+    const { kind, exitReason: how } = child
+    const died = deathLine(child)
     this.save()
+    if (kind === 'gateway') return this.#say(died)
     // A removed meta node often exits before the next membership check, so check now. A signal means it was killed.
     if (kind === 'meta' && !how.startsWith('SIG')) await this.#refreshMembers(verdictMs)
     if (!this.#stopping && !this.#isRemoved(child)) {
@@ -169,12 +194,9 @@ export class LocalCluster {
     if (this.children.every(({ alive }) => !alive)) this.#onFailure('every node has died: start "holdfast up" again')
   }
 
-  /** Sends SIGTERM to all nodes, and SIGKILL after ten seconds. */
   async stop(): Promise<void> {
     this.#stopping = true
-    // The requests that the gateway finishes need the nodes.
-    await this.#gateway.stop()
-    await Promise.all(this.children.map((child) => stopLocalNode(child, stopMs)))
+    await this.#supervisor.stopAll()
     this.save()
   }
 }

@@ -1,4 +1,4 @@
-/** Reads recent warnings and errors from the log files of `holdfast up`. */
+/** Reads recent warnings and errors from the log files of `holdfast up` and `holdfast server`. */
 
 import { closeSync, fstatSync, openSync, readdirSync, readSync } from 'node:fs'
 import { join } from 'node:path'
@@ -10,7 +10,7 @@ const linesMax = 12
 const known = new Set(['time', 'level', 'event', 'by', 'term'])
 
 /** Last bytes of a file, from the first whole line on. */
-function tailOf(path: string): string {
+export function tailOf(path: string): string {
   const file = openSync(path, 'r')
   try {
     const { size } = fstatSync(file)

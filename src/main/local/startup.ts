@@ -13,8 +13,8 @@ import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
 import { isAttached } from '../../sdk/admin/attached.ts'
 import type { ClusterStatus } from '../../sdk/api/admin-types.ts'
 import type { Store } from '../../sdk/api/types.ts'
+import { startFailureOf } from '../supervisor/supervisor.ts'
 import { type LocalCluster, verdictMs } from './local-cluster.ts'
-import { startFailureOf } from './local-node.ts'
 import { httpOf, isLive, isReady } from './node-http.ts'
 import { adminUser, ensureUser, renewRevoked, securityEntry } from './secure.ts'
 import type { UpPlan } from './up-plan.ts'
@@ -115,10 +115,7 @@ export class Startup {
   async #replaceRevoked(store: Store): Promise<void> {
     const renewed = await renewRevoked(store, this.#plan, this.#signal)
     for (const child of this.#cluster.children.filter(({ id }) => renewed.includes(id))) {
-      child.signal('SIGTERM')
-      await child.ended
-      child.restart()
-      this.#cluster.save()
+      await this.#cluster.restart(child)
       this.#say(`the certificate of ${child.kind} node ${child.id} was revoked: the node has a new one now`)
     }
   }

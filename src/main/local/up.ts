@@ -1,6 +1,6 @@
 /**
  * `holdfast up`: runs a local cluster in the foreground, with one process per node or, with --single, all in this
- * process. No child outlives this process (node-process.ts).
+ * process.
  */
 
 import { join, relative } from 'node:path'
@@ -13,10 +13,11 @@ import { gatewayIn } from '../commands/share-command.ts'
 import { makeDirectory } from '../process/directories.ts'
 import { stopSignal } from '../process/stop-signal.ts'
 import { typedCommand } from '../process/typed-command.ts'
+import { followJobs } from '../supervisor/jobs.ts'
+import { Supervisor } from '../supervisor/supervisor.ts'
 import { type ClusterFile, clusterDirDefault, clusterFilePath, reviveSignal } from './cluster-file.ts'
 import { gatewayPort, LocalGateway } from './gateway.ts'
 import { LocalCluster } from './local-cluster.ts'
-import { LocalReplicator } from './replicator.ts'
 import { prepareSecurity, securityEntry, supervisorSecurity } from './secure.ts'
 import { Startup } from './startup.ts'
 import { planUp, plannedPort, repairWait, type UpPlan, upHost } from './up-plan.ts'
@@ -92,8 +93,9 @@ export async function runUp(
   // Install the handler before cluster.json publishes this pid: an unhandled SIGUSR2 would kill the process.
   let revive = (): void => undefined
   process.on(reviveSignal, () => revive())
-  const gateway = new LocalGateway(plan, s3Port, say)
-  const cluster = new LocalCluster(plan, gateway, say)
+  const supervisor = new Supervisor({ dir: plan.dir, single: plan.single === true, say })
+  const gateway = new LocalGateway(plan, s3Port, supervisor, say)
+  const cluster = new LocalCluster(plan, gateway, supervisor, say)
   const startup = new Startup(plan, cluster, say, controller.signal, readyMs)
   cluster.start('meta')
   // The client loads while the meta nodes start.
@@ -121,7 +123,7 @@ export async function runUp(
     }
     following = Promise.all([
       cluster.follow(store, controller.signal),
-      new LocalReplicator(plan, cluster, say).follow(store, controller.signal),
+      followJobs(store, supervisor, () => cluster.replicatorArguments(), controller.signal),
     ])
     if (plan.single !== true) revive = () => cluster.revive()
     const failure = await Promise.race([stopped, cluster.watch()])

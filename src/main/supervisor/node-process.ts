@@ -4,13 +4,13 @@
  */
 
 import { type ChildProcess, spawn } from 'node:child_process'
-import { closeSync, openSync, readFileSync } from 'node:fs'
+import { closeSync, openSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { accessKeyVariable, caVariable, secretKeyVariable } from '../../config/client-security.ts'
 import { masterKeyVariable } from '../../config/secrets.ts'
 import { type NodeKind, nodeSettings } from '../node/node-settings.ts'
-import { reviveSignal } from './cluster-file.ts'
+import { tailOf } from '../local/logs.ts'
 
 /** A gateway or replicator is a client, so it would follow these. It gets its identity from its flags alone. */
 const hiddenFromClients = Object.fromEntries(
@@ -26,11 +26,19 @@ export function withoutUnusedCertificates(environment: NodeJS.ProcessEnv): NodeJ
   return Object.keys(environment).some(mayUse) ? environment : { ...environment, NODE_EXTRA_CA_CERTS: undefined }
 }
 
+export interface ProcessOptions {
+  /** The name of the log file, without `.log`. Default: the id. */
+  readonly logName?: string
+  /** Variables that the process gets unless the operator has set them. */
+  readonly defaults?: Readonly<Record<string, string>>
+}
+
 export class NodeProcess {
   readonly id: string
   readonly kind: NodeKind
   readonly logPath: string
-  readonly #args: readonly string[]
+  readonly #environment: NodeJS.ProcessEnv
+  #args: readonly string[]
   #child: ChildProcess
   #alive = false
   /** The exit code, signal or spawn error, as text. */
@@ -39,11 +47,12 @@ export class NodeProcess {
   ended: Promise<void>
 
   /** Starts `holdfast ARGS`, with its output in a file in `logs`. */
-  constructor(id: string, kind: NodeKind, args: readonly string[], logs: string) {
+  constructor(id: string, kind: NodeKind, args: readonly string[], logs: string, options: ProcessOptions = {}) {
     this.id = id
     this.kind = kind
     this.#args = args
-    this.logPath = join(logs, `${id}.log`)
+    this.#environment = { ...options.defaults, ...process.env }
+    this.logPath = join(logs, `${options.logName ?? id}.log`)
     this.#child = this.#spawn()
     this.ended = this.#watch()
   }
@@ -71,8 +80,8 @@ export class NodeProcess {
       detached: true,
       env: {
         // A replicator verifies the certificates of webhooks.
-        ...(this.kind === 'replicator' ? process.env : withoutUnusedCertificates(process.env)),
-        ...nodeSettings(this.kind, process.env),
+        ...(this.kind === 'replicator' ? this.#environment : withoutUnusedCertificates(this.#environment)),
+        ...nodeSettings(this.kind, this.#environment),
         ...((this.kind === 'gateway' || this.kind === 'replicator') && hiddenFromClients),
       },
     })
@@ -94,8 +103,9 @@ export class NodeProcess {
     })
   }
 
-  restart(): void {
+  restart(args: readonly string[] = this.#args): void {
     if (this.#alive) return
+    this.#args = args
     this.#child = this.#spawn()
     this.ended = this.#watch()
   }
@@ -104,18 +114,18 @@ export class NodeProcess {
     if (this.#alive) this.#child.kill(signal)
   }
 
-  /** Tells the user that the process, called `name`, has died. */
-  deathLine(name: string): string {
-    const again = `to bring it back, stop and start "holdfast up", or: kill -${reviveSignal.slice(3)} ${process.pid}`
-    return `${name} (pid ${this.lastPid}) died: ${this.exitReason}. It is not restarted automatically; ${again}`
-  }
-
   /** The last line of the node's log. */
   lastLine(): string {
     try {
-      return readFileSync(this.logPath, 'utf8').trimEnd().split('\n').at(-1) ?? ''
+      return tailOf(this.logPath).trimEnd().split('\n').at(-1) ?? ''
     } catch {
       return ''
     }
+  }
+
+  /** The error that the process printed when it ended. Empty if it was killed, or if its log ends with an event. */
+  lastError(): string {
+    const line = this.exitReason.startsWith('SIG') ? '' : this.lastLine()
+    return line.startsWith('{') ? '' : line
   }
 }

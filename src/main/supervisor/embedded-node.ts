@@ -1,5 +1,5 @@
 /**
- * A node, gateway or replicator that runs inside this process, for `holdfast up --single`. It has the arguments, ports, directory
+ * A node, gateway or replicator that runs inside this process, for `--single`. It has the arguments, ports, directory
  * and log file that it would have as a child process (node-process.ts), so a cluster can change between the two.
  */
 
@@ -70,7 +70,7 @@ export class EmbeddedNode {
   readonly id: string
   readonly kind: NodeKind
   readonly logPath: string
-  readonly #args: readonly string[]
+  #args: readonly string[]
   #alive = false
   #failure = ''
   #onSignal: (signal: NodeJS.Signals) => void = () => undefined
@@ -121,8 +121,10 @@ export class EmbeddedNode {
     this.#alive = false
   }
 
-  restart(): void {
-    if (!this.#alive) this.ended = this.#run()
+  restart(args: readonly string[] = this.#args): void {
+    if (this.#alive) return
+    this.#args = args
+    this.ended = this.#run()
   }
 
   /** Stops the node. SIGKILL only ends the wait for it, so it is for a process that is about to exit. */
@@ -130,13 +132,8 @@ export class EmbeddedNode {
     this.#onSignal(signal)
   }
 
-  /** Tells the user that the node, called `name`, has failed. */
-  deathLine(name: string): string {
-    return `${name} failed (${this.exitReason}): ${this.#failure}`
-  }
-
   /** The error that a child process would have printed last. */
-  lastLine(): string {
+  lastError(): string {
     return this.#failure
   }
 }

@@ -1,7 +1,7 @@
 /** The environment of the nodes of `holdfast up`. */
 
 import { expect } from 'chai'
-import { withoutUnusedCertificates } from '../../../src/main/local/node-process.ts'
+import { withoutUnusedCertificates } from '../../../src/main/supervisor/node-process.ts'
 
 describe('environment of a local node', () => {
   it('has the extra CA certificates only if something may connect to another host', () => {

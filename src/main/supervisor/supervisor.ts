@@ -1,0 +1,149 @@
+/**
+ * Runs the nodes and services of `holdfast up` and `holdfast server`, each in a child process or all in this process.
+ *
+ * Invariants: no child outlives this process (node-process.ts). The clients of the cluster stop first, then the storage
+ * nodes, then the meta nodes, because each needs the next to finish its work.
+ */
+
+import { join } from 'node:path'
+import { Backoff } from '../../base/backoff.ts'
+import { asStoreError } from '../../model/errors.ts'
+import type { NodeKind } from '../node/node-settings.ts'
+import { EmbeddedNode } from './embedded-node.ts'
+import { rotateLog } from './log-rotation.ts'
+import { NodeProcess, type ProcessOptions } from './node-process.ts'
+
+export type Child = NodeProcess | EmbeddedNode
+
+export interface ChildSpec extends ProcessOptions {
+  readonly id: string
+  readonly kind: NodeKind
+  /** The child as messages name it, such as `meta node m1`. */
+  readonly title: string
+  /** The words after `holdfast`. They are asked for at each start. */
+  readonly args: () => readonly string[]
+  /** Restart it with backoff when it exits. Otherwise it stays down until `restart` is called. */
+  readonly restarts: boolean
+}
+
+export interface SupervisorOptions {
+  /** The logs are in its folder `logs`, which must exist. */
+  readonly dir: string
+  /** Run all children in this process. */
+  readonly single: boolean
+  readonly say: (line: string) => void
+}
+
+interface Entry {
+  readonly spec: ChildSpec
+  readonly backoff: Backoff
+  timer?: NodeJS.Timeout
+}
+
+const restartBackoff = { firstMs: 200, maxMs: 30_000 }
+/** A child that ran this long starts the backoff again. */
+const steadyMs = 5000
+const stopMs = 10_000
+const rotateEveryMs = 30_000
+
+function stopRank(kind: NodeKind): number {
+  return ['storage', 'meta'].indexOf(kind) + 1
+}
+
+/** Why the child has ended, in its own words if it left any. */
+function causeOf(child: Child): string {
+  const why = child.lastError().replace(/^holdfast: /, '')
+  return `(${child.exitReason}): ${why || `see ${child.logPath}`}`
+}
+
+export function startFailureOf(child: Child): string {
+  return `did not start ${causeOf(child)}`
+}
+
+export class Supervisor {
+  readonly #options: SupervisorOptions
+  readonly #entries = new Map<Child, Entry>()
+  readonly #rotation: NodeJS.Timeout
+  #isStopping = false
+  /** Called when a child has been restarted or has ended. */
+  onChange: () => void = () => undefined
+  /** Called when a child has ended that was not told to stop. */
+  onDeath: (child: Child, spec: ChildSpec) => void = () => undefined
+
+  constructor(options: SupervisorOptions) {
+    this.#options = options
+    this.#rotation = setInterval(() => {
+      for (const path of new Set(this.children.map(({ logPath }) => logPath))) rotateLog(path)
+    }, rotateEveryMs).unref()
+  }
+
+  /** The children that were started and not told to stop, including dead ones. */
+  get children(): Child[] {
+    return [...this.#entries.keys()]
+  }
+
+  /** Throws the filesystem's error if the log cannot be written. */
+  start(spec: ChildSpec): Child {
+    const { id, kind } = spec
+    const logs = join(this.#options.dir, 'logs')
+    const child = this.#options.single
+      ? new EmbeddedNode(id, kind, spec.args(), logs)
+      : new NodeProcess(id, kind, spec.args(), logs, spec)
+    this.#entries.set(child, { spec, backoff: new Backoff(restartBackoff) })
+    this.#watch(child)
+    return child
+  }
+
+  /** Starts a dead child again. */
+  restart(child: Child): void {
+    const entry = this.#entries.get(child)
+    if (entry === undefined || child.alive || this.#isStopping) return
+    child.restart(entry.spec.args())
+    this.#watch(child)
+    this.onChange()
+  }
+
+  #watch(child: Child): void {
+    const startMs = performance.now()
+    void child.ended.then(() => {
+      const entry = this.#entries.get(child)
+      if (entry === undefined || this.#isStopping) return
+      this.onChange()
+      if (entry.spec.restarts) {
+        if (performance.now() - startMs >= steadyMs) entry.backoff.reset()
+        this.#restartLater(child, entry, `ended ${causeOf(child)}`)
+      }
+      this.onDeath(child, entry.spec)
+    })
+  }
+
+  #restartLater(child: Child, entry: Entry, failure: string): void {
+    this.#options.say(`${entry.spec.title} is restarted, because it ${failure}`)
+    entry.timer = setTimeout(() => {
+      try {
+        this.restart(child)
+      } catch (error) {
+        this.#restartLater(child, entry, `did not start: ${asStoreError(error, 'start it').message}`)
+      }
+    }, entry.backoff.next(1))
+  }
+
+  /** Sends SIGTERM, and SIGKILL after ten seconds. The child is not restarted. */
+  async stop(child: Child): Promise<void> {
+    clearTimeout(this.#entries.get(child)?.timer)
+    this.#entries.delete(child)
+    child.signal('SIGTERM')
+    const timer = setTimeout(() => child.signal('SIGKILL'), stopMs)
+    await child.ended
+    clearTimeout(timer)
+    this.onChange()
+  }
+
+  async stopAll(): Promise<void> {
+    this.#isStopping = true
+    clearInterval(this.#rotation)
+    for (const rank of [0, 1, 2]) {
+      await Promise.all(this.children.filter(({ kind }) => stopRank(kind) === rank).map((child) => this.stop(child)))
+    }
+  }
+}

@@ -26,7 +26,8 @@ function page(title: string, source: string, blocks: readonly string[]): string 
   return `${[`# ${title}`, `<!-- Generated from ${source} by "npm run docs". Do not edit. -->`, ...blocks].join('\n\n')}\n`
 }
 
-function commandTree(): Promise<Command> {
+/** Every command of the CLI, for inspection only. */
+export function commandTree(): Promise<Command> {
   const unused = (): never => {
     throw new Error('the reference runs no command')
   }

@@ -128,6 +128,48 @@ function templateCode(template: string): string {
   return `${out}\``
 }
 
+/** A string or template literal. */
+export interface Literal {
+  /** Index of the opening quote. */
+  readonly at: number
+  /** Index after the closing quote. */
+  readonly end: number
+  /** As written, with its escapes. */
+  readonly text: string
+}
+
+/** Every string and template literal of the source, those inside holes included. `fill` gives the text for a hole. */
+export function literalsOf(source: string, fill: (code: string) => string): Literal[] {
+  const found: Literal[] = []
+  const scan = (from: number, to: number): void => {
+    for (let at = from; at < to; at++) {
+      const char = source[at] as string
+      if (char === '/' && source[at + 1] === '/') at = Math.max(source.indexOf('\n', at), 0) || to
+      else if (char === '/' && source[at + 1] === '*') at = source.indexOf('*/', at + 2) + 1 || to
+      else if (char === '/' && startsRegex(source.slice(Math.max(from, at - 80), at))) at = endOfQuoted(source, at) - 1
+      else if (char === "'" || char === '"' || char === '`') at = read(at) - 1
+    }
+  }
+  const read = (at: number): number => {
+    const end = endOfQuoted(source, at)
+    let text = ''
+    for (let i = at + 1; i < end - 1; i++) {
+      if (source[i] === '\\') text += source.slice(i, ++i + 1)
+      else if (source[at] !== '`' || !source.startsWith('${', i)) text += source[i] as string
+      else {
+        const close = endOfHole(source, i + 2) - 1
+        scan(i + 2, close)
+        text += fill(source.slice(i + 2, close))
+        i = close
+      }
+    }
+    found.push({ at, end, text })
+    return end
+  }
+  scan(0, source.length)
+  return found.sort((a, b) => a.at - b.at)
+}
+
 /** Line number, from 1, of the character at `at`. */
 export function lineAt(text: string, at: number): number {
   let line = 1

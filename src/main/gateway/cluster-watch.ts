@@ -31,7 +31,7 @@ async function checkCluster({ admin, access }: Store, signal: AbortSignal): Prom
   }
   const { mode, kind, name } = await access.whoAmI(limits)
   if (mode === 'off' || (kind === 'node' && name.startsWith('gateway/'))) return
-  const advice = 'make one with "holdfast cert issue --role gateway", and give it as --cert and --cert-key'
+  const advice = 'make one with "holdfast cert issue gateway NAME --host ADDRESS", and give it as --cert and --cert-key'
   throw new StoreError(
     'PERMISSION_DENIED',
     `on a cluster with TLS, the S3 gateway needs a gateway certificate: ${advice}`,

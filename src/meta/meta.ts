@@ -24,6 +24,7 @@ import { type ClusterFacts, createMachine, type MetaMachine } from './state/mach
 import type { NodeStores } from './wal/backend.ts'
 import { createReplicator, type RaftReplicator } from './raft/host.ts'
 import { raftSamples } from './raft/status.ts'
+import { MemberNotices } from './rpc/member-notices.ts'
 import { type MetaService, serveMeta } from './rpc/serve.ts'
 import { ClusterSecurity } from './security/cluster-security.ts'
 import type { LeaderLoss, ReplicatorStatus } from './common/types.ts'
@@ -146,8 +147,11 @@ class Node implements MetaNode {
         handover: this.#handover,
       }),
     )
+    const members = new MemberNotices(() => this.status().peers.map(({ addresses }) => addresses))
+    this.#replicator.onMembers(() => members.changed())
     this.#service = serveMeta(server, redirectWithoutState(deps, calls), this.#env, {
       guard,
+      members,
       clusterId: () => this.#replicator.clusterId(),
       waited: (waitedMs) => this.#control.current?.incidents.waited(waitedMs),
       served: (host) => this.#handover.served.add(host),

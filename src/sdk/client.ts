@@ -35,6 +35,7 @@ import { ClusterVersion } from './meta/cluster-version.ts'
 import { Commits } from './write/commits.ts'
 import { Leases } from './write/leases.ts'
 import { routeCalls } from './meta/calls.ts'
+import type { MemberAddresses } from './meta/member-addresses.ts'
 import { MetaClient, type MetaTimes, metaTimesDefault } from './meta/session.ts'
 import { Objects } from './objects.ts'
 import { checkAddress, checkWholeNumber } from './call/validate.ts'
@@ -68,6 +69,8 @@ const releaseMs = 1_000
 export interface ClientOptions {
   /** Addresses of meta nodes, `host:port`, at least one. */
   readonly meta: readonly string[]
+  /** Lets the clients of one process share the addresses that they learn, so that an idle or new one has them too. */
+  readonly members?: MemberAddresses | undefined
   /** How long failed calls are retried. Default 20 s. */
   readonly retryMs?: number | undefined
   /** Chunk size of new objects, 64 KiB to 8 MiB. Default 4 MiB. */
@@ -99,7 +102,7 @@ export function createClient(ports: Env, options: ClientOptions, tuning?: Partia
   const env = wan === undefined ? ports : { ...ports, net: wan.meter(ports.net) }
   const retryMs = options.retryMs ?? metaTimesDefault.retryMs
   const chunkBytes = chunkBytesOf(options)
-  const leader = new MetaClient(env, options.meta, metaTimesOf(retryMs, options))
+  const leader = new MetaClient(env, options.meta, metaTimesOf(retryMs, options), options.members)
   const once = options.sessions === false ? undefined : new ClientSession(env, leader)
   const reads = readsOf(options) === 'any' ? new FollowerReadClient(env, leader, options.meta) : undefined
   const meta = routeCalls({ leader, once, reads })

@@ -42,6 +42,8 @@ export interface RaftReplicator extends Replicator {
   wallMsOf(id: NodeId): number | undefined
   /** Sets a handler that a leader calls every 20 ticks. It shares Raft's timer, so an idle node wakes no more often. */
   onHousekeeping(handler: () => void): void
+  /** Called on every node when its Raft configuration has changed, committed or not. */
+  onMembers(handler: () => void): void
 }
 
 /** Creates a replicator, idle until `start`. A witness has no `machine`. `limits` and `versionMax` are for tests. */
@@ -81,6 +83,8 @@ class RaftHost implements RaftReplicator {
   readonly #appliedHandlers: ((index: number, results: readonly AppliedReply[]) => void)[] = []
   readonly #fatalHandlers: ((reason: Error) => void)[] = []
   #onHousekeeping: (() => void) | undefined
+  #onMembers: (() => void) | undefined
+  #configIndex = -1
   #running: Running | undefined
   #phase: 'new' | 'running' | 'stopping' | 'stopped' = 'new'
   #pumpQueued = false
@@ -150,6 +154,10 @@ class RaftHost implements RaftReplicator {
 
   onHousekeeping(handler: () => void): void {
     this.#onHousekeeping = handler
+  }
+
+  onMembers(handler: () => void): void {
+    this.#onMembers = handler
   }
 
   addressOf(id: NodeId): string {
@@ -316,6 +324,10 @@ class RaftHost implements RaftReplicator {
       })
       this.#waiters.serveReads(running.core.view.applied)
       if (this.#waiters.holds && isSettled(running.core.view)) this.#waiters.release()
+      if (running.core.config.index !== this.#configIndex) {
+        this.#configIndex = running.core.config.index
+        this.#onMembers?.()
+      }
       running.transport.flush()
       this.#ticker.replan()
     } catch (error) {

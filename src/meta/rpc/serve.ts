@@ -17,6 +17,7 @@ import { hostOf } from '../access/authenticate.ts'
 import { type CallRule, callRules } from '../access/call-rules.ts'
 import type { ConnectionGuard, Guard } from '../access/guard.ts'
 import { type Caller, Callers, UnaryCaller } from './callers.ts'
+import type { MemberNotices } from './member-notices.ts'
 import { Outbox } from './outbox.ts'
 import { beginSpan, failSpan } from '../../telemetry/request-span.ts'
 import { slowMs, RateLimitedLog } from '../../telemetry/rate-limited-log.ts'
@@ -56,6 +57,8 @@ export interface ServeHost {
   waited(waitedMs: number): void
   /** A client or gateway at this IP address was answered. */
   served?(host: string): void
+  /** Absent where the handlers run without a node. */
+  readonly members?: MemberNotices
   /** Undefined only in a simulated node, which has no security. */
   readonly guard?: Guard | undefined
 }
@@ -259,6 +262,17 @@ function serveSession(
   let running = 0
   let ended = false
   let closed = false
+  /** Set from the client's request for the member list until a call has shown that it may know them. */
+  let known: readonly string[] | undefined
+  let unsubscribe: (() => void) | undefined
+  const subscribe = (): void => {
+    if (known === undefined || closed) return
+    unsubscribe ??= host.members?.subscribe(known, (memberList) => {
+      stream.send({ clusterId: host.clusterId() ?? '', memberList })
+      outbox.sent(stream)
+    })
+    known = undefined
+  }
   // Built field by field, because a polymorphic spread costs more than the encoding.
   const reply = (call: number, body: SessionCall | 'error', value: unknown): void => {
     if (closed) return
@@ -280,15 +294,18 @@ function serveSession(
   })
   stream.onClose(() => {
     closed = true
+    unsubscribe?.()
     callers.close()
     outbox.closed(stream)
   })
   const fail = (call: number, error: StoreError): void => {
     callers.mayLeave()
+    if (error.code === 'NOT_FOUND') subscribe()
     reply(call, 'error', errorDetail(error))
   }
   stream.onMessage((request) => {
     const { call, body } = request
+    if (request.knownMembers) known = request.knownMembers.addresses
     if (body === undefined) {
       if (request.cancel) callers.cancel(call)
       else fail(call, request.refusal ?? unknownCall())
@@ -301,6 +318,7 @@ function serveSession(
     answer(route, body, request[body], caller, request).then(
       (value) => {
         span?.end()
+        subscribe()
         try {
           reply(call, body, value)
         } catch (cause) {

@@ -9,7 +9,8 @@ import { asStoreError } from '../../model/errors.ts'
 import type { GatewayIdentity } from '../../model/gateways/gateways.ts'
 import type { Env } from '../../ports/env.ts'
 import { within } from '../call/scope.ts'
-import { isRetryable, MetaClient } from '../meta/session.ts'
+import type { MemberAddresses } from '../meta/member-addresses.ts'
+import { isRetryable, MetaClient, metaTimesDefault } from '../meta/session.ts'
 
 const callMs = 2000
 
@@ -22,10 +23,16 @@ export class Heartbeat {
   #wasSent = false
 
   /** `onClosed` is called when the stream to a meta node has ended. */
-  constructor(env: Env, seeds: readonly string[], identity: GatewayIdentity, onClosed: () => void) {
+  constructor(
+    env: Env,
+    seeds: readonly string[],
+    identity: GatewayIdentity,
+    onClosed: () => void,
+    members?: MemberAddresses,
+  ) {
     this.#env = env
     this.#identity = identity
-    this.#meta = new MetaClient(env, seeds)
+    this.#meta = new MetaClient(env, seeds, metaTimesDefault, members)
     this.#meta.onLinkClosed = onClosed
   }
 

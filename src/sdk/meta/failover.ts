@@ -6,6 +6,7 @@ import type { Env } from '../../ports/env.ts'
 import { askOnce, type LeaderAnswer, LeaderSearch } from '../../wire/leader-search.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { metaMethods } from '../../wire/methods.ts'
+import type { MemberAddresses } from './member-addresses.ts'
 
 /** The search ends this long after the last sign of a waiting call. Attempts and their delays are shorter. */
 const lingerMs = 3000
@@ -18,6 +19,7 @@ function answerOf(reply: holdfast.v1.MetaReply | undefined): LeaderAnswer | unde
 
 export class Failover {
   readonly #env: Env
+  readonly #members: MemberAddresses
   readonly #search: LeaderSearch
   readonly #sleepers = new Set<() => void>()
   #untilMs = 0
@@ -25,7 +27,8 @@ export class Failover {
   #fence = 0
 
   /** `found` gets the leader's address, and whether it was unreachable earlier in the search. */
-  constructor(env: Env, found: (address: string, hasFailed: boolean) => void) {
+  constructor(env: Env, members: MemberAddresses, found: (address: string, hasFailed: boolean) => void) {
+    this.#members = members
     this.#env = env
     this.#search = new LeaderSearch(env.clock, {
       ask: (address, unreachableFence, done) =>
@@ -35,7 +38,7 @@ export class Failover {
           { call: 1, findLeader: { unreachableFence } },
           (reply) => {
             if (env.clock.monotonicMs() > this.#untilMs) this.stop()
-            else done(answerOf(reply))
+            else done(members.isForeign(reply?.clusterId ?? '') ? undefined : answerOf(reply))
           },
         ),
       found: (address, fence) => {
@@ -49,9 +52,10 @@ export class Failover {
     })
   }
 
+  /** Asks the learned addresses too. */
   search(addresses: readonly string[]): void {
     this.#untilMs = this.#env.clock.monotonicMs() + lingerMs
-    this.#search.start(addresses)
+    this.#search.start([...addresses, ...this.#members.learned])
   }
 
   stop(): void {

@@ -19,6 +19,7 @@ import { metaMethods, type SessionCall } from '../../wire/methods.ts'
 import type { MetaReplyOf, MetaRequestOf, Ticket } from './calls.ts'
 import { errorOfDetail } from '../call/remote-errors.ts'
 import { Keepalive } from './keepalive.ts'
+import type { MemberAddresses } from './member-addresses.ts'
 import { abortReason, deadlineOf } from '../call/scope.ts'
 import type { Trace } from '../call/trace.ts'
 
@@ -42,6 +43,7 @@ export class Link {
   readonly #stream: Duplex<holdfast.v1.MetaRequest.$Properties, holdfast.v1.MetaReply>
   readonly #waiting = new ChurnMap<number, Waiting>()
   readonly #onCluster: (clusterId: string) => void
+  readonly #members: MemberAddresses | undefined
   readonly #clock: Clock
   readonly #running: PauseAwareClock
   readonly #keepalive: Keepalive
@@ -54,6 +56,7 @@ export class Link {
   /** Follows a slow first reply, and shows whether the link is slow or only that call was. */
   #timedPing: { readonly call: number; readonly sentMs: number } | undefined
   #retired = false
+  #hasAskedForMembers = false
   /** True once the peer has sent any reply. */
   answered = false
   /** True when the keepalive closed the link. */
@@ -61,14 +64,19 @@ export class Link {
   /** Called once, when the stream has ended for any reason. */
   onClosed: (() => void) | undefined
 
-  /** `running` measures call timeouts. `onCluster` gets each reply's cluster id before the reply is delivered. */
+  /**
+   * `running` measures call timeouts. `onCluster` gets each reply's cluster id before the reply is delivered. `members`
+   * is kept current while the stream is open.
+   */
   constructor(
     env: Env,
     address: string,
     running: PauseAwareClock = new PauseAwareClock(env.clock),
     onCluster: (clusterId: string) => void = () => undefined,
     queueMs = 0,
+    members?: MemberAddresses,
   ) {
+    this.#members = members
     this.address = address
     this.#onCluster = onCluster
     this.#clock = env.clock
@@ -117,6 +125,8 @@ export class Link {
     this.#keepalive.onReply()
     if (this.#keepalive.isExtended) this.#measureRoundTrip(reply.call)
     this.#onCluster(reply.clusterId)
+    // A reply of another cluster has just closed the link.
+    if (reply.memberList && !this.closed) this.#members?.learn(reply.clusterId, reply.memberList.members)
     const waiting = this.#take(reply.call)
     if (waiting === undefined) return // cancelled or timed out
     if (reply.error !== null && reply.error !== undefined) waiting.reject(errorOfDetail(reply.error))
@@ -181,8 +191,10 @@ export class Link {
     if (leftMs < Number.POSITIVE_INFINITY) request.timeoutMs = Math.max(1, Math.ceil(leftMs))
     return new Promise((resolve, reject) => {
       request.call = call
+      if (!this.#hasAskedForMembers && this.#members) request.knownMembers = { addresses: this.#members.all }
       // If this throws, nothing is registered yet and the stream stays usable.
       this.#stream.send(request)
+      this.#hasAskedForMembers = true
       // The abort reason may be an unrelated definite failure, but this call's outcome is unknown.
       const stopListening = onAbort(signal, () => this.#abandon(call, withOutcome(abortReason(signal), 'unknown')))
       // A node that has never answered may be dead, so even a long poll pings it.

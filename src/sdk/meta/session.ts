@@ -5,7 +5,8 @@
  * decides whether and when to retry. Retrying a write with an unknown outcome is safe because it has a commit id or a
  * session ticket, or is idempotent. Without a session, `afterUnknown` interprets a rejection that follows such an
  * attempt. A refused credential is never retried, and a failed TLS handshake only on other nodes (tls-failures.ts).
- * While a node is silent or attempts keep failing, the client also asks all nodes for the leader (failover.ts).
+ * While a node is silent or attempts keep failing, the client also asks all nodes for the leader (failover.ts),
+ * including the members that it has learned of (member-addresses.ts).
  *
  * Invariant: every call settles, by its reply, its signal or the retry timeout.
  */
@@ -19,6 +20,7 @@ import { ClusterPin } from './cluster-pin.ts'
 import type { MetaCaller, MetaCallOptions, MetaReplyOf, MetaRequestOf } from './calls.ts'
 import { Failover } from './failover.ts'
 import { askLink, Link } from './link.ts'
+import { MemberAddresses } from './member-addresses.ts'
 import { TlsFailures } from './tls-failures.ts'
 import { RetryPolicy } from '../call/retry.ts'
 import { abortReason, withSignal } from '../call/scope.ts'
@@ -112,6 +114,7 @@ export class MetaClient implements MetaCaller {
   readonly #times: MetaTimes
   readonly #retries: RetryPolicy
   readonly #pin: ClusterPin
+  readonly #members: MemberAddresses
   readonly #failover: Failover
   #order: readonly string[]
   #at = 0
@@ -128,7 +131,13 @@ export class MetaClient implements MetaCaller {
   onLinkClosed: (() => void) | undefined
 
   /** `seeds`: addresses of meta nodes, at least one. */
-  constructor(env: Env, seeds: readonly string[], times: MetaTimes = metaTimesDefault) {
+  constructor(
+    env: Env,
+    seeds: readonly string[],
+    times: MetaTimes = metaTimesDefault,
+    members: MemberAddresses = new MemberAddresses(seeds),
+  ) {
+    this.#members = members
     this.#env = env
     this.#running = new PauseAwareClock(env.clock)
     this.#seeds = seeds
@@ -136,7 +145,7 @@ export class MetaClient implements MetaCaller {
     this.#times = times
     this.#retries = new RetryPolicy(env.entropy)
     this.#order = seeds
-    this.#failover = new Failover(env, (address, hasFailed) => this.#follow(address, hasFailed))
+    this.#failover = new Failover(env, members, (address, hasFailed) => this.#follow(address, hasFailed))
     this.#pin = new ClusterPin(env, seeds, (error) => this.#link?.destroy(error))
   }
 
@@ -248,6 +257,7 @@ export class MetaClient implements MetaCaller {
       this.#running,
       (clusterId) => this.#pin.see(address, clusterId),
       this.#times.queueMs,
+      this.#members,
     )
   }
 

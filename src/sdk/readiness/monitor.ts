@@ -15,6 +15,7 @@ import type { GatewayIdentity } from '../../model/gateways/gateways.ts'
 import type { Timer } from '../../ports/clock.ts'
 import type { Env } from '../../ports/env.ts'
 import type { holdfast } from '../../wire/messages.ts'
+import type { MemberAddresses } from '../meta/member-addresses.ts'
 import { hostOf, preferHosts } from '../transport/addresses.ts'
 import { MetaProbe, StorageProbe } from './probes.ts'
 
@@ -23,6 +24,8 @@ const aloneMs = 1500
 
 export interface MonitorParts {
   readonly meta: readonly string[]
+  /** What the gateway's clients have learned. */
+  readonly members?: MemberAddresses | undefined
   readonly identity: Pick<GatewayIdentity, 'id' | 'startedMs'>
   /** The replicas that the gateway's writes wait for. */
   readonly needed: number
@@ -40,6 +43,8 @@ export class ReadinessMonitor {
   readonly #rounds: Round[] = []
   /** A leader that is not among the seeds. */
   #leader: { readonly key: string; readonly probe: MetaProbe } | undefined
+  /** By address: all learned members while no leader answers, and then only the one that leads. */
+  readonly #learned = new Map<string, MetaProbe>()
   /** Undefined until a leader has named the nodes. An older leader never does. */
   #storage: holdfast.v1.ProbedStorage | undefined
   #nodes = new Map<string, StorageProbe>()
@@ -59,7 +64,7 @@ export class ReadinessMonitor {
   }
 
   get #metaProbes(): readonly MetaProbe[] {
-    return this.#leader === undefined ? this.#seeds : [...this.#seeds, this.#leader.probe]
+    return [...this.#seeds, ...this.#learned.values(), ...(this.#leader === undefined ? [] : [this.#leader.probe])]
   }
 
   #beginRound(): void {
@@ -92,6 +97,7 @@ export class ReadinessMonitor {
     this.#storage = leader?.storage ?? this.#storage
     if (leader !== undefined) this.leaderSeenMs = this.#env.clock.monotonicMs()
     if (leader === undefined) this.#follow(answers.find((answer) => answer.leader !== undefined)?.leader ?? [])
+    this.#chooseLearned(leader !== undefined)
     const isCalm = this.unready === undefined && own.missed === 0 && this.#rounds.length >= steadyRounds
     if (isCalm && leader?.isAlone === true) {
       this.#timer = this.#env.clock.after(aloneMs - roundMs, () => this.#beginRound())
@@ -115,6 +121,19 @@ export class ReadinessMonitor {
     const zones = new Set(reached.map(({ zone }) => zone)).size
     const { count } = countReplicas(reached, members)
     return { replicas: zones < minZones ? Math.min(zones, count) : count, missed: countReplicas(missed, members).count }
+  }
+
+  #chooseLearned(hasLeader: boolean): void {
+    const { members } = this.#parts
+    const wanted = hasLeader ? [] : (members?.learned ?? [])
+    for (const [address, probe] of this.#learned) {
+      if (wanted.includes(address) || probe.answer?.reply?.isLeader === true) continue
+      probe.close()
+      this.#learned.delete(address)
+    }
+    for (const address of wanted) {
+      if (!this.#learned.has(address)) this.#learned.set(address, new MetaProbe(this.#env.net, [address], members))
+    }
   }
 
   /** Follows a redirect, as the gateway's requests do. */

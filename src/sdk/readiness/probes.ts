@@ -5,6 +5,7 @@ import { StoreError } from '../../model/errors.ts'
 import type { Duplex, NetClient } from '../../ports/net.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { metaMethods, storageMethods } from '../../wire/methods.ts'
+import type { MemberAddresses } from '../meta/member-addresses.ts'
 
 /** A silent connection is replaced after this many rounds, because TCP retransmits ever more rarely. */
 const silentRounds = 3
@@ -73,12 +74,12 @@ export class MetaProbe {
   /** Reports have even call ids, and pings have odd ones. */
   #call = 0
 
-  constructor(net: NetClient, addresses: readonly string[]) {
+  constructor(net: NetClient, addresses: readonly string[], members?: MemberAddresses) {
     this.#addresses = addresses
     this.#stream = new ProbeStream(
       (address) => net.open(address, metaMethods.session),
       (outcome) => {
-        if (outcome instanceof StoreError) return false
+        if (outcome instanceof StoreError || members?.isForeign(outcome.clusterId) === true) return false
         this.answer ??= {}
         const leader = (outcome.compareGateway ?? outcome.error)?.leader ?? []
         if (leader.length > 0) this.answer.leader = leader

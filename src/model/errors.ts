@@ -97,6 +97,8 @@ export const errorReasons = [
   'read-denied',
   'attached',
   'replicas-away',
+  'machine-removed',
+  'key-revoked',
 ] as const
 export type ErrorReason = (typeof errorReasons)[number]
 

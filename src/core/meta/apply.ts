@@ -11,6 +11,7 @@ import { type ErrorCode, isStoreError, type StoreError } from '../../model/error
 import { executeAccessCommand } from './access/execute.ts'
 import { trimFeed } from './feed/trim.ts'
 import { executeJobCommand, isJobCommand, type JobCommand } from './jobs/execute.ts'
+import { executeMachineCommand, isMachineCommand, type MachineCommand } from './machines/execute.ts'
 import { createBucket, deleteBucket } from './objects/buckets.ts'
 import { unpinChunk } from './replicas/chunks.ts'
 import { initCluster, raiseVersion, recovered, reserveChunkIds, resumeDeletes } from './cluster.ts'
@@ -195,6 +196,7 @@ function execute(tx: Transaction, command: Command): Reply {
       if (isJobCommand(command)) return executeJobCommand(tx, command)
       if (isAccessCommand(command)) executeAccessCommand(tx, command)
       else if (isErasureCommand(command)) executeErasureCommand(tx, command)
+      else if (isMachineCommand(command)) executeMachineCommand(tx, command)
       else executeWithoutResult(tx, command)
       return done
   }
@@ -219,7 +221,10 @@ type KindWithResult =
   | 'registerNode'
   | 'openSession'
 
-type CommandWithoutResult = Exclude<Command, { kind: KindWithResult } | JobCommand | AccessCommand | ErasureCommand>
+type CommandWithoutResult = Exclude<
+  Command,
+  { kind: KindWithResult } | JobCommand | AccessCommand | ErasureCommand | MachineCommand
+>
 
 type ClusterKind =
   | 'raiseVersion'

@@ -6,6 +6,7 @@
  */
 
 import { decode, type Schema } from '../../base/schema.ts'
+import { machineKeys, type MachineRecord, machinesRecord } from '../../core/meta/machines/schema.ts'
 import { type UserRecord, userRecord } from '../../core/meta/schema/access-records.ts'
 import { bucketKeys, type DocumentRecord, documentRecord } from '../../core/meta/schema/bucket-settings.ts'
 import { type GatewayRecord, gatewaysRecord } from '../../core/meta/schema/gateway-records.ts'
@@ -88,6 +89,8 @@ export interface MetaPoints extends FeedPoints, AccessPoints {
   readonly records: RecordReader
   cluster(): ClusterRecord | undefined
   time(): TimeRecord
+  /** The machines of `holdfast server`, in the order in which they joined. The same array until one changes. */
+  machines(): readonly MachineRecord[]
   /** The cluster's count of disk losses. */
   losses(): number
   bucket(name: string): BucketRecord | undefined
@@ -128,6 +131,7 @@ export function createPoints(
     records: { get: one },
     ...createFeedPoints({ get: one }),
     cluster: () => often(keys.cluster(), clusterRecord),
+    machines: () => often(machineKeys.machines(), machinesRecord, []) ?? [],
     time: () => often(timeKey, timeRecord, noHold) ?? noHold,
     losses: () => one(keys.losses(), lossesRecord)?.count ?? 0,
     bucket: (name) => often(keys.bucket(name), bucketRecord),

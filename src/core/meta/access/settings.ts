@@ -9,6 +9,8 @@ import { accessLimits } from '../../../model/access/rules.ts'
 import { isNodeId, type NodeId } from '../../../model/ids.ts'
 import { quote } from '../../../model/names.ts'
 import { type NodeRole, securityVersion } from '../../../model/access/security.ts'
+import { machineOfNode, readMachines } from '../machines/read.ts'
+import { stopRenewals } from '../machines/table.ts'
 import { demand, refuse } from '../refuse.ts'
 import { accessDefault, type AccessRecord, accessRecord, revocationsRecord } from '../schema/access-records.ts'
 import { keys } from '../schema/keys.ts'
@@ -66,6 +68,7 @@ export function revokeCertificate(tx: Transaction, role: NodeRole, node: NodeId)
     refuse('QUOTA_EXCEEDED', `the certificates of ${max} nodes are revoked, which is the limit: replace the CA instead`)
   }
   noteRevocation(tx, role, node)
+  stopRenewals(tx, role, node)
 }
 
 /** Does nothing below cluster version 3, where older binaries apply the same commands. */
@@ -73,6 +76,8 @@ export function noteRevocation(tx: Transaction, role: NodeRole, node: NodeId): v
   if (tx.cluster().version < securityVersion) return
   const revoked = tx.get(keys.revocations(), revocationsRecord) ?? []
   const others = revoked.filter((one) => one.role !== role || one.node !== node)
-  tx.put(keys.revocations(), revocationsRecord, [...others, { role, node, revokedMs: tx.nowMs }])
+  // A machine's certificates start in the future just after another revocation, or after the time was set back.
+  const revokedMs = Math.max(tx.nowMs, machineOfNode(readMachines(tx), { role, id: node })?.issuedMs ?? 0)
+  tx.put(keys.revocations(), revocationsRecord, [...others, { role, node, revokedMs }])
   raiseEpoch(tx)
 }

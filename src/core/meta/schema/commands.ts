@@ -26,6 +26,7 @@ import { diskStates, incidentKinds, modeStates, repairPresets, writeConcerns } f
 import type { ChunkId, DiskNumber, NodeId } from '../../../model/ids.ts'
 import { feedCommands, fromClients } from '../feed/schema.ts'
 import { jobCommands } from '../jobs/schema.ts'
+import { machineCommands } from '../machines/schema.ts'
 import { erasureCommands } from '../stripes/schema.ts'
 import { bucketCommands } from './bucket-settings.ts'
 import { grantLevels } from '../../../model/access/rules.ts'
@@ -311,6 +312,7 @@ const commands = {
   ...erasureCommands,
   ...accessCommands,
   ...timeCommands,
+  ...machineCommands,
   ...backupCommands,
   /** Like `grantLease`, and records the principal that may use the lease. */
   grantOwnedLease: { tag: 82, body: struct({ ...now, ttlMs: uint, owner: text }) },
@@ -464,6 +466,7 @@ export type Effect =
   | { readonly kind: 'orphanedUploads' }
   | { readonly kind: 'repair' }
   | { readonly kind: 'jobs' }
+  | { readonly kind: 'machines' }
   | { readonly kind: 'feed'; readonly bucket: number }
   | { readonly kind: 'erasure'; readonly bucket: number }
   | { readonly kind: 'lifecycle'; readonly bucket: string }

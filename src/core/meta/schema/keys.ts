@@ -47,6 +47,7 @@
  * | `Y` | see pairing-records.ts | a bucket's pairing and clock |
  * | `J`, `z` | see jobs/schema.ts | replication rules and webhooks, and their notes |
  * | `E`, `Z`, `Q` | see stripes/schema.ts | erasure coding policies and stripes |
+ * | `1` | see machines/schema.ts | machines, join tokens and the CA |
  * | `M`, `T`, `N`, `D` | see upload-records.ts | multipart uploads and their parts |
  */
 

@@ -1,0 +1,61 @@
+/** The machines of a cluster that is run by `holdfast server`: their roles, ports, limits and assignments. */
+
+import type { NodeRole } from '../access/security.ts'
+import type { NodeId } from '../ids.ts'
+
+/** The cluster version that adds machine records, tokens and the replicated CA. */
+export const enrollmentVersion = 4
+
+/** A `storage` machine runs only storage nodes. A `server` machine also runs a gateway, and may become a member. */
+export const machineRoles = ['server', 'storage'] as const
+export type MachineRole = (typeof machineRoles)[number]
+
+export const memberStates = ['joining', 'member'] as const
+export type MemberState = (typeof memberStates)[number]
+
+const dayMs = 86_400_000
+
+export const enrollmentLimits = {
+  machinesMax: 1024,
+  storageIdsMax: 64,
+  s3NamesMax: 16,
+  tokensMax: 256,
+  tokenMsDefault: dayMs,
+  tokenMsMax: 3650 * dayMs,
+  certificateMsDefault: 365 * dayMs,
+  /** Nodes look for new certificates every 2 s. */
+  certificateMsMin: 10_000,
+  certificateMsMax: 3650 * dayMs,
+} as const
+
+/** A machine's storage node listens on its first port plus this. Its meta node listens on the first port. */
+export const storagePortOffset = 10
+
+/** `host:port`, with brackets around an IPv6 address. */
+export function addressOf(host: string, port: number): string {
+  return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`
+}
+
+export interface MachineNode {
+  readonly role: NodeRole
+  readonly id: NodeId
+}
+
+/** What the cluster wants a machine to run. */
+export interface Assignment {
+  readonly clusterId: string
+  readonly name: string
+  readonly role: MachineRole
+  /** The advertised host, without brackets. */
+  readonly host: string
+  /** The first port. */
+  readonly port: number
+  readonly zone: string
+  /** Without the nodes that were removed. */
+  readonly storageIds: readonly NodeId[]
+  readonly gatewayId?: NodeId
+  /** Absent unless the machine must run a meta node. */
+  readonly member?: { readonly id: NodeId; readonly state: MemberState }
+  /** All meta members of the cluster. */
+  readonly members: readonly { readonly id: NodeId; readonly address: string }[]
+}

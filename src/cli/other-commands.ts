@@ -28,6 +28,7 @@ import { addReplicationCommands } from './replication/replication-commands.ts'
 import { addWebhookCommands } from './replication/webhook.ts'
 import { addVolumeCommands } from './volumes/volume-commands.ts'
 import { addClockCommands } from './admin/clock.ts'
+import { addDefaultsCommands } from './defaults/defaults-commands.ts'
 
 export function addOtherCommands(program: Command, surroundings: Surroundings): void {
   addBucketCommands(program, surroundings)
@@ -39,6 +40,7 @@ export function addOtherCommands(program: Command, surroundings: Surroundings): 
   addNodeCommands(program, surroundings)
   addGatewayCommands(program, surroundings)
   addClockCommands(program, surroundings)
+  addDefaultsCommands(program, surroundings)
   addFsckCommand(program, surroundings)
   addBalanceCommands(program, surroundings)
   addMetaCommands(program, surroundings)

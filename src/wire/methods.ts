@@ -235,6 +235,8 @@ export const metaCalls = {
   clockStatus: metaCall('ClockStatus', 'holdfast:Monitor', v1.Empty, v1.ClockStatusReply),
   confirmClock: metaCall('ConfirmClock', 'holdfast:Membership', v1.Empty, v1.ClockStatusReply),
   correctClock: metaCall('CorrectClock', 'holdfast:Membership', v1.Empty, v1.ClockStatusReply),
+  getDefaults: metaCall('GetDefaults', 'holdfast:Monitor', v1.Empty, v1.DefaultsReply),
+  setDefaults: metaCall('SetDefaults', 'holdfast:ManageAccess', v1.SetDefaultsRequest, v1.DefaultsReply),
   scrubStatus: metaCall('ScrubStatus', 'holdfast:Monitor', v1.Empty, v1.ScrubStatusReply),
   directScrub: metaCall('DirectScrub', 'holdfast:Operate', v1.DirectScrubRequest, v1.DirectScrubReply),
   repairStatus: metaCall('RepairStatus', 'holdfast:Monitor', v1.Empty, v1.RepairStatusReply),

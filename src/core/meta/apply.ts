@@ -60,6 +60,7 @@ import { completeUpload } from './uploads/complete.ts'
 import { abortMultipart, createUpload, sweepUploads } from './uploads/uploads.ts'
 import { type StateView, Transaction } from './view.ts'
 import { setTime } from './time/set-time.ts'
+import { type DefaultsCommand, executeDefaultsCommand, isDefaultsCommand } from './defaults/execute.ts'
 
 interface EntryPosition {
   readonly index: number
@@ -197,6 +198,7 @@ function execute(tx: Transaction, command: Command): Reply {
       if (isAccessCommand(command)) executeAccessCommand(tx, command)
       else if (isErasureCommand(command)) executeErasureCommand(tx, command)
       else if (isMachineCommand(command)) executeMachineCommand(tx, command)
+      else if (isDefaultsCommand(command)) executeDefaultsCommand(tx, command)
       else executeWithoutResult(tx, command)
       return done
   }
@@ -223,7 +225,7 @@ type KindWithResult =
 
 type CommandWithoutResult = Exclude<
   Command,
-  { kind: KindWithResult } | JobCommand | AccessCommand | ErasureCommand | MachineCommand
+  { kind: KindWithResult } | JobCommand | AccessCommand | ErasureCommand | DefaultsCommand | MachineCommand
 >
 
 type ClusterKind =

@@ -251,6 +251,8 @@ export const callRules: CallRules = {
   clockStatus: byPermission,
   confirmClock: byPermission,
   correctClock: byPermission,
+  getDefaults: byPermission,
+  setDefaults: byPermission,
   scrubStatus: byPermission,
   directScrub: { subject: ({ action, node }) => `storage/${node || '*'} ${action}` },
   repairStatus: byPermission,

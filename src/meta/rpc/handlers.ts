@@ -70,6 +70,7 @@ import { createWriteCalls } from './data/write-calls.ts'
 import { createClockCalls } from '../time/calls.ts'
 import { mayReadObjectChunks } from '../security/raw-chunks.ts'
 import { createClaimCalls } from '../control/claims/calls.ts'
+import { createDefaultsCalls } from '../defaults/calls.ts'
 
 /** Reads are answered by every node from this cluster version on. */
 const followerReadsVersion = 2
@@ -123,6 +124,7 @@ function storedFormCalls(deps: HandlerDeps): MetaCalls {
     ...createAccessCalls(deps),
     ...createSecurityCalls(deps),
     ...createClockCalls(deps),
+    ...createDefaultsCalls(deps, barrier),
     ...createClaimCalls(deps),
     ...createJobCalls(deps),
     ...createCallerCalls(deps),

@@ -71,6 +71,7 @@ import { type AccessPoints, createAccessPoints } from './access-points.ts'
 import { scanOf } from './scan.ts'
 import { createStripeQueries, type StripeQueries } from './stripe-queries.ts'
 import { noHold, timeKey, type TimeRecord, timeRecord } from '../../core/meta/time/schema.ts'
+import { defaultsKey, type DefaultsRecord, defaultsRecord, noDefaults } from '../../core/meta/defaults/schema.ts'
 
 /** The reads that queries need. `WriteBackBuffer` and `KvSnapshot` both provide them. */
 export interface KvReader {
@@ -89,6 +90,7 @@ export interface MetaPoints extends FeedPoints, AccessPoints {
   readonly records: RecordReader
   cluster(): ClusterRecord | undefined
   time(): TimeRecord
+  defaults(): DefaultsRecord
   /** The machines of `holdfast server`, in the order in which they joined. The same array until one changes. */
   machines(): readonly MachineRecord[]
   /** The cluster's count of disk losses. */
@@ -133,6 +135,7 @@ export function createPoints(
     cluster: () => often(keys.cluster(), clusterRecord),
     machines: () => often(machineKeys.machines(), machinesRecord, []) ?? [],
     time: () => often(timeKey, timeRecord, noHold) ?? noHold,
+    defaults: () => often(defaultsKey, defaultsRecord, noDefaults) ?? noDefaults,
     losses: () => one(keys.losses(), lossesRecord)?.count ?? 0,
     bucket: (name) => often(keys.bucket(name), bucketRecord),
     object: (bucketNumber, key) => one(keys.object(bucketNumber, key), objectRecord),

@@ -14,7 +14,8 @@ export const clusterActions = {
   'holdfast:RunJobs': 'Run replication rules and webhooks as a replicator, which reads their secrets and notes',
   'holdfast:SubscribeWebhook': 'Subscribe a bucket to a webhook',
   'holdfast:ReadAccess': 'List users, keys and policies, and check a policy',
-  'holdfast:ManageAccess': 'Change users, keys, policies and the security mode, which can grant any other right',
+  'holdfast:ManageAccess':
+    'Change users, keys, policies, the defaults and the security mode, which can grant any other right',
 } as const
 
 /** Any action of S3, spelt as in core/auth/vocabulary.ts. */

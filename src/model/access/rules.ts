@@ -73,9 +73,14 @@ export function checkAccessKeyId(id: string): void {
   invalid('the access key id is not valid: use 3 to 32 letters, digits and _.-, starting with a letter or digit')
 }
 
-export function checkSecret(secret: string): void {
-  if (/^[!-~]{16,128}$/.test(secret)) return
-  invalid('the secret access key is not valid: use 16 to 128 printable ASCII characters without spaces')
+export const secretLengthMin = 16
+/** The minimum of MinIO, whose root passwords people bring along. */
+const shortSecretLengthMin = 8
+
+export function checkSecret(secret: string, allowShort = false): void {
+  const min = allowShort ? shortSecretLengthMin : secretLengthMin
+  if (secret.length >= min && /^[!-~]{1,128}$/.test(secret)) return
+  invalid(`the secret access key is not valid: use ${min} to 128 printable ASCII characters without spaces`)
 }
 
 export function checkGrantLevel(level: string): asserts level is GrantLevel | 'none' {

@@ -89,17 +89,21 @@ export function generateKey(entropy: Entropy): Credentials {
   return { accessKeyId: `HF${random(18)}`, secretAccessKey: random(40).toLowerCase() }
 }
 
-function newKey(entropy: Entropy, options: KeyOptions): { id: string; secret: string; expiresMs: number } {
+function newKey(
+  entropy: Entropy,
+  options: KeyOptions,
+): { id: string; secret: string; expiresMs: number; allowShortSecret: boolean } {
   const { accessKeyId: id, secretAccessKey: secret } = options.credentials ?? generateKey(entropy)
   checkText(id, 'the access key id')
   checkAccessKeyId(id)
   checkText(secret, 'the secret access key')
-  checkSecret(secret)
+  const allowShortSecret = options.allowShortSecret === true
+  checkSecret(secret, allowShortSecret)
   const { expiresMs } = options
   if (expiresMs !== undefined && !(Number.isSafeInteger(expiresMs) && expiresMs > 0)) {
     invalid('expiresMs is not a time: give whole milliseconds since 1970, or omit it for a key that does not expire')
   }
-  return { id, secret, expiresMs: expiresMs ?? 0 }
+  return { id, secret, expiresMs: expiresMs ?? 0, allowShortSecret }
 }
 
 function userOf({ name, createdMs, policies, grants, keys }: holdfast.v1.User.$Properties): UserEntry {

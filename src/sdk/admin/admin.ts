@@ -23,6 +23,7 @@ import { within } from '../call/scope.ts'
 import { probeClusterId, probeMembers } from './probe-members.ts'
 import type { Admin, MetaAdmin, QuotaAdmin, RepairAdmin, ScrubAdmin } from '../api/admin-types.ts'
 import { createClockAdmin } from '../clock/admin.ts'
+import { createDefaultsAdmin } from '../defaults/admin.ts'
 
 /** The cluster answers a membership change within this time, even if the node has not caught up. */
 const changeMs = 80_000
@@ -119,6 +120,7 @@ export function createAdmin(env: Env, caller: MetaCaller, addresses: readonly st
         ),
     },
     ...createClockAdmin(env, meta),
+    defaults: createDefaultsAdmin(env, meta),
     scrub: createScrub(env, meta),
     repair: createRepair(env, meta),
     nodes: createNodes(env, meta),

@@ -38,6 +38,8 @@ export interface KeyOptions extends CallLimits {
   readonly expiresMs?: number | undefined
   /** Registers this key instead of a random one. Repeating the call with the same key succeeds. */
   readonly credentials?: Credentials | undefined
+  /** Accepts a secret of 8 characters instead of 16 in `credentials`. Such a secret is easier to guess. */
+  readonly allowShortSecret?: boolean | undefined
 }
 
 export interface Users {

@@ -11,6 +11,7 @@ import type { FailureTolerance } from '../../model/disks/tolerance.ts'
 import type { DiskState, Health, Mode, RepairClass, RepairHold, RepairPreset } from '../../model/states.ts'
 import type { ClockAdmin } from '../clock/types.ts'
 import type { BackupClaim, BackupOptions, SpaceUsage } from './space-types.ts'
+import type { DefaultsAdmin } from '../defaults/types.ts'
 
 export interface StatusDisk {
   readonly id: string
@@ -460,6 +461,7 @@ export interface Admin extends ClockAdmin {
    */
   testWrites(options?: CallLimits): Promise<readonly DiskWriteTest[]>
   readonly meta: MetaAdmin
+  readonly defaults: DefaultsAdmin
   readonly quotas: QuotaAdmin
   readonly version: VersionAdmin
   readonly deletes: DeletesAdmin

@@ -126,6 +126,8 @@ export const matrix: Readonly<Record<string, readonly Entry[]>> = {
   'Meta/ClockStatus': [[monitors, {}]],
   'Meta/ConfirmClock': [[operators, {}]],
   'Meta/CorrectClock': [[operators, {}]],
+  'Meta/GetDefaults': [[monitors, {}]],
+  'Meta/SetDefaults': [[admins, {}]],
   'Meta/ScrubStatus': [[monitors, {}]],
   'Meta/DirectScrub': [[operators, {}]],
   'Meta/RepairStatus': [[monitors, {}]],

@@ -23,14 +23,26 @@ import {
 } from '../schema/bucket-settings.ts'
 import type { Transaction } from '../view.ts'
 import { getAccess, raiseEpoch } from './settings.ts'
+import { getDefaults } from '../defaults/read.ts'
 
 /** Comes from memory after the first read, also for a bucket without settings. */
 export function getBucketSettings(tx: Transaction, bucket: string): BucketSettings {
   return tx.getOr(bucketKeys.settings(bucket), bucketSettingsRecord, noSettings)
 }
 
-export function initSettings(tx: Transaction, bucket: string, owner: Owner | undefined, change: SettingsChange): void {
-  storeChange(tx, bucket, { ...noSettings, owner }, change)
+const noChange: SettingsChange = { set: noSettings, documents: [], removed: [] }
+
+/** Gives a new bucket its settings, and the cluster's default ownership unless `change` names or removes that setting. */
+export function initSettings(
+  tx: Transaction,
+  bucket: string,
+  owner: Owner | undefined,
+  change: SettingsChange | undefined,
+): void {
+  const ownership = change?.set.ownership ?? getDefaults(tx).objectOwnership
+  if (change === undefined && ownership === undefined) return
+  const { set, ...rest } = change ?? noChange
+  storeChange(tx, bucket, { ...noSettings, owner }, { ...rest, set: { ...set, ownership } })
 }
 
 const accessSettings = ['policy', 'acl', 'ownership', 'publicAccessBlock'] as const

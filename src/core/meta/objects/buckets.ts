@@ -18,7 +18,10 @@ import type { Transaction } from '../view.ts'
 /** Keeps the bucket list within one message. The reserved bucket does not count. */
 export const bucketsMax = 10_000
 
-export function createBucket(tx: Transaction, name: string, commitId: CommitId): Reply {
+type OwnedBucket = Extract<Command, { kind: 'createOwnedBucket' }>
+
+/** `owned`: the owner and the settings that the request names. */
+export function createBucket(tx: Transaction, name: string, commitId: CommitId, owned?: OwnedBucket): Reply {
   checkBucketSyntax(name)
   const existing = tx.get(keys.bucket(name), bucketRecord)
   if (existing !== undefined) {
@@ -30,6 +33,7 @@ export function createBucket(tx: Transaction, name: string, commitId: CommitId):
     refuse('OVERLOADED', `the cluster has ${bucketsMax} buckets: remove one, or use prefixes in one bucket`)
   }
   addBucket(tx, name, commitId)
+  initSettings(tx, name, owned?.owner, owned?.change)
   return { ok: true, kind: 'bucket', name, createdMs: tx.nowMs }
 }
 
@@ -61,10 +65,8 @@ export function checkBucketAt(tx: Transaction, name: string): void {
   if (name !== volumesBucket || tx.cluster().version < volumesVersion) checkBucketSyntax(name)
 }
 
-export function createOwnedBucket(tx: Transaction, body: Extract<Command, { kind: 'createOwnedBucket' }>): void {
-  const isNew = tx.get(keys.bucket(body.name), bucketRecord) === undefined
-  createBucket(tx, body.name, body.commitId)
-  if (isNew) initSettings(tx, body.name, body.owner, body.change)
+export function createOwnedBucket(tx: Transaction, body: OwnedBucket): void {
+  createBucket(tx, body.name, body.commitId, body)
 }
 
 export function deleteBucket(tx: Transaction, name: string): void {

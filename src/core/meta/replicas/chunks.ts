@@ -5,6 +5,7 @@
  * - Each replica has a disk -> chunk entry that repeats the chunk's replication factor, replicas and stripe.
  * - A referenced or pinned chunk is listed under exactly the repair class of its stored replicas, if any.
  * - An unreferenced chunk with a replica not yet `deleting` has exactly one garbage entry and no repair class.
+ * - A chunk with `requested` has exactly one entry in the index of limited chunks.
  * - A chunk without references and replicas is removed.
  * Stored replicas are those in state `current`, whatever their disks' health: nothing here changes when a node dies.
  */
@@ -25,6 +26,7 @@ import {
 } from '../schema/records.ts'
 import { expectLost, refuse, totalLeft } from '../refuse.ts'
 import { noValue, type Transaction } from '../view.ts'
+import { limitedKey } from '../defaults/schema.ts'
 
 const lastCopy = repairClasses.indexOf('last-copy')
 const atRisk = repairClasses.indexOf('at-risk')
@@ -58,6 +60,11 @@ export function isReferenced(chunk: Pick<ChunkRecord, 'references' | 'pinned'>):
 /** True once all replicas of an unreferenced chunk are marked for deletion. This is irreversible. */
 export function isReclaimed(chunk: ChunkRecord): boolean {
   return !isReferenced(chunk) && chunk.replicas.every((replica) => replica.state === 'deleting')
+}
+
+/** The fields of a chunk that gets `copies` replicas now, and `requested` once the replica limit allows it. */
+export function targetOf(copies: number, requested: number): Pick<ChunkRecord, 'copies' | 'requested'> {
+  return { copies, requested: requested > copies ? requested : undefined }
 }
 
 export function getChunk(tx: Transaction, id: ChunkId): ChunkRecord | undefined {
@@ -94,6 +101,7 @@ export function putChunk(
   if (before === undefined) tx.count({ chunks: tx.counters.chunks + 1 })
   updateDiskIndex(tx, id, before, after)
   updateRepairIndex(tx, id, before, after)
+  updateLimitedIndex(tx, id, before, after)
   updateGarbageIndex(tx, id, before, waiting ? after.garbageMs : undefined)
   tx.effect({ kind: 'chunk', chunk: id })
   if (waiting && after.garbageMs !== before?.garbageMs)
@@ -112,6 +120,7 @@ function forgetChunk(tx: Transaction, id: ChunkId, before: ChunkRecord | undefin
   tx.count({ chunks: totalLeft(tx, tx.counters.chunks - 1, 'chunks') })
   updateDiskIndex(tx, id, before, undefined)
   updateRepairIndex(tx, id, before, undefined)
+  updateLimitedIndex(tx, id, before, undefined)
   updateGarbageIndex(tx, id, before, undefined)
   tx.effect({ kind: 'chunk', chunk: id })
 }
@@ -162,6 +171,19 @@ function updateRepairIndex(
   if (from !== undefined) tx.del(keys.short(from, id))
   if (to === undefined) return
   tx.put(keys.short(to, id), shortRecord, { sinceMs: to === surplus ? tx.nowMs : (since ?? tx.nowMs) })
+}
+
+function updateLimitedIndex(
+  tx: Transaction,
+  id: ChunkId,
+  before: ChunkRecord | undefined,
+  after: ChunkRecord | undefined,
+): void {
+  const from = before?.requested === undefined ? undefined : before.copies
+  const to = after?.requested === undefined ? undefined : after.copies
+  if (from === to) return
+  if (from !== undefined) tx.del(limitedKey(from, id))
+  if (to !== undefined) tx.put(limitedKey(to, id), noValue, true)
 }
 
 /** Moves the garbage entry to `sinceMs`, or removes it. */

@@ -26,7 +26,7 @@ import {
 import { feedConfig } from '../feed/schema.ts'
 import { hexId } from './records.ts'
 
-function optional<T>(item: Schema<T>): Schema<T | undefined> {
+export function optional<T>(item: Schema<T>): Schema<T | undefined> {
   return {
     write: (writer, value) => {
       bool.write(writer, value !== undefined)

@@ -41,6 +41,7 @@ import { hexId, root, serviceLevel, userMetadata, machineReport } from './record
 import { uploadCommands } from './upload-records.ts'
 import { timeCommands } from '../time/schema.ts'
 import { backupCommands } from './backup-claims.ts'
+import { defaultsCommands } from '../defaults/schema.ts'
 
 /** A replica as a storage node acknowledged it. */
 const ack = struct({ disk: uint, generation: uint })
@@ -312,6 +313,7 @@ const commands = {
   ...erasureCommands,
   ...accessCommands,
   ...timeCommands,
+  ...defaultsCommands,
   ...machineCommands,
   ...backupCommands,
   /** Like `grantLease`, and records the principal that may use the lease. */
@@ -463,6 +465,7 @@ export type Effect =
   | { readonly kind: 'node'; readonly node: NodeId }
   | { readonly kind: 'disk'; readonly disk: DiskNumber }
   | { readonly kind: 'cluster' }
+  | { readonly kind: 'defaults' }
   | { readonly kind: 'orphanedUploads' }
   | { readonly kind: 'repair' }
   | { readonly kind: 'jobs' }

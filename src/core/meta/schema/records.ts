@@ -235,10 +235,12 @@ const chunkFields = {
 }
 /** Since cluster version 3: the stripe that the chunk is a member of (../stripes/schema.ts). */
 const stripeField = { stripe: uint }
-export const chunkRecord = trailing(struct(chunkFields), stripeField)
+/** Since cluster version 4: the replicas that the writer requested, while the replica limit keeps `copies` below them. */
+const laterChunkFields = { ...stripeField, requested: uint }
+export const chunkRecord = trailing(struct(chunkFields), laterChunkFields)
 export type ChunkRecord = TypeOf<typeof chunkRecord>
 /** The same record with `commitId` left as bytes, for scans over millions of chunks. */
-export const rawChunkRecord = trailing(struct({ ...chunkFields, commitId: fixed(16) }), stripeField)
+export const rawChunkRecord = trailing(struct({ ...chunkFields, commitId: fixed(16) }), laterChunkFields)
 
 /** Value of a disk -> chunk entry: enough to know the copies left without reading the chunk. */
 export const diskChunkRecord = trailing(struct({ copies: uint, replicas: list(replicaRecord) }), stripeField)

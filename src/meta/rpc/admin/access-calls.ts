@@ -136,7 +136,7 @@ function checkPolicyNames(names: readonly string[]): void {
 function newKey(deps: AccessDeps, given: holdfast.v1.NewAccessKey.$Properties | null | undefined): NewKey {
   const [id, secret] = [given?.id ?? '', given?.secret ?? '']
   checkAccessKeyId(id)
-  checkSecret(secret)
+  checkSecret(secret, given?.allowShortSecret === true)
   const expiresMs = safeCounter(given?.expiresMs ?? 0, 'expires_ms')
   if (expiresMs > expiresMaxMs) {
     throw new StoreError('INVALID_ARGUMENT', 'the key would expire after the year 9999: give milliseconds since 1970')

@@ -1,0 +1,55 @@
+/** The calls of `store.admin.defaults`. */
+
+import { limitedCopies, noReplicaLimit, replicaModes } from '../../model/disks/replica-limit.ts'
+import { StoreError } from '../../model/errors.ts'
+import { copiesDefault } from '../../model/limits.ts'
+import { objectOwnerships } from '../../model/objects/bucket-config.ts'
+import type { Env } from '../../ports/env.ts'
+import type { holdfast } from '../../wire/messages.ts'
+import { within } from '../call/scope.ts'
+import type { MetaCaller } from '../meta/calls.ts'
+import type { ClusterDefaults, DefaultsAdmin, DefaultsChange } from './types.ts'
+
+const choices: Readonly<Record<keyof DefaultsChange, readonly unknown[]>> = {
+  replicas: replicaModes,
+  objectOwnership: [...objectOwnerships, null],
+  lowerReplicas: [true, false],
+}
+
+function checkChange(change: unknown): void {
+  const fail = (message: string): never => {
+    throw new StoreError('INVALID_ARGUMENT', message)
+  }
+  const names = Object.keys(choices).join(', ')
+  if (typeof change !== 'object' || change === null) return fail(`the change is not an object with any of ${names}`)
+  for (const [name, value] of Object.entries(change)) {
+    const allowed = Object.entries(choices).find(([known]) => known === name)?.[1]
+    if (allowed === undefined) return fail(`the change names an unknown default: use ${names}`)
+    if (value !== undefined && !allowed.includes(value))
+      fail(`${name} must be one of ${allowed.map(String).join(', ')}`)
+  }
+}
+
+function defaultsOf({ replicaLimit, objectOwnership }: holdfast.v1.DefaultsReply): ClusterDefaults {
+  return {
+    replicas: replicaLimit === noReplicaLimit ? 'fixed' : 'grow',
+    currentReplicas: limitedCopies(copiesDefault, replicaLimit),
+    objectOwnership: objectOwnerships.find((name) => name === objectOwnership) ?? null,
+  }
+}
+
+export function createDefaultsAdmin({ clock }: Env, meta: MetaCaller): DefaultsAdmin {
+  return {
+    get: (options = {}) =>
+      within(clock, options, 'read the defaults', async (signal) =>
+        defaultsOf(await meta.call('getDefaults', {}, { signal })),
+      ),
+    set: (change, options = {}) =>
+      within(clock, options, 'set the defaults', async (signal) => {
+        checkChange(change)
+        const { replicas = '', objectOwnership = '', lowerReplicas = false } = change
+        const request = { replicas, objectOwnership: objectOwnership ?? 'none', lowerReplicas }
+        return defaultsOf(await meta.call('setDefaults', request, { signal }))
+      }),
+  }
+}

@@ -1,0 +1,29 @@
+/** The public types of the cluster's defaults (docs/operating/defaults.md). */
+
+import type { ReplicaMode } from '../../model/disks/replica-limit.ts'
+import type { ObjectOwnership } from '../../model/objects/bucket-config.ts'
+import type { CallLimits } from '../api/call-limits.ts'
+
+export interface ClusterDefaults {
+  readonly replicas: ReplicaMode
+  /** The replicas that a default put gets now: 1 to 3. */
+  readonly currentReplicas: number
+  /** The ownership control of new buckets that name none. */
+  readonly objectOwnership: ObjectOwnership | null
+}
+
+/** A default that is left out stays as it is. */
+export interface DefaultsChange {
+  /** `grow`: data gets one replica for each disk that the cluster has had, up to three. `fixed`: always three. */
+  readonly replicas?: ReplicaMode | undefined
+  /** Null: new buckets get no ownership control. Existing buckets never change. */
+  readonly objectOwnership?: ObjectOwnership | null | undefined
+  /** Lowers the replicas of new data to the number of disks that were not removed. Stored data keeps its target. */
+  readonly lowerReplicas?: boolean | undefined
+}
+
+export interface DefaultsAdmin {
+  get(options?: CallLimits): Promise<ClusterDefaults>
+  /** Needs cluster version 4. Repeating a change has no further effect. */
+  set(change: DefaultsChange, options?: CallLimits): Promise<ClusterDefaults>
+}

@@ -5,6 +5,13 @@ import { Readable } from 'node:stream'
 import { type Command, Help, type Option } from 'commander'
 import { createProgram } from '../src/cli/cli.ts'
 import { type ConfigOption, metaOptions, storageOptions } from '../src/config/options.ts'
+import {
+  consoleOptions,
+  nbdOptions,
+  replicatorOptions,
+  s3Options,
+  sharedOptions,
+} from '../src/config/options/services.ts'
 import { addMainCommands } from '../src/main/commands/all.ts'
 import { errorTable } from '../src/model/errors.ts'
 import { healthCodes } from '../src/model/health-codes.ts'
@@ -39,7 +46,7 @@ export function commandTree(): Promise<Command> {
 
 const program = await commandTree()
 const help = new Help()
-const nodeCommands = ['meta', 'witness', 'storage']
+const nodeCommands = ['meta', 'witness', 'storage', 's3', 'nbd', 'replicator', 'console']
 
 const subcommands = (command: Command): Command[] =>
   help.visibleCommands(command).filter((one) => command.commands.includes(one))
@@ -130,18 +137,35 @@ function showLimit(value: number, type: ConfigOption['type']): string {
 }
 
 function optionTable(options: readonly ConfigOption[]): string {
-  const rows = options.map(({ name, value, type, fallback, required, min, max, doc }) => [
-    code(`--${name} ${value}`),
-    required === true ? 'required' : fallback === undefined ? '' : code(fallback),
+  const rows = options.map(({ name, value, type, fallback, required, min, max, doc, form, flagOnly }) => [
+    code(`--${name}${type === 'flag' ? '' : form === 'optional' ? ` [${value}]` : ` ${value}`}`),
+    required === true ? 'required' : fallback === undefined || type === 'flag' ? '' : code(fallback),
     min === undefined || max === undefined ? '' : `${showLimit(min, type)} to ${showLimit(max, type)}`,
-    escaped(doc),
+    escaped(doc) + (flagOnly ? '; only as a flag' : ''),
   ])
   return table(['Option', 'Default', 'Range', 'Meaning'], rows)
 }
 
+function serviceSections(): string[] {
+  const tables = {
+    'S3 gateway': s3Options,
+    'NBD gateway': nbdOptions,
+    Replicator: replicatorOptions,
+    Console: consoleOptions,
+  }
+  const isOwn = ({ name }: ConfigOption): boolean => !sharedOptions.some((shared) => shared.name === name)
+  return [
+    '## Services',
+    `\`s3\`, \`nbd\`, \`replicator\` and \`console\` take their options as flags and from the \`--config FILE\`. They read only the
+variables that a row names. In a file, a flag without a value is \`on\` or \`off\`. All four take these options:`,
+    optionTable(sharedOptions),
+    ...Object.entries(tables).flatMap(([title, options]) => [`### ${title}`, optionTable(options.filter(isOwn))]),
+  ]
+}
+
 function configurationPage(): string {
-  return page('Node options', 'src/config/options.ts', [
-    `Each option is a flag (\`--gc-grace 15m\`), an environment variable (\`HOLDFAST_GC_GRACE=15m\`) and a key of the
+  return page('Options of nodes and services', 'src/config/options/', [
+    `Each option of a node is a flag (\`--gc-grace 15m\`), an environment variable (\`HOLDFAST_GC_GRACE=15m\`) and a key of the
 \`--config FILE\` (\`gc-grace: 15m\`), in that order of precedence. The [configuration guide](../operating/configuration.md)
 describes files, units and profiles. \`H:P\` stands for host and port.`,
     '## Meta nodes and witnesses',
@@ -151,6 +175,7 @@ describes files, units and profiles. \`H:P\` stands for host and port.`,
     optionTable(metaOptions.filter(({ leader }) => leader === true)),
     '## Storage nodes',
     optionTable(storageOptions),
+    ...serviceSections(),
     '## Other environment variables',
     table(
       ['Variable', 'Meaning'],

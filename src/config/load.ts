@@ -1,6 +1,6 @@
 /**
- * Merges the configuration of a node. Flags win over the environment, the environment over the file, and the file over
- * the defaults. Each value is checked against the table in options.ts.
+ * Merges the configuration of a node or service. Flags win over the environment, the environment over the file, and the file over
+ * the defaults. Each value is checked against its row in options/.
  *
  * Invariant: an unknown or repeated key in the file is an error, because a setting must never silently do nothing.
  */
@@ -52,6 +52,12 @@ function fileValues(options: readonly ConfigOption[], path: string): Map<ConfigO
     if (values.has(option)) {
       throw new StoreError('USAGE', `${path}: duplicate key ${quote(key)}: set ${option.name} only once`)
     }
+    if (option.flagOnly) {
+      throw new StoreError(
+        'USAGE',
+        `${path}: ${option.name} is only allowed as a flag: remove it, and give --${option.name}`,
+      )
+    }
     values.set(option, written)
   }
   return values
@@ -64,7 +70,7 @@ export function loadConfig(options: readonly ConfigOption[], sources: ConfigSour
   const warnings = new Map<string, string>()
   const set = (option: ConfigOption, written: unknown, source: string): void => {
     const { name } = option
-    values[name] = parseOption(option, written, source)
+    values[name] = parseOption(option, written, source, option.verbatim === true && source !== sources.file)
     if (values[name] === flagOnlyValues[name] && source !== `--${name}`) {
       const advice = `remove it and start the node once with --${name} ${flagOnlyValues[name]}`
       throw new StoreError(
@@ -86,7 +92,7 @@ export function loadConfig(options: readonly ConfigOption[], sources: ConfigSour
   for (const option of options) {
     const variable = environmentName(option.name)
     const inherited = sources.environment[variable]
-    if (inherited !== undefined && inherited !== '') set(option, inherited, variable)
+    if (inherited !== undefined && inherited !== '' && !option.flagOnly) set(option, inherited, variable)
     const flag = sources.flags[option.name]
     if (flag !== undefined) set(option, flag, `--${option.name}`)
   }

@@ -55,8 +55,15 @@ function parseNumber(option: ConfigOption, type: 'count' | 'duration' | 'bytes',
 }
 
 /** One value as written by a user, in base units. `source` says where it was written. Throws USAGE. */
-export function parseOption(option: ConfigOption, written: unknown, source: string): string | number | string[] {
+export function parseOption(
+  option: ConfigOption,
+  written: unknown,
+  source: string,
+  isVerbatim = false,
+): string | number | string[] {
   if (written === null) throw usage(source, `${option.name} has no value: give ${option.value}`)
+  if (isVerbatim && typeof written === 'string') return option.type === 'list' ? written.split(',') : written
+  if (option.form === 'optional' && written === true) return []
   if (option.type === 'list') {
     const parts = Array.isArray(written) ? written : typeof written === 'string' ? written.split(',') : undefined
     const list = parts?.map((part: unknown) => (typeof part === 'string' ? part.trim() : ''))
@@ -65,14 +72,15 @@ export function parseOption(option: ConfigOption, written: unknown, source: stri
     }
     return list
   }
-  if (option.type === 'switch' && typeof written === 'boolean') return written ? 'on' : 'off'
+  const isBoolean = option.type === 'switch' || option.type === 'flag'
+  if (isBoolean && typeof written === 'boolean') return written ? 'on' : 'off'
   if (typeof written !== 'string' && typeof written !== 'number') {
     const hint = Array.isArray(written) ? ', not a list: put a value that starts with "[" in quotes' : ''
     throw usage(source, `${option.name} must be text or a number${hint}`)
   }
   // Trim, so that a Windows line ending does not become part of a directory name.
   const text = String(written).trim()
-  if (option.type === 'text' || option.type === 'switch') {
+  if (option.type === 'text' || isBoolean) {
     if (text === '') throw usage(source, `${option.name} is empty: give ${option.value}`)
     return text
   }

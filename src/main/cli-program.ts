@@ -9,8 +9,9 @@ import { runCli } from '../cli/cli.ts'
 import { reportError, type Surroundings } from '../cli/context.ts'
 import { exactArguments } from '../cli/data/local/names.ts'
 import { asStoreError, StoreError } from '../model/errors.ts'
-import { clusterDirDefault, readClusterFile } from './local/cluster-file.ts'
+import { clusterDirDefault } from './local/cluster-file.ts'
 import { readRecentLogs } from './local/logs.ts'
+import { otherClusterWarning } from './process/other-cluster.ts'
 import { packageVersion } from './process/package-version.ts'
 import {
   exitAfterOutput,
@@ -23,16 +24,6 @@ import {
 /** How long the exit waits for trace spans to be exported. */
 const spansMs = 2_000
 
-/** Warns if HOLDFAST_META overrides a --dir of another cluster, because a delete would hit the wrong one. */
-function warnOfOtherCluster(used: readonly string[], dir: string): void {
-  const named = readClusterFile(dir)?.meta ?? []
-  if (named.length === 0 || named.some(({ address }) => used.includes(address))) return
-  const addresses = used.join(',')
-  process.stderr.write(
-    `holdfast: HOLDFAST_META overrides --dir: using the cluster at ${addresses}, not the one in ${dir}\n`,
-  )
-}
-
 function processSurroundings(): Surroundings {
   return {
     connect: async (options) => {
@@ -40,7 +31,8 @@ function processSurroundings(): Surroundings {
       const { meta, dir } = options
       // Otherwise `rm -r ... --meta "$UNSET"` would fall back to another cluster.
       if (meta === '') throw new StoreError('USAGE', '--meta is empty: give host:port, or leave it out')
-      if (meta === undefined && dir !== undefined) warnOfOtherCluster(findMeta({ dir }), dir)
+      const warning = meta === undefined && dir !== undefined ? otherClusterWarning(findMeta({ dir }), dir) : undefined
+      if (warning !== undefined) process.stderr.write(`holdfast: ${warning}\n`)
       return connect(options)
     },
     stdout: process.stdout,

@@ -37,10 +37,16 @@ export async function loadClientSecurity(settings: SecuritySettings): Promise<Cl
 /** Uses exactly the settings of `connection`: no variable, profile or directory adds to them. */
 export async function openStore(
   connection: Connection,
-  options: StoreOptions & Pick<ClientOptions, 'chunkBytes' | 'wan'> & Pick<ClientSecurity, 'relayed'> = {},
+  options: StoreOptions &
+    Pick<ClientOptions, 'chunkBytes' | 'wan'> &
+    Partial<Pick<ClientSecurity, 'relayed' | 'material'>> = {},
 ): Promise<Store> {
   const loaded = await loadClientSecurity(connection)
-  const clientSecurity = loaded && { ...loaded, relayed: options.relayed }
+  const clientSecurity = loaded && {
+    ...loaded,
+    relayed: options.relayed,
+    material: options.material ?? loaded.material,
+  }
   const env = await createNodeEnv({ level: options.logLevel ?? 'error', clientSecurity })
   const { retryMs, sessions, reads, zone, gatherBytes, chunkBytes, wan } = options
   return createClient(env, { meta: connection.meta, retryMs, sessions, reads, zone, gatherBytes, chunkBytes, wan })

@@ -9,7 +9,7 @@
 import { latencyBounds, timelineBounds } from '../base/histogram.ts'
 
 /** The nodes that export a metric. */
-type Source = 'all' | 'meta' | 'leader' | 'storage' | 'gateway' | 'replicator'
+type Source = 'all' | 'meta' | 'leader' | 'storage' | 'gateway' | 'replicator' | 'nbd' | 'console'
 type Kind = 'counter' | 'gauge' | 'histogram'
 
 export interface MetricRow<K extends Kind = Kind> {
@@ -225,6 +225,10 @@ export const metricTable = {
   holdfast_s3_request_seconds: latency('gateway', 'Time from the headers to the end of the answer.', 'operation'),
   holdfast_s3_requests_total: counter('gateway', 'Requests by operation and HTTP status.', 'operation', 'status'),
   holdfast_s3_sent_bytes_total: counter('gateway', 'Bytes of response bodies.'),
+
+  // The NBD gateway and the console.
+  holdfast_nbd_ready: gauge('nbd', '1 from the first answer of the cluster until the gateway stops.'),
+  holdfast_console_ready: gauge('console', '1 while the console serves its page.'),
 
   // The replicator.
   holdfast_replicator_content_bytes_total: counter('replicator', 'Bytes of objects that rules have read for copying.'),

@@ -13,7 +13,7 @@ const seriesMax = 10_000
 const dropped = 'holdfast_metrics_dropped_total'
 
 /** The role selects the metrics that a process lists. */
-export type NodeRole = 'meta' | 'storage' | 'gateway' | 'replicator'
+export type NodeRole = 'meta' | 'storage' | 'gateway' | 'replicator' | 'nbd' | 'console'
 
 interface Family {
   readonly row: MetricRow

@@ -54,7 +54,7 @@ export async function watchMaterial(
       current = next
       loaded = content
       reported = undefined
-      log.info('certificates reloaded', { expires: formatTime(next.expiresMs ?? Number.NaN) })
+      log.info('certificates reloaded', next.expiresMs === undefined ? {} : { expires: formatTime(next.expiresMs) })
       onChange()
     } catch (error) {
       const reason = asStoreError(error, 'reload the certificates').message

@@ -4,20 +4,14 @@ import type { Command } from 'commander'
 import type { Surroundings } from '../../cli/context.ts'
 import { addCertCommands } from '../certs/cert-commands.ts'
 import { addBenchRepair } from '../drill/bench-repair-command.ts'
-import { addGatewayCommand } from '../gateway/command.ts'
-import { addNbdCommand } from '../nbd/command.ts'
 import { addNodeCommands } from '../node/node-commands.ts'
-import { addReplicatorCommand } from '../replicator/command.ts'
+import { addServiceCommands } from '../service/clients.ts'
 import { addBackupCommands } from './backup-commands.ts'
-import { addConsoleCommand } from './console-command.ts'
 import { addShareCommand } from './share-command.ts'
 
 export function addMainCommands(program: Command, surroundings: Surroundings): void {
-  addNodeCommands(program)
-  addGatewayCommand(program, surroundings)
-  addNbdCommand(program, surroundings)
-  addReplicatorCommand(program, surroundings)
-  addConsoleCommand(program, surroundings)
+  addNodeCommands(program, surroundings)
+  addServiceCommands(program, surroundings)
   addShareCommand(program, surroundings)
   addBackupCommands(program, surroundings)
   addCertCommands(program, surroundings)

@@ -5,6 +5,7 @@ import { fileURLToPath } from 'node:url'
 import { checkedSecurity } from '../../config/client-security.ts'
 import type { HttpServer } from '../../drivers/net/http-listen.ts'
 import { listenWeb, type WebOptions } from '../../drivers/net/http-web.ts'
+import type { ClientSecurity } from '../../drivers/tls/types.ts'
 import { Console, type ConsoleOptions } from '../../console/console.ts'
 import type { PageFile } from '../../console/routes/route.ts'
 import type { SessionOptions } from '../../console/sessions.ts'
@@ -14,6 +15,7 @@ import type { Store } from '../../sdk/api/types.ts'
 import { temporaryClusterRunner } from '../drill/runner.ts'
 import { loadClientSecurity, openStore } from '../open-store.ts'
 import { surviveStdoutFailure } from '../process/standard-streams.ts'
+import { originOf } from '../service/admin-port.ts'
 
 const pageFiles = [
   { path: '/', name: 'index.html', type: 'text/html; charset=utf-8' },
@@ -62,12 +64,19 @@ export interface SecureCluster {
   readonly meta: readonly string[]
   /** Undefined: the system's CAs. */
   readonly ca: string | undefined
+  /** Has the current content of `ca`, so that a session outlives a rotation. Without it, each login reads the file. */
+  readonly followed?: ClientSecurity | undefined
 }
 
-function loginTo({ meta, ca }: SecureCluster): SessionOptions {
+function loginTo({ meta, ca, followed }: SecureCluster): SessionOptions {
   return {
-    connect: async (credentials, relayed) =>
-      openStore({ meta, ca, ...checkedSecurity({ credentials }) }, { sessions: false, relayed }),
+    connect: async (given, relayed) => {
+      const { credentials } = checkedSecurity({ credentials: given })
+      return openStore(
+        { meta, ca, credentials },
+        { sessions: false, relayed, ...(followed && { material: followed.material }) },
+      )
+    },
   }
 }
 
@@ -103,9 +112,8 @@ export async function serveConsole(cluster: Store | SecureCluster, address: Cons
     const server = await listenFirst(ports, (port) =>
       listenWeb(host, port, (request) => app.answer(request), { certificate }),
     )
-    const scheme = certificate === undefined ? 'http' : 'https'
     return {
-      url: `${scheme}://${host.includes(':') ? `[${host}]` : host}:${server.port}/`,
+      url: `${originOf(certificate !== undefined, host, server.port)}/`,
       close: async () => {
         await Promise.all([server.close(), app.close()])
       },

@@ -3,6 +3,7 @@
 import { hostname } from 'node:os'
 import type { GatewayIdentity } from '../../model/gateways/gateways.ts'
 import { packageVersion } from '../process/package-version.ts'
+import { originOf } from '../service/admin-port.ts'
 import type { ServingSettings } from './settings.ts'
 
 const idLengthMax = 63
@@ -18,7 +19,7 @@ export function identityOf({ id, host, tls, startedMs }: ServingSettings, port: 
   const name = host === '0.0.0.0' || host === '::' ? encodeURIComponent(hostname()) : host
   return {
     id: id ?? defaultGatewayId(hostname(), port),
-    address: `${tls ? 'https' : 'http'}://${name.includes(':') ? `[${name}]` : name}:${port}`,
+    address: originOf(tls !== undefined, name, port),
     version: packageVersion(),
     startedMs,
   }

@@ -5,16 +5,15 @@
  */
 
 import { setTimeout as delay } from 'node:timers/promises'
-import { type AdminSecurity, listenAdmin } from '../../drivers/net/http-admin.ts'
-import type { HttpServer } from '../../drivers/net/http-listen.ts'
-import type { ServerCertificate } from '../../drivers/net/http-or-https.ts'
 import { createJsonLog } from '../../drivers/telemetry/log-json.ts'
 import type { WatchedCertificate } from '../../drivers/tls/web-certificate.ts'
 import { adminPortOffset } from '../../model/address.ts'
 import { isStoreError } from '../../model/errors.ts'
 import type { Log } from '../../ports/log.ts'
+import { type AdminPort, listenAdminPort, originOf } from '../service/admin-port.ts'
+import { Cleanups, watchCertificate } from '../service/service-env.ts'
 import { isPublicReason } from './cluster-watch.ts'
-import { type Serving, startServing, watchCertificate } from './serving.ts'
+import { type Serving, startServing } from './serving.ts'
 import type { GatewaySettings } from './settings.ts'
 import { startWorkers } from './workers.ts'
 
@@ -30,33 +29,18 @@ export interface GatewayAddresses {
 
 interface Ports {
   readonly serving: Serving
-  readonly admin: HttpServer | undefined
-}
-
-function materialOf({ current }: WatchedCertificate): AdminSecurity['server'] {
-  let last: ServerCertificate = { own: undefined }
-  return {
-    material: () => {
-      const { cert: chain, key } = current()
-      if (last.own?.chain !== chain || last.own.key !== key) last = { own: { chain, key } }
-      return last
-    },
-  }
+  readonly admin: AdminPort | undefined
 }
 
 async function bind(settings: GatewaySettings, certificate: WatchedCertificate | undefined, log: Log): Promise<Ports> {
-  const { host, adminPort, workers, metricsToken } = settings
+  const { workers } = settings
   let serving: Serving | undefined
-  const page = {
+  const admin = await listenAdminPort(settings, certificate, {
     notReady: () => (serving === undefined ? 'the gateway is starting' : serving.notReady()),
     isPublicReason,
     metrics: () => serving?.metrics() ?? '',
-    cluster: () => undefined,
-    security: certificate && { server: materialOf(certificate), metricsToken, audit: undefined },
-  }
-  const beside = settings.port === 0 ? 0 : settings.port + adminPortOffset
-  const admin = adminPort === 'off' ? undefined : await listenAdmin(host, adminPort ?? beside, page)
-  const port = admin !== undefined && adminPort === undefined ? admin.port - adminPortOffset : settings.port
+  })
+  const port = admin !== undefined && settings.hasPortPair ? admin.port - adminPortOffset : settings.port
   try {
     const own = { ...settings, port }
     serving = await (workers === 1 ? startServing(own, fields) : startWorkers(own, workers, log))
@@ -89,12 +73,14 @@ export async function runGateway(
   onReady: (addresses: GatewayAddresses) => void,
 ): Promise<void> {
   const log = createJsonLog({ level: 'info', fields })
-  const certificate = settings.tls && (await watchCertificate(settings.tls, log))
-  const { serving, admin } = await bindAny(settings, certificate, log)
   const { host, workers } = settings
-  const origin = `${certificate ? 'https' : 'http'}://${host.includes(':') ? `[${host}]` : host}`
-  const addresses = { endpoint: `${origin}:${serving.port}`, admin: admin && `${origin}:${admin.port}` }
+  const cleanups = new Cleanups()
   try {
+    const certificate = await watchCertificate(settings.tls, log, cleanups)
+    const { serving, admin } = await bindAny(settings, certificate, log)
+    cleanups.add(() => admin?.close())
+    cleanups.add(() => serving.stop())
+    const addresses = { endpoint: originOf(certificate !== undefined, host, serving.port), admin: admin?.url }
     const wasReady = (await Promise.race([serving.ready(settings.waitMs), stopped])) === undefined
     if (wasReady) {
       log.info('s3 gateway is ready', { ...addresses, workers })
@@ -107,9 +93,7 @@ export async function runGateway(
       await delay(settings.drainDelayMs)
     }
   } finally {
-    await serving.stop()
-    await admin?.close()
-    certificate?.close()
+    await cleanups.run()
   }
   log.info('s3 gateway stopped')
 }

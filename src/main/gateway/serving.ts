@@ -5,22 +5,18 @@ import { copiesNeeded } from '../../core/meta/objects/acks.ts'
 import { S3Error } from '../../core/s3/errors.ts'
 import type { Site } from '../../core/s3/request/head.ts'
 import { listenRawWeb, type WebOptions } from '../../drivers/net/http-web.ts'
-import { createNodeClock } from '../../drivers/system/clock.ts'
 import { createDigests } from '../../drivers/system/digests.ts'
-import { createBatchedLog, createJsonLog } from '../../drivers/telemetry/log-json.ts'
-import { watchMaterial } from '../../drivers/tls/reloading-material.ts'
-import { watchWebCertificate } from '../../drivers/tls/web-certificate.ts'
+import { createBatchedLog } from '../../drivers/telemetry/log-json.ts'
 import { GatewayAccess } from '../../gateway/access/gateway-access.ts'
 import { CallRecords } from '../../gateway/grpc/call-records.ts'
 import { errorXml, xmlDeclaration, xmlType } from '../../gateway/s3/answers.ts'
 import { s3Cors, s3Operations } from '../../gateway/s3/operations.ts'
 import { S3Server, type S3ServerParts } from '../../gateway/s3/server.ts'
 import { copiesDefault } from '../../model/limits.ts'
-import type { Log, LogFields } from '../../ports/log.ts'
+import type { LogFields } from '../../ports/log.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import { createClient } from '../../sdk/client.ts'
-import { createNodeEnv, type NodeEnv } from '../compose.ts'
-import { loadClientSecurity } from '../open-store.ts'
+import { Cleanups, openServiceEnv } from '../service/service-env.ts'
 import { ClusterWatch, type WatchParts } from './cluster-watch.ts'
 import { identityOf } from './identity.ts'
 import { listenObjects, type ObjectsPort } from './objects-port.ts'
@@ -52,55 +48,26 @@ export type ServingOverrides = Partial<Pick<S3ServerParts, 'operations' | 'silen
   Pick<WebOptions, 'times'> &
   Partial<Pick<WatchParts, 'isSupervised' | 'onReadiness'>>
 
-type Cleanup = () => unknown
-
 function siteOf({ domains, trustedProxies }: ServingSettings): Site {
   const ranges = trustedProxies.flatMap((text) => parseRange(text) ?? [])
   return { domains, isTrustedProxy: (address) => ranges.some((contains) => contains(address)) }
-}
-
-/** A gateway runs for longer than its certificate is valid, so it follows the files. */
-async function openEnv({ connection }: ServingSettings, fields: LogFields, cleanups: Cleanup[]): Promise<NodeEnv> {
-  const { ca, certificate } = connection
-  let clientSecurity = await loadClientSecurity(connection)
-  if (certificate !== undefined) {
-    const env = { clock: createNodeClock(), log: createJsonLog({ level: 'info', fields }) }
-    const material = await watchMaterial(env, { ca, ...certificate }, undefined, () => undefined)
-    cleanups.push(() => material.stop())
-    clientSecurity = { material: () => material.current(), allowsPlainText: () => false }
-  }
-  return createNodeEnv({ role: 'gateway', fields, clientSecurity })
-}
-
-/** The certificate for clients. `close` it when the server has stopped. */
-export function watchCertificate(
-  tls: NonNullable<ServingSettings['tls']>,
-  log: Log,
-): ReturnType<typeof watchWebCertificate> {
-  return watchWebCertificate(tls, (reason) =>
-    log.warn('new certificates refused, the old ones stay in use', { reason }),
-  )
 }
 
 async function listen(
   settings: ServingSettings,
   fields: LogFields,
   overrides: ServingOverrides,
-  cleanups: Cleanup[],
+  cleanups: Cleanups,
 ): Promise<Omit<Serving, 'stop'>> {
   const { connection, region, zone, write } = settings
-  const env = await openEnv(settings, fields, cleanups)
+  const { env, certificate } = await openServiceEnv(settings, 'gateway', fields, cleanups)
   const store: Store = createClient(
     { ...env, log: overrides.log ?? env.log },
     { meta: connection.meta, zone, write, gatherBytes },
   )
-  cleanups.push(() => store.close())
-  const certificate = settings.tls && (await watchCertificate(settings.tls, env.log))
+  cleanups.add(() => store.close())
   const accessLog = settings.hasAccessLog ? createBatchedLog(fields) : undefined
-  cleanups.push(
-    () => certificate?.close(),
-    () => accessLog?.flush(),
-  )
+  cleanups.add(() => accessLog?.flush())
   const site = siteOf(settings)
   const access = new GatewayAccess(store, env.clock)
   const parts = { store, access, site, region, operations: s3Operations, cors: s3Cors, accessLog: accessLog?.log }
@@ -136,7 +103,7 @@ async function listen(
   })
   const records = new CallRecords(env.clock, env.metrics, overrides.accessLog ?? accessLog?.log)
   let objects: ObjectsPort | undefined
-  cleanups.push(() => Promise.all([watch.stop(), server.drain(settings.drainMs), objects?.close(settings.drainMs)]))
+  cleanups.add(() => Promise.all([watch.stop(), server.drain(settings.drainMs), objects?.close(settings.drainMs)]))
   if (settings.grpcListen !== undefined) {
     const ready = (): boolean => notReady() === undefined
     const { silenceMs } = overrides
@@ -167,10 +134,8 @@ export async function startServing(
   fields: LogFields,
   overrides: ServingOverrides = {},
 ): Promise<Serving> {
-  const cleanups: Cleanup[] = []
-  const stop = async (): Promise<void> => {
-    for (const cleanup of cleanups.splice(0).reverse()) await cleanup()
-  }
+  const cleanups = new Cleanups()
+  const stop = (): Promise<void> => cleanups.run()
   try {
     return { ...(await listen(settings, fields, overrides, cleanups)), stop }
   } catch (error) {

@@ -4,85 +4,14 @@
  */
 
 import type { Command } from 'commander'
-import { closest } from '../../base/suggest.ts'
-import { unknownVariableWarnings } from '../../config/environment.ts'
-import { loadConfig } from '../../config/load.ts'
-import { metaConfig, storageConfig } from '../../config/node-config.ts'
-import { securityConfig } from '../../config/node-security.ts'
-import { type ConfigOption, metaOptions, storageOptions } from '../../config/options.ts'
-import { masterKeyVariable } from '../../config/secrets.ts'
 import { parseBoolean } from '../../config/units.ts'
-import { createJsonLog } from '../../drivers/telemetry/log-json.ts'
-import { warn } from '../../cli/context.ts'
+import { type Surroundings, warn } from '../../cli/context.ts'
 import { examples } from '../../cli/format.ts'
-import { StoreError } from '../../model/errors.ts'
-import { quote } from '../../model/names.ts'
 import { addDrillCommand } from '../drill/command.ts'
 import type { RecoverFlags } from '../commands/recover.ts'
-import { endWithStdin, stopSignal, stopWithStdin } from '../process/stop-signal.ts'
 import type { InspectFlags, RebuildFlags } from '../commands/storage-tools.ts'
-import type { SecurityOptions } from './node-env.ts'
-
-/** Hidden flag for drills: a file that lists the disk faults to inject. */
-const drillFaults = 'drill-faults'
-
-function camelCase(name: string): string {
-  return name.replace(/-([a-z])/g, (_, letter: string) => letter.toUpperCase())
-}
-
-interface NodeCommand {
-  readonly options: readonly ConfigOption[]
-  /** Options that are accepted but not shown in the help, so that nodes can share a --config file. */
-  readonly hidden?: (option: ConfigOption) => boolean
-  readonly run: (
-    values: ReturnType<typeof loadConfig>,
-    security: SecurityOptions,
-    stopped: Promise<NodeJS.Signals>,
-    given: Readonly<Record<string, unknown>>,
-  ) => Promise<void>
-}
-
-function makeNodeCommand(command: Command, { options, hidden, run }: NodeCommand): void {
-  for (const option of options) {
-    const fallback = option.fallback === undefined ? '' : ` (default: ${option.fallback})`
-    const made = command.createOption(`--${option.name} <${option.value.toLowerCase()}>`, `${option.doc}${fallback}`)
-    command.addOption(made.hideHelp(hidden?.(option) === true))
-  }
-  command.option('--config <file>', 'JSON or YAML file with these options; flags and HOLDFAST_* variables override it')
-  command.addOption(command.createOption(`--${endWithStdin}`).hideHelp())
-  command.action(async (given: Record<string, unknown>) => {
-    checkWords(command)
-    // The commands that a node runs inherit its environment.
-    const environment = { [masterKeyVariable]: process.env[masterKeyVariable] }
-    delete process.env[masterKeyVariable]
-    logWarnings(unknownVariableWarnings(process.env))
-    const flags: Record<string, unknown> = {}
-    for (const option of options) flags[option.name] = given[camelCase(option.name)]
-    const file = typeof given['config'] === 'string' ? given['config'] : undefined
-    const values = loadConfig(options, { flags, environment: process.env, file })
-    logWarnings(values.warnings, String(values.byName['id']))
-    const security = { config: securityConfig(values), environment }
-    if (given[camelCase(endWithStdin)] === true) stopWithStdin()
-    await run(values, security, stopSignal(), given)
-  })
-}
-
-/** A node's stderr holds only JSON lines. */
-function logWarnings(warnings: readonly string[], id?: string): void {
-  const log = createJsonLog({ level: 'warn', fields: id === undefined ? {} : { by: id } })
-  for (const warning of warnings) log.warn('configuration warning', { warning })
-}
-
-/** Throws USAGE for an unknown subcommand. */
-function checkWords(command: Command): void {
-  const [word] = command.args
-  if (word === undefined) return
-  const names = command.commands.map((one) => one.name())
-  const suggestion = closest(word, names)
-  const hint = suggestion === undefined ? '' : ` (did you mean ${suggestion}?)`
-  const name = `${command.name()} ${word}`
-  throw new StoreError('USAGE', `unknown command ${quote(name)}${hint}: see "holdfast ${command.name()} --help"`)
-}
+import { declareService } from '../service/command.ts'
+import { metaService, storageService, witnessService } from '../service/nodes.ts'
 
 const upHelp = `
 A node or gateway that dies is reported and stays down, so that you can watch the cluster react. To restart them,
@@ -129,19 +58,13 @@ function addUp(program: Command): void {
     })
 }
 
-function addMeta(program: Command): void {
+function addMeta(program: Command, surroundings: Surroundings): void {
   const meta = program.commands.find((command) => command.name() === 'meta') ?? program.command('meta')
   meta
     .description('run a meta node; subcommands list, add, remove and recover meta nodes and transfer leadership')
     .enablePositionalOptions()
     .allowExcessArguments()
-  makeNodeCommand(meta, {
-    options: metaOptions,
-    run: async (values, security, stopped) => {
-      const { runMetaNode } = await import('./meta-node.ts')
-      await runMetaNode(metaConfig(values), security, stopped)
-    },
-  })
+  declareService(meta, metaService, surroundings)
   addRecover(meta)
 }
 
@@ -164,21 +87,13 @@ function addRecover(meta: Command): void {
     })
 }
 
-function addStorage(program: Command): void {
+function addStorage(program: Command, surroundings: Surroundings): void {
   const storage = program.commands.find((command) => command.name() === 'storage') ?? program.command('storage')
   storage
     .description('run a storage node; subcommands inspect a disk or rebuild its index offline')
     .enablePositionalOptions()
     .allowExcessArguments()
-  makeNodeCommand(storage, {
-    options: storageOptions,
-    run: async (values, security, stopped, given) => {
-      const { runStorageNode } = await import('./storage-node.ts')
-      const faults = given[camelCase(drillFaults)]
-      await runStorageNode(storageConfig(values), security, stopped, typeof faults === 'string' ? faults : undefined)
-    },
-  })
-  storage.addOption(storage.createOption(`--${drillFaults} <file>`).hideHelp())
+  declareService(storage, storageService, surroundings)
   storage
     .command('inspect <dir>')
     .allowExcessArguments(false)
@@ -215,20 +130,13 @@ function addStorage(program: Command): void {
     })
 }
 
-export function addNodeCommands(program: Command): void {
+export function addNodeCommands(program: Command, surroundings: Surroundings): void {
   addUp(program)
-  addMeta(program)
+  addMeta(program, surroundings)
   const witness = program
     .command('witness')
     .description('run a witness: a tie-breaking voter for exactly two meta nodes that keeps no data and never leads')
-  makeNodeCommand(witness, {
-    options: metaOptions,
-    hidden: (option) => option.leader === true,
-    run: async (values, security, stopped) => {
-      const { runMetaNode } = await import('./meta-node.ts')
-      await runMetaNode(metaConfig(values, true), security, stopped)
-    },
-  })
-  addStorage(program)
+  declareService(witness, witnessService, surroundings)
+  addStorage(program, surroundings)
   addDrillCommand(program)
 }

@@ -1,0 +1,66 @@
+/** Runs `holdfast console`. It serves, and is ready, even while the cluster is unreachable. */
+
+import { setTimeout as delay } from 'node:timers/promises'
+import { usesTls } from '../../config/client-security.ts'
+import { createJsonLog } from '../../drivers/telemetry/log-json.ts'
+import { createClient } from '../../sdk/client.ts'
+import { otherClusterWarning } from '../process/other-cluster.ts'
+import type { Start } from '../service/command.ts'
+import { runService } from '../service/run.ts'
+import { type ServiceFlags, serviceSettings } from '../service/settings.ts'
+import { serveConsole } from './console.ts'
+import { consolePorts } from './console-command.ts'
+import { findGateway } from './share-command.ts'
+
+export interface ConsoleFlags extends ServiceFlags {
+  readonly port?: string
+  readonly listen: string
+  readonly name?: readonly string[]
+  readonly tlsProxy?: boolean
+  readonly s3Endpoint?: string
+}
+
+export interface ConsoleAddresses {
+  readonly url: string
+  /** The URL under which /livez, /readyz and /metrics are. */
+  readonly admin: string | undefined
+}
+
+/** Resolves after the stop signal or --timeout. Throws PORT_IN_USE, USAGE or IO. */
+export async function runConsole(
+  flags: ConsoleFlags,
+  { environment, stopped, warn, sharesProcess }: Start,
+  onReady: (addresses: ConsoleAddresses) => void,
+): Promise<void> {
+  const { listen: host, dir } = flags
+  const ports = consolePorts(flags.port)
+  const found = serviceSettings(flags, environment, host, warn)
+  const { meta, ca } = found.connection
+  const warning = flags.meta === undefined ? otherClusterWarning(meta, dir) : undefined
+  if (warning !== undefined) process.stderr.write(`holdfast: ${warning}\n`)
+  // Each visitor brings a key, so a key or certificate that other commands would use is left out.
+  // Beside nodes in one process, the CA file is read at each login only, which saves a timer.
+  const settings = { ...found, connection: { meta, ca: sharesProcess ? undefined : ca } }
+  await runService('console', settings, stopped, async (running) => {
+    const { env, certificate, admin, cleanups, signal } = running
+    const { waitMs } = settings
+    // The page reports a cluster that does not answer.
+    const log = createJsonLog({ level: 'error', fields: { by: 'console' } })
+    const store = usesTls(found.connection)
+      ? undefined
+      : createClient({ ...env, log }, { meta, retryMs: waitMs, sessions: false })
+    cleanups.add(() => store?.close())
+    const page = await serveConsole(store ?? { meta, ca, followed: running.clientSecurity }, {
+      host,
+      ports,
+      names: (flags.name ?? []).filter((name) => name !== ''),
+      certificate: certificate?.current,
+      hasTlsProxy: flags.tlsProxy,
+      gateway: () => findGateway(meta, { dir, endpoint: flags.s3Endpoint }, environment),
+    })
+    cleanups.add(() => page.close())
+    running.readyWhen(() => true)
+    onReady({ url: page.url, admin })
+    await (waitMs === undefined ? stopped : delay(waitMs, undefined, { signal }).catch(() => undefined))
+  })
+}

@@ -1,0 +1,67 @@
+/** The drivers of a long-running client. It runs for longer than a certificate is valid, so it follows the files. */
+
+import { usesTls } from '../../config/client-security.ts'
+import { createNodeClock } from '../../drivers/system/clock.ts'
+import { createJsonLog } from '../../drivers/telemetry/log-json.ts'
+import type { NodeRole } from '../../drivers/telemetry/metrics-text.ts'
+import { watchMaterial } from '../../drivers/tls/reloading-material.ts'
+import type { ClientSecurity } from '../../drivers/tls/types.ts'
+import { type WatchedCertificate, watchWebCertificate } from '../../drivers/tls/web-certificate.ts'
+import type { Log, LogFields } from '../../ports/log.ts'
+import { createNodeEnv, type NodeEnv } from '../compose.ts'
+import type { ServiceSettings } from './settings.ts'
+
+/** What a service must release when it stops or fails to start. */
+export class Cleanups {
+  readonly #steps: (() => unknown)[] = []
+
+  add(step: () => unknown): void {
+    this.#steps.push(step)
+  }
+
+  /** Runs each step once, the latest first. */
+  async run(): Promise<void> {
+    for (const step of this.#steps.splice(0).reverse()) await step()
+  }
+}
+
+export interface ServiceEnv {
+  readonly env: NodeEnv
+  /** Undefined for plain text. */
+  readonly clientSecurity: ClientSecurity | undefined
+  /** The certificate for the service's own clients. */
+  readonly certificate: WatchedCertificate | undefined
+}
+
+export async function watchCertificate(
+  tls: ServiceSettings['tls'],
+  log: Log,
+  cleanups: Cleanups,
+): Promise<WatchedCertificate | undefined> {
+  if (tls === undefined) return undefined
+  const certificate = await watchWebCertificate(tls, (reason) =>
+    log.warn('new certificates refused, the old ones stay in use', { reason }),
+  )
+  cleanups.add(() => certificate.close())
+  return certificate
+}
+
+/** `fields` go into every log line. */
+export async function openServiceEnv(
+  { connection, tls }: Pick<ServiceSettings, 'connection' | 'tls'>,
+  role: NodeRole,
+  fields: LogFields,
+  cleanups: Cleanups,
+): Promise<ServiceEnv> {
+  const { ca, credentials } = connection
+  const log = createJsonLog({ level: 'info', fields })
+  const sources = { ca, ...connection.certificate }
+  const material = usesTls(connection)
+    ? await watchMaterial({ clock: createNodeClock(), log }, sources, undefined, () => undefined)
+    : undefined
+  cleanups.add(() => material?.stop())
+  const clientSecurity = material && { material: () => material.current(), allowsPlainText: () => false, credentials }
+  const certificate = await watchCertificate(tls, log, cleanups)
+  const env = await createNodeEnv({ role, fields, clientSecurity })
+  return { env, clientSecurity, certificate }
+}

@@ -1,0 +1,77 @@
+/** Checks the flags that all clients among the services share. The result is plain data, which a worker process can be sent. */
+
+import { type CommonOptions, parseTime } from '../../cli/context.ts'
+import { securityOfFlags } from '../../config/client-security.ts'
+import type { Environment } from '../../config/environment.ts'
+import { readMetricsToken } from '../../config/secrets.ts'
+import { checkAddress } from '../../drivers/grpc/server.ts'
+import type { WebCertificate } from '../../drivers/net/http-web.ts'
+import { StoreError } from '../../model/errors.ts'
+import { quote } from '../../model/names.ts'
+import { type Connection, findConnection } from '../find-cluster.ts'
+
+export interface ServiceFlags extends CommonOptions {
+  readonly tlsCert?: string
+  readonly tlsKey?: string
+  readonly adminPort?: string | undefined
+  readonly metricsTokenFile?: string
+}
+
+export interface ListenAddress {
+  readonly host: string
+  readonly port: number
+}
+
+export interface ServiceSettings {
+  readonly connection: Connection
+  /** The paths of the certificate for the service's own clients. */
+  readonly tls?: WebCertificate | undefined
+  /** Where /livez, /readyz and /metrics are served, if anywhere. */
+  readonly admin: ListenAddress | undefined
+  readonly metricsToken: string | undefined
+  /** The value of --timeout. */
+  readonly waitMs: number | undefined
+}
+
+export function invalidFlag(flag: string, value: string, advice: string): StoreError {
+  return new StoreError('USAGE', `--${flag} ${quote(value)} is not valid: ${advice}`)
+}
+
+export function numberOf(flag: string, text: string, min: number, max: number): number {
+  const value = /^\d{1,5}$/.test(text) ? Number(text) : Number.NaN
+  if (value >= min && value <= max) return value
+  throw invalidFlag(flag, text, `use ${min} to ${max}`)
+}
+
+function adminAddress(text: string, host: string): ListenAddress | undefined {
+  // A YAML file may spell "off" in these ways.
+  if (/^(off|false|no)$/i.test(text)) return undefined
+  return text.includes(':') ? checkAddress(text) : { host, port: numberOf('admin-port', text, 0, 65_535) }
+}
+
+/** `host` is that of an --admin-port without one. Throws USAGE. */
+export function serviceSettings(
+  flags: ServiceFlags,
+  environment: Environment,
+  host: string,
+  onWarning?: (message: string) => void,
+): ServiceSettings {
+  const { meta, dir, profile, tlsCert: cert, tlsKey: key, metricsTokenFile } = flags
+  if ((cert !== undefined || key !== undefined) && !(cert && key)) {
+    throw new StoreError('USAGE', 'HTTPS needs both --tls-cert and --tls-key')
+  }
+  if (metricsTokenFile !== undefined && cert === undefined) {
+    throw new StoreError(
+      'USAGE',
+      '--metrics-token-file needs --tls-cert, because the token is accepted only over HTTPS',
+    )
+  }
+  if (meta === '') throw new StoreError('USAGE', '--meta is empty: give host:port, or leave it out')
+  return {
+    tls: cert && key ? { cert, key } : undefined,
+    admin: adminAddress(flags.adminPort ?? 'off', host),
+    metricsToken: metricsTokenFile === undefined ? undefined : readMetricsToken(metricsTokenFile),
+    waitMs: flags.timeout === undefined ? undefined : parseTime(flags.timeout, '--timeout'),
+    connection: findConnection({ meta, dir, profile, onWarning, ...securityOfFlags(flags) }, environment),
+  }
+}

@@ -106,8 +106,9 @@ export function addBackupCommands(program: Command, surroundings: Surroundings):
       surroundings.stdout.write(`${flags.json === true ? JSON.stringify({ file, whole: true, ...summary }) : text}\n`)
     })
   program
-    .command('restore <file>')
+    .command('restore [file]')
     .description('create a new first meta node from a backup, after all meta nodes are lost')
+    .option('--from-disk <dir...>', 'use the newest intact backup on these data disks, in place of a file')
     .option('--data <dir>', 'empty data directory for the new node')
     .option('--id <m>', 'name of the new node')
     .option('--listen <h:p>', 'listen address; must be one of the meta addresses that the storage nodes know')
@@ -119,9 +120,9 @@ export function addBackupCommands(program: Command, surroundings: Surroundings):
     .option('--verbose', 'show the causes of an error')
     .addHelpText(
       'after',
-      examples('holdfast restore /backups/meta.hfb --data /var/lib/holdfast/meta --id m1 --listen 10.0.0.1:7400'),
+      examples('holdfast restore /backups/meta.hfb --data /var/lib/holdfast/meta --id m1 --listen 10.0.0.1:7400', 'holdfast restore --from-disk /disks/a /disks/b --data /var/lib/holdfast/meta --id m1 --listen 10.0.0.1:7400'),
     )
-    .action(async (file: string, flags: RestoreFlags) => {
+    .action(async (file: string | undefined, flags: RestoreFlags) => {
       const { runRestore } = await import('./restore.ts')
       await runRestore(file, flags, surroundings)
     })

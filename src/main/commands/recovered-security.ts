@@ -22,9 +22,12 @@ export class RecoveredSecurity {
   readonly #given: string | undefined
   #access: AccessRecord = accessDefault
 
-  /** Throws USAGE if the master key is unreadable or malformed. */
-  constructor(masterKeyFile: string | undefined, environment: Environment) {
-    const key = readMasterKey(masterKeyFile, environment)
+  /** Throws USAGE if the master key is unreadable or malformed. `key` is given if the caller has read it. */
+  constructor(
+    masterKeyFile: string | undefined,
+    environment: Environment,
+    key: Uint8Array | undefined = readMasterKey(masterKeyFile, environment),
+  ) {
     this.#file = masterKeyFile
     this.#given = key && masterKeyCheck(nodeCrypto, key)
   }

@@ -1,10 +1,15 @@
-/** Claims the data that a backup needs. The claim begins before the snapshot, and replaces the previous one only when the backup is stored. */
+/**
+ * Tells the leader of a backup, and claims the data that it needs. The claim begins before the snapshot, and replaces the
+ * previous one only when the backup is stored.
+ */
 
 import { toHex } from '../../base/bytes.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
+import { checkBackupSchedule } from '../../model/objects/backup-schedule.ts'
 import { backupClaimLimits } from '../../model/objects/claim-limits.ts'
 import type { Env } from '../../ports/env.ts'
 import type { BackupSummary } from '../api/admin-types.ts'
+import type { BackupOptions } from '../api/space-types.ts'
 import { within } from '../call/scope.ts'
 import { checkWholeNumber } from '../call/validate.ts'
 import { backupClaimOf } from '../entries.ts'
@@ -16,32 +21,35 @@ const abandonMs = 1000
 export async function withBackupClaim(
   env: Env,
   meta: MetaCaller,
-  { keepMs = backupClaimLimits.keepMsDefault, signal }: { keepMs: number | undefined; signal: AbortSignal },
+  { keepMs = backupClaimLimits.keepMsDefault, schedule, signal }: BackupOptions & { signal: AbortSignal },
   backUp: () => Promise<BackupSummary>,
 ): Promise<BackupSummary> {
   checkWholeNumber(keepMs, 'keepMs')
   if (keepMs > backupClaimLimits.keepMsMax) {
     throw new StoreError('INVALID_ARGUMENT', 'the time to keep the data of a backup is too long: use at most 366 days')
   }
-  if (keepMs === 0) return { ...(await backUp()), claim: null }
-  const id = toHex(env.entropy.bytes(16))
+  if (schedule !== undefined) checkBackupSchedule(schedule)
+  const backup = { id: toHex(env.entropy.bytes(16)), machine: schedule?.machine ?? '', intervalMs: schedule?.intervalMs ?? 0 }
   const ignore = (error: unknown): undefined => {
     env.log.debug('backup not claimed', { reason: asStoreError(error, 'claim a backup').message })
     return undefined
   }
-  const begun = await meta.call('claimBackup', { id, step: 'begin' }, { signal }).catch((error: unknown) => {
-    // The backup needs a leader too, and would wait for one a second time.
-    if (['UNAVAILABLE', 'NO_QUORUM'].includes(asStoreError(error, 'claim a backup').code)) throw error
-    return ignore(error)
-  })
-  if (begun === undefined) return { ...(await backUp()), claim: null }
+  const begin = () =>
+    meta.call('claimBackup', { ...backup, step: 'begin' }, { signal }).catch((error: unknown) => {
+      // The backup needs a leader too, and would wait for one a second time.
+      if (['UNAVAILABLE', 'NO_QUORUM'].includes(asStoreError(error, 'claim a backup').code)) throw error
+      return ignore(error)
+    })
+  const isBegun = keepMs > 0 && (await begin()) !== undefined
   const summary = await backUp().catch(async (error: unknown) => {
+    if (!isBegun) throw error
     await within(env.clock, { timeoutMs: abandonMs }, 'abandon a backup', (limit) =>
-      meta.call('claimBackup', { id, step: 'abandon' }, { signal: limit }),
+      meta.call('claimBackup', { ...backup, step: 'abandon' }, { signal: limit }),
     ).catch(ignore)
     throw error
   })
-  const finish = { id, step: 'finish', keepMs, index: summary.index }
+  // The leader records the time of a backup that has no claim, too.
+  const finish = { ...backup, step: 'finish', keepMs, index: summary.index }
   const finished = await meta.call('claimBackup', finish, { signal }).catch(ignore)
   return { ...summary, claim: backupClaimOf(finished?.claim) }
 }

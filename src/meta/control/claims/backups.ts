@@ -1,5 +1,6 @@
 /**
- * Keeps the data that the newest backup names, and that of running backups.
+ * Keeps the data that the newest backup names, and that of running backups. Each machine that takes backups by itself has
+ * a claim of its own beside the operator's, because its backup may be the only one that survives.
  *
  * A backup needs what existed at its snapshot: data that was written before it finished and deleted after it began.
  * So two times describe a claim, whatever the number of objects. Below cluster version 4 the claims live only in memory.
@@ -14,6 +15,7 @@ import { groupRecord, tableRecord, uploadKeys } from '../../../core/meta/schema/
 import { StoreError } from '../../../model/errors.ts'
 import type { HealthFinding } from '../../../model/health-codes.ts'
 import type { ChunkId } from '../../../model/ids.ts'
+import { backupAgeLimits, type BackupSchedule } from '../../../model/objects/backup-schedule.ts'
 import { backupClaimLimits } from '../../../model/objects/claim-limits.ts'
 import type { Sample } from '../../../ports/metrics.ts'
 import type { holdfast } from '../../../wire/messages.ts'
@@ -22,7 +24,9 @@ import { isSteady } from '../gc/grace.ts'
 import type { Leases } from '../gc/leases.ts'
 import { Alarm, type LeaderContext } from '../runtime/leader-context.ts'
 
-type Claims = readonly BackupClaimRecord[]
+/** `machine` is empty for the operator's backups. */
+type Claim = BackupClaimRecord & { readonly machine: string }
+type Claims = readonly Claim[]
 
 /** Confirmed time can step, so expiry is checked at least this often. */
 const checkMs = 10_000
@@ -47,7 +51,7 @@ export class BackupClaims {
   readonly #released: () => void
   readonly #turn = new Semaphore(1)
   readonly #alarm: Alarm
-  /** In the order in which they began. At most one has finished. */
+  /** In the order in which they began. At most one of each machine has finished. */
   #claims: Claims = []
   #inForce: Claims = []
   #isReplicated = true
@@ -62,17 +66,21 @@ export class BackupClaims {
       context.run('correct the dates of backups', () => this.#correctDates())
     })
     const record = this.#context.points.records.get(keys.backupClaims(), backupClaimsRecord)
-    this.#claims = record?.incarnation === this.#context.incarnation ? record.claims : []
+    this.#claims = 
+      record?.incarnation === this.#context.incarnation
+        ? record.claims.map((claim, at) => ({ ...claim, machine: record.machines[at] ?? '' }))
+        : []
     this.#review()
   }
 
   /** Resolves when the claim is replicated. Abandoned backups make room for it, the oldest first. */
-  begin(id: string): Promise<void> {
+  begin(id: string, machine = ''): Promise<void> {
     return this.#change((claims) => {
       if (claims.some((claim) => claim.id === id)) return claims
       const running = this.#inForce.filter(isRunning).slice(1 - backupClaimLimits.runningMax)
       const begun = {
         id,
+        machine,
         begunMs: this.#stampMs(),
         finishedMs: 0,
         index: 0,
@@ -80,20 +88,34 @@ export class BackupClaims {
         givenUpMs: 0,
         olderIdsEnd: 0,
       }
-      return [...claims.filter((claim) => !isRunning(claim)), ...running, begun]
+      return [...claims.filter((claim) => !isRunning(claim) || running.includes(claim)), begun]
     })
   }
 
-  /** Ends the claims of all backups that began earlier. Resolves to false if this one's claim has ended already. */
-  async finish(id: string, index: number, keepMs: number): Promise<boolean> {
+  /**
+   * Ends the earlier claims of the same machine. A machine also ends the stale claims of the others, so that a dead one
+   * keeps no data. Resolves to undefined if this backup's claim has ended already.
+   */
+  async finish(
+    id: string,
+    index: number,
+    keepMs: number,
+    schedule?: BackupSchedule,
+  ): Promise<holdfast.v1.BackupClaim.$Properties | undefined> {
     await this.#change((claims) => {
       const claim = this.#inForce.find((one) => one.id === id && isRunning(one))
       if (claim === undefined) return claims
       const olderIdsEnd = isSteady(this.#context, leaseUseMs) ? this.#leases.firstOpenId : this.#leases.idsEnd
       const finished = { ...claim, finishedMs: this.#stampMs(), index, keepMs, olderIdsEnd }
-      return [finished, ...claims.slice(claims.indexOf(claim) + 1)]
+      const staleMs = this.#context.confirmedMs() - backupAgeLimits.missedIntervals * (schedule?.intervalMs ?? Infinity)
+      const at = claims.indexOf(claim)
+      const others = claims.slice(0, at).filter(({ machine }) => machine !== claim.machine)
+      const recent = others.filter((one) => one.machine !== '' && !isRunning(one) && one.finishedMs >= staleMs)
+      const kept = recent.slice(1 - backupAgeLimits.machinesMax)
+      const earlier = others.filter((one) => one.machine === '' || isRunning(one) || kept.includes(one))
+      return [...earlier, finished, ...claims.slice(at + 1)]
     })
-    return this.#newest()?.id === id
+    return this.#statusOf(this.#claims.find((claim) => claim.id === id && !isRunning(claim)))
   }
 
   abandon(id: string): Promise<void> {
@@ -120,15 +142,14 @@ export class BackupClaims {
   }
 
   status(): holdfast.v1.BackupClaim.$Properties | undefined {
-    const newest = this.#newest()
-    if (newest === undefined) return undefined
-    const { index, finishedMs: createdMs, givenUpMs } = newest
-    const state = givenUpMs > 0 ? 'given-up' : this.#inForce.includes(newest) ? 'kept' : 'expired'
-    return { state, index, createdMs, keptUntilMs: this.#untilMs(newest), givenUpMs, replicated: this.#isReplicated }
+    return this.#statusOf(this.#newest())
   }
 
+  /** The machines replace their own backups, so only the newest of theirs is reported. */
   notices(): HealthFinding[] {
-    if (!this.#inForce.some((claim) => !isRunning(claim) && claim.givenUpMs > 0)) return []
+    const newest = this.#newest()
+    const reported = this.#inForce.filter((claim) => !isRunning(claim) && (claim.machine === '' || claim === newest))
+    if (!reported.some(({ givenUpMs }) => givenUpMs > 0)) return []
     const summary = 'deleted data that the newest backup needs was reclaimed for lack of space: take a new backup'
     return [{ code: 'BACKUP_GIVEN_UP', severity: 'notice', summary }]
   }
@@ -142,8 +163,15 @@ export class BackupClaims {
     ]
   }
 
-  #newest(): BackupClaimRecord | undefined {
-    return this.#claims.find((claim) => !isRunning(claim))
+  #newest(): Claim | undefined {
+    return this.#claims.findLast((claim) => !isRunning(claim))
+  }
+
+  #statusOf(claim: Claim | undefined): holdfast.v1.BackupClaim.$Properties | undefined {
+    if (claim === undefined) return undefined
+    const { index, finishedMs: createdMs, givenUpMs } = claim
+    const state = givenUpMs > 0 ? 'given-up' : this.#inForce.includes(claim) ? 'kept' : 'expired'
+    return { state, index, createdMs, keptUntilMs: this.#untilMs(claim), givenUpMs, replicated: this.#isReplicated }
   }
 
   #needing(manifest: string, trashedMs: number): Claims {
@@ -188,9 +216,10 @@ export class BackupClaims {
       if (claims === this.#claims) return
       const isReplicated = context.version >= versionOf('setBackupClaims', false)
       if (isReplicated) {
+        const machines = claims.some(({ machine }) => machine !== '') ? claims.map(({ machine }) => machine) : []
         const reply = await context.propose({
           kind: 'setBackupClaims',
-          record: { incarnation: context.incarnation, claims },
+          record: { incarnation: context.incarnation, claims, machines },
         })
         if (!reply.ok) throw new StoreError(reply.code, `record the claim of a backup: ${reply.message}`)
       }

@@ -1,0 +1,121 @@
+/**
+ * Takes metadata backups at an interval and keeps them on the data disks of this machine.
+ *
+ * The machine's clock is never read. The interval runs on the monotonic clock, and after a start the leader says how old
+ * this machine's backup is. A backup that the leader does not know has no claim on its data, so it is taken again.
+ */
+
+import { resolve } from 'node:path'
+import { Backoff } from '../../base/backoff.ts'
+import { createNodeClock } from '../../drivers/system/clock.ts'
+import { createXxHasher } from '../../drivers/system/hasher.ts'
+import { asStoreError } from '../../model/errors.ts'
+import { checkBackupSchedule } from '../../model/objects/backup-schedule.ts'
+import type { Clock } from '../../ports/clock.ts'
+import type { Log } from '../../ports/log.ts'
+import type { Admin } from '../../sdk/api/admin-types.ts'
+import { sleep } from '../../sdk/call/scope.ts'
+import { BackupDisk, type DiskEnv, type StoredBackup } from './disk.ts'
+import { MachineBackups } from './machine-backups.ts'
+
+const intervalMsDefault = 3_600_000
+const retryFirstMs = 500
+const retryMaxMs = 60_000
+/** Until then a failure is routine: the cluster may be starting, and the disks may not have joined it yet. */
+const quietMs = 60_000
+
+export interface KeepBackupsOptions {
+  /** Needs the actions `holdfast:Backup` and `holdfast:Monitor`. */
+  readonly store: { readonly admin: Pick<Admin, 'status' | 'backup'> }
+  readonly machine: string
+  readonly disks: readonly string[]
+  /** Default one hour, at most a day. */
+  readonly intervalMs?: number | undefined
+  readonly log: Log
+  /** Replaces the real clock, time limit or free space. */
+  readonly env?: Partial<Pick<DiskEnv, 'clock' | 'timeoutMs' | 'space'>>
+}
+
+/** Resolves when `signal` aborts. Rejects only for a malformed machine name or interval. */
+export async function keepBackups(options: KeepBackupsOptions, signal: AbortSignal): Promise<void> {
+  const { machine, intervalMs = intervalMsDefault } = options
+  checkBackupSchedule({ machine, intervalMs })
+  const env = { clock: createNodeClock(), hasher: await createXxHasher(), signal, ...options.env }
+  const disks = options.disks.map((path) => new BackupDisk(env, resolve(path)))
+  const keeper = new Keeper({ ...options, intervalMs }, env.clock, disks, signal)
+  while (!signal.aborted) await sleep(env.clock, await keeper.round(), signal).catch(() => undefined)
+}
+
+type Settings = KeepBackupsOptions & { readonly intervalMs: number }
+
+class Keeper {
+  readonly #settings: Settings
+  readonly #clock: Clock
+  readonly #disks: readonly BackupDisk[]
+  readonly #signal: AbortSignal
+  readonly #afterFailure: Backoff
+  /** For a backup that is stored, but lacks its second copy or its claim. That may last, so it backs off further. */
+  readonly #afterFlaw: Backoff
+  #dueMs = Number.POSITIVE_INFINITY
+  #troubledSinceMs: number | undefined
+
+  constructor(settings: Settings, clock: Clock, disks: readonly BackupDisk[], signal: AbortSignal) {
+    this.#settings = settings
+    this.#clock = clock
+    this.#disks = disks
+    this.#signal = signal
+    this.#afterFailure = new Backoff({ firstMs: retryFirstMs, maxMs: Math.min(retryMaxMs, settings.intervalMs) })
+    this.#afterFlaw = new Backoff({ firstMs: retryFirstMs, maxMs: 2 * settings.intervalMs })
+  }
+
+  /** Resolves to the time until the next round. Never rejects. */
+  async round(): Promise<number> {
+    try {
+      const flaw = await this.#ensureBackup()
+      this.#afterFailure.reset()
+      const waitMs = Math.max(0, this.#dueMs - this.#clock.monotonicMs())
+      if (flaw !== undefined) {
+        this.#report('metadata backup incomplete', flaw)
+        return Math.min(waitMs, this.#afterFlaw.next(Math.random()))
+      }
+      this.#afterFlaw.reset()
+      this.#troubledSinceMs = undefined
+      return waitMs
+    } catch (error) {
+      if (!this.#signal.aborted) this.#report('metadata backup failed', asStoreError(error, 'back up').message)
+      return this.#afterFailure.next(Math.random())
+    }
+  }
+
+  /** Resolves to what the backup still lacks, if anything. */
+  async #ensureBackup(): Promise<string | undefined> {
+    const { store, machine, intervalMs, log } = this.#settings
+    const signal = this.#signal
+    const { clusterId, lastBackup } = await store.admin.status({ signal })
+    const backups = await MachineBackups.open(clusterId, this.#disks)
+    const known = lastBackup?.machines.find((one) => one.machine === machine)
+    const nowMs = this.#clock.monotonicMs()
+    this.#dueMs = Math.min(this.#dueMs, nowMs + intervalMs - (known?.ageMs ?? 0))
+    const copies = known !== undefined && nowMs < this.#dueMs ? await backups.intactCopies(known.index) : []
+    let isClaimed = true
+    let newest: StoredBackup | undefined = copies[0]
+    if (newest === undefined) {
+      newest = await backups.add(async (take) => {
+        isClaimed = Boolean((await store.admin.backup(take, { schedule: { machine, intervalMs }, signal })).claim)
+      })
+      copies.push(newest)
+      this.#dueMs = this.#clock.monotonicMs() + intervalMs
+      log.info('metadata backup stored', { file: newest.file, index: newest.index, bytes: newest.bytes })
+    }
+    const isSpread = await backups.spread(copies, newest)
+    await backups.prune(newest)
+    if (!isClaimed) return 'the leader has not recorded it'
+    return isSpread ? undefined : `it has no second copy: ${[...backups.faults.values()].join('; ')}`
+  }
+
+  #report(event: 'metadata backup failed' | 'metadata backup incomplete', reason: string): void {
+    const nowMs = this.#clock.monotonicMs()
+    this.#troubledSinceMs ??= nowMs
+    this.#settings.log[nowMs - this.#troubledSinceMs < quietMs ? 'info' : 'warn'](event, { reason })
+  }
+}

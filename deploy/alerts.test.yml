@@ -697,6 +697,22 @@ tests:
           - labels: 'ALERTS{alertname="HoldfastCannotLoseMachine", alertstate="firing", job="holdfast", severity="warning"}'
             value: 1
 
+  - name: a backup that is stale for a moment, and then for long
+    interval: 1m
+    input_series:
+      - series: 'holdfast_raft_is_leader{job="holdfast",instance="m1"}'
+        values: '1+0x60'
+      - series: 'holdfast_backup_stale{job="holdfast",instance="m1"}'
+        values: '1+0x9 0+0x9 1+0x40'
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 30m
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 40m
+        exp_samples:
+          - labels: 'ALERTS{alertname="HoldfastBackupStale", alertstate="firing", job="holdfast", severity="warning"}'
+            value: 1
+
   - name: held space and a backup that was given up
     interval: 1m
     input_series:

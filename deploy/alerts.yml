@@ -205,6 +205,16 @@ groups:
           description: 'Held deletes and a --gc-grace that was set never yield. Resume the deletes, or lower or remove the option.'
           runbook: docs/operating/disks.md#full-disks
 
+      - alert: HoldfastBackupStale
+        expr: max by (job) (holdfast_backup_stale) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The metadata backup is stale, or too few machines have a recent one'
+          description: 'The loss of all meta nodes would lose every change since the last backup. "holdfast status" gives its age.'
+          runbook: docs/operating/backup.md#stale-backups
+
       - alert: HoldfastBackupGivenUp
         expr: max by (job) (holdfast_backup_given_up_timestamp_seconds) > 0
         for: 15m

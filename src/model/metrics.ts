@@ -104,6 +104,8 @@ export const metricTable = {
     'mode',
   ),
   holdfast_available_bytes: gauge('leader', 'Space available for new chunks. A shared filesystem counts once.'),
+  holdfast_backup_last_timestamp_seconds: gauge('leader', 'When the last verified metadata backup finished, or 0.'),
+  holdfast_backup_stale: gauge('leader', '1 while the status has the notice BACKUP_STALE.'),
   holdfast_backup_kept_until_timestamp_seconds: gauge('leader', 'When the claim of the newest backup expires.'),
   holdfast_backup_given_up_timestamp_seconds: gauge('leader', 'When data of the newest backup was given up, or 0.'),
   holdfast_download_claims: gauge('leader', 'Claims of running downloads, one for each client and version.'),

@@ -39,7 +39,7 @@ import { gatewayOf } from './admin/gateways.ts'
 import { incidentOf } from './admin/incidents.ts'
 import { lagOf, pairedBucketOf } from './admin/job-entries.ts'
 import type { BucketEntry, ChunkEntry, ChunkExplained, ObjectEntry } from './api/types.ts'
-import type { BackupClaim, SpaceUsage } from './api/space-types.ts'
+import type { BackupClaim, LastBackup, SpaceUsage } from './api/space-types.ts'
 
 const metaRoles = ['leader', 'follower', 'learner', 'witness'] as const
 
@@ -283,9 +283,17 @@ export function statusOf(reply: holdfast.v1.StatusReply): ClusterStatus {
     pairedBuckets: reply.pairedBuckets.map(pairedBucketOf),
     erasure: reply.erasure ? pick(reply.erasure, 'buckets', 'codedBytes', 'savedBytes', 'returningBytes') : null,
     backup: backupClaimOf(reply.backup),
+    lastBackup: reply.lastBackup ? lastBackupOf(reply.lastBackup) : null,
     space: reply.space ? spaceOf(reply.space) : null,
     incidents: reply.incidents.map(incidentOf),
     service: reply.service === null || reply.service === undefined ? null : serviceOf(reply.service),
+  }
+}
+
+function lastBackupOf(last: holdfast.v1.LastBackup): LastBackup {
+  return {
+    ...pick(last, 'index', 'createdMs', 'ageMs', 'stale', 'replicated'),
+    machines: last.machines.map((one) => pick(one, 'machine', 'index', 'createdMs', 'ageMs', 'stale')),
   }
 }
 

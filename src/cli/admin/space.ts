@@ -1,6 +1,7 @@
 /** The cluster's space and the claims on it, for `status`, `doctor` and the console. */
 
 import { sumSpace } from '../../model/disks/space.ts'
+import { shortList } from '../../model/short-list.ts'
 import type { ClusterStatus, StatusNode } from '../../sdk/api/admin-types.ts'
 import type { BackupClaim } from '../../sdk/api/space-types.ts'
 import { plural, showBytes, showTime } from '../format.ts'
@@ -25,7 +26,7 @@ export function showSpace({ nodes, space }: ClusterStatus): string {
 
 /** Labelled lines: the space, what keeps the reclaimable part, and the newest backup. */
 export function showSpaceLines(status: ClusterStatus): string[][] {
-  const { space, backup, codes } = status
+  const { space, codes } = status
   const lines = [['space', showSpace(status)]]
   if (space && space.reclaimableBytes > 0) {
     const { pending, grace, backup: forBackup, download, held } = space.reclaimable
@@ -42,8 +43,20 @@ export function showSpaceLines(status: ClusterStatus): string[][] {
       parts.flatMap(([bytes, why]) => (bytes > 0 ? [`${showBytes(bytes)} ${why}`] : [])).join(', '),
     ])
   }
-  if (backup) lines.push(['backup', `${showTime(backup.createdMs)} UTC; its data ${showBackupClaim(backup)}`])
-  return lines
+  const backup = showLastBackup(status)
+  return backup === undefined ? lines : [...lines, ['backup', backup]]
+}
+
+/** The claim may belong to an earlier backup, if the last one has none. */
+function showLastBackup({ backup: claim, lastBackup: last }: ClusterStatus): string | undefined {
+  const newest = last ?? claim
+  if (!newest) return undefined
+  const holders = last?.machines.flatMap(({ machine, stale }) => (stale ? [] : [machine])).sort() ?? []
+  const where = holders.length === 0 ? '' : `, recent on ${shortList(holders)}`
+  const when = `${showTime(newest.createdMs)} UTC${last?.stale === true ? ' (stale)' : ''}${where}`
+  if (!claim) return when
+  const isOwn = claim.index === newest.index || holders.length > 0
+  return `${when}; ${isOwn ? 'its data' : `the data of the backup of ${showTime(claim.createdMs)} UTC`} ${showBackupClaim(claim)}`
 }
 
 /** Continues the words "its data". */

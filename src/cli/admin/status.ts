@@ -88,6 +88,7 @@ function withoutLeader(survey: MetaSurvey, waitedMs: number): ClusterStatus {
     pairedBuckets: [],
     erasure: null,
     backup: null,
+    lastBackup: null,
     space: null,
     incidents: [],
     service: null,

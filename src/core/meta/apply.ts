@@ -24,7 +24,7 @@ import {
   type Reply,
   versionOf,
 } from './schema/commands.ts'
-import { backupClaimsRecord } from './schema/backup-claims.ts'
+import { backupClaimsRecord, lastBackupsRecord } from './schema/backup-claims.ts'
 import { gatewaysRecord } from './schema/gateway-records.ts'
 import { keys } from './schema/keys.ts'
 import { commit, commitChunks } from './objects/commit.ts'
@@ -243,6 +243,7 @@ type ClusterKind =
   | 'setBalance'
   | 'setGateways'
   | 'setBackupClaims'
+  | 'setLastBackups'
   | 'inSession'
   | 'maintain'
   | 'endMaintenance'
@@ -340,6 +341,8 @@ function executeClusterCommand(tx: Transaction, command: Extract<CommandWithoutR
       return setBalance(tx, command.tolerance)
     case 'setGateways':
       return tx.put(keys.gateways(), gatewaysRecord, { gateways: command.gateways })
+    case 'setLastBackups':
+      return tx.put(keys.lastBackups(), lastBackupsRecord, command.record)
     case 'setBackupClaims':
       return tx.put(keys.backupClaims(), backupClaimsRecord, command.record)
     case 'maintain':

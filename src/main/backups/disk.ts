@@ -90,7 +90,8 @@ export class BackupDisk {
       const position = positionOf(name)
       const file = join(this.#folder, name)
       const there = position && (await this.#io(() => unlessMissing(stat(file))))
-      if (position !== undefined && there?.isFile() === true) found.push({ ...position, disk: this, file, bytes: there.size })
+      if (position !== undefined && there?.isFile() === true)
+        found.push({ ...position, disk: this, file, bytes: there.size })
     }
     return found.sort(newestFirst)
   }

@@ -46,7 +46,9 @@ export async function findBackup(paths: readonly string[]): Promise<FoundBackup>
   for (const path of new Set(paths.map((one) => resolve(one)))) {
     const disk = new BackupDisk(env, path)
     // A backup names its cluster itself, so it is of use on a disk whose identity is lost.
-    const identity = await disk.identity().catch((error: unknown) => skip(`the identity of ${path} was not read`, error) ?? null)
+    const identity = await disk
+      .identity()
+      .catch((error: unknown) => skip(`the identity of ${path} was not read`, error) ?? null)
     if (identity === undefined) skipped.push(`${path} has no identity file: it is empty or not mounted`)
     if (identity?.clusterId !== undefined) diskOfCluster.set(identity.clusterId, path)
     seen = Math.max(seen, identity?.clusterIncarnation ?? 1)

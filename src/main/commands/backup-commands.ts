@@ -120,7 +120,10 @@ export function addBackupCommands(program: Command, surroundings: Surroundings):
     .option('--verbose', 'show the causes of an error')
     .addHelpText(
       'after',
-      examples('holdfast restore /backups/meta.hfb --data /var/lib/holdfast/meta --id m1 --listen 10.0.0.1:7400', 'holdfast restore --from-disk /disks/a /disks/b --data /var/lib/holdfast/meta --id m1 --listen 10.0.0.1:7400'),
+      examples(
+        'holdfast restore /backups/meta.hfb --data /var/lib/holdfast/meta --id m1 --listen 10.0.0.1:7400',
+        'holdfast restore --from-disk /disks/a /disks/b --data /var/lib/holdfast/meta --id m1 --listen 10.0.0.1:7400',
+      ),
     )
     .action(async (file: string | undefined, flags: RestoreFlags) => {
       const { runRestore } = await import('./restore.ts')

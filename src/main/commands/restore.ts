@@ -70,7 +70,11 @@ Next:
 }
 
 /** Throws USAGE, or as `findBackup` and `restoreNode` do. */
-export async function runRestore(file: string | undefined, flags: RestoreFlags, surroundings: Surroundings): Promise<void> {
+export async function runRestore(
+  file: string | undefined,
+  flags: RestoreFlags,
+  surroundings: Surroundings,
+): Promise<void> {
   const { fromDisk, data, id, listen, advertise, seen, copy = false } = flags
   if ((file === undefined) === (fromDisk === undefined)) {
     throw new StoreError('USAGE', 'restore needs one source: a backup file, or --from-disk DIR')

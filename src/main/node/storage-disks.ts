@@ -16,6 +16,7 @@ import { openExtentFiles } from '../../drivers/fs/extents.ts'
 import { createFiles, fileError, systemCode } from '../../drivers/fs/files.ts'
 import { createLevelFactory } from '../../drivers/leveldb/kv.ts'
 import { filesystemId, hostName, machineId } from '../../drivers/system/machine-id.ts'
+import { headroomOf, reserveOf } from '../../model/disks/reserve.ts'
 import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
 import { limits } from '../../model/limits.ts'
 import type { Clock } from '../../ports/clock.ts'
@@ -33,8 +34,6 @@ import { rejectForeignFiles, withOwner } from './disk-directory.ts'
 /** Nothing on the disks shows which one is the copy. */
 const sameDisk =
   'are the same disk: keep the most recently used one, and either remove the other from the configuration or empty it to reuse it as a new disk'
-/** With a smaller reserve, the index could not record deletes on a full disk. */
-const reserveBytesMin = 64 * 1024 * 1024
 /** libuv's default. */
 const threadsDefault = 4
 /** With fewer concurrent I/Os, writes would wait behind reads. */
@@ -60,11 +59,6 @@ export interface FirstDisks extends OpenedDisks {
   readonly host: Host
 }
 
-/** The reserve of a disk in bytes: what is configured, at most 2 % of the filesystem's `totalBytes`, at least 64 MiB. */
-export function reserveOf(configuredBytes: number, totalBytes: number): number {
-  return Math.max(reserveBytesMin, Math.min(configuredBytes, Math.floor(totalBytes * 0.02)))
-}
-
 /** The extent size, capped at compaction's share of the reserve, so that a full disk can still compact an extent. */
 function extentBytesOf(configuredBytes: number, reserveBytes: number): number {
   // Whole chunks and their headers, so that the end of an extent is not wasted.
@@ -83,8 +77,7 @@ export function diskSizesOf(
     extentBytes: extentBytesOf(config.extentBytes, reserveBytes),
     extentStepBytes: limits.chunkBytesDefault,
     reserveBytes,
-    // The smallest reserve gives 40 MiB, which holds one step of a volume's merge.
-    headroomBytes: Math.floor(Math.min((reserveBytes * 5) / 8, totalBytes / 16)),
+    headroomBytes: headroomOf(reserveBytes, totalBytes),
   }
 }
 

@@ -1,6 +1,16 @@
 /** The health codes about space and the claims on it (../health-codes.ts). */
 
 export const spaceCodes = {
+  BACKUP_STALE: {
+    meaning:
+      'The loss of all meta nodes would lose more than it should. With `holdfast server`, fewer machines than there are meta nodes have stored a metadata backup in the last 3 hours. Any other cluster holds data and has had no backup for 26 hours. This is a notice: it does not change the verdict.',
+    check:
+      'The `backup` line of `holdfast status` shows the last backup. On a machine of `holdfast server`, the log event `metadata backup failed` gives the cause.',
+    act: 'With `holdfast server`, start the machine, or repair or add a disk. Otherwise run `holdfast backup FILE`, and schedule it.',
+    verify: 'The notice clears.',
+    undo: 'Nothing to undo.',
+    page: 'backup.md#stale-backups',
+  },
   BACKUP_GIVEN_UP: {
     meaning:
       'The cluster needed space, and reclaimed data that was deleted or overwritten after the newest metadata backup. A restore of that backup would lose those objects and volumes. Live data is not affected. This is a notice: it does not change the verdict.',

@@ -26,7 +26,10 @@ export const backupAgeLimits = {
 /** Throws INVALID_ARGUMENT. */
 export function checkBackupSchedule({ machine, intervalMs }: BackupSchedule): void {
   if (typeof machine !== 'string' || !isMachineName(machine)) {
-    throw new StoreError('INVALID_ARGUMENT', `the machine of a backup, ${quote(String(machine))}, is not a machine name`)
+    throw new StoreError(
+      'INVALID_ARGUMENT',
+      `the machine of a backup, ${quote(String(machine))}, is not a machine name`,
+    )
   }
   if (!Number.isSafeInteger(intervalMs) || intervalMs < 1 || intervalMs > backupAgeLimits.intervalMsMax) {
     throw new StoreError('INVALID_ARGUMENT', 'the interval of backups must be whole milliseconds, and at most a day')

@@ -130,9 +130,7 @@ export function createAdmin(env: Env, caller: MetaCaller, addresses: readonly st
     jobs: createJobs(env, meta),
     backup: (take, options = {}) =>
       within(clock, options, 'back up the metadata', (signal) =>
-        withBackupClaim(env, meta, { keepMs: options.keepMs, signal }, () =>
-          backup(env, meta, addresses, take, signal),
-        ),
+        withBackupClaim(env, meta, { ...options, signal }, () => backup(env, meta, addresses, take, signal)),
       ),
     fsck: (options = {}) => within(clock, options, 'fsck', (signal) => fsck(meta, options, signal)),
   }

@@ -29,7 +29,11 @@ export async function withBackupClaim(
     throw new StoreError('INVALID_ARGUMENT', 'the time to keep the data of a backup is too long: use at most 366 days')
   }
   if (schedule !== undefined) checkBackupSchedule(schedule)
-  const backup = { id: toHex(env.entropy.bytes(16)), machine: schedule?.machine ?? '', intervalMs: schedule?.intervalMs ?? 0 }
+  const backup = {
+    id: toHex(env.entropy.bytes(16)),
+    machine: schedule?.machine ?? '',
+    intervalMs: schedule?.intervalMs ?? 0,
+  }
   const ignore = (error: unknown): undefined => {
     env.log.debug('backup not claimed', { reason: asStoreError(error, 'claim a backup').message })
     return undefined

@@ -10,7 +10,7 @@ import type { ScrubStatus } from '../../model/disks/scrub.ts'
 import type { FailureTolerance } from '../../model/disks/tolerance.ts'
 import type { DiskState, Health, Mode, RepairClass, RepairHold, RepairPreset } from '../../model/states.ts'
 import type { ClockAdmin } from '../clock/types.ts'
-import type { BackupClaim, BackupOptions, SpaceUsage } from './space-types.ts'
+import type { BackupClaim, BackupOptions, LastBackup, SpaceUsage } from './space-types.ts'
 import type { DefaultsAdmin } from '../defaults/types.ts'
 
 export interface StatusDisk {
@@ -182,6 +182,8 @@ export interface ClusterStatus {
   readonly erasure: ErasureTotals | null
   /** The claim of the newest backup. Null if there is none. */
   readonly backup: BackupClaim | null
+  /** Null if the leader knows no backup. */
+  readonly lastBackup: LastBackup | null
   /** Null when there is no leader, it runs an older version, or no disk has reported to it. */
   readonly space: SpaceUsage | null
   /** Open and recently closed incidents, newest first, without their decisions. */

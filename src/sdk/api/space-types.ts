@@ -1,5 +1,6 @@
 /** What occupies the disks, and what keeps deleted data on them. */
 
+import type { BackupSchedule } from '../../model/objects/backup-schedule.ts'
 import type { CallLimits } from './call-limits.ts'
 
 /** How long the cluster keeps the data that a backup names, after that data was deleted or overwritten. */
@@ -15,12 +16,36 @@ export interface BackupClaim {
   readonly replicated: boolean
 }
 
+/** The last backup that a machine has stored on its disks. */
+export interface MachineBackup {
+  readonly machine: string
+  /** The Raft index in the backup. */
+  readonly index: number
+  readonly createdMs: number
+  /** Without unconfirmed jumps of the clock. */
+  readonly ageMs: number
+  /** Older than three of the machine's intervals. */
+  readonly stale: boolean
+}
+
+/** The last verified backup, whoever took it and whether or not it has a claim. */
+export interface LastBackup extends Pick<MachineBackup, 'index' | 'createdMs' | 'ageMs'> {
+  /** The status has the notice `BACKUP_STALE`. */
+  readonly stale: boolean
+  /** False below cluster version 4, where a new leader does not know the backup. */
+  readonly replicated: boolean
+  /** The machines that take backups by themselves, newest first. */
+  readonly machines: readonly MachineBackup[]
+}
+
 export interface BackupOptions extends CallLimits {
   /**
    * How long the cluster keeps the data that this backup needs, while space allows and until a newer backup finishes.
    * Default 48 hours, at most 366 days. With 0, the previous backup keeps its claim.
    */
   readonly keepMs?: number | undefined
+  /** Set by a machine that takes backups by itself. Its claim is separate from those of the operator and other machines. */
+  readonly schedule?: BackupSchedule | undefined
 }
 
 /** Bytes of replicas on the disks in service. */

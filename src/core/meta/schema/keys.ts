@@ -36,6 +36,7 @@
  * | `v` | chunk u64, disk u32 | a repaired replica that awaits verification, and its incidents |
  * | `G` | - | the S3 gateways |
  * | `j` | - | the claims of backups |
+ * | `0` | - | the last verified backups |
  * | `S` | - | latest service level |
  * | `X` | - | access epoch, recorded security mode, master key check value |
  * | `U` | user name | user |
@@ -187,6 +188,7 @@ export const keys = {
   incidents: (): Uint8Array => start('H', 0),
   incident: (id: number): Uint8Array => ofU64('I', id),
   gateways: (): Uint8Array => start('G', 0),
+  lastBackups: (): Uint8Array => start('0', 0),
   backupClaims: (): Uint8Array => start('j', 0),
   service: (): Uint8Array => start('S', 0),
   access: (): Uint8Array => start('X', 0),

@@ -73,7 +73,11 @@ export class BackupAges {
       createdMs: date.wallMs,
       ageMs: this.#ageMs(date),
     })
-    const machines = this.#scheduled().map((one) => ({ ...entryOf(one), machine: one.machine, stale: !this.#isRecent(one) }))
+    const machines = this.#scheduled().map((one) => ({
+      ...entryOf(one),
+      machine: one.machine,
+      stale: !this.#isRecent(one),
+    }))
     return { ...entryOf(newest), machines, stale: this.#finding() !== undefined, replicated: this.#isReplicated }
   }
 

@@ -66,7 +66,7 @@ export class BackupClaims {
       context.run('correct the dates of backups', () => this.#correctDates())
     })
     const record = this.#context.points.records.get(keys.backupClaims(), backupClaimsRecord)
-    this.#claims = 
+    this.#claims =
       record?.incarnation === this.#context.incarnation
         ? record.claims.map((claim, at) => ({ ...claim, machine: record.machines[at] ?? '' }))
         : []

@@ -1,6 +1,7 @@
 /** The calls by which downloads and backups claim data. */
 
 import { StoreError } from '../../../model/errors.ts'
+import { checkBackupSchedule } from '../../../model/objects/backup-schedule.ts'
 import { backupClaimLimits, downloadClaimLimits } from '../../../model/objects/claim-limits.ts'
 import { hexId, safeCounter } from '../../../wire/checks.ts'
 import type { HandlerDeps, MetaCalls } from '../../rpc/deps.ts'
@@ -28,14 +29,19 @@ export function createClaimCalls(deps: HandlerDeps): Pick<MetaCalls, 'claimDownl
       const id = hexId(request.id, 'id')
       const keepMs = safeCounter(request.keepMs, 'keep_ms', backupClaimLimits.keepMsMax)
       const index = safeCounter(request.index, 'index', Number.MAX_SAFE_INTEGER)
-      const { step } = request
+      const { step, machine, intervalMs } = request
+      const schedule = machine === '' ? undefined : { machine, intervalMs }
+      if (schedule !== undefined) checkBackupSchedule(schedule)
       if (step !== 'begin' && step !== 'finish' && step !== 'abandon') {
         throw new StoreError('INVALID_ARGUMENT', 'field step is unknown: use begin, finish or abandon')
       }
       requireLeader(deps)
-      const { backups } = (await caller.wait(deps.control.loadedLeader())).claims
-      if (step !== 'finish') return backups[step](id).then(() => ({}))
-      const claim = (await backups.finish(id, index, keepMs)) && backups.status()
+      const { backups, backupAges } = (await caller.wait(deps.control.loadedLeader())).claims
+      if (step === 'begin') return backups.begin(id, machine).then(() => ({}))
+      if (step === 'abandon') return backups.abandon(id).then(() => ({}))
+      const claim = await backups.finish(id, index, keepMs, schedule)
+      // A machine takes another backup unless the recorded one has a claim.
+      if (claim !== undefined || schedule === undefined || keepMs === 0) await backupAges.record(index, schedule)
       return claim ? { claim } : {}
     },
   }

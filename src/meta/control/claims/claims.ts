@@ -6,12 +6,14 @@ import { downloadClaimLimits } from '../../../model/objects/claim-limits.ts'
 import type { Garbage } from '../gc/garbage.ts'
 import type { Leases } from '../gc/leases.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
+import { BackupAges } from './backup-ages.ts'
 import { BackupClaims } from './backups.ts'
 import { DownloadClaims } from './downloads.ts'
 
 export interface Claims {
   readonly downloads: DownloadClaims
   readonly backups: BackupClaims
+  readonly backupAges: BackupAges
 }
 
 export function addClaims(context: LeaderContext, garbage: Garbage, leases: Leases): Claims {
@@ -28,5 +30,5 @@ export function addClaims(context: LeaderContext, garbage: Garbage, leases: Leas
     giveUp: ({ manifest, sinceMs }) => backups.giveUp(manifest, sinceMs),
     isGivenUp: () => backups.isGivenUp,
   })
-  return { downloads, backups }
+  return { downloads, backups, backupAges: new BackupAges(context) }
 }

@@ -56,6 +56,8 @@ export function composeStatus(
   const gateways = sources.control.current?.gateways
   const backups = sources.control.current?.claims.backups
   const backup = backups?.status()
+  const backupAges = sources.control.current?.claims.backupAges
+  const lastBackup = backupAges?.status()
   const clocks = sources.time === undefined ? { codes: [], notices: [] } : clockFindings(sources.time)
   const meta = [
     ...metaCodes(raft, cluster?.version ?? 1),
@@ -77,11 +79,13 @@ export function composeStatus(
     notices: [
       ...(control.notices ?? []),
       ...(backups?.notices() ?? []),
+      ...(backupAges?.notices() ?? []),
       ...security.notices,
       ...(sources.handover?.notices() ?? []),
       ...clocks.notices.filter(({ code }) => !security.notices.some((one) => one.code === code)),
     ],
     ...(backup && { backup }),
+    ...(lastBackup && { lastBackup }),
     gateways: gateways?.list() ?? [],
     replication: jobs?.lags.map(lagEntry) ?? [],
     pairedBuckets: jobs?.pairedBuckets ?? [],

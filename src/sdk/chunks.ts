@@ -26,6 +26,7 @@ import type { Call } from './call/trace.ts'
 import { restartIfFenced } from './write/upload.ts'
 import { stripeOf } from './admin/stripes.ts'
 import type { CallLimits, ChunkDetails, ChunkExplained, ChunkPutOptions, Chunks, GetOptions } from './api/types.ts'
+import { retryFenced, storedBy } from './write/fenced.ts'
 
 /** Caches the locations of at least 16,000 chunks. Asking meta costs nearly as much as reading a small chunk. */
 const knownBytesMax = 32 * 1024 * 1024
@@ -74,21 +75,23 @@ async function storeChunk(
   let failed = true
   try {
     await deps.upload.budget.take(bytes.length, signal)
+    let write: ChunkWrite
     try {
       const targets = await deps.upload.placements.take(copies, neededAcks(concern, copies), signal)
       const id = lease.take()
       const chunk = { id, lease: lease.lease, bytes, root, blockSums, trace, capabilities: lease.capabilities }
-      const write = new ChunkWrite(deps.upload, chunk, { targets, copies, concern, signal })
+      write = new ChunkWrite(deps.upload, chunk, { targets, copies, concern, signal })
       await write.met
       await withSignal(write.settled, signal)
-      const commitId = toHex(env.entropy.bytes(16))
-      const request = { commitId, lease: lease.lease, chunks: [write.ref()], copies, write: concern }
-      await meta.call('commitChunks', request, { signal, trace })
-      failed = false
-      return formatChunkId(id)
     } finally {
       deps.upload.budget.release(bytes.length)
     }
+    const request = { commitId: toHex(env.entropy.bytes(16)), lease: lease.lease, copies, write: concern }
+    await retryFenced(deps.upload, signal, storedBy(deps.upload, [write]), () =>
+      meta.call('commitChunks', { ...request, chunks: [write.ref()] }, { signal, trace }),
+    )
+    failed = false
+    return formatChunkId(write.fields.id)
   } finally {
     if (failed) deps.upload.placements.forget()
     lease.close(failed)

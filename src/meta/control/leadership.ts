@@ -63,6 +63,7 @@ import type { SpacePressure } from './space/pressure.ts'
 import { Topology } from './nodes/topology.ts'
 import { Trim } from './gc/trim.ts'
 import type { DiskView, NodeView } from './nodes/views.ts'
+import { Growth } from './placement/growth.ts'
 
 /** Minimum interval between reclassifications of the repair queue. Free space changes with every heartbeat. */
 const reclassifyMs = 1000
@@ -99,6 +100,7 @@ export class Leadership {
   /** Resolves when the topology is loaded. Rejects with NOT_LEADER if the term ends first. */
   readonly loaded: Promise<void>
   readonly #olderWriters: OlderWriters
+  readonly #growth: Growth
   readonly #addresses: AddressWatch
   readonly #changes: ReplicaChanges
   readonly #deletes: Deletes
@@ -199,6 +201,7 @@ export class Leadership {
     this.#postRepair = new PostRepairVerification(context, { topology, verifier: this.verifier, attached, repairing })
     this.repairReport = new RepairReport(context, topology, this.repair, this.trim)
     this.#olderWriters = new OlderWriters(context.nowMs())
+    this.#growth = new Growth(context, topology, () => this.#targetsRaised())
     this.#tolerance = new ToleranceReport(context, topology, this.repair, () => this.#scanned)
     this.nodeAdmin = new NodeAdmin(context, topology, this.garbage.usage)
     this.erasure = erasureOf(this, this.#changes, this.#deletes, () => this.#scanned)
@@ -242,7 +245,8 @@ export class Leadership {
   place(request: holdfast.v1.PlaceRequest.$Properties): holdfast.v1.PlaceReply.$Properties {
     this.health.clientAvoids(request)
     const reply = placeChunks(this.context, this.topology, request)
-    return request.knowsMachines === true ? reply : this.#olderWriters.adapt(reply, this.topology, this.context.nowMs())
+    if (request.knowsMachines === true) return reply
+    return this.#olderWriters.adapt(reply, request.copies ?? 1, this.topology, this.context.nowMs())
   }
 
   /** Gauges from memory and from the given metadata totals. */
@@ -308,6 +312,7 @@ export class Leadership {
     this.topology.nodeMachines.heard(session.node, facts.machine)
     this.topology.heartbeat(session.node, facts.inflightBytes, facts.disks, facts)
     this.#addresses.heartbeat(session, facts.machine)
+    this.#growth.heard()
     for (const disk of facts.disks) {
       this.#diskStates.reported(disk)
       this.pressure.heard(disk.number)
@@ -378,7 +383,15 @@ export class Leadership {
     this.balance.settingsChanged()
     this.erasure.start()
     this.#tolerance.start()
+    this.#growth.check()
     await this.leases.expirePostdated()
+  }
+
+  /** The lowest replication factor decides what the cluster can lose, and only a scan finds the new one. */
+  #targetsRaised(): void {
+    this.repair.minReplication.clear()
+    this.#scan.addAll(this.topology.disks.keys())
+    this.erasure.policiesChanged()
   }
 
   #clusterChanged(): void {
@@ -439,6 +452,8 @@ export class Leadership {
         return this.#clientSessions.changed(effect.session, effect.open, effect.expiresMs)
       case 'cluster':
         return this.#clusterChanged()
+      case 'defaults':
+        return this.#growth.check()
       case 'repair':
         this.repair.holds.settingsChanged()
         return this.balance.settingsChanged()

@@ -71,7 +71,14 @@ import { type AccessPoints, createAccessPoints } from './access-points.ts'
 import { scanOf } from './scan.ts'
 import { createStripeQueries, type StripeQueries } from './stripe-queries.ts'
 import { noHold, timeKey, type TimeRecord, timeRecord } from '../../core/meta/time/schema.ts'
-import { defaultsKey, type DefaultsRecord, defaultsRecord, noDefaults } from '../../core/meta/defaults/schema.ts'
+import {
+  chunkOfLimitedKey,
+  defaultsKey,
+  type DefaultsRecord,
+  defaultsRecord,
+  limitedKey,
+  noDefaults,
+} from '../../core/meta/defaults/schema.ts'
 
 /** The reads that queries need. `WriteBackBuffer` and `KvSnapshot` both provide them. */
 export interface KvReader {
@@ -212,6 +219,8 @@ export interface MetaQueries extends JobQueries, StripeQueries, UploadQueries {
   diskChunks(disk: DiskNumber, fromChunk: ChunkId, limit: number, toChunk?: ChunkId): Promise<DiskEntry[]>
   /** Like `diskChunks`, but streamed from one consistent view, without buffering. */
   scanDisk(disk: DiskNumber, fromChunk: ChunkId, limit: number): AsyncIterable<DiskEntry>
+  /** Chunks that the replica limit has kept at this target, by id. */
+  limited(copies: number, fromChunk: ChunkId, limit: number): Promise<ChunkId[]>
   /** Chunks whose stored copies put them in the class (position in `repairClasses`), by id. */
   short(classIndex: number, fromChunk: ChunkId, limit: number): Promise<{ chunk: ChunkId; sinceMs: number }[]>
   /** Chunks that lost their last reference at or before `beforeMs`, oldest first. */
@@ -417,6 +426,10 @@ function scanQueries(
       const range = { ...diskRange(disk, fromChunk, limit), atOnce: diskScanBatch }
       for await (const entry of current().iterate(range)) yield diskEntryOf(entry)
     },
+    limited: (copies, fromChunk, limit) =>
+      scan({ gte: limitedKey(copies, fromChunk), lt: limitedKey(copies + 1, 0), limit }, ({ key }) =>
+        chunkOfLimitedKey(key),
+      ),
     short: (classIndex, fromChunk, limit) =>
       scan({ gte: keys.short(classIndex, fromChunk), lt: keys.short(classIndex + 1, 0), limit }, (entry) => ({
         chunk: keyParts.short(entry.key).chunk,

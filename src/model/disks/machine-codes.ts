@@ -10,6 +10,15 @@ export const machineCodes = {
     undo: 'Drain and remove the new nodes.',
     page: 'nodes.md#machines',
   },
+  REPLICAS_LIMITED: {
+    meaning:
+      'The cluster grows from one disk, and keeps one or two copies because it has had no more disks. This is a notice: it does not change the verdict.',
+    check: '`holdfast defaults` shows the number of copies. A new disk counts once it is healthy and has room.',
+    act: 'For data that matters, add disks or machines until there are three. Repair then copies the stored data.',
+    verify: 'The notice clears, and `holdfast status` becomes healthy when the copies are made.',
+    undo: 'Remove the disks, and run `holdfast defaults set --lower-replicas`.',
+    page: 'defaults.md#replicas',
+  },
   MACHINE_SPANS_ZONES: {
     meaning:
       'The nodes of one machine name different zones. A failure of that machine affects all those zones. This is a notice: it does not change the verdict.',

@@ -13,3 +13,9 @@ export const noReplicaLimit = 0
 export function limitedCopies(requested: number, limit: number): number {
   return limit === noReplicaLimit || requested > copiesDefault ? requested : Math.min(requested, limit)
 }
+
+/**
+ * Clients of versions 0.2 and 0.3 know no limit, and wait for two disks. While the limit is 1, they get the disk a second
+ * time under this alias. Its node stores the chunk once, and the commit ignores the alias as an unknown disk.
+ */
+export const diskAliasOffset: number = 2 ** 31

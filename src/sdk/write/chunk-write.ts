@@ -100,8 +100,6 @@ function isMisaddressed({ addressProblem = '' }: Target, { code }: StoreError): 
 
 export class ChunkWrite implements WatchedWrite {
   readonly length: number
-  /** Acknowledgements that the write concern requires. */
-  readonly needed: number
   readonly #deps: WriteDeps
   readonly #relay: ChunkRelay | undefined
   readonly fields: PutFields
@@ -109,6 +107,7 @@ export class ChunkWrite implements WatchedWrite {
   #bytes: Uint8Array
   readonly #options: Omit<ChunkWriteOptions, 'targets'>
   readonly #startMs: number
+  readonly #firstTargets: number
   readonly #acks: Ack[] = []
   /** By disk. Abandoned stragglers remain listed. */
   readonly #open = new Map<number, PendingReplica>()
@@ -149,7 +148,7 @@ export class ChunkWrite implements WatchedWrite {
     this.#bytes = bytes
     this.length = bytes.length
     this.#options = options
-    this.needed = neededAcks(options.concern, options.copies)
+    this.#firstTargets = targets.length
     this.#startMs = deps.env.clock.monotonicMs()
     this.met = new Promise((resolve, reject) => {
       this.#resolveMet = resolve
@@ -167,12 +166,22 @@ export class ChunkWrite implements WatchedWrite {
     this.#checkDone()
   }
 
+  /** The replica limit may rise between the first acknowledgement and the commit. */
+  get #copies(): number {
+    return this.#deps.placements.domains.limited(this.#options.copies)
+  }
+
+  /** Acknowledgements that the write concern requires. */
+  get needed(): number {
+    return neededAcks(this.#options.concern, this.#copies)
+  }
+
   /**
    * The chunk reference for a commit, with the acknowledgements so far. After this call, meta replaces slow replicas.
    */
   ref(): holdfast.v1.ChunkRef.$Properties {
     this.#isNamed = true
-    const missing = Math.max(0, this.#options.copies - this.#acks.length)
+    const missing = Math.max(0, this.#copies - this.#acks.length)
     // The latest targets are the replacements for earlier ones.
     const copying = missing === 0 ? [] : [...this.#open.keys()].slice(-missing)
     return {
@@ -218,7 +227,7 @@ export class ChunkWrite implements WatchedWrite {
     const { space } = this.#deps.placements
     // Writers that outran the slowest disk's reclamation would leave ever more chunks to repair.
     const awaitsSpace = this.#waitedMs !== undefined && this.#open.size + this.#searches > 0
-    if (awaitsSpace && this.#acks.length < this.#options.copies && space.mayWait(this.#startMs, false)) return
+    if (awaitsSpace && this.#acks.length < this.#copies && space.mayWait(this.#startMs, false)) return
     space.stored()
     this.#isMet = true
     this.#resolveMet()
@@ -349,12 +358,13 @@ export class ChunkWrite implements WatchedWrite {
     this.#checkMet()
     const counted = (): number => this.#counted(this.#acks).count
     const isPending = this.#open.size + this.#searches > 0
-    if (isPending && !(this.#isMet && counted() >= this.#options.copies)) return
+    if (isPending && !(this.#isMet && counted() >= this.#copies)) return
     if (!this.#isMet) {
       const isFew = counted() < this.needed
       const last = this.#acks.at(-1)
-      // Enough disks answered, but a machine has joined the cluster since they were chosen.
-      if (isFew && last !== undefined && this.#acks.length >= this.needed && this.#extensions++ < this.needed) {
+      // Enough disks answered, but a machine has joined or the replica limit has risen since they were chosen.
+      const haveAnswered = this.#acks.length >= Math.min(this.needed, this.#firstTargets)
+      if (isFew && last !== undefined && haveAnswered && this.#extensions++ < this.needed) {
         this.#replace(last.target, new StoreError('NO_PLACEMENT', 'it shares a machine with another replica'))
         return
       }
@@ -395,7 +405,7 @@ export class ChunkWrite implements WatchedWrite {
       this.abandonStragglers()
       return
     }
-    if (this.#relay === undefined && !this.#isNamed && (this.#acks.length > 0 || copies === 1)) {
+    if (this.#relay === undefined && !this.#isNamed && (this.#acks.length > 0 || this.#copies === 1)) {
       for (const copy of this.#open.values()) {
         if (copy.isSlow || !this.#deps.writes.mayReplace(this, copy.target.disk, copy.askedMs)) continue
         copy.isSlow = true
@@ -433,7 +443,7 @@ export class ChunkWrite implements WatchedWrite {
   get #lacking(): number {
     const expected = this.#expected
     const hasRoom = this.#acks.length + this.#open.size < limits.replicasMax
-    return Math.max(this.#options.copies - this.#counted(expected).count, hasRoom ? this.#zonesLacking(expected) : 0)
+    return Math.max(this.#copies - this.#counted(expected).count, hasRoom ? this.#zonesLacking(expected) : 0)
   }
 
   async #find(target: Target, reason: StoreError | undefined): Promise<void> {
@@ -494,7 +504,7 @@ export class ChunkWrite implements WatchedWrite {
   }
 
   #noPlacement(failed: Target, reason: StoreError): StoreError {
-    const { concern, copies } = this.#options
+    const { concern } = this.#options
     const address = this.#deps.streams.addressOf(failed)
     if (isUntrusted(reason) && !isMisaddressed(failed, reason)) return reason
     if (isMisaddressed(failed, reason)) {
@@ -510,7 +520,7 @@ export class ChunkWrite implements WatchedWrite {
       counted.unit === 'machine'
         ? `stored on ${showCounted(counted)} and no other machine`
         : `${counted.count} stored and no disk`
-    const stored = `store a chunk with ${copies} copies, write ${concern}: ${found} `
+    const stored = `store a chunk with ${this.#copies} copies, write ${concern}: ${found} `
     if (reason.code === 'NO_SPACE') {
       return new StoreError('NO_SPACE', `${stored}with room is left: ${this.#deps.placements.roomAdvice}`, {
         cause: reason,

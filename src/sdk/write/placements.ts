@@ -134,8 +134,11 @@ export class Placements {
     this.#batches.clear()
   }
 
-  /** Returns `least` to `copies` disks for one new chunk. Throws NO_SPACE or NO_PLACEMENT if there are too few. */
-  async take(copies: number, least: number, signal: AbortSignal): Promise<TargetSet> {
+  /**
+   * Returns `needed` to `copies` disks for one new chunk, or as many as the replica limit allows. Throws NO_SPACE or
+   * NO_PLACEMENT if there are too few.
+   */
+  async take(copies: number, needed: number, signal: AbortSignal): Promise<TargetSet> {
     const { clock } = this.#env
     const startMs = clock.monotonicMs()
     let shortSinceMs = startMs
@@ -144,8 +147,10 @@ export class Placements {
       const set = this.#next(copies)
       if (set !== undefined) {
         const counted = this.domains.counted(set)
+        const granted = this.domains.limited(copies)
+        const least = Math.min(needed, granted)
         const isEnough = counted.count >= least
-        const { reclaiming = 0, full = 0 } = (counted.count < copies && this.#batches.get(copies)) || {}
+        const { reclaiming = 0, full = 0 } = (counted.count < granted && this.#batches.get(copies)) || {}
         const waits = reclaiming > 0 && counted.count + reclaiming >= least && this.space.mayWait(startMs, !isEnough)
         if (isEnough && !waits) {
           if (full > 0 && reclaiming === 0) this.space.wentWithout()
@@ -172,7 +177,7 @@ export class Placements {
     const isForRoom = found + full >= least
     const error = new StoreError(
       isForRoom ? 'NO_SPACE' : 'NO_PLACEMENT',
-      `${copies} copies wanted, at least ${least} at once, but only ${showCounted(counted)} can take a chunk now` +
+      `${this.domains.limited(copies)} copies wanted, at least ${least} at once, but only ${showCounted(counted)} can take a chunk now` +
         (isForRoom ? `, the others are full: ${this.roomAdvice}` : ': ask for fewer copies or bring nodes back'),
     )
     return { error, isTransient: found + away >= least }
@@ -213,11 +218,12 @@ export class Placements {
     const chunks = this.#nextChunks(copies)
     const avoided = this.#writes.avoided()
     let offer = await this.#ask(chunks, copies, avoided, [])
+    const granted = this.domains.limited(copies)
     // A recently slow disk is better than none.
     const isLastResort =
       avoided.length > 0 &&
       offer.sets.some(
-        (set) => this.domains.counted(set).count < copies || countZones(set) < Math.min(this.zonesWanted, copies),
+        (set) => this.domains.counted(set).count < granted || countZones(set) < Math.min(this.zonesWanted, granted),
       )
     if (isLastResort) offer = await this.#ask(chunks, copies, [], [])
     const lacksZone = this.#zonesUp < survivingZones && this.#zonesAway > 0
@@ -257,9 +263,9 @@ export class Placements {
       this.space.isShort = reply.isShortOfSpace
       this.#roomBytes = reply.roomBytes || Number.POSITIVE_INFINITY
       this.order.report(this.#roomBytes)
+      if (reply.domains || reply.placements.length > 0) this.domains.update(reply.domains)
       if (reply.placements.length === 0) return { sets: [[]], full, away, reclaiming }
       this.minZones = reply.minZones
-      this.domains.update(reply.domains)
       this.#zonesUp = reply.zonesUp
       this.#zonesAway = reply.zonesAway
       const targets = targetsOf(reply.disks)

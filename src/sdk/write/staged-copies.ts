@@ -76,7 +76,7 @@ async function restorePage(
   { chunks, disks }: holdfast.v1.ManifestPageReply,
   signal: AbortSignal,
 ): Promise<{ readonly done: number; readonly failure: StoreError | undefined }> {
-  const needed = neededAcks(upload.concern, upload.copies)
+  const needed = neededAcks(upload.concern, deps.placements.domains.limited(upload.copies))
   const targets = targetsOf(disks)
   const underReplicated = [...chunks.entries()].filter(([, { replicas }]) => {
     const current = replicas.filter(({ state }) => state === 'current').flatMap(({ disk }) => targets.get(disk) ?? [])

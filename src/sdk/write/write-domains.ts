@@ -1,18 +1,26 @@
-/** The cluster's machines as the leader last reported them. The state is one entry for each node ever reported. */
+/** The cluster's machines and replica limit as the leader last reported them. The state is one entry for each node ever reported. */
 
 import { countReplicas } from '../../core/placement/write-concern.ts'
 import type { CountedReplicas, MemberCounts } from '../../model/disks/counted-replicas.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { Target } from '../transport/target.ts'
+import { limitedCopies, noReplicaLimit } from '../../model/disks/replica-limit.ts'
 
 export class WriteDomains {
   /** An older leader reports nothing and gives a node one replica at most, so every disk counts. */
   #members: MemberCounts = { machine: 0, node: 0 }
   readonly #machineOf = new Map<string, string>()
+  #replicaLimit = noReplicaLimit
 
   update(reported: holdfast.v1.WriteDomains | null | undefined): void {
     this.#members = { machine: reported?.machines ?? 0, node: reported?.nodes ?? 0 }
+    this.#replicaLimit = reported?.replicaLimit ?? noReplicaLimit
     for (const { node, machine } of reported?.locations ?? []) this.#machineOf.set(node, machine)
+  }
+
+  /** The replicas that a new chunk gets if this many are requested. */
+  limited(requested: number): number {
+    return limitedCopies(requested, this.#replicaLimit)
   }
 
   /** How many replicas on these disks count towards a write concern. */

@@ -14,6 +14,7 @@ import type { holdfast } from '../../wire/messages.ts'
 import { overloaded } from './limits.ts'
 import type { Disks, DiskSlot } from '../disks.ts'
 import type { ChunkWriter, PutRequest } from '../types.ts'
+import { diskAliasOffset } from '../../model/disks/replica-limit.ts'
 
 /** Interval at which waiting puts check for a stuck arena. */
 export const arenaCheckMs = 500
@@ -28,6 +29,8 @@ export interface PutPlan {
   readonly request: PutRequest
   /** The sums came with the put, so they need not be sent back. */
   readonly withSums: boolean
+  /** The number by which the put named its disk, if that is not the disk's own. */
+  readonly alias?: number | undefined
 }
 
 /**
@@ -58,10 +61,11 @@ export function planPut(disks: Disks, begin: PutBegin): PutPlan {
     throw new StoreError('INVALID_ARGUMENT', 'store a chunk: root without block_sums; send both or none')
   }
   disks.checkWritable()
-  const slot = disks.forPut(safeCounter(begin.disk, 'disk'))
+  const alias = safeCounter(begin.disk, 'disk') > diskAliasOffset ? begin.disk : undefined
+  const slot = disks.forPut(alias === undefined ? begin.disk : alias - diskAliasOffset)
   // Copies: the fields are views on a receive buffer that may be a thousand times larger.
   const sums = withSums ? { blockSums: begin.blockSums.slice(), root: begin.root.slice() } : {}
-  return { slot, request: { id, length, lease, freesSpace: begin.freesSpace === true, ...sums }, withSums }
+  return { slot, request: { id, length, lease, freesSpace: begin.freesSpace === true, ...sums }, withSums, alias }
 }
 
 export function arenaFull({ slot, request }: PutPlan): StoreError {
@@ -129,7 +133,7 @@ export async function finishPut(disks: Disks, plan: PutPlan, writer: ChunkWriter
   if (plan.slot.failed) throw new StoreError('DISK_FAILED', 'store a chunk: its disk failed meanwhile; use another one')
   return {
     id: plan.request.id,
-    disk: plan.slot.number ?? 0,
+    disk: plan.alias ?? plan.slot.number ?? 0,
     generation: plan.slot.generation,
     root: result.root,
     takesData: true,

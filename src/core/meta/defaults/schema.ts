@@ -8,7 +8,7 @@ import { objectOwnerships } from '../../../model/objects/bucket-config.ts'
 import { optional } from '../schema/bucket-settings.ts'
 
 export const defaultsVersion = 4
-export const defaultsKey: Uint8Array = utf8('1')
+export const defaultsKey: Uint8Array = utf8('2')
 
 const ownership = optional(oneOf(objectOwnerships))
 
@@ -22,7 +22,7 @@ export type DefaultsRecord = TypeOf<typeof defaultsRecord>
 
 export const noDefaults: DefaultsRecord = { replicaLimit: noReplicaLimit, objectOwnership: undefined }
 
-const limitedPrefix = 0x32
+const limitedPrefix = 0x33
 
 /** Sorted by the current target, so that the chunks below the limit are one range. */
 export function limitedKey(copies: number, chunk: ChunkId): Uint8Array {

@@ -11,7 +11,7 @@ import { equalBytes } from '../../../base/bytes.ts'
 import { limits, majority } from '../../../model/limits.ts'
 import { type CommitId, formatChunkId, type LeaseId } from '../../../model/ids.ts'
 import type { WriteConcern } from '../../../model/states.ts'
-import { getChunk, isReclaimed, putChunk } from '../replicas/chunks.ts'
+import { getChunk, isReclaimed, putChunk, targetOf } from '../replicas/chunks.ts'
 import { isSpent } from '../replicas/spent-ids.ts'
 import type { CommittedChunk } from '../schema/commands.ts'
 import { keys } from '../schema/keys.ts'
@@ -24,6 +24,7 @@ import {
 } from '../schema/records.ts'
 import { refuse } from '../refuse.ts'
 import type { Transaction } from '../view.ts'
+import { grantedCopies } from '../defaults/read.ts'
 
 /** The parameters for admitting a writer's chunks. */
 export interface Intake {
@@ -54,7 +55,7 @@ export function takeChunk(tx: Transaction, chunk: CommittedChunk, intake: Intake
   const counted = record.replicas.filter((replica) =>
     isValidReplica(liveDisk(tx, intake, replica.disk), replica),
   ).length
-  const needed = copiesNeeded(intake.concern, intake.copies)
+  const needed = copiesNeeded(intake.concern, grantedCopies(tx, intake.copies))
   if (counted < needed) {
     refuse(
       'FENCED',
@@ -113,10 +114,12 @@ function newChunk(tx: Transaction, chunk: CommittedChunk, intake: Intake): Chunk
     seen.add(number)
     replicas.push({ disk: number, generation: disk.generation, state: 'copying' })
   }
+  const copies = grantedCopies(tx, intake.copies)
   return {
     length: chunk.length,
     root: chunk.root,
-    copies: intake.copies,
+    copies,
+    ...(copies < intake.copies && { requested: intake.copies }),
     references: intake.pin ? 0 : 1,
     pinned: intake.pin,
     commitId: intake.commitId,
@@ -145,9 +148,10 @@ function knownChunk(tx: Transaction, chunk: CommittedChunk, intake: Intake, know
     if (liveDisk(tx, intake, replica.disk)?.generation !== generation) return replica
     return { disk: replica.disk, generation, state: 'current' }
   })
+  const requested = Math.max(known.requested ?? known.copies, intake.copies)
   return {
     ...known,
-    copies: Math.max(known.copies, intake.copies),
+    ...targetOf(Math.max(known.copies, grantedCopies(tx, requested)), requested),
     references: known.references + (intake.pin ? 0 : 1),
     pinned: known.pinned || intake.pin,
     replicas,

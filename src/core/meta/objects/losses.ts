@@ -18,6 +18,7 @@ import { getManifest, lossesOf, putManifest } from './manifests.ts'
 import { type ChunkRecord, type ClusterRecord, lossesRecord, type ManifestRecord } from '../schema/records.ts'
 import { refuse } from '../refuse.ts'
 import type { Transaction } from '../view.ts'
+import { grantedCopies } from '../defaults/read.ts'
 
 /** Cluster version from which losses are counted. */
 const lossesVersion = 2
@@ -62,11 +63,12 @@ export function isRecountDue(
 /** Refuses the commit of a staged upload that may have too few replicas for its write concern. */
 export function checkCopies(tx: Transaction, id: string, manifest: ManifestRecord, promised: WriteRequirement): void {
   const losses = lossesOf(tx)
-  if (!isRecountDue(tx.cluster(), losses, manifest, promised)) return
+  const { concern } = promised
+  const copies = grantedCopies(tx, promised.copies)
+  if (!isRecountDue(tx.cluster(), losses, manifest, { concern, copies })) return
   if (manifest.losses !== losses) {
     refuse('FENCED', `copies were lost while upload ${id} was being committed: commit it again`)
   }
-  const { concern, copies } = promised
   refuse(
     'FENCED',
     `a chunk of upload ${id} has ${manifest.durable} copies left, ${concern} needs ${copiesNeeded(concern, copies)}: ` +

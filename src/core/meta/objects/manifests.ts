@@ -37,6 +37,7 @@ import { type PartRecord, type TableRecord, uploadKeys } from '../schema/upload-
 import { releaseChunk } from '../stripes/dissolve.ts'
 import { getGroup, getTable } from '../uploads/table.ts'
 import { noValue, type Transaction } from '../view.ts'
+import { grantedCopies } from '../defaults/read.ts'
 
 /** Pages of one manifest: 65,536 pages of 512 chunks hold 128 TiB of 4 MiB chunks. */
 export const manifestPagesMax = 65_536
@@ -182,7 +183,7 @@ function replaceChunks(tx: Transaction, staged: StagedPage, before: ManifestReco
 
 /** Ignores surplus replicas, which may be trimmed before the commit. */
 function lastingCopies(tx: Transaction, counted: number, wanted: number): number {
-  return tx.cluster().version < lastingVersion ? counted : Math.min(counted, wanted)
+  return tx.cluster().version < lastingVersion ? counted : Math.min(counted, grantedCopies(tx, wanted))
 }
 
 /** The length shared by all chunks, including this page's, or 0 if they differ. The last chunk may be shorter. */

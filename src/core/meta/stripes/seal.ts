@@ -68,6 +68,7 @@ function checkData(tx: Transaction, body: Seal, member: DataMember): ChunkRecord
   const chunk = getChunk(tx, member.id)
   mustHold(chunk !== undefined && isInObject(tx, body.manifest, member), `${name} is not part of a live object`)
   mustHold(chunk.stripe === undefined, `${name} is in a stripe already`)
+  mustHold(chunk.requested === undefined, `${name} waits for a higher replica limit`)
   mustHold(chunk.references === 1 && !chunk.pinned, `${name} is shared`)
   mustHold(body.parity.length >= chunk.copies - 1, `the replicas of ${name} tolerate more failures`)
   const isKept = chunk.replicas.some(({ disk, state }) => disk === member.disk && state === 'current')

@@ -11,8 +11,12 @@ interface Location {
   readonly zone: ZoneId
 }
 
-/** `storage`: the storage nodes that stay in the cluster, also those that are down. */
-export function machineNotices(storage: readonly Location[], meta: readonly MetaLocation[]): HealthFinding[] {
+/** `storage`: the storage nodes that stay in the cluster, also those that are down. `copies`: of a default put. */
+export function machineNotices(
+  storage: readonly Location[],
+  meta: readonly MetaLocation[],
+  copies: number,
+): HealthFinding[] {
   const zonesOf = new Map<MachineId, Set<ZoneId>>()
   for (const { machine, zone } of storage) zonesOf.set(machine, (zonesOf.get(machine) ?? new Set<ZoneId>()).add(zone))
   const machines = [...zonesOf.keys()].sort()
@@ -21,7 +25,9 @@ export function machineNotices(storage: readonly Location[], meta: readonly Meta
   const zones = new Set(storage.map(({ zone }) => zone)).size
   const split = machines.filter((machine) => (zonesOf.get(machine)?.size ?? 0) > 1)
   const summaries = [
-    ['MACHINES_FEW', fewMachines(machines)],
+    copies < copiesDefault
+      ? (['REPLICAS_LIMITED', fewCopies(copies, machines)] as const)
+      : (['MACHINES_FEW', fewMachines(machines)] as const),
     ['META_ONE_MACHINE', hasSeveral && quorumOnOne(voters, 'machine')],
     ['META_ONE_ZONE', zones > 1 && split.length === 0 && (quorumOnOne(voters, 'zone') ?? unknownZones(voters))],
     [
@@ -32,6 +38,12 @@ export function machineNotices(storage: readonly Location[], meta: readonly Meta
     ],
   ] as const
   return summaries.flatMap(([code, summary]) => (summary ? [{ code, severity: 'notice' as const, summary }] : []))
+}
+
+function fewCopies(copies: number, machines: readonly MachineId[]): string {
+  if (copies === 1) return 'the cluster keeps one copy of its data, and loses it with the disk: add a disk or a machine'
+  const where = machines.length === 1 ? `, both on machine ${machines[0]}` : ''
+  return `the cluster keeps two copies of its data${where}, and a put needs both: add a third disk or machine`
 }
 
 function fewMachines(machines: readonly MachineId[]): string | undefined {

@@ -60,7 +60,7 @@ export class ToleranceReport {
     return {
       canLose: isEmpty ? topology.nodes.size : node,
       tolerance: this.#last,
-      notices: machineNotices(storage, meta),
+      notices: machineNotices(storage, meta, topology.limited(copiesDefault)),
     }
   }
 
@@ -92,7 +92,7 @@ export class ToleranceReport {
       const node = this.#topology.nodes.get(record.node)
       return node?.record.mode === 'active' && !isUnavailable(record, node) ? [node] : []
     })
-    const spare = (domains: number): number => Math.max(0, Math.min(domains, copiesDefault) - 1)
+    const spare = (domains: number): number => Math.max(0, Math.min(domains, this.#topology.limited(copiesDefault)) - 1)
     return {
       disks: spare(owners.length),
       machines: spare(new Set(owners.map(({ machine }) => machine)).size),

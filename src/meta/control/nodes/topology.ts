@@ -37,6 +37,7 @@ import {
   type NodeView,
   shownReplicaState,
 } from './views.ts'
+import { limitedCopies } from '../../../model/disks/replica-limit.ts'
 
 /** Called after the view has changed. */
 export interface TopologyEvents {
@@ -298,6 +299,15 @@ export class Topology {
   /** The `members` that are not down. */
   get live(): FailureDomains {
     return (this.#live ??= new FailureDomains(this.#locate((disk, node) => disk.record.live && !isLeaving(disk, node))))
+  }
+
+  get replicaLimit(): number {
+    return this.#context.points.defaults().replicaLimit
+  }
+
+  /** The replicas that a new chunk gets if this many are requested. */
+  limited(requested: number): number {
+    return limitedCopies(requested, this.replicaLimit)
   }
 
   get memberZones(): number {

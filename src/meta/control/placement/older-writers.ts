@@ -5,6 +5,8 @@
  * With three or more machines, they get disks on different machines, so that counting disks is enough. With two, a
  * placement has two replicas on one machine. The reply then presents the machines as zones, and requires both.
  * The same goes for the nodes of a single machine.
+ *
+ * They know no replica limit either. While it is 1, they get their disk twice (model/disks/replica-limit.ts).
  */
 
 import { spanOf } from '../../../core/placement/spread.ts'
@@ -13,6 +15,7 @@ import type { MemberCounts } from '../../../model/disks/counted-replicas.ts'
 import { copiesDefault } from '../../../model/limits.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import type { Topology } from '../nodes/topology.ts'
+import { diskAliasOffset } from '../../../model/disks/replica-limit.ts'
 
 type PlaceReply = holdfast.v1.PlaceReply.$Properties
 
@@ -29,6 +32,15 @@ export function membersForReplacement(members: MemberCounts, have: readonly Writ
   return { machine: countOf('machine'), node: countOf('node') }
 }
 
+/** One disk is in one zone, so the reply requires no other. */
+function withAliases(reply: PlaceReply): PlaceReply {
+  const placements = reply.placements?.map(({ disks }) => ({
+    disks: (disks ?? []).flatMap((disk) => [disk, disk + diskAliasOffset]),
+  }))
+  const disks = reply.disks?.flatMap((one) => [one, { ...one, disk: (one.disk ?? 0) + diskAliasOffset }])
+  return { ...reply, placements: placements ?? [], disks: disks ?? [], minZones: 1, zonesUp: 1 }
+}
+
 export class OlderWriters {
   /** When such a client may last have got real zones, from this leader or the one before. */
   #realZonesMs: number
@@ -37,7 +49,12 @@ export class OlderWriters {
     this.#realZonesMs = nowMs
   }
 
-  adapt(reply: PlaceReply, topology: Topology, nowMs: number): PlaceReply {
+  /** `copies`: the replicas that the client has requested. */
+  adapt(reply: PlaceReply, copies: number, topology: Topology, nowMs: number): PlaceReply {
+    if (copies > 1 && topology.limited(copies) === 1) {
+      this.#realZonesMs = nowMs
+      return withAliases(reply)
+    }
     const { count } = topology.members
     const level = count.machine > 1 ? 'machine' : 'node'
     if (count[level] !== 2 || count.disk === 2 || (reply.minZones ?? 1) > 1) {

@@ -29,7 +29,7 @@ export function placeChunks(
   request: holdfast.v1.PlaceRequest.$Properties,
 ): holdfast.v1.PlaceReply.$Properties {
   const chunks = Math.max(1, safeCounter(request.chunks ?? 0, 'chunks', 256))
-  const copies = Math.max(1, safeCounter(request.copies ?? 0, 'copies', limits.replicasMax))
+  const copies = topology.limited(Math.max(1, safeCounter(request.copies ?? 0, 'copies', limits.replicasMax)))
   const chunkBytes = safeCounter(request.chunkBytes ?? 0, 'chunk_bytes', limits.chunkBytesMax)
   const exclude = request.exclude ?? []
   const have = request.have ?? []
@@ -79,7 +79,12 @@ export function placeChunks(
 export function writeDomainsOf(topology: Topology, disks: readonly DiskNumber[]): holdfast.v1.WriteDomains.$Properties {
   const { count } = topology.members
   const byNode = new Map(locate(topology, disks).map(({ node, machine }) => [node, { node, machine }]))
-  return { machines: count.machine, nodes: count.node, locations: [...byNode.values()] }
+  return {
+    machines: count.machine,
+    nodes: count.node,
+    locations: [...byNode.values()],
+    replicaLimit: topology.replicaLimit,
+  }
 }
 
 function locate(topology: Topology, disks: readonly DiskNumber[]): DiskLocation[] {

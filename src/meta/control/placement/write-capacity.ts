@@ -13,9 +13,8 @@ import type { HealthFinding } from '../../../model/health-codes.ts'
 import { copiesDefault, limits, majority } from '../../../model/limits.ts'
 import type { Topology } from '../nodes/topology.ts'
 import { comesBack, type DiskView, isSuspect, isWritable, type NodeView } from '../nodes/views.ts'
+import { noReplicaLimit } from '../../../model/disks/replica-limit.ts'
 
-/** Acknowledgements that a default put needs. */
-const defaultAcks = majority(copiesDefault)
 /** A down node is expected back for this long, which covers a reboot. */
 const returnMs = 5 * 60_000
 /** Retry delay while nodes are expected back. */
@@ -60,6 +59,12 @@ export function capacitiesIn(
     if (takes || isWritable(disk, node)) emptied.push(disk)
   }
   return { now: capacityOf(topology, now, members), emptied: capacityOf(topology, emptied, members) }
+}
+
+/** The replicas that a new chunk could get on healthy disks. */
+export function usableReplicas(topology: Topology): number {
+  const usable = [...topology.disks.values()].filter(({ weight }) => weight > 0)
+  return capacityOf(topology, usable, topology.members.count).replicas.count
 }
 
 /** The write capacity once the expected nodes are back. */
@@ -180,19 +185,25 @@ export function noRoom({ disks, nodes }: Pick<Topology, 'disks' | 'nodes'>): Sto
   return new StoreError('NO_PLACEMENT', 'place a chunk: no storage node is up; start storage nodes and try again')
 }
 
-/** Reports PUTS_REFUSED if default puts (three replicas, two acknowledgements) cannot be placed. */
+/** Reports PUTS_REFUSED if default puts (a majority of three replicas, or of the replica limit) cannot be placed. */
 export function putCodes(topology: Topology, floors: Floors, yields: (disk: DiskView) => boolean): HealthFinding[] {
   const { now, emptied } = capacitiesIn(topology, undefined, undefined, yields)
+  const copies = topology.limited(copiesDefault)
+  const defaultAcks = majority(copies)
   const found = (why: string, severity: HealthFinding['severity'] = 'critical'): HealthFinding[] => [
     { code: 'PUTS_REFUSED', severity, summary: `new objects are refused: ${why}` },
   ]
   const whyOf = ({ message }: StoreError): string => message.replace(/^place a chunk: /, '')
   if (now.nodes === 0) return found(whyOf(noRoom(topology)))
-  const below = belowFloors(now, emptied, copiesDefault, floors)
+  const below = belowFloors(now, emptied, copies, floors)
   if (below !== undefined) return found(`a new chunk cannot be placed: ${whyOf(below)}`)
   const { count, unit } = now.replicas
   if (count >= defaultAcks) return []
   const tooFew = `${showCounted(now.replicas)} can take a chunk now, but a default put needs ${defaultAcks}`
+  const isGrowing = topology.replicaLimit !== noReplicaLimit
+  if (isGrowing && [...topology.disks.values()].filter(({ record }) => !record.removed).length < defaultAcks) {
+    return found(`${tooFew}: add a disk, or keep one copy with "holdfast defaults set --lower-replicas"`)
+  }
   // Nothing has failed, and a cluster of one disk may be meant for objects with one replica.
   if (topology.disks.size < defaultAcks) {
     return found(`${tooFew}: add a disk, or put with "--replicas 1"`, 'warning')
@@ -217,9 +228,11 @@ export function refusedWithout(
   without: NodeView,
   leaves: boolean,
 ): string {
+  const copies = topology.limited(copiesDefault)
+  const defaultAcks = majority(copies)
   const whyWith = (among: (node: NodeView) => boolean, { count }: FailureDomains): string => {
     const { now } = capacitiesIn(topology, among, count)
-    const shortfall = shortfallOf(now, copiesDefault, floors)
+    const shortfall = shortfallOf(now, copies, floors)
     if (shortfall !== undefined)
       return `only ${shortfall.found} could take chunks, but ${shortfall.option} requires ${shortfall.least}`
     return now.replicas.count < defaultAcks

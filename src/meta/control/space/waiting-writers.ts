@@ -9,6 +9,7 @@ import { type DiskView, isWritable, type NodeView } from '../nodes/views.ts'
 import { expectsRoom, hasRoom, lacksRoomForFloors } from '../placement/write-capacity.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
 import type { SpacePressure } from './pressure.ts'
+import { writeDomainsOf } from '../placement/place-chunks.ts'
 
 type Request = holdfast.v1.PlaceRequest.$Properties
 type Reply = holdfast.v1.PlaceReply.$Properties
@@ -25,7 +26,7 @@ export async function placeOrWait(leader: Placer, request: Request): Promise<Rep
   const { topology, pressure } = leader
   const disks = [...topology.disks.values()]
   const have = request.have ?? []
-  const wanted = have.length + Math.max(1, request.copies ?? 0)
+  const wanted = have.length + topology.limited(Math.max(1, request.copies ?? 0))
   if (!disks.some(({ isShort }) => isShort)) return { ...leader.place(request), roomBytes: roomOf(leader, request) }
   const replicasWith = (takes: (disk: DiskView, node: NodeView) => boolean): number => {
     const locations = disks.flatMap((disk) => {
@@ -54,14 +55,20 @@ export async function placeOrWait(leader: Placer, request: Request): Promise<Rep
     const isTransient = isStoreError(error) && error.details.retryAfterMs !== undefined
     if (request.waitsForSpace !== true || !isTransient || !disks.some((disk) => disk.expectsRoom)) throw error
     const full = replicasWith(isWritable) - have.length
-    return { ...space, placements: [], reclaiming: Math.max(0, soon - have.length), full }
+    return {
+      ...space,
+      placements: [],
+      domains: writeDomainsOf(topology, have),
+      reclaiming: Math.max(0, soon - have.length),
+      full,
+    }
   }
 }
 
 /** One writer's share of the bytes that fit once the reclamation in progress has ended. At least 1. */
 function roomOf({ topology, leases }: Placer, { copies, have, exclude }: Request): number {
   // A request for a replacement does not name the chunk's replication factor.
-  const replicas = Math.max(copies || 1, have?.length || exclude?.length ? copiesDefault : 1)
+  const replicas = topology.limited(Math.max(copies || 1, have?.length || exclude?.length ? copiesDefault : 1))
   let bytes = 0
   for (const disk of topology.disks.values()) {
     if (!isWritable(disk, topology.nodeOf(disk.number))) continue

@@ -52,6 +52,11 @@ export class MinReplicationFactor {
     for (const { chunks } of this.#groups.values()) chunks.delete(chunk)
   }
 
+  /** The caller must scan all disks again. */
+  clear(): void {
+    this.#groups.clear()
+  }
+
   /** Undefined when no chunk is referenced. */
   async find(): Promise<number | undefined> {
     for (const wanted of [...this.#groups.keys()].sort((a, b) => a - b)) {

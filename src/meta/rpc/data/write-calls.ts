@@ -31,6 +31,7 @@ import { stagedPut } from './recount.ts'
 import { toCommit, toCommitChunks, toStagePage } from '../requests.ts'
 import { StagedUploads } from './staged-uploads.ts'
 import { withSourceIps } from '../../feed/source-ips.ts'
+import { limitedCopies } from '../../../model/disks/replica-limit.ts'
 
 type Write = Extract<Command, { kind: 'stagePage' | 'commitChunks' }> | Commit
 type Put = Extract<Operation, { kind: 'put' }>
@@ -98,7 +99,8 @@ async function commitStaged(
   caller: Caller,
 ): Promise<CommitReply> {
   const { commitId } = command
-  const upload = await uploads.prepare({ ...put, manifest: commitId }, caller)
+  const policy = limitedPolicy(deps, put)
+  const upload = await uploads.prepare({ ...policy, manifest: commitId }, caller)
   // The object of a repeated commit may be deleted by now. Its outcome still has the etag.
   const etag = upload?.etag ?? deps.machine.points.outcome(commitId)?.objects[0]?.etag ?? put.etag
   const refusal =
@@ -106,9 +108,14 @@ async function commitStaged(
       ? new StoreError('FENCED', `upload ${commitId} is not staged any more: write the object again`)
       : upload.pages !== put.stagedPages
         ? new StoreError('INVALID_ARGUMENT', `upload ${commitId} has ${upload.pages} pages, not ${put.stagedPages}`)
-        : (zoneRefusal(upload.zones, put, deps.minZones) ?? upload.refusal)
+        : (zoneRefusal(upload.zones, policy, deps.minZones) ?? upload.refusal)
   const checked = { ...command, nowMs: deps.env.clock.wallMs(), operations: [{ ...put, etag }] }
   return toCommitReply(await proposeUnless(deps, refusal, checked, ticket, caller), [upload?.zones ?? 0])
+}
+
+/** The command keeps what was requested, so that its chunks can grow to that. */
+function limitedPolicy({ machine }: HandlerDeps, { copies, concern }: WritePolicy): WritePolicy {
+  return { copies: limitedCopies(copies, machine.points.defaults().replicaLimit), concern }
 }
 
 async function checkDomains(
@@ -122,14 +129,15 @@ async function checkDomains(
   const { machine, minZones } = deps
   const points = cachedPoints(machine.points)
   for (const write of writes) {
-    const needed = copiesNeeded(write.concern, write.copies)
+    const policy = limitedPolicy(deps, write)
+    const needed = copiesNeeded(policy.concern, policy.copies)
     for (const chunk of write.chunks) {
       const acks = validAcks(points, chunk)
       // `apply` also counts the replicas that an earlier commit gave the chunk.
       const replicas =
         acks.length >= needed ? acks : [...acks, ...validReplicas(points, machine.points.chunk(chunk.id))]
-      const fewZones = minZones > 1 ? zoneRefusal(countZones(points, acks), write, minZones) : undefined
-      const refusal = fewZones ?? machineRefusal(topology, replicas, write)
+      const fewZones = minZones > 1 ? zoneRefusal(countZones(points, acks), policy, minZones) : undefined
+      const refusal = fewZones ?? machineRefusal(topology, replicas, policy)
       if (refusal !== undefined) return refusal
     }
   }

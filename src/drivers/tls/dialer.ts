@@ -9,7 +9,6 @@
 import type { X509Certificate } from 'node:crypto'
 import { connect as connectTcp, isIP, type Socket } from 'node:net'
 import { connect as connectTls, createSecureContext, type SecureContext, type TLSSocket } from 'node:tls'
-import { domainToASCII } from 'node:url'
 import { StoreError } from '../../model/errors.ts'
 import {
   accessKeyHeader,
@@ -19,7 +18,7 @@ import {
   secretKeyHeader,
 } from '../../model/access/security.ts'
 import { splitAddress } from '../net/sockets.ts'
-import { hostsOf } from './identity.ts'
+import { dnsName, hostsOf, namesHost } from './identity.ts'
 import { Peer, printable, recheckMs } from './peer.ts'
 import type { ClientSecurity, TlsMaterial } from './types.ts'
 
@@ -101,15 +100,10 @@ function handshakeFailure(error: NodeJS.ErrnoException): Error {
 }
 
 function nameProblem(leaf: X509Certificate, host: string): string | undefined {
-  const found = isIP(host) === 0 ? leaf.checkHost(dnsName(host), { subject: 'never' }) : leaf.checkIP(host)
-  if (found !== undefined) return undefined
+  if (namesHost(leaf, host)) return undefined
   const names = hostsOf(leaf)
   const listed = names.length === 0 ? 'no host' : printable(names.join(', '))
   return `is not valid for the name ${host} (it names ${listed}); connect by a name that it has, or issue it again with this one`
-}
-
-function dnsName(host: string): string {
-  return (domainToASCII(host) || host).replace(/\.$/, '')
 }
 
 function roleProblem(peer: Peer, role: NodeRole | undefined, material: TlsMaterial): string | undefined {

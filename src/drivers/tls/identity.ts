@@ -1,6 +1,8 @@
 /** Reads a node's identity, host names and validity period from a certificate. Nothing here verifies the certificate. */
 
 import type { X509Certificate } from 'node:crypto'
+import { isIP } from 'node:net'
+import { domainToASCII } from 'node:url'
 import { isNodeId } from '../../model/ids.ts'
 import { type NodeIdentity, type NodeRole, nodeRoles } from '../../model/access/security.ts'
 
@@ -33,6 +35,16 @@ export function urisOf(certificate: X509Certificate): string[] {
 /** The DNS names and IP addresses. */
 export function hostsOf(certificate: X509Certificate): string[] {
   return alternativeNames(certificate, 'DNS', 'IP Address')
+}
+
+export function dnsName(host: string): string {
+  return (domainToASCII(host) || host).replace(/\.$/, '')
+}
+
+/** True if a client that connects to `host` accepts the certificate's names. */
+export function namesHost(certificate: X509Certificate, host: string): boolean {
+  const isName = isIP(host) === 0
+  return (isName ? certificate.checkHost(dnsName(host), { subject: 'never' }) : certificate.checkIP(host)) !== undefined
 }
 
 export function validityOf(certificate: X509Certificate): Validity {

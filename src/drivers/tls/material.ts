@@ -10,7 +10,7 @@ import { createSecureContext } from 'node:tls'
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import type { NodeIdentity, NodeRole } from '../../model/access/security.ts'
-import { identityOf, identityUri, urisOf, validityOf, validityProblem } from './identity.ts'
+import { hostsOf, identityOf, identityUri, namesHost, urisOf, validityOf, validityProblem } from './identity.ts'
 import { type Pem, parseCertificates, parsePrivateKey, readPem, refused } from './pem.ts'
 import { handshakeProblem } from './trial-handshake.ts'
 import type { TlsMaterial } from './types.ts'
@@ -23,9 +23,16 @@ export interface MaterialSources {
   readonly key?: string | undefined
 }
 
+export interface ExpectedNode {
+  readonly role: NodeRole
+  readonly node: string
+  /** If given, the certificate must name each of these hosts, and in any case at least one host. */
+  readonly hosts?: readonly string[]
+}
+
 export interface MaterialChecks {
   /** Set for a node. The certificate must name this node, and must also be usable by a server. */
-  readonly node?: { readonly role: NodeRole; readonly node: string } | undefined
+  readonly node?: ExpectedNode | undefined
   readonly nowMs?: number | undefined
 }
 
@@ -64,6 +71,16 @@ function checkIdentity(cert: Pem, leaf: X509Certificate, expected: MaterialCheck
     throw refused(cert, `${names}: give this node its own certificate`)
   }
   return identity
+}
+
+function checkHosts(cert: Pem, leaf: X509Certificate, { role, node, hosts }: ExpectedNode): void {
+  if (hosts === undefined) return
+  const missing = hosts.filter((host) => !namesHost(leaf, host))
+  if (missing.length === 0 && hostsOf(leaf).length > 0) return
+  const problem = missing.length === 0 ? 'names no host' : `does not name ${missing.join(' and ')}`
+  const wanted = hosts.length === 0 ? 'ADDRESS' : [...new Set([...hostsOf(leaf), ...hosts])].join(' ')
+  const advice = `run "holdfast cert issue ${role} ${node} --host ${wanted} --force"`
+  throw refused(cert, `${problem}, so connections to this node would fail: ${advice}`)
 }
 
 function checkUsages(cert: Pem, leaf: X509Certificate, isServer: boolean): void {
@@ -124,6 +141,7 @@ export async function checkMaterial(
   const privateKey = parsePrivateKey(texts.own.key)
   if (!leaf.checkPrivateKey(privateKey)) throw refused(texts.own.key, `does not match ${cert.name}`)
   const identity = checkIdentity(cert, leaf, node)
+  if (node !== undefined) checkHosts(cert, leaf, node)
   checkUsages(cert, leaf, node !== undefined)
   checkValidity(cert.name, leaf, nowMs)
   const issuers = texts.ca === undefined ? [] : issuersOf(cert, texts.ca, nowMs)

@@ -34,10 +34,14 @@ export function addCertCommands(program: Command, surroundings: Surroundings): v
     .action(async (flags: InitFlags) => (await import('./offline-commands.ts')).runInit(flags, surroundings))
   offline(cert.command('issue <role> <node>'))
     .description('issue a certificate and a key for a meta, storage or gateway node')
-    .option('--host <name...>', 'every host name and IP address at which others reach the node')
+    .option(
+      '--host <name...>',
+      'every host name and IP address at which others reach the node (default: those of its last certificate)',
+    )
+    .option('--no-host', 'issue a certificate without hosts, which only a client can use')
     .option('--days <n>', 'validity of the certificate (default: 365)')
     .option('--out <dir>', 'write the files and a copy of ca.pem here, to copy to the node (default: --dir)')
-    .option('--force', 'renew: replace the existing files, and keep their hosts unless --host is given')
+    .option('--force', 'renew: replace the existing files')
     .addHelpText(
       'after',
       examples(

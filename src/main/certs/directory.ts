@@ -63,7 +63,8 @@ export function nodeFiles(directory: string, role: NodeRole, node: string): Node
   return { ca: authorityFiles(directory).ca, cert: `${stem}.pem`, key: `${stem}.key` }
 }
 
-async function writeFile(path: string, text: string, replace: boolean): Promise<void> {
+/** Writes atomically and durably. Throws ALREADY_EXISTS or IO. */
+export async function writeFile(path: string, text: string, replace: boolean): Promise<void> {
   const directory = dirname(path)
   const temporary = `${path}.${randomBytes(4).toString('hex')}.tmp`
   try {

@@ -12,10 +12,12 @@ import { formatTime, hostsOf, identityOf, validityOf, validityProblem } from '..
 import { authorityDaysDefault, certificateDaysDefault, clusterOfAuthority, dayMs } from '../../drivers/tls/issue.ts'
 import { nameOf } from '../../drivers/tls/material.ts'
 import { parseCertificates, readPem } from '../../drivers/tls/pem.ts'
-import { StoreError } from '../../model/errors.ts'
+import { asStoreError, StoreError } from '../../model/errors.ts'
+import { isNodeId } from '../../model/ids.ts'
 import { quote } from '../../model/names.ts'
 import type { NodeRole } from '../../model/access/security.ts'
-import { authorityFiles, initCertificates, issueNodeFiles, nodeFiles, rotateAuthority } from './directory.ts'
+import { authorityFiles, initCertificates, issueNodeFiles, type NodeFiles, rotateAuthority } from './directory.ts'
+import { inheritIssued, lastIssued, rememberIssued } from './issued.ts'
 
 export interface ShowFlags {
   readonly dir: string
@@ -29,13 +31,14 @@ export interface InitFlags extends ShowFlags {
 }
 
 export interface IssueFlags extends ShowFlags {
-  readonly host?: readonly string[]
+  /** False with --no-host. */
+  readonly host?: readonly string[] | false
   readonly days?: string
   readonly out?: string
   readonly force?: boolean
 }
 
-type Output = Pick<Surroundings, 'stdout' | 'stderr'>
+type Output = Pick<Surroundings, 'stdout' | 'stderr' | 'promptSecret'>
 
 interface Description {
   readonly file: string
@@ -126,6 +129,7 @@ export async function runInit(flags: InitFlags, output: Output): Promise<void> {
   const made = await (rotate === undefined
     ? initCertificates(dir, { cluster, notAfterMs })
     : rotateAuthority(rotate, dir, notAfterMs))
+  if (rotate !== undefined) await inheritIssued(rotate, dir)
   const files = [
     [`  ${made.ca}`, rotate === undefined ? 'for every node and client' : 'both CAs: for every node and client, now'],
     ...('newCa' in made ? [[`  ${String(made.newCa)}`, 'the new CA alone: for the end of the rotation']] : []),
@@ -143,26 +147,54 @@ export async function runInit(flags: InitFlags, output: Output): Promise<void> {
   print(output, flags, { ...made, masterKey, notAfterMs: notAfterMs - (notAfterMs % 1000) }, text)
 }
 
+/** Throws USAGE if a node would get a certificate without hosts by accident. */
+async function hostsFor(role: NodeRole, node: string, flags: IssueFlags, output: Output): Promise<readonly string[]> {
+  if (flags.host === false) return []
+  if (flags.host !== undefined) return flags.host.flatMap((list) => list.split(','))
+  // A missing CA or a bad name is the better explanation, and issuing reports both.
+  if (!existsSync(authorityFiles(flags.dir).caKey) || !isNodeId(node)) return []
+  const last = await lastIssued(flags.dir, role, node, flags.out)
+  if (last !== undefined && last.hosts.length > 0) return last.hosts
+  const isBlindRenewal = flags.force === true && last === undefined
+  // A replicator has the role gateway and no port. Scripts older than --no-host make an admin's certificate without hosts.
+  const mayBeClient = role === 'gateway' || (role === 'meta' && output.promptSecret === undefined)
+  if (mayBeClient && !isBlindRenewal) return []
+  const advice = 'give --host with every name and address of the node, or --no-host for the certificate of a client'
+  throw new StoreError(
+    'USAGE',
+    `the hosts of ${role} node ${node} are not known from an earlier certificate: ${advice}`,
+  )
+}
+
+function usageOf(role: NodeRole, hosts: readonly string[], { ca, cert, key }: NodeFiles, dir: string): string {
+  const asClient = ['--ca', ca, '--cert', cert, '--cert-key', key]
+  if (hosts.length === 0) return `Give a client these options:\n  ${quoted(asClient)}`
+  const options = [...(role === 'gateway' ? asClient : ['--tls-ca', ca]), '--tls-cert', cert, '--tls-key', key]
+  if (role === 'meta') options.push('--master-key-file', authorityFiles(dir).masterKey)
+  return `Copy these files to the node, and start it with:\n  ${quoted(options)}`
+}
+
 export async function runIssue(role: NodeRole, node: string, flags: IssueFlags, output: Output): Promise<void> {
   const { dir, out, force: replace } = flags
   const validMs = validForMs(flags.days, certificateDaysDefault)
-  const old = nodeFiles(out ?? dir, role, node).cert
-  const hosts =
-    flags.host?.flatMap((list) => list.split(',')) ??
-    (replace === true && existsSync(old) ? (await describeFile(old))[0].hosts : [])
+  const hosts = await hostsFor(role, node, flags, output)
   // Certificates store whole seconds. Rounding down could date this one before a revocation that has just happened.
   const notBeforeMs = Math.ceil(Date.now() / 1000) * 1000
   const request = { role, node, hosts, notBeforeMs, notAfterMs: notBeforeMs + validMs }
   const files = await issueNodeFiles(dir, request, { out, replace })
+  // The CA may be on a read-only medium.
+  await rememberIssued(dir, role, node, files.cert).catch((error: unknown) =>
+    warn(output, `${asStoreError(error, 'keep a copy').message}: a renewal will need the same --out, or --host`),
+  )
   await sleep(Math.max(0, notBeforeMs - Date.now()) + 1)
   const [issued] = await describeFile(files.cert)
-  if (hosts.length === 0) warn(output, 'without --host the certificate serves only a client: nobody can connect to it')
+  if (hosts.length === 0 && flags.host !== false) {
+    warn(output, 'without --host the certificate serves only a client: nobody can connect to it')
+  }
   if (issued.notAfterMs < request.notAfterMs) {
     warn(output, `the certificate ends with its CA, at ${formatTime(issued.notAfterMs)}: rotate the CA before then`)
   }
-  const options = ['--tls-ca', files.ca, '--tls-cert', files.cert, '--tls-key', files.key]
-  if (role === 'meta') options.push('--master-key-file', authorityFiles(dir).masterKey)
-  const next = `Copy these files to the node, and start it with:\n  ${quoted(options)}`
+  const next = usageOf(role, hosts, files, dir)
   print(output, flags, { ...issued, ...files }, `${descriptionText(issued)}\n\n${next}`)
 }
 

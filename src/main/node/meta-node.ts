@@ -36,7 +36,9 @@ export async function runMetaNode(
   stopped: Promise<NodeJS.Signals>,
 ): Promise<void> {
   const kind = config.witness ? 'witness' : 'meta'
-  const env = await createSecuredEnv({ kind, id: config.id, directories: [config.dataDir], ...security })
+  const asPeer = config.peers.filter(({ id }) => id === config.id).map(({ address }) => address)
+  const addresses = [...config.advertise, ...asPeer]
+  const env = await createSecuredEnv({ kind, id: config.id, directories: [config.dataDir], addresses, ...security })
   const stores = metaStores(config.dataDir)
   const host = { name: hostName(), id: machineId() }
   const filesystem = filesystemId(host.id, await deviceOf(resolve(config.dataDir)))

@@ -1,13 +1,17 @@
 /** Builds the security of a node from its options and files: certificates, master key, recorded mode and audit log. */
 
+import { X509Certificate } from 'node:crypto'
 import { join, resolve } from 'node:path'
 import { type SecurityConfig, tlsFlags } from '../../config/node-security.ts'
 import type { Environment } from '../../config/environment.ts'
 import { masterKeyVariable, readMasterKey, readMetricsToken } from '../../config/secrets.ts'
+import { splitAddress } from '../../drivers/net/sockets.ts'
 import { nodeCrypto } from '../../drivers/system/crypto.ts'
 import { AuditFile, checkAuditFile } from '../../drivers/telemetry/audit-file.ts'
 import { type AuditSink, createAuditLog } from '../../drivers/telemetry/audit-log.ts'
-import { watchMaterial } from '../../drivers/tls/reloading-material.ts'
+import { namesHost } from '../../drivers/tls/identity.ts'
+import type { MaterialSources } from '../../drivers/tls/material.ts'
+import { type ReloadingMaterial, watchMaterial } from '../../drivers/tls/reloading-material.ts'
 import type { ClientSecurity, ServerSecurity } from '../../drivers/tls/types.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { SecurityMode } from '../../model/access/security.ts'
@@ -20,6 +24,8 @@ export interface SecuritySetup {
   readonly id: string
   /** The data directory of a meta node, or the disks of a storage node. */
   readonly directories: readonly string[]
+  /** The addresses at which others reach the node. Its certificate is compared with them. */
+  readonly addresses?: readonly string[]
   readonly config: SecurityConfig
   /** Holds the master key, unless that is in a file. */
   readonly environment: Environment
@@ -66,6 +72,36 @@ function needsCertificate(evidence: string): StoreError {
   return new StoreError('USAGE', `the cluster requires TLS (${evidence}), but this node has no certificate: ${advice}`)
 }
 
+/**
+ * A reload must not lose an address that the certificate in use names. At the start a missing address is only a
+ * warning: callers may use another one, and earlier releases started such a node.
+ */
+async function watchCertificate(
+  env: SecurityEnv,
+  sources: MaterialSources,
+  { kind, id, addresses = [] }: SecuritySetup,
+  changed: () => void,
+): Promise<ReloadingMaterial> {
+  const hosts = [...new Set(addresses.map((address) => splitAddress(address).host))]
+  const expected = { role: kind === 'storage' ? 'storage' : 'meta', node: id, hosts: [] as string[] } as const
+  const keepNamed = (): void => {
+    const leaf = new X509Certificate(material.current().own?.chain ?? '')
+    expected.hosts.splice(0, hosts.length, ...hosts.filter((host) => namesHost(leaf, host)))
+  }
+  const material = await watchMaterial(env, sources, expected, () => {
+    keepNamed()
+    changed()
+  })
+  keepNamed()
+  const missing = hosts.filter((host) => !expected.hosts.includes(host))
+  if (missing.length > 0) {
+    const advice = `run "holdfast cert issue ${expected.role} ${id} --host ${hosts.join(' ')} --force"`
+    const warning = `the certificate does not name ${missing.join(' and ')}, so connections there fail: ${advice}`
+    env.log.warn('configuration warning', { warning })
+  }
+  return material
+}
+
 /** Rejects with USAGE, UNAUTHENTICATED or TLS_FAILED if the node must not start. */
 export async function openSecurity(env: SecurityEnv, setup: SecuritySetup): Promise<OpenSecurity> {
   const { config, directories } = setup
@@ -76,8 +112,7 @@ export async function openSecurity(env: SecurityEnv, setup: SecuritySetup): Prom
   const audit = createAuditLog(env.clock, await auditSinkOf(env, setup), config.auditData)
   const listeners = new Set<() => void>()
   const changed = (): void => listeners.forEach((listener) => listener())
-  const node = { role: setup.kind === 'storage' ? 'storage' : 'meta', node: setup.id } as const
-  const material = config.tls && (await watchMaterial(env, config.tls, node, changed))
+  const material = config.tls && (await watchCertificate(env, config.tls, setup, changed))
 
   let isRecorded = marker !== undefined
   // After a start with a marker, the first call copies it to any new disk.

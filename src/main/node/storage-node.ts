@@ -48,8 +48,9 @@ export async function runStorageNode(
   stopped: Promise<NodeJS.Signals>,
   drillFaults?: string,
 ): Promise<void> {
+  const { id, disks: directories, advertise } = config
   const env = {
-    ...(await createSecuredEnv({ kind: 'storage', id: config.id, directories: config.disks, ...security })),
+    ...(await createSecuredEnv({ kind: 'storage', id, directories, addresses: advertise, ...security })),
     underWay: new ChurnSet<object>(),
   }
   const opening = openDisks(env, config, drillFaults)

@@ -12,9 +12,12 @@ import { createNodeEnv } from '../../../src/main/compose.ts'
 import { listenNode, stopNode } from '../../../src/main/node/listen.ts'
 import { openSecurity } from '../../../src/main/node/node-security.ts'
 import type { Store } from '../../../src/sdk/api/types.ts'
+import { commandTree } from '../../../tools/reference.ts'
 import { bytesMethod } from '../../drivers/grpc/kit.ts'
 import { jsonOf, runHoldfast, type Said } from '../../support/command-line.ts'
 import { silentLog } from '../../support/fakes/sinks.ts'
+import { wordsOf } from '../../support/hints/mentions.ts'
+import { Parser } from '../../support/hints/parser.ts'
 import { codeOf } from '../../support/outcomes.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
@@ -33,7 +36,7 @@ describe('holdfast cert', () => {
   it('creates key files with mode 0600 in directories with mode 0700, and prints no secret (security rule 7)', async () => {
     const said = [await cert('init --dir @ca'), await cert('issue meta m1 --dir @ca --host m1 --out @m1')]
     const modeOf = (...names: string[]): string => (statSync(path(...names)).mode & 0o777).toString(8)
-    expect(readdirSync(path('ca'))).members(['ca.key', 'ca.pem', 'master.key'])
+    expect(readdirSync(path('ca'))).members(['ca.key', 'ca.pem', 'master.key', 'issued-meta-m1.pem'])
     expect(readdirSync(path('m1'))).members(['ca.pem', 'meta-m1.key', 'meta-m1.pem'])
     expect([modeOf('ca'), modeOf('m1')]).deep.equal(['700', '700'])
     for (const key of ['ca/ca.key', 'ca/master.key', 'm1/meta-m1.key']) {
@@ -63,6 +66,51 @@ describe('holdfast cert', () => {
     // A revocation just before the command must not cover the new certificate.
     expect((await loadMaterial(files)).own?.identity.notBeforeMs).at.least(startMs)
   })
+
+  it('keeps the hosts at a renewal, wherever the last certificate went, also after a rotation', async () => {
+    await cert('init --dir @ca')
+    await cert('issue meta m1 --dir @ca --host old.example.com')
+    await cert('issue meta m1 --dir @ca --host 10.0.0.1 m1 --out @machine1')
+    await cert('issue meta m1 --dir @ca --no-host --out @laptop')
+    await cert('init --dir @new --rotate @ca')
+    for (const place of ['@ca --force', '@ca --out @laptop --force', '@new --out @elsewhere']) {
+      const { hosts } = await jsonOf(cert(`issue meta m1 --json --dir ${place}`))
+      expect(hosts, place).deep.equal(['10.0.0.1', 'm1'])
+    }
+  }).timeout(30_000)
+
+  it('issues a certificate without hosts only for a client', async () => {
+    await cert('init --dir @ca')
+    const atTerminal = { connect: () => Promise.reject(new Error('offline')), promptSecret: () => Promise.resolve('') }
+    for (const { code, err } of [
+      await cert('issue meta m1 --dir @ca --force'),
+      await cert('issue gateway g1 --dir @ca --force'),
+      await cert('issue storage s1 --dir @ca'),
+      await runHoldfast(['cert', 'issue', 'meta', 'm1', '--dir', path('ca')], atTerminal, addCertCommands),
+    ]) {
+      expect(code).equal(2)
+      expect(err).include('give --host')
+    }
+    expect(readdirSync(path('ca'))).length(3)
+    expect(await cert('issue meta admin --dir @ca --no-host')).include({ code: 0, err: '' })
+    // Scripts that are older than --no-host keep working.
+    expect((await cert('issue meta backup --dir @ca')).err).include('serves only a client')
+  }).timeout(30_000)
+
+  it('prints options that the command of each role accepts', async () => {
+    await cert('init --dir @ca')
+    const parser = new Parser(await commandTree())
+    for (const [command, request] of Object.entries({
+      meta: 'meta m1 --host a',
+      storage: 'storage s1 --host a',
+      s3: 'gateway g1 --host a',
+      replicator: 'gateway r1 --no-host',
+    })) {
+      const options = (await cert(`issue ${request} --dir @ca`)).out.trim().split('\n').at(-1)
+      expect(options).include('--')
+      expect(parser.problemOf({ words: wordsOf(`${command} ${options}`), kind: 'line' })).equal(undefined)
+    }
+  }).timeout(30_000)
 
   it('refuses bad arguments in one line, and writes nothing', async () => {
     await cert('init --dir @ca')

@@ -171,6 +171,28 @@ describe('security of a node', () => {
     await rejectForeignFiles(path('b'))
   })
 
+  it('keeps its certificate if the new one lacks an address of the node, and starts with a warning', async () => {
+    const reissue = (hosts: readonly string[]): Promise<unknown> =>
+      issueNodeFiles(path('certs'), { role: 'meta', node: 'n1', hosts }, { replace: true })
+    const security = await open(meta, { addresses: ['localhost:7400', '[::1]:7400'] })
+    expect(String(events[0]?.['warning'])).match(/does not name ::1.*cert issue meta n1 --host localhost ::1 --force/)
+    for (const [hosts, problem] of [
+      [[], 'does not name localhost'],
+      [['::1'], 'does not name localhost'],
+      [['localhost', '::1', 'other'], undefined],
+      [['localhost', 'other'], 'does not name ::1'],
+      [['localhost', '::1'], undefined],
+    ] as const) {
+      const before = security.server?.material()
+      await reissue(hosts)
+      await security.reload()
+      expect(security.server?.material() === before, hosts.join()).equal(problem !== undefined)
+      if (problem !== undefined) expect(events.at(-1)?.['reason']).include(problem)
+    }
+    await reissue([])
+    expect(await refusal(meta)).include('names no host')
+  })
+
   it('audits to the data directory, the log or a given file, and by default not in mode off', async () => {
     const placesOf = async (flags: Flags, setup?: Partial<SecuritySetup>): Promise<string[]> => {
       const security = await open(flags, setup)

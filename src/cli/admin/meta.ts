@@ -65,6 +65,10 @@ async function addMember(run: Run, text: string): Promise<void> {
       const role = members.find((member) => member.id === id)?.role ?? 'member'
       return run.result({ id, address, role, members }, `${done} ${id} (${role})\n\n${showMeta(members)}`)
     }
+    if (added.members.some((member) => member.id === id && !member.reachable)) {
+      const advice = `see its log, and repeat this command or run "holdfast meta remove ${id}"`
+      throw new StoreError('TIMEOUT', `${id} is a learner, but the leader hears nothing from it: ${advice}`)
+    }
     waiting = catchingUp(id, added.members)
     run.surroundings.stderr.write(`${waiting}\n`)
   }

@@ -9,7 +9,15 @@ import { quote } from '../../model/names.ts'
 import { sumSpace } from '../../model/disks/space.ts'
 import type { NodeDirected, NodeImpact } from '../../sdk/api/maintenance-types.ts'
 import type { ClusterStatus, StatusDisk, StatusNode } from '../../sdk/api/admin-types.ts'
-import { type CommonOptions, parseTime, type Run, runWithStore, type Surroundings, withCommon } from '../context.ts'
+import {
+  type CommonOptions,
+  parseTime,
+  type Run,
+  runWithStore,
+  type Surroundings,
+  warn,
+  withCommon,
+} from '../context.ts'
 import { examples, plural, showBytes, showSeconds, table } from '../format.ts'
 
 /** The longest maintenance period that the cluster accepts. */
@@ -206,6 +214,17 @@ function removed(id: string, disk: number | undefined, { lost }: NodeImpact): st
   return `${what}: ${given}; its other chunks are re-replicated from the other nodes`
 }
 
+/** Removing a node revoked its certificates, and activating it does not undo that. */
+async function warnIfRevoked({ store, limits: within, surroundings }: Run, id: string): Promise<void> {
+  // The activation has succeeded, whatever happens here.
+  const status = await store.access.security.status(within).catch(() => undefined)
+  if (status === undefined || status.mode === 'off') return
+  const isRevoked = status.revoked.some(({ role, node }) => role === 'storage' && node === id)
+  if (!isRevoked || status.nodes.some(({ node, mode }) => node === id && mode !== null)) return
+  const advice = `run "holdfast cert issue storage ${id} --force" and copy the files to the node`
+  warn(surroundings, `the earlier certificates of ${id} are revoked, so it registers only with a new one: ${advice}`)
+}
+
 async function runAction(run: Run, action: NodeAction, id: string, flags: NodeFlags): Promise<void> {
   const { nodes } = run.store.admin
   const force = flags.yes === true
@@ -222,6 +241,7 @@ async function runAction(run: Run, action: NodeAction, id: string, flags: NodeFl
   const ends = forMs === undefined ? '' : ` ${showSeconds(Math.ceil(forMs / 1000))}`
   const text = action === 'remove' ? removed(id, disk, directed.impact) : `node ${id} ${outcomes[action]}${ends}`
   run.result({ node: id, ...directed }, text)
+  if (action === 'activate') await warnIfRevoked(run, id)
 }
 
 function refusal(action: NodeAction, id: string, impact: NodeImpact, nodes: ClusterStatus['nodes']): StoreError {

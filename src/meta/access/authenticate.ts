@@ -138,7 +138,7 @@ export class Authenticator {
     const { points } = this.#parts.machine
     const { role, node, notBeforeMs, notAfterMs: expiresMs } = identity
     const what = `the certificate of ${role} node ${node}`
-    const advice = 'issue a new one with "holdfast cert issue"'
+    const advice = `issue a new one with "holdfast cert issue ${role} ${node} --force"`
     if (nowMs >= expiresMs) return expired(what, expiresMs, nowMs, advice)
     const revokedMs = points.revokedMs(role, node)
     if (revokedMs !== undefined && notBeforeMs <= revokedMs) {

@@ -20,6 +20,7 @@ import type { holdfast } from '../../wire/messages.ts'
 import { isDenial } from '../security/node-guard.ts'
 import { toWire } from '../peers/formation.ts'
 import type { LinkIdentity } from '../peers/link-identity.ts'
+import { admissionProblem, refusedHello } from '../peers/admission.ts'
 import { unknownOutcome } from './waiters.ts'
 
 const callTimeoutMs = 2000
@@ -109,7 +110,7 @@ export class Members {
     const doing = `add meta node ${id}`
     if (!isAddress(address)) throw new StoreError('INVALID_ARGUMENT', `${doing}: ${quote(address)} is not host:port`)
     if (this.#host.version() < membershipVersion) throw needsVersion(doing)
-    const hello = await this.#hello(doing, address)
+    const hello = await this.#hello(doing, id, address)
     this.#mustLead()
     const member = this.#candidate(doing, id, address, hello)
     this.#host.heardVersion(id, hello.versionMax || 1)
@@ -124,22 +125,29 @@ export class Members {
     return await this.#until<boolean>(counts, catchUpMs, () => false)
   }
 
-  async #hello(doing: string, address: string): Promise<Hello> {
+  /** Throws CONDITION_FAILED unless the node answers and can work with this leader. */
+  async #hello(doing: string, id: NodeId, address: string): Promise<Hello> {
     const { env, self, config } = this.#host
     const { node: from, incarnation, clusterId, clusterIncarnation } = self
-    const request = { from, incarnation, clusterId, clusterIncarnation, addresses: [...config.advertise], peers: [] }
+    const request = { from, incarnation, clusterId, clusterIncarnation, addresses: [...config.advertise], admits: true }
     // The operator may have only just started the node.
     const deadlineMs = env.clock.monotonicMs() + startingMs
+    const isLate = (): boolean => env.clock.monotonicMs() >= deadlineMs
     for (;;) {
-      try {
-        return await env.net.call(address, raftMethods.hello, request, { timeoutMs: callTimeoutMs })
-      } catch (error) {
-        if (isDenial(error)) throw new StoreError('CONDITION_FAILED', `${doing}: ${error.message}`, { cause: error })
-        if (env.clock.monotonicMs() >= deadlineMs) {
-          const why = asStoreError(error, 'hello').message
-          const message = `${doing}: no meta node answers at ${address}: start it first (${why})`
-          throw new StoreError('CONDITION_FAILED', message, { cause: error })
-        }
+      const call = env.net.call(address, raftMethods.hello, request, { timeoutMs: callTimeoutMs })
+      const hello = await call.catch((error: unknown) => {
+        if (isDenial(error)) throw refusedHello(doing, id, address, error)
+        if (!isLate()) return undefined
+        const why = asStoreError(error, 'hello').message
+        const message = `${doing}: no meta node answers at ${address}: start it first (${why})`
+        throw new StoreError('CONDITION_FAILED', message, { cause: error })
+      })
+      if (hello !== undefined) {
+        // `#candidate` explains a node that is not the expected one.
+        const isOurs = hello.node === id && ['', clusterId].includes(hello.clusterId)
+        const problem = isOurs ? admissionProblem(env, hello) : undefined
+        if (problem === undefined) return hello
+        if (problem.isFinal || isLate()) throw new StoreError('CONDITION_FAILED', `${doing}: ${problem.why}`)
       }
       await new Promise<void>((resolve) => {
         env.clock.after(helloRetryMs, resolve)

@@ -8,6 +8,7 @@ import type { SnapshotOffer } from '../../core/raft/messages.ts'
 import { raftMethods } from '../../wire/methods.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { Formation } from '../peers/formation.ts'
+import { reportAdmission } from '../peers/admission.ts'
 import type { Running } from './assemble.ts'
 import { receiveSnapshot } from '../peers/snapshot-transfer.ts'
 
@@ -30,7 +31,9 @@ export interface ServiceHost {
 export function bindRaft(server: NetServer, host: ServiceHost, report?: ReportSecurity): void {
   server.unary(raftMethods.hello, async (request, context) => {
     const security = report?.(request, context)
-    return { ...answerHello(host, request), ...(security && { security }) }
+    const reply = { ...answerHello(host, request), ...(security && { security }) }
+    if (!request.admits) return reply
+    return { ...reply, admission: await reportAdmission(host.env, reply.node ?? '', request.addresses) }
   })
   server.unary(raftMethods.form, (request) => host.formation.onForm(request))
   server.stream(raftMethods.messages, (stream) => {

@@ -186,5 +186,5 @@ export function isDenial(error: unknown): error is StoreError {
 }
 
 function issue(role: NodeRole, node: NodeId): string {
-  return `"holdfast cert issue ${role} ${node}"`
+  return `run "holdfast cert issue ${role} ${node} --force" and copy the files to the node`
 }

@@ -476,6 +476,31 @@ tests:
           - labels: 'ALERTS{alertname="HoldfastCertificateExpiring", alertstate="firing", job="holdfast", severity="warning"}'
             value: 1
 
+  - name: 'a certificate of one hour is reported in its last quarter, and as critical once it has expired'
+    interval: 1m
+    input_series:
+      - series: 'holdfast_raft_is_leader{job="holdfast",instance="m1"}'
+        values: '1+0x400'
+      - series: 'holdfast_certificate_expiry_timestamp_seconds{job="holdfast",instance="g1"}'
+        values: '3600+0x90'
+      - series: 'holdfast_certificate_warning_timestamp_seconds{job="holdfast",instance="g1",certificate="https"}'
+        values: '2700+0x90'
+      - series: 'holdfast_certificate_warning_timestamp_seconds{job="holdfast",instance="g1",certificate="ca"}'
+        values: '31536000+0x90'
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 50m
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 51m
+        exp_samples:
+          - labels: 'ALERTS{alertname="HoldfastCertificateExpiring", alertstate="firing", job="holdfast", severity="warning"}'
+            value: 1
+      - expr: ALERTS{alertstate="firing", severity="critical"}
+        eval_time: 62m
+        exp_samples:
+          - labels: 'ALERTS{alertname="HoldfastCertificateExpired", alertstate="firing", job="holdfast", severity="critical"}'
+            value: 1
+
   - name: 'the move to required was left unfinished'
     interval: 1m
     input_series:

@@ -279,13 +279,31 @@ groups:
   - name: holdfast-security
     rules:
       - alert: HoldfastCertificateExpiring
-        expr: count by (job) (holdfast_certificate_expiry_timestamp_seconds - time() < 14 * 86400) > 0
+        # The second part is for nodes of an older release, which export no warning time.
+        expr: |
+          count by (job) (count by (job, instance) (
+            holdfast_certificate_warning_timestamp_seconds < time()
+            or (holdfast_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+              unless on (job, instance) holdfast_certificate_warning_timestamp_seconds)
+          )) > 0
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: 'The certificates of {{ $value }} nodes, or their CA, expire within 14 days'
-          description: 'A node with an expired certificate is refused. "holdfast security status" lists the dates.'
+          summary: 'A certificate or CA of {{ $value }} nodes or services expires soon'
+          description: >-
+            Connections are refused from its expiry. Affected:
+            {{ range printf "count by (instance, certificate) (holdfast_certificate_warning_timestamp_seconds{job=%q} < time())" .Labels.job | query | sortByLabel "instance" }}{{ .Labels.instance }} ({{ .Labels.certificate }}) {{ end }}
+          runbook: docs/operating/securing.md#expiring-certificates
+
+      - alert: HoldfastCertificateExpired
+        expr: count by (job) (count by (job, instance) (holdfast_certificate_expiry_timestamp_seconds < time())) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'A certificate or CA of {{ $value }} nodes or services has expired'
+          description: 'Connections that depend on it are refused. Replace the files, which are reloaded without a restart.'
           runbook: docs/operating/securing.md#expiring-certificates
 
       - alert: HoldfastSecurityPermissive

@@ -128,6 +128,7 @@ class Node implements MetaNode {
       replicator: this.#replicator,
       control: this.#control,
       anonymous: () => this.#guard?.anonymous.list() ?? [],
+      clientCertificates: (nowMs) => this.#guard?.certificates.list(nowMs) ?? [],
       fatal,
     })
   }

@@ -390,6 +390,15 @@ export const healthCodes = {
     undo: '`holdfast security set permissive`, then restart each node without its certificate.',
     page: 'securing.md',
   },
+  GATEWAY_PLAIN_HTTP: {
+    meaning:
+      'An S3 gateway of a secure cluster serves plain HTTP beyond loopback. Anyone on the path can read the objects and replay requests. This is a notice: it does not change the verdict.',
+    check: '`holdfast gateway ls` shows the URL of each gateway.',
+    act: 'Restart the gateway with `--tls-cert` and `--tls-key`. Behind a proxy that terminates TLS, give `--trusted-proxy`. If plain HTTP is intended, give `--allow-plain-text`.',
+    verify: 'The notice clears.',
+    undo: 'Restart the gateway with its earlier options.',
+    page: 'securing.md',
+  },
   SECURITY_PERMISSIVE: {
     meaning:
       'Nodes accept TLS and credentials, but a caller without credentials may still do everything. This is a notice: it does not change the verdict.',
@@ -401,9 +410,10 @@ export const healthCodes = {
   },
   CERT_EXPIRING: {
     meaning:
-      'The certificate of a node, or the CA that signed it, expires within 14 days. Other nodes and clients then refuse the node. This code does not change the verdict.',
-    check: '`holdfast security status` lists the expiry for each node.',
-    act: 'Issue a new certificate and replace the files of the node, which reloads them without a restart. If the CA expires, rotate it first.',
+      'A certificate or CA of a node, a gateway or a replicator has expired, or has less than 30 days and less than a quarter of its lifetime left. Connections that depend on it are refused from its expiry. This code does not change the verdict.',
+    check:
+      'The line names the certificate that expires first. `holdfast security status` lists the expiry for each node.',
+    act: 'Issue a new certificate and replace the files, which the process reloads without a restart. If the CA expires, rotate it first.',
     verify: 'The code clears.',
     undo: 'Put the previous files back.',
     page: 'securing.md#expiring-certificates',

@@ -56,7 +56,12 @@ export const metricTable = {
   ),
   holdfast_certificate_expiry_timestamp_seconds: gauge(
     'all',
-    'When the certificate or its CA expires, as Unix time. Absent in mode off.',
+    'The first expiry among the certificates and CAs that the process uses, as Unix time. Absent without any.',
+  ),
+  holdfast_certificate_warning_timestamp_seconds: gauge(
+    'all',
+    'When 30 days or a quarter of the lifetime are left, whichever is less, as Unix time: cluster, ca, https or client-ca.',
+    'certificate',
   ),
   holdfast_security_mode: gauge('all', '1 for the active security mode of the node, 0 for the others.', 'mode'),
 
@@ -229,7 +234,18 @@ export const metricTable = {
   holdfast_s3_sent_bytes_total: counter('gateway', 'Bytes of response bodies.'),
 
   // The NBD gateway and the console.
+  holdfast_nbd_connections: gauge('nbd', 'Open connections of NBD clients.'),
+  holdfast_nbd_errors_total: counter('nbd', 'Requests that the cluster or the volume failed.', 'code'),
+  holdfast_nbd_read_bytes_total: counter('nbd', 'Bytes that clients have read.'),
   holdfast_nbd_ready: gauge('nbd', '1 from the first answer of the cluster until the gateway stops.'),
+  holdfast_nbd_request_seconds: latency('nbd', 'Time from a complete request to its reply.', 'command'),
+  holdfast_nbd_unflushed_bytes: gauge('nbd', 'Bytes of writes that are only in the memory of the gateway.'),
+  holdfast_nbd_volumes: gauge('nbd', 'Attached volumes and snapshots.'),
+  holdfast_nbd_volumes_with_lost_writes: gauge(
+    'nbd',
+    'Volumes that are refused because they failed with unflushed writes.',
+  ),
+  holdfast_nbd_written_bytes_total: counter('nbd', 'Bytes that clients have written.'),
   holdfast_console_ready: gauge('console', '1 while the console serves its page.'),
 
   // The replicator.

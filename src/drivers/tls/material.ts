@@ -7,6 +7,7 @@
 
 import type { X509Certificate } from 'node:crypto'
 import { createSecureContext } from 'node:tls'
+import type { CertificateValidity } from '../../model/access/certificate-expiry.ts'
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import type { NodeIdentity, NodeRole } from '../../model/access/security.ts'
@@ -44,6 +45,8 @@ export interface MaterialTexts {
 export interface CheckedMaterial extends TlsMaterial {
   /** The earliest expiry of the own certificate and the CAs above it. Undefined without a certificate. */
   readonly expiresMs: number | undefined
+  /** Of the own certificate and the CAs above it. Without a certificate, of the trusted CA that lasts longest. */
+  readonly validities: readonly CertificateValidity[]
 }
 
 const chainLengthMax = 8
@@ -120,6 +123,10 @@ function checkValidity(name: string, certificate: X509Certificate, nowMs: number
   if (problem !== undefined) throw new StoreError('UNAUTHENTICATED', `${name} ${problem}`)
 }
 
+function authorityValidity(authority: X509Certificate): CertificateValidity {
+  return { use: 'ca', ...validityOf(authority) }
+}
+
 /** One valid CA is enough: the old CA of a rotation may expire while it is still listed. */
 function checkAuthorities(ca: Pem, nowMs: number): string {
   const trusted = parseCertificates(ca)
@@ -134,7 +141,11 @@ export async function checkMaterial(
   { node, nowMs = Date.now() }: MaterialChecks,
 ): Promise<CheckedMaterial> {
   const ca = texts.ca && checkAuthorities(texts.ca, nowMs)
-  if (texts.own === undefined) return { ca, own: undefined, expiresMs: undefined }
+  if (texts.own === undefined) {
+    const trusted = texts.ca === undefined ? [] : parseCertificates(texts.ca).map(authorityValidity)
+    const validities = trusted.sort((a, b) => b.notAfterMs - a.notAfterMs).slice(0, 1)
+    return { ca, own: undefined, expiresMs: undefined, validities }
+  }
   const { cert } = texts.own
   const certificates = parseCertificates(cert)
   const [leaf] = certificates
@@ -154,7 +165,8 @@ export async function checkMaterial(
     throw refused(cert, `cannot be used for TLS: ${(error as Error).message}`, error)
   }
   const expiresMs = Math.min(...[leaf, ...issuers].map((one) => validityOf(one).notAfterMs))
-  const material = { ca, own: { chain, key, identity }, expiresMs }
+  const validities = [{ use: 'cluster', ...validityOf(leaf) } as const, ...issuers.map(authorityValidity)]
+  const material = { ca, own: { chain, key, identity }, expiresMs, validities }
   const problem = node && (await handshakeProblem(material))
   if (problem === undefined) return material
   const advice =

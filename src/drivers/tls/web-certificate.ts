@@ -1,6 +1,7 @@
 /** The certificate of an HTTPS server. It may come from any CA, and its files are read again while the server runs. */
 
 import { createSecureContext } from 'node:tls'
+import type { CertificateValidity } from '../../model/access/certificate-expiry.ts'
 import { asStoreError } from '../../model/errors.ts'
 import type { WebCertificate } from '../net/http-web.ts'
 import { validityOf, validityProblem } from './identity.ts'
@@ -11,11 +12,14 @@ const reloadMsDefault = 2000
 export interface WatchedCertificate {
   /** The last valid pair. It is the same object until the files change. */
   readonly current: () => WebCertificate
+  validity(): CertificateValidity
   close(): void
 }
 
+type Loaded = WebCertificate & { readonly validity: CertificateValidity }
+
 /** `files` holds paths. */
-async function load(files: WebCertificate, before?: WebCertificate): Promise<WebCertificate> {
+async function load(files: WebCertificate, before?: Loaded): Promise<Loaded> {
   const cert = await readPem('certificate', files.cert)
   const key = await readPem('private key', files.key)
   if (cert.text === before?.cert && key.text === before.key) return before
@@ -29,7 +33,7 @@ async function load(files: WebCertificate, before?: WebCertificate): Promise<Web
   } catch (error) {
     throw refused(cert, `cannot be used for TLS: ${(error as Error).message}`, error)
   }
-  return pair
+  return { ...pair, validity: { use: 'https', ...validityOf(leaf) } }
 }
 
 /** Throws USAGE if the files are not valid now. Later, invalid files are reported once and the last pair stays. */
@@ -59,6 +63,7 @@ export async function watchWebCertificate(
   }, reloadMs).unref()
   return {
     current: () => current,
+    validity: () => current.validity,
     close: () => {
       isClosed = true
       clearTimeout(timer)

@@ -10,6 +10,7 @@ import { Mutex } from '../../base/async/mutex.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import type { AttachMode } from '../../model/volumes.ts'
 import type { Log } from '../../ports/log.ts'
+import type { Sample } from '../../ports/metrics.ts'
 import type { Volume, VolumeEntry, Volumes } from '../../sdk/api/volume-types.ts'
 import type { NbdLimits } from './limits.ts'
 
@@ -87,6 +88,18 @@ export class Attachments {
     return entries.filter(({ state }) => state === 'ready').map(({ name }) => name)
   }
 
+  samples(): Sample[] {
+    return [
+      { name: 'holdfast_nbd_volumes', value: this.#open.size },
+      { name: 'holdfast_nbd_volumes_with_lost_writes', value: this.#lost.length },
+      { name: 'holdfast_nbd_unflushed_bytes', value: this.#dirtyBytes() },
+    ]
+  }
+
+  #dirtyBytes(): number {
+    return [...this.#open].reduce((sum, { volume }) => sum + volume.dirtyBytes, 0)
+  }
+
   /** Does not attach the volume. */
   async describe(name: string): Promise<ExportFacts> {
     const { size, readOnly } = await this.#find(name)
@@ -112,10 +125,9 @@ export class Attachments {
       for (const shared of this.#open) if (shared.volume.name === name) await this.#detach(shared)
     }
     const detached = Promise.all([...names].map((name) => this.#inTurn(name, () => detachAll(name))))
-    const dirtyBytes = (): number => [...this.#open].reduce((sum, { volume }) => sum + volume.dirtyBytes, 0)
     // A cluster that is short of space takes writes slowly.
-    for (let before = Number.POSITIVE_INFINITY; dirtyBytes() < before; await atMost(flushMs, detached))
-      before = dirtyBytes()
+    for (let before = Number.POSITIVE_INFINITY; this.#dirtyBytes() < before; await atMost(flushMs, detached))
+      before = this.#dirtyBytes()
     const left = [...this.#open]
     for (const shared of left) {
       if (hasUnflushedWrites(shared.volume)) this.#lost.push({ name: shared.volume.name, createdMs: shared.createdMs })

@@ -2,6 +2,7 @@
 
 import type { Duplex } from 'node:stream'
 import type { Log } from '../../ports/log.ts'
+import type { Metrics, Sample } from '../../ports/metrics.ts'
 import { type AttachSettings, Attachments, atMost } from './attachments.ts'
 import { Handshake } from './handshake.ts'
 import { defaultLimits, type NbdLimits } from './limits.ts'
@@ -13,6 +14,7 @@ const warnEveryMs = 1000
 export interface NbdSettings extends AttachSettings {
   /** Called for each TLS handshake, so that a renewed certificate takes effect. If set, TLS is required. */
   readonly tls?: (() => NbdTls) | undefined
+  readonly metrics?: Metrics | undefined
   readonly limits?: Partial<NbdLimits> | undefined
 }
 
@@ -52,6 +54,10 @@ export class NbdServer {
     this.#connections.set(connection, served)
   }
 
+  samples(): Sample[] {
+    return [{ name: 'holdfast_nbd_connections', value: this.#connections.size }, ...this.#attachments.samples()]
+  }
+
   /** Ends all connections, then flushes and detaches. Returns the names of the volumes that have lost writes. */
   stop(): Promise<string[]> {
     this.#stopping ??= this.#stop()
@@ -74,10 +80,10 @@ export class NbdServer {
     const { link, log } = connection
     const limits = this.#limits
     try {
-      const { tls } = this.#settings
+      const { tls, metrics } = this.#settings
       const agreement = await new Handshake(link, { attachments: this.#attachments, limits, log, tls }).run()
       if (agreement !== undefined) {
-        connection.transmission = new Transmission(link, agreement, { budget: this.#budget, limits, log })
+        connection.transmission = new Transmission(link, agreement, { budget: this.#budget, limits, log, metrics })
         try {
           await connection.transmission.run()
         } finally {

@@ -8,6 +8,7 @@
 import { WaitQueue } from '../../base/async/wait-queue.ts'
 import { asStoreError } from '../../model/errors.ts'
 import type { Log } from '../../ports/log.ts'
+import type { Metrics } from '../../ports/metrics.ts'
 import type { Volume, VolumeExtent } from '../../sdk/api/volume-types.ts'
 import { pieceMemory } from '../../wire/byte-pool.ts'
 import type { Agreement } from './handshake.ts'
@@ -46,7 +47,12 @@ export interface TransmissionParts {
   readonly budget: MemoryBudget
   readonly limits: NbdLimits
   readonly log: Log
+  readonly metrics?: Metrics | undefined
 }
+
+const commandLabels = new Map<number, { readonly command: string }>(
+  Object.entries(commands).map(([command, number]) => [number, { command }]),
+)
 
 function costOf({ command, length }: Request): number {
   if (command === commands.read || command === commands.write) return requestBytes + length
@@ -162,9 +168,12 @@ export class Transmission {
     const { command, flags, offset, length } = request
     const volume = this.#volume
     const limits = this.#limits
+    const { metrics } = this.#parts
+    const startMs = performance.now()
     try {
       if (command === commands.read) {
         const data = await volume.read(offset, length, limits)
+        metrics?.count('holdfast_nbd_read_bytes_total', length)
         const head = this.#agreement.isStructured ? dataChunkHeader(request, offset, length) : simpleReply(request, 0)
         return this.#reply(cost, head, length === 0 ? undefined : data)
       }
@@ -173,6 +182,7 @@ export class Transmission {
       if (length > 0)
         await (payload === undefined ? volume.trim(offset, length, limits) : volume.write(offset, payload, limits))
       if (command === commands.flush || (flags & commandFlags.fua) !== 0) await volume.flush(limits)
+      if (payload !== undefined) metrics?.count('holdfast_nbd_written_bytes_total', length)
       this.#reply(cost, simpleReply(request, 0))
     } catch (error) {
       const failure = asStoreError(error, `a request to volume ${volume.name}`)
@@ -180,7 +190,11 @@ export class Transmission {
         this.#parts.log.warn('nbd request failed', { volume: volume.name, reason: failure.message })
       }
       this.#loggedCode = failure.code
+      if (!limits.signal.aborted) metrics?.count('holdfast_nbd_errors_total', 1, { code: failure.code })
       this.#refuse(request, cost, refusalOf(failure))
+    } finally {
+      const seconds = (performance.now() - startMs) / 1000
+      metrics?.histogram('holdfast_nbd_request_seconds', commandLabels.get(command)).observe(seconds)
     }
   }
 

@@ -2,7 +2,7 @@
 
 import { type Unready, unreadyReasons } from '../../core/health/gateway-readiness.ts'
 import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
-import { type GatewayIdentity, gatewayTimes } from '../../model/gateways/gateways.ts'
+import { type GatewayIdentity, type GatewaySecurity, gatewayTimes } from '../../model/gateways/gateways.ts'
 import { s3Version } from '../../model/objects/attributes.ts'
 import type { Env } from '../../ports/env.ts'
 import type { Store } from '../../sdk/api/types.ts'
@@ -43,6 +43,7 @@ export interface WatchParts {
   readonly meta: readonly string[]
   /** Called once the port is bound. */
   readonly identity: () => GatewayIdentity
+  readonly security: () => GatewaySecurity
   /** False while the process that hands connections to this one hangs. The gateway must then appear to be down. */
   readonly isSupervised: () => boolean
   /** The replicas that the gateway's writes wait for. */
@@ -138,7 +139,7 @@ export class ClusterWatch {
 
   async #beat(heartbeat: Heartbeat): Promise<void> {
     try {
-      await heartbeat.send(this.#parts.isSupervised(), this.#stopped.signal)
+      await heartbeat.send(this.#parts.isSupervised(), this.#stopped.signal, this.#parts.security())
       this.#reachedMs = this.#env.clock.monotonicMs()
       this.#isHurried = false
       this.#isRefused = false

@@ -5,6 +5,7 @@
  */
 
 import { setTimeout as delay } from 'node:timers/promises'
+import { usesTls } from '../../config/client-security.ts'
 import { createJsonLog } from '../../drivers/telemetry/log-json.ts'
 import type { WatchedCertificate } from '../../drivers/tls/web-certificate.ts'
 import { adminPortOffset } from '../../model/address.ts'
@@ -81,6 +82,14 @@ export async function runGateway(
     cleanups.add(() => admin?.close())
     cleanups.add(() => serving.stop())
     const addresses = { endpoint: originOf(certificate !== undefined, host, serving.port), admin: admin?.url }
+    if (settings.isPlainText && usesTls(settings.connection)) {
+      const advice =
+        'anyone on the path can read the objects; give --tls-cert and --tls-key, or put a TLS proxy in front'
+      log.warn('the s3 gateway of a secure cluster serves plain HTTP beyond loopback', {
+        endpoint: addresses.endpoint,
+        advice,
+      })
+    }
     const wasReady = (await Promise.race([serving.ready(settings.waitMs), stopped])) === undefined
     if (wasReady) {
       log.info('s3 gateway is ready', { ...addresses, workers })

@@ -60,7 +60,7 @@ async function listen(
   cleanups: Cleanups,
 ): Promise<Omit<Serving, 'stop'>> {
   const { connection, region, zone, write } = settings
-  const { env, certificate } = await openServiceEnv(settings, 'gateway', fields, cleanups)
+  const { env, certificate, certificates } = await openServiceEnv(settings, 'gateway', fields, cleanups)
   const store: Store = createClient(
     { ...env, log: overrides.log ?? env.log },
     { meta: connection.meta, zone, write, gatherBytes },
@@ -76,6 +76,7 @@ async function listen(
     store,
     meta: connection.meta,
     identity: () => identityOf(settings, server.port),
+    security: () => ({ certificates: certificates(), isExposed: settings.isExposed === true }),
     isSupervised: overrides.isSupervised ?? (() => true),
     needed: copiesNeeded(write ?? 'quorum', copiesDefault),
     onReadiness: overrides.onReadiness,

@@ -4,6 +4,7 @@ import { parseTime } from '../../cli/context.ts'
 import type { Environment } from '../../config/environment.ts'
 import { parseBoolean, parseDuration } from '../../config/units.ts'
 import { parseRange } from '../../core/auth/ip-address.ts'
+import { isBeyondLoopback } from '../../core/health/addresses.ts'
 import { checkAddress } from '../../drivers/grpc/server.ts'
 import { adminPortOffset } from '../../model/address.ts'
 import { gatewayIdRule } from '../../model/gateways/gateways.ts'
@@ -47,12 +48,16 @@ export interface ServingSettings extends Pick<ServiceSettings, 'connection' | 't
   /** Whether a client on this machine may read /metrics on the S3 port. */
   readonly showsMetrics: boolean
   readonly drainMs: number
+  /** See GatewaySecurity. */
+  readonly isExposed?: boolean
 }
 
 export interface GatewaySettings extends ServingSettings, ServiceSettings {
   readonly workers: number
   /** How long the port stays open after a stop signal. */
   readonly drainDelayMs: number
+  /** True if it serves plain HTTP beyond loopback. */
+  readonly isPlainText: boolean
   /** True if the admin port is the default one, the S3 port + 1000. */
   readonly hasPortPair: boolean
 }
@@ -99,7 +104,10 @@ export function gatewaySettings(flags: GatewayFlags, environment: Environment): 
   const isRange = (text: string): boolean => parseRange(text) !== undefined
   if (grpcListen !== undefined && checkAddress(grpcListen).port === 0)
     throw invalidFlag('grpc-listen', grpcListen, 'give a port')
+  const isPlainText = flags.tlsCert === undefined && isBeyondLoopback(flags.listen)
   return {
+    isPlainText,
+    isExposed: isPlainText && flags.trustedProxy === undefined && flags.allowPlainText !== true,
     id: flags.id,
     startedMs: Date.now(),
     host,

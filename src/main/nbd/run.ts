@@ -6,7 +6,6 @@ import { setTimeout as delay } from 'node:timers/promises'
 import type { Environment } from '../../config/environment.ts'
 import { isBeyondLoopback } from '../../core/health/addresses.ts'
 import { checkAddress } from '../../drivers/grpc/server.ts'
-import { parseCertificates, readPem } from '../../drivers/tls/pem.ts'
 import type { NbdTls } from '../../gateway/nbd/link.ts'
 import { NbdServer } from '../../gateway/nbd/server.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
@@ -67,11 +66,8 @@ function modeOf({ readOnly, writeThrough }: NbdFlags): AttachMode {
   return readOnly ? 'read-only' : writeThrough ? 'write-through' : 'write-back'
 }
 
-async function watchTls(clientCa: string | undefined, { certificate }: Running): Promise<(() => NbdTls) | undefined> {
-  if (clientCa === undefined || certificate === undefined) return undefined
-  const ca = await readPem('client CA', clientCa)
-  parseCertificates(ca)
-  return () => ({ ...certificate.current(), ca: ca.text })
+function tlsOf({ certificate, clientCa }: Running): (() => NbdTls) | undefined {
+  return certificate && (() => ({ ...certificate.current(), ca: clientCa() ?? '' }))
 }
 
 /** Resolves when the cluster answers or `signal` aborts. Throws the error with which the cluster refuses this client. */
@@ -103,14 +99,15 @@ export async function runNbd(
   const address = addressOf(flags)
   const mode = modeOf(flags)
   const settings = serviceSettings(flags, environment, 'host' in address ? address.host : '127.0.0.1')
-  await runService('nbd', settings, stopped, async (running) => {
+  await runService('nbd', { ...settings, clientCa: flags.tlsClientCa }, stopped, async (running) => {
     const { env, admin, signal } = running
-    const { log } = env
+    const { log, metrics } = env
     const store = createClient(env, { meta: settings.connection.meta })
     running.cleanups.add(() => store.close())
-    const tls = await watchTls(flags.tlsClientCa, running)
+    const tls = tlsOf(running)
     const client = `${hostname().slice(0, 150)} pid ${process.pid}`
-    const server = new NbdServer({ volumes: store.volumes, log, client, mode, takeOver, tls })
+    const server = new NbdServer({ volumes: store.volumes, log, client, mode, takeOver, tls, metrics })
+    metrics.onScrape(() => server.samples())
     const listener = await listenNbd(address, tls ? 'nbds' : 'nbd', (socket, peer) => server.accept(socket, peer))
     let lost: readonly string[]
     try {

@@ -141,6 +141,7 @@ export async function openSecurity(env: SecurityEnv, setup: SecuritySetup): Prom
       setRecorded,
       identity: () => material?.current().own?.identity,
       expiresMs: () => material?.current().expiresMs,
+      certificates: () => material?.current().validities ?? [],
       masterKey,
       hasMetricsToken: metricsToken !== undefined,
       replacesMasterKey: config.replacesMasterKey,

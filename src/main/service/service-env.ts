@@ -4,10 +4,13 @@ import { usesTls } from '../../config/client-security.ts'
 import { createNodeClock } from '../../drivers/system/clock.ts'
 import { createJsonLog } from '../../drivers/telemetry/log-json.ts'
 import type { NodeRole } from '../../drivers/telemetry/metrics-text.ts'
-import { watchMaterial } from '../../drivers/tls/reloading-material.ts'
+import type { MaterialSources } from '../../drivers/tls/material.ts'
+import { type ReloadingMaterial, watchMaterial } from '../../drivers/tls/reloading-material.ts'
 import type { ClientSecurity } from '../../drivers/tls/types.ts'
 import { type WatchedCertificate, watchWebCertificate } from '../../drivers/tls/web-certificate.ts'
+import type { CertificateValidity } from '../../model/access/certificate-expiry.ts'
 import type { Log, LogFields } from '../../ports/log.ts'
+import { certificateSamples } from '../../telemetry/security-metrics.ts'
 import { createNodeEnv, type NodeEnv } from '../compose.ts'
 import type { ServiceSettings } from './settings.ts'
 
@@ -31,6 +34,10 @@ export interface ServiceEnv {
   readonly clientSecurity: ClientSecurity | undefined
   /** The certificate for the service's own clients. */
   readonly certificate: WatchedCertificate | undefined
+  /** The PEM text of the CAs that sign the certificates of those clients. */
+  clientCa(): string | undefined
+  /** Of every certificate in use. */
+  certificates(): CertificateValidity[]
 }
 
 export async function watchCertificate(
@@ -48,20 +55,28 @@ export async function watchCertificate(
 
 /** `fields` go into every log line. */
 export async function openServiceEnv(
-  { connection, tls }: Pick<ServiceSettings, 'connection' | 'tls'>,
+  { connection, tls, clientCa }: Pick<ServiceSettings, 'connection' | 'tls' | 'clientCa'>,
   role: NodeRole,
   fields: LogFields,
   cleanups: Cleanups,
 ): Promise<ServiceEnv> {
   const { ca, credentials } = connection
   const log = createJsonLog({ level: 'info', fields })
-  const sources = { ca, ...connection.certificate }
-  const material = usesTls(connection)
-    ? await watchMaterial({ clock: createNodeClock(), log }, sources, undefined, () => undefined)
-    : undefined
-  cleanups.add(() => material?.stop())
+  const watch = async (sources: MaterialSources): Promise<ReloadingMaterial> => {
+    const watched = await watchMaterial({ clock: createNodeClock(), log }, sources, undefined, () => undefined)
+    cleanups.add(() => watched.stop())
+    return watched
+  }
+  const material = usesTls(connection) ? await watch({ ca, ...connection.certificate }) : undefined
+  const clients = clientCa === undefined ? undefined : await watch({ ca: clientCa })
   const clientSecurity = material && { material: () => material.current(), allowsPlainText: () => false, credentials }
   const certificate = await watchCertificate(tls, log, cleanups)
   const env = await createNodeEnv({ role, fields, clientSecurity })
-  return { env, clientSecurity, certificate }
+  const certificates = (): CertificateValidity[] => [
+    ...(material?.current().validities ?? []),
+    ...(certificate ? [certificate.validity()] : []),
+    ...(clients?.current().validities ?? []).map((validity) => ({ ...validity, use: 'client-ca' }) as const),
+  ]
+  env.metrics.onScrape(() => certificateSamples(certificates()))
+  return { env, clientSecurity, certificate, clientCa: () => clients?.current().ca, certificates }
 }

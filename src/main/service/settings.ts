@@ -26,6 +26,8 @@ export interface ServiceSettings {
   readonly connection: Connection
   /** The paths of the certificate for the service's own clients. */
   readonly tls?: WebCertificate | undefined
+  /** The path of the CAs that sign the certificates of those clients. */
+  readonly clientCa?: string | undefined
   /** Where /livez, /readyz and /metrics are served, if anywhere. */
   readonly admin: ListenAddress | undefined
   readonly metricsToken: string | undefined

@@ -23,6 +23,7 @@ import type { Caller } from '../rpc/callers.ts'
 import { bucketNotFound, MissingBucket } from '../rpc/data/suggest.ts'
 import type { Ticket } from '../rpc/deps.ts'
 import { withLeader } from '../rpc/propose.ts'
+import { ClientCertificates } from '../security/client-certificates.ts'
 import type { MetaMachine } from '../state/machine.ts'
 import { AnonymousCallers } from './anonymous-callers.ts'
 import { Authenticator, hostOf, type Identified, missingCredentials } from './authenticate.ts'
@@ -64,6 +65,7 @@ type Proceed<Request, Reply> = (request: Request, ticket: Ticket | undefined) =>
 export class Guard {
   readonly deps: GuardDeps
   readonly anonymous: AnonymousCallers = new AnonymousCallers()
+  readonly certificates: ClientCertificates = new ClientCertificates()
   readonly freshness: Freshness
   readonly scopes: Scopes
   readonly shared: SharedRights
@@ -139,6 +141,8 @@ export class ConnectionGuard {
     }
     const refusal = missingCredentials(this.#context)
     if (refusal !== undefined) throw this.#refuse(call, this.#hasCredentials ? undefined : anonymous, refusal)
+    const identity = this.#context.tls?.node
+    if (identity?.role === 'gateway') this.#guard.certificates.seen(identity, this.#host, clock.wallMs())
     if (!this.#guard.freshness.isFresh() || call.rule.showsRights) return this.#runConfirmed(call, proceed)
     const identified = this.#authenticator.cached()
     if (isStoreError(identified) || this.#objection(call, identified) !== undefined) {

@@ -7,6 +7,7 @@
 
 import type { MetaConfig } from '../../config/types.ts'
 import { isBeyondLoopback } from '../../core/health/addresses.ts'
+import { reportedCertificates } from '../../model/access/certificate-expiry.ts'
 import { asStoreError } from '../../model/errors.ts'
 import type { HealthFinding } from '../../model/health-codes.ts'
 import type { NodeId } from '../../model/ids.ts'
@@ -21,15 +22,10 @@ import type { AnonymousCaller } from '../access/anonymous-callers.ts'
 import type { Control } from '../control/control.ts'
 import type { RaftReplicator } from '../raft/host.ts'
 import type { MetaMachine } from '../state/machine.ts'
+import type { ClientCertificate } from './client-certificates.ts'
+import { certificateCodes, otherClients } from './expiring.ts'
 import { NodeGuard } from './node-guard.ts'
-import {
-  certificateCodes,
-  type MetaReport,
-  type Overview,
-  overviewOf,
-  securityNotices,
-  storageNodes,
-} from './overview.ts'
+import { type MetaReport, type Overview, overviewOf, securityNotices, storageNodes } from './overview.ts'
 
 const tickMs = 1000
 /** Ticks between polls while every member answers. A member's report rarely changes while it runs. */
@@ -41,6 +37,7 @@ export interface SecurityParts {
   readonly replicator: RaftReplicator
   readonly control: Pick<Control, 'current'>
   anonymous(): readonly AnonymousCaller[]
+  clientCertificates(nowMs: number): readonly ClientCertificate[]
   /** The node cannot follow the recorded mode and must stop. */
   fatal(reason: Error): void
 }
@@ -119,7 +116,11 @@ export class ClusterSecurity {
   findings(): { readonly codes: readonly HealthFinding[]; readonly notices: readonly HealthFinding[] } {
     if (this.#env.security === undefined) return { codes: [], notices: [] }
     const overview = this.overview()
-    return { codes: certificateCodes(overview), notices: securityNotices(overview) }
+    const reports = this.#parts.control.current?.gateways.security() ?? []
+    const gateways = reports.map(({ id, certificates }) => ({ name: `gateway ${id}`, certificates }))
+    const clients = otherClients(this.#parts.clientCertificates(overview.nowMs), gateways)
+    const exposed = reports.filter(({ isExposed }) => isExposed).map(({ id }) => id)
+    return { codes: certificateCodes(overview, [...gateways, ...clients]), notices: securityNotices(overview, exposed) }
   }
 
   #schedule(security: NodeSecurity): void {
@@ -206,6 +207,7 @@ export class ClusterSecurity {
       mode: security?.mode() ?? 'off',
       configured: security?.configured ?? 'off',
       certificateExpiresMs: security?.expiresMs() ?? 0,
+      certificates: security?.certificates?.() ?? [],
       anonymous: this.#parts.anonymous(),
     }
   }
@@ -221,7 +223,12 @@ export class ClusterSecurity {
       if (this.#env.security !== undefined) this.#changed(this.#env.security)
     }
     const report = this.#report()
-    return { ...report, anonymous: [...report.anonymous], wallMs: this.#env.clock.wallMs() }
+    return {
+      ...report,
+      certificates: [...(report.certificates ?? [])],
+      anonymous: [...report.anonymous],
+      wallMs: this.#env.clock.wallMs(),
+    }
   }
 
   async #poll(): Promise<void> {
@@ -247,6 +254,7 @@ export class ClusterSecurity {
     if (!reply.security)
       return [[id, { mode: 'off', configured: 'off', certificateExpiresMs: 0, anonymous: [], aheadMs: 0 }]]
     const { mode, configured, certificateExpiresMs, anonymous, wallMs } = reply.security
-    return [[id, { mode, configured, certificateExpiresMs, anonymous, aheadMs: wallMs - clock.wallMs() }]]
+    const certificates = reportedCertificates(reply.security.certificates)
+    return [[id, { mode, configured, certificateExpiresMs, certificates, anonymous, aheadMs: wallMs - clock.wallMs() }]]
   }
 }

@@ -1,6 +1,7 @@
 /** The security settings of all nodes as the leader knows them, and the health codes that follow from them. */
 
 import { isBeyondLoopback } from '../../core/health/addresses.ts'
+import type { CertificateValidity } from '../../model/access/certificate-expiry.ts'
 import type { HealthFinding } from '../../model/health-codes.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { type SecurityMode, securityModes } from '../../model/access/security.ts'
@@ -8,8 +9,6 @@ import { shortList } from '../../model/short-list.ts'
 import type { AnonymousCaller } from '../access/anonymous-callers.ts'
 import type { Leadership } from '../control/leadership.ts'
 
-const dayMs = 24 * 60 * 60 * 1000
-const expiringMs = 14 * dayMs
 /** An anonymous caller that has been silent this long no longer counts as active. */
 const activeCallerMs = 60_000
 /** Well above the delay of a report. */
@@ -19,6 +18,8 @@ export interface MetaReport {
   readonly mode: string
   readonly configured: string
   readonly certificateExpiresMs: number
+  /** Absent or empty for a node of an older release. */
+  readonly certificates?: readonly CertificateValidity[]
   readonly anonymous: readonly AnonymousCaller[]
   /** How far its wall clock is ahead of the leader's. */
   readonly aheadMs: number
@@ -31,6 +32,8 @@ export interface NodeOverview {
   readonly mode: SecurityMode | undefined
   /** 0 without a certificate. */
   readonly certificateExpiresMs: number
+  /** Absent or empty for a node of an older release. */
+  readonly certificates?: readonly CertificateValidity[]
   /** Other machines can reach its port. */
   readonly isExposed: boolean
   readonly aheadMs: number
@@ -61,8 +64,16 @@ export function overviewOf(
   storage: readonly NodeOverview[],
 ): Overview {
   const meta = members.map(({ id, isExposed, report }): NodeOverview => {
-    const { certificateExpiresMs = 0, aheadMs = 0 } = report ?? {}
-    return { role: 'meta', node: id, mode: modeOf(report?.mode), certificateExpiresMs, isExposed, aheadMs }
+    const { certificateExpiresMs = 0, certificates = [], aheadMs = 0 } = report ?? {}
+    return {
+      role: 'meta',
+      node: id,
+      mode: modeOf(report?.mode),
+      certificateExpiresMs,
+      certificates,
+      isExposed,
+      aheadMs,
+    }
   })
   const configuredRequired = members.filter(({ report }) => report?.configured === 'required').map(({ id }) => id)
   const anonymous = mergeCallers(members.flatMap(({ report }) => report ?? []))
@@ -79,11 +90,11 @@ export function storageNodes(leader: Leadership | undefined, nowMs: number): Nod
       const told = session?.security
       // A node of an older release reports no mode.
       const mode = told === undefined ? undefined : modeOf(told.mode || 'off')
-      const { certificateExpiresMs = 0, wallMs = 0 } = told ?? {}
+      const { certificateExpiresMs = 0, certificates = [], wallMs = 0 } = told ?? {}
       const heardMs = nowMs - (leader.context.nowMs() - (session?.heardMs ?? 0))
       const aheadMs = wallMs === 0 ? 0 : wallMs - heardMs
       const isExposed = record.addresses.some(isBeyondLoopback)
-      return { role: 'storage', node: id, mode, certificateExpiresMs, isExposed, aheadMs }
+      return { role: 'storage', node: id, mode, certificateExpiresMs, certificates, isExposed, aheadMs }
     })
     .sort((a, b) => (a.node < b.node ? -1 : 1))
 }
@@ -113,7 +124,7 @@ export function namesOf(nodes: readonly NodeOverview[]): string {
 }
 
 /** Findings that leave the verdict alone, because open clusters are valid and their scripts read it. */
-export function securityNotices(overview: Overview): HealthFinding[] {
+export function securityNotices(overview: Overview, exposedGateways: readonly string[] = []): HealthFinding[] {
   const { nodes } = overview
   const notices: HealthFinding[] = []
   const open = nodes.filter(({ mode, isExposed }) => mode === 'off' && isExposed)
@@ -127,6 +138,10 @@ export function securityNotices(overview: Overview): HealthFinding[] {
     const summary = `calls without credentials are still allowed, and in the last minute ${seen}`
     notices.push({ code: 'SECURITY_PERMISSIVE', severity: 'notice', summary })
   }
+  if (overview.mode !== 'off' && exposedGateways.length > 0) {
+    const summary = `gateway ${shortList(exposedGateways)} serves plain HTTP to other machines: anyone on the path can read the objects`
+    notices.push({ code: 'GATEWAY_PLAIN_HTTP', severity: 'notice', summary })
+  }
   // Only certificates and keys need the clocks to agree.
   const skewed = overview.mode === 'off' ? [] : nodes.filter(({ aheadMs }) => Math.abs(aheadMs) > skewMs)
   if (skewed.length > 0) {
@@ -136,19 +151,4 @@ export function securityNotices(overview: Overview): HealthFinding[] {
     notices.push({ code: 'CLOCK_SKEW', severity: 'notice', summary: `the clock of ${shortList(clocks, ', ', 3)}` })
   }
   return notices
-}
-
-export function certificateCodes({ nodes, nowMs }: Overview): HealthFinding[] {
-  const expiring = nodes
-    .filter(({ certificateExpiresMs }) => certificateExpiresMs > 0 && certificateExpiresMs - nowMs < expiringMs)
-    .sort((a, b) => a.certificateExpiresMs - b.certificateExpiresMs)
-  const [first] = expiring
-  if (first === undefined) return []
-  const leftMs = first.certificateExpiresMs - nowMs
-  const hours = Math.floor(leftMs / 3_600_000)
-  const left = hours >= 48 ? `${Math.floor(hours / 24)} days` : hours >= 1 ? `${hours} h` : 'less than an hour'
-  const when = leftMs <= 0 ? 'has expired' : `expires in ${left}`
-  const others = expiring.length > 1 ? `, and those of ${namesOf(expiring.slice(1))} follow` : ''
-  const summary = `the certificate of ${namesOf([first])}, or its CA, ${when}${others}: renew before the node is refused`
-  return [{ code: 'CERT_EXPIRING', severity: leftMs < dayMs ? 'critical' : 'warning', summary }]
 }

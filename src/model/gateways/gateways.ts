@@ -1,5 +1,6 @@
 /** The states, limits and times of the table of S3 gateways (docs/operating/monitoring.md#failing-gateways). */
 
+import type { CertificateValidity } from '../access/certificate-expiry.ts'
 import { StoreError } from '../errors.ts'
 import { isNodeId } from '../ids.ts'
 import { quote } from '../names.ts'
@@ -38,4 +39,11 @@ export interface GatewayIdentity {
   readonly version: string
   /** Tells a gateway from an earlier one with the same id. By the gateway's clock. */
   readonly startedMs: number
+}
+
+/** What a gateway says about its security in each heartbeat. It is not stored. */
+export interface GatewaySecurity {
+  readonly certificates: readonly CertificateValidity[]
+  /** It serves plain HTTP beyond loopback, and its options name neither a proxy nor that this is intended. */
+  readonly isExposed: boolean
 }

@@ -1,5 +1,6 @@
 /** What a meta or storage node needs to authenticate callers. src/main builds it from the node's options and files. */
 
+import type { CertificateValidity } from '../../model/access/certificate-expiry.ts'
 import type { NodeIdentity, SecurityMode } from '../../model/access/security.ts'
 import type { Crypto } from './crypto.ts'
 
@@ -44,6 +45,8 @@ export interface NodeSecurity {
   identity(): NodeIdentity | undefined
   /** The earliest expiry of this node's certificate and the CA that signed it. Undefined in mode `off`. */
   expiresMs(): number | undefined
+  /** Of this node's certificate and each CA above it. */
+  certificates?(): readonly CertificateValidity[]
   /** 32 bytes. Only on meta nodes, and there always present unless the configured mode is `off`. */
   readonly masterKey: Uint8Array | undefined
   /** Only callers with a token get the metrics, so they may hold names. */

@@ -6,7 +6,7 @@
  */
 
 import { asStoreError } from '../../model/errors.ts'
-import type { GatewayIdentity } from '../../model/gateways/gateways.ts'
+import type { GatewayIdentity, GatewaySecurity } from '../../model/gateways/gateways.ts'
 import type { Env } from '../../ports/env.ts'
 import { within } from '../call/scope.ts'
 import type { MemberAddresses } from '../meta/member-addresses.ts'
@@ -37,9 +37,9 @@ export class Heartbeat {
   }
 
   /** Rejects if no leader answers. Without `isAnnounced`, it only checks that. */
-  send(isAnnounced: boolean, stopped: AbortSignal): Promise<void> {
+  send(isAnnounced: boolean, stopped: AbortSignal, security?: GatewaySecurity): Promise<void> {
     return within(this.#env.clock, { timeoutMs: callMs, signal: stopped }, 'reach the cluster', async (signal) => {
-      const refusal = isAnnounced ? await this.#announce(signal) : undefined
+      const refusal = isAnnounced ? await this.#announce(signal, security) : undefined
       if (refusal === '') return
       // Any node may have refused. This is the cheapest call that only a leader answers, and an older one knows it.
       await this.#meta.call('versionStatus', {}, { signal })
@@ -50,10 +50,11 @@ export class Heartbeat {
   }
 
   /** Resolves to the reason of a refusal, or to an empty text. */
-  async #announce(signal: AbortSignal): Promise<string> {
+  async #announce(signal: AbortSignal, security: GatewaySecurity | undefined): Promise<string> {
     this.#wasSent = true
     try {
-      await this.#meta.call('announceGateway', this.#identity, { signal })
+      const request = { ...this.#identity, ...security, certificates: [...(security?.certificates ?? [])] }
+      await this.#meta.call('announceGateway', request, { signal })
       this.#refusal = ''
       return ''
     } catch (cause) {

@@ -316,6 +316,7 @@ export class Attach implements SessionOwner {
       machine: this.#options.host?.id ?? '',
       securityMode: this.#env.security?.mode() ?? 'off',
       certificateExpiresMs: this.#env.security?.expiresMs() ?? 0,
+      certificates: [...(this.#env.security?.certificates?.() ?? [])],
       wallMs: Math.floor(this.#env.clock.wallMs()),
       complete: faults.length === 0 && this.#disks.opening === 0,
       ...(check === undefined ? {} : { check }),

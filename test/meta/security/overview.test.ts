@@ -2,7 +2,8 @@
 
 import { expect } from 'chai'
 import { isBeyondLoopback } from '../../../src/core/health/addresses.ts'
-import { certificateCodes, type MetaReport, overviewOf, securityNotices } from '../../../src/meta/security/overview.ts'
+import { certificateCodes } from '../../../src/meta/security/expiring.ts'
+import { type MetaReport, overviewOf, securityNotices } from '../../../src/meta/security/overview.ts'
 
 const nowMs = 1_800_000_000_000
 const dayMs = 86_400_000
@@ -42,7 +43,7 @@ describe('security findings', () => {
     ])
   })
 
-  it('warn 14 days before a certificate expires, and become critical on the last day', () => {
+  it('warn 14 days before the certificate of an older node expires, and become critical on the last day', () => {
     const codesWith = (...leftMs: number[]) =>
       certificateCodes(
         clusterOf(

@@ -8,7 +8,12 @@
 import { Coalescer } from '../../../base/async/coalescer.ts'
 import type { GatewayRecord } from '../../../core/meta/schema/gateway-records.ts'
 import { StoreError } from '../../../model/errors.ts'
-import { type GatewayIdentity, gatewaysMax, gatewayTimes } from '../../../model/gateways/gateways.ts'
+import {
+  type GatewayIdentity,
+  type GatewaySecurity,
+  gatewaysMax,
+  gatewayTimes,
+} from '../../../model/gateways/gateways.ts'
 import type { HealthFinding } from '../../../model/health-codes.ts'
 import type { Sample } from '../../../ports/metrics.ts'
 import { Alarm, type LeaderContext } from '../runtime/leader-context.ts'
@@ -36,6 +41,8 @@ interface Known {
   dueMs: number
   /** True once its heartbeat is overdue. */
   isSuspected?: boolean
+  /** From its last heartbeat. It stays while the gateway is down, because an expired certificate may be the cause. */
+  security?: GatewaySecurity | undefined
 }
 
 /** Twice the most workers of a gateway. */
@@ -83,12 +90,13 @@ export class Gateways {
   }
 
   /** Throws CONDITION_FAILED if a running gateway has the same id, or if the table is full. */
-  heartbeat(identity: GatewayIdentity, stream: HeartbeatStream | undefined): void {
+  heartbeat(identity: GatewayIdentity, stream: HeartbeatStream | undefined, security?: GatewaySecurity): void {
     const before = this.#known.get(identity.id)
     const known = before?.record.state === 'up' && isSame(before.record, identity) ? before : this.#admit(identity)
     known.heardMs = this.#context.nowMs()
     known.closedMs = undefined
     known.isSuspected = false
+    known.security = security
     this.#setDue(known, known.heardMs + gatewayTimes.silenceMs - confirmMs)
     if (stream === undefined) return
     if (known.streams.size < streamsMax) known.streams.add(stream)
@@ -122,6 +130,14 @@ export class Gateways {
       down.slice(0, namedMax).join(', ') + (down.length > namedMax ? ` and ${down.length - namedMax} more` : '')
     const summary = `gateway ${names} ${down.length === 1 ? 'is' : 'are'} down, ${up} of ${this.#known.size} up`
     return [{ code: 'GATEWAY_DOWN', severity: up === 0 ? 'critical' : 'warning', summary }]
+  }
+
+  /** Sorted by id. A gateway that is down exposes nothing. */
+  security(): (GatewaySecurity & { readonly id: string })[] {
+    return this.list().map(({ id, state }) => {
+      const { certificates = [], isExposed = false } = this.#known.get(id)?.security ?? {}
+      return { id, certificates, isExposed: isExposed && state === 'up' }
+    })
   }
 
   samples(): Sample[] {

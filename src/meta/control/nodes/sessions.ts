@@ -5,6 +5,7 @@
  * heartbeat after that, because until then it may still be writing its identity. A new stream replaces the old.
  */
 
+import { type CertificateValidity, reportedCertificates } from '../../../model/access/certificate-expiry.ts'
 import { asStoreError, StoreError } from '../../../model/errors.ts'
 import type { ChunkId, DiskNumber, NodeId } from '../../../model/ids.ts'
 import { limits } from '../../../model/limits.ts'
@@ -37,6 +38,7 @@ export interface Session {
   security?: {
     readonly mode: string
     readonly certificateExpiresMs: number
+    readonly certificates: readonly CertificateValidity[]
     readonly wallMs: number
     readonly heardMs: number
   }
@@ -250,6 +252,7 @@ export class Sessions {
     session.security = {
       mode: heartbeat.securityMode,
       certificateExpiresMs: heartbeat.certificateExpiresMs,
+      certificates: reportedCertificates(heartbeat.certificates),
       wallMs: heartbeat.wallMs,
       heardMs: session.heardMs,
     }

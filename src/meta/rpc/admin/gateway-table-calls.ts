@@ -1,5 +1,6 @@
 /** The calls that maintain the table of S3 gateways. */
 
+import { reportedCertificates } from '../../../model/access/certificate-expiry.ts'
 import { StoreError } from '../../../model/errors.ts'
 import { checkGatewayId, type GatewayIdentity } from '../../../model/gateways/gateways.ts'
 import { s3Version } from '../../../model/objects/attributes.ts'
@@ -42,8 +43,9 @@ export function createGatewayTableCalls(
       const gateways = await table()
       // A stream that has closed meanwhile would never report it.
       caller.check()
+      const security = { certificates: reportedCertificates(request.certificates), isExposed: request.isExposed }
       if (request.isLeaving) await gateways.leave(identity)
-      else gateways.heartbeat(identity, caller.stream)
+      else gateways.heartbeat(identity, caller.stream, security)
       return {}
     },
     compareGateway: async ({ id, startedMs, reach }) => {

@@ -12,6 +12,7 @@ import { executeAccessCommand } from './access/execute.ts'
 import { trimFeed } from './feed/trim.ts'
 import { executeJobCommand, isJobCommand, type JobCommand } from './jobs/execute.ts'
 import { executeMachineCommand, isMachineCommand, type MachineCommand } from './machines/execute.ts'
+import { executeMemberCommand, isMemberCommand, type MemberCommand } from './members/execute.ts'
 import { createBucket, deleteBucket } from './objects/buckets.ts'
 import { unpinChunk } from './replicas/chunks.ts'
 import { initCluster, raiseVersion, recovered, reserveChunkIds, resumeDeletes } from './cluster.ts'
@@ -198,6 +199,7 @@ function execute(tx: Transaction, command: Command): Reply {
       if (isAccessCommand(command)) executeAccessCommand(tx, command)
       else if (isErasureCommand(command)) executeErasureCommand(tx, command)
       else if (isMachineCommand(command)) executeMachineCommand(tx, command)
+      else if (isMemberCommand(command)) executeMemberCommand(tx, command)
       else if (isDefaultsCommand(command)) executeDefaultsCommand(tx, command)
       else executeWithoutResult(tx, command)
       return done
@@ -225,7 +227,13 @@ type KindWithResult =
 
 type CommandWithoutResult = Exclude<
   Command,
-  { kind: KindWithResult } | JobCommand | AccessCommand | ErasureCommand | DefaultsCommand | MachineCommand
+  | { kind: KindWithResult }
+  | JobCommand
+  | AccessCommand
+  | ErasureCommand
+  | DefaultsCommand
+  | MachineCommand
+  | MemberCommand
 >
 
 type ClusterKind =

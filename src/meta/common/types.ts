@@ -113,10 +113,10 @@ export interface Replicator {
   barrier(): Promise<void>
   /**
    * Adds the node at `address` as a learner and promotes it once it has caught up. A witness votes at once. Resolves
-   * with true when the node votes, or false if it is still catching up at the timeout. Rejects with CONDITION_FAILED or
+   * with true when the node votes, or false if it is still catching up after `waitMs`. Rejects with CONDITION_FAILED or
    * INVALID_ARGUMENT if the change is not possible, or like `propose`.
    */
-  addMember(id: NodeId, address: string): Promise<boolean>
+  addMember(id: NodeId, address: string, waitMs?: number): Promise<boolean>
   removeMember(id: NodeId): Promise<void>
   /** Transfers leadership to `to`, or to the most up-to-date voter. Resolves with the new leader, or TIMEOUT. */
   transfer(to: NodeId | undefined): Promise<NodeId>

@@ -44,6 +44,7 @@ import { FeedWaiters } from '../feed/waiters.ts'
 import { JobControl, type JobsStatus } from '../jobs/control.ts'
 import { Lifecycle } from './lifecycle/lifecycle.ts'
 import { ToleranceReport } from './machines/tolerance.ts'
+import { MemberControl } from './members/member-control.ts'
 import { Modes } from './nodes/modes.ts'
 import { Reconcile } from './reconcile/reconcile.ts'
 import { Recompare } from './reconcile/recompare.ts'
@@ -95,6 +96,7 @@ export class Leadership {
   readonly feedWaiters: FeedWaiters
   readonly jobs: JobControl
   readonly erasure: Erasure
+  readonly members: MemberControl
   /** Concurrent callers share a run: the status may read many chunks, and callers that time out ask again. */
   readonly status = new Coalescer(() => this.#readStatus())
   /** Resolves when the topology is loaded. Rejects with NOT_LEADER if the term ends first. */
@@ -205,6 +207,7 @@ export class Leadership {
     this.#tolerance = new ToleranceReport(context, topology, this.repair, () => this.#scanned)
     this.nodeAdmin = new NodeAdmin(context, topology, this.garbage.usage)
     this.erasure = erasureOf(this, this.#changes, this.#deletes, () => this.#scanned)
+    this.members = new MemberControl(context, this)
     this.#held = context.deletesHeld
     this.#incarnation = context.appliedIncarnation
     this.context.run('become leader', () => this.#start())
@@ -289,6 +292,7 @@ export class Leadership {
     this.context.log.info('node attached', { node: session.node, disks: disks.join(',') })
     this.health.feed({ kind: 'attached', node: session.node })
     this.#restart.heard(session.node)
+    this.members.changed()
     // Closing the node's older stream, if any, aborts the comparisons that run on it.
     this.#recompare.lost(session)
     this.reconcile.attached(session)
@@ -368,6 +372,7 @@ export class Leadership {
     await this.repair.holds.load()
     for (const { disk } of await this.context.queries.findings()) this.topology.disksWithCorruption.add(disk)
     this.health.start()
+    this.members.start()
     new SlowDisks(this.context, this.topology).start()
     this.garbage.start()
     this.#lifecycle.start()
@@ -460,6 +465,8 @@ export class Leadership {
       case 'feed':
         this.feedWaiters.changed(effect.bucket)
         return this.#feedTrimmer.changed(effect.bucket)
+      case 'machines':
+        return this.members.changed()
       case 'jobs':
         return this.jobs.changed()
       case 'erasure':

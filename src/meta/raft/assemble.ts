@@ -194,6 +194,7 @@ function join(host: LaunchHost, identity: Identity, opened: Opened): Running {
   })
   const heard = {
     reachable: (id: NodeId) => transport.reachable(id),
+    lowSpace: (id: NodeId) => transport.infoOf(id)?.lowSpace === true,
     heardVersion: (id: NodeId, versionMax: number) => transport.heardVersion(id, versionMax),
   }
   const { use, notLeader, version } = host

@@ -389,8 +389,8 @@ class RaftHost implements RaftReplicator {
     })
   }
 
-  async addMember(id: NodeId, address: string): Promise<boolean> {
-    return await this.#mustServe().members.add(id, address)
+  async addMember(id: NodeId, address: string, waitMs?: number): Promise<boolean> {
+    return await this.#mustServe().members.add(id, address, waitMs)
   }
 
   async removeMember(id: NodeId): Promise<void> {

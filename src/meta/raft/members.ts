@@ -46,6 +46,8 @@ export interface MemberHost {
   /** Runs `step` on the core and schedules the resulting work. */
   use(step: (core: Raft) => void): void
   reachable(id: NodeId): boolean
+  /** The member's free space is below its reserve. */
+  lowSpace(id: NodeId): boolean
   /** Active cluster version. */
   version(): number
   /** Records the highest cluster version that `id` supports. */
@@ -105,7 +107,7 @@ export class Members {
   }
 
   /** See `Replicator.addMember`. */
-  async add(id: NodeId, address: string): Promise<boolean> {
+  async add(id: NodeId, address: string, waitMs: number = catchUpMs): Promise<boolean> {
     this.#mustLead()
     const doing = `add meta node ${id}`
     if (!isAddress(address)) throw new StoreError('INVALID_ARGUMENT', `${doing}: ${quote(address)} is not host:port`)
@@ -122,7 +124,7 @@ export class Members {
       const role = this.#member(id)?.role
       return this.#settled && (role === 'voter' || role === 'witness') ? true : undefined
     }
-    return await this.#until<boolean>(counts, catchUpMs, () => false)
+    return await this.#until<boolean>(counts, waitMs, () => false)
   }
 
   /** Throws CONDITION_FAILED unless the node answers and can work with this leader. */
@@ -389,12 +391,12 @@ export class Members {
     for (const watch of Array.from(this.#watches)) watch.lost()
   }
 
-  /** Leader: promotes learners that have caught up. */
+  /** Leader: promotes learners that have caught up. A voter without space could make the cluster refuse writes. */
   tick(): void {
     const { core, config, env } = this.#host
     if (core.view.role !== 'leader' || this.#host.version() < membershipVersion) return
     for (const { id, role } of this.#config.members) {
-      if (role !== 'learner' || !this.#settled) continue
+      if (role !== 'learner' || !this.#settled || this.#host.lowSpace(id)) continue
       const nowMs = env.clock.monotonicMs()
       const round = this.#rounds.get(id)
       if (round !== undefined && core.matchOf(id) < round.target) continue

@@ -28,11 +28,20 @@ export const machineCodes = {
     undo: 'Restart them with the former flags.',
     page: 'nodes.md#machines',
   },
+  META_JOIN_FAILED: {
+    meaning:
+      'The cluster lacks a meta member, and the meta node of a machine that it chose did not join. It tries another machine, or the same one after a delay that grows from a minute to a day. This is a notice: it does not change the verdict.',
+    check: 'The summary gives the cause. Read `logs/` in the data directory of that machine.',
+    act: 'Open the first port of the machine (7400) to the other machines, or free up space in its data directory. `holdfast meta transfer` ends the delay.',
+    verify: '`holdfast machine ls` shows the member, and the notice clears.',
+    undo: 'Nothing to undo.',
+    page: 'machines.md#meta-members',
+  },
   META_ONE_MACHINE: {
     meaning:
       'The cluster has several machines, but the meta nodes have no quorum without one of them. This is a notice: it does not change the verdict.',
     check: '`holdfast meta ls` shows the machine of each meta node.',
-    act: 'Run three meta nodes, or two and a witness, on three machines: `holdfast meta add` each new one, then `holdfast meta remove` those that share a machine.',
+    act: 'With `holdfast server`, join machines until there are three. Otherwise run three meta nodes, or two and a witness, on three machines: `holdfast meta add` each new one, then `holdfast meta remove` those that share a machine.',
     verify: 'The notice clears.',
     undo: 'Add and remove the members again.',
     page: 'nodes.md#what-the-cluster-can-lose',

@@ -27,6 +27,7 @@ import type { ChunkId, DiskNumber, NodeId } from '../../../model/ids.ts'
 import { feedCommands, fromClients } from '../feed/schema.ts'
 import { jobCommands } from '../jobs/schema.ts'
 import { machineCommands } from '../machines/schema.ts'
+import { memberCommands } from '../members/schema.ts'
 import { erasureCommands } from '../stripes/schema.ts'
 import { bucketCommands } from './bucket-settings.ts'
 import { grantLevels } from '../../../model/access/rules.ts'
@@ -315,6 +316,7 @@ const commands = {
   ...timeCommands,
   ...defaultsCommands,
   ...machineCommands,
+  ...memberCommands,
   ...backupCommands,
   /** Like `grantLease`, and records the principal that may use the lease. */
   grantOwnedLease: { tag: 82, body: struct({ ...now, ttlMs: uint, owner: text }) },

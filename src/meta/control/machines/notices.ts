@@ -54,6 +54,11 @@ function fewMachines(machines: readonly MachineId[]): string | undefined {
 }
 
 function quorumOnOne(voters: readonly MetaLocation[], level: 'machine' | 'zone'): string | undefined {
+  const names = [...new Set(voters.flatMap((voter) => voter[level] ?? []))]
+  if (voters.length === 2 && names.length === 2) {
+    const ids = voters.map(({ id }) => id).join(', ')
+    return `the quorum needs both meta nodes (${ids}): neither ${level} ${names.join(' nor ')} may fail until there is a third`
+  }
   for (const { [level]: name } of voters) {
     const there = voters.filter((voter) => voter[level] === name).map(({ id }) => id)
     if (name === undefined || voters.length - there.length >= majority(voters.length)) continue

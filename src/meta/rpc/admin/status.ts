@@ -50,7 +50,9 @@ export function composeStatus(
   sources: StatusSources,
   { jobs, ...control }: ControlPart & { readonly jobs?: JobsStatus },
 ): holdfast.v1.StatusReply.$Properties {
-  const raft = sources.replicator.status()
+  const whole = sources.replicator.status()
+  const members = sources.control.current?.members
+  const raft = { ...whole, peers: whole.peers.filter((peer) => members?.isSettling(peer) !== true) }
   const applied = sources.machine.applied()
   const cluster = sources.machine.cluster()
   const gateways = sources.control.current?.gateways
@@ -75,11 +77,12 @@ export function composeStatus(
     verdict,
     summary: summaryOf(control, raft, meta, verdict),
     codes,
-    meta: membersStatus(raft, sources.control.current),
+    meta: membersStatus(whole, sources.control.current),
     notices: [
       ...(control.notices ?? []),
       ...(backups?.notices() ?? []),
       ...(backupAges?.notices() ?? []),
+      ...(members?.notices() ?? []),
       ...security.notices,
       ...(sources.handover?.notices() ?? []),
       ...clocks.notices.filter(({ code }) => !security.notices.some((one) => one.code === code)),

@@ -60,6 +60,7 @@ cluster level only:
   --volumes         add two clients of block volumes, on real storage nodes
   --erasure         convert, lose and rebuild stripes, on real storage nodes; adds the faults ${stripeFaultKinds.join(', ')}
   --partitions      run silent machines and partial cuts one at a time, and bound stalls and leader changes
+  --growth          grow from one disk to three machines under load; even seeds have faults
   --space           overwrite and fill small disks, with downloads and backups; adds the fault wrong-clock
   --sites           run two sites with all features drawn at random; its faults are ${faultsOfSites.join(', ')}`
 
@@ -98,6 +99,7 @@ function parseFlags() {
         erasure: { type: 'boolean' },
         sites: { type: 'boolean' },
         partitions: { type: 'boolean' },
+        growth: { type: 'boolean' },
         chaos: { type: 'string' },
         trace: { type: 'boolean', default: false },
         node: { type: 'string' },
@@ -149,6 +151,7 @@ const clusterOptions = [
   'erasure',
   'sites',
   'partitions',
+  'growth',
   'space',
 ] as const
 
@@ -166,11 +169,10 @@ function checkTogether(flags: Flags, level: Level | 'all'): void {
   if (level === 'raft') refuse(clusterOptions, '--level raft')
   if (flags.storage === 'model') refuse(['volumes', 'erasure', 'space'], '--storage model')
   if (flags.erasure === true) refuse(['volumes'], '--erasure')
-  if (flags.partitions === true)
-    refuse(
-      clusterOptions.filter((name) => name !== 'partitions'),
-      '--partitions',
-    )
+  for (const scenario of ['partitions', 'growth'] as const) {
+    const others = clusterOptions.filter((name) => name !== scenario)
+    if (flags[scenario] === true) refuse(others, `--${scenario}`)
+  }
   if (flags.sites === true) refuse(['volumes', 'erasure', 'storage', 'clients'], '--sites')
   if (flags.space === true) refuse(['volumes', 'erasure', 'sites', 'clients'], '--space')
   if (!flags.trace) refuse(['node'], 'a run without --trace')
@@ -210,6 +212,7 @@ function settingsOf(flags: Flags): Settings {
       space: flags.space,
       sites: flags.sites,
       partitions: flags.partitions,
+      growth: flags.growth,
       scenario,
       shrinkRuns: flags.shrink ? shrinkRunsMax : 0,
     },
@@ -238,13 +241,14 @@ function repeatLine(task: Task, replay: string | undefined): string {
   if (replay !== undefined) return `npm run sim -- --replay ${replay} --trace`
   const parts = [`--level ${task.level} --seed ${task.seed}`]
   if (task.level === 'cluster') {
-    if (task.partitions !== true) parts.push(`--chaos ${task.chaosMs}`)
+    if (task.partitions !== true && task.growth !== true) parts.push(`--chaos ${task.chaosMs}`)
     if (task.faults !== undefined) parts.push(`--faults ${task.faults.join(',')}`)
     if (task.clients !== undefined && task.space !== true) parts.push(`--clients ${task.clients}`)
     if (task.storage !== undefined) parts.push(`--storage ${task.storage}`)
     if (task.volumes === true) parts.push('--volumes')
     if (task.erasure === true) parts.push('--erasure')
     if (task.partitions === true) parts.push('--partitions')
+    if (task.growth === true) parts.push('--growth')
     if (task.space === true) parts.push('--space')
     if (task.sites === true) parts.push('--sites')
   }

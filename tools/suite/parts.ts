@@ -113,7 +113,7 @@ function unitPart(inputs: Inputs, name: 'unit' | 'unit:slow' | 'unit:all'): Part
 }
 
 /** The simulator's seeds from 1 to `count`. No seed selects a `scenario` by itself. */
-function swarmParts(count: number, scenario?: 'erasure' | 'sites' | 'partitions' | 'space'): Part[] {
+function swarmParts(count: number, scenario?: 'erasure' | 'sites' | 'partitions' | 'growth' | 'space'): Part[] {
   return Array.from({ length: Math.ceil(count / seedsPerPart) }, (_, i) => {
     const from = i * seedsPerPart + 1
     const seeds = Math.min(seedsPerPart, count - from + 1)
@@ -133,6 +133,7 @@ function simParts(inputs: Inputs, seeds: number): Part[] {
     ...swarmParts(seeds),
     ...swarmParts(6, 'sites'),
     ...swarmParts(2, 'partitions'),
+    ...swarmParts(4, 'growth'),
     ...swarmParts(3, 'space'),
   ]
 }
@@ -187,6 +188,7 @@ function longParts(inputs: Inputs): Part[] {
     ...swarmParts(60, 'erasure'),
     ...swarmParts(1000, 'sites'),
     ...swarmParts(25, 'partitions'),
+    ...swarmParts(25, 'growth'),
     ...swarmParts(14, 'space'),
   ]
 }

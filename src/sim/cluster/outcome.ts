@@ -17,6 +17,8 @@ export interface SimOptions extends SwarmOverrides {
   readonly sites?: { readonly crypto: Crypto } | undefined
   /** Runs silent faults and partial cuts one at a time, with bounds on stalls and leader changes. */
   readonly partitions?: boolean | undefined
+  /** Grows a cluster from one disk to three machines. */
+  readonly growth?: boolean | undefined
   /** The faults to choose from. By default the seed selects a subset. */
   readonly faults?: readonly FaultKind[] | undefined
   /** Virtual time during which faults are injected. */

@@ -1,7 +1,7 @@
 /** Builds a node's configuration from parsed values and checks rules between options. Errors name a value's source. */
 
 import { defaultPorts, portOf, withDefaultPort } from '../model/address.ts'
-import { isMachineName } from '../model/disks/machine.ts'
+import { isMachineName, machineNameRule } from '../model/disks/machine.ts'
 import { isNodeId } from '../model/ids.ts'
 import { quote } from '../model/names.ts'
 import type { MetaConfig, PeerAddress, RaftTimes, ScrubConfig, StorageConfig } from './types.ts'
@@ -26,8 +26,7 @@ function machineOf(values: ConfigValues): string | undefined {
   if (values.byName['machine'] === undefined) return undefined
   const name = textOf(values, 'machine')
   if (isMachineName(name.toLowerCase())) return name.toLowerCase()
-  const rule = 'use at most 253 letters, digits, ".", "_" and "-", and begin with a letter or digit'
-  throw invalidValue(values, 'machine', `${quote(name)} is not a machine name: ${rule}`)
+  throw invalidValue(values, 'machine', `${quote(name)} is not a machine name: ${machineNameRule}`)
 }
 
 function isWildcard(address: string): boolean {

@@ -205,7 +205,8 @@ class Drill {
     for (;;) {
       const { incidents } = await store.admin.status({ signal: this.#signal })
       const open = incidents.filter((incident) => incident.open)
-      if (open.length === 0) return incidents[0]?.id ?? 0
+      if (open.length === 0)
+        return Math.max(0, ...incidents.flatMap((one) => [one, ...(one.parts ?? [])]).map(({ id }) => id))
       if (clock.monotonicMs() > endMs) return Math.min(...open.map(({ id }) => id)) - 1
       await sleep(clock, pollMs, this.#signal)
     }
@@ -316,7 +317,8 @@ class Drill {
   async #incidents(stage: Stage): Promise<Incident[]> {
     const { admin } = this.#world.store
     const listed = stage.incidents(await admin.status({ signal: this.#signal }))
-    return Promise.all(listed.reverse().map(({ id }) => admin.incidents.get(id, { signal: this.#signal })))
+    const ids = [...new Set(listed.map(({ id, partOf }) => partOf ?? id))].sort((a, b) => a - b)
+    return Promise.all(ids.map((id) => admin.incidents.get(id, { signal: this.#signal })))
   }
 
   /** Ignores the drill's signal: nodes must be restored after an interrupt too. */

@@ -209,9 +209,12 @@ export class Stage {
     }
   }
 
-  /** The incidents recorded since the failure. */
+  /**
+   * The incidents recorded since the failure. That of a machine is replaced by its parts, which have the times of each process
+   * and do not wait for the machine to return.
+   */
   incidents(status: ClusterStatus): Incident[] {
-    return status.incidents.filter(({ id }) => id > this.incidentsBefore)
+    return status.incidents.flatMap((one) => one.parts ?? one).filter(({ id }) => id > this.incidentsBefore)
   }
 
   /** Waits until the cluster opens an incident. */
@@ -268,6 +271,7 @@ function isVerified({ verifiedMs, chunksUnverified }: Incident): boolean {
 const decidedWords: Readonly<Record<IncidentKind, string>> = {
   node: 'first repair started',
   disk: 'first repair started',
+  machine: 'first repair started',
   zone: 'first repair started',
   corruption: 'first repair started',
   'meta-leader': 'another meta node was elected',

@@ -101,6 +101,13 @@ export const metricTable = {
     'part',
   ),
   holdfast_machine_up: gauge('leader', '1 while a storage node of the machine is up.', 'machine'),
+  holdfast_machine_down: gauge(
+    'leader',
+    'For each meta node, storage node and gateway: 1 while its whole machine is down.',
+    'machine',
+    'role',
+    'id',
+  ),
   holdfast_node_up: gauge(
     'leader',
     '1 while the storage node is up, 0 while suspected or down.',

@@ -68,6 +68,7 @@ export type RepairHold = (typeof repairHolds)[number]
  * The failed component (docs/operating/monitoring.md#incidents). `cluster`: most meta nodes stopped at once, as in a power cut.
  * `zone`: all nodes of a zone. `disk`: one disk of a running node. `corruption`: corrupt replicas on one disk.
  * `gateway`: an S3 gateway. `replication`, `webhook`: a job that delivers nothing.
+ * `machine`: all processes of a machine, from cluster version 4.
  */
 export const incidentKinds = [
   'node',
@@ -79,6 +80,7 @@ export const incidentKinds = [
   'gateway',
   'replication',
   'webhook',
+  'machine',
 ] as const
 export type IncidentKind = (typeof incidentKinds)[number]
 

@@ -253,7 +253,10 @@ export function statusOf(reply: holdfast.v1.StatusReply): ClusterStatus {
   const chunks = present(reply.chunks, 'chunks')
   return {
     ...pick(reply, 'verdict', 'summary'),
-    codes: reply.codes.map((code) => pick(code, 'code', 'severity', 'summary')),
+    codes: reply.codes.map((code) => ({
+      ...pick(code, 'code', 'severity', 'summary'),
+      ...(code.coveredBy !== '' && pick(code, 'coveredBy')),
+    })),
     notices: reply.notices.map((code) => pick(code, 'code', 'severity', 'summary')),
     ...pick(reply, 'canLose', 'clusterId', 'clusterVersion', 'objects', 'bytes'),
     tolerance: reply.tolerance ? toleranceOf(reply.tolerance) : null,

@@ -73,6 +73,7 @@ const kinds: Readonly<Record<Incident['kind'], string>> = {
   gateway: 'gateway',
   replication: 'replication rule',
   webhook: 'webhook',
+  machine: 'machine',
 }
 
 function titleOf({ kind, subject }: Incident): string {

@@ -105,7 +105,10 @@ function Verdict({ state }: { readonly state: LiveState }): VNode {
   const [tone, word] = verdictOf(state)
   const isLive = contact === 'live'
   const silentMs = nowMs - (statusMs || sinceMs)
-  const codes = isLive && status !== null ? [...status.codes, ...status.notices] : []
+  const codes =
+    isLive && status !== null
+      ? [...status.codes, ...status.notices].filter(({ coveredBy }) => coveredBy === undefined)
+      : []
   return (
     <section class={`verdict ${tone}`} aria-label="Verdict">
       <div class="word">

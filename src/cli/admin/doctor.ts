@@ -26,6 +26,8 @@ interface Finding {
   readonly code: string
   readonly severity: string
   readonly summary: string
+  /** The code that reports its cause. The text then leaves it out. */
+  readonly coveredBy?: string
   /** Null for a health code that only newer versions know. */
   readonly advice: HealthAdvice | null
 }
@@ -128,8 +130,8 @@ async function reviewPolicies(run: Run): Promise<{ codes: ClusterStatus['codes']
   }
 }
 
-function withAdvice({ code, severity, summary }: ClusterStatus['codes'][number]): Finding {
-  return { code, severity, summary, advice: adviceOf(code) ?? null }
+function withAdvice(finding: ClusterStatus['codes'][number]): Finding {
+  return { ...finding, advice: adviceOf(finding.code) ?? null }
 }
 
 /** The diagnosis when a certificate or a key keeps this machine from asking. */
@@ -203,7 +205,9 @@ function show({ verdict, scope, logs, impact, advice, notices }: Diagnosis): str
   }
   lines.push('', '3. Impact: what clients notice', ...impact.map((line) => `   ${line}`), '', '4. Advice')
   if (advice.length === 0) lines.push('   nothing to do')
-  for (const [at, { code, summary, advice: known }] of advice.entries()) {
+  for (const [at, { code, summary, advice: known }] of advice
+    .filter(({ coveredBy }) => coveredBy === undefined)
+    .entries()) {
     if (at > 0) lines.push('')
     lines.push(`   ${code}: ${summary}`)
     if (known === null) lines.push('   this binary does not know the code: use the version that the cluster runs')

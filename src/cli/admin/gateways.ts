@@ -7,20 +7,21 @@ import { showTime, table } from '../format.ts'
 
 /** Also used by `status`. */
 export function showGateways(gateways: readonly GatewayStatus[]): string {
-  const rows = gateways.map(({ id, address, state, sinceMs, version }) => [
+  const rows = gateways.map(({ id, address, state, sinceMs, version, machine = '-' }) => [
     id,
     address,
     state === 'up' ? state : 'DOWN',
     showTime(sinceMs),
     version,
+    machine,
   ])
-  return table(['GATEWAY', 'ADDRESS', 'STATE', 'SINCE (UTC)', 'VERSION'], rows)
+  return table(['GATEWAY', 'ADDRESS', 'STATE', 'SINCE (UTC)', 'VERSION', 'MACHINE'], rows)
 }
 
 export function addGatewayCommands(program: Command, surroundings: Surroundings): void {
   const gateway = program.command('gateway').description('list the S3 gateways, and forget one that is down')
   withCommon(gateway.command('ls'))
-    .description('list the S3 gateways with their address, state and version')
+    .description('list the S3 gateways with their address, state, version and machine')
     .action((flags: CommonOptions) =>
       runWithStore(surroundings, flags, async (run) => {
         const gateways = await run.store.admin.gateways.list(run.limits)

@@ -117,8 +117,14 @@ export function showIncident(incident: Incident): string {
     ...(steps === repairs ? ofChunks : []),
     ['outage', incident.outageMs === 0 ? 'none' : showSpan(incident.outageMs)],
   ]
-  const parts = [`incident ${id}: ${kind} ${subject}, ${open ? 'open' : 'closed'}: ${cause}`, '', table([], times)]
+  const within = incident.partOf === undefined ? '' : `, part of incident ${incident.partOf}`
+  const parts = [
+    `incident ${id}: ${kind} ${subject}${within}, ${open ? 'open' : 'closed'}: ${cause}`,
+    '',
+    table([], times),
+  ]
   parts.push('', table([], facts))
+  if (incident.parts !== undefined) parts.push('', 'It consists of:', showIncidents(incident.parts))
   if (incident.checks.length > 0) parts.push('', showChecks(incident.checks))
   const rows = incident.decisions.map(({ atMs, text }) => [`+${since(incident, atMs)}`, text])
   if (rows.length > 0) parts.push('', table(['DECISIONS', ''], rows))

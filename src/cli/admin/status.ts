@@ -144,7 +144,7 @@ export function showStatus(status: ClusterStatus): string {
         ? status.summary
         : `${status.verdict}: ${status.summary}`,
   ]
-  for (const { code, severity, summary } of status.codes)
+  for (const { code, severity, summary } of status.codes.filter(({ coveredBy }) => coveredBy === undefined))
     parts.push(`  ${severity === 'critical' ? '!!' : '! '} ${code}: ${summary}`)
   for (const { code, summary } of status.notices) parts.push(`  i  ${code}: ${summary}`)
   if (status.codes.length > 0) parts.push('     "holdfast doctor" says what to do')

@@ -41,6 +41,7 @@ function table(...own: ConfigOption[]): readonly ConfigOption[] {
 export const s3Options = table(
   text('listen', 'HOST:PORT', 'listen address; port 0 is any free port', '127.0.0.1:7480'),
   text('id', 'NAME', 'name of this gateway in the status (default: HOSTNAME-PORT)'),
+  text('machine', 'NAME', 'the physical machine (default: that of the nodes on this host, or else the host name)'),
   text('grpc-listen', 'HOST:PORT', 'also serve the gRPC Objects service, with the same certificate'),
   httpsCertificate,
   tlsKey,

@@ -27,6 +27,7 @@ import {
 } from './schema/commands.ts'
 import { backupClaimsRecord, lastBackupsRecord } from './schema/backup-claims.ts'
 import { gatewaysRecord } from './schema/gateway-records.ts'
+import { processMachinesRecord } from './schema/records.ts'
 import { keys } from './schema/keys.ts'
 import { commit, commitChunks } from './objects/commit.ts'
 import { expireLease, forgetLease, grantLease, grantOwnedLease, lapseLease, renewLease } from './objects/leases.ts'
@@ -44,7 +45,14 @@ import {
   remove,
   setMode,
 } from './replicas/nodes.ts'
-import { copiesRead, noteIncident, noteService, openIncident, trackIncidents } from './replicas/incidents.ts'
+import {
+  copiesRead,
+  groupIncidents,
+  noteIncident,
+  noteService,
+  openIncident,
+  trackIncidents,
+} from './replicas/incidents.ts'
 import { setQuota } from './objects/quotas.ts'
 import { expire } from './objects/expire.ts'
 import { removeObjects } from './objects/remove.ts'
@@ -250,6 +258,7 @@ type ClusterKind =
   | 'resumeRepair'
   | 'setBalance'
   | 'setGateways'
+  | 'setProcessMachines'
   | 'setBackupClaims'
   | 'setLastBackups'
   | 'inSession'
@@ -260,7 +269,7 @@ type ClusterKind =
   | 'forgetDisk'
   | IncidentKind
 
-type IncidentKind = 'trackIncidents' | 'openIncident' | 'noteIncident' | 'copiesRead' | 'noteService'
+type IncidentKind = 'trackIncidents' | 'openIncident' | 'noteIncident' | 'groupIncidents' | 'copiesRead' | 'noteService'
 
 /** Commands whose only reply is `done`. */
 function executeWithoutResult(tx: Transaction, command: CommandWithoutResult): void {
@@ -351,6 +360,8 @@ function executeClusterCommand(tx: Transaction, command: Extract<CommandWithoutR
       return tx.put(keys.gateways(), gatewaysRecord, { gateways: command.gateways })
     case 'setLastBackups':
       return tx.put(keys.lastBackups(), lastBackupsRecord, command.record)
+    case 'setProcessMachines':
+      return tx.put(keys.processMachines(), processMachinesRecord, { processes: command.processes })
     case 'setBackupClaims':
       return tx.put(keys.backupClaims(), backupClaimsRecord, command.record)
     case 'maintain':
@@ -378,6 +389,8 @@ function executeIncidentCommand(tx: Transaction, command: Extract<CommandWithout
       return openIncident(tx, command)
     case 'noteIncident':
       return noteIncident(tx, command)
+    case 'groupIncidents':
+      return groupIncidents(tx, command)
     case 'copiesRead':
       return copiesRead(tx, command.copies)
     case 'noteService':

@@ -7,6 +7,7 @@ import { parseRange } from '../../core/auth/ip-address.ts'
 import { isBeyondLoopback } from '../../core/health/addresses.ts'
 import { checkAddress } from '../../drivers/grpc/server.ts'
 import { adminPortOffset } from '../../model/address.ts'
+import { isMachineName, machineNameRule } from '../../model/disks/machine.ts'
 import { gatewayIdRule } from '../../model/gateways/gateways.ts'
 import { isNodeId } from '../../model/ids.ts'
 import { type WriteConcern, writeConcerns } from '../../model/states.ts'
@@ -16,6 +17,7 @@ const workersMax = 64
 
 export interface GatewayFlags extends ServiceFlags {
   readonly id?: string
+  readonly machine?: string
   readonly listen: string
   readonly grpcListen?: string
   readonly allowPlainText?: boolean
@@ -34,6 +36,8 @@ export interface GatewayFlags extends ServiceFlags {
 export interface ServingSettings extends Pick<ServiceSettings, 'connection' | 'tls'> {
   /** Undefined: made from the host name and the port. */
   readonly id?: string | undefined
+  /** Undefined: detected. */
+  readonly machine?: string | undefined
   readonly startedMs: number
   readonly host: string
   readonly port: number
@@ -95,6 +99,8 @@ export function gatewaySettings(flags: GatewayFlags, environment: Environment): 
     )
   }
   if (flags.id !== undefined && !isNodeId(flags.id)) throw invalidFlag('id', flags.id, gatewayIdRule)
+  const machine = flags.machine?.toLowerCase()
+  if (machine !== undefined && !isMachineName(machine)) throw invalidFlag('machine', machine, machineNameRule)
   if (!/^[\w-]{1,64}$/.test(region)) throw invalidFlag('region', region, 'use letters, digits and dashes')
   const hasAccessLog = parseBoolean(flags.accessLog)
   if (hasAccessLog === undefined) throw invalidFlag('access-log', flags.accessLog, 'use on or off')
@@ -109,6 +115,7 @@ export function gatewaySettings(flags: GatewayFlags, environment: Environment): 
     isPlainText,
     isExposed: isPlainText && flags.trustedProxy === undefined && flags.allowPlainText !== true,
     id: flags.id,
+    machine,
     startedMs: Date.now(),
     host,
     port,

@@ -43,6 +43,7 @@ import { FeedTrimmer } from '../feed/trimmer.ts'
 import { FeedWaiters } from '../feed/waiters.ts'
 import { JobControl, type JobsStatus } from '../jobs/control.ts'
 import { Lifecycle } from './lifecycle/lifecycle.ts'
+import { MachineProcesses } from './machines/processes.ts'
 import { ToleranceReport } from './machines/tolerance.ts'
 import { MemberControl } from './members/member-control.ts'
 import { Modes } from './nodes/modes.ts'
@@ -87,6 +88,7 @@ export class Leadership {
   readonly pressure: SpacePressure
   readonly incidents: Incidents
   readonly gateways: Gateways
+  readonly processes: MachineProcesses
   readonly topology: Topology
   readonly sessions: Sessions
   readonly scrub: ScrubControl
@@ -144,7 +146,11 @@ export class Leadership {
     this.#reclassifyAlarm = new Alarm(context, () => this.repair.reconsider())
     this.#restart = new ClusterRestart(context)
     this.leases = new Leases(context, this)
-    this.gateways = new Gateways(context, { down: (record) => this.incidents.gatewayDown(record) })
+    this.processes = new MachineProcesses(context, this)
+    this.gateways = new Gateways(context, {
+      down: (record) => this.incidents.gatewayDown(record),
+      located: () => this.processes.save(),
+    })
     this.loaded = this.#load()
     this.sessions = new Sessions(context, this, this.loaded)
     this.scrub = new ScrubControl(context, this.sessions, this.topology)
@@ -190,6 +196,7 @@ export class Leadership {
       topology: this.topology,
       traffic: this.#traffic,
       gateways: this.gateways,
+      processes: this.processes,
       jobs: this.jobs.watch,
       absence: (node) => this.health.absence(node),
       scanned: () => this.#scanned,
@@ -260,6 +267,7 @@ export class Leadership {
       ...this.#tolerance.samples(),
       ...this.incidents.samples(),
       ...this.gateways.samples(),
+      ...this.processes.samples(),
       ...this.space.samples(),
       ...this.jobs.samples(),
       ...this.erasure.samples(),
@@ -364,6 +372,7 @@ export class Leadership {
     this.#restart.expect(this.topology.nodes.values())
     await this.leases.load()
     await this.gateways.load()
+    await this.processes.load()
     this.context.check()
   }
 
@@ -387,7 +396,7 @@ export class Leadership {
     await this.repair.scanShort()
     this.balance.settingsChanged()
     this.erasure.start()
-    this.#tolerance.start()
+    this.#tolerance.start(() => this.processes.save())
     this.#growth.check()
     await this.leases.expirePostdated()
   }

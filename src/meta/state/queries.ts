@@ -44,6 +44,8 @@ import {
   manifestRecord,
   type NodeRecord,
   nodeRecord,
+  type ProcessMachine,
+  processMachinesRecord,
   type ObjectRecord,
   objectRecord,
   type PageChunk,
@@ -236,6 +238,7 @@ export interface MetaQueries extends JobQueries, StripeQueries, UploadQueries {
   incidents(): Promise<IncidentsRecord | undefined>
   incident(id: number): Promise<IncidentRecord | undefined>
   gateways(): Promise<{ readonly gateways: readonly GatewayRecord[] } | undefined>
+  processMachines(): Promise<{ readonly processes: readonly ProcessMachine[] } | undefined>
   /** The service level when clients were last active. */
   service(): Promise<ServiceRecord | undefined>
   /** Incidents with ids in [from, to), rising. */
@@ -297,6 +300,7 @@ type Single =
   | 'incidents'
   | 'incident'
   | 'gateways'
+  | 'processMachines'
   | 'service'
 
 function singleQueries(current: () => KvReader): Pick<MetaQueries, Single> {
@@ -360,6 +364,7 @@ function singleQueries(current: () => KvReader): Pick<MetaQueries, Single> {
     incidents: () => one(keys.incidents(), incidentsRecord),
     incident: (id) => one(keys.incident(id), incidentRecord),
     gateways: () => one(keys.gateways(), gatewaysRecord),
+    processMachines: () => one(keys.processMachines(), processMachinesRecord),
     service: () => one(keys.service(), serviceRecord),
   }
 }

@@ -1,6 +1,16 @@
 /** The rows of the health code table about machines and zones. */
 
 export const machineCodes = {
+  MACHINE_DOWN: {
+    meaning:
+      'No meta node, storage node or gateway of a machine answers. Clients use the other machines. Repair replaces its replicas where there is room. The codes that follow from it are only in the JSON, with `coveredBy`.',
+    check:
+      'Check the power and the network of the machine, and whether its services run. `holdfast incident ls` shows its incident.',
+    act: 'Start the machine, and stop no other until it is back. If it is permanently lost, run `holdfast machine remove NAME` and add another.',
+    verify: 'The code clears. The incident closes when every chunk is fully replicated.',
+    undo: 'A removed machine must be added again.',
+    page: 'nodes.md#machine-down',
+  },
   MACHINES_FEW: {
     meaning:
       'The cluster has fewer machines than the default three replicas, so some replicas of a chunk fail together. It is expected with `holdfast up`. This is a notice: it does not change the verdict.',

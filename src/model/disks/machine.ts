@@ -11,6 +11,12 @@ export interface MachineReport {
   readonly boot: string
 }
 
+/** The processes that the meta leader watches. Append-only, because positions are stored. */
+export const processRoles = ['meta', 'storage', 'gateway'] as const
+export type ProcessRole = (typeof processRoles)[number]
+
+export const machineNameRule = 'use at most 253 letters, digits, ".", "_" and "-", and begin with a letter or digit'
+
 /** 253 characters hold every DNS name, and so the name of every Kubernetes node. */
 export function isMachineName(value: string): boolean {
   return /^[a-z0-9][a-z0-9._-]{0,252}$/.test(value)

@@ -1,6 +1,7 @@
 /** The states, limits and times of the table of S3 gateways (docs/operating/monitoring.md#failing-gateways). */
 
 import type { CertificateValidity } from '../access/certificate-expiry.ts'
+import type { MachineReport } from '../disks/machine.ts'
 import { StoreError } from '../errors.ts'
 import { isNodeId } from '../ids.ts'
 import { quote } from '../names.ts'
@@ -39,6 +40,7 @@ export interface GatewayIdentity {
   readonly version: string
   /** Tells a gateway from an earlier one with the same id. By the gateway's clock. */
   readonly startedMs: number
+  readonly machine?: MachineReport
 }
 
 /** What a gateway says about its security in each heartbeat. It is not stored. */

@@ -15,6 +15,7 @@ export function gatewayOf(gateway: holdfast.v1.GatewayStatus): GatewayStatus {
     ...pick(gateway, 'id', 'address'),
     state: nameOf(gateway.state, gatewayStates, 'state'),
     ...pick(gateway, 'sinceMs', 'version', 'reason'),
+    ...(gateway.machine !== '' && pick(gateway, 'machine')),
   }
 }
 

@@ -46,6 +46,8 @@ export function incidentOf(incident: holdfast.v1.Incident): Incident {
     ...pick(incident, 'chunksVerified', 'chunksUnverified', 'chunksLost', 'outageMs'),
     decisions: incident.decisions.map((decision) => pick(decision, 'atMs', 'text')),
     checks: incident.checks.map(checkOf),
+    ...(incident.parts.length > 0 && { parts: incident.parts.map(incidentOf) }),
+    ...(incident.partOf > 0 && pick(incident, 'partOf')),
   }
 }
 

@@ -131,7 +131,13 @@ export interface ClusterStatus {
   readonly verdict: string
   /** Human-readable summary, one line. */
   readonly summary: string
-  readonly codes: readonly { readonly code: string; readonly severity: string; readonly summary: string }[]
+  readonly codes: readonly {
+    readonly code: string
+    readonly severity: string
+    readonly summary: string
+    /** The code that reports the cause of this one, such as `MACHINE_DOWN`. A view for people shows only the cause. */
+    readonly coveredBy?: string
+  }[]
   /** Findings that do not affect the verdict. */
   readonly notices: ClusterStatus['codes']
   /** Number of arbitrary nodes that can fail now without data loss. */

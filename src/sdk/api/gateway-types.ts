@@ -14,6 +14,8 @@ export interface GatewayStatus {
   readonly version: string
   /** Why it is down. Empty while it is up. */
   readonly reason: string
+  /** Absent if the gateway or the meta leader is too old to tell. */
+  readonly machine?: string
 }
 
 export interface GatewaysAdmin {

@@ -18,9 +18,13 @@ export interface ServiceCheck {
 export interface Incident {
   readonly id: number
   readonly kind: IncidentKind
-  /** Id of the node, zone or meta node; a disk as `node/number`. */
+  /** Id of the node, zone, machine or meta node; a disk as `node/number`. */
   readonly subject: string
   readonly open: boolean
+  /** Only of a machine: the incidents of its processes, without their decisions. Lists do not repeat them. */
+  readonly parts?: readonly Incident[]
+  /** Only of such a part: the id of the machine's incident. */
+  readonly partOf?: number
   /** Why it was opened, one line. */
   readonly cause: string
   /** T0: the subject was last known to be healthy. */

@@ -4,10 +4,11 @@
  * Each repaired replica stays listed until it is verified.
  *
  * Invariants: at most one incident is open per kind and subject, so duplicate reports merge. A closed incident never
- * changes. `unverified` is the number of listed replicas that name the incident. The latest `keptMax` are kept; older
- * closed ones are evicted as new ones open.
+ * changes, except that it may become part of a machine's. `unverified` is the number of listed replicas that name the
+ * incident. The latest `keptMax` are kept; older closed ones are evicted as new ones open, and parts with their whole.
  */
 
+import { assert } from '../../../base/assert.ts'
 import type { ChunkId, DiskNumber } from '../../../model/ids.ts'
 import type { Command } from '../schema/commands.ts'
 import { keys } from '../schema/keys.ts'
@@ -26,6 +27,8 @@ import type { Transaction } from '../view.ts'
 
 /** Further failures are not recorded. At that scale, one incident for the zone is more useful. */
 export const openMax = 64
+/** Further incidents of a machine's processes stay on their own. */
+export const partsMax = 64
 const keptMax = 1000
 /** Old incidents evicted per new one. */
 const forgetMax = 8
@@ -49,11 +52,16 @@ export function trackIncidents(tx: Transaction): void {
 }
 
 export function openIncident(tx: Transaction, body: Extract<Command, { kind: 'openIncident' }>): void {
+  findOrOpen(tx, body)
+}
+
+/** Returns the id of the open incident with this kind and subject. */
+function findOrOpen(tx: Transaction, body: Omit<Extract<Command, { kind: 'openIncident' }>, 'kind' | 'nowMs'>): number {
   const head = headOf(tx)
   const { of: kind, subject, cause, disks, lastGoodMs, detectedMs, chunksAtRisk, bytesAtRisk, before } = body
   for (const id of head.open) {
     const open = tx.get(keys.incident(id), incidentRecord)
-    if (open?.kind === kind && open.subject === subject) return
+    if (open?.kind === kind && open.subject === subject) return id
   }
   if (head.open.length >= openMax) refuse('OVERLOADED', `${openMax} incidents are open: this one is not recorded`)
   const id = head.next
@@ -83,6 +91,36 @@ export function openIncident(tx: Transaction, body: Extract<Command, { kind: 'op
   })
   const from = forgetOld(tx, head.from, id)
   tx.put(keys.incidents(), incidentsRecord, { ...head, from, next: id + 1, open: [...head.open, id] })
+  return id
+}
+
+/** The parts go on as before, and count their own repairs. Incidents that are already parts are ignored. */
+export function groupIncidents(tx: Transaction, body: Extract<Command, { kind: 'groupIncidents' }>): void {
+  const added = [...new Set(body.parts)].flatMap((id) => {
+    const record = tx.get(keys.incident(id), incidentRecord)
+    return record === undefined || record.partOf !== undefined || record.kind === 'machine' ? [] : { id, record }
+  })
+  if (added.length === 0) return
+  const { machine: subject, cause, disks } = body
+  const lastGoodMs = Math.min(...added.map(({ record }) => record.lastGoodMs))
+  const detectedMs = Math.min(...added.map(({ record }) => record.detectedMs))
+  const empty = { chunksAtRisk: 0, bytesAtRisk: 0, before: [], decisions: ['the whole machine is down'] }
+  const partOf = findOrOpen(tx, { of: 'machine', subject, cause, disks, lastGoodMs, detectedMs, ...empty })
+  const whole = tx.get(keys.incident(partOf), incidentRecord)
+  assert(whole !== undefined, 'an open incident is stored')
+  const parts = [...(whole.parts ?? []), ...added.map(({ id }) => id)]
+  if (parts.length > partsMax) refuse('INVALID_ARGUMENT', `an incident has at most ${partsMax} parts`)
+  putIncident(tx, partOf, {
+    ...whole,
+    lastGoodMs: Math.min(whole.lastGoodMs, lastGoodMs),
+    detectedMs: Math.min(whole.detectedMs, detectedMs),
+    parts,
+  })
+  for (const { id, record } of added) {
+    tx.put(keys.incident(id), incidentRecord, { ...record, partOf })
+    // The leader follows only open incidents.
+    if (record.closedMs === 0) tx.effect({ kind: 'incident', incident: id })
+  }
 }
 
 /** Evicts the oldest closed incidents over the limit, skipping open ones. Returns the first id not scanned. */
@@ -91,8 +129,8 @@ function forgetOld(tx: Transaction, from: number, newest: number): number {
   let next = from
   for (let forgotten = 0; next < end && forgotten < forgetMax; next++) {
     const record = tx.get(keys.incident(next), incidentRecord)
-    if (record === undefined || record.closedMs === 0) continue
-    tx.del(keys.incident(next))
+    if (record === undefined || record.closedMs === 0 || record.partOf !== undefined) continue
+    for (const id of [next, ...(record.parts ?? [])]) tx.del(keys.incident(id))
     forgotten++
   }
   return next
@@ -101,6 +139,9 @@ function forgetOld(tx: Transaction, from: number, newest: number): number {
 export function noteIncident(tx: Transaction, body: Extract<Command, { kind: 'noteIncident' }>): void {
   const before = tx.get(keys.incident(body.id), incidentRecord)
   if (before === undefined || before.closedMs > 0) return
+  const head = headOf(tx)
+  // Its eviction would remove a part that is still open.
+  if (body.close && before.parts?.some((id) => head.open.includes(id)) === true) return
   const decisions = [...before.decisions]
   for (const said of body.decisions) {
     const text = said.slice(0, textMax)
@@ -122,17 +163,17 @@ export function noteIncident(tx: Transaction, body: Extract<Command, { kind: 'no
     decisions,
   })
   if (!body.close) return
-  const head = headOf(tx)
   const open = head.open.filter((id) => id !== body.id)
   // Rewind `from`, in case eviction skipped this incident while it was open.
   tx.put(keys.incidents(), incidentsRecord, { ...head, from: Math.min(head.from, body.id), open })
 }
 
-/** True if the chunk lost a replica in the incident. `replicas` is the list before the repair. */
+/** True if the chunk lost a replica in the incident. `replicas` is the list before the repair. A machine's parts count for it. */
 export function concerns(
   { kind, disks }: Pick<IncidentRecord, 'kind' | 'disks'>,
   replicas: ChunkRecord['replicas'],
 ): boolean {
+  if (kind === 'machine') return false
   return replicas.some(({ disk, state }) => (kind !== 'corruption' || state === 'corrupt') && disks.includes(disk))
 }
 

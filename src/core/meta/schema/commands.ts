@@ -38,7 +38,7 @@ import { gatewayCommands } from './gateway-records.ts'
 import { lifecycleCommands } from './lifecycle-commands.ts'
 import { objectCommands, operationOptions } from './object-commands.ts'
 import { pairingCommands, type StoredPairing } from './pairing-records.ts'
-import { hexId, root, serviceLevel, userMetadata, machineReport } from './records.ts'
+import { hexId, root, serviceLevel, userMetadata, machineReport, processMachine } from './records.ts'
 import { uploadCommands } from './upload-records.ts'
 import { timeCommands } from '../time/schema.ts'
 import { backupCommands } from './backup-claims.ts'
@@ -202,6 +202,8 @@ const commands = {
     tag: 310,
     body: struct({ ...now, nodes: list(struct({ node: text, machine: text, report: machineReport })) }),
   },
+  /** Cluster version 4: replaces the stored machines of meta nodes and gateways. */
+  setProcessMachines: { tag: 375, body: struct({ ...now, processes: list(processMachine) }) },
   /** Fences the node: every disk gets a new generation and is not live. Ignored if it registered again meanwhile. */
   nodeDown: { tag: 18, body: struct({ ...now, node: text, incarnation: hexId }) },
   diskState: { tag: 19, body: struct({ ...now, disk: uint, generation: uint, state: oneOf(diskStates) }) },
@@ -289,6 +291,11 @@ const commands = {
       decisions: list(text),
       close: bool,
     }),
+  },
+  /** Cluster version 4: makes incidents parts of the machine's open incident, which it opens if there is none. */
+  groupIncidents: {
+    tag: 376,
+    body: struct({ ...now, machine: text, cause: text, disks: list(uint), parts: list(uint) }),
   },
   /** Results of post-repair verification. Incidents stop waiting for these replicas, whether intact or not. */
   copiesRead: { tag: 63, body: struct({ ...now, copies: list(struct({ chunk: uint, disk: uint, intact: bool })) }) },

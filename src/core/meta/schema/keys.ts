@@ -35,6 +35,7 @@
  * | `I` | incident u64 | incident |
  * | `v` | chunk u64, disk u32 | a repaired replica that awaits verification, and its incidents |
  * | `G` | - | the S3 gateways |
+ * | `G` | `m` | the machines of the meta nodes and gateways |
  * | `j` | - | the claims of backups |
  * | `0` | - | the last verified backups |
  * | `S` | - | latest service level |
@@ -189,6 +190,7 @@ export const keys = {
   incident: (id: number): Uint8Array => ofU64('I', id),
   gateways: (): Uint8Array => start('G', 0),
   lastBackups: (): Uint8Array => start('0', 0),
+  processMachines: (): Uint8Array => ofText('G', 'm'),
   backupClaims: (): Uint8Array => start('j', 0),
   service: (): Uint8Array => start('S', 0),
   access: (): Uint8Array => start('X', 0),

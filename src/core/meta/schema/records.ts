@@ -22,6 +22,7 @@ import {
   uint,
   sparse,
 } from '../../../base/schema.ts'
+import { processRoles } from '../../../model/disks/machine.ts'
 import { diskStates, healthStates, incidentKinds, modeStates, repairPresets } from '../../../model/states.ts'
 import { fieldStamps, removal, retention, storedAttributes, versionFacts } from './attributes.ts'
 
@@ -419,7 +420,7 @@ export type ServiceRecord = TypeOf<typeof serviceRecord>
 export const decision = struct({ atMs: uint, text })
 
 /** One failure. Times are 0 until they are reached. */
-export const incidentRecord = struct({
+const firstIncident = struct({
   kind: oneOf(incidentKinds),
   subject: text,
   cause: text,
@@ -446,7 +447,14 @@ export const incidentRecord = struct({
   before: list(serviceLevel),
   after: list(serviceLevel),
 })
+/** Since cluster version 4, a machine's incident lists those of its processes, and each of them names it. */
+export const incidentRecord = trailing(firstIncident, { parts: list(uint), partOf: uint })
 export type IncidentRecord = TypeOf<typeof incidentRecord>
+
+export const processMachine = struct({ role: oneOf(processRoles), id: text, machine: text })
+export type ProcessMachine = TypeOf<typeof processMachine>
+/** Since cluster version 4: the machines of the meta nodes and gateways. */
+export const processMachinesRecord = struct({ processes: list(processMachine) })
 
 /** A repaired replica that must be verified before its incidents can close. */
 export const unverifiedRecord = struct({ incidents: list(uint) })

@@ -6,7 +6,9 @@
  */
 
 import { Coalescer } from '../../../base/async/coalescer.ts'
+import type { MachineProcess } from '../../../core/machines/down.ts'
 import type { GatewayRecord } from '../../../core/meta/schema/gateway-records.ts'
+import type { MachineReport } from '../../../model/disks/machine.ts'
 import { StoreError } from '../../../model/errors.ts'
 import {
   type GatewayIdentity,
@@ -27,6 +29,8 @@ export interface HeartbeatStream {
 export interface GatewayEvents {
   /** Also called, once in each term, for a gateway that went down in an earlier term. */
   down(record: GatewayRecord): void
+  /** A gateway has reported its machine for the first time in this term. */
+  located(): void
 }
 
 /** Times are monotonic. */
@@ -43,6 +47,12 @@ interface Known {
   isSuspected?: boolean
   /** From its last heartbeat. It stays while the gateway is down, because an expired certificate may be the cause. */
   security?: GatewaySecurity | undefined
+  /** Undefined until it reports in this term, and for an older gateway. */
+  report?: MachineReport | undefined
+}
+
+interface GatewaySign extends Pick<MachineProcess, 'id' | 'state'> {
+  readonly report: MachineReport | undefined
 }
 
 /** Twice the most workers of a gateway. */
@@ -50,6 +60,8 @@ const streamsMax = 128
 /** The end of the silence is timed separately: after a pause of this process, a heartbeat may wait to be read. */
 const confirmMs = 1000
 const namedMax = 8
+/** Beside other silent processes, two missed heartbeats suffice. */
+const overdueMs = 2 * gatewayTimes.heartbeatMs
 
 export class Gateways {
   readonly #context: LeaderContext
@@ -89,8 +101,23 @@ export class Gateways {
     return heardMs === undefined ? 0 : this.#context.toWallMs(heardMs)
   }
 
+  /** What each gateway shows about its machine. Sorted by id. */
+  signs(): GatewaySign[] {
+    const nowMs = this.#context.nowMs()
+    const signs = [...this.#known].map(([id, { record, heardMs, report }]): GatewaySign => {
+      if (record.state === 'down' || nowMs - (heardMs ?? this.#loadedMs) > overdueMs)
+        return { id, report, state: 'silent' }
+      return { id, report, state: heardMs === undefined ? 'unknown' : 'running' }
+    })
+    return signs.sort((a, b) => (a.id < b.id ? -1 : 1))
+  }
+
   /** Throws CONDITION_FAILED if a running gateway has the same id, or if the table is full. */
-  heartbeat(identity: GatewayIdentity, stream: HeartbeatStream | undefined, security?: GatewaySecurity): void {
+  heartbeat(
+    { machine, ...identity }: GatewayIdentity,
+    stream: HeartbeatStream | undefined,
+    security?: GatewaySecurity,
+  ): void {
     const before = this.#known.get(identity.id)
     const known = before?.record.state === 'up' && isSame(before.record, identity) ? before : this.#admit(identity)
     known.heardMs = this.#context.nowMs()
@@ -98,6 +125,10 @@ export class Gateways {
     known.isSuspected = false
     known.security = security
     this.#setDue(known, known.heardMs + gatewayTimes.silenceMs - confirmMs)
+    if (known.report === undefined && machine !== undefined) {
+      known.report = machine
+      this.#events.located()
+    }
     if (stream === undefined) return
     if (known.streams.size < streamsMax) known.streams.add(stream)
     stream.onClose((isAbrupt) => this.#closed(known, stream, isAbrupt))
@@ -147,7 +178,7 @@ export class Gateways {
     ])
   }
 
-  #admit(identity: GatewayIdentity): Known {
+  #admit(identity: Omit<GatewayIdentity, 'machine'>): Known {
     const { id, address } = identity
     const before = this.#known.get(id)
     if (before === undefined) this.#makeRoom()
@@ -228,6 +259,6 @@ export class Gateways {
   }
 }
 
-function isSame(a: GatewayIdentity, b: GatewayIdentity): boolean {
+function isSame(a: GatewayRecord, b: GatewayIdentity): boolean {
   return a.startedMs === b.startedMs && a.address === b.address
 }

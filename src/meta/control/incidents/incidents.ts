@@ -17,18 +17,19 @@ import type {
   NodeRecord,
   ReplicaRecord,
 } from '../../../core/meta/schema/records.ts'
-import type { DiskNumber, NodeId } from '../../../model/ids.ts'
+import type { DiskNumber, MachineId, NodeId } from '../../../model/ids.ts'
 import type { Sample } from '../../../ports/metrics.ts'
 import { type IncidentKind, incidentKinds, isOfJob, type RepairClass } from '../../../model/states.ts'
 import { beforeMs } from './client-traffic.ts'
 import type { Absence } from '../nodes/health-control.ts'
 import type { LeaderLoss } from '../../common/types.ts'
 import type { JobFailure } from '../../jobs/watch.ts'
+import { MachineIncidents, type MachineParts } from './machine-incidents.ts'
 import { IncidentProgress, type Note, type ProgressParts } from './progress.ts'
 import { Alarm, Worker, type LeaderContext } from '../runtime/leader-context.ts'
 import type { DiskView, NodeView } from '../nodes/views.ts'
 
-export interface IncidentParts extends ProgressParts {
+export interface IncidentParts extends ProgressParts, MachineParts {
   absence(node: NodeId): Absence | undefined
   hasStripes(): boolean
 }
@@ -57,6 +58,7 @@ export class Incidents {
   /** The latest incident of each node and zone, by kind and subject. */
   readonly #latest = new Map<string, Pick<IncidentRecord, 'lastGoodMs' | 'detectedMs'>>()
   readonly #progress: IncidentProgress
+  readonly #machines: MachineIncidents
   /** Incidents whose first repair has been scheduled. */
   readonly #decided = new Set<number>()
   /** Incidents being proposed, by kind and subject, with the first repair scheduled meanwhile. */
@@ -73,6 +75,7 @@ export class Incidents {
     this.#context = context
     this.#parts = parts
     this.#progress = new IncidentProgress(context, parts)
+    this.#machines = new MachineIncidents(context, parts, this.#progress)
     this.#reload = new Worker(context, 'read incidents', () => this.#read())
     this.#poll = new Worker(context, 'follow incidents', () => this.#follow())
     this.#alarm = new Alarm(context, () => this.#poll.kick())
@@ -92,6 +95,7 @@ export class Incidents {
       gateway: timesOf('gateway'),
       replication: timesOf('replication'),
       webhook: timesOf('webhook'),
+      machine: timesOf('machine'),
     }
   }
 
@@ -231,6 +235,11 @@ export class Incidents {
       (one) => one !== undefined && one.detectedMs >= earliestMs,
     )
     return Math.min(sinceMs, incident?.lastGoodMs ?? sinceMs)
+  }
+
+  /** T0 of the machine's open incident. */
+  machineSinceMs(machine: MachineId): number | undefined {
+    return [...this.#open.values()].find(({ kind, subject }) => kind === 'machine' && subject === machine)?.lastGoodMs
   }
 
   /** When and why the node went down. Falls back on its record if that was before this term. */
@@ -441,8 +450,9 @@ export class Incidents {
 
   /** Checks all open incidents, and repeats every second while there are any. */
   async #follow(): Promise<void> {
+    await this.#machines.group([...this.#open.values()])
     for (const [id, record] of this.#open) {
-      const note = await this.#progress.next(id, record)
+      const note = await (record.kind === 'machine' ? this.#machines.next(record) : this.#progress.next(id, record))
       if (note !== undefined) await this.#propose(id, note)
     }
     if (this.#open.size > 0) this.#alarm.setEarlier(this.#context.nowMs() + pollMs)

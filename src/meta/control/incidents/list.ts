@@ -1,11 +1,13 @@
 /** Incident queries: one incident, pages of them (newest first), and an availability summary. */
 
 import { compareService, tolerancesDefault } from '../../../core/health/service.ts'
-import type { IncidentRecord, IncidentsRecord } from '../../../core/meta/schema/records.ts'
+import { partsMax } from '../../../core/meta/replicas/incidents.ts'
+import type { IncidentsRecord } from '../../../core/meta/schema/records.ts'
 import { StoreError } from '../../../model/errors.ts'
 import { incidentKinds } from '../../../model/states.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
+import { type KnownIncident, readIncidents, withParts } from './parts.ts'
 
 export type IncidentsReply = holdfast.v1.IncidentsReply.$Properties
 
@@ -17,9 +19,19 @@ const latestMax = 8
 const oldKinds = 6
 const windowDefaultMs = 30 * 24 * 3_600_000
 
-interface Known {
-  readonly id: number
-  readonly record: IncidentRecord
+/** The record of a machine's incident includes what its parts say. */
+interface Known extends KnownIncident {
+  readonly parts: readonly KnownIncident[]
+}
+
+async function complete({ queries }: LeaderContext, { id, record }: KnownIncident): Promise<Known> {
+  const parts = await readIncidents(queries, record.parts)
+  return { id, record: withParts(record, parts), parts }
+}
+
+/** Lists show a part only within the incident of its machine. */
+function isListed({ record }: KnownIncident): boolean {
+  return record.partOf === undefined
 }
 
 export async function listIncidents(
@@ -37,10 +49,11 @@ export async function listIncidents(
           : `the recorded ids are ${head.from} to ${head.next - 1}`
       throw new StoreError('NOT_FOUND', `incident ${request.id} is not recorded: ${known}`)
     }
-    return { incidents: [toIncident({ id: request.id, record }, true)] }
+    return { incidents: [toIncident(await complete(context, { id: request.id, record }), true)] }
   }
   if (head === undefined) return { incidents: [], summary: {} }
-  const all = await queries.incidentsFrom(0, head.next)
+  const stored = await queries.incidentsFrom(0, head.next)
+  const all = await Promise.all(stored.filter(isListed).map((one) => complete(context, one)))
   const below = request.before === 0 ? all : all.filter(({ id }) => id < request.before)
   const page = below.slice(-(request.limit || incidentsDefault)).reverse()
   const summary = summaryOf(head, all, context.env.clock.wallMs(), request.windowMs || windowDefaultMs)
@@ -51,22 +64,22 @@ export async function listIncidents(
 export async function latestIncidents(context: LeaderContext): Promise<holdfast.v1.Incident.$Properties[]> {
   const head = await context.queries.incidents()
   if (head === undefined) return []
-  const oldestOpen = head.open.slice(-latestMax)
-  const newest = await context.queries.incidentsFrom(Math.max(head.from, head.next - latestMax), head.next)
-  const known = new Map(newest.map((one) => [one.id, one]))
-  for (const id of oldestOpen) {
-    const record = known.has(id) ? undefined : await context.queries.incident(id)
-    if (record !== undefined) known.set(id, { id, record })
-  }
-  const openFirst = (one: Known): number => (one.record.closedMs === 0 ? 0 : 1)
-  return [...known.values()]
+  const from = Math.max(head.from, head.next - latestMax - partsMax)
+  const olderOpen = head.open.filter((id) => id < from)
+  const known = [
+    ...(await readIncidents(context.queries, olderOpen)),
+    ...(await context.queries.incidentsFrom(from, head.next)),
+  ]
+  const openFirst = (one: KnownIncident): number => (one.record.closedMs === 0 ? 0 : 1)
+  const latest = known
+    .filter(isListed)
     .sort((a, b) => openFirst(a) - openFirst(b) || b.id - a.id)
     .slice(0, latestMax)
     .sort((a, b) => b.id - a.id)
-    .map((one) => toIncident(one, false))
+  return await Promise.all(latest.map(async (one) => toIncident(await complete(context, one), false)))
 }
 
-function toIncident({ id, record }: Known, whole: boolean): holdfast.v1.Incident.$Properties {
+function toIncident({ id, record, parts }: Known, whole: boolean): holdfast.v1.Incident.$Properties {
   const { kind, subject, cause, unverified, decisions, before, after, ...figures } = record
   return {
     id,
@@ -90,11 +103,13 @@ function toIncident({ id, record }: Known, whole: boolean): holdfast.v1.Incident
     outageMs: figures.outageMs,
     decisions: whole ? [...decisions] : [],
     checks: figures.closedMs === 0 ? [] : compareService(before[0], after[0], tolerancesDefault),
+    ...(record.partOf !== undefined && { partOf: record.partOf }),
+    ...(parts.length > 0 && { parts: parts.map((part) => toIncident({ ...part, parts: [] }, false)) }),
   }
 }
 
 function summaryOf(
-  { sinceMs, open }: IncidentsRecord,
+  { sinceMs }: IncidentsRecord,
   incidents: readonly Known[],
   nowMs: number,
   wantedMs: number,
@@ -105,8 +120,12 @@ function summaryOf(
   return {
     windowMs: Math.max(0, nowMs - fromMs),
     opened: within.length,
-    open: open.length,
-    outageMs: outageOf(incidents, fromMs, nowMs),
+    open: incidents.filter(({ record }) => record.closedMs === 0).length,
+    outageMs: outageOf(
+      incidents.flatMap((one) => (one.parts.length > 0 ? one.parts : [one])),
+      fromMs,
+      nowMs,
+    ),
     meanDetectMs: mean(within.map(({ detectedMs, lastGoodMs }) => detectedMs - lastGoodMs)),
     meanRecoverMs: mean(healed.map(({ verifiedMs, lastGoodMs }) => verifiedMs - lastGoodMs)),
   }
@@ -117,7 +136,7 @@ function mean(values: readonly number[]): number {
 }
 
 /** Total outage time, with overlaps counted once. Chunks that are still lost are an ongoing outage. */
-function outageOf(incidents: readonly Known[], fromMs: number, nowMs: number): number {
+function outageOf(incidents: readonly KnownIncident[], fromMs: number, nowMs: number): number {
   const spans = incidents
     .map(({ record: { lastGoodMs, outageMs, chunksLost, closedMs } }) => {
       const goesOn = closedMs === 0 && outageMs === 0 && chunksLost > 0

@@ -115,7 +115,7 @@ export class IncidentProgress {
     const sinceMs = isOut ? undefined : this.#outSinceMs.get(id)
     const outage = sinceMs === undefined ? {} : { outageMs: record.outageMs + Math.max(1, wallMs - sinceMs) }
     if (sinceMs !== undefined) this.#outSinceMs.delete(id)
-    if (!(await this.#isFullyReplicated(record))) {
+    if (!(await this.isFullyReplicated(record))) {
       this.#fullyReplicated.delete(id)
       return lost === record.chunksLost && sinceMs === undefined ? undefined : { ...lostNow, ...outage }
     }
@@ -129,7 +129,7 @@ export class IncidentProgress {
     return { ...lostNow, ...outage, verifiedMs: wallMs }
   }
 
-  async #isFullyReplicated({ kind, disks }: IncidentRecord): Promise<boolean> {
+  async isFullyReplicated({ kind, disks }: IncidentRecord): Promise<boolean> {
     if (!this.#parts.scanned() || this.#parts.missed() > 0) return false
     if (kind === 'corruption') {
       const findings = await this.#context.queries.findings()

@@ -37,9 +37,11 @@ export class ToleranceReport {
     this.#scanned = scanned
   }
 
-  start(): void {
+  /** `refreshed` shares the timer. Nothing else tells when a meta node has reported its machine. */
+  start(refreshed: () => void): void {
     const worker = new Worker(this.#context, 'count the failures that the cluster survives', async () => {
       await this.status()
+      refreshed()
       this.#context.after(refreshMs, () => worker.kick())
     })
     worker.kick()

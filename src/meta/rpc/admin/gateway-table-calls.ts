@@ -1,6 +1,7 @@
 /** The calls that maintain the table of S3 gateways. */
 
 import { reportedCertificates } from '../../../model/access/certificate-expiry.ts'
+import { isMachineReport, type MachineReport } from '../../../model/disks/machine.ts'
 import { StoreError } from '../../../model/errors.ts'
 import { checkGatewayId, type GatewayIdentity } from '../../../model/gateways/gateways.ts'
 import { s3Version } from '../../../model/objects/attributes.ts'
@@ -18,13 +19,19 @@ function printable(text: string, field: string, lengthMax: number): string {
   throw new StoreError('INVALID_ARGUMENT', `field ${field} must be 1 to ${lengthMax} ASCII characters without spaces`)
 }
 
-function identityOf({ id, address, version, startedMs }: holdfast.v1.AnnounceGatewayRequest): GatewayIdentity {
+function machineOf({ name, declared, boot }: MachineReport): MachineReport {
+  if (isMachineReport({ name, declared, boot })) return { name, declared, boot }
+  throw new StoreError('INVALID_ARGUMENT', 'field machine has an invalid name or boot id')
+}
+
+function identityOf({ id, address, version, startedMs, machine }: holdfast.v1.AnnounceGatewayRequest): GatewayIdentity {
   checkGatewayId(id)
   return {
     id,
     address: printable(address, 'address', 300),
     version: printable(version, 'version', 64),
     startedMs: safeCounter(startedMs, 'started_ms'),
+    ...(machine && { machine: machineOf(machine) }),
   }
 }
 

@@ -1,9 +1,11 @@
 /** Composes the cluster status on the leader, from the controllers' part, Raft's status and the metadata counters. */
 
 import type { HealthCodeName, HealthFinding } from '../../../model/health-codes.ts'
+import { shortList } from '../../../model/short-list.ts'
 import { newestVersion } from '../../../model/version.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import type { Leadership } from '../../control/leadership.ts'
+import { coverByMachines } from '../../control/machines/down-findings.ts'
 import { locateMetaNodes } from '../../control/machines/meta-locations.ts'
 import type { Handover } from '../../handover/handover.ts'
 import type { JobsStatus } from '../../jobs/control.ts'
@@ -72,11 +74,14 @@ export function composeStatus(
   const codes = [...meta, ...(control.codes ?? []), ...security.codes]
   const alarming = codes.some(({ code }) => !notices.has(code ?? ''))
   const verdict = worst(control.verdict ?? 'healthy', alarming ? 'degraded' : 'healthy')
+  const gatewayMachines = sources.control.current?.processes.machinesOf('gateway')
   return {
     ...control,
     verdict,
-    summary: summaryOf(control, raft, meta, verdict),
-    codes,
+    ...(withDownMachines(sources.control.current, raft, { ...control, codes }, verdict) ?? {
+      summary: summaryOf(control, raft, meta, verdict),
+      codes,
+    }),
     meta: membersStatus(whole, sources.control.current),
     notices: [
       ...(control.notices ?? []),
@@ -89,7 +94,7 @@ export function composeStatus(
     ],
     ...(backup && { backup }),
     ...(lastBackup && { lastBackup }),
-    gateways: gateways?.list() ?? [],
+    gateways: gateways?.list().map((one) => ({ ...one, machine: gatewayMachines?.get(one.id) ?? '' })) ?? [],
     replication: jobs?.lags.map(lagEntry) ?? [],
     pairedBuckets: jobs?.pairedBuckets ?? [],
     clusterId: cluster?.clusterId ?? '',
@@ -97,6 +102,32 @@ export function composeStatus(
     objects: applied.objects,
     bytes: applied.bytes,
   }
+}
+
+/** The summary and the codes while a machine is down. Undefined if none is. */
+function withDownMachines(
+  leader: Leadership | undefined,
+  raft: ReplicatorStatus,
+  status: ControlPart,
+  verdict: string,
+): Pick<ControlPart, 'summary' | 'codes'> | undefined {
+  const down = leader?.processes.down() ?? []
+  // Outdated meta nodes hear from no machine, and that code explains why.
+  if (down.length === 0 || status.codes?.some(({ code }) => code === 'META_OUTDATED') === true) return undefined
+  const storage = (health: string): string[] =>
+    (status.nodes ?? []).flatMap(({ id, mode, health: its }) =>
+      its === health && mode !== 'decommissioned' && (mode !== 'maintenance' || health !== 'down') ? (id ?? []) : [],
+    )
+  const gateways = leader?.gateways.list().flatMap(({ id, state }) => (state === 'down' ? id : [])) ?? []
+  const failed = { meta: silentPeers(raft), down: storage('down'), suspected: storage('suspected'), gateways }
+  const { findings, codes } = coverByMachines(down, failed, status.codes ?? [])
+  const names = shortList(down.map(({ name }) => name))
+  // With such a code, the controllers' summary is about the data and not about nodes.
+  const ofData = codes.some(({ code }) => code?.startsWith('CHUNKS_') === true)
+    ? status.summary?.replace(/^[a-z-]+: /, '')
+    : codes.find(({ code, coveredBy }) => coveredBy === undefined && !notices.has(code ?? ''))?.summary
+  const cause = down.length === 1 ? `machine ${names} is down` : `machines ${names} are down`
+  return { summary: `${verdict}: ${cause}${ofData ? `; ${ofData}` : ''}`, codes: [...findings, ...codes] }
 }
 
 function worst(a: string, b: string): string {
@@ -201,6 +232,7 @@ export function membersStatus(
   leader: Leadership | undefined,
 ): holdfast.v1.MetaStatus.$Properties[] {
   const locations = leader === undefined ? [] : locateMetaNodes(leader.topology, raft.peers)
+  const machines = leader?.processes.machinesOf('meta')
   return raft.peers.map((peer, at) => ({
     id: peer.id,
     addresses: [...peer.addresses],
@@ -210,7 +242,7 @@ export function membersStatus(
     applied: peer.id === raft.id ? raft.applied : peer.match,
     versionMax: peer.versionMax,
     lowSpace: peer.lowSpace,
-    machine: locations[at]?.machine ?? '',
+    machine: machines?.get(peer.id) ?? locations[at]?.machine ?? '',
     zone: locations[at]?.zone ?? '',
   }))
 }

@@ -18,7 +18,7 @@ const httpOf = (listen: string): string => listen.replace(/\d+$/, (port) => Stri
 describe('metrics of real nodes', () => {
   let cluster: TestCluster
   let gateway: Running | undefined
-  let replicator: Running | undefined
+  const services: Running[] = []
   /** Listen addresses of the nodes and the gateway. The replicator's is chosen to fit `httpOf`. */
   let listens: string[]
 
@@ -34,14 +34,18 @@ describe('metrics of real nodes', () => {
     const s3 = `127.0.0.1:${await freePort()}`
     gateway = spawnCli(['s3', '--meta', cluster.meta.join(','), '--listen', s3])
     await until('the gateway refuses a request', async () => (await fetch(`http://${s3}/bucket/key`)).status === 403)
-    const other = `127.0.0.1:${await freePort()}`
-    replicator = spawnCli(['replicator', '--meta', cluster.meta.join(','), '--http', httpOf(other)])
-    await until('the replicator is ready', async () => (await fetch(`http://${httpOf(other)}/readyz`)).ok)
-    listens = [...cluster.nodes.map(({ listen }) => listen), other, s3]
+    const others: string[] = []
+    for (const words of [['replicator'], ['nbd', '--listen', '127.0.0.1:0'], ['console', '--port', '0']]) {
+      const other = `127.0.0.1:${await freePort()}`
+      others.push(other)
+      services.push(spawnCli([...words, '--meta', cluster.meta.join(','), '--admin-port', httpOf(other)]))
+      await until(`${words[0]} is ready`, async () => (await fetch(`http://${httpOf(other)}/readyz`)).ok)
+    }
+    listens = [...cluster.nodes.map(({ listen }) => listen), ...others, s3]
   })
 
   after(async () => {
-    await Promise.all([stopUp(gateway), stopUp(replicator)])
+    await Promise.all([gateway, ...services].map(stopUp))
     await cluster?.stop()
   })
 

@@ -9,7 +9,7 @@ import type { Start } from '../service/command.ts'
 import { runService } from '../service/run.ts'
 import { type ServiceFlags, serviceSettings } from '../service/settings.ts'
 import { serveConsole } from './console.ts'
-import { consolePorts } from './console-command.ts'
+import { consolePorts } from './console-ports.ts'
 import { findGateway } from './share-command.ts'
 
 export interface ConsoleFlags extends ServiceFlags {

@@ -102,6 +102,7 @@ class FakeControl {
       },
       reconcile: { strays: { heldBack: this.heldBack() }, isCompared: () => false },
       claims: {},
+      processes: { machinesOf: () => new Map(), down: () => [] },
       space: { advise: (placing: unknown) => placing },
       leases: { openCount: this.leases },
       scrub: { status: () => this.scrubStatus(), run: this.directScrub.bind(this) },

@@ -33,13 +33,8 @@ describe('systemd units', () => {
     const sourcesOf = async (unit: string): Promise<Parameters<typeof loadConfig>[1]> => {
       const [, path] = /--config (\S+)/.exec(linesOf(unit).join('\n').replaceAll('%i', 's1')) ?? []
       const file = join(directory, 'node.yaml')
-      await writeFile(
-        file,
-        guide
-          .split('```')
-          .find((block) => block.startsWith(`yaml\n# ${path}\n`))
-          ?.slice(5) ?? '',
-      )
+      const written = guide.replaceAll('$N', '1').split(`sudo tee ${path} <<EOF\n`)[1] ?? ''
+      await writeFile(file, written.slice(0, written.indexOf('EOF')))
       return { flags: {}, environment: {}, file }
     }
     try {

@@ -102,7 +102,7 @@ export function addServiceCommands(program: Command, surroundings: Surroundings)
     'holdfast s3 --listen 127.0.0.1:9000',
     'holdfast s3 --meta m1.example:7400 --listen 0.0.0.0:9000 --workers 4 --domain s3.example --tls-cert s3.crt --tls-key s3.key',
     'holdfast s3 --meta m1.example:7400 --ca ca.crt --cert gateway-g1.crt --cert-key gateway-g1.key',
-    'holdfast s3 --config /etc/holdfast/s3.yaml',
+    'holdfast s3 --config /etc/holdfast/gateway.yaml',
   )
   add(
     'nbd',

@@ -12,7 +12,7 @@ import { dirname } from 'node:path'
 import { promisify } from 'node:util'
 import { childrenOf } from '../../../bench/lib/usage.ts'
 
-const namespaces = ['--net', '--mount', '--pid']
+const namespaces = ['--net', '--mount', '--pid', '--uts']
 const unshareFlags = [...namespaces, '--fork', '--kill-child', '--mount-proc']
 const boot = 'mount -t tmpfs -o mode=755 run /run; ip link set lo up'
 const outputMax = 20_000
@@ -62,7 +62,7 @@ export class Program {
   }
 }
 
-/** Has its own network, processes and /run. It shares the other files with the host. */
+/** Has its own network, processes, host name and /run. It shares the other files with the host. */
 export class Machine {
   readonly name: string
   /** The host's id of the machine's first process. */

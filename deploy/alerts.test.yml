@@ -85,6 +85,83 @@ tests:
           - labels: 'ALERTS{alertname="HoldfastStorageNodeDown", alertstate="firing", job="holdfast", severity="warning"}'
             value: 1
 
+  - name: 'a machine of three dies: one alert, after a minute'
+    interval: 1m
+    input_series:
+      - series: 'holdfast_raft_is_leader{job="holdfast",instance="m1"}'
+        values: '1+0x400'
+      - series: 'holdfast_machine_down{job="holdfast",machine="b",role="meta",id="m2"}'
+        values: '0 1+0x60'
+      - series: 'holdfast_machine_down{job="holdfast",machine="b",role="storage",id="s2"}'
+        values: '0 1+0x60'
+      - series: 'holdfast_machine_down{job="holdfast",machine="b",role="gateway",id="g2"}'
+        values: '0 1+0x60'
+      - series: 'holdfast_gateway_up{job="holdfast",gateway="g2"}'
+        values: '1 0+0x60'
+      - series: 'up{job="holdfast",instance="g2",service="s3",machine="b"}'
+        values: '1 0+0x60'
+      - series: 'holdfast_gateway_up{job="holdfast",gateway="g1"}'
+        values: '1+0x60'
+      - series: 'holdfast_raft_peer_reachable{job="holdfast",peer="m2"}'
+        values: '1 0+0x60'
+      - series: 'holdfast_node_up{job="holdfast",node="s2",mode="active"}'
+        values: '1 0+0x60'
+      - series: 'holdfast_machine_up{job="holdfast",machine="a"}'
+        values: '1+0x60'
+      - series: 'holdfast_machine_up{job="holdfast",machine="b"}'
+        values: '1 0+0x60'
+      - series: 'holdfast_machine_up{job="holdfast",machine="c"}'
+        values: '1+0x60'
+      - series: 'holdfast_can_lose{job="holdfast",domain="machine",part="all"}'
+        values: '1 0+0x60'
+      - series: 'holdfast_chunks{job="holdfast",state="degraded"}'
+        values: '0 90+0x60'
+      - series: 'holdfast_repair_parked_chunks{job="holdfast",reason="no-target"}'
+        values: '0 90+0x60'
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 2m
+        exp_samples:
+          - labels: 'ALERTS{alertname="HoldfastMachineDown", alertstate="firing", job="holdfast", severity="warning"}'
+            value: 1
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 60m
+        exp_samples:
+          - labels: 'ALERTS{alertname="HoldfastMachineDown", alertstate="firing", job="holdfast", severity="warning"}'
+            value: 1
+
+  - name: 'a dead machine hides neither a failure elsewhere nor the loss of the last gateway'
+    interval: 1m
+    input_series:
+      - series: 'holdfast_raft_is_leader{job="holdfast",instance="m1"}'
+        values: '1+0x400'
+      - series: 'holdfast_machine_down{job="holdfast",machine="b",role="meta",id="m2"}'
+        values: '0 1+0x60'
+      - series: 'holdfast_machine_down{job="holdfast",machine="b",role="storage",id="s2"}'
+        values: '0 1+0x60'
+      - series: 'holdfast_machine_down{job="holdfast",machine="b",role="gateway",id="g2"}'
+        values: '0 1+0x60'
+      - series: 'holdfast_gateway_up{job="holdfast",gateway="g2"}'
+        values: '1 0+0x60'
+      - series: 'up{job="holdfast",instance="g2",service="s3",machine="b"}'
+        values: '1 0+0x60'
+      - series: 'holdfast_raft_peer_reachable{job="holdfast",peer="m3"}'
+        values: '1 0+0x60'
+      - series: 'holdfast_node_up{job="holdfast",node="s3",mode="active"}'
+        values: '1 0+0x60'
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 10m
+        exp_samples:
+          - labels: 'ALERTS{alertname="HoldfastMachineDown", alertstate="firing", job="holdfast", severity="warning"}'
+            value: 1
+          - labels: 'ALERTS{alertname="HoldfastMetaNodeDown", alertstate="firing", job="holdfast", severity="warning"}'
+            value: 1
+          - labels: 'ALERTS{alertname="HoldfastStorageNodeDown", alertstate="firing", job="holdfast", severity="warning"}'
+            value: 1
+          - labels: 'ALERTS{alertname="HoldfastGatewayDown", alertstate="firing", job="holdfast", severity="critical"}'
+            value: 1
+
   - name: 'a node is down for maintenance: nothing fires'
     interval: 1m
     input_series:

@@ -40,6 +40,7 @@ groups:
         expr: |
           max by (job) (holdfast_can_lose{domain="machine", part="all"}) == 0
           and count by (job) (max by (job, machine) (holdfast_machine_up)) >= 3
+          unless on (job) holdfast_machine_down == 1
         for: 30m
         labels:
           severity: warning
@@ -63,6 +64,9 @@ groups:
           sum by (job) (max by (job, state) (holdfast_chunks{state=~"last-copy|at-risk|degraded"})) > 0
             unless on (job) sum by (job) (increase(holdfast_repair_chunks_total[15m])) > 0
             unless on (job) holdfast_node_up{mode="maintenance"} == 0
+            unless on (job) (
+              holdfast_repair_parked_chunks{reason="no-target"} > 0 and on (job) holdfast_machine_down{role="storage"} == 1
+            )
         for: 15m
         labels:
           severity: warning
@@ -107,8 +111,23 @@ groups:
           description: 'A majority of the meta nodes must run and reach each other. Acknowledged data is safe.'
           runbook: docs/operating/metadata.md#meta-nodes-down
 
+      # It replaces the alerts for the machine's processes, so it waits no longer than any of them.
+      - alert: HoldfastMachineDown
+        expr: count by (job) (max by (job, machine) (holdfast_machine_down) == 1) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $value }} machines are down'
+          description: 'Down: {{ range printf "max by (machine) (holdfast_machine_down{job=%q}) == 1" .Labels.job | query | sortByLabel "machine" }}{{ .Labels.machine }} {{ end }}'
+          runbook: docs/operating/nodes.md#machine-down
+
       - alert: HoldfastMetaNodeDown
-        expr: count by (job) (max by (job, peer) (holdfast_raft_peer_reachable) == 0) > 0
+        expr: |
+          count by (job) (
+            max by (job, peer) (holdfast_raft_peer_reachable) == 0
+              unless on (job, peer) label_replace(holdfast_machine_down{role="meta"} == 1, "peer", "$1", "id", "(.*)")
+          ) > 0
         for: 2m
         labels:
           severity: warning
@@ -138,7 +157,11 @@ groups:
           runbook: docs/operating/disks.md#full-disks
 
       - alert: HoldfastStorageNodeDown
-        expr: count by (job) (max by (job, node) (holdfast_node_up{mode=~"active|draining"}) == 0) > 0
+        expr: |
+          count by (job) (
+            max by (job, node) (holdfast_node_up{mode=~"active|draining"}) == 0
+              unless on (job, node) label_replace(holdfast_machine_down{role="storage"} == 1, "node", "$1", "id", "(.*)")
+          ) > 0
         for: 5m
         labels:
           severity: warning
@@ -328,9 +351,13 @@ groups:
 
   - name: holdfast-s3
     rules:
+      # A target with the label `machine` is left to HoldfastMachineDown, unless no gateway is up.
       - alert: HoldfastGatewayDown
         expr: |
-          count by (job) (up{service="s3"} == 0 or holdfast_s3_ready == 0) > 0
+          count by (job) (
+            (up{service="s3"} == 0 or holdfast_s3_ready == 0)
+              unless on (job, machine) (holdfast_machine_down == 1 and on (job) holdfast_gateway_up == 1)
+          ) > 0
         for: 5m
         labels:
           severity: critical
@@ -342,6 +369,7 @@ groups:
       - alert: HoldfastGatewayLost
         expr: |
           max by (job, gateway) (holdfast_gateway_up) == 0
+            unless on (job, gateway) label_replace(holdfast_machine_down{role="gateway"} == 1, "gateway", "$1", "id", "(.*)")
         for: 1m
         labels:
           severity: warning

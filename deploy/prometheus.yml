@@ -14,6 +14,7 @@ scrape_configs:
       - targets: ['m1:8401', 'm2:8402', 'm3:8403']
       - targets: ['s1:8411', 's2:8412', 's3:8413', 's4:8414']
       - targets: ['gateway:8480']
-        # HoldfastGatewayDown finds the gateways by this label.
+        # HoldfastGatewayDown finds the gateways by this label. On several machines, also give each gateway the label
+        # `machine`, with the name from `holdfast gateway ls`, so that a dead machine raises one alert.
         labels:
           service: s3

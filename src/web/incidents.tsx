@@ -3,6 +3,7 @@
 import type { VNode } from 'preact'
 import { plural, showBytes, showTime } from '../cli/format.ts'
 import type { LiveState } from '../console/protocol.ts'
+import { isRecovering } from '../model/states.ts'
 import { useQuery } from './api.ts'
 import { linkTo } from './route.ts'
 import { Panel, Pending, StatusIcon, showAgo, showCount, showShare, showSpan, Table, type Tone } from './labels.tsx'
@@ -243,7 +244,7 @@ function IncidentDetails({ incident }: { readonly incident: Incident }): VNode {
     <div class="panels">
       <Panel title="Timeline" note={`${showTime(lastGoodMs)} UTC`} wide>
         <p>{cause}</p>
-        <Timeline steps={stepsOf(incident)} open={open} />
+        <Timeline steps={stepsOf(incident)} open={isRecovering(incident)} />
         <dl class="facts">
           {facts.map(([name, value]) => (
             <div key={name}>

@@ -29,7 +29,8 @@ function check(report: DrillReport): void {
   }
   if (report.scenario.name === 'lose-machine-silently') {
     expect(report.timeline[0]?.what).to.match(/^paused s\d, s\d, s\d, m\d$/)
-    expect(report.incidents.map(({ kind }) => kind)).to.include.members(['meta-leader', 'node'])
+    const parts = report.incidents.find(({ kind }) => kind === 'machine')?.parts ?? []
+    expect(parts.map(({ kind }) => kind)).to.include.members(['meta-leader', 'node'])
   }
   for (const name of missing) expect(without, `${name} did not come`).to.include(name)
 }

@@ -3,7 +3,7 @@
 import type { Command } from 'commander'
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
-import { isOfJob } from '../../model/states.ts'
+import { isOfJob, isRecovering } from '../../model/states.ts'
 import type { Incident, IncidentsPage, IncidentSummary, ServiceCheck } from '../../sdk/api/incident-types.ts'
 import { type CommonOptions, parseTime, runWithStore, type Surroundings, withCommon } from '../context.ts'
 import { examples, plural, showBytes, showSeconds, showTime, table } from '../format.ts'
@@ -74,8 +74,9 @@ function showChecks(checks: readonly ServiceCheck[]): string {
 
 export function showIncident(incident: Incident): string {
   const { id, kind, subject, open, cause, chunksAtRisk, bytesAtRisk, chunksLost } = incident
+  const isRunning = isRecovering(incident)
   const at = (ms: number | null): string =>
-    ms === null ? (open ? 'not yet' : 'not needed') : `+${since(incident, ms)}`
+    ms === null ? (isRunning ? 'not yet' : 'not needed') : `+${since(incident, ms)}`
   const repairs = [
     ['T2', at(incident.decidedMs), 'first repair started'],
     ['', at(incident.wholeMs), 'all chunks replicated as far as the available nodes allow'],
@@ -100,7 +101,7 @@ export function showIncident(incident: Incident): string {
     ...steps,
     [
       'T4',
-      incident.steadyMs === null && !open ? 'not measured' : at(incident.steadyMs),
+      incident.steadyMs === null && !isRunning ? 'not measured' : at(incident.steadyMs),
       'client latency back to normal',
     ],
   ]
@@ -124,6 +125,8 @@ export function showIncident(incident: Incident): string {
     table([], times),
   ]
   parts.push('', table([], facts))
+  if (open && kind === 'machine')
+    parts.push('', 'It stays open until the machine is back or removed, and its data is whole.')
   if (incident.parts !== undefined) parts.push('', 'It consists of:', showIncidents(incident.parts))
   if (incident.checks.length > 0) parts.push('', showChecks(incident.checks))
   const rows = incident.decisions.map(({ atMs, text }) => [`+${since(incident, atMs)}`, text])

@@ -42,6 +42,43 @@ function open(world: World): readonly number[] {
   return value === undefined ? [] : decode(incidentsRecord, value).open
 }
 
+function grouping(...parts: number[]): Body<'groupIncidents'> {
+  return { kind: 'groupIncidents', machine: 'a', cause: 'silent', disks: [1], parts }
+}
+
+describe('the incident of a machine', () => {
+  it('takes each part once, also a closed one, and closes only after all of them', () => {
+    const world = World.founded(3, 4)
+    world.ok(opening('s1'))
+    world.ok(note(1, { close: true }))
+    world.ok(opening('s2'))
+    world.ok(grouping(1, 1, 99))
+    world.ok(grouping(1, 2, 3))
+    expect(incident(world, 3)).to.deep.include({ kind: 'machine', subject: 'a', parts: [1, 2] })
+    expect([1, 2].map((id) => incident(world, id)?.partOf)).to.deep.equal([3, 3])
+    world.ok(note(3, { close: true }))
+    expect(open(world)).to.deep.equal([2, 3])
+    for (const id of [2, 3]) world.ok(note(id, { close: true }))
+    world.ok(grouping(1, 2))
+    expect(open(world)).to.deep.equal([])
+  })
+
+  it('keeps its parts until it is evicted itself', () => {
+    const world = World.founded(3, 4)
+    world.ok(opening('s1'))
+    world.ok(grouping(1))
+    world.ok(note(1, { close: true }))
+    for (let id = 3; id < 1010; id++) {
+      world.ok(opening('s2'))
+      world.ok(note(id, { close: true }))
+    }
+    expect([1, 2, 3].map((id) => incident(world, id)?.kind)).to.deep.equal(['node', 'machine', undefined])
+    world.ok(note(2, { close: true }))
+    world.ok(opening('s2'))
+    expect([incident(world, 1), incident(world, 2)]).to.deep.equal([undefined, undefined])
+  })
+})
+
 describe('incidents in the state', () => {
   it('are opened once for a duplicate report, and again after they were closed', () => {
     const world = World.founded(3, 2)

@@ -16,6 +16,7 @@ import { addFsckCommand } from './admin/fsck.ts'
 import { addHelpCommand } from './help/help-command.ts'
 import { addGatewayCommands } from './admin/gateways.ts'
 import { addIncidentCommands } from './admin/incidents.ts'
+import { addMachineCommands } from './machines/machine-commands.ts'
 import { addMetaCommands } from './admin/meta.ts'
 import { addNodeCommands } from './admin/nodes.ts'
 import { addClusterCommands } from './admin/cluster.ts'
@@ -37,6 +38,7 @@ export function addOtherCommands(program: Command, surroundings: Surroundings): 
   addVolumeCommands(program, surroundings)
   addStatusCommands(program, surroundings)
   addDoctorCommand(program, surroundings)
+  addMachineCommands(program, surroundings)
   addNodeCommands(program, surroundings)
   addGatewayCommands(program, surroundings)
   addClockCommands(program, surroundings)

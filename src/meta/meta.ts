@@ -5,7 +5,7 @@
  */
 
 import type { MetaConfig } from '../config/types.ts'
-import { type Command, encodeCommand } from '../core/meta/schema/commands.ts'
+import { type Command, encodeCommand, type Reply } from '../core/meta/schema/commands.ts'
 import type { RaftLimits } from '../core/raft/types.ts'
 import { asStoreError } from '../model/errors.ts'
 import { newestVersion } from '../model/version.ts'
@@ -57,6 +57,8 @@ export interface MetaNode {
   applied(): { readonly index: number; readonly digest: number }
   /** The stored value of a key of the state as applied. */
   peek(key: Uint8Array): Uint8Array | undefined
+  /** Replicates a command for which the simulator cannot make the call, such as a join, which needs certificates. */
+  propose(command: Command): Promise<Reply>
   /** Called once on a fatal error. */
   onFatal(handler: (reason: Error) => void): void
 }
@@ -243,6 +245,10 @@ class Node implements MetaNode {
 
   peek(key: Uint8Array): Uint8Array | undefined {
     return this.#witness ? undefined : this.#machine.peek(key)
+  }
+
+  propose(command: Command): Promise<Reply> {
+    return this.#replicator.propose(encodeCommand(command))
   }
 
   onFatal(handler: (reason: Error) => void): void {

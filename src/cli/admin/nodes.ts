@@ -22,7 +22,7 @@ import { examples, plural, showBytes, showSeconds, table } from '../format.ts'
 
 /** The longest maintenance period that the cluster accepts. */
 export const maintenanceMaxMs = 168 * 3_600_000
-const maintenanceDefaultMs = 30 * 60_000
+export const maintenanceDefaultMs = 30 * 60_000
 
 /** A short note on an unhealthy disk, or undefined. The health code carries the full reason. */
 function noteOf(disk: StatusDisk): string | undefined {

@@ -10,6 +10,7 @@ const groups: Readonly<Record<string, readonly string[]>> = {
   'Run a cluster:': ['up', 'meta', 'witness', 'storage', 's3', 'nbd', 'replicator'],
   'Check health:': ['status', 'doctor', 'console', 'incident', 'fsck', 'clock'],
   'Maintain a cluster:': [
+    'machine',
     'node',
     'gateway',
     'repair',

@@ -260,6 +260,10 @@ export const callRules: CallRules = {
   resumeRepair: byPermission,
   setRepair: byPermission,
   whyChunk: { subject: chunkSubject },
+  listMachines: byPermission,
+  directMachine: { subject: ({ name, action }) => `machine/${name} ${action}` },
+  removeMachine: { subject: ({ name }) => `machine/${name}` },
+  setMemberCount: { subject: ({ count }) => `meta/* ${count}` },
   directNode: {
     needs: ({ action }) => monitorUnless(action !== 'show'),
     subject: ({ action, node, disk }) => `storage/${node}${disk === 0 ? '' : `/${disk}`} ${action}`,

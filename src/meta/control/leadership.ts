@@ -475,6 +475,7 @@ export class Leadership {
         this.feedWaiters.changed(effect.bucket)
         return this.#feedTrimmer.changed(effect.bucket)
       case 'machines':
+        this.gateways.dropRemoved()
         return this.members.changed()
       case 'jobs':
         return this.jobs.changed()

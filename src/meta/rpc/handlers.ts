@@ -69,6 +69,7 @@ import { volumeSpace } from './volume-space.ts'
 import { createWriteCalls } from './data/write-calls.ts'
 import { createClockCalls } from '../time/calls.ts'
 import { mayReadObjectChunks } from '../security/raw-chunks.ts'
+import { createMachineCalls } from '../control/members/calls.ts'
 import { createClaimCalls } from '../control/claims/calls.ts'
 import { createDefaultsCalls } from '../defaults/calls.ts'
 
@@ -126,6 +127,7 @@ function storedFormCalls(deps: HandlerDeps): MetaCalls {
     ...createClockCalls(deps),
     ...createDefaultsCalls(deps, barrier),
     ...createClaimCalls(deps),
+    ...createMachineCalls(deps),
     ...createJobCalls(deps),
     ...createCallerCalls(deps),
     ...createObjectCalls(deps, (caller) => newestImage(deps, caller)),

@@ -22,6 +22,7 @@ import { checkAddress, checkWholeNumber, checkBucket, checkText } from '../call/
 import { within } from '../call/scope.ts'
 import { probeClusterId, probeMembers } from './probe-members.ts'
 import type { Admin, MetaAdmin, QuotaAdmin, RepairAdmin, ScrubAdmin } from '../api/admin-types.ts'
+import { createMachinesAdmin } from '../machines/admin.ts'
 import { createClockAdmin } from '../clock/admin.ts'
 import { createDefaultsAdmin } from '../defaults/admin.ts'
 
@@ -124,6 +125,7 @@ export function createAdmin(env: Env, caller: MetaCaller, addresses: readonly st
     scrub: createScrub(env, meta),
     repair: createRepair(env, meta),
     nodes: createNodes(env, meta),
+    machines: createMachinesAdmin(env, meta),
     balance: createBalance(env, meta),
     gateways: createGateways(env, meta),
     incidents: createIncidents(env, meta),

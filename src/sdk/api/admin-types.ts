@@ -9,6 +9,7 @@ import type { CallLimits } from './call-limits.ts'
 import type { ScrubStatus } from '../../model/disks/scrub.ts'
 import type { FailureTolerance } from '../../model/disks/tolerance.ts'
 import type { DiskState, Health, Mode, RepairClass, RepairHold, RepairPreset } from '../../model/states.ts'
+import type { MachinesAdmin } from '../machines/types.ts'
 import type { ClockAdmin } from '../clock/types.ts'
 import type { BackupClaim, BackupOptions, LastBackup, SpaceUsage } from './space-types.ts'
 import type { DefaultsAdmin } from '../defaults/types.ts'
@@ -476,6 +477,7 @@ export interface Admin extends ClockAdmin {
   readonly scrub: ScrubAdmin
   readonly repair: RepairAdmin
   readonly nodes: NodesAdmin
+  readonly machines: MachinesAdmin
   readonly balance: BalanceAdmin
   readonly gateways: GatewaysAdmin
   readonly incidents: IncidentsAdmin

@@ -135,6 +135,10 @@ export const matrix: Readonly<Record<string, readonly Entry[]>> = {
   'Meta/ResumeRepair': [[operators, {}]],
   'Meta/SetRepair': [[operators, { preset: 'unknown' }]],
   'Meta/WhyChunk': [[monitors, {}]],
+  'Meta/ListMachines': [[monitors, {}]],
+  'Meta/DirectMachine': [[operators, {}]],
+  'Meta/RemoveMachine': [[operators, {}]],
+  'Meta/SetMemberCount': [[operators, {}]],
   'Meta/DirectNode': [
     [operators, { action: 'drain' }],
     [monitors, { action: 'show' }],

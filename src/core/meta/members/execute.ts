@@ -4,7 +4,7 @@ import { unreachable } from '../../../base/assert.ts'
 import { noteRevocation } from '../access/settings.ts'
 import { machineWithKey, readMachines } from '../machines/read.ts'
 import { deleteMachine } from '../machines/retire.ts'
-import type { MachineRecord } from '../machines/schema.ts'
+import { machineKeys, type MachineRecord } from '../machines/schema.ts'
 import { putMachine } from '../machines/table.ts'
 import type { RecordReader } from '../objects/versions.ts'
 import { refuse } from '../refuse.ts'
@@ -12,7 +12,7 @@ import { remove } from '../replicas/nodes.ts'
 import type { Command } from '../schema/commands.ts'
 import { keys } from '../schema/keys.ts'
 import { nodeRecord } from '../schema/records.ts'
-import type { Transaction } from '../view.ts'
+import { noValue, type Transaction } from '../view.ts'
 import { memberCommands, membershipDefault, membershipKey, type MembershipRecord, membershipRecord } from './schema.ts'
 
 export type MemberCommand = Extract<Command, { kind: keyof typeof memberCommands }>
@@ -23,6 +23,12 @@ export function isMemberCommand(command: Command): command is MemberCommand {
 
 export function readMembership(reader: RecordReader): MembershipRecord {
   return reader.get(membershipKey, membershipRecord) ?? membershipDefault
+}
+
+/** True for the gateway of a machine that was removed. */
+export function isRemovedGateway(reader: RecordReader, id: string): boolean {
+  if (reader.get(machineKeys.usedId('gateway', id), noValue) === undefined) return false
+  return !readMachines(reader).some(({ gatewayId }) => gatewayId === id)
 }
 
 function changeMembership(tx: Transaction, change: Partial<MembershipRecord>): void {

@@ -7,6 +7,7 @@
 
 import { Coalescer } from '../../../base/async/coalescer.ts'
 import type { MachineProcess } from '../../../core/machines/down.ts'
+import { isRemovedGateway } from '../../../core/meta/members/execute.ts'
 import type { GatewayRecord } from '../../../core/meta/schema/gateway-records.ts'
 import type { MachineReport } from '../../../model/disks/machine.ts'
 import { StoreError } from '../../../model/errors.ts'
@@ -88,6 +89,14 @@ export class Gateways {
       this.#known.set(record.id, { record, streams: new Set(), heardMs: undefined, closedMs: undefined, dueMs })
       this.#alarm.setEarlier(dueMs)
     }
+    this.dropRemoved()
+  }
+
+  /** Forgets the gateways of removed machines, also those that still run. */
+  dropRemoved(): void {
+    const removed = [...this.#known.keys()].filter((id) => isRemovedGateway(this.#context.points.records, id))
+    for (const id of removed) this.#known.delete(id)
+    if (removed.length > 0) this.#saveSoon()
   }
 
   /** Sorted by id. */
@@ -180,6 +189,12 @@ export class Gateways {
 
   #admit(identity: Omit<GatewayIdentity, 'machine'>): Known {
     const { id, address } = identity
+    if (isRemovedGateway(this.#context.points.records, id)) {
+      throw new StoreError(
+        'CONDITION_FAILED',
+        `the id ${id} belongs to a removed machine: give this gateway another --id`,
+      )
+    }
     const before = this.#known.get(id)
     if (before === undefined) this.#makeRoom()
     else if (before.streams.size > 0) {

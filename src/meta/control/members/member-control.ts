@@ -18,6 +18,7 @@ import type { PeerStatus } from '../../common/types.ts'
 import type { Sessions } from '../nodes/sessions.ts'
 import type { Topology } from '../nodes/topology.ts'
 import { Alarm, type LeaderContext, type Proposal, Worker } from '../runtime/leader-context.ts'
+import { isInMaintenance } from './machine-list.ts'
 import { MemberWatch } from './member-watch.ts'
 
 /** The intervals between checks: while a member joins, after a step has failed, and otherwise. */
@@ -77,7 +78,7 @@ export class MemberControl {
         const names = foreign.map(({ id }) => id).join(', ')
         throw new StoreError('CONDITION_FAILED', `meta nodes ${names} do not run under "holdfast server": ${advice}`)
       }
-      await this.#propose({ kind: 'setMemberPlan', ...plan })
+      await this.propose({ kind: 'setMemberPlan', ...plan })
     })
   }
 
@@ -149,7 +150,7 @@ export class MemberControl {
   /** Running nodes that support different cluster versions show an upgrade in progress. */
   #isPaused(peers: readonly PeerStatus[]): boolean {
     const nodes = [...this.#parts.topology.nodes.values()]
-    if (nodes.some(({ record }) => record.mode === 'maintenance' && !record.stopped)) return true
+    if (isInMaintenance({ nodes })) return true
     const versions = [
       ...peers.filter(({ reachable }) => reachable).map(({ versionMax }) => versionMax),
       ...nodes.filter(({ health }) => health === 'up').map(({ id }) => this.#parts.sessions.versionOf(id)),
@@ -183,7 +184,7 @@ export class MemberControl {
 
   async #take(step: MemberStep, facts: ClusterFacts): Promise<void> {
     const { replicator, points, log } = this.#context
-    if (step.kind === 'plan') return this.#propose({ kind: 'setMemberPlan', ...step.plan })
+    if (step.kind === 'plan') return this.propose({ kind: 'setMemberPlan', ...step.plan })
     if (step.kind === 'transfer') return void (await replicator.transfer(undefined))
     const record = points.machines().find(({ name }) => name === step.machine) as MachineRecord
     const machine = record.name
@@ -237,10 +238,11 @@ export class MemberControl {
   }
 
   #setMember({ publicKey, member }: MachineRecord, id: NodeId, state: MemberState, replaces = ''): Promise<void> {
-    return this.#propose({ kind: 'setMember', publicKey, fromId: member?.id ?? '', id, state, replaces })
+    return this.propose({ kind: 'setMember', publicKey, fromId: member?.id ?? '', id, state, replaces })
   }
 
-  async #propose(proposal: Proposal): Promise<void> {
+  /** Rejects if the command is refused. */
+  async propose(proposal: Proposal): Promise<void> {
     const reply = await this.#context.propose(proposal)
     if (!reply.ok) throw new StoreError(reply.code, reply.message)
   }

@@ -49,7 +49,7 @@ function takesAway(action: NodeAction): boolean {
 
 type Level = 'zone' | 'machine' | 'node'
 type ModeByNode = ReadonlyMap<NodeId, Mode>
-type Impact = Required<Omit<holdfast.v1.NodeImpact.$Properties, '$unknowns'>>
+export type Impact = Required<Omit<holdfast.v1.NodeImpact.$Properties, '$unknowns'>>
 type Count = 'chunks' | 'members' | 'lost' | 'lastCopy' | 'belowFloor' | 'fewerZones' | 'lessSpread' | 'stuck'
 
 const pageEntries = 1024
@@ -69,7 +69,7 @@ async function runNodeAction(
   if (node === undefined) {
     throw new StoreError('NOT_FOUND', `${action} node ${id}: it is not registered: "holdfast node ls" lists them`)
   }
-  const impact = action === 'activate' ? noImpact() : await impactOf(context, topology, node, request, deleted)
+  const impact = action === 'activate' ? noImpact() : await impactOf(context, topology, [node], request, deleted)
   // A running node must be drained before removal. A single removable disk is not in use, so it needs no drain.
   const unmoved = action === 'remove' && disk === 0 && node.health !== 'down' && impact.chunks > 0
   const cannotEnd = impact.stuck > 0 || impact.roomBytes < impact.moveBytes
@@ -82,7 +82,7 @@ async function runNodeAction(
   return { done: true, impact }
 }
 
-function commandOf(context: LeaderContext, { node, action, forMs, disk }: NodeActionRequest): Proposal {
+function commandOf(context: LeaderContext, { node, action, forMs, disk }: Omit<NodeActionRequest, 'force'>): Proposal {
   if (action === 'maintenance') {
     const untilMs = context.env.clock.wallMs() + (forMs === 0 ? maintenanceDefaultMs : forMs)
     return { kind: 'maintain', node, untilMs, stopped: false }
@@ -115,8 +115,8 @@ interface ImpactInputs {
 async function impactOf(
   context: LeaderContext,
   topology: Topology,
-  node: NodeView,
-  { action, disk: only }: NodeActionRequest,
+  nodes: readonly NodeView[],
+  { action, disk: only }: Pick<NodeActionRequest, 'action' | 'disk'>,
   deleted: GarbageUsage,
 ): Promise<Impact> {
   const impact = noImpact()
@@ -124,11 +124,11 @@ async function impactOf(
   // Read the modes from the state, because the topology may not show the previous action yet.
   const modes = new Map((await context.queries.nodes()).map(({ id, record }) => [id, record.mode]))
   const floors = context.config.placement
-  const disks = only === 0 ? node.record.disks : [only]
-  const takers = nodesBeside(topology, modes, node)
+  const disks = only === 0 ? nodes.flatMap(({ record }) => record.disks) : [only]
+  const takers = nodesBeside(topology, modes, nodes)
   const inputs = { topology, modes, floors, disks, drains: action === 'drain', ...roomBeside(topology, modes, disks) }
   const leaving = [...topology.nodes.values()].filter(
-    (other) => other !== node && other.health !== 'down' && modes.get(other.id) === 'draining',
+    (other) => !nodes.includes(other) && other.health !== 'down' && modes.get(other.id) === 'draining',
   )
   if (action === 'drain') await deleted.read()
   const room = new DrainCapacity(topology, takers, leaving, deleted)
@@ -158,10 +158,10 @@ async function impactOf(
   const active = ({ id }: NodeView): boolean => modes.get(id) === 'active'
   // A single removable disk is not in use, so writes are unaffected.
   const putsRefused =
-    only === 0 ? refusedWithout(topology, floors, active, node, action === 'drain' || action === 'remove') : ''
+    only === 0 ? refusedWithout(topology, floors, active, nodes, action === 'drain' || action === 'remove') : ''
   const leaves = only === 0 && (action === 'drain' || action === 'remove')
   const erasureRefused = leaves
-    ? erasureRefusedWithout(topology, modes, await context.queries.erasureBuckets(), node)
+    ? erasureRefusedWithout(topology, modes, await context.queries.erasureBuckets(), nodes)
     : ''
   return { ...impact, putsRefused, erasureRefused, moveBytes, roomBytes, examples: worst.map(({ chunk }) => chunk) }
 }
@@ -182,9 +182,9 @@ function roomBeside(
 }
 
 /** Other nodes that accept replicas. */
-function nodesBeside(topology: Topology, modes: ModeByNode, node: NodeView): NodeView[] {
+function nodesBeside(topology: Topology, modes: ModeByNode, nodes: readonly NodeView[]): NodeView[] {
   return [...topology.nodes.values()].filter((other) => {
-    if (other === node || modes.get(other.id) !== 'active') return false
+    if (nodes.includes(other) || modes.get(other.id) !== 'active') return false
     return other.record.disks.some((disk) => topology.eligible(disk))
   })
 }
@@ -369,6 +369,22 @@ export class NodeAdmin {
   run(request: NodeActionRequest): Promise<holdfast.v1.DirectNodeReply.$Properties> {
     const run = (): ReturnType<typeof runNodeAction> =>
       runNodeAction(this.#context, this.#topology, request, this.#deleted)
-    return takesAway(request.action) ? this.#takingAway.run(run) : run()
+    return takesAway(request.action) ? this.exclusively(run) : run()
+  }
+
+  /** Runs `work` while no other action takes a node out of service. */
+  exclusively<T>(work: () => Promise<T>): Promise<T> {
+    return this.#takingAway.run(work)
+  }
+
+  /** The impact of one action on all these nodes together. */
+  impact(nodes: readonly NodeView[], action: NodeAction): Promise<Impact> {
+    return impactOf(this.#context, this.#topology, nodes, { action, disk: 0 }, this.#deleted)
+  }
+
+  /** Does not check the impact. */
+  async setMode(node: NodeId, action: 'maintenance' | 'activate' | 'drain', forMs = 0): Promise<void> {
+    const reply = await this.#context.propose(commandOf(this.#context, { node, action, forMs, disk: 0 }))
+    if (!reply.ok) throw new StoreError(reply.code, reply.message)
   }
 }

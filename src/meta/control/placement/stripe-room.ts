@@ -15,22 +15,25 @@ import { locationOfNode, type NodeView } from '../nodes/views.ts'
 import { tally } from '../repair/stripes/spread.ts'
 
 /**
- * Why a policy or a sealed stripe would no longer fit without the node, with advice. Empty if all would. A node that
+ * Why a policy or a sealed stripe would no longer fit without the nodes, with advice. Empty if all would. A node that
  * is down offers no room now, so it can always be replaced.
  */
 export function erasureRefusedWithout(
   topology: Topology,
   modes: ReadonlyMap<NodeId, Mode>,
   buckets: readonly { readonly record: BucketErasureRecord }[],
-  node: NodeView,
+  nodes: readonly NodeView[],
 ): string {
-  if (node.health === 'down') return ''
+  const leaving = nodes.filter(({ health }) => health !== 'down').map(locationOfNode)
+  if (leaving.length === 0) return ''
   const stays = ({ id, health }: NodeView): boolean =>
     modes.get(id) === 'maintenance' || (modes.get(id) === 'active' && health !== 'down')
-  const staying = [...topology.nodes.values()].filter((other) => other !== node && stays(other)).map(locationOfNode)
+  const staying = [...topology.nodes.values()]
+    .filter((other) => !nodes.includes(other) && stays(other))
+    .map(locationOfNode)
   for (const { record } of buckets) {
     for (const scheme of [...record.policy, ...record.schemes]) {
-      const problem = problemWith(scheme, staying, locationOfNode(node))
+      const problem = problemWith(scheme, staying, leaving)
       if (problem === '') continue
       const unseal = record.policy.length > 0 ? `run "holdfast erasure off ${record.name}" and wait` : 'wait'
       return `bucket ${record.name} uses erasure coding ${formatScheme(scheme)}, ${problem}, or ${unseal} until its data is replicated again`
@@ -39,17 +42,17 @@ export function erasureRefusedWithout(
   return ''
 }
 
-function problemWith({ k, m }: Scheme, staying: readonly NodeLocation[], leaving: NodeLocation): string {
+function problemWith({ k, m }: Scheme, staying: readonly NodeLocation[], leaving: readonly NodeLocation[]): string {
   const width = k + m
   if (staying.length < width) return `which needs ${width} nodes, but ${staying.length} would be left: add a node`
-  const all = [...staying, leaving]
+  const all = [...staying, ...leaving]
   const zone = stripeLayout(all, width, { zone: m, machine: width }).length === width ? m : width
   const before = stripeLayout(all, width, { zone, machine: width })
   const after = stripeLayout(staying, width, { zone, machine: width })
   if (after.length < width)
-    return `and some zone would hold more than ${m} members of a stripe: add a node in zone ${leaving.zone}`
+    return `and some zone would hold more than ${m} members of a stripe: add a node in zone ${leaving[0]?.zone}`
   if (machinesSurvived(after, m) >= machinesSurvived(before, m)) return ''
-  return `and its stripes would survive fewer machine failures: add a node on ${leaving.machine} or on a new machine`
+  return `and its stripes would survive fewer machine failures: add a node on ${leaving[0]?.machine} or on a new machine`
 }
 
 /** True when the member at `position` may move to `target`: a free node on no fuller machine, in a zone that has room. */

@@ -218,14 +218,14 @@ const adviceByUnit: Readonly<Record<CountedReplicas['unit'], string>> = {
 }
 
 /**
- * Why default puts would be refused without this node. Empty if they would not be, or already are. `leaves`: it is
- * drained or removed, so the write concern no longer counts it.
+ * Why default puts would be refused without these nodes. Empty if they would not be, or already are. `leaves`: they are
+ * drained or removed, so the write concern no longer counts them.
  */
 export function refusedWithout(
   topology: Topology,
   floors: Floors,
   active: (node: NodeView) => boolean,
-  without: NodeView,
+  without: readonly NodeView[],
   leaves: boolean,
 ): string {
   const copies = topology.limited(copiesDefault)
@@ -244,6 +244,8 @@ export function refusedWithout(
   const isRefused =
     topology.disks.size === 1 ? capacitiesIn(topology, active).now.nodes === 0 : whyWith(active, members) !== ''
   if (isRefused) return ''
-  const after = leaves ? new FailureDomains(members.nodes.filter(({ node }) => node !== without.id)) : members
-  return whyWith((node) => node !== without && active(node), after)
+  const after = leaves
+    ? new FailureDomains(members.nodes.filter(({ node }) => !without.some(({ id }) => id === node)))
+    : members
+  return whyWith((node) => !without.includes(node) && active(node), after)
 }

@@ -1,0 +1,44 @@
+/** The calls behind `holdfast machine`. */
+
+import { memberCounts } from '../../../model/enrollment/machine-states.ts'
+import { StoreError } from '../../../model/errors.ts'
+import { nameOf, safeCounter } from '../../../wire/checks.ts'
+import type { HandlerDeps, MetaCalls } from '../../rpc/deps.ts'
+import { requireLeader } from '../../rpc/propose.ts'
+import { chosenTime } from '../../rpc/requests.ts'
+import type { Leadership } from '../leadership.ts'
+import { maintenanceMaxMs } from '../placement/node-actions.ts'
+import { listMachines } from './machine-list.ts'
+import { activateMachine, maintainMachine } from './machine-maintenance.ts'
+import { removeMachine } from './machine-removal.ts'
+
+export function createMachineCalls(
+  deps: HandlerDeps,
+): Pick<MetaCalls, 'listMachines' | 'directMachine' | 'removeMachine' | 'setMemberCount'> {
+  const leader = async (): Promise<Leadership> => {
+    requireLeader(deps)
+    return await deps.control.loadedLeader()
+  }
+  return {
+    listMachines: async () => listMachines(await leader()),
+    directMachine: async (request) => {
+      const { name, force } = request
+      const action = nameOf(request.action, ['maintain', 'activate'] as const, 'action')
+      const forMs = request.forMs === 0 ? 0 : chosenTime(request.forMs, 'maintenance', maintenanceMaxMs)
+      const parts = await leader()
+      return action === 'maintain' ? maintainMachine(parts, name, forMs, force) : activateMachine(parts, name)
+    },
+    removeMachine: async ({ name, force, joinedMs }) => {
+      const request = { name, force, joinedMs: safeCounter(joinedMs, 'joined_ms') }
+      return removeMachine(await leader(), request)
+    },
+    setMemberCount: async ({ count }) => {
+      if (!memberCounts.includes(count)) {
+        throw new StoreError('INVALID_ARGUMENT', `a cluster cannot aim for ${count} meta members: use 3 or 5`)
+      }
+      const parts = await leader()
+      await parts.members.setCount(count)
+      return listMachines(parts)
+    },
+  }
+}

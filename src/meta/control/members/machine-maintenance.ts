@@ -1,0 +1,73 @@
+/** Begins and ends the maintenance of all nodes of a machine. */
+
+import { readMembership } from '../../../core/meta/members/execute.ts'
+import { StoreError } from '../../../model/errors.ts'
+import type { NodeId } from '../../../model/ids.ts'
+import { majority } from '../../../model/limits.ts'
+import type { holdfast } from '../../../wire/messages.ts'
+import type { PeerStatus } from '../../common/types.ts'
+import { findMachine, isInMaintenance, type MachineView, machineViews } from './machine-list.ts'
+import { chunksText, type MachineParts } from './machine-removal.ts'
+
+type Reply = holdfast.v1.DirectMachineReply.$Properties
+
+/** Throws NOT_FOUND, or CONDITION_FAILED if a stop of the machine would do harm and is not forced. */
+export async function maintainMachine(
+  parts: MachineParts,
+  name: string,
+  forMs: number,
+  force: boolean,
+): Promise<Reply> {
+  const { nodeAdmin, context } = parts
+  const { nodes, successors } = await nodeAdmin.exclusively(async () => {
+    const views = machineViews(parts)
+    const view = findMachine(views, name)
+    const others = views.filter((one) => one !== view && !isInMaintenance(one)).flatMap(({ members }) => members)
+    const harms = force ? [] : [...(await dataHarms(parts, view)), ...quorumHarms(parts, view, others)]
+    if (harms.length > 0) {
+      const advice = 'wait for repair or for other machines, add a machine, or give --yes'
+      throw new StoreError('CONDITION_FAILED', `not done: maintain ${name}: without it, ${harms.join('; ')}: ${advice}`)
+    }
+    for (const { id } of view.nodes) await nodeAdmin.setMode(id, 'maintenance', forMs)
+    const leads = view.members.some(({ role }) => role === 'leader')
+    const able = others.filter(({ role, reachable }) => leads && role === 'follower' && reachable)
+    return { nodes: view.nodes.map(({ id }) => id), successors: able.sort((a, b) => b.match - a.match) }
+  })
+  const [successor] = successors
+  return { nodes, leader: successor === undefined ? '' : await context.replicator.transfer(successor.id) }
+}
+
+async function dataHarms({ nodeAdmin }: MachineParts, { nodes }: MachineView): Promise<string[]> {
+  if (nodes.length === 0) return []
+  const { lost, belowFloor, fewerZones, lessSpread, putsRefused } = await nodeAdmin.impact(nodes, 'maintenance')
+  return [
+    lost > 0 && `${chunksText(lost)} would have no replica`,
+    belowFloor > lost && `${chunksText(belowFloor - lost)} would be below their minimum replicas`,
+    fewerZones > 0 && `${chunksText(fewerZones)} would be in fewer zones than --min-zones requires`,
+    lessSpread > 0 && `${chunksText(lessSpread)} would be on one machine only`,
+    putsRefused !== '' && `new objects would be refused (${putsRefused})`,
+  ].filter((harm) => harm !== false)
+}
+
+/** `others`: the members of the machines that stay in service. */
+function quorumHarms({ context }: MachineParts, { members }: MachineView, others: readonly PeerStatus[]): string[] {
+  const votes = ({ role }: PeerStatus): boolean => role !== 'learner'
+  const needed = majority(context.replicator.status().peers.filter(votes).length)
+  const left = others.filter((peer) => votes(peer) && peer.reachable).length
+  if (left >= needed || !members.some(votes)) return []
+  return [`the cluster would stop, because ${left} of the ${needed} meta nodes that it needs would run`]
+}
+
+/** Ends a maintenance, a drain or an unfinished removal. Throws NOT_FOUND. */
+export function activateMachine(parts: MachineParts, name: string): Promise<Reply> {
+  const { nodeAdmin, context } = parts
+  return nodeAdmin.exclusively(async () => {
+    const { record, nodes } = findMachine(machineViews(parts), name)
+    const ids: NodeId[] = nodes.map(({ id }) => id)
+    for (const id of ids) await nodeAdmin.setMode(id, 'activate')
+    if (record !== undefined && readMembership(context.points.records).leaving.includes(name)) {
+      await parts.members.propose({ kind: 'setLeaving', publicKey: record.publicKey, isLeaving: false })
+    }
+    return { nodes: ids }
+  })
+}

@@ -1,0 +1,191 @@
+/**
+ * Removes a machine. Each call checks everything again and does what is possible now, so the caller repeats it until it
+ * is done, and may stop at any time.
+ *
+ * A running machine is first marked as leaving and drained, and the member controller moves its member. Then the member
+ * leaves the Raft configuration, and one entry removes the storage nodes and the record and revokes the certificates.
+ * Invariants: a refusal changes nothing. No `force` gives up the quorum, or a last replica on a running machine.
+ */
+
+import { candidatesOf, spareOf } from '../../../core/members/choose.ts'
+import type { MachineRecord } from '../../../core/meta/machines/schema.ts'
+import { readMembership } from '../../../core/meta/members/execute.ts'
+import { StoreError } from '../../../model/errors.ts'
+import type { holdfast } from '../../../wire/messages.ts'
+import type { Sessions } from '../nodes/sessions.ts'
+import type { Topology } from '../nodes/topology.ts'
+import type { NodeView } from '../nodes/views.ts'
+import type { Impact, NodeAdmin } from '../placement/node-actions.ts'
+import { type LeaderContext, notLeader } from '../runtime/leader-context.ts'
+import { findMachine, machineViews } from './machine-list.ts'
+import type { MemberControl } from './member-control.ts'
+
+export interface MachineParts {
+  readonly context: LeaderContext
+  readonly topology: Topology
+  readonly sessions: Pick<Sessions, 'of'>
+  readonly nodeAdmin: NodeAdmin
+  readonly members: MemberControl
+}
+
+interface RemovalRequest {
+  readonly name: string
+  readonly force: boolean
+  /** 0: whichever machine has the name. */
+  readonly joinedMs: number
+}
+
+/** What one part of the machine means for its removal. */
+interface Verdict {
+  /** Consequences that need `force`. */
+  readonly harms: readonly string[]
+  readonly waitsFor?: string | undefined
+}
+
+export function chunksText(count: number): string {
+  return `${count} ${count === 1 ? 'chunk' : 'chunks'}`
+}
+
+/** Throws NOT_FOUND, CONDITION_FAILED, or NOT_LEADER after it has moved the leadership off the machine. */
+export function removeMachine(
+  parts: MachineParts,
+  request: RemovalRequest,
+): Promise<holdfast.v1.RemoveMachineReply.$Properties> {
+  return parts.nodeAdmin.exclusively(() => new Removal(parts, request).advance())
+}
+
+class Removal {
+  readonly #parts: MachineParts
+  readonly #force: boolean
+  readonly #record: MachineRecord
+  readonly #nodes: readonly NodeView[]
+
+  constructor(parts: MachineParts, { name, force, joinedMs }: RemovalRequest) {
+    this.#parts = parts
+    this.#force = force
+    const views = machineViews(parts)
+    const { record, nodes } = findMachine(views, name)
+    if (record === undefined) {
+      const advice = 'remove its nodes with "holdfast node remove" and "holdfast meta remove"'
+      throw refusal(name, `it does not run "holdfast server": ${advice}`)
+    }
+    if (joinedMs !== 0 && joinedMs !== record.joinedMs) {
+      throw new StoreError('NOT_FOUND', `machine ${name} was removed, and another has joined under its name`)
+    }
+    if (!views.some((other) => other.name !== name && other.nodes.length > 0)) {
+      throw refusal(name, 'it is the last machine with storage: join another one first')
+    }
+    this.#record = record
+    this.#nodes = nodes.filter(({ id }) => record.storageIds.includes(id))
+  }
+
+  async advance(): Promise<holdfast.v1.RemoveMachineReply.$Properties> {
+    const { nodeAdmin, sessions, members } = this.#parts
+    const { name, role, joinedMs } = this.#record
+    const living = this.#nodes.filter(({ health }) => health !== 'down')
+    if (living.some(({ id, health }) => health !== 'up' || sessions.of(id) === undefined)) {
+      return { role, joinedMs, waitsFor: 'it does not answer, and is not declared down yet' }
+    }
+    const isRunning = living.length > 0
+    const impact = await nodeAdmin.impact(this.#nodes, isRunning ? 'drain' : 'remove')
+    const data = isRunning ? this.#judgeDrain(impact) : judgeLoss(impact)
+    return members.changing.run(async () => {
+      const member = this.#judgeMember(isRunning)
+      const harms = [...data.harms, ...member.harms]
+      if (harms.length > 0 && !this.#force) {
+        const advice = !isRunning && impact.lost > 0 ? 'bring it or its disks back' : 'join another machine first'
+        throw refusal(name, `${harms.join('; ')}: ${advice}, or give --yes`)
+      }
+      const waitsFor = data.waitsFor ?? member.waitsFor
+      if (waitsFor === undefined) {
+        await this.#finish()
+        return { role, joinedMs, lostChunks: impact.lost }
+      }
+      await this.#begin()
+      return { role, joinedMs, waitsFor }
+    })
+  }
+
+  #judgeDrain(impact: Impact): Verdict {
+    const { lost, stuck, moveBytes, roomBytes, fewerZones, lessSpread, putsRefused, erasureRefused } = impact
+    if (lost > 0 && moveBytes > 0 && roomBytes === 0) {
+      const why = `${chunksText(lost)} exist only there, and no other machine has space for them`
+      throw refusal(this.#record.name, `${why}: free up space, or join another machine first`)
+    }
+    const harms = [
+      stuck > 0 && `the other machines cannot hold all replicas of ${chunksText(stuck)}`,
+      roomBytes < moveBytes && 'the other machines lack the space for its replicas',
+      fewerZones > 0 && `${chunksText(fewerZones)} would be in fewer zones than --min-zones requires`,
+      lessSpread > 0 && `${chunksText(lessSpread)} would be on fewer machines`,
+      putsRefused !== '' && `new objects would be refused (${putsRefused})`,
+      erasureRefused !== '' && erasureRefused,
+    ].filter((harm) => harm !== false)
+    const isDrained = impact.examples.length === 0 || (harms.length > 0 && lost === 0 && roomBytes === 0)
+    // Until it drains, it receives new replicas.
+    const isClosed = this.#nodes.every(({ record }) => record.mode === 'draining')
+    const left = moveBytes > 0 ? `: ${Math.ceil(moveBytes / 2 ** 20)} MiB left` : ''
+    return { harms, waitsFor: isDrained && isClosed ? undefined : `its replicas move to the other machines${left}` }
+  }
+
+  /** The record as it is now. The member controller may have changed it during the scan. */
+  get #current(): MachineRecord {
+    const { name, joinedMs } = this.#record
+    const current = this.#parts.context.points.machines().find((one) => one.name === name && one.joinedMs === joinedMs)
+    return current ?? this.#record
+  }
+
+  #judgeMember(isRunning: boolean): Verdict {
+    const { name, member, lostMember } = this.#current
+    const facts = this.#parts.members.facts()
+    const own = facts.members.find(({ id }) => id === member?.id)
+    if (own === undefined || own.role === 'learner') return { harms: [] }
+    const rest = facts.members.filter((one) => one !== own && one.role !== 'learner')
+    const isAlive = !lostMember && (isRunning || own.downMs === undefined)
+    const hasSuccessor =
+      rest.every(({ role }) => role !== 'witness') &&
+      (candidatesOf(facts).length > 0 || facts.machines.some((one) => one.member?.state === 'joining'))
+    if (isAlive && hasSuccessor && rest.length < facts.plan.count) {
+      return { harms: [], waitsFor: `another machine takes over from meta node ${own.id}` }
+    }
+    if (rest.length === 0) throw refusal(name, 'it has the only meta node: join another server machine first')
+    const down = rest.filter(({ downMs }) => downMs !== undefined).map(({ id }) => id)
+    if (spareOf(rest) < 0) {
+      throw refusal(name, `the meta nodes would lose their quorum: bring back or remove ${down.join(', ')} first`)
+    }
+    const left = `none of the remaining meta nodes (${rest.map(({ id }) => id).join(', ')}) could fail`
+    return { harms: isAlive && spareOf(rest) === 0 ? [left] : [] }
+  }
+
+  async #begin(): Promise<void> {
+    const { context, members, nodeAdmin } = this.#parts
+    const { name, publicKey } = this.#record
+    if (!readMembership(context.points.records).leaving.includes(name)) {
+      await members.propose({ kind: 'setLeaving', publicKey, isLeaving: true })
+    }
+    for (const { id, record } of this.#nodes) if (record.mode !== 'draining') await nodeAdmin.setMode(id, 'drain')
+  }
+
+  async #finish(): Promise<void> {
+    const { context, members } = this.#parts
+    const { replicator, log } = context
+    const { name, publicKey } = this.#record
+    const id = this.#current.member?.id
+    // Otherwise the next leader could choose the machine again between the two steps.
+    await members.propose({ kind: 'setLeaving', publicKey, isLeaving: true })
+    if (id === replicator.status().id) {
+      await replicator.transfer(undefined)
+      throw notLeader(replicator)
+    }
+    if (id !== undefined && replicator.status().peers.some((peer) => peer.id === id)) await replicator.removeMember(id)
+    await members.propose({ kind: 'removeMachine', publicKey })
+    log.info('machine removed', { machine: name })
+  }
+}
+
+function judgeLoss({ lost }: Impact): Verdict {
+  return { harms: lost > 0 ? [`${chunksText(lost)} would be lost, for lack of a replica on a running machine`] : [] }
+}
+
+function refusal(name: string, why: string): StoreError {
+  return new StoreError('CONDITION_FAILED', `not done: remove ${name}: ${why}`)
+}

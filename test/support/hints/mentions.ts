@@ -26,7 +26,7 @@ export type IsCommand = (words: readonly string[]) => boolean
 export function wordsOf(command: string): string[] {
   const plain = command
     .replace(/\\\n|(?<=[a-z])(?=\{\{)/g, ' ')
-    .replace(/\{\{.*?\}\}|\$\([^()]*\)|\$\{[^{}]*\}|\$[\w@]+|\.\.\./g, hole)
+    .replace(/\{\{.*?\}\}|\$\([^()]*\)|\$\{[^{}]*\}|\$+[\w@]+|\.\.\./g, hole)
     .replace(/<[a-z][^<> ]*>|\[[a-z][^\] ]*\]/gi, 'VALUE')
     .replace(/\[(-[^\]]*)\]/g, '$1')
   const words: string[] = []

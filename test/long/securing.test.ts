@@ -1,14 +1,16 @@
 /** Runs the commands of docs/operating/securing.md on an open cluster of real processes, under load. */
 
 import { randomBytes } from 'node:crypto'
-import { readFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { GetObjectCommand, PutObjectCommand } from '@aws-sdk/client-s3'
 import { expect } from 'chai'
 import { connect, type Store } from '../../src/main/index.ts'
 import type { Credentials } from '../../src/model/access/security.ts'
 import type { SecurityStatus } from '../../src/sdk/api/access-types.ts'
 import { TestCluster, type TestNode } from '../support/cluster.ts'
-import { type Ended, spawnCli, until } from '../support/processes.ts'
+import { type Ended, freePort, type Running, spawnCli, until } from '../support/processes.ts'
+import { s3Client } from '../support/s3/requests.ts'
 
 const page = readFileSync('docs/operating/securing.md', 'utf8').replace(/\\\n\s*/g, '')
 
@@ -70,15 +72,47 @@ describe('securing a running cluster', function () {
   /** The operator's shell. */
   const shell = { env: {} as Record<string, string>, lastKey: undefined as Credentials | undefined }
 
+  /** The open cluster serves S3, so it has a master key. */
+  const masterKey = randomBytes(32).toString('hex')
+  let s3: { readonly listen: string; readonly key: Credentials; gateway?: Running }
+
   before(async () => {
-    cluster = await TestCluster.start({ meta: 3, storage: 4 })
+    cluster = await TestCluster.start({ meta: 3, storage: 4, metaEnv: () => ({ HOLDFAST_MASTER_KEY: masterKey }) })
     await cluster.ok(['mb', 'photos'])
+    const key = await cluster.json<Credentials>(['user', 'add', 'web', '--policy', 'readwrite'])
+    s3 = { listen: `127.0.0.1:${await freePort()}`, key }
+    await restartGateway([])
   })
 
   after(async () => {
     await Promise.all(loads.map((load) => load.stop()))
+    await stopGateway()
     await cluster.stop()
   })
+
+  async function stopGateway(): Promise<void> {
+    s3.gateway?.child.kill('SIGTERM')
+    await s3.gateway?.ended
+  }
+
+  async function restartGateway(flags: readonly string[]): Promise<void> {
+    await stopGateway()
+    s3.gateway = spawnCli(['s3', '--meta', cluster.meta.join(','), '--listen', s3.listen, ...flags])
+    await until('the gateway is ready', async () => (await fetch(`http://${s3.listen}/readyz`)).ok)
+    await expectS3()
+  }
+
+  async function expectS3(): Promise<void> {
+    const client = s3Client(`http://${s3.listen}`, s3.key)
+    const object = { Bucket: 'photos', Key: 'over-s3' }
+    const body = randomBytes(100_000).toString('hex')
+    try {
+      await client.send(new PutObjectCommand({ ...object, Body: body }))
+      expect(await (await client.send(new GetObjectCommand(object))).Body?.transformToString()).to.equal(body)
+    } finally {
+      client.destroy()
+    }
+  }
 
   const certificates = (): string => join(cluster.directory, 'holdfast-certs')
 
@@ -133,8 +167,13 @@ describe('securing a running cluster', function () {
       if (nodes.length === 0) await type(line)
       for (const { id } of nodes) await type(localized(line, id))
     }
+    writeFileSync(join(certificates(), 'master.key'), masterKey)
+    const leader = await cluster.leader()
+    const leaderLast = cluster.nodes.toSorted((a, b) => Number(a.id === leader) - Number(b.id === leader))
     for (const line of linesOf('Restart the nodes')) {
-      for (const node of cluster.nodes.filter(({ kind }) => line.startsWith(`holdfast ${kind} --config `))) {
+      if (line.startsWith('holdfast s3 ')) await restartGateway(localized(line).split(' ').slice(4))
+      for (const node of leaderLast.filter(({ kind }) => line.startsWith(`holdfast ${kind} --config `))) {
+        if (node.kind === 'storage' || (await cluster.leader()) === leader) await expectS3()
         oldArgs.set(node.id, node.args)
         await restart(node, [...node.args, ...localized(line, node.id).split(' ').slice(4)])
         await untilHealthy()
@@ -168,6 +207,7 @@ describe('securing a running cluster', function () {
     })
     await type(setRequired)
     await untilAllIn('required')
+    await expectS3()
     await secured.untilProgress()
     expect([...open.failures, ...secured.failures]).to.deep.equal([])
     const anonymous = await spawnCli(['ls', '--meta', cluster.meta.join(',')]).ended
@@ -195,6 +235,7 @@ describe('securing a running cluster', function () {
     await untilAllIn('permissive')
     await loads.at(-1)?.untilProgress()
     await loads.at(-1)?.stop()
+    await stopGateway()
     cluster.security = {}
     for (const id of ['m2', 's2']) {
       await restart(cluster.node(id), oldArgs.get(id) ?? [])

@@ -38,7 +38,7 @@ export async function loadClientSecurity(settings: SecuritySettings): Promise<Cl
 export async function openStore(
   connection: Connection,
   options: StoreOptions &
-    Pick<ClientOptions, 'chunkBytes' | 'wan'> &
+    Pick<ClientOptions, 'chunkBytes' | 'wan' | 'members'> &
     Partial<Pick<ClientSecurity, 'relayed' | 'material'>> = {},
 ): Promise<Store> {
   const loaded = await loadClientSecurity(connection)
@@ -48,6 +48,16 @@ export async function openStore(
     material: options.material ?? loaded.material,
   }
   const env = await createNodeEnv({ level: options.logLevel ?? 'error', clientSecurity })
-  const { retryMs, sessions, reads, zone, gatherBytes, chunkBytes, wan } = options
-  return createClient(env, { meta: connection.meta, retryMs, sessions, reads, zone, gatherBytes, chunkBytes, wan })
+  const { retryMs, sessions, reads, zone, gatherBytes, chunkBytes, wan, members } = options
+  return createClient(env, {
+    meta: connection.meta,
+    retryMs,
+    sessions,
+    reads,
+    zone,
+    gatherBytes,
+    chunkBytes,
+    wan,
+    members,
+  })
 }

@@ -51,7 +51,9 @@ async function maintain(run: Run, name: string, flags: MachineFlags): Promise<vo
 
 function showRemoved(name: string, { role, lostChunks }: MachineRemoved): string {
   return [
-    `machine ${name} is removed, and its certificates are revoked; its name and address are free for a new machine`,
+    role === null
+      ? `the nodes of machine ${name} are removed; in a secure cluster, revoke the certificate of its gateway with "holdfast cert revoke"`
+      : `machine ${name} is removed, and its certificates are revoked; its name and address are free for a new machine`,
     lostChunks > 0 && `${plural(lostChunks, 'chunk')} had no other replica: "holdfast fsck" names the objects`,
     role === 'server' &&
       'it knew the admin key and perhaps the master key: wipe its data directory, or else see "holdfast help machines/secrets"',

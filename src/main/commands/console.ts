@@ -12,6 +12,7 @@ import type { SessionOptions } from '../../console/sessions.ts'
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import type { Store } from '../../sdk/api/types.ts'
+import { MemberAddresses } from '../../sdk/meta/member-addresses.ts'
 import { temporaryClusterRunner } from '../drill/runner.ts'
 import { loadClientSecurity, openStore } from '../open-store.ts'
 import { surviveStdoutFailure } from '../process/standard-streams.ts'
@@ -69,12 +70,13 @@ export interface SecureCluster {
 }
 
 function loginTo({ meta, ca, followed }: SecureCluster): SessionOptions {
+  const members = new MemberAddresses(meta)
   return {
     connect: async (given, relayed) => {
       const { credentials } = checkedSecurity({ credentials: given })
       return openStore(
         { meta, ca, credentials },
-        { sessions: false, relayed, ...(followed && { material: followed.material }) },
+        { sessions: false, members, relayed, ...(followed && { material: followed.material }) },
       )
     },
   }

@@ -8,6 +8,7 @@ import type { Env } from '../../ports/env.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import { sleep } from '../../sdk/call/scope.ts'
 import { Heartbeat } from '../../sdk/admin/gateway-heartbeat.ts'
+import type { MemberAddresses } from '../../sdk/meta/member-addresses.ts'
 import { ReadinessMonitor } from '../../sdk/readiness/monitor.ts'
 
 const checkMs = 2000
@@ -41,6 +42,8 @@ async function checkCluster({ admin, access }: Store, signal: AbortSignal): Prom
 export interface WatchParts {
   readonly store: Store
   readonly meta: readonly string[]
+  /** Shared with `store`. The heartbeat keeps them current while no request arrives. */
+  readonly members?: MemberAddresses
   /** Called once the port is bound. */
   readonly identity: () => GatewayIdentity
   readonly security: () => GatewaySecurity
@@ -94,15 +97,16 @@ export class ClusterWatch {
       try {
         await checkCluster(this.#parts.store, signal)
         if (signal.aborted) return
-        const { meta, needed } = this.#parts
+        const { meta, members, needed } = this.#parts
         const identity = this.#parts.identity()
         this.#monitor = new ReadinessMonitor(this.#env, {
           meta,
+          members,
           needed,
           identity,
           onChange: (now) => this.#changed(now),
         })
-        const heartbeat = new Heartbeat(this.#env, meta, identity, () => this.#hurry())
+        const heartbeat = new Heartbeat(this.#env, meta, identity, () => this.#hurry(), members)
         this.#heartbeat = heartbeat
         await this.#beat(heartbeat)
         this.#reachedMs = clock.monotonicMs()

@@ -16,6 +16,7 @@ import { copiesDefault } from '../../model/limits.ts'
 import type { LogFields } from '../../ports/log.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import { createClient } from '../../sdk/client.ts'
+import { MemberAddresses } from '../../sdk/meta/member-addresses.ts'
 import { Cleanups, openServiceEnv } from '../service/service-env.ts'
 import { ClusterWatch, type WatchParts } from './cluster-watch.ts'
 import { identityOf } from './identity.ts'
@@ -61,9 +62,10 @@ async function listen(
 ): Promise<Omit<Serving, 'stop'>> {
   const { connection, region, zone, write } = settings
   const { env, certificate, certificates } = await openServiceEnv(settings, 'gateway', fields, cleanups)
+  const members = new MemberAddresses(connection.meta)
   const store: Store = createClient(
     { ...env, log: overrides.log ?? env.log },
-    { meta: connection.meta, zone, write, gatherBytes },
+    { meta: connection.meta, members, zone, write, gatherBytes },
   )
   cleanups.add(() => store.close())
   const accessLog = settings.hasAccessLog ? createBatchedLog(fields) : undefined
@@ -75,6 +77,7 @@ async function listen(
   const watch: ClusterWatch = new ClusterWatch(env, {
     store,
     meta: connection.meta,
+    members,
     identity: () => identityOf(settings, server.port),
     security: () => ({ certificates: certificates(), isExposed: settings.isExposed === true }),
     isSupervised: overrides.isSupervised ?? (() => true),

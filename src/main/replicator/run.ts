@@ -7,6 +7,7 @@ import { checkAddress } from '../../drivers/grpc/server.ts'
 import { StoreError } from '../../model/errors.ts'
 import { Supervisor } from '../../replication/jobs/supervisor.ts'
 import { createClient } from '../../sdk/client.ts'
+import { MemberAddresses } from '../../sdk/meta/member-addresses.ts'
 import { runService } from '../service/run.ts'
 import { invalidFlag, type ServiceFlags, serviceSettings } from '../service/settings.ts'
 import { runnersOf } from './runners.ts'
@@ -49,9 +50,10 @@ export async function runReplicator(
   const settings = serviceSettings({ ...flags, adminPort }, environment, '127.0.0.1')
   const { meta } = settings.connection
   await runService('replicator', settings, stopped, async ({ env, admin, cleanups, signal, readyWhen }) => {
-    const store = createClient(env, { meta })
+    const members = new MemberAddresses(meta)
+    const store = createClient(env, { meta, members })
     cleanups.add(() => store.close())
-    const runners = runnersOf(env, meta)
+    const runners = runnersOf(env, meta, members)
     const supervisor = new Supervisor({
       env,
       store,

@@ -8,14 +8,15 @@ import type { JobRunners } from '../../replication/jobs/supervisor.ts'
 import { ruleRunner } from '../../replication/rule/runner.ts'
 import { webhookRunner } from '../../replication/webhook/runner.ts'
 import { createClient } from '../../sdk/client.ts'
+import type { MemberAddresses } from '../../sdk/meta/member-addresses.ts'
 import { openRemote } from './open-remote.ts'
 
-/** `env` and `meta` are those of the replicator's own client. */
-export function runnersOf(env: Env, meta: readonly string[]): JobRunners {
+/** The arguments are those of the replicator's own client. */
+export function runnersOf(env: Env, meta: readonly string[], members?: MemberAddresses): JobRunners {
   // The connections outlive the client of a rule.
   const net: NetClient = { call: env.net.call.bind(env.net), open: env.net.open.bind(env.net), close: async () => {} }
   return {
-    replication: ruleRunner(openRemote, (wan) => createClient({ ...env, net }, { meta, wan })),
+    replication: ruleRunner(openRemote, (wan) => createClient({ ...env, net }, { meta, members, wan })),
     webhook: webhookRunner(openPoster, nodeCrypto),
   }
 }

@@ -25,10 +25,14 @@ const pollMs = 500
 /** Each call scans the machine's chunks, so the pause between two is this many times as long as the last. */
 const pauseFactor = 4
 
+function roleOf(role: string): Machine['role'] {
+  return role === '' ? null : nameOf(role, machineRoles, 'role')
+}
+
 function machineOf(machine: holdfast.v1.ListedMachine): Machine {
   return {
     name: machine.name,
-    role: machine.role === '' ? null : nameOf(machine.role, machineRoles, 'role'),
+    role: roleOf(machine.role),
     ...pick(machine, 'address', 'zone'),
     state: nameOf(machine.state, machineStates, 'state'),
     members: machine.members.map(({ id, state }) => ({ id, state: nameOf(state, machineMemberStates, 'state') })),
@@ -78,8 +82,8 @@ async function remove(
 ): Promise<MachineRemoved> {
   checkText(name, 'the name of the machine')
   const { machines } = await meta.call('listMachines', {}, { signal })
-  const role = machines.find((one) => one.name === name)?.role ?? ''
-  const gone = Object.assign(new v1.RemoveMachineReply(), { role })
+  const listed = machines.find((one) => one.name === name)
+  const gone = Object.assign(new v1.RemoveMachineReply(), { role: listed?.role ?? '' })
   let last = gone
   for (;;) {
     const startedMs = clock.monotonicMs()
@@ -87,9 +91,13 @@ async function remove(
       'removeMachine',
       { name, force, joinedMs: last.joinedMs },
       // An earlier attempt has removed it.
-      { signal, attemptMs, afterUnknown: ({ code }) => (code === 'NOT_FOUND' && role !== '' ? gone : undefined) },
+      {
+        signal,
+        attemptMs,
+        afterUnknown: ({ code }) => (code === 'NOT_FOUND' && listed !== undefined ? gone : undefined),
+      },
     )
-    if (reply.waitsFor === '') return { role: nameOf(reply.role, machineRoles, 'role'), lostChunks: reply.lostChunks }
+    if (reply.waitsFor === '') return { role: roleOf(reply.role), lostChunks: reply.lostChunks }
     if (reply.waitsFor !== last.waitsFor) onWait?.(reply.waitsFor)
     last = reply
     await sleep(clock, Math.max(pollMs, pauseFactor * (clock.monotonicMs() - startedMs)), signal)

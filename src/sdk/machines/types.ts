@@ -52,7 +52,7 @@ export interface RemoveMachineOptions extends CallLimits {
 }
 
 export interface MachineRemoved {
-  readonly role: MachineRole
+  readonly role: Machine['role']
   /** Chunks that had no other replica. Only `force` allows any. */
   readonly lostChunks: number
 }
@@ -66,7 +66,7 @@ export interface MachinesAdmin {
   activate(name: string, options?: CallLimits): Promise<MachineDirected>
   /**
    * Removes its nodes and its record, and revokes its certificates. A running machine is drained first, so there is no
-   * default timeout. After an interruption the machine keeps draining, and another call continues.
+   * default timeout; without a role it is refused. After an interruption the machine keeps draining, and another call continues.
    */
   remove(name: string, options?: RemoveMachineOptions): Promise<MachineRemoved>
   /** Sets the number of meta members to 3 or 5. The leader then adds or removes them in the background. */

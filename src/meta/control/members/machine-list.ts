@@ -1,5 +1,6 @@
 /** The machines of the cluster with their nodes: those that have a record, and those that only their nodes name. */
 
+import type { MachineProcess } from '../../../core/machines/down.ts'
 import type { MachineRecord } from '../../../core/meta/machines/schema.ts'
 import { readMembership } from '../../../core/meta/members/execute.ts'
 import { sumSpace } from '../../../model/disks/space.ts'
@@ -10,7 +11,7 @@ import { quote } from '../../../model/names.ts'
 import { shortList } from '../../../model/short-list.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import type { PeerStatus } from '../../common/types.ts'
-import { locateMetaNodes } from '../machines/meta-locations.ts'
+import type { MachineProcesses } from '../machines/processes.ts'
 import type { Topology } from '../nodes/topology.ts'
 import type { NodeView } from '../nodes/views.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
@@ -22,19 +23,21 @@ export interface MachineView {
   /** Without removed nodes. */
   readonly nodes: NodeView[]
   readonly members: PeerStatus[]
+  readonly gateways: MachineProcess[]
 }
 
-interface Sources {
+export interface MachineSources {
   readonly context: LeaderContext
   readonly topology: Topology
+  readonly processes: Pick<MachineProcesses, 'list'>
 }
 
 /** Sorted by name. */
-export function machineViews({ context, topology }: Sources): MachineView[] {
+export function machineViews({ context, topology, processes }: MachineSources): MachineView[] {
   const records = context.points.machines()
   const views = new Map<string, MachineView>()
   const viewOf = (name: string, record?: MachineRecord): MachineView => {
-    const view = views.get(name) ?? { name, record, nodes: [], members: [] }
+    const view = views.get(name) ?? { name, record, nodes: [], members: [], gateways: [] }
     views.set(name, view)
     return view
   }
@@ -43,12 +46,14 @@ export function machineViews({ context, topology }: Sources): MachineView[] {
   for (const node of topology.nodes.values()) {
     if (node.record.mode !== 'decommissioned') viewOf(owners.get(node.id) ?? node.machine).nodes.push(node)
   }
-  const { peers } = context.replicator.status()
-  const locations = locateMetaNodes(topology, peers)
-  for (const [at, peer] of peers.entries()) {
+  const placed = processes.list()
+  for (const peer of context.replicator.status().peers) {
     const owner = records.find(({ member }) => member?.id === peer.id)?.name
-    viewOf(owner ?? locations[at]?.machine ?? peer.id).members.push(peer)
+    viewOf(
+      owner ?? placed.find(({ role, id }) => role === 'meta' && id === peer.id)?.machine ?? `meta:${peer.id}`,
+    ).members.push(peer)
   }
+  for (const one of placed) if (one.role === 'gateway') viewOf(one.machine).gateways.push(one)
   return [...views.values()].sort((a, b) => (a.name < b.name ? -1 : 1))
 }
 
@@ -60,7 +65,7 @@ export function findMachine(views: readonly MachineView[], name: string): Machin
   throw new StoreError('NOT_FOUND', `${quote(name)} is not a machine of this cluster: it has ${known}`)
 }
 
-export function listMachines(sources: Sources): holdfast.v1.MachineList.$Properties {
+export function listMachines(sources: MachineSources): holdfast.v1.MachineList.$Properties {
   const { points, replicator } = sources.context
   const { count, leaving } = readMembership(points.records)
   const isChosen = points.machines().length > 0 && !replicator.status().peers.some(({ role }) => role === 'witness')
@@ -101,7 +106,11 @@ export function isInMaintenance({ nodes }: Pick<MachineView, 'nodes'>): boolean 
 function stateOf(view: MachineView): MachineState {
   if (isInMaintenance(view)) return 'maintenance'
   const voters = view.members.filter(({ role }) => role !== 'learner')
-  const up = [...view.nodes.map(({ health }) => health === 'up'), ...voters.map(({ reachable }) => reachable)]
+  const up = [
+    ...view.nodes.map(({ health }) => health === 'up'),
+    ...voters.map(({ reachable }) => reachable),
+    ...view.gateways.map(({ state }) => state !== 'silent'),
+  ]
   if (up.length === 0) return 'starting'
   return up.every(Boolean) ? 'up' : up.some(Boolean) ? 'degraded' : 'down'
 }

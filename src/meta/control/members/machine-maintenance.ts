@@ -6,8 +6,8 @@ import type { NodeId } from '../../../model/ids.ts'
 import { majority } from '../../../model/limits.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import type { PeerStatus } from '../../common/types.ts'
+import { chunksText, type MachineParts } from './machine-checks.ts'
 import { findMachine, isInMaintenance, type MachineView, machineViews } from './machine-list.ts'
-import { chunksText, type MachineParts } from './machine-removal.ts'
 
 type Reply = holdfast.v1.DirectMachineReply.$Properties
 

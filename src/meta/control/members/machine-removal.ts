@@ -12,21 +12,12 @@ import type { MachineRecord } from '../../../core/meta/machines/schema.ts'
 import { readMembership } from '../../../core/meta/members/execute.ts'
 import { StoreError } from '../../../model/errors.ts'
 import type { holdfast } from '../../../wire/messages.ts'
-import type { Sessions } from '../nodes/sessions.ts'
-import type { Topology } from '../nodes/topology.ts'
 import type { NodeView } from '../nodes/views.ts'
-import type { Impact, NodeAdmin } from '../placement/node-actions.ts'
-import { type LeaderContext, notLeader } from '../runtime/leader-context.ts'
+import type { Impact } from '../placement/node-actions.ts'
+import { notLeader } from '../runtime/leader-context.ts'
+import { chunksText, isUndecided, lossOf, type MachineParts, refusal, undecided } from './machine-checks.ts'
 import { findMachine, machineViews } from './machine-list.ts'
-import type { MemberControl } from './member-control.ts'
-
-export interface MachineParts {
-  readonly context: LeaderContext
-  readonly topology: Topology
-  readonly sessions: Pick<Sessions, 'of'>
-  readonly nodeAdmin: NodeAdmin
-  readonly members: MemberControl
-}
+import { removeSeparateNodes } from './separate-removal.ts'
 
 interface RemovalRequest {
   readonly name: string
@@ -42,16 +33,23 @@ interface Verdict {
   readonly waitsFor?: string | undefined
 }
 
-export function chunksText(count: number): string {
-  return `${count} ${count === 1 ? 'chunk' : 'chunks'}`
-}
-
 /** Throws NOT_FOUND, CONDITION_FAILED, or NOT_LEADER after it has moved the leadership off the machine. */
 export function removeMachine(
   parts: MachineParts,
-  request: RemovalRequest,
+  { name, force, joinedMs }: RemovalRequest,
 ): Promise<holdfast.v1.RemoveMachineReply.$Properties> {
-  return parts.nodeAdmin.exclusively(() => new Removal(parts, request).advance())
+  return parts.nodeAdmin.exclusively(() => {
+    const views = machineViews(parts)
+    const view = findMachine(views, name)
+    if (joinedMs !== 0 && joinedMs !== view.record?.joinedMs) {
+      throw new StoreError('NOT_FOUND', `machine ${name} was removed, and another has joined under its name`)
+    }
+    if (!views.some((other) => other !== view && other.nodes.length > 0)) {
+      throw refusal(name, 'no other machine has storage: join one first')
+    }
+    if (view.record === undefined) return removeSeparateNodes(parts, view, force)
+    return new Removal(parts, view.record, view.nodes, force).advance()
+  })
 }
 
 class Removal {
@@ -60,35 +58,20 @@ class Removal {
   readonly #record: MachineRecord
   readonly #nodes: readonly NodeView[]
 
-  constructor(parts: MachineParts, { name, force, joinedMs }: RemovalRequest) {
+  constructor(parts: MachineParts, record: MachineRecord, nodes: readonly NodeView[], force: boolean) {
     this.#parts = parts
     this.#force = force
-    const views = machineViews(parts)
-    const { record, nodes } = findMachine(views, name)
-    if (record === undefined) {
-      const advice = 'remove its nodes with "holdfast node remove" and "holdfast meta remove"'
-      throw refusal(name, `it does not run "holdfast server": ${advice}`)
-    }
-    if (joinedMs !== 0 && joinedMs !== record.joinedMs) {
-      throw new StoreError('NOT_FOUND', `machine ${name} was removed, and another has joined under its name`)
-    }
-    if (!views.some((other) => other.name !== name && other.nodes.length > 0)) {
-      throw refusal(name, 'it is the last machine with storage: join another one first')
-    }
     this.#record = record
     this.#nodes = nodes.filter(({ id }) => record.storageIds.includes(id))
   }
 
   async advance(): Promise<holdfast.v1.RemoveMachineReply.$Properties> {
-    const { nodeAdmin, sessions, members } = this.#parts
+    const { nodeAdmin, members } = this.#parts
     const { name, role, joinedMs } = this.#record
-    const living = this.#nodes.filter(({ health }) => health !== 'down')
-    if (living.some(({ id, health }) => health !== 'up' || sessions.of(id) === undefined)) {
-      return { role, joinedMs, waitsFor: 'it does not answer, and is not declared down yet' }
-    }
-    const isRunning = living.length > 0
+    if (isUndecided(this.#parts, this.#nodes)) return { role, joinedMs, waitsFor: undecided }
+    const isRunning = this.#nodes.some(({ health }) => health !== 'down')
     const impact = await nodeAdmin.impact(this.#nodes, isRunning ? 'drain' : 'remove')
-    const data = isRunning ? this.#judgeDrain(impact) : judgeLoss(impact)
+    const data: Verdict = isRunning ? this.#judgeDrain(impact) : { harms: impact.lost > 0 ? [lossOf(impact.lost)] : [] }
     return members.changing.run(async () => {
       const member = this.#judgeMember(isRunning)
       const harms = [...data.harms, ...member.harms]
@@ -180,12 +163,4 @@ class Removal {
     await members.propose({ kind: 'removeMachine', publicKey })
     log.info('machine removed', { machine: name })
   }
-}
-
-function judgeLoss({ lost }: Impact): Verdict {
-  return { harms: lost > 0 ? [`${chunksText(lost)} would be lost, for lack of a replica on a running machine`] : [] }
-}
-
-function refusal(name: string, why: string): StoreError {
-  return new StoreError('CONDITION_FAILED', `not done: remove ${name}: ${why}`)
 }

@@ -383,7 +383,7 @@ export class NodeAdmin {
   }
 
   /** Does not check the impact. */
-  async setMode(node: NodeId, action: 'maintenance' | 'activate' | 'drain', forMs = 0): Promise<void> {
+  async setMode(node: NodeId, action: Exclude<NodeAction, 'show'>, forMs = 0): Promise<void> {
     const reply = await this.#context.propose(commandOf(this.#context, { node, action, forMs, disk: 0 }))
     if (!reply.ok) throw new StoreError(reply.code, reply.message)
   }

@@ -3,6 +3,9 @@
  * checksum.
  */
 
+/** The expected content of an object. Undefined means that it must not exist. */
+export type Expected = { readonly seed: number; readonly length: number } | undefined
+
 /** Uses xorshift, so the bytes neither repeat nor compress. */
 export function contentOf(seed: number, length: number): Uint8Array {
   const words = new Uint32Array(Math.ceil(length / 4))

@@ -12,13 +12,14 @@
 
 import { equalBytes } from '../base/bytes.ts'
 import { Prng } from '../base/prng.ts'
-import { asStoreError, isStoreError, type StoreError } from '../model/errors.ts'
+import { asStoreError, isStoreError, StoreError } from '../model/errors.ts'
 import type { WriteConcern } from '../model/states.ts'
 import type { Clock, Timer } from '../ports/clock.ts'
 import { sleep } from '../sdk/call/scope.ts'
 import type { Store } from '../sdk/api/types.ts'
-import { contentOf } from './content.ts'
+import { contentOf, type Expected } from './content.ts'
 import { type LoadClient, nativeClient } from './load-client.ts'
+import { type Change, Journal, type Snapshot } from './metadata/journal.ts'
 import { Series } from './series.ts'
 import { type LoadSlice, sliceMs } from './types.ts'
 
@@ -42,13 +43,10 @@ const errorsMax = 5
 /** Maximum attempts to empty and delete the bucket. */
 const removeAttemptsMax = 5
 
-/** The expected content of an object. Undefined means that it must not exist. */
-type Expected = { readonly seed: number; readonly length: number } | undefined
-
 interface Key {
   readonly name: string
   /** The acceptable contents. More than one after a write with an unknown outcome. */
-  readonly acceptable: readonly Expected[]
+  acceptable: readonly Expected[]
 }
 
 /** What a scenario changes about the load. */
@@ -78,6 +76,11 @@ export interface Verified {
   readonly lost: readonly string[]
 }
 
+export interface RolledBack extends Pick<Verified, 'objects' | 'bytes'> {
+  /** The acknowledged writes that the backup lacks, oldest first. */
+  readonly lostWrites: readonly Change[]
+}
+
 export class Load {
   readonly #parts: LoadParts
   readonly #client: LoadClient
@@ -93,6 +96,12 @@ export class Load {
   /** The first errors, with times on the monotonic clock. */
   readonly errors: { readonly atMs: number; readonly text: string }[] = []
   readonly counts = { puts: 0, gets: 0, deletes: 0, failed: 0, acknowledgedBytes: 0 }
+  /** How many operations each worker has begun. */
+  readonly #uses: number[] = Array.from({ length: workers }, () => 0)
+  #journal: Journal | undefined
+  #suspension = new AbortController()
+  /** Aborts with the drill, or when the load is suspended. */
+  #signal: AbortSignal
   #contents = 0
   #closedSlices = 0
   #timer: Timer | undefined
@@ -103,6 +112,7 @@ export class Load {
     this.#parts = parts
     this.#client = parts.client ?? nativeClient(parts.store, parts.write)
     this.#random = new Prng(parts.seed)
+    this.#signal = parts.signal
     this.#startMs = parts.clock.monotonicMs()
     this.series = new Series(this.#startMs)
   }
@@ -137,6 +147,21 @@ export class Load {
   start(): void {
     this.#closedSlices = Math.floor((this.#parts.clock.monotonicMs() - this.#startMs) / sliceMs)
     this.#tick()
+    this.resume()
+  }
+
+  /** Cancels the pending operations and starts no more until `resume`. */
+  async suspend(): Promise<void> {
+    this.#stopped = true
+    this.#suspension.abort(new StoreError('CANCELLED', 'the drill gave up on this operation'))
+    await this.#work
+    this.#signal = this.#parts.signal
+  }
+
+  resume(): void {
+    this.#stopped = false
+    this.#suspension = new AbortController()
+    this.#signal = AbortSignal.any([this.#parts.signal, this.#suspension.signal])
     const all = Array.from({ length: workers }, (_, worker) =>
       this.#runWorker(worker, this.#random.fork(`lane ${worker}`)),
     )
@@ -192,8 +217,11 @@ export class Load {
   async #runWorker(worker: number, random: Prng): Promise<void> {
     const { clock, signal } = this.#parts
     let nextMs = clock.monotonicMs() + random.unit() * everyMs
-    for (let use = 0; !this.#stopped; use++) {
+    while (!this.#stopped) {
+      const use = this.#uses[worker] ?? 0
+      this.#uses[worker] = use + 1
       await sleep(clock, Math.max(0, nextMs - clock.monotonicMs()), signal)
+      if (this.#suspension.signal.aborted) return
       const startMs = clock.monotonicMs()
       nextMs = startMs + everyMs
       this.#waiting.set(worker, startMs)
@@ -221,19 +249,24 @@ export class Load {
   }
 
   async #change(slot: string, key: Key, to: Expected): Promise<boolean> {
-    const { bucket, signal } = this.#parts
-    const limits = { signal, timeoutMs: operationTimeoutMs }
+    const { bucket, clock } = this.#parts
+    const limits = { signal: this.#signal, timeoutMs: operationTimeoutMs }
+    const startedMs = clock.monotonicMs()
+    const record = (acknowledgedMs: number | undefined): void =>
+      this.#journal?.add(key.acceptable[0], { name: key.name, to, startedMs, acknowledgedMs })
     try {
       if (to === undefined) await this.#client.delete(bucket, key.name, limits)
       else await this.#client.put(bucket, key.name, contentOf(to.seed, to.length), limits)
     } catch (error) {
       const failure = this.#failed(error, `${to === undefined ? 'delete' : 'put'} ${key.name}`)
       if (failure.outcome === 'unknown') {
+        record(undefined)
         this.#keys.delete(slot)
         if (this.#unsure.length < listedMax) this.#unsure.push({ name: key.name, acceptable: [...key.acceptable, to] })
       }
       return false
     }
+    record(clock.monotonicMs())
     this.#keys.set(slot, { name: key.name, acceptable: [to] })
     if (to === undefined) this.counts.deletes++
     else this.#acknowledged(to.length)
@@ -264,24 +297,51 @@ export class Load {
     return error
   }
 
-  /** Reads a key and describes any mismatch. */
-  async #check({ name, acceptable: may }: Key): Promise<string | undefined> {
-    const { bucket, signal } = this.#parts
-    let bytes: Uint8Array | undefined
+  /** Undefined if the object does not exist. */
+  async #read(name: string): Promise<Uint8Array | undefined> {
     try {
-      bytes = await this.#client.get(bucket, name, { signal, timeoutMs: operationTimeoutMs })
+      return await this.#client.get(this.#parts.bucket, name, { signal: this.#signal, timeoutMs: operationTimeoutMs })
     } catch (error) {
       if (!isStoreError(error) || error.code !== 'NOT_FOUND') throw error
+      return undefined
     }
-    for (const held of may) {
-      if (held === undefined || bytes === undefined) {
-        if (held === bytes) return undefined
-      } else if (bytes.length === held.length && equalBytes(bytes, contentOf(held.seed, held.length))) return undefined
-    }
-    if (bytes === undefined) return `${name} was acknowledged but is missing`
-    return may.includes(undefined)
-      ? `${name} was deleted but still exists`
-      : `${name} differs from the acknowledged content`
+  }
+
+  /** Reads a key and describes any mismatch. */
+  async #check(key: Key): Promise<string | undefined> {
+    return mismatchOf(key, await this.#read(key.name))
+  }
+
+  /** Records the writes from now on, for `rollBack`. Memory grows with their number until then. */
+  beginJournal(): void {
+    this.#journal = new Journal()
+  }
+
+  /**
+   * Reads every key of the suspended load after a restore, and expects from now on what the backup holds. A key that lacks
+   * a write from before the backup counts as lost.
+   */
+  async rollBack(snapshot: Snapshot): Promise<RolledBack> {
+    const found = { objects: 0, bytes: 0 }
+    const lostWrites: Change[] = []
+    await inParallel([...this.#kept, ...this.#keys.values(), ...this.#unsure], async (key) => {
+      const outcomes =
+        this.#journal?.outcomes(key.name, snapshot) ?? key.acceptable.map((content) => ({ content, lost: [] }))
+      key.acceptable = outcomes.map(({ content }) => content)
+      try {
+        const bytes = await this.#read(key.name)
+        const outcome = outcomes.find(({ content }) => isContent(content, bytes))
+        if (outcome === undefined) return this.#note(`${mismatchOf(key, bytes)} after the restore`)
+        key.acceptable = [outcome.content]
+        lostWrites.push(...outcome.lost)
+        found.objects += bytes === undefined ? 0 : 1
+        found.bytes += bytes?.length ?? 0
+      } catch (error) {
+        this.#note(`${key.name} cannot be read after the restore: ${this.#failed(error, 'verify').message}`)
+      }
+    })
+    this.#journal = undefined
+    return { ...found, lostWrites: lostWrites.sort((a, b) => (a.acknowledgedMs ?? 0) - (b.acknowledgedMs ?? 0)) }
   }
 
   /**
@@ -332,6 +392,19 @@ export class Load {
     })
     return { ...found, lost: [...new Set(this.#lost)] }
   }
+}
+
+function isContent(expected: Expected, bytes: Uint8Array | undefined): boolean {
+  if (expected === undefined || bytes === undefined) return expected === bytes
+  return bytes.length === expected.length && equalBytes(bytes, contentOf(expected.seed, expected.length))
+}
+
+function mismatchOf({ name, acceptable }: Key, bytes: Uint8Array | undefined): string | undefined {
+  if (acceptable.some((expected) => isContent(expected, bytes))) return undefined
+  if (bytes === undefined) return `${name} was acknowledged but is missing`
+  return acceptable.includes(undefined)
+    ? `${name} was deleted but still exists`
+    : `${name} differs from the acknowledged content`
 }
 
 export async function inParallel<T>(items: readonly T[], work: (item: T) => Promise<void>): Promise<void> {

@@ -2,7 +2,16 @@
 
 import type { CheckVerdict } from '../model/states.ts'
 import { latencyChart, latencyLine } from './chart.ts'
-import type { ConversionLoss, DrillCheck, DrillReport, SiteLoss, TimelinePoint, VolumeTakeover } from './types.ts'
+import type {
+  ConversionLoss,
+  DrillCheck,
+  DrillReport,
+  MetadataLoss,
+  NotArrived,
+  SiteLoss,
+  TimelinePoint,
+  VolumeTakeover,
+} from './types.ts'
 
 /** "2026-12-21 14:05:09", in UTC. The formatter is slow to create, so it is not created when the module loads. */
 const clock = (wallMs: number): string =>
@@ -87,20 +96,40 @@ function conversionLine({ scheme, stripesAtKill, pendingBytesAtKill, stripesAtEn
   return `At the kill, ${stripesAtKill} stripes (${scheme}) were sealed and ${mib(pendingBytesAtKill)} were pending. ${end}`
 }
 
-export const notArrivedHeader: readonly string[] = ['not arrived', 'version', 'write', 'acknowledged', 'listed', 'kept']
+function metadataLossLines(loss: MetadataLoss): string[] {
+  return [
+    `Age of the backup at the failure: ${showSpan(loss.backupAgeMs)}. Time to restore it from the disks of ${loss.node}: ${showSpan(loss.restoreMs)}.`,
+    `Outage: ${showSpan(loss.outageMs)}, from the kill to the first acknowledged put.`,
+    `Acknowledged writes after the backup, which are lost: ${loss.lostWrites.length}.`,
+    `Verified byte for byte right after the restore: ${loss.restoredObjects} objects, ${mib(loss.restoredBytes)}.`,
+  ]
+}
 
-/** The acknowledged writes that site B lacked after its promotion. Other drills have none. */
-export function notArrivedRows({ siteLoss }: DrillReport): string[][] {
+/** The acknowledged writes that site B lacked after its promotion, or that a restore lost. Other drills have no rows. */
+export function missingWrites({ siteLoss, metadataLoss }: DrillReport): { header: string[]; rows: string[][] } {
+  const what = ({ kind, bytes }: Pick<NotArrived, 'kind' | 'bytes'>): string =>
+    kind === 'put' ? `put of ${bytes} bytes` : 'delete'
+  if (metadataLoss !== undefined) {
+    const rows = metadataLoss.lostWrites.map((write) => [write.key, what(write), showSince(write)])
+    return { header: ['lost', 'write', 'acknowledged'], rows }
+  }
   const show = (fact: boolean | null): string => (fact === null ? '-' : fact ? 'yes' : 'FAILED')
-  return (siteLoss?.notArrived ?? []).map((write) => {
-    const what = write.kind === 'put' ? `put of ${write.bytes} bytes` : 'delete'
-    return [write.key, write.versionId, what, showSince(write), show(write.listed), show(write.kept)]
-  })
+  return {
+    header: ['not arrived', 'version', 'write', 'acknowledged', 'listed', 'kept'],
+    rows: (siteLoss?.notArrived ?? []).map((write) => [
+      write.key,
+      write.versionId,
+      what(write),
+      showSince(write),
+      show(write.listed),
+      show(write.kept),
+    ]),
+  }
 }
 
 /** One sentence on the workload and one on the verification, after the figures of a lost site or a takeover. */
 export function loadLines(report: DrillReport): string[] {
-  const { load, verified, siteLoss, takeover, conversion } = report
+  const { load, verified, siteLoss, takeover, conversion, metadataLoss } = report
   if (takeover !== undefined) return takeoverLines(report, takeover)
   const { puts, gets, deletes, failed, acknowledgedBytes, longestGapMs } = load
   const gap =
@@ -119,8 +148,9 @@ export function loadLines(report: DrillReport): string[] {
   }
   return [
     ...(conversion === undefined ? [] : [conversionLine(conversion)]),
+    ...(metadataLoss === undefined ? [] : metadataLossLines(metadataLoss)),
     clients,
-    `Read back and verified byte for byte: ${verified.objects} objects, ${mib(verified.bytes)}; ${verified.deleted} deleted objects stayed deleted. ${lost === 0 ? 'Nothing was lost.' : `${lost} OBJECTS DO NOT MATCH WHAT WAS ACKNOWLEDGED.`}`,
+    `Read back and verified byte for byte: ${verified.objects} objects, ${mib(verified.bytes)}; ${verified.deleted} deleted objects stayed deleted. ${lost === 0 ? `Nothing ${metadataLoss === undefined ? '' : 'else '}was lost.` : `${lost} OBJECTS DO NOT MATCH WHAT WAS ACKNOWLEDGED.`}`,
   ]
 }
 
@@ -128,9 +158,11 @@ function aboutOf({ scenario: { about } }: DrillReport): string {
   return `${about.slice(0, 1).toUpperCase()}${about.slice(1)}.`
 }
 
-export function verdictOf({ passed, failures, siteLoss, takeover }: DrillReport): string {
+export function verdictOf({ passed, failures, siteLoss, takeover, metadataLoss }: DrillReport): string {
   if (!passed) return `NOT passed: ${failures.join('; ')}`
   if (takeover !== undefined) return 'passed: no flushed write was lost'
+  if (metadataLoss !== undefined)
+    return 'passed: only writes after the backup were lost, and all metrics are within tolerance'
   return `passed: nothing was lost and ${siteLoss === undefined ? 'all metrics are within tolerance' : 'both sites are equal'}`
 }
 
@@ -164,8 +196,8 @@ export function renderMarkdown(report: DrillReport): string {
     `\`\`\`text\n${latencyLine(series, timeline)}\n\`\`\``,
     loadLines(report).join('\n'),
   ]
-  const notArrived = notArrivedRows(report)
-  if (notArrived.length > 0) parts.push(markdownTable(notArrivedHeader, notArrived))
+  const missing = missingWrites(report)
+  if (missing.rows.length > 0) parts.push(markdownTable(missing.header, missing.rows))
   if (verified.lost.length > 0) parts.push(verified.lost.map((line) => `- ${line}`).join('\n'))
   parts.push(markdownTable(['when', 'what'], storyRows(report)))
   return `${parts.join('\n\n')}\n`
@@ -199,7 +231,7 @@ export function renderHtml(report: DrillReport): string {
   const lost =
     verified.lost.length === 0 ? '' : `<ul>${verified.lost.map((line) => `<li>${escaped(line)}</li>`).join('')}</ul>`
   const service = `<h2>Service before and after</h2>${htmlTable(['', 'before', 'after', 'tolerance', ''], checkRows(checks))}`
-  const notArrived = notArrivedRows(report)
+  const missing = missingWrites(report)
   return `<!doctype html>
 <html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width,initial-scale=1"><title>${escaped(title)}</title><style>${style}</style></head>
 <body><h1>${escaped(title)}</h1>
@@ -211,7 +243,7 @@ export function renderHtml(report: DrillReport): string {
 ${checks.length === 0 ? '' : service}
 <h2>Data</h2>${loadLines(report)
     .map((line) => `<p>${escaped(line)}</p>`)
-    .join('')}${notArrived.length === 0 ? '' : htmlTable(notArrivedHeader, notArrived)}${lost}
+    .join('')}${missing.rows.length === 0 ? '' : htmlTable(missing.header, missing.rows)}${lost}
 <h2>Event log</h2>${htmlTable([], storyRows(report))}
 </body></html>
 `

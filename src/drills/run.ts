@@ -17,6 +17,7 @@ import type { Store } from '../sdk/api/types.ts'
 import { CpuWatch } from './cpu-watch.ts'
 import { Load, type Verified } from './load.ts'
 import type { LoadClient } from './load-client.ts'
+import type { DiskBackups } from './metadata/disk-backups.ts'
 import type { Scenario } from './scenario.ts'
 import { Stage } from './stage.ts'
 import { unsafeReason, type Targets, otherFailure, firstProblem } from './state.ts'
@@ -36,6 +37,8 @@ export interface DrillWorld {
   /** What the workload uses instead of `store`, such as S3 through gateways. */
   readonly client?: LoadClient | undefined
   readonly hands: FaultInjector
+  /** Only a temporary cluster has them. */
+  readonly backups?: DiskBackups | undefined
   /** For the report, for example "a local cluster made for the drill". */
   readonly about: string
   readonly settings: readonly string[]
@@ -386,6 +389,7 @@ class Drill {
       },
       verified,
       ...(stage.conversion && { conversion: stage.conversion }),
+      ...(stage.metadataLoss && { metadataLoss: stage.metadataLoss }),
       series: series.columns(baseline.fromMs, recovery.toMs, stage.t0MonotonicMs),
       incidents,
       cluster: { about: `${this.#world.about}: ${size}`, settings: this.#world.settings },

@@ -5,6 +5,7 @@
 
 import { StoreError } from '../model/errors.ts'
 import type { ClusterStatus } from '../sdk/api/admin-types.ts'
+import { loseMetadata } from './metadata/lose-metadata.ts'
 import type { Scenario } from './scenario.ts'
 import { loseSite } from './site/summary.ts'
 import type { Stage } from './stage.ts'
@@ -307,6 +308,7 @@ export const scenarios: readonly Scenario[] = [
     play: cutPower,
   },
   loseStripeNodes,
+  loseMetadata,
 ]
 
 /** Every drill that a user can name. */

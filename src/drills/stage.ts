@@ -14,8 +14,9 @@ import type { Incident } from '../sdk/api/incident-types.ts'
 import { sleep } from '../sdk/call/scope.ts'
 import type { Store } from '../sdk/api/types.ts'
 import type { Load } from './load.ts'
+import type { DiskBackups } from './metadata/disk-backups.ts'
 import { firstProblem } from './state.ts'
-import type { ConversionLoss, DrillEvent, TimelineName, TimelinePoint } from './types.ts'
+import type { ConversionLoss, DrillEvent, MetadataLoss, TimelineName, TimelinePoint } from './types.ts'
 
 const pollMs = 100
 /** The timeout of a status call. */
@@ -53,6 +54,7 @@ export interface StageParts {
   readonly clock: Clock
   readonly store: Store
   readonly hands: FaultInjector
+  readonly backups?: DiskBackups | undefined
   readonly load: Load
   readonly emit: (event: DrillEvent) => void
   readonly signal: AbortSignal
@@ -73,6 +75,7 @@ export class Stage {
   /** Reasons why the drill fails, which the scenario has found. */
   readonly failures: string[] = []
   conversion: ConversionLoss | undefined
+  metadataLoss: MetadataLoss | undefined
   /** The time of the failure, on the wall clock and on the monotonic clock. */
   t0Ms = 0
   t0MonotonicMs = 0
@@ -84,6 +87,14 @@ export class Stage {
 
   get load(): Load {
     return this.#parts.load
+  }
+
+  get clock(): Clock {
+    return this.#parts.clock
+  }
+
+  get backups(): DiskBackups | undefined {
+    return this.#parts.backups
   }
 
   get store(): Store {

@@ -145,6 +145,24 @@ export interface ConversionLoss {
   readonly stripesAtEnd: number | null
 }
 
+/** The figures of the drill lose-metadata. */
+export interface MetadataLoss {
+  /** The storage node from whose disks the metadata was restored, and the backup. */
+  readonly node: string
+  readonly file: string
+  /** At T0. */
+  readonly backupAgeMs: number
+  /** The time to find, verify and restore the backup. */
+  readonly restoreMs: number
+  /** From T0 to the first put that the restored cluster acknowledged. */
+  readonly outageMs: number
+  /** What was read back and compared byte for byte, right after the restore. */
+  readonly restoredObjects: number
+  readonly restoredBytes: number
+  /** The writes that were acknowledged after the backup, oldest first. `atMs` is the acknowledgement, since T0. */
+  readonly lostWrites: readonly Pick<NotArrived, 'key' | 'kind' | 'bytes' | 'atMs'>[]
+}
+
 export interface DrillReport {
   readonly scenario: ScenarioSummary
   /** True if nothing was lost and all metrics are within tolerance. */
@@ -185,6 +203,8 @@ export interface DrillReport {
   readonly takeover?: VolumeTakeover
   /** Only in a report of lose-stripe-nodes. */
   readonly conversion?: ConversionLoss
+  /** Only in a report of lose-metadata. Its `lostWrites` are expected, and are not in `verified.lost`. */
+  readonly metadataLoss?: MetadataLoss
   readonly series: LoadSeries
   /** The incidents that the drill caused, with their decisions. */
   readonly incidents: readonly Incident[]

@@ -8,8 +8,7 @@ import {
   renderMarkdown,
   checkRows,
   loadLines,
-  notArrivedHeader,
-  notArrivedRows,
+  missingWrites,
   showSince,
   timelineRows,
   verdictOf,
@@ -48,8 +47,8 @@ interface DrillFlags extends LiveFlags {
 
 const toleranceNames = ['responseTime', 'throughput', 'errorRate', 'cpu'] as const
 
-/** The terminal shows this many of the writes that had not arrived at a second site. */
-const notArrivedShown = 20
+/** The terminal shows this many of the writes that had not arrived at a second site, or that a restore lost. */
+const missingShown = 20
 
 const renderers: Readonly<Record<string, (report: DrillReport) => string>> = {
   '.md': renderMarkdown,
@@ -159,13 +158,13 @@ function narrator(write: (line: string) => void): (event: DrillEvent) => void {
   }
 }
 
-function showNotArrived(report: DrillReport): string[] {
-  const rows = notArrivedRows(report)
+function showMissing(report: DrillReport): string[] {
+  const { rows, header: names } = missingWrites(report)
   if (rows.length === 0) return []
-  const header = notArrivedHeader.map((name) => name.toUpperCase())
-  const more = rows.length - notArrivedShown
+  const header = names.map((name) => name.toUpperCase())
+  const more = rows.length - missingShown
   const rest = more > 0 ? `\nand ${more} more: --json and --report list all` : ''
-  return [table(header, rows.slice(0, notArrivedShown)) + rest]
+  return [table(header, rows.slice(0, missingShown)) + rest]
 }
 
 function showReport(report: DrillReport): string {
@@ -175,7 +174,7 @@ function showReport(report: DrillReport): string {
     table([], timelineRows(report.timeline)),
     ...(checks.length === 0 ? [] : [table(['SERVICE', 'BEFORE', 'AFTER', 'TOLERANCE', ''], checks)]),
     loadLines(report).join('\n'),
-    ...showNotArrived(report),
+    ...showMissing(report),
   ].join('\n\n')
 }
 

@@ -149,7 +149,16 @@ export async function drillOnTemporaryCluster(
         : new BalancedClient(clock, await withSignal(cluster.startGateways(scenario.gateways, store, signal), signal))
     const settings = [...cluster.settings, ...(client ? [`S3 load through ${scenario.gateways} gateways`] : [])]
     try {
-      const world = { clock, store, client, hands: cluster, about, settings, disposable: true }
+      const world = {
+        clock,
+        store,
+        client,
+        hands: cluster,
+        backups: cluster.diskBackups(signal),
+        about,
+        settings,
+        disposable: true,
+      }
       return await runDrill(world, scenario, request, watch, signal)
     } finally {
       client?.close()

@@ -24,6 +24,7 @@ import { Series } from './series.ts'
 import { type LoadSlice, sliceMs } from './types.ts'
 
 const workers = 8
+const noWorker = -1
 const everyMs = 80
 const keysPerWorker = 32
 /** The immutable objects. They are large enough to be stored only in a disk's extent log. */
@@ -150,15 +151,20 @@ export class Load {
     this.resume()
   }
 
-  /** Cancels the pending operations and starts no more until `resume`. */
+  /** Cancels the pending operations and starts no more until `resume`. That time counts as one slow operation. */
   async suspend(): Promise<void> {
     this.#stopped = true
     this.#suspension.abort(new StoreError('CANCELLED', 'the drill gave up on this operation'))
+    const sinceMs = Math.min(this.#parts.clock.monotonicMs(), ...this.#waiting.values())
+    this.#waiting.set(noWorker, sinceMs)
     await this.#work
     this.#signal = this.#parts.signal
   }
 
   resume(): void {
+    const sinceMs = this.#waiting.get(noWorker)
+    if (sinceMs !== undefined) this.series.add(sinceMs, this.#parts.clock.monotonicMs(), true)
+    this.#waiting.delete(noWorker)
     this.#stopped = false
     this.#suspension = new AbortController()
     this.#signal = AbortSignal.any([this.#parts.signal, this.#suspension.signal])

@@ -70,19 +70,23 @@ class Keeper {
 
   /** Resolves to the time until the next round. Never rejects. */
   async round(): Promise<number> {
+    const { log } = this.#settings
     try {
       const flaw = await this.#ensureBackup()
       this.#afterFailure.reset()
       const waitMs = Math.max(0, this.#dueMs - this.#clock.monotonicMs())
       if (flaw !== undefined) {
-        this.#report('metadata backup incomplete', flaw)
+        if (this.#hasLasted()) log.warn('metadata backup incomplete', { reason: flaw })
         return Math.min(waitMs, this.#afterFlaw.next(Math.random()))
       }
       this.#afterFlaw.reset()
       this.#troubledSinceMs = undefined
       return waitMs
     } catch (error) {
-      if (!this.#signal.aborted) this.#report('metadata backup failed', asStoreError(error, 'back up').message)
+      if (this.#signal.aborted) return 0
+      const reason = asStoreError(error, 'back up the metadata').message
+      if (this.#hasLasted()) log.warn('metadata backup failed', { reason })
+      else log.info('metadata backup put off', { reason })
       return this.#afterFailure.next(Math.random())
     }
   }
@@ -113,9 +117,10 @@ class Keeper {
     return isSpread ? undefined : `it has no second copy: ${[...backups.faults.values()].join('; ')}`
   }
 
-  #report(event: 'metadata backup failed' | 'metadata backup incomplete', reason: string): void {
+  /** Call it after each round that had trouble. */
+  #hasLasted(): boolean {
     const nowMs = this.#clock.monotonicMs()
     this.#troubledSinceMs ??= nowMs
-    this.#settings.log[nowMs - this.#troubledSinceMs < quietMs ? 'info' : 'warn'](event, { reason })
+    return nowMs - this.#troubledSinceMs >= quietMs
   }
 }

@@ -3,6 +3,7 @@
 import { expect } from 'chai'
 import { createNodeClock } from '../../src/drivers/system/clock.ts'
 import { Load } from '../../src/drills/load.ts'
+import type { Snapshot } from '../../src/drills/metadata/journal.ts'
 import type { LoadSlice } from '../../src/drills/types.ts'
 import { StoreError } from '../../src/model/errors.ts'
 import type { Store } from '../../src/sdk/api/types.ts'
@@ -33,6 +34,7 @@ class MemoryStore {
 describe('drills: the load', () => {
   let memory: MemoryStore
   let load: Load
+  const clock = createNodeClock()
   const slices: LoadSlice[] = []
 
   beforeEach(async () => {
@@ -40,7 +42,7 @@ describe('drills: the load', () => {
     slices.length = 0
     const { signal } = new AbortController()
     const onSlice = (slice: LoadSlice): void => void slices.push(slice)
-    load = new Load({ clock: createNodeClock(), store: memory.store, bucket: 'drill', seed: 7, onSlice, signal })
+    load = new Load({ clock, store: memory.store, bucket: 'drill', seed: 7, onSlice, signal })
     await load.prepare()
     load.start()
     await until('puts, gets and deletes', () => load.counts.gets > 10 && load.counts.deletes > 2)
@@ -56,6 +58,47 @@ describe('drills: the load', () => {
     expect(deleted).to.be.greaterThan(0)
     expect(bytes).to.equal([...memory.objects.values()].reduce((sum, one) => sum + one.length, 0))
     expect(slices.reduce((sum, { done }) => sum + done, 0)).to.be.greaterThan(10)
+  })
+
+  /** Lets the load write, copies the store as a backup does, lets it write more, and suspends it. */
+  async function backUp(): Promise<{ backup: Map<string, Uint8Array>; snapshot: Snapshot; writesAfter: number }> {
+    const writes = (): number => load.counts.puts + load.counts.deletes
+    const untilWritten = async (count: number): Promise<void> => {
+      const wanted = writes() + count
+      await until('more writes', () => writes() >= wanted)
+    }
+    load.beginJournal()
+    await untilWritten(20)
+    const [backup, atMs, before] = [new Map(memory.objects), clock.monotonicMs(), writes()]
+    await untilWritten(20)
+    await load.suspend()
+    return { backup, snapshot: { fromMs: atMs, toMs: atMs }, writesAfter: writes() - before }
+  }
+
+  function restore(backup: ReadonlyMap<string, Uint8Array>): void {
+    memory.objects.clear()
+    for (const [key, bytes] of backup) memory.objects.set(key, bytes)
+  }
+
+  it('names exactly the writes after a restored backup, and then expects its contents', async () => {
+    const { backup, snapshot, writesAfter } = await backUp()
+    restore(backup)
+    const { lostWrites, objects } = await load.rollBack(snapshot)
+    expect([lostWrites.length, objects]).to.deep.equal([writesAfter, backup.size])
+    const { gets } = load.counts
+    load.resume()
+    await until('more gets', () => load.counts.gets > gets + 10)
+    await load.stop()
+    expect((await load.verify()).lost).to.deep.equal([])
+  })
+
+  it('counts a write from before the backup as lost if the restore lacks it', async () => {
+    const { backup, snapshot } = await backUp()
+    const newest = [...backup.keys()].at(-1) ?? ''
+    backup.delete(newest)
+    restore(backup)
+    await load.rollBack(snapshot)
+    expect((await load.verify()).lost).to.include(`${newest} was acknowledged but is missing after the restore`)
   })
 
   it('reports missing objects, changed objects, and deleted objects that reappear', async () => {

@@ -82,7 +82,9 @@ describe('long: backups of a secure cluster', () => {
     const log = createJsonLog({ level: 'warn' })
     const keeping = keepBackups({ store, machine: 'one', disks, intervalMs: 500, log }, stop.signal)
     try {
-      await until('each disk has three', () => disks.every((disk) => storedOn(disk).filter(Number.isInteger).length >= 3))
+      await until('each disk has three', () =>
+        disks.every((disk) => storedOn(disk).filter(Number.isInteger).length >= 3),
+      )
     } finally {
       stop.abort()
       await keeping

@@ -78,8 +78,8 @@ export class TlsFront {
   plain(connection: Connection): void {
     connection.transport = 'plain'
     if (!this.isRequired) return
-    const advice = "connect with the cluster's CA file and an access key, from a client newer than 0.2.0"
-    this.#refuse(connection, `this node requires TLS: ${advice}`)
+    const advice = "give a client the cluster's CA (--ca or HOLDFAST_CA) and an access key, or a node its certificate"
+    this.#refuse(connection, `this node requires TLS, but the caller has no CA: ${advice}`)
   }
 
   #refuse(connection: Connection, reason: string): void {

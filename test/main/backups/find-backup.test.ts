@@ -27,7 +27,10 @@ describe('the search for a backup on data disks', () => {
     const { file, skipped } = await findBackup([path('missing'), disk])
     assert.equal(file, good)
     assert.equal(skipped.length, 3)
-    assert.match(skipped.join('\n'), /missing has no identity.*\n.*4\.hfb was skipped: it was renamed.*\n.*3\.hfb .*checksum/)
+    assert.match(
+      skipped.join('\n'),
+      /missing has no identity.*\n.*4\.hfb was skipped: it was renamed.*\n.*3\.hfb .*checksum/,
+    )
     damage(good)
     await assert.rejects(findBackup([disk]), { code: 'CORRUPT', message: /no backup is intact/ })
   })

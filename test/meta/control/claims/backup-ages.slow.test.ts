@@ -97,18 +97,21 @@ describe('the age of backups', () => {
 
   it(
     'ignores an unconfirmed jump of the clock, also for a backup after it and once it is confirmed',
-    onShortGrace({ machines: ['only', 'only', 'only'], config: (config) => ({ ...config, machine: 'only' }) }, async (cluster) => {
-      await backUpOn(cluster, 'only', 40_000)
-      await setClocks(cluster, 1000 * hourMs)
-      assert.equal(await finding(cluster), '')
-      await backUpOn(cluster, 'only', 40_000)
-      await cluster.sleep(140_000)
-      assert.match(await finding(cluster), /^no machine has stored a metadata backup for 2 minutes/)
-      await backUpOn(cluster, 'only', 40_000)
-      await cluster.store.admin.clock.confirm()
-      await cluster.sleep(15_000)
-      assert.equal(await finding(cluster), '')
-    }),
+    onShortGrace(
+      { machines: ['only', 'only', 'only'], config: (config) => ({ ...config, machine: 'only' }) },
+      async (cluster) => {
+        await backUpOn(cluster, 'only', 40_000)
+        await setClocks(cluster, 1000 * hourMs)
+        assert.equal(await finding(cluster), '')
+        await backUpOn(cluster, 'only', 40_000)
+        await cluster.sleep(140_000)
+        assert.match(await finding(cluster), /^no machine has stored a metadata backup for 2 minutes/)
+        await backUpOn(cluster, 'only', 40_000)
+        await cluster.store.admin.confirmClock()
+        await cluster.sleep(15_000)
+        assert.equal(await finding(cluster), '')
+      },
+    ),
   )
 
   it(
@@ -117,7 +120,7 @@ describe('the age of backups', () => {
       await setClocks(cluster, 1000 * hourMs)
       for (const machine of ['a', 'b', 'c']) await backUpOn(cluster, machine)
       await setClocks(cluster, 0)
-      await cluster.store.admin.clock.correct()
+      await cluster.store.admin.correctClock()
       await cluster.sleep(reviewMs)
       assert.equal(await finding(cluster), '')
       await setClocks(cluster, 4 * hourMs)

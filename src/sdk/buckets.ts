@@ -15,6 +15,7 @@ import { checkBucket } from './call/validate.ts'
 import { bucketOf } from './entries.ts'
 import type { MetaCaller } from './meta/calls.ts'
 import { type Call, ClusterVersion } from './meta/cluster-version.ts'
+import { objectOwnerships } from '../model/objects/bucket-config.ts'
 
 const encodedFiltersVersion = 4
 
@@ -85,13 +86,16 @@ export function bucketEntryOf(entry: holdfast.v1.BucketEntry): BucketEntry {
   }
 }
 
-function detailsOf({ name, createdMs, owner, config, hidden }: holdfast.v1.BucketDetails): BucketDetails {
+function detailsOf(details: holdfast.v1.BucketDetails): BucketDetails {
+  const { name, createdMs, owner, config, hidden } = details
+  const defaultOwnership = objectOwnerships.find((one) => one === details.defaultOwnership)
   return {
     name,
     createdMs,
     ...(owner && { owner: userIdOf(owner) }),
     config: JSON.parse(config) as BucketConfig,
     ...(hidden.length > 0 && { hidden: hidden as SettingName[] }),
+    ...(defaultOwnership && { defaultOwnership }),
   }
 }
 

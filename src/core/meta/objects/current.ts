@@ -34,6 +34,7 @@ import {
   sequenceOf,
   shownVersionId,
 } from './versions.ts'
+import { getDefaults } from '../defaults/read.ts'
 
 export interface Named {
   readonly bucket: string
@@ -138,8 +139,18 @@ export function checkEncrypted(
 export function putCurrent(tx: Transaction, slot: KeySlot, record: ObjectRecord): Written {
   const retention = record.attributes?.retention === undefined ? defaultRetention(tx, slot.settings) : undefined
   const made = retention === undefined ? record : { ...record, attributes: { ...record.attributes, retention } }
-  const { stored, destroyed } = addVersion(tx, slot, made, false)
+  const { stored, destroyed } = addVersion(tx, slot, withEnforcedOwner(tx, slot, made), false)
   return { object: committedObject(slot, stored, false), facts: factsOf(slot, stored), destroyed }
+}
+
+/**
+ * A native write names its writer, who would get the object back if the bucket's ownership control were deleted. Only
+ * clusters with that default replace the writer, because others must apply this as earlier versions do.
+ */
+function withEnforcedOwner(tx: Transaction, { settings }: KeySlot, record: ObjectRecord): ObjectRecord {
+  if (settings.ownership !== 'BucketOwnerEnforced' || record.attributes === undefined) return record
+  if (getDefaults(tx).objectOwnership !== 'BucketOwnerEnforced') return record
+  return { ...record, attributes: { ...record.attributes, owner: settings.owner, acl: undefined } }
 }
 
 const noMetadata = userMetadataOf([])

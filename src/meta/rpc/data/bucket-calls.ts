@@ -143,5 +143,12 @@ async function describeBucket({ machine }: HandlerDeps, name: string): Promise<h
     const json = machine.points.bucketDocument(setting, name)
     if (json !== undefined) config[setting] = JSON.parse(json)
   }
-  return { name, createdMs: bucket.createdMs, ...(owner && { owner }), config: JSON.stringify(config) }
+  const defaultOwnership = machine.points.defaults().objectOwnership ?? ''
+  return {
+    name,
+    createdMs: bucket.createdMs,
+    ...(owner && { owner }),
+    config: JSON.stringify(config),
+    defaultOwnership,
+  }
 }

@@ -266,6 +266,10 @@ class GrpcClientDriver implements NetClient {
     return open.duplex
   }
 
+  certificateId(): string | undefined {
+    return this.#dialer?.certificateId
+  }
+
   async close(): Promise<void> {
     this.#closed = true
     for (const stream of this.#streams) stream.destroy()

@@ -14,7 +14,12 @@ import { openRemote } from './open-remote.ts'
 /** The arguments are those of the replicator's own client. */
 export function runnersOf(env: Env, meta: readonly string[], members?: MemberAddresses): JobRunners {
   // The connections outlive the client of a rule.
-  const net: NetClient = { call: env.net.call.bind(env.net), open: env.net.open.bind(env.net), close: async () => {} }
+  const net: NetClient = {
+    call: env.net.call.bind(env.net),
+    open: env.net.open.bind(env.net),
+    certificateId: () => env.net.certificateId?.(),
+    close: async () => {},
+  }
   return {
     replication: ruleRunner(openRemote, (wan) => createClient({ ...env, net }, { meta, members, wan })),
     webhook: webhookRunner(openPoster, nodeCrypto),

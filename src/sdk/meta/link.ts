@@ -13,7 +13,7 @@ import { merged } from '../../base/merged.ts'
 import { StoreError, withOutcome } from '../../model/errors.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { Env } from '../../ports/env.ts'
-import type { Duplex } from '../../ports/net.ts'
+import type { Duplex, NetClient } from '../../ports/net.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { metaMethods, type SessionCall } from '../../wire/methods.ts'
 import type { MetaReplyOf, MetaRequestOf, Ticket } from './calls.ts'
@@ -45,6 +45,8 @@ export class Link {
   readonly #onCluster: (clusterId: string) => void
   readonly #members: MemberAddresses | undefined
   readonly #clock: Clock
+  readonly #net: NetClient
+  readonly #certificateId: string | undefined
   readonly #running: PauseAwareClock
   readonly #keepalive: Keepalive
   /** One timer for the earliest deadline of all pending calls. */
@@ -80,6 +82,8 @@ export class Link {
     this.address = address
     this.#onCluster = onCluster
     this.#clock = env.clock
+    this.#net = env.net
+    this.#certificateId = env.net.certificateId?.()
     this.#running = running
     this.#due = new DeadlineTimer(running, (nowMs) => this.#expireCalls(nowMs))
     // The ping is a request without a body, which any node rejects immediately.
@@ -103,6 +107,11 @@ export class Link {
 
   get closed(): boolean {
     return this.#closed !== undefined
+  }
+
+  /** True if the process has got a new certificate. The node refuses this stream once the old one expires or is revoked. */
+  get hasOldCertificate(): boolean {
+    return this.#certificateId !== this.#net.certificateId?.()
   }
 
   get waiting(): number {

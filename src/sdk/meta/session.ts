@@ -4,7 +4,8 @@
  * NOT_LEADER redirects to the leader, and a broken or silent stream moves on to the next address. The error table
  * decides whether and when to retry. Retrying a write with an unknown outcome is safe because it has a commit id or a
  * session ticket, or is idempotent. Without a session, `afterUnknown` interprets a rejection that follows such an
- * attempt. A refused credential is never retried, and a failed TLS handshake only on other nodes (tls-failures.ts).
+ * attempt. A refused credential is retried only if the certificate has been replaced since, and a failed TLS handshake
+ * only on other nodes (tls-failures.ts).
  * While a node is silent or attempts keep failing, the client also asks all nodes for the leader (failover.ts),
  * including the members that it has learned of (member-addresses.ts).
  *
@@ -189,6 +190,7 @@ export class MetaClient implements MetaCaller {
         throw abortError()
       }
       if (last?.details.isLocal !== true) last = error
+      if (error.code === 'UNAUTHENTICATED' && link.hasOldCertificate) continue
       if (!isRetryable(error.code) || options.final?.(error) === true) return settle(error, unknown, options)
       if (error.outcome === 'unknown') unknown = true
       tls ??= new TlsFailures()
@@ -262,8 +264,10 @@ export class MetaClient implements MetaCaller {
   }
 
   #current(): Link {
-    if (this.#link?.closed === true) this.#link = undefined
-    if (this.#link !== undefined) return this.#link
+    const before = this.#link
+    if (before?.closed === false && !before.hasOldCertificate) return before
+    this.#link = undefined
+    before?.retire()
     const link = this.openLink(this.#order[this.#at] as string)
     const late = this.#env.clock.after(this.#pin.isSilent(link.address) ? 0 : searchAfterMs, () => {
       if (!link.answered) this.#search(link)

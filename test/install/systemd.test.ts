@@ -48,6 +48,27 @@ describe('systemd units', () => {
     }
   })
 
+  it('give a service its configuration file if that exists, and else the flags of earlier releases', async () => {
+    const directory = await mkdtemp(join(tmpdir(), 'holdfast-units-'))
+    const commandOf = async (name: string): Promise<string> => {
+      const unit = linesOf(`holdfast-${name}.service`).join('\n').replaceAll('\\\n', ' ')
+      const [, script = ''] = /^ExecStart=\/bin\/sh -c '(.*)' sh \$\w+_FLAGS$/m.exec(unit) ?? []
+      const shown = script.replaceAll('$$', () => '$').replaceAll('exec holdfast', 'exec echo')
+      const { output } = await runCommand('sh', ['-c', shown.replaceAll('/etc/holdfast', directory), 'sh', '--json'])
+      return output.trim()
+    }
+    try {
+      for (const [name, earlier] of Object.entries({ s3: '', console: ' --port 7490', replicator: ' --id %m' })) {
+        expect(await commandOf(name)).to.equal(`${name}${earlier} --json`)
+        const file = join(directory, `${name}.yaml`)
+        await writeFile(file, '')
+        expect(await commandOf(name)).to.equal(`${name} --config ${file} --json`)
+      }
+    } finally {
+      await rm(directory, { recursive: true })
+    }
+  })
+
   requires('systemd-analyze').it('pass systemd-analyze verify without a warning', async () => {
     const { code, output } = await runCommand('systemd-analyze', ['verify', ...units.map((unit) => join(folder, unit))])
     // It also warns about the machine's own units.

@@ -36,7 +36,7 @@ const cautions: readonly (readonly [HealthCodeName, string])[] = [
   ['META_DOWN', 'no further meta node may fail'],
   ['META_ONE_COPY', 'the newest metadata has one full copy'],
   ['GATEWAY_DOWN', 'no gateway is up'],
-  ['STORM_BRAKE', 'non-urgent repair is on hold'],
+  ['STORM_BRAKE', 'non-urgent repair is on hold, see "holdfast repair status"'],
 ]
 
 function coveredCodes(

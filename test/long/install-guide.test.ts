@@ -3,52 +3,28 @@
 import { X509Certificate } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { expect } from 'chai'
+import { quoted } from '../../src/drills/schedule.ts'
 import type { ClusterStatus } from '../../src/sdk/api/admin-types.ts'
 import { filled, Guide, printedKey } from '../support/guides/guide.ts'
 import { home } from '../support/guides/host.ts'
-import { Site, siteRequirements } from '../support/guides/site.ts'
+import { installCluster, startInstallSite } from '../support/guides/separate-processes.ts'
+import { type Site, siteRequirements } from '../support/guides/site.ts'
 import { requires } from '../support/requires.ts'
-
-const notRun = {
-  'npm pack': 'needs a registry; install.test.ts runs it, and the machines get the checkout',
-  'npm install -g': 'the same',
-  'holdfast meta --config': 'the units run the same commands',
-  'docker compose': 'needs Docker; compose.test.ts and compose-secure.test.ts run the files',
-}
 
 requires(...siteRequirements()).describe('the install guide, on three machines', () => {
   let site: Site
 
   before(async () => {
-    site = await Site.start(3, (number) => [`/disks/s${number}`])
+    site = await startInstallSite()
   })
   after(() => site.stop())
 
-  const status = async (): Promise<ClusterStatus> =>
-    JSON.parse((await site.own.attempt('holdfast status --json')).stdout) as ClusterStatus
-
-  const untilHealthy = (): Promise<ClusterStatus> =>
-    site.until('a healthy cluster', async () => {
-      const found = await status()
-      const isWhole = found.meta.length === 3 && found.nodes.length === 3 && found.gateways.length === 3
-      if (isWhole && found.verdict === 'healthy') return found
-      throw new Error(JSON.stringify(found))
-    })
-
+  const untilHealthy = (): Promise<ClusterStatus> => site.untilHealthy(site.own, 'holdfast status')
   const getThrough = (number: number): Promise<string> =>
     site.own.run(`aws --endpoint-url https://10.0.0.${number}:7480 s3 cp s3://photos/hello.txt -`)
 
   it('leads from empty machines to an S3 put and get over HTTPS', async () => {
-    const guide = new Guide('install', notRun)
-    await site.run(guide.next('holdfast cert init'))
-    await site.run(guide.next('useradd'))
-    await site.run(guide.next('systemctl enable'))
-    await site.untilProbe(
-      'readyz',
-      ['10.0.0.1', '10.0.0.2', '10.0.0.3'].flatMap((host) => [`${host}:8410`, `${host}:8480`]),
-    )
-    const admin = printedKey(await site.run(guide.next('user add admin')))
-    const shown = await site.run(filled(guide.next('profile add'), { ' ID': ` ${admin.id}` }), admin.secret)
+    const { guide, shown } = await installCluster(site)
     expect(shown)
       .to.include('healthy')
       .and.to.match(/can lose.* machine/)
@@ -98,5 +74,21 @@ requires(...siteRequirements()).describe('the install guide, on three machines',
     expect(await site.run(guide.next('meta add'))).to.include('added m3')
     guide.end()
     await untilHealthy()
+  })
+
+  it('takes a backup by hand and with the crontab', async () => {
+    const guide = new Guide('backup/manual-backups')
+    const { own } = site
+    await own.run(
+      'sudo install -d -o reader /backups; sudo install -D -m 644 holdfast-certs/ca.pem /etc/holdfast/ca.pem',
+    )
+    await own.run(`${filled(guide.next('--verify'), { 'meta-2026-01-31-04': '*' }).code}rm /backups/*`)
+    const [policy, user, profile = ''] = guide.next('user add backup').code.split('\n')
+    const { id, secret } = printedKey(await own.run(`${policy}\n${user}`))
+    await own.run(`${filled({ code: profile }, { ' ID': ` ${id}` }).code}; holdfast profile use --none`, secret)
+    const [path, line = ''] = guide.next('* * *').code.split('\n')
+    const job = line.split(' ').slice(5).join(' ').replaceAll('\\%', '%')
+    await own.run(`env -i HOME="$HOME" ${path} sh -c ${quoted([job])}; holdfast backup --verify /backups/*.hfb`)
+    guide.end()
   })
 })

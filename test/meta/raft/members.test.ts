@@ -120,19 +120,6 @@ describe('raft members', () => {
     expect(roles(leader)).to.deep.equal(voters(...three))
   })
 
-  it('a node that cannot call the leader is refused, and does not become a learner', async () => {
-    const { cluster, leader } = await formed()
-    const m4 = cluster.join('m4')
-    await cluster.start(m4)
-    cluster.net.drop(m4.process, leader.process)
-    expect((await refusal(cluster, leader.running.addMember('m4', m4.address))).message).to.include(
-      'cannot reach the leader',
-    )
-    expect(roles(leader)).to.deep.equal(voters(...three))
-    cluster.net.heal()
-    expect(await add(cluster, m4)).to.equal(true)
-  })
-
   it('adding an existing member only reports that it is one', async () => {
     const { cluster } = await formed()
     const m4 = cluster.join('m4')

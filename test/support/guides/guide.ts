@@ -5,7 +5,7 @@ import { readTopic } from '../../../src/cli/help/topics.ts'
 export interface Block {
   readonly code: string
   /** From a first line such as `# on machine 2`, `# on machines 2 and 3`, `# on each machine` or `# on your own machine`. */
-  readonly machines: 'own' | 'each' | readonly number[] | undefined
+  readonly machines?: 'own' | 'each' | readonly number[]
 }
 
 function machinesOf(code: string): Block['machines'] {
@@ -30,7 +30,10 @@ export class Guide {
     const stale = Object.keys(notRun).filter((part) => !codes.some((code) => code.includes(part)))
     if (stale.length > 0) throw new Error(`no block of ${topic} has ${stale.join(', ')}`)
     const isRun = (code: string): boolean => !Object.keys(notRun).some((part) => code.includes(part))
-    this.#blocks = codes.filter(isRun).map((code) => ({ code, machines: machinesOf(code) }))
+    this.#blocks = codes.filter(isRun).map((code) => {
+      const machines = machinesOf(code)
+      return machines === undefined ? { code } : { code, machines }
+    })
   }
 
   /** Takes the next block, which must contain `part`. A test can therefore neither skip nor reorder blocks. */

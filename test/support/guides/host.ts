@@ -32,10 +32,10 @@ function ancestorsOf(path: string): string[] {
 /** `shared` is a directory of the host that holds the socket of the stand-ins. */
 function bootScript(name: string, shared: string): string {
   const checkout = realpathSync('.')
-  const aws = execFileSync('sh', ['-c', 'command -v aws'], { encoding: 'utf8' }).trim()
-  const needed = [checkout, process.execPath, realpathSync(aws)]
-  const mountOf = (path: string): string =>
-    execFileSync('findmnt', ['-fno', 'TARGET', '-T', path], { encoding: 'utf8' }).trim()
+  const output = (...command: readonly string[]): string =>
+    execFileSync('sh', ['-c', quoted(command)], { encoding: 'utf8' }).trim()
+  const needed = [checkout, process.execPath, realpathSync(output('command', '-v', 'aws'))]
+  const mountOf = (path: string): string => output('findmnt', '-fno', 'TARGET', '-T', path)
   const mounts = [...new Set(['/', ...needed.map(mountOf)])].sort()
   const standIn = quoted([process.execPath, `${import.meta.dirname}/stand-in-program.js`, `/run/test/${standInSocket}`])
   return `
@@ -60,6 +60,7 @@ function bootScript(name: string, shared: string): string {
     tr -d - </run/boot_id >/etc/machine-id
     chmod o+x ${quoted(needed.flatMap((path) => ancestorsOf(dirname(path))))} ${quoted([checkout])}
     useradd --create-home --user-group reader
+    chmod 750 ${home}
     mkdir -p /usr/local/lib/node_modules /etc/systemd/system
     ln -sfn ${quoted([checkout])} /usr/local/lib/node_modules/holdfast
     cd /usr/local/bin

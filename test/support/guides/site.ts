@@ -7,7 +7,8 @@ import { createServer, type Server } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
-import { hasNamespaces, Network } from '../endpoint/network.ts'
+import type { ClusterStatus } from '../../../src/sdk/api/admin-types.ts'
+import { hasNamespaces, Network, type Program } from '../endpoint/network.ts'
 import { until } from '../processes.ts'
 import type { Requirement } from '../requires.ts'
 import type { Block } from './guide.ts'
@@ -37,9 +38,9 @@ export class Site {
       let text = ''
       socket.on('error', () => undefined).on('data', (piece: Buffer) => (text += piece.toString()))
       socket.on('end', () => {
-        void this.#standIn(JSON.parse(text) as StandInCall)
-          .catch((error: unknown): Outcome => ({ code: 1, stdout: '', stderr: `${String(error)}\n` }))
-          .then((outcome) => socket.end(JSON.stringify(outcome)))
+        const answer = (outcome: Outcome): void => void socket.end(JSON.stringify(outcome))
+        const fail = (error: unknown): void => answer({ code: 1, stdout: '', stderr: `${String(error)}\n` })
+        this.#standIn(JSON.parse(text) as StandInCall).then(answer, fail)
       })
     })
   }
@@ -115,6 +116,34 @@ export class Site {
     const curl = 'curl -sSf --max-time 5 --retry 5 --retry-connrefused --retry-delay 1'
     const script = addresses.map((address) => `${curl} http://${address}/${probe}`).join('\n')
     await this.until(probe, () => this.own.run(script))
+  }
+
+  /** Waits until `command`, a `holdfast status`, shows three healthy machines with a member and a gateway each. */
+  async untilHealthy(host: Host, command: string): Promise<ClusterStatus> {
+    return await this.until('a healthy cluster', async () => {
+      const { stdout, stderr } = await host.attempt(`${command} --json`)
+      const status = JSON.parse(stdout) as ClusterStatus
+      const voters = status.meta?.filter(({ role }) => role !== 'learner')
+      if (status.verdict === 'healthy' && [voters, status.nodes, status.gateways].every(({ length }) => length === 3))
+        return status
+      const { codes, meta, gateways } = status
+      throw new Error(`${stderr}${JSON.stringify({ codes, meta, gateways })}`)
+    })
+  }
+
+  /** Leaves a script that ends in `holdfast server` running in a terminal. Resolves when it is ready. */
+  async serve(host: Host, script: string): Promise<Program> {
+    const terminal = host.start(script)
+    const isOver = (): boolean => !terminal.isRunning || terminal.output.includes('holdfast is ready')
+    await this.until(`${host.machine.name} is ready`, isOver).catch(() => undefined)
+    if (terminal.isRunning && isOver()) return terminal
+    throw new Error(`not ready on ${host.machine.name}:\n${script}\n${terminal.output}`)
+  }
+
+  /** Ctrl-C. */
+  async interrupt(terminal: Program): Promise<void> {
+    terminal.signal('SIGINT')
+    await terminal.ended
   }
 
   /** Like a power failure. The machine does not come back. */

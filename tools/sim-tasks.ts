@@ -39,6 +39,7 @@ export interface Task {
   readonly space?: boolean | undefined
   readonly sites?: boolean | undefined
   readonly partitions?: boolean | undefined
+  readonly members?: boolean | undefined
   readonly growth?: boolean | undefined
   /** A Raft scenario, as JSON, to run instead of the seed's plan. */
   readonly scenario?: string | undefined
@@ -118,6 +119,7 @@ async function runCluster(task: Task, trace: (line: string) => void): Promise<En
     sites,
     partitions: task.partitions,
     growth: task.growth,
+    members: task.members,
   }
   const result = await simulate({ ...options, trace: tracer(task, trace) })
   if (task.twice && (await simulate(options)).hash !== result.hash) throw differ()

@@ -61,6 +61,7 @@ cluster level only:
   --erasure         convert, lose and rebuild stripes, on real storage nodes; adds the faults ${stripeFaultKinds.join(', ')}
   --partitions      run silent machines and partial cuts one at a time, and bound stalls and leader changes
   --growth          grow from one disk to three machines under load; even seeds have faults
+  --members         grow to three meta members and replace each of them, with crashes and partitions
   --space           overwrite and fill small disks, with downloads and backups; adds the fault wrong-clock
   --sites           run two sites with all features drawn at random; its faults are ${faultsOfSites.join(', ')}`
 
@@ -100,6 +101,7 @@ function parseFlags() {
         sites: { type: 'boolean' },
         partitions: { type: 'boolean' },
         growth: { type: 'boolean' },
+        members: { type: 'boolean' },
         chaos: { type: 'string' },
         trace: { type: 'boolean', default: false },
         node: { type: 'string' },
@@ -152,6 +154,7 @@ const clusterOptions = [
   'sites',
   'partitions',
   'growth',
+  'members',
   'space',
 ] as const
 
@@ -169,7 +172,7 @@ function checkTogether(flags: Flags, level: Level | 'all'): void {
   if (level === 'raft') refuse(clusterOptions, '--level raft')
   if (flags.storage === 'model') refuse(['volumes', 'erasure', 'space'], '--storage model')
   if (flags.erasure === true) refuse(['volumes'], '--erasure')
-  for (const scenario of ['partitions', 'growth'] as const) {
+  for (const scenario of ['partitions', 'growth', 'members'] as const) {
     const others = clusterOptions.filter((name) => name !== scenario)
     if (flags[scenario] === true) refuse(others, `--${scenario}`)
   }
@@ -213,6 +216,7 @@ function settingsOf(flags: Flags): Settings {
       sites: flags.sites,
       partitions: flags.partitions,
       growth: flags.growth,
+      members: flags.members,
       scenario,
       shrinkRuns: flags.shrink ? shrinkRunsMax : 0,
     },
@@ -241,7 +245,7 @@ function repeatLine(task: Task, replay: string | undefined): string {
   if (replay !== undefined) return `npm run sim -- --replay ${replay} --trace`
   const parts = [`--level ${task.level} --seed ${task.seed}`]
   if (task.level === 'cluster') {
-    if (task.partitions !== true && task.growth !== true) parts.push(`--chaos ${task.chaosMs}`)
+    if (task.partitions !== true && task.growth !== true && task.members !== true) parts.push(`--chaos ${task.chaosMs}`)
     if (task.faults !== undefined) parts.push(`--faults ${task.faults.join(',')}`)
     if (task.clients !== undefined && task.space !== true) parts.push(`--clients ${task.clients}`)
     if (task.storage !== undefined) parts.push(`--storage ${task.storage}`)
@@ -249,6 +253,7 @@ function repeatLine(task: Task, replay: string | undefined): string {
     if (task.erasure === true) parts.push('--erasure')
     if (task.partitions === true) parts.push('--partitions')
     if (task.growth === true) parts.push('--growth')
+    if (task.members === true) parts.push('--members')
     if (task.space === true) parts.push('--space')
     if (task.sites === true) parts.push('--sites')
   }

@@ -113,7 +113,10 @@ function unitPart(inputs: Inputs, name: 'unit' | 'unit:slow' | 'unit:all'): Part
 }
 
 /** The simulator's seeds from 1 to `count`. No seed selects a `scenario` by itself. */
-function swarmParts(count: number, scenario?: 'erasure' | 'sites' | 'partitions' | 'growth' | 'space'): Part[] {
+function swarmParts(
+  count: number,
+  scenario?: 'erasure' | 'sites' | 'partitions' | 'growth' | 'members' | 'space',
+): Part[] {
   return Array.from({ length: Math.ceil(count / seedsPerPart) }, (_, i) => {
     const from = i * seedsPerPart + 1
     const seeds = Math.min(seedsPerPart, count - from + 1)
@@ -134,6 +137,7 @@ function simParts(inputs: Inputs, seeds: number): Part[] {
     ...swarmParts(6, 'sites'),
     ...swarmParts(2, 'partitions'),
     ...swarmParts(4, 'growth'),
+    ...swarmParts(2, 'members'),
     ...swarmParts(3, 'space'),
   ]
 }
@@ -189,6 +193,7 @@ function longParts(inputs: Inputs): Part[] {
     ...swarmParts(1000, 'sites'),
     ...swarmParts(25, 'partitions'),
     ...swarmParts(25, 'growth'),
+    ...swarmParts(25, 'members'),
     ...swarmParts(14, 'space'),
   ]
 }

@@ -38,6 +38,7 @@ import { VolumeLedger } from '../check/volume-ledger.ts'
 import type { SimWorker, WorkloadOptions } from '../clients/workload.ts'
 import { spaceDiskSizes, type SpacePlan } from '../space/plan.ts'
 import { SpaceScenario } from '../space/scenario.ts'
+import { MembersScenario } from '../members/scenario.ts'
 import { GrowthScenario } from '../growth/scenario.ts'
 
 const bucket = 'bucket'
@@ -396,6 +397,7 @@ class Simulation extends SimRun implements SimContext {
 
 /** Runs one seed. Rejects with a SimFailure on the first safety or liveness violation. */
 export async function simulate(options: SimOptions): Promise<SimResult> {
+  if (options.members === true) return await new MembersScenario(options).run()
   if (options.growth === true) return await new GrowthScenario(options).run()
   if (options.partitions === true) return await new PartitionScenario(options).run()
   const run = options.sites === undefined ? new Simulation(options) : new SitesScenario(options, options.sites.crypto)

@@ -19,6 +19,8 @@ export interface SimOptions extends SwarmOverrides {
   readonly partitions?: boolean | undefined
   /** Grows a cluster from one disk to three machines. */
   readonly growth?: boolean | undefined
+  /** Grows to three meta members and replaces each of them, with faults. */
+  readonly members?: boolean | undefined
   /** The faults to choose from. By default the seed selects a subset. */
   readonly faults?: readonly FaultKind[] | undefined
   /** Virtual time during which faults are injected. */

@@ -4,6 +4,7 @@ import type { Command } from 'commander'
 import type { Surroundings } from './context.ts'
 import { addPolicyCommands } from './access/policies.ts'
 import { addSecurityCommands } from './access/security.ts'
+import { addTokenCommands } from './access/tokens.ts'
 import { addUserCommands } from './access/users.ts'
 import { addBenchCommands } from './bench/bench.ts'
 import { addBucketCommands } from './data/bucket-commands.ts'
@@ -54,6 +55,7 @@ export function addOtherCommands(program: Command, surroundings: Surroundings): 
   addUserCommands(program, surroundings)
   addPolicyCommands(program, surroundings)
   addSecurityCommands(program, surroundings)
+  addTokenCommands(program, surroundings)
   addReplicationCommands(program, surroundings)
   addWebhookCommands(program, surroundings)
   addBenchCommands(program, surroundings)

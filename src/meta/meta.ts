@@ -15,6 +15,7 @@ import type { NetServer } from '../ports/net.ts'
 import { Guard } from './access/guard.ts'
 import { capabilityHooks } from './capability/hooks.ts'
 import { Control } from './control/control.ts'
+import { EnrollmentService } from './enrollment/service.ts'
 import { Handover } from './handover/handover.ts'
 import { serveBackups } from './recovery/backup.ts'
 import { createCalls, redirectWithoutState } from './rpc/handlers.ts'
@@ -83,6 +84,7 @@ class Node implements MetaNode {
   readonly #time: ClusterTime
   readonly #control: Control
   readonly #handover: Handover
+  readonly #enrollment: EnrollmentService
   readonly #security: ClusterSecurity
   readonly #masterKey: MasterKeyGuard
   #guard: Guard | undefined
@@ -114,9 +116,12 @@ class Node implements MetaNode {
     this.#env = { ...env, clock: this.#time.clock }
     this.#control = new Control(this.#env, { ...parts, time: this.#time }, config)
     this.#handover = new Handover(env, { replicator: this.#replicator, control: this.#control })
+    this.#enrollment = new EnrollmentService({ ...parts, env: this.#env, control: this.#control, time: this.#time })
+    this.#machine.onAccess(() => this.#enrollment.sessions.changed())
     this.#machine.onCluster((cluster) => this.#clusterChanged(cluster))
     this.#replicator.onApplied((index, results) => {
       this.#control.onApplied(index, results)
+      this.#enrollment.onApplied(results)
     })
     this.#replicator.onLeadership((term, loss) => this.#onLeadership(term, loss))
     const fatal = (reason: Error): void => {
@@ -151,7 +156,10 @@ class Node implements MetaNode {
       }),
     )
     const members = new MemberNotices(() => this.status().peers.map(({ addresses }) => addresses))
-    this.#replicator.onMembers(() => members.changed())
+    this.#replicator.onMembers(() => {
+      members.changed()
+      this.#enrollment.sessions.changed()
+    })
     this.#service = serveMeta(server, redirectWithoutState(deps, calls), this.#env, {
       guard,
       members,
@@ -160,6 +168,7 @@ class Node implements MetaNode {
       served: (host) => this.#handover.served.add(host),
     })
     this.#stopBackups = serveBackups(server, deps, guard)
+    this.#enrollment.bind(server)
     const nodes = this.#security.protect(server)
     this.#replicator.bind(nodes, (request, context) => this.#security.answer(request, context))
     this.#handover.bind(nodes)
@@ -186,6 +195,7 @@ class Node implements MetaNode {
   async stop(): Promise<void> {
     this.#stopping = true
     this.#handover.stop()
+    this.#enrollment.stop()
     this.#security.stop()
     this.#masterKey.stop()
     this.#stopBackups()
@@ -260,6 +270,7 @@ class Node implements MetaNode {
     this.#time.stepDown()
     if (term === undefined) {
       this.#control.stepDown()
+      this.#enrollment.sessions.changed()
       return
     }
     this.#becomeLeader(term).then(

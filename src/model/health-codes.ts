@@ -408,6 +408,15 @@ export const healthCodes = {
     undo: '`holdfast security set permissive`.',
     page: 'securing.md#require-credentials',
   },
+  MASTER_KEY_NOT_EXPORTED: {
+    meaning:
+      '`holdfast server` has created the master key, and only the machines with a meta node have it. Without it, no backup can be restored. This is a notice: it does not change the verdict.',
+    check: '`holdfast machine ls` shows the machines that run a meta node.',
+    act: 'On one of them, run `holdfast master-key export --dir DIR FILE`. Keep the file outside the cluster, and apart from its backups.',
+    verify: 'The notice clears.',
+    undo: 'Nothing to undo.',
+    page: 'certificates.md#master-key',
+  },
   CERT_EXPIRING: {
     meaning:
       'A certificate or CA of a node, a gateway or a replicator has expired, or has less than 30 days and less than a quarter of its lifetime left. Connections that depend on it are refused from its expiry. This code does not change the verdict.',

@@ -280,6 +280,16 @@ export const metaCalls = {
     v1.SecurityStatusReply,
   ),
   revokeCertificate: metaCall('RevokeCertificate', 'holdfast:ManageAccess', v1.RevokedCertificate, v1.Empty),
+  importAuthority: metaCall('ImportAuthority', 'holdfast:ManageAccess', v1.ImportAuthorityRequest, v1.Empty),
+  noteMasterKeyExport: metaCall(
+    'NoteMasterKeyExport',
+    'holdfast:ManageAccess',
+    v1.NoteMasterKeyExportRequest,
+    v1.Empty,
+  ),
+  createToken: metaCall('CreateToken', 'holdfast:ManageAccess', v1.CreateTokenRequest, v1.CreateTokenReply),
+  listTokens: metaCall('ListTokens', 'holdfast:ReadAccess', v1.Empty, v1.ListTokensReply),
+  revokeToken: metaCall('RevokeToken', 'holdfast:ManageAccess', v1.NameRequest, v1.Empty),
 
   createJob: metaCall('CreateJob', 'holdfast:ManageJobs', v1.CreateJobRequest, v1.Job),
   changeJob: metaCall('ChangeJob', 'holdfast:ManageJobs', v1.ChangeJobRequest, v1.Job),
@@ -343,6 +353,10 @@ export const nodeMethods = {
     v1.FindLeaderRequest,
     v1.FindLeaderReply,
   ),
+}
+
+export const enrollmentMethods = {
+  checkIn: method('/holdfast.v1.Enrollment/CheckIn', 'stream', 'machine', v1.CheckInRequest, v1.CheckInReply),
 }
 
 const raftMessages = method(`${raft}Messages`, 'stream', 'meta-node', v1.RaftFrame, v1.RaftWelcome)

@@ -6,7 +6,14 @@ import { loadSync, type ServiceDefinition } from '@grpc/proto-loader'
 import { expect } from 'chai'
 import { protoRoot } from '../../src/drivers/grpc/reflection.ts'
 import { v1 } from '../../src/wire/messages.ts'
-import { metaCalls, metaMethods, nodeMethods, raftMethods, storageMethods } from '../../src/wire/methods.ts'
+import {
+  enrollmentMethods,
+  metaCalls,
+  metaMethods,
+  nodeMethods,
+  raftMethods,
+  storageMethods,
+} from '../../src/wire/methods.ts'
 import { codeOnly, readSources } from '../../tools/tidy/source.ts'
 
 describe('method descriptors', () => {
@@ -17,7 +24,13 @@ describe('method descriptors', () => {
     { includeDirs: [protoRoot()] },
   )
   const rpcsOf = (service: string) => Object.values(definition[`holdfast.v1.${service}`] as ServiceDefinition)
-  const services = { Meta: metaMethods, Storage: storageMethods, NodeControl: nodeMethods, Raft: raftMethods }
+  const services = {
+    Meta: metaMethods,
+    Storage: storageMethods,
+    NodeControl: nodeMethods,
+    Raft: raftMethods,
+    Enrollment: enrollmentMethods,
+  }
 
   for (const [service, methods] of Object.entries(services)) {
     it(`list the same RPCs as the ${service} service`, () => {

@@ -23,6 +23,7 @@ import { Peer, printable, recheckMs } from './peer.ts'
 import type { ClientSecurity, TlsMaterial } from './types.ts'
 
 const roleOfService: Readonly<Record<string, NodeRole>> = {
+  'holdfast.v1.Enrollment': 'meta',
   'holdfast.v1.Meta': 'meta',
   'holdfast.v1.NodeControl': 'meta',
   'holdfast.v1.Raft': 'meta',

@@ -4,7 +4,7 @@
  * Invariant: a node certificate is not backdated. A revocation rejects the certificates that start before it.
  */
 
-import { createPrivateKey, KeyObject, randomBytes, webcrypto, X509Certificate } from 'node:crypto'
+import { createHash, createPrivateKey, KeyObject, randomBytes, webcrypto, X509Certificate } from 'node:crypto'
 import { isIP } from 'node:net'
 import { domainToASCII } from 'node:url'
 import type * as X509 from '@peculiar/x509'
@@ -50,7 +50,7 @@ function checkName(kind: string, name: string, isValid: boolean): void {
   throw new StoreError('USAGE', `${quote(name)} is not a ${kind} name: use at most 63 of a-z, 0-9, ".", "_" and "-"`)
 }
 
-function alternativeName(host: string): X509.JsonGeneralName {
+function alternativeNameOf(host: string): X509.JsonGeneralName | undefined {
   const address = host.replace(/^\[(.*)\]$/, '$1')
   if (isIP(address) === 4) return { type: 'ip', value: address }
   // The URL parser rewrites an embedded IPv4 address, which the library would encode wrongly.
@@ -61,7 +61,22 @@ function alternativeName(host: string): X509.JsonGeneralName {
   if (name.length <= 253 && isIP(name) === 0 && /^(\*\.)?[\w-]{1,63}(\.[\w-]{1,63})*$/.test(name)) {
     return { type: 'dns', value: name }
   }
+  return undefined
+}
+
+export function isCertificateHost(host: string): boolean {
+  return alternativeNameOf(host) !== undefined
+}
+
+function alternativeName(host: string): X509.JsonGeneralName {
+  const name = alternativeNameOf(host)
+  if (name !== undefined) return name
   throw new StoreError('USAGE', `${quote(host)} is not a host name or an IP address: give it without a port`)
+}
+
+/** SHA-256 of the certificate in DER, in hex digits. */
+export function hashOfCertificate(certificate: X509Certificate): string {
+  return createHash('sha256').update(certificate.raw).digest('hex')
 }
 
 /** The cluster that a CA of `createAuthority` names. */
@@ -94,22 +109,46 @@ export async function createAuthority(cluster: string, validity: Partial<Validit
   return { cert: `${certificate.toString('pem')}\n`, key: keys.pem }
 }
 
-/** A certificate for servers and clients, with a new key. It ends no later than its CA. Throws USAGE. */
-export async function issueCertificate(
+/** Throws USAGE for a CA that this file cannot issue with. */
+export function issuerOf(
   authority: CertificateAndKey,
-  request: CertificateRequest,
-): Promise<CertificateAndKey> {
+  named?: string,
+): { readonly issuer: X509Certificate; readonly issuerKey: KeyObject; readonly cluster: string } {
   const issuer = new X509Certificate(authority.cert)
-  const { role, node, cluster = clusterOfAuthority(issuer) } = request
-  const { notBeforeMs = Date.now(), notAfterMs = notBeforeMs + certificateDaysDefault * dayMs } = request
+  const cluster = named ?? clusterOfAuthority(issuer)
   const issuerKey = createPrivateKey(authority.key)
   if (cluster === undefined || issuerKey.asymmetricKeyDetails?.namedCurve !== 'prime256v1') {
     throw new StoreError('USAGE', 'this CA was not made by "holdfast cert init": issue with the tools of that CA')
   }
+  return { issuer, issuerKey, cluster }
+}
+
+/** Like `certifyKey`, with a new key. */
+export async function issueCertificate(
+  authority: CertificateAndKey,
+  request: CertificateRequest,
+): Promise<CertificateAndKey> {
+  const keys = await generateKeys()
+  const publicKey = KeyObject.from(keys.publicKey).export({ type: 'spki', format: 'der' })
+  return { cert: await certifyKey(authority, { ...request, publicKey }), key: keys.pem }
+}
+
+/**
+ * A certificate for servers and clients, in PEM. `publicKey` is a P-256 SubjectPublicKeyInfo in DER. The certificate
+ * ends no later than its CA. Throws USAGE.
+ */
+export async function certifyKey(
+  authority: CertificateAndKey,
+  request: CertificateRequest & { readonly publicKey: Uint8Array },
+): Promise<string> {
+  const { issuer, issuerKey, cluster } = issuerOf(authority, request.cluster)
+  const { role, node, notBeforeMs = Date.now(), notAfterMs = notBeforeMs + certificateDaysDefault * dayMs } = request
   checkName('node', node, isNodeId(node))
   const names = [...new Set(request.hosts)].map(alternativeName)
   const x509 = await loadLibrary()
-  const keys = await generateKeys()
+  const publicKey = await webcrypto.subtle.importKey('spki', Buffer.from(request.publicKey), algorithm, true, [
+    'verify',
+  ])
   const parent = new x509.X509Certificate(authority.cert)
   const encodedKey = issuerKey.export({ type: 'pkcs8', format: 'der' })
   const certificate = await x509.X509CertificateGenerator.create({
@@ -118,16 +157,16 @@ export async function issueCertificate(
     notBefore: new Date(notBeforeMs),
     notAfter: new Date(Math.min(notAfterMs, validityOf(issuer).notAfterMs)),
     signingAlgorithm: algorithm,
-    publicKey: keys.publicKey,
+    publicKey,
     signingKey: await webcrypto.subtle.importKey('pkcs8', encodedKey, algorithm, false, ['sign']),
     extensions: [
       new x509.BasicConstraintsExtension(false, undefined, true),
       new x509.KeyUsagesExtension(x509.KeyUsageFlags.digitalSignature, true),
       new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.serverAuth, x509.ExtendedKeyUsage.clientAuth]),
       new x509.SubjectAlternativeNameExtension([{ type: 'url', value: identityUri(cluster, role, node) }, ...names]),
-      await x509.SubjectKeyIdentifierExtension.create(keys.publicKey),
+      await x509.SubjectKeyIdentifierExtension.create(publicKey),
       await x509.AuthorityKeyIdentifierExtension.create(parent.publicKey),
     ],
   })
-  return { cert: `${certificate.toString('pem')}\n`, key: keys.pem }
+  return `${certificate.toString('pem')}\n`
 }

@@ -1,4 +1,4 @@
-/** `holdfast cert init | issue | show | revoke`. Only `revoke` needs a running cluster. */
+/** `holdfast cert init | issue | show | import | revoke`. Only the last two need a running cluster. */
 
 import type { Command } from 'commander'
 import { type CommonOptions, runWithStore, type Surroundings, withCommon } from '../../cli/context.ts'
@@ -6,6 +6,7 @@ import { examples } from '../../cli/format.ts'
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import { type NodeRole, nodeRoles } from '../../model/access/security.ts'
+import { addImportCommand } from '../enrollment/commands.ts'
 import type { InitFlags, IssueFlags, ShowFlags } from './offline-commands.ts'
 
 function roleOf(text: string): NodeRole {
@@ -58,6 +59,7 @@ export function addCertCommands(program: Command, surroundings: Surroundings): v
     .action(async (files: string[], flags: ShowFlags) =>
       (await import('./offline-commands.ts')).runShow(files, flags, surroundings),
     )
+  addImportCommand(cert, surroundings)
   withCommon(cert.command('revoke <role> <node>'))
     .description('make the cluster reject every certificate that has been issued to a node so far')
     .addHelpText('after', examples('holdfast cert revoke storage s3'))

@@ -3,6 +3,7 @@
 import type { Command } from 'commander'
 import type { Surroundings } from '../../cli/context.ts'
 import { addCertCommands } from '../certs/cert-commands.ts'
+import { addMasterKeyCommands } from '../enrollment/commands.ts'
 import { addBenchRepair } from '../drill/bench-repair-command.ts'
 import { addNodeCommands } from '../node/node-commands.ts'
 import { addServiceCommands } from '../service/clients.ts'
@@ -15,5 +16,6 @@ export function addMainCommands(program: Command, surroundings: Surroundings): v
   addShareCommand(program, surroundings)
   addBackupCommands(program, surroundings)
   addCertCommands(program, surroundings)
+  addMasterKeyCommands(program, surroundings)
   addBenchRepair(program, surroundings)
 }

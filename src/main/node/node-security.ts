@@ -6,6 +6,7 @@ import { type SecurityConfig, tlsFlags } from '../../config/node-security.ts'
 import type { Environment } from '../../config/environment.ts'
 import { masterKeyVariable, readMasterKey, readMetricsToken } from '../../config/secrets.ts'
 import { splitAddress } from '../../drivers/net/sockets.ts'
+import { createEnrollmentDriver } from '../../drivers/enrollment/driver.ts'
 import { nodeCrypto } from '../../drivers/system/crypto.ts'
 import { AuditFile, checkAuditFile } from '../../drivers/telemetry/audit-file.ts'
 import { type AuditSink, createAuditLog } from '../../drivers/telemetry/audit-log.ts'
@@ -143,6 +144,7 @@ export async function openSecurity(env: SecurityEnv, setup: SecuritySetup): Prom
       expiresMs: () => material?.current().expiresMs,
       certificates: () => material?.current().validities ?? [],
       masterKey,
+      enrollment: masterKey && material && createEnrollmentDriver(() => material.current()),
       hasMetricsToken: metricsToken !== undefined,
       replacesMasterKey: config.replacesMasterKey,
     },

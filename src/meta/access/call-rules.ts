@@ -23,6 +23,7 @@ import {
 import { checkBucketName, checkBucketOrVolumes, keyBytesMax } from '../../model/names.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { metaCalls } from '../../wire/methods.ts'
+import { enrollmentRules } from '../enrollment/call-rules.ts'
 import { jobRules } from '../jobs/call-rules.ts'
 import { configureNeeds, createConfiguredNeeds, createNeed, hideSettings, readNeeds } from './bucket-rules.ts'
 import { replicaRules, withholdRights } from '../replica/access-rules.ts'
@@ -305,6 +306,7 @@ export const callRules: CallRules = {
     subject: ({ user, grant }) => `user/${user} ${grant?.level ?? ''} ${grant?.bucket ?? ''}/${grant?.prefix ?? ''}`,
   },
   checkPolicy: { subject: ({ user }) => `user/${user}` },
+  ...enrollmentRules,
   securityStatus: byPermission,
   setSecurityMode: { subject: ({ mode }) => `mode/${mode}` },
   revokeCertificate: { subject: ({ role, node }) => `${role}/${node}` },

@@ -61,6 +61,7 @@ import { createSecurityCalls } from './admin/security-calls.ts'
 import { createBucketCalls } from './data/bucket-calls.ts'
 import { createCallerCalls } from './data/caller-calls.ts'
 import { createGatewayCalls } from './data/gateway-calls.ts'
+import { createEnrollmentCalls } from '../enrollment/calls.ts'
 import { createFeedCalls } from '../feed/calls.ts'
 import { createReplicaCalls } from '../replica/calls.ts'
 import { createJobCalls } from '../jobs/calls.ts'
@@ -124,6 +125,7 @@ function storedFormCalls(deps: HandlerDeps): MetaCalls {
     ...createGatewayTableCalls(deps),
     ...createAccessCalls(deps),
     ...createSecurityCalls(deps),
+    ...createEnrollmentCalls(deps, barrier),
     ...createClockCalls(deps),
     ...createDefaultsCalls(deps, barrier),
     ...createClaimCalls(deps),

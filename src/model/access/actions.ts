@@ -13,9 +13,9 @@ export const clusterActions = {
   'holdfast:ManageJobs': 'Add, change and remove replication rules and webhooks, and read their secrets and notes',
   'holdfast:RunJobs': 'Run replication rules and webhooks as a replicator, which reads their secrets and notes',
   'holdfast:SubscribeWebhook': 'Subscribe a bucket to a webhook',
-  'holdfast:ReadAccess': 'List users, keys and policies, and check a policy',
+  'holdfast:ReadAccess': 'List users, keys, join tokens and policies, and check a policy',
   'holdfast:ManageAccess':
-    'Change users, keys, policies, the defaults and the security mode, which can grant any other right',
+    'Change users, keys, join tokens, policies, the defaults and the security mode, which can grant any other right',
 } as const
 
 /** Any action of S3, spelt as in core/auth/vocabulary.ts. */
@@ -31,6 +31,6 @@ export type MetaPermission = S3Action | ClusterAction | 'per-object' | 'writer' 
 
 /**
  * Who may make a call of any service. `capability`: the request carries one. `meta-node`, `storage-node`: a certificate
- * of that role. `open`: anyone.
+ * of that role. `machine`: a signature by a machine's key, which must be known or come with a token. `open`: anyone.
  */
-export type Permission = MetaPermission | 'capability' | 'meta-node' | 'storage-node' | 'open'
+export type Permission = MetaPermission | 'capability' | 'meta-node' | 'storage-node' | 'machine' | 'open'

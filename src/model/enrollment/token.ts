@@ -2,7 +2,8 @@
 
 import { StoreError } from '../errors.ts'
 
-export type TokenState = 'valid' | 'expired' | 'used' | 'revoked'
+export const tokenStates = ['valid', 'expired', 'used', 'revoked'] as const
+export type TokenState = (typeof tokenStates)[number]
 
 export const tokenIdBytes = 6
 export const tokenSecretBytes = 32

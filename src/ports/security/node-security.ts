@@ -3,6 +3,7 @@
 import type { CertificateValidity } from '../../model/access/certificate-expiry.ts'
 import type { NodeIdentity, SecurityMode } from '../../model/access/security.ts'
 import type { Crypto } from './crypto.ts'
+import type { EnrollmentDriver } from './enrollment.ts'
 
 /** One line of the audit log. No field ever holds a secret. */
 export interface AuditEntry {
@@ -49,6 +50,8 @@ export interface NodeSecurity {
   certificates?(): readonly CertificateValidity[]
   /** 32 bytes. Only on meta nodes, and there always present unless the configured mode is `off`. */
   readonly masterKey: Uint8Array | undefined
+  /** Only on a meta node that has a certificate. */
+  readonly enrollment?: EnrollmentDriver | undefined
   /** Only callers with a token get the metrics, so they may hold names. */
   readonly hasMetricsToken?: boolean
   /** The check value of a lost or leaked master key that `masterKey` may replace. */

@@ -23,6 +23,7 @@ import { within } from '../call/scope.ts'
 import { probeClusterId, probeMembers } from './probe-members.ts'
 import type { Admin, MetaAdmin, QuotaAdmin, RepairAdmin, ScrubAdmin } from '../api/admin-types.ts'
 import { createMachinesAdmin } from '../machines/admin.ts'
+import { createEnrollmentAdmin } from '../enrollment/admin.ts'
 import { createClockAdmin } from '../clock/admin.ts'
 import { createDefaultsAdmin } from '../defaults/admin.ts'
 
@@ -121,6 +122,7 @@ export function createAdmin(env: Env, caller: MetaCaller, addresses: readonly st
         ),
     },
     ...createClockAdmin(env, meta),
+    ...createEnrollmentAdmin(env, meta),
     defaults: createDefaultsAdmin(env, meta),
     scrub: createScrub(env, meta),
     repair: createRepair(env, meta),

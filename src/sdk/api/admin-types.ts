@@ -11,6 +11,7 @@ import type { FailureTolerance } from '../../model/disks/tolerance.ts'
 import type { DiskState, Health, Mode, RepairClass, RepairHold, RepairPreset } from '../../model/states.ts'
 import type { MachinesAdmin } from '../machines/types.ts'
 import type { ClockAdmin } from '../clock/types.ts'
+import type { EnrollmentAdmin } from '../enrollment/types.ts'
 import type { BackupClaim, BackupOptions, LastBackup, SpaceUsage } from './space-types.ts'
 import type { DefaultsAdmin } from '../defaults/types.ts'
 
@@ -457,7 +458,7 @@ export interface DiskWriteTest {
   readonly error: string | null
 }
 
-export interface Admin extends ClockAdmin {
+export interface Admin extends ClockAdmin, EnrollmentAdmin {
   /** Asks the leader. NO_QUORUM or UNAVAILABLE when there is none. */
   status(options?: CallLimits): Promise<ClusterStatus>
   /** The cluster's id. Unlike `status`, it needs no permission. */

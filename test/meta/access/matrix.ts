@@ -170,6 +170,11 @@ export const matrix: Readonly<Record<string, readonly Entry[]>> = {
   'Meta/SecurityStatus': [[monitors, {}]],
   'Meta/SetSecurityMode': [[admins, {}]],
   'Meta/RevokeCertificate': [[admins, {}]],
+  'Meta/ImportAuthority': [[admins, {}]],
+  'Meta/NoteMasterKeyExport': [[admins, {}]],
+  'Meta/CreateToken': [[admins, {}]],
+  'Meta/ListTokens': [[admins, {}]],
+  'Meta/RevokeToken': [[admins, {}]],
   'Meta/CreateJob': [[admins, {}]],
   'Meta/ChangeJob': [[admins, {}]],
   'Meta/RemoveJob': [[admins, {}]],
@@ -196,6 +201,8 @@ export const matrix: Readonly<Record<string, readonly Entry[]>> = {
   'Raft/HandedOver': [[['meta'], (from) => ({ from })]],
   'NodeControl/FindLeader': [[['storage'], (from) => ({ from })]],
   'NodeControl/Attach': [[['storage'], (node) => ({ register: { node } })]],
+  // The first answer is a challenge. Any other needs a machine's key, which test/main/enrollment checks.
+  'Enrollment/CheckIn': [[[...users, ...nodes, ...badKeys, 'revoked certificate', 'none'], {}]],
 
   // Only a capability opens a chunk, and no caller here has one.
   'Storage/Chunks': [

@@ -7,6 +7,7 @@ import type { holdfast } from '../../../wire/messages.ts'
 import type { Leadership } from '../../control/leadership.ts'
 import { coverByMachines } from '../../control/machines/down-findings.ts'
 import { locateMetaNodes } from '../../control/machines/meta-locations.ts'
+import { masterKeyNotices } from '../../enrollment/calls.ts'
 import type { Handover } from '../../handover/handover.ts'
 import type { JobsStatus } from '../../jobs/control.ts'
 import { lagEntry } from '../../jobs/report.ts'
@@ -36,7 +37,7 @@ export type ControlPart = Pick<
 >
 
 export interface StatusSources {
-  readonly machine: Pick<MetaMachine, 'applied' | 'cluster'>
+  readonly machine: Pick<MetaMachine, 'applied' | 'cluster'> & Partial<Pick<MetaMachine, 'points'>>
   readonly replicator: Pick<Replicator, 'status' | 'clusterIncarnation'>
   readonly control: { readonly current: Leadership | undefined }
   readonly security?: Pick<ClusterSecurity, 'findings'>
@@ -89,6 +90,7 @@ export function composeStatus(
       ...(backupAges?.notices() ?? []),
       ...(members?.notices() ?? []),
       ...security.notices,
+      ...(sources.machine.points ? masterKeyNotices(sources.machine.points) : []),
       ...(sources.handover?.notices() ?? []),
       ...clocks.notices.filter(({ code }) => !security.notices.some((one) => one.code === code)),
     ],

@@ -1,0 +1,85 @@
+/** `token create | ls | revoke`: the tokens with which machines join. */
+
+import type { Command } from 'commander'
+import { defaultPorts } from '../../model/address.ts'
+import { enrollmentLimits, machineRoles } from '../../model/enrollment/machines.ts'
+import { StoreError } from '../../model/errors.ts'
+import { quote } from '../../model/names.ts'
+import type { CreateTokenOptions } from '../../sdk/enrollment/types.ts'
+import { type CommonOptions, parseTime, type Run, runWithStore, type Surroundings, withCommon } from '../context.ts'
+import { examples, showTime, table } from '../format.ts'
+
+interface CreateFlags extends CommonOptions {
+  readonly role: string
+  readonly ttl: string
+  readonly uses?: string
+}
+
+function optionsOf(flags: CreateFlags): CreateTokenOptions {
+  const role = machineRoles.find((one) => one === flags.role)
+  if (role === undefined) throw new StoreError('USAGE', `--role ${quote(flags.role)} is not server or storage`)
+  if (flags.uses !== undefined && !/^[1-9]\d{0,8}$/.test(flags.uses)) {
+    throw new StoreError('USAGE', `--uses ${quote(flags.uses)} is not a number of machines: give 1 or more`)
+  }
+  const ttlMs = Math.ceil(parseTime(flags.ttl, '--ttl', enrollmentLimits.tokenMsMax))
+  return { role, ttlMs, uses: flags.uses === undefined ? undefined : Number(flags.uses) }
+}
+
+/** The leader's address, for the join command. A caller who may not read the status gets a placeholder. */
+async function joinAddress(run: Run): Promise<string> {
+  const status = await run.store.admin.status(run.limits).catch(() => undefined)
+  const address = status?.meta.find(({ role }) => role === 'leader')?.address ?? 'HOST'
+  return address.replace(new RegExp(`:${defaultPorts.meta}$`), '')
+}
+
+async function create(run: Run, options: CreateTokenOptions): Promise<void> {
+  const created = await run.store.admin.tokens.create({ ...options, ...run.limits })
+  run.result({ ...created, role: options.role }, created.token)
+  const remarks = [
+    `Token ${created.id} is valid until ${showTime(created.expiresMs)} UTC.`,
+    options.role === 'server'
+      ? 'A server token gives full control of the cluster: keep it secret.'
+      : 'A storage token admits machines that store and can read chunks: keep it secret.',
+    'Copy it into a file on the new machine, and run there:',
+    `  holdfast server --join ${await joinAddress(run)} --token-file FILE --data DIR --disk DIR`,
+  ]
+  run.surroundings.stderr.write(`${remarks.join('\n')}\n`)
+}
+
+async function list(run: Run): Promise<void> {
+  const tokens = await run.store.admin.tokens.list(run.limits)
+  const rows = tokens.map(({ id, role, state, uses, usesMax, expiresMs }) => [
+    ...[id, role, state],
+    usesMax === null ? String(uses) : `${uses} of ${usesMax}`,
+    showTime(expiresMs),
+  ])
+  run.result(
+    { tokens },
+    rows.length === 0 ? 'no tokens' : table(['ID', 'ROLE', 'STATE', 'USES', 'EXPIRES (UTC)'], rows),
+  )
+}
+
+export function addTokenCommands(program: Command, surroundings: Surroundings): void {
+  const token = program.command('token').description('create, list and revoke the tokens with which machines join')
+  withCommon(token.command('create'))
+    .description('print a new join token, alone on stdout')
+    .option('--role <role>', 'server, which gives full control, or storage', 'server')
+    .option('--ttl <time>', 'how long the token is valid', '24h')
+    .option('--uses <n>', 'how many machines it admits (default: no limit)')
+    .addHelpText('after', examples('holdfast token create > token', 'holdfast token create --role storage --uses 1'))
+    .action((flags: CreateFlags) => {
+      const options = optionsOf(flags)
+      return runWithStore(surroundings, flags, (run) => create(run, options))
+    })
+  withCommon(token.command('ls'))
+    .description('list the tokens, without their secrets')
+    .action((flags: CommonOptions) => runWithStore(surroundings, flags, list))
+  withCommon(token.command('revoke <id>'))
+    .description('end a token; machines that have joined with it stay')
+    .action((id: string, flags: CommonOptions) =>
+      runWithStore(surroundings, flags, async (run) => {
+        await run.store.admin.tokens.revoke(id, run.limits)
+        run.result({ id, revoked: true }, `revoked token ${id}`)
+      }),
+    )
+}

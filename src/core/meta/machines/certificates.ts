@@ -1,0 +1,39 @@
+/** Which certificates a machine gets, and when it gets new ones. All of it follows from the machine's record. */
+
+import type { MachineNode } from '../../../model/enrollment/machines.ts'
+import type { RecordReader } from '../objects/versions.ts'
+import { isRemovedStorageNode, nodesOf, revokedMsOf } from './read.ts'
+import type { MachineRecord } from './schema.ts'
+
+const loopback = ['localhost', '127.0.0.1', '::1'] as const
+/** Certificates start at most this long after the entry that allowed them. */
+const postdatedMsMax = 2000
+
+export interface CertifiedNode extends MachineNode {
+  readonly hosts: readonly string[]
+}
+
+/** The nodes that the machine must run. A storage certificate names no loopback address: no client could need it. */
+export function certifiedNodes(reader: RecordReader, machine: MachineRecord): CertifiedNode[] {
+  const { host, name, s3Names, lostMember } = machine
+  const hosts = { storage: [host], meta: [host, ...loopback], gateway: [host, name, ...loopback, ...s3Names] }
+  return nodesOf(machine)
+    .filter(({ role, id }) => !(role === 'storage' ? isRemovedStorageNode(reader, id) : role === 'meta' && lostMember))
+    .map((node) => ({ ...node, hosts: hosts[node.role] }))
+}
+
+/** At 50 to 60 % of the lifetime. The key decides, so that machines which joined together renew apart. */
+export function renewalMs({ issuedMs, publicKey }: MachineRecord, certificateMs: number): number {
+  return issuedMs + Math.floor(certificateMs * (0.5 + (publicKey.at(-1) ?? 0) / 2560))
+}
+
+/** Also true after the time was set back, and for a storage node that was removed and activated again. */
+export function isRenewalDue(
+  reader: RecordReader,
+  machine: MachineRecord,
+  certificateMs: number,
+  nowMs: number,
+): boolean {
+  if (nowMs >= renewalMs(machine, certificateMs) || machine.issuedMs > nowMs + postdatedMsMax) return true
+  return certifiedNodes(reader, machine).some((node) => (revokedMsOf(reader, node) ?? -1) >= machine.issuedMs)
+}

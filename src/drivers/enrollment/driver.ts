@@ -1,0 +1,32 @@
+/** The EnrollmentDriver port of a meta node. */
+
+import { X509Certificate } from 'node:crypto'
+import type { Authority, EnrollmentDriver } from '../../ports/security/enrollment.ts'
+import { certifyKey, hashOfCertificate, isCertificateHost, issuerOf } from '../tls/issue.ts'
+import { parseCertificates, parsePrivateKey, refused } from '../tls/pem.ts'
+import type { TlsMaterial } from '../tls/types.ts'
+import { probeAddress } from './address-proof.ts'
+import { verifyChallenge } from './machine-key.ts'
+
+function checkAuthority({ cert, key }: Authority, { own }: TlsMaterial): Authority {
+  const privateKey = parsePrivateKey({ name: 'the CA key', text: key })
+  const ca = parseCertificates({ name: 'the CA', text: cert }).find((one) => one.checkPrivateKey(privateKey))
+  if (ca === undefined) throw refused({ name: 'the CA key' }, 'does not match the CA')
+  if (own === undefined || !new X509Certificate(own.chain).verify(ca.publicKey)) {
+    throw refused({ name: 'this CA' }, "has not signed the leader's certificate: import the CA of this cluster")
+  }
+  const authority = { cert: ca.toString(), key: privateKey.export({ type: 'pkcs8', format: 'pem' }).toString() }
+  issuerOf(authority)
+  return authority
+}
+
+export function createEnrollmentDriver(material: () => TlsMaterial): EnrollmentDriver {
+  return {
+    checkAuthority: (authority) => checkAuthority(authority, material()),
+    hashOf: (cert) => hashOfCertificate(new X509Certificate(cert)),
+    isHost: isCertificateHost,
+    issue: certifyKey,
+    verify: verifyChallenge,
+    probe: probeAddress,
+  }
+}

@@ -1,0 +1,249 @@
+/** A machine's membership in a cluster: its assignment, and the certificates and keys that its nodes need. */
+
+import { type KeyObject, randomBytes, X509Certificate } from 'node:crypto'
+import { existsSync, rmSync } from 'node:fs'
+import { isDeepStrictEqual } from 'node:util'
+import { onAbort } from '../../base/async/on-abort.ts'
+import { createNodeClock } from '../../drivers/system/clock.ts'
+import { createJsonLog } from '../../drivers/telemetry/log-json.ts'
+import { validityOf } from '../../drivers/tls/identity.ts'
+import type { Assignment } from '../../model/enrollment/machines.ts'
+import { asStoreError, type ErrorCode, type StoreError } from '../../model/errors.ts'
+import type { Log } from '../../ports/log.ts'
+import { sleep } from '../../sdk/call/scope.ts'
+import type { holdfast } from '../../wire/messages.ts'
+import { MachineFiles, nodesOfAssignment, readPrivateKey, type SavedMachine } from './files.ts'
+import { assignmentOf, install } from './install.ts'
+import { askWithProbe, checkedHost, joinCluster, type JoinOptions } from './join.ts'
+import { LeaderLink, type SignedRequest } from './leader-link.ts'
+import { renewOffline } from './offline.ts'
+
+/** The leader expects a running supervisor back within three seconds. */
+const retryMsMin = 100
+const retryMsMax = 1000
+/** After a failure that is not the network's, each attempt may cost a Raft entry. */
+const refusedRetryMs = 5000
+/** Restarts and elections end sooner, and are not worth a warning. */
+const quietMs = 10_000
+const warnEveryMs = 600_000
+/** Machines whose clocks are behind refuse a new certificate, so a renewal waits this long before it is used. */
+const settleMsMax = 5000
+/** The machine is removed, revoked, unknown or a clone. */
+const finalCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['PERMISSION_DENIED', 'NOT_FOUND', 'ALREADY_EXISTS'])
+
+export interface FollowOptions {
+  readonly log: Log
+  readonly s3Names: readonly string[]
+  /** Addresses of meta nodes to try after the saved members. */
+  readonly seeds: readonly string[]
+  /** The id of the assigned meta node, if its directory is lost. */
+  readonly lostMemberId: () => string | undefined
+  /** Called after the files are written, also when only the certificates are new. */
+  readonly onChange: (assignment: Assignment) => void
+}
+
+export interface MoveOptions extends Pick<FollowOptions, 'log' | 's3Names' | 'seeds'> {
+  readonly host: string
+  readonly port: number
+  readonly listenHost: string
+  readonly signal: AbortSignal
+}
+
+function newInstance(): string {
+  return randomBytes(16).toString('hex')
+}
+
+export class Enrollment {
+  readonly #files: MachineFiles
+  readonly #key: KeyObject
+  readonly #instance: string
+  #saved: SavedMachine
+  /** Ends the current request or pause of `follow`. */
+  #wait = new AbortController()
+
+  private constructor(files: MachineFiles, saved: SavedMachine, instance: string) {
+    this.#files = files
+    this.#key = readPrivateKey(files.key)
+    this.#saved = saved
+    this.#instance = instance
+  }
+
+  /** A refused join changes nothing. After any other failure, the same call continues it. */
+  static async join(dir: string, options: JoinOptions): Promise<Enrollment> {
+    const files = new MachineFiles(dir)
+    const [instance, log] = [newInstance(), options.log ?? createJsonLog({ level: 'error' })]
+    return new Enrollment(files, await joinCluster(files, options, { instance, log }), instance)
+  }
+
+  /**
+   * Undefined if the machine has never joined. Uses no network. A member renews the certificates that are due, and its
+   * meta node's becomes valid for `host` too, so that the node can start at a new address before `move`.
+   */
+  static async open(dir: string, { host }: { readonly host?: string } = {}): Promise<Enrollment | undefined> {
+    const files = new MachineFiles(dir)
+    const saved = files.read()
+    if (saved === undefined) return undefined
+    const enrollment = new Enrollment(files, saved, newInstance())
+    const key = enrollment.#key
+    // A join was interrupted just before its last step.
+    if (existsSync(files.joiningKey) && readPrivateKey(files.joiningKey).equals(key)) rmSync(files.joiningKey)
+    await renewOffline(files, saved, key, host && checkedHost(host, saved.assignment.port))
+    return enrollment
+  }
+
+  get assignment(): Assignment {
+    return this.#saved.assignment
+  }
+
+  /** Ends the current wait of `follow`, which then asks again. */
+  refreshSoon(): void {
+    this.#wait.abort()
+  }
+
+  /** Records a new address after the leader's probe. Call it before `follow`, while the storage port is free. */
+  async move(options: MoveOptions): Promise<void> {
+    const { port, log, signal } = options
+    const request = { ...this.#request(options), host: checkedHost(options.host, port), port }
+    const link = new LeaderLink(this.#files.readCa(), log)
+    const asking = askWithProbe(link, { key: this.#key, request }, { ...options, addresses: this.#addresses(options) })
+    await this.#store(await asking.finally(() => link.close()), log, signal)
+  }
+
+  /**
+   * Keeps the assignment and the certificates current through any outage, until `signal` aborts. Rejects if the machine
+   * must stop: PERMISSION_DENIED with the reason `machine-removed` or `key-revoked`, NOT_FOUND if the cluster does not
+   * know it, and ALREADY_EXISTS if it is a clone.
+   */
+  async follow(options: FollowOptions, signal: AbortSignal): Promise<void> {
+    const { log } = options
+    const link = new LeaderLink(this.#files.readCa(), log)
+    const stopListening = onAbort(signal, () => this.#wait.abort())
+    const outage = new Outage(log)
+    let stateTag = ''
+    try {
+      while (!signal.aborted) {
+        this.#wait = new AbortController()
+        const waiting = this.#wait.signal
+        try {
+          stateTag = await this.#poll(link, options, stateTag, { waiting, signal })
+          outage.ended()
+        } catch (cause) {
+          if (waiting.aborted) continue
+          const error = asStoreError(cause, 'follow the cluster')
+          if (finalCodes.has(error.code)) throw error
+          await this.#renewOffline(outage)
+          await sleep(createNodeClock(), outage.failed(error), waiting).catch(() => undefined)
+        }
+      }
+    } finally {
+      stopListening()
+      await link.close()
+    }
+  }
+
+  /** Resolves with the tag of the state that is now on disk. */
+  async #poll(
+    link: LeaderLink,
+    options: FollowOptions,
+    stateTag: string,
+    { waiting, signal }: Record<'waiting' | 'signal', AbortSignal>,
+  ): Promise<string> {
+    const make = (): SignedRequest => ({
+      key: this.#key,
+      request: { ...this.#request(options, stateTag), lostMemberId: options.lostMemberId() ?? '' },
+    })
+    const reply = await link.checkIn(this.#addresses(options), make, waiting)
+    if (!reply.assignment) return stateTag
+    await sleep(createNodeClock(), this.#settleMs(reply), waiting)
+    const before = this.assignment
+    await this.#store(reply, options.log, signal)
+    const isRenewed = reply.certificates.length > 0
+    if (isRenewed) options.log.info('certificates renewed', { machine: before.name })
+    if (isRenewed || !isDeepStrictEqual(before, this.assignment)) options.onChange(this.assignment)
+    return reply.stateTag
+  }
+
+  #addresses({ seeds }: Pick<FollowOptions, 'seeds'>): string[] {
+    return [...this.assignment.members.map(({ address }) => address), ...seeds]
+  }
+
+  /** The certificates on disk are checked only for the first request, to keep an idle machine idle. */
+  #request({ s3Names }: Pick<FollowOptions, 's3Names'>, stateTag = ''): holdfast.v1.CheckInRequest.$Properties {
+    const { assignment, certificatesTag } = this.#saved
+    const isIntact = stateTag !== '' || this.#validUntilMs() > Date.now()
+    return {
+      ...{ instance: this.#instance, clusterId: assignment.clusterId, s3Names: [...s3Names], stateTag },
+      certificatesTag: isIntact ? certificatesTag : '',
+    }
+  }
+
+  /** 0 if a certificate is missing or damaged. */
+  #validUntilMs(): number {
+    const certificates = nodesOfAssignment(this.assignment).map((node) => this.#files.readCertificate(node, this.#key))
+    return Math.min(...certificates.map((one) => (one === undefined ? 0 : validityOf(one).notAfterMs)))
+  }
+
+  /** 0 unless the answer only replaces certificates that still work. */
+  #settleMs(reply: holdfast.v1.CheckInReply): number {
+    const [first] = reply.certificates
+    if (first === undefined || !isDeepStrictEqual(assignmentOf(reply), this.assignment)) return 0
+    const { notBeforeMs, notAfterMs } = validityOf(new X509Certificate(first.pem))
+    const leftMs = this.#validUntilMs() - Date.now()
+    const isRoutine = leftMs <= (notAfterMs - notBeforeMs) / 2
+    return isRoutine ? Math.max(0, Math.min(settleMsMax, leftMs / 10)) : 0
+  }
+
+  async #store(reply: holdfast.v1.CheckInReply, log: Log, signal: AbortSignal): Promise<void> {
+    const saved = await install({ files: this.#files, key: this.#key, log }, reply, signal)
+    await this.#files.save(saved)
+    this.#saved = saved
+  }
+
+  async #renewOffline(outage: Outage): Promise<void> {
+    try {
+      const count = await renewOffline(this.#files, this.#saved, this.#key)
+      if (count > 0) outage.log.info('certificates renewed without a leader', { count })
+    } catch (error) {
+      outage.warn('certificates not renewed without a leader', asStoreError(error, 'renew the certificates'))
+    }
+  }
+}
+
+/** Paces the retries of `follow`, and keeps a long outage from filling the log. */
+class Outage {
+  readonly log: Log
+  #sinceMs: number | undefined
+  #retryMs = retryMsMin
+  /** By event. */
+  readonly #warnedMs = new Map<string, number>()
+
+  constructor(log: Log) {
+    this.log = log
+  }
+
+  /** Returns the pause before the next attempt. */
+  failed(error: StoreError): number {
+    this.#sinceMs ??= performance.now()
+    if (!error.retryable && error.code !== 'TLS_FAILED' && error.code !== 'CANCELLED') {
+      this.warn('the assignment and the certificates are not updated', error)
+      return refusedRetryMs
+    }
+    if (performance.now() - this.#sinceMs >= quietMs) this.warn('no leader answers', error)
+    const pauseMs = this.#retryMs
+    this.#retryMs = Math.min(2 * pauseMs, retryMsMax)
+    return pauseMs
+  }
+
+  warn(event: string, { message: reason }: StoreError): void {
+    if (performance.now() - (this.#warnedMs.get(event) ?? Number.NEGATIVE_INFINITY) < warnEveryMs) return
+    this.#warnedMs.set(event, performance.now())
+    this.log.warn(event, { reason })
+  }
+
+  ended(): void {
+    if (this.#warnedMs.size > 0) this.log.info('the leader answers again')
+    this.#warnedMs.clear()
+    this.#sinceMs = undefined
+    this.#retryMs = retryMsMin
+  }
+}

@@ -1,0 +1,56 @@
+/** Turns the leader's answer into files. */
+
+import { type KeyObject, X509Certificate } from 'node:crypto'
+import { validityOf } from '../../drivers/tls/identity.ts'
+import { nodeRoles } from '../../model/access/security.ts'
+import { type Assignment, machineRoles, memberStates } from '../../model/enrollment/machines.ts'
+import type { Log } from '../../ports/log.ts'
+import { present } from '../../sdk/call/required-fields.ts'
+import { nameOf } from '../../wire/checks.ts'
+import type { holdfast } from '../../wire/messages.ts'
+import { skewError, waitForClock } from './clock-skew.ts'
+import type { MachineFiles, SavedMachine } from './files.ts'
+
+export function assignmentOf(reply: holdfast.v1.CheckInReply): Assignment {
+  const sent = present(reply.assignment, 'assignment')
+  const { clusterId, name, host, port, zone, storageIds, gatewayId, memberId: id } = sent
+  return {
+    ...{ clusterId, name, role: nameOf(sent.role, machineRoles, 'role'), host, port, zone, storageIds },
+    ...(gatewayId !== '' && { gatewayId }),
+    ...(id !== '' && { member: { id, state: nameOf(sent.memberState, memberStates, 'member_state') } }),
+    members: sent.members.map((one) => ({ id: one.id, address: one.address })),
+  }
+}
+
+/** Rejects if this machine's nodes would refuse the certificates, so that they keep those that they have. */
+async function waitUntilValid({ certificates: [first] }: holdfast.v1.CheckInReply, signal: AbortSignal): Promise<void> {
+  if (first === undefined) return
+  const { notBeforeMs, notAfterMs } = validityOf(new X509Certificate(first.pem))
+  if (Date.now() > notAfterMs) throw skewError(Date.now() - notAfterMs)
+  await waitForClock(notBeforeMs, signal)
+}
+
+/** Writes everything but machine.json, and returns its content. */
+export async function install(
+  { files, key, log }: { readonly files: MachineFiles; readonly key: KeyObject; readonly log: Log },
+  reply: holdfast.v1.CheckInReply,
+  signal: AbortSignal,
+): Promise<SavedMachine> {
+  const assignment = assignmentOf(reply)
+  await waitUntilValid(reply, signal)
+  const { member, certificatesTag } = reply
+  if (member && !(await files.offerMasterKey(member.masterKey))) {
+    const advice = "move the file away and restart, and this machine gets the cluster's key"
+    log.error('the master key on this machine is not that of the cluster', { file: files.security.masterKey, advice })
+  }
+  for (const { role, node: id, pem } of reply.certificates) {
+    await files.writeCertificate({ role: nameOf(role, nodeRoles, 'role'), id }, pem, key)
+  }
+  for (const { purpose, id: accessKeyId, secret: secretAccessKey } of reply.keys) {
+    const text = JSON.stringify({ accessKeyId, secretAccessKey, clusterId: assignment.clusterId }, null, 2)
+    await files.write(purpose === 'admin' ? files.security.adminKey : files.security.s3Key, `${text}\n`)
+  }
+  if (!member) return { assignment, certificatesTag }
+  const sealedKey = Buffer.from(member.sealedCaKey).toString('base64')
+  return { assignment, certificatesTag, authority: { sealedKey, certificateMs: member.certificateMs } }
+}

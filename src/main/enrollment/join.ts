@@ -1,0 +1,171 @@
+/**
+ * The machine's side of a join.
+ *
+ * Invariants: the token's secret goes only to a verified meta node. The machine key is durable before the cluster hears
+ * of it, and is deleted only if the cluster has certainly not recorded it.
+ */
+
+import { existsSync, rmdirSync, rmSync } from 'node:fs'
+import { dirname } from 'node:path'
+import { generateMachineKey } from '../../drivers/enrollment/machine-key.ts'
+import { listenForProbe } from '../../drivers/enrollment/address-proof.ts'
+import { createNodeClock } from '../../drivers/system/clock.ts'
+import { isAddress } from '../../model/address.ts'
+import { addressOf, storagePortOffset } from '../../model/enrollment/machines.ts'
+import { parseToken } from '../../model/enrollment/token.ts'
+import { asStoreError, StoreError } from '../../model/errors.ts'
+import { quote } from '../../model/names.ts'
+import type { Log } from '../../ports/log.ts'
+import { sleep } from '../../sdk/call/scope.ts'
+import type { holdfast } from '../../wire/messages.ts'
+import { skewError, skewMsMax } from './clock-skew.ts'
+import { type MachineFiles, pemOf, readPrivateKey, type SavedMachine } from './files.ts'
+import { install } from './install.ts'
+import { LeaderLink, type SignedRequest } from './leader-link.ts'
+import { findAuthority } from './trust.ts'
+
+/** Covers an election. */
+const retriesMs = 15_000
+const retryMs = 200
+
+export interface JoinRequest {
+  readonly name: string
+  /** The advertised host. */
+  readonly host: string
+  /** The first port. */
+  readonly port: number
+  /** Default: the zone of the nodes that the machine takes over, or `default`. */
+  readonly zone?: string | undefined
+  readonly s3Names: readonly string[]
+  /** The storage nodes whose disks the machine brings. Empty for new disks. */
+  readonly storageIds: readonly string[]
+  /** The meta member whose directory the machine brings. */
+  readonly metaId?: string | undefined
+  /** The cluster that its disks belong to. */
+  readonly clusterId?: string | undefined
+}
+
+export interface JoinOptions {
+  /** The `host:port` of a meta member. */
+  readonly address: string
+  readonly token: string
+  readonly request: JoinRequest
+  /** Where the machine listens for the leader's probe. */
+  readonly listenHost: string
+  readonly signal: AbortSignal
+  readonly log?: Log | undefined
+}
+
+/** The host without brackets. Throws USAGE. */
+export function checkedHost(given: string, port: number): string {
+  const host = given.replace(/^\[(.*)\]$/, '$1')
+  if (isAddress(addressOf(host, port)) && isAddress(addressOf(host, port + storagePortOffset))) return host
+  throw new StoreError('USAGE', `${quote(addressOf(host, port))} is not a valid address for a machine`)
+}
+
+/** Sends a request that needs the leader's probe, and repeats it through an election. */
+export async function askWithProbe(
+  link: LeaderLink,
+  { key, request }: SignedRequest,
+  options: Pick<JoinOptions, 'listenHost' | 'signal'> & {
+    readonly addresses: readonly string[]
+    /** The cluster may have acted on a request that failed. */
+    readonly onUnknown?: () => void
+  },
+): Promise<holdfast.v1.CheckInReply> {
+  const { signal } = options
+  const listener = await listenForProbe(options.listenHost, (request.port ?? 0) + storagePortOffset)
+  const untilMs = performance.now() + retriesMs
+  let isSent = false
+  const failed = ({ outcome }: StoreError): void => {
+    if (isSent && outcome === 'unknown') options.onUnknown?.()
+    isSent = false
+  }
+  const make: Parameters<LeaderLink['checkIn']>[1] = ({ bytes, skewMs }) => {
+    if (Math.abs(skewMs) > skewMsMax) throw skewError(skewMs)
+    listener.answer(bytes)
+    isSent = true
+    return { key, request }
+  }
+  try {
+    for (;;) {
+      try {
+        return await link.checkIn(options.addresses, make, signal, failed)
+      } catch (cause) {
+        const error = asStoreError(cause, 'ask the leader')
+        if (!error.retryable || error.code === 'OVERLOADED') throw error
+        if (performance.now() > untilMs) {
+          const message = `no leader of the cluster answers (${error.message}): check "holdfast status"`
+          throw new StoreError('UNAVAILABLE', message, { cause })
+        }
+      }
+      await sleep(createNodeClock(), retryMs, signal)
+    }
+  } finally {
+    await listener.close()
+  }
+}
+
+/** The directories down to `directory` that do not exist, the deepest first. */
+function missingDirectories(directory: string): string[] {
+  return existsSync(directory) ? [] : [directory, ...missingDirectories(dirname(directory))]
+}
+
+/** Resolves with the leader's answer. The key that it is for is in `files.joiningKey`. */
+async function askWithKey(
+  files: MachineFiles,
+  ask: (key: SignedRequest['key'], onUnknown: () => void) => Promise<holdfast.v1.CheckInReply>,
+): Promise<holdfast.v1.CheckInReply> {
+  const created = missingDirectories(files.directory)
+  const isRetry = existsSync(files.joiningKey)
+  let mayBeRecorded = isRetry
+  if (!isRetry) await files.write(files.joiningKey, generateMachineKey())
+  try {
+    return await ask(readPrivateKey(files.joiningKey), () => {
+      mayBeRecorded = true
+    })
+  } catch (error) {
+    const { reason } = asStoreError(error, 'join').details
+    // The operator has removed the record that an interrupted join had left.
+    const isRetired = isRetry && (reason === 'machine-removed' || reason === 'key-revoked')
+    if (mayBeRecorded && !isRetired) throw error
+    rmSync(files.joiningKey)
+    if (isRetired) return askWithKey(files, ask)
+    try {
+      for (const directory of created) rmdirSync(directory)
+    } catch {
+      // Someone else has put a file there.
+    }
+    throw error
+  }
+}
+
+function requestOf({ request, token }: JoinOptions, instance: string): SignedRequest['request'] {
+  const { id: tokenId, secret: tokenSecret } = parseToken(token)
+  const { name, port, zone = '', metaId = '', clusterId = '' } = request
+  const join = { tokenId, tokenSecret, name, zone, storageIds: [...request.storageIds], metaId }
+  return { instance, clusterId, join, host: checkedHost(request.host, port), port, s3Names: [...request.s3Names] }
+}
+
+/** Resolves when all files are durable. */
+export async function joinCluster(
+  files: MachineFiles,
+  options: JoinOptions,
+  { instance, log }: { readonly instance: string; readonly log: Log },
+): Promise<SavedMachine> {
+  const { listenHost, signal } = options
+  const request = requestOf(options, instance)
+  if (!isAddress(options.address)) throw new StoreError('USAGE', `--join ${quote(options.address)} is not host:port`)
+  const { ca, address } = await findAuthority(options.address, parseToken(options.token).caHash, signal)
+  const link = new LeaderLink(ca, log)
+  const reply = await askWithKey(files, (key, onUnknown) =>
+    askWithProbe(link, { key, request }, { addresses: [address], listenHost, signal, onUnknown }),
+  ).finally(() => link.close())
+  const key = readPrivateKey(files.joiningKey)
+  const saved = await install({ files, key, log }, reply, signal)
+  await files.write(files.ca, ca)
+  await files.write(files.key, pemOf(key))
+  await files.save(saved)
+  rmSync(files.joiningKey)
+  return saved
+}

@@ -1,0 +1,63 @@
+/** Runs `cert import` and `master-key export`, which move a key between a file and the cluster's care. */
+
+import { existsSync, linkSync } from 'node:fs'
+import { toHex, utf8 } from '../../base/bytes.ts'
+import { type CommonOptions, parseTime, runWithStore, type Surroundings } from '../../cli/context.ts'
+import { writePrivate } from '../../config/private-file.ts'
+import { readMasterKey } from '../../config/secrets.ts'
+import { nodeCrypto } from '../../drivers/system/crypto.ts'
+import { masterKeyCheck } from '../../meta/state/secrets.ts'
+import { enrollmentLimits } from '../../model/enrollment/machines.ts'
+import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
+import { authorityFiles, readAuthority } from '../certs/directory.ts'
+import { clusterDirDefault } from '../local/cluster-file.ts'
+import { securityFiles } from '../local/security-files.ts'
+
+export async function runImport(
+  dir: string,
+  flags: CommonOptions & { readonly lifetime?: string },
+  surroundings: Surroundings,
+): Promise<void> {
+  const { lifetime } = flags
+  const certificateMs =
+    lifetime === undefined ? undefined : Math.ceil(parseTime(lifetime, '--lifetime', enrollmentLimits.certificateMsMax))
+  const { caKey: keyFile } = authorityFiles(dir)
+  if (!existsSync(keyFile)) {
+    const advice = 'name the directory that "holdfast cert init" made'
+    throw new StoreError('USAGE', `the CA key ${JSON.stringify(keyFile)} does not exist: ${advice}`)
+  }
+  const { cert: ca, key: caKey } = await readAuthority(dir)
+  await runWithStore(surroundings, flags, async (run) => {
+    await run.store.admin.authority.import({ ca, caKey, certificateMs, ...run.limits })
+    run.result({ imported: true }, 'imported the CA; to admit a machine, run "holdfast token create"')
+  })
+}
+
+/** The key is written first, because an operator may need it most while the cluster is down. */
+export async function runExport(
+  file: string | undefined,
+  flags: CommonOptions,
+  surroundings: Surroundings,
+): Promise<void> {
+  const source = securityFiles(flags.dir ?? clusterDirDefault).masterKey
+  const key = existsSync(source) ? readMasterKey(source, {}) : undefined
+  if (key === undefined) {
+    const advice = 'give --dir the data directory of a machine that runs a meta node'
+    throw new StoreError('NOT_FOUND', `there is no master key in ${JSON.stringify(source)}: ${advice}`)
+  }
+  if (file !== undefined && existsSync(file)) {
+    throw new StoreError('ALREADY_EXISTS', `${JSON.stringify(file)} already exists: name a new file`)
+  }
+  const check = masterKeyCheck(nodeCrypto, key)
+  if (file !== undefined) writePrivate(file, `${toHex(key)}\n`, linkSync)
+  const result = file === undefined ? { masterKey: toHex(key), check } : { file, check }
+  const text = file === undefined ? toHex(key) : `wrote the master key to ${file}: keep it away from the cluster`
+  await surroundings.writeOut(utf8(`${flags.json === true ? JSON.stringify(result) : text}\n`))
+  try {
+    await runWithStore(surroundings, flags, (run) => run.store.admin.authority.noteMasterKeyExport(check, run.limits))
+  } catch (cause) {
+    if (!isStoreError(cause)) throw cause
+    const { code, message } = asStoreError(cause, 'record the export')
+    throw new StoreError(code, `the key is written, but the cluster has not recorded the export: ${message}`, { cause })
+  }
+}

@@ -1,0 +1,111 @@
+/** A machine's connection to the Enrollment service: finds the leader, answers its challenge and reads its answer. */
+
+import type { KeyObject } from 'node:crypto'
+import { onAbort } from '../../base/async/on-abort.ts'
+import { publicKeyOf, signChallenge } from '../../drivers/enrollment/machine-key.ts'
+import { createGrpcClient } from '../../drivers/grpc/client.ts'
+import { pollMs } from '../../meta/enrollment/sessions.ts'
+import { asStoreError, StoreError } from '../../model/errors.ts'
+import type { Log } from '../../ports/log.ts'
+import type { NetClient } from '../../ports/net.ts'
+import { abortReason, throwIfAborted } from '../../sdk/call/scope.ts'
+import type { holdfast } from '../../wire/messages.ts'
+import { enrollmentMethods } from '../../wire/methods.ts'
+
+const challengeMs = 3000
+/** The leader holds a poll for `pollMs`, and a probe and a takeover take less. */
+const answerMs = 2 * pollMs
+
+export interface Challenge {
+  readonly bytes: Uint8Array
+  /** How far this machine's clock is ahead of cluster time at least, or behind it if negative. */
+  readonly skewMs: number
+}
+
+export interface SignedRequest {
+  readonly key: KeyObject
+  readonly request: holdfast.v1.CheckInRequest.$Properties
+}
+
+/** Called once the leader is verified. If it throws, nothing is sent. */
+export type MakeRequest = (challenge: Challenge) => SignedRequest
+
+/** True for the failure of one node. Any other error is the cluster's answer. */
+function isOfNode({ code }: StoreError): boolean {
+  const codes = ['NOT_LEADER', 'UNAVAILABLE', 'TIMEOUT', 'SHUTTING_DOWN', 'NO_QUORUM', 'TLS_FAILED', 'CANCELLED']
+  return codes.includes(code)
+}
+
+export class LeaderLink {
+  readonly #net: NetClient
+  /** The node that answered last. */
+  #leader: string | undefined
+
+  /** Trusts only `ca`, and presents no certificate, because the machine's own may have expired. */
+  constructor(ca: string, log: Log) {
+    const material = { ca, own: undefined }
+    this.#net = createGrpcClient({ log, security: { material: () => material, allowsPlainText: () => false } })
+  }
+
+  /** Asks each address, and each leader that one of them names, at most once. `failed` is told of every failure. */
+  async checkIn(
+    addresses: readonly string[],
+    make: MakeRequest,
+    signal: AbortSignal,
+    failed: (error: StoreError) => void = () => undefined,
+  ): Promise<holdfast.v1.CheckInReply> {
+    const waiting = this.#leader === undefined ? [...addresses] : [this.#leader, ...addresses]
+    const asked = new Set<string>()
+    let failure = new StoreError('UNAVAILABLE', 'no meta node is known')
+    for (let address = waiting.shift(); address !== undefined; address = waiting.shift()) {
+      if (asked.has(address)) continue
+      asked.add(address)
+      try {
+        const reply = await this.#exchange(address, make, signal)
+        this.#leader = address
+        return reply
+      } catch (error) {
+        failure = asStoreError(error, 'ask the leader')
+        failed(failure)
+        throwIfAborted(signal)
+        this.#leader = undefined
+        // A former member's address may belong to another cluster by now.
+        if (!isOfNode(failure) && failure.code !== 'WRONG_CLUSTER') break
+        waiting.unshift(...(failure.details.leader ?? []))
+      }
+    }
+    throw failure
+  }
+
+  #exchange(address: string, make: MakeRequest, signal: AbortSignal): Promise<holdfast.v1.CheckInReply> {
+    throwIfAborted(signal)
+    return new Promise((resolve, reject) => {
+      const openedMs = Date.now()
+      const stream = this.#net.open(address, enrollmentMethods.checkIn)
+      const limit = (ms: number): NodeJS.Timeout =>
+        setTimeout(() => stream.destroy(new StoreError('TIMEOUT', `${address}: no answer within ${ms / 1000} s`)), ms)
+      let timer = limit(challengeMs)
+      const stopListening = onAbort(signal, () => stream.destroy(abortReason(signal)))
+      stream.onMessage(({ challenge, timeMs }) => {
+        clearTimeout(timer)
+        timer = limit(answerMs)
+        const skewMs = Math.max(0, openedMs - timeMs) + Math.min(0, Date.now() - timeMs)
+        const { key, request } = make({ bytes: challenge, skewMs })
+        stream.onMessage((reply) => {
+          resolve(reply)
+          stream.end()
+        })
+        stream.send({ ...request, publicKey: publicKeyOf(key), signature: signChallenge(key, challenge) })
+      })
+      stream.onClose((error) => {
+        clearTimeout(timer)
+        stopListening()
+        reject(error ?? new StoreError('UNAVAILABLE', `${address} closed the stream without an answer`))
+      })
+    })
+  }
+
+  close(): Promise<void> {
+    return this.#net.close()
+  }
+}

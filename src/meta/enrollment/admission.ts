@@ -1,0 +1,102 @@
+/** The leader's checks before a join: the token's secret, the nodes that are taken over, and the address. */
+
+import { emptyBytes, utf8 } from '../../base/bytes.ts'
+import { checkJoin, type JoinCommand } from '../../core/meta/machines/join.ts'
+import { readTokens } from '../../core/meta/machines/read.ts'
+import { unknownToken } from '../../core/meta/machines/tokens.ts'
+import { addressOf, storagePortOffset } from '../../model/enrollment/machines.ts'
+import { StoreError } from '../../model/errors.ts'
+import type { holdfast } from '../../wire/messages.ts'
+import { proposeTo } from '../rpc/propose.ts'
+import { type EnrollmentDeps, requireSecured } from './deps.ts'
+import type { MachineSessions } from './sessions.ts'
+
+/** Wrong tokens that one host may send in a period. */
+const wrongTokensMax = 10
+const periodMs = 10_000
+const hostsMax = 1024
+
+/** One request, whose signature is verified. */
+export interface CheckIn {
+  readonly request: holdfast.v1.CheckInRequest
+  readonly challenge: Uint8Array
+  /** The caller's IP address. */
+  readonly from: string
+  readonly signal: AbortSignal
+}
+
+/** Rejects with CONDITION_FAILED unless the address in the request leads to its sender. */
+export async function probeCaller(deps: EnrollmentDeps, { request, challenge }: CheckIn): Promise<void> {
+  const address = addressOf(request.host, request.port + storagePortOffset)
+  const problem = await requireSecured(deps).driver.probe(address, challenge)
+  if (problem === undefined) return
+  const advice = 'check --advertise, --listen and the firewall'
+  throw new StoreError('CONDITION_FAILED', `the cluster cannot reach this machine at ${problem}: ${advice}`)
+}
+
+export class Admission {
+  readonly #deps: EnrollmentDeps
+  readonly #sessions: MachineSessions
+  /** By host, since `#sinceMs`. */
+  readonly #wrongTokens = new Map<string, number>()
+  #sinceMs = Number.NEGATIVE_INFINITY
+
+  constructor(deps: EnrollmentDeps, sessions: MachineSessions) {
+    this.#deps = deps
+    this.#sessions = sessions
+  }
+
+  /** Resolves when the machine is recorded. */
+  async admit(checkIn: CheckIn, join: holdfast.v1.JoinDetails): Promise<void> {
+    const deps = this.#deps
+    this.#checkSecret(checkIn.from, join)
+    const { publicKey, host, port, s3Names } = checkIn.request
+    const { tokenId, name, zone, storageIds, metaId } = join
+    const command: JoinCommand = {
+      kind: 'joinMachine',
+      nowMs: deps.env.clock.wallMs(),
+      ...{ tokenId, publicKey, name, host, port, zone, s3Names, storageIds, metaId, replacesKey: emptyBytes },
+    }
+    const former = checkJoin(deps.machine.points.records, command)
+    if (metaId !== '') this.#checkMember(metaId, addressOf(host, port))
+    await probeCaller(deps, checkIn)
+    if (former !== undefined && (await this.#sessions.answers(former, checkIn.signal))) {
+      const advice = 'stop it first, or use empty disks if these are copies'
+      throw new StoreError(
+        'ALREADY_EXISTS',
+        `these disks belong to machine ${former.name}, which is running: ${advice}`,
+      )
+    }
+    await proposeTo(deps, { ...command, replacesKey: former?.publicKey ?? emptyBytes })
+  }
+
+  /** Only a caller who has the secret learns whether a token exists, or why it has ended. */
+  #checkSecret(from: string, { tokenId, tokenSecret }: holdfast.v1.JoinDetails): void {
+    const nowMs = this.#deps.env.clock.monotonicMs()
+    if (nowMs - this.#sinceMs >= periodMs || this.#wrongTokens.size >= hostsMax) {
+      this.#wrongTokens.clear()
+      this.#sinceMs = nowMs
+    }
+    const wrong = this.#wrongTokens.get(from) ?? 0
+    if (wrong >= wrongTokensMax) {
+      throw new StoreError('OVERLOADED', `too many wrong tokens came from ${from}: try again in ${periodMs / 1000} s`)
+    }
+    const { crypto } = requireSecured(this.#deps)
+    const token = readTokens(this.#deps.machine.points.records).find(({ id }) => id === tokenId)
+    const isRight = crypto.equal(crypto.sha256(utf8(tokenSecret)), token?.secretHash ?? new Uint8Array(32))
+    if (token !== undefined && isRight) return
+    this.#wrongTokens.set(from, wrong + 1)
+    throw new StoreError('UNAUTHENTICATED', unknownToken)
+  }
+
+  #checkMember(id: string, address: string): void {
+    const member = this.#deps.replicator.status().peers.find((one) => one.id === id && one.role !== 'witness')
+    if (member === undefined) {
+      const advice = 'join without its directory'
+      throw new StoreError('CONDITION_FAILED', `meta node ${id} is not a full member of the cluster: ${advice}`)
+    }
+    if (member.addresses.includes(address)) return
+    const where = `meta node ${id} has the address ${member.addresses.join(', ')}, not ${address}`
+    throw new StoreError('CONDITION_FAILED', `${where}: give the machine that host and first port`)
+  }
+}

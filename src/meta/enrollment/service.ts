@@ -1,0 +1,218 @@
+/**
+ * The Enrollment service: a challenge, one signed request and one answer on each stream.
+ *
+ * Invariants: nothing but the challenge is sent before the signature is verified. A refusal or a new state is confirmed
+ * by a barrier, because a machine acts on both. Certificates are issued only after a Raft entry has allowed them.
+ */
+
+import { isRenewalDue, renewalMs } from '../../core/meta/machines/certificates.ts'
+import { mustHaveAuthority } from '../../core/meta/machines/execute.ts'
+import { admittedMachine, checkRenewal } from '../../core/meta/machines/join.ts'
+import { machineWithKey } from '../../core/meta/machines/read.ts'
+import type { MachineRecord } from '../../core/meta/machines/schema.ts'
+import { isTokenId } from '../../model/enrollment/token.ts'
+import { asStoreError, StoreError } from '../../model/errors.ts'
+import { isHexId } from '../../model/ids.ts'
+import { quote } from '../../model/names.ts'
+import type { Timer } from '../../ports/clock.ts'
+import type { CallContext, Duplex, NetServer } from '../../ports/net.ts'
+import type { holdfast } from '../../wire/messages.ts'
+import { enrollmentMethods } from '../../wire/methods.ts'
+import { hostOf } from '../access/authenticate.ts'
+import type { AppliedReply } from '../common/types.ts'
+import { proposeTo, requireLeader, withLeader } from '../rpc/propose.ts'
+import { Admission, type CheckIn, probeCaller } from './admission.ts'
+import { issueCertificates, type MachineState, stateOf } from './answers.ts'
+import { type EnrollmentDeps, requireSecured } from './deps.ts'
+import { unsealAuthority } from './sealed-key.ts'
+import { MachineSessions, pollMs } from './sessions.ts'
+
+type Reply = holdfast.v1.CheckInReply.$Properties
+type Stream = Duplex<Reply, holdfast.v1.CheckInRequest>
+
+const challengeBytes = 32
+/** The time for the request, and again for closing the stream after the answer. */
+const callerMs = 10_000
+/** Requests in progress: a poll of each machine, and as many others. */
+const requestsMax = 2048
+
+export class EnrollmentService {
+  readonly sessions: MachineSessions
+  readonly #deps: EnrollmentDeps
+  readonly #admission: Admission
+  #requests = 0
+  #isStopped = false
+
+  constructor(deps: EnrollmentDeps) {
+    this.#deps = deps
+    this.sessions = new MachineSessions(deps.env.clock, () => deps.machine.points.machines())
+    this.#admission = new Admission(deps, this.sessions)
+  }
+
+  bind(server: NetServer): void {
+    server.stream(enrollmentMethods.checkIn, (stream, context) => this.#accept(stream, context))
+  }
+
+  /** Call after every applied group. */
+  onApplied(results: readonly AppliedReply[]): void {
+    if (!this.sessions.hasWaits) return
+    if (results.some(({ effects }) => effects.some(({ kind }) => kind === 'machines'))) this.sessions.changed()
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    this.sessions.changed()
+  }
+
+  #requireLeader(): void {
+    if (this.#isStopped) throw new StoreError('SHUTTING_DOWN', 'this meta node is stopping: ask another one')
+    requireLeader(this.#deps)
+    if (this.#deps.control.current === undefined) throw new StoreError('NOT_LEADER', 'the leader is not ready yet')
+  }
+
+  #accept(stream: Stream, context: CallContext): void {
+    const { clock } = this.#deps.env
+    const fail = (error: unknown): void =>
+      stream.destroy(asStoreError(withLeader(this.#deps.replicator, error), 'answer a machine'))
+    const limit = (): Timer => clock.after(callerMs, () => fail(new StoreError('TIMEOUT', 'the machine is silent')))
+    let timer = limit()
+    stream.onClose(() => timer.cancel())
+    try {
+      if (context.tls === undefined) throw new StoreError('UNAUTHENTICATED', 'machines check in over TLS')
+      this.#requireLeader()
+      const challenge = requireSecured(this.#deps).entropy.bytes(challengeBytes)
+      stream.onMessage((request) => {
+        timer.cancel()
+        stream.onMessage(() => fail(new StoreError('INVALID_ARGUMENT', 'a challenge allows one request')))
+        const checkIn = { request, challenge, from: hostOf(context.peer), signal: context.signal }
+        this.#run(checkIn, context).then((reply) => {
+          if (context.signal.aborted) return
+          timer = limit()
+          stream.send(reply)
+          stream.end()
+        }, fail)
+      })
+      stream.send({ challenge, timeMs: clock.wallMs() })
+    } catch (error) {
+      fail(error)
+    }
+  }
+
+  async #run(checkIn: CheckIn, context: CallContext): Promise<Reply> {
+    if (this.#requests >= requestsMax) throw new StoreError('OVERLOADED', 'the leader has too many machines waiting')
+    this.#requests++
+    let machine: MachineRecord | undefined
+    try {
+      machine = await this.#identify(checkIn)
+      context.tls?.authenticated()
+      await this.sessions.claim(machine, checkIn.request.instance, checkIn.signal)
+      return await this.#answer(checkIn, machine)
+    } catch (cause) {
+      const error = asStoreError(cause, 'answer a machine')
+      const isRefusal = error.code === 'OVERLOADED' || (!error.retryable && error.outcome === 'definite')
+      if (isRefusal) this.#audit(checkIn, machine, checkIn.request.join ? 'Join' : 'CheckIn', error.code)
+      if (machine === undefined || !checkIn.request.join) throw error
+      // The machine is recorded, so it must keep its key.
+      throw new StoreError(error.code, error.message, { details: error.details, outcome: 'unknown' })
+    } finally {
+      this.#requests--
+    }
+  }
+
+  #audit({ request, from }: CheckIn, machine: MachineRecord | undefined, call: string, result: string): void {
+    const tokenId = request.join?.tokenId ?? ''
+    const who = machine === undefined ? 'unknown' : `machine:${machine.name}`
+    const resource = isTokenId(tokenId) ? `token/${tokenId}` : undefined
+    this.#deps.env.security?.audit.record({ who, call, resource, from, result }, result !== 'ok')
+  }
+
+  /** The machine that has signed the request. Admits it first, if it brings a token. */
+  async #identify(checkIn: CheckIn): Promise<MachineRecord> {
+    const deps = this.#deps
+    const { request, challenge } = checkIn
+    const { points } = deps.machine
+    this.#requireLeader()
+    const secured = requireSecured(deps)
+    if (!secured.driver.verify(request.publicKey, challenge, request.signature)) {
+      throw new StoreError('UNAUTHENTICATED', 'the request is not signed with the machine key that it names')
+    }
+    if (request.clusterId !== '' && request.clusterId !== deps.machine.cluster()?.clusterId) {
+      const whose = `the disks of this machine belong to another cluster (${quote(request.clusterId)})`
+      throw new StoreError('WRONG_CLUSTER', `${whose}: use empty disks, or join that cluster`)
+    }
+    if (!isHexId(request.instance)) throw new StoreError('INVALID_ARGUMENT', 'field instance must have 32 hex digits')
+    const bad = [...request.s3Names, request.host || 'localhost'].find((one) => !secured.driver.isHost(one))
+    if (bad !== undefined) throw new StoreError('INVALID_ARGUMENT', `${quote(bad)} is not a host name or an IP address`)
+    const known = machineWithKey(points.machines(), request.publicKey)
+    if (known?.isRevoked === false) return known
+    await deps.replicator.barrier()
+    if (!request.join || machineWithKey(points.machines(), request.publicKey) !== undefined) {
+      return admittedMachine(points.records, request.publicKey)
+    }
+    // A machine that could get no certificates must not be recorded.
+    unsealAuthority(secured, mustHaveAuthority(points.records))
+    await this.#admission.admit(checkIn, request.join)
+    const machine = admittedMachine(points.records, request.publicKey)
+    this.#audit(checkIn, machine, 'Join', 'ok')
+    return machine
+  }
+
+  #state({ request: { publicKey } }: CheckIn): MachineState {
+    this.#requireLeader()
+    const { points } = this.#deps.machine
+    const known = machineWithKey(points.machines(), publicKey)
+    return stateOf(this.#deps, known?.isRevoked === false ? known : admittedMachine(points.records, publicKey))
+  }
+
+  async #answer(checkIn: CheckIn, { member, lostMember, publicKey }: MachineRecord): Promise<Reply> {
+    const deps = this.#deps
+    const { clock } = deps.env
+    const { request, signal } = checkIn
+    if (member?.id === request.lostMemberId && !lostMember) {
+      await proposeTo(deps, { kind: 'noteLostMember', nowMs: clock.wallMs(), publicKey, id: member.id })
+    }
+    const endMs = clock.monotonicMs() + pollMs
+    for (;;) {
+      const state = this.#state(checkIn)
+      if (this.#needsCertificates(checkIn, state)) return this.#renew(checkIn, state)
+      if (state.reply.stateTag !== request.stateTag) {
+        await deps.replicator.barrier()
+        const confirmed = this.#state(checkIn)
+        if (confirmed.reply.certificatesTag === request.certificatesTag) return confirmed.reply
+        continue
+      }
+      const dueInMs = renewalMs(state.machine, state.authority.certificateMs) - clock.wallMs()
+      const untilMs = Math.min(endMs, clock.monotonicMs() + dueInMs)
+      if (!(await this.sessions.poll(state.machine, untilMs, signal))) return { stateTag: request.stateTag }
+    }
+  }
+
+  #needsCertificates({ request }: CheckIn, { machine, authority, reply }: MachineState): boolean {
+    return (
+      reply.certificatesTag !== request.certificatesTag ||
+      isMoved(request, machine) ||
+      request.s3Names.join(' ') !== machine.s3Names.join(' ') ||
+      isRenewalDue(this.#deps.machine.points.records, machine, authority.certificateMs, this.#deps.env.clock.wallMs())
+    )
+  }
+
+  async #renew(checkIn: CheckIn, { machine, authority }: MachineState): Promise<Reply> {
+    const deps = this.#deps
+    const { publicKey, s3Names } = checkIn.request
+    const moves = isMoved(checkIn.request, machine)
+    const { host, port } = moves ? checkIn.request : machine
+    const command = { kind: 'renewMachine', nowMs: deps.env.clock.wallMs(), publicKey, host, port, s3Names } as const
+    checkRenewal(deps.machine.points.records, command)
+    unsealAuthority(requireSecured(deps), authority)
+    if (moves) await probeCaller(deps, checkIn)
+    await proposeTo(deps, command)
+    const state = this.#state(checkIn)
+    const certificates = await issueCertificates(deps, state)
+    this.#audit(checkIn, machine, 'RenewCertificates', 'ok')
+    return { ...state.reply, certificates }
+  }
+}
+
+function isMoved({ host, port }: holdfast.v1.CheckInRequest, machine: MachineRecord): boolean {
+  return host !== '' && (host !== machine.host || port !== machine.port)
+}

@@ -6,6 +6,7 @@ const queueTest: Finder = { by: 'test', file: 'test/core/repair/queue.test.js' }
 const budgetTest: Finder = { by: 'test', file: 'test/core/repair/budget.test.js' }
 const seedsTest: Finder = { by: 'test', file: 'test/meta/control/repair/seeds.test.js' }
 const holdsTest: Finder = { by: 'test', file: 'test/meta/control/repair/holds.test.js' }
+const growthTest: Finder = { by: 'test', file: 'test/meta/control/placement/growth.slow.test.js' }
 const spreadTest = (name: string): Finder => ({ by: 'test', file: `test/meta/control/repair/spread/${name}.test.js` })
 
 export const repair: readonly Mutant[] = [
@@ -25,6 +26,18 @@ export const repair: readonly Mutant[] = [
     spreadTest('stripes'),
     [' || this.#cannotBeSafe(stripe)', ''],
   ),
+  mutant('rule 28: setting the defaults lowers the replica limit', 'core/meta/defaults/execute.js', growthTest, [
+    'lowersReplicas ? Math.min',
+    'true ? Math.min',
+  ]),
+  mutant('rule 28: a disk that is down lowers the replica limit', 'core/meta/defaults/execute.js', growthTest, [
+    '?.removed === false',
+    '?.live === true',
+  ]),
+  mutant('rule 28: a commit is judged by a limit of one replica', 'core/meta/defaults/read.js', growthTest, [
+    'getDefaults(tx).replicaLimit',
+    'Math.min(1, getDefaults(tx).replicaLimit)',
+  ]),
   mutant('repair: the oldest chunk goes first, whatever its class', 'core/repair/group-order.js', queueTest, [
     'return byClass || a.attempts',
     'return a.attempts',

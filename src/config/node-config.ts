@@ -164,6 +164,7 @@ export function storageConfig(values: ConfigValues): StorageConfig {
     machine: machineOf(values),
     meta: listOf(values, 'meta').map((address) => addressOf(values, 'meta', address, defaultPorts.meta)),
     extentBytes: numberOf(values, 'extent-size'),
+    hasLowPreallocation: choiceOf(values, 'preallocation', ['low', 'normal']),
     reserveBytes: numberOf(values, 'reserve'),
     compaction: {
       liveRatio: numberOf(values, 'compact-below') / 100,

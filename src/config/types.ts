@@ -108,6 +108,7 @@ export interface StorageConfig {
   readonly machine?: string | undefined
   readonly meta: readonly string[]
   readonly extentBytes: number
+  readonly hasLowPreallocation?: boolean | undefined
   /** New chunks are refused when less than this is free on the filesystem. */
   readonly reserveBytes: number
   readonly compaction: CompactionConfig

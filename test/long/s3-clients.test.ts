@@ -69,6 +69,8 @@ async function keys(prefix = ''): Promise<string[]> {
 }
 
 before(async () => {
+  // As with `holdfast server`. These buckets refuse more than others do.
+  await kit.store.admin.defaults.set({ objectOwnership: 'BucketOwnerEnforced' })
   const { ca, cert, key } = await (await testAuthority()).issue('gateway', 'g1')
   const file = (name: string): string => join(kit.cluster.directory, name)
   for (const [name, text] of Object.entries({ ca, cert, key })) await writeFile(file(name), text, { mode: 0o600 })

@@ -35,6 +35,13 @@ export const storageOptions: readonly ConfigOption[] = [
     doc: 'size of an extent file; on a small disk capped at 3/4 of the reserve, so that a full disk can still compact',
   },
   {
+    name: 'preallocation',
+    type: 'text',
+    fallback: 'normal',
+    value: 'normal|low',
+    doc: 'space allocated ahead of writes until extents have their full size: about 25 % of the data, or 3 % with smaller files and more syncs',
+  },
+  {
     name: 'reserve',
     type: 'bytes',
     fallback: '1GiB',

@@ -1,6 +1,7 @@
 /**
  * The size of a disk's next extent. Extents are preallocated, so they start small and grow with the disk's use. The
- * unwritten space of the active and the prepared extent then stays near a quarter of what was written.
+ * unwritten space of the active and the prepared extent then stays near a quarter of what was written, or near
+ * a thirtieth with low preallocation.
  */
 
 export interface ExtentSizes {
@@ -8,15 +9,19 @@ export interface ExtentSizes {
   readonly extentBytes: number
   /** Extents grow to `extentBytes` in multiples of this size. If omitted, they have that size from the start. */
   readonly extentStepBytes?: number | undefined
+  /** Extents grow more slowly, which saves space and costs more files and syncs. */
+  readonly hasLowPreallocation?: boolean | undefined
 }
 
 /** The second extent has this many steps, so that sustained writes do not wait for one small file after another. */
 const stepsMin = 4
-const partOfUsed = 1 / 8
+const partsOfUsed = { normal: 1 / 8, low: 1 / 64 }
 
 /** `usedBytes` is the live bytes at the start, plus the sizes of the extents begun since. */
-export function nextExtentBytes({ extentBytes, extentStepBytes: step }: ExtentSizes, usedBytes: number): number {
+export function nextExtentBytes(sizes: ExtentSizes, usedBytes: number): number {
+  const { extentBytes, extentStepBytes: step } = sizes
   if (step === undefined) return extentBytes
+  const partOfUsed = sizes.hasLowPreallocation === true ? partsOfUsed.low : partsOfUsed.normal
   const steps = usedBytes < step ? 1 : Math.max(stepsMin, Math.ceil((usedBytes * partOfUsed) / step))
   // The extra eighth is for headers, so that each step holds a chunk of its size.
   return Math.min(extentBytes, steps * step + step / 8)

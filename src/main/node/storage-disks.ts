@@ -69,13 +69,14 @@ function extentBytesOf(configuredBytes: number, reserveBytes: number): number {
 
 /** The sizes of a disk on a filesystem of `totalBytes`. */
 export function diskSizesOf(
-  config: Pick<StorageConfig, 'reserveBytes' | 'extentBytes'>,
+  config: Pick<StorageConfig, 'reserveBytes' | 'extentBytes' | 'hasLowPreallocation'>,
   totalBytes: number,
-): Pick<DiskOptions, 'extentBytes' | 'extentStepBytes' | 'reserveBytes' | 'headroomBytes'> {
+): Pick<DiskOptions, 'extentBytes' | 'extentStepBytes' | 'hasLowPreallocation' | 'reserveBytes' | 'headroomBytes'> {
   const reserveBytes = reserveOf(config.reserveBytes, totalBytes)
   return {
     extentBytes: extentBytesOf(config.extentBytes, reserveBytes),
     extentStepBytes: limits.chunkBytesDefault,
+    hasLowPreallocation: config.hasLowPreallocation,
     reserveBytes,
     headroomBytes: headroomOf(reserveBytes, totalBytes),
   }

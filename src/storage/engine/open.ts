@@ -145,8 +145,8 @@ async function assembleWithIndex(
   assert(diskId !== undefined, 'a disk id is hex')
   const space = new FilesystemSpace(deps.extents, deps.clock)
   await space.refresh()
-  const { extentBytes, extentStepBytes, reserveBytes } = options
-  const sizes = { extentBytes, extentStepBytes, reserveBytes, diskId }
+  const { extentBytes, extentStepBytes, hasLowPreallocation, reserveBytes } = options
+  const sizes = { extentBytes, extentStepBytes, hasLowPreallocation, reserveBytes, diskId }
   const table = new ExtentTable(deps.extents, sizes, space, deps.entropy, sum, deps.clock)
   const payloadMax = Math.min(limits.chunkBytesMax + sectorBytes + urgentTailBytes, extentBytes / 2 + extentBytes / 16)
   try {

@@ -63,6 +63,7 @@ export interface DiskOptions {
   readonly extentBytes: number
   /** If set, extents start at about this size and grow to `extentBytes` with use. */
   readonly extentStepBytes?: number
+  readonly hasLowPreallocation?: boolean | undefined
   /** New chunks are refused when less than this would be left on the filesystem. */
   readonly reserveBytes: number
   /** Space above the reserve that only writes which free space may use; none by default. */

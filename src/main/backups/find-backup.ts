@@ -20,7 +20,7 @@ export interface FoundBackup {
   readonly ageMs: number
   /** The highest cluster incarnation that the disks have seen. */
   readonly seen: number
-  /** The meta nodes that the backup knows: its members, and those with a revoked certificate. */
+  /** The meta nodes that the backup knows: its members, earlier ones of machines, and those with a revoked certificate. */
   readonly usedIds: readonly NodeId[]
   /** One line for each disk or newer file that could not be used. */
   readonly skipped: readonly string[]
@@ -63,7 +63,7 @@ export async function findBackup(paths: readonly string[]): Promise<FoundBackup>
       .catch((error: unknown) => skip(`${file} was skipped`, error))
     if (summary === undefined) continue
     if (!diskOfCluster.has(summary.clusterId)) checkOneCluster(diskOfCluster.set(summary.clusterId, file))
-    const usedIds = [...new Set([...summary.members.map(({ id }) => id), ...contents.revoked])]
+    const usedIds = [...new Set([...summary.members.map(({ id }) => id), ...contents.usedIds])]
     const ageMs = Math.max(0, Math.round(env.clock.wallMs() - summary.createdMs))
     return { file, summary, ageMs, seen, usedIds, skipped, contents }
   }

@@ -10,7 +10,7 @@ import { Backoff } from '../../base/backoff.ts'
 import { createNodeClock } from '../../drivers/system/clock.ts'
 import { createXxHasher } from '../../drivers/system/hasher.ts'
 import { asStoreError } from '../../model/errors.ts'
-import { checkBackupSchedule } from '../../model/objects/backup-schedule.ts'
+import { backupAgeLimits, checkBackupSchedule } from '../../model/objects/backup-schedule.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
 import type { Admin } from '../../sdk/api/admin-types.ts'
@@ -18,7 +18,6 @@ import { sleep } from '../../sdk/call/scope.ts'
 import { BackupDisk, type DiskEnv, type StoredBackup } from './disk.ts'
 import { MachineBackups } from './machine-backups.ts'
 
-const intervalMsDefault = 3_600_000
 const retryFirstMs = 500
 const retryMaxMs = 60_000
 /** Until then a failure is routine: the cluster may be starting, and the disks may not have joined it yet. */
@@ -38,7 +37,7 @@ export interface KeepBackupsOptions {
 
 /** Resolves when `signal` aborts. Rejects only for a malformed machine name or interval. */
 export async function keepBackups(options: KeepBackupsOptions, signal: AbortSignal): Promise<void> {
-  const { machine, intervalMs = intervalMsDefault } = options
+  const { machine, intervalMs = backupAgeLimits.intervalMsDefault } = options
   checkBackupSchedule({ machine, intervalMs })
   const env = { clock: createNodeClock(), hasher: await createXxHasher(), signal, ...options.env }
   const disks = options.disks.map((path) => new BackupDisk(env, resolve(path)))

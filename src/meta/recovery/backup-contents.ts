@@ -1,7 +1,8 @@
 /** Collects from the pieces of a backup what a restore checks, so that it can refuse before it writes anything. */
 
-import { equalBytes } from '../../base/bytes.ts'
+import { equalBytes, fromUtf8 } from '../../base/bytes.ts'
 import { decode } from '../../base/schema.ts'
+import { machineKeys } from '../../core/meta/machines/schema.ts'
 import {
   accessDefault,
   type AccessRecord,
@@ -16,14 +17,15 @@ import { storageAddressesOf } from './recover.ts'
 
 const accessKey = keys.access()
 const revocationsKey = keys.revocations()
+const usedIdPrefix = machineKeys.usedId('meta', '')
 const [nodePrefix] = keys.node('')
 
 export class BackupContents {
   access: AccessRecord = accessDefault
   /** The addresses of the storage nodes. */
   readonly storage: string[] = []
-  /** The meta nodes whose certificates were revoked, which includes those removed from a secure cluster. */
-  revoked: readonly NodeId[] = []
+  /** The ids of meta nodes that a machine once had, or whose certificates were revoked. */
+  readonly usedIds: NodeId[] = []
   readonly #image = new ImageReader()
 
   /** Throws CORRUPT for a malformed piece. */
@@ -37,7 +39,9 @@ export class BackupContents {
     if (key[0] === nodePrefix) this.storage.push(...storageAddressesOf(decode(nodeRecord, value)))
     else if (equalBytes(key, accessKey)) this.access = decode(accessRecord, value)
     else if (equalBytes(key, revocationsKey)) {
-      this.revoked = decode(revocationsRecord, value).flatMap(({ role, node }) => (role === 'meta' ? [node] : []))
+      for (const { role, node } of decode(revocationsRecord, value)) if (role === 'meta') this.usedIds.push(node)
+    } else if (key[0] === usedIdPrefix[0] && equalBytes(key.subarray(0, usedIdPrefix.length), usedIdPrefix)) {
+      this.usedIds.push(fromUtf8(key.subarray(usedIdPrefix.length)) ?? '')
     }
   }
 }

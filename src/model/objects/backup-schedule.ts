@@ -18,6 +18,7 @@ export const backupAgeLimits = {
   missedIntervals: 3,
   /** An operator's backup is stale after a day. The margin covers a slow backup and the end of summer time. */
   operatorMs: 26 * hourMs,
+  intervalMsDefault: hourMs,
   intervalMsMax: 24 * hourMs,
   /** The leader tracks the backups of this many machines. */
   machinesMax: 16,

@@ -15,7 +15,7 @@ describe('the search for a backup on data disks', () => {
     putBackup(a, 8, { incarnation: 5, createdMs: Date.now() })
     const newest = putBackup(b, 10, { incarnation: 5, createdMs: Date.now() - 7_200_000 })
     const { file, seen, ageMs, usedIds, skipped } = await findBackup([a, b])
-    assert.deepEqual({ file, seen, usedIds, skipped }, { file: newest, seen: 70, usedIds: ['m1'], skipped: [] })
+    assert.deepEqual({ file, seen, usedIds, skipped }, { file: newest, seen: 70, usedIds: ['m1', 'm0'], skipped: [] })
     assert.equal(Math.floor(ageMs / 3_600_000), 2)
   })
 

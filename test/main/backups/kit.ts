@@ -3,6 +3,7 @@
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { encodeIdentity } from '../../../src/core/chunk/identity.ts'
+import { machineKeys } from '../../../src/core/meta/machines/schema.ts'
 import { BackupWriter } from '../../../src/core/meta/schema/backup-format.ts'
 import { createXxHasher } from '../../../src/drivers/system/hasher.ts'
 import { backupNameOf, positionOf } from '../../../src/main/backups/names.ts'
@@ -19,14 +20,16 @@ export function makeDisk(path: string, { cluster = clusterId, incarnation = 1 } 
   return path
 }
 
-/** Its state is one record with a value of `bytes`. */
+/** Its state is one record, which says that a machine had the meta node m0, with a value of `bytes`. */
 export function backupBytes(index: number, { incarnation = 1, createdMs = 1, bytes = 100 } = {}): Buffer {
   const writer = new BackupWriter(sum)
   const members = [{ id: 'm1', addresses: [] }]
   const counts = { objects: 0, bytes: 0, chunks: 0 }
   const head = { clusterId, incarnation, version: 4, index, term: 1, createdMs, node: 'm1', members, ...counts }
-  const piece = Buffer.alloc(9 + bytes)
-  piece.writeUInt32BE(1, 0)
+  const key = machineKeys.usedId('meta', 'm0')
+  const piece = Buffer.alloc(8 + key.length + bytes)
+  piece.set(key, 8)
+  piece.writeUInt32BE(key.length, 0)
   piece.writeUInt32BE(bytes, 4)
   return Buffer.concat([writer.head(head), writer.piece(piece), writer.end()])
 }

@@ -98,13 +98,24 @@ export class BackupAges {
     const scheduled = this.#scheduled()
     const [newest] = scheduled
     const wanted = this.#settledMembers(newest?.intervalMs ?? firstBackupMs)
-    if (newest === undefined) return this.#operatorFinding()
+    if (newest === undefined) return this.#idleMachinesFinding() ?? this.#operatorFinding()
     const recent = scheduled.filter((one) => this.#isRecent(one)).map(({ machine }) => machine)
     if (recent.length === 0) {
       return `no machine has stored a metadata backup for ${showAge(this.#ageMs(newest.date))}: see the log of "holdfast server"`
     }
     if (recent.length >= wanted) return undefined
     return `only ${recent.length} of ${wanted} meta machines (${recent.sort().join(', ')}) stored a recent metadata backup: see the log of "holdfast server" on the others`
+  }
+
+  /** For members of `holdfast server` that have never stored a backup, so that their interval is not known. */
+  #idleMachinesFinding(): string | undefined {
+    const context = this.#context
+    const members = this.#members()
+    const dueMs = context.confirmedMs() - backupAgeLimits.missedIntervals * backupAgeLimits.intervalMsDefault
+    const isOverdue = context.points
+      .machines()
+      .some(({ member }) => member !== undefined && members.includes(member.id) && member.sinceMs < dueMs)
+    return isOverdue ? 'no machine has stored a metadata backup: see the log of "holdfast server"' : undefined
   }
 
   #operatorFinding(): string | undefined {

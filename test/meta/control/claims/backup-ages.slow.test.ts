@@ -96,6 +96,41 @@ describe('the age of backups', () => {
   )
 
   it(
+    'reports a machine that has been a member for 3 hours and has never stored a backup',
+    onShortGrace({}, async (cluster) => {
+      const { points, committedMs: sinceMs, replicator } = cluster.leadership.context
+      const machines = [{ member: { id: replicator.status().id, sinceMs } }]
+      Object.assign(points, { machines: () => machines })
+      const notices = () => cluster.leadership.claims.backupAges.notices().map(({ summary }) => summary)
+      await setClocks(cluster, 2 * hourMs)
+      assert.deepEqual(notices(), [])
+      await setClocks(cluster, 4 * hourMs)
+      assert.match(notices().join(), /^no machine has stored a metadata backup: /)
+    }),
+  )
+
+  it(
+    'gives a new member time for its first backup',
+    onShortGrace({}, async (cluster) => {
+      const { context, claims } = cluster.leadership
+      await backUpOn(cluster, 'a', 10_000)
+      const status = context.replicator.status()
+      const peers = [...status.peers, { ...status.peers[0], id: 'new', role: 'follower' }]
+      const notices = (): string => {
+        const { replicator } = context
+        Object.assign(context, { replicator: { status: () => ({ ...status, peers }) } })
+        const found = claims.backupAges.notices()
+        Object.assign(context, { replicator })
+        return found.map(({ summary }) => summary).join()
+      }
+      assert.equal(notices(), '')
+      await cluster.sleep(31_000)
+      await claims.backupAges.record(1e9, { machine: 'a', intervalMs: 10_000 })
+      assert.match(notices(), /^only 1 of 2/)
+    }),
+  )
+
+  it(
     'ignores an unconfirmed jump of the clock, also for a backup after it and once it is confirmed',
     onShortGrace(
       { machines: ['only', 'only', 'only'], config: (config) => ({ ...config, machine: 'only' }) },

@@ -26,6 +26,16 @@ export function showTime(ms: number): string {
   return new Date(ms).toISOString().slice(0, 19).replace('T', ' ')
 }
 
+/** True while a missing time of an incident reads as "not yet". A machine's incident may stay open after that. */
+export function isRecovering(incident: {
+  readonly open: boolean
+  readonly verifiedMs: number | null
+  readonly parts?: readonly { readonly open: boolean }[]
+}): boolean {
+  const { open, verifiedMs, parts } = incident
+  return open && (verifiedMs === null || (parts?.some((part) => part.open) ?? true))
+}
+
 /** `3 chunks`, `1 chunk`. */
 export function plural(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? '' : 's'}`

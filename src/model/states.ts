@@ -88,16 +88,6 @@ export function isOfJob(kind: IncidentKind): boolean {
   return kind === 'replication' || kind === 'webhook'
 }
 
-/** False once no further time of the timeline will be reached. A machine's incident may stay open after that. */
-export function isRecovering(incident: {
-  readonly open: boolean
-  readonly verifiedMs: number | null
-  readonly parts?: readonly { readonly open: boolean }[]
-}): boolean {
-  const { open, verifiedMs, parts } = incident
-  return open && (verifiedMs === null || (parts?.some((part) => part.open) ?? true))
-}
-
 /** The service metrics that are compared before and after an incident. */
 export const serviceFigures = ['response-time', 'throughput', 'error-rate', 'cpu'] as const
 export type ServiceFigure = (typeof serviceFigures)[number]

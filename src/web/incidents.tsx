@@ -1,9 +1,8 @@
 /** The Incidents view: the list of incidents, and the timeline of one from T0 (last seen healthy) to T4 (recovered). */
 
 import type { VNode } from 'preact'
-import { plural, showBytes, showTime } from '../cli/format.ts'
+import { isRecovering, plural, showBytes, showTime } from '../cli/format.ts'
 import type { LiveState } from '../console/protocol.ts'
-import { isRecovering } from '../model/states.ts'
 import { useQuery } from './api.ts'
 import { linkTo } from './route.ts'
 import { Panel, Pending, StatusIcon, showAgo, showCount, showShare, showSpan, Table, type Tone } from './labels.tsx'

@@ -3,10 +3,10 @@
 import type { Command } from 'commander'
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
-import { isOfJob, isRecovering } from '../../model/states.ts'
+import { isOfJob } from '../../model/states.ts'
 import type { Incident, IncidentsPage, IncidentSummary, ServiceCheck } from '../../sdk/api/incident-types.ts'
 import { type CommonOptions, parseTime, runWithStore, type Surroundings, withCommon } from '../context.ts'
-import { examples, plural, showBytes, showSeconds, showTime, table } from '../format.ts'
+import { examples, isRecovering, plural, showBytes, showSeconds, showTime, table } from '../format.ts'
 
 /** Ten years. */
 const windowMaxMs = 3650 * 86_400_000

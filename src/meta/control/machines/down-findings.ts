@@ -1,5 +1,6 @@
 /** MACHINE_DOWN, and which other health codes it covers. A covered code stays in the status, for programs. */
 
+import { formatDate } from '../../../core/auth/dates.ts'
 import type { MachineProcess } from '../../../core/machines/down.ts'
 import type { ProcessRole } from '../../../model/disks/machine.ts'
 import type { HealthCodeName, HealthFinding } from '../../../model/health-codes.ts'
@@ -71,8 +72,7 @@ export function coverByMachines<Code extends Finding>(
   )
   const effects = cautions.flatMap(([code, text]) => (critical.includes(code) ? `${text}; ` : [])).join('')
   const findings = down.map(({ name, sinceMs, processes: own }): HealthFinding => {
-    const since =
-      sinceMs === undefined ? '' : ` since ${new Date(sinceMs).toISOString().slice(0, 19).replace('T', ' ')} UTC`
+    const since = sinceMs === undefined ? '' : ` since ${formatDate(sinceMs).slice(0, 19).replace('T', ' ')} UTC`
     const next = `start it or, if it is lost, run "holdfast machine remove ${name}"`
     return {
       code: 'MACHINE_DOWN',

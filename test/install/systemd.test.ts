@@ -60,7 +60,7 @@ describe('systemd units', () => {
     try {
       for (const [name, earlier] of Object.entries({ s3: '', console: ' --port 7490', replicator: ' --id %m' })) {
         expect(await commandOf(name)).to.equal(`${name}${earlier} --json`)
-        const file = join(directory, `${name}.yaml`)
+        const file = join(directory, `${name === 's3' ? 'gateway' : name}.yaml`)
         await writeFile(file, '')
         expect(await commandOf(name)).to.equal(`${name} --config ${file} --json`)
       }

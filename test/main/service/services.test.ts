@@ -3,6 +3,7 @@
 import { writeFileSync } from 'node:fs'
 import { expect } from 'chai'
 import { redirectLog } from '../../../src/drivers/telemetry/log-json.ts'
+import { createAuthority } from '../../../src/drivers/tls/issue.ts'
 import { runEmbedded } from '../../../src/main/service/embedded.ts'
 import { testAuthority } from '../../support/certificates.ts'
 import { codeOf } from '../../support/outcomes.ts'
@@ -49,6 +50,29 @@ describe('a service', function () {
       expect((await running.ended).code, running.output()).to.equal(0)
     })
   }
+
+  it('follows its CA file and its client CA, also with an access key in place of a certificate', async () => {
+    const { ca, cert, key } = await (await testAuthority()).issue('gateway', 'web')
+    const tls = ['--tls-cert', write('web.pem', cert), '--tls-key', write('web.key', key)]
+    const authorities = ['--ca', write('ca.pem', ca), '--tls-client-ca', inDirectory('ca.pem')]
+    const [port, nobody] = [await freePort(), await freePort()]
+    const addresses = ['--listen', '127.0.0.1:0', '--admin-port', `${port}`, '--meta', `127.0.0.1:${nobody}`]
+    const env = { HOLDFAST_ACCESS_KEY: 'key', HOLDFAST_SECRET_KEY: 'secret' }
+    running = spawnCli(['nbd', ...tls, ...authorities, ...addresses], { env })
+    const due = async (): Promise<string> => {
+      const { text } = await sendRaw(`http://127.0.0.1:${port}`, { path: '/metrics' })
+      const warnings = [...text.matchAll(/^holdfast_certificate_warning\w+\{certificate="(.*)"\} (\S+)$/gm)]
+      return warnings.flatMap(([, use, at]) => (Number(at) * 1000 < Date.now() ? use : [])).join()
+    }
+    await until('nothing is due', async () => (await due()) === '')
+    const dayMs = 86_400_000
+    const aging = await createAuthority('test', {
+      notBeforeMs: Date.now() - 99 * dayMs,
+      notAfterMs: Date.now() + dayMs,
+    })
+    write('ca.pem', aging.cert)
+    await until('both CAs are due', async () => (await due()) === 'ca,client-ca', 60_000)
+  })
 
   it('names the file that holds a bad value', async () => {
     const file = write('s3.yaml', 'meta: 127.0.0.1:1\nworkers: 0\n')

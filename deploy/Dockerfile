@@ -35,8 +35,11 @@ COPY proto proto
 COPY package.json ./
 COPY deploy/answers deploy/compose-certificates deploy/with-master-key /usr/local/bin/
 # Runs as user 1000, by number, so that any base image will do. A fresh named volume on /data or /secrets belongs to it.
-RUN mkdir /data /secrets && chown 1000:1000 /data /secrets && ln -s /opt/holdfast/bin/holdfast /usr/local/bin/holdfast && chmod +x bin/holdfast dist/src/main/cli.js
+# /data is the default directory of `holdfast server` and of the commands in `docker exec`.
+RUN mkdir /data /secrets && chown 1000:1000 /data /secrets && ln -s /data .holdfast && ln -s /opt/holdfast/bin/holdfast /usr/local/bin/holdfast && chmod +x bin/holdfast dist/src/main/cli.js
 USER 1000:1000
 VOLUME /data
 ENTRYPOINT ["/usr/local/bin/holdfast"]
-CMD ["--help"]
+# S3 and the console.
+EXPOSE 7480 7490
+CMD ["server", "--init", "--single", "--data", "/data"]

@@ -4,6 +4,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { Readable } from 'node:stream'
 import { type Command, Help, type Option } from 'commander'
 import { createProgram } from '../src/cli/cli.ts'
+import { serverOptions } from '../src/config/options/server.ts'
 import { type ConfigOption, metaOptions, storageOptions } from '../src/config/options.ts'
 import {
   consoleOptions,
@@ -46,7 +47,7 @@ export function commandTree(): Promise<Command> {
 
 const program = await commandTree()
 const help = new Help()
-const nodeCommands = ['meta', 'witness', 'storage', 's3', 'nbd', 'replicator', 'console']
+const nodeCommands = ['server', 'meta', 'witness', 'storage', 's3', 'nbd', 'replicator', 'console']
 
 const subcommands = (command: Command): Command[] =>
   help.visibleCommands(command).filter((one) => command.commands.includes(one))
@@ -168,6 +169,9 @@ function configurationPage(): string {
     `Each option of a node is a flag (\`--gc-grace 15m\`), an environment variable (\`HOLDFAST_GC_GRACE=15m\`) and a key of the
 \`--config FILE\` (\`gc-grace: 15m\`), in that order of precedence. The [configuration guide](../operating/configuration.md)
 describes files, units and profiles. \`H:P\` stands for host and port.`,
+    '## holdfast server',
+    '[One command for each machine](../operating/server.md) describes these options, and the variables that preset a container.',
+    optionTable(serverOptions),
     '## Meta nodes and witnesses',
     optionTable(metaOptions.filter(({ leader }) => leader !== true)),
     '## The meta leader',

@@ -19,13 +19,18 @@ export function minioEnv(key: Credentials): Record<string, string> {
   }
 }
 
-export async function startMinio(directory: string): Promise<S3Store> {
+/** One drive stores no parity. */
+export async function startMinio(directory: string, drives: 1 | 4 = 4): Promise<S3Store> {
   const key = { accessKeyId: 'bench', secretAccessKey: randomBytes(16).toString('hex') }
-  const daemons = new Daemons(directory, minioEnv(key))
+  const daemons = new Daemons(directory, {
+    ...minioEnv(key),
+    ...(drives === 1 && { MINIO_STORAGE_CLASS_STANDARD: 'EC:0' }),
+  })
   const [port] = await freePorts(1)
   const endpoint = `${loopback}:${port}`
-  daemons.start('minio', 'minio', ['server', '--quiet', '--address', endpoint, join(directory, 'drive{1...4}')])
+  const paths = join(directory, drives === 1 ? 'drive1' : 'drive{1...4}')
+  daemons.start('minio', 'minio', ['server', '--quiet', '--address', endpoint, paths])
   await daemons.until('MinIO has a write quorum', () => fetchText(`http://${endpoint}/minio/health/cluster`))
-  const dataDirectories = [1, 2, 3, 4].map((drive) => join(directory, `drive${drive}`))
+  const dataDirectories = [1, 2, 3, 4].slice(0, drives).map((drive) => join(directory, `drive${drive}`))
   return { ...key, endpoints: [endpoint], pids: daemons.pids, dataDirectories, stop: () => daemons.stop() }
 }

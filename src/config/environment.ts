@@ -4,6 +4,7 @@ import { closest } from '../base/suggest.ts'
 import { quote } from '../model/names.ts'
 import { accessKeyVariable, caVariable, secretKeyVariable } from './client-security.ts'
 import { metaOptions, storageOptions } from './options.ts'
+import { serverOptions, serverVariables } from './options/server.ts'
 import { masterKeyVariable } from './secrets.ts'
 
 export type Environment = Readonly<Record<string, string | undefined>>
@@ -23,6 +24,7 @@ const otherVariables = [
   masterKeyVariable,
   s3EndpointVariable,
   webhookSecretVariable,
+  ...serverVariables,
 ]
 /** The tests and benchmarks read these, and the processes that they start inherit them. */
 const developerVariables = ['HOLDFAST_SEED', 'HOLDFAST_BENCH_DIR']
@@ -39,7 +41,8 @@ function isServiceLink(name: string, value: string): boolean {
 
 /** One warning for each unknown or wrongly cased variable, with the closest known name. */
 export function unknownVariableWarnings(environment: Environment): string[] {
-  const known = [...[...metaOptions, ...storageOptions].map(({ name }) => environmentName(name)), ...otherVariables]
+  const options = [...metaOptions, ...storageOptions, ...serverOptions]
+  const known = [...options.map(({ name }) => environmentName(name)), ...otherVariables]
   const suffixes = known.map((name) => name.slice(prefix.length))
   return Object.keys(environment)
     .filter((name) => name.toUpperCase().startsWith(prefix) && !known.includes(name))

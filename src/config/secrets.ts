@@ -15,7 +15,8 @@ function decodeMasterKey(text: string): Uint8Array | undefined {
   return /^[\w+/-]{43}=?$/.test(text) ? Buffer.from(text, 'base64') : undefined
 }
 
-function readSecret(kind: string, path: string): string {
+/** Throws USAGE. */
+export function readSecret(kind: string, path: string): string {
   try {
     return readSmallFile(path).trim()
   } catch (error) {

@@ -131,6 +131,8 @@ export const runbooks: readonly Runbook[] = [
   ['drill **', { by: 'test/long/drill-times.test.ts' }],
   ['replication **', { by: 'test/long/replication.test.ts' }],
   ['bench repair', { by: 'test/long/bench-repair.test.ts' }],
+  ['server', { by: 'test/real/server.test.ts' }],
+  ['server **', { by: 'test/real/server.test.ts' }],
   ['up', { by: 'test/real/up.test.ts' }],
   ['console', { by: 'test/long/console.test.ts' }],
   ['console **', { by: 'test/long/console.test.ts' }],

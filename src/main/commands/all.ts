@@ -6,11 +6,13 @@ import { addCertCommands } from '../certs/cert-commands.ts'
 import { addMasterKeyCommands } from '../enrollment/commands.ts'
 import { addBenchRepair } from '../drill/bench-repair-command.ts'
 import { addNodeCommands } from '../node/node-commands.ts'
+import { addServerCommand } from '../server/command.ts'
 import { addServiceCommands } from '../service/clients.ts'
 import { addBackupCommands } from './backup-commands.ts'
 import { addShareCommand } from './share-command.ts'
 
 export function addMainCommands(program: Command, surroundings: Surroundings): void {
+  addServerCommand(program, surroundings)
   addNodeCommands(program, surroundings)
   addServiceCommands(program, surroundings)
   addShareCommand(program, surroundings)

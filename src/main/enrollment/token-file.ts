@@ -1,11 +1,10 @@
 /** Reads a join token. No flag takes one, because other users can read a command line. */
 
 import type { Environment } from '../../config/environment.ts'
+import { tokenVariable } from '../../config/options/server.ts'
 import { isMissingFile, readSmallFile, UnsuitableFile } from '../../config/small-file.ts'
 import { formatToken, parseToken } from '../../model/enrollment/token.ts'
 import { StoreError } from '../../model/errors.ts'
-
-const tokenVariable = 'HOLDFAST_TOKEN'
 
 function readFile(path: string): string {
   try {

@@ -17,7 +17,7 @@ import type * as Programs from './programs.ts'
 const startMs = 500
 /** A server's start lasts longer: it waits for its peers, and shares the processors with them. */
 const serverStartMs = 2500
-const servers = ['up', 'meta', 'witness', 'storage', 's3']
+const servers = ['server', 'up', 'meta', 'witness', 'storage', 's3']
 
 /** A preloaded module may patch or instrument other modules, and source maps exist only for the modules. */
 const needsModules = /(^|[\s"])(-r|--require|--import|--(experimental[-_])?loader|--enable[-_]source[-_]maps)\b/

@@ -1,5 +1,6 @@
 /**
- * `cluster.json`, in which `holdfast up` records the node addresses for clients and for its next start.
+ * `cluster.json`, in which `holdfast up` and `holdfast server` record the node addresses for clients. `up` also reads
+ * it at its next start.
  *
  * Invariant: the file is replaced atomically by a rename.
  */
@@ -32,7 +33,9 @@ export const reviveSignal = 'SIGUSR2'
 /** A contract with scripts. `pid` is 0 for a node that does not run. */
 export interface ClusterFile {
   readonly clusterId: string
-  /** Pid of `holdfast up` itself; 0 after it has stopped. */
+  /** Present if `holdfast server` runs in the directory: the name of this machine. */
+  readonly machine?: string | undefined
+  /** Pid of `holdfast up` or `holdfast server` itself; 0 after it has stopped. */
   readonly pid?: number | undefined
   /** Present with `up --single`: every node that runs has the pid of `holdfast up`, so a signal reaches them all. */
   readonly single?: true | undefined
@@ -65,6 +68,9 @@ export interface ClusterSecurity {
 }
 
 export const clusterDirDefault = './.holdfast'
+
+/** The file that marks a directory as that of `holdfast server`. */
+export const serverStateName = 'server.json'
 
 export function clusterFilePath(dir: string): string {
   return join(dir, 'cluster.json')
@@ -102,7 +108,7 @@ export function readClusterFile(dir: string): ClusterFile | undefined {
     throw new StoreError('IO', `read ${path}: ${(error as Error).message}`, { cause: error, outcome: 'definite' })
   }
   const fields = (typeof parsed === 'object' && parsed !== null ? parsed : {}) as Record<string, unknown>
-  const { clusterId, pid, single, meta, storage, security, s3 } = fields
+  const { clusterId, machine, pid, single, meta, storage, security, s3 } = fields
   if (
     typeof clusterId === 'string' &&
     Array.isArray(meta) &&
@@ -112,6 +118,7 @@ export function readClusterFile(dir: string): ClusterFile | undefined {
     (security === undefined || isSecurity(security))
   ) {
     const optional = {
+      ...(typeof machine === 'string' && { machine }),
       ...(single === true && { single: true as const }),
       ...(isS3(s3) && { s3 }),
       ...(security && { security }),

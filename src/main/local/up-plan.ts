@@ -19,7 +19,7 @@ import { quote } from '../../model/names.ts'
 import type { NodeRole } from '../../model/access/security.ts'
 import type { StatusMeta } from '../../sdk/api/admin-types.ts'
 import type { ClusterFile, ClusterMeta, ClusterStorage } from './cluster-file.ts'
-import { readClusterFile } from './cluster-file.ts'
+import { readClusterFile, serverStateName } from './cluster-file.ts'
 import { findPorts, isPortFree } from './ports.ts'
 
 export const upHost = '127.0.0.1'
@@ -142,6 +142,8 @@ function readRequest(flags: UpFlags): UpRequest {
   // Storage nodes are given their disks as a list.
   if (dir.includes(','))
     throw new StoreError('USAGE', `${quote(dir)} has a comma, which separates the disks of a node: use another --dir`)
+  if (existsSync(join(dir, serverStateName)))
+    throw new StoreError('USAGE', `${dir} belongs to "holdfast server": start it with that, or give another --dir`)
   const saved = readRebased(dir)
   const zonesNow = Math.max(1, new Set(saved?.storage.map((node) => node.zone)).size || 2)
   // The smallest cluster on which every put with default replicas behaves as it does on a large one.

@@ -56,6 +56,10 @@ function causeOf(child: Child): string {
   return `(${child.exitReason}): ${why || `see ${child.logPath}`}`
 }
 
+export function failureOf(child: Child): string {
+  return `ended ${causeOf(child)}`
+}
+
 export function startFailureOf(child: Child): string {
   return `did not start ${causeOf(child)}`
 }
@@ -111,7 +115,7 @@ export class Supervisor {
       this.onChange()
       if (entry.spec.restarts) {
         if (performance.now() - startMs >= steadyMs) entry.backoff.reset()
-        this.#restartLater(child, entry, `ended ${causeOf(child)}`)
+        this.#restartLater(child, entry, failureOf(child))
       }
       this.onDeath(child, entry.spec)
     })
@@ -136,6 +140,14 @@ export class Supervisor {
     const timer = setTimeout(() => child.signal('SIGKILL'), stopMs)
     await child.ended
     clearTimeout(timer)
+    this.onChange()
+  }
+
+  /** Stops a child, and starts another with its current arguments. */
+  async replace(child: Child): Promise<void> {
+    const spec = this.#entries.get(child)?.spec
+    await this.stop(child)
+    if (spec !== undefined && !this.#isStopping) this.start(spec)
     this.onChange()
   }
 

@@ -1,0 +1,71 @@
+/** The options of `holdfast server`. */
+
+import { type ConfigOption, dayMs, duration, file, flag, list, secondMs, text } from './option.ts'
+
+function port(name: string, doc: string): ConfigOption {
+  return { name, type: 'count', fallback: undefined, min: 1, max: 64_400, value: 'PORT', doc }
+}
+
+/** What one start does. These are not saved. */
+const startOptions: readonly ConfigOption[] = [
+  flag('init', 'create a cluster, unless this machine already belongs to one'),
+  text('join', 'HOST', 'join the cluster of this machine, unless this one already belongs to a cluster'),
+  file('token-file', 'file with the token for --join (or set HOLDFAST_TOKEN to the token)'),
+  {
+    ...flag('restore', 'after the loss of every meta directory: restore it from the backups on the disks, and exit'),
+    flagOnly: true,
+  },
+  file('master-key-file', 'the master key for --restore, if the data directory has lost it; for --init, a key to use'),
+  text('data', 'DIR', 'directory for the metadata, keys and logs', './.holdfast'),
+  text('empty-disk', 'refuse|accept', 'accept takes an empty directory as the replacement of a lost disk', 'refuse'),
+  duration(
+    'certificate-lifetime',
+    '365d',
+    10 * secondMs,
+    3650 * dayMs,
+    'with --init: how long the certificates of the cluster last; they are renewed after half of it',
+  ),
+  flag('json', 'when ready, print one JSON document on stdout: the content of cluster.json, plus ready: true'),
+  { ...flag('verbose', 'show the causes of an error'), flagOnly: true },
+]
+
+/** A start without --init, --join or --restore takes these from the last start that had one. */
+export const savedServerOptions: readonly ConfigOption[] = [
+  {
+    ...list('disk', 'DIR', 'one directory on each disk; default: those of the last start, or "disk" in --data'),
+    form: 'words',
+  },
+  flag('single', 'run in one process; with --init, only S3 and the console are open to other hosts'),
+  text('listen', 'HOST', 'address to listen on; default: all, unless --advertise is a loopback address'),
+  text(
+    'advertise',
+    'HOST',
+    'address or name at which others reach this machine; default: --listen, or its only address',
+  ),
+  port('port', 'first port: meta is on it, storage on + 10, S3 on + 80 and the console on + 90; default: 7400'),
+  text('machine', 'NAME', 'name of this machine in the cluster; default: the host name'),
+  text('zone', 'Z', 'machines that fail together, such as a rack; default: "default"'),
+  port('s3-port', 'port of the S3 gateway; default: the first port + 80'),
+  { name: 's3-tls', type: 'switch', fallback: 'on', value: 'on|off', doc: 'off serves S3 over plain HTTP' },
+  {
+    ...list('s3-name', 'HOST', 'further names at which clients reach S3 and the console, for their certificate'),
+    form: 'words',
+  },
+  file('tls-cert', "certificate for S3 and the console, in place of one from the cluster's CA"),
+  file('tls-key', 'private key of --tls-cert'),
+  file('s3-config', 'configuration file with further options of "holdfast s3", such as workers and domain'),
+  duration('backup-interval', '1h', secondMs, dayMs, 'time between two metadata backups'),
+]
+
+export const serverOptions: readonly ConfigOption[] = [...startOptions, ...savedServerOptions]
+
+export const rootAccessKeyVariable = 'HOLDFAST_ROOT_ACCESS_KEY'
+export const rootSecretKeyVariable = 'HOLDFAST_ROOT_SECRET_KEY'
+export const tokenVariable = 'HOLDFAST_TOKEN'
+export const bucketsVariable = 'HOLDFAST_BUCKETS'
+/** Variables of `holdfast server` that are not options. */
+export const serverVariables: readonly string[] = [
+  ...[rootAccessKeyVariable, rootSecretKeyVariable].flatMap((name) => [name, `${name}_FILE`]),
+  bucketsVariable,
+  tokenVariable,
+]

@@ -1,0 +1,124 @@
+/** Chooses the addresses and ports of a machine. */
+
+import { createSocket } from 'node:dgram'
+import { lookup } from 'node:dns/promises'
+import { isIP, isIPv6 } from 'node:net'
+import { networkInterfaces } from 'node:os'
+import { hostName } from '../../drivers/system/machine-id.ts'
+import { defaultPorts } from '../../model/address.ts'
+import { StoreError } from '../../model/errors.ts'
+import { hostOf } from '../../sdk/transport/addresses.ts'
+import type { ServerSettings } from './settings.ts'
+
+const portOffsets = { s3: 80, console: 90 } as const
+const loopback = '127.0.0.1'
+/** Bridges of container and VM managers. Other machines do not reach their addresses. */
+const localBridge = /^(docker\d|br-[0-9a-f]{12}|virbr\d|lxcbr\d|lxdbr\d|podman\d|cni\d)/
+
+/** Where a machine is. Hosts have no brackets. */
+export interface Place {
+  /** The address at which the other machines reach this one. */
+  readonly host: string
+  readonly port: number
+}
+
+export interface Addresses extends Place {
+  /** What the meta and storage nodes listen on. */
+  readonly nodeListen: string
+  /** What S3 and the console listen on. */
+  readonly webListen: string
+  /** The host in the URLs of S3 and the console. */
+  readonly webHost: string
+  /** Names for their certificate, besides those that it always has. */
+  readonly webNames: readonly string[]
+  readonly s3Port: number
+  readonly consolePort: number
+}
+
+function isWildcard(host: string): boolean {
+  return host === '0.0.0.0' || host === '::'
+}
+
+export function isLoopback(host: string): boolean {
+  return /^(localhost|127(\.\d+){3}|::1)$/.test(host)
+}
+
+/** The address at which this machine reaches its own port on `listen`. */
+export function localHost(listen: string): string {
+  return isWildcard(listen) ? loopback : listen
+}
+
+/** The addresses at which other machines may reach this one. IPv6 counts only where there is no IPv4. */
+export function ownAddresses(interfaces: ReturnType<typeof networkInterfaces> = networkInterfaces()): string[] {
+  const all = Object.entries(interfaces)
+    .flatMap(([name, addresses = []]) => (localBridge.test(name) ? [] : addresses))
+    .filter(({ internal, address }) => !internal && !/^(169\.254\.|fe80:)/.test(address))
+  const version4 = all.filter(({ family }) => family === 'IPv4')
+  return (version4.length > 0 ? version4 : all).map(({ address }) => address)
+}
+
+function hasAddress(host: string): boolean {
+  return Object.values(networkInterfaces()).some((all) => all?.some(({ address }) => address === host))
+}
+
+/** The source address of the route to `address`. Connecting a UDP socket sends nothing. */
+async function sourceTowards(address: string): Promise<string> {
+  try {
+    const target = await lookup(hostOf(address).replace(/^\[(.*)\]$/, '$1'))
+    const socket = createSocket(target.family === 6 ? 'udp6' : 'udp4')
+    return await new Promise<string>((resolve, reject) => {
+      socket.once('error', reject).once('connect', () => resolve(socket.address().address))
+      socket.connect(defaultPorts.meta, target.address)
+    }).finally(() => socket.close())
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException
+    const cause = code === 'ENOTFOUND' || code === 'EAI_AGAIN' ? 'the name does not resolve' : 'there is no route to it'
+    throw new StoreError('UNAVAILABLE', `cannot reach --join ${address}: ${cause}`, {
+      cause: error,
+      outcome: 'definite',
+    })
+  }
+}
+
+/** The host that the options name for the nodes, if any. A single process keeps its nodes on loopback. */
+function askedHost({ single, start, listen, advertise }: ServerSettings, before?: Place): string | undefined {
+  const specific = listen === undefined || isWildcard(listen) ? undefined : listen
+  const isClosed = single && (before === undefined ? start !== 'join' : isLoopback(before.host))
+  if (!isClosed) return advertise ?? specific
+  return before?.host ?? (specific !== undefined && isLoopback(specific) ? specific : loopback)
+}
+
+/** The place of a machine that has none yet. Throws USAGE if it has several addresses to choose from. */
+export async function choosePlace(settings: ServerSettings, own: readonly string[] = ownAddresses()): Promise<Place> {
+  const port = settings.port ?? defaultPorts.meta
+  const host = askedHost(settings) ?? (settings.join && (await sourceTowards(settings.join)))
+  if (host !== undefined) return { host, port }
+  if (own.length <= 1) return { host: own[0] ?? loopback, port }
+  const advice = 'name the one at which the other machines reach it with --advertise'
+  throw new StoreError('USAGE', `this machine has several addresses (${own.join(', ')}): ${advice}`)
+}
+
+/** The place of a machine that has joined at `before`. It follows its only address when that has changed, as with DHCP. */
+export function keepPlace(settings: ServerSettings, before: Place, own: readonly string[] = ownAddresses()): Place {
+  const isGone = isIP(before.host) !== 0 && !isLoopback(before.host) && !own.includes(before.host)
+  const followed = isGone && own.length === 1 && !hasAddress(before.host) ? own[0] : undefined
+  return { host: askedHost(settings, before) ?? followed ?? before.host, port: settings.port ?? before.port }
+}
+
+export function addressesOf(settings: ServerSettings, { host, port }: Place, own = ownAddresses()): Addresses {
+  const isClosed = settings.single && isLoopback(host)
+  const everywhere = isIPv6(settings.advertise ?? host) ? '::' : '0.0.0.0'
+  const webListen = settings.listen ?? (isLoopback(host) && !isClosed ? host : everywhere)
+  const webHost = settings.advertise ?? (isClosed && !isWildcard(webListen) ? webListen : host)
+  const further = isWildcard(webListen) ? [hostName(), ...own.slice(0, 8)] : [webListen]
+  return {
+    host,
+    port,
+    nodeListen: isClosed ? host : webListen,
+    webListen,
+    webHost,
+    webNames: [...new Set([...settings.s3Names, webHost, ...further])].filter((name) => name !== host),
+    s3Port: settings.s3Port ?? port + portOffsets.s3,
+    consolePort: port + portOffsets.console,
+  }
+}

@@ -1,0 +1,131 @@
+/** The command lines of the nodes and services of a machine. */
+
+import { isIP } from 'node:net'
+import { join } from 'node:path'
+import type { NodeRole } from '../../model/access/security.ts'
+import { addressOf, type Assignment, storagePortOffset } from '../../model/enrollment/machines.ts'
+import { type NodeFiles, nodeFiles } from '../certs/directory.ts'
+import { securityFiles } from '../local/security-files.ts'
+import type { Addresses } from './addresses.ts'
+import type { ServerSettings } from './settings.ts'
+
+export interface Layout {
+  readonly settings: ServerSettings
+  readonly addresses: Addresses
+}
+
+export function metaDirectory(dir: string): string {
+  return join(dir, 'meta')
+}
+
+export function certificateOf({ dir }: ServerSettings, role: NodeRole, id: string): NodeFiles {
+  return nodeFiles(securityFiles(dir).certificates, role, id)
+}
+
+export function s3Endpoint({ settings, addresses }: Layout): string {
+  return `${settings.s3Tls ? 'https' : 'http'}://${addressOf(addresses.webHost, addresses.s3Port)}`
+}
+
+export function consoleUrl({ addresses }: Layout): string {
+  return `https://${addressOf(addresses.webHost, addresses.consolePort)}/`
+}
+
+export function storagePort({ port, storageIds }: Assignment, id: string): number {
+  return port + storagePortOffset + storageIds.indexOf(id)
+}
+
+/** `undefined` leaves a flag out. */
+function words(command: string, flags: Readonly<Record<string, string | number | undefined>>): string[] {
+  const given = Object.entries(flags).filter(([, value]) => value !== undefined)
+  return [command, ...given.flatMap(([name, value]) => [`--${name}`, String(value)])]
+}
+
+function nodeFlags({ settings, addresses }: Layout, role: NodeRole, id: string, port: number): Record<string, string> {
+  const { ca, cert, key } = certificateOf(settings, role, id)
+  const place = { listen: addressOf(addresses.nodeListen, port), advertise: addressOf(addresses.host, port) }
+  return { id, ...place, security: 'required', 'tls-ca': ca, 'tls-cert': cert, 'tls-key': key }
+}
+
+/** The member list can lag behind a move of this machine's own member. */
+export function memberAddresses({ members, member, host, port }: Assignment): string[] {
+  return members.map(({ id, address }) => (id === member?.id ? addressOf(host, port) : address))
+}
+
+export function metaArguments(
+  layout: Layout,
+  id: string,
+  { name, zone, members }: Pick<Assignment, 'name' | 'members'> & { readonly zone?: string },
+): string[] {
+  const { dir } = layout.settings
+  const { host, port } = layout.addresses
+  const own = { id, address: addressOf(host, port) }
+  // A member that this one replaces may still be listed at the same address.
+  const peers = [...members.filter((peer) => peer.id !== id && peer.address !== own.address), own]
+  return words('meta', {
+    ...nodeFlags(layout, 'meta', id, port),
+    machine: name,
+    zone,
+    data: metaDirectory(dir),
+    peers: peers.map((peer) => `${peer.id}=${peer.address}`).join(','),
+    'master-key-file': securityFiles(dir).masterKey,
+  })
+}
+
+export function storageArguments(
+  layout: Layout,
+  assignment: Assignment,
+  { id, port, disks, acceptsEmpty }: { id: string; port: number; disks: readonly string[]; acceptsEmpty: boolean },
+): string[] {
+  return words('storage', {
+    ...nodeFlags(layout, 'storage', id, port),
+    machine: assignment.name,
+    zone: assignment.zone,
+    disk: disks.join(','),
+    meta: memberAddresses(assignment).join(','),
+    'empty-disk': acceptsEmpty ? 'accept' : undefined,
+  })
+}
+
+function clientFlags({ settings }: Layout, assignment: Assignment, id: string): Record<string, string> {
+  const { ca, cert, key } = certificateOf(settings, 'gateway', id)
+  return { id, meta: memberAddresses(assignment).join(','), ca, cert, 'cert-key': key }
+}
+
+function httpsFlags({ settings }: Layout, id: string): Record<string, string> {
+  const { cert, key } = settings.certificate ?? certificateOf(settings, 'gateway', id)
+  return { 'tls-cert': cert, 'tls-key': key }
+}
+
+export function gatewayArguments(layout: Layout, assignment: Assignment, id: string): string[] {
+  const { settings, addresses } = layout
+  const flags = words('s3', {
+    ...clientFlags(layout, assignment, id),
+    ...(settings.s3Tls && httpsFlags(layout, id)),
+    listen: addressOf(addresses.webListen, addresses.s3Port),
+    machine: assignment.name,
+    zone: assignment.zone,
+    // The supervisor kills a child after ten seconds, and Docker the whole container.
+    drain: '5s',
+    config: settings.s3Config,
+  })
+  return settings.s3Tls ? flags : [...flags, '--allow-plain-text']
+}
+
+export function consoleArguments(layout: Layout, assignment: Assignment, id: string): string[] {
+  const { settings, addresses } = layout
+  const names = [addresses.host, assignment.name, ...addresses.webNames]
+  return words('console', {
+    meta: memberAddresses(assignment).join(','),
+    ca: certificateOf(settings, 'gateway', id).ca,
+    ...httpsFlags(layout, id),
+    listen: addresses.webListen,
+    port: addresses.consolePort,
+    name: [...new Set(names)].filter((name) => isIP(name) === 0 && !name.includes('*')).join(',') || undefined,
+    's3-endpoint': s3Endpoint(layout),
+  })
+}
+
+/** The fixed id lets a new replicator take the leases of a dead one at once. */
+export function replicatorArguments(layout: Layout, assignment: Assignment, id: string): string[] {
+  return words('replicator', clientFlags(layout, assignment, id))
+}

@@ -1,0 +1,351 @@
+/** Runs the nodes and services of a machine that has joined, and follows what the cluster assigns to it. */
+
+import { setTimeout as sleep } from 'node:timers/promises'
+import { addressOf, type Assignment } from '../../model/enrollment/machines.ts'
+import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
+import type { Env } from '../../ports/env.ts'
+import type { Store } from '../../sdk/api/types.ts'
+import type { Enrollment } from '../enrollment/enrollment.ts'
+import { type ClusterFile, writeClusterFile } from '../local/cluster-file.ts'
+import { httpOf, isReady } from '../local/node-http.ts'
+import { securityEntry } from '../local/secure.ts'
+import { readAdminKey, securityFiles } from '../local/security-files.ts'
+import { followJobs } from '../supervisor/jobs.ts'
+import { type Child, type ChildSpec, failureOf, type Supervisor } from '../supervisor/supervisor.ts'
+import { localHost } from './addresses.ts'
+import {
+  certificateOf,
+  consoleArguments,
+  consoleUrl,
+  gatewayArguments,
+  type Layout,
+  memberAddresses,
+  replicatorArguments,
+  s3Endpoint,
+  storageArguments,
+  storagePort,
+} from './child-arguments.ts'
+import { inspectDisks } from './directories.ts'
+import type { MetaMember } from './meta-member.ts'
+import { untilValid, withOwnClient } from './own-client.ts'
+import { createBuckets, type Presets } from './presets.ts'
+import type { SavedState } from './saved-state.ts'
+
+export interface MachineContext {
+  readonly env: Pick<Env, 'clock' | 'log'>
+  readonly layout: Layout
+  readonly state: SavedState
+  readonly supervisor: Supervisor
+  readonly member: MetaMember
+  readonly say: (line: string) => void
+}
+
+export interface MachineStart {
+  readonly enrollment: Enrollment
+  /** The disks of each storage node. */
+  readonly disks: ReadonlyMap<string, readonly string[]>
+  readonly presets: Presets
+  /** `replicas`: how many a new object gets, if the cluster has said so. */
+  readonly onReady: (cluster: ClusterFile, replicas: number | undefined) => void
+}
+
+const pollMs = 20
+/** A machine that is not ready by then says what it waits for, and polls less often. */
+const slowMs = 10_000
+const slowPollMs = 500
+
+export class Machine {
+  readonly #context: MachineContext
+  readonly #start: MachineStart
+  readonly #stopping = new AbortController()
+  readonly #tasks = new Set<Promise<void>>()
+  /** The members that each running client was started with. */
+  readonly #seeds = new Map<string, readonly string[]>()
+  #failure: StoreError | undefined
+  #isReady = false
+  #backups: { readonly id: string; readonly stop: AbortController } | undefined
+  #jobs: AbortController | undefined
+  #lastWritten = ''
+
+  constructor(context: MachineContext, start: MachineStart) {
+    this.#context = context
+    this.#start = start
+  }
+
+  get #assignment(): Assignment {
+    return this.#start.enrollment.assignment
+  }
+
+  /** Resolves when `signal` has aborted and all children have stopped. Rejects if the machine cannot go on. */
+  async run(signal: AbortSignal): Promise<void> {
+    const { supervisor } = this.#context
+    const stopping = this.#stopping.signal
+    const stop = (): void => this.#stopping.abort()
+    if (signal.aborted) stop()
+    signal.addEventListener('abort', stop)
+    supervisor.onChange = () => this.#save()
+    supervisor.onDeath = (child, { title, restarts }) => {
+      if (!restarts) this.#fail(new StoreError('UNAVAILABLE', `${title} ${failureOf(child)}`, { outcome: 'definite' }))
+      else if (child.kind === 'meta') this.#spawn(() => this.#followMember())
+    }
+    this.#spawn(() => this.#startAll())
+    if (!stopping.aborted) await new Promise((resolve) => stopping.addEventListener('abort', resolve))
+    this.#backups?.stop.abort()
+    this.#jobs?.abort()
+    // A hung disk can keep a backup from ending.
+    await Promise.race([Promise.all(this.#tasks), sleep(slowMs, undefined, { ref: false })])
+    await supervisor.stopAll()
+    this.#save()
+    if (this.#failure !== undefined) throw this.#failure
+  }
+
+  #fail(error: StoreError): void {
+    if (this.#stopping.signal.aborted) return
+    this.#failure = error
+    this.#stopping.abort()
+  }
+
+  /** A task that rejects stops the machine. */
+  #spawn(task: () => Promise<void>): void {
+    if (this.#stopping.signal.aborted) return
+    const running: Promise<void> = task()
+      .catch((error: unknown) => this.#fail(asStoreError(error, 'run the server')))
+      .finally(() => this.#tasks.delete(running))
+    this.#tasks.add(running)
+  }
+
+  /** Tells the cluster a new address, and then follows it until the machine stops. */
+  async #followCluster(): Promise<void> {
+    const { env, layout, member, say } = this.#context
+    const { enrollment } = this.#start
+    const { signal } = this.#stopping
+    const { host, port, nodeListen: listenHost, webNames: s3Names } = layout.addresses
+    const options = { log: env.log, s3Names, seeds: layout.settings.join === undefined ? [] : [layout.settings.join] }
+    const [before, now] = [addressOf(this.#assignment.host, this.#assignment.port), addressOf(host, port)]
+    if (before !== now) {
+      // The leader may be this machine's own meta node, which already has the new address.
+      const seeds = [...(this.#assignment.member === undefined ? [] : [now]), ...options.seeds]
+      await enrollment.move({ ...options, seeds, host, port, listenHost, signal })
+      say(`this machine has moved from ${before} to ${now}`)
+    }
+    const onChange = (): void => this.#spawn(() => this.#followAssignment())
+    this.#spawn(() => enrollment.follow({ ...options, lostMemberId: () => member.lostId, onChange }, signal))
+  }
+
+  async #startAll(): Promise<void> {
+    const { layout, say, state } = this.#context
+    const { signal } = this.#stopping
+    const { gatewayId } = this.#assignment
+    const onWait = (error: unknown): void =>
+      say(`waiting for the cluster to renew a certificate: ${asStoreError(error, 'read it').message}`)
+    await this.#followMember()
+    await this.#followCluster()
+    this.#save()
+    for (const id of this.#start.disks.keys())
+      await untilValid(certificateOf(layout.settings, 'storage', id), onWait, signal)
+    const pages = this.#startStorage()
+    let replicas: () => Promise<number | undefined> = async () => undefined
+    if (gatewayId !== undefined) {
+      await untilValid(certificateOf(layout.settings, 'gateway', gatewayId), onWait, signal)
+      // The buckets come first, because a client may take an open S3 port to mean that they exist.
+      await createBuckets(
+        this.#start.presets,
+        layout.settings.dir,
+        memberAddresses(this.#assignment),
+        state,
+        say,
+        signal,
+      )
+      pages.set('the S3 gateway', this.#startServices(gatewayId))
+      const opened = await this.#followJobs(gatewayId)
+      replicas = async () => (await opened.admin.defaults.get({ timeoutMs: 2000, signal })).currentReplicas
+    }
+    await this.#untilReady(pages)
+    await this.#recordDisks()
+    this.#isReady = true
+    this.#save()
+    const count = await replicas().catch(() => undefined)
+    if (!signal.aborted) this.#start.onReady(this.#content(), count)
+    this.#followBackups()
+  }
+
+  #startChild(spec: Omit<ChildSpec, 'restarts' | 'args'>, args: (assignment: Assignment) => string[]): Child {
+    this.#stopping.signal.throwIfAborted()
+    return this.#context.supervisor.start({
+      ...spec,
+      // A failed node may have left this process in any state, so the whole process must be restarted.
+      restarts: !this.#context.layout.settings.single,
+      args: () => {
+        this.#seeds.set(`${spec.kind}/${spec.id}`, memberAddresses(this.#assignment))
+        return args(this.#assignment)
+      },
+    })
+  }
+
+  /** Returns the address of each node by its title. */
+  #startStorage(): Map<string, string> {
+    const { layout } = this.#context
+    const pages = new Map<string, string>()
+    for (const [id, disks] of this.#start.disks) {
+      const port = storagePort(this.#assignment, id)
+      const title = `storage node ${id}`
+      const logName = this.#start.disks.size === 1 ? 'storage' : `storage-${id}`
+      // A hung disk blocks its share of the threads.
+      const defaults = { UV_THREADPOOL_SIZE: String(Math.min((disks.length + 1) * 8, 1024)) }
+      this.#startChild({ id, kind: 'storage', title, logName, defaults }, (assignment) => {
+        // After the first start, an empty directory is an unmounted disk again.
+        const acceptsEmpty = layout.settings.acceptsEmpty && !this.#isReady
+        return storageArguments(layout, assignment, { id, port, disks, acceptsEmpty })
+      })
+      pages.set(title, addressOf(localHost(layout.addresses.nodeListen), port))
+    }
+    return pages
+  }
+
+  /** Returns the address of the gateway. */
+  #startServices(id: string): string {
+    const { layout } = this.#context
+    this.#startChild({ id: 'gateway', kind: 'gateway', title: 'the S3 gateway' }, (now) =>
+      gatewayArguments(layout, now, id),
+    )
+    this.#startChild({ id: 'console', kind: 'gateway', title: 'the console' }, (now) =>
+      consoleArguments(layout, now, id),
+    )
+    return addressOf(localHost(layout.addresses.webListen), layout.addresses.s3Port)
+  }
+
+  /** Resolves to the client that it uses. */
+  #followJobs(id: string): Promise<Store> {
+    const { env, layout, supervisor } = this.#context
+    const args = (): string[] => replicatorArguments(layout, this.#assignment, id)
+    this.#jobs?.abort()
+    this.#jobs = new AbortController()
+    const { signal } = this.#jobs
+    const files = certificateOf(layout.settings, 'gateway', id)
+    this.#seeds.set('jobs', memberAddresses(this.#assignment))
+    return new Promise((resolve, reject) => {
+      this.#stopping.signal.throwIfAborted()
+      const follow = (store: Store): Promise<void> => {
+        resolve(store)
+        return followJobs(store, supervisor, args, signal)
+      }
+      this.#spawn(() => withOwnClient(env, memberAddresses(this.#assignment), files, follow).finally(reject))
+    })
+  }
+
+  async #untilReady(pages: ReadonlyMap<string, string>): Promise<void> {
+    const startMs = performance.now()
+    let isSlow = false
+    for (const [title, address] of pages) {
+      while (!(await isReady(httpOf(address)))) {
+        if (!isSlow && performance.now() - startMs > slowMs) {
+          isSlow = true
+          const members = memberAddresses(this.#assignment).join(', ')
+          const logs = `${this.#context.layout.settings.dir}/logs`
+          this.#context.say(
+            `${title} is not ready yet. It needs a majority of the meta members (${members}); see ${logs}`,
+          )
+        }
+        await sleep(isSlow ? slowPollMs : pollMs, undefined, { signal: this.#stopping.signal })
+      }
+    }
+  }
+
+  /** From now on, an empty directory in the place of one of these disks is refused. */
+  async #recordDisks(): Promise<void> {
+    const { state, layout, say } = this.#context
+    const before = state.current.disks
+    const entries = (await inspectDisks(layout.settings)).flatMap((disk): [string, string][] => {
+      const id = disk.state === 'used' ? disk.nodeId : before[disk.path]
+      return id === undefined ? [] : [[disk.path, id]]
+    })
+    await state.update({ disks: Object.fromEntries(entries) }).catch((error: unknown) => {
+      say(asStoreError(error, 'record the disks').message)
+    })
+  }
+
+  async #followMember(): Promise<void> {
+    const { member } = this.#context
+    const lostBefore = member.lostId
+    await member.follow(this.#assignment)
+    if (member.lostId !== lostBefore) this.#start.enrollment.refreshSoon()
+  }
+
+  async #followAssignment(): Promise<void> {
+    await this.#followMember()
+    this.#save()
+    this.#followBackups()
+    const members = memberAddresses(this.#assignment)
+    const isStale = (name: string): boolean => this.#seeds.get(name)?.every((seed) => !members.includes(seed)) === true
+    // A client learns the members from the cluster. One that never reached it, as an idle console, must be told.
+    for (const child of this.#context.supervisor.children) {
+      if (isStale(`${child.kind}/${child.id}`) && (!this.#isReady || child.id === 'console')) {
+        await this.#context.supervisor.replace(child)
+      }
+    }
+    const { gatewayId } = this.#assignment
+    if (!this.#isReady && gatewayId !== undefined && isStale('jobs')) await this.#followJobs(gatewayId)
+  }
+
+  /** Each member keeps backups on its own disks. The members are on different machines, and spread over the zones. */
+  #followBackups(): void {
+    const { env, layout } = this.#context
+    const { member, name } = this.#assignment
+    const id = this.#isReady && member?.state === 'member' ? member.id : undefined
+    if (id === this.#backups?.id) return
+    this.#backups?.stop.abort()
+    this.#backups = undefined
+    if (id === undefined) return
+    const stop = new AbortController()
+    this.#backups = { id, stop }
+    const { disks, backupMs: intervalMs } = layout.settings
+    const files = certificateOf(layout.settings, 'meta', id)
+    this.#spawn(async () => {
+      const { keepBackups } = await import('../backups/keep-backups.ts')
+      await withOwnClient(env, memberAddresses(this.#assignment), files, (store) =>
+        keepBackups({ store, machine: name, disks, intervalMs, log: env.log }, stop.signal),
+      )
+    })
+  }
+
+  #content(): ClusterFile {
+    const { layout, supervisor } = this.#context
+    const assignment = this.#assignment
+    const { clusterId, name, host, zone, members, gatewayId } = assignment
+    const { dir, single } = layout.settings
+    const pidOf = (kind: string, id: string): number =>
+      supervisor.children.find((child) => child.kind === kind && child.id === id)?.pid ?? 0
+    // Scripts take the entry to mean that S3 can be used.
+    const serves = gatewayId !== undefined && this.#isReady
+    const { accessKeyId = '', secretAccessKey = '' } = (serves && readAdminKey(securityFiles(dir).s3Key, 's3')) || {}
+    const replicator = pidOf('replicator', 'replicator')
+    return {
+      clusterId,
+      machine: name,
+      pid: this.#stopping.signal.aborted && supervisor.children.length === 0 ? 0 : process.pid,
+      ...(single && { single }),
+      meta: members.map(({ id, address }) => ({ id, address, pid: pidOf('meta', id) })),
+      storage: [...this.#start.disks].map(([id, disks]) => {
+        return { id, address: addressOf(host, storagePort(assignment, id)), zone, pid: pidOf('storage', id), disks }
+      }),
+      ...(serves && { console: consoleUrl(layout) }),
+      ...(serves && {
+        s3: { endpoint: s3Endpoint(layout), accessKeyId, secretAccessKey, pid: pidOf('gateway', 'gateway') },
+      }),
+      ...(replicator !== 0 && { replicator: { pid: replicator } }),
+      security: securityEntry(dir),
+    }
+  }
+
+  /** Writes cluster.json. A failure, such as a full disk, is only reported. */
+  #save(): void {
+    try {
+      const content = this.#content()
+      const text = JSON.stringify(content)
+      if (text !== this.#lastWritten) writeClusterFile(this.#context.layout.settings.dir, content)
+      this.#lastWritten = text
+    } catch (error) {
+      this.#context.say(isStoreError(error) ? error.message : `write cluster.json: ${(error as Error).message}`)
+    }
+  }
+}

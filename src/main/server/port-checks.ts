@@ -1,0 +1,71 @@
+/** Checks the ports and the address of a machine before anything is started. */
+
+import { connect, createServer, type Server } from 'node:net'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { adminPortOffset } from '../../model/address.ts'
+import { addressOf, storagePortOffset } from '../../model/enrollment/machines.ts'
+import { StoreError } from '../../model/errors.ts'
+import type { Addresses } from './addresses.ts'
+
+const pollMs = 100
+const reachMs = 3000
+
+/** Resolves to the system's error code if the port cannot be used. */
+function listen(host: string, port: number): Promise<Server | string> {
+  return new Promise((resolve) => {
+    const server = createServer((socket) => socket.destroy())
+    server.once('error', (error: NodeJS.ErrnoException) => resolve(error.code ?? 'EIO'))
+    server.listen({ host, port, exclusive: true }, () => resolve(server))
+  })
+}
+
+function close(server: Server): Promise<void> {
+  return new Promise((resolve) => server.close(() => resolve()))
+}
+
+async function listenBy(endMs: number, host: string, port: number): Promise<Server> {
+  for (;;) {
+    const result = await listen(host, port)
+    if (typeof result !== 'string') return result
+    if (result !== 'EADDRINUSE') {
+      const cause = result === 'EACCES' ? 'the port needs privileges' : 'it is not an address of this machine'
+      throw new StoreError('USAGE', `cannot listen on ${addressOf(host, port)}: ${cause} (${result})`)
+    }
+    if (performance.now() >= endMs) {
+      const advice = 'stop the program that uses it, which may be another Holdfast, or give another --port'
+      throw new StoreError('PORT_IN_USE', `port ${port} on ${host} is taken: ${advice}`)
+    }
+    await sleep(pollMs)
+  }
+}
+
+/** Throws PORT_IN_USE if a port stays taken for `waitMs`, or USAGE. `meta: false` leaves out the meta node's ports. */
+export async function checkPorts(
+  { nodeListen, webListen, port, s3Port, consolePort }: Addresses,
+  { meta, waitMs }: { readonly meta: boolean; readonly waitMs: number },
+): Promise<void> {
+  const withAdmin = (first: number): number[] => [first, first + adminPortOffset]
+  const nodePorts = [...withAdmin(port), ...withAdmin(port + storagePortOffset)]
+  if (withAdmin(s3Port).some((one) => [...nodePorts, consolePort].includes(one))) {
+    throw new StoreError('USAGE', `--s3-port ${s3Port} is another port of this machine: choose a different one`)
+  }
+  const endMs = performance.now() + waitMs
+  for (const one of nodePorts.slice(meta ? 0 : 2)) await close(await listenBy(endMs, nodeListen, one))
+  for (const one of [...withAdmin(s3Port), consolePort]) await close(await listenBy(endMs, webListen, one))
+}
+
+/** Throws UNAVAILABLE unless the advertised address leads to this machine. For a machine that joins, the leader checks. */
+export async function checkReachable({ host, port, nodeListen }: Addresses): Promise<void> {
+  const server = await listenBy(0, nodeListen, port)
+  const socket = connect({ host, port })
+  const failure = await new Promise<string | undefined>((resolve) => {
+    server.once('connection', () => resolve(undefined))
+    socket.on('error', (error: NodeJS.ErrnoException) => resolve(error.code))
+    setTimeout(() => resolve(`no connection within ${reachMs / 1000} s`), reachMs).unref()
+  })
+  socket.destroy()
+  await close(server)
+  if (failure === undefined) return
+  const message = `${addressOf(host, port)} does not lead to this machine (${failure}): check --advertise and --listen`
+  throw new StoreError('UNAVAILABLE', message, { outcome: 'definite' })
+}

@@ -1,0 +1,94 @@
+/** The first key and the buckets that a container gets from its environment. No error repeats a secret. */
+
+import type { Environment } from '../../config/environment.ts'
+import { readSecret } from '../../config/secrets.ts'
+import { bucketsVariable, rootAccessKeyVariable, rootSecretKeyVariable } from '../../config/options/server.ts'
+import { checkAccessKeyId, checkSecret, secretLengthMin } from '../../model/access/rules.ts'
+import type { Credentials } from '../../model/access/security.ts'
+import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
+import { checkBucketName } from '../../model/names.ts'
+import { securityEntry } from '../local/secure.ts'
+import { readAdminKey, securityFiles } from '../local/security-files.ts'
+import { openStore } from '../open-store.ts'
+import type { SavedState } from './saved-state.ts'
+
+export interface Presets {
+  readonly rootKey: Credentials | undefined
+  readonly buckets: readonly string[]
+  readonly warnings: readonly string[]
+}
+
+function checked(variable: string, value: string, check: (value: string) => void): string {
+  try {
+    check(value)
+    return value
+  } catch (error) {
+    throw new StoreError('USAGE', `${variable}: ${asStoreError(error, 'check it').message}`)
+  }
+}
+
+/** The variable, or the content of the file that `VARIABLE_FILE` names. */
+function valueOf(environment: Environment, variable: string, check: (value: string) => void): string | undefined {
+  const { [variable]: value = '', [`${variable}_FILE`]: file = '' } = environment
+  if (value !== '' && file !== '')
+    throw new StoreError('USAGE', `${variable} and ${variable}_FILE are both set: unset one`)
+  if (file !== '') return checked(`${variable}_FILE`, readSecret(variable, file), check)
+  // An env file from Windows leaves a carriage return.
+  return value === '' ? undefined : checked(variable, value.trim(), check)
+}
+
+function rootKeyOf(environment: Environment): Credentials | undefined {
+  const accessKeyId = valueOf(environment, rootAccessKeyVariable, checkAccessKeyId)
+  const secretAccessKey = valueOf(environment, rootSecretKeyVariable, (secret) => checkSecret(secret, true))
+  if (accessKeyId !== undefined && secretAccessKey !== undefined) return { accessKeyId, secretAccessKey }
+  if (accessKeyId === undefined && secretAccessKey === undefined) return undefined
+  throw new StoreError('USAGE', `set both ${rootAccessKeyVariable} and ${rootSecretKeyVariable}, or neither`)
+}
+
+/** Throws USAGE. */
+export function readPresets(environment: Environment): Presets {
+  const rootKey = rootKeyOf(environment)
+  const names = (environment[bucketsVariable] ?? '').split(',').map((name) => name.trim())
+  const isShort = rootKey !== undefined && rootKey.secretAccessKey.length < secretLengthMin
+  return {
+    rootKey,
+    buckets: [...new Set(names)]
+      .filter((name) => name !== '')
+      .map((name) => checked(bucketsVariable, name, checkBucketName)),
+    warnings: isShort
+      ? [`${rootSecretKeyVariable} is short and can be guessed: use at least ${secretLengthMin} random characters`]
+      : [],
+  }
+}
+
+/** Creates the preset buckets that no earlier start has created. A failure is reported, and the next start tries again. */
+export async function createBuckets(
+  { buckets }: Presets,
+  dir: string,
+  meta: readonly string[],
+  state: SavedState,
+  say: (line: string) => void,
+  signal: AbortSignal,
+): Promise<void> {
+  const wanted = buckets.filter((name) => !state.current.buckets.includes(name))
+  if (wanted.length === 0) return
+  const created: string[] = []
+  try {
+    // The administrator owns them. A bucket that a node creates has no owner.
+    const credentials = readAdminKey(securityFiles(dir).adminKey)
+    const store = await openStore({ meta, ca: securityEntry(dir).ca, credentials }, { sessions: false })
+    try {
+      for (const name of wanted) {
+        await store.buckets.create(name, { timeoutMs: 10_000, signal }).catch((error: unknown) => {
+          if (!isStoreError(error) || error.code !== 'ALREADY_EXISTS') throw error
+        })
+        created.push(name)
+      }
+    } finally {
+      await store.close()
+      await state.update({ buckets: [...state.current.buckets, ...created] })
+    }
+  } catch (error) {
+    if (!signal.aborted) say(`${bucketsVariable}: ${asStoreError(error, 'create the buckets').message}`)
+  }
+}

@@ -1,0 +1,64 @@
+/** What `holdfast server` prints when the machine is ready. It names files, so that no secret reaches a log. */
+
+import { plural } from '../../cli/format.ts'
+import { defaultPorts } from '../../model/address.ts'
+import { addressOf } from '../../model/enrollment/machines.ts'
+import { copiesDefault } from '../../model/limits.ts'
+import { type ClusterFile, clusterFilePath } from '../local/cluster-file.ts'
+import { typedCommand } from '../process/typed-command.ts'
+import { isLoopback } from './addresses.ts'
+import type { Layout } from './child-arguments.ts'
+
+export interface ReadyFacts {
+  readonly cluster: ClusterFile
+  /** How many replicas a new object gets, if known. */
+  readonly replicas: number | undefined
+  /** The token that this start has written. */
+  readonly tokenFile: string | undefined
+}
+
+/** The text as one word of a shell. */
+function word(text: string): string {
+  return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`
+}
+
+function joinLines({ settings, addresses }: Layout, tokenFile: string | undefined): string[] {
+  const { dir, disks, single } = settings
+  const { host, port } = addresses
+  if (single && isLoopback(host)) return []
+  const holdfast = typedCommand()
+  const address = port === defaultPorts.meta ? host : addressOf(host, port)
+  const flags = ['--join', address, '--token-file', tokenFile ?? 'token', '--data', dir, '--disk', ...disks]
+  return [
+    tokenFile === undefined
+      ? `To add a machine, run "${holdfast} token create --dir ${word(dir)} > token", copy that file there, and run:`
+      : `To add a machine, copy ${tokenFile} there. It gives full control and lasts 24 hours. Then run:`,
+    `  ${holdfast} server ${flags.map(word).join(' ')}`,
+  ]
+}
+
+export function readyText(layout: Layout, { cluster, replicas = copiesDefault, tokenFile }: ReadyFacts): string {
+  const { dir, disks } = layout.settings
+  const { s3, security } = cluster
+  const head = `holdfast is ready: machine ${cluster.machine} with ${plural(disks.length, 'disk')}, data in ${dir}`
+  if (s3 === undefined) return head
+  const hasKeys = s3.accessKeyId !== ''
+  const rows = [
+    ['S3', s3.endpoint],
+    ['console', cluster.console],
+    ['CA', security?.ca],
+    ['S3 key', hasKeys ? `under "s3" in ${clusterFilePath(dir)}` : undefined],
+    ['admin key', hasKeys ? security?.adminKey : undefined],
+    ['status', `${typedCommand()} status --dir ${word(dir)}`],
+  ]
+  const copies =
+    replicas === 1 ? 'one copy of each object, so a failed disk loses data' : `${replicas} copies of each object`
+  return [
+    head,
+    ...rows.flatMap(([name = '', value]) => (value === undefined ? [] : `  ${name.padEnd(11)}${value}`)),
+    ...(replicas < copiesDefault
+      ? [`The cluster stores ${copies}. It rises to ${copiesDefault} as disks are added.`]
+      : []),
+    ...joinLines(layout, tokenFile),
+  ].join('\n')
+}

@@ -1,0 +1,88 @@
+/**
+ * `holdfast server --restore`: makes this machine the only member of its cluster, from the backups on its disks.
+ *
+ * Invariant: the meta directory appears only when it is complete, and an existing one is never replaced.
+ */
+
+import { randomBytes } from 'node:crypto'
+import { existsSync } from 'node:fs'
+import { readdir, rename, rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import { showSeconds, showTime } from '../../cli/format.ts'
+import { masterKeyVariable, readMasterKey } from '../../config/secrets.ts'
+import { changeNames } from '../../drivers/fs/files.ts'
+import { addressOf } from '../../model/enrollment/machines.ts'
+import { StoreError } from '../../model/errors.ts'
+import { type RestoredFromDisks, restoreFromDisks } from '../backups/restore-from-disks.ts'
+import { readAuthorityOffline } from '../enrollment/stored-authority.ts'
+import { securityFiles } from '../local/security-files.ts'
+import { makeDirectory } from '../process/directories.ts'
+import { typedCommand } from '../process/typed-command.ts'
+import { metaDirectory } from './child-arguments.ts'
+import { joinOwnCluster, type Setup, writeMasterKey } from './first-member.ts'
+import { metaIdentityIn } from './meta-member.ts'
+import type { SavedState } from './saved-state.ts'
+
+function masterKeyOf(dir: string, given: Uint8Array | undefined): Uint8Array {
+  const path = securityFiles(dir).masterKey
+  const own = existsSync(path) ? readMasterKey(path, {}) : undefined
+  if (given !== undefined && own !== undefined && !Buffer.from(given).equals(own)) {
+    throw new StoreError(
+      'UNAUTHENTICATED',
+      `the given master key differs from ${path}: leave it out, or remove that file`,
+    )
+  }
+  const key = given ?? own
+  if (key !== undefined) return key
+  throw new StoreError('USAGE', `--restore needs the master key: give --master-key-file or ${masterKeyVariable}`)
+}
+
+async function restoreDirectory(
+  { layout, request }: Setup,
+  masterKey: Uint8Array,
+  state: SavedState,
+): Promise<RestoredFromDisks> {
+  const { dir, disks } = layout.settings
+  const target = metaDirectory(dir)
+  if (existsSync(target) && (await readdir(target)).length > 0) {
+    const ways = 'start the server without --restore, see "holdfast help metadata/recovery", or move it aside'
+    throw new StoreError('CONDITION_FAILED', `${target} holds metadata, which is newer than any backup: ${ways}`)
+  }
+  const dataDir = join(dir, 'meta.restoring')
+  await rm(dataDir, { recursive: true, force: true })
+  // Members that joined after the backup have ids that it does not know.
+  const id = `${request.name.slice(0, 56)}-${randomBytes(3).toString('hex')}`
+  const listen = addressOf(layout.addresses.host, layout.addresses.port)
+  const restored = await restoreFromDisks({ disks, masterKey, dataDir, id, listen })
+  await state.update({ unfinished: 'restore' })
+  await changeNames(dir, () => rename(dataDir, target))
+  return restored
+}
+
+/** Resolves to what is printed. Repeating the command finishes an interrupted restore. */
+export async function restoreCluster(
+  setup: Setup,
+  givenKey: Uint8Array | undefined,
+  state: SavedState,
+  warn: (line: string) => void,
+): Promise<{ readonly json: object; readonly text: string }> {
+  const { dir, saved } = setup.layout.settings
+  const masterKey = masterKeyOf(dir, givenKey)
+  const isResumed = state.current.unfinished === 'restore' && (await metaIdentityIn(dir)) !== undefined
+  const restored = isResumed ? undefined : await restoreDirectory(setup, masterKey, state)
+  for (const line of restored?.warnings ?? []) warn(line)
+  if (!existsSync(securityFiles(dir).masterKey)) await writeMasterKey(dir, masterKey)
+  makeDirectory(join(dir, 'logs'))
+  const metaId = (await metaIdentityIn(dir))?.node ?? ''
+  const authority = await readAuthorityOffline(metaDirectory(dir), masterKey)
+  await joinOwnCluster(setup, { authority, metaId }, async () => undefined)
+  await state.update({ options: saved, unfinished: undefined, isUnknown: undefined })
+  const lines = [
+    restored === undefined
+      ? 'finished the interrupted restore'
+      : `restored the backup of ${showTime(restored.createdMs)}, which was ${showSeconds(restored.ageMs / 1000)} old. Later changes are lost.`,
+    `Start this machine as before, then the others. A machine that lost its data directory needs --join with a new token.`,
+    `Nothing is deleted until you run "${typedCommand()} deletes resume --yes".`,
+  ]
+  return { json: { restored: true, ...restored }, text: lines.join('\n') }
+}

@@ -1,0 +1,146 @@
+/** Checks the options of `holdfast server`, and completes them with those of earlier starts. */
+
+import { isIPv6 } from 'node:net'
+import { join, resolve } from 'node:path'
+import { savedServerOptions } from '../../config/options/server.ts'
+import { choiceOf, type ConfigValues, invalidValue, listOf, numberOf, switchOf, textOf } from '../../config/values.ts'
+import type { WebCertificate } from '../../drivers/net/http-web.ts'
+import { defaultPorts, isAddress, withDefaultPort } from '../../model/address.ts'
+import { StoreError } from '../../model/errors.ts'
+import { isNodeId } from '../../model/ids.ts'
+import { quote } from '../../model/names.ts'
+import type { ServerState } from './saved-state.ts'
+
+export interface ServerSettings {
+  /** Absolute, like all paths here. */
+  readonly dir: string
+  readonly start: 'init' | 'join' | 'restore' | undefined
+  /** `host:port` of a machine of the cluster. */
+  readonly join: string | undefined
+  readonly tokenFile: string | undefined
+  readonly masterKeyFile: string | undefined
+  readonly certificateMs: number
+  readonly acceptsEmpty: boolean
+  readonly disks: readonly string[]
+  readonly single: boolean
+  /** Hosts have no brackets. Undefined, here and below: the option was not given. */
+  readonly listen: string | undefined
+  readonly advertise: string | undefined
+  readonly port: number | undefined
+  readonly name: string | undefined
+  readonly zone: string | undefined
+  readonly s3Port: number | undefined
+  readonly s3Tls: boolean
+  readonly s3Names: readonly string[]
+  readonly s3Config: string | undefined
+  /** Paths. */
+  readonly certificate: WebCertificate | undefined
+  readonly backupMs: number
+  /** What to save for the next start. */
+  readonly saved: ServerState['options']
+}
+
+const pathOptions = new Set(['disk', 'tls-cert', 'tls-key', 's3-config'])
+
+function optional<T>(
+  values: ConfigValues,
+  name: string,
+  read: (values: ConfigValues, name: string) => T,
+): T | undefined {
+  return values.byName[name] === undefined ? undefined : read(values, name)
+}
+
+function hostOf(values: ConfigValues, name: string): string {
+  const text = textOf(values, name)
+  const host = text.replace(/^\[(.*)\]$/, '$1').toLowerCase()
+  if (isIPv6(host) || (isAddress(`${host}:1`) && !/^\d+$/.test(host))) return host
+  throw invalidValue(values, name, `${quote(text)} is not a host name or an IP address: ports are set with --port`)
+}
+
+function nameOf(values: ConfigValues, name: string): string {
+  const text = textOf(values, name).toLowerCase()
+  if (isNodeId(text)) return text
+  throw invalidValue(values, name, `${quote(text)} is not a ${name} name: use at most 63 of a-z, 0-9, ".", "_" and "-"`)
+}
+
+function joinOf(values: ConfigValues, name: string): string {
+  const address = withDefaultPort(textOf(values, name), defaultPorts.meta)
+  if (isAddress(address)) return address
+  throw invalidValue(values, name, `${quote(textOf(values, name))} is not HOST or HOST:PORT`)
+}
+
+function startOf(values: ConfigValues): ServerSettings['start'] {
+  const given = (['init', 'join', 'restore'] as const).filter((name) =>
+    name === 'join' ? values.byName[name] !== undefined : switchOf(values, name),
+  )
+  if (given.length <= 1) return given[0]
+  throw new StoreError(
+    'USAGE',
+    `${given.map((name) => values.places[name]).join(' and ')} exclude each other: give one`,
+  )
+}
+
+/** The data directory, which holds the saved options. */
+export function directoryOf(values: ConfigValues): string {
+  return resolve(textOf(values, 'data'))
+}
+
+/** A command with --init or --join is complete, so leaving an option out of it resets that option. */
+function withSaved(given: ConfigValues, before: ServerState['options']): [ConfigValues, ServerState['options']] {
+  const start = startOf(given)
+  const isComplete = start === 'init' || start === 'join'
+  const saved: Record<string, string | number | readonly string[]> = {}
+  for (const { name } of savedServerOptions) {
+    const kept = isComplete && name !== 'disk' ? undefined : before[name]
+    const value = given.places[name] === undefined ? kept : given.byName[name]
+    if (value === undefined) continue
+    if (!pathOptions.has(name)) saved[name] = value
+    else saved[name] = typeof value === 'object' ? value.map((path) => resolve(path)) : resolve(String(value))
+  }
+  return [{ ...given, byName: { ...given.byName, ...saved } }, saved]
+}
+
+/** Throws USAGE. */
+export function serverSettings(given: ConfigValues, before: ServerState['options']): ServerSettings {
+  const [values, saved] = withSaved(given, before)
+  const dir = directoryOf(values)
+  const disks = optional(values, 'disk', listOf) ?? [join(dir, 'disk')]
+  // Storage nodes are given their disks as a list.
+  const withComma = disks.find((path) => path.includes(','))
+  if (withComma !== undefined)
+    throw new StoreError('USAGE', `the disk ${quote(withComma)} has a comma: use another path`)
+  if (new Set(disks).size !== disks.length) throw invalidValue(values, 'disk', 'a directory is named twice')
+  const [cert, key] = [optional(values, 'tls-cert', textOf), optional(values, 'tls-key', textOf)]
+  if ((cert === undefined) !== (key === undefined)) throw new StoreError('USAGE', 'give both --tls-cert and --tls-key')
+  const advertise = optional(values, 'advertise', hostOf)
+  if (advertise === '0.0.0.0' || advertise === '::') {
+    throw invalidValue(
+      values,
+      'advertise',
+      `${advertise} is a wildcard: give an address at which others reach this machine`,
+    )
+  }
+  return {
+    dir,
+    start: startOf(values),
+    join: optional(values, 'join', joinOf),
+    tokenFile: optional(values, 'token-file', textOf),
+    masterKeyFile: optional(values, 'master-key-file', textOf),
+    certificateMs: numberOf(values, 'certificate-lifetime'),
+    acceptsEmpty: choiceOf(values, 'empty-disk', ['accept', 'refuse']),
+    disks,
+    single: switchOf(values, 'single'),
+    listen: optional(values, 'listen', hostOf),
+    advertise,
+    port: optional(values, 'port', numberOf),
+    name: optional(values, 'machine', nameOf),
+    zone: optional(values, 'zone', nameOf),
+    s3Port: optional(values, 's3-port', numberOf),
+    s3Tls: switchOf(values, 's3-tls'),
+    s3Names: optional(values, 's3-name', listOf) ?? [],
+    s3Config: optional(values, 's3-config', textOf),
+    certificate: cert === undefined || key === undefined ? undefined : { cert, key },
+    backupMs: numberOf(values, 'backup-interval'),
+    saved,
+  }
+}

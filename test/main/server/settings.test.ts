@@ -1,0 +1,96 @@
+import { writeFileSync } from 'node:fs'
+import type { NetworkInterfaceInfo } from 'node:os'
+import { resolve } from 'node:path'
+import { expect } from 'chai'
+import { loadConfig } from '../../../src/config/load.ts'
+import { serverOptions } from '../../../src/config/options/server.ts'
+import { addressesOf, choosePlace, ownAddresses } from '../../../src/main/server/addresses.ts'
+import { readPresets } from '../../../src/main/server/presets.ts'
+import { type ServerSettings, serverSettings } from '../../../src/main/server/settings.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
+
+function settingsOf(flags: Record<string, unknown>, saved: ServerSettings['saved'] = {}): ServerSettings {
+  return serverSettings(loadConfig(serverOptions, { flags: { data: '/d', ...flags }, environment: {} }), saved)
+}
+
+describe('the options of holdfast server', () => {
+  const { saved } = settingsOf({ init: true, disk: 'a,/b', 's3-tls': 'off', listen: '10.0.0.1' })
+
+  it('are those of the last start if the command has neither --init nor --join', () => {
+    expect(settingsOf({}, saved)).to.deep.include({ disks: [resolve('a'), '/b'], s3Tls: false, listen: '10.0.0.1' })
+    expect(settingsOf({ 's3-tls': 'on' }, saved)).to.include({ s3Tls: true, listen: '10.0.0.1', start: undefined })
+  })
+
+  it('are reset by a complete command, except for the disks', () => {
+    expect(settingsOf({ init: true }, saved)).to.deep.include({
+      disks: [resolve('a'), '/b'],
+      s3Tls: true,
+      listen: undefined,
+    })
+  })
+
+  for (const [flags, cause] of [
+    [{ init: true, join: 'm1' }, '--init and --join exclude each other'],
+    [{ listen: '10.0.0.1:7400' }, 'ports are set with --port'],
+    [{ advertise: '0.0.0.0' }, 'wildcard'],
+    [{ machine: 'my machine' }, 'is not a machine name'],
+    [{ disk: '/a,/a/' }, 'named twice'],
+    [{ 'tls-cert': 'web.pem' }, 'both --tls-cert and --tls-key'],
+    [{ join: 'https://m1' }, 'is not HOST or HOST:PORT'],
+  ] as const) {
+    it(`refuse ${JSON.stringify(flags)}`, () => expect(() => settingsOf(flags)).to.throw(cause))
+  }
+})
+
+describe('the addresses of holdfast server', () => {
+  it('demands --advertise if the machine has several addresses (server rule 11)', async () => {
+    const several = ['10.0.0.1', '192.168.0.1']
+    const failure = await choosePlace(settingsOf({ init: true }), several).catch((error: Error) => error.message)
+    expect(failure).to.include('10.0.0.1, 192.168.0.1').and.include('--advertise')
+    expect(await choosePlace(settingsOf({ init: true }), ['10.0.0.1'])).to.eql({ host: '10.0.0.1', port: 7400 })
+    expect(await choosePlace(settingsOf({ init: true, listen: '10.0.0.1' }), several)).to.include({ host: '10.0.0.1' })
+    expect(await choosePlace(settingsOf({ join: '127.0.0.1' }), several)).to.include({ host: '127.0.0.1' })
+  })
+
+  it("ignores loopback, link-local addresses and Docker's bridge", () => {
+    const at = (address: string, internal = false): NetworkInterfaceInfo =>
+      ({ address, internal, family: address.includes(':') ? 'IPv6' : 'IPv4' }) as NetworkInterfaceInfo
+    const others = { lo: [at('127.0.0.1', true)], docker0: [at('172.17.0.1')] }
+    expect(ownAddresses({ ...others, eth0: [at('10.0.0.1'), at('fd00::1'), at('fe80::1')] })).to.eql(['10.0.0.1'])
+    expect(ownAddresses({ ...others, eth0: [at('fd00::1'), at('fe80::1')] })).to.eql(['fd00::1'])
+  })
+
+  it('keeps the nodes of a single process on loopback, whatever S3 listens on', async () => {
+    for (const flags of [{}, { listen: '10.0.0.1' }, { advertise: 's3.example' }]) {
+      const settings = settingsOf({ init: true, single: true, ...flags })
+      const addresses = addressesOf(settings, await choosePlace(settings, ['10.0.0.1']), ['10.0.0.1'])
+      expect(addresses).to.include({ host: '127.0.0.1', nodeListen: '127.0.0.1', webListen: flags.listen ?? '0.0.0.0' })
+      expect(addresses.webNames).to.include.members(['10.0.0.1', ...Object.values(flags)])
+    }
+  })
+})
+
+describe('the presets of holdfast server', () => {
+  const path = temporaryDirectory()
+  const id = { HOLDFAST_ROOT_ACCESS_KEY: 'admin' }
+
+  it('have no default key', () => {
+    expect(readPresets({ HOLDFAST_ROOT_SECRET_KEY: '' })).to.eql({ rootKey: undefined, buckets: [], warnings: [] })
+  })
+
+  it('are read from files as editors save them', () => {
+    writeFileSync(path('secret'), '\uFEFFa-secret-of-enough-length\r\n')
+    const presets = readPresets({
+      ...id,
+      HOLDFAST_ROOT_SECRET_KEY_FILE: path('secret'),
+      HOLDFAST_BUCKETS: 'one, two,one,',
+    })
+    const rootKey = { accessKeyId: 'admin', secretAccessKey: 'a-secret-of-enough-length' }
+    expect(presets).to.eql({ rootKey, buckets: ['one', 'two'], warnings: [] })
+  })
+
+  it('refuse half a key, and a value that is given twice', () => {
+    expect(() => readPresets(id)).to.throw('set both')
+    expect(() => readPresets({ ...id, HOLDFAST_ROOT_ACCESS_KEY_FILE: path('id') })).to.throw('are both set')
+  })
+})

@@ -1,0 +1,126 @@
+/** `holdfast server` from one disk to three machines. The tests share one cluster and run in order. */
+
+import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect } from 'chai'
+import { spawnCli, until } from '../support/processes.ts'
+import { sendRaw } from '../support/s3/requests.ts'
+import { childrenOf, expectStored, isAlive, s3Load, testMachines, untilReady } from '../support/server/machines.ts'
+
+describe('real processes: holdfast server', () => {
+  const machine = testMachines()
+  let keys: string[] = []
+
+  it('creates a cluster only with --init, and only on empty directories (server rule 1)', async () => {
+    const a = machine('a')
+    expect(await a.refusal([])).to.include('belongs to no cluster')
+    writeFileSync(machine.path('bad-token'), `HF1.${'0'.repeat(64)}.${'0'.repeat(12)}.${'0'.repeat(64)}\n`)
+    expect(await a.refusal(machine('b').joinFlags(machine.path('bad-token')))).to.include(machine('b').host)
+    for (const directory of [a.dir, a.disk]) {
+      mkdirSync(directory, { recursive: true })
+      writeFileSync(join(directory, 'notes.txt'), 'mine')
+      expect(await a.refusal(['--init']))
+        .to.include(directory)
+        .and.include('notes.txt')
+      rmSync(join(directory, 'notes.txt'))
+    }
+    expect(await a.refusal(['--init', '--advertise', machine('b').host])).to.include('does not lead to this machine')
+  })
+
+  it('stores one copy on one disk, says so, and prints no secret', async () => {
+    const a = machine('a')
+    await a.start(['--init'])
+    const { s3, security } = a.file
+    const output = a.running.output()
+    expect(output)
+      .to.include(`https://${a.host}:${a.port + 80}`)
+      .and.include(security!.adminKey!)
+    expect(output)
+      .to.include(`server ${a.joinFlags().join(' ')} --data`)
+      .and.include('one copy of each object')
+    for (const secret of [s3!.secretAccessKey, readFileSync(join(a.dir, 'join-token'), 'utf8').trim()]) {
+      expect(output).not.to.include(secret)
+    }
+    expect((await a.s3('PUT', '/photos')).status).to.equal(200)
+    expect((await a.s3('GET', '/photos?ownershipControls')).text).to.include('BucketOwnerEnforced')
+    keys = await s3Load(a, 'photos').stop()
+    expect(await a.ok('status')).to.match(/one (copy|replica)/)
+    expect((await spawnCli(['ls', '--meta', `${a.host}:${a.port}`]).ended).code).to.equal(7)
+    const second = await a.spawn(['--init']).ended
+    expect(second.stderr).to.include('is already running')
+  })
+
+  it('grows to three replicas and three members under load, without a failed request', async () => {
+    const [a, b, c] = [machine('a'), machine('b'), machine('c')]
+    const load = s3Load(a, 'photos')
+    await b.start(a.joinFlags())
+    const token = await a.ok('token create --uses 1')
+    expect(token).to.match(/^\S+\n$/)
+    writeFileSync(machine.path('token'), token)
+    await c.start(a.joinFlags(machine.path('token')))
+    await a.untilHealthy(3)
+    keys.push(...(await load.stop()))
+    const status = await c.untilHealthy(3)
+    expect(status.tolerance?.data.machines, JSON.stringify(status.tolerance)).to.equal(1)
+    const { chunks } = await c.withStore((store) => store.stat('photos', keys[0]!))
+    expect(chunks[0]?.replicas.map(({ node }) => node)).to.have.members(['a', 'b', 'c'])
+  })
+
+  it('serves S3 and the console on every machine, with one key', async () => {
+    for (const one of [machine('b'), machine('c')]) {
+      expect(one.file.s3).to.include({ accessKeyId: machine('a').file.s3!.accessKeyId })
+      await expectStored(one, 'photos', keys.slice(-2))
+      const ca = readFileSync(one.file.security!.ca, 'utf8')
+      const url = `https://${one.host}:${one.port + 90}`
+      expect((await until('the console answers', () => sendRaw(url, { path: '/' }, ca))).status).to.equal(200)
+    }
+  })
+
+  it('keeps a verified backup on the disk of each member', async () => {
+    await machine('a').withStore((store) =>
+      until('three machines have one', async () => (await store.admin.status()).lastBackup?.machines.length === 3),
+    )
+    for (const name of ['a', 'b', 'c']) expect(existsSync(join(machine(name).disk, 'meta-backups'))).to.equal(true)
+  })
+
+  it('refuses a used token, a duplicate name, and --init on a disk with data', async () => {
+    const [a, d] = [machine('a'), machine('d')]
+    expect(await d.refusal(a.joinFlags(machine.path('token')))).to.match(/token.*used/)
+    expect(await d.refusal([...a.joinFlags(), '--machine', 'b'])).to.match(
+      /"?b"?.*(exists|already|taken)|already.*"?b"?/,
+    )
+    expect(await d.refusal(['--init', '--disk', a.disk])).to.include('holds data of a cluster')
+  })
+
+  it('restarts a child that dies, and ends all children when it is killed (server rule 12)', async () => {
+    const c = machine('c')
+    const killed = c.file.s3!.pid
+    process.kill(killed, 'SIGKILL')
+    await until('the gateway serves again', async () => (await c.s3('HEAD', '/photos')).status === 200)
+    expect(c.file.s3!.pid).to.be.above(0).and.not.equal(killed)
+    expect(c.running.output()).to.include('the S3 gateway is restarted')
+    const children = childrenOf(c.running.pid)
+    expect(children).to.have.length(4)
+    c.running.child.kill('SIGKILL')
+    await until('the children have ended', () => !children.some(isAlive))
+  })
+
+  it('refuses an unmounted disk, and restarts with --data alone', async () => {
+    const c = machine('c')
+    renameSync(c.disk, `${c.disk}-away`)
+    mkdirSync(c.disk)
+    expect(await c.refusal([]))
+      .to.include(c.disk)
+      .and.include('may not be mounted')
+    renameSync(`${c.disk}-away`, c.disk)
+    const running = spawnCli(['server', '--data', c.dir])
+    try {
+      await untilReady(running)
+      await expectStored(c, 'photos', keys.slice(0, 2))
+    } finally {
+      running.child.kill('SIGTERM')
+    }
+    expect((await running.ended).code).to.equal(0)
+    expect(c.file.pid).to.equal(0)
+  })
+})

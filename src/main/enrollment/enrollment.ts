@@ -87,7 +87,10 @@ export class Enrollment {
     const key = enrollment.#key
     // A join was interrupted just before its last step.
     if (existsSync(files.joiningKey) && readPrivateKey(files.joiningKey).equals(key)) rmSync(files.joiningKey)
-    await renewOffline(files, saved, key, host && checkedHost(host, saved.assignment.port))
+    await renewOffline(files, saved, key, host && checkedHost(host, saved.assignment.port)).catch((error: unknown) => {
+      // After a new master key, only the leader can renew. `follow` logs that.
+      if (asStoreError(error, 'renew the certificates').code !== 'CONDITION_FAILED') throw error
+    })
     return enrollment
   }
 

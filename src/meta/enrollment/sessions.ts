@@ -40,12 +40,6 @@ export class MachineSessions {
     this.#machines = machines
   }
 
-  /** True while the machine's supervisor polls this node. A new leader hears all of them within a few seconds. */
-  isLive(name: string): boolean {
-    const machine = this.#machines().find((one) => one.name === name)
-    return machine !== undefined && this.#liveHolder(toHex(machine.publicKey)) !== undefined
-  }
-
   #liveHolder(key: string): Holder | undefined {
     const holder = this.#holders.get(key)
     return holder !== undefined && this.#clock.monotonicMs() < holder.liveUntilMs ? holder : undefined

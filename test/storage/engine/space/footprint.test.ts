@@ -33,6 +33,18 @@ async function expectRange(disk: DiskEngine, from: number, count: number): Promi
 }
 
 describe('the space that a disk takes', () => {
+  it('stays below 1.1 bytes for each byte of 1 GiB with low preallocation', () => {
+    const sizes = { extentBytes: 256 * MiB, extentStepBytes: 4 * MiB, hasLowPreallocation: true }
+    let taken = 0
+    for (let chunks = 0; chunks < 256; ) {
+      const size = nextExtentBytes(sizes, taken)
+      taken += size
+      chunks += Math.floor(size / (4 * MiB))
+    }
+    const [prepared, ballast] = [nextExtentBytes(sizes, taken), 16 * MiB]
+    expect(taken + prepared + ballast).to.be.below(1.1 * 1024 * MiB)
+  })
+
   it('stays within a third of its chunks and two small extents', async () => {
     const world = newWorld()
     const disk = await world.open()

@@ -61,7 +61,7 @@ describe('real processes: holdfast server', () => {
     await a.untilHealthy(3)
     keys.push(...(await load.stop()))
     const status = await c.untilHealthy(3)
-    expect(status.tolerance?.data.machines, JSON.stringify(status.tolerance)).to.equal(1)
+    expect(status.tolerance?.machines, JSON.stringify(status.tolerance)).to.equal(1)
     const { chunks } = await c.withStore((store) => store.stat('photos', keys[0]!))
     expect(chunks[0]?.replicas.map(({ node }) => node)).to.have.members(['a', 'b', 'c'])
   })

@@ -2,7 +2,6 @@
 
 import { plural } from '../../cli/format.ts'
 import { defaultPorts } from '../../model/address.ts'
-import { addressOf } from '../../model/enrollment/machines.ts'
 import { copiesDefault } from '../../model/limits.ts'
 import { type ClusterFile, clusterFilePath } from '../local/cluster-file.ts'
 import { typedCommand } from '../process/typed-command.ts'
@@ -22,13 +21,14 @@ function word(text: string): string {
   return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`
 }
 
-function joinLines({ settings, addresses }: Layout, tokenFile: string | undefined): string[] {
-  const { dir, disks, single } = settings
-  const { host, port } = addresses
-  if (single && isLoopback(host)) return []
+function joinLines({ settings, addresses }: Layout, { cluster, tokenFile }: ReadyFacts): string[] {
+  const { dir, disks, single, s3Tls } = settings
+  if (single && isLoopback(addresses.host)) return []
   const holdfast = typedCommand()
-  const address = port === defaultPorts.meta ? host : addressOf(host, port)
+  const member = cluster.meta.find(({ pid }) => pid !== 0) ?? cluster.meta[0]
+  const address = member?.address.replace(new RegExp(`:${defaultPorts.meta}$`), '') ?? addresses.host
   const flags = ['--join', address, '--token-file', tokenFile ?? 'token', '--data', dir, '--disk', ...disks]
+  if (!s3Tls) flags.push('--s3-tls', 'off')
   return [
     tokenFile === undefined
       ? `To add a machine, run "${holdfast} token create --dir ${word(dir)} > token", copy that file there, and run:`
@@ -37,7 +37,8 @@ function joinLines({ settings, addresses }: Layout, tokenFile: string | undefine
   ]
 }
 
-export function readyText(layout: Layout, { cluster, replicas = copiesDefault, tokenFile }: ReadyFacts): string {
+export function readyText(layout: Layout, facts: ReadyFacts): string {
+  const { cluster, replicas = copiesDefault } = facts
   const { dir, disks } = layout.settings
   const { s3, security } = cluster
   const head = `holdfast is ready: machine ${cluster.machine} with ${plural(disks.length, 'disk')}, data in ${dir}`
@@ -59,6 +60,6 @@ export function readyText(layout: Layout, { cluster, replicas = copiesDefault, t
     ...(replicas < copiesDefault
       ? [`The cluster stores ${copies}. It rises to ${copiesDefault} as disks are added.`]
       : []),
-    ...joinLines(layout, tokenFile),
+    ...joinLines(layout, facts),
   ].join('\n')
 }

@@ -191,7 +191,9 @@ export function testMachines(): ((name: string) => TestMachine) & { path(name: s
   })
   afterEach(function () {
     if (this.currentTest?.state !== 'failed') return
-    for (const { name, running } of machines.values()) process.stdout.write(`${name}: ${running?.output() ?? ''}\n`)
+    for (const { name, running } of machines.values()) {
+      for (const line of running?.output().match(/^(holdfast:|\{).*$/gm) ?? []) process.stdout.write(`${name}: ${line}\n`)
+    }
   })
   after(async () => {
     await Promise.all([...machines.values()].map((machine) => machine.stop()))

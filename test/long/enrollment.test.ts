@@ -1,12 +1,12 @@
 /** Enrolled machines through renewals, a full stop, a lost member, a new address and a restore. */
 
 import { X509Certificate } from 'node:crypto'
-import { existsSync, readFileSync, rmSync } from 'node:fs'
+import { copyFileSync, existsSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect } from 'chai'
 import { readMasterKey } from '../../src/config/secrets.ts'
 import { type Validity, validityOf } from '../../src/drivers/tls/identity.ts'
-import { issueNodeFiles } from '../../src/main/certs/directory.ts'
+import { issueNodeFiles, readAuthority, rotateAuthority } from '../../src/main/certs/directory.ts'
 import { addMainCommands } from '../../src/main/commands/all.ts'
 import { readAuthorityOffline } from '../../src/main/enrollment/stored-authority.ts'
 import { securityFiles } from '../../src/main/local/security-files.ts'
@@ -99,16 +99,40 @@ describe('enrolled machines', () => {
     site.first.runStorage()
     await runAsMember(await site.joined('b'), () => undefined)
     const third = await site.joined('c')
-    let lost: string | undefined
-    const [, meta] = await runAsMember(third, () => lost)
+    let isLost = false
+    const [, meta] = await runAsMember(third, () => (isLost ? 'c' : undefined))
     const [own, theirs] = [third, site.first].map(({ dir }) => readFileSync(securityFiles(dir).masterKey, 'utf8'))
     expect(own).to.equal(theirs)
     await until('all know the members', () => site.first.assignment.members.length === 3)
     await meta?.stop()
-    lost = 'c'
+    isLost = true
     third.enrollment?.refreshSoon()
     await until('a new id', () => third.assignment.member?.id === 'c-2')
     expect(existsSync(third.files('meta', 'c-2').cert)).to.equal(true)
+  })
+
+  it('get certificates from a new CA once it is trusted and imported', async () => {
+    await site.found()
+    const machines = [site.first, await site.joined('b')]
+    const { certificates } = securityFiles(site.first.dir)
+    const next = await rotateAuthority(certificates, path('new'), Date.now() + 86_400_000)
+    const { cert: ca, key: caKey } = await readAuthority(path('new'))
+    expect(await codeOf(site.store.admin.authority.import({ ca, caKey }))).to.equal('USAGE')
+    for (const machine of machines) {
+      copyFileSync(next.ca, machine.files('storage').ca)
+      machine.follow()
+    }
+    await until('the leader trusts the new CA', () => site.store.admin.authority.import({ ca, caKey }).then(() => true))
+    const isNew = (one: TestMachine): boolean =>
+      new X509Certificate(readFileSync(one.files('gateway').cert)).verify(new X509Certificate(ca).publicKey)
+    await until('all have new certificates', () => machines.every(isNew))
+    await site.stop()
+    copyFileSync(next.newCa, site.first.files('meta').ca)
+    site.first.runMeta()
+    site.authority = { ca, caKey }
+    site.store = await site.connect([site.first.address])
+    await until('a leader', () => site.store.admin.status())
+    expect(isNew(await site.joined('c'))).to.equal(true)
   })
 
   it('keep the only member when its machine gets a new address', async () => {

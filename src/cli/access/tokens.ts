@@ -49,7 +49,9 @@ async function create(run: Run, options: CreateTokenOptions): Promise<void> {
 async function list(run: Run): Promise<void> {
   const tokens = await run.store.admin.tokens.list(run.limits)
   const rows = tokens.map(({ id, role, state, uses, usesMax, expiresMs }) => [
-    ...[id, role, state],
+    id,
+    role,
+    state,
     usesMax === null ? String(uses) : `${uses} of ${usesMax}`,
     showTime(expiresMs),
   ])

@@ -8,15 +8,18 @@ import type { TlsMaterial } from '../tls/types.ts'
 import { probeAddress } from './address-proof.ts'
 import { verifyChallenge } from './machine-key.ts'
 
-function checkAuthority({ cert, key }: Authority, { own }: TlsMaterial): Authority {
+function checkAuthority({ cert, key }: Authority, material: TlsMaterial): Authority {
   const privateKey = parsePrivateKey({ name: 'the CA key', text: key })
   const ca = parseCertificates({ name: 'the CA', text: cert }).find((one) => one.checkPrivateKey(privateKey))
   if (ca === undefined) throw refused({ name: 'the CA key' }, 'does not match the CA')
-  if (own === undefined || !new X509Certificate(own.chain).verify(ca.publicKey)) {
-    throw refused({ name: 'this CA' }, "has not signed the leader's certificate: import the CA of this cluster")
+  // During a rotation, the leader trusts the new CA before that has signed its certificate.
+  const trusted = parseCertificates({ name: "the leader's CA", text: material.ca ?? '' })
+  if (!trusted.some(({ raw }) => raw.equals(ca.raw))) {
+    throw refused({ name: 'this CA' }, "is not in the leader's CA file: import the CA of this cluster")
   }
   const authority = { cert: ca.toString(), key: privateKey.export({ type: 'pkcs8', format: 'pem' }).toString() }
-  issuerOf(authority)
+  const { cluster } = issuerOf(authority)
+  if (cluster !== material.own?.identity.cluster) throw refused({ name: 'this CA' }, `is that of cluster ${cluster}`)
   return authority
 }
 

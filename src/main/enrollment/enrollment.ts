@@ -107,9 +107,13 @@ export class Enrollment {
   async move(options: MoveOptions): Promise<void> {
     const { port, log, signal } = options
     const request = { ...this.#request(options), host: checkedHost(options.host, port), port }
-    const link = new LeaderLink(this.#files.readCa(), log)
-    const asking = askWithProbe(link, { key: this.#key, request }, { ...options, addresses: this.#addresses(options) })
-    await this.#store(await asking.finally(() => link.close()), log, signal)
+    const trust = { ca: this.#files.readCa(), log }
+    const reply = await askWithProbe(
+      trust,
+      { key: this.#key, request },
+      { ...options, addresses: this.#addresses(options) },
+    )
+    await this.#store(reply, log, signal)
   }
 
   /**
@@ -175,7 +179,10 @@ export class Enrollment {
     const { assignment, certificatesTag } = this.#saved
     const isIntact = stateTag !== '' || this.#validUntilMs() > Date.now()
     return {
-      ...{ instance: this.#instance, clusterId: assignment.clusterId, s3Names: [...s3Names], stateTag },
+      instance: this.#instance,
+      clusterId: assignment.clusterId,
+      s3Names: [...s3Names],
+      stateTag,
       certificatesTag: isIntact ? certificatesTag : '',
     }
   }

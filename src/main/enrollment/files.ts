@@ -11,6 +11,7 @@ import { join, resolve } from 'node:path'
 import { readMasterKey } from '../../config/secrets.ts'
 import { isMissingFile, readSmallFile } from '../../config/small-file.ts'
 import { equalBytes, toHex } from '../../base/bytes.ts'
+import { parseCertificates } from '../../drivers/tls/pem.ts'
 import { type Assignment, machineRoles, type MachineNode } from '../../model/enrollment/machines.ts'
 import { StoreError } from '../../model/errors.ts'
 import { authorityFiles, nodeFiles, writeFile } from '../certs/directory.ts'
@@ -24,7 +25,7 @@ export interface SavedMachine {
   /** The leader's tag of the certificates on disk. */
   readonly certificatesTag: string
   /** Only on a member, which renews its own certificates while there is no leader. The key is in base64. */
-  readonly authority?: { readonly sealedKey: string; readonly certificateMs: number } | undefined
+  readonly authority?: { readonly cert: string; readonly sealedKey: string; readonly certificateMs: number } | undefined
 }
 
 export function nodesOfAssignment({ storageIds, gatewayId, member }: Assignment): MachineNode[] {
@@ -128,9 +129,10 @@ export class MachineFiles {
     if (before !== text) await writeFile(path, text, true)
   }
 
+  /** Two CAs during a rotation. */
   readCa(): string {
     try {
-      return new X509Certificate(readSmallFile(this.ca)).toString()
+      return parseCertificates({ name: this.ca, text: readSmallFile(this.ca) }).join('')
     } catch (error) {
       throw damaged(this.ca, error)
     }

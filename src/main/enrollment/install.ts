@@ -15,7 +15,13 @@ export function assignmentOf(reply: holdfast.v1.CheckInReply): Assignment {
   const sent = present(reply.assignment, 'assignment')
   const { clusterId, name, host, port, zone, storageIds, gatewayId, memberId: id } = sent
   return {
-    ...{ clusterId, name, role: nameOf(sent.role, machineRoles, 'role'), host, port, zone, storageIds },
+    clusterId,
+    name,
+    role: nameOf(sent.role, machineRoles, 'role'),
+    host,
+    port,
+    zone,
+    storageIds,
     ...(gatewayId !== '' && { gatewayId }),
     ...(id !== '' && { member: { id, state: nameOf(sent.memberState, memberStates, 'member_state') } }),
     members: sent.members.map((one) => ({ id: one.id, address: one.address })),
@@ -52,5 +58,5 @@ export async function install(
   }
   if (!member) return { assignment, certificatesTag }
   const sealedKey = Buffer.from(member.sealedCaKey).toString('base64')
-  return { assignment, certificatesTag, authority: { sealedKey, certificateMs: member.certificateMs } }
+  return { assignment, certificatesTag, authority: { cert: member.ca, sealedKey, certificateMs: member.certificateMs } }
 }

@@ -21,7 +21,7 @@ import type { holdfast } from '../../wire/messages.ts'
 import { skewError, skewMsMax } from './clock-skew.ts'
 import { type MachineFiles, pemOf, readPrivateKey, type SavedMachine } from './files.ts'
 import { install } from './install.ts'
-import { LeaderLink, type SignedRequest } from './leader-link.ts'
+import { LeaderLink, type MakeRequest, type SignedRequest } from './leader-link.ts'
 import { findAuthority } from './trust.ts'
 
 /** Covers an election. */
@@ -65,7 +65,7 @@ export function checkedHost(given: string, port: number): string {
 
 /** Sends a request that needs the leader's probe, and repeats it through an election. */
 export async function askWithProbe(
-  link: LeaderLink,
+  { ca, log }: { readonly ca: string; readonly log: Log },
   { key, request }: SignedRequest,
   options: Pick<JoinOptions, 'listenHost' | 'signal'> & {
     readonly addresses: readonly string[]
@@ -75,13 +75,14 @@ export async function askWithProbe(
 ): Promise<holdfast.v1.CheckInReply> {
   const { signal } = options
   const listener = await listenForProbe(options.listenHost, (request.port ?? 0) + storagePortOffset)
+  const link = new LeaderLink(ca, log)
   const untilMs = performance.now() + retriesMs
   let isSent = false
   const failed = ({ outcome }: StoreError): void => {
     if (isSent && outcome === 'unknown') options.onUnknown?.()
     isSent = false
   }
-  const make: Parameters<LeaderLink['checkIn']>[1] = ({ bytes, skewMs }) => {
+  const make: MakeRequest = ({ bytes, skewMs }) => {
     if (Math.abs(skewMs) > skewMsMax) throw skewError(skewMs)
     listener.answer(bytes)
     isSent = true
@@ -102,7 +103,7 @@ export async function askWithProbe(
       await sleep(createNodeClock(), retryMs, signal)
     }
   } finally {
-    await listener.close()
+    await Promise.all([listener.close(), link.close()])
   }
 }
 
@@ -157,10 +158,9 @@ export async function joinCluster(
   const request = requestOf(options, instance)
   if (!isAddress(options.address)) throw new StoreError('USAGE', `--join ${quote(options.address)} is not host:port`)
   const { ca, address } = await findAuthority(options.address, parseToken(options.token).caHash, signal)
-  const link = new LeaderLink(ca, log)
   const reply = await askWithKey(files, (key, onUnknown) =>
-    askWithProbe(link, { key, request }, { addresses: [address], listenHost, signal, onUnknown }),
-  ).finally(() => link.close())
+    askWithProbe({ ca, log }, { key, request }, { addresses: [address], listenHost, signal, onUnknown }),
+  )
   const key = readPrivateKey(files.joiningKey)
   const saved = await install({ files, key, log }, reply, signal)
   await files.write(files.ca, ca)

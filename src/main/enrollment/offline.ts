@@ -23,7 +23,7 @@ export async function renewOffline(
 ): Promise<number> {
   const masterKey = authority && files.readMasterKey()
   if (authority === undefined || masterKey === undefined) return 0
-  const sealed = { cert: files.readCa(), sealedKey: Buffer.from(authority.sealedKey, 'base64') }
+  const sealed = { cert: authority.cert, sealedKey: Buffer.from(authority.sealedKey, 'base64') }
   let renewed = 0
   for (const node of nodesOfAssignment(assignment)) {
     const old = files.readCertificate(node, key)
@@ -32,8 +32,12 @@ export async function renewOffline(
     const added = node.role === 'meta' && host !== assignment.host ? [host] : []
     if (notAfterMs - Date.now() > leftShareMin * authority.certificateMs && added.length === 0) continue
     const cert = await certifyKey(unsealAuthority({ crypto: nodeCrypto, masterKey }, sealed), {
-      ...{ role: node.role, node: node.id, hosts: [...added, ...hostsOf(old)], publicKey: publicKeyOf(key) },
-      ...{ notBeforeMs, notAfterMs: Math.max(notAfterMs, Date.now() + authority.certificateMs) },
+      role: node.role,
+      node: node.id,
+      hosts: [...added, ...hostsOf(old)],
+      publicKey: publicKeyOf(key),
+      notBeforeMs,
+      notAfterMs: Math.max(notAfterMs, Date.now() + authority.certificateMs),
     })
     await files.writeCertificate(node, cert, key)
     renewed++

@@ -55,7 +55,16 @@ export class Admission {
     const command: JoinCommand = {
       kind: 'joinMachine',
       nowMs: deps.env.clock.wallMs(),
-      ...{ tokenId, publicKey, name, host, port, zone, s3Names, storageIds, metaId, replacesKey: emptyBytes },
+      tokenId,
+      publicKey,
+      name,
+      host,
+      port,
+      zone,
+      s3Names,
+      storageIds,
+      metaId,
+      replacesKey: emptyBytes,
     }
     const former = checkJoin(deps.machine.points.records, command)
     if (metaId !== '') this.#checkMember(metaId, addressOf(host, port))

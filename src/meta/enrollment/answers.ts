@@ -34,26 +34,31 @@ export function stateOf(deps: EnrollmentDeps, machine: MachineRecord): MachineSt
   const tagOf = (facts: unknown): string => toHex(crypto.sha256(utf8(JSON.stringify(facts))).subarray(0, 16))
   const { records } = deps.machine.points
   const authority = mustHaveAuthority(records)
-  const { certificateMs, sealedKey } = authority
+  const { cert, certificateMs, sealedKey } = authority
   const nodes = certifiedNodes(records, machine)
   const { name, role, host, port, zone, gatewayId = '' } = machine
   const member = nodes.some((node) => node.role === 'meta') ? machine.member : undefined
   const assignment = {
     clusterId: deps.machine.cluster()?.clusterId ?? '',
-    ...{ name, role, host, port, zone, gatewayId },
+    name,
+    role,
+    host,
+    port,
+    zone,
+    gatewayId,
     storageIds: nodes.filter((node) => node.role === 'storage').map(({ id }) => id),
     memberId: member?.id ?? '',
     memberState: member?.state ?? '',
     members: membersOf(deps),
   }
   const keys = role === 'server' ? sharedKeys(deps, authority) : []
-  const certificatesTag = tagOf([toHex(machine.publicKey), machine.issuedMs, certificateMs, nodes])
+  const certificatesTag = tagOf([toHex(machine.publicKey), machine.issuedMs, certificateMs, cert, nodes])
   const reply = {
     stateTag: tagOf([assignment, certificatesTag, keys.map(({ id }) => id), toHex(sealedKey)]),
     certificatesTag,
     assignment,
     keys,
-    ...(member && { member: { masterKey, sealedCaKey: sealedKey, certificateMs } }),
+    ...(member && { member: { masterKey, ca: cert, sealedCaKey: sealedKey, certificateMs } }),
   }
   return { machine, authority, nodes, reply }
 }

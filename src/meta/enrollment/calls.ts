@@ -90,10 +90,6 @@ async function importAuthority(
   const missing = [request.adminKeyId, request.s3KeyId].find((id) => id !== '' && points.accessKey(id) === undefined)
   if (missing !== undefined) throw new StoreError('NOT_FOUND', `there is no access key ${quote(missing)}`)
   const authority = secured.driver.checkAuthority({ cert: request.ca, key: request.caKey })
-  // Machines trust only the CA with which they joined, and would refuse their next certificates.
-  if (points.machines().length > 0 && authority.cert !== before?.cert) {
-    throw new StoreError('CONDITION_FAILED', 'machines have joined with another CA, which cannot be replaced')
-  }
   const command = {
     kind: 'importAuthority',
     nowMs: deps.env.clock.wallMs(),

@@ -19,7 +19,7 @@ export interface NodeCertificateRequest {
 }
 
 export interface EnrollmentDriver {
-  /** The CA of the bundle that has this key, alone. Throws USAGE unless it has signed this node's certificate. */
+  /** The CA of the bundle that has this key, alone. Throws USAGE unless this node trusts it for its cluster. */
   checkAuthority(authority: Authority): Authority
   /** SHA-256 of the certificate in DER, in hex digits. */
   hashOf(cert: string): string

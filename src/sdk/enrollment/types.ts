@@ -21,7 +21,7 @@ export interface ImportAuthorityOptions extends CallLimits {
 }
 
 export interface AuthorityAdmin {
-  /** Stores the CA that signed the nodes' certificates, with its key encrypted under the master key. */
+  /** Stores the CA that the nodes trust, with its key encrypted under the master key. */
   import(options: ImportAuthorityOptions): Promise<void>
   /** Records that an operator has a copy of the master key with this check value. CONFLICT for another key. */
   noteMasterKeyExport(check: string, options?: CallLimits): Promise<void>

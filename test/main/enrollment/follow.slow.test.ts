@@ -146,14 +146,6 @@ describe('an enrolled machine', function () {
     expect((await holdfast('cert', 'import', directory)).err).to.include('does not exist')
   })
 
-  it('keeps the CA with which machines have joined', async () => {
-    // Another certificate for the same key also verifies the leader's.
-    const raw = Buffer.from(new X509Certificate(site.authority.ca).raw)
-    raw.writeUInt8(raw.readUInt8(raw.length - 1) ^ 1, raw.length - 1)
-    const other = { ...site.authority, ca: new X509Certificate(raw).toString() }
-    expect((await failureOf(site.store.admin.authority.import(other))).message).to.include('cannot be replaced')
-  })
-
   it('shows a notice until the master key is exported (server rule 13)', async () => {
     const notices = async (): Promise<string[]> => (await site.store.admin.status()).notices.map(({ code }) => code)
     expect(await notices()).to.include('MASTER_KEY_NOT_EXPORTED')

@@ -74,7 +74,11 @@ describe('joining a cluster', function () {
     const link = new LeaderLink(site.authority.ca, log)
     const key = readPrivateKey(new MachineFiles(machine.dir).key)
     const make = () => ({ key, request: { instance: 'ab'.repeat(16), ...request } })
-    return link.checkIn([site.first.address], make, new AbortController().signal).finally(() => link.close())
+    try {
+      return await link.checkIn([site.first.address], make, new AbortController().signal)
+    } finally {
+      await link.close()
+    }
   }
 
   it('gives no token before the CA is imported, and imports only the CA of the cluster', async () => {
@@ -82,7 +86,7 @@ describe('joining a cluster', function () {
     expect((await failureOf(tokens.create())).message).to.include('holdfast cert import')
     const other = await createAuthority('other')
     const foreign = await failureOf(authority.import({ ca: other.cert, caKey: other.key }))
-    expect(foreign.message).to.include("has not signed the leader's certificate")
+    expect(foreign.message).to.include("is not in the leader's CA file")
     expect((await failureOf(authority.import({ ...site.authority, caKey: other.key }))).message).to.include('not match')
     expect(await codeOf(authority.import({ ca: 'x', caKey: 'y' }))).to.equal('USAGE')
     expect(await codeOf(authority.import({ ...site.authority, certificateMs: 5 }))).to.equal('INVALID_ARGUMENT')
@@ -96,8 +100,15 @@ describe('joining a cluster', function () {
     // A repeated import keeps the ids of the keys.
     await site.store.admin.authority.import(site.authority)
     expect(site.first.assignment).to.deep.equal({
-      ...{ clusterId: await site.store.admin.clusterId(), name: 'a', role: 'server', host, port: site.first.port },
-      ...{ zone: 'default', storageIds: ['a'], gatewayId: 'a', member: { id: 'a', state: 'member' } },
+      clusterId: await site.store.admin.clusterId(),
+      name: 'a',
+      role: 'server',
+      host,
+      port: site.first.port,
+      zone: 'default',
+      storageIds: ['a'],
+      gatewayId: 'a',
+      member: { id: 'a', state: 'member' },
       members: [{ id: 'a', address: site.first.address }],
     })
     expect(readFileSync(securityFiles(site.first.dir).masterKey)).to.deep.equal(masterKey)
@@ -113,7 +124,11 @@ describe('joining a cluster', function () {
     const security = join(machine.dir, 'security')
     const found = readdirSync(security, { recursive: true, encoding: 'utf8' }).filter((name) => name !== 'certs')
     expect(found).to.have.members([
-      ...['admin-key.json', 's3-key.json', 'machine.json', 'machine.key', 'certs/ca.pem'],
+      'admin-key.json',
+      's3-key.json',
+      'machine.json',
+      'machine.key',
+      'certs/ca.pem',
       ...['storage-server', 'gateway-server'].flatMap((stem) => [`certs/${stem}.pem`, `certs/${stem}.key`]),
     ])
     const open = found.filter((name) => !name.endsWith('.pem') && (statSync(join(security, name)).mode & 0o77) !== 0)

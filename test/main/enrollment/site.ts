@@ -87,7 +87,11 @@ export class TestMachine {
     const controller = new AbortController()
     const changes: Assignment[] = []
     const all: FollowOptions = {
-      ...{ log: recordingLog().log, s3Names: [], seeds: [], lostMemberId: () => undefined, ...options },
+      log: recordingLog().log,
+      s3Names: [],
+      seeds: [],
+      lostMemberId: () => undefined,
+      ...options,
       onChange: (assignment) => {
         changes.push(assignment)
         options.onChange?.(assignment)

@@ -4,11 +4,10 @@ import { equalBytes } from '../../../base/bytes.ts'
 import type { NodeRole } from '../../../model/access/security.ts'
 import type { MachineNode } from '../../../model/enrollment/machines.ts'
 import type { NodeId } from '../../../model/ids.ts'
-import type { RecordReader } from '../objects/versions.ts'
 import { revocationsRecord } from '../schema/access-records.ts'
 import { keys } from '../schema/keys.ts'
 import { clusterRecord, nodeRecord } from '../schema/records.ts'
-import { noValue } from '../view.ts'
+import { noValue, type Transaction } from '../view.ts'
 import {
   type AuthorityRecord,
   authorityRecord,
@@ -18,6 +17,8 @@ import {
   type TokenRecord,
   tokensRecord,
 } from './schema.ts'
+
+type RecordReader = Pick<Transaction, 'get'>
 
 const nodeIdLengthMax = 63
 

@@ -4,7 +4,9 @@ import { X509Certificate } from 'node:crypto'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect } from 'chai'
+import { faketimeEnv, faketimeLibrary } from '../support/history/nemesis.ts'
 import { until } from '../support/processes.ts'
+import { requires } from '../support/requires.ts'
 import { expectStored, s3Load, type TestMachine, testMachines } from '../support/server/machines.ts'
 
 /** Starts the machine once for each path, and kills it as soon as that path exists. */
@@ -53,12 +55,26 @@ describe('long: holdfast server during its set-up', () => {
     expect(stores.map(({ file }) => file.s3)).to.eql([undefined, undefined, undefined])
   })
 
-  it('refuses a disk of another cluster, at a join and at a restart', async () => {
+  requires({ faketime: faketimeLibrary !== undefined }).it('refuses a machine whose clock is wrong', async () => {
+    for (const offset of ['-2h', '+2h']) {
+      writeFileSync(machine.path('clock'), `${offset}\n`)
+      const env = faketimeEnv(faketimeLibrary ?? '', machine.path('clock'))
+      expect(await machine('h').refusal(machine('a').joinFlags(), env)).to.include('clock')
+    }
+  })
+
+  it('refuses an advertised address that does not lead to the machine (server rule 11)', async () => {
+    const { host } = machine('absent')
+    expect(await machine('h').refusal([...machine('a').joinFlags(), '--advertise', host])).to.include(host)
+  })
+
+  it('refuses a disk or a data directory of another cluster', async () => {
     const [a, other, g] = [machine('a'), machine('other'), machine('g')]
     await other.start(['--init', '--single'])
     await Promise.all([other.stop(), g.stop()])
     expect(await machine('h').refusal([...a.joinFlags(), '--disk', other.disk])).to.match(/(another|different) cluster/)
     expect(await g.refusal(['--disk', g.disk, other.disk])).to.include(`${other.disk} belongs to another cluster`)
+    expect(await other.refusal(a.joinFlags())).to.include('another cluster than the token')
   })
 })
 

@@ -128,6 +128,10 @@ describe('long: holdfast server without its first machines', () => {
     const d = machine('d')
     await d.start(a.joinFlags())
     await d.s3('PUT', '/photos')
+    const off = machine('off')
+    writeFileSync(machine.path('storage'), await a.ok('token create --role storage'))
+    await off.start(a.joinFlags(machine.path('storage')))
+    await off.stop()
     const load = s3Load(d, 'photos')
     for (const [gone, added] of [
       ['a', 'e'],
@@ -138,7 +142,8 @@ describe('long: holdfast server without its first machines', () => {
       await d.ok(`machine remove ${gone} --yes`)
       expect((await machine(gone).running.ended).stderr).to.include('removed')
     }
-    const { meta } = await d.untilHealthy(3)
+    await off.start(d.joinFlags(machine.path('no-token')))
+    const { meta } = await d.untilHealthy(3, 4)
     expect(meta.map(({ id }) => id)).to.have.members(['d', 'e', 'f'])
     await expectStored(machine('f'), 'photos', await load.stop())
   })

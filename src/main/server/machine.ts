@@ -25,7 +25,7 @@ import {
   storageArguments,
   storagePort,
 } from './child-arguments.ts'
-import { inspectDisks } from './directories.ts'
+import { inspectDisks } from './checks/directories.ts'
 import type { MetaMember } from './meta-member.ts'
 import { untilValid, withOwnClient } from './own-client.ts'
 import { createBuckets, type Presets } from './presets.ts'

@@ -61,15 +61,17 @@ export class MetaMember {
       () => this.#child?.id ?? member?.id ?? 'damaged',
     )
     const isLost = member?.state === 'member' && stored !== member.id
-    if (this.#child !== undefined && (this.#child.id !== member?.id || isLost)) {
-      await this.#supervisor.stop(this.#child)
-      this.#child = undefined
-    }
+    if (this.#child?.id !== member?.id || isLost) await this.stop()
     if (stored !== undefined && stored !== member?.id) await this.#moveAside(stored)
     if (isLost && this.lostId !== member.id) this.#say(lostLine(dir, member.id))
     this.lostId = isLost ? member.id : undefined
     if (member === undefined || isLost || this.#child !== undefined) return
     this.#start(member.id, () => metaArguments(this.#layout, member.id, this.#assignment ?? assignment))
+  }
+
+  async stop(): Promise<void> {
+    if (this.#child !== undefined) await this.#supervisor.stop(this.#child)
+    this.#child = undefined
   }
 
   #start(id: string, args: () => string[]): Child {
@@ -81,8 +83,7 @@ export class MetaMember {
       title: `meta node ${id}`,
       logName: 'meta',
       args: () => {
-        const isEmpty = !existsSync(join(metaDirectory(dir), metaIdentityName))
-        if (isEmpty && this.#assignment?.member?.state === 'member')
+        if (!hasIdentity(dir) && this.#assignment?.member?.state === 'member')
           throw new StoreError('DATA_LOST', lostLine(dir, id))
         return args()
       },
@@ -104,7 +105,17 @@ export class MetaMember {
   }
 }
 
-export function lostLine(dir: string, id: string): string {
+/** Throws DATA_LOST if the only member has lost its directory, because no other can replace it. */
+export function checkOnlyMember(dir: string, { member, members }: Assignment): void {
+  if (member === undefined || members.some(({ id }) => id !== member.id) || hasIdentity(dir)) return
+  throw new StoreError('DATA_LOST', lostLine(dir, member.id))
+}
+
+function hasIdentity(dir: string): boolean {
+  return existsSync(join(metaDirectory(dir), metaIdentityName))
+}
+
+function lostLine(dir: string, id: string): string {
   const restore = `stop this server and run "holdfast server --restore --data ${dir}"`
   return `the data of meta node ${id} is missing from ${metaDirectory(dir)}. A majority of the other members replaces it. If every meta directory is lost, ${restore}`
 }

@@ -92,3 +92,13 @@ export async function createBuckets(
     if (!signal.aborted) say(`${bucketsVariable}: ${asStoreError(error, 'create the buckets').message}`)
   }
 }
+
+/** The warnings for a machine whose data directory has its keys. */
+export function presetWarnings({ rootKey, warnings }: Presets, dir: string): readonly string[] {
+  const { accessKeyId, secretAccessKey } = (rootKey && readAdminKey(securityFiles(dir).adminKey)) ?? {}
+  if (accessKeyId === rootKey?.accessKeyId && secretAccessKey === rootKey?.secretAccessKey) return warnings
+  const advice = 'change keys with "holdfast key add" and "holdfast key revoke"'
+  return [
+    `${rootAccessKeyVariable} and its secret are ignored, because they apply only when a cluster is created: ${advice}`,
+  ]
+}

@@ -192,7 +192,8 @@ export function testMachines(): ((name: string) => TestMachine) & { path(name: s
   afterEach(function () {
     if (this.currentTest?.state !== 'failed') return
     for (const { name, running } of machines.values()) {
-      for (const line of running?.output().match(/^(holdfast:|\{).*$/gm) ?? []) process.stdout.write(`${name}: ${line}\n`)
+      for (const line of running?.output().match(/^(holdfast:|\{).*$/gm) ?? [])
+        process.stdout.write(`${name}: ${line}\n`)
     }
   })
   after(async () => {

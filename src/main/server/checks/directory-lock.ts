@@ -5,7 +5,7 @@
 
 import { createHash } from 'node:crypto'
 import { createServer } from 'node:net'
-import { StoreError } from '../../model/errors.ts'
+import { StoreError } from '../../../model/errors.ts'
 
 /** Held until the process ends. `path` has no symbolic links. Throws LOCKED. */
 export function lockDirectory(path: string): Promise<void> {

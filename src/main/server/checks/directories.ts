@@ -6,15 +6,15 @@
 
 import { accessSync, constants, existsSync, readdirSync, realpathSync, statSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
-import { createFiles } from '../../drivers/fs/files.ts'
-import { createNodeClock } from '../../drivers/system/clock.ts'
-import { createXxHasher } from '../../drivers/system/hasher.ts'
-import { asStoreError, StoreError } from '../../model/errors.ts'
-import { quote } from '../../model/names.ts'
-import { readIdentity } from '../../storage/engine/recovery/identity-file.ts'
-import { rejectForeignFiles } from '../node/disk-directory.ts'
+import { createFiles } from '../../../drivers/fs/files.ts'
+import { createNodeClock } from '../../../drivers/system/clock.ts'
+import { createXxHasher } from '../../../drivers/system/hasher.ts'
+import { asStoreError, StoreError } from '../../../model/errors.ts'
+import { quote } from '../../../model/names.ts'
+import { readIdentity } from '../../../storage/engine/recovery/identity-file.ts'
+import { rejectForeignFiles } from '../../node/disk-directory.ts'
 import { missingMount, readMountTables } from './mounts.ts'
-import type { ServerSettings } from './settings.ts'
+import type { ServerSettings } from '../settings.ts'
 
 /** `new`: empty, or never used by a cluster. `failed`: it could not be read, or holds foreign files. */
 export type Disk =

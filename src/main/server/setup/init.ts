@@ -1,0 +1,95 @@
+/**
+ * `holdfast server --init`: creates a cluster.
+ *
+ * Invariants: it needs empty directories, and leaves them empty if it fails. No disk is used before it has finished, so
+ * an interrupted attempt holds no data and is thrown away.
+ */
+
+import { randomBytes } from 'node:crypto'
+import { existsSync, renameSync } from 'node:fs'
+import { rm, rmdir } from 'node:fs/promises'
+import { join } from 'node:path'
+import { writePrivate } from '../../../config/private-file.ts'
+import { masterKeyBytes } from '../../../config/secrets.ts'
+import { createAuthority } from '../../../drivers/tls/issue.ts'
+import type { Credentials } from '../../../model/access/security.ts'
+import { StoreError } from '../../../model/errors.ts'
+import type { Store } from '../../../sdk/api/types.ts'
+import type { Enrollment } from '../../enrollment/enrollment.ts'
+import { serverStateName } from '../../local/cluster-file.ts'
+import { makeDirectory } from '../../process/directories.ts'
+import { checkEmpty } from '../checks/directories.ts'
+import type { CheckedStart } from '../checks/start.ts'
+import { joinOwnCluster, writeMasterKey } from './first-member.ts'
+import type { Setup } from './join.ts'
+
+const tokenName = 'join-token'
+/** What an interrupted attempt can leave in the data directory, besides the state that marks it as ours. */
+const leftovers = ['meta', 'security', 'logs', tokenName]
+
+export function tokenPath(dir: string): string {
+  return join(dir, tokenName)
+}
+
+async function remove(dir: string, names: readonly string[]): Promise<void> {
+  for (const name of names) await rm(join(dir, name), { recursive: true, force: true })
+}
+
+/** Without `rootKey`, applications get a key that cannot manage the cluster. */
+async function addUsers(
+  { access }: Store,
+  rootKey: Credentials | undefined,
+  signal: AbortSignal,
+): Promise<{ adminKeyId: string; s3KeyId: string }> {
+  const [admin, s3] = await Promise.all([
+    access.users.add('admin', { policies: ['admin'], credentials: rootKey, allowShortSecret: true, signal }),
+    rootKey ?? access.users.add('s3', { policies: ['readwrite'], signal }),
+  ])
+  return { adminKeyId: admin.accessKeyId, s3KeyId: s3.accessKeyId }
+}
+
+async function createCluster(
+  setup: Setup,
+  given: { readonly rootKey: Credentials | undefined; readonly masterKey: Uint8Array | undefined },
+): Promise<Enrollment> {
+  const { signal, layout } = setup
+  const { dir, certificateMs, single } = layout.settings
+  await writeMasterKey(dir, given.masterKey ?? randomBytes(masterKeyBytes))
+  const authority = await createAuthority(`holdfast-${randomBytes(4).toString('hex')}`)
+  return joinOwnCluster(setup, { authority, metaId: setup.request.name }, async (store) => {
+    const { admin } = store
+    const [keyIds] = await Promise.all([
+      addUsers(store, given.rootKey, signal),
+      admin.defaults.set({ replicas: 'grow', objectOwnership: 'BucketOwnerEnforced' }, { signal }),
+    ])
+    await admin.authority.import({ ca: authority.cert, caKey: authority.key, ...keyIds, certificateMs, signal })
+    if (!single) writePrivate(tokenPath(dir), `${(await admin.tokens.create({ signal })).token}\n`, renameSync)
+  })
+}
+
+export async function initCluster(
+  { state, disks, presets, masterKey }: CheckedStart,
+  setup: Setup,
+): Promise<Enrollment> {
+  const { settings } = setup.layout
+  const { dir } = settings
+  const used = disks.find((disk) => disk.state === 'used')
+  if (used !== undefined) {
+    const ways = 'use --join or --restore for that cluster, or give empty disks'
+    throw new StoreError('WRONG_CLUSTER', `--init needs empty disks, but ${used.path} holds data of a cluster: ${ways}`)
+  }
+  const own = state.current.unfinished === 'init' ? [...leftovers, serverStateName] : []
+  checkEmpty(settings, (name) => own.includes(name) || name.startsWith(`${serverStateName}.part-`))
+  const existed = existsSync(dir)
+  try {
+    await remove(dir, leftovers)
+    await state.update({ unfinished: 'init' })
+    makeDirectory(join(dir, 'logs'))
+    return await createCluster(setup, { rootKey: presets.rootKey, masterKey })
+  } catch (error) {
+    await setup.member.stop()
+    await remove(dir, [...leftovers, serverStateName])
+    if (!existed) await rmdir(dir).catch(() => undefined)
+    throw error
+  }
+}

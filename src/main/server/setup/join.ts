@@ -1,0 +1,34 @@
+/** `holdfast server --join`, and what a machine says about itself when it joins. */
+
+import { hostName } from '../../../drivers/system/machine-id.ts'
+import { Enrollment } from '../../enrollment/enrollment.ts'
+import type { JoinRequest } from '../../enrollment/join.ts'
+import { ownersOf } from '../checks/directories.ts'
+import type { CheckedStart } from '../checks/start.ts'
+import type { Layout } from '../child-arguments.ts'
+import { type MetaMember, metaIdentityIn } from '../meta-member.ts'
+
+export interface Setup {
+  readonly layout: Layout
+  readonly member: MetaMember
+  readonly request: JoinRequest
+  readonly signal: AbortSignal
+}
+
+/** Throws unless all disks can be used. */
+export function setupOf({ layout, disks, before }: CheckedStart, member: MetaMember, signal: AbortSignal): Setup {
+  const { settings, addresses } = layout
+  const { host, port, webNames: s3Names } = addresses
+  const name = settings.name ?? before?.assignment.name ?? hostName().slice(0, 63)
+  return { layout, member, signal, request: { name, host, port, zone: settings.zone, s3Names, ...ownersOf(disks) } }
+}
+
+export async function joinCluster({ before, token = '' }: CheckedStart, setup: Setup): Promise<Enrollment> {
+  const { layout, signal } = setup
+  const { dir, join: address = '' } = layout.settings
+  // A meta directory without an enrollment is that of a separate process, which this machine takes over.
+  const meta = before === undefined ? await metaIdentityIn(dir) : undefined
+  const clusterId = setup.request.clusterId ?? (meta?.clusterId || undefined)
+  const request = { ...setup.request, metaId: meta?.node, clusterId }
+  return Enrollment.join(dir, { address, token, request, listenHost: layout.addresses.nodeListen, signal })
+}

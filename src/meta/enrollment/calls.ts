@@ -78,6 +78,7 @@ async function importAuthority(
   if (deps.env.security?.mode() !== 'required') {
     throw new StoreError('CONDITION_FAILED', 'the CA needs the mode required: run "holdfast security set required"')
   }
+  if (request.ca === '' || request.caKey === '') throw invalid('an import needs the CA and its key')
   if (request.ca.length + request.caKey.length > pemCharactersMax) throw invalid('the CA and its key exceed 64 KiB')
   const { points } = deps.machine
   const before = readAuthority(points.records)

@@ -95,6 +95,8 @@ export const runbooks: readonly Runbook[] = [
   ['node remove *', { args: 'node remove s1 --yes' }],
   ['node remove * --disk *', { by: 'test/meta/control/nodes/modes.test.ts' }],
   ['security **', { by: 'test/long/securing.test.ts' }],
+  ['token create **', { by: 'test/main/enrollment/follow.slow.test.ts' }],
+  ['master-key export **', { by: 'test/main/enrollment/follow.slow.test.ts' }],
   ['cert revoke **', { by: 'test/long/node-certificates.test.ts' }],
   ...['cert', 'user', 'grant'].map((name): Runbook => [`${name} **`, { by: 'test/long/securing.test.ts' }]),
   ...['key **', 'policy **', 'grant', 'whoami'].map(

@@ -214,7 +214,8 @@ export class Enrollment {
       const count = await renewOffline(this.#files, this.#saved, this.#key)
       if (count > 0) outage.log.info('certificates renewed without a leader', { count })
     } catch (error) {
-      outage.warn('certificates not renewed without a leader', asStoreError(error, 'renew the certificates'))
+      const { message: reason } = asStoreError(error, 'renew the certificates')
+      if (outage.mayWarn('offline')) outage.log.warn('certificates not renewed without a leader', { reason })
     }
   }
 }
@@ -224,7 +225,7 @@ class Outage {
   readonly log: Log
   #sinceMs: number | undefined
   #retryMs = retryMsMin
-  /** By event. */
+  /** By cause. */
   readonly #warnedMs = new Map<string, number>()
 
   constructor(log: Log) {
@@ -235,19 +236,21 @@ class Outage {
   failed(error: StoreError): number {
     this.#sinceMs ??= performance.now()
     if (!error.retryable && error.code !== 'TLS_FAILED' && error.code !== 'CANCELLED') {
-      this.warn('the assignment and the certificates are not updated', error)
+      if (this.mayWarn('refused')) this.log.warn('assignment and certificates not updated', { reason: error.message })
       return refusedRetryMs
     }
-    if (performance.now() - this.#sinceMs >= quietMs) this.warn('no leader answers', error)
+    if (performance.now() - this.#sinceMs >= quietMs && this.mayWarn('silent')) {
+      this.log.warn('no leader answers this machine', { reason: error.message })
+    }
     const pauseMs = this.#retryMs
     this.#retryMs = Math.min(2 * pauseMs, retryMsMax)
     return pauseMs
   }
 
-  warn(event: string, { message: reason }: StoreError): void {
-    if (performance.now() - (this.#warnedMs.get(event) ?? Number.NEGATIVE_INFINITY) < warnEveryMs) return
-    this.#warnedMs.set(event, performance.now())
-    this.log.warn(event, { reason })
+  mayWarn(cause: string): boolean {
+    if (performance.now() - (this.#warnedMs.get(cause) ?? Number.NEGATIVE_INFINITY) < warnEveryMs) return false
+    this.#warnedMs.set(cause, performance.now())
+    return true
   }
 
   ended(): void {

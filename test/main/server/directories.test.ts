@@ -1,3 +1,5 @@
+/** The checks of the data directory and the disks of `holdfast server`. */
+
 import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { expect } from 'chai'
 import { assignDisks, type Disk, inspectDisks } from '../../../src/main/server/checks/directories.ts'

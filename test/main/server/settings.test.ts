@@ -1,3 +1,5 @@
+/** The options, addresses and presets of `holdfast server`. */
+
 import { writeFileSync } from 'node:fs'
 import type { NetworkInterfaceInfo } from 'node:os'
 import { resolve } from 'node:path'

@@ -1,3 +1,5 @@
+/** The supervisor of `up` and `server`, with real child processes. */
+
 import { appendFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { expect } from 'chai'
 import { rotateLog } from '../../../src/main/supervisor/log-rotation.ts'

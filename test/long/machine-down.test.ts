@@ -1,4 +1,4 @@
-/** Three machines of real processes. Everything on the leader's machine is killed, and starts again. */
+/** Three machines of real processes. Everything on the leader's machine is killed, and starts again. Then one is removed. */
 
 import { expect } from 'chai'
 import { TestCluster } from '../support/cluster.ts'
@@ -56,5 +56,21 @@ describe('long: a dead machine in the status', function () {
     for (const node of [`m${n}`, `s${n}`]) cluster.startNode(node)
     await until('the incident has closed', async () => (await ofMachine())?.open === false, 90_000)
     expect(await cluster.ok(['incident', 'show', String(id)])).to.include('the machine is back')
+  })
+
+  it('ends with the removal that the status advises, when it had a follower', async () => {
+    await cluster.ok(['rm', 'data/key'])
+    await until('all gateways are up', async () => (await cluster.status()).gateways.every((one) => one.state === 'up'))
+    const n = (await cluster.leader()) === 'm1' ? '2' : '1'
+    gateways.get(n)?.child.kill('SIGKILL')
+    await Promise.all([cluster.kill(`m${n}`), cluster.kill(`s${n}`)])
+    const { id } = await until('the incident', async () =>
+      (await cluster.status()).incidents.find(({ kind, open }) => kind === 'machine' && open),
+    )
+    expect(await cluster.ok(['status'])).to.include(`"holdfast machine remove host${n}"`)
+    await cluster.ok(['machine', 'remove', `host${n}`])
+    const shown = (): Promise<string> => cluster.ok(['incident', 'show', String(id)])
+    await until('the incident has closed', async () => (await shown()).includes('has left the cluster'), 60_000)
+    expect(await cluster.ok(['status'])).to.not.include('_DOWN')
   })
 })

@@ -41,6 +41,7 @@ export const runbooks: readonly Runbook[] = [
   ['node ls', { args: 'node ls' }],
   ['node show *', { args: 'node show s1' }],
   ['gateway ls', { args: 'gateway ls' }],
+  ['machine remove *', { by: 'test/long/machine-down.test.ts' }],
   ['gateway forget', { by: 'test/long/gateway-status.test.ts' }],
   ['gateway forget *', { by: 'test/long/gateway-status.test.ts' }],
   ['incident ls', { args: 'incident ls' }],

@@ -18,7 +18,7 @@ const linesOf = (unit: string): string[] => readFileSync(join(folder, unit), 'ut
 describe('systemd units', () => {
   it('wait for the network and restart after a delay, without a limit', () => {
     const servers = units.filter((unit) => unit !== 'holdfast-smart@.service')
-    expect(servers).to.have.length(7)
+    expect(servers).to.have.length(8)
     for (const unit of servers) {
       const lines = linesOf(unit)
       const wanted = ['Wants=network-online.target', 'Restart=always', 'RestartSec=2', 'StartLimitIntervalSec=0']

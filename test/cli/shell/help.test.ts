@@ -22,7 +22,7 @@ function run(line: string, environment: Environment = {}): Promise<Said> {
 describe('help', () => {
   it('has every command in a group', () => {
     const { stdout } = spawnSync(process.execPath, [program, '--help'], { encoding: 'utf8' })
-    expect(stdout).to.match(/Store and read data:\n {2}mb [^]*Run a cluster:\n {2}up /)
+    expect(stdout).to.match(/Store and read data:\n {2}mb [^]*Run a cluster:\n {2}server /)
     expect(stdout, 'add the command to src/cli/help/groups.ts').not.to.match(/^Commands:/m)
   })
 
@@ -65,7 +65,7 @@ describe('help', () => {
       '### Nodes with stripes',
     ])
     expect((await run('help docs/operating/nodes.md#planned-work')).out).to.equal(out)
-    expect((await run('help install/the-services')).out).to.include('# /etc/holdfast/s1.yaml')
+    expect((await run('help install/the-services')).out).to.include('# on each machine')
     expect((await run('help nodes/none')).out).to.equal((await run('help nodes')).out)
   })
 

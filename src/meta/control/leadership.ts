@@ -60,12 +60,12 @@ import { placeChunks } from './placement/place-chunks.ts'
 import { RepairReport } from './status/repair-status.ts'
 import { type Session, Sessions } from './nodes/sessions.ts'
 import { Alarm, type LeaderContext } from './runtime/leader-context.ts'
-import { deletesOf, diskScanOf, erasureOf, pressureOf, repairOf } from './runtime/wiring.ts'
+import { deletesOf, diskScanOf, erasureOf, growthOf, pressureOf, repairOf } from './runtime/wiring.ts'
 import type { SpacePressure } from './space/pressure.ts'
 import { Topology } from './nodes/topology.ts'
 import { Trim } from './gc/trim.ts'
 import type { DiskView, NodeView } from './nodes/views.ts'
-import { Growth } from './placement/growth.ts'
+import type { Growth } from './placement/growth.ts'
 
 /** Minimum interval between reclassifications of the repair queue. Free space changes with every heartbeat. */
 const reclassifyMs = 1000
@@ -210,7 +210,7 @@ export class Leadership {
     this.#postRepair = new PostRepairVerification(context, { topology, verifier: this.verifier, attached, repairing })
     this.repairReport = new RepairReport(context, topology, this.repair, this.trim)
     this.#olderWriters = new OlderWriters(context.nowMs())
-    this.#growth = new Growth(context, topology, () => this.#targetsRaised())
+    this.#growth = growthOf(this, this.#scan)
     this.#tolerance = new ToleranceReport(context, topology, this.repair, () => this.#scanned)
     this.nodeAdmin = new NodeAdmin(context, topology, this.garbage.usage)
     this.erasure = erasureOf(this, this.#changes, this.#deletes, () => this.#scanned)
@@ -399,13 +399,6 @@ export class Leadership {
     this.#tolerance.start(() => this.processes.save())
     this.#growth.check()
     await this.leases.expirePostdated()
-  }
-
-  /** The lowest replication factor decides what the cluster can lose, and only a scan finds the new one. */
-  #targetsRaised(): void {
-    this.repair.minReplication.clear()
-    this.#scan.addAll(this.topology.disks.keys())
-    this.erasure.policiesChanged()
   }
 
   #clusterChanged(): void {

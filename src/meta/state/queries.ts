@@ -377,6 +377,14 @@ function diskRange(disk: DiskNumber, fromChunk: ChunkId, limit: number, toChunk?
   return { gte: keys.diskChunk(disk, fromChunk), lt, limit }
 }
 
+function limitedRange(copies: number, fromChunk: ChunkId, limit: number): KvRange {
+  return { gte: limitedKey(copies, fromChunk), lt: limitedKey(copies + 1, 0), limit }
+}
+
+function limitedChunkOf({ key }: KvEntry): ChunkId {
+  return chunkOfLimitedKey(key)
+}
+
 function diskEntryOf({ key, value }: KvEntry): DiskEntry {
   return { chunk: keyParts.diskChunk(key).chunk, record: decode(diskChunkRecord, value) }
 }
@@ -431,10 +439,7 @@ function scanQueries(
       const range = { ...diskRange(disk, fromChunk, limit), atOnce: diskScanBatch }
       for await (const entry of current().iterate(range)) yield diskEntryOf(entry)
     },
-    limited: (copies, fromChunk, limit) =>
-      scan({ gte: limitedKey(copies, fromChunk), lt: limitedKey(copies + 1, 0), limit }, ({ key }) =>
-        chunkOfLimitedKey(key),
-      ),
+    limited: (copies, fromChunk, limit) => scan(limitedRange(copies, fromChunk, limit), limitedChunkOf),
     short: (classIndex, fromChunk, limit) =>
       scan({ gte: keys.short(classIndex, fromChunk), lt: keys.short(classIndex + 1, 0), limit }, (entry) => ({
         chunk: keyParts.short(entry.key).chunk,

@@ -7,7 +7,6 @@ import type { ChunkId } from '../../../model/ids.ts'
 import { objectOwnerships } from '../../../model/objects/bucket-config.ts'
 import { optional } from '../schema/bucket-settings.ts'
 
-export const defaultsVersion = 4
 export const defaultsKey: Uint8Array = utf8('2')
 
 const ownership = optional(oneOf(objectOwnerships))

@@ -1,4 +1,4 @@
-/** Connects repair, deletes, the disk scan, space pressure and erasure coding to the other controllers of a term. */
+/** Connects repair, deletes, the disk scan, space pressure, growth and erasure coding to the other controllers of a term. */
 
 import type { ChunkId, DiskNumber } from '../../../model/ids.ts'
 import { Erasure } from '../erasure/erasure.ts'
@@ -16,6 +16,7 @@ import type { Balance } from '../placement/balance.ts'
 import type { Incidents } from '../incidents/incidents.ts'
 import type { ScrubControl } from '../verify/scrub-control.ts'
 import type { ClusterRestart } from '../nodes/cluster-restart.ts'
+import { Growth } from '../placement/growth.ts'
 
 /** Once the repair queue is less full than this, disks whose chunks did not fit are scanned again. */
 const rescanFill = 0.5
@@ -131,6 +132,15 @@ export function erasureOf(
     scanned,
     beingDeleted: (disk, chunk) => deletes.pending(disk, chunk),
     doubt: (disk, chunk) => reconcile.strays.doubt(disk, chunk),
+  })
+}
+
+export function growthOf(term: Controllers, scan: DiskScan): Growth {
+  return new Growth(term.context, term.topology, () => {
+    // The lowest replication factor decides what the cluster can lose, and only a scan finds the new one.
+    term.repair.minReplication.clear()
+    scan.addAll(term.topology.disks.keys())
+    term.erasure.policiesChanged()
   })
 }
 

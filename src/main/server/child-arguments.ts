@@ -2,6 +2,7 @@
 
 import { isIP } from 'node:net'
 import { join } from 'node:path'
+import { environmentName } from '../../config/environment.ts'
 import type { NodeRole } from '../../model/access/security.ts'
 import { addressOf, type Assignment, storagePortOffset } from '../../model/enrollment/machines.ts'
 import { type NodeFiles, nodeFiles } from '../certs/directory.ts'
@@ -83,6 +84,8 @@ export function storageArguments(
     disk: disks.join(','),
     meta: memberAddresses(assignment).join(','),
     'empty-disk': acceptsEmpty ? 'accept' : undefined,
+    // A single process often shares its filesystem with other programs.
+    preallocation: layout.settings.single ? process.env[environmentName('preallocation')] || 'low' : undefined,
   })
 }
 

@@ -30,7 +30,9 @@ const netFaults = { delayMinMs: 0.2, delayMeanMs: 2, lossRate: 0, duplicateRate:
 const bucket = 'members'
 /** Covers a new member that stalls, the delay before its next attempt, and a wait that an election has restarted. */
 const settleMs = 2 * replaceAfterMs
-const endings = ['dies', 'is cut off', 'dies and is removed', 'is removed'] as const
+const failures = ['dies', 'is cut off'] as const
+const removals = ['dies and is removed', 'is removed'] as const
+type Ending = (typeof failures | typeof removals)[number]
 
 export class MembersScenario extends SimRun implements SimContext {
   readonly net: SimNet = new SimNet(this.world, this.random.fork('net'), netFaults)
@@ -45,6 +47,8 @@ export class MembersScenario extends SimRun implements SimContext {
   #pauseMs = 200
   #strikesLeft = 0
   #isStriking = false
+  /** The machine whose member is being replaced. */
+  #ending: SimMachine | undefined
   /** A machine that stays cut off. */
   #isolated: SimMachine | undefined
 
@@ -74,7 +78,12 @@ export class MembersScenario extends SimRun implements SimContext {
     this.#votersMin = 3
     this.#hasFaults = true
     this.#pauseMs = 120_000
-    for (const machine of this.random.shuffle(firstThree)) await this.#replace(store, machine)
+    // Each failure costs half an hour, so only every fourth seed has three.
+    const kinds = this.options.seed % 4 === 0 ? [failures, failures, failures] : [failures, removals, removals]
+    const endings = this.random.shuffle(kinds.map((kind) => this.random.pick<Ending>(kind)))
+    for (const [at, machine] of this.random.shuffle(firstThree).entries()) {
+      await this.#replace(store, machine, endings[at] as Ending)
+    }
     if (this.random.chance(0.5)) await this.#loseDirectory(store)
     await this.during('read everything after one more leader has failed', 300_000, async () => {
       fleet.leader?.crash()
@@ -85,10 +94,10 @@ export class MembersScenario extends SimRun implements SimContext {
     })
   }
 
-  async #replace(store: Store, machine: SimMachine): Promise<void> {
+  async #replace(store: Store, machine: SimMachine, ending: Ending): Promise<void> {
     const fleet = this.#fleet
     const { name } = machine.place
-    const ending = this.random.pick(endings)
+    this.#ending = machine
     this.#plan.push(`${name} ${ending}`)
     await this.during('join a spare machine', 300_000, async () => {
       await fleet.join(this.#place())
@@ -193,6 +202,8 @@ export class MembersScenario extends SimRun implements SimContext {
     if (victim?.isRunning === true) {
       const crashes = random.chance(0.5)
       this.#plan.push(`(${crashes ? 'crash' : 'cut'} ${victim.place.name})`)
+      // The operator then removes a dead machine.
+      if (victim === this.#ending) this.#votersMin = 2
       if (crashes) victim.crash()
       else fleet.cutOff(victim)
       await fleet.sleep(random.pick([2000, 20_000, 200_000]))

@@ -43,7 +43,7 @@ export class Servers extends SimRun {
     await servers.wait(store.admin.defaults.set({ replicas: 'grow' }))
     await servers.wait(store.buckets.create('photos'))
     for (const name of names.slice(1)) await servers.wait(fleet.join(placeOf(name)))
-    await servers.voters(...names.slice(0, 3))
+    await servers.voters(...names.split('', 3))
     await servers.healthy()
     await servers.put(4)
     return servers

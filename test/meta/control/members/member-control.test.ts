@@ -49,11 +49,11 @@ describe('the member controller', function () {
     await servers.wait(fleet.join(placeOf('d'), { role: 'storage' }))
     for (const name of 'ef') await servers.wait(fleet.join(placeOf(name)))
     await servers.wait(store.admin.machines.setMemberCount(5))
-    await servers.voters(...'abcef')
+    await servers.voters('a', 'b', 'c', 'e', 'f')
     expect(await servers.refusal(store.admin.machines.setMemberCount(4))).to.match(/^INVALID_ARGUMENT: .*use 3 or 5/)
     await servers.wait(store.admin.machines.setMemberCount(3))
-    await servers.voters(...'abc')
-    await servers.eventually('their meta nodes stop', () => [...'ef'].every((name) => !servers.machine(name).meta))
+    await servers.voters('a', 'b', 'c')
+    await servers.eventually('their meta nodes stop', () => ['e', 'f'].every((name) => !servers.machine(name).meta))
   })
 
   it('replaces a dead member only after the maintenance has ended (server rule 9)', async () => {
@@ -62,9 +62,9 @@ describe('the member controller', function () {
     await servers.wait(machines.maintain('c', { forMs: 2 * replaceAfterMs }))
     servers.machine('c').crash()
     await servers.pass(replaceAfterMs + 60_000)
-    expect(ids(servers)).to.deep.equal([...'abc'])
+    expect(ids(servers)).to.deep.equal(['a', 'b', 'c'])
     await servers.wait(machines.activate('c'))
-    await servers.voters(...'abd')
+    await servers.voters('a', 'b', 'd')
     servers.machine('c').restart()
     await servers.healthy()
     await servers.eventually('it stops its former member', () => servers.machine('c').meta === undefined)
@@ -77,7 +77,7 @@ describe('the member controller', function () {
     for (const host of servers.fleet.machines.flatMap(({ processes }) => processes))
       host.wallOffsetMs += 4 * replaceAfterMs
     await servers.pass(120_000)
-    expect(ids(servers)).to.deep.equal([...'abc'])
+    expect(ids(servers)).to.deep.equal(['a', 'b', 'c'])
   })
 
   it('reports a machine whose meta node does not start, and takes another (server rule 9)', async () => {
@@ -89,7 +89,7 @@ describe('the member controller', function () {
     await servers.pass(40_000)
     expect(await servers.wait(notice())).to.match(/^machine c could not .* no meta node answers at 10.0.0.3:7400/)
     await servers.wait(fleet.join(placeOf('d')))
-    await servers.voters(...'abd')
+    await servers.voters('a', 'b', 'd')
     expect(await servers.wait(notice())).to.equal(undefined)
   })
 

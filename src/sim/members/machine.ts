@@ -84,7 +84,12 @@ export class SimMachine {
     const saved = (): string[] => this.#members.map(({ address }) => address)
     const address = addressOf(host, firstPort + storagePortOffset + this.storages.length)
     const place = {
-      ...{ id, zone, address, machine: name, heartbeatMs, metaSilenceMs: downMs / 2 },
+      id,
+      zone,
+      address,
+      machine: name,
+      heartbeatMs,
+      metaSilenceMs: downMs / 2,
       get meta(): string[] {
         return saved()
       },

@@ -88,7 +88,7 @@ export class MembersScenario extends SimRun implements SimContext {
     await this.during('read everything after one more leader has failed', 300_000, async () => {
       fleet.leader?.crash()
       await fleet.sleep(60_000)
-      for (const [key, body] of [...this.#written]) {
+      for (const [key, body] of new Map(this.#written)) {
         if (!equalBytes(await (await store.get(bucket, key)).bytes(), body)) throw new Error(`${key} has other bytes`)
       }
     })
@@ -131,14 +131,14 @@ export class MembersScenario extends SimRun implements SimContext {
   /** A fault can make the removal unsafe for a while, or leave its outcome unknown. */
   async #remove(store: Store, name: string): Promise<void> {
     for (;;) {
-      const error = await store.admin.machines.remove(name).then(
-        () => undefined,
-        (failure: unknown) => failure,
-      )
-      if (error === undefined) return
-      if (!isStoreError(error) || error.code === 'INTERNAL') throw error
-      if (error.code === 'NOT_FOUND') return
-      this.world.note('operator', error.message)
+      try {
+        await store.admin.machines.remove(name)
+        return
+      } catch (error) {
+        if (!isStoreError(error) || error.code === 'INTERNAL') throw error
+        if (error.code === 'NOT_FOUND') return
+        this.world.note('operator', error.message)
+      }
       await this.#fleet.sleep(10_000)
     }
   }

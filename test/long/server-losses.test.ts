@@ -3,7 +3,7 @@
 import { existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect } from 'chai'
-import { until } from '../support/processes.ts'
+import { runCli, until } from '../support/processes.ts'
 import { expectStored, s3Load, type TestMachine, testMachines } from '../support/server/machines.ts'
 
 describe('long: holdfast server after losses', () => {
@@ -102,6 +102,29 @@ describe('long: holdfast server after losses', () => {
     await b.untilHealthy(3)
     await expectStored(c, 'photos', keys)
     await c.ok('fsck --deep')
+  })
+
+  it('keeps a meta directory that a restore has passed over, and recovers its newer changes', async () => {
+    const [a, b, c] = all() as [TestMachine, TestMachine, TestMachine]
+    await until('c has a backup', () => readdirSync(join(c.disk, 'meta-backups')).length > 0)
+    await c.kill()
+    keys.push(...(await s3Load(b, 'photos').stop()))
+    const survivor = b.file.meta.find(({ pid }) => pid !== 0)!.id
+    await Promise.all([a.kill(), b.kill()])
+    rmSync(join(c.dir, 'meta'), { recursive: true })
+    expect((await c.spawn(['--restore']).ended).code).to.equal(0)
+    await c.start()
+    const { stderr } = await b.launch().ended
+    const recover = `meta recover --data ${b.dir}/meta --id ${survivor}`
+    expect(stderr).to.include(recover)
+    await c.stop()
+    // The first recovery only draws level with the restore.
+    for (const round of [1, 2]) expect((await runCli([...recover.split(' '), '--yes'])).code, `${round}`).to.equal(0)
+    for (const one of [a, c]) rmSync(join(one.dir, 'meta'), { recursive: true })
+    await Promise.all(all().map((one) => one.start()))
+    await expectStored(c, 'photos', keys)
+    await until('the held deletes are released', async () => (await b.cli('deletes resume --yes')).code === 0)
+    await b.untilHealthy(3)
   })
 
   it('restores in a data directory that still has its keys', async () => {

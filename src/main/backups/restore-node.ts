@@ -55,7 +55,7 @@ const refusals: Readonly<Record<Presence, string>> = {
   runs: 'is still running the cluster of this backup: add nodes with "holdfast meta add", permanently stop every node that you are replacing',
   'does not answer': 'accepts connections but does not answer: stop that process',
   'answers and requires a certificate':
-    'answers and requires a certificate, so it may still run the cluster of this backup: stop that process',
+    'answers and requires a certificate, so it may hold metadata that is newer than any backup: use "holdfast meta recover" on it, or else stop that process',
 }
 
 /** Throws if a meta node of the backup's cluster is still present. */

@@ -62,6 +62,7 @@ function nextSteps({ node }: SurvivorReport): string {
   start ${node} with the flags it had (it leads a cluster of one)
   holdfast status
   holdfast meta add ID=HOST:PORT     # for each further node, started with an empty directory
+  holdfast machine remove NAME       # instead, under "holdfast server": for each lost machine, and then join new ones
   holdfast deletes status            # later, when every storage node has reported
   holdfast deletes resume --yes      # permanently deletes the listed chunks`
 }

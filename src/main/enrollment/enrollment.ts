@@ -28,8 +28,13 @@ const quietMs = 10_000
 const warnEveryMs = 600_000
 /** Machines whose clocks are behind refuse a new certificate, so a renewal waits this long before it is used. */
 const settleMsMax = 5000
-/** The machine is removed, revoked, unknown or a clone. */
-const finalCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['PERMISSION_DENIED', 'NOT_FOUND', 'ALREADY_EXISTS'])
+/** The machine is removed, revoked, unknown or a clone, or has metadata that the cluster has lost. */
+const finalCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
+  'PERMISSION_DENIED',
+  'NOT_FOUND',
+  'ALREADY_EXISTS',
+  'DATA_LOST',
+])
 
 export interface FollowOptions {
   readonly log: Log
@@ -38,6 +43,8 @@ export interface FollowOptions {
   readonly seeds: readonly string[]
   /** The id of the assigned meta node, if its directory is lost. */
   readonly lostMemberId: () => string | undefined
+  /** Gets the leader's cluster incarnation before anything is saved. Rejecting with DATA_LOST ends `follow`. */
+  readonly checkIncarnation?: (clusterIncarnation: number) => Promise<void>
   /** Called after the files are written, also when only the certificates are new. */
   readonly onChange: (assignment: Assignment) => void
 }
@@ -161,6 +168,7 @@ export class Enrollment {
     })
     const reply = await link.checkIn(this.#addresses(options), make, waiting)
     if (!reply.assignment) return stateTag
+    await options.checkIncarnation?.(reply.assignment.clusterIncarnation)
     await sleep(createNodeClock(), this.#settleMs(reply), waiting)
     const before = this.assignment
     await this.#store(reply, options.log, signal)

@@ -26,7 +26,7 @@ import {
   storagePort,
 } from './child-arguments.ts'
 import { inspectDisks } from './checks/directories.ts'
-import type { MetaMember } from './meta-member.ts'
+import { checkNotOutdated, type MetaMember } from './meta-member.ts'
 import { untilValid, withOwnClient } from './own-client.ts'
 import { createBuckets, type Presets } from './presets.ts'
 import type { SavedState } from './saved-state.ts'
@@ -128,8 +128,11 @@ export class Machine {
       await enrollment.move({ ...options, seeds, host, port, listenHost, signal })
       say(`this machine has moved from ${before} to ${now}`)
     }
+    const checkIncarnation = (incarnation: number): Promise<void> => checkNotOutdated(layout.settings.dir, incarnation)
     const onChange = (): void => this.#spawn(() => this.#followAssignment())
-    this.#spawn(() => enrollment.follow({ ...options, lostMemberId: () => member.lostId, onChange }, signal))
+    this.#spawn(() =>
+      enrollment.follow({ ...options, lostMemberId: () => member.lostId, checkIncarnation, onChange }, signal),
+    )
   }
 
   async #startAll(): Promise<void> {

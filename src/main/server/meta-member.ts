@@ -2,7 +2,8 @@
  * Runs the meta node that the cluster has assigned to this machine.
  *
  * Invariants: only `--init` and a member that is joining start on an empty directory. Any other empty node could form a
- * new cluster. The directory of a former member is moved aside, never deleted.
+ * new cluster. The directory of a former member is moved aside, never deleted. One from before a restore or a
+ * recovery stays until the operator has decided, because it may hold changes that the cluster has lost.
  */
 
 import { existsSync } from 'node:fs'
@@ -115,7 +116,23 @@ function hasIdentity(dir: string): boolean {
   return existsSync(join(metaDirectory(dir), metaIdentityName))
 }
 
+/** Throws DATA_LOST if the meta directory is from before the cluster reached `clusterIncarnation`. */
+export async function checkNotOutdated(dir: string, clusterIncarnation: number): Promise<void> {
+  const identity = await metaIdentityIn(dir).catch(() => undefined)
+  if (identity === undefined || identity.clusterId === '' || identity.clusterIncarnation >= clusterIncarnation) return
+  const keep = `To keep them, stop all servers and run "${recoverCommand(dir, identity.node)}"`
+  const problem = 'is from before the cluster was restored or recovered, and may hold changes that the cluster has lost'
+  throw new StoreError('DATA_LOST', `${metaDirectory(dir)} ${problem}. ${keep}. To give them up, move it aside`)
+}
+
+function recoverCommand(dir: string, id: string): string {
+  return `holdfast meta recover --data ${metaDirectory(dir)} --id ${id}`
+}
+
 function lostLine(dir: string, id: string): string {
-  const restore = `stop this server and run "holdfast server --restore --data ${dir}"`
-  return `the data of meta node ${id} is missing from ${metaDirectory(dir)}. A majority of the other members replaces it. If every meta directory is lost, ${restore}`
+  return [
+    `the data of meta node ${id} is missing from ${metaDirectory(dir)}. It is replaced if the other members are a majority`,
+    `Otherwise run "${recoverCommand(dir, 'ID')}" on a machine that still has its own`,
+    `Only if none has, stop this server and run "holdfast server --restore --data ${dir}"`,
+  ].join('. ')
 }

@@ -50,6 +50,7 @@ export function stateOf(deps: EnrollmentDeps, machine: MachineRecord): MachineSt
     memberId: member?.id ?? '',
     memberState: member?.state ?? '',
     members: membersOf(deps),
+    clusterIncarnation: deps.replicator.clusterIncarnation(),
   }
   const keys = role === 'server' ? sharedKeys(deps, authority) : []
   const certificatesTag = tagOf([toHex(machine.publicKey), machine.issuedMs, certificateMs, cert, nodes])

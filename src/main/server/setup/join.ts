@@ -6,7 +6,7 @@ import type { JoinRequest } from '../../enrollment/join.ts'
 import { ownersOf } from '../checks/directories.ts'
 import type { CheckedStart } from '../checks/start.ts'
 import type { Layout } from '../child-arguments.ts'
-import { type MetaMember, metaIdentityIn } from '../meta-member.ts'
+import { checkNotOutdated, type MetaMember, metaIdentityIn } from '../meta-member.ts'
 
 export interface Setup {
   readonly layout: Layout
@@ -26,6 +26,8 @@ export function setupOf({ layout, disks, before }: CheckedStart, member: MetaMem
 export async function joinCluster({ before, token = '' }: CheckedStart, setup: Setup): Promise<Enrollment> {
   const { layout, signal } = setup
   const { dir, join: address = '' } = layout.settings
+  // Only a restore or a recovery makes a cluster forget a machine.
+  if (before !== undefined) await checkNotOutdated(dir, Number.POSITIVE_INFINITY)
   // A meta directory without an enrollment is that of a separate process, which this machine takes over.
   const meta = before === undefined ? await metaIdentityIn(dir) : undefined
   const clusterId = setup.request.clusterId ?? (meta?.clusterId || undefined)

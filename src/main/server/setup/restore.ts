@@ -67,11 +67,16 @@ export async function restoreCluster(
   state: SavedState,
   warn: (line: string) => void,
 ): Promise<{ readonly json: object; readonly text: string }> {
-  const { dir, saved } = setup.layout.settings
+  const { dir, saved, backupMs } = setup.layout.settings
   const masterKey = masterKeyOf(dir, givenKey)
   const isResumed = state.current.unfinished === 'restore' && (await metaIdentityIn(dir)) !== undefined
   const restored = isResumed ? undefined : await restoreDirectory(setup, masterKey, state)
   for (const line of restored?.warnings ?? []) warn(line)
+  if ((restored?.ageMs ?? 0) > 2 * backupMs) {
+    warn(
+      'the backup is old: if another machine was a member more recently, restore there instead, before you start this one',
+    )
+  }
   if (!existsSync(securityFiles(dir).masterKey)) await writeMasterKey(dir, masterKey)
   makeDirectory(join(dir, 'logs'))
   const metaId = (await metaIdentityIn(dir))?.node ?? ''

@@ -22,6 +22,8 @@ const retryFirstMs = 500
 const retryMaxMs = 60_000
 /** Until then a failure is routine: the cluster may be starting, and the disks may not have joined it yet. */
 const quietMs = 60_000
+/** Changes within this time share one backup. A join changes the machines, and soon afterwards the members. */
+const settleMs = 3000
 
 export interface KeepBackupsOptions {
   /** Needs the actions `holdfast:Backup` and `holdfast:Monitor`. */
@@ -30,6 +32,8 @@ export interface KeepBackupsOptions {
   readonly disks: readonly string[]
   /** Default one hour, at most a day. */
   readonly intervalMs?: number | undefined
+  /** Dispatch a `change` event when the machines or members have changed. A restore from an older backup would not know them. */
+  readonly changes?: EventTarget | undefined
   readonly log: Log
   /** Replaces the real clock, time limit or free space. */
   readonly env?: Partial<Pick<DiskEnv, 'clock' | 'timeoutMs' | 'space'>>
@@ -42,7 +46,19 @@ export async function keepBackups(options: KeepBackupsOptions, signal: AbortSign
   const env = { clock: createNodeClock(), hasher: await createXxHasher(), signal, ...options.env }
   const disks = options.disks.map((path) => new BackupDisk(env, resolve(path)))
   const keeper = new Keeper({ ...options, intervalMs }, env.clock, disks, signal)
-  while (!signal.aborted) await sleep(env.clock, await keeper.round(), signal).catch(() => undefined)
+  const pause = (ms: number, until: AbortSignal): Promise<void> => sleep(env.clock, ms, until).catch(() => undefined)
+  let wake = new AbortController()
+  const interrupt = (): void => wake.abort()
+  signal.addEventListener('abort', interrupt, { once: true })
+  options.changes?.addEventListener('change', interrupt, { signal })
+  while (!signal.aborted) {
+    // A change during the round has aborted `wake`, so it gets a backup of its own.
+    await pause(await keeper.round(), wake.signal)
+    if (!wake.signal.aborted) continue
+    await pause(settleMs, signal)
+    wake = new AbortController()
+    keeper.makeDue()
+  }
 }
 
 type Settings = KeepBackupsOptions & { readonly intervalMs: number }
@@ -65,6 +81,11 @@ class Keeper {
     this.#signal = signal
     this.#afterFailure = new Backoff({ firstMs: retryFirstMs, maxMs: Math.min(retryMaxMs, settings.intervalMs) })
     this.#afterFlaw = new Backoff({ firstMs: retryFirstMs, maxMs: 2 * settings.intervalMs })
+  }
+
+  /** The next round that succeeds takes a new backup. Call it only between rounds. */
+  makeDue(): void {
+    this.#dueMs = this.#clock.monotonicMs()
   }
 
   /** Resolves to the time until the next round. Never rejects. */

@@ -127,6 +127,30 @@ describe('the automatic backups of a machine', () => {
     expect(machine.logged.filter(({ level }) => level !== 'info')).to.deep.equal([])
   })
 
+  it('takes one within seconds of a burst of changes, and another for a change during a backup', async () => {
+    const all = disks('a')
+    const changes = new EventTarget()
+    const change = (): boolean => changes.dispatchEvent(new Event('change'))
+    machine.start(all, { changes })
+    await machine.asleep()
+    machine.waitMs = undefined
+    change()
+    expect(await machine.asleep()).to.equal(3000)
+    change()
+    expect(await machine.wake()).to.equal(hourMs)
+    expect(all.map(storedOn)).to.deep.equal([[1, 2]])
+    machine.bytes = (index) => {
+      if (index === 3) change()
+      return backupBytes(index)
+    }
+    expect(await machine.wake()).to.equal(3000)
+    machine.failure = new StoreError('NO_QUORUM', 'no leader')
+    expect(await machine.wake()).to.be.below(3000)
+    machine.failure = undefined
+    expect(await machine.wake()).to.be.closeTo(hourMs, 1)
+    expect(all.map(storedOn)).to.deep.equal([[2, 3, 4]])
+  })
+
   it('takes none after a restart while it has a recent one, but replaces a damaged copy and what a kill left', async () => {
     const all = disks('a', 'b')
     await machine.run(all)

@@ -69,6 +69,11 @@ const signals: Partial<Readonly<Record<Act, NodeJS.Signals>>> = {
 
 function readNow(dir: string): ClusterFile {
   const file = readClusterFile(dir)
+  if (file?.machine !== undefined) {
+    // Its pids are those of one machine only, and the signal that revives the nodes of `up` would end a server.
+    const message = `--live: ${dir} belongs to "holdfast server": give --fault-command COMMAND, which kills and starts the nodes`
+    throw new StoreError('USAGE', message)
+  }
   if (file?.single === true) {
     const message = `--live: the cluster in ${dir} was started with --single, so its nodes cannot fail one by one: restart "holdfast up" without --single, or drill a temporary cluster without --live`
     throw new StoreError('USAGE', message)
@@ -103,7 +108,7 @@ async function untilPid(dir: string, id: string, isThere: boolean): Promise<void
   }
 }
 
-/** The cluster that `holdfast up` runs in `dir`. Throws USAGE when there is none, or if it is one process. */
+/** The cluster that `holdfast up` runs in `dir`. Throws USAGE when there is none, if it is one process, or for a server. */
 export function upCluster(dir: string): LiveCluster {
   const file = readNow(dir)
   const { pid = 0 } = file

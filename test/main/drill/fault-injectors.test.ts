@@ -1,10 +1,21 @@
-/** The Docker Compose fault injector: how it finds containers, and which docker commands it runs. */
+/** The fault injectors: which clusters they take, how containers are found, and which docker commands are run. */
 
 import { chmod, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { delimiter, join, resolve } from 'node:path'
 import { expect } from 'chai'
-import { composeCluster } from '../../../src/main/drill/fault-injectors.ts'
+import { composeCluster, upCluster } from '../../../src/main/drill/fault-injectors.ts'
+import { writeClusterFile } from '../../../src/main/local/cluster-file.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
+
+describe('faults on the directory of a server', () => {
+  const path = temporaryDirectory()
+
+  it('need --fault-command', () => {
+    writeClusterFile(path(), { clusterId: 'c', machine: 'a', pid: process.pid, meta: [], storage: [] })
+    expect(() => upCluster(path())).to.throw(/belongs to "holdfast server": give --fault-command/)
+  })
+})
 
 describe('faults on Docker Compose', () => {
   const path = process.env['PATH']

@@ -85,11 +85,13 @@ async function remove(
   const listed = machines.find((one) => one.name === name)
   const gone = Object.assign(new v1.RemoveMachineReply(), { role: listed?.role ?? '' })
   let last = gone
+  // Whoever forces the removal of a running machine expects a drain, and has not agreed to lose data.
+  let acceptLoss = force && listed?.storageDown === true
   for (;;) {
     const startedMs = clock.monotonicMs()
     const reply = await meta.call(
       'removeMachine',
-      { name, force, joinedMs: last.joinedMs },
+      { name, force, acceptLoss, joinedMs: last.joinedMs },
       // An earlier attempt has removed it.
       {
         signal,
@@ -100,6 +102,8 @@ async function remove(
     if (reply.waitsFor === '') return { role: roleOf(reply.role), lostChunks: reply.lostChunks }
     if (reply.waitsFor !== last.waitsFor) onWait?.(reply.waitsFor)
     last = reply
+    // The machine may have returned, and may stop again with new data.
+    acceptLoss = false
     await sleep(clock, Math.max(pollMs, pauseFactor * (clock.monotonicMs() - startedMs)), signal)
   }
 }

@@ -45,7 +45,7 @@ export interface MaintainMachineOptions extends CallLimits {
 }
 
 export interface RemoveMachineOptions extends CallLimits {
-  /** Accepts less redundancy, and the loss of last replicas on a machine that is down. */
+  /** Accepts less redundancy, and the loss of last replicas on a machine that is down when the call begins. */
   readonly force?: boolean | undefined
   /** Called with a description whenever the removal waits for something else. */
   readonly onWait?: ((waitsFor: string) => void) | undefined

@@ -28,8 +28,8 @@ export function createMachineCalls(
       const parts = await leader()
       return action === 'maintain' ? maintainMachine(parts, name, forMs, force) : activateMachine(parts, name)
     },
-    removeMachine: async ({ name, force, joinedMs }) => {
-      const request = { name, force, joinedMs: safeCounter(joinedMs, 'joined_ms') }
+    removeMachine: async ({ name, force, acceptLoss, joinedMs }) => {
+      const request = { name, force, acceptLoss, joinedMs: safeCounter(joinedMs, 'joined_ms') }
       return removeMachine(await leader(), request)
     },
     setMemberCount: async ({ count }) => {

@@ -26,8 +26,20 @@ export function chunksText(count: number): string {
   return `${count} ${count === 1 ? 'chunk' : 'chunks'}`
 }
 
-export function lossOf(chunks: number): string {
-  return `${chunksText(chunks)} would be lost, for lack of a replica on a running machine`
+export interface Consent {
+  /** Accepts less redundancy. */
+  readonly force: boolean
+  /** Accepts the loss of last replicas on a machine that is down. */
+  readonly acceptLoss: boolean
+}
+
+/** Throws CONDITION_FAILED if chunks would be lost without consent. */
+export function checkLoss(name: string, chunks: number, { force, acceptLoss }: Consent): void {
+  if (chunks === 0 || acceptLoss) return
+  const advice = force
+    ? 'it went down after the command began: bring it back, or run the command again with --yes'
+    : 'bring it or its disks back, or give --yes'
+  throw refusal(name, `${chunksText(chunks)} would be lost, for lack of a replica on a running machine: ${advice}`)
 }
 
 export function refusal(name: string, why: string): StoreError {

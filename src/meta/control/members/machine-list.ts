@@ -95,6 +95,7 @@ function entryOf(topology: Topology, view: MachineView, isLeaving: boolean): hol
     failedDisks: disks.length - working.length,
     capacityBytes,
     usedBytes,
+    storageDown: nodes.every(({ health }) => health === 'down'),
   }
 }
 

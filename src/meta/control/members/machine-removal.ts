@@ -4,7 +4,8 @@
  *
  * A running machine is first marked as leaving and drained, and the member controller moves its member. Then the member
  * leaves the Raft configuration, and one entry removes the storage nodes and the record and revokes the certificates.
- * Invariants: a refusal changes nothing. No `force` gives up the quorum, or a last replica on a running machine.
+ * Invariants: a refusal changes nothing. No `force` gives up the quorum or a last replica. Only `acceptLoss` gives up
+ * last replicas, and never those on a running machine.
  */
 
 import { candidatesOf, spareOf } from '../../../core/members/choose.ts'
@@ -15,13 +16,20 @@ import type { holdfast } from '../../../wire/messages.ts'
 import type { NodeView } from '../nodes/views.ts'
 import type { Impact } from '../placement/node-actions.ts'
 import { notLeader } from '../runtime/leader-context.ts'
-import { chunksText, isUndecided, lossOf, type MachineParts, refusal, undecided } from './machine-checks.ts'
+import {
+  checkLoss,
+  chunksText,
+  type Consent,
+  isUndecided,
+  type MachineParts,
+  refusal,
+  undecided,
+} from './machine-checks.ts'
 import { findMachine, machineViews } from './machine-list.ts'
 import { removeSeparateNodes } from './separate-removal.ts'
 
-interface RemovalRequest {
+interface RemovalRequest extends Consent {
   readonly name: string
-  readonly force: boolean
   /** 0: whichever machine has the name. */
   readonly joinedMs: number
 }
@@ -36,7 +44,7 @@ interface Verdict {
 /** Throws NOT_FOUND, CONDITION_FAILED, or NOT_LEADER after it has moved the leadership off the machine. */
 export function removeMachine(
   parts: MachineParts,
-  { name, force, joinedMs }: RemovalRequest,
+  { name, joinedMs, ...consent }: RemovalRequest,
 ): Promise<holdfast.v1.RemoveMachineReply.$Properties> {
   return parts.nodeAdmin.exclusively(() => {
     const views = machineViews(parts)
@@ -47,20 +55,20 @@ export function removeMachine(
     if (!views.some((other) => other !== view && other.nodes.length > 0)) {
       throw refusal(name, 'no other machine has storage: join one first')
     }
-    if (view.record === undefined) return removeSeparateNodes(parts, view, force)
-    return new Removal(parts, view.record, view.nodes, force).advance()
+    if (view.record === undefined) return removeSeparateNodes(parts, view, consent)
+    return new Removal(parts, view.record, view.nodes, consent).advance()
   })
 }
 
 class Removal {
   readonly #parts: MachineParts
-  readonly #force: boolean
+  readonly #consent: Consent
   readonly #record: MachineRecord
   readonly #nodes: readonly NodeView[]
 
-  constructor(parts: MachineParts, record: MachineRecord, nodes: readonly NodeView[], force: boolean) {
+  constructor(parts: MachineParts, record: MachineRecord, nodes: readonly NodeView[], consent: Consent) {
     this.#parts = parts
-    this.#force = force
+    this.#consent = consent
     this.#record = record
     this.#nodes = nodes.filter(({ id }) => record.storageIds.includes(id))
   }
@@ -71,13 +79,13 @@ class Removal {
     if (isUndecided(this.#parts, this.#nodes)) return { role, joinedMs, waitsFor: undecided }
     const isRunning = this.#nodes.some(({ health }) => health !== 'down')
     const impact = await nodeAdmin.impact(this.#nodes, isRunning ? 'drain' : 'remove')
-    const data: Verdict = isRunning ? this.#judgeDrain(impact) : { harms: impact.lost > 0 ? [lossOf(impact.lost)] : [] }
+    const data: Verdict = isRunning ? this.#judgeDrain(impact) : { harms: [] }
     return members.changing.run(async () => {
       const member = this.#judgeMember(isRunning)
       const harms = [...data.harms, ...member.harms]
-      if (harms.length > 0 && !this.#force) {
-        const advice = !isRunning && impact.lost > 0 ? 'bring it or its disks back' : 'join another machine first'
-        throw refusal(name, `${harms.join('; ')}: ${advice}, or give --yes`)
+      if (!isRunning) checkLoss(name, impact.lost, this.#consent)
+      if (harms.length > 0 && !this.#consent.force) {
+        throw refusal(name, `${harms.join('; ')}: join another machine first, or give --yes`)
       }
       const waitsFor = data.waitsFor ?? member.waitsFor
       if (waitsFor === undefined) {

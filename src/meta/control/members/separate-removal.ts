@@ -7,12 +7,12 @@ import { securityVersion } from '../../../model/access/security.ts'
 import { majority } from '../../../model/limits.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import type { MachineView } from './machine-list.ts'
-import { isUndecided, lossOf, type MachineParts, refusal, undecided } from './machine-checks.ts'
+import { checkLoss, type Consent, isUndecided, type MachineParts, refusal, undecided } from './machine-checks.ts'
 
 export async function removeSeparateNodes(
   parts: MachineParts,
   { name, nodes, members, gateways }: MachineView,
-  force: boolean,
+  consent: Consent,
 ): Promise<holdfast.v1.RemoveMachineReply.$Properties> {
   const { context, nodeAdmin } = parts
   const { replicator } = context
@@ -28,7 +28,7 @@ export async function removeSeparateNodes(
     throw refusal(name, `it runs, but not under "holdfast server": first ${steps}`)
   }
   const { lost } = await nodeAdmin.impact(nodes, 'remove')
-  if (lost > 0 && !force) throw refusal(name, `${lossOf(lost)}: bring it or its disks back, or give --yes`)
+  checkLoss(name, lost, consent)
   const rest = replicator
     .status()
     .peers.filter(({ id, role }) => role !== 'learner' && !members.some((one) => one.id === id))

@@ -128,6 +128,22 @@ describe('the removal of a machine', function () {
     expect(removed).to.deep.equal({ role: 'server', lostChunks: 2 })
   })
 
+  it('gives up no last replica of a machine that stops during a forced drain', async () => {
+    const servers = await Servers.of('abc')
+    const { machines } = servers.store.admin
+    await servers.put(30, { replicas: 1 })
+    const dying = servers.machine('c')
+    await servers.wait(servers.store.admin.repair.pause({ all: true, force: true }))
+    const onWait = (): void => {
+      if (dying.isRunning) dying.crash()
+    }
+    expect(await servers.refusal(machines.remove('c', { force: true, onWait }))).to.match(
+      /remove c: \d+ chunks? would be lost, .*: bring it back, or run the command again with --yes$/,
+    )
+    expect(await statesOf(servers)).to.equal('a up, b up, c leaving')
+    expect((await servers.wait(machines.remove('c', { force: true }))).lostChunks).to.be.above(0)
+  })
+
   it('never removes the last machine, the only meta node or the quorum', async () => {
     const alone = await Servers.of('a')
     const forced = (servers: Servers, name: string): Promise<string> =>

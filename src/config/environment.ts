@@ -35,7 +35,7 @@ export function environmentName(option: string): string {
 }
 
 /** Kubernetes sets such variables in every pod when a service's name starts with "holdfast". */
-function isServiceLink(name: string, value: string): boolean {
+export function isServiceLink(name: string, value: string): boolean {
   return /_SERVICE_(HOST|PORT)(_|$)|_PORT_\d+_(TCP|UDP)/.test(name) || (name.endsWith('_PORT') && value.includes('://'))
 }
 

@@ -9,7 +9,7 @@ import { closest } from '../base/suggest.ts'
 import { StoreError } from '../model/errors.ts'
 import { quote } from '../model/names.ts'
 import { readConfigFile } from './config-file.ts'
-import { type Environment, environmentName } from './environment.ts'
+import { type Environment, environmentName, isServiceLink } from './environment.ts'
 import type { ConfigOption } from './options.ts'
 import { type ConfigValues, parseOption, unitWarning } from './values.ts'
 
@@ -91,8 +91,8 @@ export function loadConfig(options: readonly ConfigOption[], sources: ConfigSour
   }
   for (const option of options) {
     const variable = environmentName(option.name)
-    const inherited = sources.environment[variable]
-    if (inherited !== undefined && inherited !== '' && !option.flagOnly) set(option, inherited, variable)
+    const inherited = sources.environment[variable] ?? ''
+    if (inherited !== '' && !option.flagOnly && !isServiceLink(variable, inherited)) set(option, inherited, variable)
     const flag = sources.flags[option.name]
     if (flag !== undefined) set(option, flag, `--${option.name}`)
   }

@@ -28,7 +28,9 @@ export function checkCaller(
   const host = headers['host'] ?? ''
   const name = nameOf(host)
   if (name === '' || !(isIP(name) > 0 || name === 'localhost' || names.has(name))) {
-    throw refused(`the console does not answer to the name ${quote(host)}: use its address, or start it with --name`)
+    const advice =
+      'use its address, or give the name to "holdfast console --name NAME" or "holdfast server --s3-name NAME"'
+    throw refused(`the console does not answer to the name ${quote(host)}: ${advice}`)
   }
   const { origin } = headers
   const isOwn = origin === `https://${host}` || (origin === `http://${host}` && !isTlsOnly)

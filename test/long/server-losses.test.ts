@@ -1,6 +1,6 @@
 /** A cluster of `holdfast server` that loses machines and meta directories. The tests run in order. */
 
-import { existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect } from 'chai'
 import { runCli, until } from '../support/processes.ts'
@@ -63,9 +63,20 @@ describe('long: holdfast server after losses', () => {
     const [b, c] = [machine('b'), machine('c')]
     await c.kill()
     rmSync(c.dir, { recursive: true })
-    await c.start(await joinFlags(b))
+    await c.start([...(await joinFlags(b)), '--machine', 'renamed'])
+    expect(c.running.output()).to.include('keeps the name c')
+    await c.stop()
+    await c.start()
     const { nodes } = await c.untilHealthy(3)
     expect(nodes.map(({ id }) => id)).to.include('c')
+  })
+
+  it('lets a machine whose certificates were revoked join again in its directories', async () => {
+    const [b, c] = [machine('b'), machine('c')]
+    await b.ok('cert revoke gateway c')
+    expect((await c.running.ended).stderr).to.include('--join')
+    await c.start(await joinFlags(b))
+    await c.untilHealthy(3)
   })
 
   it('restores from the disks and the master key after the loss of every meta directory', async () => {
@@ -121,7 +132,10 @@ describe('long: holdfast server after losses', () => {
     // The first recovery only draws level with the restore.
     for (const round of [1, 2]) expect((await runCli([...recover.split(' '), '--yes'])).code, `${round}`).to.equal(0)
     for (const one of [a, c]) rmSync(join(one.dir, 'meta'), { recursive: true })
-    await Promise.all(all().map((one) => one.start()))
+    await Promise.all([a.start(), b.start()])
+    // The restore gave c a key that the recovered metadata does not know.
+    expect((await c.launch().ended).stderr).to.include('join again')
+    await c.start(await joinFlags(b))
     await expectStored(c, 'photos', keys)
     await until('the held deletes are released', async () => (await b.cli('deletes resume --yes')).code === 0)
     await b.untilHealthy(3)
@@ -141,6 +155,21 @@ describe('long: holdfast server after losses', () => {
 
 describe('long: holdfast server without its first machines', () => {
   const machine = testMachines()
+
+  it('refuses a restore while members run that joined after the backup', async () => {
+    const [x, y] = [machine('x'), machine('y')]
+    const backups = join(x.disk, 'meta-backups')
+    await x.start(['--init'])
+    await until('x has a backup', () => readdirSync(backups).some((name) => name.endsWith('.hfb')))
+    cpSync(backups, machine.path('first-backups'), { recursive: true })
+    await y.start(x.joinFlags())
+    await x.untilHealthy(2)
+    await x.stop()
+    for (const path of [backups, join(x.dir, 'meta')]) rmSync(path, { recursive: true })
+    cpSync(machine.path('first-backups'), backups, { recursive: true })
+    expect(await x.refusal(['--restore'])).to.include(`meta node y at ${y.host}`)
+    await y.stop()
+  })
 
   it('replaces all three first members under load, and a machine that was off finds the new ones', async () => {
     const a = machine('a')

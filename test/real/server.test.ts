@@ -105,7 +105,7 @@ describe('real processes: holdfast server', () => {
     await until('the children have ended', () => !children.some(isAlive))
   })
 
-  it('refuses an unmounted disk, and restarts with --data alone', async () => {
+  it('refuses an unmounted or mistyped disk, and restarts with --data alone after a power failure', async () => {
     const c = machine('c')
     renameSync(c.disk, `${c.disk}-away`)
     mkdirSync(c.disk)
@@ -113,6 +113,8 @@ describe('real processes: holdfast server', () => {
       .to.include(c.disk)
       .and.include('may not be mounted')
     renameSync(`${c.disk}-away`, c.disk)
+    expect(await c.refusal(['--disk', `${c.disk}-typo`])).to.include(`${c.disk} with data is not given`)
+    writeFileSync(join(c.dir, 'cluster.json'), '')
     const running = spawnCli(['server', '--data', c.dir])
     try {
       await untilReady(running)

@@ -115,7 +115,7 @@ export const consoleOptions = table(
   text(
     's3-endpoint',
     'URL',
-    'S3 gateway for share links (default: HOLDFAST_S3_ENDPOINT, then cluster.json under --dir)',
+    'S3 gateway for share links; the host 0.0.0.0 stands for that of the console (default: HOLDFAST_S3_ENDPOINT, then cluster.json under --dir)',
   ),
   adminPort('off'),
   text('timeout', 'TIME', 'stop after this time'),

@@ -25,6 +25,11 @@ export function restoreVersion(store: Store, input: Input, limits: CallLimits): 
   return store.copy({ ...name, versionId: input.text('versionId') }, name, limits)
 }
 
+/** A wildcard address stands for the host at which the browser has reached the console. `checkCaller` has checked it. */
+function withBrowsersHost(endpoint: string, hostHeader: string): string {
+  return endpoint.replace(/(?<=^https?:\/\/)(0\.0\.0\.0|\[::\])(?=[:/]|$)/, () => hostHeader.replace(/:\d+$/, ''))
+}
+
 /** A session signs with its own key, so a link never gives more than its user has. */
 export function shareObject(context: Context): WebAnswer | Promise<WebAnswer> {
   const { login, gateway: findGateway } = context.shared
@@ -37,7 +42,8 @@ export function shareObject(context: Context): WebAnswer | Promise<WebAnswer> {
       throw new StoreError('USAGE', 'this console knows no S3 gateway, or no key to sign with: use "holdfast share"')
     }
     const nowMs = Date.now()
-    const url = presignUrl(nodeCrypto, { endpoint: gateway.endpoint, bucket, key, credentials, nowMs, expiresSeconds })
+    const endpoint = withBrowsersHost(gateway.endpoint, context.request.headers['host'] ?? '')
+    const url = presignUrl(nodeCrypto, { endpoint, bucket, key, credentials, nowMs, expiresSeconds })
     return { url, expiresMs: nowMs + expiresSeconds * 1000 }
   })(context)
 }

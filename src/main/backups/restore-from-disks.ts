@@ -5,9 +5,9 @@ import { isNodeId, type NodeId } from '../../model/ids.ts'
 import { quote } from '../../model/names.ts'
 import { RecoveredSecurity } from '../commands/recovered-security.ts'
 import { findBackup, type FoundBackup } from './find-backup.ts'
-import { advertisedOf, restoreNode } from './restore-node.ts'
+import { advertisedOf, type NewNode, restoreNode } from './restore-node.ts'
 
-export interface RestoreFromDisksOptions {
+export interface RestoreFromDisksOptions extends Pick<NewNode, 'laterMembers'> {
   readonly disks: readonly string[]
   /** Undefined: it is not checked. */
   readonly masterKey: Uint8Array | undefined
@@ -37,7 +37,7 @@ export interface RestoredFromDisks {
 
 /** Throws as `findBackup` and `restoreNode` do. A refusal changes nothing, and an interrupted restore can be repeated. */
 export async function restoreFromDisks(options: RestoreFromDisksOptions): Promise<RestoredFromDisks> {
-  const { disks, masterKey, dataDir, listen, advertise, seen } = options
+  const { disks, masterKey, dataDir, listen, advertise, seen, laterMembers } = options
   const addresses = advertisedOf(listen, advertise)
   const found = await findBackup(disks)
   const id = typeof options.id === 'string' ? options.id : options.id(found)
@@ -48,7 +48,7 @@ export async function restoreFromDisks(options: RestoreFromDisksOptions): Promis
   const security = new RecoveredSecurity(undefined, {}, masterKey)
   const warnings = [...found.skipped]
   const tell = (line: string): void => void warnings.push(line)
-  const report = await restoreNode(found, { dataDir, id, addresses, seen, copy: false, security, tell })
+  const report = await restoreNode(found, { dataDir, id, addresses, seen, laterMembers, copy: false, security, tell })
   const { clusterId, clusterIncarnation: incarnation, backup } = report
   const { file, ageMs } = found
   warnings.push(...security.warnings())

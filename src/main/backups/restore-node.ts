@@ -30,6 +30,8 @@ export interface NewNode {
   readonly id: string
   readonly addresses: readonly string[]
   readonly seen: number | undefined
+  /** Members that the backup may not know, because they joined later. */
+  readonly laterMembers?: readonly { readonly id: string; readonly address: string }[] | undefined
   /** Restore a separate cluster, beside the running one. */
   readonly copy: boolean
   readonly security: RecoveredSecurity
@@ -59,12 +61,15 @@ const refusals: Readonly<Record<Presence, string>> = {
 }
 
 /** Throws if a meta node of the backup's cluster is still present. */
-async function checkGone({ clusterId, members }: Pick<BackupHead, 'clusterId' | 'members'>): Promise<void> {
+async function checkGone(
+  { clusterId, members }: Pick<BackupHead, 'clusterId' | 'members'>,
+  later: NewNode['laterMembers'] = [],
+): Promise<void> {
   const env = await createNodeEnv({ level: 'error' })
   try {
     const asked = members.flatMap(({ id, addresses }) => addresses.map((address) => ({ id, address })))
     const reasons = await Promise.all(
-      asked.map(async ({ id, address }) => {
+      [...asked, ...later].map(async ({ id, address }) => {
         const presence = await presenceAt(env.net, address, clusterId)
         return presence === undefined ? undefined : `meta node ${id} at ${address} ${refusals[presence]}`
       }),
@@ -101,7 +106,7 @@ async function checkEmpty(dir: string): Promise<void> {
  */
 export async function restoreNode(
   backup: FoundBackup | AsyncIterable<Uint8Array>,
-  { dataDir, id, addresses, seen, copy, security, tell }: NewNode,
+  { dataDir, id, addresses, seen, laterMembers, copy, security, tell }: NewNode,
 ): Promise<RestoreReport> {
   const dir = resolve(dataDir)
   await checkEmpty(dir)
@@ -117,7 +122,7 @@ export async function restoreNode(
     copy,
     check: async (head) => {
       if (found !== undefined) security.check(found.contents.access)
-      if (!copy) await checkGone(head)
+      if (!copy) await checkGone(head, laterMembers)
       if (found !== undefined) await checkStorage(found.contents.storage, head.clusterId)
     },
     checkAccess: (access) => security.check(access),

@@ -2,12 +2,12 @@
 
 import { isIP } from 'node:net'
 import { join } from 'node:path'
-import { environmentName } from '../../config/environment.ts'
+import { environmentName, s3EndpointVariable } from '../../config/environment.ts'
 import type { NodeRole } from '../../model/access/security.ts'
 import { addressOf, type Assignment, storagePortOffset } from '../../model/enrollment/machines.ts'
 import { type NodeFiles, nodeFiles } from '../certs/directory.ts'
 import { securityFiles } from '../local/security-files.ts'
-import type { Addresses } from './addresses.ts'
+import { type Addresses, isLoopback } from './addresses.ts'
 import type { ServerSettings } from './settings.ts'
 
 export interface Layout {
@@ -23,8 +23,8 @@ export function certificateOf({ dir }: ServerSettings, role: NodeRole, id: strin
   return nodeFiles(securityFiles(dir).certificates, role, id)
 }
 
-export function s3Endpoint({ settings, addresses }: Layout): string {
-  return `${settings.s3Tls ? 'https' : 'http'}://${addressOf(addresses.webHost, addresses.s3Port)}`
+export function s3Endpoint({ settings, addresses }: Layout, host: string = addresses.webHost): string {
+  return `${settings.s3Tls ? 'https' : 'http'}://${addressOf(host, addresses.s3Port)}`
 }
 
 export function consoleUrl({ addresses }: Layout): string {
@@ -116,6 +116,8 @@ export function gatewayArguments(layout: Layout, assignment: Assignment, id: str
 
 export function consoleArguments(layout: Layout, assignment: Assignment, id: string): string[] {
   const { settings, addresses } = layout
+  // A container does not know the name at which it is reached. With the wildcard, links get the browser's.
+  const linkHost = isLoopback(addresses.webHost) ? addresses.webListen : addresses.webHost
   const names = [addresses.host, assignment.name, ...addresses.webNames]
   return words('console', {
     meta: memberAddresses(assignment).join(','),
@@ -124,7 +126,7 @@ export function consoleArguments(layout: Layout, assignment: Assignment, id: str
     listen: addresses.webListen,
     port: addresses.consolePort,
     name: [...new Set(names)].filter((name) => isIP(name) === 0 && !name.includes('*')).join(',') || undefined,
-    's3-endpoint': s3Endpoint(layout),
+    's3-endpoint': process.env[s3EndpointVariable] || s3Endpoint(layout, linkHost),
   })
 }
 

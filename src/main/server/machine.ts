@@ -53,6 +53,7 @@ const pollMs = 20
 /** A machine that is not ready by then says what it waits for, and polls less often. */
 const slowMs = 10_000
 const slowPollMs = 500
+const verdictMs = 5000
 
 export class Machine {
   readonly #context: MachineContext
@@ -85,7 +86,7 @@ export class Machine {
     signal.addEventListener('abort', stop)
     supervisor.onChange = () => this.#save()
     supervisor.onDeath = (child, { title, restarts }) => {
-      if (!restarts) this.#fail(new StoreError('UNAVAILABLE', `${title} ${failureOf(child)}`, { outcome: 'definite' }))
+      if (!restarts) this.#spawn(() => this.#failWith(child, title))
       else if (child.kind === 'meta') this.#spawn(() => this.#followMember())
     }
     this.#spawn(() => this.#startAll())
@@ -103,6 +104,14 @@ export class Machine {
     if (this.#stopping.signal.aborted) return
     this.#failure = error
     this.#stopping.abort()
+  }
+
+  async #failWith(child: Child, title: string): Promise<void> {
+    const failure = new StoreError('UNAVAILABLE', `${title} ${failureOf(child)}`, { outcome: 'definite' })
+    // If the cluster refuses the whole machine, `follow` is about to say why and what to do.
+    const isRefused = ['UNAUTHENTICATED', 'PERMISSION_DENIED'].includes(child.exitReason)
+    if (isRefused) await sleep(verdictMs, undefined, { signal: this.#stopping.signal })
+    throw failure
   }
 
   /** A task that rejects stops the machine. */
@@ -164,7 +173,7 @@ export class Machine {
       replicas = async () => (await opened.admin.defaults.get({ timeoutMs: 2000, signal })).currentReplicas
     }
     await this.#untilReady(pages)
-    await this.#recordDisks()
+    await this.#saveState()
     this.#isReady = true
     this.#save()
     const count = await replicas().catch(() => undefined)
@@ -254,17 +263,19 @@ export class Machine {
     }
   }
 
-  /** From now on, an empty directory in the place of one of these disks is refused. */
-  async #recordDisks(): Promise<void> {
+  /** Saves the options that have worked. From now on, an empty directory in the place of one of these disks is refused. */
+  async #saveState(): Promise<void> {
     const { state, layout, say } = this.#context
     const before = state.current.disks
     const entries = (await inspectDisks(layout.settings)).flatMap((disk): [string, string][] => {
       const id = disk.state === 'used' ? disk.nodeId : before[disk.path]
       return id === undefined ? [] : [[disk.path, id]]
     })
-    await state.update({ disks: Object.fromEntries(entries) }).catch((error: unknown) => {
-      say(asStoreError(error, 'record the disks').message)
-    })
+    await state
+      .update({ options: layout.settings.saved, disks: Object.fromEntries(entries), refusal: undefined })
+      .catch((error: unknown) => {
+        say(asStoreError(error, 'save the options').message)
+      })
   }
 
   async #followMember(): Promise<void> {

@@ -4,8 +4,9 @@ import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { createNodeClock } from '../../drivers/system/clock.ts'
 import { createJsonLog } from '../../drivers/telemetry/log-json.ts'
-import { isStoreError } from '../../model/errors.ts'
+import { asStoreError } from '../../model/errors.ts'
 import type { Enrollment } from '../enrollment/enrollment.ts'
+import { reviveSignal } from '../local/cluster-file.ts'
 import { makeDirectory } from '../process/directories.ts'
 import type { Start } from '../service/command.ts'
 import { Supervisor } from '../supervisor/supervisor.ts'
@@ -28,8 +29,14 @@ async function serve(checked: CheckedStart, context: MachineContext, start: Star
   const { dir, acceptsEmpty, saved } = layout.settings
   const enrollment = await enroll(checked, context.member, signal)
   const disks = assignDisks(checked.disks, enrollment.assignment, state.current.disks, acceptsEmpty)
-  checkOnlyMember(dir, enrollment.assignment)
-  await state.update({ options: saved, unfinished: undefined, isUnknown: undefined })
+  // With --join, the machine may find members that it does not know of.
+  if (layout.settings.join === undefined) checkOnlyMember(dir, enrollment.assignment)
+  // The options of a restart are saved only when they have worked.
+  const isNew = checked.action !== 'restart' || state.current.unfinished !== undefined
+  if (isNew) await state.update({ options: saved, unfinished: undefined, refusal: undefined })
+  const { name } = enrollment.assignment
+  if ((layout.settings.name ?? name) !== name)
+    start.warn(`this machine keeps the name ${name}, under which its disks are known`)
   makeDirectory(join(dir, 'logs'))
   for (const warning of [...checked.warnings, ...presetWarnings(presets, dir)]) start.warn(warning)
   const tokenFile = checked.action === 'init' && existsSync(tokenPath(dir)) ? tokenPath(dir) : undefined
@@ -38,13 +45,17 @@ async function serve(checked: CheckedStart, context: MachineContext, start: Star
   try {
     await new Machine(context, { enrollment, disks, presets, onReady }).run(signal)
   } catch (error) {
-    if (isStoreError(error) && error.code === 'NOT_FOUND') await state.update({ isUnknown: true })
+    const { code, details } = asStoreError(error, 'run the server')
+    if (code === 'NOT_FOUND') await state.update({ refusal: 'unknown' })
+    if (details.reason === 'key-revoked') await state.update({ refusal: 'revoked' })
     throw error
   }
 }
 
 /** Resolves when the machine has stopped, or when a restore has finished. */
 export async function runServer(start: Start): Promise<void> {
+  // Scripts that were written for `holdfast up` send this to the pid in cluster.json.
+  process.on(reviveSignal, () => undefined)
   const stopping = new AbortController()
   void start.stopped.then(() => stopping.abort())
   const checked = await checkStart(start.values)
@@ -56,7 +67,7 @@ export async function runServer(start: Start): Promise<void> {
     if (checked.action === 'restore') {
       const { restoreCluster } = await import('./setup/restore.ts')
       const setup = setupOf(checked, member, stopping.signal)
-      const { json, text } = await restoreCluster(setup, checked.masterKey, state, (line) => start.warn(line))
+      const { json, text } = await restoreCluster(checked, setup, (line) => start.warn(line))
       return start.ready(json, text)
     }
     const env = { clock: createNodeClock(), log: createJsonLog({ level: 'warn', fields: { by: 'server' } }) }

@@ -19,8 +19,8 @@ export interface ServerState {
   readonly buckets: readonly string[]
   /** Set while `--init` or `--restore` has not finished. */
   readonly unfinished?: 'init' | 'restore' | undefined
-  /** The cluster did not know this machine at the last contact, as after a restore from before it joined. */
-  readonly isUnknown?: boolean | undefined
+  /** Why the cluster refused this machine at the last contact. Then `--join` joins again instead of restarting. */
+  readonly refusal?: 'unknown' | 'revoked' | undefined
 }
 
 function isObject(value: unknown): value is Record<string, unknown> {

@@ -29,6 +29,15 @@ describe('the directories of holdfast server', () => {
     expect([...assignDisks(disks, machine, known, true)]).to.eql([['s2', [path('b')]]])
   })
 
+  it('refuses a new disk in the place of one with data, but not beside one that has moved', () => {
+    const typo: Disk = { path: path('dsik'), state: 'new' }
+    expect(() => assignDisks([typo], machine, { '/disk': 's1' }, false)).to.throw(
+      'the disk /disk with data is not given',
+    )
+    expect(assignDisks([typo], machine, { '/disk': 's1' }, true).size).to.equal(1)
+    expect(assignDisks([typo, used('/moved', 's1')], machine, { '/disk': 's1' }, false).get('s1')).to.have.length(2)
+  })
+
   it('starts with a known disk that has failed, but not with an unknown or foreign one', () => {
     const failed: Disk = { path: '/b', state: 'failed', error: new StoreError('IO', 'read /b: EIO') }
     expect([...assignDisks([failed], machine, { '/b': 's2' }, false)]).to.eql([['s2', ['/b']]])

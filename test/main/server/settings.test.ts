@@ -31,6 +31,12 @@ describe('the options of holdfast server', () => {
     })
   })
 
+  it('are not taken from the variables that Kubernetes sets for a service', () => {
+    const environment = { HOLDFAST_PORT: 'tcp://10.96.0.5:7480', HOLDFAST_S3_PORT: '9000' }
+    const settings = serverSettings(loadConfig(serverOptions, { flags: {}, environment }), {})
+    expect(settings).to.include({ port: undefined, s3Port: 9000 })
+  })
+
   for (const [flags, cause] of [
     [{ init: true, join: 'm1' }, '--init and --join exclude each other'],
     [{ listen: '10.0.0.1:7400' }, 'ports are set with --port'],

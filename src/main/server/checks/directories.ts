@@ -126,6 +126,10 @@ export function assignDisks(
   acceptsEmpty: boolean,
 ): Map<string, string[]> {
   const nodes = new Map<string, string[]>()
+  // A disk may have moved to another path, so only their number shows that one is missing.
+  const held = Object.keys(known).filter((path) => storageIds.includes(known[path] ?? ''))
+  const given = disks.filter(({ path, state }) => state === 'used' || path in known)
+  const absent = given.length < held.length ? held.find((path) => !disks.some((disk) => disk.path === path)) : undefined
   for (const disk of disks) {
     const { path } = disk
     const before = storageIds.find((id) => id === known[path])
@@ -137,6 +141,10 @@ export function assignDisks(
       if (before !== undefined && !acceptsEmpty) {
         const ways = 'mount it, leave it out of --disk, or start once with --empty-disk accept if it was replaced'
         throw refusal(`the disk ${path} has held data and is empty now, so it may not be mounted: ${ways}`)
+      }
+      if (absent !== undefined && !acceptsEmpty) {
+        const ways = 'check --disk, or start once with --empty-disk accept if it replaces that one'
+        throw refusal(`the disk ${path} is empty, and the disk ${absent} with data is not given: ${ways}`)
       }
       checkUsable('the disk', path)
     }

@@ -5,6 +5,7 @@
  */
 
 import { existsSync } from 'node:fs'
+import { resolve } from 'node:path'
 import { environmentName } from '../../../config/environment.ts'
 import { loadConfig } from '../../../config/load.ts'
 import { metaOptions, storageOptions } from '../../../config/options.ts'
@@ -18,7 +19,7 @@ import { parseToken } from '../../../model/enrollment/token.ts'
 import { StoreError } from '../../../model/errors.ts'
 import { Enrollment } from '../../enrollment/enrollment.ts'
 import { readToken } from '../../enrollment/token-file.ts'
-import { readClusterFile } from '../../local/cluster-file.ts'
+import { type ClusterFile, readClusterFile, serverStateName } from '../../local/cluster-file.ts'
 import { securityEntry } from '../../local/secure.ts'
 import { addressesOf, choosePlace, keepPlace } from '../addresses.ts'
 import { type Layout, metaDirectory } from '../child-arguments.ts'
@@ -70,14 +71,14 @@ async function checkChildSettings({ certificate, s3Config }: ServerSettings): Pr
   return warnings
 }
 
-/** Throws USAGE if a flag contradicts what the cluster has recorded of this machine. */
-function checkUnchanged(settings: ServerSettings, assignment: Assignment): void {
+/** Throws USAGE if a flag contradicts both the cluster's record of this machine and the command with which it joined. */
+function checkUnchanged(settings: ServerSettings, assignment: Assignment, { current }: SavedState): void {
   const given = [
     ['machine', settings.name, assignment.name],
     ['zone', settings.zone, assignment.zone],
   ] as const
   for (const [flag, asked, recorded] of given) {
-    if (asked === undefined || asked === recorded) continue
+    if (asked === undefined || asked === recorded || asked === current.options[flag]) continue
     const advice = `give that, or run "holdfast machine remove ${assignment.name}" and join again with empty directories`
     throw new StoreError('USAGE', `${settings.dir} has joined with --${flag} ${recorded}, not ${asked}: ${advice}`)
   }
@@ -85,7 +86,13 @@ function checkUnchanged(settings: ServerSettings, assignment: Assignment): void 
 
 /** How long the ports may stay taken. Throws USAGE for a directory of `holdfast up`. */
 function portWaitMs(dir: string, state: SavedState): number {
-  const file = readClusterFile(dir)
+  let file: ClusterFile | undefined
+  try {
+    file = readClusterFile(dir)
+  } catch {
+    // The file is not synced, so a power failure can damage it. It is written again.
+    return orphansMs
+  }
   if (file !== undefined && file.machine === undefined) {
     throw new StoreError('USAGE', `${dir} holds a cluster of "holdfast up": start it with that, or give another --data`)
   }
@@ -110,12 +117,15 @@ async function checkSameCluster(
 }
 
 function actionOf({ dir, start }: ServerSettings, state: SavedState, hasJoined: boolean): CheckedStart['action'] {
-  const { unfinished, isUnknown } = state.current
+  const { unfinished, refusal } = state.current
   if (start === 'restore') return start
   if (unfinished === 'restore' || (unfinished === 'init' && !hasJoined && start !== 'init')) {
     throw new StoreError('USAGE', `the --${unfinished} in ${dir} was interrupted: run it again`)
   }
-  if (hasJoined) return start === 'join' && isUnknown === true ? start : 'restart'
+  if (hasJoined && start === undefined && (unfinished === 'init' || !existsSync(resolve(dir, serverStateName)))) {
+    throw new StoreError('USAGE', `${dir} has no saved options: start it with the whole command of its first start`)
+  }
+  if (hasJoined) return start === 'join' && refusal !== undefined ? start : 'restart'
   if (start !== undefined) return start
   const ways = 'check that it is mounted, or give --init to create a cluster, or --join HOST to join one'
   throw new StoreError('USAGE', `${dir} belongs to no cluster: ${ways}`)
@@ -139,7 +149,7 @@ export async function checkStart(values: ConfigValues): Promise<CheckedStart> {
   const masterKey = isFirstMember ? readMasterKey(settings.masterKeyFile, environment) : undefined
   if (joined !== undefined) {
     await checkSameCluster(settings, environment)
-    checkUnchanged(settings, joined.assignment)
+    checkUnchanged(settings, joined.assignment, state)
   }
   const place = joined === undefined ? await choosePlace(settings) : keepPlace(settings, joined.assignment)
   const layout = { settings, addresses: addressesOf(settings, place) }

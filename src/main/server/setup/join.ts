@@ -23,11 +23,11 @@ export function setupOf({ layout, disks, before }: CheckedStart, member: MetaMem
   return { layout, member, signal, request: { name, host, port, zone: settings.zone, s3Names, ...ownersOf(disks) } }
 }
 
-export async function joinCluster({ before, token = '' }: CheckedStart, setup: Setup): Promise<Enrollment> {
+export async function joinCluster({ before, state, token = '' }: CheckedStart, setup: Setup): Promise<Enrollment> {
   const { layout, signal } = setup
   const { dir, join: address = '' } = layout.settings
   // Only a restore or a recovery makes a cluster forget a machine.
-  if (before !== undefined) await checkNotOutdated(dir, Number.POSITIVE_INFINITY)
+  if (state.current.refusal === 'unknown') await checkNotOutdated(dir, Number.POSITIVE_INFINITY)
   // A meta directory without an enrollment is that of a separate process, which this machine takes over.
   const meta = before === undefined ? await metaIdentityIn(dir) : undefined
   const clusterId = setup.request.clusterId ?? (meta?.clusterId || undefined)

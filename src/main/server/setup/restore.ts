@@ -18,11 +18,11 @@ import { readAuthorityOffline } from '../../enrollment/stored-authority.ts'
 import { securityFiles } from '../../local/security-files.ts'
 import { makeDirectory } from '../../process/directories.ts'
 import { typedCommand } from '../../process/typed-command.ts'
+import type { CheckedStart } from '../checks/start.ts'
 import { metaDirectory } from '../child-arguments.ts'
 import { joinOwnCluster, writeMasterKey } from './first-member.ts'
 import type { Setup } from './join.ts'
 import { metaIdentityIn } from '../meta-member.ts'
-import type { SavedState } from '../saved-state.ts'
 
 function masterKeyOf(dir: string, given: Uint8Array | undefined): Uint8Array {
   const path = securityFiles(dir).masterKey
@@ -41,7 +41,7 @@ function masterKeyOf(dir: string, given: Uint8Array | undefined): Uint8Array {
 async function restoreDirectory(
   { layout, request }: Setup,
   masterKey: Uint8Array,
-  state: SavedState,
+  { state, before }: CheckedStart,
 ): Promise<RestoredFromDisks> {
   const { dir, disks } = layout.settings
   const target = metaDirectory(dir)
@@ -54,7 +54,8 @@ async function restoreDirectory(
   // Members that joined after the backup have ids that it does not know.
   const id = `${request.name.slice(0, 56)}-${randomBytes(3).toString('hex')}`
   const listen = addressOf(layout.addresses.host, layout.addresses.port)
-  const restored = await restoreFromDisks({ disks, masterKey, dataDir, id, listen })
+  const laterMembers = before?.assignment.members
+  const restored = await restoreFromDisks({ disks, masterKey, dataDir, id, listen, laterMembers })
   await state.update({ unfinished: 'restore' })
   await changeNames(dir, () => rename(dataDir, target))
   return restored
@@ -62,15 +63,15 @@ async function restoreDirectory(
 
 /** Resolves to what is printed. Repeating the command finishes an interrupted restore. */
 export async function restoreCluster(
+  checked: CheckedStart,
   setup: Setup,
-  givenKey: Uint8Array | undefined,
-  state: SavedState,
   warn: (line: string) => void,
 ): Promise<{ readonly json: object; readonly text: string }> {
   const { dir, saved, backupMs } = setup.layout.settings
-  const masterKey = masterKeyOf(dir, givenKey)
+  const { state } = checked
+  const masterKey = masterKeyOf(dir, checked.masterKey)
   const isResumed = state.current.unfinished === 'restore' && (await metaIdentityIn(dir)) !== undefined
-  const restored = isResumed ? undefined : await restoreDirectory(setup, masterKey, state)
+  const restored = isResumed ? undefined : await restoreDirectory(setup, masterKey, checked)
   for (const line of restored?.warnings ?? []) warn(line)
   if ((restored?.ageMs ?? 0) > 2 * backupMs) {
     warn(
@@ -82,7 +83,7 @@ export async function restoreCluster(
   const metaId = (await metaIdentityIn(dir))?.node ?? ''
   const authority = await readAuthorityOffline(metaDirectory(dir), masterKey)
   await joinOwnCluster(setup, { authority, metaId }, async () => undefined)
-  await state.update({ options: saved, unfinished: undefined, isUnknown: undefined })
+  await state.update({ options: saved, unfinished: undefined, refusal: undefined })
   const lines = [
     restored === undefined
       ? 'finished the interrupted restore'

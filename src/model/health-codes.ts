@@ -3,6 +3,7 @@
  * docs/reference/health-codes.md are both generated from this table. Commands are in backquotes.
  */
 
+import { securityCodes } from './access/security-codes.ts'
 import { machineCodes } from './disks/machine-codes.ts'
 import { spaceCodes } from './disks/space-codes.ts'
 
@@ -104,7 +105,7 @@ export const healthCodes = {
     meaning:
       'New objects cannot be placed: too few disks, nodes, machines or zones are up and have free space. Existing objects can still be read.',
     check: '`holdfast node ls` shows which nodes are down, draining, in maintenance or full.',
-    act: 'Bring nodes back or add more. A machine that is down counts towards the write concern until its nodes are removed with `holdfast node remove`. If the nodes are full, the message says how to make room. Lower `--min-copies` or `--min-zones` on the meta nodes only if you accept lower durability.',
+    act: 'Bring nodes back or add more. A machine that is down counts towards the write concern until it is removed with `holdfast machine remove`. If the nodes are full, the message says how to make room. Lower `--min-copies` or `--min-zones` on the meta nodes only if you accept lower durability.',
     verify: 'A put succeeds and the code clears.',
     undo: 'If you lowered a minimum, restore it on each meta node and restart them one at a time.',
     page: 'nodes.md#placement',
@@ -381,52 +382,7 @@ export const healthCodes = {
     undo: 'Not possible: older binaries no longer start after the upgrade.',
     page: 'install.md#upgrades',
   },
-  INSECURE: {
-    meaning:
-      'A node with security mode `off` can be reached from other machines. Anyone who reaches its port can read and delete all data. This is a notice: it does not change the verdict.',
-    check: '`holdfast security status` lists the mode of each node.',
-    act: 'Move the cluster to mode `required`, which needs no downtime. Until then, keep all ports on a trusted network.',
-    verify: 'The notice clears.',
-    undo: '`holdfast security set permissive`, then restart each node without its certificate.',
-    page: 'securing.md',
-  },
-  GATEWAY_PLAIN_HTTP: {
-    meaning:
-      'An S3 gateway of a secure cluster serves plain HTTP beyond loopback. Anyone on the path can read the objects and replay requests. This is a notice: it does not change the verdict.',
-    check: '`holdfast gateway ls` shows the URL of each gateway.',
-    act: 'Restart the gateway with `--tls-cert` and `--tls-key`. Behind a proxy that terminates TLS, give `--trusted-proxy`. If plain HTTP is intended, give `--allow-plain-text`.',
-    verify: 'The notice clears.',
-    undo: 'Restart the gateway with its earlier options.',
-    page: 'securing.md',
-  },
-  SECURITY_PERMISSIVE: {
-    meaning:
-      'Nodes accept TLS and credentials, but a caller without credentials may still do everything. This is a notice: it does not change the verdict.',
-    check: '`holdfast security status` lists the hosts that call without credentials.',
-    act: 'Give those clients the CA and an access key, then run `holdfast security set required`.',
-    verify: 'The notice clears.',
-    undo: '`holdfast security set permissive`.',
-    page: 'securing.md#require-credentials',
-  },
-  MASTER_KEY_NOT_EXPORTED: {
-    meaning:
-      '`holdfast server` has created the master key, and only the machines with a meta node have it. Without it, no backup can be restored. This is a notice: it does not change the verdict.',
-    check: '`holdfast machine ls` shows the machines that run a meta node.',
-    act: 'On one of them, run `holdfast master-key export --dir DIR FILE`. Keep the file outside the cluster, and apart from its backups.',
-    verify: 'The notice clears.',
-    undo: 'Nothing to undo.',
-    page: 'certificates.md#master-key',
-  },
-  CERT_EXPIRING: {
-    meaning:
-      'A certificate or CA of a node, a gateway or a replicator has expired, or has less than 30 days and less than a quarter of its lifetime left. Connections that depend on it are refused from its expiry. This code does not change the verdict.',
-    check:
-      'The line names the certificate that expires first. `holdfast security status` lists the expiry for each node.',
-    act: 'Issue a new certificate and replace the files, which the process reloads without a restart. If the CA expires, rotate it first.',
-    verify: 'The code clears.',
-    undo: 'Put the previous files back.',
-    page: 'securing.md#expiring-certificates',
-  },
+  ...securityCodes,
   CLOCK_UNCONFIRMED: {
     meaning:
       'A clock has jumped, or a cluster on one machine was stopped for more than 5 minutes, and no second machine confirms the new time. Nothing expires and no lock ends by that time. It is only a notice while all clocks agree with cluster time.',

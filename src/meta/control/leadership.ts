@@ -17,6 +17,7 @@ import type { holdfast } from '../../wire/messages.ts'
 import type { AppliedReply, LeaderLoss } from '../common/types.ts'
 import { AddressWatch } from './nodes/address-watch.ts'
 import { Balance } from './placement/balance.ts'
+import { ClusterChanges } from './runtime/cluster-changes.ts'
 import { ReplicaChanges } from './runtime/replica-changes.ts'
 import { addClaims, type Claims } from './claims/claims.ts'
 import { SpaceReport } from './status/space-report.ts'
@@ -47,7 +48,7 @@ import { MachineProcesses } from './machines/processes.ts'
 import { ToleranceReport } from './machines/tolerance.ts'
 import { MemberControl } from './members/member-control.ts'
 import { Modes } from './nodes/modes.ts'
-import { Reconcile } from './reconcile/reconcile.ts'
+import type { Reconcile } from './reconcile/reconcile.ts'
 import { Recompare } from './reconcile/recompare.ts'
 import type { Repair } from './repair/repair.ts'
 import { DomainWatch } from './repair/spread/domain-watch.ts'
@@ -60,7 +61,7 @@ import { placeChunks } from './placement/place-chunks.ts'
 import { RepairReport } from './status/repair-status.ts'
 import { type Session, Sessions } from './nodes/sessions.ts'
 import { Alarm, type LeaderContext } from './runtime/leader-context.ts'
-import { deletesOf, diskScanOf, erasureOf, growthOf, pressureOf, repairOf } from './runtime/wiring.ts'
+import { deletesOf, diskScanOf, erasureOf, growthOf, pressureOf, reconcileOf, repairOf } from './runtime/wiring.ts'
 import type { SpacePressure } from './space/pressure.ts'
 import { Topology } from './nodes/topology.ts'
 import { Trim } from './gc/trim.ts'
@@ -122,9 +123,7 @@ export class Leadership {
   readonly #loss: LeaderLoss | undefined
   readonly #reclassifyAlarm: Alarm
   readonly #diskStates: DiskStates
-  /** The last seen value of `deletesHeld`. */
-  #held: boolean
-  #incarnation: number
+  readonly #clusterChanges: ClusterChanges
   /** Undefined until the first scan begins. */
   #domains: DomainWatch | undefined
 
@@ -168,15 +167,7 @@ export class Leadership {
     this.trim = new Trim(context, this.topology, this.sessions, this.verifier, moving)
     const own = { changes: this.#changes, deletes: this.#deletes, restart: this.#restart, scan: () => this.#scan }
     this.repair = repairOf(this, { ...own, copyEnded: () => this.#postRepair.copyEnded() })
-    this.reconcile = new Reconcile(context, {
-      topology: this.topology,
-      changes: this.#changes,
-      verifier: this.verifier,
-      deletes: this.#deletes,
-      inOpenLease: (chunk) => this.leases.inOpenLease(chunk),
-      copying: (disk, chunk) => this.repair.copying(disk, chunk) || this.erasure.copyTarget(chunk) === disk,
-      changed: (chunk) => this.repair.changed(chunk),
-    })
+    this.reconcile = reconcileOf(this, this.#changes, this.#deletes)
     this.#diskStates = new DiskStates(context, this.topology)
     this.garbage = new Garbage(context)
     this.claims = addClaims(context, this.garbage, this.leases)
@@ -215,8 +206,7 @@ export class Leadership {
     this.nodeAdmin = new NodeAdmin(context, topology, this.garbage.usage)
     this.erasure = erasureOf(this, this.#changes, this.#deletes, () => this.#scanned)
     this.members = new MemberControl(context, this)
-    this.#held = context.deletesHeld
-    this.#incarnation = context.appliedIncarnation
+    this.#clusterChanges = new ClusterChanges(this, this.#deletes, this.#lifecycle)
     this.context.run('become leader', () => this.#start())
   }
 
@@ -401,29 +391,6 @@ export class Leadership {
     await this.leases.expirePostdated()
   }
 
-  #clusterChanged(): void {
-    this.garbage.retryLeased()
-    this.topology.nodeMachines.update()
-    // The cluster version that incidents need may have become active.
-    this.context.run('begin to record incidents', () => this.incidents.load(undefined))
-    if (this.context.appliedIncarnation > this.#incarnation) {
-      // The recovery fenced every disk, so all nodes must register and report again.
-      this.#incarnation = this.context.appliedIncarnation
-      this.sessions.fenceAll('the metadata was recovered')
-    }
-    const wasHeld = this.#held
-    this.#held = this.context.deletesHeld
-    if (this.#held && !wasHeld) this.reconcile.hold(this.sessions.all())
-    if (this.#held || !wasHeld) return
-    this.context.log.info('deletes go on')
-    this.#deletes.resume()
-    this.garbage.start()
-    this.#lifecycle.start()
-    this.trim.resume()
-    this.leases.wake()
-    this.reconcile.resume(this.sessions.all())
-  }
-
   async #readStatus(): Promise<LeaderStatus> {
     const { context, topology, health, incidents, repair, scrub, sessions, trim } = this
     const sources = { topology, health, incidents, repair, scrub, sessions, trim, tolerance: this.#tolerance }
@@ -458,7 +425,7 @@ export class Leadership {
       case 'session':
         return this.#clientSessions.changed(effect.session, effect.open, effect.expiresMs)
       case 'cluster':
-        return this.#clusterChanged()
+        return this.#clusterChanges.applied()
       case 'defaults':
         return this.#growth.check()
       case 'repair':

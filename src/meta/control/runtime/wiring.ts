@@ -1,4 +1,4 @@
-/** Connects repair, deletes, the disk scan, space pressure, growth and erasure coding to the other controllers of a term. */
+/** Connects the controllers of a term that depend on many others, such as repair, deletes and reconciliation. */
 
 import type { ChunkId, DiskNumber } from '../../../model/ids.ts'
 import { Erasure } from '../erasure/erasure.ts'
@@ -6,8 +6,9 @@ import type { ErasureParts } from '../erasure/parts.ts'
 import { Deletes } from '../gc/deletes.ts'
 import { deletionCheck } from '../gc/pending-deletion.ts'
 import type { Garbage } from '../gc/garbage.ts'
+import type { Leases } from '../gc/leases.ts'
 import { SpacePressure } from '../space/pressure.ts'
-import type { Reconcile } from '../reconcile/reconcile.ts'
+import { Reconcile } from '../reconcile/reconcile.ts'
 import { DiskScan } from '../repair/disk-scan.ts'
 import { Repair } from '../repair/repair.ts'
 import type { LeaderContext } from './leader-context.ts'
@@ -24,6 +25,7 @@ const rescanFill = 0.5
 interface Controllers extends Pick<ErasureParts, 'topology' | 'sessions' | 'verifier' | 'repair' | 'trim'> {
   readonly context: LeaderContext
   readonly reconcile: Reconcile
+  readonly leases: Leases
   readonly balance: Balance
   readonly erasure: Erasure
   readonly incidents: Incidents
@@ -87,6 +89,18 @@ export function deletesOf(term: Controllers, rescan: (disk: DiskNumber) => void)
     fenced: (disk) => topology.disks.get(disk)?.record.live !== true,
     ended: (chunks) => term.repair.deleted(chunks),
     room: rescan,
+  })
+}
+
+export function reconcileOf(term: Controllers, changes: ReplicaChanges, deletes: Deletes): Reconcile {
+  return new Reconcile(term.context, {
+    topology: term.topology,
+    changes,
+    verifier: term.verifier,
+    deletes,
+    inOpenLease: (chunk) => term.leases.inOpenLease(chunk),
+    copying: (disk, chunk) => term.repair.copying(disk, chunk) || term.erasure.copyTarget(chunk) === disk,
+    changed: (chunk) => term.repair.changed(chunk),
   })
 }
 

@@ -23,8 +23,18 @@ function token(number: number, fields: { usesMax?: number; ttlMs?: number } = {}
 
 function joining(key: number, fields: Partial<JoinCommand> = {}): Omit<JoinCommand, 'nowMs'> {
   return {
-    ...{ kind: 'joinMachine', tokenId: tokenId(1), publicKey: keyOf(key), name: `m${key}`, host: `10.0.0.${key}` },
-    ...{ port: 7400, zone: '', s3Names: [], storageIds: [], metaId: '', replacesKey: emptyBytes, ...fields },
+    kind: 'joinMachine',
+    tokenId: tokenId(1),
+    publicKey: keyOf(key),
+    name: `m${key}`,
+    host: `10.0.0.${key}`,
+    port: 7400,
+    zone: '',
+    s3Names: [],
+    storageIds: [],
+    metaId: '',
+    replacesKey: emptyBytes,
+    ...fields,
   }
 }
 

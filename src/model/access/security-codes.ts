@@ -1,0 +1,50 @@
+/** The rows of the health code table about TLS, keys and certificates. */
+
+export const securityCodes = {
+  INSECURE: {
+    meaning:
+      'A node with security mode `off` can be reached from other machines. Anyone who reaches its port can read and delete all data. This is a notice: it does not change the verdict.',
+    check: '`holdfast security status` lists the mode of each node.',
+    act: 'Move the cluster to mode `required`, which needs no downtime. Until then, keep all ports on a trusted network.',
+    verify: 'The notice clears.',
+    undo: '`holdfast security set permissive`, then restart each node without its certificate.',
+    page: 'securing.md',
+  },
+  GATEWAY_PLAIN_HTTP: {
+    meaning:
+      'An S3 gateway of a secure cluster serves plain HTTP beyond loopback. Anyone on the path can read the objects and replay requests. This is a notice: it does not change the verdict.',
+    check: '`holdfast gateway ls` shows the URL of each gateway.',
+    act: 'Restart the gateway with `--tls-cert` and `--tls-key`. Behind a proxy that terminates TLS, give `--trusted-proxy`. If plain HTTP is intended, give `--allow-plain-text`.',
+    verify: 'The notice clears.',
+    undo: 'Restart the gateway with its earlier options.',
+    page: 'securing.md',
+  },
+  SECURITY_PERMISSIVE: {
+    meaning:
+      'Nodes accept TLS and credentials, but a caller without credentials may still do everything. This is a notice: it does not change the verdict.',
+    check: '`holdfast security status` lists the hosts that call without credentials.',
+    act: 'Give those clients the CA and an access key, then run `holdfast security set required`.',
+    verify: 'The notice clears.',
+    undo: '`holdfast security set permissive`.',
+    page: 'securing.md#require-credentials',
+  },
+  MASTER_KEY_NOT_EXPORTED: {
+    meaning:
+      '`holdfast server` has created the master key, and only the machines with a meta node have it. Without it, no backup can be restored. This is a notice: it does not change the verdict.',
+    check: '`holdfast machine ls` shows the machines that run a meta node.',
+    act: 'On one of them, run `holdfast master-key export --dir DIR FILE`. Keep the file outside the cluster, and apart from its backups.',
+    verify: 'The notice clears.',
+    undo: 'Nothing to undo.',
+    page: 'certificates.md#master-key',
+  },
+  CERT_EXPIRING: {
+    meaning:
+      'A certificate or CA of a node, a gateway or a replicator has expired, or has less than 30 days and less than a quarter of its lifetime left. Connections that depend on it are refused from its expiry. This code does not change the verdict.',
+    check:
+      'The line names the certificate that expires first. `holdfast security status` lists the expiry for each node.',
+    act: 'Issue a new certificate and replace the files, which the process reloads without a restart. If the CA expires, rotate it first.',
+    verify: 'The code clears.',
+    undo: 'Put the previous files back.',
+    page: 'securing.md#expiring-certificates',
+  },
+} as const

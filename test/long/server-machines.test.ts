@@ -53,11 +53,17 @@ describe('long: the machines of a cluster of servers', function () {
     const [b, d] = [machine('b'), machine('d')]
     await b.ok('meta transfer d')
     const load = s3Load(b, 'photos')
-    expect(await b.ok('machine maintain d')).to.include('is now the leader')
+    expect(await b.ok('machine maintain d --for 2h')).to.include('is now the leader')
     await d.stop()
     await d.start()
     await b.ok('machine activate d')
     await load.stop()
     await untilMembers('b:b', 'c:c', 'd:d')
+  })
+
+  it('aim for five members, and for three again', async () => {
+    const b = machine('b')
+    expect(await b.ok('machine members 5')).to.include('has 3 meta members and aims for 5: join 2 more server machines')
+    expect(await b.ok('machine members 3')).to.match(/aims for 3$/m)
   })
 })

@@ -129,9 +129,12 @@ export class BackupAges {
     return `${finding}: run "holdfast backup FILE" at least daily`
   }
 
-  /** Newest first. */
+  /** Newest first. Where machines have joined, only those that still have a meta node count. */
   #scheduled(): LastBackupRecord[] {
-    return this.#record?.backups.filter(({ machine }) => machine !== '') ?? []
+    const joined = this.#context.points.machines()
+    const counts = (machine: string): boolean =>
+      joined.length === 0 || joined.some(({ name, member }) => name === machine && member !== undefined)
+    return this.#record?.backups.filter(({ machine }) => machine !== '' && counts(machine)) ?? []
   }
 
   #isRecent({ date, intervalMs }: LastBackupRecord): boolean {

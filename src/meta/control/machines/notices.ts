@@ -9,6 +9,8 @@ import type { MetaLocation } from './meta-locations.ts'
 interface Location {
   readonly machine: MachineId
   readonly zone: ZoneId
+  /** Without removed ones. */
+  readonly disks: number
 }
 
 /** `storage`: the storage nodes that stay in the cluster, also those that are down. `copies`: of a default put. */
@@ -24,10 +26,11 @@ export function machineNotices(
   const hasSeveral = machines.length > 1 || new Set(voters.map(({ machine }) => machine)).size > 1
   const zones = new Set(storage.map(({ zone }) => zone)).size
   const split = machines.filter((machine) => (zonesOf.get(machine)?.size ?? 0) > 1)
+  const disks = storage.reduce((sum, one) => sum + one.disks, 0)
   const summaries = [
     copies < copiesDefault
-      ? (['REPLICAS_LIMITED', fewCopies(copies, machines)] as const)
-      : (['MACHINES_FEW', fewMachines(machines)] as const),
+      ? (['REPLICAS_LIMITED', fewCopies(copies, machines, disks)] as const)
+      : (['MACHINES_FEW', fewMachines(machines, disks)] as const),
     ['META_ONE_MACHINE', hasSeveral && quorumOnOne(voters, 'machine')],
     ['META_ONE_ZONE', zones > 1 && split.length === 0 && (quorumOnOne(voters, 'zone') ?? unknownZones(voters))],
     [
@@ -40,14 +43,19 @@ export function machineNotices(
   return summaries.flatMap(([code, summary]) => (summary ? [{ code, severity: 'notice' as const, summary }] : []))
 }
 
-function fewCopies(copies: number, machines: readonly MachineId[]): string {
+function fewCopies(copies: number, machines: readonly MachineId[], disks: number): string {
   if (copies === 1) return 'the cluster keeps one copy of its data, and loses it with the disk: add a disk or a machine'
+  if (disks < copies)
+    return 'the cluster should keep two copies of its data, but has no disk for the second: add a disk or a machine'
   const where = machines.length === 1 ? `, both on machine ${machines[0]}` : ''
   return `the cluster keeps two copies of its data${where}, and a put needs both: add a third disk or machine`
 }
 
-function fewMachines(machines: readonly MachineId[]): string | undefined {
+function fewMachines(machines: readonly MachineId[], disks: number): string | undefined {
   if (machines.length === 0 || machines.length >= copiesDefault) return undefined
+  if (machines.length > 1 && disks < copiesDefault) {
+    return `the machines ${machines.join(' and ')} have disks for only 2 of ${copiesDefault} replicas, and default puts need both: add a machine`
+  }
   return machines.length === 1
     ? `all storage is on one machine, ${machines[0]}: replicas are spread over its disks, and no data survives the loss of the machine`
     : `${copiesDefault} replicas share the machines ${machines.join(' and ')}: data on both survives the loss of one, but default puts need both`

@@ -58,7 +58,11 @@ export class ToleranceReport {
     const data = isEmpty ? this.#ofNewData() : { disks: disk, machines: machine, zones: zone }
     const voters = meta.filter(({ votes }) => votes)
     this.#last = combineTolerance(data, quorumTolerance(voters, solo))
-    const storage = this.#members().map((one) => ({ machine: one.machine, zone: one.record.zone }))
+    const storage = this.#members().map(({ machine, record }) => ({
+      machine,
+      zone: record.zone,
+      disks: record.disks.filter((disk) => topology.disks.get(disk)?.record.removed === false).length,
+    }))
     return {
       canLose: isEmpty ? topology.nodes.size : node,
       tolerance: this.#last,

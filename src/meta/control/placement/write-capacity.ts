@@ -185,8 +185,16 @@ export function noRoom({ disks, nodes }: Pick<Topology, 'disks' | 'nodes'>): Sto
   return new StoreError('NO_PLACEMENT', 'place a chunk: no storage node is up; start storage nodes and try again')
 }
 
-/** Reports PUTS_REFUSED if default puts (a majority of three replicas, or of the replica limit) cannot be placed. */
-export function putCodes(topology: Topology, floors: Floors, yields: (disk: DiskView) => boolean): HealthFinding[] {
+/**
+ * Reports PUTS_REFUSED if default puts (a majority of three replicas, or of the replica limit) cannot be placed.
+ * `hasServers`: machines run `holdfast server`, so they are removed as a whole.
+ */
+export function putCodes(
+  topology: Topology,
+  floors: Floors,
+  yields: (disk: DiskView) => boolean,
+  hasServers: boolean,
+): HealthFinding[] {
   const { now, emptied } = capacitiesIn(topology, undefined, undefined, yields)
   const copies = topology.limited(copiesDefault)
   const defaultAcks = majority(copies)
@@ -208,8 +216,11 @@ export function putCodes(topology: Topology, floors: Floors, yields: (disk: Disk
   if (topology.disks.size < defaultAcks) {
     return found(`${tooFew}: add a disk, or put with "--replicas 1"`, 'warning')
   }
-  return found(`${tooFew}: ${emptied.replicas.count >= defaultAcks ? adviceFor(true) : adviceByUnit[unit]}`)
+  if (emptied.replicas.count >= defaultAcks) return found(`${tooFew}: ${adviceFor(true)}`)
+  return found(`${tooFew}: ${hasServers && unit !== 'disk' ? serverAdvice : adviceByUnit[unit]}`)
 }
+
+const serverAdvice = 'bring machines back or add one; if a machine is permanently lost, "holdfast machine remove" it'
 
 const adviceByUnit: Readonly<Record<CountedReplicas['unit'], string>> = {
   machine: 'bring machines back or add one; if a machine is permanently lost, "holdfast node remove" its nodes',

@@ -64,7 +64,7 @@ export class SpaceReport {
       const bytes = due + grace + backup + download
       return bytes > 0 && bytes + freeForNewBytes >= limits.chunkBytesMax
     }
-    return putCodes(this.#topology, this.#context.config.placement, yields)
+    return putCodes(this.#topology, this.#context.config.placement, yields, this.#context.points.machines().length > 0)
   }
 
   /** Tells a writer that meets full disks if deleted data holds the space. */

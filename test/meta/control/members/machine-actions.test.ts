@@ -7,6 +7,7 @@ import { revocationsRecord } from '../../../../src/core/meta/schema/access-recor
 import { keys } from '../../../../src/core/meta/schema/keys.ts'
 import { Heartbeat } from '../../../../src/sdk/admin/gateway-heartbeat.ts'
 import { bystander } from '../../../../src/sim/cluster/run.ts'
+import { collect } from '../../../sdk/objects/kit.ts'
 import { placeOf, Servers } from './kit.ts'
 
 async function statesOf(servers: Servers): Promise<string> {
@@ -184,6 +185,46 @@ describe('the removal of a machine', function () {
     expect(await statesOf(servers)).to.equal('a up, b up')
     expect(await servers.wait(store.admin.gateways.list())).to.deep.equal([])
     await servers.put(1)
+  })
+})
+
+describe('the status around a removal', function () {
+  this.timeout(120_000)
+
+  async function findings(servers: Servers): Promise<string> {
+    const { codes, notices } = await servers.wait(servers.store.admin.status())
+    return [...codes, ...notices].map(({ code, summary }) => `${code}: ${summary}`).join('\n')
+  }
+
+  it('advises machine remove for refused puts, and then claims no second copy on one disk', async () => {
+    const servers = await Servers.of('a')
+    const other = await servers.wait(servers.fleet.join(placeOf('b'), { role: 'storage' }))
+    await servers.eventually('two copies', async () =>
+      (await servers.store.admin.status()).notices.some(({ summary }) => summary.includes('keeps two copies')),
+    )
+    await servers.healthy()
+    other.crash()
+    await servers.pass(60_000)
+    expect(await findings(servers)).to.match(/^PUTS_REFUSED: .*"holdfast machine remove" it$/m)
+    await servers.wait(servers.store.admin.machines.remove('b'))
+    expect(await findings(servers)).to.match(/^REPLICAS_LIMITED: .* has no disk for the second/m)
+  })
+
+  it('counts neither the disk nor the backup of a removed machine', async () => {
+    const servers = await Servers.of('abc')
+    const { admin } = servers.store
+    for (const machine of 'ac') {
+      const schedule = { machine, intervalMs: 3_600_000 }
+      await servers.wait(admin.backup(async (bytes) => void (await collect(bytes)), { schedule }))
+    }
+    servers.machine('c').crash()
+    await servers.wait(admin.machines.remove('c'))
+    // The first status starts the time that a member has for its first backup.
+    await findings(servers)
+    await servers.pass(6 * 60_000)
+    const found = await findings(servers)
+    expect(found).to.include('MACHINES_FEW: the machines a and b have disks for only 2 of 3 replicas')
+    expect(found).to.include('BACKUP_STALE: only 1 of 2 meta machines (a) stored')
   })
 })
 

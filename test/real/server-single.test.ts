@@ -2,7 +2,7 @@
 
 import { writeFileSync } from 'node:fs'
 import { expect } from 'chai'
-import { runCli } from '../support/processes.ts'
+import { runCli, spawnCli, until } from '../support/processes.ts'
 import { expectStored, s3Load, testMachines } from '../support/server/machines.ts'
 
 describe('real processes: holdfast server --single', () => {
@@ -49,9 +49,13 @@ describe('real processes: holdfast server --single', () => {
     expect((await one.ok('ls')).match(/logs|new|photos/g)).to.eql(['new', 'photos'])
     await one.ok('key add admin')
     await one.ok('key revoke minioadmin')
+    await until('the machine has the new key', async () => (await one.cli('ls')).code === 0)
     await one.stop()
     await one.start(flags, presets('photos'))
-    expect((await one.cli('ls')).code).to.equal(7)
+    expect(await one.ok('key ls')).to.not.include('minioadmin')
+    expect(one.file.s3?.accessKeyId).to.not.equal('minioadmin')
+    const env = { HOLDFAST_ACCESS_KEY: 'minioadmin', HOLDFAST_SECRET_KEY: 'eight$88' }
+    expect((await spawnCli(['ls', '--dir', one.dir], { env }).ended).code).to.equal(7)
     expect((await one.stop())?.code).to.equal(0)
   })
 })

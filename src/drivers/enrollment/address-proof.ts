@@ -47,10 +47,18 @@ export async function listenForProbe(host: string, port: number): Promise<ProofL
   }
 }
 
+function strangerAt(address: string): string {
+  return `${address}: another program or machine answers there`
+}
+
+export async function isAddressTaken(address: string, challenge: Uint8Array): Promise<boolean> {
+  return (await probeAddress(address, challenge)) === strangerAt(address)
+}
+
 /** Resolves with what is wrong, or undefined. Never repeats what the address has sent. */
 export function probeAddress(address: string, challenge: Uint8Array): Promise<string | undefined> {
   const proof = proofOf(challenge)
-  const stranger = `${address}: another program or machine answers there`
+  const stranger = strangerAt(address)
   return new Promise((resolve) => {
     const socket = connect(splitAddress(address))
     const end = (problem: string | undefined): void => {

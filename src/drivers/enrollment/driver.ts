@@ -5,7 +5,7 @@ import type { Authority, EnrollmentDriver } from '../../ports/security/enrollmen
 import { certifyKey, hashOfCertificate, isCertificateHost, issuerOf } from '../tls/issue.ts'
 import { parseCertificates, parsePrivateKey, refused } from '../tls/pem.ts'
 import type { TlsMaterial } from '../tls/types.ts'
-import { probeAddress } from './address-proof.ts'
+import { isAddressTaken, probeAddress } from './address-proof.ts'
 import { verifyChallenge } from './machine-key.ts'
 
 function checkAuthority({ cert, key }: Authority, material: TlsMaterial): Authority {
@@ -31,5 +31,6 @@ export function createEnrollmentDriver(material: () => TlsMaterial): EnrollmentD
     issue: certifyKey,
     verify: verifyChallenge,
     probe: probeAddress,
+    isTaken: isAddressTaken,
   }
 }

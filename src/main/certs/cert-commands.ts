@@ -6,6 +6,7 @@ import { examples } from '../../cli/format.ts'
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import { type NodeRole, nodeRoles } from '../../model/access/security.ts'
+import type { Machine } from '../../sdk/machines/types.ts'
 import { addImportCommand } from '../enrollment/commands.ts'
 import type { InitFlags, IssueFlags, ShowFlags } from './offline-commands.ts'
 
@@ -13,6 +14,23 @@ function roleOf(text: string): NodeRole {
   const role = nodeRoles.find((one) => one === text)
   if (role !== undefined) return role
   throw new StoreError('USAGE', `${quote(text)} is not a role: use meta (also for a witness), storage or gateway`)
+}
+
+/** The list lacks gateways and storage nodes that never ran. Each has its machine's name, perhaps with a number. */
+function hasNode({ name, role: kind, nodes, members }: Machine, role: NodeRole, node: string): boolean {
+  if (kind === null) return false
+  if (role === 'meta') return members.some(({ id }) => id === node)
+  const isNamed = [node, node.replace(/-\d+$/, '')].includes(name)
+  if (role === 'gateway') return kind === 'server' && isNamed
+  return nodes.length === 0 ? isNamed : nodes.includes(node)
+}
+
+function nextStep(machines: readonly Machine[], role: NodeRole, node: string): string {
+  const owners = machines.filter((one) => hasNode(one, role, node))
+  const machine = owners.find(({ name }) => name === node) ?? owners[0]
+  if (machine === undefined) return `to admit the node again, run "holdfast cert issue ${role} ${node} --force"`
+  if (role === 'meta') return `machine ${machine.name} keeps running, and the leader replaces its meta node`
+  return `machine ${machine.name} stops: to admit it again, start it with --join and a new server token`
 }
 
 function offline(command: Command): Command {
@@ -66,8 +84,13 @@ export function addCertCommands(program: Command, surroundings: Surroundings): v
     .action((text: string, node: string, options: CommonOptions) => {
       const role = roleOf(text)
       return runWithStore(surroundings, options, async (run) => {
+        // The caller may lack the right to list machines, and an older cluster lacks the call.
+        const machines = await run.store.admin.machines.list(run.limits).then(
+          (list) => list.machines,
+          () => [],
+        )
         await run.store.access.security.revokeCertificate(role, node, run.limits)
-        const next = `to admit the node again, run "holdfast cert issue ${role} ${node} --force"`
+        const next = nextStep(machines, role, node)
         run.result({ role, node, revoked: true }, `revoked the certificates of ${role} node ${node}; ${next}`)
       })
     })

@@ -7,8 +7,8 @@ import { onAbort } from '../../base/async/on-abort.ts'
 import { createNodeClock } from '../../drivers/system/clock.ts'
 import { createJsonLog } from '../../drivers/telemetry/log-json.ts'
 import { validityOf } from '../../drivers/tls/identity.ts'
-import type { Assignment } from '../../model/enrollment/machines.ts'
-import { asStoreError, type ErrorCode, type StoreError } from '../../model/errors.ts'
+import { addressOf, type Assignment } from '../../model/enrollment/machines.ts'
+import { asStoreError, type ErrorCode, StoreError } from '../../model/errors.ts'
 import type { Log } from '../../ports/log.ts'
 import { sleep } from '../../sdk/call/scope.ts'
 import type { holdfast } from '../../wire/messages.ts'
@@ -28,7 +28,7 @@ const quietMs = 10_000
 const warnEveryMs = 600_000
 /** Machines whose clocks are behind refuse a new certificate, so a renewal waits this long before it is used. */
 const settleMsMax = 5000
-/** The machine is removed, revoked, unknown or a clone, or has metadata that the cluster has lost. */
+/** The machine is removed, revoked, unknown, a clone or recorded elsewhere, or has metadata that the cluster has lost. */
 const finalCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'PERMISSION_DENIED',
   'NOT_FOUND',
@@ -45,7 +45,7 @@ export interface FollowOptions {
   readonly lostMemberId: () => string | undefined
   /** Gets the leader's cluster incarnation before anything is saved. Rejecting with DATA_LOST ends `follow`. */
   readonly checkIncarnation?: (clusterIncarnation: number) => Promise<void>
-  /** Called after the files are written, also when only the certificates are new. */
+  /** Called after the files are written, also when only the certificates or the access keys are new. */
   readonly onChange: (assignment: Assignment) => void
 }
 
@@ -126,7 +126,7 @@ export class Enrollment {
   /**
    * Keeps the assignment and the certificates current through any outage, until `signal` aborts. Rejects if the machine
    * must stop: PERMISSION_DENIED with the reason `machine-removed` or `key-revoked`, NOT_FOUND if the cluster does not
-   * know it, and ALREADY_EXISTS if it is a clone.
+   * know it, and ALREADY_EXISTS if it runs twice or is recorded at another address.
    */
   async follow(options: FollowOptions, signal: AbortSignal): Promise<void> {
     const { log } = options
@@ -169,13 +169,29 @@ export class Enrollment {
     const reply = await link.checkIn(this.#addresses(options), make, waiting)
     if (!reply.assignment) return stateTag
     await options.checkIncarnation?.(reply.assignment.clusterIncarnation)
+    await this.#checkAddress(assignmentOf(reply))
     await sleep(createNodeClock(), this.#settleMs(reply), waiting)
-    const before = this.assignment
+    const [before, keysBefore] = [this.assignment, this.#files.readAccessKeys()]
     await this.#store(reply, options.log, signal)
     const isRenewed = reply.certificates.length > 0
     if (isRenewed) options.log.info('certificates renewed', { machine: before.name })
-    if (isRenewed || !isDeepStrictEqual(before, this.assignment)) options.onChange(this.assignment)
+    const isSame = isDeepStrictEqual([before, keysBefore], [this.assignment, this.#files.readAccessKeys()])
+    if (isRenewed || !isSame) options.onChange(this.assignment)
     return reply.stateTag
+  }
+
+  /**
+   * Rejects if the cluster has another address for this machine. A move needs the storage port, which is in use now.
+   * Only the recorded address is saved, so that the next start sees the difference and moves the record.
+   */
+  async #checkAddress({ host, port }: Assignment): Promise<void> {
+    const own = this.assignment
+    if (host === own.host && port === own.port) return
+    const saved = { ...this.#saved, assignment: { ...own, host, port } }
+    await this.#files.save(saved)
+    const problem = `the cluster has the address ${addressOf(host, port)} for machine ${own.name}, as after a restore`
+    const advice = `start it again with "--advertise ${own.host} --port ${own.port}", which records this address`
+    throw new StoreError('ALREADY_EXISTS', `${problem}, but it runs at ${addressOf(own.host, own.port)}: ${advice}`)
   }
 
   #addresses({ seeds }: Pick<FollowOptions, 'seeds'>): string[] {

@@ -39,7 +39,10 @@ export function nodesOfAssignment({ storageIds, gatewayId, member }: Assignment)
 function damaged(path: string, cause: unknown): StoreError {
   // The message of a parser may quote a secret.
   const why = (cause as NodeJS.ErrnoException).code ?? 'it is damaged'
-  const advice = 'restore the file, or delete it and join again with a server token'
+  const advice = [
+    'restore the file. Otherwise, if other meta members are a majority, delete security/machine.json and join again with a server token',
+    'If this machine has the only member, move security/machine.json and the meta directory aside, and run "holdfast server --restore", which loses the changes since the last backup',
+  ].join('. ')
   return new StoreError('CORRUPT', `cannot read ${path} (${why}): ${advice}`, { cause })
 }
 
@@ -127,6 +130,17 @@ export class MachineFiles {
       // A damaged file is replaced like a missing one.
     }
     if (before !== text) await writeFile(path, text, true)
+  }
+
+  /** The content of the files with the admin key and the S3 key. Undefined for one that cannot be read. */
+  readAccessKeys(): (string | undefined)[] {
+    return [this.security.adminKey, this.security.s3Key].map((path) => {
+      try {
+        return readSmallFile(path)
+      } catch {
+        return undefined
+      }
+    })
   }
 
   /** Two CAs during a rotation. */

@@ -2,7 +2,8 @@
 
 import { emptyBytes, utf8 } from '../../base/bytes.ts'
 import { checkJoin, type JoinCommand } from '../../core/meta/machines/join.ts'
-import { readTokens } from '../../core/meta/machines/read.ts'
+import { readTokens, revokedMsOf } from '../../core/meta/machines/read.ts'
+import type { MachineRecord } from '../../core/meta/machines/schema.ts'
 import { unknownToken } from '../../core/meta/machines/tokens.ts'
 import { addressOf, storagePortOffset } from '../../model/enrollment/machines.ts'
 import { StoreError } from '../../model/errors.ts'
@@ -51,7 +52,8 @@ export class Admission {
     const deps = this.#deps
     this.#checkSecret(checkIn.from, join)
     const { publicKey, host, port, s3Names } = checkIn.request
-    const { tokenId, name, zone, storageIds, metaId } = join
+    const { tokenId, name, zone, storageIds } = join
+    const metaId = this.#wasReplaced(join.metaId) ? '' : join.metaId
     const command: JoinCommand = {
       kind: 'joinMachine',
       nowMs: deps.env.clock.wallMs(),
@@ -69,14 +71,34 @@ export class Admission {
     const former = checkJoin(deps.machine.points.records, command)
     if (metaId !== '') this.#checkMember(metaId, addressOf(host, port))
     await probeCaller(deps, checkIn)
-    if (former !== undefined && (await this.#sessions.answers(former, checkIn.signal))) {
+    if (former !== undefined && (await this.isRunning(former, checkIn))) {
       const advice = 'stop it first, or use empty disks if these are copies'
-      throw new StoreError(
-        'ALREADY_EXISTS',
-        `these disks belong to machine ${former.name}, which is running: ${advice}`,
-      )
+      const running = `which is running at ${addressOf(former.host, former.port)}`
+      throw new StoreError('ALREADY_EXISTS', `these disks belong to machine ${former.name}, ${running}: ${advice}`)
     }
     await proposeTo(deps, { ...command, replacesKey: former?.publicKey ?? emptyBytes })
+  }
+
+  /**
+   * True if the machine runs at its recorded address, and is not the caller. After an election its supervisor and its
+   * storage node may both need longer than the wait to find the leader, so an open port counts until the node is down.
+   */
+  async isRunning(machine: MachineRecord, { request, challenge, signal }: CheckIn): Promise<boolean> {
+    const address = addressOf(machine.host, machine.port + storagePortOffset)
+    const { sessions, topology } = await this.#deps.control.loadedLeader()
+    const isNotDown = (id: string): boolean => (topology.nodes.get(id)?.health ?? 'down') !== 'down'
+    const [answers, isTaken] = await Promise.all([
+      this.#sessions.anotherAnswers(machine, request.instance, signal),
+      machine.storageIds.some(isNotDown) && requireSecured(this.#deps).driver.isTaken(address, challenge),
+    ])
+    return answers || isTaken || machine.storageIds.some((id) => sessions.of(id) !== undefined)
+  }
+
+  /** A machine that was stopped by a revocation may return after the leader has replaced its member. */
+  #wasReplaced(id: string): boolean {
+    const { machine, replicator } = this.#deps
+    const isRevoked = revokedMsOf(machine.points.records, { role: 'meta', id }) !== undefined
+    return isRevoked && !replicator.status().peers.some((one) => one.id === id)
   }
 
   /** Only a caller who has the secret learns whether a token exists, or why it has ended. */

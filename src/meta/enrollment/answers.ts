@@ -3,7 +3,7 @@
 import { toHex, utf8 } from '../../base/bytes.ts'
 import { type CertifiedNode, certifiedNodes } from '../../core/meta/machines/certificates.ts'
 import { mustHaveAuthority } from '../../core/meta/machines/execute.ts'
-import type { AuthorityRecord, MachineRecord } from '../../core/meta/machines/schema.ts'
+import type { AuthorityRecord, KeyOwner, MachineRecord } from '../../core/meta/machines/schema.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { revealSecret } from '../state/secrets.ts'
 import { type EnrollmentDeps, requireSecured } from './deps.ts'
@@ -21,15 +21,41 @@ function membersOf({ replicator }: EnrollmentDeps): holdfast.v1.AssignedMember.$
   return replicator.status().peers.map(({ id, addresses }) => ({ id, address: addresses[0] ?? '' }))
 }
 
-function sharedKeys(deps: EnrollmentDeps, authority: AuthorityRecord): holdfast.v1.SharedKey.$Properties[] {
-  return Object.entries({ admin: authority.adminKeyId, s3: authority.s3KeyId }).flatMap(([purpose, id]) => {
-    const record = deps.machine.points.accessKey(id)
-    const secret = record && revealSecret(requireSecured(deps), id, record)
-    return secret === undefined ? [] : [{ purpose, id, secret }]
-  })
+/** The imported key while it is valid, and then the newest valid key of its user. */
+function sharedKey(
+  deps: EnrollmentDeps,
+  imported: string,
+  owner: KeyOwner,
+): { id: string; secret: string } | undefined {
+  const { points } = deps.machine
+  const user = owner.name === '' ? undefined : points.user(owner.name)
+  // A new user with the same name is someone else.
+  if (user?.number !== owner.number) return undefined
+  for (const id of [...user.keys.filter((one) => one === imported), ...user.keys.toReversed()]) {
+    const record = points.accessKey(id)
+    if (record === undefined || (record.expiresMs !== 0 && record.expiresMs <= deps.env.clock.wallMs())) continue
+    const secret = revealSecret(requireSecured(deps), id, record)
+    if (secret !== undefined) return { id, secret }
+  }
+  return undefined
 }
 
-export function stateOf(deps: EnrollmentDeps, machine: MachineRecord): MachineState {
+function sharedKeys(deps: EnrollmentDeps, authority: AuthorityRecord): holdfast.v1.SharedKey.$Properties[] {
+  const admin = sharedKey(deps, authority.adminKeyId, authority.adminUser)
+  const s3 = sharedKey(deps, authority.s3KeyId, authority.s3User)
+  return Object.entries({ admin, s3 }).flatMap(([purpose, key]) => (key === undefined ? [] : [{ purpose, ...key }]))
+}
+
+/** Of one or two voters, each is needed for a quorum. Its machine must keep running it, even if it counts as lost. */
+function keepingQuorum({ replicator }: EnrollmentDeps, machine: MachineRecord): MachineRecord {
+  if (!machine.lostMember) return machine
+  const voters = replicator.status().peers.filter(({ role }) => role !== 'learner')
+  const isNeeded = voters.length <= 2 && voters.some(({ id }) => id === machine.member?.id)
+  return isNeeded ? { ...machine, lostMember: false } : machine
+}
+
+export function stateOf(deps: EnrollmentDeps, record: MachineRecord): MachineState {
+  const machine = keepingQuorum(deps, record)
   const { crypto, masterKey } = requireSecured(deps)
   const tagOf = (facts: unknown): string => toHex(crypto.sha256(utf8(JSON.stringify(facts))).subarray(0, 16))
   const { records } = deps.machine.points

@@ -25,7 +25,7 @@ import { Admission, type CheckIn, probeCaller } from './admission.ts'
 import { issueCertificates, type MachineState, stateOf } from './answers.ts'
 import { type EnrollmentDeps, requireSecured } from './deps.ts'
 import { unsealAuthority } from './sealed-key.ts'
-import { MachineSessions, pollMs } from './sessions.ts'
+import { MachineSessions, pollMs, runsElsewhere } from './sessions.ts'
 
 type Reply = holdfast.v1.CheckInReply.$Properties
 type Stream = Duplex<Reply, holdfast.v1.CheckInRequest>
@@ -41,6 +41,7 @@ export class EnrollmentService {
   readonly #deps: EnrollmentDeps
   readonly #admission: Admission
   #requests = 0
+  #accessEpoch = 0
   #isStopped = false
 
   constructor(deps: EnrollmentDeps) {
@@ -56,7 +57,11 @@ export class EnrollmentService {
   /** Call after every applied group. */
   onApplied(results: readonly AppliedReply[]): void {
     if (!this.sessions.hasWaits) return
-    if (results.some(({ effects }) => effects.some(({ kind }) => kind === 'machines'))) this.sessions.changed()
+    // The epoch rises when a key is revoked, which may be one that the machines hold.
+    const { epoch } = this.#deps.machine.points.access()
+    const isChanged = results.some(({ effects }) => effects.some(({ kind }) => kind === 'machines'))
+    if (isChanged || epoch !== this.#accessEpoch) this.sessions.changed()
+    this.#accessEpoch = epoch
   }
 
   stop(): void {
@@ -105,7 +110,9 @@ export class EnrollmentService {
     try {
       machine = await this.#identify(checkIn)
       context.tls?.authenticated()
-      await this.sessions.claim(machine, checkIn.request.instance, checkIn.signal)
+      // A caller at another address holds nothing until its move is recorded, so the recorded address wins.
+      if (!isMoved(checkIn.request, machine))
+        await this.sessions.claim(machine, checkIn.request.instance, checkIn.signal)
       return await this.#answer(checkIn, machine)
     } catch (cause) {
       const error = asStoreError(cause, 'answer a machine')
@@ -204,8 +211,15 @@ export class EnrollmentService {
     const command = { kind: 'renewMachine', nowMs: deps.env.clock.wallMs(), publicKey, host, port, s3Names } as const
     checkRenewal(deps.machine.points.records, command)
     unsealAuthority(requireSecured(deps), authority)
-    if (moves) await probeCaller(deps, checkIn)
+    if (moves) {
+      await probeCaller(deps, checkIn)
+      if (await this.#admission.isRunning(machine, checkIn)) throw runsElsewhere(machine)
+      // Another copy may have moved the record during the wait.
+      const current = this.#state(checkIn).machine
+      if (current.host !== machine.host || current.port !== machine.port) throw runsElsewhere(current)
+    }
     await proposeTo(deps, command)
+    if (moves) this.sessions.take(machine, checkIn.request.instance)
     const state = this.#state(checkIn)
     const certificates = await issueCertificates(deps, state)
     this.#audit(checkIn, machine, 'RenewCertificates', 'ok')

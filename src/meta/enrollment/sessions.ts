@@ -8,6 +8,7 @@
 import { onAbort } from '../../base/async/on-abort.ts'
 import { toHex } from '../../base/bytes.ts'
 import type { MachineRecord } from '../../core/meta/machines/schema.ts'
+import { addressOf } from '../../model/enrollment/machines.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { Clock } from '../../ports/clock.ts'
 
@@ -25,6 +26,14 @@ interface Holder {
   requests: number
   /** Its current poll must be answered at once. */
   isCalled: boolean
+}
+
+/** The leader cannot tell which of two data directories is the copy. */
+export function runsElsewhere({ name, host, port }: MachineRecord): StoreError {
+  const problem = `machine ${name} is already running at ${addressOf(host, port)}, with the same machine key`
+  const advice =
+    'to move it, stop it there first. If one of the two is a copy, find out which before you delete anything'
+  return new StoreError('ALREADY_EXISTS', `${problem}: ${advice}`)
 }
 
 export class MachineSessions {
@@ -49,10 +58,13 @@ export class MachineSessions {
   async claim(machine: MachineRecord, instance: string, signal: AbortSignal): Promise<void> {
     const key = toHex(machine.publicKey)
     const isContested = (this.#liveHolder(key)?.instance ?? instance) !== instance
-    if (isContested && (await this.answers(machine, signal)) && this.#holders.get(key)?.instance !== instance) {
-      const advice = 'this data directory is a copy, so start this machine with an empty one'
-      throw new StoreError('ALREADY_EXISTS', `machine ${machine.name} is already running elsewhere: ${advice}`)
-    }
+    if (isContested && (await this.anotherAnswers(machine, instance, signal))) throw runsElsewhere(machine)
+    this.take(machine, instance)
+  }
+
+  /** Makes `instance` the holder of the machine's key, whoever holds it now. */
+  take({ publicKey }: MachineRecord, instance: string): void {
+    const key = toHex(publicKey)
     const before = this.#holders.get(key)
     if (before === undefined) this.#forgetRemoved()
     const liveUntilMs = this.#clock.monotonicMs() + pollMs + returnMs
@@ -65,8 +77,8 @@ export class MachineSessions {
     for (const key of this.#holders.keys()) if (!known.has(key)) this.#holders.delete(key)
   }
 
-  /** True if a supervisor with the machine's key sends a request within a few seconds. */
-  async answers({ publicKey }: MachineRecord, signal: AbortSignal): Promise<boolean> {
+  /** True if a supervisor other than `instance` sends a request with the machine's key within a few seconds. */
+  async anotherAnswers({ publicKey }: MachineRecord, instance: string, signal: AbortSignal): Promise<boolean> {
     const key = toHex(publicKey)
     const holder = this.#holders.get(key)
     if (holder !== undefined) holder.isCalled = true
@@ -76,7 +88,7 @@ export class MachineSessions {
       if (this.#clock.monotonicMs() >= untilMs) return false
       await this.#wait(key, untilMs, signal)
     }
-    return true
+    return this.#holders.get(key)?.instance !== instance
   }
 
   /** Waits for a change, at most until the monotonic time `untilMs`. Resolves with false if the poll must end. */

@@ -31,4 +31,6 @@ export interface EnrollmentDriver {
   verify(publicKey: Uint8Array, challenge: Uint8Array, signature: Uint8Array): boolean
   /** Connects to `address`, and sends nothing. Resolves with the problem unless it gets the proof of the challenge. */
   probe(address: string, challenge: Uint8Array): Promise<string | undefined>
+  /** Like `probe`. True if `address` accepts the connection, and does not send the proof. */
+  isTaken(address: string, challenge: Uint8Array): Promise<boolean>
 }

@@ -161,7 +161,8 @@ describe('holdfast cert', () => {
   it('asks the cluster to revoke the certificates of a node', async () => {
     const revoked: string[] = []
     const revokeCertificate = async (role: string, node: string): Promise<void> => void revoked.push(role, node)
-    const store = { access: { security: { revokeCertificate } }, close: () => Promise.resolve() }
+    const admin = { machines: { list: () => Promise.reject(new Error('an older cluster')) } }
+    const store = { access: { security: { revokeCertificate } }, admin, close: () => Promise.resolve() }
     expect(await jsonOf(cert('revoke storage s3 --json', store))).include({ node: 's3', revoked: true })
     expect((await cert('revoke disk s3', store)).code).equal(2)
     expect(revoked).deep.equal(['storage', 's3'])

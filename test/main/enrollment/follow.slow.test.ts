@@ -4,18 +4,19 @@ import { X509Certificate } from 'node:crypto'
 import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { expect } from 'chai'
 import type { Surroundings } from '../../../src/cli/context.ts'
 import { hostsOf, validityOf } from '../../../src/drivers/tls/identity.ts'
 import { addMainCommands } from '../../../src/main/commands/all.ts'
 import { Enrollment } from '../../../src/main/enrollment/enrollment.ts'
-import { securityFiles } from '../../../src/main/local/security-files.ts'
+import { readAdminKey, securityFiles } from '../../../src/main/local/security-files.ts'
 import { parseToken } from '../../../src/model/enrollment/token.ts'
 import { runHoldfast, type Said } from '../../support/command-line.ts'
 import { recordingLog } from '../../support/fakes/recording-log.ts'
 import { codeOf, failureOf } from '../../support/outcomes.ts'
 import { until } from '../../support/processes.ts'
-import { host, Site } from './site.ts'
+import { firstPort, host, Site, type TestMachine } from './site.ts'
 
 const certificateOf = (path: string): X509Certificate => new X509Certificate(readFileSync(path))
 
@@ -39,6 +40,23 @@ describe('an enrolled machine', function () {
     return runHoldfast(args, { connect }, addMainCommands)
   }
 
+  function moveTo(machine: TestMachine, port: number): Promise<void> {
+    const options = { log: recordingLog().log, s3Names: [], seeds: [], signal: new AbortController().signal }
+    return (machine.enrollment as Enrollment).move({ ...options, host, port, listenHost: host })
+  }
+
+  async function cloneOf(original: TestMachine): Promise<TestMachine> {
+    const clone = await site.machine(original.name)
+    cpSync(original.dir, clone.dir, { recursive: true })
+    await clone.open()
+    return clone
+  }
+
+  async function restartLeader(): Promise<void> {
+    await site.firstMeta.stop()
+    site.firstMeta = site.first.runMeta()
+  }
+
   it('gets new certificates for new S3 names, and for a damaged file', async () => {
     const machine = await site.joined('names')
     const renamed = machine.follow({ s3Names: ['s3.example.com'] })
@@ -56,7 +74,9 @@ describe('an enrolled machine', function () {
     const machine = await site.joined('gone')
     const following = machine.follow()
     await site.store.admin.machines.remove('gone')
-    expect((await following.ended)?.details.reason).to.equal('machine-removed')
+    const error = await following.ended
+    expect(error?.details.reason).to.equal('machine-removed')
+    expect(error?.message).to.include('node activate').and.include('empty data directory')
     const successor = await (await site.machine('gone', machine.port)).join()
     expect(successor.assignment).to.deep.include({ name: 'gone', storageIds: ['gone-2'], gatewayId: 'gone-2' })
   })
@@ -64,7 +84,8 @@ describe('an enrolled machine', function () {
   it('renews nothing after a revocation, until it joins again with a server token (server rule 7)', async () => {
     const machine = await site.joined('stolen')
     const before = readFileSync(machine.files('storage').cert)
-    await site.store.access.security.revokeCertificate('storage', 'stolen')
+    const { out } = await holdfast('cert', 'revoke', 'storage', 'stolen')
+    expect(out).to.include('--join and a new server token').and.not.include('cert issue')
     expect((await machine.follow({ s3Names: ['other'] }).ended)?.details.reason).to.equal('key-revoked')
     expect(readFileSync(machine.files('storage').cert)).to.deep.equal(before)
     await machine.join({ storageIds: ['stolen'] })
@@ -82,7 +103,7 @@ describe('an enrolled machine', function () {
     const following = original.follow({ s3Names: ['first'] })
     await until('the original polls', () => following.changes.length > 0)
     await clone.open()
-    expect((await clone.follow().ended)?.message).to.include('machine twin is already running elsewhere')
+    expect((await clone.follow().ended)?.message).to.include(`machine twin is already running at ${original.address}`)
     expect(await following.stop()).to.equal(undefined)
     const restarted = clone.follow()
     await until('the copy is accepted', () => restarted.changes.length > 0)
@@ -111,6 +132,77 @@ describe('an enrolled machine', function () {
     await enrollment.move({ ...move, listenHost: move.host, signal })
     expect((await machine.open()).assignment.host).to.equal(move.host)
     expect(hostsOf(certificateOf(machine.files('storage').cert))).to.deep.equal([move.host])
+  })
+
+  it('keeps its address when a clone reaches a new leader first', async () => {
+    const original = await site.joined('elected', { role: 'storage' })
+    const clone = await cloneOf(original)
+    await restartLeader()
+    await until('a leader', () => site.store.admin.machines.list())
+    const refused = failureOf(moveTo(clone, clone.port))
+    await sleep(1000)
+    const following = original.follow()
+    expect((await refused).message).to.include(`already running at ${original.address}`)
+    expect(await following.stop()).to.equal(undefined)
+  })
+
+  it('keeps its address while its storage node runs, even if its supervisor is slow to return', async () => {
+    const original = await site.joined('slow', { role: 'storage' })
+    const clone = await cloneOf(original)
+    const storage = original.runStorage()
+    await until('the storage node is up', async () =>
+      (await site.store.admin.status()).nodes.some(({ id, health }) => id === 'slow' && health === 'up'),
+    )
+    await restartLeader()
+    expect(await codeOf(moveTo(clone, clone.port))).to.equal('ALREADY_EXISTS')
+    await storage.stop()
+    await moveTo(clone, clone.port)
+  })
+
+  it('installs no assignment for another address, and moves the record at its next start', async () => {
+    const machine = await site.joined('restored', { role: 'storage' })
+    const [other, port] = [await cloneOf(machine), await firstPort()]
+    await moveTo(other, port)
+    const before = readFileSync(machine.files('storage').cert)
+    const following = machine.follow()
+    expect((await following.ended)?.message).to.include(`--advertise ${host} --port ${machine.port}`)
+    expect([following.changes, readFileSync(machine.files('storage').cert)]).to.deep.equal([[], before])
+    expect((await machine.open()).assignment.port).to.equal(port)
+    await moveTo(machine, machine.port)
+    expect(machine.assignment.port).to.equal(machine.port)
+  })
+
+  it('gets the newest key of the same user after a revocation, and none of a new user with that name', async () => {
+    const machine = await site.joined('rotated')
+    const { users, keys } = site.store.access
+    const following = machine.follow()
+    const keyId = (): string | undefined => readAdminKey(securityFiles(machine.dir).s3Key, 's3')?.accessKeyId
+    const { accessKeyId } = await keys.add('s3')
+    await keys.revoke(site.s3.accessKeyId)
+    await until('the new key', () => following.changes.length > 0 && keyId() === accessKeyId)
+    await users.remove('s3')
+    await users.add('s3', {})
+    expect(existsSync(securityFiles((await site.joined('later')).dir).s3Key)).to.equal(false)
+    await following.stop()
+  })
+
+  it('keeps the only meta node: no certificate of its machine is revoked, and it stays assigned', async () => {
+    for (const role of ['meta', 'gateway', 'storage'] as const) {
+      const { message } = await failureOf(site.store.access.security.revokeCertificate(role, 'a'))
+      expect(message).to.include('would lose its quorum').and.include('three meta members')
+    }
+    const following = site.first.follow({ lostMemberId: () => 'a', s3Names: ['new.example.com'] })
+    await until('the new certificates', () => following.changes.length > 0)
+    expect(site.first.assignment.member?.id).to.equal('a')
+    await following.stop()
+  })
+
+  it('joins again with the directory of a member that was replaced meanwhile', async () => {
+    const machine = await site.joined('returned')
+    await site.store.access.security.revokeCertificate('meta', 'returned')
+    await site.store.access.security.revokeCertificate('gateway', 'returned')
+    await machine.join({ storageIds: ['returned'], metaId: 'returned' })
+    expect(machine.assignment.member).to.equal(undefined)
   })
 
   it('reports a damaged machine.json', async () => {

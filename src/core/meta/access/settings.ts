@@ -9,7 +9,7 @@ import { accessLimits } from '../../../model/access/rules.ts'
 import { isNodeId, type NodeId } from '../../../model/ids.ts'
 import { quote } from '../../../model/names.ts'
 import { type NodeRole, securityVersion } from '../../../model/access/security.ts'
-import { machineOfNode, readMachines } from '../machines/read.ts'
+import { machineOfNode, readMachines, revokedMsOf } from '../machines/read.ts'
 import { stopRenewals } from '../machines/table.ts'
 import { demand, refuse } from '../refuse.ts'
 import { accessDefault, type AccessRecord, accessRecord, revocationsRecord } from '../schema/access-records.ts'
@@ -77,7 +77,9 @@ export function noteRevocation(tx: Transaction, role: NodeRole, node: NodeId): v
   const revoked = tx.get(keys.revocations(), revocationsRecord) ?? []
   const others = revoked.filter((one) => one.role !== role || one.node !== node)
   // A machine's certificates start in the future just after another revocation, or after the time was set back.
-  const revokedMs = Math.max(tx.nowMs, machineOfNode(readMachines(tx), { role, id: node })?.issuedMs ?? 0)
+  const machine = machineOfNode(readMachines(tx), { role, id: node })
+  const earlierMs = machine && revokedMsOf(tx, { role, id: node })
+  const revokedMs = Math.max(tx.nowMs, machine?.postdatedMs ?? machine?.issuedMs ?? 0, earlierMs ?? 0)
   tx.put(keys.revocations(), revocationsRecord, [...others, { role, node, revokedMs }])
   raiseEpoch(tx)
 }

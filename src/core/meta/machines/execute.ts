@@ -4,11 +4,13 @@ import { unreachable } from '../../../base/assert.ts'
 import { getAccess } from '../access/settings.ts'
 import type { RecordReader } from '../objects/versions.ts'
 import { refuse } from '../refuse.ts'
+import { keyRecord, userRecord } from '../schema/access-records.ts'
 import type { Command } from '../schema/commands.ts'
+import { keys } from '../schema/keys.ts'
 import type { Transaction } from '../view.ts'
 import { admittedMachine, joinMachine, renewMachine } from './join.ts'
 import { readAuthority } from './read.ts'
-import { type AuthorityRecord, authorityRecord, machineCommands, machineKeys } from './schema.ts'
+import { type AuthorityRecord, authorityRecord, type KeyOwner, machineCommands, machineKeys } from './schema.ts'
 import { putMachine } from './table.ts'
 import { changeToken, createToken } from './tokens.ts'
 
@@ -28,6 +30,14 @@ function putAuthority(tx: Transaction, record: AuthorityRecord): void {
   tx.effect({ kind: 'machines' })
 }
 
+const nobody: KeyOwner = { name: '', number: 0 }
+
+function ownerOf(tx: Transaction, keyId: string): KeyOwner | undefined {
+  const key = keyId === '' ? undefined : tx.get(keys.accessKey(keyId), keyRecord)
+  const user = key && tx.get(keys.user(key.user), userRecord)
+  return key && user && { name: key.user, number: user.number }
+}
+
 function noteExport(tx: Transaction, check: string): void {
   const { masterKeyCheck } = getAccess(tx)
   if (check !== masterKeyCheck) {
@@ -41,7 +51,13 @@ export function executeMachineCommand(tx: Transaction, command: MachineCommand):
   switch (command.kind) {
     case 'importAuthority': {
       const { kind: _kind, nowMs: _nowMs, ...fields } = command
-      return putAuthority(tx, { ...fields, exportedCheck: readAuthority(tx)?.exportedCheck ?? '' })
+      const before = readAuthority(tx)
+      return putAuthority(tx, {
+        ...fields,
+        exportedCheck: before?.exportedCheck ?? '',
+        adminUser: ownerOf(tx, fields.adminKeyId) ?? before?.adminUser ?? nobody,
+        s3User: ownerOf(tx, fields.s3KeyId) ?? before?.s3User ?? nobody,
+      })
     }
     case 'noteMasterKeyExport':
       return noteExport(tx, command.check)

@@ -54,7 +54,11 @@ export function admittedMachine(reader: RecordReader, publicKey: Uint8Array): Ma
 function refuseRetired(reader: RecordReader, publicKey: Uint8Array): void {
   const retired = reader.get(machineKeys.retired(publicKey), retiredRecord)
   if (retired?.reason === 'removed') {
-    const message = `machine ${retired.name} was removed from the cluster: empty its disks before it joins again`
+    const message = [
+      `machine ${retired.name} was removed from the cluster. To join again, it needs an empty data directory`,
+      'Its disks may hold last replicas: to keep them, run "holdfast node activate ID" for its storage node first',
+      'Otherwise empty the disks too',
+    ].join('. ')
     refuse('PERMISSION_DENIED', message, 'machine-removed')
   }
   if (retired === undefined) return
@@ -133,6 +137,17 @@ function startOfCertificates(tx: Transaction, machine: MachineRecord): number {
   return Math.floor(Math.max(tx.nowMs, ...afterRevocations) / 1000) * 1000
 }
 
+/** A later revocation must also reject the certificates that were issued before the time was set back. */
+function withNewCertificates(
+  tx: Transaction,
+  machine: MachineRecord,
+  before: MachineRecord | undefined,
+): MachineRecord {
+  const issuedMs = startOfCertificates(tx, machine)
+  const latestMs = before?.postdatedMs ?? before?.issuedMs ?? 0
+  return { ...machine, issuedMs, postdatedMs: latestMs > issuedMs ? latestMs : undefined }
+}
+
 export function joinMachine(tx: Transaction, command: JoinCommand): void {
   const { publicKey, host, port, s3Names, metaId, tokenId } = command
   if (machineWithKey(readMachines(tx), publicKey) !== undefined) return
@@ -142,7 +157,11 @@ export function joinMachine(tx: Transaction, command: JoinCommand): void {
   }
   const token = validToken(tx, tokenId, tx.nowMs)
   changeToken(tx, tokenId, { uses: token.uses + 1 })
-  if (former !== undefined) retireKey(tx, former, 'replaced')
+  if (former !== undefined) {
+    // The ids stay in use. A revocation up to `postdatedMs` would keep the machine out until that time.
+    putMachine(tx, { ...former, postdatedMs: undefined })
+    retireKey(tx, former, 'replaced')
+  }
   const name = former?.name ?? command.name
   const role = metaId === '' ? (former?.role ?? token.role) : 'server'
   const storageIds = command.storageIds.length > 0 ? command.storageIds : [unusedNodeId(tx, 'storage', name)]
@@ -163,7 +182,7 @@ export function joinMachine(tx: Transaction, command: JoinCommand): void {
     joinedMs: former?.joinedMs ?? tx.nowMs,
     issuedMs: 0,
   }
-  putMachine(tx, { ...machine, issuedMs: startOfCertificates(tx, machine) })
+  putMachine(tx, withNewCertificates(tx, machine, former))
 }
 
 /** Refuses a renewal that the state does not allow. */
@@ -178,5 +197,5 @@ export function checkRenewal(reader: RecordReader, command: RenewCommand): Machi
 export function renewMachine(tx: Transaction, command: RenewCommand): void {
   const machine = checkRenewal(tx, command)
   const { host, port, s3Names } = command
-  putMachine(tx, { ...machine, host, port, s3Names, issuedMs: startOfCertificates(tx, machine) })
+  putMachine(tx, withNewCertificates(tx, { ...machine, host, port, s3Names }, machine))
 }

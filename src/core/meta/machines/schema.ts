@@ -40,6 +40,8 @@ const requiredFields = struct({
 const optionalFields = sparse({
   gatewayId: text,
   member: struct({ id: text, state: oneOf(memberStates), sinceMs: uint }),
+  /** The latest start of any of its certificates, if the time was set back and `issuedMs` is earlier. */
+  postdatedMs: uint,
 })
 export type MachineRecord = TypeOf<typeof requiredFields> & TypeOf<typeof optionalFields>
 
@@ -88,10 +90,16 @@ const authorityFields = {
   s3KeyId: text,
 }
 
+/** The user who had a key when it was imported. Without one, the name is empty. */
+const keyOwner = struct({ name: text, number: uint })
+export type KeyOwner = TypeOf<typeof keyOwner>
+
 export const authorityRecord = struct({
   ...authorityFields,
   /** The check value of the master key that an operator has exported, or empty. */
   exportedCheck: text,
+  adminUser: keyOwner,
+  s3User: keyOwner,
 })
 export type AuthorityRecord = TypeOf<typeof authorityRecord>
 

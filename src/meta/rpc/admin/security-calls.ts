@@ -9,6 +9,7 @@ import { nodeRoles, securityVersion } from '../../../model/access/security.ts'
 import { shortList } from '../../../model/short-list.ts'
 import { nameOf } from '../../../wire/checks.ts'
 import type { holdfast } from '../../../wire/messages.ts'
+import { checkQuorumSurvives } from '../../enrollment/revocation.ts'
 import { activeCallers, namesOf, type Overview } from '../../security/overview.ts'
 import type { Caller } from '../callers.ts'
 import type { HandlerDeps, MetaCalls } from '../deps.ts'
@@ -30,7 +31,13 @@ export function createSecurityCalls(
       requireLeader(deps)
       checkVersion(deps, `revoke the certificates of ${role} node ${node}`)
       const command = { kind: 'revokeCertificate', nowMs: deps.env.clock.wallMs(), role, node } as const
-      return await finish(proposeTo(deps, command, ticket, caller))
+      const { points } = deps.machine
+      if (points.machines().length === 0) return await finish(proposeTo(deps, command, ticket, caller))
+      const { members } = await deps.control.loadedLeader()
+      return await members.changing.run(() => {
+        checkQuorumSurvives(points.machines(), members.facts().members, { role, id: node })
+        return finish(proposeTo(deps, command, ticket, caller))
+      })
     },
   }
 }

@@ -131,6 +131,20 @@ describe('machine records', () => {
     world.refused(renewal(9), 'NOT_FOUND')
   })
 
+  it('revoke a certificate that was issued before the time was set back', () => {
+    world.ok(joining(1))
+    const { issuedMs } = machine()
+    world.nowMs = 5000
+    world.ok({ kind: 'setTime', setsBack: true, record: noHold })
+    world.ok(renewal(1))
+    world.ok(renewal(1))
+    expect(machine().issuedMs).to.equal(5000)
+    world.ok(joining(2, { storageIds: ['m1'], replacesKey: keyOf(1) }))
+    expect(machine().issuedMs).to.equal(6000)
+    world.ok({ kind: 'revokeCertificate', role: 'storage', node: 'm1' })
+    expect(revokedMsOf(reader, { role: 'storage', id: 'm1' })).to.equal(issuedMs)
+  })
+
   it('give a removed storage node no certificate until it is activated', () => {
     world.ok(joining(1))
     world.register('m1', [id(0xe1)])

@@ -36,6 +36,16 @@ describe('console: actions', () => {
     return (await kit.ask('GET', url, { ...admin, signal: new AbortController().signal })) as WebDownload
   }
 
+  it("links to the browser's host if the gateway's address is a wildcard", async () => {
+    const own = new LoginKit({ names: new Set(['nas']), gateway: () => ({ endpoint: 'http://0.0.0.0:7480' }) })
+    own.onCall = () => ({})
+    const { headers } = await own.login('ann')
+    const body = { bucket: 'abc', key: 'cat', seconds: '60' }
+    const page = await own.page('POST', '/api/object/share', { headers: { ...headers, host: 'nas:7490' }, body })
+    await own.console.close()
+    expect(String(page.body)).to.match(/"url":"http:\/\/nas:7480\/abc\/cat\?/)
+  })
+
   it('sends a stored HTML file as an attachment that cannot run', async () => {
     const { headers, pieces } = await download('site/index.html')
     expect(headers).to.include({ 'content-type': 'application/octet-stream', 'x-content-type-options': 'nosniff' })

@@ -129,8 +129,11 @@ describe('long: holdfast server after losses', () => {
     const recover = `meta recover --data ${b.dir}/meta --id ${survivor}`
     expect(stderr).to.include(recover)
     await c.stop()
-    // The first recovery only draws level with the restore.
-    for (const round of [1, 2]) expect((await runCli([...recover.split(' '), '--yes'])).code, `${round}`).to.equal(0)
+    const goal = Number(/incarnation is above (\d+)/.exec(stderr)![1])
+    await until('the recovery has passed the restore', async () => {
+      const { stdout } = await runCli([...recover.split(' '), '--yes'])
+      return Number(/incarnation (\d+)/.exec(stdout)![1]) > goal
+    })
     for (const one of [a, c]) rmSync(join(one.dir, 'meta'), { recursive: true })
     await Promise.all([a.start(), b.start()])
     // The restore gave c a key that the recovered metadata does not know.
@@ -164,6 +167,8 @@ describe('long: holdfast server without its first machines', () => {
     cpSync(backups, machine.path('first-backups'), { recursive: true })
     await y.start(x.joinFlags())
     await x.untilHealthy(2)
+    const known = readdirSync(machine.path('first-backups'))
+    await until('x has a backup that knows y', () => readdirSync(backups).some((name) => !known.includes(name)))
     await x.stop()
     for (const path of [backups, join(x.dir, 'meta')]) rmSync(path, { recursive: true })
     cpSync(machine.path('first-backups'), backups, { recursive: true })

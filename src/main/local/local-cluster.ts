@@ -174,8 +174,11 @@ export class LocalCluster {
     return new Promise((resolve) => {
       this.#onFailure = resolve
       this.#supervisor.onChange = () => this.save()
-      this.#supervisor.onDeath = (child, { restarts }) => void (restarts || this.#ended(child))
-      for (const child of [...this.children, this.#gateway.child]) if (child?.alive === false) void this.#ended(child)
+      const report = (child: Child): void => void this.#ended(child).catch(() => undefined)
+      this.#supervisor.onDeath = (child, { restarts }) => {
+        if (!restarts) report(child)
+      }
+      for (const child of [...this.children, this.#gateway.child]) if (child?.alive === false) report(child)
     })
   }
 

@@ -8,24 +8,22 @@ import type { Store } from '../../sdk/api/types.ts'
 import type { Enrollment } from '../enrollment/enrollment.ts'
 import { type ClusterFile, writeClusterFile } from '../local/cluster-file.ts'
 import { httpOf, isReady } from '../local/node-http.ts'
-import { securityEntry } from '../local/secure.ts'
-import { readAdminKey, securityFiles } from '../local/security-files.ts'
 import { followJobs } from '../supervisor/jobs.ts'
 import { type Child, type ChildSpec, failureOf, type Supervisor } from '../supervisor/supervisor.ts'
 import { localHost } from './addresses.ts'
 import {
   certificateOf,
   consoleArguments,
-  consoleUrl,
   gatewayArguments,
   type Layout,
   memberAddresses,
   replicatorArguments,
-  s3Endpoint,
   storageArguments,
   storagePort,
 } from './child-arguments.ts'
 import { inspectDisks } from './checks/directories.ts'
+import { clusterFileOf } from './cluster-entry.ts'
+import { MemberBackups } from './member-backups.ts'
 import { checkNotOutdated, type MetaMember } from './meta-member.ts'
 import { untilValid, withOwnClient } from './own-client.ts'
 import { createBuckets, type Presets } from './presets.ts'
@@ -62,15 +60,16 @@ export class Machine {
   readonly #tasks = new Set<Promise<void>>()
   /** The members that each running client was started with. */
   readonly #seeds = new Map<string, readonly string[]>()
+  readonly #backups: MemberBackups
   #failure: StoreError | undefined
   #isReady = false
-  #backups: { readonly id: string; readonly stop: AbortController } | undefined
   #jobs: AbortController | undefined
   #lastWritten = ''
 
   constructor(context: MachineContext, start: MachineStart) {
     this.#context = context
     this.#start = start
+    this.#backups = new MemberBackups(context.env, context.layout.settings)
   }
 
   get #assignment(): Assignment {
@@ -91,7 +90,7 @@ export class Machine {
     }
     this.#spawn(() => this.#startAll())
     if (!stopping.aborted) await new Promise((resolve) => stopping.addEventListener('abort', resolve))
-    this.#backups?.stop.abort()
+    this.#backups.stop()
     this.#jobs?.abort()
     // A hung disk can keep a backup from ending.
     await Promise.race([Promise.all(this.#tasks), sleep(slowMs, undefined, { ref: false })])
@@ -301,54 +300,20 @@ export class Machine {
     if (!this.#isReady && gatewayId !== undefined && isStale('jobs')) await this.#followJobs(gatewayId)
   }
 
-  /** Each member keeps backups on its own disks. The members are on different machines, and spread over the zones. */
   #followBackups(): void {
-    const { env, layout } = this.#context
-    const { member, name } = this.#assignment
-    const id = this.#isReady && member?.state === 'member' ? member.id : undefined
-    if (id === this.#backups?.id) return
-    this.#backups?.stop.abort()
-    this.#backups = undefined
-    if (id === undefined) return
-    const stop = new AbortController()
-    this.#backups = { id, stop }
-    const { disks, backupMs: intervalMs } = layout.settings
-    const files = certificateOf(layout.settings, 'meta', id)
-    this.#spawn(async () => {
-      const { keepBackups } = await import('../backups/keep-backups.ts')
-      await withOwnClient(env, memberAddresses(this.#assignment), files, (store) =>
-        keepBackups({ store, machine: name, disks, intervalMs, log: env.log }, stop.signal),
-      )
-    })
+    if (this.#isReady) this.#spawn(() => this.#backups.follow(this.#assignment))
   }
 
   #content(): ClusterFile {
     const { layout, supervisor } = this.#context
-    const assignment = this.#assignment
-    const { clusterId, name, host, zone, members, gatewayId } = assignment
-    const { dir, single } = layout.settings
-    const pidOf = (kind: string, id: string): number =>
-      supervisor.children.find((child) => child.kind === kind && child.id === id)?.pid ?? 0
-    // Scripts take the entry to mean that S3 can be used.
-    const serves = gatewayId !== undefined && this.#isReady
-    const { accessKeyId = '', secretAccessKey = '' } = (serves && readAdminKey(securityFiles(dir).s3Key, 's3')) || {}
-    const replicator = pidOf('replicator', 'replicator')
-    return {
-      clusterId,
-      machine: name,
-      pid: this.#stopping.signal.aborted && supervisor.children.length === 0 ? 0 : process.pid,
-      ...(single && { single }),
-      meta: members.map(({ id, address }) => ({ id, address, pid: pidOf('meta', id) })),
-      storage: [...this.#start.disks].map(([id, disks]) => {
-        return { id, address: addressOf(host, storagePort(assignment, id)), zone, pid: pidOf('storage', id), disks }
-      }),
-      ...(serves && { console: consoleUrl(layout) }),
-      ...(serves && {
-        s3: { endpoint: s3Endpoint(layout), accessKeyId, secretAccessKey, pid: pidOf('gateway', 'gateway') },
-      }),
-      ...(replicator !== 0 && { replicator: { pid: replicator } }),
-      security: securityEntry(dir),
-    }
+    const { children } = supervisor
+    const hasStopped = this.#stopping.signal.aborted && children.length === 0
+    return clusterFileOf(layout, this.#assignment, {
+      disks: this.#start.disks,
+      children,
+      isReady: this.#isReady,
+      hasStopped,
+    })
   }
 
   /** Writes cluster.json. A failure, such as a full disk, is only reported. */

@@ -120,7 +120,8 @@ function hasIdentity(dir: string): boolean {
 export async function checkNotOutdated(dir: string, clusterIncarnation: number): Promise<void> {
   const identity = await metaIdentityIn(dir).catch(() => undefined)
   if (identity === undefined || identity.clusterId === '' || identity.clusterIncarnation >= clusterIncarnation) return
-  const keep = `To keep them, stop all servers and run "${recoverCommand(dir, identity.node)}"`
+  const goal = Number.isFinite(clusterIncarnation) ? `above ${clusterIncarnation}` : "above the restored cluster's"
+  const keep = `To keep them, stop all servers and run "${recoverCommand(dir, identity.node)}" until its incarnation is ${goal}`
   const problem = 'is from before the cluster was restored or recovered, and may hold changes that the cluster has lost'
   throw new StoreError('DATA_LOST', `${metaDirectory(dir)} ${problem}. ${keep}. To give them up, move it aside`)
 }

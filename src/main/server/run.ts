@@ -57,7 +57,8 @@ export async function runServer(start: Start): Promise<void> {
   // Scripts that were written for `holdfast up` send this to the pid in cluster.json.
   process.on(reviveSignal, () => undefined)
   const stopping = new AbortController()
-  void start.stopped.then(() => stopping.abort())
+  const stop = (): void => stopping.abort()
+  start.stopped.then(stop, stop)
   const checked = await checkStart(start.values)
   const { layout, state } = checked
   const say = (line: string): void => void process.stderr.write(`holdfast: ${line}\n`)

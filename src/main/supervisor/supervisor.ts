@@ -109,7 +109,7 @@ export class Supervisor {
 
   #watch(child: Child): void {
     const startMs = performance.now()
-    void child.ended.then(() => {
+    const ended = (): void => {
       const entry = this.#entries.get(child)
       if (entry === undefined || this.#isStopping) return
       this.onChange()
@@ -118,7 +118,8 @@ export class Supervisor {
         this.#restartLater(child, entry, failureOf(child))
       }
       this.onDeath(child, entry.spec)
-    })
+    }
+    child.ended.then(ended, ended)
   }
 
   #restartLater(child: Child, entry: Entry, failure: string): void {

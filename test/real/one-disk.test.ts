@@ -49,6 +49,7 @@ describe('real processes: a cluster of one disk', () => {
   it('shows its defaults, is healthy, and says that it keeps one copy', async () => {
     await store.put('data', 'a', 'text')
     const where = ['--dir', directory]
+    await holdfast(['defaults', 'set', '--lower-replicas', ...where])
     expect(await holdfast(['defaults', ...where])).to.match(/replicas +grow, now 1\n.* BucketOwnerEnforced/)
     await until('it is healthy', async () => (await store.admin.status()).verdict === 'healthy')
     expect(await holdfast(['status', ...where])).to.include('keeps one copy')

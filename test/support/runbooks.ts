@@ -48,7 +48,7 @@ export const runbooks: readonly Runbook[] = [
   ['machine members *', { by: 'test/long/server-machines.test.ts' }],
   ['defaults', { by: 'test/real/one-disk.test.ts' }],
   ['defaults set --replicas * --object-ownership *', { by: 'test/real/one-disk.test.ts' }],
-  ['defaults set --lower-replicas', { args: 'defaults set --lower-replicas' }],
+  ['defaults set --lower-replicas', { by: 'test/real/one-disk.test.ts' }],
   ['gateway forget', { by: 'test/long/gateway-status.test.ts' }],
   ['gateway forget *', { by: 'test/long/gateway-status.test.ts' }],
   ['incident ls', { args: 'incident ls' }],

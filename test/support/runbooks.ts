@@ -43,6 +43,7 @@ export const runbooks: readonly Runbook[] = [
   ['gateway ls', { args: 'gateway ls' }],
   ['machine remove *', { by: 'test/long/machine-down.test.ts' }],
   ['machine', { args: 'machine ls' }],
+  ['machine ls', { args: 'machine ls' }],
   ['machine maintain * --for *', { by: 'test/long/server-machines.test.ts' }],
   ['machine activate *', { by: 'test/long/server-machines.test.ts' }],
   ['machine members *', { by: 'test/long/server-machines.test.ts' }],

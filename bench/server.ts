@@ -13,7 +13,7 @@ import { connect } from '../src/main/index.ts'
 import { readClusterFile } from '../src/main/local/cluster-file.ts'
 import { idleAfterSeconds } from './footprint/parts.ts'
 import { circumstances, median, nowMs, pause, rounded, say, writeResults } from './lib/figures.ts'
-import { alone, binPath, runInScratch } from './lib/processes.ts'
+import { alone, binPath, runInScratch, stopAtEnd } from './lib/processes.ts'
 import { diskTaken, familyOf, idleOf } from './lib/usage.ts'
 import { countOf, wordsOf } from './lib/words.ts'
 import { Daemons, freePorts } from './peers/daemons.ts'
@@ -42,6 +42,7 @@ async function startMachine(root: string, number: number, port: number, flags: r
   const [name, host] = [`m${number}`, `127.0.46.${number}`]
   const [daemons, dir] = [new Daemons(root), join(root, name)]
   const place = ['--data', dir, '--machine', name, '--listen', host, '--port', String(port), '--s3-tls', 'off']
+  stopAtEnd(() => daemons.stop('SIGTERM'))
   daemons.start(name, binPath, ['server', ...place, ...flags])
   const s3 = await daemons.until(`${name} is ready`, async () => readClusterFile(dir)?.s3 ?? false)
   return { ...s3, endpoints: [new URL(s3.endpoint).host], pids: daemons.pids }

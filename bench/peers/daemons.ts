@@ -86,10 +86,10 @@ export class Daemons {
     throw new Error(`waited ${waitMs / 1000} s until ${what}`, { cause: failure })
   }
 
-  /** The data is thrown away, so no server needs a clean shutdown. */
-  async stop(): Promise<void> {
+  /** The data is thrown away, so only a server that has children needs a clean shutdown. */
+  async stop(signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
     this.#isStopped = true
-    await Promise.all([...this.#children.values()].map((child) => endProcess(child, 'SIGKILL')))
+    await Promise.all([...this.#children.values()].map((child) => endProcess(child, signal)))
   }
 
   #logPath(name: string): string {

@@ -21,9 +21,7 @@ const external = [
   // Reads files of its own package.
   '@grpc/proto-loader',
   // Few processes need these, and every process holds the bundle's text in memory.
-  '@abraham/reflection',
   '@opentelemetry/api',
-  '@peculiar/x509',
   'hash-wasm',
 ]
 

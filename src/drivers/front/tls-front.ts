@@ -9,6 +9,7 @@ import { constants } from 'node:crypto'
 import type { Socket } from 'node:net'
 import { createServer, type SecureContextOptions, type Server, type TLSSocket } from 'node:tls'
 import { StoreError } from '../../model/errors.ts'
+import { every } from '../system/shared-timer.ts'
 import { Peer, recheckMs } from '../tls/peer.ts'
 import type { ServerSecurity, TlsMaterial } from '../tls/types.ts'
 import type { Connection } from './connection.ts'
@@ -45,14 +46,14 @@ export class TlsFront {
   readonly #handshakes = new WeakMap<object, (socket: TLSSocket) => void>()
   #server: { readonly tls: Server; material: TlsMaterial } | undefined
   #isScheduled = false
-  readonly #rechecks: NodeJS.Timeout
+  readonly #stopRechecks: () => void
   readonly #unlisten: () => void
 
   constructor(options: TlsFrontOptions) {
     this.#options = options
     this.#security = options.security
     this.#unauthenticated = new Unauthenticated(options.limits, (reason) => options.onBroken(new Error(reason)))
-    this.#rechecks = setInterval(() => this.#recheck(), recheckMs).unref()
+    this.#stopRechecks = every(recheckMs, () => this.#recheck())
     this.#unlisten = options.security.onChange(() => this.#recheck())
   }
 
@@ -195,7 +196,7 @@ export class TlsFront {
   }
 
   close(): void {
-    clearInterval(this.#rechecks)
+    this.#stopRechecks()
     this.#unlisten()
   }
 }

@@ -18,6 +18,7 @@ import {
   secretKeyHeader,
 } from '../../model/access/security.ts'
 import { splitAddress } from '../net/sockets.ts'
+import { every } from '../system/shared-timer.ts'
 import { dnsName, hostsOf, namesHost } from './identity.ts'
 import { Peer, printable, recheckMs } from './peer.ts'
 import type { ClientSecurity, TlsMaterial } from './types.ts'
@@ -138,7 +139,7 @@ export class Dialer {
   readonly #attempts = new Set<() => void>()
   /** The peer is undefined for plain text. */
   readonly #open = new Map<Socket, Peer | undefined>()
-  #rechecks: NodeJS.Timeout | undefined
+  #stopRechecks: (() => void) | undefined
 
   /** `timeoutMs` limits a whole attempt. */
   constructor(security: ClientSecurity, timeoutMs: number) {
@@ -249,12 +250,12 @@ export class Dialer {
 
   #watch(socket: Socket, peer: Peer | undefined): void {
     this.#open.set(socket, peer)
-    this.#rechecks ??= setInterval(() => this.#recheck(), recheckMs).unref()
+    this.#stopRechecks ??= every(recheckMs, () => this.#recheck())
     socket.once('close', () => {
       this.#open.delete(socket)
       if (this.#open.size > 0) return
-      clearInterval(this.#rechecks)
-      this.#rechecks = undefined
+      this.#stopRechecks?.()
+      this.#stopRechecks = undefined
     })
   }
 

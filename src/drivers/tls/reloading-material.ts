@@ -8,6 +8,8 @@
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import type { Clock, Timer } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
+import { untilNextPeriod } from '../system/shared-timer.ts'
+import { stampOf } from './file-stamps.ts'
 import { formatTime } from './identity.ts'
 import {
   type CheckedMaterial,
@@ -65,10 +67,18 @@ export async function watchMaterial(
 
   let last = Promise.resolve()
   const reload = (): Promise<void> => (last = last.then(readAgain))
+  let stamp: string | undefined
+  async function poll(): Promise<void> {
+    const now = await stampOf([sources.ca, sources.cert, sources.key])
+    if (now !== undefined && now === stamp && reported === undefined) return
+    stamp = now
+    await reload()
+  }
   let isStopped = false
   let timer: Timer
   const schedule = (): void => {
-    if (!isStopped) timer = clock.after(reloadIntervalMs, () => void reload().then(schedule))
+    const waitMs = untilNextPeriod(clock.monotonicMs(), reloadIntervalMs)
+    if (!isStopped) timer = clock.after(waitMs, () => void poll().then(schedule))
   }
   schedule()
   return {

@@ -4,6 +4,8 @@ import { createSecureContext } from 'node:tls'
 import type { CertificateValidity } from '../../model/access/certificate-expiry.ts'
 import { asStoreError } from '../../model/errors.ts'
 import type { WebCertificate } from '../net/http-web.ts'
+import { untilNextPeriod } from '../system/shared-timer.ts'
+import { stampOf } from './file-stamps.ts'
 import { validityOf, validityProblem } from './identity.ts'
 import { parseCertificates, parsePrivateKey, readPem, refused } from './pem.ts'
 
@@ -45,7 +47,11 @@ export async function watchWebCertificate(
   let current = await load(files)
   let reported = ''
   let isClosed = false
+  let stamp: string | undefined
   const reload = async (): Promise<void> => {
+    const now = await stampOf([files.cert, files.key])
+    if (now !== undefined && now === stamp && reported === '') return
+    stamp = now
     try {
       current = await load(files, current)
       reported = ''
@@ -55,12 +61,15 @@ export async function watchWebCertificate(
       reported = message
     }
   }
-  const timer = setTimeout(() => {
-    reload().then(
-      () => isClosed || timer.refresh(),
-      () => undefined,
-    )
-  }, reloadMs).unref()
+  let timer: NodeJS.Timeout
+  const schedule = (): void => {
+    if (isClosed) return
+    timer = setTimeout(
+      () => void reload().then(schedule, schedule),
+      untilNextPeriod(performance.now(), reloadMs) + 1,
+    ).unref()
+  }
+  schedule()
   return {
     current: () => current,
     validity: () => current.validity,

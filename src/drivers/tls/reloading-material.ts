@@ -68,12 +68,13 @@ export async function watchMaterial(
   let last = Promise.resolve()
   const reload = (): Promise<void> => (last = last.then(readAgain))
   let stamp: string | undefined
-  async function poll(): Promise<void> {
+  async function readIfChanged(): Promise<void> {
     const now = await stampOf([sources.ca, sources.cert, sources.key])
     if (now !== undefined && now === stamp && reported === undefined) return
     stamp = now
-    await reload()
+    await readAgain()
   }
+  const poll = (): Promise<void> => (last = last.then(readIfChanged))
   let isStopped = false
   let timer: Timer
   const schedule = (): void => {

@@ -165,7 +165,7 @@ compact-rate: 10M/s
         `unknown environment variable "${name}" is ignored: did you mean HOLDFAST_GC_GRACE?`,
       ])
     }
-    expect(unknownVariableWarnings({ HOLDFAST_BANANA: '1', HOLDFAST_PORT: '7400' })).to.have.length(2)
+    expect(unknownVariableWarnings({ HOLDFAST_BANANA: '1', HOLDFAST_ADMIN_PORT: '8400' })).to.have.length(2)
     const pod = { HOLDFAST_SERVICE_HOST: 'a', HOLDFAST_META_PORT: 'tcp://a:1', HOLDFAST_PORT_7400_TCP: 'a', HOME: '/' }
     expect(unknownVariableWarnings(pod)).to.deep.equal([])
   })

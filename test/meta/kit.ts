@@ -90,6 +90,7 @@ class FakeControl {
     const awaited = (disk: number) => this.awaitedDisks.find((one) => one.disk === disk)
     const controllers = {
       topology: {
+        limited: (requested: number) => requested,
         members: { count: { machine: new Set(this.machines).size, node: 4, disk: 4 } },
         locationOf: (disk: number) => ({ disk, node: `n${disk}`, machine: this.machines.charAt(disk - 1) }),
         nodes: this.versions.map((node) => ({ id: node.id, record: { mode: 'active', addresses: [] } })),

@@ -108,7 +108,8 @@ describe('storage node faults', () => {
   })
 
   it('aborts a put that receives no data on an active stream, and frees its memory', async () => {
-    world.env = { ...world.env, clock: fastClock(50) }
+    let speed = 50
+    world.env = { ...world.env, clock: fastClock(() => speed) }
     const { address } = await world.readyNode('s1', { arenaBytes: 9 * MiB, metaSilenceMs: 200_000 })
     const client = new ChunkClient(world.env, address)
     client.stream.send({ request: 1, putBegin: { id: 60, length: 8 * MiB } })
@@ -119,6 +120,8 @@ describe('storage node faults', () => {
       return client.answered(1)
     }, 'it is given up')
     expect(client.failures.get(1)?.code).equal('TIMEOUT')
+    // The next put must not time out while its bytes cross the socket.
+    speed = 1
     const other = new ChunkClient(world.env, address)
     const whole = chunkBytes(8 * MiB)
     other.put(1, { id: 61, ...world.sums(whole) }, whole)

@@ -53,6 +53,7 @@ const alone = [
   'endpoint-cuts',
   'history',
   'large',
+  'server-container',
   'upgrade',
 ]
 /** Long tests that only compute. */

@@ -18,14 +18,14 @@ interface FastTimer {
  * A clock that runs `speed` times as fast as real time, but only while this process runs. A busy machine therefore
  * causes no timeouts.
  */
-export function fastClock(speed: number): Clock {
+export function fastClock(speed: number | (() => number)): Clock {
   const timers = new Set<FastTimer>()
   let nowMs = 0
   let seenMs = performance.now()
   let ticking = false
   const look = (): number => {
     const machineMs = performance.now()
-    nowMs += Math.min(machineMs - seenMs, lookMaxMs) * speed
+    nowMs += Math.min(machineMs - seenMs, lookMaxMs) * (typeof speed === 'number' ? speed : speed())
     seenMs = machineMs
     return nowMs
   }

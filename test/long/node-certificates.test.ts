@@ -34,6 +34,8 @@ describe('node certificates in a running cluster', function () {
       role: cluster.node(id).kind,
       node: id,
       hosts: ['127.0.0.1'],
+      // Each lasts a year, because the warning comes later for a shorter one.
+      notBeforeMs: Date.now() + (days - 365) * dayMs,
       notAfterMs: Date.now() + days * dayMs,
     }
     await issueNodeFiles(cluster.certificates, request, { replace: true })

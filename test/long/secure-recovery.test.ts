@@ -90,7 +90,7 @@ describe('real processes: recovery in mode required', () => {
     }
   })
 
-  it('a member with a wrong or missing master key says so and ends (security rule 9)', async () => {
+  it('a member with a wrong or missing master key ends, and a new one is refused (security rule 9)', async () => {
     await cluster.untilAgreed()
     await cluster.kill('m3', 'SIGTERM')
     startWith('m3', [])
@@ -99,12 +99,11 @@ describe('real processes: recovery in mode required', () => {
     const wrong = await cluster.ended('m3')
     expect([wrong.code, wrong.stderr.includes('the master key is wrong')]).to.deep.equal([7, true])
 
-    // A new member learns the recorded key only from the log.
     await cluster.newMeta('m4')
     startWith('m4', otherKey)
-    const adding = cluster.run(['meta', 'add', `m4=${cluster.node('m4').address}`, '--timeout', '5s'])
-    expect((await cluster.ended('m4')).stderr).to.match(/the master key is wrong/)
-    await adding
+    const added = await cluster.run(['meta', 'add', `m4=${cluster.node('m4').address}`])
+    expect([added.code, added.stderr.includes('master key')], added.stderr).to.deep.equal([4, true])
+    await cluster.kill('m4')
   })
 
   it('meta recover sees a member that still runs, checks the master key and keeps the mode (security rule 9)', async () => {

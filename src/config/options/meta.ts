@@ -88,6 +88,7 @@ export const metaOptions: readonly ConfigOption[] = [
   {
     name: 'peers',
     type: 'list',
+    form: 'last',
     fallback: undefined,
     required: true,
     value: 'm1=H:P,...',

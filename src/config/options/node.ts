@@ -13,6 +13,7 @@ export const listenOption: ConfigOption = {
 export const advertiseOption: ConfigOption = {
   name: 'advertise',
   type: 'list',
+  form: 'last',
   fallback: undefined,
   value: 'H:P[,H:P]',
   doc: 'addresses at which others reach this node, tried in order; default: the listen address; required if that is a wildcard',

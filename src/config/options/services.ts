@@ -108,7 +108,7 @@ export const consoleOptions = table(
     'listen address; on a cluster without TLS, anyone who can reach it can read object names',
     '127.0.0.1',
   ),
-  list('name', 'HOST,...', 'allowed host names, besides IP addresses and localhost'),
+  { ...list('name', 'HOST,...', 'allowed host names, besides IP addresses and localhost'), form: 'last' },
   httpsCertificate,
   tlsKey,
   flag('tls-proxy', 'a reverse proxy in front of the console terminates TLS'),

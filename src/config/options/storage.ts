@@ -10,6 +10,7 @@ export const storageOptions: readonly ConfigOption[] = [
   {
     name: 'disk',
     type: 'list',
+    form: 'last',
     fallback: undefined,
     required: true,
     value: 'DIR[,DIR]',
@@ -22,7 +23,15 @@ export const storageOptions: readonly ConfigOption[] = [
     value: 'refuse|accept',
     doc: 'how to treat an empty directory while a disk with needed replicas is missing: refuse it (the disk may be unmounted) or accept it as a new disk; accept is only allowed as a flag and applies to one start',
   },
-  { name: 'meta', type: 'list', fallback: undefined, required: true, value: 'H:P,...', doc: 'addresses of meta nodes' },
+  {
+    name: 'meta',
+    type: 'list',
+    form: 'last',
+    fallback: undefined,
+    required: true,
+    value: 'H:P,...',
+    doc: 'addresses of meta nodes',
+  },
   machineOption,
   { name: 'zone', type: 'text', fallback: 'default', value: 'Z', doc: 'failure domain: replicas spread over zones' },
   {

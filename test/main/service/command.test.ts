@@ -31,9 +31,9 @@ describe('the options of a service', () => {
     run: () => Promise.resolve(),
   }
 
-  it('keep every value of a repeated list flag', () => {
+  it('treat a repeated list flag as release 0.3 did', () => {
     const values = parse(storageService, '--id s1 --listen h:1 --meta m1 --disk /a --meta m2 --disk /b,/c')
-    expect(values).to.deep.include({ disk: ['/a', '/b', '/c'], meta: ['m1', 'm2'] })
+    expect(values).to.deep.include({ disk: ['/b', '/c'], meta: ['m2'] })
     expect(parse(s3Service, '--domain a --domain b,c')['domain']).to.deep.equal(['a', 'b', 'c'])
   })
 

@@ -78,7 +78,7 @@ async function remove(run: Run, name: string, flags: MachineFlags): Promise<void
       run.surroundings.stderr.write(`${name} is not removed yet: ${advice}\n`)
     }
     if (error.code !== 'NO_QUORUM') throw error
-    const advice = 'if most of them are lost for good, see "holdfast help metadata/recovery"'
+    const advice = 'if most of them are permanently lost, see "holdfast help metadata/recovery"'
     throw new StoreError(error.code, `${error.message}; ${advice}`, { cause, outcome: error.outcome })
   }
 }

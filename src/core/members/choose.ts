@@ -180,7 +180,7 @@ function followJoiner(facts: ClusterFacts, joiner: MachineFacts): MemberStep | u
 }
 
 /**
- * A cluster that has five voters keeps five. Nobody retires whose replacement did not arrive, because the reason may
+ * A cluster that has five voters keeps five. No member retires before its replacement has arrived, because the reason may
  * be gone by the time another machine is available.
  */
 function settledPlan(facts: ClusterFacts): MemberPlan {

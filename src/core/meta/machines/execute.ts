@@ -30,7 +30,7 @@ function putAuthority(tx: Transaction, record: AuthorityRecord): void {
   tx.effect({ kind: 'machines' })
 }
 
-const nobody: KeyOwner = { name: '', number: 0 }
+const noOwner: KeyOwner = { name: '', number: 0 }
 
 function ownerOf(tx: Transaction, keyId: string): KeyOwner | undefined {
   const key = keyId === '' ? undefined : tx.get(keys.accessKey(keyId), keyRecord)
@@ -55,8 +55,8 @@ export function executeMachineCommand(tx: Transaction, command: MachineCommand):
       return putAuthority(tx, {
         ...fields,
         exportedCheck: before?.exportedCheck ?? '',
-        adminUser: ownerOf(tx, fields.adminKeyId) ?? before?.adminUser ?? nobody,
-        s3User: ownerOf(tx, fields.s3KeyId) ?? before?.s3User ?? nobody,
+        adminUser: ownerOf(tx, fields.adminKeyId) ?? before?.adminUser ?? noOwner,
+        s3User: ownerOf(tx, fields.s3KeyId) ?? before?.s3User ?? noOwner,
       })
     }
     case 'noteMasterKeyExport':

@@ -24,9 +24,9 @@ import { camelCase, declareService, type Service, type Start } from './command.t
 function flagsOf(options: readonly ConfigOption[], values: ConfigValues): object {
   const entries = options
     .filter(({ name }) => values.byName[name] !== undefined && values.places[name] !== environmentName(name))
-    .map(({ name, type, form }) => {
+    .map(({ name, type }) => {
       const value = type === 'flag' ? switchOf(values, name) : values.byName[name]
-      return [camelCase(name), form === 'last' ? String(value) : value]
+      return [camelCase(name), name === 'meta' ? String(value) : value]
     })
   return Object.fromEntries(entries)
 }

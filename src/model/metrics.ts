@@ -230,6 +230,14 @@ export const metricTable = {
   holdfast_scrub_read_bytes_total: counter('storage', 'Bytes read from disk by the scrub.', 'path'),
 
   // The S3 gateway.
+  holdfast_local_read_bytes_total: counter(
+    'gateway',
+    'Bytes read directly from local disks. An NBD gateway counts them too.',
+  ),
+  holdfast_local_read_fallbacks_total: counter(
+    'gateway',
+    'Local reads that failed and were repeated through the node.',
+  ),
   holdfast_s3_broken_responses_total: counter('gateway', 'Answers that did not reach the client completely.'),
   holdfast_s3_connections: gauge('gateway', 'Open connections of S3 clients.'),
   holdfast_s3_errors_total: counter('gateway', 'Requests answered with an error, by its S3 code.', 'code'),

@@ -3,6 +3,7 @@
 import type { Clock } from './clock.ts'
 import type { Entropy } from './entropy.ts'
 import type { ErasureKernel } from './erasure/kernel.ts'
+import type { LocalDisks } from './files.ts'
 import type { Hasher } from './hasher.ts'
 import type { Log } from './log.ts'
 import type { Metrics } from './metrics.ts'
@@ -24,6 +25,8 @@ export interface Env {
   readonly erasureKernel?: ErasureKernel | undefined
   /** Present in every node process. A client has none, and a simulated node without it is in mode `off`. */
   readonly security?: NodeSecurity | undefined
+  /** Present only in a gateway that shares a machine with storage nodes. */
+  readonly localDisks?: LocalDisks | undefined
   /** Present only when traces are recorded. */
   readonly tracer?: Tracer | undefined
 }

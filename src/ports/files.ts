@@ -15,3 +15,20 @@ export interface Files {
   /** Bytes that may still be written to the filesystem of this directory. */
   freeBytes(): Promise<number>
 }
+
+/** A position in a disk's log. */
+export interface ExtentLocation {
+  readonly diskId: string
+  readonly extent: number
+  readonly offset: number
+  /** Reads should bypass the page cache. */
+  readonly cold: boolean
+}
+
+/** Read access to the files of the storage nodes on this machine. The nodes may change them at any time. */
+export interface LocalDisks {
+  /** True if this node's files are expected to be readable now. */
+  has(node: string): boolean
+  /** Reads `length` unverified bytes, `skip` bytes after `location`. They may be returned to `pieceMemory`. */
+  read(location: ExtentLocation, skip: number, length: number): Promise<Uint8Array>
+}

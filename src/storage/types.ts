@@ -3,6 +3,7 @@
  * log and index). The engine knows nothing of nodes, meta or the network.
  */
 
+import type { ExtentLocation } from '../ports/files.ts'
 import type { IoKind } from '../core/health/disk.ts'
 import type { ChunkId } from '../model/ids.ts'
 import type { ScrubStatus } from '../model/disks/scrub.ts'
@@ -60,6 +61,10 @@ export interface ChunkReader {
    * that may be buffered, in whole frames (default one), and `unhurried` means that no client is waiting.
    */
   next(room?: number, unhurried?: boolean): Promise<Uint8Array | undefined>
+  /** Instead of `next`: where its first byte is, for a client that reads the file itself. Absent for bytes in the index. */
+  locate?(): Omit<ExtentLocation, 'diskId'>
+  /** Instead of `next`: a part of its range, unverified. `offset` counts from the start of the chunk. */
+  readExact?(offset: number, length: number): Promise<Uint8Array | undefined>
   /** Must be called; lets the extent be recycled. */
   close(): void
 }

@@ -13,6 +13,7 @@ export const optionsWithVariable: readonly string[] = ['meta', 'profile', 'ca', 
 const tlsKey = file('tls-key', 'private key of --tls-cert')
 const httpsCertificate = file('tls-cert', 'serve HTTPS with this certificate, which is reloaded when the file changes')
 const waitForCluster = text('timeout', 'TIME', 'how long the start waits for the cluster (default: no limit)')
+const localDisk = list('local-disk', 'DIR,...', 'disks of storage nodes on this machine, whose files are read directly')
 
 function adminPort(fallback: string): ConfigOption {
   return text('admin-port', '[HOST:]PORT|off', `port of /livez, /readyz and /metrics (default: ${fallback})`)
@@ -54,6 +55,7 @@ export const s3Options = table(
   ),
   text('region', 'NAME', 'region to report; requests may be signed for any', 'us-east-1'),
   text('zone', 'NAME', 'read from replicas in this zone first'),
+  localDisk,
   text('write', 'all|quorum|one', 'replicas that are synced before a write is answered', 'quorum'),
   text('workers', 'N', 'processes that share the port', '1'),
   { ...text('access-log', 'on|off', 'write a JSON line on stderr for each request', 'on'), type: 'switch' },
@@ -83,6 +85,7 @@ export const nbdOptions = table(
   },
   flag('write-through', 'answer a write only when it is durable'),
   flag('read-only', 'refuse all writes'),
+  localDisk,
   file('tls-cert', 'require TLS with this certificate, which is reloaded when the file changes'),
   tlsKey,
   file('tls-client-ca', 'serve only clients with a certificate from this CA; required with --tls-cert'),

@@ -36,7 +36,7 @@ const openFd = promisify(open)
 const closeFd = promisify(close)
 const syncFd = promisify(fdatasync)
 const statFd = promisify(fstat)
-const cachedReads = new CachedReads()
+export const cachedReads = new CachedReads()
 
 function nameOf(number: number): string {
   assert(number <= numberMax, 'an extent has a number that a listing knows')
@@ -73,7 +73,7 @@ function writeOnce(fd: number, bytes: Uint8Array, offset: number, at: number): P
 }
 
 /** Uses one promise per read, even in the rare case that it needs several system calls. */
-function readAt(fd: number, into: Uint8Array, offset: number): Promise<number> {
+export function readAt(fd: number, into: Uint8Array, offset: number): Promise<number> {
   return new Promise((resolve, reject) => {
     const readFrom = (at: number): void => {
       read(fd, into, at, into.length - at, offset + at, (error, count) => {

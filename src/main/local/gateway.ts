@@ -113,6 +113,7 @@ export class LocalGateway {
       const listen = ['--listen', `${upHost}:${port}`, '--grpc-listen', grpc]
       const meta = plan.meta.map(({ address }) => address).join(',')
       const args = ['s3', '--id', gatewayId, ...listen, '--meta', meta, '--drain', '5s', ...gatewayFlags(plan)]
+      args.push('--local-disk', plan.storage.flatMap(({ disks }) => disks).join(','))
       const spec = { id: gatewayId, kind: 'gateway', title: gatewayTitle, args: () => args, restarts: false } as const
       const child = this.#supervisor.start(spec)
       if (await becomesReady(child, port, signal)) return { child, port, grpc }

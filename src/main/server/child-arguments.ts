@@ -99,7 +99,12 @@ function httpsFlags({ settings }: Layout, id: string): Record<string, string> {
   return { 'tls-cert': cert, 'tls-key': key }
 }
 
-export function gatewayArguments(layout: Layout, assignment: Assignment, id: string): string[] {
+export function gatewayArguments(
+  layout: Layout,
+  assignment: Assignment,
+  id: string,
+  disks: readonly string[] = [],
+): string[] {
   const { settings, addresses } = layout
   const flags = words('s3', {
     ...clientFlags(layout, assignment, id),
@@ -107,6 +112,7 @@ export function gatewayArguments(layout: Layout, assignment: Assignment, id: str
     listen: addressOf(addresses.webListen, addresses.s3Port),
     machine: assignment.name,
     zone: assignment.zone,
+    'local-disk': disks.join(',') || undefined,
     // The supervisor kills a child after ten seconds, and Docker the whole container.
     drain: '5s',
     config: settings.s3Config,

@@ -217,7 +217,7 @@ export class Machine {
   #startServices(id: string): string {
     const { layout } = this.#context
     this.#startChild({ id: 'gateway', kind: 'gateway', title: 'the S3 gateway' }, (now) =>
-      gatewayArguments(layout, now, id),
+      gatewayArguments(layout, now, id, [...this.#start.disks.values()].flat()),
     )
     this.#startChild({ id: 'console', kind: 'gateway', title: 'the console' }, (now) =>
       consoleArguments(layout, now, id),

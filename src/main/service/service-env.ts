@@ -1,6 +1,8 @@
 /** The drivers of a long-running client. It runs for longer than a certificate is valid, so it follows the files. */
 
 import { usesTls } from '../../config/client-security.ts'
+import { decodeIdentity, type DiskIdentity } from '../../core/chunk/identity.ts'
+import { NodeLocalDisks } from '../../drivers/fs/local-disks.ts'
 import { createNodeClock } from '../../drivers/system/clock.ts'
 import { createJsonLog } from '../../drivers/telemetry/log-json.ts'
 import type { NodeRole } from '../../drivers/telemetry/metrics-text.ts'
@@ -53,9 +55,25 @@ export async function watchCertificate(
   return certificate
 }
 
+function openLocalDisks(directories: readonly string[], env: NodeEnv, cleanups: Cleanups): NodeLocalDisks | undefined {
+  if (directories.length === 0) return undefined
+  const parse = (content: Uint8Array): DiskIdentity | undefined => {
+    const found = decodeIdentity(content, env.hasher.sumInto.bind(env.hasher))
+    return found.kind === 'ok' ? found.identity : undefined
+  }
+  const disks = new NodeLocalDisks(directories, parse, env.clock)
+  cleanups.add(() => disks.close())
+  return disks
+}
+
 /** `fields` go into every log line. */
 export async function openServiceEnv(
-  { connection, tls, clientCa }: Pick<ServiceSettings, 'connection' | 'tls' | 'clientCa'>,
+  {
+    connection,
+    tls,
+    clientCa,
+    localDisks = [],
+  }: Pick<ServiceSettings, 'connection' | 'tls' | 'clientCa' | 'localDisks'>,
   role: NodeRole,
   fields: LogFields,
   cleanups: Cleanups,
@@ -71,7 +89,8 @@ export async function openServiceEnv(
   const clients = clientCa === undefined ? undefined : await watch({ ca: clientCa })
   const clientSecurity = material && { material: () => material.current(), allowsPlainText: () => false, credentials }
   const certificate = await watchCertificate(tls, log, cleanups)
-  const env = await createNodeEnv({ role, fields, clientSecurity })
+  const drivers = await createNodeEnv({ role, fields, clientSecurity })
+  const env = { ...drivers, localDisks: openLocalDisks(localDisks, drivers, cleanups) }
   const certificates = (): CertificateValidity[] => [
     ...(material?.current().validities ?? []),
     ...(certificate ? [certificate.validity()] : []),

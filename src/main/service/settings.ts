@@ -15,6 +15,7 @@ export interface ServiceFlags extends CommonOptions {
   readonly tlsKey?: string
   readonly adminPort?: string | undefined
   readonly metricsTokenFile?: string
+  readonly localDisk?: readonly string[]
 }
 
 export interface ListenAddress {
@@ -28,6 +29,8 @@ export interface ServiceSettings {
   readonly tls?: WebCertificate | undefined
   /** The path of the CAs that sign the certificates of those clients. */
   readonly clientCa?: string | undefined
+  /** The directories whose chunks are read directly. */
+  readonly localDisks?: readonly string[] | undefined
   /** Where /livez, /readyz and /metrics are served, if anywhere. */
   readonly admin: ListenAddress | undefined
   readonly metricsToken: string | undefined
@@ -69,7 +72,9 @@ export function serviceSettings(
     )
   }
   if (meta === '') throw new StoreError('USAGE', '--meta is empty: give host:port, or leave it out')
+  if (flags.localDisk?.includes('')) throw invalidFlag('local-disk', '', 'give the --disk of a storage node')
   return {
+    localDisks: flags.localDisk,
     tls: cert && key ? { cert, key } : undefined,
     admin: adminAddress(flags.adminPort ?? 'off', host),
     metricsToken: metricsTokenFile === undefined ? undefined : readMetricsToken(metricsTokenFile),

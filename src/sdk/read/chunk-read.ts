@@ -20,6 +20,7 @@ import { onAbort } from '../../base/async/on-abort.ts'
 import type { Release } from '../../base/async/semaphore.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import { isUntrusted, needsRenewal, renewalDelayMs } from '../transport/capabilities.ts'
+import type { IsIntact } from '../transport/exact-check.ts'
 import type { MetaCaller } from '../meta/calls.ts'
 import {
   abortError,
@@ -68,6 +69,8 @@ interface Failures {
 interface Wanted extends PacedRange {
   readonly chunk: LocatedChunk
   readonly member?: MemberOptions
+  /** Lets a node send just this range instead of whole blocks. */
+  readonly isIntact?: IsIntact | undefined
 }
 
 interface MemberOptions {
@@ -107,8 +110,9 @@ export function readChunk(
   to: number,
   give: (bytes: Uint8Array) => void,
   signal: AbortSignal,
+  isIntact?: IsIntact,
 ): Promise<void> {
-  return startRead(deps, { chunk, from, to, give, signal })
+  return startRead(deps, { chunk, from, to, give, signal, isIntact })
 }
 
 /** Reads a source for decoding. It tries each replica once, never decodes, and rejects with a replica's failure. */

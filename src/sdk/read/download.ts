@@ -26,6 +26,7 @@ import type { StripeReads } from './stripes/stripe-reads.ts'
 import { limited, Scope, throwIfAborted, withSignal } from '../call/scope.ts'
 import type { OperationTrace } from '../call/trace.ts'
 import { blocksOfSlice, type ObjectKey, SpanDecryptor } from '../encryption/decrypt.ts'
+import type { IsIntact } from '../transport/exact-check.ts'
 import type { CallLimits, ObjectEntry, StreamOptions } from '../api/types.ts'
 
 /** Read-ahead limits of one read. */
@@ -421,6 +422,7 @@ export async function downloadWhole(
   span: Span,
   callLimits: CallLimits,
   out: Uint8Array = allocateOutput(span.end - span.start),
+  isIntact?: IsIntact,
 ): Promise<Uint8Array> {
   let given = 0
   if (opened.key !== undefined) {
@@ -448,7 +450,7 @@ export async function downloadWhole(
     if (only === undefined) await readAll(deps, opened, span, callLimits, placeOf)
     else {
       await limited(deps.env.clock, callLimits, 'get', (signal) =>
-        readChunk(deps, only.chunk, only.from, only.to, placeOf(only), signal),
+        readChunk(deps, only.chunk, only.from, only.to, placeOf(only), signal, isIntact),
       )
     }
     checkGiven(given, span)

@@ -9,6 +9,7 @@ import type { CallLimits, StoredVersion } from '../api/types.ts'
 import { headOf } from '../attributes/from-wire.ts'
 import type { OperationTrace } from '../call/trace.ts'
 import { checkWholeNumber } from '../call/validate.ts'
+import type { IsIntact } from '../transport/exact-check.ts'
 import type { ReadClaim } from './claims.ts'
 import { download, type DownloadDeps, downloadWhole, type OpenedObject, type Reading } from './download.ts'
 
@@ -104,6 +105,16 @@ export class OpenedVersion implements StoredVersion {
   static readInto(version: OpenedVersion, start: number, out: Uint8Array): Promise<Uint8Array> {
     const source = version.#source
     return downloadWhole(version.#begin, source.opened.manifest, { start, end: start + out.length }, source, out)
+  }
+
+  /**
+   * Like `readInto`, but moves no whole blocks if `isIntact` accepts the bytes. Otherwise they are verified against the
+   * manifest as usual, and `isIntact` is not asked.
+   */
+  static readChecked(version: OpenedVersion, start: number, out: Uint8Array, isIntact: IsIntact): Promise<Uint8Array> {
+    const source = version.#source
+    const span = { start, end: start + out.length }
+    return downloadWhole(version.#begin, source.opened.manifest, span, source, out, isIntact)
   }
 
   /** Claims the version for reads with `readInto`. */

@@ -1,14 +1,15 @@
 /** Reads a range of a chunk from one replica and verifies it, and probes disks that were unavailable. */
 
 import type { Release } from '../../base/async/semaphore.ts'
-import type { Sum } from '../../core/chunk/sums.ts'
-import type { StoreError } from '../../model/errors.ts'
+import { StoreError } from '../../model/errors.ts'
 import { limits } from '../../model/limits.ts'
 import type { Env } from '../../ports/env.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { noTrace, type Trace } from '../call/trace.ts'
 import { BlockCheck } from '../transport/block-check.ts'
 import type { ChunkStreams, GetReceiver } from '../transport/chunk-streams.ts'
+import { ExactCheck, type IsIntact } from '../transport/exact-check.ts'
+import { localBytesMin, localPieces } from '../transport/local-pieces.ts'
 import type { ReadPolicy } from '../transport/read-policy.ts'
 import { type Candidate, weightOf } from '../transport/replica-choice.ts'
 import type { Target } from '../transport/target.ts'
@@ -34,7 +35,9 @@ export interface StreamDeps {
 
 interface ReplicaRange {
   readonly chunk: LocatedChunk
+  readonly from: number
   readonly to: number
+  readonly isIntact?: IsIntact | undefined
   /** `damaged`: ask for the intact blocks of a replica even if its node has quarantined it. */
   readonly member?: { readonly damaged: boolean }
 }
@@ -46,14 +49,28 @@ export interface ReplicaOwner {
   failed(replica: ReplicaRead, error: StoreError): void
 }
 
+/**
+ * - `blocks`: the node verifies and sends whole blocks.
+ * - `exact`: the node sends only the wanted bytes, for which the caller has a checksum.
+ * - `local`: the node names a place in its files, and the client reads whole blocks there.
+ *
+ * A node may answer any request as `blocks`. The other modes continue as `blocks` after any doubt.
+ */
+type Mode = 'blocks' | 'exact' | 'local'
+type RunningGet = ReturnType<ChunkStreams['get']>
+
 /** A read from one replica. */
 export class ReplicaRead implements GetReceiver {
   readonly #read: ReplicaOwner
   readonly #deps: StreamDeps
   readonly #policy: ReadPolicy
   readonly #wanted: ReplicaRange
-  readonly #check: BlockCheck
-  readonly #get: { cancel(): void; readonly streamBytes: number }
+  readonly #damaged: boolean
+  readonly #capability: Uint8Array | undefined
+  #mode: Mode
+  /** Undefined until the node has begun its answer. */
+  #check: BlockCheck | ExactCheck | undefined
+  #get: RunningGet
   readonly #weight: number
   /** Releases its read slot at the node. */
   readonly #releaseSlot: Release
@@ -77,8 +94,6 @@ export class ReplicaRead implements GetReceiver {
     at: number,
     releaseSlot: Release,
   ) {
-    const { hasher, clock } = deps.env
-    const sumInto: Sum = hasher.sumInto.bind(hasher)
     this.#read = read
     this.#deps = deps
     this.#policy = deps.streams.readPolicy
@@ -87,29 +102,92 @@ export class ReplicaRead implements GetReceiver {
     this.#weight = weightOf(wanted.to - at)
     this.#releaseSlot = releaseSlot
     this.at = at
-    this.askedMs = clock.monotonicMs()
+    this.askedMs = deps.env.clock.monotonicMs()
     this.unitMs = this.askedMs
-    this.#check = new BlockCheck(wanted.chunk, at, wanted.to, sumInto, (bytes) => read.take(this, bytes))
     this.#policy.choice.asked(target, this.#weight)
-    const damaged = state === 'corrupt' || wanted.member?.damaged === true
-    const { id, capabilities } = wanted.chunk
-    const capability = capabilities?.of(target.node)
-    this.serial = capabilities?.serial ?? 0
-    this.#get = deps.streams.get(
-      target,
-      { id, offset: at, length: wanted.to - at, trace: deps.trace ?? noTrace, damaged, capability },
-      this,
-    )
+    this.#damaged = state === 'corrupt' || wanted.member?.damaged === true
+    this.#capability = wanted.chunk.capabilities?.of(target.node)
+    this.serial = wanted.chunk.capabilities?.serial ?? 0
+    this.#mode = this.#firstMode()
+    this.#get = this.#ask()
+  }
+
+  #firstMode(): Mode {
+    const { to, isIntact } = this.#wanted
+    if (this.#damaged || this.#deps.streams.pacedReads !== undefined) return 'blocks'
+    if (isIntact !== undefined && this.at === this.#wanted.from && to - this.at <= limits.blockBytes) return 'exact'
+    return to - this.at >= localBytesMin && this.#deps.env.localDisks?.has(this.target.node) === true
+      ? 'local'
+      : 'blocks'
+  }
+
+  #ask(): RunningGet {
+    const { chunk, to } = this.#wanted
+    const fields = {
+      id: chunk.id,
+      offset: this.at,
+      length: to - this.at,
+      trace: this.#deps.trace ?? noTrace,
+      damaged: this.#damaged,
+      capability: this.#capability,
+      exact: this.#mode === 'exact',
+      local: this.#mode === 'local',
+    }
+    return this.#deps.streams.get(this.target, fields, this)
+  }
+
+  /** Only the node can tell a corrupt replica from a moved one, and quarantine it. */
+  #fallBack(): void {
+    this.#get.cancel()
+    this.#mode = 'blocks'
+    this.#check = undefined
+    this.#get = this.#ask()
   }
 
   begin(begin: holdfast.v1.GetBegin): void {
+    const { chunk, to, isIntact } = this.#wanted
+    const { hasher, localDisks } = this.#deps.env
+    const give = (bytes: Uint8Array): void => this.#read.take(this, bytes)
     this.#policy.choice.heard(this.target, this.#policy.nowMs())
-    this.#check.begin(begin)
+    if (this.#check !== undefined) throw this.#refuse('the node began its answer twice')
+    if (begin.exact && !begin.location && this.#mode === 'exact' && isIntact !== undefined) {
+      this.#check = new ExactCheck(to - this.at, isIntact, give, () => this.#fallBack())
+      return
+    }
+    const check = new BlockCheck(chunk, this.at, to, hasher.sumInto.bind(hasher), give)
+    check.begin(begin)
+    this.#check = check
+    if (!begin.location) return
+    if (this.#mode !== 'local' || localDisks === undefined)
+      throw this.#refuse('the node sent a location, not the bytes')
+    void this.#readLocally(localPieces(localDisks, begin.location, begin.bytes))
+  }
+
+  async #readLocally(pieces: Iterable<Promise<Uint8Array>>): Promise<void> {
+    const { log, metrics } = this.#deps.env
+    try {
+      for (const reading of pieces) {
+        const piece = await reading
+        if (this.#over) return
+        this.piece(piece)
+        metrics.count('holdfast_local_read_bytes_total', piece.length)
+      }
+    } catch (error) {
+      if (this.#over) return
+      log.debug('local read failed', { node: this.target.node, reason: String(error) })
+      metrics.count('holdfast_local_read_fallbacks_total')
+      this.#fallBack()
+    }
+  }
+
+  #refuse(why: string): StoreError {
+    return new StoreError('CORRUPT', `chunk ${this.#wanted.chunk.id}: ${why}`)
   }
 
   piece(bytes: Uint8Array): boolean {
     const nowMs = this.#policy.nowMs()
     this.#policy.choice.heard(this.target, nowMs)
+    if (this.#check === undefined) throw this.#refuse('data arrived before the reply header')
     if (!this.#check.frame(bytes)) return false
     this.#over = true
     this.#releaseSlot()

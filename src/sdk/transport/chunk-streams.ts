@@ -52,6 +52,9 @@ export interface GetFields {
   readonly trace: Trace
   /** Allows reading the intact blocks of a corrupt replica. */
   readonly damaged?: boolean
+  /** As in the Get message. */
+  readonly exact?: boolean
+  readonly local?: boolean
   readonly capability?: Uint8Array | undefined
 }
 
@@ -358,6 +361,8 @@ class GetOperation extends NodeOperation {
     const { id, offset, length, trace, damaged = false, capability = emptyBytes } = fields
     const { disk } = target
     this.#fields = { id, offset, length, disk, trace: trace.number, traceContext: trace.context, damaged, capability }
+    if (fields.exact === true) this.#fields.exact = true
+    if (fields.local === true) this.#fields.local = true
     this.#receiver = receiver
   }
 
@@ -368,6 +373,7 @@ class GetOperation extends NodeOperation {
   onReply(reply: holdfast.v1.ChunkReply): void {
     const { getBegin, getData } = reply
     if (getBegin) this.#receiver.begin(getBegin)
+    if (getBegin?.location) this.answered()
     else if (getData && this.#receiver.piece(getData.data)) this.answered()
   }
 }

@@ -46,7 +46,7 @@ export class ReadPolicy {
   readonly #late: TimeoutQueue<WatchedRead>
 
   /** `zone`: the client's zone; empty when unknown. */
-  constructor(env: Pick<Env, 'clock' | 'entropy'>, zone: string) {
+  constructor(env: Pick<Env, 'clock' | 'entropy' | 'localDisks'>, zone: string) {
     this.#clock = env.clock
     this.choice = new ReplicaChoice(env, zone)
     this.retries = new RetryPolicy(env.entropy)

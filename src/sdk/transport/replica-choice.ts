@@ -24,6 +24,8 @@ const newest = 0.2
 /** Half-life of a disk's deviation from the average latency. */
 const fadeMs = 5_000
 const farFactor = 2
+/** A disk of this machine gets all reads until a unit of work takes this long. The other disks then add their bandwidth. */
+const localCostMsMax = 5
 /** Loads within this ratio count as equal. Otherwise a marginally faster disk would get every read. */
 const loadMargin = 1.25
 /** Reads within `togetherMs` of each other share a disk, unless it has `togetherMax` more units queued than another. */
@@ -73,7 +75,7 @@ function hostOf({ addresses: [address = ''] }: Target): string {
 }
 
 export class ReplicaChoice {
-  readonly #env: Pick<Env, 'clock' | 'entropy'>
+  readonly #env: Pick<Env, 'clock' | 'entropy' | 'localDisks'>
   readonly #zone: string
   readonly #disks = new Map<number, DiskStats>()
   /** Average latency per unit of work across all disks. */
@@ -84,7 +86,7 @@ export class ReplicaChoice {
   #last = { disk: -1, atMs: Number.NEGATIVE_INFINITY }
 
   /** `zone`: the client's zone; empty when unknown. */
-  constructor(env: Pick<Env, 'clock' | 'entropy'>, zone = '') {
+  constructor(env: Pick<Env, 'clock' | 'entropy' | 'localDisks'>, zone = '') {
     this.#env = env
     this.#zone = zone
   }
@@ -134,14 +136,24 @@ export class ReplicaChoice {
       lowest = rank
       best.push(candidate)
     }
+    const nowMs = this.#env.clock.monotonicMs()
+    best = this.#preferLocal(best, nowMs)
     if (best.length < 2) return best[0]
     const near = this.#zone === '' ? best : best.filter(({ target }) => !this.isFar(target))
     const firsts = near.length > 0 ? near : best
-    const nowMs = this.#env.clock.monotonicMs()
     const chosen = this.#withLast(firsts, nowMs) ?? this.#lessLoaded(best, firsts, nowMs)
     this.#last.disk = chosen.target.disk
     this.#last.atMs = nowMs
     return chosen
+  }
+
+  #preferLocal(candidates: Candidate[], nowMs: number): Candidate[] {
+    const { localDisks } = this.#env
+    if (localDisks === undefined) return candidates
+    const local = candidates.filter(
+      ({ target }) => localDisks.has(target.node) && this.#cost(this.#seen(target), nowMs) <= localCostMsMax,
+    )
+    return local.length > 0 ? local : candidates
   }
 
   /** Like `pick`, but prefers another host than that of `slow`, or else another node: their disks often hang together. */

@@ -28,7 +28,7 @@ import { bystander, type RunSummary, SimRun } from './run.ts'
 import { PartitionScenario } from '../partitions/scenario.ts'
 import { SitesScenario } from '../sites/scenario.ts'
 import type { LoggedEvent } from '../world/sinks.ts'
-import { ModelStorageHost, RealStorageHost, type StorageHost } from './storage-host.ts'
+import { localDisksOf, ModelStorageHost, RealStorageHost, type StorageHost } from './storage-host.ts'
 import { describeSwarm, drawSwarm, type Swarm } from './swarm.ts'
 import { UploadClient } from '../clients/upload-client.ts'
 import { Values } from '../clients/values.ts'
@@ -193,7 +193,10 @@ class Simulation extends SimRun implements SimContext {
 
   override env(host: SimProcess, excused?: (event: LoggedEvent) => boolean): Env {
     const env = super.env(host, excused)
-    return { ...env, net: this.#erasure?.watch.tap(host.id, env.net) ?? env.net }
+    // The first client of each kind shares a machine with a storage node.
+    const [beside] = host.id.endsWith('1') ? this.#storages : []
+    const localDisks = beside instanceof RealStorageHost ? localDisksOf(beside, env) : undefined
+    return { ...env, localDisks, net: this.#erasure?.watch.tap(host.id, env.net) ?? env.net }
   }
 
   /** A meta node at the highest index that any node has ever applied. */

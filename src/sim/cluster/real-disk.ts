@@ -103,6 +103,11 @@ export class RealDisk implements ReplicaDisk {
     return this.#extents.peek(extent)?.subarray(payload, payload + record.length)
   }
 
+  /** What another process would read from an extent file. */
+  fileBytes(extent: number, offset: number, length: number): Uint8Array | undefined {
+    return this.#extents.peek(extent)?.slice(offset, offset + length)
+  }
+
   everHad(id: ChunkId): boolean {
     return this.#ever.has(id)
   }

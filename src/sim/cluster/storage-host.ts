@@ -6,7 +6,9 @@
  */
 
 import { toHex } from '../../base/bytes.ts'
-import { asStoreError, type StoreError } from '../../model/errors.ts'
+import { asStoreError, StoreError } from '../../model/errors.ts'
+import type { Env } from '../../ports/env.ts'
+import type { LocalDisks } from '../../ports/files.ts'
 import { createStorageNode } from '../../storage/storage.ts'
 import type { DiskEngine } from '../../storage/types.ts'
 import { Agent, AgentDisk } from './agent.ts'
@@ -182,5 +184,18 @@ export class RealStorageHost implements StorageHost {
     const own = this.disks.find((candidate) => candidate === disk)
     own?.replace()
     return own !== undefined
+  }
+}
+
+/** The node's files as a gateway on its machine sees them. Some reads are slow, so that compaction overtakes them. */
+export function localDisksOf({ host, disks }: RealStorageHost, { clock, entropy }: Env): LocalDisks {
+  return {
+    has: (node) => node === host.id,
+    read: async ({ diskId, extent, offset }, skip, length) => {
+      await new Promise<void>((resolve) => clock.after(entropy.unit() < 0.1 ? 500 : 0.1, resolve))
+      const bytes = disks.find(({ id }) => id === diskId)?.fileBytes(extent, offset + skip, length)
+      if (bytes?.length !== length) throw new StoreError('IO', `read extent ${extent}: it is gone`)
+      return bytes
+    },
   }
 }

@@ -11,7 +11,7 @@
  *   likely read from another node. In-order reads cost 2.4 disk bytes per wanted byte and took a third longer.
  * - Frames in the page cache are read only two at a time, so that they are verified and sent from the CPU cache.
  *
- * Every block is verified. A mismatch calls `onBad` and then fails with CORRUPT. The reader holds its extent until
+ * `next` verifies every block. A mismatch calls `onBad` and then fails with CORRUPT. The reader holds its extent until
  * closed, which prevents recycling.
  */
 
@@ -24,6 +24,7 @@ import { StoreError } from '../../model/errors.ts'
 import { type ChunkId, formatChunkId } from '../../model/ids.ts'
 import { limits } from '../../model/limits.ts'
 import type { Clock } from '../../ports/clock.ts'
+import type { ExtentLocation } from '../../ports/files.ts'
 import type { ChunkReader } from '../types.ts'
 import type { HeldExtent } from './log/extent-table.ts'
 import type { DiskGate } from './types.ts'
@@ -94,7 +95,7 @@ export interface ReadParts {
   readonly scratch: (bytes: number) => Uint8Array
   /** The same for direct reads; undefined disables them. */
   readonly directScratch?: ((bytes: number) => Uint8Array) | undefined
-  /** Reports verified bytes read from disk. */
+  /** Reports bytes read from disk. */
   onRead(bytes: number): void
   /** Handles a corrupt replica. Resolves when it is no longer served. */
   onBad(id: ChunkId, record: ChunkRecord, finding: string): Promise<unknown>
@@ -144,6 +145,16 @@ export class ExtentReader implements ChunkReader {
     return this.#nextFrame(unhurried && !this.#parts.recent.isFast ? limits.frameBytes : room)
   }
 
+  locate(): Omit<ExtentLocation, 'diskId'> {
+    const { extent, payload } = this.#record.location
+    this.#parts.onRead(this.bytes)
+    return { extent, offset: payload + this.offset, cold: this.#parts.directScratch !== undefined }
+  }
+
+  readExact(offset: number, length: number): Promise<Uint8Array | undefined> {
+    return this.#read(offset, offset + length, false, false)
+  }
+
   #isWhole(room: number, unhurried: boolean): boolean {
     const { directScratch, recent, permits } = this.#parts
     if (directScratch === undefined || this.#closed || Math.min(room, this.#end - this.#at) < wholeBytes) return false
@@ -186,7 +197,7 @@ export class ExtentReader implements ChunkReader {
   }
 
   /** Returns undefined if a whole-chunk read is not intact. */
-  async #read(from: number, to: number, isBulk: boolean): Promise<Uint8Array | undefined> {
+  async #read(from: number, to: number, isBulk: boolean, verifies = true): Promise<Uint8Array | undefined> {
     this.#reading++
     const { clock, recent, directScratch } = this.#parts
     const isWhole = to - from > limits.frameBytes
@@ -212,7 +223,7 @@ export class ExtentReader implements ChunkReader {
       }
       if (sectors !== undefined || file.readDirect === undefined) recent.took(to - from, clock.monotonicMs() - askedMs)
       // Outside the `try`: an error here is not a disk error.
-      finding ??= this.#mismatch(into, from)
+      if (verifies) finding ??= this.#mismatch(into, from)
       if (finding === undefined) {
         this.#parts.onRead(into.length)
         return into

@@ -99,6 +99,7 @@ class ChunkStream {
       admission,
       clients,
       clock,
+      mayReadLocally: deps.access === undefined || deps.access.caller.tls?.node?.role === 'gateway',
       writable: () => (this.#writable ? undefined : new Promise((resolve) => this.#drained.push(resolve))),
       send: (reply, sent) => this.#send(reply, sent),
       progress: () => {

@@ -37,6 +37,8 @@ export interface GetsHost {
   readonly admission: Admission
   readonly clients: ClientLoad
   readonly clock: Clock
+  /** The peer may read the node's files itself. */
+  readonly mayReadLocally: boolean
   /** Resolves when the stream is writable; undefined if it already is. */
   writable(): Promise<void> | undefined
   /** `sent` is called when the client's system has the bytes. */
@@ -46,6 +48,10 @@ export interface GetsHost {
   /** The get is over, answered or with `error` for the client. */
   finish(request: number, error?: unknown): void
   broken(error: StoreError): void
+}
+
+function isExact({ exact, damaged, length }: holdfast.v1.Get, reader: ChunkReader): boolean {
+  return exact && !damaged && length > 0 && length <= limits.blockBytes && reader.readExact !== undefined
 }
 
 export class StreamGets {
@@ -144,7 +150,10 @@ export class StreamGets {
 
   async #deliverFrom(reader: ChunkReader, slot: DiskSlot, request: number, get: Get): Promise<void> {
     const { message } = get
-    let left = reader.bytes
+    const isLocal = message.local && this.#host.mayReadLocally && reader.locate !== undefined
+    const exact = isExact(message, reader)
+    const bytes = exact ? message.length : reader.bytes
+    let left = bytes
     while (!get.over && left > 0) {
       const writable = this.#host.writable()
       if (writable !== undefined) {
@@ -152,6 +161,7 @@ export class StreamGets {
         continue
       }
       get.recheck?.()
+      if (isLocal) return this.#sendLocation(request, get, reader, slot)
       const piece = await this.#nextPiece(get, reader, slot, left)
       if (piece === undefined || get.over) return
       const nowMs = this.#host.progress()
@@ -160,16 +170,23 @@ export class StreamGets {
       get.room -= room
       if (this.#sendingBytes === 0) this.#takenMs = nowMs
       this.#sendingBytes += room
-      if (left === reader.bytes) {
-        if (!message.repair) this.#host.clients.get(nowMs - get.askedMs, reader.bytes, message.trace, message.id)
+      if (left === bytes) {
+        if (!message.repair) this.#host.clients.get(nowMs - get.askedMs, bytes, message.trace, message.id)
         // Announced only now, so that a short answer leaves in one piece.
-        const { length, root, blockSums, offset, bytes } = reader
-        this.#host.send({ request, getBegin: { length, root, blockSums, offset, bytes } })
+        const { length, root, blockSums, offset } = reader
+        this.#host.send({ request, getBegin: exact ? { exact } : { length, root, blockSums, offset, bytes } })
       }
       left -= piece.length
       if (piece.length > limits.frameBytes) await this.#sendFrames(request, get, piece, room)
       else this.#host.send({ request, getData: { data: piece } }, () => this.#taken(piece, room))
     }
+  }
+
+  #sendLocation(request: number, { message, askedMs }: Get, reader: ChunkReader, slot: DiskSlot): void {
+    const { length, root, blockSums, offset, bytes } = reader
+    const location = { diskId: slot.engine.id, ...reader.locate?.() }
+    this.#host.clients.get(this.#host.progress() - askedMs, bytes, message.trace, message.id)
+    this.#host.send({ request, getBegin: { length, root, blockSums, offset, bytes, location } })
   }
 
   /** Sends a piece frame by frame. Its memory is released after the last frame has left. */
@@ -212,7 +229,11 @@ export class StreamGets {
         if (turn !== undefined) await turn
         get.room = room
       }
-      return get.over ? undefined : await reader.next(get.room, get.message.repair)
+      if (get.over) return undefined
+      const { message } = get
+      return await (isExact(message, reader)
+        ? reader.readExact?.(message.offset, message.length)
+        : reader.next(get.room, message.repair))
     } finally {
       release()
     }

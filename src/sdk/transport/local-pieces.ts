@@ -1,0 +1,24 @@
+/** Reads a range from the files of a storage node on this machine. */
+
+import { limits } from '../../model/limits.ts'
+import type { ExtentLocation, LocalDisks } from '../../ports/files.ts'
+
+/** A shorter range comes with the node's reply at less cost. */
+export const localBytesMin: number = limits.blockBytes
+const pieceBytes = limits.frameBytes
+
+/**
+ * Yields the reads in order. Those of a cold range all start at once, so that the disk sees one sequential run. Others
+ * start one at a time, so that each piece is verified and sent from the CPU cache.
+ */
+export function localPieces(disks: LocalDisks, location: ExtentLocation, bytes: number): Iterable<Promise<Uint8Array>> {
+  function* reads(): Generator<Promise<Uint8Array>> {
+    for (let at = 0; at < bytes; at += pieceBytes) {
+      const read = disks.read(location, at, Math.min(pieceBytes, bytes - at))
+      // The caller may stop before it awaits this read.
+      read.catch(() => undefined)
+      yield read
+    }
+  }
+  return location.cold ? [...reads()] : reads()
+}

@@ -188,10 +188,7 @@ describes files, units and profiles. \`H:P\` stands for host and port.`,
         ['`HOLDFAST_PROFILE`', 'in a client: the profile to use, as with `--profile`'],
         ['`HOLDFAST_S3_ENDPOINT`', 'in `share` and the console: the URL of the S3 gateway, for presigned links'],
         ['`HOLDFAST_WEBHOOK_SECRET`', 'in `webhook add`: the signing secret'],
-        [
-          '`HOLDFAST_LANE`',
-          '`off`: the process transfers chunks over gRPC instead of the [TCP lane](../formats/lane.md)',
-        ],
+        ['`HOLDFAST_LANE`', '`off`: the process uses gRPC instead of the [TCP lane](../formats/lane.md)'],
       ],
     ),
   ])

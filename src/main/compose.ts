@@ -25,7 +25,7 @@ import type { ClientSecurity } from '../drivers/tls/types.ts'
 import { pieceMemory } from '../wire/byte-pool.ts'
 import { packageVersion } from './process/package-version.ts'
 
-/** False if `HOLDFAST_LANE=off`: this process then transfers chunks over gRPC instead of the TCP lane. */
+/** False if `HOLDFAST_LANE=off`: this process then uses gRPC instead of the TCP lane. */
 export const lane: boolean = parseBoolean(process.env['HOLDFAST_LANE'] ?? '') !== false
 
 export interface NodeEnvOptions {

@@ -37,6 +37,11 @@ export interface Method<RequestIn, ReplyIn, RequestOut = RequestIn, ReplyOut = R
   encodeReply(value: ReplyOut): Uint8Array
   decodeReply(bytes: Uint8Array): ReplyIn
   /**
+   * Set for streams whose messages are frequent enough to be worth a connection of their own. With `calls`, a driver
+   * collects the requests of one event-loop iteration. With `batches`, the caller has done that.
+   */
+  readonly frequent?: 'calls' | 'batches' | undefined
+  /**
    * Set for streams with bulk data. Data messages may arrive split into smaller ones. Their bytes are not copied and
    * must not change until sent. Bytes passed to a server handler are valid until it returns. A client owns the bytes it
    * receives, and may return them to `pieceMemory`.

@@ -309,6 +309,7 @@ export const metaMethods = {
   /** Many calls share a stream: a message that cannot be sent or read fails its own call and no other. */
   session: {
     ...session,
+    frequent: 'calls',
     encodeRequest: (message) => {
       const bytes = checkSize(session.encodeRequest(message), 'a request', 'definite')
       // Apply the server's limit on values now, instead of after sending everything.
@@ -362,7 +363,7 @@ export const enrollmentMethods = {
 const raftMessages = method(`${raft}Messages`, 'stream', 'meta-node', v1.RaftFrame, v1.RaftWelcome)
 
 export const raftMethods = {
-  messages: { ...raftMessages, encodeRequest: encodeRaftFrame } satisfies typeof raftMessages,
+  messages: { ...raftMessages, frequent: 'batches', encodeRequest: encodeRaftFrame } satisfies typeof raftMessages,
   snapshot: method(`${raft}Snapshot`, 'stream', 'meta-node', v1.SnapshotPiece, v1.SnapshotDone),
   hello: method(`${raft}Hello`, 'unary', 'meta-node', v1.HelloRequest, v1.HelloReply),
   form: method(`${raft}Form`, 'unary', 'meta-node', v1.FormRequest, v1.FormReply),

@@ -10,6 +10,7 @@ import type { Http2Server, Http2Session } from 'node:http2'
 import type { Socket } from 'node:net'
 import type { StoreError } from '../../model/errors.ts'
 import { answerToHttp1 } from '../grpc/compat.ts'
+import type { PartialBudget } from '../grpc/request-memory.ts'
 import { encodeWelcome } from '../lane/frames.ts'
 import { type LaneHandler, startLane } from '../lane/server.ts'
 import { alpn } from '../tls/peer.ts'
@@ -29,7 +30,7 @@ export interface FrontOptions {
   readonly onRefused?: ((peer: string, error: StoreError) => void) | undefined
   /** The node's HTTP port, which is suggested to HTTP/1.1 clients of this port. */
   readonly httpPort?: number
-  /** False: bulk comes by gRPC only; for tests and comparisons. */
+  /** False: streams come by gRPC only; for tests and comparisons. */
   readonly lane?: boolean
   /** Other limits for unauthenticated connections; for tests. */
   readonly unauthenticated?: Partial<UnauthenticatedLimits>
@@ -38,6 +39,7 @@ export interface FrontOptions {
 export class Front {
   readonly #server: Http2Server
   readonly #lanes: ReadonlyMap<string, LaneHandler>
+  readonly #budget: PartialBudget
   readonly #httpPort: number | undefined
   readonly #handshakeMs: number
   readonly #tls: TlsFront | undefined
@@ -50,6 +52,7 @@ export class Front {
   constructor(
     server: Http2Server,
     lanes: ReadonlyMap<string, LaneHandler>,
+    budget: PartialBudget,
     onBroken: (error: Error) => void,
     { security, onRefused, httpPort, lane, unauthenticated }: FrontOptions,
   ) {
@@ -57,6 +60,7 @@ export class Front {
     const protocols = lane === false ? [alpn.http2] : [alpn.lane, alpn.http2]
     this.#server = server
     this.#lanes = lanes
+    this.#budget = budget
     this.#httpPort = httpPort
     this.#handshakeMs = limits.handshakeMs
     this.#tls = security && new TlsFront({ security, protocols, limits, onBroken, onRefused })
@@ -116,7 +120,9 @@ export class Front {
         // A refused client tries gRPC next, and learns the reason there.
         const handler = connection.refusal === undefined ? this.#lanes.get(protocol.path) : undefined
         if (handler === undefined) return turnAway(encodeWelcome(false))
-        handler((events) => startLane(connection, bytes.subarray(protocol.length), events))
+        const holds = (lane: Socket, held: number): void => this.#budget(lane, held, connection.allowance !== undefined)
+        const greeted = { connection, early: bytes.subarray(protocol.length), holds }
+        handler((events, frequent) => startLane(greeted, events, frequent), new URLSearchParams(protocol.metadata))
         return true
       }
       // HTTP/2 answers a TLS handshake with a frame, from which the client learns that this port speaks plain text.

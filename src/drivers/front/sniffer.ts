@@ -1,12 +1,9 @@
 /** Tells the protocols of a node's port apart by the first bytes of a connection. */
 
 import type { Socket } from 'node:net'
-import { readHello, startsLane } from '../lane/frames.ts'
+import { type Hello, readHello, startsLane } from '../lane/frames.ts'
 
-export type Protocol =
-  | { readonly name: 'tls' | 'http1' | 'http2' | 'invalid' }
-  /** `length` is that of the hello. */
-  | { readonly name: 'lane'; readonly path: string; readonly length: number }
+export type Protocol = { readonly name: 'tls' | 'http1' | 'http2' | 'invalid' } | ({ readonly name: 'lane' } & Hello)
 
 const tlsHandshakeRecord = 0x16
 

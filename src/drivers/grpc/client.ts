@@ -1,6 +1,6 @@
 /**
- * The NetClient port. Unary calls use @grpc/grpc-js, streams use bare.ts, and chunk streams use the lane
- * (drivers/lane/client.ts) if the peer supports it.
+ * The NetClient port. Unary calls use @grpc/grpc-js, and streams use bare.ts. Chunks, Meta sessions and Raft use the
+ * lane (drivers/lane/client.ts) if the peer supports it.
  *
  * Bulk data (chunks, snapshots, backups) has separate connections, so that heartbeats never queue behind it. A dead
  * peer fails calls at once (no wait-for-ready). If a peer is silent for `openMs`, its connection is discarded.
@@ -164,9 +164,8 @@ class GrpcClientDriver implements NetClient {
     const doing = `${method.path} at ${address}`
     return attempt(doing, () => {
       checkPeer(address, method.path)
-      if (method.bulk === undefined) return this.#openStream(address, method, doing, flowOf(method.path))
-      const plain = !this.#lane || this.#isPlain(address)
-      return plain ? this.#openChunks(address, method, doing) : this.#openLane(address, method, doing)
+      const usesLane = this.#lane && (method.bulk ?? method.frequent) !== undefined && !this.#isPlain(address)
+      return usesLane ? this.#openLane(address, method, doing) : this.#openGrpc(address, method, doing)
     })
   }
 
@@ -200,8 +199,7 @@ class GrpcClientDriver implements NetClient {
     return open.duplex
   }
 
-  /** The gRPC fallback for a lane stream. */
-  #openChunks<QI, RI, QO, RO>(
+  #openGrpc<QI, RI, QO, RO>(
     address: string,
     method: Method<QI, RI, QO, RO>,
     doing: string,
@@ -210,7 +208,8 @@ class GrpcClientDriver implements NetClient {
     const open = (flow: Flow): Duplex<QO, RI> =>
       attempt(doing, () => this.#openStream(address, method, doing, flow, accepted))
     const { bulk } = method
-    return bulk?.brings === undefined ? open('down') : new TwoWayDuplex(open, (message) => bulk.brings?.(message))
+    if (bulk === undefined) return open(flowOf(method.path))
+    return bulk.brings === undefined ? open('down') : new TwoWayDuplex(open, (message) => bulk.brings?.(message))
   }
 
   #isPlain(address: string): boolean {
@@ -219,11 +218,13 @@ class GrpcClientDriver implements NetClient {
 
   /** Opens a stream on the lane, or over gRPC if the peer does not support the lane. */
   #openLane<QI, RI, QO, RO>(address: string, method: Method<QI, RI, QO, RO>, doing: string): Duplex<QO, RI> {
-    const deferred = new DeferredDuplex<QO, RI>()
+    const { path, frequent } = method
+    const target = { path, frequent, metadata: this.#dialer?.keyHeaders(path) }
+    const deferred = new DeferredDuplex<QO, RI>(frequent && ((message) => method.encodeRequest(message).length))
     const known = deferred as Duplex<QO, RI> as Duplex<never, never>
     const forget = (): void => void this.#streams.delete(known)
     this.#streams.add(known)
-    const abandon = connectLane(address, method.path, doing, this.#dialer, {
+    const abandon = connectLane(address, target, doing, this.#dialer, {
       welcomed: (call) => deferred.use(this.#onLane(method, call, forget)),
       refused: () => {
         forget()
@@ -231,7 +232,7 @@ class GrpcClientDriver implements NetClient {
           if (this.#plainUntilMs.size >= plainPeersMax) this.#plainUntilMs.clear()
           this.#plainUntilMs.set(address, performance.now() + plainMs)
         }
-        deferred.use(this.#openChunks(address, method, doing, remember))
+        deferred.use(this.#openGrpc(address, method, doing, remember))
       },
       unreachable: (error) => {
         forget()
@@ -248,13 +249,12 @@ class GrpcClientDriver implements NetClient {
 
   #onLane<QI, RI, QO, RO>(method: Method<QI, RI, QO, RO>, call: LaneCall, over: () => void): Duplex<QO, RI> {
     const { bulk } = method
-    if (bulk === undefined) throw new AssertionError('only streams of bulk go by the lane')
     const open = createDuplex(
       call.stream,
       laneCodec(
-        bulk.request,
+        bulk?.request,
         (message: QO) => method.encodeRequest(message),
-        bulk.reply,
+        bulk?.reply,
         (bytes) => method.decodeReply(bytes),
       ),
       call,

@@ -10,7 +10,7 @@ import { asStoreError, StoreError } from '../../model/errors.ts'
 import { type Credentials, parseRelayed, type RelayedClient, relayedHeader } from '../../model/access/security.ts'
 import type { CallContext, Duplex, Method, SecureConnection } from '../../ports/net.ts'
 import type { Connection } from '../front/connection.ts'
-import type { LaneHandler } from '../lane/server.ts'
+import type { LaneCallEvents, LaneHandler } from '../lane/server.ts'
 import { laneCodec } from '../lane/stream.ts'
 import { asBuffer, createDuplex, type DuplexCodec } from '../net/duplex.ts'
 import { connectionOf, credentialsOf } from './admission.ts'
@@ -187,33 +187,34 @@ export function bareHandler<QI, RI, QO, RO>(
   }
 }
 
-/** Like `streamHandler`, for the lane (drivers/lane/server.ts). Undefined for a method without bulk data. */
+/** Like `streamHandler`, for the lane (drivers/lane/server.ts). Undefined for a method that does not use it. */
 export function laneHandler<QI, RI, QO, RO>(
   method: Method<QI, RI, QO, RO>,
   handler: (stream: Duplex<RO, QI>, context: CallContext) => void,
   onFailure: (error: StoreError) => void,
 ): LaneHandler | undefined {
-  const { bulk } = method
-  if (bulk === undefined) return undefined
+  const { bulk, frequent } = method
+  if (bulk === undefined && frequent === undefined) return undefined
   const codec = laneCodec(
-    bulk.reply,
+    bulk?.reply,
     (message: RO) => method.encodeReply(message),
-    bulk.request,
+    bulk?.request,
     (bytes) => method.decodeRequest(bytes),
   )
-  return (accept) => {
-    const call = accept({
+  return (accept, metadata) => {
+    const events: LaneCallEvents = {
       broken: (error) => open.duplex.destroy(error),
       closed: () => {
         context.abort()
         const inOrder = open.ended() && call.finished()
         open.closed(inOrder ? undefined : brokenByPeer(method.path))
       },
-    })
+    }
+    const call = accept(events, frequent)
     const context = new LazyContext(
       call.connection,
       () => call.connection.peer,
-      () => undefined,
+      (name) => metadata.get(name) ?? undefined,
     )
     const abort = (error: StoreError): void => {
       if (error.code === 'INTERNAL') onFailure(error)

@@ -11,6 +11,8 @@
  */
 
 import { constants, type ServerHttp2Stream } from 'node:http2'
+import type { Socket } from 'node:net'
+import type { Readable } from 'node:stream'
 import { ChurnMap } from '../../base/churn-map.ts'
 import { limits } from '../../model/limits.ts'
 
@@ -59,8 +61,11 @@ export class GrowingBuffer {
   }
 }
 
+/** An HTTP/2 stream, or the socket of a lane. */
+type Source = ServerHttp2Stream | Socket
+
 /** Pauses a stream regardless of its consumer. The returned function restores the consumer's latest choice. */
-function throttle(stream: ServerHttp2Stream): () => void {
+function throttle(stream: Readable): () => void {
   const { pause, resume } = stream
   let wanted = !stream.isPaused()
   pause.call(stream)
@@ -88,18 +93,18 @@ interface Held {
 }
 
 /** True if the consumer has paused the stream, which then should not occupy a priority slot. */
-function isIdle(stream: ServerHttp2Stream, { release: letGo }: Held): boolean {
+function isIdle(stream: Source, { release: letGo }: Held): boolean {
   return letGo === undefined && stream.isPaused()
 }
 
 /** The partial messages of all streams of a server. */
-export class PartialMessages {
+class PartialMessages {
   readonly #bytesMax: number
   readonly #timeoutMs: number
   /** This many of the oldest messages always continue. At full size they use half of the limit. */
   readonly #first: number
   /** Oldest first. */
-  readonly #held = new ChurnMap<ServerHttp2Stream, Held>()
+  readonly #held = new ChurnMap<Source, Held>()
   #bytes = 0
   #waiting = 0
   #timer: NodeJS.Timeout | undefined
@@ -111,7 +116,7 @@ export class PartialMessages {
   }
 
   /** Records the buffered bytes of a stream's partial message; 0 if there is none or the stream has closed. */
-  holds(stream: ServerHttp2Stream, bytes: number): void {
+  holds(stream: Source, bytes: number): void {
     const counted = bytes < countedBytesMin ? 0 : bytes
     let held = this.#held.get(stream)
     if (counted === 0) {
@@ -132,7 +137,7 @@ export class PartialMessages {
     }
   }
 
-  #forget(stream: ServerHttp2Stream, held: Held): void {
+  #forget(stream: Source, held: Held): void {
     this.#held.delete(stream)
     this.#bytes -= held.bytes
     this.#release(held)
@@ -147,7 +152,7 @@ export class PartialMessages {
     this.#waiting--
   }
 
-  #isFirst(stream: ServerHttp2Stream): boolean {
+  #isFirst(stream: Source): boolean {
     let place = 0
     for (const [one, held] of this.#held) {
       if (one === stream) return true
@@ -184,10 +189,24 @@ export class PartialMessages {
     this.#timer = setTimeout(() => this.#endSlow(), this.#timeoutMs / 4).unref()
   }
 
-  #end(stream: ServerHttp2Stream, held: Held): void {
+  #end(stream: Source, held: Held): void {
     this.#forget(stream, held)
     // Deferred: a session that has to send while Node.js is closing one of its streams hangs forever.
-    setImmediate(() => stream.close(constants.NGHTTP2_ENHANCE_YOUR_CALM))
+    setImmediate(() => ('close' in stream ? stream.close(constants.NGHTTP2_ENHANCE_YOUR_CALM) : stream.destroy()))
+  }
+}
+
+/** Records the buffered bytes of a stream's partial message. `isLimited`: its caller is not authenticated yet. */
+export type PartialBudget = (stream: Source, bytes: number, isLimited: boolean) => void
+
+/** Unauthenticated callers have a separate limit, so that they cannot delay the messages of others. */
+export function createPartialBudget(bytesMax?: number, timeoutMs?: number): PartialBudget {
+  const authenticated = new PartialMessages(bytesMax, timeoutMs)
+  const unauthenticated = new PartialMessages(bytesMax, timeoutMs)
+  return (stream, bytes, isLimited) => {
+    const [charged, other] = isLimited ? [unauthenticated, authenticated] : [authenticated, unauthenticated]
+    other.holds(stream, 0)
+    charged.holds(stream, bytes)
   }
 }
 

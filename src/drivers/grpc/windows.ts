@@ -22,7 +22,7 @@ import {
 import type { Socket } from 'node:net'
 import type { Server } from '@grpc/grpc-js'
 import { limits } from '../../model/limits.ts'
-import { joinWhilePaused, PartialMessages, watchPieces } from './request-memory.ts'
+import { createPartialBudget, joinWhilePaused, type PartialBudget, watchPieces } from './request-memory.ts'
 import type { FailedStatus } from './status.ts'
 import { dropFarDeadline, explainRefusals } from './compat.ts'
 import { admit } from './admission.ts'
@@ -193,14 +193,12 @@ function interceptStreams(
   http2Server: Http2Server,
   front: Front,
   bareFor: (headers: IncomingHttpHeaders) => BareHandler | undefined,
-  { streamsMax = serverStreamsMax, unfinishedBytesMax, unfinishedMs }: ServerTraits,
+  budget: PartialBudget,
+  { streamsMax = serverStreamsMax }: ServerTraits,
 ): void {
   const listeners = http2Server.listeners('stream')
   if (listeners.length !== 1) throw new Error('grpc-js no longer takes its streams by one listener of "stream"')
   http2Server.removeAllListeners('stream')
-  const unfinished = new PartialMessages(unfinishedBytesMax, unfinishedMs)
-  // Separate, so that unauthenticated callers cannot delay the messages of others.
-  const unfinishedUnauthenticated = new PartialMessages(unfinishedBytesMax, unfinishedMs)
   let streams = 0
   http2Server.on('stream', (stream, headers, flags) => {
     // The caller may have reset the stream before this event, and responding to it would throw.
@@ -209,14 +207,7 @@ function interceptStreams(
       return
     }
     const connection = front.connectionOf(stream.session)
-    const holds =
-      connection?.allowance === undefined
-        ? (bytes: number): void => unfinished.holds(stream, bytes)
-        : (bytes: number): void => {
-            const isLimited = connection.allowance !== undefined
-            unfinishedUnauthenticated.holds(stream, isLimited ? bytes : 0)
-            unfinished.holds(stream, isLimited ? 0 : bytes)
-          }
+    const holds = (bytes: number): void => budget(stream, bytes, connection?.allowance !== undefined)
     if (connection !== undefined && !admit(stream, headers, connection)) return
     streams += 1
     stream.once('close', () => {
@@ -267,9 +258,10 @@ export function attachWindows(
       open.add(session)
       session.once('close', () => open.delete(session))
     })
-    const front = new Front(http2Server, laneHandlers, onSessionError, traits)
+    const budget = createPartialBudget(traits.unfinishedBytesMax, traits.unfinishedMs)
+    const front = new Front(http2Server, laneHandlers, budget, onSessionError, traits)
     fronts.push(front)
-    interceptStreams(http2Server, front, bareFor, traits)
+    interceptStreams(http2Server, front, bareFor, budget, traits)
     http2Server.on('connection', (socket: Socket) => {
       sockets.add(socket)
       socket.once('close', () => sockets.delete(socket))

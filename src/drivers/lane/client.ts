@@ -14,7 +14,7 @@ import { type Dialed, type Dialer, roleFor } from '../tls/dialer.ts'
 import { alpn } from '../tls/peer.ts'
 import { errorOfDetail, errorOfDial, errorOfStatus } from '../grpc/status.ts'
 import { isWelcome, encodeHello, startsLane, welcomeBytes } from './frames.ts'
-import { LaneStream } from './stream.ts'
+import { type Frequent, type LaneEnds, LaneStream } from './stream.ts'
 import { Status } from '@grpc/grpc-js/build/src/constants.js'
 
 /** A peer that is silent for this long may be waiting for HTTP. The time starts after any TLS handshake. */
@@ -28,6 +28,13 @@ export interface LaneCall extends DuplexEnd {
   onClosed(handler: (error: StoreError | undefined) => void): void
 }
 
+export interface LaneTarget {
+  readonly path: string
+  readonly frequent: Frequent
+  /** Sent only after the dialer has verified the peer. */
+  readonly metadata: Readonly<Record<string, string>> | undefined
+}
+
 export interface LaneOutcome {
   welcomed(call: LaneCall): void
   /** The peer may be up, but does not speak the lane. */
@@ -37,26 +44,26 @@ export interface LaneOutcome {
 }
 
 /**
- * Tries to open a lane to the method `path` at `address`, in plain text if there is no `dialer`. Returns a function
+ * Tries to open a lane to `method` at `address`, in plain text if there is no `dialer`. Returns a function
  * that cancels the attempt.
  */
 export function connectLane(
   address: string,
-  path: string,
+  method: LaneTarget,
   doing: string,
   dialer: Dialer | undefined,
   outcome: LaneOutcome,
 ): () => void {
-  if (dialer === undefined) return greet(path, doing, outcome, (reader) => connectPlain(address, reader))
+  if (dialer === undefined) return greet(method, doing, outcome, (reader) => connectPlain(address, reader))
   // A TLS proxy that knows only h2 would fail a handshake that offers only the lane.
-  const target = { address, role: roleFor(path), protocols: [alpn.lane, alpn.http2] }
+  const target = { address, role: roleFor(method.path), protocols: [alpn.lane, alpn.http2] }
   let cancel = dialer.dial(target, {
     failed: (error) => outcome.unreachable(errorOfDial(error, doing)),
     connected: (dialed) => {
       if ((dialed.socket as Partial<TLSSocket>).alpnProtocol === alpn.http2) {
         dialed.socket.destroy()
         outcome.refused()
-      } else cancel = greet(path, doing, outcome, (reader) => adopt(dialed, reader))
+      } else cancel = greet(method, doing, outcome, (reader) => adopt(dialed, reader))
     },
   })
   return () => cancel()
@@ -86,13 +93,18 @@ function adopt(dialed: Dialed, reader: SocketReader): Dialed {
 }
 
 /** Sends the hello on the connection from `open`, which may still be connecting, and waits for the welcome. */
-function greet(path: string, doing: string, outcome: LaneOutcome, open: (reader: SocketReader) => Dialed): () => void {
+function greet(
+  method: LaneTarget,
+  doing: string,
+  outcome: LaneOutcome,
+  open: (reader: SocketReader) => Dialed,
+): () => void {
   const lost = (details: string): StoreError => errorOfStatus({ code: Status.UNAVAILABLE, details }, doing)
   let notifyClosed: (error: StoreError | undefined) => void = () => undefined
   let welcome: Buffer = Buffer.alloc(0)
   let state: 'connecting' | 'greeting' | 'open' | 'over' = 'connecting'
   let failure: string | undefined
-  const stream = new LaneStream('client', {
+  const ends: LaneEnds = {
     end: () => {
       notifyClosed(undefined)
       socket.destroySoon()
@@ -106,7 +118,8 @@ function greet(path: string, doing: string, outcome: LaneOutcome, open: (reader:
       socket.destroy()
     },
     closed: () => notifyClosed(lost(failure ?? 'the connection broke')),
-  })
+  }
+  const stream = new LaneStream('client', ends, method.frequent)
   const greeted = (bytes: Buffer): void => {
     welcome = Buffer.concat([welcome, bytes])
     if (welcome.length < welcomeBytes && startsLane(welcome)) return
@@ -161,7 +174,7 @@ function greet(path: string, doing: string, outcome: LaneOutcome, open: (reader:
     clearTimeout(timer)
     timer = setTimeout(refuse, welcomeMs)
     state = 'greeting'
-    socket.write(encodeHello(path))
+    socket.write(encodeHello(method.path, method.metadata))
   }
   if (socket.connecting) socket.once('connect', hello)
   else hello()

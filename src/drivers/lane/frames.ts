@@ -1,5 +1,5 @@
 /**
- * Frames of the lane, which carries one bulk stream on its own TCP connection (docs/formats/lane.md). Copies and
+ * Frames of the lane, which carries one stream on its own TCP connection (docs/formats/lane.md). Copies and
  * garbage in protobuf, grpc-js and HTTP/2 were most of the cost of storing a chunk. A data frame here is a 12-byte
  * header plus the raw bytes.
  *
@@ -13,6 +13,7 @@
 import { pieceMemory } from '../../wire/byte-pool.ts'
 import { StoreError } from '../../model/errors.ts'
 import { limits } from '../../model/limits.ts'
+import { GrowingBuffer } from '../grpc/request-memory.ts'
 
 export const headBytes = 12
 
@@ -21,7 +22,7 @@ export const kinds = { message: 1, data: 2, end: 3, failure: 4, probe: 5 } as co
 
 /** Payload limit of a data frame. The sender splits longer data. */
 export const dataBytesMax = 1024 * 1024
-/** Limit of other messages, by sender. A request holds at most a small chunk; thousands may be buffered at once. */
+/** Limit of a bulk stream's messages, by sender. A request holds at most a small chunk; thousands may be buffered. */
 export const messageBytesMax = { client: limits.inlineBytesMax + 16 * 1024, server: 256 * 1024 } as const
 
 /** One message: bytes of an operation, or an encoded message of the method. */
@@ -70,6 +71,8 @@ export class FrameReader {
   readonly #events: FrameEvents
   /** The receiver keeps the bytes of data frames, so each frame gets memory of its own. */
   readonly #keeps: boolean
+  /** Set on a stream without bulk data. Its messages may be large, so their memory grows only as they arrive. */
+  readonly #partial: GrowingBuffer | undefined
   readonly #head = Buffer.allocUnsafe(headBytes)
   #headFilled = 0
   /** Kind of the current frame; 0 between frames. */
@@ -90,9 +93,15 @@ export class FrameReader {
   #over = false
   #arrivedBytes = 0
 
-  constructor(events: FrameEvents, keeps: boolean) {
+  constructor(events: FrameEvents, keeps: boolean, isBulk = true) {
     this.#events = events
     this.#keeps = keeps
+    this.#partial = isBulk ? undefined : new GrowingBuffer()
+  }
+
+  /** The buffered bytes of an incomplete message, on a stream without bulk data. */
+  get partialBytes(): number {
+    return this.#partial?.length ?? 0
   }
 
   /** All received bytes, including partial frames. */
@@ -155,6 +164,7 @@ export class FrameReader {
     this.#over = true
     this.#held = undefined
     this.#target = undefined
+    this.#partial?.take()
   }
 
   /** `own` means that `bytes` will not be overwritten, so a remainder need not be copied. */
@@ -193,12 +203,14 @@ export class FrameReader {
     const first = head.readUInt32LE(at)
     const kind = first % 256
     const length = (first - kind) / 256
-    const max = kind === kinds.data ? dataBytesMax : messageBytesMax[this.#keeps ? 'server' : 'client']
-    if (kind < kinds.message || kind > kinds.probe || length > max) {
+    const isBulk = this.#partial === undefined
+    const bulkMax = kind === kinds.data ? dataBytesMax : messageBytesMax[this.#keeps ? 'server' : 'client']
+    const max = isBulk ? bulkMax : limits.messageBytesMax
+    if (kind < kinds.message || kind > kinds.probe || length > max || (kind === kinds.data && !isBulk)) {
       this.drop()
       const what = length > max ? `a frame of ${length} bytes exceeds the limit of ${max}` : `a frame of kind ${kind}`
       this.#events.broken(
-        new StoreError('INVALID_ARGUMENT', `receive chunks: ${what}: the peer violates the lane protocol`),
+        new StoreError('INVALID_ARGUMENT', `receive a message: ${what}: the peer violates the lane protocol`),
       )
       return
     }
@@ -206,14 +218,18 @@ export class FrameReader {
     this.#left = length
     this.#request = head.readUInt32LE(at + 4) + head.readUInt32LE(at + 8) * 2 ** 32
     this.#filled = 0
-    this.#afterLarge = this.#keeps && length >= directBytesMin
-    this.#target = kind === kinds.data && !this.#keeps ? undefined : newTarget(length)
+    this.#afterLarge = isBulk && this.#keeps && length >= directBytesMin
+    this.#target = !isBulk || (kind === kinds.data && !this.#keeps) ? undefined : newTarget(length)
     if (length === 0) this.#whole()
   }
 
   #readBody(bytes: Buffer, at: number): number {
     const end = Math.min(bytes.length, at + this.#left)
     this.#left -= end - at
+    if (this.#partial !== undefined) {
+      this.#gather(this.#partial, bytes.subarray(at, end))
+      return end
+    }
     const target = this.#target
     if (target === undefined) {
       const request = this.#request
@@ -226,10 +242,20 @@ export class FrameReader {
     return end
   }
 
+  #gather(partial: GrowingBuffer, piece: Buffer): void {
+    if (this.#left === 0 && partial.length === 0) {
+      const copy = Buffer.allocUnsafe(piece.length)
+      copy.set(piece)
+      this.#whole(copy)
+      return
+    }
+    partial.add(piece, partial.length + piece.length + this.#left)
+    if (this.#left === 0) this.#whole(partial.take())
+  }
+
   /** Delivers the completed frame. */
-  #whole(): void {
+  #whole(bytes: Uint8Array = plain(this.#target ?? Buffer.alloc(0))): void {
     const kind = this.#kind
-    const bytes = plain(this.#target ?? Buffer.alloc(0))
     this.#kind = 0
     this.#target = undefined
     if (kind === kinds.data) this.#events.frame(laneFrame(this.#request, bytes))
@@ -254,11 +280,27 @@ function newTarget(length: number): Buffer {
 /** The first bytes of a lane connection. No HTTP request or TLS record starts with a zero. */
 const magic = Buffer.from('\0HFLANE\n', 'latin1')
 const version = 1
+/** A hello of this version has metadata after the path. */
+const metadataVersion = 2
+/** Room for an access key and a relayed client of the greatest length, with every character escaped. */
+const metadataBytesMax = 4096
 
-/** What the client says first: magic, version u8, length of the path u8, path of the method. */
-export function encodeHello(path: string): Buffer {
+export interface Hello {
+  /** Empty for a hello that this node cannot read. */
+  readonly path: string
+  /** What gRPC would carry in headers, URL-encoded. */
+  readonly metadata: string
+  /** Size on the wire. */
+  readonly length: number
+}
+
+/** What the client says first: magic, version u8, length u8 and path of the method, then length u16le and any metadata. */
+export function encodeHello(path: string, metadata?: Readonly<Record<string, string>>): Buffer {
   const name = Buffer.from(path)
-  return Buffer.concat([magic, Buffer.from([version, name.length]), name])
+  const start = [magic, Buffer.from([metadata === undefined ? version : metadataVersion, name.length]), name]
+  if (metadata === undefined) return Buffer.concat(start)
+  const text = Buffer.from(new URLSearchParams(metadata).toString())
+  return Buffer.concat([...start, Buffer.from([text.length % 256, text.length >> 8]), text])
 }
 
 /** What the server answers: magic, version u8, 1 when it serves the method here, else 0. */
@@ -274,12 +316,20 @@ export function startsLane(bytes: Buffer): boolean {
   return bytes.compare(magic, 0, shown, 0, shown) === 0
 }
 
-/** Parses a hello. Undefined if it is incomplete. `path` is empty for an unknown version. */
-export function readHello(bytes: Buffer): { path: string; length: number } | undefined {
+/** Parses a hello. Undefined if it is incomplete. */
+export function readHello(bytes: Buffer): Hello | undefined {
   if (bytes.length < welcomeBytes) return undefined
-  const length = welcomeBytes + (bytes[magic.length + 1] as number)
-  if (bytes.length < length) return undefined
-  return { path: bytes[magic.length] === version ? bytes.toString('utf8', welcomeBytes, length) : '', length }
+  const pathEnd = welcomeBytes + (bytes[magic.length + 1] as number)
+  if (bytes.length < pathEnd) return undefined
+  const path = bytes.toString('utf8', welcomeBytes, pathEnd)
+  const unreadable = { path: '', metadata: '', length: pathEnd }
+  if (bytes[magic.length] === version) return { path, metadata: '', length: pathEnd }
+  if (bytes[magic.length] !== metadataVersion) return unreadable
+  if (bytes.length < pathEnd + 2) return undefined
+  const metadataBytes = bytes.readUInt16LE(pathEnd)
+  if (metadataBytes > metadataBytesMax) return unreadable
+  const length = pathEnd + 2 + metadataBytes
+  return bytes.length < length ? undefined : { path, metadata: bytes.toString('latin1', pathEnd + 2, length), length }
 }
 
 /** True if the server accepted the stream. */

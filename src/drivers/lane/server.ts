@@ -1,16 +1,19 @@
 /** The server side of the lane (see frames.ts). drivers/front reads the hello and starts the stream here. */
 
+import type { Socket } from 'node:net'
 import type { StoreError } from '../../model/errors.ts'
 import type { Connection } from '../front/connection.ts'
 import type { DuplexEnd } from '../net/duplex.ts'
 import { readInto, reset, type SocketReader } from '../net/sockets.ts'
 import { detailOf } from '../grpc/status.ts'
 import { headBytes, kinds, encodeWelcome, putHead } from './frames.ts'
-import { LaneStream } from './stream.ts'
+import { type Frequent, LaneStream } from './stream.ts'
 
 /** An aborted stream is reset after this time if the peer does not read the error. */
 const resetDelayMs = 1000
 const keepaliveMs = 10_000
+/** Interval of probes while a large message arrives. A caller gives up on a node after 400 ms of silence. */
+const progressMs = 50
 
 export interface LaneServerCall extends DuplexEnd {
   readonly stream: LaneStream
@@ -25,35 +28,65 @@ export interface LaneCallEvents {
   closed(): void
 }
 
-/** Serves one method. Must call `accept` synchronously. */
-export type LaneHandler = (accept: (events: LaneCallEvents) => LaneServerCall) => void
+/** Serves one method. Must call `accept` synchronously. `metadata` is that of the hello. */
+export type LaneHandler = (
+  accept: (events: LaneCallEvents, frequent: Frequent) => LaneServerCall,
+  metadata: URLSearchParams,
+) => void
 
-/** Reports each read to the limits of an unauthenticated connection. */
-function metered(reader: SocketReader, connection: Connection): SocketReader {
+/** A connection whose hello was read. */
+interface Greeted {
+  readonly connection: Connection
+  /** The bytes that followed the hello. */
+  readonly early: Buffer
+  /** Gets the buffered bytes of a partial message, and may throttle or close the socket. */
+  readonly holds: (socket: Socket, bytes: number) => void
+}
+
+function observed(reader: SocketReader, afterRead: () => void): SocketReader {
   return {
     next: () => reader.next(),
     got: (count) => {
       reader.got(count)
-      connection.allowance?.received()
+      afterRead()
     },
     take: (bytes) => {
       reader.take(bytes)
-      connection.allowance?.received()
+      afterRead()
     },
   }
 }
 
-/** Accepts a lane whose hello was read. `early` are the bytes that followed it. */
-export function startLane(connection: Connection, early: Buffer, events: LaneCallEvents): LaneServerCall {
+export function startLane(
+  { connection, early, holds }: Greeted,
+  events: LaneCallEvents,
+  frequent: Frequent,
+): LaneServerCall {
   let finished = false
-  const stream = new LaneStream('server', {
+  let heldBytes = 0
+  let probedMs = 0
+  const ends = {
     end: () => undefined,
     failure: () => socket.destroy(),
-    broken: (error) => events.broken(error),
-    closed: () => events.closed(),
-  })
+    broken: (error: StoreError) => events.broken(error),
+    closed: () => {
+      holds(socket, 0)
+      events.closed()
+    },
+  }
+  const stream = new LaneStream('server', ends, frequent)
+  const afterRead = (): void => {
+    connection.allowance?.received()
+    const { partialBytes } = stream.reader
+    if (partialBytes === heldBytes) return
+    heldBytes = partialBytes
+    holds(socket, partialBytes)
+    if (performance.now() - probedMs < progressMs) return
+    probedMs = performance.now()
+    stream.probe()
+  }
   const { allowance, tls } = connection
-  const socket = readInto(connection.socket, allowance ? metered(stream.reader, connection) : stream.reader)
+  const socket: Socket = readInto(connection.socket, observed(stream.reader, afterRead))
   const tcp = tls === undefined ? socket : connection.tcp
   connection.socket = socket
   allowance?.streams(1)

@@ -8,7 +8,9 @@
 import type { Socket } from 'node:net'
 import { StoreError } from '../../model/errors.ts'
 import type { DuplexCodec, FrameStream } from '../net/duplex.ts'
-import type { BulkCodec } from '../../ports/net.ts'
+import { limits } from '../../model/limits.ts'
+import type { BulkCodec, Method } from '../../ports/net.ts'
+import { every } from '../system/shared-timer.ts'
 import {
   dataBytesMax,
   type FrameEvents,
@@ -28,6 +30,13 @@ const joinBytesMax = 8 * 1024
  * sends one after receiving data: on a slow link, that is an uploading client's only sign of progress.
  */
 const probeMs = 1000
+/** On a stream without bulk data, both sides send a probe after this many intervals, as gRPC sends pings. */
+const keepaliveIntervals = 5
+/** Intervals without input after which such a stream is closed. Unlike time, they do not pass while this process is paused. */
+const silentIntervalsMax = { client: 15, server: 40 } as const
+
+/** Undefined for a bulk stream. */
+export type Frequent = Method<unknown, unknown>['frequent']
 
 interface Queued {
   readonly frame: LaneFrame
@@ -44,13 +53,19 @@ export class LaneStream implements FrameStream<LaneFrame> {
   readonly reader: FrameReader
   readonly #ends: LaneEnds
   readonly #isServer: boolean
+  readonly #isBulk: boolean
+  readonly #messageBytesMax: number
+  readonly #scheduleFlush: () => void
   #socket: Socket | undefined
   #queue: Queued[] = []
   #ending = false
   #dropped = false
   /** The connection ended while paused. TLS reports that even before the frames that `reader` holds are delivered. */
   #isCloseDue = false
-  #probes: NodeJS.Timeout | undefined
+  #stopProbes: () => void = () => undefined
+  #intervals = 0
+  /** The last interval with input, and the byte count at its end. */
+  #heard = { interval: 0, bytes: 0 }
   /** The last probe is still unsent. This keeps probes from piling up for a peer that does not read. */
   #probing = false
   /** The byte count in the last probe. */
@@ -60,8 +75,14 @@ export class LaneStream implements FrameStream<LaneFrame> {
   #onEnd: () => void = () => undefined
 
   /** The client keeps the bytes that it receives. The server sends the last frame and closes the connection. */
-  constructor(side: 'client' | 'server', ends: LaneEnds) {
+  constructor(side: 'client' | 'server', ends: LaneEnds, frequent?: Frequent) {
     this.#isServer = side === 'server'
+    this.#isBulk = frequent === undefined
+    this.#messageBytesMax = this.#isBulk ? messageBytesMax[side] : limits.messageBytesMax
+    const flush = (): void => this.#flush()
+    // A server answers calls in batches too. Waiting for more would cost a batch another iteration.
+    const isBatched = frequent === 'batches' || (frequent === 'calls' && this.#isServer)
+    this.#scheduleFlush = isBatched ? () => process.nextTick(flush) : () => void setImmediate(flush)
     this.#ends = ends
     const events = {
       frame: (frame: LaneFrame) => this.#onData(frame),
@@ -75,7 +96,7 @@ export class LaneStream implements FrameStream<LaneFrame> {
       },
       broken: (error: StoreError) => ends.broken(error),
     }
-    this.reader = new FrameReader(events, !this.#isServer)
+    this.reader = new FrameReader(events, !this.#isServer, this.#isBulk)
   }
 
   /** Bytes that the peer has acknowledged. Undefined before its first acknowledgement. */
@@ -83,14 +104,13 @@ export class LaneStream implements FrameStream<LaneFrame> {
     return this.#takenBytes
   }
 
-  /** Attaches the socket, whose reads must go to `reader`. */
-  attach(socket: Socket): void {
+  /** Attaches the socket, whose reads must go to `reader`. `repeat` is for tests. */
+  attach(socket: Socket, repeat: typeof every = every): void {
     this.#socket = socket
-    this.#probes = setInterval(() => this.#probe(socket), probeMs)
-    this.#probes.unref()
+    this.#stopProbes = repeat(probeMs, () => this.#onInterval(socket))
     socket.on('error', () => undefined) // 'close' follows
     socket.once('close', () => {
-      clearInterval(this.#probes)
+      this.#stopProbes()
       this.#isCloseDue = !this.#isServer && socket.readableEnded && this.reader.paused
       if (!this.#isCloseDue) this.#ends.closed()
     })
@@ -103,13 +123,13 @@ export class LaneStream implements FrameStream<LaneFrame> {
 
   write(frame: LaneFrame, callback: (error: Error | null | undefined) => void): boolean {
     if (this.#dropped || this.#ending) return false
-    const max = messageBytesMax[this.#isServer ? 'server' : 'client']
+    const max = this.#messageBytesMax
     if (frame.request === undefined && frame.bytes.length > max) {
       const message = `send a message of ${frame.bytes.length} bytes: larger than the limit of ${max}`
       this.#ends.broken(new StoreError('INVALID_ARGUMENT', message))
       return false
     }
-    if (this.#queue.length === 0) setImmediate(() => this.#flush())
+    if (this.#queue.length === 0) this.#scheduleFlush()
     this.#queue.push({ frame, callback })
     return true
   }
@@ -121,28 +141,28 @@ export class LaneStream implements FrameStream<LaneFrame> {
     this.#queue = []
     const pieces = encodeFrames(queue, this.#ending)
     const last = pieces.pop()
-    socket.cork()
+    if (pieces.length > 0) socket.cork()
     for (const piece of pieces) socket.write(piece)
     if (last !== undefined) {
       socket.write(last, (error) => {
         for (const { callback } of queue) callback(error)
       })
     }
-    socket.uncork()
+    if (pieces.length > 0) socket.uncork()
     if (this.#ending && this.#isServer) socket.end()
   }
 
   end(): void {
     if (this.#ending) return
     this.#ending = true
-    if (this.#queue.length === 0) setImmediate(() => this.#flush())
+    if (this.#queue.length === 0) this.#scheduleFlush()
   }
 
   /** Discards unsent frames and stops delivery. */
   drop(): void {
     this.#dropped = true
     this.#queue = []
-    clearInterval(this.#probes)
+    this.#stopProbes()
     this.reader.drop()
     this.#socket?.resume() // what still arrives is thrown away
     if (this.#isCloseDue) queueMicrotask(() => this.#closeIfRead())
@@ -154,12 +174,26 @@ export class LaneStream implements FrameStream<LaneFrame> {
     this.#socket?.pause()
   }
 
-  #probe(socket: Socket): void {
+  #onInterval(socket: Socket): void {
     const { arrivedBytes, paused } = this.reader
-    const hasNews = this.#isServer && arrivedBytes !== this.#reportedBytes
+    const interval = ++this.#intervals
+    const isDue = this.#isBulk
+      ? this.#isServer && arrivedBytes !== this.#reportedBytes
+      : interval % keepaliveIntervals === 0
     // Pending writes already detect a dead peer.
-    const asks = paused && socket.writableLength === 0
-    if (this.#probing || socket.writableEnded || !(hasNews || asks)) return
+    if (isDue || (paused && socket.writableLength === 0)) this.probe()
+    if (this.#isBulk) return
+    if (arrivedBytes !== this.#heard.bytes || socket.isPaused()) this.#heard = { interval, bytes: arrivedBytes }
+    else if (interval - this.#heard.interval >= silentIntervalsMax[this.#isServer ? 'server' : 'client']) {
+      socket.destroy(new Error('the peer does not answer'))
+    }
+  }
+
+  /** Tells the peer how many bytes have arrived. */
+  probe(): void {
+    const socket = this.#socket
+    if (this.#probing || socket === undefined || socket.writableEnded) return
+    const { arrivedBytes } = this.reader
     this.#reportedBytes = arrivedBytes
     const frame = Buffer.allocUnsafe(headBytes)
     putHead(frame, 0, kinds.probe, 0, arrivedBytes)
@@ -204,8 +238,9 @@ function encodeFrames(queue: readonly Queued[], ending: boolean): Uint8Array[] {
       at += headBytes + bytes.length
       continue
     }
-    for (let start = 0; start < bytes.length; start += dataBytesMax) {
-      const part = bytes.subarray(start, start + dataBytesMax)
+    const partBytes = kind === kinds.data ? dataBytesMax : bytes.length
+    for (let start = 0; start < bytes.length; start += partBytes) {
+      const part = bytes.subarray(start, start + partBytes)
       putHead(joined, at, kind, part.length, request)
       at += headBytes
       pieces.push(joined.subarray(from, at), part)
@@ -216,22 +251,23 @@ function encodeFrames(queue: readonly Queued[], ending: boolean): Uint8Array[] {
     putHead(joined, at, kinds.end, 0)
     at += headBytes
   }
-  if (at > from) pieces.push(joined.subarray(from, at))
+  if (at > from) pieces.push(at - from === joinedBytes ? joined : joined.subarray(from, at))
   return pieces
 }
 
 /** Builds the lane codec from a method's codecs. */
 export function laneCodec<Out, In>(
-  out: BulkCodec<unknown, Out>,
+  out: BulkCodec<unknown, Out> | undefined,
   encode: (message: Out) => Uint8Array,
-  into: BulkCodec<In, never>,
+  into: BulkCodec<In, never> | undefined,
   decode: (bytes: Uint8Array) => In,
 ): DuplexCodec<Out, In, LaneFrame> {
   return {
     encode: (message) => {
-      const data = out.split(message)
+      const data = out?.split(message)
       return data === undefined ? laneFrame(undefined, encode(message)) : laneFrame(data.request, data.bytes)
     },
-    decode: ({ request, bytes }) => (request === undefined ? decode(bytes) : into.join({ request, bytes })),
+    decode: ({ request, bytes }) =>
+      request === undefined || into === undefined ? decode(bytes) : into.join({ request, bytes }),
   }
 }

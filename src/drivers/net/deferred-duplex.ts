@@ -9,6 +9,8 @@ import { asStoreError, StoreError } from '../../model/errors.ts'
 import type { Duplex, Traffic } from '../../ports/net.ts'
 
 export class DeferredDuplex<Out, In> implements Duplex<Out, In> {
+  readonly #sizeOf: (message: Out) => number
+  #queuedBytes = 0
   #target: Duplex<Out, In> | undefined
   #abandon: () => void = () => undefined
   #queue: { message: Out; sent: (() => void) | undefined }[] = []
@@ -19,6 +21,11 @@ export class DeferredDuplex<Out, In> implements Duplex<Out, In> {
   #drainHandler: (() => void) | undefined
   #endHandler: (() => void) | undefined
   #closeHandler: ((error: StoreError | undefined) => void) | undefined
+
+  /** `sizeOf` throws for a message that cannot be encoded, so that its sender learns that from `send`. */
+  constructor(sizeOf: (message: Out) => number = () => 0) {
+    this.#sizeOf = sizeOf
+  }
 
   /** `abandon` is called when this is destroyed before there is a stream. */
   onAbandon(abandon: () => void): void {
@@ -53,6 +60,7 @@ export class DeferredDuplex<Out, In> implements Duplex<Out, In> {
   send(message: Out, sent?: () => void): boolean {
     if (this.#target !== undefined) return this.#target.send(message, sent)
     if (this.#closed || this.#ended) return true
+    this.#queuedBytes += this.#sizeOf(message)
     this.#queue.push({ message, sent })
     return false
   }
@@ -86,7 +94,7 @@ export class DeferredDuplex<Out, In> implements Duplex<Out, In> {
   }
 
   traffic(): Traffic {
-    return this.#target?.traffic() ?? { receivedBytes: 0, queuedBytes: 0 }
+    return this.#target?.traffic() ?? { receivedBytes: 0, queuedBytes: this.#queuedBytes }
   }
 
   onMessage(handler: (message: In) => void): void {

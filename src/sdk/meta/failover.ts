@@ -34,7 +34,8 @@ export class Failover {
       ask: (address, unreachableFence, done) =>
         askOnce(
           env.clock,
-          env.net.open(address, metaMethods.session),
+          // These short streams share a connection, so that polling costs no handshakes.
+          env.net.open(address, { ...metaMethods.session, frequent: undefined }),
           { call: 1, findLeader: { unreachableFence } },
           (reply) => {
             if (env.clock.monotonicMs() > this.#untilMs) this.stop()

@@ -63,6 +63,7 @@ const goAway = Buffer.from([7, 0, 0, 0, 0, 0])
 const openings = fc.oneof(
   noise,
   mutated(laneFrames.map((frames) => Buffer.concat([encodeHello(methodOf('lane').path), frames]))),
+  mutated(laneFrames.map((frames) => Buffer.concat([encodeHello(methodOf('frequent').path, { k: 'v' }), frames]))),
   mutated(noise.map((rest) => Buffer.concat([http2Start, rest]))),
   mutated(noise.map((rest) => Buffer.concat([Buffer.from([0x16, 3, 1, 0, rest.length, 1]), rest]))),
   mutated(fc.constant(Buffer.from('GET / HTTP/1.1\r\nhost: a\r\n\r\n'))),
@@ -80,7 +81,7 @@ function* piecesOf(bytes: Buffer, lengths: readonly number[]): Generator<Buffer>
 }
 
 /** What a FrameReader reports. Data is joined, because the boundaries of data frames have no meaning. */
-function readLane(pieces: Iterable<Buffer>, keeps: boolean, pauses: boolean): string {
+function readLane(pieces: Iterable<Buffer>, keeps: boolean, pauses: boolean, isBulk: boolean): string {
   let report = ''
   const reader: FrameReader = new FrameReader(
     {
@@ -96,6 +97,7 @@ function readLane(pieces: Iterable<Buffer>, keeps: boolean, pauses: boolean): st
       broken: (error) => void (report += `<${error.code}>`),
     },
     keeps,
+    isBulk,
   )
   for (const piece of pieces) {
     // Like a TLS socket, which delivers the rest of its input even after a pause.
@@ -134,7 +136,7 @@ function readGrpc(pieces: Iterable<Buffer>): string[] {
 
 describe('fuzzing the parsers that run before authentication', () => {
   it('the sniffer decides within the longest hello, and never takes a partial hello for a whole one', () => {
-    const longestHello = encodeHello('x'.repeat(255)).length
+    const longestHello = encodeHello('x'.repeat(255), { k: 'x'.repeat(4094) }).length
     const property = fc.property(openings, fc.nat(60), (bytes, cut) => {
       const [whole, early] = [protocolOf(bytes), protocolOf(bytes.subarray(0, cut))]
       assert.ok(whole !== undefined || bytes.length < longestHello)
@@ -145,10 +147,16 @@ describe('fuzzing the parsers that run before authentication', () => {
   })
 
   it('lane frames give the same result however they are split or paused', () => {
-    const property = fc.property(mutated(laneFrames), readLengths, fc.boolean(), (bytes, lengths, keeps) => {
-      const expected = readLane([bytes], keeps, false)
-      assert.ok(readLane(piecesOf(bytes, lengths), keeps, true) === expected)
-    })
+    const property = fc.property(
+      mutated(laneFrames),
+      readLengths,
+      fc.boolean(),
+      fc.boolean(),
+      (bytes, lengths, keeps, isBulk) => {
+        const expected = readLane([bytes], keeps, false, isBulk)
+        assert.ok(readLane(piecesOf(bytes, lengths), keeps, true, isBulk) === expected)
+      },
+    )
     fc.assert(property, { numRuns: 400 })
   })
 

@@ -13,7 +13,7 @@ import type { BulkCodec, CallContext, Duplex, Method, NetClient } from '../../..
 import { silentLog } from '../../support/fakes/sinks.ts'
 import { bytesMethod } from '../grpc/kit.ts'
 
-export const ways = ['unary', 'bare', 'lane'] as const
+export const ways = ['unary', 'bare', 'lane', 'frequent'] as const
 export type Way = (typeof ways)[number]
 const services = ['Meta', 'Storage', 'Raft', 'NodeControl'] as const
 type Service = (typeof services)[number]
@@ -26,6 +26,7 @@ const bulk: BulkCodec<Uint8Array> = {
 export function methodOf(way: Way, service: Service = 'Meta'): Method<Uint8Array, Uint8Array> {
   const path = `/holdfast.v1.${service}/${way}`
   const method = bytesMethod(path, way === 'unary' ? 'unary' : 'stream')
+  if (way === 'frequent') return { ...method, frequent: 'calls' }
   return way === 'lane' ? { ...method, bulk: { request: bulk, reply: bulk } } : method
 }
 
@@ -148,7 +149,7 @@ export class Network {
         check(request, context)
         return request
       })
-      for (const way of ['bare', 'lane'] as const) {
+      for (const way of ['bare', 'lane', 'frequent'] as const) {
         server.stream(methodOf(way, service), (stream, context) => {
           calls.push(context)
           stream.onMessage((bytes) => {

@@ -156,7 +156,7 @@ describe('TLS in the network drivers', () => {
 
       it('do not reuse the connection to a storage node for a meta call', async () => {
         const { address, calls } = await network.serve({ security: new TestSecurity(storage) })
-        const client = network.client(ca.trust, { credentials: key, lane: way === 'lane' })
+        const client = network.client(ca.trust, { credentials: key, lane: way !== 'bare' })
         await echo(client, address, methodOf(way, 'Storage'))
         for (const service of ['Meta', 'Raft', 'NodeControl'] as const) {
           assert.equal((await failureOf(echo(client, address, methodOf(way, service)))).code, 'TLS_FAILED')
@@ -292,7 +292,7 @@ describe('TLS in the network drivers', () => {
   it('closes a stream that is destroyed while it connects', async () => {
     const client = network.client(ca.trust)
     const address = await listen(createServer())
-    for (const way of ['bare', 'lane'] as const) {
+    for (const way of ['bare', 'lane', 'frequent'] as const) {
       const held = hold(client, address, methodOf(way))
       held.stream.destroy()
       assert.equal((await held.closed)?.code, 'CANCELLED')
@@ -371,7 +371,7 @@ describe('TLS in the network drivers', () => {
   })
 
   describe('open connections', () => {
-    const streams = ['bare', 'lane'] as const
+    const streams = ['bare', 'lane', 'frequent'] as const
 
     async function holdBoth(material: TlsMaterial | undefined, address: string, allowsPlainText = false) {
       const client = network.client(material, { allowsPlainText })
@@ -438,7 +438,7 @@ describe('TLS in the network drivers', () => {
           () => false,
         )
       const all = async (): Promise<boolean[]> => Promise.all(ways.map((way) => succeeds(methodOf(way))))
-      assert.deepEqual(await all(), [false, false, false])
+      assert.deepEqual(await all(), [false, false, false, false])
       material = storage
       while ((await all()).includes(false)) await new Promise((resolve) => setTimeout(resolve, 50))
     })

@@ -43,7 +43,9 @@ describe('unauthenticated connections', () => {
 
   /** Streams of a node and of a user on both transports. The result checks that all of them still work. */
   async function authenticatedStreams(address: string): Promise<() => Promise<unknown>> {
-    const held = [meta, ca.trust].flatMap((material) => (['bare', 'lane'] as const).map((way) => ({ material, way })))
+    const held = [meta, ca.trust].flatMap((material) =>
+      (['bare', 'lane', 'frequent'] as const).map((way) => ({ material, way })),
+    )
     const streams: ReturnType<typeof hold>[] = []
     for (const { material, way } of held) {
       const stream = hold(network.client(material), address, methodOf(way))
@@ -180,7 +182,9 @@ describe('unauthenticated connections', () => {
     const security = new TestSecurity(meta, 'permissive')
     const { address } = await network.serve({ security, unauthenticated: { drainMs: 0, closeMs: 150 } })
     const stillWork = await authenticatedStreams(address)
-    const held = (['bare', 'lane'] as const).map((way) => hold(network.client(ca.trust), address, methodOf(way)))
+    const held = (['bare', 'lane', 'frequent'] as const).map((way) =>
+      hold(network.client(ca.trust), address, methodOf(way)),
+    )
     for (const one of held) await one.echo()
     security.change({ mode: 'required' })
     for (const one of held) assert.equal((await one.closed)?.code, 'UNAVAILABLE')

@@ -8,6 +8,11 @@ const path = '/holdfast.test.One/Pipe'
 const transports = [
   { name: 'gRPC', method: bytesMethod(path, 'stream'), lane: false },
   { name: 'gRPC with bulk data', method: bulkMethod(path, () => true), lane: false },
+  {
+    name: 'the lane without bulk data',
+    method: { ...bytesMethod(path, 'stream'), frequent: 'calls' as const },
+    lane: true,
+  },
   { name: 'the lane', method: bulkMethod(path), lane: true },
 ]
 

@@ -10,6 +10,7 @@ import { quote } from '../model/names.ts'
 import type { holdfast } from '../wire/messages.ts'
 import type { Commits } from './write/commits.ts'
 import { chunksOfPage, type DownloadDeps, openedBytes, type OpenedObject } from './read/download.ts'
+import { CacheAdmission } from './read/cache-admission.ts'
 import { OpenedVersion } from './read/opened-version.ts'
 import { copyObject } from './copy.ts'
 import { headOf } from './attributes/from-wire.ts'
@@ -90,6 +91,7 @@ export class Objects {
   readonly #turnEnd: TurnEnd
   /** Recently opened objects by name. An entry is reused when meta confirms its version. */
   readonly #opened: TtlCache<string, OpenedObject>
+  readonly #admission = new CacheAdmission()
 
   constructor(deps: ObjectDeps) {
     this.#deps = deps
@@ -218,9 +220,10 @@ export class Objects {
       canDecrypt: true,
     }
     const reply = await this.#open(request, call)
+    if (known !== undefined) this.#admission.hit()
     if (reply.unchanged && known !== undefined) return known
     const opened = openedOf(this.#deps.download, bucket, reply)
-    this.#opened.set(name, opened)
+    if (known !== undefined || this.#admission.admits()) this.#opened.set(name, opened)
     return opened
   }
 

@@ -246,19 +246,22 @@ export class Disks {
     const slots = this.slots.filter((slot) => !slot.failed && mayBe(slot))
     let opened: OpenRead | undefined
     let reason: StoreError | undefined
-    const opening = slots.map(async (slot) => {
+    const open = async (slot: DiskSlot): Promise<void> => {
+      const hasTurn = slot.lookups.take(1)
       try {
-        if (!slot.lookups.take(1)) throw overloaded(`read chunk ${formatChunkId(id)}: a disk does not answer`)
-        const reader = await slot.engine.openRead(id, offset, length, damaged).finally(() => slot.lookups.giveBack(1))
+        if (!hasTurn) throw overloaded(`read chunk ${formatChunkId(id)}: a disk does not answer`)
+        const reader = await slot.engine.openRead(id, offset, length, damaged)
         if (opened === undefined) opened = { reader, slot }
         else reader.close()
       } catch (error) {
         if (!isStoreError(error) || error.code !== 'NOT_FOUND')
           reason = asStoreError(error, `read chunk ${formatChunkId(id)}`)
-        throw error
+        if (slots.length > 1) throw error
+      } finally {
+        if (hasTurn) slot.lookups.giveBack(1)
       }
-    })
-    await Promise.any(opening).catch(() => undefined)
+    }
+    await (slots.length === 1 ? open(slots[0] as DiskSlot) : Promise.any(slots.map(open)).catch(() => undefined))
     if (opened !== undefined) return opened
     if (reason !== undefined) throw reason
     if (this.opening > 0 && this.find(number) === undefined) {

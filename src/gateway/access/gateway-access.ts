@@ -71,7 +71,9 @@ export class GatewayAccess {
 
   /** Throws InvalidAccessKeyId for a key that is unknown, expired or unable to sign. */
   async findSigner(accessKeyId: string): Promise<Signer> {
-    const signer = isAccessKeyId(accessKeyId) ? (await this.#signers.get(accessKeyId)).value : undefined
+    const signer =
+      this.#signers.cached(accessKeyId)?.value ??
+      (isAccessKeyId(accessKeyId) ? (await this.#signers.get(accessKeyId)).value : undefined)
     if (signer === undefined) throw new S3Error('InvalidAccessKeyId', 'The access key is unknown or revoked.')
     if (this.#clock.wallMs() >= signer.expiresMs) throw new S3Error('InvalidAccessKeyId', 'The access key has expired.')
     return signer
@@ -80,14 +82,16 @@ export class GatewayAccess {
   authorizer(request: AuthorizerRequest): RequestAuthorizer {
     const { signer, bucketName } = request
     let context: Context | undefined
-    const allows = (intent: Intent): Promise<boolean> =>
+    const allows = (intent: Intent): true | Promise<boolean> =>
       this.#allows(request, (context ??= requestContext(request, signer?.user)), intent)
     return {
       user: signer?.user,
-      bucket: async (name = bucketName) => (await this.#bucket(name, 'get')).details,
-      allows,
+      bucket: async (name = bucketName) =>
+        (this.#buckets.cached(name)?.value ?? (await this.#bucket(name, 'get'))).details,
+      allows: async (intent) => allows(intent),
       authorize: async (intent) => {
-        if (!(await allows(intent))) throw denied(signer, intent.action)
+        const answer = allows(intent)
+        if (answer !== true && !(await answer)) throw denied(signer, intent.action)
       },
       bucketChanged: () => this.#buckets.drop(bucketName),
       findUser: async (name) => (isAccessName(name) ? this.#store.access.users.find(name) : undefined),
@@ -100,7 +104,8 @@ export class GatewayAccess {
     }
   }
 
-  async #allows(request: AuthorizerRequest, shared: Context, intent: Intent): Promise<boolean> {
+  /** What the cached values allow needs no promise. */
+  #allows(request: AuthorizerRequest, shared: Context, intent: Intent): true | Promise<boolean> {
     const { action, bucket: name = request.bucketName, key = request.key } = intent
     const isListing = action.startsWith('s3:ListBucket')
     const ofAction = isListing ? listingContext(request) : action === 's3:PutObject' && writeContext(request)
@@ -114,7 +119,17 @@ export class GatewayAccess {
         bucket: intent.isNewBucket === true ? { owner: signer?.user } : bucket?.rules,
         object: () => intent.object,
       })
-    const { signer } = request
+    const cached = needsBucket ? this.#buckets.cached(name)?.value : undefined
+    if (cached !== undefined && decideBy(request.signer, cached)) return true
+    return this.#allowsAfterLookups(request.signer, needsBucket ? name : undefined, decideBy)
+  }
+
+  async #allowsAfterLookups(
+    signer: Signer | undefined,
+    name: string | undefined,
+    decideBy: (signer: Signer | undefined, bucket: KnownBucket | undefined) => boolean,
+  ): Promise<boolean> {
+    const needsBucket = name !== undefined
     if (decideBy(signer, needsBucket ? await this.#bucket(name, 'get') : undefined)) return true
     const [current, bucket] = await Promise.all([
       signer && this.#signers.reload(signer.accessKeyId),

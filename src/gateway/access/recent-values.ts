@@ -46,9 +46,14 @@ export class RecentValues<T> {
   }
 
   async get(name: string): Promise<Loaded<T>> {
+    return this.cached(name) ?? this.reload(name)
+  }
+
+  /** Undefined if the name needs a lookup. */
+  cached(name: string): Loaded<T> | undefined {
     const known = this.#known.get(name)
     const ageMs = this.#clock.monotonicMs() - (known?.atMs ?? 0)
-    if (known === undefined || ageMs >= freshMs) return this.reload(name)
+    if (known === undefined || ageMs >= freshMs) return undefined
     // A failure shows when the value has expired.
     if (ageMs >= renewMs && !this.#lookups.has(name)) this.reload(name).catch(() => undefined)
     return known

@@ -58,6 +58,7 @@ export function answerOf(response: S3Response, headers: Record<string, string>):
       ? { status, headers, length: Number(stated), pieces: nothing() }
       : { status, headers, body }
   }
+  if (body instanceof Uint8Array) return { status, headers, body }
   if ('pieces' in body) return { status, headers, length: body.length, pieces: body.pieces }
   headers['content-type'] ??= xmlType
   return { status, headers, body: xmlDeclaration + body.markup }

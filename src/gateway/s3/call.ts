@@ -108,7 +108,7 @@ export interface S3Response {
   /** Undefined values are left out. */
   readonly headers?: Readonly<Record<string, string | undefined>>
   /** For HEAD, only the length is used. A stream that fails destroys the connection. */
-  readonly body?: Xml | string | { readonly length: number; readonly pieces: AsyncIterable<Uint8Array> }
+  readonly body?: Xml | string | Uint8Array | { readonly length: number; readonly pieces: AsyncIterable<Uint8Array> }
 }
 
 export interface Operation {

@@ -9,6 +9,7 @@
  * ends, fails, times out while idle, or is garbage collected half read.
  */
 
+import { LightSignal } from '../../base/async/light-signal.ts'
 import { onAbort } from '../../base/async/on-abort.ts'
 import { pieceMemory, allocateUninitialized } from '../../wire/byte-pool.ts'
 import { sliceOfChunk, type Span } from '../../core/object/range.ts'
@@ -345,7 +346,7 @@ async function* downloadAhead(
   exit: Exit,
 ): AsyncGenerator<Uint8Array, void, void> {
   const deps = begin()
-  const scope = new Scope(deps.env.clock, options, 'get')
+  const scope = new Scope(deps.env.clock, options, 'get', new LightSignal())
   const { signal } = scope
   const ahead = new ReadAhead(deps, slicesOf(deps, opened, span, signal), signal)
   // Release the budget immediately, not when the next piece is requested.

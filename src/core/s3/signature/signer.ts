@@ -16,6 +16,8 @@ export interface RunningHash {
 /** The part of node:crypto that signatures need. */
 export interface Hashing {
   createHash(algorithm: 'sha256'): RunningHash
+  /** Reads `text` as UTF-8. It needs no object that the garbage collector must finalize. */
+  hash?(algorithm: 'sha256', text: string): string
   createHmac(algorithm: 'sha256' | 'sha1', key: Uint8Array | string): RunningHash
   timingSafeEqual(a: Uint8Array, b: Uint8Array): boolean
 }
@@ -46,6 +48,8 @@ export class Signer {
   }
 
   sha256(text: string, encoding: TextEncoding = 'latin1'): string {
+    const isUtf8 = encoding === 'utf8' || !/[\u0080-\uffff]/.test(text)
+    if (isUtf8 && this.hashing.hash !== undefined) return this.hashing.hash('sha256', text)
     return this.hashing.createHash('sha256').update(text, encoding).digest('hex')
   }
 

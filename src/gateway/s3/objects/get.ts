@@ -31,6 +31,9 @@ import {
 } from './shared/response-headers.ts'
 import { downloadClaimLimits } from '../../../model/objects/claim-limits.ts'
 
+/** Such a body leaves with its headers in one write. A longer one is streamed, because a stream reuses its buffers. */
+const smallBodyBytesMax = 16 * 1024
+
 interface Opened {
   readonly head: ObjectHead
   /** Undefined for HEAD. */
@@ -123,15 +126,18 @@ export async function getObject(call: S3Call): Promise<S3Response> {
     validators,
     encryptionHeaders(call.headers, head.encryption),
     call.headers['x-amz-checksum-mode']?.toUpperCase() === 'ENABLED' ? checksumHeaders(checksum) : undefined,
-    await guardedHeaders(call, lookup, head),
+    (head.tags ?? head.retention ?? head.legalHold) === undefined
+      ? undefined
+      : await guardedHeaders(call, lookup, head),
   )
   headers['accept-ranges'] = 'bytes'
   if (isPartial) headers['content-range'] = `bytes ${range[0]}-${range[1]}/${head.size}`
   if (part !== undefined) headers['x-amz-mp-parts-count'] = head.parts?.toString()
   if (lookup.versionId === undefined) headers['x-amz-expiration'] = await expirationOf(call, head)
-  const pieces =
-    object === undefined || length === 0
-      ? noPieces()
-      : (isPartial ? object.range(...range) : object).stream({ lend: true, idleMs: downloadClaimLimits.serverIdleMs })
-  return { status: isPartial ? 206 : 200, headers, body: { length, pieces } }
+  const status = isPartial ? 206 : 200
+  if (object === undefined || length === 0) return { status, headers, body: { length, pieces: noPieces() } }
+  const selected = isPartial ? object.range(...range) : object
+  if (length <= smallBodyBytesMax) return { status, headers, body: await selected.bytes() }
+  const pieces = selected.stream({ lend: true, idleMs: downloadClaimLimits.serverIdleMs })
+  return { status, headers, body: { length, pieces } }
 }

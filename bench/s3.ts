@@ -1,8 +1,8 @@
 /**
  * The S3 gateway against MinIO, SeaweedFS and Garage, and its peak memory.
  *
- * Usage: npm run bench -- s3 [--stores holdfast,minio,seaweedfs,garage] [--cells put-4k,list] [--rounds 1] [--seconds 3]
- *          [--warm 5] [--workers 1]
+ * Usage: npm run bench -- s3 [--stores holdfast,remote,secure,minio,seaweedfs,garage] [--cells put-4k,list] [--rounds 5]
+ *          [--seconds 3] [--warm 20] [--before CHECKOUT] [--workers 1]
  *        npm run bench -- s3 --part memory [--cases object,busy] [--size 10GiB] [--replicas 3] [--seconds 10]
  * bench/README.md describes the method.
  */
@@ -34,9 +34,10 @@ const { values } = parseArgs({
     stores: { type: 'string', default: storeNames.join(',') },
     cells: { type: 'string', default: cellNames.join(',') },
     cases: { type: 'string', default: caseNames.join(',') },
-    rounds: { type: 'string', default: '1' },
+    rounds: { type: 'string', default: '5' },
+    before: { type: 'string' },
     seconds: { type: 'string' },
-    warm: { type: 'string', default: '5' },
+    warm: { type: 'string', default: '20' },
     workers: { type: 'string', default: '1' },
     replicas: { type: 'string', default: '3' },
     size: { type: 'string', default: '10GiB' },
@@ -65,7 +66,7 @@ const memory = {
 await runInScratch(tmpdir(), async (scratch) => {
   const results =
     part === 'speed'
-      ? { plan: speed, runs: await measureSpeed(scratch, speed) }
+      ? { plan: speed, runs: await measureSpeed(scratch, { ...speed, before: values.before }) }
       : { plan: memory, runs: await measureMemory(join(scratch, 'holdfast'), memory) }
   say(`results in ${writeResults(`s3-${part}`, { ...circumstances(), ...results })}`)
 })

@@ -35,6 +35,20 @@ export function familyOf(pid: number): number[] {
   return [pid, ...childrenOf(pid).flatMap(familyOf)]
 }
 
+/** The voluntary context switches of the processes' running threads. */
+export function wakeUpsOf(pids: readonly number[]): number {
+  const ofThread = (path: string): number => {
+    try {
+      return Number(/^voluntary_ctxt_switches:\s+(\d+)/m.exec(readFileSync(path, 'utf8'))?.[1])
+    } catch {
+      return 0
+    }
+  }
+  return pids
+    .flatMap((pid) => readdirSync(`/proc/${pid}/task`).map((thread) => ofThread(`/proc/${pid}/task/${thread}/status`)))
+    .reduce((sum, count) => sum + count, 0)
+}
+
 /** Throws if a process has ended, because the sum would be too low. */
 function mebibytesOf(pids: readonly number[], field: 'Rss' | 'Pss'): number {
   const pattern = new RegExp(`^${field}:\\s+(\\d+) kB`, 'm')

@@ -1,8 +1,10 @@
 /** A running S3 store on loopback, as the benchmarks see it. */
 
 export interface S3Access {
-  /** Each is `host:port` and speaks plain HTTP. Clients spread their connections over them. */
+  /** Each is `host:port`. Clients spread their connections over them. */
   readonly endpoints: readonly string[]
+  /** PEM. The endpoints speak HTTPS if it is set. */
+  readonly ca?: string | undefined
   readonly accessKeyId: string
   readonly secretAccessKey: string
 }

@@ -3,6 +3,7 @@
 import { closedLoop, type LoopFigures, type LoopPlan } from '../../src/cli/bench/closed-loop.ts'
 import { median, nowMs } from '../lib/figures.ts'
 import { cpuSeconds } from '../lib/processes.ts'
+import { wakeUpsOf } from '../lib/usage.ts'
 import type { S3Store } from '../peers/s3-store.ts'
 import { Client, keyOf, newObject, type StoredObject } from './client.ts'
 import type { Connection } from './connection.ts'
@@ -15,6 +16,7 @@ export interface Cell {
 }
 
 const loads = [
+  { name: '4k-1', bytes: 4 << 10, inFlight: 1 },
   { name: '4k', bytes: 4 << 10, inFlight: 64 },
   { name: '64k', bytes: 64 << 10, inFlight: 16 },
   { name: '4m-1', bytes: 4 << 20, inFlight: 1 },
@@ -34,6 +36,8 @@ export const listedKeys = 10_000
 const listingsMin = 3
 const cellWarmSeconds = 1
 const putsReadBack = 8
+/** Four times what Holdfast's caches hold: 48 MiB of index records on three nodes, or 6,000 manifests. */
+const readSetOf = (bytes: number): number => Math.min(24_000, (256 << 20) / bytes)
 
 export interface CellFigures {
   readonly perSecond: number
@@ -41,6 +45,8 @@ export interface CellFigures {
   readonly p99Ms: number
   /** CPU time for each operation, of each server process by its name. */
   readonly serverCpuMs: Readonly<Record<string, number>>
+  /** Voluntary context switches of all server threads for each operation. */
+  readonly wakeUps?: number
   readonly clientCpuMs: number
 }
 
@@ -74,10 +80,23 @@ export class CellRunner {
   readonly #client: Client
   /** The objects that gets read, by their size. */
   readonly #readSets = new Map<number, StoredObject[]>()
+  /** Each round continues with the next key, so that puts never overwrite and gets cover their whole set. */
+  #next = 0
 
   constructor(store: S3Store) {
     this.#store = store
     this.#client = new Client(store)
+  }
+
+  /** Stores what the cell reads. It is read once, or twice if large: a store may keep a first read out of the page cache. */
+  async prepare(cell: Cell): Promise<void> {
+    const { name, kind, bytes } = cell
+    if (kind === 'list') await this.#client.fill(name, listedKeys, bytes, 64)
+    if (kind !== 'get' || this.#readSets.has(bytes)) return
+    const inFlight = isLarge(cell) ? 8 : 64
+    const objects = await this.#client.fill(name, readSetOf(bytes), bytes, inFlight)
+    await this.#client.verify(isLarge(cell) ? [...objects, ...objects] : objects, inFlight)
+    this.#readSets.set(bytes, objects)
   }
 
   measure(cell: Cell, seconds: number): Promise<CellFigures> {
@@ -88,7 +107,7 @@ export class CellRunner {
   async #put(cell: Cell, seconds: number): Promise<CellFigures> {
     const latest: StoredObject[] = []
     const figures = await this.#loop(cell, seconds, (connection, number) => {
-      const object = newObject(cell.name, number, cell.bytes)
+      const object = newObject(cell.name, this.#next++, cell.bytes)
       latest[number % putsReadBack] = object
       return connection.put(object.path, object.payload)
     })
@@ -97,20 +116,15 @@ export class CellRunner {
   }
 
   async #get(cell: Cell, seconds: number): Promise<CellFigures> {
-    const { name, bytes, inFlight } = cell
-    const objects =
-      this.#readSets.get(bytes) ??
-      (await this.#client.fill(name, isLarge(cell) ? 32 : 256, bytes, Math.max(inFlight, 8)))
-    this.#readSets.set(bytes, objects)
-    return this.#loop(cell, seconds, (connection, number) => {
-      const { path, payload } = objects[number % objects.length] as StoredObject
+    const objects = this.#readSets.get(cell.bytes) ?? []
+    return this.#loop(cell, seconds, (connection) => {
+      const { path, payload } = objects[this.#next++ % objects.length] as StoredObject
       return connection.get(path, payload)
     })
   }
 
   /** One operation is a whole listing. */
-  async #list({ name, bytes }: Cell, seconds: number): Promise<CellFigures> {
-    await this.#client.fill(name, listedKeys, bytes, 64)
+  async #list({ name }: Cell, seconds: number): Promise<CellFigures> {
     const listMs = async (): Promise<number> => {
       const startMs = nowMs()
       const keys = await this.#client.list(name)
@@ -135,16 +149,20 @@ export class CellRunner {
   }
 
   async #loop(cell: Cell, seconds: number, operation: Parameters<typeof loopOver>[2]): Promise<CellFigures> {
-    const samples: Record<string, number>[] = []
+    const samples: { cpu: Record<string, number>; wakeUps: number }[] = []
     // These timers are set before the loop's own, so both have fired when it returns.
     const timers = [cellWarmSeconds, cellWarmSeconds + seconds].map((at) =>
-      setTimeout(() => samples.push(this.#cpu()), at * 1000),
+      setTimeout(
+        () => samples.push({ cpu: this.#cpu(), wakeUps: wakeUpsOf(Object.values(this.#store.pids)) }),
+        at * 1000,
+      ),
     )
     try {
       const loop = await loopOver(this.#client, { ...cell, seconds, warmSeconds: cellWarmSeconds }, operation)
       const { perSecond, p50Ms, p99Ms, operations } = loop
-      const serverCpuMs = cpuMsEach(samples[0] ?? {}, samples[1] ?? {}, operations)
-      return { perSecond, p50Ms, p99Ms, serverCpuMs, clientCpuMs: (loop.cpuSeconds * 1000) / operations }
+      const serverCpuMs = cpuMsEach(samples[0]?.cpu ?? {}, samples[1]?.cpu ?? {}, operations)
+      const wakeUps = ((samples[1]?.wakeUps ?? 0) - (samples[0]?.wakeUps ?? 0)) / operations
+      return { perSecond, p50Ms, p99Ms, serverCpuMs, wakeUps, clientCpuMs: (loop.cpuSeconds * 1000) / operations }
     } finally {
       timers.forEach(clearTimeout)
     }

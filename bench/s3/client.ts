@@ -1,6 +1,7 @@
 /** The benchmark's client of one bucket. It is the same for every store. */
 
 import { type IncomingMessage, request } from 'node:http'
+import { request as requestTls } from 'node:https'
 import { setTimeout as pause } from 'node:timers/promises'
 import { text } from 'node:stream/consumers'
 import type { S3Access } from '../peers/s3-store.ts'
@@ -30,9 +31,11 @@ export function elements(xml: string, name: string): string[] {
 export class Client {
   readonly #endpoints: readonly string[]
   readonly #signer: Signer
+  readonly #ca: string | undefined
 
   constructor(access: S3Access) {
     this.#endpoints = access.endpoints
+    this.#ca = access.ca
     this.#signer = new Signer(access)
   }
 
@@ -40,7 +43,12 @@ export class Client {
   async call(method: string, target: string, body = '', host = this.#endpoints[0] ?? ''): Promise<string> {
     const headers = this.#signer.headers(method, host, target)
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
-      request(`http://${host}${target}`, { method, headers, signal: AbortSignal.timeout(120_000) }, resolve)
+      const [send, scheme] = this.#ca === undefined ? [request, 'http'] : [requestTls, 'https']
+      send(
+        `${scheme}://${host}${target}`,
+        { method, headers, ca: this.#ca, signal: AbortSignal.timeout(120_000) },
+        resolve,
+      )
         .on('error', reject)
         .end(body)
     })
@@ -66,7 +74,7 @@ export class Client {
   async connected<T>(count: number, work: (connections: Connection[]) => Promise<T>): Promise<T> {
     const connections = Array.from(
       { length: count },
-      (_, index) => new Connection(this.#signer, this.#endpoints[index % this.#endpoints.length] ?? ''),
+      (_, index) => new Connection(this.#signer, this.#endpoints[index % this.#endpoints.length] ?? '', this.#ca),
     )
     try {
       return await work([...connections])
@@ -87,10 +95,12 @@ export class Client {
   }
 
   /** Reads the objects, which checks their content. */
-  verify(objects: readonly StoredObject[]): Promise<void> {
-    return this.connected(1, async ([connection]) => {
-      for (const { path, payload } of objects) await connection!.get(path, payload)
-    })
+  async verify(objects: readonly StoredObject[], inFlight = 1): Promise<void> {
+    const queue = objects.values()
+    const getAll = async (connection: Connection): Promise<void> => {
+      for (const { path, payload } of queue) await connection.get(path, payload)
+    }
+    await this.connected(inFlight, (connections) => Promise.all(connections.map(getAll)))
   }
 
   /** All keys below `prefix`, by ListObjectsV2 in pages of 1,000. */

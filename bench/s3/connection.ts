@@ -4,6 +4,7 @@
  */
 
 import { connect, type Socket } from 'node:net'
+import { connect as connectTls } from 'node:tls'
 import { hasAt, type Payload, piecesOf } from './payload.ts'
 import type { Signer } from './signer.ts'
 
@@ -30,12 +31,13 @@ export class Connection {
   #failure: Error | undefined
   #stallsInBody = false
 
-  constructor(signer: Signer, endpoint: string) {
+  constructor(signer: Signer, endpoint: string, ca?: string) {
     this.#signer = signer
     this.#endpoint = endpoint
     const [host, port] = endpoint.split(':') as [string, string]
     const onread = { buffer: readBuffer, callback: (bytes: number) => this.#read(readBuffer.subarray(0, bytes)) }
-    this.#socket = connect({ host, port: Number(port), noDelay: true, timeout: silenceMs, onread })
+    const options = { host, port: Number(port), timeout: silenceMs, onread }
+    this.#socket = (ca === undefined ? connect(options) : connectTls({ ...options, ca })).setNoDelay()
     this.#socket.on('error', (error) => this.#fail(error.message))
     this.#socket.on('timeout', () => this.#fail(`the server was silent for ${silenceMs / 1000} s`))
     this.#socket.on('close', () => this.#fail('the connection was closed'))

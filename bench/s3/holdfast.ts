@@ -16,25 +16,36 @@ export interface Gateway extends S3Access {
 }
 
 /** Three meta nodes, and `storage` storage nodes with a zone each. */
-export async function startUp(directory: string, storage: number): Promise<BenchCluster> {
+export async function startUp(
+  directory: string,
+  storage: number,
+  { cli, isSecure }: HoldfastOptions = {},
+): Promise<BenchCluster> {
   const [port] = await freePorts(1)
   const flags = { storage, zones: storage, port, console: 'off', s3: 0 }
   return startCluster(
     directory,
-    Object.entries(flags).flatMap(([name, value]) => [`--${name}`, String(value)]),
+    [
+      ...Object.entries(flags).flatMap(([name, value]) => [`--${name}`, String(value)]),
+      ...(isSecure ? ['--secure'] : []),
+    ],
+    {},
+    cli,
   )
 }
 
 function gatewayOfUp({ file }: BenchCluster): Omit<Gateway, 'stop'> {
   if (file.s3 === undefined) throw new Error('holdfast up started no gateway')
   const { endpoint, pid, ...key } = file.s3
-  return { ...key, endpoints: [new URL(endpoint).host], pids: { gateway: pid } }
+  const ca = file.security && readFileSync(file.security.ca, 'utf8')
+  return { ...key, ca, endpoints: [new URL(endpoint).host], pids: { gateway: pid } }
 }
 
 /** Starts `holdfast s3` with the settings that `holdfast up` gives its own gateway, which then stays idle. */
-export async function startGateway(cluster: BenchCluster, workers: number): Promise<Gateway> {
+export async function startGateway(cluster: BenchCluster, workers: number, isLocal = true): Promise<Gateway> {
   const meta = cluster.file.meta.map((node) => node.address).join(',')
   const args = ['s3', '--meta', meta, '--listen', `${loopback}:0`, '--workers', String(workers), '--drain', '1s']
+  if (isLocal) args.push('--local-disk', cluster.file.storage.flatMap(({ disks }) => disks).join(','))
   const logPath = join(cluster.directory, 'logs', 'bench-gateway.log')
   const log = openSync(logPath, 'w')
   const child = spawn(process.execPath, [cluster.cli, ...args, '--json', '--end-with-stdin'], {
@@ -53,9 +64,20 @@ export async function startGateway(cluster: BenchCluster, workers: number): Prom
   return { ...gatewayOfUp(cluster), endpoints: [new URL(endpoint).host], pids: { gateway: pid, ...pids }, stop }
 }
 
-export async function startHoldfast(directory: string, workers = 1): Promise<S3Store> {
-  const cluster = await startUp(directory, 3)
-  const own = workers === 1 ? undefined : await startGateway(cluster, workers)
+export interface HoldfastOptions {
+  readonly workers?: number
+  /** The gateway reads through the storage nodes' sockets, as on another machine. */
+  readonly isRemote?: boolean
+  readonly isSecure?: boolean
+  /** The program of another build. */
+  readonly cli?: string
+}
+
+export async function startHoldfast(directory: string, options: HoldfastOptions = {}): Promise<S3Store> {
+  const { workers = 1, isRemote = false, cli } = options
+  const cluster = await startUp(directory, 3, options)
+  const own =
+    workers === 1 && !isRemote ? undefined : await startGateway(cluster, workers, !isRemote && cli === undefined)
   const gateway = own ?? gatewayOfUp(cluster)
   const nodes = [...cluster.file.meta, ...cluster.file.storage]
   return {

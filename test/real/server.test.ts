@@ -3,6 +3,7 @@
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect } from 'chai'
+import { content } from '../support/content.ts'
 import { spawnCli, until } from '../support/processes.ts'
 import { sendRaw } from '../support/s3/requests.ts'
 import { childrenOf, expectStored, isAlive, s3Load, testMachines, untilReady } from '../support/server/machines.ts'
@@ -48,6 +49,22 @@ describe('real processes: holdfast server', () => {
     expect((await spawnCli(['ls', '--meta', `${a.host}:${a.port}`]).ended).code).to.equal(7)
     const second = await a.spawn(['--init']).ended
     expect(second.stderr).to.include('is already running')
+  })
+
+  it('reads large objects from the local disk', async () => {
+    const a = machine('a')
+    const body = content(1, (6 << 20) + 123)
+    expect((await a.s3('PUT', '/photos/large', body)).status).to.equal(200)
+    const counter = async (name: string) => {
+      const { text } = await sendRaw(`http://${a.host}:${a.port + 1080}`, { path: '/metrics' })
+      return Number(new RegExp(`^holdfast_local_read_${name}_total (\\d+)`, 'm').exec(text)?.[1] ?? 0)
+    }
+    await until('two gets were local', async () => {
+      expect((await a.s3('GET', '/photos/large')).bytes.equals(body)).to.equal(true)
+      return (await counter('bytes')) >= 2 * body.length
+    })
+    expect(await counter('fallbacks')).to.equal(0)
+    expect((await a.s3('DELETE', '/photos/large')).status).to.equal(204)
   })
 
   it('grows to three replicas and three members under load, without a failed request', async () => {

@@ -7,6 +7,7 @@ const formats: Finder = { by: 'test', file: 'test/core/chunk/formats.test.js' }
 const compaction: Finder = { by: 'test', file: 'test/storage/engine/space/compaction.test.js' }
 const secondLooks: Finder = { by: 'test', file: 'test/storage/engine/scrub/quarantine-recheck.test.js' }
 const lostIndex: Finder = { by: 'test', file: 'test/storage/engine/space/compaction-failures.test.js' }
+const buffered: Finder = { by: 'test', file: 'test/storage/engine/index/buffered-records.test.js' }
 const early: Finder = { by: 'test', file: 'test/storage/engine/log/early-writes.test.js' }
 
 export const engine: readonly Mutant[] = [
@@ -23,6 +24,14 @@ export const engine: readonly Mutant[] = [
   mutant('engine: chunks are acknowledged before the log is synced', 'storage/engine/log/writer.js', crashes, [
     'await Promise.all([...files.values()].map((file) => file.sync()))',
     'void files',
+  ]),
+  mutant('engine: a lone batch is acknowledged without a sync', 'storage/engine/log/writer.js', crashes, [
+    'file.writeSynced(pieces, offset)',
+    'Promise.all(writeRuns(file, writes))',
+  ]),
+  mutant('engine: a checkpoint omits buffered records', 'storage/engine/index/chunk-index.js', buffered, [
+    'await this.#records.write([])',
+    'void this.#records',
   ]),
   mutant('engine: groups do not say up to where the log is synced', 'storage/engine/log/writer.js', crashes, [
     'watermark: this.#synced',

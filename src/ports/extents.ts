@@ -15,6 +15,11 @@ export interface ExtentFile {
   write(bytes: Uint8Array, offset: number): Promise<void>
   /** Vectored `write`. Each piece is aligned, whole sectors. */
   writeAll?(pieces: readonly Uint8Array[], offset: number): Promise<void>
+  /**
+   * `writeAll` whose bytes are on disk when it resolves (O_DSYNC). Other writes may stay unsynced. It fails like `write`,
+   * and any part of the bytes may then be on disk.
+   */
+  writeSynced?(pieces: readonly Uint8Array[], offset: number): Promise<void>
   /** fdatasync. */
   sync(): Promise<void>
   /**

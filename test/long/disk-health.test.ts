@@ -175,7 +175,7 @@ describe('real processes: one disk of two', () => {
       let stopping: Promise<unknown> | undefined
       const stalled = await stallCalls(
         cluster.pid('two'),
-        'fdatasync',
+        'fdatasync,pwrite64,pwritev',
         extents.map((name) => join(first, name)),
       )
       try {
@@ -185,7 +185,7 @@ describe('real processes: one disk of two', () => {
           const now = await cluster.status()
           return failure(now) === '' ? undefined : now
         })
-        expect(failure(status)).to.match(/^failed: disk \d+ of two: syncing: no answer within \d/)
+        expect(failure(status)).to.match(/^failed: disk \d+ of two: (writing|syncing): no answer within \d/)
         expect(disksOf(status).filter((disk) => disk.state === 'ok')).to.have.length(1)
         await cluster.untilFull()
         const held = disksOf(await cluster.status()).find((disk) => disk.state === 'ok')?.chunks ?? 0

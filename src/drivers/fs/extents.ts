@@ -111,6 +111,15 @@ function writePieces(fd: number, pieces: readonly Uint8Array[], offset: number):
   })
 }
 
+/**
+ * A descriptor with O_DSYNC for the same file, even if its name now belongs to another. Undefined if that fails, as it
+ * does outside Linux, where O_DSYNC may not flush the drive's cache.
+ */
+function reopenSynced(fd: number, direct: boolean): Promise<number | undefined> {
+  const flags = constants.O_WRONLY | constants.O_DSYNC | (direct ? constants.O_DIRECT : 0)
+  return openFd(`/proc/self/fd/${fd}`, flags).catch(() => undefined)
+}
+
 interface Opened {
   readonly number: number
   readonly size: number
@@ -133,6 +142,8 @@ class NodeExtentFile implements ExtentFile {
   readonly #readFd: number
   readonly #reads: FileReads
   readonly #readOnly: Error | undefined
+  /** Opened on first use, because most files are only read. */
+  #syncedFd: Promise<number | undefined> | undefined
 
   constructor({ number, size, path, writeFd, readFd, direct, durable, readOnly }: Opened) {
     this.number = number
@@ -154,24 +165,34 @@ class NodeExtentFile implements ExtentFile {
     }
   }
 
-  async writeAll(pieces: readonly Uint8Array[], offset: number): Promise<void> {
+  writeAll(pieces: readonly Uint8Array[], offset: number): Promise<void> {
+    return this.#writeAll(this.#writeFd, pieces, offset)
+  }
+
+  async writeSynced(pieces: readonly Uint8Array[], offset: number): Promise<void> {
+    const fd = await (this.#syncedFd ??= reopenSynced(this.#writeFd, this.readDirect !== undefined))
+    await this.#writeAll(fd ?? this.#writeFd, pieces, offset)
+    if (fd === undefined) await this.sync()
+  }
+
+  async #writeAll(fd: number, pieces: readonly Uint8Array[], offset: number): Promise<void> {
     try {
       const bytes = pieces.reduce((sum, piece) => sum + piece.length, 0)
-      const done = await writePieces(this.#writeFd, pieces, offset)
-      if (done < bytes) await this.#writeRest(pieces, offset, done)
+      const done = await writePieces(fd, pieces, offset)
+      if (done < bytes) await this.#writeRest(fd, pieces, offset, done)
     } catch (error) {
       throw fileError(this.#readOnly ?? error, `write ${nameOf(this.number)}`)
     }
   }
 
   /** Finishes a short writev that stopped after `done` bytes. */
-  async #writeRest(pieces: readonly Uint8Array[], offset: number, done: number): Promise<void> {
+  async #writeRest(fd: number, pieces: readonly Uint8Array[], offset: number, done: number): Promise<void> {
     let at = 0
     for (const piece of pieces) {
       const skip = Math.min(piece.length, Math.max(0, done - at))
       // A partly written sector is rewritten whole, because O_DIRECT requires aligned offsets.
       const from = skip - (skip % alignment)
-      if (from < piece.length) await writeAt(this.#writeFd, piece.subarray(from), offset + at + from)
+      if (from < piece.length) await writeAt(fd, piece.subarray(from), offset + at + from)
       at += piece.length
     }
   }
@@ -200,6 +221,8 @@ class NodeExtentFile implements ExtentFile {
   }
 
   async close(): Promise<void> {
+    const syncedFd = await this.#syncedFd
+    if (syncedFd !== undefined) await closeFd(syncedFd)
     await closeFd(this.#writeFd)
     await closeFd(this.#readFd)
   }

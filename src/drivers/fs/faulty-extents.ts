@@ -44,7 +44,7 @@ class FaultFile {
 }
 
 function slowFile(file: ExtentFile, faults: FaultFile): ExtentFile {
-  const { number, size, durable, writeAll, readDirect, hasName } = file
+  const { number, size, durable, writeAll, writeSynced, readDirect, hasName } = file
   return {
     number,
     size,
@@ -52,6 +52,9 @@ function slowFile(file: ExtentFile, faults: FaultFile): ExtentFile {
     ...(writeAll === undefined
       ? {}
       : { writeAll: (pieces, offset) => faults.slowly(() => writeAll.call(file, pieces, offset)) }),
+    ...(writeSynced === undefined
+      ? {}
+      : { writeSynced: (pieces, offset) => faults.slowly(() => writeSynced.call(file, pieces, offset)) }),
     ...(readDirect === undefined
       ? {}
       : { readDirect: (into, offset) => faults.slowly(() => readDirect.call(file, into, offset)) }),

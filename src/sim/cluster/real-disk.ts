@@ -28,6 +28,8 @@ const indexName = 'index'
 /** Small, so that a run of a few seconds fills, rolls and recycles extents. */
 const extentBytes = 512 * 1024
 const earlyBytes = 16 * 1024
+/** Small enough that many batches are synced separately. */
+const syncedWriteBytes = 16 * 1024
 const arenaBytes = 1024 * 1024
 const reserveBytes = 1024 * 1024
 /** An unthrottled scrub about every second, because a run lasts only seconds. */
@@ -187,6 +189,7 @@ export class RealDisk implements ReplicaDisk {
         reserveBytes,
         arenaBytes,
         earlyBytes,
+        syncedWriteBytes,
         scrub: { ...scrub, on: scrubs },
         ...this.#context.diskSizes,
       },

@@ -8,6 +8,7 @@
  */
 
 import { assert } from '../../base/assert.ts'
+import { concatBytes } from '../../base/bytes.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { ExtentFile, ExtentFiles } from '../../ports/extents.ts'
 import type { SimProcess } from './clock.ts'
@@ -53,11 +54,11 @@ class Extent {
     }
   }
 
-  /** Captures the sectors that a sync starting now covers. */
-  cover(): number[] {
+  /** Captures the sectors that a sync of these bytes covers, if it starts now. */
+  cover(from = 0, to: number = this.bytes.length): number[] {
     const out: number[] = []
     for (const [index, dirty] of this.dirty) {
-      if (dirty.dropped) continue
+      if (dirty.dropped || index * sectorBytes < from || index * sectorBytes >= to) continue
       dirty.covered = undefined
       out.push(index)
     }
@@ -199,32 +200,38 @@ export class SimExtentDisk {
 
   #open(number: number, extent: Extent, host: SimProcess): ExtentFile {
     const device = this.#device
+    const write = async (bytes: Uint8Array, offset: number): Promise<void> => {
+      assert(offset % sectorBytes === 0 && bytes.length % sectorBytes === 0, 'a write is whole sectors')
+      assert(offset + bytes.length <= extent.bytes.length, 'a write is inside of its extent')
+      // Not copied: the device may read the bytes at any time, so the caller must not change them until then.
+      const flight = { extent, bytes, offset }
+      this.#inFlight.add(flight)
+      try {
+        await device.work('write', host, `extent ${number} write`)
+        extent.write(bytes, offset)
+      } finally {
+        this.#inFlight.delete(flight)
+      }
+    }
+    const sync = async (sectors: readonly number[]): Promise<void> => {
+      try {
+        await device.work('sync', host, `extent ${number} sync`)
+      } catch (error) {
+        extent.drop(sectors)
+        throw error
+      }
+      extent.harden(sectors)
+    }
     return {
       number,
       size: extent.bytes.length,
-      write: async (bytes, offset) => {
-        assert(offset % sectorBytes === 0 && bytes.length % sectorBytes === 0, 'a write is whole sectors')
-        assert(offset + bytes.length <= extent.bytes.length, 'a write is inside of its extent')
-        // Not copied: the device may read the bytes at any time, so the caller must not change them until then.
-        const flight = { extent, bytes, offset }
-        this.#inFlight.add(flight)
-        try {
-          await device.work('write', host, `extent ${number} write`)
-          extent.write(bytes, offset)
-        } finally {
-          this.#inFlight.delete(flight)
-        }
+      write,
+      writeSynced: async (pieces, offset) => {
+        const bytes = concatBytes(pieces)
+        await write(bytes, offset)
+        await sync(extent.cover(offset, offset + bytes.length))
       },
-      sync: async () => {
-        const sectors = extent.cover()
-        try {
-          await device.work('sync', host, `extent ${number} sync`)
-        } catch (error) {
-          extent.drop(sectors)
-          throw error
-        }
-        extent.harden(sectors)
-      },
+      sync: () => sync(extent.cover()),
       read: async (into, offset) => {
         const piece = extent.bytes.subarray(offset, offset + into.length)
         into.set(piece)

@@ -36,6 +36,10 @@ import { FilesystemSpace } from './space/filesystem-space.ts'
 import { type DiskDeps, DiskGate, type DiskOptions } from './types.ts'
 
 const idleMsDefault = 1000
+/** Larger batches are synced separately, so that the next write overlaps with the sync. */
+const syncedWriteBytesDefault = 256 * 1024
+/** Some 60 chunks of 4 KiB share one index write, which then takes less time than a sync. */
+const indexBufferBytesDefault = 256 * 1024
 /** Attempts, and the delay between them, to open a disk with intermittent read errors. */
 const triesMax = 3
 const againMs = 1000
@@ -170,7 +174,7 @@ interface Begun {
 
 async function assembleOver(
   deps: DiskDeps,
-  { extentBytes, idleMs, earlyBytes, reserveBytes }: DiskOptions,
+  { extentBytes, idleMs, earlyBytes, syncedWriteBytes, indexBufferBytes, reserveBytes }: DiskOptions,
   gate: DiskGate,
   sum: Sum,
   { numbers, state, table, space, payloadMax, identity, diskId }: Begun,
@@ -222,6 +226,8 @@ async function assembleOver(
       salt: deps.entropy.bytes(8),
       idleMs: idleMs ?? idleMsDefault,
       earlyBytes: earlyBytes ?? earlyBytesDefault,
+      syncedWriteBytes: syncedWriteBytes ?? syncedWriteBytesDefault,
+      indexBufferBytes: indexBufferBytes ?? indexBufferBytesDefault,
     },
     active,
     replayed.end,

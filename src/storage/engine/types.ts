@@ -83,6 +83,10 @@ export interface DiskOptions {
   readonly idleMs?: number
   /** Size of the early writes of a large chunk that is still arriving; 1 MiB by default. */
   readonly earlyBytes?: number
+  /** The largest batch that one call writes and syncs. */
+  readonly syncedWriteBytes?: number
+  /** Limit on the index records that wait in memory. With 0, each batch of the log is written to the index at once. */
+  readonly indexBufferBytes?: number
   /** Time between two probes; 10 s by default. */
   readonly probeMs?: number
   /** Thresholds for slow and hung I/O; see diskHealthTimes. */

@@ -1,7 +1,18 @@
 /** Extent files on a real filesystem: cases that the tests of the disk engine do not cover. */
 
 import { execFile } from 'node:child_process'
-import { copyFile, mkdtemp, rename, rm, statfs, writeFile } from 'node:fs/promises'
+import {
+  constants,
+  copyFile,
+  mkdtemp,
+  readdir,
+  readFile,
+  readlink,
+  rename,
+  rm,
+  statfs,
+  writeFile,
+} from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
@@ -31,6 +42,32 @@ describe('extent files on a real filesystem', () => {
       const limited = ['-c', 'ulimit -n 64; exec "$@"', 'sh', process.execPath, '--input-type=module', '-e']
       const { stdout } = await promisify(execFile)('sh', [...limited, withoutDescriptors, driver, directory])
       expect(JSON.parse(stdout)).to.deep.equal([['EMFILE', 'EMFILE'], [1]])
+    } finally {
+      await rm(directory, { recursive: true })
+    }
+  })
+
+  it('make synced writes to the open file with O_DSYNC, and close that descriptor too', async () => {
+    const directory = await mkdtemp(join(tmpdir(), 'holdfast-extents-'))
+    const syncedDescriptors = async (): Promise<number> => {
+      let count = 0
+      for (const fd of await readdir('/proc/self/fd')) {
+        if (!(await readlink(`/proc/self/fd/${fd}`).catch(() => '')).startsWith(directory)) continue
+        const [, flags = ''] = /flags:\s+(\d+)/.exec(await readFile(`/proc/self/fdinfo/${fd}`, 'utf8')) ?? []
+        if ((Number.parseInt(flags, 8) & constants.O_DSYNC) !== 0) count++
+      }
+      return count
+    }
+    try {
+      const files = await openExtentFiles(directory)
+      const file = await files.create(1, 65536)
+      await files.rename(1, 2)
+      const bytes = files.arena(8192).fill(1).fill(2, 4096)
+      await file.writeSynced!([bytes.subarray(0, 4096), bytes.subarray(4096)], 4096)
+      expect((await readFile(extentPathOf(directory, 2))).indexOf(bytes)).to.equal(4096)
+      expect(await syncedDescriptors()).to.equal(1)
+      await file.close()
+      expect(await syncedDescriptors()).to.equal(0)
     } finally {
       await rm(directory, { recursive: true })
     }

@@ -13,6 +13,8 @@ const cluster = 'c'.repeat(32)
 /** Punches holes for large deleted chunks in extents that are mostly live. */
 const punching = { liveRatio: 0.3, bytesPerSecond: 64 << 20, idleMs: 1000, punchBytes: 16_384 }
 
+const buffering = { indexBufferBytes: 8192 }
+
 export const procedures: readonly Procedure[] = [
   {
     name: 'a new disk: identity and index (rule 3)',
@@ -48,6 +50,7 @@ export const procedures: readonly Procedure[] = [
   },
   {
     name: 'small chunks in one group (rule 6)',
+    options: buffering,
     prepare: async (life) => await life.put(1, small),
     run: async (life) => {
       await Promise.all(range(2, 6).map((id) => life.put(id, 100 * id)))
@@ -57,6 +60,7 @@ export const procedures: readonly Procedure[] = [
   },
   {
     name: 'an append batch of small and large chunks (rule 7)',
+    options: buffering,
     prepare: async (life) => await life.put(1, large),
     run: async (life) => {
       await Promise.all([life.put(2, large), life.put(3, small), life.put(4, large)])
@@ -70,6 +74,7 @@ export const procedures: readonly Procedure[] = [
   },
   {
     name: 'writes, quiet, the closing watermark, more writes (rule 7)',
+    options: buffering,
     prepare: async (life) => await life.put(1, small),
     run: async (life) => {
       await life.put(2, large)
@@ -106,6 +111,7 @@ export const procedures: readonly Procedure[] = [
   },
   {
     name: 'deletes, and chunks written again under the same id (rule 4)',
+    options: buffering,
     prepare: async (life) => {
       await Promise.all(range(1, 5).map((id) => life.put(id, id % 2 === 0 ? large : small)))
     },
@@ -219,6 +225,7 @@ export const procedures: readonly Procedure[] = [
   },
   {
     name: 'the log rolls into the next extent (rules 7, 18)',
+    options: buffering,
     prepare: async (life) => {
       await fill(life, 1, 3)
     },
@@ -350,6 +357,7 @@ export const procedures: readonly Procedure[] = [
   },
   {
     name: 'checkpoints between writes (rule 5)',
+    options: buffering,
     prepare: async (life) => {
       await fill(life, 1, 6)
     },
@@ -365,6 +373,7 @@ export const procedures: readonly Procedure[] = [
   },
   {
     name: 'a stop in order, a start, work, a stop (rule 5)',
+    options: buffering,
     prepare: async (life) => {
       await life.put(1, small)
       await life.put(2, large)

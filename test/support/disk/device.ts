@@ -1,5 +1,6 @@
 /** A device under a simulated disk that fails or hangs on demand. */
 
+import { concatBytes } from '../../../src/base/bytes.ts'
 import type { ExtentFile, ExtentFiles } from '../../../src/ports/extents.ts'
 import type { Kv } from '../../../src/ports/kv.ts'
 
@@ -47,6 +48,10 @@ export class Device {
       number: file.number,
       size: file.size,
       write: (bytes, offset) => this.#pass('write', () => file.write(bytes, offset)),
+      writeSynced: async (pieces, offset) => {
+        await this.#pass('write', () => file.write(concatBytes(pieces), offset))
+        await this.#pass('sync', () => file.sync())
+      },
       sync: () => this.#pass('sync', () => file.sync()),
       read: (into, offset) => this.#pass('read', () => file.read(into, offset)),
       close: () => file.close(),

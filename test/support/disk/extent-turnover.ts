@@ -63,9 +63,14 @@ async function chunksByExtent(life: DiskRun): Promise<Map<number, number[]>> {
 export async function emptyExtent(life: DiskRun, random: () => number): Promise<void> {
   const { ids } = await life.disk.list(firstId, Number.MAX_SAFE_INTEGER, 100_000)
   let id = Math.max(firstId, ...ids) + 1
-  await life.put(id, large)
-  const { extent } = life.placeOf(id)
-  while (life.placeOf(id).extent === extent) await life.put(++id, large)
+  const put = async (): Promise<number> => {
+    await life.put(id, large)
+    // An idle log writes the buffered records, which `placeOf` does not see.
+    if (life.options.indexBufferBytes !== 0) await life.advance(1100)
+    return life.placeOf(id++).extent
+  }
+  const extent = await put()
+  for (let last = extent; last === extent; ) last = await put()
   const chunks = [...(await chunksByExtent(life))].filter(([number]) => number <= extent)
   const [, victims = []] = chunks[Math.floor(random() * chunks.length)] ?? []
   await life.delete(victims)

@@ -6,13 +6,13 @@
  * - Each unsynced sector is independently old, new, or torn at 512 bytes. A punched hole is unchanged or zeros.
  * - Any subset of the unsynced index batches survives, each batch whole.
  * - A file that is being created, renamed or removed is in either state. A new file may still be empty.
- * - A sync covers all writes that had returned before it was called, and is never ignored.
+ * - A sync covers all writes that had returned before it was called, and is never ignored. A synced write covers only itself.
  *
  * Time is the event number. The set of crash states shrinks only when something becomes durable, and expectations
  * weaken only on `weaken`. So a crash just before each of these events, and one at the end, covers all others.
  */
 
-import { toHex, fromHex, equalBytes } from '../../../src/base/bytes.ts'
+import { concatBytes, toHex, fromHex, equalBytes } from '../../../src/base/bytes.ts'
 import { StoreError } from '../../../src/model/errors.ts'
 import type { ExtentFile, ExtentFiles } from '../../../src/ports/extents.ts'
 import type { Files } from '../../../src/ports/files.ts'
@@ -420,23 +420,25 @@ export class DiskJournal {
   #file(number: number): ExtentFile {
     const id = this.#live.names.get(number) ?? -1
     const inode = this.#live.inodeOf(number)
+    const writeAt = async (pieces: readonly Uint8Array[], offset: number, isSynced: boolean): Promise<void> => {
+      const copy = concatBytes(pieces)
+      if (offset % sectorBytes !== 0 || copy.length % sectorBytes !== 0) throw new Error('a write is whole sectors')
+      if (offset + copy.length > inode.size) throw new Error('a write is inside of its extent')
+      const effects: Effect[] = []
+      for (let at = 0; at < copy.length; at += sectorBytes) {
+        const sector = (offset + at) / sectorBytes
+        effects.push({ kind: 'sector', inode: id, sector, bytes: copy.subarray(at, at + sectorBytes) })
+      }
+      const write = this.#begin(effects)
+      await this.#pass(() => write.end(isSynced))
+      // The device may read the bytes at any time until then.
+      if (!equalBytes(copy, concatBytes(pieces))) throw new Error('bytes on their way to the disk were changed')
+    }
     return {
       number,
       size: inode.size,
-      write: async (bytes, offset) => {
-        if (offset % sectorBytes !== 0 || bytes.length % sectorBytes !== 0) throw new Error('a write is whole sectors')
-        if (offset + bytes.length > inode.size) throw new Error('a write is inside of its extent')
-        const copy = bytes.slice()
-        const effects: Effect[] = []
-        for (let at = 0; at < copy.length; at += sectorBytes) {
-          const sector = (offset + at) / sectorBytes
-          effects.push({ kind: 'sector', inode: id, sector, bytes: copy.subarray(at, at + sectorBytes) })
-        }
-        const write = this.#begin(effects)
-        await this.#pass(() => write.end(false))
-        // The device may read the bytes at any time until then.
-        if (!equalBytes(copy, bytes)) throw new Error('bytes on their way to the disk were changed')
-      },
+      write: (bytes, offset) => writeAt([bytes], offset, false),
+      writeSynced: (pieces, offset) => writeAt(pieces, offset, true),
       sync: async () => {
         // Filesystem metadata becomes durable with the next sync of any file.
         const covered = this.#returned(

@@ -83,6 +83,9 @@ export const diskRunOptions: DiskOptions = {
   arenaBytes: 1 << 20,
   // So that most large chunks are on the disk in part before they are all there.
   earlyBytes: 8192,
+  syncedWriteBytes: 8192,
+  // `placeOf` reads the stored index right after a put.
+  indexBufferBytes: 0,
 }
 
 export class DiskRun {

@@ -40,6 +40,7 @@ export async function openRealDisk(
     reserveBytes: 0,
     arenaBytes: 16 << 20,
     earlyBytes: 64 << 10,
+    syncedWriteBytes: 64 << 10,
   }
   return await openDisk(deps, { ...defaults, ...options })
 }

@@ -54,7 +54,8 @@ export class DiskWorld {
     this.files = new MemoryFiles(this.faults)
     // The clock stands still during a put, so a put must not wait.
     const defaults = { path: '/disk', extentBytes: 1 << 20, reserveBytes: 0, arenaBytes: 4 << 20, spaceWaitMs: 0 }
-    this.options = { ...defaults, ...options }
+    // Tests read and damage the stored index right after a put.
+    this.options = { indexBufferBytes: 0, ...defaults, ...options }
   }
 
   get deps(): DiskDeps {

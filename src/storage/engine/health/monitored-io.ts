@@ -26,6 +26,8 @@ const slowIoFactor = 4
 
 export interface IoTask {
   readonly kind: IoKind
+  /** Set for a write that also syncs. Its errors are those of a write, and its latency is that of a sync. */
+  readonly syncs?: boolean
   /** Location on the disk. Read errors are counted per distinct location. */
   readonly place: string
   /** Offset within `place`; formatted only on failure. */
@@ -145,7 +147,7 @@ export class IoMonitor {
       (value) => {
         this.#landed(flight)
         if (!this.#flights.delete(flight)) return
-        if (task.quiet !== true) this.#gate.ioDone(task.kind, this.#took(flight), task.thresholdFactor)
+        if (task.quiet !== true) this.#gate.ioDone(timedKind(task), this.#took(flight), task.thresholdFactor)
         resolve(value)
       },
       (error: unknown) => {
@@ -185,7 +187,7 @@ export class IoMonitor {
     this.#runMs += Math.min(nowMs - this.#seenMs, 2 * this.#tickMs)
     for (const { task, startRunMs } of this.#flights) {
       const ageMs = (this.#runMs - startRunMs) / (task.thresholdFactor ?? 1)
-      if (ageMs > 0 && this.#gate.ioWaiting(task.kind, ageMs)) this.#abandonAll()
+      if (ageMs > 0 && this.#gate.ioWaiting(timedKind(task), ageMs)) this.#abandonAll()
     }
     if (this.#flights.size > 0) this.#arm()
   }
@@ -208,6 +210,10 @@ export class IoMonitor {
   }
 }
 
+function timedKind({ kind, syncs }: IoTask): IoKind {
+  return syncs === true ? 'sync' : kind
+}
+
 function placeOf({ place, offset }: IoTask): string {
   return offset === undefined ? place : `${place}:${offset}`
 }
@@ -218,6 +224,7 @@ class MonitoredFile implements ExtentFile {
   readonly durable?: boolean
   readonly readDirect?: (into: Uint8Array, offset: number, spot?: number) => Promise<number>
   readonly writeAll?: (pieces: readonly Uint8Array[], offset: number) => Promise<void>
+  readonly writeSynced?: (pieces: readonly Uint8Array[], offset: number) => Promise<void>
   readonly hasName?: () => Promise<boolean>
   readonly #file: ExtentFile
   readonly #watch: IoMonitor
@@ -239,6 +246,7 @@ class MonitoredFile implements ExtentFile {
     if (file.durable !== undefined) this.durable = file.durable
     const readDirect = file.readDirect?.bind(file)
     const writeAll = file.writeAll?.bind(file)
+    const writeSynced = file.writeSynced?.bind(file)
     const hasName = file.hasName?.bind(file)
     if (readDirect !== undefined) {
       this.readDirect = (into, offset, spot = offset) => this.#readTwice(spot, () => readDirect(into, offset))
@@ -246,11 +254,14 @@ class MonitoredFile implements ExtentFile {
     if (writeAll !== undefined) {
       this.writeAll = (pieces, offset) => this.#run('write', offset, () => writeAll(pieces, offset))
     }
+    if (writeSynced !== undefined) {
+      this.writeSynced = (pieces, offset) => this.#run('write', offset, () => writeSynced(pieces, offset), true)
+    }
     if (hasName !== undefined) this.hasName = () => this.#run('lookup', 0, hasName)
   }
 
-  #run<T>(kind: IoKind, offset: number, io: () => Promise<T>): Promise<T> {
-    return this.#watch.run({ kind, place: this.#place, offset, landed: this.#landed }, () => {
+  #run<T>(kind: IoKind, offset: number, io: () => Promise<T>, syncs = false): Promise<T> {
+    return this.#watch.run({ kind, syncs, place: this.#place, offset, landed: this.#landed }, () => {
       this.#using++
       return io()
     })

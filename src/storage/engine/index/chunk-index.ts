@@ -27,6 +27,7 @@ import type { Sum } from '../../../core/chunk/sums.ts'
 import { equalBytes, getU64, toHex } from '../../../base/bytes.ts'
 import type { ChunkId } from '../../../model/ids.ts'
 import type { Kv, KvOperation } from '../../../ports/kv.ts'
+import { BufferedRecords } from './buffered-records.ts'
 import { IndexCache } from './cache.ts'
 import type { Recount } from './space-accounting.ts'
 
@@ -47,6 +48,7 @@ export type IndexLookup =
 
 export class ChunkIndex {
   readonly #kv: Kv
+  readonly #records: BufferedRecords
   readonly #sum: Sum
   readonly #cache = new IndexCache()
   /** Approximate size of the changes since the last checkpoint, which LevelDB rewrites when it opens. */
@@ -58,6 +60,7 @@ export class ChunkIndex {
 
   constructor(kv: Kv, sum: Sum) {
     this.#kv = kv
+    this.#records = new BufferedRecords(kv)
     this.#sum = sum
   }
 
@@ -74,7 +77,7 @@ export class ChunkIndex {
     let record: ChunkRecord | undefined
     let value: Uint8Array | undefined
     try {
-      value = await this.#kv.get(indexKeys.chunk(id))
+      value = await this.#records.get(id)
       if (value !== undefined) record = decodeChunkRecord(id, value, this.#sum)
     } finally {
       this.#cache.endReading(reading, record, value?.length ?? 0)
@@ -118,7 +121,7 @@ export class ChunkIndex {
     try {
       let highest = 0
       const range = { gte: indexKeys.chunk(from), lt: indexKeys.chunk(to), reverse: true, limit: 1 }
-      for await (const { key } of this.#kv.iterate(range)) highest = numberOfKey(key)
+      for await (const { key } of this.#records.iterate(range)) highest = numberOfKey(key)
       this.#cache.blockKnown(from, highest)
     } catch (error) {
       this.#cache.blockUnknown(from)
@@ -128,7 +131,7 @@ export class ChunkIndex {
 
   /** True if a corrupt record still contains this root. Damage rarely covers a whole record. */
   async showsRoot(id: ChunkId, root: Uint8Array): Promise<boolean> {
-    const value = await this.#kv.get(indexKeys.chunk(id))
+    const value = await this.#records.get(id)
     for (let at = 0; value !== undefined && at <= Math.min(rootAtMax, value.length - root.length); at++)
       if (equalBytes(value.subarray(at, at + root.length), root)) return true
     return false
@@ -136,7 +139,7 @@ export class ChunkIndex {
 
   async has(id: ChunkId): Promise<boolean> {
     if (this.#cache.isAbsent(id)) return false
-    return (await this.#kv.get(indexKeys.chunk(id))) !== undefined
+    return (await this.#records.get(id)) !== undefined
   }
 
   /** The id's quarantined locations, in the form that a delete record frees them. */
@@ -173,7 +176,7 @@ export class ChunkIndex {
     const add = ({ extent, span }: Location): void => void live.set(extent, (live.get(extent) ?? 0) + span)
     let chunks = 0
     let exact = true
-    for await (const { key, value } of this.#kv.iterate({ gte: indexKeys.chunk(0), lt: indexKeys.chunksEnd() })) {
+    for await (const { key, value } of this.#records.iterate({ gte: indexKeys.chunk(0), lt: indexKeys.chunksEnd() })) {
       chunks++
       const record = decodeChunkRecord(numberOfKey(key), value, this.#sum)
       if (record === undefined) exact = false
@@ -191,14 +194,14 @@ export class ChunkIndex {
   async list(from: ChunkId, to: ChunkId, limit: number): Promise<ChunkId[]> {
     const ids: ChunkId[] = []
     const range = { gte: indexKeys.chunk(from), lt: indexKeys.chunk(to), limit }
-    for await (const { key } of this.#kv.iterate(range)) ids.push(numberOfKey(key))
+    for await (const { key } of this.#records.iterate(range)) ids.push(numberOfKey(key))
     return ids
   }
 
   /** Up to `limit` chunks from `from` on, ascending. `record` is undefined if corrupt. */
   async records(from: ChunkId, limit: number): Promise<{ id: ChunkId; record: ChunkRecord | undefined }[]> {
     const out: { id: ChunkId; record: ChunkRecord | undefined }[] = []
-    for await (const { key, value } of this.#kv.iterate({
+    for await (const { key, value } of this.#records.iterate({
       gte: indexKeys.chunk(from),
       lt: indexKeys.chunksEnd(),
       limit,
@@ -212,7 +215,7 @@ export class ChunkIndex {
   /** The highest id that is held, 0 when none is. */
   async highest(): Promise<ChunkId> {
     const range = { gte: indexKeys.chunk(0), lt: indexKeys.chunksEnd(), reverse: true, limit: 1 }
-    for await (const { key } of this.#kv.iterate(range)) return numberOfKey(key)
+    for await (const { key } of this.#records.iterate(range)) return numberOfKey(key)
     return 0
   }
 
@@ -222,8 +225,19 @@ export class ChunkIndex {
     for await (const { key } of this.#kv.iterate(range)) this.#quarantined.add(numberOfKey(key))
   }
 
-  /** Writes changes, unsynced. Callers keep one call in flight. */
-  async apply(changes: readonly IndexChange[]): Promise<void> {
+  /** Bytes of the records that are only in memory. */
+  get bufferedBytes(): number {
+    return this.#records.bytes
+  }
+
+  /** Adds the records of new chunks without a write. The next `apply` or checkpoint writes them. */
+  buffer(changes: readonly IndexChange[]): void {
+    this.#changing(changes)
+    for (const change of changes) this.#records.add(change)
+    this.#cache.changed(changes)
+  }
+
+  #changing(changes: readonly IndexChange[]): void {
     this.#cache.changing(changes)
     for (const change of changes) {
       const { type, key } = change
@@ -231,8 +245,13 @@ export class ChunkIndex {
       const added = type === 'put' && isQuarantineKey(key)
       if (added && this.#quarantined.size <= quarantinesMax) this.#quarantined.add(numberOfKey(key))
     }
+  }
+
+  /** Writes changes, unsynced. */
+  async apply(changes: readonly IndexChange[]): Promise<void> {
+    this.#changing(changes)
     try {
-      await this.#kv.batch(changes as readonly KvOperation[], { sync: false })
+      await this.#records.write(changes)
     } finally {
       this.#cache.changed(changes)
     }
@@ -276,12 +295,13 @@ export class ChunkIndex {
     return live
   }
 
-  /** Makes all changes whose `apply` has returned durable, then the checkpoint and the changed figures with it. */
+  /** Makes all buffered and applied changes durable, then the checkpoint and the changed figures with it. */
   async saveCheckpoint(
     checkpoint: Checkpoint,
     live: readonly (readonly [number, number | undefined])[],
   ): Promise<void> {
     const { unflushedBytes } = this
+    if (this.#records.bytes > 0) await this.#records.write([])
     await this.#kv.flush()
     this.unflushedBytes -= unflushedBytes
     const operations: KvOperation[] = live.map(([extent, bytes]) =>

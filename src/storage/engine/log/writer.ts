@@ -3,6 +3,8 @@
  *
  * Three pipelined stages each take all waiting work: write (one batch at a time), sync (one fdatasync for everything
  * written during the previous one), and index (in log order). An append resolves when it is synced and indexed.
+ * A small batch at the end of a synced log is written and synced in one call, and the index buffers new chunks, so a
+ * lone put makes one trip to the thread pool.
  *
  * Invariants: a batch lies in one extent. Nothing is written below a synced position. A failed write or sync fails the
  * disk permanently. The exception is a full filesystem: the unacknowledged batch is rolled back and its space reused.
@@ -84,6 +86,10 @@ function writeRuns(file: ExtentFile, writes: readonly GroupWrite[]): Promise<voi
   return started
 }
 
+function addsChunk({ item: { record } }: Placed<Pending>): boolean {
+  return record.kind === 'put' && record.frees.length === 0
+}
+
 export interface LogParts extends LayoutParts {
   readonly table: ExtentTable
   readonly index: ChunkIndex
@@ -95,6 +101,10 @@ export interface LogParts extends LayoutParts {
   readonly idleMs: number
   /** Size of one early write. */
   readonly earlyBytes: number
+  /** The largest batch that one call writes and syncs. */
+  readonly syncedWriteBytes: number
+  /** The index buffers less than this. */
+  readonly indexBufferBytes: number
 }
 
 export class LogWriter {
@@ -267,13 +277,16 @@ export class LogWriter {
     const before = this.#layout.end
     const { placed, writes, heads } = this.#layOut(active, early !== undefined)
     const { tail, chain } = this.#layout.end
-    const held = await this.#parts.table.hold(active.sequence)
+    const held = this.#parts.table.tryHold(active.sequence)
     assert(held !== undefined, 'the active extent is in use')
-    const results = await Promise.allSettled(early?.finish() ?? writeRuns(active.file, writes))
+    const synced = early === undefined ? this.#writeSynced(active.file, writes, before.tail.offset) : undefined
+    const results = await Promise.allSettled(synced ?? early?.finish() ?? writeRuns(active.file, writes))
     const failed = results.find((result) => result.status === 'rejected')
     if (failed === undefined) {
-      this.#written.push({ placed, extent: held, end: tail, chain, headBytes: heads })
+      const batch: Batch = { placed, extent: held, end: tail, chain, headBytes: heads }
       if (this.#isNextDue(active, tail.offset - before.tail.offset)) this.#parts.table.prepareAhead()
+      if (synced !== undefined) return this.#onSynced([batch])
+      this.#written.push(batch)
       this.#kickSync()
       return
     }
@@ -287,6 +300,16 @@ export class LogWriter {
     this.#unmarked = true
     const error: Error = full ? (failed.reason as Error) : this.#parts.gate.stop('writing', failed.reason)
     for (const { item } of placed) item.reject(error)
+  }
+
+  /** Starts a write that needs no sync, if that is possible. It covers no earlier write, so those must all be synced. */
+  #writeSynced(file: ExtentFile, writes: readonly GroupWrite[], offset: number): Promise<void>[] | undefined {
+    if (this.#syncing !== undefined) return undefined
+    if (file.writeSynced === undefined || this.#layout.tail.offset - offset > this.#parts.syncedWriteBytes)
+      return undefined
+    assert(this.#written.length === 0, 'every written batch is being synced')
+    const pieces = writes.map(({ bytes }) => bytes)
+    return [file.writeSynced(pieces, offset)]
   }
 
   /** True if half of the extent is written, or the rest would hold only a few batches of this size. */
@@ -382,11 +405,15 @@ export class LogWriter {
         this.#rejectBatches(batches, gate.stop('syncing', error))
         continue
       }
-      const last = batches.at(-1)
-      if (last !== undefined) this.#synced = last.end
-      this.#syncedBatches.push(...batches)
-      this.#kickIndex()
+      this.#onSynced(batches)
     }
+  }
+
+  #onSynced(batches: readonly Batch[]): void {
+    const last = batches.at(-1)
+    if (last !== undefined) this.#synced = last.end
+    this.#syncedBatches.push(...batches)
+    this.#kickIndex()
   }
 
   #kickIndex(): void {
@@ -409,17 +436,27 @@ export class LogWriter {
           changes.push(...indexChanges(item.record, location, copies ? item.inline : undefined, sum))
       }
       const last = batches.at(-1)
-      if (changes.length > 0 && last !== undefined) changes.push(indexedChange(last.end, sum))
+      assert(last !== undefined, 'there is a synced batch')
       checkpointer.applying()
       try {
         if (gate.refusal !== undefined) throw gate.refusal
-        if (changes.length > 0) await index.apply(changes)
+        if (this.#mayBuffer(batches, changes)) index.buffer(changes)
+        else if (changes.length > 0 || index.bufferedBytes > 0)
+          await index.apply([...changes, indexedChange(last.end, sum)])
       } catch (error) {
         this.#rejectBatches(batches, gate.stop('writing the index', error))
         continue
       }
       this.#account(batches)
     }
+  }
+
+  /** True if the batches only add chunks, and their records fit. A bare watermark ends the buffering of an idle log. */
+  #mayBuffer(batches: readonly Batch[], changes: readonly IndexChange[]): boolean {
+    const { index, indexBufferBytes } = this.#parts
+    const bytes = changes.reduce((total, change) => total + (change.type === 'put' ? change.value.length : 0), 0)
+    if (index.bufferedBytes + bytes >= indexBufferBytes) return false
+    return batches.every(({ placed }) => placed.length > 0 && placed.every(addsChunk))
   }
 
   #account(batches: readonly Batch[]): void {

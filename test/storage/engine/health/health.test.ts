@@ -91,6 +91,8 @@ describe('disk health', () => {
     it('of reads: each chunk is quarantined and reported, and the third location makes the disk suspect, but it keeps serving', async () => {
       const { device, disk, world } = await start()
       for (let id = 1; id <= 4; id++) await put(disk, id, large)
+      // The next extent is being prepared, and its header would count as a location.
+      await turns(10)
       const told: number[] = []
       const states: string[] = []
       disk.onCorrupt((id) => told.push(id))
@@ -173,9 +175,35 @@ describe('disk health', () => {
       }
     })
 
+    it('of a synced write: the put is rolled back, even if its bytes were written', async () => {
+      const { device, disk, world } = await start()
+      await put(disk, 1, small)
+      device.fail('sync', full)
+      expect(await codeOf(put(disk, 2, large))).equal('NO_SPACE')
+      device.fail('sync', undefined)
+      await put(disk, 3, small)
+      world.crash()
+      const again = await world.open()
+      expect(await again.missing([1, 2, 3])).deep.equal([2])
+      await again.close()
+    })
+
+    it('of buffered index records: their chunks are still read and listed, also after a restart', async () => {
+      const { device, disk, world } = await start({ indexBufferBytes: 10_000 })
+      await put(disk, 1, small)
+      device.fail('index', full)
+      await world.until(() => disk.status().state === 'read-only')
+      expect(await get(disk, 1)).deep.equal(small)
+      expect((await disk.list(0, 10, 10)).ids).deep.equal([1])
+      await disk.close()
+      const again = await world.open()
+      expect(await get(again, 1)).deep.equal(small)
+      await again.close()
+    })
+
     for (const operation of ['sync', 'index'] as const) {
       it(`of a ${operation}: the disk is read-only until it is reopened, and still serves reads`, async () => {
-        const { device, disk, world } = await start()
+        const { device, disk, world } = await start({ syncedWriteBytes: 0 })
         await put(disk, 1, large)
         device.fail(operation, full)
         expect(await codeOf(put(disk, 2, small))).equal('DISK_FAILED')

@@ -5,7 +5,8 @@ import type { ExtentLocation, LocalDisks } from '../../ports/files.ts'
 
 /** A shorter range comes with the node's reply at less cost. */
 export const localBytesMin: number = limits.blockBytes
-const pieceBytes = limits.frameBytes
+/** The largest pooled buffer. Each piece costs a read, a socket write and a dozen promises. */
+const pieceBytes = 2 * limits.frameBytes
 
 /**
  * Yields the reads in order. Those of a cold range all start at once, so that the disk sees one sequential run. Others

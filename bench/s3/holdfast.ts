@@ -34,7 +34,7 @@ export async function startUp(
   )
 }
 
-function gatewayOfUp({ file }: BenchCluster): Omit<Gateway, 'stop'> {
+export function gatewayOfUp({ file }: BenchCluster): Omit<Gateway, 'stop'> {
   if (file.s3 === undefined) throw new Error('holdfast up started no gateway')
   const { endpoint, pid, ...key } = file.s3
   const ca = file.security && readFileSync(file.security.ca, 'utf8')

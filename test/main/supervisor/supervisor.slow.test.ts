@@ -1,6 +1,6 @@
 /** The supervisor of `up` and `server`, with real child processes. */
 
-import { appendFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { appendFileSync, mkdirSync, readFileSync, statSync, truncateSync, writeFileSync } from 'node:fs'
 import { expect } from 'chai'
 import { rotateLog } from '../../../src/main/supervisor/log-rotation.ts'
 import { Supervisor } from '../../../src/main/supervisor/supervisor.ts'
@@ -42,6 +42,18 @@ describe('the supervisor', function () {
     expect(events).to.eql(['gateway', 'storage', 'meta'].flatMap((kind) => [`SIGTERM ${kind}`, `${kind} ended`]))
     expect(lines).to.eql([])
   })
+
+  for (const single of [false, true]) {
+    it(`rotates a large log within seconds while it runs${single ? ', in one process' : ''}`, async () => {
+      await supervisor.stopAll()
+      supervisor = new Supervisor({ dir: path(), single, say: (line) => lines.push(line) })
+      const args = (): string[] => ['storage', '--wrong']
+      const { logPath } = supervisor.start({ id: 'rotated', kind: 'storage', title: 'node', args, restarts: false })
+      truncateSync(logPath, 17 << 20)
+      await until('the log is rotated', () => statSync(logPath).size < 1 << 20)
+      expect(statSync(`${logPath}.1`).size).to.be.at.least(17 << 20)
+    }).timeout(20_000)
+  }
 
   it('keeps one older part of a log that has grown too large', () => {
     writeFileSync(path('log'), 'first\n')

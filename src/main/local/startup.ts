@@ -21,8 +21,17 @@ import type { UpPlan } from './up-plan.ts'
 
 /** More frequent polls would slow the nodes that they wait for. */
 const pollMs = 50
+const pollMaxMs = 1000
 /** The order of the start only saves time, so it is given up when the meta nodes take longer than this. */
 const orderedMs = 5_000
+
+/** Several times what the leader needs to compare one replica with the metadata. */
+const reconcileChunkMs = 0.1
+
+/** The time that the disks may need to report their chunks. */
+function reportAllowanceMs(nodes: ClusterStatus['nodes']): number {
+  return Math.floor(nodes.flatMap(({ disks }) => disks).reduce((sum, { chunks }) => sum + chunks, 0) * reconcileChunkMs)
+}
 
 /** Waiting does not help a caller that the cluster refuses. */
 function throwIfRefused(error: unknown): undefined {
@@ -56,9 +65,9 @@ export class Startup {
   /**
    * Call it when the meta nodes were started. Starts the storage nodes, and waits until a leader answers, all meta nodes
    * are members, and all storage nodes except removed ones are registered with it. Calls `onLeader` once, when the
-   * cluster can serve a gateway. Throws if a node exits first.
+   * cluster can serve a gateway. Throws if a node exits first. `allowsReports` extends the timeout by the stored chunks.
    */
-  async run(store: Store, onLeader: (status: ClusterStatus) => void): Promise<void> {
+  async run(store: Store, allowsReports: boolean, onLeader: (status: ClusterStatus) => void): Promise<void> {
     const signal = this.#signal
     const pages = this.#plan.meta.flatMap(({ address, external }) => (external === true ? [] : httpOf(address)))
     for (const page of pages) await this.#until(() => isLive(page))
@@ -68,6 +77,7 @@ export class Startup {
     const [first] = pages
     if (first !== undefined) await this.#until(() => isReady(first))
     let hasAnswered = false
+    let limitMs = this.#readyMs
     for (;;) {
       const status = await store.admin.status({ timeoutMs: 2000, signal }).catch(throwIfRefused)
       if (signal.aborted) return
@@ -80,13 +90,15 @@ export class Startup {
       const complete = status !== undefined && (await this.#addNew(store, status))
       this.#checkDead(status)
       if (complete && (await this.#hasStorage(store, status.nodes))) return this.#admitAdmin(store)
-      if (this.#sinceMs > this.#readyMs) {
+      if (allowsReports) limitMs = Math.max(limitMs, this.#readyMs + reportAllowanceMs(status?.nodes ?? []))
+      if (this.#sinceMs > limitMs) {
         throw new StoreError(
           'TIMEOUT',
-          `the cluster was not ready within ${this.#readyMs / 1000} s: allow more with --timeout, or see the logs in ${join(this.#plan.dir, 'logs')}`,
+          `the cluster was not ready within ${limitMs / 1000} s: allow more with --timeout, or see the logs in ${join(this.#plan.dir, 'logs')}`,
         )
       }
-      await sleep(pollMs)
+      // While disks report, a status costs the leader thousands of reads.
+      await sleep(Math.min(Math.max(pollMs, (this.#sinceMs - orderedMs) / 10), pollMaxMs))
     }
   }
 

@@ -107,7 +107,7 @@ export async function runUp(
   let following: Promise<unknown> | undefined
   try {
     await startup
-      .run(store, (status) => {
+      .run(store, timeout === undefined, (status) => {
         startingGateway = gateway.start(store, status, controller.signal)
         startingConsole = openConsole(ports, plan, store, say)
       })

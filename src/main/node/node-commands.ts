@@ -38,7 +38,7 @@ function addUp(program: Command): void {
     .option('--port <n>', 'first port to try (default: 7400)')
     .option('--console <port>', 'port of the web console, or "off" (default: the first port + 90)')
     .option('--s3 <port>', 'port of the S3 gateway, or "off" (default: that of the last start, or the first port + 80)')
-    .option('--timeout <time>', 'startup timeout (default: 60s)')
+    .option('--timeout <time>', 'startup timeout (default: 60s, plus 1s for each 10,000 stored replicas)')
     .option('--json', 'when ready, print one JSON document on stdout: the content of cluster.json, plus ready: true')
     .option('--verbose', 'show the causes of an error')
     .addHelpText('after', upHelp)

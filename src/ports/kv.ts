@@ -20,6 +20,8 @@ export interface KvRange {
   readonly limit?: number
   /** Entries to produce per event-loop iteration, if the driver batches. Smaller batches cost slightly more. */
   readonly atOnce?: number
+  /** The caller reads all keys of the range and no value, so the values may be empty. */
+  readonly keysOnly?: boolean
 }
 
 export interface KvEntry {

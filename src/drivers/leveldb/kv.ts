@@ -38,6 +38,7 @@ function rangeOptions(range: KvRange, snapshot: LevelSnapshot | undefined) {
     ...(range.lt === undefined ? {} : { lt: range.lt }),
     reverse: range.reverse ?? false,
     limit: range.limit ?? -1,
+    values: range.keysOnly !== true,
     highWaterMarkBytes: iterateBytesMax,
     ...(snapshot === undefined ? {} : { snapshot }),
   }

@@ -444,13 +444,26 @@ function monitoredKv(kv: Kv, watch: IoMonitor): Kv {
   }
 }
 
+const keysPerStep = 128
+
 async function* monitoredIterate(kv: Kv, range: KvRange, watch: IoMonitor): AsyncGenerator<KvEntry> {
   const entries = kv.iterate(range)[Symbol.asyncIterator]()
+  // Monitoring a step costs more than reading a key.
+  const count = range.keysOnly === true ? keysPerStep : 1
+  const step = async (): Promise<KvEntry[]> => {
+    const read: KvEntry[] = []
+    while (read.length < count) {
+      const next = await entries.next()
+      if (next.done === true) break
+      read.push(next.value)
+    }
+    return read
+  }
   try {
     for (;;) {
-      const next = await watch.run({ kind: 'lookup', place: 'index' }, () => entries.next())
-      if (next.done === true) return
-      yield next.value
+      const read = await watch.run({ kind: 'lookup', place: 'index' }, step)
+      for (const entry of read) yield entry
+      if (read.length < count) return
     }
   } finally {
     if (!watch.hung) await entries.return?.()

@@ -193,7 +193,7 @@ export class ChunkIndex {
   /** Held ids from `from` to before `to`, ascending, at most `limit`. */
   async list(from: ChunkId, to: ChunkId, limit: number): Promise<ChunkId[]> {
     const ids: ChunkId[] = []
-    const range = { gte: indexKeys.chunk(from), lt: indexKeys.chunk(to), limit }
+    const range = { gte: indexKeys.chunk(from), lt: indexKeys.chunk(to), limit, keysOnly: true }
     for await (const { key } of this.#records.iterate(range)) ids.push(numberOfKey(key))
     return ids
   }

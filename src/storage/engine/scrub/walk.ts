@@ -28,7 +28,7 @@ import { ioErrorClass } from '../../../core/health/disk.ts'
 import { isStoreError } from '../../../model/errors.ts'
 import { type ChunkId, formatChunkId } from '../../../model/ids.ts'
 import { limits } from '../../../model/limits.ts'
-import type { ChunkIndex } from '../index/chunk-index.ts'
+import type { ChunkIndex, IndexLookup } from '../index/chunk-index.ts'
 import type { ExtentTable, HeldExtent } from '../log/extent-table.ts'
 import { isUnreadable } from '../recovery/read-errors.ts'
 import type { Replicas } from '../replicas.ts'
@@ -212,7 +212,7 @@ export class ExtentScrub {
       if (!whole) this.#flawed = true
       const seen = this.#seen
       try {
-        for (const frame of frames) await this.#checkFrame(held, group, frame, window.subarray(from + head))
+        await this.#checkFrames(held, group, frames, window.subarray(from + head))
       } catch (error) {
         // A finding could not be logged, so the group will be checked again.
         this.#seen = seen
@@ -225,11 +225,32 @@ export class ExtentScrub {
   }
 
   /** `payload`: what the window has of the bytes after the head. */
-  async #checkFrame(held: HeldExtent, group: FoundGroup, frame: PlacedFrame, payload: Uint8Array): Promise<void> {
+  async #checkFrames(
+    held: HeldExtent,
+    group: FoundGroup,
+    frames: readonly PlacedFrame[],
+    payload: Uint8Array,
+  ): Promise<void> {
+    // Concurrent lookups share a trip to the thread pool. One that fails is repeated in its turn.
+    const lookups = await Promise.all(
+      frames.map(async ({ record }) =>
+        record.kind === 'put' ? this.#parts.index.get(record.id, true).catch(() => undefined) : undefined,
+      ),
+    )
+    for (const [i, frame] of frames.entries()) await this.#checkFrame(held, group, frame, payload, lookups[i])
+  }
+
+  async #checkFrame(
+    held: HeldExtent,
+    group: FoundGroup,
+    frame: PlacedFrame,
+    payload: Uint8Array,
+    lookup: IndexLookup | undefined,
+  ): Promise<void> {
     const { record: put } = frame
     if (put.kind !== 'put') return
     const location = locationOf(group, frame)
-    const record = await this.#live(put.id, location).catch((error: unknown) => {
+    const record = await this.#live(put.id, location, lookup).catch((error: unknown) => {
       if (!isUnreadable(error)) throw error
       // Continue with the next chunks, whose entries may be readable and may show worse damage.
       this.#parts.onDamage(this.extent, `what the index has of chunk ${formatChunkId(put.id)}: ${reasonOf(error)}`)
@@ -265,9 +286,13 @@ export class ExtentScrub {
   }
 
   /** The chunk's record if the index has it at this location; `damaged` if the record is corrupt. */
-  async #live(id: ChunkId, place: Location): Promise<ChunkRecord | 'damaged' | undefined> {
+  async #live(
+    id: ChunkId,
+    place: Location,
+    lookup: IndexLookup | undefined,
+  ): Promise<ChunkRecord | 'damaged' | undefined> {
     const { index } = this.#parts
-    const known = await index.get(id, true)
+    const known = lookup ?? (await index.get(id, true))
     if (known.kind === 'damaged') return 'damaged'
     if (known.kind === 'held') {
       const { extent, payload } = known.record.location

@@ -34,7 +34,7 @@ const deepChunksMax = 48
 const objectsMax = 512
 const uploadsMax = 64
 /** Chunks of small objects that are looked up concurrently. */
-const togetherChunks = 64
+const togetherChunks = 256
 const bucketsAtOnce = 1
 const unheardRetryMs = 200
 /** Maximum number of nodes named in an error. */
@@ -279,8 +279,10 @@ export async function checkObjects(
       return { objects: checked, damage, uses, next: placeOf(before) }
     }
     const group = smallOnes(objects, checked)
+    const intact = await intactAmong(walk, group)
     const reads = await Promise.all(
-      group.map(({ key, object }) => {
+      group.map(async ({ key, object }, i): Promise<ObjectRead> => {
+        if (intact[i] === true) return { damage: [], named: [], chunks: object.chunks }
         const goesOn = within !== undefined && within.key === key && within.version === sequenceOf(object)
         return checkObject(walk, object, goesOn ? within : { page: 0, offset: 0 })
       }),
@@ -350,7 +352,7 @@ async function checkUploads(
   return { damage, uses, next: next === undefined ? afterBucket(bucket) : { bucket, key: next.key } }
 }
 
-/** The next batch of objects to check concurrently, at least one. Each needs three sequential lookups. */
+/** The next batch of objects to check concurrently, at least one. */
 function smallOnes(objects: readonly ListedVersion[], at: number): readonly ListedVersion[] {
   let end = at
   for (let chunks = 0; end < objects.length; end++) {
@@ -358,6 +360,28 @@ function smallOnes(objects: readonly ListedVersion[], at: number): readonly List
     if (chunks > togetherChunks && end > at) break
   }
   return objects.slice(at, end)
+}
+
+/**
+ * For each small object, whether all its chunks have a valid replica and none is asked about. That holds for nearly
+ * all, and takes one read of chunk records for the whole group.
+ */
+async function intactAmong(
+  { context: { queries }, topology, named, parity }: Walk,
+  group: readonly ListedVersion[],
+): Promise<boolean[]> {
+  if (group.length === 1) return []
+  const pages = await Promise.all(
+    group.map(async ({ object }) => (hasManifest(object) ? queries.page(object.manifest, 0) : undefined)),
+  )
+  const ids = pages.flatMap((page = []) => page.map(({ id }) => id))
+  const records = await queries.chunks(ids)
+  const valid = new Set(ids.filter((_, i) => topology.counted(records[i]?.replicas ?? []).length > 0))
+  return pages.map(
+    (page = [], i) =>
+      page.length === group[i]?.object.chunks &&
+      page.every(({ id }) => valid.has(id) && !named.has(id) && !parity.has(id)),
+  )
 }
 
 interface Walk extends FsckParts {

@@ -179,7 +179,7 @@ export class Leadership {
     this.jobs = new JobControl(context, this.#lifecycle.owed, (failure) => this.incidents.jobFailed(failure))
     this.#discards = new Discards(context, this.repair)
     this.#modes = new Modes(context, this.topology, hasNoTarget)
-    this.#scan = diskScanOf(context, this.repair, (disk, chunk) => this.#deleting(disk, chunk))
+    this.#scan = diskScanOf(this, (disk, chunk) => this.#deleting(disk, chunk))
     this.#clientSessions = new ClientSessions(context)
     this.#traffic = new ClientTraffic(context)
     const attached = (disk: DiskNumber): boolean => this.sessions.ofDisk(disk) !== undefined

@@ -5,6 +5,8 @@
  * Urgent disks go first. Each page read waits for a store sync, so urgent scans use growing pages: a million chunks
  * would otherwise need two thousand syncs. Pages are streamed in slices, because a retained page would be promoted and
  * cause GC pauses. Background scans use only a share of the time, to keep client latency low.
+ * A scan that is requested again while it runs goes on, and then repeats only the part that it had read before.
+ * A long scan is postponed while repair waits for the disk's report, which the scan would slow and which outdates it.
  * After a repair queue overflow, the disk is scanned again once the queue is half empty.
  */
 
@@ -24,6 +26,8 @@ export interface DiskScanParts {
   overflowed(): boolean
   /** True when the queue has space for a rescan. */
   room(): boolean
+  /** True while the repair of the disk's replicas, even of last ones, waits for its report. */
+  isReporting(disk: DiskNumber): boolean
 }
 
 const pageEntries = 512
@@ -33,7 +37,7 @@ const sliceEntries = 1024
 const sliceMs = 2
 /** Entries between two clock reads. */
 const stepEntries = 32
-const roomRetryMs = 1000
+const retryMs = 1000
 /** A background scan pauses after each page for this multiple of the page's duration. */
 const backgroundPauses = 3
 
@@ -45,6 +49,7 @@ export class DiskScan {
   readonly #again = new Set<DiskNumber>()
   /** Background scans that make up for an overflow. */
   readonly #rescans = new Set<DiskNumber>()
+  readonly #postponed = new Set<DiskNumber>()
   readonly #worker: Worker
   readonly #alarm: Alarm
   #done = false
@@ -60,7 +65,8 @@ export class DiskScan {
 
   /** True once all requested scans have finished. */
   get complete(): boolean {
-    return this.#done && !this.#scanning && this.#urgent.size + this.#background.size + this.#again.size === 0
+    const waiting = this.#urgent.size + this.#background.size + this.#again.size + this.#postponed.size
+    return this.#done && !this.#scanning && waiting === 0
   }
 
   /** True once the latest scan of all disks has finished. */
@@ -76,8 +82,9 @@ export class DiskScan {
   add(disk: DiskNumber, urgent: boolean): void {
     if (urgent) {
       this.#background.delete(disk)
+      this.#postponed.delete(disk)
       this.#urgent.add(disk)
-    } else if (!this.#urgent.has(disk)) this.#background.add(disk)
+    } else if (!this.#urgent.has(disk) && !this.#postponed.has(disk)) this.#background.add(disk)
     this.#worker.kick()
   }
 
@@ -87,7 +94,7 @@ export class DiskScan {
     const disk = disks.find(preferred) ?? disks[0]
     if (disk === undefined) return
     this.#again.add(disk)
-    this.#alarm.setEarlier(this.#context.nowMs() + roomRetryMs)
+    this.#alarm.setEarlier(this.#context.nowMs() + retryMs)
   }
 
   async #pass(): Promise<void> {
@@ -100,15 +107,19 @@ export class DiskScan {
     }
     this.#scanning = false
     this.#done = true
-    if (this.#fullScan === 'running') this.#fullScan = 'done'
-    if (this.#again.size > 0) this.#alarm.setEarlier(this.#context.nowMs() + roomRetryMs)
+    if (this.#fullScan === 'running' && this.#postponed.size === 0) this.#fullScan = 'done'
+    if (this.#again.size > 0) this.#alarm.setEarlier(this.#context.nowMs() + retryMs)
   }
 
-  async #scanUrgent(): Promise<void> {
+  /** Returns the disks that it scanned. */
+  async #scanUrgent(): Promise<Set<DiskNumber>> {
+    const scanned = new Set<DiskNumber>()
     for (const disk of this.#urgent) {
       this.#urgent.delete(disk)
       await this.#scan(disk, true).catch((error: unknown) => this.#keep(this.#urgent, disk, error))
+      scanned.add(disk)
     }
+    return scanned
   }
 
   /** Requeues a failed scan for the worker's retry. */
@@ -120,23 +131,42 @@ export class DiskScan {
   async #scan(disk: DiskNumber, urgent: boolean): Promise<void> {
     let from = 0
     let limit = pageEntries
+    /** The entries below this id were read before the latest request. */
+    let repeatBelow = 0
+    let isRepeating = false
     const isRoutine = !urgent && !this.#rescans.has(disk)
     for (;;) {
       this.#scanning = true
+      if (!isRepeating && this.#takeRequest(disk, urgent, isRoutine)) repeatBelow = from
       const startedMs = this.#context.nowMs()
       const next = await this.#page(disk, from, limit, isRoutine)
-      if (next === undefined) break
-      from = next
+      if (isRepeating ? next === undefined || next >= repeatBelow : next === undefined && repeatBelow === 0) break
+      if (this.#parts.isReporting(disk)) return this.#postpone(disk)
+      isRepeating ||= next === undefined
+      from = next ?? 0
       if (urgent) {
         limit = Math.min(2 * limit, pageEntriesMax)
         continue
       }
       const tookMs = this.#context.nowMs() - startedMs
       if (tookMs > 0) await this.#context.sleep(tookMs * backgroundPauses)
-      await this.#scanUrgent()
+      // An urgent scan of this disk replaces this one.
+      if ((await this.#scanUrgent()).has(disk)) return
     }
     if (!isRoutine && !this.#background.has(disk)) this.#rescans.delete(disk)
     if (this.#parts.overflowed()) this.#again.add(disk)
+  }
+
+  #postpone(disk: DiskNumber): void {
+    this.#background.delete(disk)
+    if (!this.#urgent.has(disk)) this.#postponed.add(disk)
+    this.#alarm.setEarlier(this.#context.nowMs() + retryMs)
+  }
+
+  /** Removes a waiting request for the disk, if a running scan of this kind can serve it. */
+  #takeRequest(disk: DiskNumber, urgent: boolean, isRoutine: boolean): boolean {
+    if (urgent && this.#urgent.delete(disk)) return true
+    return !(isRoutine && this.#rescans.has(disk)) && this.#background.delete(disk)
   }
 
   /** Returns the start of the next page, or undefined after the last. */
@@ -164,8 +194,13 @@ export class DiskScan {
   }
 
   #retry(): void {
+    for (const disk of this.#postponed) {
+      if (this.#parts.isReporting(disk)) this.#postpone(disk)
+      else this.add(disk, true)
+    }
+    if (this.#again.size === 0) return
     if (!this.#parts.room()) {
-      this.#alarm.setEarlier(this.#context.nowMs() + roomRetryMs)
+      this.#alarm.setEarlier(this.#context.nowMs() + retryMs)
       return
     }
     for (const disk of this.#again) {

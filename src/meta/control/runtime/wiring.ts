@@ -106,8 +106,7 @@ export function reconcileOf(term: Controllers, changes: ReplicaChanges, deletes:
 
 /** `deleting` is called for each replica that is pending deletion. */
 export function diskScanOf(
-  context: LeaderContext,
-  repair: Repair,
+  { context, repair, reconcile }: Controllers,
   deleting: (disk: DiskNumber, chunk: ChunkId) => void,
 ): DiskScan {
   const { queue } = repair
@@ -127,6 +126,7 @@ export function diskScanOf(
       return overflowed
     },
     room: () => queue.fill < rescanFill,
+    isReporting: (disk) => reconcile.settledMs(disk, 'last-copy') > context.nowMs(),
   })
 }
 

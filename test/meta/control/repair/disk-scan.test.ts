@@ -30,6 +30,7 @@ const idle = {
   sliceDone: nothing,
   overflowed: () => false,
   room: () => true,
+  isReporting: () => false,
 }
 
 describe('controllers: disk scans', () => {
@@ -80,6 +81,44 @@ describe('controllers: disk scans', () => {
       expect(seen.size).to.equal(1000)
     })
   }
+
+  for (const [first, second] of [
+    [true, true],
+    [false, false],
+    [false, true],
+  ] as const) {
+    it(`read each chunk once after a second request, when urgent is ${first} and then ${second}`, async () => {
+      const clock = new ManualClock()
+      const seen: number[] = []
+      const scan: DiskScan = new DiskScan(contextWith(clock, 20_000, nothing), {
+        ...idle,
+        visit: (_disk, chunk) => {
+          if (seen.push(chunk) === 1000) scan.add(1, second)
+        },
+      })
+      scan.add(1, first)
+      for (; !scan.complete; clock.advance(0)) await turns(1)
+      expect(new Set(seen.slice(1000)).size).to.equal(20_000)
+      expect(seen.length).to.be.below(30_000)
+    })
+  }
+
+  it('wait for the report of a disk, and scan other disks meanwhile', async () => {
+    const clock = new ManualClock()
+    const walked: number[] = []
+    let reporting = 1
+    const term = contextWith(clock, 2000, (disk) => walked.push(disk))
+    const scan = new DiskScan(term, { ...idle, isReporting: (disk) => disk === reporting })
+    const pass = async (): Promise<unknown[]> => {
+      walked.length = 0
+      for (let seconds = 0; seconds < 10; seconds++, clock.advance(1000)) await turns(1)
+      return [...[1, 2].map((disk) => walked.filter((one) => one === disk).length), scan.complete, scan.sawAll]
+    }
+    scan.addAll([1, 2])
+    expect(await pass()).to.eql([512, 2000, false, false])
+    reporting = 0
+    expect(await pass()).to.eql([2000, 0, true, true])
+  })
 
   it('rescan one disk for chunks that were dropped from a full queue, once it has room', async () => {
     const clock = new ManualClock()

@@ -8,6 +8,7 @@
  */
 
 import { asStoreError, StoreError } from '../../model/errors.ts'
+import { limits } from '../../model/limits.ts'
 import type { Timer } from '../../ports/clock.ts'
 import type { Env } from '../../ports/env.ts'
 import { pieceMemory } from '../../wire/byte-pool.ts'
@@ -18,6 +19,7 @@ import {
   checkSums,
   deadlineError,
   lacksReplica,
+  type Place,
   refusalOf,
   sourceTimeoutMs,
 } from './copy-order.ts'
@@ -201,6 +203,30 @@ async function pullOver(
   }
 }
 
+async function pullSmall(
+  { engine, streams }: CopyParts,
+  order: CopyOrder,
+  place: Place,
+  signal: AbortSignal,
+): Promise<void> {
+  const { chunk: id, length, root, replace } = order
+  const pieces = await streams.shared.read(order, place, signal)
+  // The engine stores the bytes only if they have this root.
+  const request = { id, length, lease: 0, root, replace, unhurried: true }
+  const writer = await engine.beginPut(request, signal).catch((error: unknown) => {
+    throw signal.aborted ? deadlineError(order) : error
+  })
+  if (signal.aborted) {
+    writer.abort()
+    throw deadlineError(order)
+  }
+  for (const piece of pieces) {
+    writer.write(piece)
+    pieceMemory.giveBack(piece)
+  }
+  await writer.commit()
+}
+
 async function pull(
   parts: CopyParts,
   order: CopyOrder,
@@ -209,6 +235,7 @@ async function pull(
   signal: AbortSignal,
 ): Promise<void> {
   if (signal.aborted) throw deadlineError(order)
+  if (order.length <= limits.blockBytes) return pullSmall(parts, order, { source, address }, signal)
   const stream = parts.streams.take(address)
   try {
     await pullOver(parts, order, source, stream, signal)

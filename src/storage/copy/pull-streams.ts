@@ -13,6 +13,7 @@ import type { StoreError } from '../../model/errors.ts'
 import { storageMethods } from '../../wire/methods.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { CopySource } from './copy-order.ts'
+import { SharedPulls } from './shared-pulls.ts'
 
 const idleMs = 10_000
 const idleMax = 64
@@ -99,6 +100,8 @@ export class PullStream {
 }
 
 export class PullStreams {
+  /** For chunks of one block, which need no stream of their own. */
+  readonly shared: SharedPulls
   readonly #env: Pick<Env, 'clock' | 'net'>
   /** Most recently used last. */
   #idle: PullStream[] = []
@@ -106,6 +109,7 @@ export class PullStreams {
 
   constructor(env: Pick<Env, 'clock' | 'net'>) {
     this.#env = env
+    this.shared = new SharedPulls(env)
   }
 
   /** A stream for one pull, which must return or destroy it. `fresh` forces a new stream. */
@@ -132,6 +136,7 @@ export class PullStreams {
   /** Closes the idle streams, and every other one when its pull ends. */
   close(): void {
     this.#closed = true
+    this.shared.close()
     for (const stream of this.#idle) stream.destroy()
     this.#idle = []
   }

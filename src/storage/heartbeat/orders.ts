@@ -8,6 +8,7 @@
  * a disk that is deleting it.
  */
 
+import { LightSignal } from '../../base/async/light-signal.ts'
 import { onAbort } from '../../base/async/on-abort.ts'
 import { type SpanDigest, SpanDigester } from '../../core/chunk/span-digest.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
@@ -38,7 +39,7 @@ export interface OrderReplies {
 
 const queueMax = 1024
 /** An upper limit. The leader sets the actual concurrency, which is low for large chunks. */
-const copiesAtOnce = 64
+const copiesAtOnce = 128
 const othersAtOnce = 4
 const deadlineMsDefault = 60_000
 /** Ids per digest reply: few enough to read in time on a slow disk, even with small chunks inline in the index. */
@@ -143,8 +144,8 @@ export class Orders {
 
   async #run(order: number, message: MetaOrder, due: number): Promise<void> {
     if (this.#over.signal.aborted) return
-    const stop = new AbortController()
-    const abort = (): void => stop.abort()
+    const stop = new LightSignal()
+    const abort = (): void => stop.abort(tooLate())
     const unlisten = onAbort(this.#over.signal, abort)
     const leftMs = due - this.#env.clock.monotonicMs()
     // Abort now if it expired in the queue: the timer would let it start first.
@@ -356,5 +357,9 @@ function chunkRoots({
 }
 
 function checkTime(signal: AbortSignal): void {
-  if (signal.aborted) throw new StoreError('TIMEOUT', "not done before the order's deadline")
+  if (signal.aborted) throw tooLate()
+}
+
+function tooLate(): StoreError {
+  return new StoreError('TIMEOUT', "not done before the order's deadline")
 }

@@ -11,42 +11,45 @@ import { turn } from '../../support/turns.ts'
 import { silentLog } from '../../support/fakes/sinks.ts'
 
 describe('a copy of a chunk', () => {
-  it('continues while data arrives, and is aborted when it stops', async () => {
-    const clock = new ManualClock()
-    let receivedBytes = 0
-    const nothing = (): void => undefined
-    const stream = {
-      send: () => true,
-      destroy: nothing,
-      onMessage: nothing,
-      onClose: nothing,
-      traffic: () => ({ receivedBytes, queuedBytes: 0 }),
-    }
-    const env = { clock, net: { open: () => stream }, log: silentLog } as unknown as Env
-    const sources = [{ disk: 1, node: 's1', addresses: ['s1:7000'] }]
-    const order = { chunk: 1, length: 10, root: new Uint8Array(8), sources, replace: false }
-    let failure: unknown
-    const engine = { missing: async () => [1] } as unknown as DiskEngine
-    const parts = { env, engine, streams: new PullStreams(env) }
-    const copying = copyChunk(parts, order, new AbortController().signal).catch((error: unknown) => {
-      failure = error
+  for (const length of [10, 100_000])
+    it(`of ${length} bytes continues while data arrives, and is aborted when it stops`, async () => {
+      const clock = new ManualClock()
+      let receivedBytes = 0
+      const nothing = (): void => undefined
+      const stream = {
+        send: () => true,
+        destroy: nothing,
+        onMessage: nothing,
+        onClose: nothing,
+        traffic: () => ({ receivedBytes, queuedBytes: 0 }),
+      }
+      const env = { clock, net: { open: () => stream }, log: silentLog } as unknown as Env
+      const sources = [{ disk: 1, node: 's1', addresses: ['s1:7000'] }]
+      const order = { chunk: 1, length, root: new Uint8Array(8), sources, replace: false }
+      let failure: unknown
+      const engine = { missing: async () => [1] } as unknown as DiskEngine
+      const parts = { env, engine, streams: new PullStreams(env) }
+      const copying = copyChunk(parts, order, new AbortController().signal).catch((error: unknown) => {
+        failure = error
+      })
+      for (let seconds = 0; seconds < 30; seconds++) {
+        receivedBytes += 1000
+        clock.advance(1000)
+        await turn()
+      }
+      expect(failure).to.equal(undefined)
+      for (let seconds = 0; seconds < 10; seconds++) clock.advance(1000)
+      await copying
+      expect(failure instanceof StoreError && failure.code).to.equal('TIMEOUT')
     })
-    for (let seconds = 0; seconds < 30; seconds++) {
-      receivedBytes += 1000
-      clock.advance(1000)
-      await turn()
-    }
-    expect(failure).to.equal(undefined)
-    for (let seconds = 0; seconds < 10; seconds++) clock.advance(1000)
-    await copying
-    expect(failure instanceof StoreError && failure.code).to.equal('TIMEOUT')
-  })
 
-  for (const [address, streams] of [
-    ['s1:7000', 2],
-    ['10.0.0.1:7000', 1],
+  for (const [address, streams, length] of [
+    ['s1:7000', 2, 10],
+    ['s1:7000', 2, 100_000],
+    ['10.0.0.1:7000', 1, 10],
+    ['10.0.0.1:7000', 1, 100_000],
   ] as const) {
-    it(`uses ${streams} streams for two attempts when ${address} lacks the chunk`, async () => {
+    it(`of ${length} bytes uses ${streams} streams for two attempts when ${address} lacks the chunk`, async () => {
       let opened = 0
       const open = (): object => {
         let receive: (reply: object) => void
@@ -62,7 +65,7 @@ describe('a copy of a chunk', () => {
       }
       const env = { clock: new ManualClock(), net: { open }, log: silentLog } as unknown as Env
       const sources = [{ disk: 1, node: 's1', addresses: [address] }]
-      const order = { chunk: 1, length: 10, root: new Uint8Array(8), sources, replace: false }
+      const order = { chunk: 1, length, root: new Uint8Array(8), sources, replace: false }
       const engine = { missing: async () => [1] } as unknown as DiskEngine
       const parts = { env, engine, streams: new PullStreams(env) }
       for (let attempt = 0; attempt < 2; attempt++) {

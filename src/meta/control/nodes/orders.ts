@@ -216,8 +216,9 @@ export class Orders {
     const timer = this.#context.after(deadlineMs * 1.5 + 1000, () => {
       this.#take(order)?.fail(new StoreError('TIMEOUT', `node ${this.node} did not answer a command in time`))
     })
-    this.#outstanding.set(order, { ...waiting, timer })
-    this.#stream.send({ ...body, order, term: this.#context.fence, deadlineMs })
+    // The spreads come last: V8 makes a new object shape each time a field is added after one.
+    this.#outstanding.set(order, { timer, ...waiting })
+    this.#stream.send({ order, term: this.#context.fence, deadlineMs, ...body })
     return order
   }
 }

@@ -316,7 +316,7 @@ export class Topology {
 
   locationOf(disk: DiskNumber): DiskLocation | undefined {
     const node = this.nodeOf(disk)
-    return node && { ...locationOfNode(node), disk }
+    return node && { disk, ...locationOfNode(node) }
   }
 
   #locate(includes: (disk: DiskView, node: NodeView) => boolean): DiskLocation[] {
@@ -516,7 +516,7 @@ export class Topology {
     disk.weight = this.#weight(disk)
     disk.takesMoves = this.roomForMoves(disk) > 0
     const { number, weight, filesystem } = disk
-    this.placement.set({ ...locationOfNode(node), disk: number, weight, filesystem, isLeaving: isLeaving(disk, node) })
+    this.placement.set({ disk: number, weight, filesystem, isLeaving: isLeaving(disk, node), ...locationOfNode(node) })
     const takesMore = (before === 0 && disk.weight > 0) || (disk.takesMoves && !tookMoves)
     if (takesMore || disk.healthy !== wasHealthy) this.#events.diskQualityChanged()
   }

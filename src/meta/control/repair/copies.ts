@@ -147,7 +147,7 @@ export class RepairCopies {
     // The plan may be stale. Never overwrite a valid replica or one pending deletion.
     if (stored === 'current' || stored === 'deleting') return undefined
     // The chunk may have become healthy meanwhile.
-    const facts = { ...factsOf(this.#context.points, chunk, record), moving: this.#parts.moving(chunk) }
+    const facts = { moving: this.#parts.moving(chunk), ...factsOf(this.#context.points, chunk, record) }
     const { need, counted } = redundancyOf(topology, facts)
     if (need === 'none' || need === 'surplus') return undefined
     if (plan.rebuild !== undefined && (facts.stripe === undefined || counted.length > 0)) return undefined

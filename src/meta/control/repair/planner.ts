@@ -139,10 +139,9 @@ export class Planner {
 
   /** The group's current class and start time. Undefined if no copy is needed. */
   classify({ facts, sinceMs }: Pick<RepairItem<ChunkFacts>, 'facts' | 'sinceMs'>): Classification | undefined {
-    const redundancy = redundancyOf(this.#parts.topology, facts)
-    const { need, counted } = redundancy
+    const { need, counted, spared } = redundancyOf(this.#parts.topology, facts)
     if (need === 'none' || need === 'lost' || need === 'surplus') return undefined
-    return { ...redundancy, class: need, readyMs: this.readyMs(need, facts, counted, sinceMs) }
+    return { need, counted, spared, class: need, readyMs: this.readyMs(need, facts, counted, sinceMs) }
   }
 
   plan(item: RepairItem<ChunkFacts>, slots: SlotView): PlanAnswer<Plan> {

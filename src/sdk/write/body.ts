@@ -32,10 +32,13 @@ export interface ChunkSource {
  * data to that offset at half speed. With the padding, buffers start 64 bytes into a page.
  */
 const leadBytes = 48
+const surplusMax = 32
 
 /** Pool of chunk buffers. Full-size buffers are kept here. Smaller ones come from the shared `pieceMemory` pool. */
 export class BufferPool {
   readonly #free: Uint8Array[] = []
+  /** Buffers beyond `keep`. A burst reuses them, and the garbage collector takes them afterwards. */
+  readonly #surplus: WeakRef<Uint8Array>[] = []
   readonly #bytes: number
   readonly #keep: number
 
@@ -46,12 +49,15 @@ export class BufferPool {
 
   take(length: number): Uint8Array {
     if (length < this.#bytes / 2 || length > this.#bytes) return pieceMemory.take(length)
-    return this.#free.pop() ?? new Uint8Array(new ArrayBuffer(leadBytes + this.#bytes), leadBytes)
+    let buffer = this.#free.pop()
+    while (buffer === undefined && this.#surplus.length > 0) buffer = this.#surplus.pop()?.deref()
+    return buffer ?? new Uint8Array(new ArrayBuffer(leadBytes + this.#bytes), leadBytes)
   }
 
   give(buffer: Uint8Array): void {
     if (buffer.length !== this.#bytes) pieceMemory.giveBack(buffer)
     else if (this.#free.length < this.#keep) this.#free.push(buffer)
+    else if (this.#surplus.length < surplusMax) this.#surplus.push(new WeakRef(buffer))
   }
 }
 

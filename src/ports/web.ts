@@ -9,6 +9,8 @@ export interface WebBody {
   bytes(bytesMax: number): Promise<Uint8Array | undefined>
   /** A body of any size. Throws TIMEOUT if the sender stalls, and CANCELLED if it disconnects before the end. */
   stream(): AsyncIterable<Uint8Array>
+  /** Frees a piece of `stream` without a garbage collection. It and all views of it must not be used again. */
+  free?(piece: Uint8Array): void
 }
 
 export interface WebRequest {

@@ -1,9 +1,10 @@
 /**
- * Reads and writes HTTP bodies with back-pressure. A timer runs only while the server waits for the peer, so neither a
+ * Reads and writes HTTP bodies with back-pressure. A timeout counts only while the server waits for the peer, so neither a
  * long transfer nor a slow handler is cut off.
  */
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
+import { MessageChannel, type MessagePort } from 'node:worker_threads'
 import { onAbort } from '../../base/async/on-abort.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { WebBody } from '../../ports/web.ts'
@@ -16,6 +17,7 @@ const fastWriteBytesMax = 1024 * 1024
 const fastWriteMs = 200
 /** The slowest rate at which a small body may arrive. */
 const smallBodyBytesPerMs = 4
+const freedBytesMin = 16 * 1024
 
 export interface BodyTimes {
   /** How long the peer may send nothing. A reader gets more time (reader-watch.ts). */
@@ -26,6 +28,10 @@ export interface BodyTimes {
 
 /** Starts to watch for a stall, and returns a function that stops it. */
 type StallWatch = (onStall: () => void) => () => void
+
+function stalled(): StoreError {
+  return new StoreError('TIMEOUT', 'the HTTP client has stalled')
+}
 
 /** Waits for the `done` of `start`. Rejects with its error, with TIMEOUT at a stall, or with the signal's reason. */
 function waitForPeer(
@@ -41,28 +47,77 @@ function waitForPeer(
       if (error) reject(error)
       else resolve()
     }
-    const stopWatching = watch(() => done(new StoreError('TIMEOUT', 'the HTTP client has stalled')))
+    const stopWatching = watch(() => done(stalled()))
     const stopListening = onAbort(signal, () => done(signal.reason))
     start(done)
   })
 }
 
-/** Resolves when the request has more to read, has ended or is destroyed. */
-async function waitForInput(request: IncomingMessage, ms: number, signal: AbortSignal): Promise<void> {
-  let wake = (): void => undefined
-  const listen = (done: () => void): void => {
-    wake = () => done()
-    request.on('readable', wake).on('close', wake)
+/**
+ * The pieces of a body that is still arriving. They flow while the reader keeps up. With `read`, Node would stop and
+ * restart the socket for each piece, and join waiting pieces with a copy.
+ */
+class ArrivingBody {
+  readonly pieces: Buffer[] = []
+  readonly #request: IncomingMessage
+  readonly #signal: AbortSignal
+  readonly #stopListening: () => void
+  #timer: { readonly ms: number; readonly timeout: NodeJS.Timeout } | undefined
+  #waiter: { resolve(): void; reject(error: unknown): void } | undefined
+
+  constructor(request: IncomingMessage, signal: AbortSignal) {
+    this.#request = request.on('data', this.#onData).on('end', this.#wake).on('close', this.#wake)
+    this.#signal = signal
+    this.#stopListening = onAbort(signal, () => this.#waiter?.reject(signal.reason))
   }
-  const watch: StallWatch = (onStall) => {
-    const timer = setTimeout(onStall, ms)
-    return () => clearTimeout(timer)
+
+  readonly #onData = (piece: Buffer): void => {
+    this.pieces.push(piece)
+    if (this.#waiter === undefined) this.#request.pause()
+    this.#wake()
   }
-  try {
-    await waitForPeer(listen, watch, signal)
-  } finally {
-    request.off('readable', wake).off('close', wake)
+
+  readonly #wake = (): void => {
+    this.#waiter?.resolve()
+    this.#waiter = undefined
   }
+
+  /** Resolves when there is a piece, or the request has ended or is destroyed. Rejects like `waitForPeer`. */
+  wait(ms: number): Promise<void> {
+    if (this.#signal.aborted) return Promise.reject(this.#signal.reason)
+    if (this.#timer?.ms === ms) this.#timer.timeout.refresh()
+    else {
+      clearTimeout(this.#timer?.timeout)
+      this.#timer = { ms, timeout: setTimeout(() => this.#waiter?.reject(stalled()), ms).unref() }
+    }
+    this.#request.resume()
+    return new Promise((resolve, reject) => {
+      this.#waiter = { resolve, reject }
+    })
+  }
+
+  /** The rest of the body is not delivered. */
+  close(): void {
+    clearTimeout(this.#timer?.timeout)
+    this.#stopListening()
+    this.#request.off('data', this.#onData).off('end', this.#wake).off('close', this.#wake)
+  }
+}
+
+let closedPort: MessagePort | undefined
+
+/**
+ * Node allocates each piece of a body anew, and V8 marks its whole heap every few dozen megabytes of them. A buffer that
+ * is transferred to a closed port is freed at once. Node 20 has no `ArrayBuffer.prototype.transfer`.
+ */
+function freePiece({ buffer, length }: Uint8Array): void {
+  // A small piece may share its buffer with others.
+  if (length < freedBytesMin || length !== buffer.byteLength) return
+  if (closedPort === undefined) {
+    closedPort = new MessageChannel().port1
+    closedPort.close()
+  }
+  closedPort.postMessage(undefined, [buffer as ArrayBuffer])
 }
 
 /** `onRead` is called before the first read. */
@@ -75,18 +130,26 @@ export function requestBody(
   async function* read(waitMs: () => number): AsyncGenerator<Uint8Array, void, void> {
     onRead()
     // A small body arrives with its headers, so most requests need no timer and no listener.
-    for (;;) {
-      if (request.readableAborted) {
-        throw new StoreError('CANCELLED', 'the HTTP client disconnected before the end of its request')
+    let arriving: ArrivingBody | undefined
+    let leftBytes = Number(request.headers['content-length'] ?? Number.POSITIVE_INFINITY)
+    try {
+      while (leftBytes > 0) {
+        if (request.readableAborted) {
+          throw new StoreError('CANCELLED', 'the HTTP client disconnected before the end of its request')
+        }
+        const piece = arriving === undefined ? (request.read() as Buffer | null) : arriving.pieces.shift()
+        leftBytes -= piece?.length ?? 0
+        if (piece) yield piece
+        else if (request.complete && request.readableLength === 0) return
+        else await (arriving ??= new ArrivingBody(request, signal)).wait(waitMs())
       }
-      const piece = request.read() as Buffer | null
-      if (piece !== null) yield piece
-      else if (request.complete) return
-      else await waitForInput(request, waitMs(), signal)
+    } finally {
+      arriving?.close()
     }
   }
   return {
     stream: () => read(() => stallMs),
+    free: freePiece,
     bytes: async (bytesMax) => {
       const endMs = performance.now() + smallBodyMs
       const pieces: Uint8Array[] = []

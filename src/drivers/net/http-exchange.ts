@@ -47,7 +47,8 @@ function serveFeed(feed: WebFeed, response: ServerResponse, { stallMs }: BodyTim
 }
 
 function discardRest(request: IncomingMessage): void {
-  request.resume()
+  // A reader that has stopped would pause the request again.
+  request.removeAllListeners('data').resume()
   if (request.complete) return
   setTimeout(() => {
     if (!request.complete) request.socket.destroy()

@@ -7,7 +7,7 @@ import type { BucketDetails } from '../../sdk/api/bucket-types.ts'
 import type { ObjectHead } from '../../sdk/api/object-types.ts'
 import type { Store } from '../../sdk/api/types.ts'
 
-/** A request's body, decoded from aws-chunked. Call `stream`, `bytes` or `xml`, once, after authorizing. */
+/** A request's body, decoded from aws-chunked. Call `stream`, `withContent`, `bytes` or `xml`, once, after authorizing. */
 export interface Payload {
   /** The decoded size. Undefined if the request does not state it. */
   readonly size: number | undefined
@@ -18,6 +18,8 @@ export interface Payload {
    * `algorithm` is computed also if the request brings no checksum.
    */
   stream(algorithm?: ChecksumAlgorithm): AsyncIterable<Uint8Array>
+  /** Calls `use` with the verified bytes of a small body, or else with a `stream` whose pieces last until the next read. */
+  withContent<T>(use: (content: Uint8Array | AsyncIterable<Uint8Array>) => Promise<T>, algorithm?: ChecksumAlgorithm): Promise<T>
   /** Available once the stream has ended. `md5` is hex. */
   digests(): { readonly md5: string; readonly checksum: Checksum | undefined }
   bytes(bytesMax: number): Promise<Uint8Array>

@@ -7,21 +7,22 @@ import type { Claim } from '../../core/s3/signature/claim.ts'
 import { readClaim, readFormClaim } from '../../core/s3/signature/read-claim.ts'
 import { Signer } from '../../core/s3/signature/signer.ts'
 import type { Clock } from '../../ports/clock.ts'
-import type { CreateDigest } from '../../ports/digests.ts'
 import type { RawWebRequest } from '../../ports/web.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import type { GatewayAccess, Signer as SigningKey } from '../access/gateway-access.ts'
+import type { DigestParts } from './body-digests.ts'
 import type { Form, Operation, S3Call } from './call.ts'
 import { type BodyMemory, type BodySource, RequestPayload } from './payload.ts'
 
-/** For XML and policy documents. Objects are streamed, within the budget of the SDK. */
+/** For XML and policy documents. */
 const bodyMemoryBytes = 32 * 1024 * 1024
+/** For small objects. Others are streamed, within the budget of the SDK. */
+const objectMemoryBytes = 16 * 1024 * 1024
 
-export interface CallParts {
+export interface CallParts extends DigestParts {
   readonly clock: Clock
   readonly store: Store
   readonly access: GatewayAccess
-  readonly createDigest: CreateDigest
   readonly region: string
 }
 
@@ -50,7 +51,7 @@ function digestHeaders({ headers }: Form): HeaderValues {
 export class Calls {
   readonly #parts: CallParts
   readonly #signer = new Signer(hashing)
-  readonly #memory: BodyMemory = { freeBytes: bodyMemoryBytes }
+  readonly #memory: BodyMemory = { freeBytes: bodyMemoryBytes, freeObjectBytes: objectMemoryBytes }
 
   constructor(parts: CallParts) {
     this.#parts = parts
@@ -81,6 +82,7 @@ export class Calls {
       hasOwnChecksum: operation.name !== 'CompleteMultipartUpload',
       isFramed: headers['content-length'] !== undefined || headers['transfer-encoding'] !== undefined,
       open: body.stream,
+      free: body.free,
       isFromClient: true,
       chunks: caller && (() => caller.claim.chunks?.(this.#signer, caller.key.secret)),
     })
@@ -88,7 +90,7 @@ export class Calls {
   }
 
   #payload(source: BodySource): RequestPayload {
-    return new RequestPayload(source, this.#parts.createDigest, this.#memory)
+    return new RequestPayload(source, this.#parts, this.#memory)
   }
 
   #payloadOf(pieces: AsyncIterable<Uint8Array>, headers: HeaderValues): RequestPayload {

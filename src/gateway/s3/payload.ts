@@ -5,6 +5,7 @@
  * the last piece is held back until then, so a reader never gets all the bytes of a bad body.
  */
 
+import { emptyBytes } from '../../base/bytes.ts'
 import { S3Error } from '../../core/s3/errors.ts'
 import { badTrailer, ChunkedDecoder, type ChunkVerifier } from '../../core/s3/request/aws-chunked.ts'
 import { type BodyPlan, planBody } from '../../core/s3/request/body-plan.ts'
@@ -13,12 +14,18 @@ import { parseXml, xmlLimits } from '../../core/s3/request/xml-reader.ts'
 import type { XmlElement } from '../../core/s3/xml.ts'
 import { isStoreError } from '../../model/errors.ts'
 import type { ChecksumAlgorithm } from '../../model/objects/attributes.ts'
-import type { CreateDigest } from '../../ports/digests.ts'
+import { BodyDigests, type DigestParts } from './body-digests.ts'
 import type { Payload } from './call.ts'
+
+/** An object up to this size is stored from memory, which costs less than a stream. */
+const smallBytesMax = 64 * 1024
 
 /** The bytes that all requests together may still hold in memory as whole bodies. */
 export interface BodyMemory {
+  /** For documents, which are refused without it. */
   freeBytes: number
+  /** For small objects, which are streamed without it. */
+  freeObjectBytes: number
 }
 
 export interface BodySource {
@@ -29,6 +36,8 @@ export interface BodySource {
   /** False if the request has neither Content-Length nor Transfer-Encoding. */
   readonly isFramed: boolean
   readonly open: () => AsyncIterable<Uint8Array>
+  /** Frees a piece that is no longer used. */
+  readonly free?: ((piece: Uint8Array) => void) | undefined
   /** A timeout or a cancellation of `open` is then the client's fault. */
   readonly isFromClient: boolean
   /** Undefined unless the request is signed with SigV4. */
@@ -48,19 +57,33 @@ function transferError(error: unknown): unknown {
   return new S3Error('RequestTimeout', message, { headers: { connection: 'close' } })
 }
 
+/** The pieces have `size` bytes together. A single one is not copied, unless it would keep a larger buffer. */
+async function collect(pieces: AsyncIterable<Uint8Array>, size: number): Promise<Uint8Array> {
+  let bytes: Uint8Array | undefined
+  let at = 0
+  for await (const piece of pieces) {
+    bytes ??= piece.length === size && piece.buffer.byteLength === size ? piece : Buffer.allocUnsafeSlow(size)
+    if (bytes !== piece) bytes.set(piece, at)
+    at += piece.length
+  }
+  return bytes ?? emptyBytes
+}
+
 export class RequestPayload implements Payload {
   readonly #source: BodySource
-  readonly #createDigest: CreateDigest
+  readonly #parts: DigestParts
   readonly #memory: BodyMemory
   #plan: BodyPlan | undefined
   #digests: ReturnType<Payload['digests']> | undefined
   #isOpened = false
+  /** The reader is done with each piece when it asks for the next. */
+  #freesPieces = false
   #heldBytes = 0
   receivedBytes = 0
 
-  constructor(source: BodySource, createDigest: CreateDigest, memory: BodyMemory) {
+  constructor(source: BodySource, parts: DigestParts, memory: BodyMemory) {
     this.#source = source
-    this.#createDigest = createDigest
+    this.#parts = parts
     this.#memory = memory
   }
 
@@ -90,6 +113,19 @@ export class RequestPayload implements Payload {
     return this.#open(algorithm)
   }
 
+  async withContent<T>(use: (content: Uint8Array | AsyncIterable<Uint8Array>) => Promise<T>, algorithm?: ChecksumAlgorithm): Promise<T> {
+    const pieces = this.stream(algorithm)
+    this.#freesPieces = true
+    const { size } = this
+    if (size === undefined || size > Math.min(smallBytesMax, this.#memory.freeObjectBytes)) return use(pieces)
+    this.#memory.freeObjectBytes -= size
+    try {
+      return await use(await collect(pieces, size))
+    } finally {
+      this.#memory.freeObjectBytes += size
+    }
+  }
+
   #open(algorithm: ChecksumAlgorithm | undefined): AsyncIterable<Uint8Array> {
     if (this.#isOpened) throw new Error('the body of a request was read twice')
     this.#isOpened = true
@@ -108,10 +144,11 @@ export class RequestPayload implements Payload {
     algorithm: ChecksumAlgorithm | undefined,
   ): AsyncGenerator<Uint8Array, void, void> {
     const { size } = plan
-    const md5 = this.#createDigest('MD5')
-    const sha256 = plan.sha256 === undefined ? undefined : this.#createDigest('SHA256')
-    const isSha256Shared = algorithm === 'SHA256' && sha256 !== undefined
-    const sum = algorithm === undefined || isSha256Shared ? undefined : this.#createDigest(algorithm)
+    const algorithms = new Set<ChecksumAlgorithm | 'MD5'>(['MD5'])
+    if (plan.sha256 !== undefined) algorithms.add('SHA256')
+    if (algorithm !== undefined) algorithms.add(algorithm)
+    const running = new BodyDigests(this.#parts, algorithms, size)
+    let digests: ReadonlyMap<string, string | undefined>
     let last: Uint8Array | undefined
     try {
       for await (const raw of this.#source.open()) {
@@ -119,21 +156,23 @@ export class RequestPayload implements Payload {
           if (piece.length === 0) continue
           this.receivedBytes += piece.length
           if (size !== undefined && this.receivedBytes > size) throw wrongLength(size)
-          md5.update(piece)
-          sha256?.update(piece)
-          sum?.update(piece)
+          await running.update(piece)
           if (this.receivedBytes === size) last = piece
           else yield piece
         }
+        if (this.#freesPieces && last === undefined) this.#source.free?.(raw)
       }
+      digests = await running.finish()
     } catch (error) {
       throw this.#source.isFromClient ? transferError(error) : error
+    } finally {
+      await running.close()
     }
     const trailers = decoder?.end()
     if (size !== undefined && this.receivedBytes !== size) throw wrongLength(size)
-    const hash = sha256?.digest('hex')
-    const value = isSha256Shared ? Buffer.from(hash ?? '', 'hex').toString('base64') : sum?.digest('base64')
-    const computed = { md5: md5.digest('hex'), sha256: hash, checksum: value }
+    const value = algorithm && Buffer.from(digests.get(algorithm) ?? '', 'hex').toString('base64')
+    const sha256 = plan.sha256 === undefined ? undefined : digests.get('SHA256')
+    const computed = { md5: digests.get('MD5') ?? '', sha256, checksum: value }
     checkDigests(plan, computed, this.#source.hasOwnChecksum ? trailers : undefined)
     const checksum = algorithm && value !== undefined ? ({ algorithm, type: 'FULL_OBJECT', value } as const) : undefined
     this.#digests = { md5: computed.md5, checksum }

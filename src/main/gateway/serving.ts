@@ -5,7 +5,8 @@ import { copiesNeeded } from '../../core/meta/objects/acks.ts'
 import { S3Error } from '../../core/s3/errors.ts'
 import type { Site } from '../../core/s3/request/head.ts'
 import { listenRawWeb, type WebOptions } from '../../drivers/net/http-web.ts'
-import { createDigests } from '../../drivers/system/digests.ts'
+import { createDigests } from '../../drivers/digests/digests.ts'
+import { HashThreads } from '../../drivers/digests/hash-threads.ts'
 import { createBatchedLog } from '../../drivers/telemetry/log-json.ts'
 import { GatewayAccess } from '../../gateway/access/gateway-access.ts'
 import { CallRecords } from '../../gateway/grpc/call-records.ts'
@@ -73,7 +74,9 @@ async function listen(
   const site = siteOf(settings)
   const access = new GatewayAccess(store, env.clock)
   const parts = { store, access, site, region, operations: s3Operations, cors: s3Cors, accessLog: accessLog?.log }
-  const s3 = new S3Server({ ...env, ...parts, createDigest: await createDigests(), ...overrides })
+  const hashing = new HashThreads(env.clock)
+  cleanups.add(() => hashing.close())
+  const s3 = new S3Server({ ...env, ...parts, createDigest: await createDigests(), hashing, ...overrides })
   const watch: ClusterWatch = new ClusterWatch(env, {
     store,
     meta: connection.meta,

@@ -1,5 +1,6 @@
 /** The web server's streamed bodies, stall timeouts and HTTPS. */
 
+import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { connect, type Socket } from 'node:net'
@@ -59,6 +60,34 @@ describe('http for browsers: streams and TLS', () => {
     await until('the first half is read', () => received === 3)
     socket.write('def')
     await until('the answer arrives', () => socket.answer.endsWith('\r\n\r\n6'))
+  })
+
+  it('gives a slow reader all of a body, and frees the pieces that it is done with', async () => {
+    const sent = randomBytes(MiB)
+    const copies: Buffer[] = []
+    let freed = 0
+    const url = await serve(async ({ body }) => {
+      for await (const piece of body.stream()) {
+        if (copies.length % 3 === 2) await sleep(2)
+        copies.push(Buffer.from(piece))
+        body.free?.(piece)
+        if (piece.length === 0) freed++
+      }
+      return text('')
+    })
+    await fetch(url, { method: 'PUT', body: sent })
+    expect(Buffer.concat(copies).equals(sent)).to.equal(true)
+    expect(freed).to.be.above(4)
+  })
+
+  it('discards the rest of a body whose reader has stopped, and serves the next request', async () => {
+    await serve(async ({ body, method }) => {
+      const pieces = body.stream()[Symbol.asyncIterator]()
+      for (let i = 0; i < 4; i++) await pieces.next()
+      return text(method)
+    })
+    const socket = send(`content-length: ${MiB}\r\n\r\n${'x'.repeat(MiB)}GET / HTTP/1.1\r\nhost: localhost\r\n\r\n`)
+    await until('both are answered', () => socket.answer.endsWith('GET'))
   })
 
   it('fails a body whose sender disconnects or stalls', async () => {

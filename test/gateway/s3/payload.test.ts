@@ -1,11 +1,13 @@
 /** A request's body ends only if its length and all its digests are right. */
 
 import { createHash } from 'node:crypto'
+import { Readable } from 'node:stream'
 import { expect } from 'chai'
 import type { S3Error } from '../../../src/core/s3/errors.ts'
-import { createDigests } from '../../../src/drivers/system/digests.ts'
+import { createDigests } from '../../../src/drivers/digests/digests.ts'
 import { RequestPayload } from '../../../src/gateway/s3/payload.ts'
 import { checksumAlgorithms } from '../../../src/model/objects/attributes.ts'
+import type { BackgroundHashing } from '../../../src/ports/digests.ts'
 
 const createDigest = await createDigests()
 const content = '123456789'
@@ -23,7 +25,7 @@ function payloadOf(
   headers: Record<string, string>,
   body = content,
   query = {},
-  memory = { freeBytes: 100 },
+  memory = { freeBytes: 100, freeObjectBytes: 100 },
 ): RequestPayload {
   async function* open(): AsyncGenerator<Uint8Array> {
     for (let at = 0; at < body.length; at += 4) yield Buffer.from(body.slice(at, at + 4))
@@ -35,7 +37,7 @@ function payloadOf(
   }
   return new RequestPayload(
     { ...source, hasOwnChecksum: true, isFramed: true, isFromClient: true, chunks: undefined },
-    createDigest,
+    { createDigest },
     memory,
   )
 }
@@ -122,7 +124,7 @@ describe('the payload of an S3 request', () => {
   })
 
   it('bounds each whole body and all of them together', async () => {
-    const memory = { freeBytes: 12 }
+    const memory = { freeBytes: 12, freeObjectBytes: 0 }
     const read = (bytesMax: number): Promise<string> =>
       payloadOf({}, content, {}, memory)
         .bytes(bytesMax)
@@ -130,5 +132,45 @@ describe('the payload of an S3 request', () => {
     expect(await read(8)).to.equal('MaxMessageLengthExceeded')
     expect(await Promise.all([read(9), read(9)])).to.deep.equal([content, 'SlowDown'])
     expect(memory.freeBytes).to.equal(12)
+  })
+
+  it('gives a small object as verified bytes while there is memory, and else as a stream', async () => {
+    const memory = { freeBytes: 0, freeObjectBytes: 12 }
+    const read = (headers = {}): Promise<string> =>
+      payloadOf(headers, content, {}, memory)
+        .withContent(async (body) => (body instanceof Uint8Array ? Buffer.from(body).toString() : 'stream'))
+        .catch(({ code }: S3Error) => code)
+    expect(await read({ 'content-md5': base64('00'.repeat(16)) })).to.equal('BadDigest')
+    expect(await Promise.all([read(), read()])).to.deep.equal([content, 'stream'])
+    expect(memory.freeObjectBytes).to.equal(12)
+  })
+
+  it('verifies a large body with hashes from the background, and always ends those', async () => {
+    const bytes = Buffer.alloc(2 ** 20, 'x')
+    const sha256 = createHash('sha256').update(bytes).digest('hex')
+    let closed = 0
+    const begin: BackgroundHashing['begin'] = (algorithms) => {
+      const hashes = algorithms.map((name) => createHash(name))
+      return {
+        update: async (piece) => hashes.forEach((hash) => hash.update(piece)),
+        digests: async () => hashes.map((hash) => hash.digest('hex')),
+        close: async () => void closed++,
+      }
+    }
+    const large = (body: Buffer): RequestPayload => {
+      const headers = { 'content-length': String(bytes.length), 'x-amz-content-sha256': sha256 }
+      const source = { headers, query: new Map<string, string>(), open: () => Readable.from([body]) }
+      return new RequestPayload(
+        { ...source, hasOwnChecksum: true, isFramed: true, isFromClient: true, chunks: undefined },
+        { createDigest, hashing: { begin } },
+        { freeBytes: 0, freeObjectBytes: 0 },
+      )
+    }
+    const good = large(bytes)
+    await outcome(good)
+    expect(good.digests().md5).to.equal(createHash('md5').update(bytes).digest('hex'))
+    expect(await outcome(large(Buffer.alloc(bytes.length)))).to.equal('XAmzContentSHA256Mismatch')
+    expect(await outcome(large(Buffer.alloc(bytes.length + 1)))).to.equal('IncompleteBody')
+    expect(closed).to.equal(3)
   })
 })

@@ -21,7 +21,7 @@ interface Target {
 }
 
 interface Content extends Pick<Payload, 'size' | 'digests'> {
-  readonly pieces: AsyncIterable<Uint8Array>
+  readonly pieces: Uint8Array | AsyncIterable<Uint8Array>
 }
 
 async function targetOf(call: S3Call): Promise<Target> {
@@ -70,8 +70,7 @@ export async function uploadPart(call: S3Call): Promise<S3Response> {
       `The upload was created with ${algorithm}, but the part has ${payload.algorithm}`,
     )
   }
-  const content = { pieces: payload.stream(algorithm), size: payload.size, digests: () => payload.digests() }
-  const { s3Etag, checksum } = await store(call, target, content)
+  const { s3Etag, checksum } = await payload.withContent((pieces) => store(call, target, { pieces, size: payload.size, digests: () => payload.digests() }), algorithm)
   return {
     headers: {
       etag: quoted(s3Etag),

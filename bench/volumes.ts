@@ -1,14 +1,15 @@
 /**
- * Block volumes through fio against Ceph RBD, the attach after a crash, and the gateway's memory.
+ * Block volumes through fio against Ceph RBD and an earlier build, the attach after a crash, and the gateway's memory.
  *
  * Usage: npm run bench -- volumes [--jobs write,read,random-write,flush,random-read,attach,wide] [--with ceph]
- *          [--size 256MiB] [--seconds 20] [--rounds 3]
+ *          [--before CHECKOUT] [--size 256MiB] [--seconds 20] [--warm 5] [--rounds 3]
  * bench/README.md describes the method.
  */
 
 import { execFile, execFileSync } from 'node:child_process'
+import { existsSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import { parseArgs, promisify } from 'node:util'
 import { table } from '../src/cli/format.ts'
 import { parseBytes } from '../src/config/units.ts'
@@ -17,7 +18,7 @@ import { StoreError } from '../src/model/errors.ts'
 import { quote, volumesBucket } from '../src/model/names.ts'
 import { defaultTuning } from '../src/sdk/volumes/engine/tuning.ts'
 import { circumstances, median, nowMs, pause, rounded, say, writeResults } from './lib/figures.ts'
-import { alone, cpuSeconds, endProcess, runInScratch, startCluster, stopAtEnd } from './lib/processes.ts'
+import { alone, binPath, cpuSeconds, endProcess, runInScratch, startCluster, stopAtEnd } from './lib/processes.ts'
 import { countOf, wordsOf } from './lib/words.ts'
 import { cephVersion, startRbd } from './peers/ceph.ts'
 import { freePorts, isOnPath } from './peers/daemons.ts'
@@ -44,11 +45,13 @@ const wideFlushMaxMs = 10_000
 
 interface Holdfast {
   readonly store: Store
+  readonly disks: readonly string[]
   gateway(args?: readonly string[]): Promise<Gateway>
 }
 
 interface Subject {
-  readonly name: 'holdfast' | 'ceph'
+  /** `local` is `holdfast` with local reads. It runs only the read jobs. */
+  readonly name: 'holdfast' | 'local' | 'before' | 'ceph'
   readonly target: Target
   /** Waits for the background work of a job, and resolves with its seconds. */
   settle(isWrite: boolean): Promise<number>
@@ -76,12 +79,15 @@ interface Results {
   readonly peaksMiB: Record<string, number>
 }
 
+const isRead = (job: JobName): boolean => job.endsWith('read')
 const jobNames = Object.keys(jobs) as JobName[]
 const allNames = [...jobNames, 'attach', 'wide'] as const
 const { values } = parseArgs({
   options: {
     jobs: { type: 'string', default: allNames.join(',') },
     with: { type: 'string', default: '' },
+    before: { type: 'string' },
+    warm: { type: 'string', default: '5' },
     size: { type: 'string', default: '256MiB' },
     seconds: { type: 'string', default: '20' },
     rounds: { type: 'string', default: '3' },
@@ -91,24 +97,33 @@ const chosen = wordsOf('--jobs', values.jobs, allNames)
 const compared = jobNames.filter((job) => chosen.has(job))
 const withCeph = wordsOf('--with', values.with, ['ceph']).has('ceph') && compared.length > 0
 const seconds = countOf('--seconds', values.seconds)
+const warmSeconds = countOf('--warm', values.warm)
 const rounds = countOf('--rounds', values.rounds)
 const size = parseBytes(values.size) ?? 0
 if (size < 8 * MiB || size % MiB !== 0) {
   throw new StoreError('USAGE', `--size ${quote(values.size)} is not valid: use whole MiB, 8MiB or more`)
 }
 if (chosen.size === 0) throw new StoreError('USAGE', `--jobs is empty: use ${allNames.join(', ')}`)
+const beforeProgram = values.before === undefined ? undefined : resolve(values.before, 'bin/holdfast')
+if (beforeProgram !== undefined && !existsSync(beforeProgram)) {
+  throw new StoreError('USAGE', `${beforeProgram} does not exist: give --before a built checkout`)
+}
 const programs = ['fio', ...(chosen.has('attach') ? ['qemu-io'] : []), ...(withCeph ? ['ceph-osd', 'rbd'] : [])]
 const missing = programs.find((program) => !isOnPath(program))
 if (missing !== undefined) throw new StoreError('USAGE', `${missing} is not installed`)
 
-async function startHoldfast(scratch: string): Promise<Holdfast> {
-  const directory = join(scratch, 'holdfast')
+async function startHoldfast(directory: string, program: string): Promise<Holdfast> {
   const [port] = await freePorts(32)
-  await startCluster(directory, ['--port', `${port}`, '--storage', '3', '--zones', '3'], { HOLDFAST_GC_GRACE: '1s' })
+  const flags = ['--port', `${port}`, '--storage', '3', '--zones', '3', '--s3', 'off', '--console', 'off']
+  const { file } = await startCluster(directory, flags, { HOLDFAST_GC_GRACE: '1s' }, program)
   const store = await connect({ dir: directory })
   stopAtEnd(() => store.close())
   let gateways = 0
-  return { store, gateway: (args) => startGateway(directory, join(scratch, `nbd-${++gateways}.sock`), args) }
+  return {
+    store,
+    disks: file.storage.flatMap(({ disks }) => disks),
+    gateway: (args) => startGateway(program, directory, join(directory, `nbd-${++gateways}.sock`), args),
+  }
 }
 
 /** The gateway merges after it has detached, and does not announce the end. Its CPU use and the objects show it. */
@@ -130,36 +145,45 @@ async function settle(store: Store, gateway: Gateway, name: string, isWrite: boo
 
 async function measureJob(subject: Subject, job: JobName): Promise<Run> {
   const figures = await runJob(subject.target, jobs[job], seconds)
-  const afterSeconds = await subject.settle(!job.endsWith('read'))
+  const afterSeconds = await subject.settle(!isRead(job))
   const amount = jobs[job].unit === 'MB/s' ? figures.bytes / 1e6 : figures.operations
   const rate = amount / (figures.seconds + (job === 'random-write' ? afterSeconds : 0))
   say(`${subject.name}, ${job}: ${rounded(rate)} ${jobs[job].unit}`)
   return { store: subject.name, job, ...figures, afterSeconds, rate }
 }
 
+async function subjectOf(name: Subject['name'], holdfast: Holdfast): Promise<Subject & { gateway: Gateway }> {
+  const { store, disks } = holdfast
+  if (name !== 'local') await store.volumes.create('bench', { size, write: 'all' })
+  const gateway = await holdfast.gateway(name === 'local' ? disks.flatMap((disk) => ['--local-disk', disk]) : [])
+  return { name, gateway, target: gateway.target('bench'), settle: (isWrite) => settle(store, gateway, 'bench', isWrite) }
+}
+
 async function compare(holdfast: Holdfast, directory: string, results: Results): Promise<void> {
-  const { store } = holdfast
   const rbd = withCeph ? await startRbd(directory, size / MiB) : undefined
-  await store.volumes.create('bench', { size, write: 'all' })
-  const gateway = await holdfast.gateway()
-  const subjects: Subject[] = [
-    {
-      name: 'holdfast',
-      target: gateway.target('bench'),
-      settle: (isWrite) => settle(store, gateway, 'bench', isWrite),
-    },
-  ]
+  const ours = [await subjectOf('holdfast', holdfast), await subjectOf('local', holdfast)]
+  const subjects: Subject[] = [...ours]
+  if (beforeProgram !== undefined) {
+    subjects.push(await subjectOf('before', await startHoldfast(join(directory, 'before'), beforeProgram)))
+  }
   if (rbd !== undefined) subjects.push({ name: 'ceph', target: rbd, settle: () => Promise.resolve(0) })
+  const running = (job: JobName): Subject[] => subjects.filter(({ name }) => name !== 'local' || isRead(job))
   // A read of a hole reaches no disk.
-  for (const subject of subjects) {
+  for (const subject of running('write')) {
     await runFio(subject.target, jobs.write.args)
     await subject.settle(true)
   }
+  for (const job of compared) {
+    for (const subject of running(job)) {
+      await runJob(subject.target, { ...jobs[job], warmsUp: false }, warmSeconds)
+      await subject.settle(!isRead(job))
+    }
+  }
   for (let round = 0; round < rounds; round++) {
-    for (const job of compared) for (const subject of subjects) results.runs.push(await measureJob(subject, job))
+    for (const job of compared) for (const subject of running(job)) results.runs.push(await measureJob(subject, job))
     subjects.reverse()
   }
-  results.peaksMiB['the compared jobs'] = await gateway.kill()
+  results.peaksMiB['the compared jobs'] = Math.max(...(await Promise.all(ours.map(({ gateway }) => gateway.kill()))))
 }
 
 async function logOf(store: Store, name: string): Promise<Omit<Attach, 'seconds'>> {
@@ -205,23 +229,36 @@ async function measureWide(holdfast: Holdfast, results: Results): Promise<void> 
   results.peaksMiB[`16 TiB, ${outcome}`] = await gateway.kill()
 }
 
-function report({ runs, attaches, peaksMiB }: Results): string {
-  const verdict = (isMet: boolean): string => (isMet ? 'met' : 'missed')
-  const rates: string[][] = []
-  const goals: string[][] = []
-  for (const job of compared) {
-    const { unit, goal } = jobs[job]
-    const of = (store: Run['store'], figure: 'rate' | 'bytes' | 'afterSeconds'): number =>
-      median(runs.filter((run) => run.job === job && run.store === store).map((run) => run[figure]))
-    const [ours, theirs, passes] = [of('holdfast', 'rate'), of('ceph', 'rate'), of('holdfast', 'bytes') / size]
-    const figures = [rounded(ours), withCeph ? rounded(theirs) : '-', rounded(of('holdfast', 'afterSeconds'), 1)]
-    rates.push([job, unit, ...figures.map(String), `${rounded(passes, 2)}`])
-    const caveat = job === 'random-write' && passes < 1 ? ', but too short for a rewrite' : ''
-    const reached = withCeph
-      ? [`${rounded(ours / theirs, 2)}`, verdict(ours / theirs >= goal) + caveat]
-      : ['-', `needs --with ceph${caveat}`]
-    goals.push([job, `${goal} of RBD`, ...reached])
+const verdict = (isMet: boolean): string => (isMet ? 'met' : 'missed')
+
+/** The rows of one job on one of this build's gateways. */
+function rowsOf(runs: readonly Run[], job: JobName, ours: Run['store']): { rate: string[]; goals: string[][] } {
+  const { unit, goal, must } = jobs[job]
+  const of = (store: Run['store'], figure: 'rate' | 'bytes' | 'afterSeconds' = 'rate'): number =>
+    median(runs.filter((run) => run.job === job && run.store === store).map((run) => run[figure]))
+  const ran = (store: Run['store']): boolean => runs.some((run) => run.store === store)
+  const name = isRead(job) ? `${job}, ${ours === 'local' ? 'local' : 'remote'}` : job
+  const passes = of(ours, 'bytes') / size
+  let caveat = job === 'random-write' && passes < 1 ? ', but too short for a rewrite' : ''
+  if (isRead(job) && size < 4 * defaultTuning.dataCacheBytes) caveat = ', but --size is under 4 times the cache'
+  const against = (store: Run['store'], least: number, flag: string): string[] =>
+    ran(store)
+      ? [`${rounded(of(ours) / of(store), 2)}`, verdict(of(ours) / of(store) >= least) + caveat]
+      : ['-', `needs ${flag}${caveat}`]
+  const rates = ([ours, 'before', 'ceph'] as const).map((store) => (ran(store) ? `${rounded(of(store))}` : '-'))
+  return {
+    rate: [name, unit, ...rates, `${rounded(of(ours, 'afterSeconds'), 1)}`, `${rounded(passes, 2)}`],
+    goals: [
+      [name, `must: ${must} of before`, ...against('before', must, '--before')],
+      [name, `${goal} of RBD`, ...against('ceph', goal, '--with ceph')],
+    ],
   }
+}
+
+function report({ runs, attaches, peaksMiB }: Results): string {
+  const rows = compared.flatMap((job) => [...(isRead(job) ? [rowsOf(runs, job, 'local')] : []), rowsOf(runs, job, 'holdfast')])
+  const rates = rows.map(({ rate }) => rate)
+  const goals = rows.flatMap((row) => row.goals)
   const [worst] = attaches.toSorted((a, b) => b.seconds - a.seconds)
   if (worst !== undefined) {
     const name = `attach, log of ${worst.logRecords} records and ${rounded(worst.logMiB)} MiB`
@@ -231,12 +268,12 @@ function report({ runs, attaches, peaksMiB }: Results): string {
   for (const [what, peak] of Object.entries(peaksMiB)) {
     goals.push([`gateway RSS, ${what}`, `under ${memoryGoalMiB} MiB`, `${peak} MiB`, verdict(peak < memoryGoalMiB)])
   }
-  const first = rates.length === 0 ? '' : `${table(['JOB', 'UNIT', 'HOLDFAST', 'RBD', 'AFTER S', 'PASSES'], rates)}\n\n`
+  const first = rates.length === 0 ? '' : `${table(['JOB', 'UNIT', 'HOLDFAST', 'BEFORE', 'RBD', 'AFTER S', 'PASSES'], rates)}\n\n`
   return `${first}${table(['GOAL', 'TARGET', 'REACHED', ''], goals)}\n`
 }
 
 await runInScratch(tmpdir(), async (scratch) => {
-  const holdfast = await startHoldfast(scratch)
+  const holdfast = await startHoldfast(join(scratch, 'holdfast'), binPath)
   const results: Results = { runs: [], attaches: [], peaksMiB: {} }
   try {
     if (compared.length > 0) await alone(join(scratch, 'ceph'), (directory) => compare(holdfast, directory, results))
@@ -249,6 +286,6 @@ await runInScratch(tmpdir(), async (scratch) => {
     if (Object.keys(results.peaksMiB).length > 0) process.stdout.write(report(results))
   }
   const fio = execFileSync('fio', ['--version'], { encoding: 'utf8' }).trim()
-  const plan = { size, seconds, rounds, fio, ceph: withCeph ? cephVersion() : undefined }
+  const plan = { size, seconds, warmSeconds, rounds, fio, ceph: withCeph ? cephVersion() : undefined }
   say(`results in ${writeResults('volumes', { ...circumstances(), ...plan, ...results })}`)
 })

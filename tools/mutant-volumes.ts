@@ -5,6 +5,7 @@ import { type Finder, type Mutant, mutant } from './mutant.ts'
 const durability: Finder = { by: 'test', file: 'test/sdk/volumes/durability.test.js' }
 const attachments: Finder = { by: 'test', file: 'test/sdk/volumes/attachments.test.js' }
 const space: Finder = { by: 'test', file: 'test/sdk/volumes/space.test.js' }
+const reading: Finder = { by: 'test', file: 'test/sdk/volumes/reads.test.js' }
 const core: Finder = { by: 'test', file: 'test/core/volume/volume.test.js' }
 
 const writes = 'sdk/volumes/engine/writes.js'
@@ -99,5 +100,13 @@ export const volumes: readonly Mutant[] = [
   mutant('volume rule 12: a writer goes on after a restore', fence, attachments, [
     'commits !== this.#record.commits && commits !== pending.commits',
     'false',
+  ]),
+  mutant('volume rule 14: a write leaves what was read ahead', state, reading, [
+    'this.readAhead.invalidate(start, end);',
+    '',
+  ]),
+  mutant('volume rule 15: a page is not verified', 'core/volume/page-sums.js', reading, [
+    'equalBytes(found, expected)',
+    'true',
   ]),
 ]

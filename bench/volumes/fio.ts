@@ -2,7 +2,7 @@
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import type { RbdImage } from '../peers/ceph.ts'
-import { binPath, endProcess, outputOf, peakMebibytes, stopAtEnd } from '../lib/processes.ts'
+import { endProcess, outputOf, peakMebibytes, stopAtEnd } from '../lib/processes.ts'
 
 /** How fio reaches a volume. */
 export type Target = RbdImage
@@ -12,6 +12,8 @@ export interface Job {
   readonly unit: 'MB/s' | 'IOPS'
   /** The least ratio of Holdfast's rate to that of RBD. */
   readonly goal: number
+  /** The least ratio to the rate of release 0.3. */
+  readonly must: number
   /** A job that leaves unflushed writes gets no warm-up, because those would be stored in the measured time. */
   readonly warmsUp: boolean
 }
@@ -23,11 +25,11 @@ export const randomWrites: readonly string[] = ['--rw=randwrite', ...random]
 export type JobName = 'write' | 'read' | 'random-write' | 'flush' | 'random-read'
 
 export const jobs: Readonly<Record<JobName, Job>> = {
-  write: { args: ['--rw=write', ...sequential, '--end_fsync=1'], unit: 'MB/s', goal: 1, warmsUp: false },
-  read: { args: ['--rw=read', ...sequential], unit: 'MB/s', goal: 0.8, warmsUp: true },
-  'random-write': { args: [...randomWrites, '--iodepth=32', '--end_fsync=1'], unit: 'IOPS', goal: 3, warmsUp: false },
-  flush: { args: [...randomWrites, '--iodepth=1', '--fsync=1'], unit: 'IOPS', goal: 0.5, warmsUp: true },
-  'random-read': { args: ['--rw=randread', ...random, '--iodepth=32'], unit: 'IOPS', goal: 0.5, warmsUp: true },
+  write: { args: ['--rw=write', ...sequential, '--end_fsync=1'], unit: 'MB/s', goal: 1, must: 1, warmsUp: false },
+  read: { args: ['--rw=read', ...sequential], unit: 'MB/s', goal: 0.8, must: 1.5, warmsUp: true },
+  'random-write': { args: [...randomWrites, '--iodepth=32', '--end_fsync=1'], unit: 'IOPS', goal: 3, must: 1, warmsUp: false },
+  flush: { args: [...randomWrites, '--iodepth=1', '--fsync=1'], unit: 'IOPS', goal: 1, must: 1.5, warmsUp: true },
+  'random-read': { args: ['--rw=randread', ...random, '--iodepth=32'], unit: 'IOPS', goal: 1, must: 1.5, warmsUp: true },
 }
 
 export interface FioFigures {
@@ -72,8 +74,8 @@ export interface Gateway {
   kill(): Promise<number>
 }
 
-export async function startGateway(cluster: string, socket: string, args: readonly string[] = []): Promise<Gateway> {
-  const child = spawn(binPath, ['nbd', '--dir', cluster, '--socket', socket, ...args], {
+export async function startGateway(program: string, cluster: string, socket: string, args: readonly string[] = []): Promise<Gateway> {
+  const child = spawn(program, ['nbd', '--dir', cluster, '--socket', socket, ...args], {
     stdio: ['ignore', 'pipe', 'pipe'],
   })
   stopAtEnd(() => endProcess(child, 'SIGKILL'))

@@ -1,10 +1,11 @@
 /**
  * The format of layers and log records: a header, sorted extents, then their data in the same order
- * (docs/formats/volume.md). It has no checksum, because the SDK verifies every byte of an object.
+ * (docs/formats/volume.md). Page checksums lie in the padding before the data, which older clients skip.
  */
 
 import { getU32, getU64, isSafeU64, putU32, putU64 } from '../../base/bytes.ts'
 import { StoreError } from '../../model/errors.ts'
+import { sumBytes } from '../chunk/sums.ts'
 import { extentBytesMax, ExtentList, zeros } from './extents.ts'
 
 /** "HFV1" */
@@ -16,12 +17,28 @@ const zerosFlag = extentBytesMax + 1
 const alignBytes = 4096
 const alignFromBytes = 64 * 1024
 
+export interface PageSums {
+  readonly pageBytes: number
+  /** Where the checksum of the first page is in the object. */
+  readonly position: number
+}
+
+/** The checksums follow the extents and the page size. */
+export function pageSumsAt(extents: number): number {
+  return headerBytes + entryBytes * extents + 4
+}
+
+export function pageSumsEnd({ pageBytes, position }: PageSums, dataBytes: number): number {
+  return position + sumBytes * Math.ceil(dataBytes / pageBytes)
+}
+
 /** The layout of one object. An object without extents has no bytes. */
 export interface Layout {
   /** Positions count from `dataStart`. */
   readonly extents: ExtentList
   readonly dataStart: number
   readonly size: number
+  readonly pageSums?: PageSums
 }
 
 /** Collects the extents of a new object in order of their offsets. */
@@ -47,8 +64,8 @@ export class LayoutBuilder {
   }
 }
 
-/** The bytes before the data. */
-export function encodeIndex({ extents, dataStart }: Layout): Uint8Array {
+/** The bytes before the data, with zeros in place of the page checksums. */
+export function encodeIndex({ extents, dataStart, pageSums }: Layout): Uint8Array {
   const out = new Uint8Array(dataStart)
   if (dataStart === 0) return out
   putU32(out, 0, magic)
@@ -58,6 +75,7 @@ export function encodeIndex({ extents, dataStart }: Layout): Uint8Array {
     putU64(out, at, extents.startAt(index))
     putU32(out, at + 8, extents.lengthAt(index) + (extents.positionAt(index) === zeros ? zerosFlag : 0))
   }
+  if (pageSums !== undefined) putU32(out, pageSums.position - 4, pageSums.pageBytes)
   return out
 }
 
@@ -65,7 +83,7 @@ function malformed(key: string, why: string): StoreError {
   return new StoreError('CORRUPT', `volume object ${key} is malformed: ${why}`)
 }
 
-/** The length of the index of an object of `size` bytes, from its first bytes. Throws CORRUPT. */
+/** How much `decodeIndex` needs of an object of `size` bytes, from its first bytes. Throws CORRUPT. */
 export function indexBytesOf(key: string, first: Uint8Array, size: number): number {
   if (size === 0) return 0
   if (first.length < headerBytes || getU32(first, 0) !== magic) throw malformed(key, 'it has no header')
@@ -73,12 +91,13 @@ export function indexBytesOf(key: string, first: Uint8Array, size: number): numb
   if (dataStart > size || headerBytes + entryBytes * getU32(first, 4) > dataStart) {
     throw malformed(key, 'its extents do not fit')
   }
-  return dataStart
+  return Math.min(dataStart, pageSumsAt(getU32(first, 4)))
 }
 
 /** Decodes the start of an object of `size` bytes. `bytes` includes the whole index. Throws CORRUPT. */
 export function decodeIndex(key: string, bytes: Uint8Array, size: number): Layout {
-  const dataStart = indexBytesOf(key, bytes, size)
+  const indexBytes = indexBytesOf(key, bytes, size)
+  const dataStart = size === 0 ? 0 : getU32(bytes, 8)
   const count = size === 0 ? 0 : getU32(bytes, 4)
   const extents = new ExtentList(count)
   let position = 0
@@ -93,5 +112,9 @@ export function decodeIndex(key: string, bytes: Uint8Array, size: number): Layou
     end = start + length
   }
   if (dataStart + position !== size) throw malformed(key, 'its extents do not add up to its size')
-  return { extents, dataStart, size }
+  const pageBytes = indexBytes === pageSumsAt(count) ? getU32(bytes, indexBytes - 4) : 0
+  if (pageBytes === 0) return { extents, dataStart, size }
+  const pageSums = { pageBytes, position: indexBytes }
+  if (pageSumsEnd(pageSums, position) > dataStart) throw malformed(key, 'its page checksums do not fit')
+  return { extents, dataStart, size, pageSums }
 }

@@ -1,6 +1,7 @@
 /** Opens a volume: becomes its writer, lists its objects, and replays its log. */
 
 import { onAbort } from '../../base/async/on-abort.ts'
+import { pageSumsVersion } from '../../core/volume/page-sums.ts'
 import type { Head } from '../../core/volume/records.ts'
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
@@ -109,6 +110,7 @@ export async function load(
     await (writer?.fence.confirm() ?? checkUnchanged(env, records, scope.signal))
     checkListing(records, listing)
     state.load(listing)
+    state.writesPageSums = mode !== 'read-only' && (await env.objects.reaches(pageSumsVersion, scope.signal))
     await (mode === 'read-only' ? stackLog(state) : Promise.all([replayLog(state), state.space.refresh()]))
     throwIfAborted(scope.signal)
     return new OpenVolume({ state, size: head.size, mode, scope, retry, writer })

@@ -3,7 +3,9 @@
 import type { WriteConcern } from '../../model/states.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { Entropy } from '../../ports/entropy.ts'
+import type { Hasher } from '../../ports/hasher.ts'
 import type { Log } from '../../ports/log.ts'
+import type { IsIntact } from '../transport/exact-check.ts'
 
 /** An empty object that carries a text. */
 export interface StoredRecord {
@@ -58,11 +60,13 @@ export interface SpaceReport {
 }
 
 /** Reads verified bytes from `from` to `to`, exclusive. The last user of the result may return it to `pieceMemory`. */
-export type RangeReader = (from: number, to: number) => Promise<Uint8Array>
+export type RangeReader = (from: number, to: number, isIntact?: IsIntact) => Promise<Uint8Array>
 
 export interface ObjectPort {
   /** Rejects with INCOMPATIBLE_VERSION if the cluster cannot hold volumes. */
   checkVersion(signal: AbortSignal): Promise<void>
+  /** True if the cluster has at least this version. */
+  reaches(version: number, signal: AbortSignal): Promise<boolean>
   /** Linearizable. Undefined if the key does not exist. */
   record(key: string, signal: AbortSignal): Promise<StoredRecord | undefined>
   /** The objects under a prefix at one instant. Rejects with CHANGED if that cannot be done. */
@@ -82,6 +86,7 @@ export interface ObjectPort {
 export interface VolumeEnv {
   readonly clock: Clock
   readonly entropy: Entropy
+  readonly hasher: Hasher
   readonly log: Log
   readonly objects: ObjectPort
 }

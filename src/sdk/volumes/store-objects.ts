@@ -60,6 +60,8 @@ export function storeObjects(deps: ObjectDeps, objects: Objects, freeing: Commit
   return {
     checkVersion: (signal) =>
       traces.within(clock, { signal }, 'head', { bucket }, (call) => upload.version.requireS3('a volume', call)),
+    reaches: (version, signal) =>
+      traces.within(clock, { signal }, 'head', { bucket }, (call) => upload.version.reaches(version, call)),
     record: (key, signal) =>
       unlessMissing(async () => {
         const { metadata, version, modifiedMs } = await objects.head(bucket, key, { signal })
@@ -83,9 +85,10 @@ export function storeObjects(deps: ObjectDeps, objects: Objects, freeing: Commit
     open: async (key, signal) => {
       const kept = keptBy.get(signal)
       const opened = kept?.get(key) ?? (await get(key, signal))
-      return (from, to) => {
+      return (from, to, isIntact) => {
         kept?.progress()
-        return OpenedVersion.readInto(opened, from, pieceMemory.take(to - from))
+        const out = pieceMemory.take(to - from)
+        return isIntact ? OpenedVersion.readChecked(opened, from, out, isIntact) : OpenedVersion.readInto(opened, from, out)
       }
     },
     keep: (keys, signal) => {

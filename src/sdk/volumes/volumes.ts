@@ -5,10 +5,12 @@ import type { WriteConcern } from '../../model/states.ts'
 import { attachModes, checkNewVolumeName, checkVolumeName, volumeLimits } from '../../model/volumes.ts'
 import type { CallLimits } from '../api/call-limits.ts'
 import type { OpenVolumeOptions, Volume, VolumeEntry, Volumes } from '../api/volume-types.ts'
+import { ByteBudget } from '../call/byte-budget.ts'
 import { within } from '../call/scope.ts'
 import { checkRecord, checkText, checkWholeNumber } from '../call/shapes.ts'
 import { checkedWrite } from '../call/validate.ts'
 import { attach } from './attach.ts'
+import { ReadCache } from './cache/read-cache.ts'
 import { IndexCache } from './engine/layers.ts'
 import { Shortage } from './engine/shortage.ts'
 import type { EngineEnv } from './engine/state.ts'
@@ -76,11 +78,23 @@ async function resize(env: EngineEnv, name: string, size: number, signal: AbortS
   return entryOf(resized)
 }
 
-export function createVolumes(base: VolumeEnv, { write, tuning: changed }: VolumesOptions = {}): VolumeClient {
-  const tuning = { ...defaultTuning, ...changed }
-  const buffer = new WriteBuffer(tuning.memoryBytes)
-  const shortage = new Shortage(base.clock, tuning)
-  const env: EngineEnv = { ...base, tuning, buffer, shortage, cache: new IndexCache(tuning.indexCacheBytes) }
+function engineEnv(base: VolumeEnv, tuning: VolumeTuning): EngineEnv {
+  return {
+    ...base,
+    tuning,
+    sum: (bytes, out, at) => base.hasher.sumInto(bytes, out, at),
+    buffer: new WriteBuffer(tuning.memoryBytes),
+    shortage: new Shortage(base.clock, tuning),
+    cache: new IndexCache(tuning.indexCacheBytes),
+    dataCache: new ReadCache(tuning.dataCacheBytes),
+    sumCache: new ReadCache(tuning.sumCacheBytes),
+    // Two full layers with their indexes.
+    mergeMemory: new ByteBudget(2.25 * tuning.spillBytes),
+  }
+}
+
+export function createVolumes(base: VolumeEnv, { write, tuning }: VolumesOptions = {}): VolumeClient {
+  const env = engineEnv(base, { ...defaultTuning, ...tuning })
   const opened = new Set<Volume>()
   const call = async <T>(options: CallLimits, doing: string, work: (signal: AbortSignal) => Promise<T>): Promise<T> => {
     checkRecord(options, `the options to ${doing}`)

@@ -32,6 +32,10 @@ function drawTuning(random: Seeded): VolumeTuning {
     logBytes: random.pick([16, 256]) * KiB,
     logRecords: random.pick([3, 12, 50]),
     idleMs: random.pick([100, 2000]),
+    dataCacheBytes: random.pick([4, 64]) * KiB,
+    sumCacheBytes: random.pick([2, 256]) * KiB,
+    readAheadBytes: random.pick([2, 16]) * KiB,
+    pageBytes: random.pick([32, 128]),
   }
 }
 
@@ -96,6 +100,8 @@ export class VolumeClient extends StoreWorker<VolumeClientOptions> {
     const dice = this.options.random.unit()
     if (dice < 0.55) await this.#change(volume, dice < 0.08)
     else if (dice < 0.7) await this.#start(this.#flush(volume))
+    else if (dice < 0.74) await this.#scan(volume)
+    else if (dice < 0.78) await this.#start(this.#readScattered(volume))
     else if (dice < 0.93) await this.#start(this.#read(volume))
     else if (dice < 0.945) await this.#restart(volume)
     else if (dice < 0.975) await this.#start(this.#checkHoles(volume))
@@ -140,9 +146,8 @@ export class VolumeClient extends StoreWorker<VolumeClientOptions> {
     return { offset, length: Math.min(volumeBytes - offset, 1 + random.below(random.chance(0.9) ? 3000 : 40_000)) }
   }
 
-  async #change(volume: Volume, isTrim: boolean): Promise<void> {
+  async #change(volume: Volume, isTrim: boolean, { offset, length } = this.#range()): Promise<void> {
     const { ledger, random } = this.options
-    const { offset, length } = this.#range()
     const bytes = isTrim ? new Uint8Array(length) : random.bytes(length)
     const write = ledger.begin(offset, bytes)
     const send = (): Promise<void> => (isTrim ? volume.trim(offset, length) : volume.write(offset, bytes))
@@ -182,10 +187,32 @@ export class VolumeClient extends StoreWorker<VolumeClientOptions> {
     await Promise.all([this.#call('close', () => volume.close(), volume), this.#open(false)])
   }
 
-  async #read(volume: Volume): Promise<void> {
+  /** Sequential reads, with writes and trims into what is being read ahead. */
+  async #scan(volume: Volume): Promise<void> {
+    const { random } = this.options
+    const length = 1 + random.below(1000)
+    let { offset } = this.#range()
+    for (let left = 12; left > 0 && offset + 3 * length <= volumeBytes && volume === this.#volume; left--) {
+      await this.#start(this.#read(volume, { offset, length }))
+      offset += length
+      const ahead = { offset: offset + random.below(length), length }
+      if (random.chance(0.15)) await this.#change(volume, random.chance(0.2), ahead)
+    }
+  }
+
+  /** Enough small reads of one area that its layers' page checksums are loaded and used. */
+  async #readScattered(volume: Volume): Promise<void> {
+    const { random } = this.options
+    const areaBytes = 8 * KiB
+    const start = Math.min(this.#range().offset, volumeBytes - 2 * areaBytes)
+    for (let left = 32; left > 0 && volume === this.#volume; left--) {
+      await this.#read(volume, { offset: start + random.below(areaBytes), length: 1 + random.below(300) })
+    }
+  }
+
+  async #read(volume: Volume, { offset, length } = this.#range()): Promise<void> {
     const { ledger } = this.options
     const { accepted } = ledger
-    const { offset, length } = this.#range()
     const bytes = await this.#call('read', () => volume.read(offset, length), volume)
     if (bytes === failed) return
     if (bytes.length !== length)

@@ -176,7 +176,7 @@ describe('the layers of a volume', () => {
     simulate(async (rig) => {
       const { volume, port } = await rig.start()
       await store(volume, 0, 1000, 1)
-      await volume.read(0, 1)
+      await volume.extents(0, 1)
       let reads = 0
       port.delayMs = (request) => (request === 'read' && ++reads === 1 ? 1000 : 0)
       const read = volume.read(0, 1)

@@ -3,6 +3,7 @@
 import { concatBytes } from '../../../src/base/bytes.ts'
 import { StoreError } from '../../../src/model/errors.ts'
 import { copiesDefault, limits } from '../../../src/model/limits.ts'
+import { newestVersion } from '../../../src/model/version.ts'
 import { throwIfAborted, withSignal } from '../../../src/sdk/call/scope.ts'
 import type {
   CommitOptions,
@@ -39,6 +40,7 @@ export class MemoryStore {
   reserveBytes = 0
   /** False for a cluster that is too old for that. */
   reportsSpace = true
+  clusterVersion: number = newestVersion
   uploadingBytes = 0
   /** The total size of all uploads. */
   uploadedBytes = 0
@@ -126,6 +128,10 @@ export class MemoryPort implements ObjectPort {
   /** The extra time that a request takes to arrive. A commit gives its first key. */
   delayMs: (request: Request, key: string) => number = () => 0
   isDown = false
+  /** Changes the bytes of a read that its caller verifies. */
+  damage: (bytes: Uint8Array) => void = () => undefined
+  /** All reads that were served. `isIntact` is the caller's verdict, if it gave one. */
+  readonly reads: { readonly length: number; readonly isIntact: boolean | undefined }[] = []
   readonly #store: MemoryStore
   readonly #world: World
   readonly #host: SimProcess
@@ -140,6 +146,10 @@ export class MemoryPort implements ObjectPort {
 
   checkVersion(): Promise<void> {
     return Promise.resolve()
+  }
+
+  reaches(version: number): Promise<boolean> {
+    return Promise.resolve(this.#store.clusterVersion >= version)
   }
 
   record(key: string, signal: AbortSignal): Promise<StoredRecord | undefined> {
@@ -158,7 +168,15 @@ export class MemoryPort implements ObjectPort {
   /** A deleted object is unreadable at once, as if the cluster had no grace period. */
   async open(key: string, signal: AbortSignal): Promise<RangeReader> {
     await this.#call('open', key, signal, () => this.#store.get(key))
-    return (from, to) => this.#call('read', key, signal, () => this.#store.get(key).bytes.slice(from, to))
+    return (from, to, check) =>
+      this.#call('read', key, signal, () => {
+        const stored = this.#store.get(key).bytes.subarray(from, to)
+        const sent = stored.slice()
+        if (check !== undefined) this.damage(sent)
+        const isIntact = check?.(sent)
+        this.reads.push({ length: to - from, isIntact })
+        return isIntact === false ? stored.slice() : sent
+      })
   }
 
   space(keys: readonly string[], signal: AbortSignal): Promise<SpaceReport> {

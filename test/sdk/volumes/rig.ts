@@ -5,7 +5,7 @@ import type { VolumeTuning } from '../../../src/sdk/volumes/engine/tuning.ts'
 import { createVolumes } from '../../../src/sdk/volumes/volumes.ts'
 import { SimProcess, simClock, type Turns, World } from '../../../src/sim/world/clock.ts'
 import { Seeded } from '../../../src/sim/world/seed.ts'
-import { simEntropy, simLog } from '../../../src/sim/world/sinks.ts'
+import { simEntropy, simHasher, simLog } from '../../../src/sim/world/sinks.ts'
 import { turn } from '../../support/turns.ts'
 import { MemoryPort, MemoryStore } from './memory-store.ts'
 
@@ -15,6 +15,10 @@ export const tiny: VolumeTuning = {
   spillBytes: 4096,
   memoryBytes: 16_384,
   indexCacheBytes: 64 * 1024,
+  dataCacheBytes: 8192,
+  sumCacheBytes: 8192,
+  readAheadBytes: 2048,
+  pageBytes: 4096,
   logBytes: 8192,
   logRecords: 16,
   idleMs: 20_000,
@@ -54,7 +58,7 @@ export class Rig {
     host.alive = true
     const port = new MemoryPort(this.store, world, host, this.random.fork('port'))
     const log = simLog(world, host.id, ({ event, fields }) => this.warnings.push(`${event}: ${fields['reason']}`))
-    const env = { clock: simClock(world, host), entropy: simEntropy(this.random.fork('entropy')), log, objects: port }
+    const env = { clock: simClock(world, host), entropy: simEntropy(this.random.fork('entropy')), hasher: simHasher, log, objects: port }
     let onCrash = (): void => undefined
     const crashed = new Promise<void>((resolve) => {
       onCrash = resolve

@@ -306,13 +306,13 @@ describe('a region with a hundred layers', () => {
 describe('an open snapshot', () => {
   it('keeps no data of its log in memory', () =>
     simulate(async (rig) => {
-      const { volume, volumes } = await rig.start()
+      const { volume, volumes } = await rig.start({}, { dataCacheBytes: 1 })
       await store(volume, 4000, 200, 1)
       await store(volume, 4100, 10, 2)
       await volumes.snapshot('v', 's')
       const snapshot = await volumes.open('v@s')
       expect(runsOf(await snapshot.read(0, 8192))).to.deep.equal(['4000+100=1', '4100+10=2', '4110+90=1'])
       await volumes.delete('v@s')
-      expect(await codeOf(snapshot.read(4000, 1))).to.equal('DATA_LOST')
+      expect(await codeOf(snapshot.read(4100, 1))).to.equal('DATA_LOST')
     }))
 })

@@ -5,6 +5,8 @@ import { emptyBytes } from '../../../base/bytes.ts'
 import { decodeIndex, indexBytesOf, type Layout } from '../../../core/volume/format.ts'
 import { limits } from '../../../model/limits.ts'
 import { pieceMemory } from '../../../wire/byte-pool.ts'
+import type { IsIntact } from '../../transport/exact-check.ts'
+import type { CachedRead } from '../cache/read-cache.ts'
 import type { DataObject, ObjectPort, RangeReader } from '../object-port.ts'
 
 /** Pieces that lie closer than a checksum block are read together, because the block is transferred anyway. */
@@ -21,10 +23,14 @@ export interface Layer extends DataObject {
   readonly sequence: number
   /** The range around its extents, once the index was read. It outlasts an eviction. */
   span?: { readonly start: number; readonly end: number } | undefined
-  /** The other fields belong to the cache. */
+  /** The other fields belong to the caches. */
   layout?: Layout | undefined
   loading?: Promise<Layout> | undefined
   reader?: Promise<RangeReader> | undefined
+  /** By their position. */
+  blocks?: Map<number, CachedRead>
+  sums?: CachedRead | undefined
+  smallReads?: number
   isUsed?: boolean
   isRetired?: boolean
 }
@@ -65,6 +71,8 @@ export class IndexCache {
   /** The layer was deleted, or its volume closed. */
   retire(layer: Layer): void {
     layer.isRetired = true
+    layer.sums?.drop()
+    for (const block of layer.blocks?.values() ?? []) block.drop()
     this.#evict(layer)
   }
 
@@ -112,12 +120,12 @@ export class LayerReader {
     }
   }
 
-  async read(layer: Layer, from: number, to: number): Promise<Uint8Array> {
+  async read(layer: Layer, from: number, to: number, isIntact?: IsIntact): Promise<Uint8Array> {
     const reader = layer.reader ?? this.#objects.open(layer.key, this.#signal)
     // Only a cached layer keeps its reader, so that the cache bounds their memory too.
     if (layer.layout !== undefined) layer.reader = reader
     try {
-      return await (await reader)(from, to)
+      return await (await reader)(from, to, isIntact)
     } catch (error) {
       layer.reader = undefined
       throw error
@@ -125,8 +133,17 @@ export class LayerReader {
   }
 }
 
+/** Copies what `bytes` hold of the pieces. They are the bytes of an object from position `start` on. */
+export function copyPieces(bytes: Uint8Array, start: number, pieces: readonly Piece[], out: Uint8Array): void {
+  for (const { position, length, at } of pieces) {
+    const from = Math.max(position, start)
+    const to = Math.min(position + length, start + bytes.length)
+    if (from < to) out.set(bytes.subarray(from - start, to - start), at + from - position)
+  }
+}
+
 /** Copies pieces of one object into `out`. The pieces are sorted by position. */
-export async function readPieces(read: RangeReader, pieces: readonly Piece[], out: Uint8Array): Promise<void> {
+export async function readPieces(read: RangeReader, pieces: readonly Piece[], out: Uint8Array | Promise<Uint8Array>): Promise<void> {
   let next = 0
   const work = async (): Promise<void> => {
     while (next < pieces.length) {
@@ -139,8 +156,7 @@ export async function readPieces(read: RangeReader, pieces: readonly Piece[], ou
       }
       const group = pieces.slice(first, next)
       const bytes = await read(from, to)
-      for (const { position, length, at } of group)
-        out.set(bytes.subarray(position - from, position - from + length), at)
+      copyPieces(bytes, from, group, await out)
       pieceMemory.giveBack(bytes)
     }
   }

@@ -1,13 +1,15 @@
 /** Streams the output of a merge from its inputs. */
 
 import { zeros } from '../../../core/volume/extents.ts'
-import { encodeIndex, type Layout } from '../../../core/volume/format.ts'
+import type { Layout } from '../../../core/volume/format.ts'
 import type { MergePlan } from '../../../core/volume/merge-policy.ts'
+import { IndexEncoder } from '../../../core/volume/page-sums.ts'
 import { StoreError } from '../../../model/errors.ts'
 import { allocateUninitialized } from '../../../wire/byte-pool.ts'
 import { hasCode } from '../heads.ts'
 import type { RangeReader } from '../object-port.ts'
 import { type Layer, type LayerReader, type Piece, readPieces } from './layers.ts'
+import type { EngineEnv } from './state.ts'
 
 /** The output that a merge gathers at once. */
 const windowBytes = 8 * 1024 * 1024
@@ -18,12 +20,35 @@ export interface Input {
   readonly read: RangeReader
 }
 
-/** Yields the bytes of the merged layer. It reads each input once, from start to end. */
+/**
+ * Yields the bytes of the merged layer. Page checksums come before their data, so the data is held until they are
+ * computed. If the client has no memory for that, it reads the inputs twice.
+ */
 export async function* mergedBytes(
-  { visible, layout }: MergePlan,
+  { sum, mergeMemory }: EngineEnv,
+  plan: MergePlan,
   inputs: readonly Input[],
 ): AsyncGenerator<Uint8Array> {
-  yield encodeIndex(layout)
+  const { pageSums, size } = plan.layout
+  const index = new IndexEncoder(plan.layout, sum)
+  const held: Uint8Array[] | undefined = pageSums !== undefined && mergeMemory.tryTake(size) ? [] : undefined
+  try {
+    if (pageSums !== undefined) {
+      for await (const bytes of mergedData(plan, inputs)) {
+        index.add(bytes)
+        held?.push(bytes)
+      }
+    }
+    yield index.finish()
+    if (held === undefined) yield* mergedData(plan, inputs)
+    else while (held.length > 0) yield held.shift() as Uint8Array
+  } finally {
+    if (held !== undefined) mergeMemory.release(size)
+  }
+}
+
+/** Reads each input once, from start to end. */
+async function* mergedData({ visible, layout }: MergePlan, inputs: readonly Input[]): AsyncGenerator<Uint8Array> {
   let index = 0
   let offset = 0
   for (let left = layout.size - layout.dataStart; left > 0; left -= windowBytes) {

@@ -137,7 +137,7 @@ export class Merges {
     const plan = planCopy(extents, () => true, size)
     const output = { key: state.newKey({ region: undefined, sequence }), size: plan.layout.size }
     await this.#fence.commit({
-      puts: [{ ...output, body: () => mergedBytes(plan, inputs) }],
+      puts: [{ ...output, body: () => mergedBytes(state.env, plan, inputs) }],
       deletes: [{ key, size }],
       freesSpace: true,
       applied: () => void Object.assign(record, output),
@@ -198,7 +198,9 @@ export class Merges {
     if (run.length > 0) {
       const merged = firstWithin(run, ({ size }) => size, layerBytes, 2)
       const inputs = await this.#inputs(merged)
-      await this.#commit(region, merged, inputs, [planMerge(listsOf(inputs), merged[0] === layers[0])])
+      const plan = planMerge(listsOf(inputs), merged[0] === layers[0])
+      const belowBytes = space.isTight ? totalSize(merged) : Number.POSITIVE_INFINITY
+      await this.#commit(region, merged, inputs, [this.#withPageSums(plan, belowBytes)])
     } else if (layers.length >= mergeLayersMax) {
       const survey = await this.#survey(region, false)
       const smallest = survey.ranked.toSorted((a, b) => a.liveBytes - b.liveBytes)
@@ -245,7 +247,8 @@ export class Merges {
     const { region, layers } = survey
     const { inputs, live } = await survey.load()
     const merged = layersOf(chosen).sort((a, b) => a.sequence - b.sequence)
-    const plan = planCleaning(live, new Set(merged.map((layer) => layers.indexOf(layer))), totalSize(merged))
+    const bare = planCleaning(live, new Set(merged.map((layer) => layers.indexOf(layer))), totalSize(merged))
+    const plan = this.#withPageSums(bare, totalSize(merged))
     // The newest layer stays even if it is empty. Its sequence must hide older log records for as long as there are any.
     const isNeeded = plan.layout.size > 0 || merged.at(-1) === layers.at(-1)
     await this.#commit(region, merged, inputs, isNeeded ? [plan] : [])
@@ -256,7 +259,7 @@ export class Merges {
   async #rewrite(survey: Survey, isGain: (sizes: number[]) => boolean): Promise<boolean> {
     const { region, layers } = survey
     const { inputs, live } = await survey.load()
-    const plans = planRewrite(live, this.#state.space.layerBytes)
+    const plans = planRewrite(live, this.#state.space.layerBytes).map((plan) => this.#withPageSums(plan))
     if (layers.length + plans.length > changesMax || plans.length > (layers.at(-1) as Layer).sequence) return false
     if (!isGain(plans.map(({ layout }) => layout.size))) return false
     try {
@@ -266,6 +269,12 @@ export class Merges {
       if (isFull(error)) return false
       throw error
     }
+  }
+
+  /** A step that must free space goes without the checksums if they would take that space. */
+  #withPageSums(plan: MergePlan, belowBytes = Number.POSITIVE_INFINITY): MergePlan {
+    const layout = this.#state.layerLayout(plan.layout)
+    return layout.size < belowBytes ? { ...plan, layout } : plan
   }
 
   #inputs(layers: readonly Layer[]): Promise<Input[]> {
@@ -281,7 +290,7 @@ export class Merges {
       const sequence = (layers.at(-1) as Layer).sequence - at
       return { key: state.newKey({ region: region.number, sequence }), size, sequence }
     })
-    const puts = outputs.map((output, at) => ({ ...output, body: () => mergedBytes(plans[at] as MergePlan, inputs) }))
+    const puts = outputs.map((output, at) => ({ ...output, body: () => mergedBytes(env, plans[at] as MergePlan, inputs) }))
     const bytes = totalSize(outputs)
     const mayNeedReserve = bytes > 0 && (space.factor < wasteFactors.busy || env.shortage.isRecent)
     const shared = await space.shared(mayNeedReserve ? layers : [])

@@ -5,9 +5,10 @@ import { partOf, type TableExtent } from '../../../core/volume/memory-table.ts'
 import { StoreError } from '../../../model/errors.ts'
 import type { VolumeExtent } from '../../api/volume-types.ts'
 import { throwIfAborted } from '../../call/scope.ts'
+import { LayerData, type LayerPieces, lengthOf } from '../cache/layer-data.ts'
 import type { Fence } from '../fence.ts'
 import { hasCode } from '../heads.ts'
-import { type Layer, type Piece, readPieces } from './layers.ts'
+import type { Layer, Piece } from './layers.ts'
 import type { VolumeState } from './state.ts'
 
 /** Bounds the work of one call of `extents`. */
@@ -17,7 +18,7 @@ const firstWindowBytes = 1024 * 1024
 /** Where the data of a range is. */
 interface Sources {
   readonly memory: TableExtent[]
-  readonly layers: { readonly layer: Layer; readonly pieces: Piece[] }[]
+  readonly layers: LayerPieces[]
 }
 
 /** One attempt of a read, and the layers that it depends on. */
@@ -25,30 +26,29 @@ type Attempt<T> = (used: Layer[]) => Promise<T>
 
 export class Reads {
   readonly #state: VolumeState
+  readonly #data: LayerData
   /** A snapshot has none. */
   readonly #fence: Fence | undefined
 
   constructor(state: VolumeState, fence: Fence | undefined) {
     this.#state = state
+    this.#data = new LayerData(state.env, state.reader)
     this.#fence = fence
   }
 
   read(start: number, end: number): Promise<Uint8Array> {
-    const { reader } = this.#state
-    return this.#despiteMerges(async (used) => {
-      const { memory, layers } = await this.#locate(start, end, used)
-      const [only] = layers
-      const whole = only?.pieces[0]
-      if (only !== undefined && whole?.length === end - start) {
-        return reader.read(only.layer, whole.position, whole.position + whole.length)
-      }
-      const out = new Uint8Array(end - start)
-      for (const { start: from, bytes } of memory) out.set(bytes as Uint8Array, from - start)
-      await Promise.all(
-        layers.map(({ layer, pieces }) => readPieces((from, to) => reader.read(layer, from, to), pieces, out)),
-      )
-      return out
-    })
+    const { readAhead } = this.#state
+    return this.#despiteMerges((used) => readAhead.read(start, end, (from, to) => this.#fetch(from, to, used)))
+  }
+
+  async #fetch(start: number, end: number, used: Layer[]): Promise<Uint8Array> {
+    const { memory, layers } = await this.#locate(start, end, used)
+    let holeBytes = end - start
+    for (const extent of memory) holeBytes -= extent.end - extent.start
+    for (const { pieces } of layers) holeBytes -= lengthOf(pieces)
+    const out = await this.#data.gather(layers, end - start, holeBytes > 0)
+    for (const { start: from, bytes } of memory) out.set(bytes as Uint8Array, from - start)
+    return out
   }
 
   /** Maps growing windows until data and a hole meet. QEMU uses one extent of each call, so more would be wasted. */
@@ -130,13 +130,14 @@ export class Reads {
         used.push(layer)
         layer.isUsed = true
         if (layer.layout === undefined) this.#prefetch(stack.layers.slice(0, depth))
-        const { extents, dataStart } = layer.layout ?? (await this.#state.reader.load(layer))
+        const layout = layer.layout ?? (await this.#state.reader.load(layer))
+        const { extents, dataStart } = layout
         const pieces: Piece[] = []
         gaps = cover(extents, gaps, (index, from, to) => {
           const position = extents.positionAt(index, from)
           if (position !== zeros) pieces.push({ position: dataStart + position, length: to - from, at: from - start })
         })
-        if (pieces.length > 0) sources.layers.push({ layer, pieces })
+        if (pieces.length > 0) sources.layers.push({ layer, layout, pieces })
       }
     }
     return sources

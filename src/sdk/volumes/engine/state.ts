@@ -1,8 +1,13 @@
 /** What an open volume knows: its regions and its log. Apart from the memory tables, all of it comes from one listing. */
 
+import type { Layout } from '../../../core/volume/format.ts'
 import type { Head } from '../../../core/volume/records.ts'
 import { type DataName, parseDataKey, volumeKeys } from '../../../core/volume/keys.ts'
 import { MemoryTable } from '../../../core/volume/memory-table.ts'
+import { withPageSums } from '../../../core/volume/page-sums.ts'
+import type { ByteBudget } from '../../call/byte-budget.ts'
+import type { CacheEnv } from '../cache/layer-data.ts'
+import { ReadAhead } from '../cache/read-ahead.ts'
 import { totalSize } from '../fence.ts'
 import { randomToken } from '../heads.ts'
 import type { DataObject, VolumeEnv } from '../object-port.ts'
@@ -10,15 +15,15 @@ import { type IndexCache, type Layer, LayerReader } from './layers.ts'
 import { Region } from './region.ts'
 import type { Shortage } from './shortage.ts'
 import { Space } from './space.ts'
-import type { VolumeTuning } from './tuning.ts'
 import type { WriteBuffer } from './write-buffer.ts'
 
 /** What the volumes of one client share. */
-export interface EngineEnv extends VolumeEnv {
-  readonly tuning: VolumeTuning
+export interface EngineEnv extends VolumeEnv, CacheEnv {
   readonly buffer: WriteBuffer
   readonly cache: IndexCache
   readonly shortage: Shortage
+  /** The data that merges hold while they compute its page checksums. */
+  readonly mergeMemory: ByteBudget
 }
 
 /** The writes of one flush. */
@@ -39,6 +44,7 @@ export class VolumeState {
   /** Aborts when the volume fails or is closed. */
   readonly signal: AbortSignal
   readonly reader: LayerReader
+  readonly readAhead: ReadAhead
   readonly space: Space
   readonly regions: Map<number, Region> = new Map()
   /** The regions that have a memory table. */
@@ -47,6 +53,8 @@ export class VolumeState {
   readonly log: Set<LogRecord> = new Set()
   /** The memory of its tables. */
   memoryBytes = 0
+  /** The cluster version at the attach allows page checksums. */
+  writesPageSums = false
   #sequence = 0
 
   constructor(env: EngineEnv, name: string, { regionBytes, replicas }: Head, signal: AbortSignal) {
@@ -55,6 +63,7 @@ export class VolumeState {
     this.regionBytes = regionBytes
     this.signal = signal
     this.reader = new LayerReader(env.objects, env.cache, signal)
+    this.readAhead = new ReadAhead(env.dataCache, env.tuning.readAheadBytes)
     const storedBytes = (): number => [...this.regions.values()].reduce((sum, region) => sum + region.storedBytes, 0)
     this.space = new Space(env, { name, replicas, signal, storedBytes })
   }
@@ -93,12 +102,19 @@ export class VolumeState {
 
   /** Adds a write, or a trim without `bytes`, to the region's active table. */
   put(region: Region, start: number, end: number, bytes: Uint8Array | undefined): MemoryTable {
+    this.readAhead.invalidate(start, end)
     const table = (region.active ??= new MemoryTable())
     this.buffered.add(region)
     const added = table.put(start, end, bytes)
     this.memoryBytes += added
     this.env.buffer.count(added, 0)
     return table
+  }
+
+  /** Adds page checksums to the layout of a new layer. Those of an oversized layer would be too many to load at once. */
+  layerLayout(layout: Layout): Layout {
+    const hasSums = this.writesPageSums && layout.size <= this.space.stepBytesMax
+    return hasSums ? withPageSums(layout, this.env.tuning.pageBytes) : layout
   }
 
   nextSequence(): number {
@@ -142,6 +158,7 @@ export class VolumeState {
 
   /** Returns all memory. Call it after the signal has aborted. */
   release(): void {
+    this.readAhead.invalidate()
     for (const region of this.regions.values()) {
       for (const layer of region.layers) this.env.cache.retire(layer)
       for (const { table } of region.frozen.splice(0)) this.env.buffer.count(0, -table.memoryBytes)

@@ -11,6 +11,14 @@ export interface VolumeTuning {
   readonly memoryBytes: number
   /** The layer indexes of all volumes of a client. */
   readonly indexCacheBytes: number
+  /** The cached blocks and the read-ahead of all volumes of a client. */
+  readonly dataCacheBytes: number
+  /** The page checksums of all volumes of a client. */
+  readonly sumCacheBytes: number
+  /** The most that is read ahead of one sequential reader. */
+  readonly readAheadBytes: number
+  /** What one page checksum of a new layer covers. */
+  readonly pageBytes: number
   /** The log of one volume. These limits bound the replay after a crash. */
   readonly logBytes: number
   readonly logRecords: number
@@ -23,6 +31,10 @@ export const defaultTuning: VolumeTuning = {
   spillBytes: 32 * MiB,
   memoryBytes: 192 * MiB,
   indexCacheBytes: 128 * MiB,
+  dataCacheBytes: 32 * MiB,
+  sumCacheBytes: 64 * MiB,
+  readAheadBytes: 4 * MiB,
+  pageBytes: 4096,
   logBytes: 128 * MiB,
   logRecords: 1024,
   idleMs: 10_000,

@@ -6,7 +6,8 @@
  */
 
 import { Coalescer } from '../../../base/async/coalescer.ts'
-import { encodeIndex, type Layout } from '../../../core/volume/format.ts'
+import type { Sum } from '../../../core/chunk/sums.ts'
+import type { Layout } from '../../../core/volume/format.ts'
 import {
   layoutOf,
   MemoryTable,
@@ -17,6 +18,7 @@ import {
   withTrims,
 } from '../../../core/volume/memory-table.ts'
 import { wasteFactors } from '../../../core/volume/merge-policy.ts'
+import { IndexEncoder } from '../../../core/volume/page-sums.ts'
 import { throwIfAborted } from '../../call/scope.ts'
 import { type Fence, totalSize } from '../fence.ts'
 import { isFull } from '../outages.ts'
@@ -33,8 +35,10 @@ const shareMax = 13 / 16
 /** A table exceeds the size of a layer by at most this factor. */
 const tableShareMax = 17 / 16
 
-function* objectBytes(layout: Layout, extents: readonly TableExtent[]): Generator<Uint8Array> {
-  yield encodeIndex(layout)
+function* objectBytes(layout: Layout, extents: readonly TableExtent[], sum: Sum): Generator<Uint8Array> {
+  const index = new IndexEncoder(layout, sum)
+  for (const { bytes } of extents) if (bytes !== undefined) index.add(bytes)
+  yield index.finish()
   for (const { bytes } of extents) if (bytes !== undefined) yield bytes
 }
 
@@ -178,7 +182,7 @@ export class Writes implements BufferUser {
     state.log.add(record)
     try {
       await this.#fence.commit({
-        puts: [{ key, size: layout.size, body: () => objectBytes(layout, extents) }],
+        puts: [{ key, size: layout.size, body: () => objectBytes(layout, extents, state.env.sum) }],
         freesSpace: extents.every(isTrim),
         applied: () => {
           record.isCommitted = true
@@ -270,9 +274,9 @@ export class Writes implements BufferUser {
     const state = this.#state
     const later = region.trimsGoFirst ? region.tables.slice(0, -1).flatMap(({ trims }) => trims) : []
     const extents = later.length === 0 ? table.extents : withTrims(table.extents, unionOf(later))
-    const layout = layoutOf(extents)
+    const layout = state.space.isExhausted || region.trimsGoFirst ? layoutOf(extents) : state.layerLayout(layoutOf(extents))
     const layer: Layer = { key: state.newKey({ region: region.number, sequence }), size: layout.size, sequence }
-    const put = { ...layer, body: () => objectBytes(layout, extents) }
+    const put = { ...layer, body: () => objectBytes(layout, extents, state.env.sum) }
     const applied = (): void => {
       state.replaceLayers(region, [], [layer])
       state.spilled(region, sequence)

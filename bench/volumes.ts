@@ -38,7 +38,8 @@ import {
 const MiB = 2 ** 20
 const attachGoalSeconds = 5
 const memoryGoalMiB = 768
-const quietMs = 1500
+/** The cluster frees deleted log records and layers after 2 s. That must not fall into the next job. */
+const quietMs = 3000
 const settleMaxMs = 300_000
 const logWaitMaxMs = 30_000
 const wideFlushMaxMs = 10_000

@@ -53,14 +53,14 @@ export class Link {
     }
   }
 
-  /** Replies of the same turn leave in one system call. `onSent` also runs if sending fails. */
+  /** Replies of one event-loop iteration leave in one system call. `onSent` also runs if sending fails. */
   send(head: Uint8Array, body: Uint8Array | undefined, onSent: () => void): void {
     const stream = this.#stream
     if (!stream.writable) return onSent()
     if (!this.#isCorked) {
       this.#isCorked = true
       stream.cork()
-      process.nextTick(this.#uncork, stream)
+      setImmediate(this.#uncork, stream)
     }
     if (body !== undefined) stream.write(head)
     stream.write(body ?? head, onSent)

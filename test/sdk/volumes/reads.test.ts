@@ -74,10 +74,9 @@ describe('the page checksums of a volume', () => {
       const volume = await volumes.open('v')
       await volume.trim(2001, volumeBytes - 2001)
       await rig.sleep(3 * tiny.idleMs)
-      for (let pass = 0; pass < 4; pass++) {
-        for (let at = 1991; at >= 0; at -= 100) {
-          expect([...(await volume.read(at, 10))]).to.deep.equal([...old.content.subarray(at, at + 10)])
-        }
+      for (let read = 0; read < 20; read++) await volume.read((read % 2) * blockBytes, 1)
+      for (let at = 1991; at >= 0; at -= 100) {
+        expect([...(await volume.read(at, 10))]).to.deep.equal([...old.content.subarray(at, at + 10)])
       }
       expect(port.reads).to.deep.include({ length: 2001 % pageBytes, isIntact: true })
       expect(port.reads.filter(({ isIntact }) => isIntact === false)).to.deep.equal([])

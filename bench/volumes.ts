@@ -157,7 +157,12 @@ async function subjectOf(name: Subject['name'], holdfast: Holdfast): Promise<Sub
   const { store, disks } = holdfast
   if (name !== 'local') await store.volumes.create('bench', { size, write: 'all' })
   const gateway = await holdfast.gateway(name === 'local' ? disks.flatMap((disk) => ['--local-disk', disk]) : [])
-  return { name, gateway, target: gateway.target('bench'), settle: (isWrite) => settle(store, gateway, 'bench', isWrite) }
+  return {
+    name,
+    gateway,
+    target: gateway.target('bench'),
+    settle: (isWrite) => settle(store, gateway, 'bench', isWrite),
+  }
 }
 
 async function compare(holdfast: Holdfast, directory: string, results: Results): Promise<void> {
@@ -257,7 +262,10 @@ function rowsOf(runs: readonly Run[], job: JobName, ours: Run['store']): { rate:
 }
 
 function report({ runs, attaches, peaksMiB }: Results): string {
-  const rows = compared.flatMap((job) => [...(isRead(job) ? [rowsOf(runs, job, 'local')] : []), rowsOf(runs, job, 'holdfast')])
+  const rows = compared.flatMap((job) => [
+    ...(isRead(job) ? [rowsOf(runs, job, 'local')] : []),
+    rowsOf(runs, job, 'holdfast'),
+  ])
   const rates = rows.map(({ rate }) => rate)
   const goals = rows.flatMap((row) => row.goals)
   const [worst] = attaches.toSorted((a, b) => b.seconds - a.seconds)
@@ -269,7 +277,8 @@ function report({ runs, attaches, peaksMiB }: Results): string {
   for (const [what, peak] of Object.entries(peaksMiB)) {
     goals.push([`gateway RSS, ${what}`, `under ${memoryGoalMiB} MiB`, `${peak} MiB`, verdict(peak < memoryGoalMiB)])
   }
-  const first = rates.length === 0 ? '' : `${table(['JOB', 'UNIT', 'HOLDFAST', 'BEFORE', 'RBD', 'AFTER S', 'PASSES'], rates)}\n\n`
+  const first =
+    rates.length === 0 ? '' : `${table(['JOB', 'UNIT', 'HOLDFAST', 'BEFORE', 'RBD', 'AFTER S', 'PASSES'], rates)}\n\n`
   return `${first}${table(['GOAL', 'TARGET', 'REACHED', ''], goals)}\n`
 }
 

@@ -27,9 +27,21 @@ export type JobName = 'write' | 'read' | 'random-write' | 'flush' | 'random-read
 export const jobs: Readonly<Record<JobName, Job>> = {
   write: { args: ['--rw=write', ...sequential, '--end_fsync=1'], unit: 'MB/s', goal: 1, must: 1, warmsUp: false },
   read: { args: ['--rw=read', ...sequential], unit: 'MB/s', goal: 0.8, must: 1.5, warmsUp: true },
-  'random-write': { args: [...randomWrites, '--iodepth=32', '--end_fsync=1'], unit: 'IOPS', goal: 3, must: 1, warmsUp: false },
+  'random-write': {
+    args: [...randomWrites, '--iodepth=32', '--end_fsync=1'],
+    unit: 'IOPS',
+    goal: 3,
+    must: 1,
+    warmsUp: false,
+  },
   flush: { args: [...randomWrites, '--iodepth=1', '--fsync=1'], unit: 'IOPS', goal: 1, must: 1.5, warmsUp: true },
-  'random-read': { args: ['--rw=randread', ...random, '--iodepth=32'], unit: 'IOPS', goal: 1, must: 1.5, warmsUp: true },
+  'random-read': {
+    args: ['--rw=randread', ...random, '--iodepth=32'],
+    unit: 'IOPS',
+    goal: 1,
+    must: 1.5,
+    warmsUp: true,
+  },
 }
 
 export interface FioFigures {
@@ -74,7 +86,12 @@ export interface Gateway {
   kill(): Promise<number>
 }
 
-export async function startGateway(program: string, cluster: string, socket: string, args: readonly string[] = []): Promise<Gateway> {
+export async function startGateway(
+  program: string,
+  cluster: string,
+  socket: string,
+  args: readonly string[] = [],
+): Promise<Gateway> {
   const child = spawn(program, ['nbd', '--dir', cluster, '--socket', socket, ...args], {
     stdio: ['ignore', 'pipe', 'pipe'],
   })

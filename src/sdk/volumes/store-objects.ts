@@ -88,7 +88,9 @@ export function storeObjects(deps: ObjectDeps, objects: Objects, freeing: Commit
       return (from, to, isIntact) => {
         kept?.progress()
         const out = pieceMemory.take(to - from)
-        return isIntact ? OpenedVersion.readChecked(opened, from, out, isIntact) : OpenedVersion.readInto(opened, from, out)
+        return isIntact
+          ? OpenedVersion.readChecked(opened, from, out, isIntact)
+          : OpenedVersion.readInto(opened, from, out)
       }
     },
     keep: (keys, signal) => {

@@ -32,10 +32,11 @@ function drawTuning(random: Seeded): VolumeTuning {
     logBytes: random.pick([16, 256]) * KiB,
     logRecords: random.pick([3, 12, 50]),
     idleMs: random.pick([100, 2000]),
-    dataCacheBytes: random.pick([4, 64]) * KiB,
+    dataCacheBytes: random.pick([1, 4, 64]) * KiB,
     sumCacheBytes: random.pick([2, 256]) * KiB,
+    readsBeforeSums: 1,
     readAheadBytes: random.pick([2, 16]) * KiB,
-    pageBytes: random.pick([32, 128]),
+    pageBytes: random.pick([32, 64]),
   }
 }
 

@@ -13,6 +13,7 @@ const attachments = 4
 const workers = 4
 const stepsPerWorker = 60
 const idleMs = 400
+const smallPages = { pageBytes: 64, readsBeforeSums: 1, dataCacheBytes: 2048 }
 const unknownFates: readonly Fate[] = ['lost-request', 'lost-reply', 'late']
 
 /** One client's use of the volume. */
@@ -151,7 +152,12 @@ async function scenario(rig: Rig): Promise<void> {
   let model = new ByteModel(new Uint8Array(volumeBytes))
   let previous: Client | undefined
   for (let attachment = 1; attachment <= attachments; attachment++) {
-    const client = rig.client({ idleMs, logRecords: random.pick([3, 16]), indexCacheBytes: random.pick([1, 1e5, 1e6]) })
+    const client = rig.client({
+      ...smallPages,
+      idleMs,
+      logRecords: random.pick([3, 16]),
+      indexCacheBytes: random.pick([1, 1e5, 1e6]),
+    })
     // Without a report, merges go in steps.
     rig.store.reportsSpace = attachment === attachments || random.chance(0.5)
     const check = model.since('durable')

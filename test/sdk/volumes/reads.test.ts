@@ -70,15 +70,16 @@ describe('the page checksums of a volume', () => {
       expect(await readPages(old)).to.deep.equal([])
       await old.volume.close()
       rig.store.clusterVersion = 4
-      const { volumes, port } = rig.client({ pageBytes, ...uncached })
+      // The checksums of smaller pages would count as so much waste that the next merge removes them.
+      const { volumes, port } = rig.client({ pageBytes: 64, ...uncached })
       const volume = await volumes.open('v')
       await volume.trim(2001, volumeBytes - 2001)
       await rig.sleep(3 * tiny.idleMs)
-      for (let read = 0; read < 20; read++) await volume.read((read % 2) * blockBytes, 1)
+      for (let read = 0; read < 20; read++) await volume.read((read % 2) * 1024, 1)
       for (let at = 1991; at >= 0; at -= 100) {
         expect([...(await volume.read(at, 10))]).to.deep.equal([...old.content.subarray(at, at + 10)])
       }
-      expect(port.reads).to.deep.include({ length: 2001 % pageBytes, isIntact: true })
+      expect(port.reads).to.deep.include({ length: 2001 % 64, isIntact: true })
       expect(port.reads.filter(({ isIntact }) => isIntact === false)).to.deep.equal([])
     }))
 

@@ -17,6 +17,7 @@ export const tiny: VolumeTuning = {
   indexCacheBytes: 64 * 1024,
   dataCacheBytes: 8192,
   sumCacheBytes: 8192,
+  readsBeforeSums: 8,
   readAheadBytes: 2048,
   pageBytes: 4096,
   logBytes: 8192,
@@ -58,7 +59,13 @@ export class Rig {
     host.alive = true
     const port = new MemoryPort(this.store, world, host, this.random.fork('port'))
     const log = simLog(world, host.id, ({ event, fields }) => this.warnings.push(`${event}: ${fields['reason']}`))
-    const env = { clock: simClock(world, host), entropy: simEntropy(this.random.fork('entropy')), hasher: simHasher, log, objects: port }
+    const env = {
+      clock: simClock(world, host),
+      entropy: simEntropy(this.random.fork('entropy')),
+      hasher: simHasher,
+      log,
+      objects: port,
+    }
     let onCrash = (): void => undefined
     const crashed = new Promise<void>((resolve) => {
       onCrash = resolve

@@ -11,9 +11,6 @@ import { copyPieces, type Layer, type LayerReader, type Piece, readPieces } from
 import type { VolumeTuning } from '../engine/tuning.ts'
 import type { CachedRead, ReadCache } from './read-cache.ts'
 
-/** A layer's page checksums load after this many small reads. That limits their cost when they do not fit the cache. */
-const readsBeforeSums = 8
-
 export interface CacheEnv {
   readonly tuning: VolumeTuning
   readonly sum: Sum
@@ -109,10 +106,10 @@ export class LayerData {
 
   /** No request waits for the checksums. They load in the background. */
   #sums({ layer, layout }: LayerPieces, pageSums: PageSums): Uint8Array | undefined {
-    const { sumCache } = this.#env
+    const { sumCache, tuning } = this.#env
     layer.smallReads = (layer.smallReads ?? 0) + 1
     if (layer.sums !== undefined) sumCache.touch(layer.sums)
-    else if (layer.smallReads >= readsBeforeSums && sumCache.mayPrefetch) {
+    else if (layer.smallReads >= tuning.readsBeforeSums && sumCache.mayPrefetch) {
       const [from, to] = [pageSums.position, pageSumsEnd(pageSums, layout.size - layout.dataStart)]
       layer.sums = sumCache.add(to - from, this.#reader.read(layer, from, to), () => {
         layer.sums = undefined

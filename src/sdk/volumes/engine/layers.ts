@@ -143,7 +143,11 @@ export function copyPieces(bytes: Uint8Array, start: number, pieces: readonly Pi
 }
 
 /** Copies pieces of one object into `out`. The pieces are sorted by position. */
-export async function readPieces(read: RangeReader, pieces: readonly Piece[], out: Uint8Array | Promise<Uint8Array>): Promise<void> {
+export async function readPieces(
+  read: RangeReader,
+  pieces: readonly Piece[],
+  out: Uint8Array | Promise<Uint8Array>,
+): Promise<void> {
   let next = 0
   const work = async (): Promise<void> => {
     while (next < pieces.length) {

@@ -290,7 +290,10 @@ export class Merges {
       const sequence = (layers.at(-1) as Layer).sequence - at
       return { key: state.newKey({ region: region.number, sequence }), size, sequence }
     })
-    const puts = outputs.map((output, at) => ({ ...output, body: () => mergedBytes(env, plans[at] as MergePlan, inputs) }))
+    const puts = outputs.map((output, at) => ({
+      ...output,
+      body: () => mergedBytes(env, plans[at] as MergePlan, inputs),
+    }))
     const bytes = totalSize(outputs)
     const mayNeedReserve = bytes > 0 && (space.factor < wasteFactors.busy || env.shortage.isRecent)
     const shared = await space.shared(mayNeedReserve ? layers : [])

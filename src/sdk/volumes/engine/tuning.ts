@@ -15,6 +15,8 @@ export interface VolumeTuning {
   readonly dataCacheBytes: number
   /** The page checksums of all volumes of a client. */
   readonly sumCacheBytes: number
+  /** A layer's page checksums load after this many small reads. That limits their cost when they do not fit the cache. */
+  readonly readsBeforeSums: number
   /** The most that is read ahead of one sequential reader. */
   readonly readAheadBytes: number
   /** What one page checksum of a new layer covers. */
@@ -33,6 +35,7 @@ export const defaultTuning: VolumeTuning = {
   indexCacheBytes: 128 * MiB,
   dataCacheBytes: 32 * MiB,
   sumCacheBytes: 64 * MiB,
+  readsBeforeSums: 8,
   readAheadBytes: 4 * MiB,
   pageBytes: 4096,
   logBytes: 128 * MiB,

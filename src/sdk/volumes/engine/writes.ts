@@ -274,7 +274,8 @@ export class Writes implements BufferUser {
     const state = this.#state
     const later = region.trimsGoFirst ? region.tables.slice(0, -1).flatMap(({ trims }) => trims) : []
     const extents = later.length === 0 ? table.extents : withTrims(table.extents, unionOf(later))
-    const layout = state.space.isExhausted || region.trimsGoFirst ? layoutOf(extents) : state.layerLayout(layoutOf(extents))
+    const layout =
+      state.space.isExhausted || region.trimsGoFirst ? layoutOf(extents) : state.layerLayout(layoutOf(extents))
     const layer: Layer = { key: state.newKey({ region: region.number, sequence }), size: layout.size, sequence }
     const put = { ...layer, body: () => objectBytes(layout, extents, state.env.sum) }
     const applied = (): void => {

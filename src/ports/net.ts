@@ -36,11 +36,8 @@ export interface Method<RequestIn, ReplyIn, RequestOut = RequestIn, ReplyOut = R
   decodeRequest(bytes: Uint8Array): RequestIn
   encodeReply(value: ReplyOut): Uint8Array
   decodeReply(bytes: Uint8Array): ReplyIn
-  /**
-   * Set for streams whose messages are frequent enough to be worth a connection of their own. With `calls`, a driver
-   * collects the requests of one event-loop iteration. With `batches`, the caller has done that.
-   */
-  readonly frequent?: 'calls' | 'batches' | undefined
+  /** True for streams without bulk data whose messages are frequent enough to be worth a connection of their own. */
+  readonly frequent?: boolean
   /**
    * Set for streams with bulk data. Data messages may arrive split into smaller ones. Their bytes are not copied and
    * must not change until sent. Bytes passed to a server handler are valid until it returns. A client owns the bytes it

@@ -7,7 +7,7 @@ import { limits } from '../model/limits.ts'
 import type { Method } from '../ports/net.ts'
 import { bulkReply, bulkRequest, isOfPut, encodeGetData, encodePutData } from './data-frames.ts'
 import { type holdfast, v1 } from './messages.ts'
-import { encodeRaftFrame } from './raft-frames.ts'
+import { encodeRaftFrame, readRaftFrame } from './raft-frames.ts'
 import { callOf, writeReply, writeRequest, readReply, readRequest, type SessionRequest } from './session-frames.ts'
 
 interface Codec<In, Out, From = Uint8Array> {
@@ -309,7 +309,7 @@ export const metaMethods = {
   /** Many calls share a stream: a message that cannot be sent or read fails its own call and no other. */
   session: {
     ...session,
-    frequent: 'calls',
+    frequent: true,
     encodeRequest: (message) => {
       const bytes = checkSize(session.encodeRequest(message), 'a request', 'definite')
       // Apply the server's limit on values now, instead of after sending everything.
@@ -360,10 +360,19 @@ export const enrollmentMethods = {
   checkIn: method('/holdfast.v1.Enrollment/CheckIn', 'stream', 'machine', v1.CheckInRequest, v1.CheckInReply),
 }
 
-const raftMessages = method(`${raft}Messages`, 'stream', 'meta-node', v1.RaftFrame, v1.RaftWelcome)
+const raftMessages = method(
+  `${raft}Messages`,
+  'stream',
+  'meta-node',
+  {
+    encode: (frame: holdfast.v1.RaftFrame.$Properties, writer) => v1.RaftFrame.encode(frame, writer),
+    decode: (from) => (from instanceof Uint8Array ? readRaftFrame(from) : undefined) ?? v1.RaftFrame.decode(from),
+  },
+  v1.RaftWelcome,
+)
 
 export const raftMethods = {
-  messages: { ...raftMessages, frequent: 'batches', encodeRequest: encodeRaftFrame } satisfies typeof raftMessages,
+  messages: { ...raftMessages, frequent: true, encodeRequest: encodeRaftFrame } satisfies typeof raftMessages,
   snapshot: method(`${raft}Snapshot`, 'stream', 'meta-node', v1.SnapshotPiece, v1.SnapshotDone),
   hello: method(`${raft}Hello`, 'unary', 'meta-node', v1.HelloRequest, v1.HelloReply),
   form: method(`${raft}Form`, 'unary', 'meta-node', v1.FormRequest, v1.FormReply),

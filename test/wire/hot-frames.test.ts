@@ -157,6 +157,22 @@ describe('wire/raft-frames', () => {
   const head = { clusterId: id, from: 'm1', incarnation: id, to: 'm2', versionMax: 2, configIndex: 12 }
   const lengths = [[], [0], [1, 0, 127], [128, 16_383, 16_384], [2 ** 21 - 1, 2 ** 21]]
 
+  it('keep every field when frames with different heads alternate', () => {
+    const texts = ['clusterId', 'from', 'incarnation', 'to', 'zone', 'filesystem'].map((name) => ({ [name]: 'x' }))
+    const numbers = ['clusterIncarnation', 'versionMax', 'digestIndex', 'digest', 'configIndex', 'diedMs', 'wallMs']
+    const changes = [...texts, ...numbers.map((name) => ({ [name]: 128 })), { lowSpace: true }, { addresses: ['a:1'] }]
+    for (const change of changes.flatMap((one) => [{}, one, one])) {
+      const frame = { ...head, wallMs: 1_800_000_000_123, messages: [Buffer.from('ab'), Buffer.alloc(200)], ...change }
+      const wanted = v1.RaftFrame.encode(frame).finish()
+      for (const bytes of [wanted, raftMethods.messages.encodeRequest(frame)]) {
+        for (const read of [v1.RaftFrame.decode(bytes), raftMethods.messages.decodeRequest(bytes)]) {
+          expect(v1.RaftFrame.encode(read).finish(), JSON.stringify(change)).deep.equal(wanted)
+        }
+        expect(() => raftMethods.messages.decodeRequest(bytes.subarray(0, -1))).throw(StoreError, 'malformed')
+      }
+    }
+  })
+
   it('decode with protobufjs to the original messages and header', () => {
     for (const list of lengths) {
       for (const extra of [{}, { lowSpace: true, addresses: ['a:1', 'b:2'], digestIndex: 9, digest: 77 }]) {

@@ -122,7 +122,7 @@ export class Front {
         if (handler === undefined) return turnAway(encodeWelcome(false))
         const holds = (lane: Socket, held: number): void => this.#budget(lane, held, connection.allowance !== undefined)
         const greeted = { connection, early: bytes.subarray(protocol.length), holds }
-        handler((events, frequent) => startLane(greeted, events, frequent), new URLSearchParams(protocol.metadata))
+        handler((events, isBulk) => startLane(greeted, events, isBulk), new URLSearchParams(protocol.metadata))
         return true
       }
       // HTTP/2 answers a TLS handshake with a frame, from which the client learns that this port speaks plain text.

@@ -164,7 +164,7 @@ class GrpcClientDriver implements NetClient {
     const doing = `${method.path} at ${address}`
     return attempt(doing, () => {
       checkPeer(address, method.path)
-      const usesLane = this.#lane && (method.bulk ?? method.frequent) !== undefined && !this.#isPlain(address)
+      const usesLane = this.#lane && (method.bulk !== undefined || method.frequent === true) && !this.#isPlain(address)
       return usesLane ? this.#openLane(address, method, doing) : this.#openGrpc(address, method, doing)
     })
   }
@@ -218,9 +218,10 @@ class GrpcClientDriver implements NetClient {
 
   /** Opens a stream on the lane, or over gRPC if the peer does not support the lane. */
   #openLane<QI, RI, QO, RO>(address: string, method: Method<QI, RI, QO, RO>, doing: string): Duplex<QO, RI> {
-    const { path, frequent } = method
-    const target = { path, frequent, metadata: this.#dialer?.keyHeaders(path) }
-    const deferred = new DeferredDuplex<QO, RI>(frequent && ((message) => method.encodeRequest(message).length))
+    const { path } = method
+    const isBulk = method.bulk !== undefined
+    const target = { path, isBulk, metadata: this.#dialer?.keyHeaders(path) }
+    const deferred = new DeferredDuplex<QO, RI>((message) => (isBulk ? 0 : method.encodeRequest(message).length))
     const known = deferred as Duplex<QO, RI> as Duplex<never, never>
     const forget = (): void => void this.#streams.delete(known)
     this.#streams.add(known)

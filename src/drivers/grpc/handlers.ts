@@ -194,7 +194,7 @@ export function laneHandler<QI, RI, QO, RO>(
   onFailure: (error: StoreError) => void,
 ): LaneHandler | undefined {
   const { bulk, frequent } = method
-  if (bulk === undefined && frequent === undefined) return undefined
+  if (bulk === undefined && frequent !== true) return undefined
   const codec = laneCodec(
     bulk?.reply,
     (message: RO) => method.encodeReply(message),
@@ -210,7 +210,7 @@ export function laneHandler<QI, RI, QO, RO>(
         open.closed(inOrder ? undefined : brokenByPeer(method.path))
       },
     }
-    const call = accept(events, frequent)
+    const call = accept(events, bulk !== undefined)
     const context = new LazyContext(
       call.connection,
       () => call.connection.peer,

@@ -14,7 +14,7 @@ import { type Dialed, type Dialer, roleFor } from '../tls/dialer.ts'
 import { alpn } from '../tls/peer.ts'
 import { errorOfDetail, errorOfDial, errorOfStatus } from '../grpc/status.ts'
 import { isWelcome, encodeHello, startsLane, welcomeBytes } from './frames.ts'
-import { type Frequent, type LaneEnds, LaneStream } from './stream.ts'
+import { type LaneEnds, LaneStream } from './stream.ts'
 import { Status } from '@grpc/grpc-js/build/src/constants.js'
 
 /** A peer that is silent for this long may be waiting for HTTP. The time starts after any TLS handshake. */
@@ -30,7 +30,7 @@ export interface LaneCall extends DuplexEnd {
 
 export interface LaneTarget {
   readonly path: string
-  readonly frequent: Frequent
+  readonly isBulk: boolean
   /** Sent only after the dialer has verified the peer. */
   readonly metadata: Readonly<Record<string, string>> | undefined
 }
@@ -119,7 +119,7 @@ function greet(
     },
     closed: () => notifyClosed(lost(failure ?? 'the connection broke')),
   }
-  const stream = new LaneStream('client', ends, method.frequent)
+  const stream = new LaneStream('client', ends, method.isBulk)
   const greeted = (bytes: Buffer): void => {
     welcome = Buffer.concat([welcome, bytes])
     if (welcome.length < welcomeBytes && startsLane(welcome)) return

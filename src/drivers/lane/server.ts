@@ -7,7 +7,7 @@ import type { DuplexEnd } from '../net/duplex.ts'
 import { readInto, reset, type SocketReader } from '../net/sockets.ts'
 import { detailOf } from '../grpc/status.ts'
 import { headBytes, kinds, encodeWelcome, putHead } from './frames.ts'
-import { type Frequent, LaneStream } from './stream.ts'
+import { LaneStream } from './stream.ts'
 
 /** An aborted stream is reset after this time if the peer does not read the error. */
 const resetDelayMs = 1000
@@ -30,7 +30,7 @@ export interface LaneCallEvents {
 
 /** Serves one method. Must call `accept` synchronously. `metadata` is that of the hello. */
 export type LaneHandler = (
-  accept: (events: LaneCallEvents, frequent: Frequent) => LaneServerCall,
+  accept: (events: LaneCallEvents, isBulk: boolean) => LaneServerCall,
   metadata: URLSearchParams,
 ) => void
 
@@ -60,7 +60,7 @@ function observed(reader: SocketReader, afterRead: () => void): SocketReader {
 export function startLane(
   { connection, early, holds }: Greeted,
   events: LaneCallEvents,
-  frequent: Frequent,
+  isBulk: boolean,
 ): LaneServerCall {
   let finished = false
   let heldBytes = 0
@@ -74,7 +74,7 @@ export function startLane(
       events.closed()
     },
   }
-  const stream = new LaneStream('server', ends, frequent)
+  const stream = new LaneStream('server', ends, isBulk)
   const afterRead = (): void => {
     connection.allowance?.received()
     const { partialBytes } = stream.reader

@@ -9,7 +9,7 @@ import type { Socket } from 'node:net'
 import { StoreError } from '../../model/errors.ts'
 import type { DuplexCodec, FrameStream } from '../net/duplex.ts'
 import { limits } from '../../model/limits.ts'
-import type { BulkCodec, Method } from '../../ports/net.ts'
+import type { BulkCodec } from '../../ports/net.ts'
 import { every } from '../system/shared-timer.ts'
 import {
   dataBytesMax,
@@ -34,9 +34,6 @@ const probeMs = 1000
 const keepaliveIntervals = 5
 /** Intervals without input after which such a stream is closed. Unlike time, they do not pass while this process is paused. */
 const silentIntervalsMax = { client: 15, server: 40 } as const
-
-/** Undefined for a bulk stream. */
-export type Frequent = Method<unknown, unknown>['frequent']
 
 interface Queued {
   readonly frame: LaneFrame
@@ -75,14 +72,13 @@ export class LaneStream implements FrameStream<LaneFrame> {
   #onEnd: () => void = () => undefined
 
   /** The client keeps the bytes that it receives. The server sends the last frame and closes the connection. */
-  constructor(side: 'client' | 'server', ends: LaneEnds, frequent?: Frequent) {
+  constructor(side: 'client' | 'server', ends: LaneEnds, isBulk = true) {
     this.#isServer = side === 'server'
-    this.#isBulk = frequent === undefined
+    this.#isBulk = isBulk
     this.#messageBytesMax = this.#isBulk ? messageBytesMax[side] : limits.messageBytesMax
     const flush = (): void => this.#flush()
-    // A server answers calls in batches too. Waiting for more would cost a batch another iteration.
-    const isBatched = frequent === 'batches' || (frequent === 'calls' && this.#isServer)
-    this.#scheduleFlush = isBatched ? () => process.nextTick(flush) : () => void setImmediate(flush)
+    // Sessions and Raft batch their own messages. Waiting for more would cost them another iteration.
+    this.#scheduleFlush = isBulk ? () => void setImmediate(flush) : () => process.nextTick(flush)
     this.#ends = ends
     const events = {
       frame: (frame: LaneFrame) => this.#onData(frame),

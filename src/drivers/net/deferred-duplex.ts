@@ -23,7 +23,7 @@ export class DeferredDuplex<Out, In> implements Duplex<Out, In> {
   #closeHandler: ((error: StoreError | undefined) => void) | undefined
 
   /** `sizeOf` throws for a message that cannot be encoded, so that its sender learns that from `send`. */
-  constructor(sizeOf: (message: Out) => number = () => 0) {
+  constructor(sizeOf: (message: Out) => number) {
     this.#sizeOf = sizeOf
   }
 

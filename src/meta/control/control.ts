@@ -22,6 +22,7 @@ export class Control {
   readonly #config: MetaConfig
   #leadership: Leadership | undefined
   #stopped = false
+  readonly #loaded = new WeakSet<Leadership>()
 
   constructor(env: Env, deps: ControlDeps, config: MetaConfig) {
     this.#env = env
@@ -48,7 +49,7 @@ export class Control {
     this.#env.log.info('controllers take office', { term })
     const leadership = new Leadership(new LeaderContext(term, this.#env, this.#deps, this.#config), loss)
     // Callers await `loaded` when they need it. A term that ends before then is not an error.
-    leadership.loaded.catch(() => undefined)
+    leadership.loaded.then(() => this.#loaded.add(leadership)).catch(() => undefined)
     this.#leadership = leadership
   }
 
@@ -79,6 +80,11 @@ export class Control {
   leader(): Leadership {
     if (this.#leadership === undefined) throw notLeader(this.#deps.replicator)
     return this.#leadership
+  }
+
+  /** True if this node leads and `loadedLeader` would not wait. */
+  get isLoaded(): boolean {
+    return this.#leadership !== undefined && this.#loaded.has(this.#leadership)
   }
 
   /** Like `leader`, but waits for the topology to load. It is empty right after a leader change, and unsafe to use. */

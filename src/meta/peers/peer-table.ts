@@ -65,7 +65,8 @@ export class PeerTable {
   heard(id: NodeId, news: PeerInfo, wallMs = 0): void {
     const entry = this.#entry(id)
     // The peer reports `diedMs` only until a leader has settled, so keep the old value.
-    entry.news = { ...news, diedMs: news.diedMs || entry.news.diedMs }
+    const diedMs = news.diedMs || entry.news.diedMs
+    entry.news = diedMs === news.diedMs ? news : { ...news, diedMs }
     entry.heardMs = this.#clock.monotonicMs()
     entry.epochMs = wallMs === 0 ? undefined : wallMs - entry.heardMs
   }

@@ -45,7 +45,7 @@ export interface HandlerDeps {
     | 'transfer'
     | 'clusterIncarnation'
   >
-  readonly control: Pick<Control, 'current' | 'leader' | 'loadedLeader' | keyof DiskLookup>
+  readonly control: Pick<Control, 'current' | 'leader' | 'loadedLeader' | 'isLoaded' | keyof DiskLookup>
   /** Absent where the handlers run without a node. */
   readonly security?: Pick<ClusterSecurity, 'refresh' | 'overview' | 'findings'>
   /** Absent where the handlers run without a node. */

@@ -66,6 +66,7 @@ import { createFeedCalls } from '../feed/calls.ts'
 import { createReplicaCalls } from '../replica/calls.ts'
 import { createJobCalls } from '../jobs/calls.ts'
 import { createUploadCalls } from '../uploads/calls.ts'
+import { OverlappedReads } from './overlapped-reads.ts'
 import { volumeSpace } from './volume-space.ts'
 import { createWriteCalls } from './data/write-calls.ts'
 import { createClockCalls } from '../time/calls.ts'
@@ -198,15 +199,18 @@ type ReadCalls = Pick<
 function readCalls(deps: HandlerDeps): ReadCalls {
   const { queries, points } = deps.machine
   const view: ReadView = { points, queries }
+  const overlapped = new OverlappedReads(deps.env.clock, () => deps.machine.applied().index)
   return {
     checkCommit: async (request, _ticket, caller) => ({
       ...(await checkCommit(deps, request, caller)),
       ...(request.wantsSpace && (await caller.wait(volumeSpace(deps, request)))),
     }),
     listBuckets: (_request, _ticket, caller) => bucketList(deps, caller),
-    openObject: async (request, _ticket, caller) => {
-      await linearizable(deps, caller)
-      return openObject(view, await disksOf(deps, caller), request)
+    openObject: (request, _ticket, caller) => {
+      const barrier = linearizable(deps, caller)
+      const read = async (): Promise<holdfast.v1.OpenObjectReply.$Properties> =>
+        openObject(view, deps.control.isLoaded ? deps.control : await disksOf(deps, caller), request)
+      return deps.control.isLoaded ? overlapped.after(barrier, read) : barrier.then(read)
     },
     /** Committed pages never change, so they need no barrier. Stripes and errors do, because this node may lag. */
     manifestPage: async (request, _ticket, caller) => {

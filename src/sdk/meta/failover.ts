@@ -35,7 +35,7 @@ export class Failover {
         askOnce(
           env.clock,
           // These short streams share a connection, so that polling costs no handshakes.
-          env.net.open(address, { ...metaMethods.session, frequent: undefined }),
+          env.net.open(address, { ...metaMethods.session, frequent: false }),
           { call: 1, findLeader: { unreachableFence } },
           (reply) => {
             if (env.clock.monotonicMs() > this.#untilMs) this.stop()

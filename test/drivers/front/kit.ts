@@ -26,7 +26,7 @@ const bulk: BulkCodec<Uint8Array> = {
 export function methodOf(way: Way, service: Service = 'Meta'): Method<Uint8Array, Uint8Array> {
   const path = `/holdfast.v1.${service}/${way}`
   const method = bytesMethod(path, way === 'unary' ? 'unary' : 'stream')
-  if (way === 'frequent') return { ...method, frequent: 'calls' }
+  if (way === 'frequent') return { ...method, frequent: true }
   return way === 'lane' ? { ...method, bulk: { request: bulk, reply: bulk } } : method
 }
 

@@ -224,7 +224,7 @@ describe('grpc drivers', () => {
 
   const ways = [
     { way: 'of small messages', pipe, lane: true },
-    { way: 'of frequent messages on the lane', pipe: { ...pipe, frequent: 'calls' as const }, lane: true },
+    { way: 'of frequent messages on the lane', pipe: { ...pipe, frequent: true }, lane: true },
     { way: 'of bulk on the lane', pipe: bulkMethod('/holdfast.v1.Storage/Pipe'), lane: true },
     { way: 'of bulk over gRPC', pipe: bulkMethod('/holdfast.v1.Storage/Pipe'), lane: false },
   ]

@@ -10,7 +10,7 @@ const transports = [
   { name: 'gRPC with bulk data', method: bulkMethod(path, () => true), lane: false },
   {
     name: 'the lane without bulk data',
-    method: { ...bytesMethod(path, 'stream'), frequent: 'calls' as const },
+    method: { ...bytesMethod(path, 'stream'), frequent: true },
     lane: true,
   },
   { name: 'the lane', method: bulkMethod(path), lane: true },

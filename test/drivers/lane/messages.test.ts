@@ -92,7 +92,7 @@ describe('messages on the lane', () => {
   it('keeps an idle stream open, and closes it when the peer falls silent', async () => {
     const ignored = (): void => undefined
     const ends = { end: ignored, failure: ignored, broken: ignored, closed: ignored }
-    const stream = new LaneStream('client', ends, 'calls')
+    const stream = new LaneStream('client', ends, false)
     let isSilent = false
     let tick = ignored
     // The stream hears its own probes.

@@ -54,8 +54,8 @@ async function pidsByRole({ cluster, store }: Subject) {
 }
 
 /** Returns a function that gives each role's CPU time since now, divided by a number of operations. */
-async function startCpuCount(subject: Subject): Promise<(operations: number) => Figures> {
-  const roles = Object.entries(await pidsByRole(subject)).map(([role, pids]) => ({ role, pids, before: cpuOf(pids) }))
+function startCpuCount(byRole: Record<string, number[]>): (operations: number) => Figures {
+  const roles = Object.entries(byRole).map(([role, pids]) => ({ role, pids, before: cpuOf(pids) }))
   return (operations) =>
     Object.fromEntries(
       roles.map(({ role, pids, before }) => [`${role} CPU µs each`, ((cpuOf(pids) - before) * 1e6) / operations]),
@@ -97,7 +97,7 @@ async function list({ cluster, seconds }: Subject): Promise<Figures> {
 }
 
 async function fsck(subject: Subject): Promise<Figures> {
-  const [cpuEach, startMs] = [await startCpuCount(subject), nowMs()]
+  const [cpuEach, startMs] = [startCpuCount(await pidsByRole(subject)), nowMs()]
   const { verdict, objects } = await subject.store.admin.fsck()
   if (verdict !== 'whole') throw new Error(`fsck found the cluster ${verdict}`)
   return { seconds: secondsSince(startMs), ...cpuEach(objects) }
@@ -119,7 +119,7 @@ async function put(subject: Subject): Promise<Figures> {
       return connection.put(path, payload)
     })
   await loop('warm')
-  const cpuEach = await startCpuCount(subject)
+  const cpuEach = startCpuCount(await pidsByRole(subject))
   const { perSecond, p99Ms, operations } = await loop('put')
   return { 'a second': perSecond, 'p99 ms': p99Ms, ...cpuEach(operations) }
 }
@@ -130,16 +130,24 @@ async function repair(subject: Subject): Promise<Figures> {
   const status = await store.admin.status()
   const chunks = status.nodes.find(({ id }) => id === victim?.id)?.disks[0]?.chunks
   if (victim === undefined || chunks === undefined) throw new Error('the first storage node is not in the status')
+  let [copied, counted] = [0, status.repair.repaired]
+  let statusMs = 0
   const repairedBy = async (count: number): Promise<number> => {
     for (const startMs = nowMs(); ; await pause(pollMs)) {
-      const repaired = (await store.admin.repair.status()).repaired - status.repair.repaired
-      if (repaired >= count || secondsSince(startMs) >= limitSeconds) return repaired
+      const askedMs = nowMs()
+      const now = (await store.admin.repair.status()).repaired
+      statusMs = Math.max(statusMs, nowMs() - askedMs)
+      // A new leader counts from 0.
+      copied += now < counted ? now : now - counted
+      counted = now
+      if (copied >= count || secondsSince(startMs) >= limitSeconds) return copied
     }
   }
+  const roles = await pidsByRole(subject)
   process.kill(victim.pid, 'SIGKILL')
   const killedMs = nowMs()
   const first = await repairedBy(1)
-  const [startMs, cpuEach] = [nowMs(), await startCpuCount(subject)]
+  const [startMs, cpuEach] = [nowMs(), startCpuCount(roles)]
   const repaired = await repairedBy(chunks)
   return {
     'chunks of the dead node': chunks,
@@ -147,6 +155,7 @@ async function repair(subject: Subject): Promise<Figures> {
     'chunks copied': repaired,
     'chunks a second': (repaired - first) / secondsSince(startMs),
     ...cpuEach(repaired - first),
+    'ms of the slowest status': statusMs,
     'peak MiB of the largest node': Math.max(...clusterPids(cluster.file).map(peakMebibytes)),
   }
 }

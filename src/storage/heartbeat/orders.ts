@@ -14,6 +14,7 @@ import { type SpanDigest, SpanDigester } from '../../core/chunk/span-digest.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import { type ChunkId, type DiskNumber, leaseSpan } from '../../model/ids.ts'
 import { limits } from '../../model/limits.ts'
+import type { Clock, Timer } from '../../ports/clock.ts'
 import type { Env } from '../../ports/env.ts'
 import { exactBytes, safeCounter } from '../../wire/checks.ts'
 import type { holdfast } from '../../wire/messages.ts'
@@ -40,6 +41,9 @@ export interface OrderReplies {
 const queueMax = 1024
 /** An upper limit. The leader sets the actual concurrency, which is low for large chunks. */
 const copiesAtOnce = 128
+/** While this many commands run, further ones start in groups of this size, which share lookups, messages and syncs. */
+const groupSize = 32
+const groupWaitMs = 20
 const othersAtOnce = 4
 const deadlineMsDefault = 60_000
 /** Ids per digest reply: few enough to read in time on a slow disk, even with small chunks inline in the index. */
@@ -59,9 +63,12 @@ interface Outcome {
 class OrderQueue {
   readonly #atOnce: number
   readonly #queue: (() => Promise<void>)[] = []
+  readonly #clock: Clock
+  #timer: Timer | undefined
   #running = 0
 
-  constructor(atOnce: number) {
+  constructor(atOnce: number, clock: Clock) {
+    this.#clock = clock
     this.#atOnce = atOnce
   }
 
@@ -75,9 +82,18 @@ class OrderQueue {
 
   clear(): void {
     this.#queue.length = 0
+    this.#timer?.cancel()
   }
 
   #startNext(): void {
+    if (this.#queue.length === 0) return
+    if (this.#running < groupSize || this.#queue.length >= groupSize) this.#startQueued()
+    else this.#timer ??= this.#clock.after(groupWaitMs, () => this.#startQueued())
+  }
+
+  #startQueued(): void {
+    this.#timer?.cancel()
+    this.#timer = undefined
     while (this.#running < this.#atOnce) {
       const work = this.#queue.shift()
       if (work === undefined) return
@@ -96,7 +112,7 @@ export class Orders {
   readonly #env: Env
   readonly #disks: Disks
   readonly #replies: OrderReplies
-  readonly #copies = new OrderQueue(copiesAtOnce)
+  readonly #copies: OrderQueue
   /** By disk; 0 for disks that this node does not have, which are answered at once. */
   readonly #others = new Map<DiskNumber, OrderQueue>()
   readonly #over = new AbortController()
@@ -107,6 +123,7 @@ export class Orders {
     this.#env = env
     this.#disks = disks
     this.#replies = replies
+    this.#copies = new OrderQueue(copiesAtOnce, env.clock)
     this.#streams = new PullStreams(env)
     this.#combiner = new Combiner({ env, streams: this.#streams })
   }
@@ -129,7 +146,7 @@ export class Orders {
   #queueOf(message: MetaOrder): OrderQueue {
     const named = bodyOf(message)?.disk ?? 0
     const disk = this.#disks.find(named) === undefined ? 0 : named
-    const queue = this.#others.get(disk) ?? new OrderQueue(othersAtOnce)
+    const queue = this.#others.get(disk) ?? new OrderQueue(othersAtOnce, this.#env.clock)
     this.#others.set(disk, queue)
     return queue
   }

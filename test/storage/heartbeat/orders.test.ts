@@ -22,16 +22,19 @@ describe('orders', () => {
       },
     }
     const disks = { find: () => ({ engine, generation: 1, failed: false, deleting: new Set() }) } as unknown as Disks
-    const orders = new Orders({ clock: new ManualClock(), log: silentLog } as unknown as Env, disks, {} as OrderReplies)
+    const clock = new ManualClock()
+    const orders = new Orders({ clock, log: silentLog } as unknown as Env, disks, {} as OrderReplies)
     const sources = [{ disk: 2, node: 's2', addresses: ['s2:7000'] }]
-    for (let order = 1; order <= 40; order++) {
+    for (let order = 1; order <= 70; order++) {
       const copy = { disk: 1, chunk: order, length: 10, root: new Uint8Array(8), sources }
       orders.take(v1.MetaOrder.decode(v1.MetaOrder.encode({ order, copy }).finish()))
     }
     await turn()
+    expect(begun, 'the last ones wait for a whole group').to.equal(64)
+    clock.advance(20)
     orders.stop()
     process.off('warning', heard)
-    expect(begun).to.equal(40)
+    expect(begun).to.equal(70)
     expect(warnings).to.deep.equal([])
   })
 

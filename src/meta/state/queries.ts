@@ -52,6 +52,7 @@ import {
   type OutcomeRecord,
   outcomeRecord,
   pageRecord,
+  rawChunkRecord,
   type RepairRecord,
   repairRecord,
   type ServiceRecord,
@@ -160,6 +161,9 @@ export function createPoints(
   }
 }
 
+/** In place of a disk number: every chunk, once. */
+export const allDisks: DiskNumber = 0
+
 /** An entry of the disk -> chunk index. */
 export interface DiskEntry {
   readonly chunk: ChunkId
@@ -219,7 +223,7 @@ export interface MetaQueries extends JobQueries, StripeQueries, UploadQueries {
   uploads(lease: LeaseId, limit: number): Promise<string[]>
   /** Chunks with a replica (of any stored state, `deleting` included) on the disk, by id, below `toChunk` when given. */
   diskChunks(disk: DiskNumber, fromChunk: ChunkId, limit: number, toChunk?: ChunkId): Promise<DiskEntry[]>
-  /** Like `diskChunks`, but streamed from one consistent view, without buffering. */
+  /** Like `diskChunks`, but streamed from one consistent view, without buffering. Also takes `allDisks`. */
   scanDisk(disk: DiskNumber, fromChunk: ChunkId, limit: number): AsyncIterable<DiskEntry>
   /** Chunks that the replica limit has kept at this target, by id. */
   limited(copies: number, fromChunk: ChunkId, limit: number): Promise<ChunkId[]>
@@ -389,6 +393,16 @@ function diskEntryOf({ key, value }: KvEntry): DiskEntry {
   return { chunk: keyParts.diskChunk(key).chunk, record: decode(diskChunkRecord, value) }
 }
 
+function chunkEntryOf({ key, value }: KvEntry): DiskEntry {
+  return { chunk: keyParts.chunk(key), record: decode(rawChunkRecord, value) }
+}
+
+async function* scanDisk(reader: KvReader, disk: DiskNumber, from: ChunkId, limit: number): AsyncGenerator<DiskEntry> {
+  const range = disk === allDisks ? { gte: keys.chunk(from), lt: prefixEnd('c'), limit } : diskRange(disk, from, limit)
+  const entryOf = disk === allDisks ? chunkEntryOf : diskEntryOf
+  for await (const entry of reader.iterate({ atOnce: diskScanBatch, ...range })) yield entryOf(entry)
+}
+
 function scanQueries(
   current: () => KvReader,
 ): Omit<MetaQueries, Single | keyof JobQueries | keyof StripeQueries | keyof UploadQueries> {
@@ -435,10 +449,7 @@ function scanQueries(
         record: decode(chunkRecord, entry.value),
       })),
     diskChunks: (disk, fromChunk, limit, toChunk) => scan(diskRange(disk, fromChunk, limit, toChunk), diskEntryOf),
-    scanDisk: async function* (disk, fromChunk, limit) {
-      const range = { ...diskRange(disk, fromChunk, limit), atOnce: diskScanBatch }
-      for await (const entry of current().iterate(range)) yield diskEntryOf(entry)
-    },
+    scanDisk: (disk, fromChunk, limit) => scanDisk(current(), disk, fromChunk, limit),
     limited: (copies, fromChunk, limit) => scan(limitedRange(copies, fromChunk, limit), limitedChunkOf),
     short: (classIndex, fromChunk, limit) =>
       scan({ gte: keys.short(classIndex, fromChunk), lt: keys.short(classIndex + 1, 0), limit }, (entry) => ({

@@ -7,11 +7,13 @@
  * cause GC pauses. Background scans use only a share of the time, to keep client latency low.
  * A scan that is requested again while it runs goes on, and then repeats only the part that it had read before.
  * A long scan is postponed while repair waits for the disk's report, which the scan would slow and which outdates it.
+ * Long scans of most disks become one scan of the chunk records, which reads a chunk once and not for each replica.
  * After a repair queue overflow, the disk is scanned again once the queue is half empty.
  */
 
 import type { DiskChunkRecord } from '../../../core/meta/schema/records.ts'
 import type { ChunkId, DiskNumber } from '../../../model/ids.ts'
+import { allDisks } from '../../state/queries.ts'
 import type { TrackedRead } from '../runtime/stale-read-tracker.ts'
 import { Alarm, Worker, type LeaderContext } from '../runtime/leader-context.ts'
 
@@ -26,6 +28,7 @@ export interface DiskScanParts {
   overflowed(): boolean
   /** True when the queue has space for a rescan. */
   room(): boolean
+  disks(): DiskNumber[]
   /** True while the repair of the disk's replicas, even of last ones, waits for its report. */
   isReporting(disk: DiskNumber): boolean
 }
@@ -37,6 +40,8 @@ const sliceEntries = 1024
 const sliceMs = 2
 /** Entries between two clock reads. */
 const stepEntries = 32
+/** A chunk record costs about as much to read as the entries of two disks. */
+const mergedMin = 3
 const retryMs = 1000
 /** A background scan pauses after each page for this multiple of the page's duration. */
 const backgroundPauses = 3
@@ -141,7 +146,8 @@ export class DiskScan {
       const startedMs = this.#context.nowMs()
       const next = await this.#page(disk, from, limit, isRoutine)
       if (isRepeating ? next === undefined || next >= repeatBelow : next === undefined && repeatBelow === 0) break
-      if (this.#parts.isReporting(disk)) return this.#postpone(disk)
+      if (this.#mustWait(disk, urgent)) return this.#postpone(disk)
+      if (this.#mayMerge(disk, urgent)) return this.#merge(urgent)
       isRepeating ||= next === undefined
       from = next ?? 0
       if (urgent) {
@@ -157,6 +163,24 @@ export class DiskScan {
     if (this.#parts.overflowed()) this.#again.add(disk)
   }
 
+  /** An urgent scan of all disks never waits, because it may stand for a dead one. */
+  #mustWait(disk: DiskNumber, urgent = false): boolean {
+    if (disk !== allDisks) return this.#parts.isReporting(disk)
+    return !urgent && this.#parts.disks().some((one) => this.#parts.isReporting(one))
+  }
+
+  #mayMerge(disk: DiskNumber, urgent: boolean): boolean {
+    const { size } = urgent ? this.#urgent : this.#background
+    if (disk === allDisks || size < mergedMin - 1 || this.#rescans.size > 0) return false
+    return size + 1 > this.#parts.disks().length / 2 && !this.#mustWait(allDisks)
+  }
+
+  #merge(urgent: boolean): void {
+    if (urgent) this.#urgent.clear()
+    this.#background.clear()
+    this.add(allDisks, urgent)
+  }
+
   #postpone(disk: DiskNumber): void {
     this.#background.delete(disk)
     if (!this.#urgent.has(disk)) this.#postponed.add(disk)
@@ -166,6 +190,10 @@ export class DiskScan {
   /** Removes a waiting request for the disk, if a running scan of this kind can serve it. */
   #takeRequest(disk: DiskNumber, urgent: boolean, isRoutine: boolean): boolean {
     if (urgent && this.#urgent.delete(disk)) return true
+    if (disk === allDisks && this.#background.size > 0 && this.#rescans.size === 0) {
+      this.#background.clear()
+      return true
+    }
     return !(isRoutine && this.#rescans.has(disk)) && this.#background.delete(disk)
   }
 
@@ -195,8 +223,11 @@ export class DiskScan {
 
   #retry(): void {
     for (const disk of this.#postponed) {
-      if (this.#parts.isReporting(disk)) this.#postpone(disk)
-      else this.add(disk, true)
+      if (this.#mustWait(disk)) this.#postpone(disk)
+      else {
+        this.#postponed.delete(disk)
+        this.add(disk, disk !== allDisks)
+      }
     }
     if (this.#again.size === 0) return
     if (!this.#parts.room()) {

@@ -1,6 +1,8 @@
 /** Connects the controllers of a term that depend on many others, such as repair, deletes and reconciliation. */
 
 import type { ChunkId, DiskNumber } from '../../../model/ids.ts'
+import type { RepairClass } from '../../../model/states.ts'
+import { allDisks } from '../../state/queries.ts'
 import { Erasure } from '../erasure/erasure.ts'
 import type { ErasureParts } from '../erasure/parts.ts'
 import { Deletes } from '../gc/deletes.ts'
@@ -106,16 +108,17 @@ export function reconcileOf(term: Controllers, changes: ReplicaChanges, deletes:
 
 /** `deleting` is called for each replica that is pending deletion. */
 export function diskScanOf(
-  { context, repair, reconcile }: Controllers,
+  { context, topology, repair, reconcile }: Controllers,
   deleting: (disk: DiskNumber, chunk: ChunkId) => void,
 ): DiskScan {
   const { queue } = repair
   return new DiskScan(context, {
     reading: () => repair.trackRead(),
     visit: (disk, chunk, record, overtaken, isRoutine) => {
-      const own = record.replicas.find((replica) => replica.disk === disk)
       // Safe on a stale entry: `deleting` is final and is rechecked before the delete. Nothing else may find it.
-      if (own?.state === 'deleting') deleting(disk, chunk)
+      for (const replica of record.replicas) {
+        if (replica.state === 'deleting' && (replica.disk === disk || disk === allDisks)) deleting(replica.disk, chunk)
+      }
       // The change handler deals with a stale entry. Using it here would undo the newer result.
       if (!overtaken) repair.scanned(chunk, record, isRoutine)
     },
@@ -126,7 +129,14 @@ export function diskScanOf(
       return overflowed
     },
     room: () => queue.fill < rescanFill,
-    isReporting: (disk) => reconcile.settledMs(disk, 'last-copy') > context.nowMs(),
+    disks: () => [...topology.disks.keys()],
+    isReporting: (disk) => {
+      const waits = (need: RepairClass): boolean => reconcile.settledMs(disk, need) > context.nowMs()
+      // After a restart of the cluster no disk counts, so not even a last replica could be copied.
+      const hasSource = (): boolean =>
+        [...topology.disks.values()].some(({ record }) => record.live && record.reconciled)
+      return waits('last-copy') || (waits('degraded') && !hasSource())
+    },
   })
 }
 

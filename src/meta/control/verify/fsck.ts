@@ -101,7 +101,7 @@ export async function checkChunks(
   const held = page.filter(({ record }) => isReferenced(record))
   const read = deep ? await readCopies(parts, held) : { copies: 0, bad: [], unread: 0 }
   const bad = new Set(read.bad.map(({ chunk, disk }) => `${chunk}/${disk}`))
-  const isBad: IsBad = (chunk, disk) => bad.has(`${chunk}/${disk}`)
+  const isBad: IsBad = (chunk, disk) => bad.size > 0 && bad.has(`${chunk}/${disk}`)
   const records = held.map(({ record }) => record)
   const stripes = await PageStripes.read(parts, records, isBad)
   const failures = await failuresFor(context, topology, records)
@@ -116,7 +116,7 @@ export async function checkChunks(
       compared.mismatches.push(stray)
     }
     const counted = topology.counted(record.replicas).filter(({ disk }) => !isBad(chunk, disk)).length
-    return [{ ...listed, counted, isParity: stripes.isParity(listed) }]
+    return [{ chunk, record, counted, isParity: stripes.isParity(listed) }]
   })
   const badCopies = deep ? [...knownBad(topology, held), ...read.bad] : []
   const spoiled = new Set(badCopies.map(({ chunk }) => chunk))

@@ -4,8 +4,10 @@ import { expect } from 'chai'
 import { StoreError } from '../../../../src/model/errors.ts'
 import { DiskScan } from '../../../../src/meta/control/repair/disk-scan.ts'
 import { LeaderContext } from '../../../../src/meta/control/runtime/leader-context.ts'
+import { allDisks } from '../../../../src/meta/state/queries.ts'
 import { ManualClock } from '../../../support/fakes/manual-clock.ts'
 import { turns } from '../../../support/turns.ts'
+import { ControlWorld } from '../world.ts'
 
 function nothing(): void {
   return undefined
@@ -30,6 +32,7 @@ const idle = {
   sliceDone: nothing,
   overflowed: () => false,
   room: () => true,
+  disks: () => [1, 2, 3, 4],
   isReporting: () => false,
 }
 
@@ -120,6 +123,22 @@ describe('controllers: disk scans', () => {
     expect(await pass()).to.eql([2000, 0, true, true])
   })
 
+  it('read a dead disk first, and then each chunk once for all other disks', async () => {
+    const clock = new ManualClock()
+    const counts = new Map<number, number>()
+    const scan = new DiskScan(
+      contextWith(clock, 2000, (disk) => counts.set(disk, (counts.get(disk) ?? 0) + 1)),
+      idle,
+    )
+    scan.addAll([4, 1, 2, 3], (disk) => disk === 4)
+    for (; !scan.sawAll; clock.advance(0)) await turns(1)
+    expect([...counts]).to.eql([
+      [4, 2000],
+      [1, 512],
+      [allDisks, 2000],
+    ])
+  })
+
   it('rescan one disk for chunks that were dropped from a full queue, once it has room', async () => {
     const clock = new ManualClock()
     const walked: number[] = []
@@ -144,5 +163,28 @@ describe('controllers: disk scans', () => {
     await pass()
     expect(walked).to.deep.equal([1, 2, 3, 3])
     expect(scan.complete).to.equal(true)
+  })
+})
+
+describe('controllers: the scan of all chunks', () => {
+  let world: ControlWorld
+
+  afterEach(() => world.stopWithoutErrors())
+
+  it('finds a misplaced chunk and a pending deletion among many chunks after an election', async () => {
+    world = await ControlWorld.make(['a', 'b', 'c', 'a'])
+    const lease = await world.lease()
+    for (let i = 0; i < 600; i++) await world.chunk(lease, i, 4, [1, 2, 3, 4])
+    world.resign()
+    const misplaced = await world.chunk(lease, 600, 2, [1, 4])
+    const deleted = await world.chunk(lease, 601, 2, [2, 3])
+    await world.propose({ kind: 'expireLease', id: lease })
+    await world.propose({ kind: 'unpinChunk', chunk: deleted })
+    await world.propose({ kind: 'reclaim', graceMs: 0, chunks: [deleted] })
+    expect((await world.machine.queries.chunk(deleted))?.replicas[0]?.state).to.equal('deleting')
+    world.back()
+    for (const node of world.nodes) node.attach()
+    await world.until('moved', () => world.copied.includes(misplaced))
+    await world.until('deleted', () => [2, 3].every((node) => !world.node(node).chunks.has(deleted)))
   })
 })

@@ -47,6 +47,7 @@ describe('storage inspect and rebuild-index', () => {
   before(async () => {
     base = await mkdtemp(join(tmpdir(), 'holdfast-tools-'))
     for (const stop of ['clean', 'crash'] as const) await makeStore(join(base, stop), stop)
+    await makeStore(join(base, 'buffered'), 'crash', 65_536)
   })
 
   beforeEach(async () => {
@@ -74,6 +75,7 @@ describe('storage inspect and rebuild-index', () => {
     for (const [name, start] of [
       ['clean', 'nothing to do'],
       ['crash', 'replay'],
+      ['buffered', 'replay'],
     ] as const) {
       const directory = join(base, name)
       const before = await stateOf(directory)

@@ -19,7 +19,10 @@ export interface Payload {
    */
   stream(algorithm?: ChecksumAlgorithm): AsyncIterable<Uint8Array>
   /** Calls `use` with the verified bytes of a small body, or else with a `stream` whose pieces last until the next read. */
-  withContent<T>(use: (content: Uint8Array | AsyncIterable<Uint8Array>) => Promise<T>, algorithm?: ChecksumAlgorithm): Promise<T>
+  withContent<T>(
+    use: (content: Uint8Array | AsyncIterable<Uint8Array>) => Promise<T>,
+    algorithm?: ChecksumAlgorithm,
+  ): Promise<T>
   /** Available once the stream has ended. `md5` is hex. */
   digests(): { readonly md5: string; readonly checksum: Checksum | undefined }
   bytes(bytesMax: number): Promise<Uint8Array>

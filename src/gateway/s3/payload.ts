@@ -113,7 +113,10 @@ export class RequestPayload implements Payload {
     return this.#open(algorithm)
   }
 
-  async withContent<T>(use: (content: Uint8Array | AsyncIterable<Uint8Array>) => Promise<T>, algorithm?: ChecksumAlgorithm): Promise<T> {
+  async withContent<T>(
+    use: (content: Uint8Array | AsyncIterable<Uint8Array>) => Promise<T>,
+    algorithm?: ChecksumAlgorithm,
+  ): Promise<T> {
     const pieces = this.stream(algorithm)
     this.#freesPieces = true
     const { size } = this

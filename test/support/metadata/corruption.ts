@@ -72,9 +72,10 @@ async function fill(disk: DiskEngine, from: number, to: number): Promise<void> {
 
 /**
  * Creates the store in three runs, so that the index has several tables. With `crash`, the last run ends uncleanly and
- * the next start must replay the log.
+ * the next start must replay the log. By default the index knows the last group, in which rot would otherwise count as
+ * a torn write (docs/RULES.md, rule 7).
  */
-export async function makeStore(directory: string, stop: 'clean' | 'crash'): Promise<void> {
+export async function makeStore(directory: string, stop: 'clean' | 'crash', indexBufferBytes = 0): Promise<void> {
   const live = `${directory}-live`
   await mkdir(live, { recursive: true })
   let disk = await openDisk(await realDeps(live), realOptions(live))
@@ -90,7 +91,7 @@ export async function makeStore(directory: string, stop: 'clean' | 'crash'): Pro
   await disk.delete([deletedId])
   await fill(disk, 4, 7)
   await disk.close()
-  disk = await openDisk(await realDeps(live), realOptions(live))
+  disk = await openDisk(await realDeps(live), { ...realOptions(live), indexBufferBytes })
   await fill(disk, 8, 9)
   if (stop === 'clean') await disk.close()
   await cp(live, directory, { recursive: true })

@@ -70,7 +70,10 @@ export async function uploadPart(call: S3Call): Promise<S3Response> {
       `The upload was created with ${algorithm}, but the part has ${payload.algorithm}`,
     )
   }
-  const { s3Etag, checksum } = await payload.withContent((pieces) => store(call, target, { pieces, size: payload.size, digests: () => payload.digests() }), algorithm)
+  const { s3Etag, checksum } = await payload.withContent(
+    (pieces) => store(call, target, { pieces, size: payload.size, digests: () => payload.digests() }),
+    algorithm,
+  )
   return {
     headers: {
       etag: quoted(s3Etag),

@@ -100,6 +100,8 @@ class Inspector {
   readonly #openIds = new Map<ChunkId, string | undefined>()
   /** Ids with records after the checkpoint. Their index entries are out of date. */
   readonly #repeated = new Set<ChunkId>()
+  /** Verified chunks that only the next replay adds to the index. */
+  readonly #verifiedInLog = new Set<ChunkId>()
   /** Findings for each chunk's last record. If `at` is set, the finding counts only below the watermark. */
   readonly #corruptChunks = new Map<ChunkId, { readonly finding: string; readonly at: Position | undefined }>()
   /** Everything before it was synced. */
@@ -155,7 +157,7 @@ class Inspector {
       chunks: {
         inIndex: inIndex.chunks,
         quarantined: inIndex.quarantined,
-        verified: this.#verified,
+        verified: this.#verified + this.#verifiedInLog.size,
         corrupt: this.#corrupt,
         inIndexNotInLog: Math.max(0, inIndexNotInLog),
         inLogNotInIndex,
@@ -303,6 +305,7 @@ class Inspector {
       return
     }
     report.puts++
+    const isRead = content.inline !== undefined || this.#options.payload
     const known = await this.#index?.get(record.id)
     if (known?.kind === 'held' && isSamePlace(known.record.location, location)) {
       this.#matched++
@@ -310,11 +313,12 @@ class Inspector {
         this.#found(`chunk ${formatChunkId(record.id)}: log and index name different content`)
       const finding = await this.#findingOf(file, content, record, known.record)
       if (finding !== undefined) this.#corruptChunks.set(record.id, { finding, at: undefined })
-      else if (content.inline !== undefined || this.#options.payload) this.#verified++
+      else if (isRead) this.#verified++
     } else if (this.#index === undefined) this.#follow(record.id, await this.#findingOf(file, content, record))
     else if (behind !== undefined) {
       const finding = await this.#findingOf(file, content, record)
       if (finding !== undefined) this.#corruptChunks.set(record.id, { finding, at: behind })
+      else if (isRead && known?.kind === 'none' && this.#repeated.has(record.id)) this.#verifiedInLog.add(record.id)
     } else if (known?.kind === 'none') this.#follow(record.id)
   }
 
@@ -338,6 +342,7 @@ class Inspector {
   /** A record after the checkpoint supersedes earlier findings for the chunk. */
   #repeat(id: ChunkId): void {
     this.#corruptChunks.delete(id)
+    this.#verifiedInLog.delete(id)
     if (this.#repeated.size < openIdsMax) this.#repeated.add(id)
     else this.#overflow = true
   }

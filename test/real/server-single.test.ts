@@ -1,5 +1,6 @@
 /** `holdfast server --init --single` with the presets of a container. The tests run in order. */
 
+import { createHash, randomBytes } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { expect } from 'chai'
 import { runCli, spawnCli, until } from '../support/processes.ts'
@@ -38,6 +39,16 @@ describe('real processes: holdfast server --single', () => {
     keys = await s3Load(one, 'photos').stop()
     await one.ok('status')
     expect((await runCli(['up', '--dir', one.dir])).stderr).to.include('belongs to "holdfast server"')
+  })
+
+  it('gives large objects their MD5 as ETag, before and after the hash thread has started', async () => {
+    const one = machine('one')
+    for (let i = 0; i < 6; i++) {
+      const body = randomBytes(800_000).toString('hex')
+      await one.s3('PUT', '/photos/large', body)
+      const { text } = await one.s3('GET', '/photos?prefix=large')
+      expect(text).to.include(createHash('md5').update(body).digest('hex'))
+    }
   })
 
   it('revives no deleted bucket and no revoked key after kill -9', async () => {

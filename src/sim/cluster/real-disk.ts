@@ -68,6 +68,7 @@ export class RealDisk implements ReplicaDisk {
   readonly #tail = new Set<ChunkId>()
   /** The engine of the process that runs; undefined until it is open. */
   #engine: DiskEngine | undefined
+  #peekBuffer: ((id: ChunkId) => Uint8Array | undefined) | undefined
   /** Corruption was injected, so the engine's error logs are expected. */
   #damaged = false
 
@@ -96,9 +97,13 @@ export class RealDisk implements ReplicaDisk {
     return [...this.#promised].flatMap(([id, { quarantined }]) => (quarantined ? [id] : []))
   }
 
+  #indexValue(id: ChunkId): Uint8Array | undefined {
+    return this.#peekBuffer?.(id) ?? this.#kv.peek(indexName, indexKeys.chunk(id))
+  }
+
   /** The chunk's bytes in the log. Undefined until the index has them. */
   bytesOf(id: ChunkId): Uint8Array | undefined {
-    const value = this.#kv.peek(indexName, indexKeys.chunk(id))
+    const value = this.#indexValue(id)
     const record = value === undefined ? undefined : decodeChunkRecord(id, value, sum)
     if (record === undefined) return undefined
     const { extent, payload } = record.location
@@ -121,7 +126,7 @@ export class RealDisk implements ReplicaDisk {
   /** Flips a bit of the chunk's bytes: in the log, or of a small one's copy in the index. `isTotal`: in both. */
   rot(id: ChunkId, isTotal = false, offset?: number): boolean {
     const key = indexKeys.chunk(id)
-    const value = this.#kv.peek(indexName, key)
+    const value = this.#indexValue(id)
     const record = value === undefined ? undefined : decodeChunkRecord(id, value, sum)
     const promised = this.#promised.get(id)
     if (record === undefined || promised === undefined) return false
@@ -131,11 +136,14 @@ export class RealDisk implements ReplicaDisk {
       if (!this.#extents.flip(extent, payload + (offset ?? this.#random.below(record.length)))) return false
     }
     if (inIndex) {
-      this.#kv.tamper(indexName, key, (bytes) => {
+      const flip = (bytes: Uint8Array): Uint8Array => {
         const at = bytes.length - 1 - this.#random.below(record.length)
         bytes[at] = (bytes[at] as number) ^ 0x08
         return bytes
-      })
+      }
+      const buffered = this.#peekBuffer?.(id)
+      if (buffered === undefined) this.#kv.tamper(indexName, key, flip)
+      else flip(buffered)
     }
     promised.corrupted = true
     this.#damaged = true
@@ -156,6 +164,7 @@ export class RealDisk implements ReplicaDisk {
 
   crash(): void {
     this.#engine = undefined
+    this.#peekBuffer = undefined
     this.#kv.crash()
     this.#files.crash()
     this.#extents.crash()
@@ -165,6 +174,7 @@ export class RealDisk implements ReplicaDisk {
   /** Replaces the disk with an empty one. */
   replace(): void {
     this.id = undefined
+    this.#peekBuffer = undefined
     this.#kv.wipe()
     this.#files.wipe()
     this.#extents.wipe()
@@ -178,6 +188,7 @@ export class RealDisk implements ReplicaDisk {
   /** Opens the disk for one incarnation of its node, and verifies everything that the engine acknowledged earlier. */
   async open(host: SimProcess): Promise<DiskEngine> {
     this.#engine = undefined
+    this.#peekBuffer = undefined
     const env = this.#context.env(host, () => this.#damaged || this.device.faulted)
     const { scrubs = true } = this.#context
     const engine = await openReopeningDisk(
@@ -190,6 +201,9 @@ export class RealDisk implements ReplicaDisk {
         arenaBytes,
         earlyBytes,
         syncedWriteBytes,
+        onIndexBuffer: (peek) => {
+          this.#peekBuffer = peek
+        },
         scrub: { ...scrub, on: scrubs },
         ...this.#context.diskSizes,
       },
@@ -287,7 +301,7 @@ export class RealDisk implements ReplicaDisk {
    * down and the index has lost the new location.
    */
   #isSound(id: ChunkId): boolean {
-    const value = this.#kv.peek(indexName, indexKeys.chunk(id))
+    const value = this.#indexValue(id)
     const record = value === undefined ? undefined : decodeChunkRecord(id, value, sum)
     if (record === undefined) return false
     const logged = this.bytesOf(id)

@@ -371,6 +371,7 @@ export async function openDisk(ports: DiskDeps, options: DiskOptions): Promise<D
   const { deps, gate, parts } = await assembled(ports, options, sum)
   const { clean, rebuilt, replayed } = parts
   options.onReplayed?.(replayed)
+  options.onIndexBuffer?.((id) => parts.index.buffered.peek(id))
   deps.log.info('disk opened', {
     disk: options.path,
     clean,

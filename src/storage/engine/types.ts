@@ -87,6 +87,8 @@ export interface DiskOptions {
   readonly syncedWriteBytes?: number
   /** Limit on the index records that wait in memory. With 0, each batch of the log is written to the index at once. */
   readonly indexBufferBytes?: number
+  /** Gets a view of those records when the disk opens. The simulator finds and damages new chunks with it. */
+  readonly onIndexBuffer?: (peek: (id: number) => Uint8Array | undefined) => void
   /** Time between two probes; 10 s by default. */
   readonly probeMs?: number
   /** Thresholds for slow and hung I/O; see diskHealthTimes. */

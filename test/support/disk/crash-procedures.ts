@@ -5,10 +5,10 @@
 
 import { expect } from 'chai'
 import type { Procedure } from './crash-driver.ts'
+import { identityProcedures } from './identity-procedures.ts'
 import { compact, fill, holesIn, large, nonceOf, quarantineKept, range, recycle } from './extent-turnover.ts'
 
 const small = 900
-const cluster = 'c'.repeat(32)
 
 /** Punches holes for large deleted chunks in extents that are mostly live. */
 const punching = { liveRatio: 0.3, bytesPerSecond: 64 << 20, idleMs: 1000, punchBytes: 16_384 }
@@ -16,24 +16,7 @@ const punching = { liveRatio: 0.3, bytesPerSecond: 64 << 20, idleMs: 1000, punch
 const buffering = { indexBufferBytes: 8192 }
 
 export const procedures: readonly Procedure[] = [
-  {
-    name: 'a new disk: identity and index (rule 3)',
-    run: (life) => life.open().then(() => life.adopt(cluster, 1)),
-  },
-  {
-    name: 'a disk that learns of a new incarnation of its cluster (rule 3)',
-    prepare: async (life) => {
-      await life.adopt(cluster, 1)
-      await life.put(1, small)
-    },
-    run: async (life) => {
-      await life.adopt(cluster, 4)
-      await life.put(2, small)
-      await life.close()
-      await life.open()
-      await life.adopt(cluster, 5)
-    },
-  },
+  ...identityProcedures,
   {
     name: 'the first chunk of a disk: an extent is made (rule 18)',
     prepare: async () => undefined,

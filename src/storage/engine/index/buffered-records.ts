@@ -38,9 +38,14 @@ export class BufferedRecords {
     this.#records.set(id, change)
   }
 
+  /** The buffered value itself, not a copy. */
+  peek(id: ChunkId): Uint8Array | undefined {
+    return this.#records.get(id)?.value
+  }
+
   get(id: ChunkId): Promise<Uint8Array | undefined> {
-    const buffered = this.#records.get(id)
-    return buffered === undefined ? this.#kv.get(indexKeys.chunk(id)) : Promise.resolve(new Uint8Array(buffered.value))
+    const buffered = this.peek(id)
+    return buffered === undefined ? this.#kv.get(indexKeys.chunk(id)) : Promise.resolve(new Uint8Array(buffered))
   }
 
   /** Scans the records of chunks. Each is at least as new as the start of the scan. */

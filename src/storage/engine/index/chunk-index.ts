@@ -225,9 +225,9 @@ export class ChunkIndex {
     for await (const { key } of this.#kv.iterate(range)) this.#quarantined.add(numberOfKey(key))
   }
 
-  /** Bytes of the records that are only in memory. */
-  get bufferedBytes(): number {
-    return this.#records.bytes
+  /** The records that are only in memory. */
+  get buffered(): Pick<BufferedRecords, 'bytes' | 'peek'> {
+    return this.#records
   }
 
   /** Adds the records of new chunks without a write. The next `apply` or checkpoint writes them. */

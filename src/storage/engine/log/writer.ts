@@ -441,7 +441,7 @@ export class LogWriter {
       try {
         if (gate.refusal !== undefined) throw gate.refusal
         if (this.#mayBuffer(batches, changes)) index.buffer(changes)
-        else if (changes.length > 0 || index.bufferedBytes > 0)
+        else if (changes.length > 0 || index.buffered.bytes > 0)
           await index.apply([...changes, indexedChange(last.end, sum)])
       } catch (error) {
         this.#rejectBatches(batches, gate.stop('writing the index', error))
@@ -455,7 +455,7 @@ export class LogWriter {
   #mayBuffer(batches: readonly Batch[], changes: readonly IndexChange[]): boolean {
     const { index, indexBufferBytes } = this.#parts
     const bytes = changes.reduce((total, change) => total + (change.type === 'put' ? change.value.length : 0), 0)
-    if (index.bufferedBytes + bytes >= indexBufferBytes) return false
+    if (index.buffered.bytes + bytes >= indexBufferBytes) return false
     return batches.every(({ placed }) => placed.length > 0 && placed.every(addsChunk))
   }
 

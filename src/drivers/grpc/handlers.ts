@@ -26,6 +26,8 @@ class LazyContext implements CallContext {
   readonly #header: (name: string) => unknown
   #controller: AbortController | undefined
   #aborted = false
+  /** The guard asks for the key on every request of a session. */
+  #key: { readonly credentials: Credentials | undefined } | undefined
 
   constructor(connection: Connection | undefined, peer: () => string, header: (name: string) => unknown) {
     this.tls = connection?.tls
@@ -38,7 +40,8 @@ class LazyContext implements CallContext {
   }
 
   get credentials(): Credentials | undefined {
-    return credentialsOf(this.#header)
+    this.#key ??= { credentials: credentialsOf(this.#header) }
+    return this.#key.credentials
   }
 
   get relayed(): RelayedClient | undefined {

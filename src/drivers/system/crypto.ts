@@ -1,15 +1,37 @@
 /** The Crypto port over node:crypto. */
 
-import { createCipheriv, createDecipheriv, createHash, createHmac, hkdfSync, timingSafeEqual } from 'node:crypto'
+import { createCipheriv, createDecipheriv, createHash, createHmac, hash, hkdfSync, timingSafeEqual } from 'node:crypto'
 import type { Crypto } from '../../ports/security/crypto.ts'
 
 const tagBytes = 16
+const blockBytes = 64
+/** The inputs of an HMAC's two hashes: the padded key, and then the data or the first hash. */
+const inner = Buffer.alloc(blockBytes + 2048)
+const outer = Buffer.alloc(blockBytes + 32)
+
+/** Through a string, because the separate backing store of a Buffer costs as much as a short hash. */
+function sha256(data: Uint8Array): Uint8Array {
+  return Buffer.from(hash('sha256', data, 'binary'), 'binary')
+}
+
+/** RFC 2104. For a capability, two one-shot hashes cost less than creating and collecting an Hmac object. */
+function hmac(key: Uint8Array, data: Uint8Array): Uint8Array {
+  const end = blockBytes + data.length
+  if (key.length > blockBytes || end > inner.length) return createHmac('sha256', key).update(data).digest()
+  for (let at = 0; at < blockBytes; at++) {
+    const byte = at < key.length ? (key[at] as number) : 0
+    inner[at] = byte ^ 0x36
+    outer[at] = byte ^ 0x5c
+  }
+  inner.set(data, blockBytes)
+  outer.write(hash('sha256', inner.subarray(0, end), 'binary'), blockBytes, 'binary')
+  return sha256(outer)
+}
 
 export const nodeCrypto: Crypto = {
-  sha256: (data) => createHash('sha256').update(data).digest(),
+  sha256,
   md5: () => createHash('md5'),
-  // Through a string, because the separate backing store of `digest()` costs as much as the HMAC of a capability.
-  hmac: (key, data) => Buffer.from(createHmac('sha256', key).update(data).digest('binary'), 'binary'),
+  hmac,
   deriveKey: (key, purpose) => new Uint8Array(hkdfSync('sha256', key, '', purpose, 32)),
   equal: (a, b) => a.length === b.length && timingSafeEqual(a, b),
   encrypt: (key, nonce, plain, associated) => {

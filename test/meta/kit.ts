@@ -74,6 +74,7 @@ export class LocalLog {
 }
 
 class FakeControl {
+  readonly isLoaded = false
   readonly states = new Map<number, ReplicaState>()
   reported: unknown[] = []
   verdict = 'healthy'

@@ -1,3 +1,5 @@
+/** The driver builds short HMACs from hashes, so they are compared with those of OpenSSL. */
+
 import assert from 'node:assert/strict'
 import { createHmac, randomBytes } from 'node:crypto'
 import { nodeCrypto } from '../../../src/drivers/system/crypto.ts'

@@ -1,3 +1,5 @@
+/** A read that runs before its barrier has passed must stay linearizable. */
+
 import assert from 'node:assert/strict'
 import { OverlappedReads } from '../../../src/meta/rpc/overlapped-reads.ts'
 import { turn } from '../../support/turns.ts'

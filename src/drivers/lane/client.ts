@@ -92,13 +92,10 @@ function adopt(dialed: Dialed, reader: SocketReader): Dialed {
   return { socket, tcp: dialed.socket === dialed.tcp ? socket : dialed.tcp }
 }
 
+type Opener = (reader: SocketReader) => Dialed
+
 /** Sends the hello on the connection from `open`, which may still be connecting, and waits for the welcome. */
-function greet(
-  method: LaneTarget,
-  doing: string,
-  outcome: LaneOutcome,
-  open: (reader: SocketReader) => Dialed,
-): () => void {
+function greet(method: LaneTarget, doing: string, outcome: LaneOutcome, open: Opener): () => void {
   const lost = (details: string): StoreError => errorOfStatus({ code: Status.UNAVAILABLE, details }, doing)
   let notifyClosed: (error: StoreError | undefined) => void = () => undefined
   let welcome: Buffer = Buffer.alloc(0)

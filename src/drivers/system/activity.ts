@@ -7,6 +7,12 @@ const windowMs = 1000
 const idleSampleMaxMs = 3000
 /** A process is idle below this share of one core. */
 const idleShare = 0.05
+/**
+ * After more work than a start takes, a pause counts as idle only from this length on. An idle process gives up its
+ * heap and much of its optimized code, so a client that sends bursts would otherwise always meet a cold process.
+ */
+const pauseMsMax = 60_000
+const startWorkMs = 10_000
 
 export interface ActivitySample {
   /** How late the timer fired. */
@@ -24,12 +30,27 @@ function cpuMs(): number {
   return (user + system) / 1000
 }
 
+/** Returns a function that takes each window's length and CPU share, and gives the time that the process has been idle. */
+export function followIdleness(): (spanMs: number, cpuShare: number) => number {
+  let workMs = 0
+  let pauseMs = 0
+  return (spanMs, cpuShare) => {
+    if (cpuShare < idleShare) pauseMs += spanMs
+    else {
+      workMs = (pauseMs > pauseMsMax ? 0 : workMs) + spanMs
+      pauseMs = 0
+    }
+    return workMs > startWorkMs ? Math.max(0, pauseMs - pauseMsMax) : pauseMs
+  }
+}
+
 /** Calls `onSample` ten times a second, or every 1 to 3 s in an idle process. Does not keep the process alive. */
 export function watchActivity(onSample: (sample: ActivitySample) => void): void {
   if (listeners.push(onSample) > 1) return
   let window = { startMs: performance.now(), cpuMs: cpuMs() }
   let cpuShare = 1
   let idleMs = 0
+  const idleAfter = followIdleness()
   const wait = (): void => {
     const waitMs = idleMs > 0 ? Math.min(idleSampleMaxMs, Math.max(windowMs, idleMs / 2)) : busySampleMs
     setTimeout(sample, waitMs, performance.now() + waitMs).unref()
@@ -41,7 +62,7 @@ export function watchActivity(onSample: (sample: ActivitySample) => void): void 
       const before = window
       window = { startMs: nowMs, cpuMs: cpuMs() }
       cpuShare = (window.cpuMs - before.cpuMs) / spanMs
-      idleMs = cpuShare < idleShare ? idleMs + spanMs : 0
+      idleMs = idleAfter(spanMs, cpuShare)
     }
     for (const listener of listeners) listener({ delayMs: Math.max(0, nowMs - dueMs), cpuShare, idleMs })
     wait()

@@ -2,7 +2,8 @@
  * Reads the extent files of storage nodes on this machine, for a gateway.
  *
  * Invariants: only the identity and the extents of the given directories are opened, and only for reading. Reads take at
- * most half of the thread pool. While one hangs, no disk counts as local, so the nodes read instead and find the bad disk.
+ * most half of the thread pool. None blocks the main thread. While one is late, no disk counts as local: the nodes then
+ * read instead, with threads for each disk, and find a bad one.
  */
 
 import { constants } from 'node:fs'
@@ -14,11 +15,10 @@ import type { Clock, Timer } from '../../ports/clock.ts'
 import type { ExtentLocation, LocalDisks } from '../../ports/files.ts'
 import { pieceMemory } from '../../wire/byte-pool.ts'
 import { alignedMemory } from './aligned-memory.ts'
-import type { FileReads } from './cached-reads.ts'
-import { cachedReads, extentPathOf, readAt } from './extents.ts'
+import { extentPathOf, readAt } from './extents.ts'
 
 const sectorBytes = 4096
-const hungMs = 1000
+const lateMs = 250
 /** A disk gets its node after the start, and can be replaced. */
 const identifyMs = 1000
 /** An open file keeps the space of a deleted extent, and keeps its disk from being unmounted. */
@@ -31,7 +31,7 @@ type ParseIdentity = (
 ) => { readonly diskId: string; readonly nodeId: string | undefined } | undefined
 
 interface OpenExtent {
-  readonly file: Promise<{ readonly handle: FileHandle; readonly reads: FileReads }>
+  readonly file: Promise<FileHandle>
   readers: number
   usedMs: number
 }
@@ -60,7 +60,7 @@ export class NodeLocalDisks implements LocalDisks {
     const nowMs = this.#clock.monotonicMs()
     if (nowMs >= this.#identifyAtMs) void this.#identify()
     const [oldest] = this.#pending
-    return this.#nodes.has(node) && (oldest === undefined || nowMs - oldest.sinceMs < hungMs)
+    return this.#nodes.has(node) && (oldest === undefined || nowMs - oldest.sinceMs < lateMs)
   }
 
   async #identify(): Promise<void> {
@@ -94,11 +94,11 @@ export class NodeLocalDisks implements LocalDisks {
   async #read(extent: OpenExtent, isDirect: boolean, offset: number, length: number): Promise<Uint8Array> {
     extent.readers++
     try {
-      const { handle, reads } = await extent.file
+      const { fd } = await extent.file
       const into = isDirect
         ? pieceMemory.takeAligned(Math.ceil(length / sectorBytes) * sectorBytes, alignedMemory)
         : pieceMemory.take(length)
-      const count = await (isDirect ? readAt(handle.fd, into, offset) : reads.read(into, offset))
+      const count = await readAt(fd, into, offset)
       if (count < length) throw new StoreError('IO', 'read a local extent: the file ends early')
       extent.usedMs = this.#clock.monotonicMs()
       return into.subarray(0, length)
@@ -114,9 +114,7 @@ export class NodeLocalDisks implements LocalDisks {
     const directory = this.#directoryOf.get(diskId)
     if (directory === undefined)
       throw new StoreError('NOT_FOUND', 'read a local extent: its disk is not a --local-disk')
-    const file = open(extentPathOf(directory, number), constants.O_RDONLY | (cold ? constants.O_DIRECT : 0)).then(
-      (handle) => ({ handle, reads: cachedReads.open(handle.fd, (into, offset) => readAt(handle.fd, into, offset)) }),
-    )
+    const file = open(extentPathOf(directory, number), constants.O_RDONLY | (cold ? constants.O_DIRECT : 0))
     if (this.#extents.size >= idleFilesMax) this.#closeIdle(0)
     const extent = { file, readers: 0, usedMs: this.#clock.monotonicMs() }
     this.#extents.set(key, extent)
@@ -137,7 +135,7 @@ export class NodeLocalDisks implements LocalDisks {
     for (const [key, { file, readers, usedMs }] of this.#extents) {
       if (readers > 0 || nowMs - usedMs < forMs) continue
       this.#extents.delete(key)
-      file.then(({ handle }) => handle.close()).catch(() => undefined)
+      file.then((handle) => handle.close()).catch(() => undefined)
     }
   }
 

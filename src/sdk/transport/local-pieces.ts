@@ -8,18 +8,14 @@ export const localBytesMin: number = limits.blockBytes
 /** The largest pooled buffer. Each piece costs a read, a socket write and a dozen promises. */
 const pieceBytes = 2 * limits.frameBytes
 
-/**
- * Yields the reads in order. Those of a cold range all start at once, so that the disk sees one sequential run. Others
- * start one at a time, so that each piece is verified and sent from the CPU cache.
- */
-export function localPieces(disks: LocalDisks, location: ExtentLocation, bytes: number): Iterable<Promise<Uint8Array>> {
-  function* reads(): Generator<Promise<Uint8Array>> {
-    for (let at = 0; at < bytes; at += pieceBytes) {
-      const read = disks.read(location, at, Math.min(pieceBytes, bytes - at))
-      // The caller may stop before it awaits this read.
-      read.catch(() => undefined)
-      yield read
-    }
+/** Starts all reads at once, so that the disk sees one sequential run and the copies overlap with the caller's work. */
+export function localPieces(disks: LocalDisks, location: ExtentLocation, bytes: number): Promise<Uint8Array>[] {
+  const reads: Promise<Uint8Array>[] = []
+  for (let at = 0; at < bytes; at += pieceBytes) {
+    const read = disks.read(location, at, Math.min(pieceBytes, bytes - at))
+    // The caller may stop before it awaits this read.
+    read.catch(() => undefined)
+    reads.push(read)
   }
-  return location.cold ? [...reads()] : reads()
+  return reads
 }

@@ -19,7 +19,7 @@ export interface ExtentFile {
    * `writeAll` whose bytes are on disk when it resolves (O_DSYNC). Other writes may stay unsynced. It fails like `write`,
    * and any part of the bytes may then be on disk.
    */
-  writeSynced?(pieces: readonly Uint8Array[], offset: number): Promise<void>
+  writeSynced?(pieces: readonly Uint8Array[], offset: number): Promise<SyncedWrite>
   /** fdatasync. */
   sync(): Promise<void>
   /**
@@ -35,6 +35,9 @@ export interface ExtentFile {
   hasName?(): Promise<boolean>
   close(): Promise<void>
 }
+
+/** `unsynced`: O_DSYNC is not available, so the write needs a `sync` like any other. */
+export type SyncedWrite = 'unsynced' | void
 
 export interface FileRange {
   readonly offset: number

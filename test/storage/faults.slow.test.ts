@@ -62,14 +62,14 @@ function changeExtents(world: World, disks: number, change: (file: ExtentFile) =
   let left = disks
   const changed = async (opening: Promise<ExtentFile>): Promise<ExtentFile> => {
     const file = await opening
-    // A synced write gets the faults of both calls.
+    // As without O_DSYNC, so that a small write gets the faults of both calls.
     file.writeSynced = async (pieces, offset) => {
       let at = offset
       for (const piece of pieces) {
         await file.write(piece, at)
         at += piece.length
       }
-      await file.sync()
+      return 'unsynced'
     }
     change(file)
     return file

@@ -10,7 +10,7 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { assert } from '../../base/assert.ts'
 import { StoreError } from '../../model/errors.ts'
-import type { ExtentFile, ExtentFiles } from '../../ports/extents.ts'
+import type { ExtentFile, ExtentFiles, SyncedWrite } from '../../ports/extents.ts'
 import { pieceMemory } from '../../wire/byte-pool.ts'
 import { alignedMemory, hugeMemory } from './aligned-memory.ts'
 import { CachedReads, type FileReads } from './cached-reads.ts'
@@ -36,7 +36,7 @@ const openFd = promisify(open)
 const closeFd = promisify(close)
 const syncFd = promisify(fdatasync)
 const statFd = promisify(fstat)
-export const cachedReads = new CachedReads()
+const cachedReads = new CachedReads()
 
 function nameOf(number: number): string {
   assert(number <= numberMax, 'an extent has a number that a listing knows')
@@ -169,10 +169,10 @@ class NodeExtentFile implements ExtentFile {
     return this.#writeAll(this.#writeFd, pieces, offset)
   }
 
-  async writeSynced(pieces: readonly Uint8Array[], offset: number): Promise<void> {
+  async writeSynced(pieces: readonly Uint8Array[], offset: number): Promise<SyncedWrite> {
     const fd = await (this.#syncedFd ??= reopenSynced(this.#writeFd, this.readDirect !== undefined))
     await this.#writeAll(fd ?? this.#writeFd, pieces, offset)
-    if (fd === undefined) await this.sync()
+    return fd === undefined ? 'unsynced' : undefined
   }
 
   async #writeAll(fd: number, pieces: readonly Uint8Array[], offset: number): Promise<void> {

@@ -224,7 +224,7 @@ class MonitoredFile implements ExtentFile {
   readonly durable?: boolean
   readonly readDirect?: (into: Uint8Array, offset: number, spot?: number) => Promise<number>
   readonly writeAll?: (pieces: readonly Uint8Array[], offset: number) => Promise<void>
-  readonly writeSynced?: (pieces: readonly Uint8Array[], offset: number) => Promise<void>
+  readonly writeSynced?: NonNullable<ExtentFile['writeSynced']>
   readonly hasName?: () => Promise<boolean>
   readonly #file: ExtentFile
   readonly #watch: IoMonitor

@@ -18,7 +18,7 @@ import { alignUp, type Position, sectorBytes } from '../../../core/chunk/positio
 import { encodeRecord, frameBytes, type Location } from '../../../core/chunk/record.ts'
 import { isStoreError, StoreError } from '../../../model/errors.ts'
 import type { Clock, Timer } from '../../../ports/clock.ts'
-import type { ExtentFile } from '../../../ports/extents.ts'
+import type { ExtentFile, SyncedWrite } from '../../../ports/extents.ts'
 import type { Checkpointer } from './checkpointer.ts'
 import type { ChunkIndex } from '../index/chunk-index.ts'
 import { EarlyWrites } from './early-writes.ts'
@@ -280,12 +280,13 @@ export class LogWriter {
     const held = this.#parts.table.tryHold(active.sequence)
     assert(held !== undefined, 'the active extent is in use')
     const synced = early === undefined ? this.#writeSynced(active.file, writes, before.tail.offset) : undefined
-    const results = await Promise.allSettled(synced ?? early?.finish() ?? writeRuns(active.file, writes))
+    const results = await Promise.allSettled<SyncedWrite>(synced ?? early?.finish() ?? writeRuns(active.file, writes))
     const failed = results.find((result) => result.status === 'rejected')
     if (failed === undefined) {
       const batch: Batch = { placed, extent: held, end: tail, chain, headBytes: heads }
       if (this.#isNextDue(active, tail.offset - before.tail.offset)) this.#parts.table.prepareAhead()
-      if (synced !== undefined) return this.#onSynced([batch])
+      const needsSync = results.some((result) => result.status === 'fulfilled' && result.value === 'unsynced')
+      if (synced !== undefined && !needsSync) return this.#onSynced([batch])
       this.#written.push(batch)
       this.#kickSync()
       return
@@ -303,7 +304,7 @@ export class LogWriter {
   }
 
   /** Starts a write that needs no sync, if that is possible. It covers no earlier write, so those must all be synced. */
-  #writeSynced(file: ExtentFile, writes: readonly GroupWrite[], offset: number): Promise<void>[] | undefined {
+  #writeSynced(file: ExtentFile, writes: readonly GroupWrite[], offset: number): Promise<SyncedWrite>[] | undefined {
     if (this.#syncing !== undefined) return undefined
     if (file.writeSynced === undefined || this.#layout.tail.offset - offset > this.#parts.syncedWriteBytes)
       return undefined

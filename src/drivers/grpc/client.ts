@@ -34,6 +34,9 @@ import { TwoWayDuplex } from '../net/two-way-duplex.ts'
 const openMsDefault = 5000
 /** After a peer refuses the lane but accepts gRPC, the lane is not tried again for this long. */
 const plainMs = 60_000
+/** After a lane that was given up unanswered at this age, streams to its peer use gRPC for a while. */
+const slowOpenMs = 700
+const slowPlainMs = 10_000
 const plainPeersMax = 4096
 
 export interface GrpcClientOptions {
@@ -212,6 +215,11 @@ class GrpcClientDriver implements NetClient {
     return bulk.brings === undefined ? open('down') : new TwoWayDuplex(open, (message) => bulk.brings?.(message))
   }
 
+  #usePlain(address: string, forMs: number): void {
+    if (this.#plainUntilMs.size >= plainPeersMax) this.#plainUntilMs.clear()
+    this.#plainUntilMs.set(address, performance.now() + forMs)
+  }
+
   #isPlain(address: string): boolean {
     return performance.now() < (this.#plainUntilMs.get(address) ?? 0)
   }
@@ -223,17 +231,19 @@ class GrpcClientDriver implements NetClient {
     const target = { path, isBulk, metadata: this.#dialer?.keyHeaders(path) }
     const deferred = new DeferredDuplex<QO, RI>((message) => (isBulk ? 0 : method.encodeRequest(message).length))
     const known = deferred as Duplex<QO, RI> as Duplex<never, never>
-    const forget = (): void => void this.#streams.delete(known)
+    const openedMs = performance.now()
+    const forget = (): void => {
+      this.#streams.delete(known)
+      // A gRPC connection outlives its stream, so a caller whose timeout is shorter than the handshakes gets through.
+      const isSlow = performance.now() - openedMs >= slowOpenMs && deferred.traffic().receivedBytes === 0
+      if (isSlow && !isBulk) this.#usePlain(address, slowPlainMs)
+    }
     this.#streams.add(known)
     const abandon = connectLane(address, target, doing, this.#dialer, {
       welcomed: (call) => deferred.use(this.#onLane(method, call, forget)),
       refused: () => {
         forget()
-        const remember = (): void => {
-          if (this.#plainUntilMs.size >= plainPeersMax) this.#plainUntilMs.clear()
-          this.#plainUntilMs.set(address, performance.now() + plainMs)
-        }
-        deferred.use(this.#openGrpc(address, method, doing, remember))
+        deferred.use(this.#openGrpc(address, method, doing, () => this.#usePlain(address, plainMs)))
       },
       unreachable: (error) => {
         forget()

@@ -6,6 +6,7 @@ import type { Socket } from 'node:net'
 import { PassThrough } from 'node:stream'
 import { encodeHello, headBytes, kinds, putHead, readHello, welcomeBytes } from '../../../src/drivers/lane/frames.ts'
 import { LaneStream } from '../../../src/drivers/lane/stream.ts'
+import { DeferredDuplex } from '../../../src/drivers/net/deferred-duplex.ts'
 import { limits } from '../../../src/model/limits.ts'
 import { metaMethods, raftMethods } from '../../../src/wire/methods.ts'
 import { closedSocket, echo, hold, methodOf, Network } from '../front/kit.ts'
@@ -57,6 +58,22 @@ describe('messages on the lane', () => {
     const held = hold(network.client(), address, { ...method, encodeRequest })
     assert.throws(() => held.stream.send(Buffer.alloc(0)), /empty/)
     await held.echo()
+  })
+
+  it('leaves the retry to gRPC after a stream that timed out unanswered', async () => {
+    const kit = createKit()
+    network.onStop(() => kit.stop())
+    let opened = 0
+    const address = await kit.start((server) => server.stream(metaMethods.session, () => void opened++))
+    const first = kit.client.open(address, metaMethods.session)
+    const dueMs = performance.now() + 800
+    await until(() => opened === 1 && performance.now() > dueMs, 'the timeout of the caller')
+    await new Promise((resolve) => {
+      first.onClose(resolve)
+      first.destroy()
+    })
+    assert.ok(!(kit.client.open(address, metaMethods.session) instanceof DeferredDuplex))
+    await until(() => opened === 2, 'the retry arrives')
   })
 
   it('ends a stream with an oversized message or a data frame', async () => {

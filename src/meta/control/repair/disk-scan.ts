@@ -57,6 +57,8 @@ export class DiskScan {
   readonly #postponed = new Set<DiskNumber>()
   readonly #worker: Worker
   readonly #alarm: Alarm
+  /** The scan of all disks starts again after a wait, so it waits only once. A flapping node would otherwise starve it. */
+  #hasAllWaited = false
   #done = false
   #scanning = false
   #fullScan: 'due' | 'running' | 'done' = 'due'
@@ -146,7 +148,7 @@ export class DiskScan {
       const startedMs = this.#context.nowMs()
       const next = await this.#page(disk, from, limit, isRoutine)
       if (isRepeating ? next === undefined || next >= repeatBelow : next === undefined && repeatBelow === 0) break
-      if (this.#mustWait(disk, urgent)) return this.#postpone(disk)
+      if (this.#mustWait(disk, urgent || this.#hasAllWaited)) return this.#postpone(disk)
       if (this.#mayMerge(disk, urgent)) return this.#merge(urgent)
       isRepeating ||= next === undefined
       from = next ?? 0
@@ -159,6 +161,7 @@ export class DiskScan {
       // An urgent scan of this disk replaces this one.
       if ((await this.#scanUrgent()).has(disk)) return
     }
+    if (disk === allDisks) this.#hasAllWaited = false
     if (!isRoutine && !this.#background.has(disk)) this.#rescans.delete(disk)
     if (this.#parts.overflowed()) this.#again.add(disk)
   }
@@ -182,6 +185,7 @@ export class DiskScan {
   }
 
   #postpone(disk: DiskNumber): void {
+    this.#hasAllWaited ||= disk === allDisks
     this.#background.delete(disk)
     if (!this.#urgent.has(disk)) this.#postponed.add(disk)
     this.#alarm.setEarlier(this.#context.nowMs() + retryMs)

@@ -34,6 +34,9 @@ import { isUnreadable } from '../recovery/read-errors.ts'
 import type { Replicas } from '../replicas.ts'
 import { type DirectRead, recordsDiffer, sameContent, type Verifier } from './verify.ts'
 
+/** Index lookups at once. A client's write may have to wait for all of them. */
+const lookupsMax = 16
+
 /** A head of one sector, and whole blocks behind it. */
 const windowBytes = groupHeadBytesMax + sectorBytes
 
@@ -212,7 +215,8 @@ export class ExtentScrub {
       if (!whole) this.#flawed = true
       const seen = this.#seen
       try {
-        await this.#checkFrames(held, group, frames, window.subarray(from + head))
+        for (let first = 0; first < frames.length; first += lookupsMax)
+          await this.#checkFrames(held, group, frames.slice(first, first + lookupsMax), window.subarray(from + head))
       } catch (error) {
         // A finding could not be logged, so the group will be checked again.
         this.#seen = seen

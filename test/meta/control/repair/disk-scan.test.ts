@@ -123,6 +123,19 @@ describe('controllers: disk scans', () => {
     expect(await pass()).to.eql([2000, 0, true, true])
   })
 
+  it('finish although a disk reports again during each attempt', async () => {
+    const clock = new ManualClock()
+    let isReporting = false
+    const term = contextWith(clock, 2000, (disk) => (isReporting ||= disk === allDisks))
+    const scan = new DiskScan(term, { ...idle, isReporting: () => isReporting })
+    scan.addAll([1, 2, 3, 4])
+    for (let seconds = 0; seconds < 20; seconds++, clock.advance(1000)) {
+      await turns(1)
+      isReporting = false
+    }
+    expect(scan.sawAll).to.equal(true)
+  })
+
   it('read a dead disk first, and then each chunk once for all other disks', async () => {
     const clock = new ManualClock()
     const counts = new Map<number, number>()

@@ -35,7 +35,12 @@ class HashThread {
   #ended: { readonly cause: unknown } | undefined
 
   constructor() {
-    this.#worker = new Worker(new URL('hash-program.js', import.meta.url), { workerData: this.memory, execArgv: [] })
+    // Without these options, each thread would load the operator's preloaded modules.
+    this.#worker = new Worker(new URL('hash-program.js', import.meta.url), {
+      workerData: this.memory,
+      execArgv: [],
+      env: {},
+    })
     this.#awaited.push((reply) => {
       if (reply !== undefined) this.freeRings = Array.from({ length: ringsPerThread }, (_, i) => i * ringBytes)
     })

@@ -81,6 +81,7 @@ export async function measureSpeed(scratch: string, plan: SpeedPlan): Promise<Ru
   for (const cell of plan.cells) {
     const measured = running.filter(({ cells }) => cells.includes(cell))
     for (const { runner } of measured) await runner.prepare(cell)
+    for (const { runner } of measured) await runner.measure(cell, plan.warmSeconds / 4)
     for (let round = 0; round < plan.rounds; round++) {
       for (const { name, runner } of round % 2 === 0 ? measured : measured.toReversed()) {
         const run = { store: name, cell: cell.name, ...(await runner.measure(cell, plan.seconds)) }

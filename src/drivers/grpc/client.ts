@@ -268,7 +268,14 @@ class GrpcClientDriver implements NetClient {
         bulk?.reply,
         (bytes) => method.decodeReply(bytes),
       ),
-      call,
+      {
+        ...call,
+        // The caller may open its next stream before the socket has closed.
+        abort: (error) => {
+          over()
+          call.abort(error)
+        },
+      },
     )
     call.onClosed((error) => {
       over()

@@ -19,6 +19,7 @@ export const procedures: readonly Procedure[] = [
   ...identityProcedures,
   {
     name: 'the first chunk of a disk: an extent is made (rule 18)',
+    options: buffering,
     prepare: async () => undefined,
     run: async (life) => {
       await life.put(1, small)
@@ -27,7 +28,7 @@ export const procedures: readonly Procedure[] = [
   },
   {
     name: 'extents that grow (rule 18)',
-    options: { extentStepBytes: 32 * 1024, extentBytes: 160 * 1024 },
+    options: { ...buffering, extentStepBytes: 32 * 1024, extentBytes: 160 * 1024 },
     prepare: (life) => life.put(1, small),
     run: async (life) => void (await fill(life, 2, 4, 40_000)),
   },
@@ -52,6 +53,7 @@ export const procedures: readonly Procedure[] = [
   },
   {
     name: 'chunks that are written while they come in, and lose their place to others (rule 7)',
+    options: buffering,
     prepare: async (life) => await life.put(1, small),
     run: (life) => life.putInParts(2, 20_000, () => life.put(3, small)),
   },
@@ -267,7 +269,7 @@ export const procedures: readonly Procedure[] = [
   },
   {
     name: 'chunks are deleted, replaced and put while compaction moves them (rule 5)',
-    options: { compaction: { liveRatio: 0.9, bytesPerSecond: 64 << 20, idleMs: 1000 } },
+    options: { ...buffering, compaction: { liveRatio: 0.9, bytesPerSecond: 64 << 20, idleMs: 1000 } },
     prepare: async (life) => {
       await life.put(1, small)
       await fill(life, 2, 5)
@@ -318,7 +320,7 @@ export const procedures: readonly Procedure[] = [
   },
   {
     name: 'an index that is lost when chunks were given back: none of them is taken for rot (rules 4, 5, 6)',
-    options: { compaction: punching },
+    options: { ...buffering, compaction: punching },
     prepare: async (life) => {
       await fill(life, 1, 10)
       await life.delete([2])
@@ -371,6 +373,7 @@ export const procedures: readonly Procedure[] = [
   },
   {
     name: 'an index that is lost is rebuilt from the log (rule 6)',
+    options: buffering,
     prepare: async (life) => {
       await Promise.all(range(1, 7).map((id) => life.put(id, id % 2 === 0 ? large : small)))
       await life.delete([1, 2])
@@ -430,7 +433,7 @@ export const procedures: readonly Procedure[] = [
   },
   {
     name: 'an index that is lost after compaction: what was deleted stays deleted (rules 4, 6)',
-    options: { compaction: { liveRatio: 0.9, bytesPerSecond: 64 << 20, idleMs: 1000 } },
+    options: { ...buffering, compaction: { liveRatio: 0.9, bytesPerSecond: 64 << 20, idleMs: 1000 } },
     prepare: async (life) => {
       await fill(life, 1, 5)
       await life.delete([1, 2])

@@ -53,12 +53,12 @@ export class NodeLocalDisks implements LocalDisks {
     this.#directories = directories
     this.#parse = parse
     this.#clock = clock
-    void this.#identify()
+    this.#identify().catch(() => undefined)
   }
 
   has(node: string): boolean {
     const nowMs = this.#clock.monotonicMs()
-    if (nowMs >= this.#identifyAtMs) void this.#identify()
+    if (nowMs >= this.#identifyAtMs) this.#identify().catch(() => undefined)
     const [oldest] = this.#pending
     return this.#nodes.has(node) && (oldest === undefined || nowMs - oldest.sinceMs < lateMs)
   }

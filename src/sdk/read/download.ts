@@ -22,6 +22,7 @@ import { readChunk, type ReadDeps } from './chunk-read.ts'
 import type { ReadClaim, ReadClaims } from './claims.ts'
 import { locateAll } from './chunk-source.ts'
 import { changedIfGone, locatedBytes, type LocatedChunk } from './read-failures.ts'
+import { Slice } from './slice.ts'
 import { linkMates, type MemberSlice, SharedMembers } from './stripes/shared-members.ts'
 import type { StripeReads } from './stripes/stripe-reads.ts'
 import { limited, Scope, throwIfAborted, withSignal } from '../call/scope.ts'
@@ -137,70 +138,6 @@ async function fetchPage(
 ): Promise<readonly LocatedChunk[]> {
   const reply = await meta.call('manifestPage', { manifest, page }, { signal, trace }).catch(changedIfGone)
   return chunksOfPage({ env, meta }, manifest, page, reply)
-}
-
-/** Buffers the verified bytes of one slice for the consumer. */
-class Slice {
-  readonly #pieces: Uint8Array[] = []
-  readonly #budget: ByteBudget
-  /** Budget still held. It is released as pieces are consumed. */
-  #held: number
-  /** Total length of the slice. */
-  readonly bytes: number
-  /** Offset in the object. */
-  readonly at: number
-  #done = false
-  #error: StoreError | undefined
-  #wake: (() => void) | undefined
-
-  /** Takes ownership of `held` bytes of the budget. */
-  constructor(budget: ByteBudget, held: number, bytes: number, at: number) {
-    this.#budget = budget
-    this.#held = held
-    this.bytes = bytes
-    this.at = at
-  }
-
-  push(bytes: Uint8Array): void {
-    this.#pieces.push(bytes)
-    this.#wake?.()
-  }
-
-  finish(error: StoreError | undefined): void {
-    this.#done = true
-    this.#error = error
-    this.#wake?.()
-  }
-
-  #giveBack(bytes: number): void {
-    const back = Math.min(bytes, this.#held)
-    this.#held -= back
-    if (back > 0) this.#budget.release(back)
-  }
-
-  async *read(): AsyncGenerator<Uint8Array, void, void> {
-    for (;;) {
-      const piece = this.#pieces.shift()
-      if (piece !== undefined) {
-        this.#giveBack(piece.length)
-        yield piece
-      } else if (this.#done) {
-        if (this.#error !== undefined) throw this.#error
-        return
-      } else {
-        await new Promise<void>((resolve) => {
-          this.#wake = resolve
-        })
-        this.#wake = undefined
-      }
-    }
-  }
-
-  /** Drops what was not read. */
-  close(): void {
-    this.#pieces.length = 0
-    this.#giveBack(this.#held)
-  }
 }
 
 /** A range of a chunk that is still to be read. */

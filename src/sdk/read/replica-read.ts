@@ -160,24 +160,26 @@ export class ReplicaRead implements GetReceiver {
     if (!begin.location) return
     if (this.#mode !== 'local' || localDisks === undefined)
       throw this.#refuse('the node sent a location, not the bytes')
-    void this.#readLocally(localPieces(localDisks, begin.location, begin.bytes))
+    this.#readLocally(localPieces(localDisks, begin.location, begin.bytes)).catch((error: unknown) =>
+      this.#localReadFailed(error),
+    )
   }
 
-  async #readLocally(pieces: Iterable<Promise<Uint8Array>>): Promise<void> {
-    const { log, metrics } = this.#deps.env
-    try {
-      for (const reading of pieces) {
-        const piece = await reading
-        if (this.#over) return
-        this.piece(piece)
-        metrics.count('holdfast_local_read_bytes_total', piece.length)
-      }
-    } catch (error) {
+  async #readLocally(pieces: readonly Promise<Uint8Array>[]): Promise<void> {
+    for (const reading of pieces) {
+      const piece = await reading
       if (this.#over) return
-      log.debug('local read failed', { node: this.target.node, reason: String(error) })
-      metrics.count('holdfast_local_read_fallbacks_total')
-      this.#fallBack()
+      this.piece(piece)
+      this.#deps.env.metrics.count('holdfast_local_read_bytes_total', piece.length)
     }
+  }
+
+  #localReadFailed(error: unknown): void {
+    if (this.#over) return
+    const { log, metrics } = this.#deps.env
+    log.debug('local read failed', { node: this.target.node, reason: String(error) })
+    metrics.count('holdfast_local_read_fallbacks_total')
+    this.#fallBack()
   }
 
   #refuse(why: string): StoreError {

@@ -43,7 +43,7 @@ describe('npm run bench', () => {
     'meta --part term': '--part "term" is unknown: use put, read, kill, stop, transfer, terms',
     'meta --only ectd': '--only "ectd" is unknown: use holdfast, etcd',
     'scale --part objects': '--part "objects" is unknown: use state, object',
-    's3 --stores holdfast,minoi': '--stores "minoi" is unknown: use holdfast, minio, seaweedfs, garage',
+    's3 --stores holdfast,minoi': '--stores "minoi" is unknown: use holdfast, remote, secure, minio, seaweedfs, garage',
     'repair-scale --loss zones': '--loss "zones" is unknown: use node, five, zone',
   }
   for (const [line, said] of Object.entries(typos)) {

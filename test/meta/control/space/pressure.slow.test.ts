@@ -21,9 +21,24 @@ describe('space pressure', function () {
     const { cluster, store } = await new SmallDisks({}, 1, 'required').start([38, 38, 38])
     const keys = Array.from({ length: 20 }, (_, i) => `k${i}`)
     for (let round = 0; round < 4; round++) {
-      const results = await cluster.run(Promise.all(keys.map((key) => store.put('photos', key, body))))
-      expect(results.map(({ durable }) => durable)).to.deep.equal(keys.map(() => 3))
+      const puts = keys.map((key, i) => store.put('photos', key, body, { write: i % 2 === 0 ? 'all' : 'quorum' }))
+      const results = await cluster.run(Promise.all(puts))
+      for (const [i, { durable }] of results.entries()) expect(durable).to.be.at.least(i % 2 === 0 ? 3 : 2)
     }
+  })
+
+  it('lets a default put wait for its third replica while that disk is being reclaimed', async () => {
+    const site = await new SmallDisks().start([16, 500, 500])
+    const { cluster, store } = site
+    const keys: string[] = []
+    while ((await cluster.run(codeOf(store.put('photos', `k${keys.length}`, body, { write: 'all' })))) === 'none') {
+      keys.push(`k${keys.length}`)
+      await cluster.pass(300)
+    }
+    await site.remove(keys)
+    const startMs = cluster.world.nowMs
+    expect((await cluster.run(cluster.client({ tls: false }).put('photos', 'new', body))).durable).to.equal(3)
+    expect(cluster.world.nowMs - startMs).to.be.above(1000)
   })
 
   it('refuses promptly when live data fills the disks, and resumes within 15 s of a delete and a leader change', async () => {

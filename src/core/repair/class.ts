@@ -15,7 +15,7 @@ import {
 } from '../placement/spread.ts'
 import type { DiskNumber } from '../../model/ids.ts'
 import { majority } from '../../model/limits.ts'
-import type { RepairClass } from '../../model/states.ts'
+import { type RepairClass, repairClasses } from '../../model/states.ts'
 
 /** A valid, available replica. */
 export interface CountedCopy extends DiskLocation {
@@ -104,4 +104,8 @@ export function surplusCopy(
   fullness: (disk: DiskNumber) => number,
 ): DiskNumber | undefined {
   return candidates.map(({ disk }) => disk).sort((a, b) => fullness(b) - fullness(a) || b - a)[0]
+}
+
+export function moreUrgent(a: RepairClass | undefined, b: RepairClass | undefined): RepairClass | undefined {
+  return repairClasses.find((name) => name === a || name === b)
 }

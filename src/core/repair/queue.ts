@@ -3,7 +3,7 @@
  *
  * Priority is by class, then attempts, age and id (group-order.ts). Similar chunks form a repair group (group.ts) and
  * change state together, so the cost does not grow with their number. A chunk that cannot start is parked with a reason
- * and blocks nothing behind it. A full queue evicts a less urgent or parked chunk and sets `overflowed`, which tells
+ * and blocks nothing behind it. A full queue evicts a less urgent or parked chunk and records an overflow, which tells
  * the owner to scan again later.
  *
  * Invariants: an item starts only if no ready item before it can; no node exceeds its slots, nor the cluster
@@ -20,6 +20,7 @@ import {
   repairClasses,
   underReplicatedClasses,
 } from '../../model/states.ts'
+import { moreUrgent } from './class.ts'
 import { RepairGroup, type GroupFacts, GroupList, type GroupState, type GroupView } from './group.ts'
 import { byRank, GroupOrder } from './group-order.ts'
 import { type CopyPlan, type RepairSlots, Slots, type SlotView } from './slots.ts'
@@ -95,8 +96,7 @@ export class RepairQueue<P extends CopyPlan, F> {
   #unfinished = false
   /** No copy of this class or a less urgent one starts. Undefined: nothing is held. */
   heldFrom: RepairClass | undefined
-  /** Set when an item is evicted or rejected for lack of space. The owner resets it. */
-  overflowed = false
+  #overflow: RepairClass | undefined
 
   /** `capacity` is in items, and each group costs eight more. `leftOut` is called for each evicted or rejected item. */
   constructor(slots: RepairSlots, capacity: number, leftOut: (facts: F) => void = () => undefined) {
@@ -115,6 +115,24 @@ export class RepairQueue<P extends CopyPlan, F> {
     let groups = 0
     for (const { size } of this.#byClass) groups += size
     return (this.#size + groupCost * groups) / this.#capacity
+  }
+
+  /** Records that an item of this class was dropped for lack of space. */
+  addOverflow(of: RepairClass): void {
+    this.#overflow = moreUrgent(this.#overflow, of)
+  }
+
+  /** The most urgent class that was dropped since the last call. */
+  takeOverflow(): RepairClass | undefined {
+    const overflow = this.#overflow
+    this.#overflow = undefined
+    return overflow
+  }
+
+  /** True if an item of this class could evict another one. */
+  hasLessUrgent(than: RepairClass): boolean {
+    const lower = this.#byClass.slice(repairClasses.indexOf(than) + 1)
+    return lower.some(({ size }) => size > 0) || this.#order.parkedOf(than) !== undefined
   }
 
   /** Copies that hold slots. */
@@ -462,8 +480,8 @@ export class RepairQueue<P extends CopyPlan, F> {
   /** Evicts until `entry` fits. Returns false if nothing less urgent is left. */
   #makeRoom(entry: RepairEntry<F>): boolean {
     while (this.fill >= 1) {
-      this.overflowed = true
       const group = this.#lessUrgent(entry)
+      this.addOverflow((group ?? entry).class)
       this.#leftOut((group ?? entry).facts)
       if (group === undefined) return false
       this.#remove(group.last)

@@ -8,11 +8,14 @@
  * A scan that is requested again while it runs goes on, and then repeats only the part that it had read before.
  * A long scan is postponed while repair waits for the disk's report, which the scan would slow and which outdates it.
  * Long scans of most disks become one scan of the chunk records, which reads a chunk once and not for each replica.
- * After a repair queue overflow, the disk is scanned again once the queue is half empty.
+ * After a repair queue overflow, the disk is scanned again once the queue is half empty. That rescan stops when the
+ * queue is full of the most urgent work, and the next one resumes there, so all rescans together take linear time.
  */
 
 import type { DiskChunkRecord } from '../../../core/meta/schema/records.ts'
+import { moreUrgent } from '../../../core/repair/class.ts'
 import type { ChunkId, DiskNumber } from '../../../model/ids.ts'
+import type { RepairClass } from '../../../model/states.ts'
 import { allDisks } from '../../state/queries.ts'
 import type { TrackedRead } from '../runtime/stale-read-tracker.ts'
 import { Alarm, Worker, type LeaderContext } from '../runtime/leader-context.ts'
@@ -24,8 +27,10 @@ export interface DiskScanParts {
   visit(disk: DiskNumber, chunk: ChunkId, record: DiskChunkRecord, isStale: boolean, isRoutine: boolean): void
   /** After each slice of a page. */
   sliceDone(): void
-  /** True if the queue has dropped entries since the last call. */
-  overflowed(): boolean
+  /** The most urgent class that the queue has dropped since the last call. */
+  overflowed(): RepairClass | undefined
+  /** True if the queue has no room for this class, and nothing that the class would evict. */
+  isFullFor(need: RepairClass): boolean
   /** True when the queue has space for a rescan. */
   room(): boolean
   disks(): DiskNumber[]
@@ -55,6 +60,13 @@ export class DiskScan {
   /** Background scans that make up for an overflow. */
   readonly #rescans = new Set<DiskNumber>()
   readonly #postponed = new Set<DiskNumber>()
+  /** Disks whose next scan must be complete, because it has another cause than an overflow. */
+  readonly #requested = new Set<DiskNumber>()
+  /** Where a rescan has stopped. */
+  readonly #cursors = new Map<DiskNumber, ChunkId>()
+  /** The most urgent dropped class of `#again`, and that of `#rescans`. */
+  #againNeed: RepairClass | undefined
+  #rescanNeed: RepairClass | undefined
   readonly #worker: Worker
   readonly #alarm: Alarm
   /** The scan of all disks starts again after a wait, so it waits only once. A flapping node would otherwise starve it. */
@@ -87,6 +99,7 @@ export class DiskScan {
   }
 
   add(disk: DiskNumber, urgent: boolean): void {
+    this.#requested.add(disk)
     if (urgent) {
       this.#background.delete(disk)
       this.#postponed.delete(disk)
@@ -136,10 +149,11 @@ export class DiskScan {
   }
 
   async #scan(disk: DiskNumber, urgent: boolean): Promise<void> {
-    let from = 0
+    let from = this.#cursors.get(disk) ?? 0
+    this.#cursors.delete(disk)
     let limit = pageEntries
-    /** The entries below this id were read before the latest request. */
-    let repeatBelow = 0
+    /** The entries below this id were not read since the latest request. */
+    let repeatBelow = from
     let isRepeating = false
     const isRoutine = !urgent && !this.#rescans.has(disk)
     for (;;) {
@@ -156,6 +170,7 @@ export class DiskScan {
         limit = Math.min(2 * limit, pageEntriesMax)
         continue
       }
+      if (!isRoutine && this.#maySuspend(disk)) return this.#suspend(disk, from)
       const tookMs = this.#context.nowMs() - startedMs
       if (tookMs > 0) await this.#context.sleep(tookMs * backgroundPauses)
       // An urgent scan of this disk replaces this one.
@@ -163,7 +178,28 @@ export class DiskScan {
     }
     if (disk === allDisks) this.#hasAllWaited = false
     if (!isRoutine && !this.#background.has(disk)) this.#rescans.delete(disk)
-    if (this.#parts.overflowed()) this.#again.add(disk)
+    if (!this.#background.has(disk) && !this.#urgent.has(disk)) this.#requested.delete(disk)
+    this.#rescanAfterOverflow(disk)
+  }
+
+  #rescanAfterOverflow(disk: DiskNumber): void {
+    const need = this.#parts.overflowed()
+    if (need !== undefined) this.#again.add(disk)
+    this.#againNeed = moreUrgent(this.#againNeed, need)
+  }
+
+  #maySuspend(disk: DiskNumber): boolean {
+    this.#rescanAfterOverflow(disk)
+    const need = moreUrgent(this.#rescanNeed, this.#againNeed)
+    return !this.#requested.has(disk) && need !== undefined && this.#parts.isFullFor(need)
+  }
+
+  #suspend(disk: DiskNumber, from: ChunkId): void {
+    this.#cursors.set(disk, from)
+    this.#background.delete(disk)
+    this.#rescans.delete(disk)
+    this.#again.add(disk)
+    this.#againNeed = moreUrgent(this.#againNeed, this.#rescanNeed)
   }
 
   /** An urgent scan of all disks never waits, because it may stand for a dead one. */
@@ -238,6 +274,8 @@ export class DiskScan {
       this.#alarm.setEarlier(this.#context.nowMs() + retryMs)
       return
     }
+    this.#rescanNeed = moreUrgent(this.#againNeed, this.#rescans.size > 0 ? this.#rescanNeed : undefined)
+    this.#againNeed = undefined
     for (const disk of this.#again) {
       this.#background.add(disk)
       this.#rescans.add(disk)

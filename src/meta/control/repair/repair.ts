@@ -260,7 +260,7 @@ export class Repair {
   #fullDownTo(classIndex: number): boolean {
     if (this.queue.fill < 1) return false
     if (repairClasses.some((name, index) => index > classIndex && this.queue.count(name) > 0)) return false
-    this.queue.overflowed = true
+    this.queue.addOverflow(repairClasses[classIndex] ?? 'last-copy')
     return true
   }
 
@@ -274,7 +274,7 @@ export class Repair {
     const none = facts.wanted > 0 && redundancy.counted.length === 0
     if (redundancy.need === 'lost' && this.lost.isFull) this.lost.leaveOut()
     // Forces a rescan of the disk, since no other index lists chunks whose disks are down.
-    else if (none && this.#dirty.size >= dirtyMax) this.queue.overflowed = true
+    else if (none && this.#dirty.size >= dirtyMax) this.queue.addOverflow('last-copy')
     else if (copying || none) {
       if (none) this.#unclear.add(chunk)
       this.changed(chunk)
@@ -285,7 +285,7 @@ export class Repair {
   #seemsLost(chunk: ChunkId): boolean {
     if (this.lost.has(chunk)) return false
     if (this.lost.isFull) this.lost.leaveOut()
-    else if (this.#dirty.size >= dirtyMax) this.queue.overflowed = true
+    else if (this.#dirty.size >= dirtyMax) this.queue.addOverflow('last-copy')
     else this.#recheck(chunk)
     return true
   }

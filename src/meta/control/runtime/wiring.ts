@@ -23,6 +23,8 @@ import { Growth } from '../placement/growth.ts'
 
 /** Once the repair queue is less full than this, disks whose chunks did not fit are scanned again. */
 const rescanFill = 0.5
+/** Below 1, because copies finish while a rescan fills the queue. */
+const refilledFill = 0.9
 
 interface Controllers extends Pick<ErasureParts, 'topology' | 'sessions' | 'verifier' | 'repair' | 'trim'> {
   readonly context: LeaderContext
@@ -123,11 +125,8 @@ export function diskScanOf(
       if (!overtaken) repair.scanned(chunk, record, isRoutine)
     },
     sliceDone: () => repair.schedule(),
-    overflowed: () => {
-      const { overflowed } = queue
-      queue.overflowed = false
-      return overflowed
-    },
+    overflowed: () => queue.takeOverflow(),
+    isFullFor: (need) => queue.fill >= refilledFill && !queue.hasLessUrgent(need),
     room: () => queue.fill < rescanFill,
     disks: () => [...topology.disks.keys()],
     isReporting: (disk) => {

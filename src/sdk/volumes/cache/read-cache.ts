@@ -35,7 +35,7 @@ export class CachedRead {
     }
   }
 
-  /** Drops an entry that nobody has used, and gives its buffer to the caller. */
+  /** Drops an unused entry, and gives its buffer to the caller. */
   take(): Promise<Uint8Array> {
     this.#users++
     this.drop()

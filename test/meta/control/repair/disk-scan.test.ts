@@ -1,6 +1,7 @@
 /** Scans of the chunks of a disk do not block other work, and find dropped chunks again. */
 
 import { expect } from 'chai'
+import { RepairQueue } from '../../../../src/core/repair/queue.ts'
 import { StoreError } from '../../../../src/model/errors.ts'
 import { DiskScan } from '../../../../src/meta/control/repair/disk-scan.ts'
 import { LeaderContext } from '../../../../src/meta/control/runtime/leader-context.ts'
@@ -30,7 +31,8 @@ const idle = {
   reading: () => ({ isStale: () => false, end: nothing }),
   visit: nothing,
   sliceDone: nothing,
-  overflowed: () => false,
+  overflowed: () => undefined,
+  isFullFor: () => false,
   room: () => true,
   disks: () => [1, 2, 3, 4],
   isReporting: () => false,
@@ -151,6 +153,45 @@ describe('controllers: disk scans', () => {
       [allDisks, 2000],
     ])
   })
+
+  for (const lastCopyEvery of [1, 3]) {
+    it(`refill a small queue in linear time, last replicas first, with one in ${lastCopyEvery}`, async () => {
+      const clock = new ManualClock()
+      const chunks = 30_000
+      const classOf = (chunk: number) => (chunk % lastCopyEvery === 0 ? 'last-copy' : 'degraded')
+      const left = new Set(Array.from({ length: chunks }, (_, i) => i + 1))
+      const queue = new RepairQueue({} as never, 2000)
+      let read = 0
+      const scan = new DiskScan(
+        contextWith(clock, chunks, () => read++),
+        {
+          ...idle,
+          visit: (_disk, chunk) => {
+            if (left.has(chunk))
+              queue.put(chunk, { class: classOf(chunk), sinceMs: 0, readyMs: 0, facts: 0, kind: 'a' })
+          },
+          overflowed: () => queue.takeOverflow(),
+          room: () => queue.fill < 0.5,
+          isFullFor: (need) => queue.fill >= 0.9 && !queue.hasLessUrgent(need),
+        },
+      )
+      for (scan.add(1, true); !scan.complete; clock.advance(1000)) {
+        for (let before = -1; read > before; await turns(2)) {
+          before = read
+          clock.advance(0)
+        }
+        const hasDegraded = queue.count('degraded') > 0
+        for (const chunk of left) {
+          if (queue.get(chunk) === undefined) continue
+          queue.drop(chunk)
+          left.delete(chunk)
+        }
+        if (hasDegraded) expect([...left].some((chunk) => classOf(chunk) === 'last-copy')).to.equal(false)
+      }
+      expect(left.size).to.equal(0)
+      expect(read).to.be.below(7 * chunks)
+    })
+  }
 
   it('rescan one disk for chunks that were dropped from a full queue, once it has room', async () => {
     const clock = new ManualClock()

@@ -2,7 +2,7 @@
  * A cluster with many small objects: restart, idle CPU, listing, fsck, backup, puts and repair at each size.
  *
  * Usage: npm run bench -- objects [--objects 300000,3000000] [--from DIR,DIR] [--in-place] [--part idle,repair]
- *          [--seconds 10] [--limit 60] [--checkout DIR]
+ *          [--seconds 10] [--limit 600] [--checkout DIR]
  * bench/README.md describes the method.
  */
 
@@ -27,7 +27,7 @@ const { values } = parseArgs({
     'in-place': { type: 'boolean', default: false },
     part: { type: 'string', default: Object.keys(parts).join(',') },
     seconds: { type: 'string', default: '10' },
-    limit: { type: 'string', default: '60' },
+    limit: { type: 'string', default: '600' },
     checkout: { type: 'string' },
   },
 })

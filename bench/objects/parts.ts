@@ -27,6 +27,8 @@ const inFlight = 128
 const fillStep = 50_000
 /** A leader that uses less of a core has finished the scans of a new term. */
 const settledPercent = 10
+/** Longer than the pauses in which those scans wait for the reports of disks. */
+const settledSeconds = 10
 /** Each poll makes the leader read a thousand chunk records. */
 const pollMs = 1000
 
@@ -67,7 +69,7 @@ async function idle(subject: Subject): Promise<Figures> {
   const figures: Figures = {}
   for (const startMs = nowMs(); secondsSince(startMs) < subject.limitSeconds; ) {
     const waited = secondsSince(startMs)
-    if ((await idleOf(roles.leader, 2)).cpuPercent >= settledPercent) continue
+    if ((await idleOf(roles.leader, settledSeconds)).cpuPercent >= settledPercent) continue
     figures['seconds until the leader settles'] = waited
     break
   }

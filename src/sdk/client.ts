@@ -25,6 +25,7 @@ import { createBuckets } from './buckets.ts'
 import { createChangeFeed } from './feed/changes.ts'
 import { createReplica } from './replica/replica.ts'
 import { createUploads } from './uploads/uploads.ts'
+import { createUsage } from './usage/usage.ts'
 import { createVersionCalls } from './versions.ts'
 import { ReadClaims } from './read/claims.ts'
 import type { ReadDeps } from './read/chunk-read.ts'
@@ -180,6 +181,7 @@ export function createClient(ports: Env, options: ClientOptions, tuning?: Partia
     volumes: volumes.volumes,
     erasure: createErasure(env, meta, upload.version),
     chunks: createChunks(deps),
+    usage: createUsage(env, meta),
     admin: { ...createAdmin(env, meta, options.meta), testWrites: (limited = {}) => testWrites(deps, limited) },
     access: createAccess(env, meta),
     close: () => (closing ??= closeAll()),

@@ -237,6 +237,8 @@ export const metaCalls = {
   correctClock: metaCall('CorrectClock', 'holdfast:Membership', v1.Empty, v1.ClockStatusReply),
   getDefaults: metaCall('GetDefaults', 'holdfast:Monitor', v1.Empty, v1.DefaultsReply),
   setDefaults: metaCall('SetDefaults', 'holdfast:ManageAccess', v1.SetDefaultsRequest, v1.DefaultsReply),
+  setRequestLimit: metaCall('SetRequestLimit', 'holdfast:ManageAccess', v1.RequestLimit, v1.Empty),
+  listRequestLimits: metaCall('ListRequestLimits', 'holdfast:ReadAccess', v1.Empty, v1.RequestLimitList),
   scrubStatus: metaCall('ScrubStatus', 'holdfast:Monitor', v1.Empty, v1.ScrubStatusReply),
   directScrub: metaCall('DirectScrub', 'holdfast:Operate', v1.DirectScrubRequest, v1.DirectScrubReply),
   repairStatus: metaCall('RepairStatus', 'holdfast:Monitor', v1.Empty, v1.RepairStatusReply),

@@ -67,6 +67,7 @@ import { closeSession, expireSessions, findCall, keepSession, openSession, settl
 import { type ErasureCommand, executeErasureCommand, isErasureCommand } from './stripes/execute.ts'
 import { completeUpload } from './uploads/complete.ts'
 import { abortMultipart, createUpload, sweepUploads } from './uploads/uploads.ts'
+import { executeUsageCommand, isUsageCommand, type UsageCommand } from './usage/execute.ts'
 import { type StateView, Transaction } from './view.ts'
 import { setTime } from './time/set-time.ts'
 import { type DefaultsCommand, executeDefaultsCommand, isDefaultsCommand } from './defaults/execute.ts'
@@ -206,6 +207,7 @@ function execute(tx: Transaction, command: Command): Reply {
       if (isJobCommand(command)) return executeJobCommand(tx, command)
       if (isAccessCommand(command)) executeAccessCommand(tx, command)
       else if (isErasureCommand(command)) executeErasureCommand(tx, command)
+      else if (isUsageCommand(command)) executeUsageCommand(tx, command)
       else if (isMachineCommand(command)) executeMachineCommand(tx, command)
       else if (isMemberCommand(command)) executeMemberCommand(tx, command)
       else if (isDefaultsCommand(command)) executeDefaultsCommand(tx, command)
@@ -239,6 +241,7 @@ type CommandWithoutResult = Exclude<
   | JobCommand
   | AccessCommand
   | ErasureCommand
+  | UsageCommand
   | DefaultsCommand
   | MachineCommand
   | MemberCommand

@@ -254,6 +254,8 @@ export const callRules: CallRules = {
   correctClock: byPermission,
   getDefaults: byPermission,
   setDefaults: byPermission,
+  setRequestLimit: { subject: ({ user, requestsPerSecond }) => `user/${user} ${requestsPerSecond}` },
+  listRequestLimits: byPermission,
   scrubStatus: byPermission,
   directScrub: { subject: ({ action, node }) => `storage/${node || '*'} ${action}` },
   repairStatus: byPermission,

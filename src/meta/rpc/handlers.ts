@@ -73,6 +73,7 @@ import { createClockCalls } from '../time/calls.ts'
 import { mayReadObjectChunks } from '../security/raw-chunks.ts'
 import { createMachineCalls } from '../control/members/calls.ts'
 import { createClaimCalls } from '../control/claims/calls.ts'
+import { createUsageCalls } from '../usage/calls.ts'
 import { createDefaultsCalls } from '../defaults/calls.ts'
 
 /** Reads are answered by every node from this cluster version on. */
@@ -130,6 +131,7 @@ function storedFormCalls(deps: HandlerDeps): MetaCalls {
     ...createClockCalls(deps),
     ...createDefaultsCalls(deps, barrier),
     ...createClaimCalls(deps),
+    ...createUsageCalls(deps, barrier),
     ...createMachineCalls(deps),
     ...createJobCalls(deps),
     ...createCallerCalls(deps),

@@ -82,6 +82,7 @@ import {
   limitedKey,
   noDefaults,
 } from '../../core/meta/defaults/schema.ts'
+import { createUsageQueries, type UsageQueries } from '../usage/queries.ts'
 
 /** The reads that queries need. `WriteBackBuffer` and `KvSnapshot` both provide them. */
 export interface KvReader {
@@ -171,7 +172,7 @@ export interface DiskEntry {
 }
 
 /** Reads of the state. Byte fields of the answers belong to the caller. */
-export interface MetaQueries extends JobQueries, StripeQueries, UploadQueries {
+export interface MetaQueries extends JobQueries, StripeQueries, UploadQueries, UsageQueries {
   /** Undefined until the first command was applied. */
   cluster(): Promise<ClusterRecord | undefined>
   /** Undefined until the first entry was applied. */
@@ -274,6 +275,7 @@ export function createQueries(current: () => KvReader): MetaQueries {
     ...single,
     ...scanQueries(current),
     ...uploads,
+    ...createUsageQueries(current),
     ...createJobQueries(current),
     ...createStripeQueries(current),
     page: async (manifest, page) =>
@@ -405,7 +407,7 @@ async function* scanDisk(reader: KvReader, disk: DiskNumber, from: ChunkId, limi
 
 function scanQueries(
   current: () => KvReader,
-): Omit<MetaQueries, Single | keyof JobQueries | keyof StripeQueries | keyof UploadQueries> {
+): Omit<MetaQueries, Single | keyof UsageQueries | keyof JobQueries | keyof StripeQueries | keyof UploadQueries> {
   const scan = scanOf(current)
   return {
     buckets: (from, limit) =>

@@ -5,6 +5,7 @@
  * milliseconds since 1970 UTC, unless the name says otherwise.
  */
 
+import type { UsageCalls } from '../usage/types.ts'
 import type { Access } from './access-types.ts'
 import type { Admin } from './admin-types.ts'
 import type { BucketChange, BucketDetails, CreateBucketOptions } from './bucket-types.ts'
@@ -275,6 +276,8 @@ export interface Store extends ChangeFeed {
   readonly admin: Admin
   /** Users, access keys, policies and the security mode. */
   readonly access: Access
+  /** Usage by bucket and by user, and request limits. */
+  readonly usage: UsageCalls
   /** Closes open volumes, waits up to 2 s for slow replica writes, releases the writer lease and closes every connection. */
   close(): Promise<void>
 }

@@ -59,6 +59,7 @@ const onceKinds: ReadonlySet<SessionCall> = new Set<SessionCall>([
   'changePairing',
   'importChange',
   'setQuota',
+  'setRequestLimit',
   'setErasure',
   'clearErasure',
   'createUser',

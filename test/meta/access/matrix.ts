@@ -128,6 +128,8 @@ export const matrix: Readonly<Record<string, readonly Entry[]>> = {
   'Meta/CorrectClock': [[operators, {}]],
   'Meta/GetDefaults': [[monitors, {}]],
   'Meta/SetDefaults': [[admins, {}]],
+  'Meta/SetRequestLimit': [[admins, { user: 'missing' }]],
+  'Meta/ListRequestLimits': [[admins, {}]],
   'Meta/ScrubStatus': [[monitors, {}]],
   'Meta/DirectScrub': [[operators, {}]],
   'Meta/RepairStatus': [[monitors, {}]],

@@ -19,6 +19,7 @@ import { demand, refuse, totalLeft } from '../refuse.ts'
 import { keyRecord, type UserRecord, userRecord } from '../schema/access-records.ts'
 import type { Command, NewKey } from '../schema/commands.ts'
 import { keys } from '../schema/keys.ts'
+import { forgetUsageOf } from '../usage/execute.ts'
 import type { Transaction } from '../view.ts'
 import { attached, countUsers, getUser } from './policies.ts'
 import { changeAccess, getAccess, raiseEpoch, recordMasterKey } from './settings.ts'
@@ -47,6 +48,7 @@ export function deleteUser(tx: Transaction, name: string): void {
   for (const id of user.keys) tx.del(keys.accessKey(id))
   for (const policy of user.policies) countUsers(tx, policy, -1)
   tx.del(keys.user(name))
+  forgetUsageOf(tx, { name, number: user.number })
   changeAccess(tx, { users: totalLeft(tx, getAccess(tx).users - 1, 'users') })
   raiseEpoch(tx)
 }

@@ -40,6 +40,7 @@ import { objectCommands, operationOptions } from './object-commands.ts'
 import { pairingCommands, type StoredPairing } from './pairing-records.ts'
 import { hexId, root, serviceLevel, userMetadata, machineReport, processMachine } from './records.ts'
 import { uploadCommands } from './upload-records.ts'
+import { usageCommands } from '../usage/schema.ts'
 import { timeCommands } from '../time/schema.ts'
 import { backupCommands } from './backup-claims.ts'
 import { defaultsCommands } from '../defaults/schema.ts'
@@ -321,6 +322,7 @@ const commands = {
   ...erasureCommands,
   ...accessCommands,
   ...timeCommands,
+  ...usageCommands,
   ...defaultsCommands,
   ...machineCommands,
   ...memberCommands,

@@ -78,6 +78,7 @@ const sessionKinds = [
   'acquireJob',
   'saveJob',
   'setErasure',
+  'setRequestLimit',
 ] as const
 export type SessionKind = (typeof sessionKinds)[number]
 export type SessionCommand = Extract<Command, { kind: SessionKind }>

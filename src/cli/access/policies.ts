@@ -7,7 +7,7 @@ import { accessLimits } from '../../model/access/rules.ts'
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import type { PolicyDecision } from '../../sdk/api/access-types.ts'
-import { type CommonOptions, runWithStore, type Surroundings, withCommon } from '../context.ts'
+import { type CommonOptions, runWithStore, type Surroundings, warn, withCommon } from '../context.ts'
 import { fileError } from '../data/local/files.ts'
 import { examples, showName, table } from '../format.ts'
 import { collect, runChange } from './users.ts'
@@ -74,8 +74,10 @@ function addStoring(policy: Command, surroundings: Surroundings): void {
     .action(async (name: string, file: string, flags: CommonOptions) => {
       const document = await readDocument(file, surroundings)
       await runChange(surroundings, flags, async (run) => {
-        await run.store.access.policies.put(name, document, run.limits)
-        run.result({ name, stored: true }, `stored policy ${name}`)
+        const warnings: string[] = []
+        await run.store.access.policies.put(name, document, { ...run.limits, onWarning: (line) => warnings.push(line) })
+        for (const line of warnings) warn(surroundings, line)
+        run.result({ name, stored: true, ...(warnings.length > 0 && { warnings }) }, `stored policy ${name}`)
       })
     })
   withCommon(policy.command('get <name>'))

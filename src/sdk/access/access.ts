@@ -211,11 +211,17 @@ function createPolicies({ clock }: Env, meta: MetaCaller, users: Users): Policie
         checkName(user, 'user')
         await meta.call('attachPolicy', { policy, user, detach }, { signal, ...(detach ? { afterUnknown } : {}) })
       })
+  const validate: Policies['validate'] = async (document, { bucket } = {}) =>
+    (await import('./review.ts')).validatePolicy(documentText(document), bucket)
   return {
+    validate,
     put: (name, document, options = {}) =>
       within(clock, options, 'put the policy', async (signal) => {
         checkName(name, 'policy')
         await meta.call('putPolicy', { name, document: documentText(document) }, { signal })
+        if (options.onWarning === undefined) return
+        // The policy is stored, even if only a newer cluster than this client can parse it.
+        for (const warning of await validate(document).catch(() => [])) options.onWarning(warning)
       }),
     get: (name, options = {}) =>
       within(clock, options, 'get the policy', async (signal) => {

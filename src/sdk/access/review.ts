@@ -1,8 +1,9 @@
-/** Implements `store.access.policies.review`. It reads with the caller's rights, so it shows no name that the caller may not see. */
+/** Implements `store.access.policies.review` and `validate`. A review reads with the caller's rights, so it shows no name that the caller may not see. */
 
-import { parseStoredBucketPolicy } from '../../core/auth/bucket-policy.ts'
+import { parseBucketPolicy, parseStoredBucketPolicy } from '../../core/auth/bucket-policy.ts'
 import { parseStoredPolicy } from '../../core/auth/built-in.ts'
-import { ineffectiveDenies } from '../../core/auth/deny/ineffective.ts'
+import { ineffectiveDenies, refuseIneffective } from '../../core/auth/deny/ineffective.ts'
+import { parsePolicy, policyWarnings } from '../../core/auth/policy.ts'
 import { isStoreError } from '../../model/errors.ts'
 import type { BucketConfig } from '../../model/objects/bucket-config.ts'
 import type { PolicyFinding, Users } from '../api/access-types.ts'
@@ -48,4 +49,12 @@ export async function reviewPolicies(meta: MetaCaller, users: Users, signal: Abo
     findings.push(...results.flatMap((found) => found ?? []))
   }
   return findings
+}
+
+/** Returns the warnings. Only the cluster knows whether a principal is a user. */
+export function validatePolicy(document: string, bucket: string | undefined): string[] {
+  if (bucket === undefined) return policyWarnings(parsePolicy('', document))
+  const policy = parseBucketPolicy(bucket, document)
+  refuseIneffective(policy, () => true)
+  return policyWarnings(policy)
 }

@@ -85,8 +85,17 @@ export interface PolicyFinding {
 }
 
 export interface Policies {
-  /** Creates or replaces a policy. The document uses the JSON grammar of AWS IAM. */
-  put(name: string, document: string | object, options?: CallLimits): Promise<void>
+  /** Creates or replaces a policy. The document uses the JSON grammar of AWS IAM. `onWarning` gets the lines of `validate`. */
+  put(
+    name: string,
+    document: string | object,
+    options?: CallLimits & { readonly onWarning?: ((message: string) => void) | undefined },
+  ): Promise<void>
+  /**
+   * Parses a policy, or with `bucket` a bucket policy, without calling the cluster. Returns one warning for each thing
+   * that it names and Holdfast lacks. INVALID_ARGUMENT for a typo or a syntax error.
+   */
+  validate(document: string | object, options?: { readonly bucket?: string | undefined }): Promise<string[]>
   /** The document as JSON text. */
   get(name: string, options?: CallLimits): Promise<string>
   list(options?: CallLimits): Promise<PolicyEntry[]>

@@ -7,7 +7,7 @@ import { utf8Length } from '../../../base/bytes.ts'
 import { builtInDocument } from '../../../core/auth/built-in.ts'
 import { parseCheck } from '../../../core/auth/check.ts'
 import { evaluate } from '../../../core/auth/evaluate.ts'
-import { namesWebhooks, parsePolicy } from '../../../core/auth/policy.ts'
+import { needsVersionFour, parsePolicy } from '../../../core/auth/policy.ts'
 import { contextOf, nativeTransport } from '../../../core/auth/request.ts'
 import type { KeyRecord, UserRecord } from '../../../core/meta/schema/access-records.ts'
 import type { AccessCommand, NewKey } from '../../../core/meta/schema/commands.ts'
@@ -38,7 +38,7 @@ import { finish, proposeTo, requireLeader, withLeader } from '../propose.ts'
 /** A simulated node may have no security, and then cannot store keys. */
 type AccessDeps = HandlerDeps & { readonly env: Pick<Env, 'clock' | 'security'> & Partial<Pick<Env, 'entropy'>> }
 
-const webhookRightsVersion = 4
+const extendedPolicyVersion = 4
 const pageUsersMax = 256
 /** A page ends after the user whose grants exceed this, which keeps it far below the size of a message. */
 const pageBytesMax = 512 * 1024
@@ -80,9 +80,9 @@ export function createAccessCalls(deps: AccessDeps) {
     putPolicy: change(({ name, document }) => {
       checkAccessName(name, 'policy')
       const policy = parsePolicy(name, document)
-      if (namesWebhooks(policy)) {
+      if (needsVersionFour(policy)) {
         requireLeader(deps)
-        requireVersion(webhookRightsVersion, deps.machine.cluster()?.version)
+        requireVersion(extendedPolicyVersion, deps.machine.cluster()?.version)
       }
       return { kind: 'putPolicy', nowMs: now(), name, document }
     }),

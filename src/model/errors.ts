@@ -97,6 +97,10 @@ export const errorReasons = [
   'read-denied',
   'attached',
   'replicas-away',
+  'identity-invalid',
+  'identity-expired',
+  'identity-rejected',
+  'provider-down',
   'machine-removed',
   'key-revoked',
 ] as const

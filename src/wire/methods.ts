@@ -292,6 +292,10 @@ export const metaCalls = {
   createToken: metaCall('CreateToken', 'holdfast:ManageAccess', v1.CreateTokenRequest, v1.CreateTokenReply),
   listTokens: metaCall('ListTokens', 'holdfast:ReadAccess', v1.Empty, v1.ListTokensReply),
   revokeToken: metaCall('RevokeToken', 'holdfast:ManageAccess', v1.NameRequest, v1.Empty),
+  putRole: metaCall('PutRole', 'holdfast:ManageAccess', v1.Role, v1.Empty),
+  deleteRole: metaCall('DeleteRole', 'holdfast:ManageAccess', v1.NameRequest, v1.Empty),
+  listRoles: metaCall('ListRoles', 'holdfast:ReadAccess', v1.NameRequest, v1.ListRolesReply),
+  exchangeToken: metaCall('ExchangeToken', 'open', v1.ExchangeTokenRequest, v1.ExchangeTokenReply),
 
   createJob: metaCall('CreateJob', 'holdfast:ManageJobs', v1.CreateJobRequest, v1.Job),
   changeJob: metaCall('ChangeJob', 'holdfast:ManageJobs', v1.ChangeJobRequest, v1.Job),

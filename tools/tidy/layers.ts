@@ -45,6 +45,7 @@ export const layers: Readonly<Record<string, Layer>> = {
       '@node-rs/xxhash',
       'protobufjs',
       'hash-wasm',
+      'jose',
       '@node-rs/crc32',
       '@peculiar/x509',
       '@abraham/reflection',

@@ -59,6 +59,7 @@ import { removeObjects } from './objects/remove.ts'
 import { updateObject } from './objects/update.ts'
 import { importChange } from './replica/import-change.ts'
 import { changePairing } from './replica/pairing.ts'
+import { executeRoleCommand, isRoleCommand, type RoleCommand } from './roles/execute.ts'
 import { demand, refuse } from './refuse.ts'
 import { pauseRepair, resumeRepair, setBalance, setRepair } from './replicas/repair.ts'
 import { decodeReply, encodeReply, isSessionCommand, type SessionCommand } from './schema/replies.ts'
@@ -209,6 +210,7 @@ function execute(tx: Transaction, command: Command): Reply {
       else if (isErasureCommand(command)) executeErasureCommand(tx, command)
       else if (isUsageCommand(command)) executeUsageCommand(tx, command)
       else if (isMachineCommand(command)) executeMachineCommand(tx, command)
+      else if (isRoleCommand(command)) executeRoleCommand(tx, command)
       else if (isMemberCommand(command)) executeMemberCommand(tx, command)
       else if (isDefaultsCommand(command)) executeDefaultsCommand(tx, command)
       else executeWithoutResult(tx, command)
@@ -244,6 +246,7 @@ type CommandWithoutResult = Exclude<
   | UsageCommand
   | DefaultsCommand
   | MachineCommand
+  | RoleCommand
   | MemberCommand
 >
 

@@ -7,6 +7,7 @@ import type { Environment } from '../../config/environment.ts'
 import { masterKeyVariable, readMasterKey, readMetricsToken } from '../../config/secrets.ts'
 import { splitAddress } from '../../drivers/net/sockets.ts'
 import { createEnrollmentDriver } from '../../drivers/enrollment/driver.ts'
+import { webIdentityDriver } from '../../drivers/web-identity/driver.ts'
 import { nodeCrypto } from '../../drivers/system/crypto.ts'
 import { AuditFile, checkAuditFile } from '../../drivers/telemetry/audit-file.ts'
 import { type AuditSink, createAuditLog } from '../../drivers/telemetry/audit-log.ts'
@@ -136,6 +137,7 @@ export async function openSecurity(env: SecurityEnv, setup: SecuritySetup): Prom
   return {
     node: {
       crypto: nodeCrypto,
+      webIdentity: webIdentityDriver,
       audit,
       configured: config.mode,
       mode,

@@ -309,6 +309,11 @@ export const callRules: CallRules = {
   },
   checkPolicy: { subject: ({ user }) => `user/${user}` },
   ...enrollmentRules,
+  putRole: { subject: ({ name }) => `role/${name}` },
+  deleteRole: { subject: ({ name }) => `role/${name}` },
+  listRoles: byPermission,
+  // Its handler writes the audit entry, because only the token says who calls.
+  exchangeToken: byPermission,
   securityStatus: byPermission,
   setSecurityMode: { subject: ({ mode }) => `mode/${mode}` },
   revokeCertificate: { subject: ({ role, node }) => `${role}/${node}` },

@@ -140,7 +140,11 @@ export class ConnectionGuard {
       return this.#audited(call, anonymous, () => proceed(call.request, call.ticket))
     }
     const refusal = missingCredentials(this.#context)
-    if (refusal !== undefined) throw this.#refuse(call, this.#hasCredentials ? undefined : anonymous, refusal)
+    if (refusal !== undefined) {
+      // The connection stays within the limits for unauthenticated ones.
+      if (call.method.permission === 'open' && this.#context.tls !== undefined) return proceed(call.request, undefined)
+      throw this.#refuse(call, this.#hasCredentials ? undefined : anonymous, refusal)
+    }
     const identity = this.#context.tls?.node
     if (identity?.role === 'gateway') this.#guard.certificates.seen(identity, this.#host, clock.wallMs())
     if (!this.#guard.freshness.isFresh() || call.rule.showsRights) return this.#runConfirmed(call, proceed)

@@ -65,6 +65,7 @@ import { createEnrollmentCalls } from '../enrollment/calls.ts'
 import { createFeedCalls } from '../feed/calls.ts'
 import { createReplicaCalls } from '../replica/calls.ts'
 import { createJobCalls } from '../jobs/calls.ts'
+import { createRoleCalls } from '../roles/calls.ts'
 import { createUploadCalls } from '../uploads/calls.ts'
 import { OverlappedReads } from './overlapped-reads.ts'
 import { volumeSpace } from './volume-space.ts'
@@ -134,6 +135,7 @@ function storedFormCalls(deps: HandlerDeps): MetaCalls {
     ...createUsageCalls(deps, barrier),
     ...createMachineCalls(deps),
     ...createJobCalls(deps),
+    ...createRoleCalls(deps, barrier),
     ...createCallerCalls(deps),
     ...createObjectCalls(deps, (caller) => newestImage(deps, caller)),
     ...readCalls(deps),

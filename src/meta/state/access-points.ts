@@ -32,6 +32,7 @@ import { type Grant, isAccessKeyId, isBuiltInPolicy } from '../../model/access/r
 import type { LeaseId, NodeId } from '../../model/ids.ts'
 import type { DocumentName } from '../../model/objects/bucket-config.ts'
 import type { NodeRole } from '../../model/access/security.ts'
+import { type RoleHead, roleKeys, roleTableRecord } from '../../core/meta/roles/schema.ts'
 
 export interface AccessPoints {
   /** The access epoch, the recorded mode and the master key's check value. Defaults if nothing is recorded. */
@@ -48,6 +49,8 @@ export interface AccessPoints {
   revokedMs(role: NodeRole, node: NodeId): number | undefined
   /** The `owner` of `grantOwnedLease`. Undefined for a lease that has none or is unknown. */
   leaseOwner(lease: LeaseId): string | undefined
+  /** Sorted by name. A role's session is valid while one of these has its number and revision. */
+  roles(): readonly RoleHead[]
   /** `noSettings` if the bucket has none or does not exist. */
   bucketSettings(bucket: string): BucketSettings
   /** A setting that is stored as JSON. */
@@ -106,6 +109,7 @@ export function createAccessPoints(read: CachedRead, readOnce: CachedRead): Acce
     revocations,
     revokedMs: (role, node) => revocations().find((one) => one.role === role && one.node === node)?.revokedMs,
     leaseOwner: (lease) => read(keys.leaseOwner(lease), leaseOwnerRecord)?.owner,
+    roles: () => read(roleKeys.table(), roleTableRecord, []) ?? [],
     bucketSettings,
     bucketDocument: (name, bucket) => readOnce(bucketKeys.document(name, bucket), documentRecord)?.json,
     bucketRules: (bucket) => rulesOf(bucket, bucketSettings(bucket)),

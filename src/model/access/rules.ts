@@ -56,7 +56,7 @@ export function isAccessName(name: string): boolean {
   return /^[A-Za-z0-9][\w+=,.@-]{0,63}$/.test(name)
 }
 
-export function checkAccessName(name: string, of: 'user' | 'policy'): void {
+export function checkAccessName(name: string, of: 'user' | 'group' | 'policy' | 'role'): void {
   if (isAccessName(name)) return
   invalid(
     `${of} name ${quote(name)} is not valid: use 1 to 64 letters, digits and _+=,.@-, starting with a letter or digit`,

@@ -4,6 +4,7 @@ import type { CertificateValidity } from '../../model/access/certificate-expiry.
 import type { NodeIdentity, SecurityMode } from '../../model/access/security.ts'
 import type { Crypto } from './crypto.ts'
 import type { EnrollmentDriver } from './enrollment.ts'
+import type { WebIdentityDriver } from './web-identity.ts'
 
 /** One line of the audit log. No field ever holds a secret. */
 export interface AuditEntry {
@@ -54,6 +55,8 @@ export interface NodeSecurity {
   readonly enrollment?: EnrollmentDriver | undefined
   /** Only callers with a token get the metrics, so they may hold names. */
   readonly hasMetricsToken?: boolean
+  /** Absent in a simulated node. */
+  readonly webIdentity?: WebIdentityDriver
   /** The check value of a lost or leaked master key that `masterKey` may replace. */
   readonly replacesMasterKey?: string | undefined
 }

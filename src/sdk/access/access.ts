@@ -33,6 +33,7 @@ import { userIdOf } from '../buckets.ts'
 import { within } from '../call/scope.ts'
 import { checkText } from '../call/validate.ts'
 import type { MetaCaller } from '../meta/calls.ts'
+import { createRoles } from '../roles/roles.ts'
 import { createGatewayCalls } from './gateway.ts'
 import { createSecurity } from './security.ts'
 
@@ -44,6 +45,7 @@ export function createAccess(env: Env, caller: MetaCaller): Access {
     keys: createKeys(env, meta, users),
     policies: createPolicies(env, meta, users),
     security: createSecurity(env, meta),
+    roles: createRoles(env, meta),
     gateway: createGatewayCalls(env, meta),
     grant: (user, level, place, options = {}) =>
       within(env.clock, options, 'grant', async (signal) => {

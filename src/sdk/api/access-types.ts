@@ -5,6 +5,7 @@ import type { Credentials, NodeRole, SecurityMode } from '../../model/access/sec
 import type { Owner } from '../../model/objects/attributes.ts'
 import type { BucketDetails } from './bucket-types.ts'
 import type { CallLimits } from './call-limits.ts'
+import type { Roles } from '../roles/types.ts'
 
 export type { Credentials, Grant, GrantLevel, NodeRole, SecurityMode }
 
@@ -195,6 +196,7 @@ export interface Access {
   readonly keys: Keys
   readonly policies: Policies
   readonly security: Security
+  readonly roles: Roles
   readonly gateway: GatewayCalls
   /** Gives `user` rights on `BUCKET[/PREFIX]`, replacing an earlier grant there. `none` removes it, or is NOT_FOUND. */
   grant(user: string, level: GrantLevel | 'none', place: string, options?: CallLimits): Promise<void>

@@ -72,6 +72,8 @@ const onceKinds: ReadonlySet<SessionCall> = new Set<SessionCall>([
   'setGrant',
   'setSecurityMode',
   'revokeCertificate',
+  'putRole',
+  'deleteRole',
   'createJob',
   'changeJob',
   'removeJob',

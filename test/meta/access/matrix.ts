@@ -177,6 +177,11 @@ export const matrix: Readonly<Record<string, readonly Entry[]>> = {
   'Meta/CreateToken': [[admins, {}]],
   'Meta/ListTokens': [[admins, {}]],
   'Meta/RevokeToken': [[admins, {}]],
+  'Meta/PutRole': [[admins, {}]],
+  'Meta/DeleteRole': [[admins, {}]],
+  'Meta/ListRoles': [[admins, {}]],
+  // The malformed role is refused before the token.
+  'Meta/ExchangeToken': [[[...clients, 'none'], { role: '?' }]],
   'Meta/CreateJob': [[admins, {}]],
   'Meta/ChangeJob': [[admins, {}]],
   'Meta/RemoveJob': [[admins, {}]],

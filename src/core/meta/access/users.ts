@@ -20,6 +20,7 @@ import { keyRecord, type UserRecord, userRecord } from '../schema/access-records
 import type { Command, NewKey } from '../schema/commands.ts'
 import { keys } from '../schema/keys.ts'
 import { forgetUsageOf } from '../usage/execute.ts'
+import { forgetIdentity } from '../roles/identities.ts'
 import type { Transaction } from '../view.ts'
 import { attached, countUsers, getUser } from './policies.ts'
 import { changeAccess, getAccess, raiseEpoch, recordMasterKey } from './settings.ts'
@@ -49,6 +50,7 @@ export function deleteUser(tx: Transaction, name: string): void {
   for (const policy of user.policies) countUsers(tx, policy, -1)
   tx.del(keys.user(name))
   forgetUsageOf(tx, { name, number: user.number })
+  forgetIdentity(tx, name)
   changeAccess(tx, { users: totalLeft(tx, getAccess(tx).users - 1, 'users') })
   raiseEpoch(tx)
 }

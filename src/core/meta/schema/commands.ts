@@ -42,6 +42,7 @@ import { hexId, root, serviceLevel, userMetadata, machineReport, processMachine 
 import { uploadCommands } from './upload-records.ts'
 import { usageCommands } from '../usage/schema.ts'
 import { timeCommands } from '../time/schema.ts'
+import { roleCommands } from '../roles/schema.ts'
 import { backupCommands } from './backup-claims.ts'
 import { defaultsCommands } from '../defaults/schema.ts'
 
@@ -325,6 +326,7 @@ const commands = {
   ...usageCommands,
   ...defaultsCommands,
   ...machineCommands,
+  ...roleCommands,
   ...memberCommands,
   ...backupCommands,
   /** Like `grantLease`, and records the principal that may use the lease. */

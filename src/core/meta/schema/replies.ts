@@ -79,6 +79,8 @@ const sessionKinds = [
   'saveJob',
   'setErasure',
   'setRequestLimit',
+  'putRole',
+  'deleteRole',
 ] as const
 export type SessionKind = (typeof sessionKinds)[number]
 export type SessionCommand = Extract<Command, { kind: SessionKind }>

@@ -1,0 +1,51 @@
+/** Applies the commands of roles. The leader has checked settings and tokens, so nothing here calls a provider. */
+
+import { checkAccessName } from '../../../model/access/rules.ts'
+import { roleLimits, roleNotFound } from '../../../model/roles/rules.ts'
+import { getUser } from '../access/policies.ts'
+import { getAccess, raiseEpoch } from '../access/settings.ts'
+import { refuse } from '../refuse.ts'
+import type { Command } from '../schema/commands.ts'
+import type { Transaction } from '../view.ts'
+import { recordLogin } from './identities.ts'
+import { roleCommands, roleKeys, roleRecord, roleTableRecord } from './schema.ts'
+
+export type RoleCommand = Extract<Command, { kind: keyof typeof roleCommands }>
+
+export function isRoleCommand(command: Command): command is RoleCommand {
+  return Object.hasOwn(roleCommands, command.kind)
+}
+
+export function executeRoleCommand(tx: Transaction, command: RoleCommand): void {
+  if (command.kind === 'recordLogin') return recordLogin(tx, command.newUser, command.identity)
+  checkAccessName(command.name, 'role')
+  return command.kind === 'putRole' ? putRole(tx, command) : deleteRole(tx, command.name)
+}
+
+function putRole(tx: Transaction, command: Extract<Command, { kind: 'putRole' }>): void {
+  const { name, settings, issuer, audience, user } = command
+  const userNumber = user === '' ? 0 : getUser(tx, user).number
+  const table = tx.getOr(roleKeys.table(), roleTableRecord, [])
+  const head = table.find((one) => one.name === name)
+  const before = head && tx.get(roleKeys.role(name), roleRecord)
+  if (before?.settings === settings && before.userNumber === userNumber) return
+  const heads = table.filter((one) => one !== head)
+  if (heads.length >= roleLimits.rolesMax) {
+    refuse('QUOTA_EXCEEDED', `the cluster has ${heads.length} roles, which is the limit: remove one first`)
+  }
+  raiseEpoch(tx)
+  const { epoch } = getAccess(tx)
+  heads.push({ name, number: head?.number ?? epoch, revision: epoch, issuer, audience })
+  heads.sort((a, b) => (a.name < b.name ? -1 : 1))
+  tx.put(roleKeys.table(), roleTableRecord, heads)
+  tx.put(roleKeys.role(name), roleRecord, { settings, userNumber })
+}
+
+function deleteRole(tx: Transaction, name: string): void {
+  const table = tx.getOr(roleKeys.table(), roleTableRecord, [])
+  const others = table.filter((one) => one.name !== name)
+  if (others.length === table.length) throw roleNotFound(name)
+  tx.put(roleKeys.table(), roleTableRecord, others)
+  tx.del(roleKeys.role(name))
+  raiseEpoch(tx)
+}

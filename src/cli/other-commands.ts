@@ -5,6 +5,7 @@ import type { Surroundings } from './context.ts'
 import { addPolicyCommands } from './access/policies.ts'
 import { addSecurityCommands } from './access/security.ts'
 import { addTokenCommands } from './access/tokens.ts'
+import { addRoleCommands } from './access/roles.ts'
 import { addUserCommands } from './access/users.ts'
 import { addBenchCommands } from './bench/bench.ts'
 import { addBucketCommands } from './data/bucket-commands.ts'
@@ -56,6 +57,7 @@ export function addOtherCommands(program: Command, surroundings: Surroundings): 
   addPolicyCommands(program, surroundings)
   addSecurityCommands(program, surroundings)
   addTokenCommands(program, surroundings)
+  addRoleCommands(program, surroundings)
   addReplicationCommands(program, surroundings)
   addWebhookCommands(program, surroundings)
   addBenchCommands(program, surroundings)

@@ -22,7 +22,7 @@ const groups: Readonly<Record<string, readonly string[]>> = {
     'webhook',
     'upgrade',
   ],
-  'Control access:': ['user', 'key', 'policy', 'grant', 'whoami', 'security', 'cert', 'token'],
+  'Control access:': ['user', 'key', 'policy', 'grant', 'role', 'whoami', 'security', 'cert', 'token'],
   'Back up and recover:': ['backup', 'restore', 'master-key', 'deletes', 'replication'],
   'Test and measure:': ['drill', 'bench'],
   'Set up and learn:': ['profile', 'completion', 'help'],

@@ -64,7 +64,7 @@ export const access: readonly Mutant[] = [
     "request.action.startsWith('holdfast:')",
     'false',
   ]),
-  mutant('names: open metrics show a rule', 'meta/jobs/control.js', routes, [
+  mutant('names: open metrics show a rule', 'meta/security/metric-names.js', routes, [
     'security.hasMetricsToken === true',
     'true',
   ]),

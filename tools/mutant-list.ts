@@ -1,6 +1,7 @@
 /** The mutants. Each removes one safety rule by patching the compiled code, in a copy that `npm run mutants` makes. */
 
 import { access } from './mutant-access.ts'
+import { usage } from './mutant-usage.ts'
 import { uploads } from './mutant-uploads.ts'
 import { versioning } from './mutant-versions.ts'
 import { capabilities } from './mutant-capabilities.ts'
@@ -437,6 +438,7 @@ export const mutants: readonly Mutant[] = [
   ...capabilities,
   ...versioning,
   ...uploads,
+  ...usage,
   ...volumes,
   ...erasureCombine,
   ...erasureConvert,

@@ -29,6 +29,7 @@ import { addProfileCommands } from './shell/profile-commands.ts'
 import { addStatusCommands } from './admin/status.ts'
 import { addReplicationCommands } from './replication/replication-commands.ts'
 import { addWebhookCommands } from './replication/webhook.ts'
+import { addUsageCommands } from './usage/usage-commands.ts'
 import { addVolumeCommands } from './volumes/volume-commands.ts'
 import { addClockCommands } from './admin/clock.ts'
 import { addDefaultsCommands } from './defaults/defaults-commands.ts'
@@ -58,6 +59,7 @@ export function addOtherCommands(program: Command, surroundings: Surroundings): 
   addSecurityCommands(program, surroundings)
   addTokenCommands(program, surroundings)
   addRoleCommands(program, surroundings)
+  addUsageCommands(program, surroundings)
   addReplicationCommands(program, surroundings)
   addWebhookCommands(program, surroundings)
   addBenchCommands(program, surroundings)

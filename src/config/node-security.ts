@@ -12,6 +12,8 @@ export interface SecurityConfig {
   /** The check value of the master key that the given one may replace. */
   readonly replacesMasterKey?: string
   readonly metricsTokenFile: string | undefined
+  /** Where the HTTP port listens, if not on the node's own host. */
+  readonly adminHost?: string | undefined
   /** A path, `-` for the node's log, or undefined for the default. */
   readonly auditLog: string | undefined
   readonly auditData: boolean
@@ -69,6 +71,7 @@ export function securityConfig(values: ConfigValues): SecurityConfig {
     masterKeyFile: pathOf(values, 'master-key-file'),
     ...replacedKeyOf(values),
     metricsTokenFile,
+    ...(values.byName['admin-host'] !== undefined && { adminHost: textOf(values, 'admin-host') }),
     auditLog: pathOf(values, 'audit-log'),
     auditData: switchOf(values, 'audit-data'),
     warnings: mode === 'off' && tls !== undefined ? [`${tlsFlags} are ignored, because the security mode is off`] : [],

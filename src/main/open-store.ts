@@ -51,6 +51,7 @@ export async function openStore(
   const { retryMs, sessions, reads, zone, gatherBytes, chunkBytes, wan, members } = options
   return createClient(env, {
     meta: connection.meta,
+    reports: 'downloads',
     retryMs,
     sessions,
     reads,

@@ -25,6 +25,7 @@ import { createBuckets } from './buckets.ts'
 import { createChangeFeed } from './feed/changes.ts'
 import { createReplica } from './replica/replica.ts'
 import { createUploads } from './uploads/uploads.ts'
+import { DownloadReports } from './usage/download-reports.ts'
 import { createUsage } from './usage/usage.ts'
 import { createVersionCalls } from './versions.ts'
 import { ReadClaims } from './read/claims.ts'
@@ -94,6 +95,11 @@ export interface ClientOptions {
   readonly write?: WriteConcern | undefined
   /** Set if the cluster may be at another site. */
   readonly wan?: WanLink | undefined
+  /**
+   * What the client adds to the cluster's usage. `downloads`: the bytes that it reads. `gateway`: its own reports, and
+   * meta nodes do not count its calls. Default: nothing.
+   */
+  readonly reports?: 'downloads' | 'gateway' | undefined
 }
 
 /** Opens a client. Nothing is sent before the first call. Throws INVALID_ARGUMENT. `tuning` is for tests. */
@@ -104,6 +110,7 @@ export function createClient(ports: Env, options: ClientOptions, tuning?: Partia
   const retryMs = options.retryMs ?? metaTimesDefault.retryMs
   const chunkBytes = chunkBytesOf(options)
   const leader = new MetaClient(env, options.meta, metaTimesOf(retryMs, options), options.members)
+  leader.isGateway = options.reports === 'gateway'
   const once = options.sessions === false ? undefined : new ClientSession(env, leader)
   const reads = readsOf(options) === 'any' ? new FollowerReadClient(env, leader, options.meta) : undefined
   const meta = routeCalls({ leader, once, reads })
@@ -131,7 +138,7 @@ export function createClient(ports: Env, options: ClientOptions, tuning?: Partia
     chunkBytes,
     background: (work: Promise<void>) => trackIn(backgroundWork, env, work),
   }
-  const download = downloadDepsOf(shared)
+  const download = downloadDepsOf(shared, options)
   const deps = { traces: new Traces(env), upload, commits: new Commits(upload, options.write), download }
   const objects = new Objects(deps)
   const freeing = new FreeingCommits(upload)
@@ -149,7 +156,9 @@ export function createClient(ports: Env, options: ClientOptions, tuning?: Partia
     scope.abort(new StoreError('CANCELLED', 'late copies are in'))
     scope.close()
     const closedMs = env.clock.monotonicMs()
-    await Promise.all([leases.close(releaseMs), freeing.close(releaseMs), deps.download.claims.close(releaseMs)])
+    await Promise.all(
+      [leases, freeing, download.claims, download.reports].flatMap((part) => part?.close(releaseMs) ?? []),
+    )
     await once?.close(Math.max(releaseMs / 2, releaseMs - (env.clock.monotonicMs() - closedMs)))
     placements.close()
     writes.close()
@@ -193,13 +202,14 @@ function metaTimesOf(retryMs: number, { wan }: ClientOptions): MetaTimes {
   return { ...metaTimesDefault, retryMs, connectMs, queueMs: wan === undefined ? 0 : wanQueueMs }
 }
 
-function downloadDepsOf(shared: ReadDeps): DownloadDeps {
+function downloadDepsOf(shared: ReadDeps, { reports }: ClientOptions): DownloadDeps {
   const { env, meta, streams } = shared
   return {
     ...shared,
     budget: new ByteBudget(downloadBytesMax),
     parts: new ByteBudget(partsBytesMax),
     claims: new ReadClaims(env, meta),
+    reports: reports === 'downloads' ? new DownloadReports(env.clock, meta) : undefined,
     stripes: new StripeReads(env.clock, streams.readPolicy.choice),
   }
 }

@@ -54,6 +54,7 @@ export const savedServerOptions: readonly ConfigOption[] = [
   file('tls-cert', "certificate for S3 and the console, in place of one from the cluster's CA"),
   file('tls-key', 'private key of --tls-cert'),
   file('s3-config', 'configuration file with further options of "holdfast s3", such as workers and domain'),
+  file('metrics-token-file', 'file with a bearer token that /metrics then requires; with it, metrics include usage'),
   duration('backup-interval', '1h', secondMs, dayMs, 'time between two metadata backups'),
 ]
 

@@ -33,6 +33,8 @@ export interface Signer {
   readonly accessKeyId: string
   readonly secret: string
   readonly user: Owner
+  /** The user's request limit, if it has one. */
+  readonly requestsPerSecond?: number | undefined
   readonly expiresMs: number
   readonly policies: readonly Policy[]
   /** The text that `policies` was parsed from. */
@@ -77,6 +79,11 @@ export class GatewayAccess {
     if (signer === undefined) throw new S3Error('InvalidAccessKeyId', 'The access key is unknown or revoked.')
     if (this.#clock.wallMs() >= signer.expiresMs) throw new S3Error('InvalidAccessKeyId', 'The access key has expired.')
     return signer
+  }
+
+  /** True if the bucket existed at its last lookup. */
+  knowsBucket(name: string): boolean {
+    return this.#buckets.has(name)
   }
 
   authorizer(request: AuthorizerRequest): RequestAuthorizer {
@@ -190,7 +197,8 @@ async function loadSigner(store: AccessStore, id: string, earlier: Signer | unde
           ...key.grants.map(grantPolicy),
         ]
   const expiresMs = key.expiresMs ?? Number.POSITIVE_INFINITY
-  return { accessKeyId: id, secret: key.secretAccessKey, user: key.user, expiresMs, policies, rightsText }
+  const { user, requestsPerSecond } = key
+  return { accessKeyId: id, secret: key.secretAccessKey, user, requestsPerSecond, expiresMs, policies, rightsText }
 }
 
 async function loadBucket(store: AccessStore, name: string, earlier?: KnownBucket): Promise<KnownBucket | undefined> {

@@ -67,6 +67,11 @@ export class RecentValues<T> {
     return (lookups.next ??= lookups.running.then(start, start))
   }
 
+  /** True also for a value that has expired. */
+  has(name: string): boolean {
+    return this.#known.has(name)
+  }
+
   drop(name: string): void {
     const known = this.#known.get(name)
     if (known !== undefined) this.#known.set(name, { ...known, atMs: Number.NEGATIVE_INFINITY })

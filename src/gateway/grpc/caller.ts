@@ -46,6 +46,7 @@ const codesByStatus: Readonly<Record<number, ErrorCode>> = {
   403: 'PERMISSION_DENIED',
   404: 'NOT_FOUND',
   405: 'NOT_FOUND',
+  503: 'OVERLOADED',
 }
 
 /** The cluster refuses the gateway with these, not the caller. */

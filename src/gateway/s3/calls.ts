@@ -10,6 +10,7 @@ import type { Clock } from '../../ports/clock.ts'
 import type { RawWebRequest } from '../../ports/web.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import type { GatewayAccess, Signer as SigningKey } from '../access/gateway-access.ts'
+import type { RequestLimits } from '../usage/request-limits.ts'
 import type { DigestParts } from './body-digests.ts'
 import type { Form, Operation, S3Call } from './call.ts'
 import { type BodyMemory, type BodySource, RequestPayload } from './payload.ts'
@@ -23,6 +24,7 @@ export interface CallParts extends DigestParts {
   readonly clock: Clock
   readonly store: Store
   readonly access: GatewayAccess
+  readonly limits: RequestLimits
   readonly region: string
 }
 
@@ -74,6 +76,7 @@ export class Calls {
 
   /** The call of a request whose caller is authenticated. */
   create(progress: Progress, head: RequestHead, operation: Operation, caller: Caller | undefined): S3Call {
+    if (caller !== undefined) this.#parts.limits.admit(caller.key)
     const { body } = progress.request
     const headers = withQueryHeaders(head)
     progress.payload = this.#payload({
@@ -110,6 +113,7 @@ export class Calls {
     const claim = readFormClaim(form.fields)
     const caller =
       claim === undefined ? sender : await this.#prove(progress, claim, form.fields.get('x-amz-security-token'))
+    if (caller !== undefined && caller !== sender) this.#parts.limits.admit(caller.key)
     const payload = this.#payloadOf(form.content, digestHeaders(form))
     progress.head = { ...head, key: form.key }
     return this.#call(progress, head, caller, { key: form.key, headers: form.headers, payload })

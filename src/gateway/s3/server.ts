@@ -12,10 +12,11 @@ import { asStoreError } from '../../model/errors.ts'
 import type { Env } from '../../ports/env.ts'
 import type { Log } from '../../ports/log.ts'
 import type { RawWebRequest, WebDownload, WebPage, WebStream } from '../../ports/web.ts'
+import { Throttled } from '../usage/request-limits.ts'
 import { addHeaders, answerOf, errorXml, xmlType } from './answers.ts'
 import type { CorsHook, Operation, S3Call, S3Response } from './call.ts'
 import { type CallParts, Calls, type Progress } from './calls.ts'
-import { type Outcome, RequestRecords } from './request-records.ts'
+import { type Outcome, type RecordParts, RequestRecords } from './request-records.ts'
 import { Router } from './router.ts'
 import { spacesUntil, within } from './slow-answer.ts'
 import { asS3Error } from './store-errors.ts'
@@ -27,6 +28,7 @@ export interface S3ServerParts extends CallParts, Pick<Env, 'entropy' | 'log' | 
   readonly operations: readonly Operation[]
   readonly cors: CorsHook
   readonly accessLog: Log | undefined
+  readonly meter: RecordParts['meter']
   /** How long an operation with `keepsAlive` may be silent. Default 10 s. */
   readonly silenceMs?: number | undefined
 }
@@ -54,7 +56,7 @@ export class S3Server {
     this.#parts = parts
     this.#calls = new Calls(parts)
     this.#router = new Router(parts.operations)
-    this.#records = new RequestRecords(parts.metrics, parts.accessLog)
+    this.#records = new RequestRecords(parts)
     this.#idPrefix = toHex(parts.entropy.bytes(4)).toUpperCase()
   }
 
@@ -89,7 +91,7 @@ export class S3Server {
   #begin(request: RawWebRequest): Served {
     const { clock } = this.#parts
     const id = this.#idPrefix + (++this.#requests).toString(16).toUpperCase().padStart(8, '0')
-    const served: Served = { id, request, status: clientLeft, code: undefined, sentBytes: 0 }
+    const served: Served = { id, request, status: clientLeft, code: undefined, sentBytes: 0, isThrottled: false }
     const startMs = clock.monotonicMs()
     this.inFlight++
     request.onEnd((isSent) => {
@@ -157,6 +159,8 @@ export class S3Server {
   #failure(served: Served, error: unknown): S3Error {
     const failure = asS3Error(error)
     served.code = failure.code
+    served.isThrottled = failure instanceof Throttled
+    if (served.isThrottled) return failure
     if (failure.status < 500 || failure.code === 'NotImplemented' || served.request.signal.aborted) return failure
     const second = Math.floor(this.#parts.clock.monotonicMs() / 1000)
     if (second !== this.#failures.second) this.#failures = { second, count: 0 }

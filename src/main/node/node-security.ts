@@ -40,6 +40,7 @@ export interface OpenSecurity {
   /** Undefined in mode `off`. */
   readonly client: ClientSecurity | undefined
   readonly metricsToken: string | undefined
+  readonly adminHost?: string | undefined
   /** Reads the certificate files now. */
   reload(): Promise<void>
   /** Stops reloading, and writes the rest of the audit log. */
@@ -160,6 +161,7 @@ export async function openSecurity(env: SecurityEnv, setup: SecuritySetup): Prom
     },
     client: material && { material: () => material.current(), allowsPlainText: () => mode() === 'permissive' },
     metricsToken,
+    adminHost: config.adminHost,
     reload: async () => material?.reload(),
     close: () => {
       material?.stop()

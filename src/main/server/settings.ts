@@ -32,6 +32,7 @@ export interface ServerSettings {
   readonly s3Port: number | undefined
   readonly s3Tls: boolean
   readonly s3Names: readonly string[]
+  readonly metricsTokenFile: string | undefined
   readonly s3Config: string | undefined
   /** Paths. */
   readonly certificate: WebCertificate | undefined
@@ -40,7 +41,7 @@ export interface ServerSettings {
   readonly saved: ServerState['options']
 }
 
-const pathOptions = new Set(['disk', 'tls-cert', 'tls-key', 's3-config'])
+const pathOptions = new Set(['disk', 'tls-cert', 'tls-key', 'metrics-token-file', 's3-config'])
 
 function optional<T>(
   values: ConfigValues,
@@ -138,6 +139,7 @@ export function serverSettings(given: ConfigValues, before: ServerState['options
     s3Port: optional(values, 's3-port', numberOf),
     s3Tls: switchOf(values, 's3-tls'),
     s3Names: optional(values, 's3-name', listOf) ?? [],
+    metricsTokenFile: optional(values, 'metrics-token-file', textOf),
     s3Config: optional(values, 's3-config', textOf),
     certificate: cert === undefined || key === undefined ? undefined : { cert, key },
     backupMs: numberOf(values, 'backup-interval'),

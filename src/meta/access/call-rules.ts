@@ -24,6 +24,7 @@ import { checkBucketName, checkBucketOrVolumes, keyBytesMax } from '../../model/
 import type { holdfast } from '../../wire/messages.ts'
 import type { metaCalls } from '../../wire/methods.ts'
 import { enrollmentRules } from '../enrollment/call-rules.ts'
+import { usageRules } from '../usage/call-rules.ts'
 import { jobRules } from '../jobs/call-rules.ts'
 import { configureNeeds, createConfiguredNeeds, createNeed, hideSettings, readNeeds } from './bucket-rules.ts'
 import { replicaRules, withholdRights } from '../replica/access-rules.ts'
@@ -254,8 +255,7 @@ export const callRules: CallRules = {
   correctClock: byPermission,
   getDefaults: byPermission,
   setDefaults: byPermission,
-  setRequestLimit: { subject: ({ user, requestsPerSecond }) => `user/${user} ${requestsPerSecond}` },
-  listRequestLimits: byPermission,
+  ...usageRules,
   scrubStatus: byPermission,
   directScrub: { subject: ({ action, node }) => `storage/${node || '*'} ${action}` },
   repairStatus: byPermission,

@@ -12,6 +12,7 @@ import { s3Version } from '../../model/objects/attributes.ts'
 import type { JobLag, PairedBucket } from '../../model/replication/jobs.ts'
 import type { Sample } from '../../ports/metrics.ts'
 import { type LeaderContext, Worker } from '../control/runtime/leader-context.ts'
+import { metricsShowNames } from '../security/metric-names.ts'
 import type { Caller } from '../rpc/callers.ts'
 import { PairedBuckets } from './paired-buckets.ts'
 import { jobFindings, jobSamples, numberedName } from './report.ts'
@@ -90,8 +91,7 @@ export class JobControl {
   }
 
   samples(): Sample[] {
-    const { security } = this.#context.env
-    const showsNames = security === undefined || security.mode() === 'off' || security.hasMetricsToken === true
+    const showsNames = metricsShowNames(this.#context.env.security)
     const lags = this.#jobs().map(({ number, lag }) => (showsNames ? lag : { ...lag, name: numberedName(number) }))
     const value = [...this.#owed.values()].reduce((sum, count) => sum + count, 0)
     return [...jobSamples(lags), { name: 'holdfast_lifecycle_waiting_versions', value }]

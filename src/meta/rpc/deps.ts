@@ -1,6 +1,7 @@
 /** The types that all handlers of the Meta service share: their signatures and their dependencies. */
 
 import type { Env } from '../../ports/env.ts'
+import type { UsageMeter } from '../../telemetry/usage-meter.ts'
 import type { metaCalls } from '../../wire/methods.ts'
 import type { ClusterSecurity } from '../security/cluster-security.ts'
 import type { Caller } from './callers.ts'
@@ -52,6 +53,8 @@ export interface HandlerDeps {
   readonly time?: ClusterTime
   /** Absent where the handlers run without a node. */
   readonly handover?: Pick<Handover, 'searches' | 'notices'>
+  /** Absent where the handlers run without a node, and in a simulated one. */
+  readonly meter?: Pick<UsageMeter, 'add' | 'flush'> | undefined
   /** The value of `--min-zones`. */
   readonly minZones: number
 }

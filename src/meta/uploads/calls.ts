@@ -9,6 +9,7 @@ import type { HandlerDeps, MetaCalls, Ticket } from '../rpc/deps.ts'
 import { finish, proposeTo, unexpected } from '../rpc/propose.ts'
 import { withDataKey, wrapClusterKey } from '../state/object-keys.ts'
 import { findUpload, listParts, listUploads, manifestParts, seekManifest, uploadEntry } from './reads.ts'
+import { withWriter, writerOf } from '../usage/writer.ts'
 import { toCompleteUpload, toCreateUpload, toUploadName } from './requests.ts'
 import { withSourceIps } from '../feed/source-ips.ts'
 
@@ -45,7 +46,8 @@ export function createUploadCalls(
   return {
     createUpload: async (request, ticket, caller) => {
       wrapClusterKey(env.security, request.attributes?.encryption)
-      const command = toCreateUpload(request, env.clock.wallMs(), caller)
+      const writer = writerOf(deps, request.attributes, caller)
+      const command = withWriter(toCreateUpload(request, env.clock.wallMs(), caller), writer)
       const { version, modifiedMs } = (await write(command, ticket, caller)).object
       const id = tableIdAt(version, command.commitId)
       return uploadEntry({ key: command.key, id, record: { ...command, createdMs: modifiedMs } })

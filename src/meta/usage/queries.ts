@@ -1,12 +1,25 @@
 /** Scans of the records of usage and request limits. The limits on buckets and users bound each. */
 
-import { decode, type Schema, type TypeOf } from '../../base/schema.ts'
-import { limitRecord, usageKeys } from '../../core/meta/usage/schema.ts'
+import { decode, type Schema } from '../../base/schema.ts'
+import {
+  type LimitRecord,
+  limitRecord,
+  type StoredRecord,
+  storedRecord,
+  type TrafficRecord,
+  trafficRecord,
+  usageKeys,
+} from '../../core/meta/usage/schema.ts'
+import type { UsageKind } from '../../model/usage/traffic.ts'
 import { scanOf } from '../state/scan.ts'
 
 export interface UsageQueries {
   /** By user number. */
-  requestLimits(): Promise<Map<string, TypeOf<typeof limitRecord>>>
+  requestLimits(): Promise<Map<string, LimitRecord>>
+  /** By user number. */
+  storedByWriter(): Promise<Map<string, StoredRecord>>
+  /** By name. */
+  traffic(kind: UsageKind): Promise<Map<string, TrafficRecord>>
 }
 
 export function createUsageQueries(current: Parameters<typeof scanOf>[0]): UsageQueries {
@@ -21,5 +34,7 @@ export function createUsageQueries(current: Parameters<typeof scanOf>[0]): Usage
     )
   return {
     requestLimits: () => under(usageKeys.limit(), limitRecord),
+    storedByWriter: () => under(usageKeys.stored(), storedRecord),
+    traffic: (kind) => under(usageKeys.traffic(kind), trafficRecord),
   }
 }

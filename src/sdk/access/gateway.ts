@@ -17,6 +17,7 @@ export function createGatewayCalls({ clock }: Env, meta: MetaCaller): GatewayCal
         const key = await meta.call('getSigningKey', { name: accessKeyId }, { signal })
         return {
           secretAccessKey: key.secret,
+          ...(key.requestsPerSecond > 0 && { requestsPerSecond: key.requestsPerSecond }),
           expiresMs: key.expiresMs || null,
           user: userIdOf(present(key.user, 'user')),
           policies: key.policies.map(({ name, document }) => ({ name: name ?? '', document: document ?? '' })),

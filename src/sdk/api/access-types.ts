@@ -169,6 +169,8 @@ export interface Security {
 
 /** An access key with its secret, its user and the user's rights. */
 export interface SigningKey {
+  /** The user's request limit, if it has one. */
+  readonly requestsPerSecond?: number | undefined
   readonly secretAccessKey: string
   /** Null if the key does not expire. */
   readonly expiresMs: number | null

@@ -63,6 +63,8 @@ export class Link {
   answered = false
   /** True when the keepalive closed the link. */
   silent = false
+  /** As in `MetaRequest`. Set it before the first call. */
+  isGateway = false
   /** Called once, when the stream has ended for any reason. */
   onClosed: (() => void) | undefined
 
@@ -201,6 +203,7 @@ export class Link {
     return new Promise((resolve, reject) => {
       request.call = call
       if (!this.#hasAskedForMembers && this.#members) request.knownMembers = { addresses: this.#members.all }
+      if (!this.#hasAskedForMembers && this.isGateway) request.isGateway = true
       // If this throws, nothing is registered yet and the stream stays usable.
       this.#stream.send(request)
       this.#hasAskedForMembers = true

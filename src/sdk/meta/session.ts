@@ -130,6 +130,8 @@ export class MetaClient implements MetaCaller {
   #silent = { address: '', untilMs: 0 }
   /** Called when the stream that calls currently use has ended. */
   onLinkClosed: (() => void) | undefined
+  /** As in `MetaRequest`. Set it before the first call. */
+  isGateway = false
 
   /** `seeds`: addresses of meta nodes, at least one. */
   constructor(
@@ -253,7 +255,7 @@ export class MetaClient implements MetaCaller {
 
   /** Opens a separate stream to one node. Its replies are checked against the pinned cluster. */
   openLink(address: string): Link {
-    return new Link(
+    const link = new Link(
       this.#env,
       address,
       this.#running,
@@ -261,6 +263,8 @@ export class MetaClient implements MetaCaller {
       this.#times.queueMs,
       this.#members,
     )
+    link.isGateway = this.isGateway
+    return link
   }
 
   #current(): Link {

@@ -128,6 +128,16 @@ export const matrix: Readonly<Record<string, readonly Entry[]>> = {
   'Meta/CorrectClock': [[operators, {}]],
   'Meta/GetDefaults': [[monitors, {}]],
   'Meta/SetDefaults': [[admins, {}]],
+  'Meta/BucketUsage': [
+    [clients, {}],
+    [readers, { name: 'missing' }],
+  ],
+  'Meta/UserUsage': [
+    [clients, {}],
+    [admins, { name: 'missing' }],
+  ],
+  'Meta/ReportUsage': [[[...admins, 'gateway'], {}]],
+  'Meta/ReportDownloads': [[clients, {}]],
   'Meta/SetRequestLimit': [[admins, { user: 'missing' }]],
   'Meta/ListRequestLimits': [[admins, {}]],
   'Meta/ScrubStatus': [[monitors, {}]],

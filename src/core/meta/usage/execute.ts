@@ -5,6 +5,7 @@ import { getUser } from '../access/policies.ts'
 import type { Command } from '../schema/commands.ts'
 import type { Transaction } from '../view.ts'
 import { limitRecord, usageCommands, usageKeys } from './schema.ts'
+import { addUsage, forgetTraffic } from './traffic.ts'
 
 export type UsageCommand = Extract<Command, { kind: keyof typeof usageCommands }>
 
@@ -13,6 +14,7 @@ export function isUsageCommand(command: Command): command is UsageCommand {
 }
 
 export function executeUsageCommand(tx: Transaction, command: UsageCommand): void {
+  if (command.kind === 'addUsage') return addUsage(tx, command)
   const { user, requestsPerSecond } = command
   const at = usageKeys.limit(getUser(tx, user).number)
   if (requestsPerSecond === 0) tx.del(at)
@@ -23,4 +25,5 @@ export function executeUsageCommand(tx: Transaction, command: UsageCommand): voi
 export function forgetUsageOf(tx: Transaction, user: Owner): void {
   const at = usageKeys.limit(user.number)
   if (tx.get(at, limitRecord) !== undefined) tx.del(at)
+  forgetTraffic(tx, 'user', user.name)
 }

@@ -10,7 +10,7 @@ import { environmentName } from '../../../config/environment.ts'
 import { loadConfig } from '../../../config/load.ts'
 import { metaOptions, storageOptions } from '../../../config/options.ts'
 import { serverOptions, serverVariables } from '../../../config/options/server.ts'
-import { masterKeyVariable, readMasterKey } from '../../../config/secrets.ts'
+import { masterKeyVariable, readMasterKey, readMetricsToken } from '../../../config/secrets.ts'
 import type { ConfigValues } from '../../../config/values.ts'
 import { hashOfCertificate } from '../../../drivers/tls/issue.ts'
 import { parseCertificates, readPem } from '../../../drivers/tls/pem.ts'
@@ -57,9 +57,14 @@ function takeEnvironment(): NodeJS.ProcessEnv {
 }
 
 /** A faulty variable or file would otherwise stop a child at every start. Returns warnings. */
-async function checkChildSettings({ certificate, s3Config }: ServerSettings): Promise<readonly string[]> {
+async function checkChildSettings({
+  certificate,
+  s3Config,
+  metricsTokenFile,
+}: ServerSettings): Promise<readonly string[]> {
   const optional = [...metaOptions, ...storageOptions].filter(({ required }) => required !== true)
   const { warnings } = loadConfig(optional, { flags: {}, environment: process.env })
+  if (metricsTokenFile !== undefined) readMetricsToken(metricsTokenFile)
   if (s3Config !== undefined) {
     const { s3Service } = await import('../../service/clients.ts')
     loadConfig(s3Service.options, { flags: {}, environment: {}, file: s3Config })

@@ -7,6 +7,7 @@ import { StoreError } from '../../../model/errors.ts'
 import { s3Version } from '../../../model/objects/attributes.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import { revealSecret } from '../../state/secrets.ts'
+import { requestLimitOf } from '../../usage/entries.ts'
 import type { Caller } from '../callers.ts'
 import type { HandlerDeps, MetaCalls } from '../deps.ts'
 import { requireVersion } from '../proposals.ts'
@@ -34,6 +35,7 @@ export function createGatewayCalls({ machine, env }: HandlerDeps, reads: Reads):
         secret,
         expiresMs: key.expiresMs,
         user: { name: key.user, number: user.number },
+        requestsPerSecond: requestLimitOf(points, user.number),
         policies: user.policies.map((name) => ({ name, document: points.policy(name)?.document ?? '' })),
         grants: [...user.grants],
       }

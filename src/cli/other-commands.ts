@@ -2,6 +2,8 @@
 
 import type { Command } from 'commander'
 import type { Surroundings } from './context.ts'
+import { addGroupCommands } from './access/groups.ts'
+import { addKeyCommands } from './access/keys.ts'
 import { addPolicyCommands } from './access/policies.ts'
 import { addSecurityCommands } from './access/security.ts'
 import { addTokenCommands } from './access/tokens.ts'
@@ -55,6 +57,8 @@ export function addOtherCommands(program: Command, surroundings: Surroundings): 
   addRepairCommands(program, surroundings)
   addIncidentCommands(program, surroundings)
   addUserCommands(program, surroundings)
+  addGroupCommands(program, surroundings)
+  addKeyCommands(program, surroundings)
   addPolicyCommands(program, surroundings)
   addSecurityCommands(program, surroundings)
   addTokenCommands(program, surroundings)

@@ -2,7 +2,7 @@
 
 import { closest } from '../base/suggest.ts'
 import { quote } from '../model/names.ts'
-import { accessKeyVariable, caVariable, secretKeyVariable } from './client-security.ts'
+import { accessKeyVariable, caVariable, secretKeyVariable, sessionTokenVariable } from './client-security.ts'
 import { metaOptions, storageOptions } from './options.ts'
 import { serverOptions, serverVariables } from './options/server.ts'
 import { masterKeyVariable } from './secrets.ts'
@@ -21,6 +21,7 @@ const otherVariables = [
   caVariable,
   accessKeyVariable,
   secretKeyVariable,
+  sessionTokenVariable,
   masterKeyVariable,
   s3EndpointVariable,
   webhookSecretVariable,

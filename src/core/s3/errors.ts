@@ -36,6 +36,7 @@ export const s3Statuses = {
   InvalidStorageClass: 400,
   InvalidTag: 400,
   InvalidToken: 400,
+  ExpiredToken: 400,
   InvalidURI: 400,
   KeyTooLongError: 400,
   MalformedACLError: 400,

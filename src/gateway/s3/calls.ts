@@ -1,7 +1,6 @@
 /** Authenticates a request and builds the call that its operation gets. */
 
 import * as hashing from 'node:crypto'
-import { S3Error } from '../../core/s3/errors.ts'
 import { type HeaderValues, isLoopback, type RequestHead, withQueryHeaders } from '../../core/s3/request/head.ts'
 import type { Claim } from '../../core/s3/signature/claim.ts'
 import { readClaim, readFormClaim } from '../../core/s3/signature/read-claim.ts'
@@ -67,8 +66,7 @@ export class Calls {
   }
 
   async #prove(progress: Progress, claim: Claim, token: string | undefined): Promise<Caller> {
-    if (token) throw new S3Error('InvalidToken', 'Holdfast issues no session tokens. Send only the access key.')
-    const key = await this.#parts.access.findSigner(claim.accessKeyId)
+    const key = await this.#parts.access.findSigner(claim.accessKeyId, token)
     claim.verify(this.#signer, key.secret)
     progress.key = key
     return { claim, key }

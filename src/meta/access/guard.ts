@@ -223,10 +223,11 @@ export class ConnectionGuard {
     const always =
       audit.recordsData || isAudited === true || isAudited?.(call.request) === true || isAdmin(call.method.permission)
     if (!always && principal.kind === 'anonymous') return work()
-    const record = (result: ErrorCode | 'ok'): void => recordCall(audit, this.#describe(call, principal), result)
+    const record = (result: ErrorCode | 'ok', reply?: Reply): void =>
+      recordCall(audit, this.#describe(call, principal, reply), result)
     return work().then(
       (reply) => {
-        if (always) record('ok')
+        if (always) record('ok', reply)
         return reply
       },
       (error: unknown) => {
@@ -251,7 +252,11 @@ export class ConnectionGuard {
     return error
   }
 
-  #describe<Request, Reply>(call: GuardedCall<Request, Reply>, principal: Principal | undefined): AuditedCall {
+  #describe<Request, Reply>(
+    call: GuardedCall<Request, Reply>,
+    principal: Principal | undefined,
+    reply?: Reply,
+  ): AuditedCall {
     const { method, rule, trace } = call
     let needs: readonly Need[] = []
     try {
@@ -259,7 +264,7 @@ export class ConnectionGuard {
     } catch {
       // A request with a malformed name is recorded without it.
     }
-    const subject = rule.subject?.(call.request)
+    const subject = rule.subject?.(call.request, reply)
     return { path: method.path, principal, host: this.#host, trace, needs, subject, readsOnly: rule.readsOnly === true }
   }
 
@@ -288,6 +293,7 @@ export class ConnectionGuard {
 function sharedRightsOf(points: GuardDeps['machine']['points']): SharedRights {
   return {
     bucketRules: (bucket) => points.bucketRules(bucket),
+    userOfKey: (id) => points.accessKey(id)?.user,
     isBucketWriter: (user) => points.isBucketWriter(user),
     isOldVersion: (name, key, versionId) => {
       const bucket = isVersionId(versionId) ? points.bucket(name) : undefined

@@ -5,6 +5,7 @@ import { type CertifiedNode, certifiedNodes } from '../../core/meta/machines/cer
 import { mustHaveAuthority } from '../../core/meta/machines/execute.ts'
 import type { AuthorityRecord, KeyOwner, MachineRecord } from '../../core/meta/machines/schema.ts'
 import type { holdfast } from '../../wire/messages.ts'
+import { isPlainKey } from '../identity/identify.ts'
 import { revealSecret } from '../state/secrets.ts'
 import { type EnrollmentDeps, requireSecured } from './deps.ts'
 import { unsealAuthority } from './sealed-key.ts'
@@ -33,7 +34,7 @@ function sharedKey(
   if (user?.number !== owner.number) return undefined
   for (const id of [...user.keys.filter((one) => one === imported), ...user.keys.toReversed()]) {
     const record = points.accessKey(id)
-    if (record === undefined || (record.expiresMs !== 0 && record.expiresMs <= deps.env.clock.wallMs())) continue
+    if (record === undefined || !isPlainKey(points, id, deps.env.clock.wallMs())) continue
     const secret = revealSecret(requireSecured(deps), id, record)
     if (secret !== undefined) return { id, secret }
   }

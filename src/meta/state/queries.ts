@@ -7,6 +7,7 @@
 
 import { decode, type Schema } from '../../base/schema.ts'
 import { machineKeys, type MachineRecord, machinesRecord } from '../../core/meta/machines/schema.ts'
+import { groupKeys } from '../../core/meta/identity/schema.ts'
 import { type UserRecord, userRecord } from '../../core/meta/schema/access-records.ts'
 import { bucketKeys, type DocumentRecord, documentRecord } from '../../core/meta/schema/bucket-settings.ts'
 import { type GatewayRecord, gatewaysRecord } from '../../core/meta/schema/gateway-records.ts'
@@ -258,6 +259,7 @@ export interface MetaQueries extends JobQueries, StripeQueries, UploadQueries, U
   users(from: string, limit: number): Promise<{ name: string; record: UserRecord }[]>
   /** The names of all stored policies, sorted. */
   policyNames(): Promise<string[]>
+  groupNames(): Promise<string[]>
   /** Client sessions by id. */
   sessions(from: string, limit: number): Promise<{ id: string; record: SessionRecord }[]>
 }
@@ -483,6 +485,8 @@ function scanQueries(
         name: keyParts.accessName(entry.key),
         record: decode(userRecord, entry.value),
       })),
+    groupNames: () =>
+      scan({ gte: groupKeys.group(''), lt: groupKeys.group('~') }, ({ key }) => keyParts.accessName(key).slice(1)),
     policyNames: () => scan({ gte: keys.policy(''), lt: prefixEnd('P') }, (entry) => keyParts.accessName(entry.key)),
     sessions: (from, limit) =>
       scan({ gte: keys.session(from), lt: prefixEnd('e'), limit }, (entry) => ({

@@ -12,6 +12,13 @@ export interface AuditEntry {
   readonly who: string
   /** The id of the access key that was presented. */
   readonly key?: string | undefined
+  /** For a temporary key: the key that asked for it, and the name of its session. */
+  readonly parent?: string
+  readonly session?: string
+  /** The role that the key comes from. */
+  readonly role?: string
+  /** A policy narrows the key. */
+  readonly scoped?: true
   /** The RPC or route. */
   readonly call: string
   /** The policy action. */

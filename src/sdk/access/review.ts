@@ -6,7 +6,7 @@ import { ineffectiveDenies, refuseIneffective } from '../../core/auth/deny/ineff
 import { parsePolicy, policyWarnings } from '../../core/auth/policy.ts'
 import { isStoreError } from '../../model/errors.ts'
 import type { BucketConfig } from '../../model/objects/bucket-config.ts'
-import type { PolicyFinding, Users } from '../api/access-types.ts'
+import type { KeyEntry, PolicyFinding, Users } from '../api/access-types.ts'
 import type { MetaCaller } from '../meta/calls.ts'
 
 const readsAtOnce = 32
@@ -16,6 +16,11 @@ function skip(error: unknown): undefined {
   if (isStoreError(error) && ['PERMISSION_DENIED', 'NOT_FOUND', 'INCOMPATIBLE_VERSION'].includes(error.code))
     return undefined
   throw error
+}
+
+function ofKey({ accessKeyId: name, policy }: KeyEntry): PolicyFinding[] {
+  const found = policy === undefined ? [] : ineffectiveDenies(parseStoredPolicy(name, policy), () => true)
+  return found.map((one) => ({ kind: 'policy', isOfKey: true, name, ...one }))
 }
 
 export async function reviewPolicies(meta: MetaCaller, users: Users, signal: AbortSignal): Promise<PolicyFinding[]> {
@@ -43,7 +48,7 @@ export async function reviewPolicies(meta: MetaCaller, users: Users, signal: Abo
           ofBucket(name ?? ''),
     ),
   ]
-  const findings: PolicyFinding[] = []
+  const findings = (known ?? []).flatMap(({ keys }) => keys.flatMap(ofKey))
   for (let at = 0; at < reads.length; at += readsAtOnce) {
     const results = await Promise.all(reads.slice(at, at + readsAtOnce).map((read) => read().catch(skip)))
     findings.push(...results.flatMap((found) => found ?? []))

@@ -25,6 +25,7 @@ import type { ErrorCode, ErrorReason } from '../../../model/errors.ts'
 import { diskStates, incidentKinds, modeStates, repairPresets, writeConcerns } from '../../../model/states.ts'
 import type { ChunkId, DiskNumber, NodeId } from '../../../model/ids.ts'
 import { feedCommands, fromClients } from '../feed/schema.ts'
+import { identityCommands } from '../identity/schema.ts'
 import { jobCommands } from '../jobs/schema.ts'
 import { machineCommands } from '../machines/schema.ts'
 import { memberCommands } from '../members/schema.ts'
@@ -32,7 +33,7 @@ import { erasureCommands } from '../stripes/schema.ts'
 import { bucketCommands } from './bucket-settings.ts'
 import { grantLevels } from '../../../model/access/rules.ts'
 import { nodeRoles, securityVersion } from '../../../model/access/security.ts'
-import { keyFields } from './access-records.ts'
+import { newKey } from './access-records.ts'
 import type { Removal, VersionFacts } from './attributes.ts'
 import { gatewayCommands } from './gateway-records.ts'
 import { lifecycleCommands } from './lifecycle-commands.ts'
@@ -107,7 +108,6 @@ const registeredDisk = struct({
 
 const now = { nowMs: uint }
 
-const newKey = struct({ id: text, ...keyFields })
 export type NewKey = TypeOf<typeof newKey>
 
 /** Cluster version 3: users, keys, policies and security settings. */
@@ -132,6 +132,8 @@ const accessCommands = {
   /** Rejects the node's certificates that were issued up to the command's time. */
   revokeCertificate: { tag: 81, body: struct({ ...now, role: oneOf(nodeRoles), node: text }) },
   ...bucketCommands,
+  // Cluster version 4, by their tags.
+  ...identityCommands,
 }
 
 const commands = {

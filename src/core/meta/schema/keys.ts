@@ -43,6 +43,7 @@
  * | `U` | user name | user |
  * | `K` | access key id | access key |
  * | `P` | policy name | policy |
+ * | `4` | see identity/schema.ts | groups |
  * | `V` | - | revoked certificates |
  * | `O` | lease u64 | owner of a writer lease |
  * | `f` | see feed/schema.ts | change feeds |

@@ -81,6 +81,13 @@ const sessionKinds = [
   'setRequestLimit',
   'putRole',
   'deleteRole',
+  'addUser',
+  'setUserDisabled',
+  'addKey',
+  'changeKey',
+  'createGroup',
+  'changeGroup',
+  'deleteGroup',
 ] as const
 export type SessionKind = (typeof sessionKinds)[number]
 export type SessionCommand = Extract<Command, { kind: SessionKind }>

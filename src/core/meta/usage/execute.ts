@@ -2,6 +2,7 @@
 
 import type { Owner } from '../../../model/objects/attributes.ts'
 import { getUser } from '../access/policies.ts'
+import { raiseEpoch } from '../access/settings.ts'
 import type { Command } from '../schema/commands.ts'
 import type { Transaction } from '../view.ts'
 import { limitRecord, usageCommands, usageKeys } from './schema.ts'
@@ -19,6 +20,8 @@ export function executeUsageCommand(tx: Transaction, command: UsageCommand): voi
   const at = usageKeys.limit(getUser(tx, user).number)
   if (requestsPerSecond === 0) tx.del(at)
   else tx.put(at, limitRecord, { user, requestsPerSecond })
+  // Gateways cache the limit with each key.
+  raiseEpoch(tx)
 }
 
 /** For a user that is removed. Deletes only what exists, because members of an earlier release must write the same. */

@@ -1,5 +1,6 @@
 /** Mutants of the guard of the Meta service, and of the rules for a Deny and for names. */
 
+import { limitedKeys } from './mutant-identity/keys.ts'
 import { type Finder, type Mutant, mutant } from './mutant.ts'
 
 const identity: Finder = { by: 'test', file: 'test/meta/access/authenticate.test.js' }
@@ -12,6 +13,7 @@ const scope = 'meta/access/caller-scope.js'
 const rules = 'meta/access/call-rules.js'
 
 export const access: readonly Mutant[] = [
+  ...limitedKeys,
   mutant('guard: a node that is cut off keeps allowing calls', guard, identity, [
     '!this.#guard.freshness.isFresh() || ',
     '',

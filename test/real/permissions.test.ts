@@ -47,7 +47,12 @@ describe('real processes: permissions', () => {
             const verdict = await verdictOf(route({ user, bucket, key, path: `/${bucket}/${key}`, versionId, old }))
             return verdict === expected ? [] : [`${name}: ${verdict}, not ${expected}`]
           })
+        const policy = { Statement: [allow('s3:*'), { ...Statement, Principal: undefined }] }
+        const { accessKeyId, secretAccessKey } = await free.store.access.keys.addOwn({ policy })
+        const scoped = await site.as({ accessKeyId, secretAccessKey })
         const found = [
+          ...wrong(scoped, routes, 'denied'),
+          ...wrong(scoped, unaffected, 'allowed'),
           ...wrong(bound, routes, 'denied'),
           ...wrong(free, routes, 'allowed'),
           ...wrong(bound, unaffected, 'allowed'),

@@ -8,6 +8,7 @@ import { parseStoredBucketPolicy } from '../../core/auth/bucket-policy.ts'
 import { decide } from '../../core/auth/decide.ts'
 import type { BucketRules } from '../../core/auth/ownership.ts'
 import {
+  type AccessRequest,
   allBucketsResource,
   bucketResource,
   type Context,
@@ -102,7 +103,7 @@ export class GatewayAccess {
     const asked = { action, resource: intent.resource ?? resourceOf(action, name, key), context, effect }
     const needsBucket = intent.isNewBucket !== true && action !== 's3:CreateBucket' && action !== 's3:ListAllMyBuckets'
     const decideBy = (signer: Signer | undefined, bucket: KnownBucket | undefined): boolean =>
-      decide(signer ?? nobody, asked, {
+      decide(signer ?? nobody, signer === request.signer ? asked : withGroupsOf(signer, asked), {
         bucket: intent.isNewBucket === true ? { owner: signer?.user } : bucket?.rules,
         object: () => intent.object,
       })
@@ -135,6 +136,11 @@ export class GatewayAccess {
 }
 
 const nobody = { user: undefined, policies: [] }
+
+/** Reloaded policies must not be mixed with the groups from before. */
+function withGroupsOf(signer: Signer | undefined, asked: AccessRequest): AccessRequest {
+  return { ...asked, context: { ...asked.context, 'aws:groups': signer?.groups } }
+}
 
 function resourceOf(action: string, bucket: string, key: string): string {
   if (action === 's3:ListAllMyBuckets') return allBucketsResource

@@ -46,8 +46,7 @@ export class Signer {
     let key = utf8(`AWS4${secret}`)
     for (const part of scope.split('/')) key = this.hashing.createHmac('sha256', key).update(part, 'utf8').digest()
     if (this.#keys.size >= keysMax) this.#keys.clear()
-    // A copy, because a slice of the request's header would keep all of that header alive.
-    if (name.length <= nameLengthMax) this.#keys.set(name.split('/').join('/'), key)
+    if (name.length <= nameLengthMax) this.#keys.set(name, key)
     return key
   }
 

@@ -14,6 +14,7 @@ import { erasureRead } from './mutant-erasure/read.ts'
 import { erasureRepair } from './mutant-erasure/repair.ts'
 import { erasureSeal } from './mutant-erasure/seal.ts'
 import { lifecycle } from './mutant-lifecycle.ts'
+import { login } from './mutant-login.ts'
 import { wire } from './mutant-wire.ts'
 import { incidents, repair } from './mutant-repair.ts'
 import { volumes } from './mutant-volumes.ts'
@@ -440,6 +441,7 @@ export const mutants: readonly Mutant[] = [
   ...uploads,
   ...usage,
   ...volumes,
+  ...login,
   ...erasureCombine,
   ...erasureConvert,
   ...erasureGuard,

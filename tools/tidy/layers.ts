@@ -49,6 +49,7 @@ export const layers: Readonly<Record<string, Layer>> = {
       '@node-rs/crc32',
       '@peculiar/x509',
       '@abraham/reflection',
+      'openid-client',
     ],
   },
   sim: { folders: [...ground, 'config/types.ts', 'meta', 'storage', 'sdk', 'replication'], packages: [] },

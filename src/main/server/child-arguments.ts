@@ -140,6 +140,7 @@ export function consoleArguments(layout: Layout, assignment: Assignment, id: str
     port: addresses.consolePort,
     name: [...new Set(names)].filter((name) => isIP(name) === 0 && !name.includes('*')).join(',') || undefined,
     's3-endpoint': process.env[s3EndpointVariable] || s3Endpoint(layout, linkHost),
+    ...settings.oidc?.flags,
   })
 }
 

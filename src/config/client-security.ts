@@ -8,6 +8,7 @@
 import { StoreError } from '../model/errors.ts'
 import { sessionLimits } from '../model/access/identity.ts'
 import type { Credentials } from '../model/access/security.ts'
+import { checkedWebIdentity, webIdentityOfEnvironment, type WebIdentitySettings } from './web-identity.ts'
 
 export interface ClientCertificate {
   /** A path or PEM text. */
@@ -24,6 +25,8 @@ export interface SecuritySettings {
   readonly credentials?: Credentials | undefined
   /** A node's certificate, in place of an access key. */
   readonly certificate?: ClientCertificate | undefined
+  /** A token file, in place of an access key. Default: HOLDFAST_WEB_IDENTITY_TOKEN_FILE and HOLDFAST_ROLE_ARN. */
+  readonly webIdentity?: WebIdentitySettings | undefined
 }
 
 /** The settings of a profile or of the directory of `holdfast up`. */
@@ -135,11 +138,18 @@ export function chooseSecurity(
 ): SecuritySettings {
   const given = checkedSecurity(options)
   const ca = given.ca ?? caOfEnvironment(environment) ?? stored?.ca
-  if (given.credentials !== undefined || given.certificate !== undefined) return { ...given, ca }
+  const isIdentified = given.credentials !== undefined || given.certificate !== undefined
+  if (options.webIdentity !== undefined) {
+    if (!isIdentified) return { ca, webIdentity: checkedWebIdentity(options.webIdentity) }
+    throw new StoreError('USAGE', 'webIdentity replaces credentials and certificate: give only one of them')
+  }
+  if (isIdentified) return { ...given, ca }
   const credentials = credentialsOfEnvironment(environment)
-  return credentials === undefined ? { ...stored?.identity(), ca } : { ca, credentials }
+  if (credentials !== undefined) return { ca, credentials }
+  const webIdentity = webIdentityOfEnvironment(environment)
+  return webIdentity === undefined ? { ...stored?.identity(), ca } : { ca, webIdentity }
 }
 
-export function usesTls({ ca, credentials, certificate }: SecuritySettings): boolean {
-  return ca !== undefined || credentials !== undefined || certificate !== undefined
+export function usesTls({ ca, credentials, certificate, webIdentity }: SecuritySettings): boolean {
+  return (ca ?? credentials ?? certificate ?? webIdentity) !== undefined
 }

@@ -6,6 +6,7 @@ import { accessKeyVariable, caVariable, secretKeyVariable, sessionTokenVariable 
 import { metaOptions, storageOptions } from './options.ts'
 import { serverOptions, serverVariables } from './options/server.ts'
 import { masterKeyVariable } from './secrets.ts'
+import { roleVariable, tokenFileVariable } from './web-identity.ts'
 
 export type Environment = Readonly<Record<string, string | undefined>>
 
@@ -22,6 +23,8 @@ const otherVariables = [
   accessKeyVariable,
   secretKeyVariable,
   sessionTokenVariable,
+  tokenFileVariable,
+  roleVariable,
   masterKeyVariable,
   s3EndpointVariable,
   webhookSecretVariable,

@@ -12,6 +12,7 @@ import { type ClusterChoice, findCluster, findConnection } from './find-cluster.
 import { openStore, type StoreOptions } from './open-store.ts'
 
 export type { ClientCertificate } from '../config/client-security.ts'
+export type { WebIdentitySettings } from '../config/web-identity.ts'
 export { type ErrorCode, type ErrorDetails, isStoreError, type Outcome, StoreError } from '../model/errors.ts'
 export type * from '../sdk/api/access-types.ts'
 export type * from '../sdk/access/identity-types.ts'

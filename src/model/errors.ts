@@ -104,6 +104,7 @@ export const errorReasons = [
   'identity-expired',
   'identity-rejected',
   'provider-down',
+  'policy-too-large',
   'machine-removed',
   'key-revoked',
 ] as const

@@ -53,6 +53,7 @@ import { storeObjects } from './volumes/store-objects.ts'
 import { createVolumes } from './volumes/volumes.ts'
 import { testWrites } from './admin/write-test.ts'
 import type { WanLink } from './wan/wan-link.ts'
+import type { RenewingKey } from './roles/renewing-key.ts'
 
 const MiB = 1024 * 1024
 /**
@@ -95,6 +96,8 @@ export interface ClientOptions {
   readonly write?: WriteConcern | undefined
   /** Set if the cluster may be at another site. */
   readonly wan?: WanLink | undefined
+  /** The source of the credentials that `env.net` sends, if they expire. */
+  readonly key?: RenewingKey | undefined
   /**
    * What the client adds to the cluster's usage. `downloads`: the bytes that it reads. `gateway`: its own reports, and
    * meta nodes do not count its calls. Default: nothing.
@@ -109,7 +112,7 @@ export function createClient(ports: Env, options: ClientOptions, tuning?: Partia
   const env = wan === undefined ? ports : { ...ports, net: wan.meter(ports.net) }
   const retryMs = options.retryMs ?? metaTimesDefault.retryMs
   const chunkBytes = chunkBytesOf(options)
-  const leader = new MetaClient(env, options.meta, metaTimesOf(retryMs, options), options.members)
+  const leader = new MetaClient(env, options.meta, metaTimesOf(retryMs, options), options.members, options.key)
   leader.isGateway = options.reports === 'gateway'
   const once = options.sessions === false ? undefined : new ClientSession(env, leader)
   const reads = readsOf(options) === 'any' ? new FollowerReadClient(env, leader, options.meta) : undefined

@@ -109,7 +109,9 @@ function showUsers(users: readonly UserEntry[]): string {
   if (users.length === 0) return 'no users: "holdfast user add NAME" adds one'
   const hasGroups = users.some(({ groups }) => groups !== undefined)
   const rows = users.map((user) => [
-    user.disabled ? `${user.name} (disabled)` : user.name,
+    [user.name, user.identity && `<${showName(user.identity.displayName)}>`, user.disabled && '(disabled)']
+      .filter(Boolean)
+      .join(' '),
     String(user.keys.length),
     ...showRights(user),
     ...(hasGroups ? [user.groups?.join(', ') ?? '-'] : []),

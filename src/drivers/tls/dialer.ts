@@ -157,6 +157,10 @@ export class Dialer {
     return identity === undefined ? '' : `${identity.notBeforeMs}-${identity.notAfterMs}`
   }
 
+  get accessKeyId(): string | undefined {
+    return this.#security.credentials?.accessKeyId
+  }
+
   /** The metadata with the access key for a call of `path`. Throws UNAUTHENTICATED if no header can hold the key. */
   keyHeaders(path: string): Readonly<Record<string, string>> | undefined {
     const { credentials, relayed } = this.#security

@@ -32,7 +32,7 @@ export interface Progress {
   readonly id: string
   readonly request: RawWebRequest
   head?: RequestHead
-  operation?: Operation
+  operation?: Pick<Operation, 'name'>
   key?: SigningKey
   payload?: RequestPayload
 }

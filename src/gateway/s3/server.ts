@@ -8,9 +8,12 @@
 import { toHex } from '../../base/bytes.ts'
 import { S3Error } from '../../core/s3/errors.ts'
 import { type RequestHead, readHead, type Site } from '../../core/s3/request/head.ts'
+import { stsErrorXml } from '../../core/s3/sts/answers.ts'
+import { isStsRequest } from '../../core/s3/sts/request.ts'
 import { asStoreError } from '../../model/errors.ts'
 import type { Env } from '../../ports/env.ts'
 import type { Log } from '../../ports/log.ts'
+import { StsService } from '../sts/service.ts'
 import type { RawWebRequest, WebDownload, WebPage, WebStream } from '../../ports/web.ts'
 import { Throttled } from '../usage/request-limits.ts'
 import { addHeaders, answerOf, errorXml, xmlType } from './answers.ts'
@@ -45,6 +48,7 @@ const clientLeft = 499
 export class S3Server {
   readonly #parts: S3ServerParts
   readonly #calls: Calls
+  readonly #sts: StsService
   readonly #router: Router
   readonly #records: RequestRecords
   readonly #idPrefix: string
@@ -55,6 +59,7 @@ export class S3Server {
   constructor(parts: S3ServerParts) {
     this.#parts = parts
     this.#calls = new Calls(parts)
+    this.#sts = new StsService(parts, this.#calls)
     this.#router = new Router(parts.operations)
     this.#records = new RequestRecords(parts)
     this.#idPrefix = toHex(parts.entropy.bytes(4)).toUpperCase()
@@ -67,6 +72,7 @@ export class S3Server {
     try {
       const head = readHead(request, this.#parts.site)
       served.head = head
+      if (isStsRequest(head)) return await this.#answerSts(served, head)
       const caller = await this.#calls.authenticate(served, head)
       const operation = this.#router.route(head)
       served.operation = operation
@@ -85,6 +91,21 @@ export class S3Server {
     if (served.head?.headers['origin'] !== undefined) answer = await this.#withCors(served.head, answer)
     served.status = answer.status
     if ('body' in answer && request.method !== 'HEAD') served.sentBytes = answer.body.length
+    return answer
+  }
+
+  async #answerSts(served: Served, head: RequestHead): Promise<Answer> {
+    const response = await this.#sts.answer(served, head).catch((error: unknown): S3Response => {
+      const failure = this.#failure(served, error)
+      return { status: failure.status, body: stsErrorXml(failure, served.id) }
+    })
+    const answer = answerOf(response, {
+      ...this.#headers(served),
+      'x-amzn-requestid': served.id,
+      'content-type': 'text/xml',
+    })
+    served.status = answer.status
+    if ('body' in answer) served.sentBytes = answer.body.length
     return answer
   }
 

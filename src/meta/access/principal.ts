@@ -88,7 +88,9 @@ export function accountOf(principal: UserPrincipal | NodePrincipal): string {
 /** The name under which a principal owns ids. A key with limits has its own, because its siblings have other rights. */
 export function ownerOf(principal: UserPrincipal | NodePrincipal): string {
   const account = accountOf(principal)
-  return principal.kind === 'user' && hasLimits(principal) ? `${account}/${principal.keyId}` : account
+  return principal.kind === 'user' && hasLimits(principal)
+    ? `${account}/${principal.session?.owner ?? principal.keyId}`
+    : account
 }
 
 /** For a call that acts on the caller's own user. */

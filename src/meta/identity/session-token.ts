@@ -26,7 +26,11 @@ const sessionSchema = trailing(
       role: { tag: 2, body: struct({ login: roleLogin, isConsole: bool }) },
     }),
   }),
-  { scope: text },
+  {
+    scope: text,
+    /** Stands for the key id in `ownerOf`, so that a client's uploads survive the renewal of its key. */
+    owner: text,
+  },
 )
 export type Session = TypeOf<typeof sessionSchema>
 

@@ -1,6 +1,7 @@
 /** Limits and forms for roles, key sets and web identity tokens. No message here quotes a token. */
 
 import { isAccessName } from '../access/rules.ts'
+import { sessionLimits } from '../access/identity.ts'
 import { StoreError } from '../errors.ts'
 import { quote } from '../names.ts'
 
@@ -11,8 +12,8 @@ export const roleLimits = {
   valuesMax: 256,
   keysMax: 100,
   sessionSecondsMin: 5,
-  sessionSecondsDefault: 3_600,
-  sessionSecondsMax: 43_200,
+  sessionSecondsDefault: sessionLimits.secondsDefault,
+  sessionSecondsMax: sessionLimits.secondsMax,
   /** As in AWS. */
   tokenLengthMax: 20_000,
 } as const

@@ -18,7 +18,7 @@ import { userIdOf } from '../buckets.ts'
 import { within } from '../call/scope.ts'
 import { checkText } from '../call/validate.ts'
 import type { MetaCaller } from '../meta/calls.ts'
-import { createRoles } from '../roles/roles.ts'
+import { createRoles, webIdentityOf } from '../roles/roles.ts'
 import { createGatewayCalls } from './gateway.ts'
 import { createGroups } from './groups.ts'
 import { createKeys, keyOf, newKey } from './keys.ts'
@@ -67,6 +67,7 @@ function userOf({
   keys,
   groups = [],
   disabled,
+  identity,
 }: holdfast.v1.User.$Properties): UserEntry {
   const user = name ?? ''
   return {
@@ -77,6 +78,7 @@ function userOf({
     keys: (keys ?? []).map((key) => keyOf(user, key)),
     ...(groups.length > 0 && { groups }),
     ...(disabled && { disabled }),
+    ...(identity && { identity: webIdentityOf(identity) }),
   }
 }
 

@@ -13,7 +13,7 @@ import type {
 } from '../access/identity-types.ts'
 import type { BucketDetails } from './bucket-types.ts'
 import type { CallLimits } from './call-limits.ts'
-import type { Roles } from '../roles/types.ts'
+import type { Roles, WebIdentity } from '../roles/types.ts'
 
 export type { Credentials, Grant, GrantLevel, NodeRole, SecurityMode }
 
@@ -45,6 +45,8 @@ export interface UserEntry {
   /** Absent if it is in no group. */
   readonly groups?: readonly string[]
   readonly disabled?: true
+  /** Only for a user that a login created. */
+  readonly identity?: WebIdentity
 }
 
 /** A new key. The cluster never shows its secret again. */

@@ -111,7 +111,7 @@ export class Link {
     return this.#closed !== undefined
   }
 
-  /** True if the process has got a new certificate. The node refuses this stream once the old one expires or is revoked. */
+  /** True if the client has a new certificate or key. The node refuses this stream once the old one ends. */
   get hasOldCertificate(): boolean {
     return this.#certificateId !== this.#net.certificateId?.()
   }

@@ -1,11 +1,12 @@
 /** Implements `store.access.roles`. */
 
-import { checkAccessName } from '../../model/access/rules.ts'
-import { StoreError } from '../../model/errors.ts'
+import { checkSessionSeconds, sessionLimits } from '../../model/access/identity.ts'
+import type { StoreError } from '../../model/errors.ts'
 import { checkedToken, roleArn, roleNameOf, roleNotFound } from '../../model/roles/rules.ts'
 import { checkedRole, type StoredRoleSettings } from '../../model/roles/settings.ts'
 import type { Env } from '../../ports/env.ts'
-import { type holdfast, v1 } from '../../wire/messages.ts'
+import type { holdfast } from '../../wire/messages.ts'
+import { afterUnknown, checkName, documentText } from '../access/values.ts'
 import { within } from '../call/scope.ts'
 import { checkText } from '../call/validate.ts'
 import type { MetaCaller } from '../meta/calls.ts'
@@ -13,11 +14,6 @@ import type { ExchangeOptions, RoleEntry, Roles, RoleSession, WebIdentity } from
 
 /** The leader may wait 5 s for the provider. */
 const exchangeAttemptMs = 8_000
-
-function checkName(name: unknown): void {
-  checkText(name, 'the role name')
-  checkAccessName(name, 'role')
-}
 
 function entryOf({ name, revision, settings, isUserRemoved }: holdfast.v1.Role): RoleEntry {
   return { name, arn: roleArn(name), revision, settings: JSON.parse(settings) as StoredRoleSettings, isUserRemoved }
@@ -28,17 +24,23 @@ export function webIdentityOf(sent: holdfast.v1.WebIdentity.$Properties | null |
 }
 
 function requestOf(token: string, options: ExchangeOptions): holdfast.v1.ExchangeTokenRequest.$Properties {
-  const { role, durationSeconds, policy, sourceIp = '' } = options
+  const { role, durationSeconds = sessionLimits.secondsDefault, policy, client } = options
+  const { sessionName = '', renewalSecret = '' } = options
   checkText(token, 'the web identity token')
   if (role !== undefined) checkText(role, 'the role')
-  if (policy !== undefined) checkText(policy, 'the policy')
-  if (policy === '') throw new StoreError('INVALID_ARGUMENT', 'the policy is empty: give one, or omit it')
+  checkSessionSeconds(durationSeconds)
+  checkText(sessionName, 'the session name')
+  checkText(renewalSecret, 'the renewal secret')
   return {
     token: checkedToken(token),
     role: role === undefined ? '' : roleNameOf(role),
-    durationSeconds: durationSeconds ?? 0,
-    policy: policy ?? '',
-    sourceIp,
+    policy: policy === undefined ? null : documentText(policy),
+    ...(client && {
+      client: { sourceIp: client.sourceIp ?? '', isTls: client.isTls, tlsVersion: client.tlsVersion ?? '' },
+    }),
+    durationSeconds,
+    sessionName,
+    renewalSecret,
   }
 }
 
@@ -53,12 +55,12 @@ export function createRoles({ clock }: Env, meta: MetaCaller): Roles {
   return {
     put: (name, settings, options = {}) =>
       within(clock, options, 'put the role', async (signal) => {
-        checkName(name)
+        checkName(name, 'role')
         await meta.call('putRole', { name, settings: JSON.stringify(checkedRole(settings)) }, { signal })
       }),
     get: (name, options = {}) =>
       within(clock, options, 'get the role', async (signal) => {
-        checkName(name)
+        checkName(name, 'role')
         const [first] = (await meta.call('listRoles', { name }, { signal })).roles
         if (first?.name !== name) throw roleNotFound(name)
         return entryOf(first)
@@ -76,15 +78,13 @@ export function createRoles({ clock }: Env, meta: MetaCaller): Roles {
       }),
     remove: (name, options = {}) =>
       within(clock, options, 'remove the role', async (signal) => {
-        checkName(name)
-        const afterUnknown = ({ code }: StoreError): holdfast.v1.Empty | undefined =>
-          code === 'NOT_FOUND' ? new v1.Empty() : undefined
+        checkName(name, 'role')
         await meta.call('deleteRole', { name }, { signal, afterUnknown })
       }),
     exchange: (token, options = {}) =>
       within(clock, options, 'exchange the web identity token', async (signal) => {
         const final = ({ code, details }: StoreError): boolean =>
-          details.reason === 'provider-down' || (code === 'OVERLOADED' && options.sourceIp !== undefined)
+          details.reason === 'provider-down' || (code === 'OVERLOADED' && options.client !== undefined)
         const call = { signal, final, attemptMs: exchangeAttemptMs }
         return sessionOf(await meta.call('exchangeToken', requestOf(token, options), call))
       }),

@@ -1,6 +1,7 @@
 /** The public types of roles and web identity (docs/operating/sso.md). */
 
 import type { RoleSettings, StoredRoleSettings } from '../../model/roles/settings.ts'
+import type { AssumeRoleOptions, GatewayClient } from '../access/identity-types.ts'
 import type { CallLimits } from '../api/call-limits.ts'
 
 export type { RoleSettings, StoredRoleSettings }
@@ -24,15 +25,15 @@ export interface WebIdentity {
   readonly displayName: string
 }
 
-export interface ExchangeOptions extends CallLimits {
+export interface ExchangeOptions extends AssumeRoleOptions {
   /** A name or an ARN. Default: the only role with the token's issuer and audience. */
   readonly role?: string | undefined
   /** 900 to 43,200, by default 3,600. The role's `maxSessionSeconds` shortens it. */
   readonly durationSeconds?: number | undefined
-  /** The JSON text of a policy that narrows the key. */
-  readonly policy?: string | undefined
-  /** Only for gateways: the address of the client. With it, OVERLOADED is not retried. */
-  readonly sourceIp?: string | undefined
+  /** Random text. A later key for the same text, role, subject and policy can finish the native uploads of this one. */
+  readonly renewalSecret?: string | undefined
+  /** Only for gateways. With it, OVERLOADED is not retried. */
+  readonly client?: Omit<GatewayClient, 'credentials'> | undefined
 }
 
 export interface RoleSession extends WebIdentity {

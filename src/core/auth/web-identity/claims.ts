@@ -1,11 +1,13 @@
 /** Decides whether a role admits the claims of a token whose signature is verified (identity rule 8). */
 
+import { utf8Length } from '../../../base/bytes.ts'
 import { StoreError } from '../../../model/errors.ts'
 import { quote } from '../../../model/names.ts'
 import { invalidToken, isJsonObject } from '../../../model/roles/rules.ts'
 import type { StoredRoleSettings } from '../../../model/roles/settings.ts'
 import { formatDate } from '../dates.ts'
 import { matches, parsePattern } from '../pattern.ts'
+import { policyClaims } from '../vocabulary.ts'
 
 type Claims = Readonly<Record<string, unknown>>
 
@@ -16,6 +18,8 @@ const secondsMax = 253_402_300_799
 /** OpenID Connect allows 255, but the subjects of CI services hold the name of a branch. */
 const subjectLengthMax = 512
 const displayLengthMax = 128
+/** They travel in the session token, which must fit a header. */
+const claimsBytesMax = 4_096
 
 /** Dots lead into nested claims. A name may have dots of its own, as in `kubernetes.io.namespace`. */
 function claimAt(claims: unknown, path: string): unknown {
@@ -107,4 +111,18 @@ export function mappedGroups({ groups = {}, groupsClaim }: StoredRoleSettings, c
 export function displayNameOf(claims: Claims): string {
   const names = ['email', 'preferred_username', 'name', 'sub'].flatMap((claim) => valuesOf(claims, claim))
   return (names.find((name) => name !== '') ?? '').slice(0, displayLengthMax).replaceAll(/[\p{C}\u2028\u2029]/gu, ' ')
+}
+
+/** The JSON of the claims that policies can read. None is cut short, because a Deny may depend on it. */
+export function sessionClaims(claims: Claims): string {
+  const kept: Record<string, string | string[] | undefined> = {}
+  for (const name of policyClaims) {
+    const values = name === 'groups' ? reliableValues(claims, name) : valuesOf(claims, name)
+    // Some providers embed the image.
+    if (name === 'picture' && values[0]?.startsWith('data:') === true) continue
+    kept[name] = values.length > 1 ? values : values[0]
+  }
+  const json = JSON.stringify(kept)
+  if (utf8Length(json) <= claimsBytesMax) return json
+  throw rejectedClaim(`the token's claims take more than ${claimsBytesMax} bytes: have the provider send fewer groups`)
 }

@@ -1,14 +1,24 @@
 /** Applies the commands of roles. The leader has checked settings and tokens, so nothing here calls a provider. */
 
-import { checkAccessName } from '../../../model/access/rules.ts'
+import { checkAccessName, groupNotFound } from '../../../model/access/rules.ts'
 import { roleLimits, roleNotFound } from '../../../model/roles/rules.ts'
 import { getUser } from '../access/policies.ts'
 import { getAccess, raiseEpoch } from '../access/settings.ts'
+import { addUser } from '../access/users.ts'
+import { groupKeys, groupRecord } from '../identity/schema.ts'
 import { refuse } from '../refuse.ts'
 import type { Command } from '../schema/commands.ts'
 import type { Transaction } from '../view.ts'
-import { recordLogin } from './identities.ts'
-import { roleCommands, roleKeys, roleRecord, roleTableRecord } from './schema.ts'
+import { userOfSubject } from './identities.ts'
+import {
+  type IdentityRecord,
+  identityRecord,
+  roleCommands,
+  roleKeys,
+  roleRecord,
+  roleTableRecord,
+  subjectRecord,
+} from './schema.ts'
 
 export type RoleCommand = Extract<Command, { kind: keyof typeof roleCommands }>
 
@@ -25,6 +35,9 @@ export function executeRoleCommand(tx: Transaction, command: RoleCommand): void 
 function putRole(tx: Transaction, command: Extract<Command, { kind: 'putRole' }>): void {
   const { name, settings, issuer, audience, user } = command
   const userNumber = user === '' ? 0 : getUser(tx, user).number
+  for (const group of command.groups) {
+    if (tx.get(groupKeys.group(group), groupRecord) === undefined) throw groupNotFound(group)
+  }
   const table = tx.getOr(roleKeys.table(), roleTableRecord, [])
   const head = table.find((one) => one.name === name)
   const before = head && tx.get(roleKeys.role(name), roleRecord)
@@ -48,4 +61,14 @@ function deleteRole(tx: Transaction, name: string): void {
   tx.put(roleKeys.table(), roleTableRecord, others)
   tx.del(roleKeys.role(name))
   raiseEpoch(tx)
+}
+
+/** `addUser` refuses a name that is taken, so a login never takes over a user. */
+function recordLogin(tx: Transaction, newUser: string, identity: IdentityRecord): void {
+  const known = userOfSubject(tx, identity.id)
+  if (known === undefined) {
+    addUser(tx, { name: newUser, key: [], policies: [], groups: [] })
+    tx.put(roleKeys.subject(identity.id), subjectRecord, { user: newUser })
+  }
+  tx.put(roleKeys.identity(known ?? newUser), identityRecord, identity)
 }

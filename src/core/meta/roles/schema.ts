@@ -22,7 +22,6 @@ export const roleRecord = struct({
   /** So that a new user with the same name does not inherit the role. 0 in a role with groups. */
   userNumber: uint,
 })
-export type RoleRecord = TypeOf<typeof roleRecord>
 
 export const subjectRecord = struct({ user: text })
 

@@ -5,6 +5,7 @@
 
 import { utf8Length } from '../../../base/bytes.ts'
 import { builtInDocument } from '../../../core/auth/built-in.ts'
+import { identityOf } from '../../../core/meta/roles/identities.ts'
 import { parseCheck } from '../../../core/auth/check.ts'
 import { needsVersionFour, parsePolicy } from '../../../core/auth/policy.ts'
 import type { UserRecord } from '../../../core/meta/schema/access-records.ts'
@@ -148,7 +149,17 @@ function toSetGrant({ user, grant }: holdfast.v1.SetGrantRequest, nowMs: number)
 function userOf(points: MetaPoints, name: string, user: UserRecord): holdfast.v1.User.$Properties {
   const { createdMs, policies, grants, groups = [], disabled = false } = user
   const keys = keysOf(points, name, user.keys)
-  return { name, createdMs, policies: [...policies], grants: [...grants], keys, groups: [...groups], disabled }
+  const identity = identityOf(points.records, name)
+  return {
+    name,
+    createdMs,
+    policies: [...policies],
+    grants: [...grants],
+    keys,
+    groups: [...groups],
+    disabled,
+    ...(identity && { identity }),
+  }
 }
 
 async function listUsers(

@@ -13,6 +13,7 @@ import { erasureGuard } from './mutant-erasure/guard.ts'
 import { erasureRead } from './mutant-erasure/read.ts'
 import { erasureRepair } from './mutant-erasure/repair.ts'
 import { erasureSeal } from './mutant-erasure/seal.ts'
+import { batches } from './mutant-identity/apply.ts'
 import { lifecycle } from './mutant-lifecycle.ts'
 import { login } from './mutant-login.ts'
 import { wire } from './mutant-wire.ts'
@@ -432,6 +433,7 @@ export const mutants: readonly Mutant[] = [
   ...metadata,
   ...repair,
   ...incidents,
+  ...batches,
   ...lifecycle,
   ...wire,
   ...clients,

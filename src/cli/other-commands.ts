@@ -9,6 +9,7 @@ import { addSecurityCommands } from './access/security.ts'
 import { addTokenCommands } from './access/tokens.ts'
 import { addRoleCommands } from './access/roles.ts'
 import { addUserCommands } from './access/users.ts'
+import { addApplyCommand } from './apply/apply-command.ts'
 import { addBenchCommands } from './bench/bench.ts'
 import { addBucketCommands } from './data/bucket-commands.ts'
 import { addChunkCommands } from './data/chunks.ts'
@@ -38,6 +39,7 @@ import { addDefaultsCommands } from './defaults/defaults-commands.ts'
 
 export function addOtherCommands(program: Command, surroundings: Surroundings): void {
   addBucketCommands(program, surroundings)
+  addApplyCommand(program, surroundings)
   addWatchCommand(program, surroundings)
   addChunkCommands(program, surroundings)
   addVolumeCommands(program, surroundings)

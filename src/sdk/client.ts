@@ -145,10 +145,8 @@ export function createClient(ports: Env, options: ClientOptions, tuning?: Partia
   const deps = { traces: new Traces(env), upload, commits: new Commits(upload, options.write), download }
   const objects = new Objects(deps)
   const freeing = new FreeingCommits(upload)
-  const volumes = createVolumes(
-    { ...env, objects: storeObjects(deps, objects, freeing) },
-    { write: options.write, tuning },
-  )
+  const volumeDeps = { ...env, objects: storeObjects(deps, objects, freeing) }
+  const volumes = createVolumes(volumeDeps, { write: options.write, tuning })
   let closing: Promise<void> | undefined
 
   async function closeAll(): Promise<void> {
@@ -173,7 +171,7 @@ export function createClient(ports: Env, options: ClientOptions, tuning?: Partia
     await env.net.close()
   }
 
-  return {
+  const store: Store = {
     put: objects.put.bind(objects),
     get: objects.get.bind(objects),
     head: objects.head.bind(objects),
@@ -187,6 +185,7 @@ export function createClient(ports: Env, options: ClientOptions, tuning?: Partia
     commit: objects.commit.bind(objects),
     contentTag: (body, limited = {}) =>
       within(env.clock, limited, 'read the content', (signal) => contentTag(upload, body, signal)),
+    apply: async (file, given) => (await import('./apply/apply.ts')).applyFile(env, meta, store, file, given),
     buckets: createBuckets(env, deps.traces, meta),
     uploads: createUploads(deps),
     replica: createReplica(deps),
@@ -198,6 +197,7 @@ export function createClient(ports: Env, options: ClientOptions, tuning?: Partia
     access: createAccess(env, meta),
     close: () => (closing ??= closeAll()),
   }
+  return store
 }
 
 function metaTimesOf(retryMs: number, { wan }: ClientOptions): MetaTimes {

@@ -235,6 +235,9 @@ export const metaCalls = {
   clockStatus: metaCall('ClockStatus', 'holdfast:Monitor', v1.Empty, v1.ClockStatusReply),
   confirmClock: metaCall('ConfirmClock', 'holdfast:Membership', v1.Empty, v1.ClockStatusReply),
   correctClock: metaCall('CorrectClock', 'holdfast:Membership', v1.Empty, v1.ClockStatusReply),
+  // Each call in it also needs the permission of its own row.
+  batch: metaCall('Batch', 'authenticated', v1.BatchRequest, v1.BatchReply),
+  compareSecrets: metaCall('CompareSecrets', 'holdfast:ManageAccess', v1.CompareSecretsRequest, v1.CompareSecretsReply),
   getDefaults: metaCall('GetDefaults', 'holdfast:Monitor', v1.Empty, v1.DefaultsReply),
   setDefaults: metaCall('SetDefaults', 'holdfast:ManageAccess', v1.SetDefaultsRequest, v1.DefaultsReply),
   bucketUsage: metaCall('BucketUsage', 'authenticated', v1.NameRequest, v1.UsageList),

@@ -30,7 +30,7 @@ export const layers: Readonly<Record<string, Layer>> = {
   telemetry: { folders: ground, packages: [] },
   meta: { folders: [...ground, 'config/types.ts', 'telemetry'], packages: [] },
   storage: { folders: [...ground, 'config/types.ts', 'telemetry'], packages: [] },
-  sdk: { folders: [...ground, 'config/types.ts'], packages: [] },
+  sdk: { folders: [...ground, 'config/types.ts', 'config/units.ts'], packages: [] },
   drivers: {
     folders: ['base', 'model', 'ports', 'wire', 'config/types.ts'],
     packages: [

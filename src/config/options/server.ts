@@ -57,6 +57,7 @@ export const savedServerOptions: readonly ConfigOption[] = [
   ...oidcOptions,
   file('s3-config', 'configuration file with further options of "holdfast s3", such as workers and domain'),
   file('metrics-token-file', 'file with a bearer token that /metrics then requires; with it, metrics include usage'),
+  file('apply', 'file of "holdfast apply": applied at the start if it is new to this machine or has changed'),
   duration('backup-interval', '1h', secondMs, dayMs, 'time between two metadata backups'),
 ]
 

@@ -54,6 +54,11 @@ export class Field {
     return this.#child(step, (value as Record<string | number, unknown>)[step])
   }
 
+  /** The member, or else this field, as the place for a message. */
+  near(step: string | number): Field {
+    return this.at(step) ?? this
+  }
+
   #child(step: string | number, value: unknown): Field {
     return new Field(value, this.#locate, [...this.#path, step])
   }
@@ -67,8 +72,9 @@ export class Field {
   /** Refuses any other name. */
   members<Name extends string>(names: readonly Name[]): Partial<Record<Name, Field>> {
     const entries = this.entries()
+    const allowed = new Set<string>(names)
     for (const [name, field] of entries) {
-      if (names.some((known) => known === name)) continue
+      if (allowed.has(name)) continue
       const similar = names.find((known) => known.toLowerCase() === name.toLowerCase()) ?? closest(name, names)
       field.fail(`unknown field: ${similar === undefined ? `use ${names.join(', ')}` : `did you mean ${similar}?`}`)
     }

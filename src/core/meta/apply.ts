@@ -9,6 +9,7 @@ import { unreachable } from '../../base/assert.ts'
 import { SchemaError } from '../../base/schema.ts'
 import { type ErrorCode, isStoreError, type StoreError } from '../../model/errors.ts'
 import { executeAccessCommand } from './access/execute.ts'
+import { executeBatch } from './batch/execute.ts'
 import { trimFeed } from './feed/trim.ts'
 import { executeJobCommand, isJobCommand, type JobCommand } from './jobs/execute.ts'
 import { executeMachineCommand, isMachineCommand, type MachineCommand } from './machines/execute.ts'
@@ -304,6 +305,8 @@ function executeWithoutResult(tx: Transaction, command: CommandWithoutResult): v
       return abortMultipart(tx, command)
     case 'sweepUploads':
       return sweepUploads(tx, command)
+    case 'batch':
+      return executeBatch(tx, command, execute)
     case 'trimFeed':
       return trimFeed(tx, command.bucket)
     case 'setTime':

@@ -38,6 +38,7 @@ export interface ServerSettings {
   readonly s3Config: string | undefined
   /** Paths. */
   readonly certificate: WebCertificate | undefined
+  readonly applyFile: string | undefined
   readonly backupMs: number
   /** What to save for the next start. */
   readonly saved: ServerState['options']
@@ -51,6 +52,7 @@ const pathOptions = new Set([
   'oidc-ca',
   'metrics-token-file',
   's3-config',
+  'apply',
 ])
 
 function optional<T>(
@@ -153,6 +155,7 @@ export function serverSettings(given: ConfigValues, before: ServerState['options
     metricsTokenFile: optional(values, 'metrics-token-file', textOf),
     s3Config: optional(values, 's3-config', textOf),
     certificate: cert === undefined || key === undefined ? undefined : { cert, key },
+    applyFile: optional(values, 'apply', textOf),
     backupMs: numberOf(values, 'backup-interval'),
     saved,
   }

@@ -251,6 +251,8 @@ export const callRules: CallRules = {
   clockStatus: byPermission,
   confirmClock: byPermission,
   correctClock: byPermission,
+  batch: { showsRights: true },
+  compareSecrets: { readsOnly: true },
   getDefaults: byPermission,
   setDefaults: byPermission,
   ...usageRules,

@@ -268,6 +268,16 @@ export class ConnectionGuard {
     return { path: method.path, principal, host: this.#host, trace, needs, subject, readsOnly: rule.readsOnly === true }
   }
 
+  /** The guard of this connection with other parts, such as a draft of the state. */
+  fork(parts: Partial<GuardDeps>): ConnectionGuard {
+    return new Guard({ ...this.#guard.deps, ...parts }).open(this.#context)
+  }
+
+  /** Who is on the connection by the state as applied here. */
+  identify(): Identified | StoreError {
+    return this.#authenticator.current()
+  }
+
   /** Decides a long call again and again until the result is cancelled. Calls `stop` once, when it must end. */
   watch<Request, Reply>(call: GuardedCall<Request, Reply>, stop: (error: StoreError) => void): Timer {
     const { clock } = this.#guard.deps

@@ -82,7 +82,7 @@ export function stateOf(deps: EnrollmentDeps, record: MachineRecord): MachineSta
   const keys = role === 'server' ? sharedKeys(deps, authority) : []
   const certificatesTag = tagOf([toHex(machine.publicKey), machine.issuedMs, certificateMs, cert, nodes])
   const reply = {
-    stateTag: tagOf([assignment, certificatesTag, keys.map(({ id }) => id), toHex(sealedKey)]),
+    stateTag: tagOf([assignment, certificatesTag, keys, toHex(sealedKey)]),
     certificatesTag,
     assignment,
     keys,

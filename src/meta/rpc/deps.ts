@@ -33,7 +33,7 @@ export interface HandlerDeps {
   readonly env: Pick<Env, 'clock' | 'metrics' | 'hasher' | 'security'>
   readonly machine: Pick<
     MetaMachine,
-    'queries' | 'snapshotQueries' | 'lists' | 'points' | 'applied' | 'cluster' | 'dryRunCommit'
+    'queries' | 'snapshotQueries' | 'lists' | 'points' | 'applied' | 'cluster' | 'dryRunCommit' | 'peek'
   >
   readonly replicator: Pick<
     Replicator,

@@ -62,6 +62,7 @@ import { createBucketCalls } from './data/bucket-calls.ts'
 import { createCallerCalls } from './data/caller-calls.ts'
 import { createGatewayCalls } from './data/gateway-calls.ts'
 import { createEnrollmentCalls } from '../enrollment/calls.ts'
+import { createBatchCalls } from '../batch/calls.ts'
 import { createFeedCalls } from '../feed/calls.ts'
 import { createReplicaCalls } from '../replica/calls.ts'
 import { createJobCalls } from '../jobs/calls.ts'
@@ -144,6 +145,7 @@ function storedFormCalls(deps: HandlerDeps): MetaCalls {
     ...createGatewayCalls(deps, { barrier, listBuckets: (caller) => bucketList(deps, caller) }),
     ...createUploadCalls(deps, barrier),
     ...createReplicaCalls(deps, { barrier, newestImage: (caller) => newestImage(deps, caller) }),
+    ...createBatchCalls(deps, barrier, createCalls),
     ...createFeedCalls(deps, barrier),
     deleteBucket: (request, ticket, caller) => finish(write(toDeleteBucket(request, now()), ticket, caller)),
     grantLease: async (request, ticket, caller) => {

@@ -17,6 +17,7 @@ import { hostOf } from '../access/authenticate.ts'
 import { type CallRule, callRules } from '../access/call-rules.ts'
 import type { ConnectionGuard, Guard } from '../access/guard.ts'
 import type { NativeCalls } from '../usage/native-calls.ts'
+import { batchGuards } from '../batch/calls.ts'
 import { type Caller, Callers, UnaryCaller } from './callers.ts'
 import type { MemberNotices } from './member-notices.ts'
 import { Outbox } from './outbox.ts'
@@ -145,6 +146,7 @@ function answer(
   envelope?: SessionRequest,
 ): Promise<unknown> {
   caller.peer = peer
+  if (name === 'batch' && guard !== undefined) batchGuards.set(caller, guard)
   const handler = calls[name] as AnyHandler
   const trace = envelope?.trace ?? 0
   if (guard === undefined || gate.draining) {

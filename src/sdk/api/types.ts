@@ -6,6 +6,7 @@
  */
 
 import type { UsageCalls } from '../usage/types.ts'
+import type { ApplyFile, ApplyOptions, ApplyResult } from '../apply/types.ts'
 import type { Access } from './access-types.ts'
 import type { Admin } from './admin-types.ts'
 import type { BucketChange, BucketDetails, CreateBucketOptions } from './bucket-types.ts'
@@ -263,6 +264,11 @@ export interface Store extends ChangeFeed {
    * encryption refuses a source in plain text (reason `encryption-required`): use `copy`, or a put.
    */
   commit(operations: readonly CommitOperation[], options?: CallLimits): Promise<(PutResult | undefined)[]>
+  /**
+   * Makes buckets, quotas, users, groups, policies and roles match a file from `readApplyFile` or `parseApplyFile`.
+   * Applies all changes or none. Needs cluster version 4.
+   */
+  apply(file: ApplyFile, options?: ApplyOptions): Promise<ApplyResult>
   readonly buckets: Buckets
   /** Multipart uploads. */
   readonly uploads: Uploads

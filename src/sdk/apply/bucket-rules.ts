@@ -8,7 +8,7 @@ import type { CorsRule, LifecycleRule } from '../../model/objects/bucket-config.
 
 const textLengthMax = 2 ** 20
 
-function fieldOf(document: string | object, name: string): Field {
+export function jsonField(document: string | object, name: string): Field {
   const whole = new Field(document, () => name)
   if (typeof document !== 'string') return whole
   if (document.length > textLengthMax) whole.fail('it is larger than the limit of 1 MiB')
@@ -23,10 +23,10 @@ function fieldOf(document: string | object, name: string): Field {
  * Throws INVALID_ARGUMENT, with `name` in the message.
  */
 export function parseLifecycle(document: string | object, name = 'the lifecycle configuration'): LifecycleRule[] {
-  return lifecycleOfJson(fieldOf(document, name))
+  return lifecycleOfJson(jsonField(document, name))
 }
 
 /** Like `parseLifecycle`, for the JSON of `aws s3api put-bucket-cors`. */
 export function parseCors(document: string | object, name = 'the CORS configuration'): CorsRule[] {
-  return corsOfJson(fieldOf(document, name))
+  return corsOfJson(jsonField(document, name))
 }

@@ -126,6 +126,8 @@ export const matrix: Readonly<Record<string, readonly Entry[]>> = {
   'Meta/ClockStatus': [[monitors, {}]],
   'Meta/ConfirmClock': [[operators, {}]],
   'Meta/CorrectClock': [[operators, {}]],
+  'Meta/Batch': [[clients, {}]],
+  'Meta/CompareSecrets': [[admins, {}]],
   'Meta/GetDefaults': [[monitors, {}]],
   'Meta/SetDefaults': [[admins, {}]],
   'Meta/BucketUsage': [

@@ -1,3 +1,5 @@
+/** `parseLifecycle` and `parseCors`. */
+
 import { expect } from 'chai'
 import { parseCors, parseLifecycle } from '../../../src/sdk/apply/bucket-rules.ts'
 

@@ -24,6 +24,7 @@ import {
 import type { ErrorCode, ErrorReason } from '../../../model/errors.ts'
 import { diskStates, incidentKinds, modeStates, repairPresets, writeConcerns } from '../../../model/states.ts'
 import type { ChunkId, DiskNumber, NodeId } from '../../../model/ids.ts'
+import { batchCommands } from '../batch/schema.ts'
 import { feedCommands, fromClients } from '../feed/schema.ts'
 import { identityCommands } from '../identity/schema.ts'
 import { jobCommands } from '../jobs/schema.ts'
@@ -324,6 +325,7 @@ const commands = {
   ...pairingCommands,
   ...erasureCommands,
   ...accessCommands,
+  ...batchCommands,
   ...timeCommands,
   ...usageCommands,
   ...defaultsCommands,

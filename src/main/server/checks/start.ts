@@ -22,6 +22,7 @@ import { readToken } from '../../enrollment/token-file.ts'
 import { type ClusterFile, readClusterFile, serverStateName } from '../../local/cluster-file.ts'
 import { securityEntry } from '../../local/secure.ts'
 import { addressesOf, choosePlace, keepPlace } from '../addresses.ts'
+import { readStartFile, type StartFile } from '../apply-file.ts'
 import { type Layout, metaDirectory } from '../child-arguments.ts'
 import { type Presets, readPresets } from '../presets.ts'
 import { SavedState } from '../saved-state.ts'
@@ -38,6 +39,7 @@ export interface CheckedStart {
   readonly before: Enrollment | undefined
   readonly disks: readonly Disk[]
   readonly presets: Presets
+  readonly startFile: StartFile | undefined
   /** For `join`. */
   readonly token: string | undefined
   /** The given key, for `init` and `restore`. */
@@ -149,6 +151,10 @@ export async function checkStart(values: ConfigValues): Promise<CheckedStart> {
   const waitMs = portWaitMs(dir, state)
   const joined = await Enrollment.open(dir)
   const action = actionOf(settings, state, joined !== undefined)
+  // A directory with metadata belongs to a cluster, even if this command takes it over only now.
+  const isNew = joined === undefined && action !== 'restore' && !existsSync(metaDirectory(dir))
+  const startFile =
+    settings.applyFile === undefined ? undefined : readStartFile(settings.applyFile, environment, isNew, warnings)
   const isFirstMember = action === 'init' || action === 'restore'
   const token = action === 'join' ? readToken(settings.tokenFile, environment) : undefined
   const masterKey = isFirstMember ? readMasterKey(settings.masterKeyFile, environment) : undefined
@@ -166,5 +172,5 @@ export async function checkStart(values: ConfigValues): Promise<CheckedStart> {
   if (isMoving || isFirstMember) await checkReachable(layout.addresses)
   // A member needs a certificate for its new address before it can tell the cluster.
   const before = isMoving ? await Enrollment.open(dir, place) : joined
-  return { action, layout, state, before, disks, presets, token, masterKey, warnings }
+  return { action, layout, state, before, disks, presets, startFile, token, masterKey, warnings }
 }

@@ -267,7 +267,11 @@ requires(aBrowser).describe('real processes: single sign-on to the console', () 
     started.push(up)
     await untilReady(up)
     const admin = await connect({ dir })
-    await prepare(admin).finally(() => admin.close())
+    try {
+      await prepare(admin)
+    } finally {
+      await admin.close()
+    }
     await page.goto(readClusterFile(dir)?.console ?? '')
     await logIn('root')
     await page.getByText('root@team.example').waitFor()

@@ -6,7 +6,6 @@ import { request } from 'node:http'
 import { createServer } from 'node:https'
 import { expect } from 'chai'
 import { connect, type RoleSettings, type Store } from '../../src/main/index.ts'
-import { readClusterFile } from '../../src/main/local/cluster-file.ts'
 import { aBrowser, type BrowserPage, checkPage, type Opened, openBrowser } from '../support/browser.ts'
 import { testAuthority } from '../support/certificates.ts'
 import { clientId, clientSecret, TestProvider } from '../support/login/provider.ts'
@@ -266,13 +265,14 @@ requires(aBrowser).describe('real processes: single sign-on to the console', () 
     ])
     started.push(up)
     await untilReady(up)
+    expect(up.output()).to.include(urls.up)
     const admin = await connect({ dir })
     try {
       await prepare(admin)
     } finally {
       await admin.close()
     }
-    await page.goto(readClusterFile(dir)?.console ?? '')
+    await page.goto(urls.up)
     await logIn('root')
     await page.getByText('root@team.example').waitFor()
   })

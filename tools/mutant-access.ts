@@ -2,6 +2,7 @@
 
 import { limitedKeys } from './mutant-identity/keys.ts'
 import { type Finder, type Mutant, mutant } from './mutant.ts'
+import { webIdentity } from './mutant-identity/web-identity.ts'
 
 const identity: Finder = { by: 'test', file: 'test/meta/access/authenticate.test.js' }
 const isolation: Finder = { by: 'test', file: 'test/meta/access/isolation.test.js' }
@@ -13,6 +14,7 @@ const scope = 'meta/access/caller-scope.js'
 const rules = 'meta/access/call-rules.js'
 
 export const access: readonly Mutant[] = [
+  ...webIdentity,
   ...limitedKeys,
   mutant('guard: a node that is cut off keeps allowing calls', guard, identity, [
     '!this.#guard.freshness.isFresh() || ',

@@ -1,7 +1,7 @@
 /** `role put | get | ls | rm`: which tokens of an OpenID Connect provider get temporary keys. */
 
 import type { Command } from 'commander'
-import { StoreError } from '../../model/errors.ts'
+import { isStoreError, StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import { roleArn, roleLimits } from '../../model/roles/rules.ts'
 import { checkedRole } from '../../model/roles/settings.ts'
@@ -62,9 +62,17 @@ async function settingsOf(flags: PutFlags, surroundings: Surroundings): Promise<
 }
 
 async function put(run: Run, name: string, settings: RoleSettings): Promise<void> {
-  await run.store.access.roles.put(name, settings, run.limits)
+  const { roles } = run.store.access
+  // The role may be new, or the caller may lack the right to read it.
+  const before = await roles.get(name, run.limits).catch((error: unknown) => {
+    if (isStoreError(error) && (error.code === 'NOT_FOUND' || error.code === 'PERMISSION_DENIED')) return undefined
+    throw error
+  })
+  await roles.put(name, settings, run.limits)
+  const isChanged = before !== undefined && JSON.stringify(before.settings) !== JSON.stringify(settings)
+  const remark = isChanged ? '\nIts earlier sessions, and the keys that they created, have ended.' : ''
   const arn = roleArn(name)
-  run.result({ name, arn }, `stored role ${name}: ${arn}`)
+  run.result({ name, arn }, `stored role ${name}: ${arn}${remark}`)
 }
 
 function rightsOf({ settings: { user, groups = {} }, isUserRemoved }: RoleEntry): string {

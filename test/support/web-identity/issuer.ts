@@ -40,7 +40,6 @@ export class TestIssuer {
   readonly requests: string[] = []
   /** Replaces every answer. */
   fault: RequestListener | undefined
-  nowMs: () => number = Date.now
 
   async start(tls?: { readonly cert: string; readonly key: string }): Promise<this> {
     const answer: RequestListener = (request, response) => {
@@ -67,7 +66,7 @@ export class TestIssuer {
   }
 
   claims(changes: object = {}): object {
-    return { iss: this.url, aud: 'holdfast', sub: 'job:deploy', exp: Math.floor(this.nowMs() / 1000) + 300, ...changes }
+    return { iss: this.url, aud: 'holdfast', sub: 'job:deploy', exp: Math.floor(Date.now() / 1000) + 300, ...changes }
   }
 
   token(changes: object = {}): string {

@@ -14,7 +14,9 @@ describe('real processes: holdfast server --apply', () => {
   it('refuses a faulty file at the first start, and applies a good one before it is ready', async () => {
     const one = machine('one')
     writeFileSync(path(), example)
-    expect(await one.refusal([...flags, '--apply', path()])).to.match(/line \d+.*ALICE_SECRET is not set/)
+    expect(await one.refusal([...flags, '--apply', path()], { ALICE_SECRET: '' })).to.match(
+      /line \d+.*ALICE_SECRET is not set/,
+    )
     await one.start(flags, { ...environment, HOLDFAST_APPLY: path() })
     expect(await one.ok('bucket show photos')).to.match(/owner +admin\nversioning +on/)
     expect(one.running.output()).to.include('applied 8 changes').and.not.include(environment.ALICE_SECRET)

@@ -33,6 +33,7 @@ describe('the file of apply', () => {
       [`${bucket}policy: policy.json`, '{ file: PATH }'],
       [`${bucket}region: !env REGION`, 'not valid YAML'],
       [`${bucket}region: "eu`, 'not valid YAML'],
+      ['policies:\n  p:\n    Version: 17.10.2012\n    Statement: []', 'the version is unknown'],
       ['buckets:\n  logs:\n  logs:', 'appears twice'],
       [
         'policies:\n  p: { Statement: [{ Effect: Allow, Resource: "*",\n    Action: "s3:GetObjekt" }] }',

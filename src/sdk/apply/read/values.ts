@@ -94,7 +94,7 @@ export function policyOf(field: Field, references: References, parse: (text: str
     return { text, warnings: policyWarnings(parse(text)) }
   } catch (error) {
     // The parser names a place such as `Statement[1].Action`, whose line is known if the policy is written as YAML.
-    const steps = / at (Statement[\w.[\]]*)/.exec((error as Error).message)?.[1]?.match(/\w+/g) ?? []
+    const steps = / at ([A-Z][\w.[\]]*)/.exec((error as Error).message)?.[1]?.match(/\w+/g) ?? []
     const nearest = steps.reduce((at, step) => at.near(/^\d+$/.test(step) ? Number(step) : step), field)
     return nearest.check(() => {
       throw error

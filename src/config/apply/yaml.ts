@@ -135,7 +135,7 @@ class Reader {
     if (this.#source.slice(start, end).includes('\n')) {
       this.#fail(start, 'a value runs over several lines: check the colons and dashes, or use quotes')
     }
-    if (/^[\u00a0“”„‘’]|\u00a0$/.test(text))
+    if (/^[\u00a0\u2018-\u201e]|\u00a0$/.test(text))
       this.#fail(start, 'replace no-break spaces and typographic quotes with plain ones')
     return plainValue(text)
   }

@@ -26,7 +26,12 @@ function storedKeyOf(principal: Principal): string | undefined {
 function withDerivedId(deps: AccessDeps, user: number, key: holdfast.v1.AddKeyRequest['key']): typeof key {
   checkAccessKeyId(key?.id ?? '')
   const hash = cryptographyOf(deps).security.crypto.sha256(utf8(`${user}\n${key?.id}`))
-  return { ...key, id: `HF${keyText(hash.subarray(0, 18))}`, allowShortSecret: false }
+  return {
+    id: `HF${keyText(hash.subarray(0, 18))}`,
+    secret: key?.secret ?? '',
+    expiresMs: key?.expiresMs ?? 0,
+    allowShortSecret: false,
+  }
 }
 
 function toAddKey(

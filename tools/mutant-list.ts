@@ -14,6 +14,7 @@ import { erasureRead } from './mutant-erasure/read.ts'
 import { erasureRepair } from './mutant-erasure/repair.ts'
 import { erasureSeal } from './mutant-erasure/seal.ts'
 import { batches } from './mutant-identity/apply.ts'
+import { keyRing } from './mutant-identity/key-ring.ts'
 import { lifecycle } from './mutant-lifecycle.ts'
 import { login } from './mutant-login.ts'
 import { wire } from './mutant-wire.ts'
@@ -439,6 +440,7 @@ export const mutants: readonly Mutant[] = [
   ...clients,
   ...access,
   ...capabilities,
+  ...keyRing,
   ...versioning,
   ...uploads,
   ...usage,

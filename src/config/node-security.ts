@@ -9,6 +9,8 @@ export interface SecurityConfig {
   /** Undefined in mode `off`. */
   readonly tls: { readonly ca: string; readonly cert: string; readonly key: string } | undefined
   readonly masterKeyFile: string | undefined
+  /** The node writes the keys of a rotation to `masterKeyFile`. */
+  readonly storesMasterKey?: boolean
   /** The check value of the master key that the given one may replace. */
   readonly replacesMasterKey?: string
   readonly metricsTokenFile: string | undefined
@@ -51,6 +53,13 @@ function replacedKeyOf(values: ConfigValues): Pick<SecurityConfig, 'replacesMast
   )
 }
 
+function keyStoreOf(values: ConfigValues): Pick<SecurityConfig, 'storesMasterKey'> {
+  const name = 'store-master-key'
+  if (values.byName[name] === undefined || !switchOf(values, name)) return {}
+  if (values.byName['master-key-file'] !== undefined) return { storesMasterKey: true }
+  throw invalidValue(values, name, 'it needs --master-key-file')
+}
+
 /** Throws USAGE. */
 export function securityConfig(values: ConfigValues): SecurityConfig {
   const [ca, cert, key] = tlsOptions.map((name) => pathOf(values, name))
@@ -70,6 +79,7 @@ export function securityConfig(values: ConfigValues): SecurityConfig {
     tls: mode === 'off' ? undefined : tls,
     masterKeyFile: pathOf(values, 'master-key-file'),
     ...replacedKeyOf(values),
+    ...keyStoreOf(values),
     metricsTokenFile,
     ...(values.byName['admin-host'] !== undefined && { adminHost: textOf(values, 'admin-host') }),
     auditLog: pathOf(values, 'audit-log'),

@@ -36,6 +36,7 @@ import { clockSamples } from './time/report.ts'
 import { NativeCalls } from './usage/native-calls.ts'
 import { sendReport } from './usage/reports.ts'
 import { UsageSamples } from './usage/samples.ts'
+import { KeyRotation } from './keys/rotation.ts'
 
 /** How long a stop waits for calls in flight. */
 const drainMs = 2_000
@@ -93,6 +94,7 @@ class Node implements MetaNode {
   readonly #enrollment: EnrollmentService
   readonly #security: ClusterSecurity
   readonly #masterKey: MasterKeyGuard
+  readonly #rotation: KeyRotation
   /** Undefined in a simulated node, which has no guard to identify its callers. */
   readonly #meter: UsageMeter | undefined
   readonly #usage: UsageSamples
@@ -142,6 +144,7 @@ class Node implements MetaNode {
     }
     this.#replicator.onFatal(fatal)
     this.#masterKey = new MasterKeyGuard(this.#env, { machine: this.#machine, replicator: this.#replicator, fatal })
+    this.#rotation = new KeyRotation(this.#env, { ...parts, control: this.#control })
     this.#security = new ClusterSecurity(env, config, {
       machine: this.#machine,
       replicator: this.#replicator,
@@ -165,6 +168,7 @@ class Node implements MetaNode {
         minZones: this.#minZones,
         security: this.#security,
         handover: this.#handover,
+        rotation: this.#rotation,
         meter: this.#meter,
       }),
     )
@@ -186,22 +190,24 @@ class Node implements MetaNode {
     const nodes = this.#security.protect(server)
     this.#replicator.bind(nodes, (request, context) => this.#security.answer(request, context))
     this.#handover.bind(nodes)
+    this.#rotation.distribution.bind(nodes)
     this.#control.bind(capabilities.nodeControl(nodes))
   }
 
   async start(diedMs?: number): Promise<void> {
     // Check before creating anything: the directory may be a storage node's disk.
-    await readIdentity(this.#files, `start meta node ${this.#id}`)
+    const identity = await readIdentity(this.#files, `start meta node ${this.#id}`)
     // A witness has no state (docs/RULES.md, rule 8). It only redirects calls to the leader.
-    if (!this.#witness) await this.#openState()
+    if (!this.#witness) await this.#openState(identity?.joinIndex ?? 0)
     await this.#security.start()
     await this.#replicator.start(diedMs)
     this.#started = true
   }
 
-  async #openState(): Promise<void> {
+  async #openState(joinIndex: number): Promise<void> {
     await this.#machine.open()
-    this.#masterKey.start()
+    this.#masterKey.start(this.#machine.appliedIndex() < joinIndex)
+    this.#rotation.start()
     const version = this.#machine.cluster()?.version
     if (version !== undefined) this.#replicator.setVersion(version)
   }
@@ -212,6 +218,7 @@ class Node implements MetaNode {
     this.#enrollment.stop()
     this.#security.stop()
     this.#masterKey.stop()
+    this.#rotation.stop()
     this.#stopBackups()
     this.#control.current?.feedWaiters.close()
     this.#control.current?.jobs.close()

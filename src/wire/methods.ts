@@ -302,6 +302,10 @@ export const metaCalls = {
   ),
   revokeCertificate: metaCall('RevokeCertificate', 'holdfast:ManageAccess', v1.RevokedCertificate, v1.Empty),
   importAuthority: metaCall('ImportAuthority', 'holdfast:ManageAccess', v1.ImportAuthorityRequest, v1.Empty),
+  getMasterKeyStatus: metaCall('GetMasterKeyStatus', 'holdfast:Monitor', v1.Empty, v1.MasterKeyStatus),
+  rotateMasterKey: metaCall('RotateMasterKey', 'holdfast:ManageAccess', v1.RotateMasterKeyRequest, v1.MasterKeyStatus),
+  cancelKeyRotation: metaCall('CancelKeyRotation', 'holdfast:ManageAccess', v1.Empty, v1.MasterKeyStatus),
+  retireMasterKeys: metaCall('RetireMasterKeys', 'holdfast:ManageAccess', v1.Empty, v1.MasterKeyStatus),
   noteMasterKeyExport: metaCall(
     'NoteMasterKeyExport',
     'holdfast:ManageAccess',
@@ -403,6 +407,13 @@ export const raftMethods = {
   form: method(`${raft}Form`, 'unary', 'meta-node', v1.FormRequest, v1.FormReply),
   requestSurvey: method(`${raft}RequestSurvey`, 'unary', 'meta-node', v1.RequestSurveyRequest, v1.LeaderAck),
   survey: method(`${raft}Survey`, 'unary', 'meta-node', v1.SurveyRequest, v1.SurveyReply),
+  offerMasterKey: method(
+    `${raft}OfferMasterKey`,
+    'unary',
+    'meta-node',
+    v1.OfferMasterKeyRequest,
+    v1.OfferMasterKeyReply,
+  ),
   handedOver: method(`${raft}HandedOver`, 'unary', 'meta-node', v1.HandedOverRequest, v1.LeaderAck),
 }
 

@@ -73,6 +73,7 @@ import { executeUsageCommand, isUsageCommand, type UsageCommand } from './usage/
 import { type StateView, Transaction } from './view.ts'
 import { setTime } from './time/set-time.ts'
 import { type DefaultsCommand, executeDefaultsCommand, isDefaultsCommand } from './defaults/execute.ts'
+import { executeRingCommand, isRingCommand, type RingCommand } from './keys/execute.ts'
 
 interface EntryPosition {
   readonly index: number
@@ -212,6 +213,7 @@ function execute(tx: Transaction, command: Command): Reply {
       else if (isUsageCommand(command)) executeUsageCommand(tx, command)
       else if (isMachineCommand(command)) executeMachineCommand(tx, command)
       else if (isRoleCommand(command)) executeRoleCommand(tx, command)
+      else if (isRingCommand(command)) executeRingCommand(tx, command)
       else if (isMemberCommand(command)) executeMemberCommand(tx, command)
       else if (isDefaultsCommand(command)) executeDefaultsCommand(tx, command)
       else executeWithoutResult(tx, command)
@@ -249,6 +251,7 @@ type CommandWithoutResult = Exclude<
   | MachineCommand
   | RoleCommand
   | MemberCommand
+  | RingCommand
 >
 
 type ClusterKind =

@@ -76,6 +76,7 @@ export function metaArguments(
     data: metaDirectory(dir),
     peers: peers.map((peer) => `${peer.id}=${peer.address}`).join(','),
     'master-key-file': securityFiles(dir).masterKey,
+    'store-master-key': 'on',
   })
 }
 

@@ -315,7 +315,7 @@ export class Machine {
   }
 
   #followBackups(): void {
-    if (this.#isReady) this.#spawn(() => this.#backups.follow(this.#assignment))
+    if (this.#isReady) this.#spawn(() => this.#backups.follow(this.#assignment, this.#start.enrollment.sealedCaKey))
   }
 
   #content(): ClusterFile {

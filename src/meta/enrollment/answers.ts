@@ -35,7 +35,7 @@ function sharedKey(
   for (const id of [...user.keys.filter((one) => one === imported), ...user.keys.toReversed()]) {
     const record = points.accessKey(id)
     if (record === undefined || !isPlainKey(points, id, deps.env.clock.wallMs())) continue
-    const secret = revealSecret(requireSecured(deps), id, record)
+    const secret = revealSecret(requireSecured(deps).ring, id, record)
     if (secret !== undefined) return { id, secret }
   }
   return undefined
@@ -57,7 +57,8 @@ function keepingQuorum({ replicator }: EnrollmentDeps, machine: MachineRecord): 
 
 export function stateOf(deps: EnrollmentDeps, record: MachineRecord): MachineState {
   const machine = keepingQuorum(deps, record)
-  const { crypto, masterKey } = requireSecured(deps)
+  const { crypto, masterKey, check, ring } = requireSecured(deps)
+  const next = ring.byCheck(deps.machine.points.access().ring?.next[0]?.check ?? '')
   const tagOf = (facts: unknown): string => toHex(crypto.sha256(utf8(JSON.stringify(facts))).subarray(0, 16))
   const { records } = deps.machine.points
   const authority = mustHaveAuthority(records)
@@ -82,11 +83,19 @@ export function stateOf(deps: EnrollmentDeps, record: MachineRecord): MachineSta
   const keys = role === 'server' ? sharedKeys(deps, authority) : []
   const certificatesTag = tagOf([toHex(machine.publicKey), machine.issuedMs, certificateMs, cert, nodes])
   const reply = {
-    stateTag: tagOf([assignment, certificatesTag, keys, toHex(sealedKey)]),
+    stateTag: tagOf([assignment, certificatesTag, keys, toHex(sealedKey), check, next?.check]),
     certificatesTag,
     assignment,
     keys,
-    ...(member && { member: { masterKey, ca: cert, sealedCaKey: sealedKey, certificateMs } }),
+    ...(member && {
+      member: {
+        masterKey,
+        ...(next && { nextMasterKey: next.masterKey }),
+        ca: cert,
+        sealedCaKey: sealedKey,
+        certificateMs,
+      },
+    }),
   }
   return { machine, authority, nodes, reply }
 }
@@ -97,7 +106,7 @@ export function issueCertificates(
   { machine: { publicKey, issuedMs }, authority, nodes }: MachineState,
 ): Promise<holdfast.v1.NodeCertificate.$Properties[]> {
   const secured = requireSecured(deps)
-  const issuer = unsealAuthority(secured, authority)
+  const issuer = unsealAuthority(secured.ring.all(), authority)
   const validity = { notBeforeMs: issuedMs, notAfterMs: issuedMs + authority.certificateMs }
   return Promise.all(
     nodes.map(async ({ role, id: node, hosts: names }) => {

@@ -17,6 +17,8 @@ import { requireVersion } from '../rpc/proposals.ts'
 import { requireLeader } from '../rpc/propose.ts'
 import type { MetaPoints } from '../state/queries.ts'
 import { protectSecret } from '../state/secrets.ts'
+import { keyRingOf } from '../keys/ring.ts'
+import { isOlderKey } from '../../core/meta/keys/uses.ts'
 
 /** A simulated node may have no security, and then cannot store keys. */
 export type AccessDeps = HandlerDeps & { readonly env: HandlerDeps['env'] & { readonly entropy?: Entropy } }
@@ -63,12 +65,15 @@ export function newKey(
   requireLeader(deps)
   requireVersion(isVersionThreeKeyId(id) ? securityVersion : identityVersion, deps.machine.cluster()?.version)
   const { security, entropy } = cryptographyOf(deps)
-  return { id, expiresMs, ...protectSecret(security, entropy, { accessKeyId: id, secretAccessKey: secret }) }
+  const sealing = { crypto: security.crypto, ring: keyRingOf(security, deps.machine.points), entropy }
+  return { id, expiresMs, ...protectSecret(sealing, { accessKeyId: id, secretAccessKey: secret }) }
 }
 
 export function keyOf(points: MetaPoints, id: string, key: Omit<KeyRecord, 'user'>): holdfast.v1.AccessKey.$Properties {
   const { createdMs, expiresMs, masterKeyCheck, label = '', scope: policy = '', parent = '' } = key
-  const canSign = masterKeyCheck !== '' && masterKeyCheck === points.access().masterKeyCheck
+  const access = points.access()
+  const canSign =
+    masterKeyCheck !== '' && (masterKeyCheck === access.masterKeyCheck || isOlderKey(access, masterKeyCheck))
   const role = key.login?.role.name ?? ''
   return { id, createdMs, expiresMs, canSign, label, policy, parent, role, disabled: key.disabledBy !== undefined }
 }

@@ -19,6 +19,7 @@ import { jobFindings, jobSamples, numberedName } from './report.ts'
 import { decryptSecret, unreadableSecret } from './secrets.ts'
 import { settingFindings } from './setting-findings.ts'
 import { type JobFailure, JobWatch, type WatchedJob } from './watch.ts'
+import { keyRingOf } from '../keys/ring.ts'
 
 /** Long polls hold places of the node's limit on calls in flight. */
 const waitersMax = 256
@@ -127,7 +128,7 @@ export class JobControl {
     return lagOf(job, {
       nowMs,
       hasHolder: holderOf(job.lease, appliedIncarnation, nowMs) !== undefined,
-      obstacle: decryptSecret(env, job.settings) === undefined ? unreadableSecret : '',
+      obstacle: decryptSecret(keyRingOf(env.security, points), job.settings) === undefined ? unreadableSecret : '',
       // The bucket may have been deleted or replaced since.
       bucketCreatedMs: Math.min(createdMs, points.bucket(bucket)?.createdMs ?? createdMs),
       expiryWaiting: this.#owed.get(bucket),

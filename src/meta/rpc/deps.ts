@@ -11,6 +11,7 @@ import type { MetaMachine } from '../state/machine.ts'
 import type { DiskLookup } from './data/reads.ts'
 import type { Replicator } from '../common/types.ts'
 import type { ClusterTime } from '../time/cluster-time.ts'
+import type { KeyRotation } from '../keys/rotation.ts'
 
 /** A call's position in its client session. */
 export interface Ticket {
@@ -55,6 +56,8 @@ export interface HandlerDeps {
   readonly handover?: Pick<Handover, 'searches' | 'notices'>
   /** Absent where the handlers run without a node, and in a simulated one. */
   readonly meter?: Pick<UsageMeter, 'add' | 'flush'> | undefined
+  /** Absent where the handlers run without a node. */
+  readonly rotation?: KeyRotation
   /** The value of `--min-zones`. */
   readonly minZones: number
 }

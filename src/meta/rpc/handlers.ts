@@ -77,6 +77,7 @@ import { createMachineCalls } from '../control/members/calls.ts'
 import { createClaimCalls } from '../control/claims/calls.ts'
 import { createUsageCalls } from '../usage/calls.ts'
 import { createDefaultsCalls } from '../defaults/calls.ts'
+import { createMasterKeyCalls } from '../keys/calls.ts'
 
 /** Reads are answered by every node from this cluster version on. */
 const followerReadsVersion = 2
@@ -130,6 +131,7 @@ function storedFormCalls(deps: HandlerDeps): MetaCalls {
     ...createAccessCalls(deps),
     ...createSecurityCalls(deps),
     ...createEnrollmentCalls(deps, barrier),
+    ...createMasterKeyCalls(deps, barrier),
     ...createClockCalls(deps),
     ...createDefaultsCalls(deps, barrier),
     ...createClaimCalls(deps),

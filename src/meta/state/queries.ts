@@ -260,6 +260,8 @@ export interface MetaQueries extends JobQueries, StripeQueries, UploadQueries, U
   /** The names of all stored policies, sorted. */
   policyNames(): Promise<string[]>
   groupNames(): Promise<string[]>
+  /** Undecoded records, for a scan over several kinds. */
+  entries(range: KvRange & { readonly limit: number }): Promise<KvEntry[]>
   /** Client sessions by id. */
   sessions(from: string, limit: number): Promise<{ id: string; record: SessionRecord }[]>
 }
@@ -277,6 +279,7 @@ export function createQueries(current: () => KvReader): MetaQueries {
     ...single,
     ...scanQueries(current),
     ...uploads,
+    entries: (range) => scanOf(current)(range, (entry) => entry),
     ...createUsageQueries(current),
     ...createJobQueries(current),
     ...createStripeQueries(current),
@@ -409,7 +412,10 @@ async function* scanDisk(reader: KvReader, disk: DiskNumber, from: ChunkId, limi
 
 function scanQueries(
   current: () => KvReader,
-): Omit<MetaQueries, Single | keyof UsageQueries | keyof JobQueries | keyof StripeQueries | keyof UploadQueries> {
+): Omit<
+  MetaQueries,
+  Single | 'entries' | keyof UsageQueries | keyof JobQueries | keyof StripeQueries | keyof UploadQueries
+> {
   const scan = scanOf(current)
   return {
     buckets: (from, limit) =>

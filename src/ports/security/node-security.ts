@@ -38,6 +38,20 @@ export interface AuditLog {
   record(entry: AuditEntry, coalesce: boolean): void
 }
 
+/** Each write is atomic and durable, and loses no key. */
+export interface MasterKeyStore {
+  add(key: Uint8Array): Promise<void>
+  /** Makes it the key that an export and the next start find first. */
+  makeFirst(key: Uint8Array): Promise<void>
+}
+
+export interface MasterKeyFiles {
+  /** All keys that the node would have if it started now. Throws USAGE. */
+  read(): readonly Uint8Array[]
+  /** Undefined if only the operator writes the files. */
+  readonly store?: MasterKeyStore | undefined
+}
+
 export interface NodeSecurity {
   readonly crypto: Crypto
   readonly audit: AuditLog
@@ -56,8 +70,13 @@ export interface NodeSecurity {
   expiresMs(): number | undefined
   /** Of this node's certificate and each CA above it. */
   certificates?(): readonly CertificateValidity[]
-  /** 32 bytes. Only on meta nodes, and there always present unless the configured mode is `off`. */
+  /**
+   * The first key at the node's start, 32 bytes. Only on meta nodes, and there always present unless the configured mode is
+   * `off`. It may have been rotated since, so seal and derive with meta/keys/ring.ts.
+   */
   readonly masterKey: Uint8Array | undefined
+  /** If absent, `masterKey` is the only key. */
+  readonly masterKeyFiles?: MasterKeyFiles | undefined
   /** Only on a meta node that has a certificate. */
   readonly enrollment?: EnrollmentDriver | undefined
   /** Only callers with a token get the metrics, so they may hold names. */

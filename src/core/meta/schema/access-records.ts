@@ -3,21 +3,25 @@
 import { bool, bytes, fixed, list, oneOf, struct, text, trailing, type TypeOf, uint } from '../../../base/schema.ts'
 import { grantLevels } from '../../../model/access/rules.ts'
 import { nodeRoles } from '../../../model/access/security.ts'
+import { ringRecord } from '../keys/schema.ts'
 
 /** If absent, `accessDefault` applies. */
-export const accessRecord = struct({
-  /** Rises with every change of a user's rights, a key's validity, the mode or the revoked certificates. */
-  epoch: uint,
-  /** The cluster has recorded the security mode `required`. */
-  required: bool,
-  /** Identifies the master key, in hex digits. Empty until a leader with a master key records it. */
-  masterKeyCheck: text,
-  nextUser: uint,
-  users: uint,
-  policies: uint,
-  /** In a restored copy: the id of the cluster whose storage nodes hold the chunks. Otherwise empty. */
-  copyOf: text,
-})
+export const accessRecord = trailing(
+  struct({
+    /** Rises with every change of a user's rights, a key's validity, the mode or the revoked certificates. */
+    epoch: uint,
+    /** The cluster has recorded the security mode `required`. */
+    required: bool,
+    /** Identifies the master key, in hex digits. Empty until a leader with a master key records it. */
+    masterKeyCheck: text,
+    nextUser: uint,
+    users: uint,
+    policies: uint,
+    /** In a restored copy: the id of the cluster whose storage nodes hold the chunks. Otherwise empty. */
+    copyOf: text,
+  }),
+  { ring: ringRecord },
+)
 export type AccessRecord = TypeOf<typeof accessRecord>
 export const accessDefault: AccessRecord = {
   epoch: 0,

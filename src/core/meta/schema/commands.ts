@@ -47,6 +47,7 @@ import { timeCommands } from '../time/schema.ts'
 import { roleCommands } from '../roles/schema.ts'
 import { backupCommands } from './backup-claims.ts'
 import { defaultsCommands } from '../defaults/schema.ts'
+import { ringCommands } from '../keys/schema.ts'
 
 /** A replica as a storage node acknowledged it. */
 const ack = struct({ disk: uint, generation: uint })
@@ -330,6 +331,7 @@ const commands = {
   ...usageCommands,
   ...defaultsCommands,
   ...machineCommands,
+  ...ringCommands,
   ...roleCommands,
   ...memberCommands,
   ...backupCommands,

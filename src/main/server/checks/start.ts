@@ -10,7 +10,7 @@ import { environmentName } from '../../../config/environment.ts'
 import { loadConfig } from '../../../config/load.ts'
 import { metaOptions, storageOptions } from '../../../config/options.ts'
 import { serverOptions, serverVariables } from '../../../config/options/server.ts'
-import { masterKeyVariable, readMasterKey, readMetricsToken } from '../../../config/secrets.ts'
+import { masterKeyVariable, readMasterKeys, readMetricsToken } from '../../../config/secrets.ts'
 import type { ConfigValues } from '../../../config/values.ts'
 import { hashOfCertificate } from '../../../drivers/tls/issue.ts'
 import { parseCertificates, readPem } from '../../../drivers/tls/pem.ts'
@@ -43,7 +43,7 @@ export interface CheckedStart {
   /** For `join`. */
   readonly token: string | undefined
   /** The given key, for `init` and `restore`. */
-  readonly masterKey: Uint8Array | undefined
+  readonly masterKeys: readonly Uint8Array[]
   readonly warnings: readonly string[]
 }
 
@@ -157,7 +157,7 @@ export async function checkStart(values: ConfigValues): Promise<CheckedStart> {
     settings.applyFile === undefined ? undefined : readStartFile(settings.applyFile, environment, isNew, warnings)
   const isFirstMember = action === 'init' || action === 'restore'
   const token = action === 'join' ? readToken(settings.tokenFile, environment) : undefined
-  const masterKey = isFirstMember ? readMasterKey(settings.masterKeyFile, environment) : undefined
+  const masterKeys = isFirstMember ? readMasterKeys(settings.masterKeyFile, environment) : []
   if (joined !== undefined) {
     await checkSameCluster(settings, environment)
     checkUnchanged(settings, joined.assignment, state)
@@ -172,5 +172,5 @@ export async function checkStart(values: ConfigValues): Promise<CheckedStart> {
   if (isMoving || isFirstMember) await checkReachable(layout.addresses)
   // A member needs a certificate for its new address before it can tell the cluster.
   const before = isMoving ? await Enrollment.open(dir, place) : joined
-  return { action, layout, state, before, disks, presets, startFile, token, masterKey, warnings }
+  return { action, layout, state, before, disks, presets, startFile, token, masterKeys, warnings }
 }

@@ -12,13 +12,13 @@ import { type BucketChange, documentNames, settingNames } from '../../../model/o
 import { checkOwner, parseBucketChange } from '../../../model/objects/check-settings.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import { userOf } from '../../access/principal.ts'
-import { masterKeyCheck } from '../../state/secrets.ts'
 import type { Caller } from '../callers.ts'
 import type { HandlerDeps, MetaCalls, Ticket } from '../deps.ts'
 import { requireVersion } from '../proposals.ts'
 import { proposeTo, requireLeader } from '../propose.ts'
 import { toCreateBucket } from '../requests.ts'
 import { bucketNotFound } from './suggest.ts'
+import { masterKeyCheck } from '../../../model/access/master-key.ts'
 
 /** A policy that names more writers is counted as open to all, which bounds the records that one change writes. */
 const writersMax = 256

@@ -15,6 +15,7 @@ import { requestLimitOf } from '../../usage/entries.ts'
 import type { Caller } from '../callers.ts'
 import type { HandlerDeps, MetaCalls } from '../deps.ts'
 import { requireVersion } from '../proposals.ts'
+import { keyRingOf } from '../../keys/ring.ts'
 
 type GatewayCalls = Pick<
   MetaCalls,
@@ -49,7 +50,7 @@ function findKey(
   const key = points.accessKey(id)
   if (key === undefined) throw new StoreError('NOT_FOUND', 'no access key has this id')
   const identity = usable(identifyKey(points, id))
-  const secret = security && revealSecret(security, id, key)
+  const secret = revealSecret(keyRingOf(security, points), id, key)
   if (secret === undefined) throw cannotSign(id)
   return { ...identity, secret }
 }

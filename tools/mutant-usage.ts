@@ -16,6 +16,7 @@ export const usage: readonly Mutant[] = [
     'rights?.seesBucket(name) !== false',
     'true',
   ]),
+  mutant('usage: a scoped key sees its user', handlers, calls, [' && principal.scope === undefined', '']),
   mutant('usage: open metrics show names', 'meta/usage/samples.js', calls, ['metricsShowNames(env.security)', 'true']),
   mutant('usage: a user names another as the writer', 'meta/usage/writer.js', calls, [
     'return principal.number',

@@ -54,12 +54,12 @@ describe('real processes: usage', function () {
       await store.close()
     }
     await expectCounted(all())
-    expect(await a.ok('usage')).to.match(/^admin +300 B +3 +34 /m)
+    expect(await a.ok('usage')).to.match(/^admin +0 B +0 +31 .*\ns3 +300 B +3 +3 /m)
   })
 
   it('shares a limit between the workers of a gateway', async () => {
     const a = machine('a')
-    await a.ok('user limit admin 5')
+    await a.ok('user limit s3 5')
     const admittedOfFour = async (): Promise<number> =>
       (await Promise.all([1, 2, 3, 4].map(() => a.s3('GET', '/')))).filter(({ status }) => status === 200).length
     await until('both workers refuse', async () => (await admittedOfFour()) === 0)

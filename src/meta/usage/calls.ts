@@ -96,7 +96,8 @@ function visibleBuckets(entries: UsageEntry[], rights: Rights | undefined): Usag
 /** Narrows a request to what the caller may see. An empty name means all users, and undefined none. */
 function visibleUser(asked: string, { principal, rights }: Caller): string | undefined {
   if (principal.kind === 'anonymous' || rights?.allows(readAccess) === true) return asked
-  const own = userOf(principal)?.name
+  // A user's totals include buckets outside the scope of a key.
+  const own = principal.kind === 'user' && principal.scope === undefined ? principal.name : undefined
   if (asked === '' || asked === own) return own
   throw denial(principal, readAccess)
 }

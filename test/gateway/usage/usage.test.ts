@@ -89,13 +89,18 @@ describe('usage through gateways', function () {
   })
 
   it('answers SlowDown over all keys of a user, only to valid signatures, and to no other user', async () => {
-    const keys = [await addUser('carol'), await kit.store.access.keys.add('carol')]
-    expect((await holdfast('user limit carol 2')).out).to.include('2 requests a second')
+    const plain = await addUser('carol')
+    const policy = { Statement: { Effect: 'Allow', Action: 's3:*', Resource: '*' } }
+    const temporary = await kit.store.access.gateway.assumeRole({ credentials: plain, isTls: false })
+    const keys: Credentials[] = [plain, temporary, await kit.store.access.keys.add('carol', { policy })]
+    expect((await holdfast('user limit carol 3')).out).to.include('3 requests a second')
     // Its clock stands still, so no token returns.
     const gateway = await kit.addGateway({ limits: new RequestLimits(new ManualClock()) })
     const { endpoint } = gateway
-    const clients = keys.map((key) => kit.client(key, { endpoint }))
-    const forger = kit.client({ ...keys[0]!, secretAccessKey: 'not-the-secret' }, { endpoint })
+    const clients = keys.map((key) =>
+      kit.client(key, { endpoint, credentials: { ...key, sessionToken: key.sessionToken ?? '' } }),
+    )
+    const forger = kit.client({ ...plain, secretAccessKey: 'not-the-secret' }, { endpoint })
     for (const client of clients)
       expect([await list(forger), await list(client)]).to.eql(['403 SignatureDoesNotMatch', 'ok'])
     const put = new PutObjectCommand({ Bucket: await kit.bucket(), Key: 'large', Body: Buffer.alloc(1 << 20) })

@@ -70,6 +70,14 @@ describe('the usage calls', () => {
     }
   })
 
+  it('count a scoped temporary key for its user, and hide the totals of that user from it', async () => {
+    const policy = JSON.stringify({ Statement: { Effect: 'Allow', Action: 's3:PutObject', Resource: '*' } })
+    const scoped = kit.connect({ credentials: await alice.call('assumeRole', { policy }) })
+    await scoped.put('photos', 'a')
+    expect(await usageOf('userUsage', 'alice')).to.include({ objects: 1, requests: 1 })
+    expect([await namesOf(scoped, 'userUsage'), await namesOf(scoped, 'bucketUsage')]).to.eql([[], []])
+  })
+
   it('are in the metrics only of a leader that has a token (security rule 4)', async () => {
     const scrape = async (hasMetricsToken: boolean, isLoaded: boolean): Promise<string> => {
       const { env, machine, control } = kit.meta.deps

@@ -49,7 +49,11 @@ function renewingKey(
   return new RenewingKey(createNodeClock(), async (signal) => {
     const token = readWebIdentityToken(tokenFile)
     const store = createClient(await createNodeEnv({ level: 'error', clientSecurity }), options)
-    return store.access.roles.exchange(token, { role, renewalSecret, signal }).finally(() => store.close())
+    try {
+      return await store.access.roles.exchange(token, { role, renewalSecret, signal })
+    } finally {
+      await store.close()
+    }
   })
 }
 

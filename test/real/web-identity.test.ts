@@ -4,6 +4,9 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect } from 'chai'
 import { connect, type ConnectOptions, type Store } from '../../src/main/index.ts'
+import { createNodeEnv } from '../../src/main/compose.ts'
+import { loadClientSecurity } from '../../src/main/open-store.ts'
+import { MetaClient } from '../../src/sdk/meta/session.ts'
 import { TestCluster } from '../support/cluster.ts'
 import { codeOf, failureOf } from '../support/outcomes.ts'
 import { type Ended, spawnCli, until } from '../support/processes.ts'
@@ -96,6 +99,33 @@ describe('web identity for native clients', () => {
     expect(await cluster.ok(['user', 'ls'])).to.match(/sso-\w+ <ann@example.com>/)
     expect(await cluster.ok(['role', 'get', 'staff'])).to.include('groups = cn=eng,dc=example gives dev')
     expect(await cluster.ok(['role', 'ls'])).to.match(/staff .* groups dev/)
+  })
+
+  it('passes a lease only to the next key of the same client (identity rule 3)', async () => {
+    const call = { signal: new AbortController().signal }
+    async function as<T>(sub: string, renewalSecret: string, work: (meta: MetaClient) => Promise<T>): Promise<T> {
+      const { credentials } = await stranger.access.roles.exchange(issuer.token({ sub }), { role: 'ci', renewalSecret })
+      const env = await createNodeEnv({
+        clientSecurity: await loadClientSecurity({ ...cluster.security, credentials }),
+      })
+      const meta = new MetaClient(env, cluster.meta)
+      try {
+        return await work(meta)
+      } finally {
+        meta.close()
+        await env.net.close()
+      }
+    }
+    const cases = [
+      ['a', 'job:1', 'a', 'none'],
+      ['a', 'job:1', 'b', 'PERMISSION_DENIED'],
+      ['a', 'job:2', 'a', 'PERMISSION_DENIED'],
+      ['', 'job:1', '', 'PERMISSION_DENIED'],
+    ] as const
+    for (const [first, sub, second, code] of cases) {
+      const { id, ttlMs } = await as('job:1', first, (meta) => meta.call('grantLease', { ttlMs: 60_000 }, call))
+      expect(await as(sub, second, (meta) => codeOf(meta.call('renewLease', { id, ttlMs }, call)))).to.equal(code)
+    }
   })
 
   it('gets a new key after a change of the role, and none after its removal', async () => {

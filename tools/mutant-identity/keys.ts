@@ -39,7 +39,10 @@ export const limitedKeys: readonly Mutant[] = [
     'isBarred(found.principal, need.action)',
     'false',
   ]),
-  mutant('identity: sibling keys share leases', principal, sessions, ['/${principal.keyId}', '']),
+  mutant('identity: sibling keys share leases', principal, sessions, [
+    '/${principal.session?.owner ?? principal.keyId}',
+    '',
+  ]),
   mutant('identity: a token does not expire', identify, sessions, ['nowMs >= expiresMs', 'false']),
   mutant('identity: a token needs no secret', identify, sessions, [
     'crypto.equal(hash, crypto.sha256(utf8(found.secret)))',

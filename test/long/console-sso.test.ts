@@ -198,6 +198,12 @@ requires(aBrowser).describe('real processes: single sign-on to the console', () 
     await logIn('root')
     await page.getByRole('link', { name: 'Access', exact: true }).click()
     await checkPage(page, 'Users')
+    await page.getByText('ann@team.example').waitFor()
+    await press('Edit policy homes')
+    await page.locator('textarea').waitFor()
+    await press('Save')
+    expect(await alert()).to.include('Holdfast has no action "s3:HeadBucket"')
+    await press('Close')
   })
 
   it('ends a session with its role, and with its token', async () => {

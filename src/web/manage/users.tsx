@@ -1,13 +1,14 @@
 /** The Access view: users with their keys, attached policies and grants. */
 
 import type { ComponentChildren, VNode } from 'preact'
+import { useContext } from 'preact/hooks'
 import { showName } from '../../cli/format.ts'
 import type { AccessPage } from '../../console/protocol.ts'
 import type { PolicyEntry, UserEntry } from '../../sdk/api/access-types.ts'
 import { change, useQuery } from '../api.ts'
 import { Panel, Pending, showCount, Table } from '../labels.tsx'
 import { linkTo } from '../route.ts'
-import { useRights } from '../session.ts'
+import { SessionContext, useRights } from '../session.ts'
 import { Action, Choice, Field, useReload } from './forms.tsx'
 import { createKey, KeySummary, RevokeKey } from './keys.tsx'
 import { Policies } from './policies.tsx'
@@ -19,7 +20,9 @@ const levels = [
 ] as const
 
 function Expiry(): VNode {
-  return <Field label="Key expires after" name="expires" hint="For example 12h or 90d. Empty: never." />
+  const longest =
+    useContext(SessionContext).displayName === undefined ? 'never' : '90 days, the most after single sign-on'
+  return <Field label="Key expires after" name="expires" hint={`For example 12h or 90d. Empty: ${longest}.`} />
 }
 
 function optionsOf(policies: readonly PolicyEntry[]): (readonly [string, string])[] {
@@ -175,9 +178,12 @@ function Users({
   const rows = users.map((user) => ({
     key: user.name,
     cells: [
-      <a key="name" href={linkTo('access', user.name)}>
-        {user.name}
-      </a>,
+      <span key="name">
+        <a href={linkTo('access', user.name)}>{user.name}</a>
+        {user.identity !== undefined && ` ${showName(user.identity.displayName)}`}
+        {user.disabled === true && ' (disabled)'}
+      </span>,
+      user.groups?.join(', ') ?? '',
       user.policies.join(', '),
       user.grants.map((grant) => `${grant.level} on ${showName(placeOf(grant))}`).join(', '),
       showCount(user.keys.length),
@@ -188,7 +194,7 @@ function Users({
       {rows.length === 0 ? (
         <p>There are no users yet.</p>
       ) : (
-        <Table label="Users" head={['Name', 'Policies', 'Grants', 'Keys#']} rows={rows} />
+        <Table label="Users" head={['Name', 'Groups', 'Policies', 'Grants', 'Keys#']} rows={rows} />
       )}
       {canEdit && (
         <div class="pages">

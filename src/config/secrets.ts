@@ -5,7 +5,7 @@
 
 import { readdirSync } from 'node:fs'
 import { basename, dirname } from 'node:path'
-import { masterKeyBytes } from '../model/access/master-key.ts'
+import { masterKeyBytes } from '../model/access/key-ring.ts'
 import { StoreError } from '../model/errors.ts'
 import { isMissingFile, readSmallFile, UnsuitableFile } from './small-file.ts'
 

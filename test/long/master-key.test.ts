@@ -14,7 +14,7 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { expect } from 'chai'
 import { createXxHasher } from '../../src/drivers/system/hasher.ts'
 import { backupNameOf } from '../../src/main/backups/names.ts'
@@ -110,6 +110,18 @@ describe('long: a rotation of the master key with holdfast server', () => {
     await until('it is stored', () => readdirSync(folder).find(hasNewKey))
   })
 
+  it('gives the new key to a former member that has only the old one', async () => {
+    const c = machine('c')
+    const file = securityFiles(c.dir).masterKey
+    await c.stop()
+    const stored = readdirSync(dirname(file)).filter((name) => name.startsWith('master.key'))
+    for (const name of [...stored, '../meta']) rmSync(join(dirname(file), name), { recursive: true })
+    copyFileSync(path('old.key'), file)
+    await c.start()
+    await until('the new key is first', () => textOf(file) === textOf(path('new.key')))
+    await c.untilHealthy(3)
+  })
+
   for (const [name, key, wrong] of [
     ['after', 'new.key', 'old.key'],
     ['rewrapping', 'new.key', 'old.key'],
@@ -157,8 +169,8 @@ describe('long: a rotation of the master key with separate nodes', () => {
     await cluster.ok(['backup', backup])
     expect((await cluster.run(['master-key', 'rotate', next])).stderr).to.include('further line')
     appendFileSync(file, textOf(next))
-    await cluster.ok(['master-key', 'rotate', next])
-    await cluster.ok(['master-key', 'retire'])
+    expect(await cluster.run(['master-key', 'rotate', next])).to.include({ code: 0 })
+    expect(await cluster.run(['master-key', 'retire'])).to.include({ code: 0 })
     expect(textOf(file)).to.equal(`${old}\n${textOf(next)}`)
 
     writeFileSync(file, `${textOf(next)}\n${old}\n`)
@@ -168,12 +180,11 @@ describe('long: a rotation of the master key with separate nodes', () => {
     cluster.startNode('m9')
     await cluster.untilReady('m9')
     const copy = await cluster.connect({ meta: [listen] })
-    expect(
-      await copy
-        .get('photos', 'cat')
-        .then((cat) => cat.text())
-        .finally(() => copy.close()),
-    ).to.equal('meow')
+    try {
+      expect(await (await copy.get('photos', 'cat')).text()).to.equal('meow')
+    } finally {
+      await copy.close()
+    }
     await cluster.kill('m9')
     cluster.nodes.splice(cluster.nodes.indexOf(cluster.node('m9')), 1)
 

@@ -23,7 +23,7 @@ import { parseCertificates, parsePrivateKey, readPem, refused } from '../../driv
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import type { NodeRole } from '../../model/access/security.ts'
 import { makeDirectory } from '../process/directories.ts'
-import { masterKeyBytes } from '../../model/access/master-key.ts'
+import { masterKeyBytes } from '../../model/access/key-ring.ts'
 
 /** Absolute paths. */
 export interface AuthorityFiles {

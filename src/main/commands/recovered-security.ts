@@ -14,7 +14,7 @@ import { quoted } from '../../drills/schedule.ts'
 import { replaceAdvice, wrongMasterKey } from '../../meta/state/key-check.ts'
 import type { StoreError } from '../../model/errors.ts'
 import { storeMarker } from '../node/security-marker.ts'
-import { masterKeyCheck } from '../../model/access/master-key.ts'
+import { masterKeyCheck } from '../../model/access/key-ring.ts'
 import { openingKeys } from '../../core/meta/keys/uses.ts'
 
 export class RecoveredSecurity {

@@ -11,7 +11,7 @@ import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
 import { authorityFiles, readAuthority } from '../certs/directory.ts'
 import { clusterDirDefault } from '../local/cluster-file.ts'
 import { securityFiles } from '../local/security-files.ts'
-import { masterKeyCheck } from '../../model/access/master-key.ts'
+import { masterKeyCheck } from '../../model/access/key-ring.ts'
 
 export async function runImport(
   dir: string,

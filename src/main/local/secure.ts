@@ -28,7 +28,7 @@ import { authorityFiles, initCertificates, issueNodeFiles, nodeFiles } from '../
 import type { ClusterSecurity } from './cluster-file.ts'
 import { type AdminKey, readAdminKey, securityFiles } from './security-files.ts'
 import { type UpPlan, upHost } from './up-plan.ts'
-import { masterKeyBytes } from '../../model/access/master-key.ts'
+import { masterKeyBytes } from '../../model/access/key-ring.ts'
 
 /** Names the gateway's certificate and log. `s3` is the id of the third storage node. */
 export const gatewayId = 'gateway'

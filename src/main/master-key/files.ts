@@ -12,7 +12,7 @@ import { writePrivate } from '../../config/private-file.ts'
 import { readListedKeys } from '../../config/secrets.ts'
 import { changeNames } from '../../drivers/fs/files.ts'
 import { nodeCrypto } from '../../drivers/system/crypto.ts'
-import { masterKeyCheck } from '../../model/access/master-key.ts'
+import { masterKeyCheck } from '../../model/access/key-ring.ts'
 import type { MasterKeyStore } from '../../ports/security/node-security.ts'
 
 /** `publish` is as in `writePrivate`. */

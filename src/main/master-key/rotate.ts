@@ -5,7 +5,8 @@ import { existsSync, linkSync } from 'node:fs'
 import { type CommonOptions, runWithStore, type Surroundings } from '../../cli/context.ts'
 import { plural, showName, showTime } from '../../cli/format.ts'
 import { looksLikeSecret, readListedKeys } from '../../config/secrets.ts'
-import { masterKeyBytes } from '../../model/access/master-key.ts'
+import { requireVersion } from '../../meta/rpc/proposals.ts'
+import { keyRingVersion, masterKeyBytes } from '../../model/access/key-ring.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { MasterKeyStatus } from '../../sdk/master-key/types.ts'
 import { writeKeyFile } from './files.ts'
@@ -73,6 +74,7 @@ export function runRotate(
     const { masterKey } = run.store.admin
     const before = await masterKey.status(run.limits)
     if (!existsSync(file)) {
+      requireVersion(keyRingVersion, (await run.store.admin.status(run.limits)).clusterVersion)
       await createKey(file, before)
       tell(`wrote a new key to ${showName(file)}`)
     }

@@ -1,7 +1,7 @@
 /** The admin calls for a rotation of the master key. */
 
 import { checkNewMasterKey } from '../../core/meta/keys/execute.ts'
-import { keyRingVersion, masterKeyBytes, masterKeyCheck } from '../../model/access/master-key.ts'
+import { keyRingVersion, masterKeyBytes, masterKeyCheck } from '../../model/access/key-ring.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { Caller } from '../rpc/callers.ts'
 import type { HandlerDeps, MetaCalls } from '../rpc/deps.ts'

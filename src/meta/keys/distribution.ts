@@ -6,7 +6,7 @@
  */
 
 import { openingKeys } from '../../core/meta/keys/uses.ts'
-import { masterKeyCheck } from '../../model/access/master-key.ts'
+import { masterKeyCheck } from '../../model/access/key-ring.ts'
 import { asStoreError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { Env } from '../../ports/env.ts'

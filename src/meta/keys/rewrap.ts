@@ -69,7 +69,11 @@ export class RewrapScan {
     let isUsed = true
     while (isUsed) {
       const snapshot = await machine.snapshotQueries()
-      isUsed = await this.#pass(snapshot, undefined).finally(() => snapshot.close())
+      try {
+        isUsed = await this.#pass(snapshot, undefined)
+      } finally {
+        await snapshot.close()
+      }
     }
     await mustApply(context, { kind: 'finishRewrap', check })
   }

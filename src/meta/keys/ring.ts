@@ -8,7 +8,7 @@
 import { fromHex, toHex } from '../../base/bytes.ts'
 import { openingKeys } from '../../core/meta/keys/uses.ts'
 import type { AccessRecord } from '../../core/meta/schema/access-records.ts'
-import { masterKeyCheck } from '../../model/access/master-key.ts'
+import { masterKeyCheck } from '../../model/access/key-ring.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { Entropy } from '../../ports/entropy.ts'
 import type { Crypto } from '../../ports/security/crypto.ts'

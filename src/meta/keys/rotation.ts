@@ -4,7 +4,7 @@
  */
 
 import { emptyRing, rewrapKey, rewrapRecord } from '../../core/meta/keys/schema.ts'
-import { olderKeyKeptMs } from '../../model/access/master-key.ts'
+import { olderKeyKeptMs } from '../../model/access/key-ring.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import type { HealthFinding } from '../../model/health-codes.ts'
 import type { Timer } from '../../ports/clock.ts'

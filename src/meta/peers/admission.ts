@@ -12,7 +12,7 @@ import type { Env } from '../../ports/env.ts'
 import { raftMethods } from '../../wire/methods.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { isDenial } from '../security/node-guard.ts'
-import { masterKeyCheck } from '../../model/access/master-key.ts'
+import { masterKeyCheck } from '../../model/access/key-ring.ts'
 
 /** Shorter than the timeout of the leader's Hello, which waits for it. */
 const callBackTimeoutMs = 1500

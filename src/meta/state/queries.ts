@@ -410,12 +410,12 @@ async function* scanDisk(reader: KvReader, disk: DiskNumber, from: ChunkId, limi
   for await (const entry of reader.iterate({ atOnce: diskScanBatch, ...range })) yield entryOf(entry)
 }
 
-function scanQueries(
-  current: () => KvReader,
-): Omit<
+type Scans = Omit<
   MetaQueries,
   Single | 'entries' | keyof UsageQueries | keyof JobQueries | keyof StripeQueries | keyof UploadQueries
-> {
+>
+
+function scanQueries(current: () => KvReader): Scans {
   const scan = scanOf(current)
   return {
     buckets: (from, limit) =>

@@ -1,6 +1,6 @@
 /** Implements `store.admin.masterKey`. */
 
-import { masterKeyBytes, masterKeyCheck, rotationPhases } from '../../model/access/master-key.ts'
+import { masterKeyBytes, masterKeyCheck, rotationPhases } from '../../model/access/key-ring.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { Env } from '../../ports/env.ts'
 import { nameOf } from '../../wire/checks.ts'

@@ -1,6 +1,6 @@
 /** The types of `store.admin.masterKey`. Keys are named by their check values. */
 
-import type { RotationPhase } from '../../model/access/master-key.ts'
+import type { RotationPhase } from '../../model/access/key-ring.ts'
 import type { CallLimits } from '../api/call-limits.ts'
 
 export interface MasterKeyStatus {

@@ -1,3 +1,5 @@
+/** The files in which a meta node keeps its master keys. */
+
 import { mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'

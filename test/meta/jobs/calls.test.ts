@@ -10,7 +10,7 @@ import { metaMethods } from '../../../src/wire/methods.ts'
 import { codeOf, failureOf } from '../../support/outcomes.ts'
 import { MetaKit } from '../kit.ts'
 import { newRule, onSite, rule } from './site.ts'
-import { masterKeyCheck } from '../../../src/model/access/master-key.ts'
+import { masterKeyCheck } from '../../../src/model/access/key-ring.ts'
 import { KeyRing } from '../../../src/meta/keys/ring.ts'
 import { accessDefault } from '../../../src/core/meta/schema/access-records.ts'
 

@@ -1,3 +1,5 @@
+/** The check of the master key at the start of a meta node. */
+
 import { expect } from 'chai'
 import { accessDefault } from '../../../src/core/meta/schema/access-records.ts'
 import { nodeCrypto } from '../../../src/drivers/system/crypto.ts'

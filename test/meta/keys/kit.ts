@@ -8,7 +8,7 @@ import { accessDefault, type AccessRecord, accessRecord } from '../../../src/cor
 import { keys } from '../../../src/core/meta/schema/keys.ts'
 import { nodeCrypto } from '../../../src/drivers/system/crypto.ts'
 import { sealAuthority, unsealAuthority } from '../../../src/meta/enrollment/sealed-key.ts'
-import { masterKeyCheck } from '../../../src/model/access/master-key.ts'
+import { masterKeyCheck } from '../../../src/model/access/key-ring.ts'
 import type { Credentials } from '../../../src/model/access/security.ts'
 import type { Env } from '../../../src/ports/env.ts'
 import type { MasterKeyStore } from '../../../src/ports/security/node-security.ts'

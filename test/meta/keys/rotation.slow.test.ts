@@ -1,10 +1,12 @@
+/** Rotation of the master key on simulated nodes: distribution, the rewrap scan and retirement. */
+
 import assert from 'node:assert/strict'
 import { expect } from 'chai'
 import { decode } from '../../../src/base/schema.ts'
 import { rewrapKey, rewrapRecord } from '../../../src/core/meta/keys/schema.ts'
 import { nodeCrypto } from '../../../src/drivers/system/crypto.ts'
 import { KeyRing } from '../../../src/meta/keys/ring.ts'
-import { olderKeyKeptMs } from '../../../src/model/access/master-key.ts'
+import { olderKeyKeptMs } from '../../../src/model/access/key-ring.ts'
 import { MetaHost } from '../../../src/sim/cluster/meta-host.ts'
 import { metaCalls, raftMethods } from '../../../src/wire/methods.ts'
 import { chunkBytes, identityOf, metaConfig } from '../../storage/access/kit.ts'

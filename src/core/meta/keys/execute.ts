@@ -6,7 +6,7 @@
 
 import { unreachable } from '../../../base/assert.ts'
 import { emptyBytes } from '../../../base/bytes.ts'
-import { olderKeysMax } from '../../../model/access/master-key.ts'
+import { olderKeysMax } from '../../../model/access/key-ring.ts'
 import { changeAccess, getAccess, raiseEpoch, recordMasterKey } from '../access/settings.ts'
 import { noteExport } from '../machines/execute.ts'
 import { refuse } from '../refuse.ts'

@@ -21,7 +21,7 @@ import { checkEmpty } from '../checks/directories.ts'
 import type { CheckedStart } from '../checks/start.ts'
 import { joinOwnCluster, writeMasterKey } from './first-member.ts'
 import type { Setup } from './join.ts'
-import { masterKeyBytes } from '../../../model/access/master-key.ts'
+import { masterKeyBytes } from '../../../model/access/key-ring.ts'
 
 const tokenName = 'join-token'
 /** What an interrupted attempt can leave in the data directory, besides the state that marks it as ours. */

@@ -18,7 +18,7 @@ import { requireVersion } from '../proposals.ts'
 import { proposeTo, requireLeader } from '../propose.ts'
 import { toCreateBucket } from '../requests.ts'
 import { bucketNotFound } from './suggest.ts'
-import { masterKeyCheck } from '../../../model/access/master-key.ts'
+import { masterKeyCheck } from '../../../model/access/key-ring.ts'
 
 /** A policy that names more writers is counted as open to all, which bounds the records that one change writes. */
 const writersMax = 256

@@ -1,3 +1,5 @@
+/** What `apply` accepts and refuses after the switch to a new master key. */
+
 import { expect } from 'chai'
 import { fromHex } from '../../../../src/base/bytes.ts'
 import { sealedKindAt } from '../../../../src/core/meta/keys/sealed-records.ts'

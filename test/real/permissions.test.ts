@@ -48,7 +48,9 @@ describe('real processes: permissions', () => {
             return verdict === expected ? [] : [`${name}: ${verdict}, not ${expected}`]
           })
         const policy = { Statement: [allow('s3:*'), { ...Statement, Principal: undefined }] }
-        const { accessKeyId, secretAccessKey } = await free.store.access.keys.addOwn({ policy })
+        // A user for each case, because the console limits the logins of one.
+        await site.admin.access.users.addWithoutKey(bucket, { policies: ['readwrite'] })
+        const { accessKeyId, secretAccessKey } = await site.admin.access.keys.add(bucket, { policy })
         const scoped = await site.as({ accessKeyId, secretAccessKey })
         const found = [
           ...wrong(scoped, routes, 'denied'),

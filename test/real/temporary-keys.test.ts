@@ -1,6 +1,8 @@
 /** Temporary and imported keys in a secure cluster, on every route. */
 
 import * as crypto from 'node:crypto'
+import { readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { expect } from 'chai'
 import { presignUrl } from '../../src/core/s3/signature/presign.ts'
 import { allow } from '../core/auth/kit.ts'
@@ -54,7 +56,7 @@ describe('real processes: temporary keys', () => {
     const ann = await site.as(credentials)
     for (const path of ['/inside', '/inside/k', '/outside', '/outside/k']) await ann.s3('PUT', path)
     const policy = { Statement: allow('s3:*', 'inside/*', { Sid: 'x'.repeat(1_900) }) }
-    const session = await site.as(await ann.store.access.assumeRole({ policy }))
+    const session = await site.as(await ann.store.access.assumeRole({ policy, sessionName: 'job' }))
     expect(await onEveryRoute(ann, 'outside')).to.deep.equal(Array(6).fill('allowed'))
     expect(await onEveryRoute(session, 'outside')).to.deep.equal(Array(6).fill('denied'))
     expect(await onEveryRoute(session, 'inside')).to.deep.equal(Array(6).fill('allowed'))
@@ -68,5 +70,14 @@ describe('real processes: temporary keys', () => {
     expect(performance.now() - revokedMs).to.be.below(5_000)
     for (const verdict of (await onEveryRoute(session, 'inside')).slice(0, 3))
       expect(verdict).to.match(/^400 .*InvalidToken/s)
+
+    const files = readdirSync(site.dir, { recursive: true, encoding: 'utf8' }).filter((name) =>
+      /[a-z]\d*\.log$/.test(name),
+    )
+    const logs = (): string => files.map((name) => readFileSync(join(site.dir, name), 'utf8')).join('')
+    await until('a denial is audited', () =>
+      logs().includes('"parent":"ann+s3@example.org","session":"job","scoped":true'),
+    )
+    expect(logs()).to.not.contain(session.key.sessionToken)
   })
 })

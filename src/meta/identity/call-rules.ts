@@ -48,7 +48,7 @@ export const identityRules = {
   addKey: {
     needs: ({ user }: holdfast.v1.AddKeyRequest) => [user === '' ? selfService('admin:CreateServiceAccount') : manage],
     subject: ({ user, policy }: holdfast.v1.AddKeyRequest, reply?: holdfast.v1.ListKeysReply.$Properties) =>
-      `user/${reply?.user ?? user} ${keySubject(reply?.keys?.[0]?.id)}${policy ? ' scoped' : ''}`,
+      `user/${reply?.user ?? (user || '?')} ${keySubject(reply?.keys?.[0]?.id)}${policy ? ' scoped' : ''}`,
   },
   listKeys: {
     needs: ({ user, childrenOf }: holdfast.v1.ListKeysRequest, _nowMs: number, rights?: Rights) => {

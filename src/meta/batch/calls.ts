@@ -21,6 +21,7 @@ import { metaCalls } from '../../wire/methods.ts'
 import { type CallRule, callRules } from '../access/call-rules.ts'
 import type { ConnectionGuard } from '../access/guard.ts'
 import { onCluster } from '../access/rights.ts'
+import { shareKeyRing } from '../keys/ring.ts'
 import type { Caller } from '../rpc/callers.ts'
 import type { Handler, HandlerDeps, MetaCalls } from '../rpc/deps.ts'
 import { requireVersion } from '../rpc/proposals.ts'
@@ -95,6 +96,7 @@ async function runBatch(
 ): Promise<holdfast.v1.BatchReply.$Properties> {
   const { clock, security } = deps.env
   const draft = new Draft(deps.machine)
+  shareKeyRing(security, deps.machine.points, draft.machine.points)
   const handlers = callsOf(proposingTo(draft, deps))
   const held: AuditEntry[] = []
   const audit: AuditLog = {

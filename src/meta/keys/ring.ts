@@ -124,6 +124,11 @@ export function keyRingOf(security: RingSecurity | undefined, points: Points): K
   return ring
 }
 
+/** Gives a draft of the state the node's ring. A ring of its own would lack the keys that arrived since the start. */
+export function shareKeyRing(security: RingSecurity | undefined, points: Points, draft: Points): void {
+  rings.set(draft, keyRingOf(security, points))
+}
+
 /** Like `ring.current`, but throws UNAVAILABLE on a node whose key is not the cluster's. Such a node stops soon. */
 export function sealingKey(ring: KeyRing): RingKey | undefined {
   const key = ring.current()

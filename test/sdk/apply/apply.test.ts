@@ -2,6 +2,7 @@
 
 import { expect } from 'chai'
 import { StoreError } from '../../../src/model/errors.ts'
+import { newKey, onRing } from '../../meta/keys/kit.ts'
 import { runHoldfast } from '../../support/command-line.ts'
 import { failureOf } from '../../support/outcomes.ts'
 import { environment, example, fileOf, onSite } from './kit.ts'
@@ -188,6 +189,15 @@ describe('apply', () => {
       },
       { storages: 4 },
     ),
+  )
+
+  it(
+    'seals keys under a master key that was rotated since the start',
+    onRing(async ({ admin: store }) => {
+      await store.admin.masterKey.rotate(newKey)
+      await store.apply(fileOf(example))
+      expect((await store.access.keys.list('alice'))[0]?.canSign).to.equal(true)
+    }),
   )
 
   it(

@@ -6,6 +6,9 @@ import type { Store } from '../../../src/sdk/api/types.ts'
 import type { ApplyFile } from '../../../src/sdk/apply/types.ts'
 import { identityOf, SecureCluster } from '../../storage/access/kit.ts'
 
+// Virtual time would run out while the client loads it.
+await import('../../../src/sdk/apply/apply.ts')
+
 export const environment = { ALICE_SECRET: 'the-first-long-secret', OTHER: 'the-second-long-secret' }
 
 const manual = readFileSync(new URL('../../../../docs/operating/apply.md', import.meta.url), 'utf8')
@@ -29,8 +32,6 @@ export interface Site {
 
 export function onSite(test: (site: Site) => Promise<void>, { metas = 1, storages = 1 } = {}): () => Promise<void> {
   return async () => {
-    // Virtual time would run out while modules load.
-    await import('../../../src/sdk/apply/apply.ts')
     const cluster = new SecureCluster('required', metas)
     const { access, admin, buckets, usage } = await cluster.start(storages)
     const gateway = cluster.client({ tls: true, node: identityOf('gateway', 'g1') })

@@ -38,10 +38,7 @@ export const access: readonly Mutant[] = [
     'this.#guard.scopes, ownerOf(principal)',
     "this.#guard.scopes, ''",
   ]),
-  mutant('guard: a forged manifest handle is accepted', scope, isolation, [
-    'this.#shared.handles.isGenuine(handle, one)',
-    'true',
-  ]),
+  mutant('guard: a forged manifest handle is accepted', scope, isolation, ['handles.isGenuine(handle, one)', 'true']),
   mutant('guard: a copy needs no right on its source', 'meta/access/object-rules.js', isolation, [
     'needs.push(readNeed(copy.fromBucket, copy.fromKey, copy.fromVersionId))',
     'needs.push()',

@@ -68,6 +68,8 @@ describe('long: a rotation of the master key with holdfast server', () => {
     await until('the status names c', async () => (await b.cli('status')).stdout.includes('waits for meta node c'))
     expect((await b.cli(`master-key rotate ${path('third.key')}`)).stderr).to.include('under way')
     expect(existsSync(path('third.key'))).to.equal(false)
+    expect(await b.ok('master-key cancel')).to.include('rotation    none')
+    await b.ok(`master-key rotate ${path('new.key')} --no-wait`)
     await backUp('distributing', b)
     await b.withStore(async ({ admin }) => {
       const leader = (await admin.status()).meta.find(({ role }) => role === 'leader')!.id

@@ -6,6 +6,10 @@ const state: Finder = { by: 'test', file: 'test/core/meta/keys/ring.test.js' }
 const rotation: Finder = { by: 'test', file: 'test/meta/keys/rotation.slow.test.js' }
 
 export const keyRing: readonly Mutant[] = [
+  mutant('key ring: an old handle opens any manifest', 'meta/access/manifest-handles.js', rotation, [
+    '.manifest === id',
+    '.manifest !== undefined',
+  ]),
   mutant('key ring: the switch waits for no member', 'meta/keys/rotation.js', rotation, [
     ' && round.lacks.length === 0',
     '',

@@ -9,7 +9,7 @@ const keyInfos = {
   accessKey: 'holdfast access keys',
   job: 'holdfast job secrets',
   authority: 'holdfast ca key',
-  ring: 'holdfast key ring',
+  ring: 'holdfast ring keys',
 } as const
 type Use = keyof typeof keyInfos
 

@@ -72,7 +72,7 @@ import { createJobQueries, type JobQueries } from '../jobs/queries.ts'
 import { compositePage } from '../uploads/composite.ts'
 import { createUploadQueries, type UploadQueries } from '../uploads/queries.ts'
 import { type AccessPoints, createAccessPoints } from './access-points.ts'
-import { scanOf } from './scan.ts'
+import { objectRange, scanOf } from './scan.ts'
 import { createStripeQueries, type StripeQueries } from './stripe-queries.ts'
 import { noHold, timeKey, type TimeRecord, timeRecord } from '../../core/meta/time/schema.ts'
 import {
@@ -507,17 +507,6 @@ const densityMin = 4
 /** Fewer records are read one by one, because starting a scan costs several reads. */
 const scanMin = 4
 const firstId = '0'.repeat(32)
-
-function objectRange(head: Uint8Array, prefix: Uint8Array, fromKey: Uint8Array, limit: number): KvRange {
-  const join = (tail: Uint8Array): Uint8Array => {
-    const out = new Uint8Array(head.length + tail.length)
-    out.set(head)
-    out.set(tail, head.length)
-    return out
-  }
-  const end = keyAfterPrefix(join(prefix))
-  return { gte: join(fromKey), ...(end === undefined ? {} : { lt: end }), limit }
-}
 
 type GarbageEntry = ReturnType<typeof keyParts.garbage>
 export type TrashEntry = ReturnType<typeof keyParts.trash> & { readonly nextPage: number }

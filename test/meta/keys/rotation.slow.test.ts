@@ -183,6 +183,30 @@ describe('the rewrap scan', () => {
 
 describe('an older master key', () => {
   it(
+    "leaves handles that open their own object's manifest, and no other (identity rule 12)",
+    onRing(async (cluster) => {
+      await cluster.put('other', 'text')
+      const { net } = cluster.process({ tls: true, credentials: cluster.ann })
+      const [{ address }, limit] = [cluster.leader, { timeoutMs: 1000 }]
+      const { manifest } = await net.call(
+        address,
+        metaCalls.openObject,
+        { bucket, key: 'locked', canDecrypt: true },
+        limit,
+      )
+      await rotateAndRetire(cluster)
+      await net.call(address, metaCalls.manifestPage, { manifest }, limit)
+      const renamed = net.call(
+        address,
+        metaCalls.manifestPage,
+        { manifest: manifest.replace(/locked$/, 'other') },
+        limit,
+      )
+      await assert.rejects(renamed, { code: 'PERMISSION_DENIED' })
+    }),
+  )
+
+  it(
     'keeps temporary keys valid until it is retired, and a download beyond that (identity rule 12)',
     onRing(async (cluster) => {
       const { masterKey } = cluster.admin.admin

@@ -285,7 +285,7 @@ class GrpcClientDriver implements NetClient {
   }
 
   certificateId(): string | undefined {
-    return this.#dialer?.certificateId || this.#dialer?.accessKeyId
+    return this.#dialer?.certificateId
   }
 
   async close(): Promise<void> {

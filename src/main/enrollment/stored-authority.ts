@@ -9,12 +9,11 @@ import { createMachine } from '../../meta/state/machine.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { Authority } from '../../ports/security/enrollment.ts'
 import { metaStores } from '../node/meta-stores.ts'
-import { KeyRing } from '../../meta/keys/ring.ts'
 
 /** Rejects with NOT_FOUND, LOCKED while the node runs, and CONDITION_FAILED without a CA or for another master key. */
 export async function readAuthorityOffline(
   metaDir: string,
-  ...masterKeys: readonly Uint8Array[]
+  masterKey: Uint8Array,
 ): Promise<Authority & { readonly machines: readonly MachineRecord[] }> {
   const stores = metaStores(metaDir)
   if ((await readIdentity(stores.files, 'read the CA')) === undefined) {
@@ -23,8 +22,7 @@ export async function readAuthorityOffline(
   const state = createMachine(stores, undefined)
   await state.open()
   try {
-    const keys = masterKeys.flatMap((masterKey) => new KeyRing({ crypto: nodeCrypto, masterKey }, state.points).all())
-    const authority = unsealAuthority(keys, mustHaveAuthority(state.points.records))
+    const authority = unsealAuthority({ crypto: nodeCrypto, masterKey }, mustHaveAuthority(state.points.records))
     return { ...authority, machines: state.points.machines() }
   } finally {
     await state.close()

@@ -1,7 +1,6 @@
 /** The types that all handlers of the Meta service share: their signatures and their dependencies. */
 
 import type { Env } from '../../ports/env.ts'
-import type { UsageMeter } from '../../telemetry/usage-meter.ts'
 import type { metaCalls } from '../../wire/methods.ts'
 import type { ClusterSecurity } from '../security/cluster-security.ts'
 import type { Caller } from './callers.ts'
@@ -11,7 +10,6 @@ import type { MetaMachine } from '../state/machine.ts'
 import type { DiskLookup } from './data/reads.ts'
 import type { Replicator } from '../common/types.ts'
 import type { ClusterTime } from '../time/cluster-time.ts'
-import type { KeyRotation } from '../keys/rotation.ts'
 
 /** A call's position in its client session. */
 export interface Ticket {
@@ -34,7 +32,7 @@ export interface HandlerDeps {
   readonly env: Pick<Env, 'clock' | 'metrics' | 'hasher' | 'security'>
   readonly machine: Pick<
     MetaMachine,
-    'queries' | 'snapshotQueries' | 'lists' | 'points' | 'applied' | 'cluster' | 'dryRunCommit' | 'peek'
+    'queries' | 'snapshotQueries' | 'lists' | 'points' | 'applied' | 'cluster' | 'dryRunCommit'
   >
   readonly replicator: Pick<
     Replicator,
@@ -54,10 +52,6 @@ export interface HandlerDeps {
   readonly time?: ClusterTime
   /** Absent where the handlers run without a node. */
   readonly handover?: Pick<Handover, 'searches' | 'notices'>
-  /** Absent where the handlers run without a node, and in a simulated one. */
-  readonly meter?: Pick<UsageMeter, 'add' | 'flush'> | undefined
-  /** Absent where the handlers run without a node. */
-  readonly rotation?: KeyRotation
   /** The value of `--min-zones`. */
   readonly minZones: number
 }

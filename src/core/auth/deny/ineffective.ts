@@ -39,13 +39,6 @@ function findDenies({ statements }: AnyPolicy, isUser: IsUser, problemOf: typeof
 export function refuseIneffective(policy: AnyPolicy, isUser: IsUser): void {
   const [first] = findDenies(policy, isUser, statementProblem)
   if (first !== undefined) refusePolicy(first.place, `the Deny can never apply: ${first.reason}`)
-  // An S3 client shows no warning, and such a Deny could close the bucket to everyone.
-  const [blind] = findDenies(policy, isUser, ({ lackingKeys }) => lackingKeys[0])
-  if (blind === undefined) return
-  refusePolicy(
-    blind.place,
-    `Holdfast has no condition key ${quote(blind.reason)}, so the Deny would bind every caller: use aws:SourceIp, aws:username or aws:groups`,
-  )
 }
 
 function principalProblem(statement: Statement | BucketStatement, isUser: IsUser): string | undefined {
@@ -90,8 +83,7 @@ function actionProblem(statement: Statement, action: string): string | undefined
   if ('principals' in statement && /^(holdfast:|s3:(CreateBucket|ListAllMyBuckets)$)/.test(action)) {
     return `a bucket policy has no say in ${action}: deny it in a user's policy`
   }
-  const isAnywhere = exceptResources || statement.onAnyResource.includes(action)
-  if (!isAnywhere && !resources.some((pattern) => canName(pattern, action))) {
+  if (!exceptResources && !resources.some((pattern) => canName(pattern, action))) {
     return `${action} does not apply to any resource of the statement: use ${exampleResource(action)}`
   }
   const needingValue = conditions.filter((one) => !one.holds({}))

@@ -690,6 +690,19 @@ tests:
           - labels: 'ALERTS{alertname="HoldfastGatewayErrors", alertstate="firing", job="holdfast", severity="critical"}'
             value: 1
 
+  - name: 'a user exceeds its request limit'
+    interval: 1m
+    input_series:
+      - series: 'holdfast_s3_requests_total{job="holdfast",instance="g1",operation="GetObject",status="200"}'
+        values: '0+60x60'
+      - series: 'holdfast_s3_requests_total{job="holdfast",instance="g1",operation="GetObject",status="503"}'
+        values: '0+600x60'
+      - series: 'holdfast_s3_throttled_requests_total{job="holdfast",instance="g1"}'
+        values: '0+600x60'
+    promql_expr_test:
+      - expr: ALERTS{alertname="HoldfastGatewayErrors"}
+        eval_time: 32m
+
   - name: 'the link to the second site breaks, and then the replicator dies'
     interval: 1m
     input_series:

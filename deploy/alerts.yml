@@ -380,7 +380,10 @@ groups:
 
       - alert: HoldfastGatewayErrors
         expr: |
-          sum by (job) (rate(holdfast_s3_requests_total{status=~"5..",status!="501"}[5m]))
+          sum by (job) (
+            rate(holdfast_s3_requests_total{status=~"5..",status!="501"}[5m])
+              or -rate(holdfast_s3_throttled_requests_total[5m])
+          )
             / sum by (job) (rate(holdfast_s3_requests_total[5m])) > 0.05
         for: 10m
         labels:

@@ -1,6 +1,8 @@
 /** Mutants of the guard of the Meta service, and of the rules for a Deny and for names. */
 
+import { limitedKeys } from './mutant-identity/keys.ts'
 import { type Finder, type Mutant, mutant } from './mutant.ts'
+import { webIdentity } from './mutant-identity/web-identity.ts'
 
 const identity: Finder = { by: 'test', file: 'test/meta/access/authenticate.test.js' }
 const isolation: Finder = { by: 'test', file: 'test/meta/access/isolation.test.js' }
@@ -12,6 +14,8 @@ const scope = 'meta/access/caller-scope.js'
 const rules = 'meta/access/call-rules.js'
 
 export const access: readonly Mutant[] = [
+  ...webIdentity,
+  ...limitedKeys,
   mutant('guard: a node that is cut off keeps allowing calls', guard, identity, [
     '!this.#guard.freshness.isFresh() || ',
     '',
@@ -34,10 +38,7 @@ export const access: readonly Mutant[] = [
     'this.#guard.scopes, ownerOf(principal)',
     "this.#guard.scopes, ''",
   ]),
-  mutant('guard: a forged manifest handle is accepted', scope, isolation, [
-    'this.#shared.handles.isGenuine(handle, one)',
-    'true',
-  ]),
+  mutant('guard: a forged manifest handle is accepted', scope, isolation, ['handles.isGenuine(handle, one)', 'true']),
   mutant('guard: a copy needs no right on its source', 'meta/access/object-rules.js', isolation, [
     'needs.push(readNeed(copy.fromBucket, copy.fromKey, copy.fromVersionId))',
     'needs.push()',
@@ -64,7 +65,7 @@ export const access: readonly Mutant[] = [
     "request.action.startsWith('holdfast:')",
     'false',
   ]),
-  mutant('names: open metrics show a rule', 'meta/jobs/control.js', routes, [
+  mutant('names: open metrics show a rule', 'meta/security/metric-names.js', routes, [
     'security.hasMetricsToken === true',
     'true',
   ]),

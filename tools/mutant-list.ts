@@ -1,6 +1,7 @@
 /** The mutants. Each removes one safety rule by patching the compiled code, in a copy that `npm run mutants` makes. */
 
 import { access } from './mutant-access.ts'
+import { usage } from './mutant-usage.ts'
 import { uploads } from './mutant-uploads.ts'
 import { versioning } from './mutant-versions.ts'
 import { capabilities } from './mutant-capabilities.ts'
@@ -12,7 +13,10 @@ import { erasureGuard } from './mutant-erasure/guard.ts'
 import { erasureRead } from './mutant-erasure/read.ts'
 import { erasureRepair } from './mutant-erasure/repair.ts'
 import { erasureSeal } from './mutant-erasure/seal.ts'
+import { batches } from './mutant-identity/apply.ts'
+import { keyRing } from './mutant-identity/key-ring.ts'
 import { lifecycle } from './mutant-lifecycle.ts'
+import { login } from './mutant-login.ts'
 import { wire } from './mutant-wire.ts'
 import { incidents, repair } from './mutant-repair.ts'
 import { volumes } from './mutant-volumes.ts'
@@ -430,14 +434,18 @@ export const mutants: readonly Mutant[] = [
   ...metadata,
   ...repair,
   ...incidents,
+  ...batches,
   ...lifecycle,
   ...wire,
   ...clients,
   ...access,
   ...capabilities,
+  ...keyRing,
   ...versioning,
   ...uploads,
+  ...usage,
   ...volumes,
+  ...login,
   ...erasureCombine,
   ...erasureConvert,
   ...erasureGuard,

@@ -2,10 +2,14 @@
 
 import type { Command } from 'commander'
 import type { Surroundings } from './context.ts'
+import { addGroupCommands } from './access/groups.ts'
+import { addKeyCommands } from './access/keys.ts'
 import { addPolicyCommands } from './access/policies.ts'
 import { addSecurityCommands } from './access/security.ts'
 import { addTokenCommands } from './access/tokens.ts'
+import { addRoleCommands } from './access/roles.ts'
 import { addUserCommands } from './access/users.ts'
+import { addApplyCommand } from './apply/apply-command.ts'
 import { addBenchCommands } from './bench/bench.ts'
 import { addBucketCommands } from './data/bucket-commands.ts'
 import { addChunkCommands } from './data/chunks.ts'
@@ -28,12 +32,14 @@ import { addProfileCommands } from './shell/profile-commands.ts'
 import { addStatusCommands } from './admin/status.ts'
 import { addReplicationCommands } from './replication/replication-commands.ts'
 import { addWebhookCommands } from './replication/webhook.ts'
+import { addUsageCommands } from './usage/usage-commands.ts'
 import { addVolumeCommands } from './volumes/volume-commands.ts'
 import { addClockCommands } from './admin/clock.ts'
 import { addDefaultsCommands } from './defaults/defaults-commands.ts'
 
 export function addOtherCommands(program: Command, surroundings: Surroundings): void {
   addBucketCommands(program, surroundings)
+  addApplyCommand(program, surroundings)
   addWatchCommand(program, surroundings)
   addChunkCommands(program, surroundings)
   addVolumeCommands(program, surroundings)
@@ -53,9 +59,13 @@ export function addOtherCommands(program: Command, surroundings: Surroundings): 
   addRepairCommands(program, surroundings)
   addIncidentCommands(program, surroundings)
   addUserCommands(program, surroundings)
+  addGroupCommands(program, surroundings)
+  addKeyCommands(program, surroundings)
   addPolicyCommands(program, surroundings)
   addSecurityCommands(program, surroundings)
   addTokenCommands(program, surroundings)
+  addRoleCommands(program, surroundings)
+  addUsageCommands(program, surroundings)
   addReplicationCommands(program, surroundings)
   addWebhookCommands(program, surroundings)
   addBenchCommands(program, surroundings)

@@ -6,7 +6,9 @@
  */
 
 import { StoreError } from '../model/errors.ts'
+import { sessionLimits } from '../model/access/identity.ts'
 import type { Credentials } from '../model/access/security.ts'
+import { checkedWebIdentity, webIdentityOfEnvironment, type WebIdentitySettings } from './web-identity.ts'
 
 export interface ClientCertificate {
   /** A path or PEM text. */
@@ -19,10 +21,12 @@ export interface ClientCertificate {
 export interface SecuritySettings {
   /** The CA that signed the nodes' certificates, as a path or PEM text. Default: HOLDFAST_CA. */
   readonly ca?: string | undefined
-  /** A user's access key. Default: HOLDFAST_ACCESS_KEY and HOLDFAST_SECRET_KEY. */
+  /** A user's access key. Default: HOLDFAST_ACCESS_KEY, HOLDFAST_SECRET_KEY and HOLDFAST_SESSION_TOKEN. */
   readonly credentials?: Credentials | undefined
   /** A node's certificate, in place of an access key. */
   readonly certificate?: ClientCertificate | undefined
+  /** A token file, in place of an access key. Default: HOLDFAST_WEB_IDENTITY_TOKEN_FILE and HOLDFAST_ROLE_ARN. */
+  readonly webIdentity?: WebIdentitySettings | undefined
 }
 
 /** The settings of a profile or of the directory of `holdfast up`. */
@@ -43,6 +47,7 @@ type Variables = Readonly<Record<string, string | undefined>>
 export const caVariable = 'HOLDFAST_CA'
 export const accessKeyVariable = 'HOLDFAST_ACCESS_KEY'
 export const secretKeyVariable = 'HOLDFAST_SECRET_KEY'
+export const sessionTokenVariable = 'HOLDFAST_SESSION_TOKEN'
 
 /** What gRPC metadata can carry. The cluster checks the exact form. */
 const keyPattern = /^[!-~]{1,256}$/
@@ -59,6 +64,15 @@ function checkedHalf(value: unknown, name: string, otherName: string): string {
 /** Throws UNAUTHENTICATED, with the name of the half that is missing or malformed. */
 export function checkedCredentials(id: unknown, secret: unknown, idName: string, secretName: string): Credentials {
   return { accessKeyId: checkedHalf(id, idName, secretName), secretAccessKey: checkedHalf(secret, secretName, idName) }
+}
+
+/** Throws UNAUTHENTICATED. An empty token counts as none. */
+export function withToken(key: Credentials, token: unknown, name: string): Credentials {
+  const text = typeof token === 'string' ? token.trim() : (token ?? '')
+  if (text === '') return key
+  const { tokenLengthMax: max } = sessionLimits
+  if (typeof text === 'string' && text.length <= max && /^[\w-]+$/.test(text)) return { ...key, sessionToken: text }
+  throw new StoreError('UNAUTHENTICATED', `${name} is not valid: it must be up to ${max} letters, digits, "-" and "_"`)
 }
 
 /** An empty value is what an unset shell variable gives. Ignoring it could mean plain text or another identity. */
@@ -81,23 +95,35 @@ export function securityOfFlags({ ca, cert, certKey }: SecurityFlags): SecurityS
 /** Checks settings from a program or a file. Throws USAGE or UNAUTHENTICATED. */
 export function checkedSecurity({ ca, credentials, certificate }: SecuritySettings): SecuritySettings {
   // JavaScript callers may pass null.
-  const { accessKeyId, secretAccessKey } = { ...credentials }
+  const { accessKeyId, secretAccessKey, sessionToken } = { ...credentials }
   const { cert, key } = { ...certificate }
   const names = ['credentials.accessKeyId', 'credentials.secretAccessKey'] as const
   return {
     ...(ca === undefined ? {} : { ca: checkedSource(ca, 'ca') }),
-    ...(credentials === undefined ? {} : { credentials: checkedCredentials(accessKeyId, secretAccessKey, ...names) }),
+    ...(credentials === undefined
+      ? {}
+      : {
+          credentials: withToken(
+            checkedCredentials(accessKeyId, secretAccessKey, ...names),
+            sessionToken,
+            'credentials.sessionToken',
+          ),
+        }),
     ...(certificate === undefined
       ? {}
       : { certificate: { cert: checkedSource(cert, 'certificate.cert'), key: checkedSource(key, 'certificate.key') } }),
   }
 }
 
-/** Undefined if neither variable is set. Throws UNAUTHENTICATED. */
+/** Undefined if none of the variables is set. Throws UNAUTHENTICATED. */
 export function credentialsOfEnvironment(environment: Variables): Credentials | undefined {
-  const { [accessKeyVariable]: id = '', [secretKeyVariable]: secret = '' } = environment
-  if (id === '' && secret === '') return undefined
-  return checkedCredentials(id, secret, accessKeyVariable, secretKeyVariable)
+  const {
+    [accessKeyVariable]: id = '',
+    [secretKeyVariable]: secret = '',
+    [sessionTokenVariable]: token = '',
+  } = environment
+  if (id === '' && secret === '' && token === '') return undefined
+  return withToken(checkedCredentials(id, secret, accessKeyVariable, secretKeyVariable), token, sessionTokenVariable)
 }
 
 export function caOfEnvironment(environment: Variables): string | undefined {
@@ -112,11 +138,18 @@ export function chooseSecurity(
 ): SecuritySettings {
   const given = checkedSecurity(options)
   const ca = given.ca ?? caOfEnvironment(environment) ?? stored?.ca
-  if (given.credentials !== undefined || given.certificate !== undefined) return { ...given, ca }
+  const isIdentified = given.credentials !== undefined || given.certificate !== undefined
+  if (options.webIdentity !== undefined) {
+    if (!isIdentified) return { ca, webIdentity: checkedWebIdentity(options.webIdentity) }
+    throw new StoreError('USAGE', 'webIdentity replaces credentials and certificate: give only one of them')
+  }
+  if (isIdentified) return { ...given, ca }
   const credentials = credentialsOfEnvironment(environment)
-  return credentials === undefined ? { ...stored?.identity(), ca } : { ca, credentials }
+  if (credentials !== undefined) return { ca, credentials }
+  const webIdentity = webIdentityOfEnvironment(environment)
+  return webIdentity === undefined ? { ...stored?.identity(), ca } : { ca, webIdentity }
 }
 
-export function usesTls({ ca, credentials, certificate }: SecuritySettings): boolean {
-  return ca !== undefined || credentials !== undefined || certificate !== undefined
+export function usesTls({ ca, credentials, certificate, webIdentity }: SecuritySettings): boolean {
+  return (ca ?? credentials ?? certificate ?? webIdentity) !== undefined
 }

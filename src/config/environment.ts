@@ -2,10 +2,11 @@
 
 import { closest } from '../base/suggest.ts'
 import { quote } from '../model/names.ts'
-import { accessKeyVariable, caVariable, secretKeyVariable } from './client-security.ts'
+import { accessKeyVariable, caVariable, secretKeyVariable, sessionTokenVariable } from './client-security.ts'
 import { metaOptions, storageOptions } from './options.ts'
 import { serverOptions, serverVariables } from './options/server.ts'
 import { masterKeyVariable } from './secrets.ts'
+import { roleVariable, tokenFileVariable } from './web-identity.ts'
 
 export type Environment = Readonly<Record<string, string | undefined>>
 
@@ -21,6 +22,9 @@ const otherVariables = [
   caVariable,
   accessKeyVariable,
   secretKeyVariable,
+  sessionTokenVariable,
+  tokenFileVariable,
+  roleVariable,
   masterKeyVariable,
   s3EndpointVariable,
   webhookSecretVariable,

@@ -9,9 +9,13 @@ export interface SecurityConfig {
   /** Undefined in mode `off`. */
   readonly tls: { readonly ca: string; readonly cert: string; readonly key: string } | undefined
   readonly masterKeyFile: string | undefined
+  /** The node writes the keys of a rotation to `masterKeyFile`. */
+  readonly storesMasterKey?: boolean
   /** The check value of the master key that the given one may replace. */
   readonly replacesMasterKey?: string
   readonly metricsTokenFile: string | undefined
+  /** Where the HTTP port listens, if not on the node's own host. */
+  readonly adminHost?: string | undefined
   /** A path, `-` for the node's log, or undefined for the default. */
   readonly auditLog: string | undefined
   readonly auditData: boolean
@@ -49,6 +53,13 @@ function replacedKeyOf(values: ConfigValues): Pick<SecurityConfig, 'replacesMast
   )
 }
 
+function keyStoreOf(values: ConfigValues): Pick<SecurityConfig, 'storesMasterKey'> {
+  const name = 'store-master-key'
+  if (values.byName[name] === undefined || !switchOf(values, name)) return {}
+  if (values.byName['master-key-file'] !== undefined) return { storesMasterKey: true }
+  throw invalidValue(values, name, 'it needs --master-key-file')
+}
+
 /** Throws USAGE. */
 export function securityConfig(values: ConfigValues): SecurityConfig {
   const [ca, cert, key] = tlsOptions.map((name) => pathOf(values, name))
@@ -68,7 +79,9 @@ export function securityConfig(values: ConfigValues): SecurityConfig {
     tls: mode === 'off' ? undefined : tls,
     masterKeyFile: pathOf(values, 'master-key-file'),
     ...replacedKeyOf(values),
+    ...keyStoreOf(values),
     metricsTokenFile,
+    ...(values.byName['admin-host'] !== undefined && { adminHost: textOf(values, 'admin-host') }),
     auditLog: pathOf(values, 'audit-log'),
     auditData: switchOf(values, 'audit-data'),
     warnings: mode === 'off' && tls !== undefined ? [`${tlsFlags} are ignored, because the security mode is off`] : [],

@@ -52,7 +52,12 @@ function decode(bytes: Buffer): string | undefined {
 
 /** The text without its byte order mark. Throws UnsuitableFile, or the error of the file system. */
 export function readSmallFile(path: string): string {
-  const text = decode(readBounded(path))
+  return decodeText(readBounded(path))
+}
+
+/** Throws UnsuitableFile. */
+export function decodeText(bytes: Buffer): string {
+  const text = decode(bytes)
   if (text === undefined || text.includes('\0')) {
     throw new UnsuitableFile('it is not UTF-8 or UTF-16 text: save it as UTF-8')
   }

@@ -17,10 +17,18 @@ export interface Rights {
   readonly actions: readonly string[]
 }
 
+/** The key of a session. Only one from single sign-on has the other fields. */
+export interface SessionKey {
+  readonly credentials: Credentials
+  /** On the console's clock. */
+  readonly expiresMs?: number
+  readonly displayName?: string
+}
+
 export class Caller {
   readonly store: Store
   /** The session's key, which signs links. Undefined without a login. */
-  readonly credentials: Credentials | undefined
+  readonly key: SessionKey | undefined
   readonly #everyMs: number
   readonly #ended = new AbortController()
   #rights: Rights
@@ -29,9 +37,9 @@ export class Caller {
   calls = 0
 
   /** `everyMs` is the status polling interval while a page is open. */
-  constructor(store: Store, rights: Rights, everyMs: number, credentials?: Credentials) {
+  constructor(store: Store, rights: Rights, everyMs: number, key?: SessionKey) {
     this.store = store
-    this.credentials = credentials
+    this.key = key
     this.#rights = rights
     this.#everyMs = everyMs
     // Each request in progress listens. The server limits their number.

@@ -15,11 +15,10 @@ import { refusal } from './answers.ts'
 import { Caller } from './caller.ts'
 import { DrillManager } from './drills.ts'
 import { checkCaller } from './guard.ts'
-import { Login, type Transport } from './login.ts'
+import { Login, type LoginOptions, type Transport } from './login.ts'
 import { Input } from './routes/input.ts'
 import type { PageFile, Route, Shared } from './routes/route.ts'
 import { routes } from './routes/table.ts'
-import type { SessionOptions } from './sessions.ts'
 
 const everyMsDefault = 1000
 /** The first holds a policy document as a JSON string. The second applies to callers without a session. */
@@ -34,7 +33,7 @@ interface OpenCluster {
 }
 
 export interface ConsoleOptions {
-  readonly cluster: OpenCluster | SessionOptions
+  readonly cluster: OpenCluster | LoginOptions
   /** By path, `/` for the page itself. */
   readonly files: ReadonlyMap<string, PageFile>
   /** Host names that browsers may use, in addition to IP addresses and localhost. */

@@ -1,12 +1,20 @@
-/** The HTTP side of login sessions: the cookie, and the limit on failed logins. */
+/** The HTTP side of login sessions: the cookies, and the limit on failed logins. */
 
 import { asStoreError, type ErrorCode, StoreError } from '../model/errors.ts'
 import { type Credentials, type RelayedClient, tlsVersionOf } from '../model/access/security.ts'
 import type { WebPage, WebRequest } from '../ports/web.ts'
 import { json, refusal } from './answers.ts'
-import type { Caller } from './caller.ts'
+import type { Caller, SessionKey } from './caller.ts'
 import { LoginLimit } from './login-limit.ts'
 import { lifetimeMs, type SessionOptions, Sessions } from './sessions.ts'
+import { SingleSignOn, type SingleSignOnOptions, ticketMs } from './single-sign-on.ts'
+
+export interface LoginOptions extends SessionOptions {
+  readonly singleSignOn?: SingleSignOnOptions | undefined
+}
+
+/** `login` holds the ticket of a single sign-on in progress, while the browser visits another site. */
+type CookieKind = 'session' | 'login'
 
 /** How browsers reach the console. `proxy`: through a reverse proxy that terminates TLS. */
 export type Transport = 'http' | 'https' | 'proxy'
@@ -17,11 +25,18 @@ const rejections: ReadonlySet<ErrorCode> = new Set(['UNAUTHENTICATED', 'USAGE', 
 export class Login {
   readonly #sessions: Sessions
   readonly #transport: Transport
-  readonly #limit = new LoginLimit()
+  readonly #singleSignOn: SingleSignOn | undefined
+  /** Separate, so that a faulty provider cannot lock out logins by key. */
+  readonly #limits = { key: new LoginLimit(), provider: new LoginLimit() }
 
-  constructor(options: SessionOptions, transport: Transport, everyMs: number) {
+  constructor(options: LoginOptions, transport: Transport, everyMs: number) {
     this.#sessions = new Sessions(options, everyMs)
     this.#transport = transport
+    this.#singleSignOn = options.singleSignOn && new SingleSignOn(options.singleSignOn, this.#sessions.nowMs)
+  }
+
+  get hasSingleSignOn(): boolean {
+    return this.#singleSignOn !== undefined
   }
 
   callerOf(request: WebRequest): Caller | undefined {
@@ -29,23 +44,59 @@ export class Login {
   }
 
   async start(request: WebRequest, credentials: Credentials): Promise<WebPage> {
+    try {
+      return await this.#admit(request, this.#limits.key, async () => ({ credentials }))
+    } catch (error) {
+      if (!rejections.has(asStoreError(error, 'log in').code)) throw error
+      throw new StoreError('UNAUTHENTICATED', 'the access key or its secret is wrong, expired or revoked')
+    }
+  }
+
+  async beginSingleSignOn(request: WebRequest): Promise<WebPage> {
+    const { ticket, url } = await this.#flow().begin(this.#originOf(request))
+    return json({ url }, 200, this.#cookie(request, ticket, ticketMs, 'login'))
+  }
+
+  /** The request has the query of the provider's callback. */
+  finishSingleSignOn(request: WebRequest): Promise<WebPage> {
+    const flow = this.#flow()
+    return this.#admit(request, this.#limits.provider, async () => {
+      const session = await flow.finish(
+        this.#originOf(request),
+        this.#tokenOf(request, 'login'),
+        request.query,
+        request.signal,
+      )
+      const { credentials, displayName, durationSeconds } = session
+      return { credentials, displayName, expiresMs: this.#sessions.nowMs() + durationSeconds * 1000 }
+    })
+  }
+
+  #flow(): SingleSignOn {
+    if (this.#singleSignOn !== undefined) return this.#singleSignOn
+    throw new StoreError('NOT_FOUND', 'this console has no single sign-on: log in with an access key')
+  }
+
+  /** `checkCaller` has checked the host, and the provider accepts only the redirect URIs that it knows. */
+  #originOf({ headers }: WebRequest): string {
+    return `${this.#transport === 'http' ? 'http' : 'https'}://${headers['host'] ?? ''}`
+  }
+
+  async #admit(request: WebRequest, limit: LoginLimit, obtainKey: () => Promise<SessionKey>): Promise<WebPage> {
     const address = this.#addressOf(request)
-    const seconds = Math.ceil(this.#limit.begin(address, this.#sessions.nowMs()) / 1000)
+    const seconds = Math.ceil(limit.begin(address, this.#sessions.nowMs()) / 1000)
     if (seconds > 0) {
       const error = new StoreError('OVERLOADED', `too many failed logins from this address: try again in ${seconds} s`)
       return refusal(error, 429, { 'retry-after': String(seconds) })
     }
     try {
-      const token = await this.#sessions.login(credentials, this.#browserOf(request))
-      this.#limit.forgive(address)
+      const token = await this.#sessions.login(await obtainKey(), this.#browserOf(request))
+      limit.forgive(address)
       this.#sessions.logout(this.#tokenOf(request))
       return json({}, 200, this.#cookie(request, token, lifetimeMs))
     } catch (thrown) {
       const error = asStoreError(thrown, 'log in')
-      if (rejections.has(error.code)) {
-        throw new StoreError('UNAUTHENTICATED', 'the access key or its secret is wrong, expired or revoked')
-      }
-      this.#limit.forgive(address)
+      if (!rejections.has(error.code)) limit.forgive(address)
       throw error
     }
   }
@@ -74,20 +125,20 @@ export class Login {
   }
 
   /** Browsers share cookies between the ports of a host, so the name has the port. `__Host-` pins it to the host. */
-  #cookieName({ headers }: WebRequest): string {
+  #cookieName({ headers }: WebRequest, kind: CookieKind): string {
     const port = /:(\d+)$/.exec(headers['host'] ?? '')?.[1]
-    return `${this.#transport === 'http' ? '' : '__Host-'}holdfast-session${port === undefined ? '' : `-${port}`}`
+    return `${this.#transport === 'http' ? '' : '__Host-'}holdfast-${kind}${port === undefined ? '' : `-${port}`}`
   }
 
-  #tokenOf(request: WebRequest): string {
-    const start = `${this.#cookieName(request)}=`
+  #tokenOf(request: WebRequest, kind: CookieKind = 'session'): string {
+    const start = `${this.#cookieName(request, kind)}=`
     const cookies = (request.headers['cookie'] ?? '').split(';').map((cookie) => cookie.trim())
     return cookies.find((cookie) => cookie.startsWith(start))?.slice(start.length) ?? ''
   }
 
-  #cookie(request: WebRequest, token: string, forMs: number): WebPage['headers'] {
-    const attributes = `Path=/; Max-Age=${forMs / 1000}; HttpOnly; SameSite=Strict`
+  #cookie(request: WebRequest, token: string, forMs: number, kind: CookieKind = 'session'): WebPage['headers'] {
+    const attributes = `Path=/; Max-Age=${forMs / 1000}; HttpOnly; SameSite=${kind === 'session' ? 'Strict' : 'Lax'}`
     const secure = this.#transport === 'http' ? '' : '; Secure'
-    return { 'set-cookie': `${this.#cookieName(request)}=${token}; ${attributes}${secure}` }
+    return { 'set-cookie': `${this.#cookieName(request, kind)}=${token}; ${attributes}${secure}` }
   }
 }

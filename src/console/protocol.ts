@@ -10,9 +10,15 @@ import type { VersionEntry } from '../sdk/api/object-types.ts'
 import type { BucketEntry, ChunkEntry, ListEntry, ObjectDetails } from '../sdk/api/types.ts'
 import type { VolumeEntry } from '../sdk/api/volume-types.ts'
 
+/** Where a provider sends the browser back. It only serves the page, which then posts the query from its own origin. */
+export const callbackPath = '/oidc/callback'
+
 /** What the page may offer to its visitor. */
 export interface SessionView {
   readonly hasLogin: boolean
+  readonly hasSingleSignOn?: true
+  /** Only after single sign-on: what the provider calls the person. It may be empty. */
+  readonly displayName?: string
   /** True if the console offers neither changes nor downloads. */
   readonly readOnly: boolean
   /** Set if the console knows an S3 gateway, and a key to sign links with. */
@@ -112,6 +118,11 @@ export interface NodeOutcome {
   /** False if the cluster refused the action for `reason`. `force` overrides the refusal. */
   readonly done: boolean
   readonly reason: string
+}
+
+/** What a stored policy names and Holdfast lacks. */
+export interface Warned {
+  readonly warnings?: readonly string[]
 }
 
 export interface AccessPage {

@@ -11,7 +11,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { isStoreError, StoreError } from '../model/errors.ts'
 import { type Credentials, formatRelayed, type RelayedClient } from '../model/access/security.ts'
 import type { Store } from '../sdk/api/types.ts'
-import { Caller } from './caller.ts'
+import { Caller, type SessionKey } from './caller.ts'
 
 const sessionsMax = 128
 /** One more login ends the user's oldest session, so one user cannot fill the table. */
@@ -36,7 +36,7 @@ interface Session {
   readonly caller: Caller
   /** Its client names this connection in every call, so the session is valid for no other. */
   readonly browser: string
-  readonly startedMs: number
+  readonly endMs: number
   usedMs: number
   /** Requests in progress. A long transfer is not idle time. */
   requests: number
@@ -64,17 +64,17 @@ export class Sessions {
   }
 
   /** Starts a session and returns its token. Throws UNAUTHENTICATED, OVERLOADED, or the cluster's error. */
-  async login(credentials: Credentials, browser: RelayedClient): Promise<string> {
+  async login(key: SessionKey, browser: RelayedClient): Promise<string> {
     if (this.#logins >= loginsMax) throw new StoreError('OVERLOADED', 'too many logins are in progress: try again')
     this.#logins++
     let store: Store | undefined
     try {
-      store = await this.#options.connect(credentials, browser)
+      store = await this.#options.connect(key.credentials, browser)
       const identity = await store.access.whoAmI({ signal: this.#closed.signal, timeoutMs: loginMs })
       // A cluster that does not check keys would let any text log in.
       if (identity.kind !== 'user') throw new StoreError('UNAUTHENTICATED', 'the cluster did not accept the access key')
       this.#closed.signal.throwIfAborted()
-      return this.#add(new Caller(store, identity, this.#everyMs, credentials), formatRelayed(browser))
+      return this.#add(new Caller(store, identity, this.#everyMs, key), formatRelayed(browser))
     } catch (error) {
       await store?.close()
       throw error
@@ -118,7 +118,8 @@ export class Sessions {
     }
     const token = randomBytes(32).toString('base64url')
     const nowMs = this.nowMs()
-    const session: Session = { hash: hashOf(token), caller, browser, startedMs: nowMs, usedMs: nowMs, requests: 0 }
+    const endMs = Math.min(nowMs + lifetimeMs, caller.key?.expiresMs ?? Number.POSITIVE_INFINITY)
+    const session: Session = { hash: hashOf(token), caller, browser, endMs, usedMs: nowMs, requests: 0 }
     this.#sessions.set(session.hash, session)
     this.#track(this.#checkRepeatedly(session))
     return token
@@ -140,8 +141,7 @@ export class Sessions {
   /** Ends the session if its time is over. */
   #expire(session: Session): boolean {
     const nowMs = this.nowMs()
-    const isOver =
-      nowMs - session.startedMs >= lifetimeMs || (session.requests === 0 && nowMs - session.usedMs >= idleMs)
+    const isOver = nowMs >= session.endMs || (session.requests === 0 && nowMs - session.usedMs >= idleMs)
     if (isOver) this.#end(session, 'it expired')
     return isOver
   }

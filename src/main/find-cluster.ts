@@ -26,7 +26,7 @@ export interface ClusterChoice extends SecuritySettings {
   readonly dir?: string | undefined
   /** A profile that `holdfast profile add` stored. Excludes `meta` and `dir`. Default: HOLDFAST_PROFILE. */
   readonly profile?: string | undefined
-  /** False ignores HOLDFAST_CA, HOLDFAST_ACCESS_KEY and HOLDFAST_SECRET_KEY, for a second cluster. Default true. */
+  /** False ignores HOLDFAST_CA and the variables of a key or a token file, for a second cluster. Default true. */
   readonly securityFromEnvironment?: boolean | undefined
   /** Called when ./.holdfast is used although a default profile names another cluster. */
   readonly onWarning?: ((message: string) => void) | undefined

@@ -1,9 +1,14 @@
 /** Creates an SDK client with the real drivers, for addresses and security settings that are already chosen. */
 
+import { randomUUID } from 'node:crypto'
 import { type SecuritySettings, usesTls } from '../config/client-security.ts'
+import { readWebIdentityToken, type WebIdentitySettings } from '../config/web-identity.ts'
+import { createNodeClock } from '../drivers/system/clock.ts'
 import type { ClientSecurity } from '../drivers/tls/types.ts'
 import type { Store } from '../sdk/api/types.ts'
 import { type ClientOptions, createClient } from '../sdk/client.ts'
+import { MemberAddresses } from '../sdk/meta/member-addresses.ts'
+import { RenewingKey } from '../sdk/roles/renewing-key.ts'
 import { createNodeEnv } from './compose.ts'
 import type { Connection } from './find-cluster.ts'
 
@@ -34,6 +39,24 @@ export async function loadClientSecurity(settings: SecuritySettings): Promise<Cl
   return { material: () => material, allowsPlainText: () => false, credentials }
 }
 
+/** Each exchange has a client of its own, because nodes close connections that show no credential. */
+function renewingKey(
+  { tokenFile, role }: WebIdentitySettings,
+  clientSecurity: ClientSecurity,
+  options: ClientOptions,
+): RenewingKey {
+  const renewalSecret = randomUUID()
+  return new RenewingKey(createNodeClock(), async (signal) => {
+    const token = readWebIdentityToken(tokenFile)
+    const store = createClient(await createNodeEnv({ level: 'error', clientSecurity }), options)
+    try {
+      return await store.access.roles.exchange(token, { role, renewalSecret, signal })
+    } finally {
+      await store.close()
+    }
+  })
+}
+
 /** Uses exactly the settings of `connection`: no variable, profile or directory adds to them. */
 export async function openStore(
   connection: Connection,
@@ -42,15 +65,22 @@ export async function openStore(
     Partial<Pick<ClientSecurity, 'relayed' | 'material'>> = {},
 ): Promise<Store> {
   const loaded = await loadClientSecurity(connection)
+  const { meta, webIdentity } = connection
+  const { retryMs, sessions, reads, zone, gatherBytes, chunkBytes, wan, members = new MemberAddresses(meta) } = options
+  const key = loaded && webIdentity && renewingKey(webIdentity, loaded, { meta, retryMs, members })
   const clientSecurity = loaded && {
     ...loaded,
+    get credentials() {
+      return key?.credentials ?? loaded.credentials
+    },
     relayed: options.relayed,
     material: options.material ?? loaded.material,
   }
   const env = await createNodeEnv({ level: options.logLevel ?? 'error', clientSecurity })
-  const { retryMs, sessions, reads, zone, gatherBytes, chunkBytes, wan, members } = options
   return createClient(env, {
-    meta: connection.meta,
+    meta,
+    key,
+    reports: 'downloads',
     retryMs,
     sessions,
     reads,

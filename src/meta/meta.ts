@@ -12,6 +12,7 @@ import { newestVersion } from '../model/version.ts'
 import type { Env } from '../ports/env.ts'
 import type { Sample } from '../ports/metrics.ts'
 import type { NetServer } from '../ports/net.ts'
+import { UsageMeter } from '../telemetry/usage-meter.ts'
 import { Guard } from './access/guard.ts'
 import { capabilityHooks } from './capability/hooks.ts'
 import { Control } from './control/control.ts'
@@ -32,6 +33,10 @@ import type { LeaderLoss, ReplicatorStatus } from './common/types.ts'
 import { ClusterTime } from './time/cluster-time.ts'
 import { readClocks } from './time/readings.ts'
 import { clockSamples } from './time/report.ts'
+import { NativeCalls } from './usage/native-calls.ts'
+import { sendReport } from './usage/reports.ts'
+import { UsageSamples } from './usage/samples.ts'
+import { KeyRotation } from './keys/rotation.ts'
 
 /** How long a stop waits for calls in flight. */
 const drainMs = 2_000
@@ -53,6 +58,8 @@ export interface MetaNode {
   notReady(): string | undefined
   /** Gauges for Raft and, on the leader, for the cluster. Reads only memory. */
   samples(): readonly Sample[]
+  /** Reads the usage of buckets and users for the next `samples`. Never rejects. */
+  readUsage(): Promise<void>
   status(): ReplicatorStatus
   /** Index and digest of what is applied here: equal on all nodes at equal index. */
   applied(): { readonly index: number; readonly digest: number }
@@ -87,6 +94,10 @@ class Node implements MetaNode {
   readonly #enrollment: EnrollmentService
   readonly #security: ClusterSecurity
   readonly #masterKey: MasterKeyGuard
+  readonly #rotation: KeyRotation
+  /** Undefined in a simulated node, which has no guard to identify its callers. */
+  readonly #meter: UsageMeter | undefined
+  readonly #usage: UsageSamples
   #guard: Guard | undefined
   readonly #witness: boolean
   readonly #minZones: number
@@ -115,6 +126,9 @@ class Node implements MetaNode {
     // Commands are stamped, and stamps are compared, with the same cluster clock.
     this.#env = { ...env, clock: this.#time.clock }
     this.#control = new Control(this.#env, { ...parts, time: this.#time }, config)
+    const usageDeps = { ...parts, env: this.#env, control: this.#control, time: this.#time }
+    this.#meter = env.security && new UsageMeter(env, (report) => sendReport(usageDeps, report))
+    this.#usage = new UsageSamples(usageDeps)
     this.#handover = new Handover(env, { replicator: this.#replicator, control: this.#control })
     this.#enrollment = new EnrollmentService({ ...parts, env: this.#env, control: this.#control, time: this.#time })
     this.#machine.onAccess(() => this.#enrollment.sessions.changed())
@@ -130,6 +144,7 @@ class Node implements MetaNode {
     }
     this.#replicator.onFatal(fatal)
     this.#masterKey = new MasterKeyGuard(this.#env, { machine: this.#machine, replicator: this.#replicator, fatal })
+    this.#rotation = new KeyRotation(this.#env, { ...parts, control: this.#control })
     this.#security = new ClusterSecurity(env, config, {
       machine: this.#machine,
       replicator: this.#replicator,
@@ -153,6 +168,8 @@ class Node implements MetaNode {
         minZones: this.#minZones,
         security: this.#security,
         handover: this.#handover,
+        rotation: this.#rotation,
+        meter: this.#meter,
       }),
     )
     const members = new MemberNotices(() => this.status().peers.map(({ addresses }) => addresses))
@@ -163,6 +180,7 @@ class Node implements MetaNode {
     this.#service = serveMeta(server, redirectWithoutState(deps, calls), this.#env, {
       guard,
       members,
+      usage: this.#meter && new NativeCalls(this.#machine, this.#meter),
       clusterId: () => this.#replicator.clusterId(),
       waited: (waitedMs) => this.#control.current?.incidents.waited(waitedMs),
       served: (host) => this.#handover.served.add(host),
@@ -172,22 +190,24 @@ class Node implements MetaNode {
     const nodes = this.#security.protect(server)
     this.#replicator.bind(nodes, (request, context) => this.#security.answer(request, context))
     this.#handover.bind(nodes)
+    this.#rotation.distribution.bind(nodes)
     this.#control.bind(capabilities.nodeControl(nodes))
   }
 
   async start(diedMs?: number): Promise<void> {
     // Check before creating anything: the directory may be a storage node's disk.
-    await readIdentity(this.#files, `start meta node ${this.#id}`)
+    const identity = await readIdentity(this.#files, `start meta node ${this.#id}`)
     // A witness has no state (docs/RULES.md, rule 8). It only redirects calls to the leader.
-    if (!this.#witness) await this.#openState()
+    if (!this.#witness) await this.#openState(identity?.joinIndex ?? 0)
     await this.#security.start()
     await this.#replicator.start(diedMs)
     this.#started = true
   }
 
-  async #openState(): Promise<void> {
+  async #openState(joinIndex: number): Promise<void> {
     await this.#machine.open()
-    this.#masterKey.start()
+    this.#masterKey.start(this.#machine.appliedIndex() < joinIndex)
+    this.#rotation.start()
     const version = this.#machine.cluster()?.version
     if (version !== undefined) this.#replicator.setVersion(version)
   }
@@ -198,10 +218,12 @@ class Node implements MetaNode {
     this.#enrollment.stop()
     this.#security.stop()
     this.#masterKey.stop()
+    this.#rotation.stop()
     this.#stopBackups()
     this.#control.current?.feedWaiters.close()
     this.#control.current?.jobs.close()
     await this.#drain()
+    if (this.#meter !== undefined) await this.#meter.close()
     this.#time.stepDown()
     await this.#control.stop()
     await this.#replicator.stop()
@@ -242,7 +264,12 @@ class Node implements MetaNode {
       { name: 'holdfast_meta_state_index', value: index },
       { name: 'holdfast_meta_state_digest', value: digest },
       ...(this.#control.current?.samples(this.#machine.applied()) ?? []),
+      ...this.#usage.current(),
     ]
+  }
+
+  readUsage(): Promise<void> {
+    return this.#usage.refresh()
   }
 
   status(): ReplicatorStatus {

@@ -155,6 +155,20 @@ export const metricTable = {
   holdfast_gateway_state_timestamp_seconds: gauge('leader', 'When the gateway last went up or down.', 'gateway'),
   holdfast_gateway_up: gauge('leader', '1 while the gateway sends heartbeats.', 'gateway', 'address', 'version'),
 
+  // Usage. A secure cluster exports these only with a metrics token.
+  holdfast_bucket_objects: gauge('leader', 'Stored versions in the bucket.', 'bucket'),
+  holdfast_bucket_received_bytes_total: counter('leader', 'Bytes from clients.', 'bucket'),
+  holdfast_bucket_requests_total: counter('leader', 'S3 and native requests.', 'bucket'),
+  holdfast_bucket_sent_bytes_total: counter('leader', 'Bytes to clients.', 'bucket'),
+  holdfast_bucket_stored_bytes: gauge('leader', 'Bytes of the versions in the bucket.', 'bucket'),
+  holdfast_bucket_throttled_requests_total: counter('leader', 'Requests that a request limit refused.', 'bucket'),
+  holdfast_user_objects: gauge('leader', 'Stored versions that the user wrote.', 'user'),
+  holdfast_user_received_bytes_total: counter('leader', 'Bytes from clients.', 'user'),
+  holdfast_user_requests_total: counter('leader', 'S3 and native requests.', 'user'),
+  holdfast_user_sent_bytes_total: counter('leader', 'Bytes to clients.', 'user'),
+  holdfast_user_stored_bytes: gauge('leader', 'Bytes of the versions that the user wrote.', 'user'),
+  holdfast_user_throttled_requests_total: counter('leader', 'Requests that a request limit refused.', 'user'),
+
   // Replication rules and webhooks.
   holdfast_replication_lag_bytes: gauge('leader', 'Bytes of the changes that are not delivered.', 'kind', 'name'),
   holdfast_replication_lag_objects: gauge('leader', 'Changes that are not delivered.', 'kind', 'name'),
@@ -247,6 +261,7 @@ export const metricTable = {
   holdfast_s3_request_seconds: latency('gateway', 'Time from the headers to the end of the answer.', 'operation'),
   holdfast_s3_requests_total: counter('gateway', 'Requests by operation and HTTP status.', 'operation', 'status'),
   holdfast_s3_sent_bytes_total: counter('gateway', 'Bytes of response bodies.'),
+  holdfast_s3_throttled_requests_total: counter('gateway', 'Requests that the request limit of a user refused.'),
 
   // The NBD gateway and the console.
   holdfast_nbd_connections: gauge('nbd', 'Open connections of NBD clients.'),

@@ -107,7 +107,7 @@ export interface NetClient {
     address: string,
     method: Method<RequestIn, ReplyIn, RequestOut, ReplyOut>,
   ): Duplex<RequestOut, ReplyIn>
-  /** Changes when this process's certificate is replaced. An open stream keeps the one that it was opened with. */
+  /** Changes when this client's certificate or key is replaced. An open stream keeps the one that it was opened with. */
   certificateId?(): string | undefined
   close(): Promise<void>
 }

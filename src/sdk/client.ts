@@ -25,6 +25,8 @@ import { createBuckets } from './buckets.ts'
 import { createChangeFeed } from './feed/changes.ts'
 import { createReplica } from './replica/replica.ts'
 import { createUploads } from './uploads/uploads.ts'
+import { DownloadReports } from './usage/download-reports.ts'
+import { createUsage } from './usage/usage.ts'
 import { createVersionCalls } from './versions.ts'
 import { ReadClaims } from './read/claims.ts'
 import type { ReadDeps } from './read/chunk-read.ts'
@@ -51,6 +53,7 @@ import { storeObjects } from './volumes/store-objects.ts'
 import { createVolumes } from './volumes/volumes.ts'
 import { testWrites } from './admin/write-test.ts'
 import type { WanLink } from './wan/wan-link.ts'
+import type { RenewingKey } from './roles/renewing-key.ts'
 
 const MiB = 1024 * 1024
 /**
@@ -93,6 +96,13 @@ export interface ClientOptions {
   readonly write?: WriteConcern | undefined
   /** Set if the cluster may be at another site. */
   readonly wan?: WanLink | undefined
+  /** The source of the credentials that `env.net` sends, if they expire. */
+  readonly key?: RenewingKey | undefined
+  /**
+   * What the client adds to the cluster's usage. `downloads`: the bytes that it reads. `gateway`: its own reports, and
+   * meta nodes do not count its calls. Default: nothing.
+   */
+  readonly reports?: 'downloads' | 'gateway' | undefined
 }
 
 /** Opens a client. Nothing is sent before the first call. Throws INVALID_ARGUMENT. `tuning` is for tests. */
@@ -102,7 +112,8 @@ export function createClient(ports: Env, options: ClientOptions, tuning?: Partia
   const env = wan === undefined ? ports : { ...ports, net: wan.meter(ports.net) }
   const retryMs = options.retryMs ?? metaTimesDefault.retryMs
   const chunkBytes = chunkBytesOf(options)
-  const leader = new MetaClient(env, options.meta, metaTimesOf(retryMs, options), options.members)
+  const leader = new MetaClient(env, options.meta, metaTimesOf(retryMs, options), options.members, options.key)
+  leader.isGateway = options.reports === 'gateway'
   const once = options.sessions === false ? undefined : new ClientSession(env, leader)
   const reads = readsOf(options) === 'any' ? new FollowerReadClient(env, leader, options.meta) : undefined
   const meta = routeCalls({ leader, once, reads })
@@ -130,14 +141,12 @@ export function createClient(ports: Env, options: ClientOptions, tuning?: Partia
     chunkBytes,
     background: (work: Promise<void>) => trackIn(backgroundWork, env, work),
   }
-  const download = downloadDepsOf(shared)
+  const download = downloadDepsOf(shared, options)
   const deps = { traces: new Traces(env), upload, commits: new Commits(upload, options.write), download }
   const objects = new Objects(deps)
   const freeing = new FreeingCommits(upload)
-  const volumes = createVolumes(
-    { ...env, objects: storeObjects(deps, objects, freeing) },
-    { write: options.write, tuning },
-  )
+  const volumeDeps = { ...env, objects: storeObjects(deps, objects, freeing) }
+  const volumes = createVolumes(volumeDeps, { write: options.write, tuning })
   let closing: Promise<void> | undefined
 
   async function closeAll(): Promise<void> {
@@ -148,7 +157,9 @@ export function createClient(ports: Env, options: ClientOptions, tuning?: Partia
     scope.abort(new StoreError('CANCELLED', 'late copies are in'))
     scope.close()
     const closedMs = env.clock.monotonicMs()
-    await Promise.all([leases.close(releaseMs), freeing.close(releaseMs), deps.download.claims.close(releaseMs)])
+    await Promise.all(
+      [leases, freeing, download.claims, download.reports].flatMap((part) => part?.close(releaseMs) ?? []),
+    )
     await once?.close(Math.max(releaseMs / 2, releaseMs - (env.clock.monotonicMs() - closedMs)))
     placements.close()
     writes.close()
@@ -160,7 +171,7 @@ export function createClient(ports: Env, options: ClientOptions, tuning?: Partia
     await env.net.close()
   }
 
-  return {
+  const store: Store = {
     put: objects.put.bind(objects),
     get: objects.get.bind(objects),
     head: objects.head.bind(objects),
@@ -174,16 +185,19 @@ export function createClient(ports: Env, options: ClientOptions, tuning?: Partia
     commit: objects.commit.bind(objects),
     contentTag: (body, limited = {}) =>
       within(env.clock, limited, 'read the content', (signal) => contentTag(upload, body, signal)),
+    apply: async (file, given) => (await import('./apply/apply.ts')).applyFile(env, meta, store, file, given),
     buckets: createBuckets(env, deps.traces, meta),
     uploads: createUploads(deps),
     replica: createReplica(deps),
     volumes: volumes.volumes,
     erasure: createErasure(env, meta, upload.version),
     chunks: createChunks(deps),
+    usage: createUsage(env, meta),
     admin: { ...createAdmin(env, meta, options.meta), testWrites: (limited = {}) => testWrites(deps, limited) },
     access: createAccess(env, meta),
     close: () => (closing ??= closeAll()),
   }
+  return store
 }
 
 function metaTimesOf(retryMs: number, { wan }: ClientOptions): MetaTimes {
@@ -191,13 +205,14 @@ function metaTimesOf(retryMs: number, { wan }: ClientOptions): MetaTimes {
   return { ...metaTimesDefault, retryMs, connectMs, queueMs: wan === undefined ? 0 : wanQueueMs }
 }
 
-function downloadDepsOf(shared: ReadDeps): DownloadDeps {
+function downloadDepsOf(shared: ReadDeps, { reports }: ClientOptions): DownloadDeps {
   const { env, meta, streams } = shared
   return {
     ...shared,
     budget: new ByteBudget(downloadBytesMax),
     parts: new ByteBudget(partsBytesMax),
     claims: new ReadClaims(env, meta),
+    reports: reports === 'downloads' ? new DownloadReports(env.clock, meta) : undefined,
     stripes: new StripeReads(env.clock, streams.readPolicy.choice),
   }
 }

@@ -128,7 +128,7 @@ export class Objects {
   ): Promise<WriteResult> {
     return this.#within(options, 'put', { bucket, key }, async (call) => {
       const { replicas, write, contentType, metadata, size, onProgress, ifAbsent, ifMatch, ifS3Match } = options
-      const { headers, tags, owner, acl, retention, legalHold, encryption, md5, digests, sourceIp } = options
+      const { headers, tags, owner, writer, acl, retention, legalHold, encryption, md5, digests, sourceIp } = options
       const put = {
         bucket,
         key,
@@ -145,6 +145,7 @@ export class Objects {
         headers,
         tags,
         owner,
+        writer,
         acl,
         retention,
         legalHold,

@@ -9,8 +9,9 @@ import { Objects } from './objects.tsx'
 import { Overview, verdictOf } from './overview.tsx'
 import { linkTo, type Route, useRoute } from './route.ts'
 import { change } from './api.ts'
-import { LoginPage } from './login.tsx'
+import { finishSingleSignOn, LoginPage } from './login.tsx'
 import { useSubmit } from './manage/forms.tsx'
+import { OwnKeys } from './manage/keys.tsx'
 import { Nodes } from './manage/nodes.tsx'
 import { Quotas } from './manage/quotas.tsx'
 import type { UploadQueue } from './manage/upload-queue.ts'
@@ -26,6 +27,7 @@ interface ViewEntry {
   readonly needs: readonly Right[]
   /** Absent from a read-only console. */
   readonly changes?: true
+  readonly needsLogin?: true
 }
 
 const views: readonly ViewEntry[] = [
@@ -37,6 +39,7 @@ const views: readonly ViewEntry[] = [
   { name: 'Quotas', at: 'quotas', needs: ['Quotas'], changes: true },
   { name: 'Access', at: 'access', needs: ['ReadAccess'], changes: true },
   { name: 'Drills', at: 'drills', needs: ['Monitor'] },
+  { name: 'My keys', at: 'keys', needs: [], needsLogin: true },
 ]
 
 interface ViewProps {
@@ -53,6 +56,7 @@ function View({ route, live, uploads }: ViewProps): VNode {
   if (view === 'drills') return <Drills />
   if (view === 'nodes') return <Nodes state={live.state} />
   if (view === 'volumes') return <Volumes name={id ?? ''} />
+  if (view === 'keys') return <OwnKeys />
   if (view === 'quotas') return <Quotas />
   if (view === 'access') return <Access name={id} />
   return view === 'objects' || view === 'object' ? (
@@ -83,7 +87,10 @@ function Page({ user, onLogout }: { readonly user: string; readonly onLogout: ()
   const shown = useRef(route)
   const { state, connected } = live
   const [tone, word] = state === undefined ? (['busy', 'Connecting'] as const) : verdictOf(state)
-  const offered = views.filter(({ needs, changes }) => needs.every(may) && (canChange || changes !== true))
+  const offered = views.filter(
+    ({ needs, changes, needsLogin }) =>
+      needs.every(may) && (canChange || changes !== true) && (user !== '' || needsLogin !== true),
+  )
   const asked = route[0] === 'object' ? 'objects' : (route[0] ?? '')
   const view = (offered.find(({ at }) => at === asked) ?? offered[0])?.at ?? ''
 
@@ -129,15 +136,24 @@ function Page({ user, onLogout }: { readonly user: string; readonly onLogout: ()
   )
 }
 
-function App(): VNode {
+function App({ failure }: { readonly failure: string | undefined }): VNode {
+  const notice = useRef(failure)
   const [session, refresh] = useSessionView()
+  useEffect(() => {
+    if (session?.user) notice.current = 'your session has ended: log in again'
+  }, [session])
+  const onLogout = (): void => {
+    notice.current = undefined
+    refresh()
+  }
   if (session === undefined) return <main class="note">Waiting for the console’s server.</main>
-  if (session.user === null) return <LoginPage done={refresh} />
+  if (session.user === null)
+    return <LoginPage hasSingleSignOn={session.hasSingleSignOn === true} notice={notice.current} done={refresh} />
   const { name } = session.user
   // The key discards all state when another tab logs in as another user.
   return (
     <SessionContext.Provider value={session}>
-      <Page key={name} user={name} onLogout={refresh} />
+      <Page key={name} user={session.displayName || name} onLogout={onLogout} />
     </SessionContext.Provider>
   )
 }
@@ -149,6 +165,7 @@ function skipTo(event: Event, target: HTMLElement | null): void {
 
 const root = document.getElementById('console')
 if (root !== null) {
+  const failure = await finishSingleSignOn()
   root.replaceChildren()
-  render(<App />, root)
+  render(<App failure={failure} />, root)
 }

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { expect } from 'chai'
-import { readMasterKey } from '../../src/config/secrets.ts'
+import { readMasterKeys } from '../../src/config/secrets.ts'
 import { createJsonLog } from '../../src/drivers/telemetry/log-json.ts'
 import { keepBackups } from '../../src/main/backups/keep-backups.ts'
 import { restoreFromDisks } from '../../src/main/backups/restore-from-disks.ts'
@@ -109,12 +109,14 @@ describe('long: backups of a secure cluster', () => {
   })
 
   it('refuses a running cluster, a wrong master key and a used id, and writes nothing', async () => {
-    const masterKey = readMasterKey(join(cluster.certificates, 'master.key'), {})
+    const masterKeys = readMasterKeys(join(cluster.certificates, 'master.key'), {})
     const dataDir = join(cluster.directory, 'm2')
-    const options = { disks, masterKey, dataDir, id: 'm2', listen: cluster.node('m1').listen }
+    const options = { disks, masterKeys, dataDir, id: 'm2', listen: cluster.node('m1').listen }
     await assert.rejects(restoreFromDisks(options), { code: 'CONDITION_FAILED', message: /meta node m1 at .* answers/ })
     await cluster.kill('m1')
-    await assert.rejects(restoreFromDisks({ ...options, masterKey: new Uint8Array(32) }), { code: 'UNAUTHENTICATED' })
+    await assert.rejects(restoreFromDisks({ ...options, masterKeys: [new Uint8Array(32)] }), {
+      code: 'UNAUTHENTICATED',
+    })
     await assert.rejects(restoreFromDisks({ ...options, id: ({ usedIds }) => usedIds[0] ?? '' }), /m1 existed before/)
     expect(existsSync(dataDir)).to.equal(false)
   })

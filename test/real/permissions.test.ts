@@ -47,7 +47,14 @@ describe('real processes: permissions', () => {
             const verdict = await verdictOf(route({ user, bucket, key, path: `/${bucket}/${key}`, versionId, old }))
             return verdict === expected ? [] : [`${name}: ${verdict}, not ${expected}`]
           })
+        const policy = { Statement: [allow('s3:*'), { ...Statement, Principal: undefined }] }
+        // A user for each case, because the console limits the logins of one.
+        await site.admin.access.users.addWithoutKey(bucket, { policies: ['readwrite'] })
+        const { accessKeyId, secretAccessKey } = await site.admin.access.keys.add(bucket, { policy })
+        const scoped = await site.as({ accessKeyId, secretAccessKey })
         const found = [
+          ...wrong(scoped, routes, 'denied'),
+          ...wrong(scoped, unaffected, 'allowed'),
           ...wrong(bound, routes, 'denied'),
           ...wrong(free, routes, 'allowed'),
           ...wrong(bound, unaffected, 'allowed'),

@@ -45,6 +45,7 @@ export interface BrowserPage {
   evaluate(script: string): Promise<unknown>
   readonly keyboard: { press(key: string): Promise<void> }
   setDefaultTimeout(timeoutMs: number): void
+  on(event: 'request', listener: (request: { url(): string }) => void): void
   on(event: 'pageerror', listener: (error: Error) => void): void
   on(event: 'console', listener: (message: { type(): string; text(): string }) => void): void
 }

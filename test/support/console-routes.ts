@@ -23,6 +23,8 @@ function rows(allowed: Expected['allowed'], isPublic: boolean, ...names: string[
 export const expectedRoutes: ReadonlyMap<string, Expected> = new Map([
   ...rows('anyone', true, 'GET /', 'GET /console.js', 'GET /console.css'),
   ...rows('anyone', true, 'GET /api/session', 'POST /api/login', 'POST /api/logout'),
+  ...rows('anyone', true, 'POST /api/oidc/begin', 'GET /oidc/callback', 'POST /api/oidc/finish'),
+  ...rows(builtInPolicyNames, false, 'GET /api/own-keys', 'POST /api/own-key/add', 'POST /api/own-key/revoke'),
   ...rows(monitors, true, 'GET /api/state', 'GET /api/feed', 'GET /api/chunk', 'GET /api/erasure'),
   ...rows(monitors, true, 'GET /api/incidents', 'GET /api/incident'),
   ...rows(monitors, true, 'GET /api/drill', 'GET /api/drill/report', 'GET /api/drill/report.html'),

@@ -2,6 +2,7 @@
 
 import { Readable } from 'node:stream'
 import { Console, type ConsoleOptions } from '../../src/console/console.ts'
+import type { SingleSignOnOptions } from '../../src/console/single-sign-on.ts'
 import type { DrillRunner } from '../../src/drills/types.ts'
 import { StoreError } from '../../src/model/errors.ts'
 import type { Credentials } from '../../src/model/access/security.ts'
@@ -70,9 +71,9 @@ export class LoginKit {
     throw new StoreError('DATA_LOST', 'the request reached the cluster')
   }
 
-  constructor(options: Partial<ConsoleOptions> = {}) {
+  constructor(options: Partial<ConsoleOptions> = {}, singleSignOn?: SingleSignOnOptions) {
     this.console = new Console({
-      cluster: { connect: async (key) => this.#connect(key), checkMs: 5, nowMs: () => this.nowMs },
+      cluster: { connect: async (key) => this.#connect(key), checkMs: 5, nowMs: () => this.nowMs, singleSignOn },
       files: pageFiles,
       names: new Set(),
       transport: 'http',

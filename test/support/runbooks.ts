@@ -107,6 +107,7 @@ export const runbooks: readonly Runbook[] = [
   ['security **', { by: 'test/long/securing.test.ts' }],
   ['token create **', { by: 'test/main/enrollment/follow.slow.test.ts' }],
   ['master-key export **', { by: 'test/main/enrollment/follow.slow.test.ts' }],
+  ['master-key **', { by: 'test/long/master-key.test.ts' }],
   ['cert revoke **', { by: 'test/long/node-certificates.test.ts' }],
   ...['cert', 'user', 'grant'].map((name): Runbook => [`${name} **`, { by: 'test/long/securing.test.ts' }]),
   ...['key **', 'policy **', 'grant', 'whoami'].map(

@@ -30,7 +30,7 @@ export const layers: Readonly<Record<string, Layer>> = {
   telemetry: { folders: ground, packages: [] },
   meta: { folders: [...ground, 'config/types.ts', 'telemetry'], packages: [] },
   storage: { folders: [...ground, 'config/types.ts', 'telemetry'], packages: [] },
-  sdk: { folders: [...ground, 'config/types.ts'], packages: [] },
+  sdk: { folders: [...ground, 'config/types.ts', 'config/units.ts'], packages: [] },
   drivers: {
     folders: ['base', 'model', 'ports', 'wire', 'config/types.ts'],
     packages: [
@@ -45,9 +45,11 @@ export const layers: Readonly<Record<string, Layer>> = {
       '@node-rs/xxhash',
       'protobufjs',
       'hash-wasm',
+      'jose',
       '@node-rs/crc32',
       '@peculiar/x509',
       '@abraham/reflection',
+      'openid-client',
     ],
   },
   sim: { folders: [...ground, 'config/types.ts', 'meta', 'storage', 'sdk', 'replication'], packages: [] },

@@ -7,13 +7,13 @@ import { accessLimits } from '../../model/access/rules.ts'
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import type { PolicyDecision } from '../../sdk/api/access-types.ts'
-import { type CommonOptions, runWithStore, type Surroundings, withCommon } from '../context.ts'
+import { type CommonOptions, runWithStore, type Surroundings, warn, withCommon } from '../context.ts'
 import { fileError } from '../data/local/files.ts'
 import { examples, showName, table } from '../format.ts'
 import { collect, runChange } from './users.ts'
 
 /** Stops at the limit, because the input may be endless. */
-async function readDocument(file: string, { stdin }: Surroundings): Promise<string> {
+export async function readDocument(file: string, { stdin }: Surroundings): Promise<string> {
   const { policyBytesMax: max } = accessLimits
   const source = file === '-' ? 'standard input' : quote(file)
   const pieces: Uint8Array[] = []
@@ -61,11 +61,18 @@ function parseContext(pairs: readonly string[]): Record<string, string> {
   )
 }
 
-function showDecision(user: string, { allowed, policy, statement }: PolicyDecision): string {
+const limitTexts = {
+  'disabled-user': 'the user is disabled',
+  'unusable-key': 'the key is disabled or expired, or its role has changed',
+  'key-policy': "the key's policy does not allow it",
+} as const
+
+function showDecision(user: string, { allowed, policy, statement, group, limitedBy }: PolicyDecision): string {
+  if (limitedBy !== undefined && statement === null) return `denied: ${limitTexts[limitedBy]}`
   if (policy === null || statement === null) return `denied: no policy or grant of ${user} allows it`
   // A policy's name has no space.
   const source = policy.includes(' ') ? showName(policy) : `policy ${policy}`
-  return `${allowed ? 'allowed' : 'denied'} by ${source}:\n${showJson(statement)}`
+  return `${allowed ? 'allowed' : 'denied'} by ${source}${group === undefined ? '' : ` of group ${group}`}:\n${showJson(statement)}`
 }
 
 function addStoring(policy: Command, surroundings: Surroundings): void {
@@ -74,8 +81,10 @@ function addStoring(policy: Command, surroundings: Surroundings): void {
     .action(async (name: string, file: string, flags: CommonOptions) => {
       const document = await readDocument(file, surroundings)
       await runChange(surroundings, flags, async (run) => {
-        await run.store.access.policies.put(name, document, run.limits)
-        run.result({ name, stored: true }, `stored policy ${name}`)
+        const warnings: string[] = []
+        await run.store.access.policies.put(name, document, { ...run.limits, onWarning: (line) => warnings.push(line) })
+        for (const line of warnings) warn(surroundings, line)
+        run.result({ name, stored: true, ...(warnings.length > 0 && { warnings }) }, `stored policy ${name}`)
       })
     })
   withCommon(policy.command('get <name>'))
@@ -95,7 +104,7 @@ function addStoring(policy: Command, surroundings: Surroundings): void {
       }),
     )
   withCommon(policy.command('rm <name>'))
-    .description('remove a policy that is attached to no user')
+    .description('remove a policy that is attached to no user or group')
     .action((name: string, flags: CommonOptions) =>
       runChange(surroundings, flags, async (run) => {
         await run.store.access.policies.remove(name, run.limits)
@@ -124,6 +133,7 @@ export function addPolicyCommands(program: Command, surroundings: Surroundings):
     .argument('<user>', 'name of the user')
     .argument('<action>', 'for example s3:GetObject or holdfast:Monitor')
     .argument('[resource]', 'BUCKET/KEY, BUCKET[/PREFIX] or an ARN; none for an action on the cluster', '*')
+    .option('--key <id>', 'also apply the policy and the state of this key of the user')
     .option('--context <key=value>', 'value of a condition key; may be repeated', collect)
     .addHelpText(
       'after',
@@ -132,11 +142,16 @@ export function addPolicyCommands(program: Command, surroundings: Surroundings):
         'holdfast policy check alice s3:ListBucket photos/2030/ --context aws:SourceIp=10.0.0.1',
       ),
     )
-    .action((user: string, action: string, resource: string, flags: CommonOptions & { context?: string[] }) =>
-      runWithStore(surroundings, flags, async (run) => {
-        const context = parseContext(flags.context ?? [])
-        const decision = await run.store.access.policies.check(user, action, resource, { ...run.limits, context })
-        run.result(decision, showDecision(user, decision))
-      }),
+    .action(
+      (user: string, action: string, resource: string, flags: CommonOptions & { context?: string[]; key?: string }) =>
+        runWithStore(surroundings, flags, async (run) => {
+          const context = parseContext(flags.context ?? [])
+          const decision = await run.store.access.policies.check(user, action, resource, {
+            ...run.limits,
+            context,
+            accessKeyId: flags.key,
+          })
+          run.result(decision, showDecision(user, decision))
+        }),
     )
 }

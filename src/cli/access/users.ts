@@ -1,11 +1,17 @@
-/** `user`, `key`, `grant` and `whoami`. A secret is printed once, by the command that creates it. */
+/** `user`, `grant` and `whoami`. A secret is printed once, by the command that creates it. */
 
 import type { Command } from 'commander'
 import { parseDuration } from '../../config/units.ts'
-import { checkGrantLevel, formatPlace } from '../../model/access/rules.ts'
+import {
+  checkAccessKeyId,
+  checkGrantLevel,
+  checkSecret,
+  formatPlace,
+  secretLengthMin,
+} from '../../model/access/rules.ts'
 import { StoreError } from '../../model/errors.ts'
 import { checkBucketOrVolumes, quote } from '../../model/names.ts'
-import type { CallerIdentity, KeyEntry, NewKey, UserEntry } from '../../sdk/api/access-types.ts'
+import type { AddedKey, CallerIdentity, KeyOptions, UserEntry } from '../../sdk/api/access-types.ts'
 import {
   type CommonOptions,
   parseTarget,
@@ -16,10 +22,18 @@ import {
   withCommon,
 } from '../context.ts'
 import { examples, showName, showTime, table } from '../format.ts'
+import { secretOfKey } from '../shell/profile-security.ts'
 
-interface KeyFlags extends CommonOptions {
+export interface KeyFlags extends CommonOptions {
   readonly expires?: string
+  readonly import?: string
+  readonly allowShortSecret?: boolean
+}
+
+interface UserFlags extends KeyFlags {
   readonly policy?: readonly string[]
+  readonly group?: readonly string[]
+  readonly key: boolean
 }
 
 /** A repeated change could undo a later one, such as a revocation, so each runs exactly once. */
@@ -50,18 +64,33 @@ export function parseExpiry(text: string, nowMs: number): number {
   return Math.round(expiresMs)
 }
 
-function withExpiry(command: Command): Command {
-  return command.option(
-    '--expires <time>',
-    'when the key stops working, for example 90d or 2030-01-31 (default: never)',
-  )
+export function withKeyOptions(command: Command): Command {
+  return command
+    .option('--expires <time>', 'when the key stops working, for example 90d or 2030-01-31 (default: never)')
+    .option('--import <id>', 'register this existing access key; its secret comes from stdin or a prompt')
+    .option('--allow-short-secret', 'with --import: accept a secret of 8 characters instead of 16')
 }
 
-function expiryOf({ expires }: KeyFlags): number | undefined {
-  return expires === undefined ? undefined : parseExpiry(expires, Date.now())
+/** Call it before the command's timeout starts, because it may wait for a person. */
+export async function keyOptionsOf(flags: KeyFlags, surroundings: Surroundings): Promise<KeyOptions> {
+  const { expires, import: accessKeyId, allowShortSecret } = flags
+  const expiresMs = expires === undefined ? undefined : parseExpiry(expires, Date.now())
+  if (accessKeyId === undefined) return { expiresMs }
+  checkAccessKeyId(accessKeyId)
+  const secretAccessKey = (await secretOfKey(surroundings)).trim()
+  checkSecret(secretAccessKey, true)
+  if (secretAccessKey.length < secretLengthMin && allowShortSecret !== true) {
+    const why = `a secret of fewer than ${secretLengthMin} characters can be guessed`
+    throw new StoreError('INVALID_ARGUMENT', `${why}: give --allow-short-secret to import it anyway`)
+  }
+  return { expiresMs, credentials: { accessKeyId, secretAccessKey }, allowShortSecret }
 }
 
-function showNewKey({ name, accessKeyId, secretAccessKey }: NewKey, expiresMs: number | undefined): string {
+export function showNewKey(run: Run, key: AddedKey, options: KeyOptions, advice = ''): void {
+  const { name, accessKeyId, secretAccessKey, expiresMs = options.expiresMs } = key
+  if (options.credentials !== undefined) {
+    return run.result({ name, accessKeyId, imported: true }, `imported key ${accessKeyId} for user ${name}${advice}`)
+  }
   const rows = [
     ['user', name],
     ['access key', accessKeyId],
@@ -69,60 +98,85 @@ function showNewKey({ name, accessKeyId, secretAccessKey }: NewKey, expiresMs: n
     ['expires', expiresMs === undefined ? 'never' : `${showTime(expiresMs)} UTC`],
   ]
   const use = 'Clients read the key from HOLDFAST_ACCESS_KEY and HOLDFAST_SECRET_KEY.'
-  return `${table([], rows)}\n\nSave the secret now: it cannot be shown again. ${use}`
+  run.result(key, `${table([], rows)}\n\nSave the secret now: it cannot be shown again. ${use}${advice}`)
+}
+
+export function showRights({ policies, grants }: Pick<UserEntry, 'policies' | 'grants'>): [string, string] {
+  return [policies.join(', ') || '-', grants.map((grant) => `${grant.level} ${formatPlace(grant)}`).join(', ') || '-']
 }
 
 function showUsers(users: readonly UserEntry[]): string {
   if (users.length === 0) return 'no users: "holdfast user add NAME" adds one'
-  const rows = users.map(({ name, keys, policies, grants }) => [
-    name,
-    String(keys.length),
-    policies.join(', ') || '-',
-    grants.map((grant) => `${grant.level} ${formatPlace(grant)}`).join(', ') || '-',
+  const hasGroups = users.some(({ groups }) => groups !== undefined)
+  const rows = users.map((user) => [
+    [user.name, user.identity && `<${showName(user.identity.displayName)}>`, user.disabled && '(disabled)']
+      .filter(Boolean)
+      .join(' '),
+    String(user.keys.length),
+    ...showRights(user),
+    ...(hasGroups ? [user.groups?.join(', ') ?? '-'] : []),
   ])
-  return table(['USER', 'KEYS', 'POLICIES', 'GRANTS'], rows, ['KEYS'])
+  return table(['USER', 'KEYS', 'POLICIES', 'GRANTS', ...(hasGroups ? ['GROUPS'] : [])], rows, ['KEYS'])
 }
 
-function showKeys(keys: readonly KeyEntry[]): string {
-  if (keys.length === 0) return 'no keys: "holdfast key add USER" adds one'
-  const rows = keys.map(({ accessKeyId, user, createdMs, expiresMs, canSign }) => [
-    accessKeyId,
-    user,
-    showTime(createdMs),
-    expiresMs === null ? 'never' : `${showTime(expiresMs)}${expiresMs <= Date.now() ? ' (expired)' : ''}`,
-    canSign ? 'yes' : 'no',
-  ])
-  return table(['ACCESS KEY', 'USER', 'CREATED (UTC)', 'EXPIRES (UTC)', 'CAN SIGN'], rows)
-}
-
-function showIdentity({ kind, name, mode, actions }: CallerIdentity): string {
+function showIdentity({ kind, name, mode, actions, groups, limits }: CallerIdentity): string {
+  const rows = {
+    caller: kind === 'anonymous' ? kind : `${kind} ${name}`,
+    groups: groups?.join(', '),
+    role: limits?.role,
+    session: limits?.isTemporary && (limits.sessionName ?? 'unnamed'),
+    'key expires': limits?.expiresMs && `${showTime(limits.expiresMs)} UTC`,
+    'key policy': limits?.policy,
+    'security mode': mode === 'off' ? 'off (every caller may do everything)' : mode,
+    'cluster actions': actions.join(', ') || 'none',
+  }
   return table(
     [],
-    [
-      ['caller', kind === 'anonymous' ? kind : `${kind} ${name}`],
-      ['security mode', mode === 'off' ? 'off (every caller may do everything)' : mode],
-      ['cluster actions', actions.join(', ') || 'none'],
-    ],
+    Object.entries(rows).flatMap(([title, text]) => (text ? [[title, text]] : [])),
   )
 }
 
+async function createUser(surroundings: Surroundings, name: string, flags: UserFlags): Promise<void> {
+  const { policy: policies, group: groups } = flags
+  if (!flags.key && (flags.import ?? flags.expires) !== undefined) {
+    throw new StoreError('USAGE', '--import and --expires describe a key: leave out --no-key')
+  }
+  const key = await keyOptionsOf(flags, surroundings)
+  const advice =
+    (policies ?? groups) ? '' : `\n${name} has no rights yet: run "holdfast grant ${name} read|write|full BUCKET".`
+  await runChange(surroundings, flags, async (run) => {
+    const options = { ...run.limits, ...key, policies, groups }
+    if (flags.key) return showNewKey(run, await run.store.access.users.add(name, options), key, advice)
+    await run.store.access.users.addWithoutKey(name, options)
+    run.result({ name }, `added user ${name} without a key${advice}`)
+  })
+}
+
 function addUser(program: Command, surroundings: Surroundings): void {
-  const user = program.command('user').description('add, list and remove users')
-  withExpiry(withCommon(user.command('add <name>')))
+  const user = program.command('user').description('add, list, disable and remove users')
+  withKeyOptions(withCommon(user.command('add <name>')))
     .description('add a user with one access key, and print its secret')
     .option('--policy <name>', 'attach this policy, for example readwrite; may be repeated', collect)
+    .option('--group <name>', 'add the user to this group; may be repeated', collect)
+    .option('--no-key', 'create no access key')
     .addHelpText(
       'after',
       examples('holdfast user add alice --policy readwrite', 'holdfast user add app --json > app.json'),
     )
-    .action((name: string, flags: KeyFlags) =>
-      runChange(surroundings, flags, async (run) => {
-        const expiresMs = expiryOf(flags)
-        const key = await run.store.access.users.add(name, { ...run.limits, policies: flags.policy, expiresMs })
-        const next = `\n${name} has no rights yet: run "holdfast grant ${name} read|write|full BUCKET".`
-        run.result(key, showNewKey(key, expiresMs) + (flags.policy === undefined ? next : ''))
-      }),
-    )
+    .action((name: string, flags: UserFlags) => createUser(surroundings, name, flags))
+  for (const verb of ['disable', 'enable'] as const) {
+    const disabled = verb === 'disable'
+    withCommon(user.command(`${verb} <name>`))
+      .description(
+        disabled ? 'stop all keys of a user within 5 s, and keep its rights' : 'let a disabled user work again',
+      )
+      .action((name: string, flags: CommonOptions) =>
+        runChange(surroundings, flags, async (run) => {
+          await run.store.access.users[verb](name, run.limits)
+          run.result({ name, disabled }, `${verb}d user ${name}`)
+        }),
+      )
+  }
   withCommon(user.command('ls'))
     .description('list users with their policies and grants')
     .action((flags: CommonOptions) =>
@@ -141,51 +195,28 @@ function addUser(program: Command, surroundings: Surroundings): void {
     )
 }
 
-function addKey(program: Command, surroundings: Surroundings): void {
-  const key = program.command('key').description('add, list and revoke access keys')
-  withExpiry(withCommon(key.command('add <user>')))
-    .description('give a user another access key, and print its secret')
-    .addHelpText('after', examples('holdfast key add alice --expires 90d'))
-    .action((user: string, flags: KeyFlags) =>
-      runChange(surroundings, flags, async (run) => {
-        const expiresMs = expiryOf(flags)
-        const added = await run.store.access.keys.add(user, { ...run.limits, expiresMs })
-        run.result(added, showNewKey(added, expiresMs))
-      }),
-    )
-  withCommon(key.command('ls [user]'))
-    .description('list the keys of one user or of all, without their secrets')
-    .action((user: string | undefined, flags: CommonOptions) =>
-      runWithStore(surroundings, flags, async (run) => {
-        const keys = await run.store.access.keys.list(user, run.limits)
-        run.result(keys, showKeys(keys))
-      }),
-    )
-  withCommon(key.command('revoke <id>'))
-    .description('revoke an access key; it stops working everywhere within 5 s')
-    .action((accessKeyId: string, flags: CommonOptions) =>
-      runChange(surroundings, flags, async (run) => {
-        await run.store.access.keys.revoke(accessKeyId, run.limits)
-        run.result({ accessKeyId, revoked: true }, `revoked key ${accessKeyId}`)
-      }),
-    )
-}
-
-async function grant(run: Run, user: string, level: string, place: string): Promise<void> {
+export async function grant(
+  run: Run,
+  kind: 'user' | 'group',
+  name: string,
+  level: string,
+  place: string,
+): Promise<void> {
   checkGrantLevel(level)
   const { bucket, key: prefix } = parseTarget(place, checkBucketOrVolumes)
-  await run.store.access.grant(user, level, place, run.limits)
+  if (kind === 'user') await run.store.access.grant(name, level, place, run.limits)
+  else await run.store.access.groups.change(name, { grants: [{ level, place }] }, run.limits)
   if (level !== 'none' && /[*?]/.test(prefix)) {
     warn(run.surroundings, `prefix ${quote(prefix)} is literal text, not a pattern: wildcards need a policy`)
   }
   const where = prefix === '' ? `bucket ${bucket}` : `names in ${bucket} that start with "${showName(prefix)}"`
-  const text = level === 'none' ? `removed the grant of ${user} on ${where}` : `${user} has ${level} access to ${where}`
-  run.result({ user, level, bucket, prefix }, text)
+  const who = kind === 'user' ? name : `group ${name}`
+  const text = level === 'none' ? `removed the grant of ${who} on ${where}` : `${who} has ${level} access to ${where}`
+  run.result({ [kind]: name, level, bucket, prefix }, text)
 }
 
 export function addUserCommands(program: Command, surroundings: Surroundings): void {
   addUser(program, surroundings)
-  addKey(program, surroundings)
   withCommon(program.command('grant'))
     .description('give a user rights on a bucket or a prefix')
     .argument('<user>', 'name of the user')
@@ -201,7 +232,7 @@ export function addUserCommands(program: Command, surroundings: Surroundings): v
       ),
     )
     .action((user: string, level: string, place: string, flags: CommonOptions) =>
-      runChange(surroundings, flags, (run) => grant(run, user, level, place)),
+      runChange(surroundings, flags, (run) => grant(run, 'user', user, level, place)),
     )
   withCommon(program.command('whoami'))
     .description('show who the cluster takes you for')

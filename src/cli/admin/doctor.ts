@@ -118,9 +118,10 @@ async function impactOf(run: Run, status: ClusterStatus, writes: WriteReport): P
 async function reviewPolicies(run: Run): Promise<{ codes: ClusterStatus['codes']; scope: string[] }> {
   try {
     const findings = await run.store.access.policies.review({ ...run.limits, timeoutMs: reviewMs })
-    const codes = findings.map(({ kind, name, place, sid, reason }) => {
+    const codes = findings.map(({ kind, isOfKey, name, place, sid, reason }) => {
       const statement = sid === null ? place : `${place} (${showName(sid)})`
-      const summary = `${statement} of ${kind === 'bucket' ? 'the policy of bucket' : 'policy'} ${name} can never apply: ${reason}`
+      const holder = isOfKey ? 'the policy of key' : kind === 'bucket' ? 'the policy of bucket' : 'policy'
+      const summary = `${statement} of ${holder} ${name} can never apply: ${reason}`
       return { code: 'DENY_INEFFECTIVE', severity: 'warning', summary }
     })
     return { codes, scope: [] }

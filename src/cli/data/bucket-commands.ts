@@ -1,14 +1,13 @@
 /** `holdfast bucket`: shows and changes the settings of a bucket. */
 
-import { createReadStream } from 'node:fs'
 import { Argument, type Command, Option } from 'commander'
 import { StoreError } from '../../model/errors.ts'
 import { retentionModes, type RetentionMode } from '../../model/objects/attributes.ts'
-import { bucketLimits, checkBucketChange } from '../../model/objects/check-settings.ts'
+import { checkBucketChange } from '../../model/objects/check-settings.ts'
 import { quote } from '../../model/names.ts'
 import { feedDefault, feedLimits } from '../../model/replication/changes.ts'
 import { mergeVersion } from '../../model/replication/pairing.ts'
-import type { BucketChange, BucketDetails } from '../../sdk/api/bucket-types.ts'
+import type { BucketChange, BucketDetails, CorsRule } from '../../sdk/api/bucket-types.ts'
 import { describeSettings } from '../bucket-settings.ts'
 import {
   type CommonOptions,
@@ -20,8 +19,9 @@ import {
   withCommon,
 } from '../context.ts'
 import { examples, showName, table } from '../format.ts'
-import { fileError } from './local/files.ts'
-import { encodeName, quotePath } from './local/names.ts'
+import { inputName, readText } from './local/text.ts'
+
+type DocumentSetting = 'lifecycle' | 'cors' | 'policy'
 
 interface LockFlags extends CommonOptions {
   readonly mode?: RetentionMode
@@ -56,36 +56,24 @@ function configure(surroundings: Surroundings, flags: CommonOptions, bucket: str
   })
 }
 
-/** Reads a file, or stdin for "-". */
-async function readText({ stdin }: Surroundings, path: string): Promise<string> {
-  const pieces: Buffer[] = []
-  let bytes = 0
-  try {
-    for await (const given of path === '-' ? stdin : (createReadStream(encodeName(path)) as AsyncIterable<Buffer>)) {
-      const piece = Buffer.from(given)
-      bytes += piece.length
-      if (bytes > bucketLimits.settingsBytesMax) {
-        throw new StoreError(
-          'INVALID_ARGUMENT',
-          `${quotePath(path)} is larger than ${bucketLimits.settingsBytesMax} bytes`,
-        )
-      }
-      pieces.push(piece)
-    }
-  } catch (error) {
-    throw fileError(error, `read ${quotePath(path)}`)
-  }
-  return Buffer.concat(pieces).toString()
+/** As `aws s3api get-bucket-cors` prints it. */
+function corsDocument(rules: readonly CorsRule[]): object {
+  const CORSRules = rules.map((rule) => ({
+    ID: rule.id,
+    AllowedOrigins: rule.origins,
+    AllowedMethods: rule.methods,
+    AllowedHeaders: rule.headers.length > 0 ? rule.headers : undefined,
+    ExposeHeaders: rule.exposeHeaders.length > 0 ? rule.exposeHeaders : undefined,
+    MaxAgeSeconds: rule.maxAgeSeconds,
+  }))
+  return { CORSRules }
 }
 
-function parseRules(text: string): unknown {
-  try {
-    const rules: unknown = JSON.parse(text)
-    if (Array.isArray(rules)) return rules
-  } catch {
-    // Reported below.
-  }
-  throw new StoreError('INVALID_ARGUMENT', 'the lifecycle rules are not a JSON list: see "holdfast help files"')
+async function readSetting(surroundings: Surroundings, name: DocumentSetting, file: string): Promise<unknown> {
+  const text = await readText(surroundings, file)
+  if (name === 'policy') return text
+  const { parseCors, parseLifecycle } = await import('../../sdk/apply/bucket-rules.ts')
+  return (name === 'cors' ? parseCors : parseLifecycle)(text, inputName(file))
 }
 
 function lockChange({ mode, days, years, yes }: LockFlags): BucketChange {
@@ -146,12 +134,7 @@ async function activate(run: Run, bucket: string, rules: BucketChange): Promise<
   show(run, await run.store.buckets.configure(bucket, rules, run.limits))
 }
 
-function addDocumentCommand(
-  parent: Command,
-  surroundings: Surroundings,
-  name: 'lifecycle' | 'policy',
-  what: string,
-): Command {
+function addDocumentCommand(parent: Command, surroundings: Surroundings, name: DocumentSetting, what: string): Command {
   return withCommon(parent.command(`${name} <bucket> [file]`))
     .description(`print the ${what} as JSON, or set it from a file (- for stdin)`)
     .option('--remove', `remove the ${what}`)
@@ -162,8 +145,7 @@ function addDocumentCommand(
         throw new StoreError('USAGE', 'give a file or --remove, not both')
       if (flags.remove === true) return configure(surroundings, flags, bucket, { [name]: null })
       if (file !== undefined) {
-        const text = await readText(surroundings, file)
-        return configure(surroundings, flags, bucket, { [name]: name === 'policy' ? text : parseRules(text) })
+        return configure(surroundings, flags, bucket, { [name]: await readSetting(surroundings, name, file) })
       }
       return runWithStore(surroundings, flags, async (run) => {
         const { config, hidden } = await read(run, bucket)
@@ -172,7 +154,8 @@ function addDocumentCommand(
         const value = config[name]
         if (value === undefined) throw new StoreError('NOT_FOUND', `bucket ${bucket} has no ${what}`)
         if (flags.activate === true) return activate(run, bucket, { [name]: value })
-        const document: unknown = typeof value === 'string' ? JSON.parse(value) : value
+        const document: unknown =
+          typeof value === 'string' ? JSON.parse(value) : name === 'cors' ? corsDocument(config.cors ?? []) : value
         run.result(document, JSON.stringify(document, null, 2))
       })
     })
@@ -181,7 +164,7 @@ function addDocumentCommand(
 export function addBucketCommands(program: Command, surroundings: Surroundings): void {
   const parent = program
     .command('bucket')
-    .description('show and set versioning, encryption, object lock, lifecycle rules, the policy and the change feed')
+    .description('show and set versioning, encryption, object lock, lifecycle, CORS, the policy and the change feed')
   withCommon(parent.command('show <bucket>'))
     .description('show the owner and the settings of a bucket')
     .action((bucket: string, flags: CommonOptions) =>
@@ -217,5 +200,6 @@ export function addBucketCommands(program: Command, surroundings: Surroundings):
   addDocumentCommand(parent, surroundings, 'lifecycle', 'lifecycle configuration').addOption(
     new Option('--activate', 'let the dormant rules of a replica delete its copies').conflicts('remove'),
   )
+  addDocumentCommand(parent, surroundings, 'cors', 'CORS configuration')
   addDocumentCommand(parent, surroundings, 'policy', 'bucket policy')
 }

@@ -8,7 +8,7 @@ const groups: Readonly<Record<string, readonly string[]>> = {
   'Store and read data:': 'mb rb bucket put get cat ls find du stat cp mv rm revert sync watch share chunk'.split(' '),
   'Use block volumes:': ['volume'],
   'Run a cluster:': ['server', 'up', 'meta', 'witness', 'storage', 's3', 'nbd', 'replicator'],
-  'Check health:': ['status', 'doctor', 'console', 'incident', 'fsck', 'clock'],
+  'Check health:': ['status', 'doctor', 'usage', 'console', 'incident', 'fsck', 'clock'],
   'Maintain a cluster:': [
     'machine',
     'node',
@@ -22,10 +22,22 @@ const groups: Readonly<Record<string, readonly string[]>> = {
     'webhook',
     'upgrade',
   ],
-  'Control access:': ['user', 'key', 'policy', 'grant', 'whoami', 'security', 'cert', 'token'],
+  'Control access:': [
+    'user',
+    'group',
+    'key',
+    'assume-role',
+    'policy',
+    'grant',
+    'role',
+    'whoami',
+    'security',
+    'cert',
+    'token',
+  ],
   'Back up and recover:': ['backup', 'restore', 'master-key', 'deletes', 'replication'],
   'Test and measure:': ['drill', 'bench'],
-  'Set up and learn:': ['profile', 'completion', 'help'],
+  'Set up and learn:': ['apply', 'profile', 'completion', 'help'],
 }
 
 /** Puts the commands into their groups, in the order of the table. */

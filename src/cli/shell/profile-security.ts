@@ -11,6 +11,8 @@ import {
   type SecurityFlags,
   securityOfFlags,
   type SecuritySettings,
+  sessionTokenVariable,
+  withToken,
 } from '../../config/client-security.ts'
 import { readSmallFile } from '../../config/small-file.ts'
 import { StoreError } from '../../model/errors.ts'
@@ -55,7 +57,8 @@ async function credentialsOf(id: string, surroundings: Surroundings): Promise<Cr
   // The variable may hold the secret of another key.
   const isInherited = inherited !== '' && (inheritedId === '' || inheritedId === id)
   const secret = isInherited ? inherited : await secretOfKey(surroundings)
-  return checkedCredentials(id, secret, '--access-key', `the secret (${secretKeyVariable} or stdin)`)
+  const key = checkedCredentials(id, secret, '--access-key', `the secret (${secretKeyVariable} or stdin)`)
+  return isInherited ? withToken(key, environmentOf(surroundings)[sessionTokenVariable], sessionTokenVariable) : key
 }
 
 /** Throws USAGE, or UNAUTHENTICATED for an incomplete key. */

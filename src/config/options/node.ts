@@ -1,6 +1,6 @@
 /** The options that meta nodes and storage nodes share. */
 
-import { type ConfigOption, duration, file, secondMs } from './option.ts'
+import { type ConfigOption, duration, file, secondMs, text } from './option.ts'
 
 export const listenOption: ConfigOption = {
   name: 'listen',
@@ -50,6 +50,7 @@ export const securityOptions: readonly ConfigOption[] = [
   ),
   file('tls-key', 'private key of the certificate'),
   file('metrics-token-file', 'file with a bearer token that /metrics then requires, over HTTPS'),
+  text('admin-host', 'HOST', 'address for /livez, /readyz and /metrics; default: that of --listen'),
   file(
     'audit-log',
     'file for the audit log, or - for the log of the node; default: audit.log in the data directory of a meta node, - for a storage node, none in security mode off',

@@ -1,5 +1,6 @@
 /** The options of `holdfast server`. */
 
+import { oidcOptions } from './oidc.ts'
 import { type ConfigOption, dayMs, duration, file, flag, list, secondMs, text } from './option.ts'
 
 function port(name: string, doc: string): ConfigOption {
@@ -53,7 +54,10 @@ export const savedServerOptions: readonly ConfigOption[] = [
   },
   file('tls-cert', "certificate for S3 and the console, in place of one from the cluster's CA"),
   file('tls-key', 'private key of --tls-cert'),
+  ...oidcOptions,
   file('s3-config', 'configuration file with further options of "holdfast s3", such as workers and domain'),
+  file('metrics-token-file', 'file with a bearer token that /metrics then requires; with it, metrics include usage'),
+  file('apply', 'file of "holdfast apply": applied at the start if it is new to this machine or has changed'),
   duration('backup-interval', '1h', secondMs, dayMs, 'time between two metadata backups'),
 ]
 

@@ -5,6 +5,7 @@
  * is meant for the nodes, which often share an environment with them.
  */
 
+import { oidcOptions } from './oidc.ts'
 import { type ConfigOption, file, flag, list, text } from './option.ts'
 
 /** The options that have a variable: HOLDFAST_META, and so on. */
@@ -120,6 +121,7 @@ export const consoleOptions = table(
     'URL',
     'S3 gateway for share links; the host 0.0.0.0 stands for that of the console (default: HOLDFAST_S3_ENDPOINT, then cluster.json under --dir)',
   ),
+  ...oidcOptions,
   adminPort('off'),
   text('timeout', 'TIME', 'stop after this time'),
 )

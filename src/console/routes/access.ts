@@ -1,9 +1,10 @@
 /** Users, access keys, policies and grants. A new secret is in one response, and the console keeps no copy. */
 
 import { parseTime } from '../../cli/context.ts'
+import { keyNotFound } from '../../model/access/rules.ts'
 import type { NewKey } from '../../sdk/api/access-types.ts'
 import type { CallLimits, Store } from '../../sdk/api/types.ts'
-import type { AccessPage } from '../protocol.ts'
+import type { AccessPage, Warned } from '../protocol.ts'
 import type { Input } from './input.ts'
 
 const keyLifetimeMaxMs = 36_500 * 86_400_000
@@ -26,6 +27,28 @@ export function addUser({ access }: Store, input: Input, limits: CallLimits): Pr
 
 export function addKey({ access }: Store, input: Input, limits: CallLimits): Promise<NewKey> {
   return access.keys.add(input.text('user'), { ...limits, expiresMs: expiryOf(input) })
+}
+
+export async function addOwnKey({ access }: Store, input: Input, limits: CallLimits): Promise<NewKey & Warned> {
+  const [label, document] = [input.optional('label').trim(), input.optional('document')]
+  const policy = document.trim() === '' ? undefined : document
+  const warnings = policy === undefined ? [] : await access.policies.validate(policy)
+  return { ...(await access.keys.addOwn({ ...limits, label, policy, expiresMs: expiryOf(input) })), warnings }
+}
+
+export async function revokeOwnKey({ access }: Store, input: Input, limits: CallLimits): Promise<void> {
+  const id = input.text('accessKeyId')
+  if (!(await access.keys.listOwn(limits)).some(({ accessKeyId }) => accessKeyId === id)) throw keyNotFound()
+  await access.keys.revoke(id, limits)
+}
+
+export async function putPolicy({ access }: Store, input: Input, limits: CallLimits): Promise<Warned> {
+  const warnings: string[] = []
+  await access.policies.put(input.text('policy'), input.text('document'), {
+    ...limits,
+    onWarning: (line) => warnings.push(line),
+  })
+  return { warnings }
 }
 
 export function setGrant({ access }: Store, input: Input, limits: CallLimits): Promise<void> {

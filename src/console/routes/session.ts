@@ -6,13 +6,13 @@ import type { WebPage } from '../../ports/web.ts'
 import { json, safeHeaders } from '../answers.ts'
 import type { Caller } from '../caller.ts'
 import type { Login } from '../login.ts'
-import type { SessionView } from '../protocol.ts'
+import { callbackPath, type SessionView } from '../protocol.ts'
 import type { Context } from './route.ts'
 
 type OpenContext = Context<Caller | undefined>
 
 export function pageFile({ request: { path }, shared }: OpenContext): WebPage {
-  const file = shared.files.get(path)
+  const file = shared.files.get(path === callbackPath ? '/' : path)
   if (file === undefined) throw new StoreError('NOT_FOUND', `there is no ${quote(path)}`)
   return { status: 200, headers: { ...safeHeaders, 'content-type': file.type }, body: file.body }
 }
@@ -21,7 +21,15 @@ export function showSession({ caller, shared: { login, readOnly, gateway } }: Op
   const user = caller === undefined ? null : { name: caller.rights.name, actions: caller.rights.actions }
   const known = caller && gateway()
   const canShare = known !== undefined && !readOnly && (login ?? known.credentials) !== undefined
-  return json({ hasLogin: login !== undefined, readOnly, user, ...(canShare && { canShare }) } satisfies SessionView)
+  const displayName = caller?.key?.displayName
+  return json({
+    hasLogin: login !== undefined,
+    readOnly,
+    user,
+    ...(canShare && { canShare }),
+    ...(login?.hasSingleSignOn === true && { hasSingleSignOn: true }),
+    ...(displayName !== undefined && { displayName }),
+  } satisfies SessionView)
 }
 
 function loginOf({ shared }: OpenContext): Login {
@@ -35,6 +43,14 @@ export function logIn(context: OpenContext): Promise<WebPage> {
     accessKeyId: input.text('accessKeyId').trim(),
     secretAccessKey: input.text('secretAccessKey').trim(),
   })
+}
+
+export function beginSingleSignOn(context: OpenContext): Promise<WebPage> {
+  return loginOf(context).beginSingleSignOn(context.request)
+}
+
+export function finishSingleSignOn(context: OpenContext): Promise<WebPage> {
+  return loginOf(context).finishSingleSignOn(context.request)
 }
 
 export function logOut(context: OpenContext): WebPage {

@@ -1,12 +1,13 @@
 /** Every route of the console, with the permission that it needs. The server answers no other request. */
 
 import { json } from '../answers.ts'
-import { addKey, addUser, setGrant, showAccess } from './access.ts'
+import { callbackPath } from '../protocol.ts'
+import { addKey, addOwnKey, addUser, putPolicy, revokeOwnKey, setGrant, showAccess } from './access.ts'
 import { listBuckets, listObjects, showObject } from './browse.ts'
 import { activateNode, drainNode, feed, maintainNode, previewNode, setQuota } from './cluster.ts'
 import { drillReport, drillReportPage, showDrill, startDrill, stopDrill } from './drills.ts'
 import { calling, type Route } from './route.ts'
-import { logIn, logOut, pageFile, showSession } from './session.ts'
+import { beginSingleSignOn, finishSingleSignOn, logIn, logOut, pageFile, showSession } from './session.ts'
 import { download, upload } from './transfers.ts'
 import { listVersions, restoreVersion, setEncryption, setVersioning, shareObject } from './versions.ts'
 import { listVolumes } from './volumes.ts'
@@ -18,6 +19,9 @@ export const routes: readonly Route[] = [
   { method: 'GET', path: '/api/session', permission: 'open', public: true, answer: showSession },
   { method: 'POST', path: '/api/login', permission: 'open', public: true, answer: logIn },
   { method: 'POST', path: '/api/logout', permission: 'open', public: true, answer: logOut },
+  { method: 'POST', path: '/api/oidc/begin', permission: 'open', public: true, answer: beginSingleSignOn },
+  { method: 'GET', path: callbackPath, permission: 'open', public: true, answer: pageFile },
+  { method: 'POST', path: '/api/oidc/finish', permission: 'open', public: true, answer: finishSingleSignOn },
 
   {
     method: 'GET',
@@ -115,6 +119,15 @@ export const routes: readonly Route[] = [
   { method: 'POST', path: '/api/node/drain', permission: 'holdfast:Operate', answer: calling(drainNode) },
   { method: 'POST', path: '/api/node/activate', permission: 'holdfast:Operate', answer: calling(activateNode) },
 
+  {
+    method: 'GET',
+    path: '/api/own-keys',
+    permission: 'authenticated',
+    answer: calling(({ access }, _input, limits) => access.keys.listOwn(limits)),
+  },
+  { method: 'POST', path: '/api/own-key/add', permission: 'authenticated', answer: calling(addOwnKey) },
+  { method: 'POST', path: '/api/own-key/revoke', permission: 'authenticated', answer: calling(revokeOwnKey) },
+
   { method: 'GET', path: '/api/access', permission: 'holdfast:ReadAccess', answer: calling(showAccess) },
   {
     method: 'GET',
@@ -142,9 +155,7 @@ export const routes: readonly Route[] = [
     method: 'POST',
     path: '/api/policy/put',
     permission: 'holdfast:ManageAccess',
-    answer: calling(({ access }, input, limits) =>
-      access.policies.put(input.text('policy'), input.text('document'), limits),
-    ),
+    answer: calling(putPolicy),
   },
   {
     method: 'POST',

@@ -34,14 +34,17 @@ function withBrowsersHost(endpoint: string, hostHeader: string): string {
 export function shareObject(context: Context): WebAnswer | Promise<WebAnswer> {
   const { login, gateway: findGateway } = context.shared
   return calling(async (store, input, limits, caller): Promise<SharedLink> => {
-    const [bucket, key, expiresSeconds] = [input.text('bucket'), input.text('key'), input.integer('seconds')]
+    const [bucket, key, seconds] = [input.text('bucket'), input.text('key'), input.integer('seconds')]
     await store.head(bucket, key, limits)
     const gateway = findGateway()
-    const credentials = login === undefined ? gateway?.credentials : caller.credentials
+    const credentials = login === undefined ? gateway?.credentials : caller.key?.credentials
     if (gateway === undefined || credentials === undefined) {
       throw new StoreError('USAGE', 'this console knows no S3 gateway, or no key to sign with: use "holdfast share"')
     }
     const nowMs = Date.now()
+    // A link ends with the temporary key that signed it.
+    const leftMs = (caller.key?.expiresMs ?? Number.POSITIVE_INFINITY) - nowMs
+    const expiresSeconds = Math.min(seconds, Math.max(1, Math.floor(leftMs / 1000)))
     const endpoint = withBrowsersHost(gateway.endpoint, context.request.headers['host'] ?? '')
     const url = presignUrl(nodeCrypto, { endpoint, bucket, key, credentials, nowMs, expiresSeconds })
     return { url, expiresMs: nowMs + expiresSeconds * 1000 }

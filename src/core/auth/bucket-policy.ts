@@ -64,7 +64,9 @@ export function parseBucketPolicy(bucket: string, document: string): BucketPolic
     )
     const bound = members.filter(({ account }) => account !== undefined && accounts.has(account))
     const withAccount = [...accounts].some(isAccountId) ? placed : undefined
-    return { ...statement, withAccount, principals: new Set([...written, ...bound].map(({ name }) => name)) }
+    // An Allow that grants nothing must not show the bucket to its principals, or make it public.
+    const principals = statement.actions.size === 0 ? [] : [...written, ...bound]
+    return { ...statement, withAccount, principals: new Set(principals.map(({ name }) => name)) }
   })
   return { name: policyName, statements, readsObject, isPublic: statements.some(isPublic) }
 }
@@ -97,7 +99,7 @@ export function writersOf({ statements }: BucketPolicy): string[] {
 
 function checkScope({ source, resources }: Statement, bucket: string, place: string): void {
   for (const [action, at] of itemsOf(source['Action'] ?? source['NotAction'] ?? null, `${place}.Action`)) {
-    if (typeof action === 'string' && action.toLowerCase().startsWith('holdfast:')) {
+    if (typeof action === 'string' && /^(?!s3:)[^*?]*:/i.test(action)) {
       refusePolicy(at, 'a bucket policy can only name s3: actions')
     }
   }
@@ -112,9 +114,9 @@ function checkScope({ source, resources }: Statement, bucket: string, place: str
 }
 
 function parsePrincipals(
-  { source, effect }: Statement,
+  { source, effect, warnings, isExtended }: Statement,
   place: string,
-): { written: Principal[]; exceptPrincipals: boolean } {
+): { written: Principal[] } & Pick<BucketStatement, 'exceptPrincipals' | 'warnings' | 'isExtended'> {
   const { Principal: plain, NotPrincipal: negated } = source
   if ((plain === undefined) === (negated === undefined)) {
     refusePolicy(place, 'a statement needs exactly one of Principal and NotPrincipal')
@@ -123,15 +125,33 @@ function parsePrincipals(
   if (exceptPrincipals && effect === 'Allow') refusePolicy(place, 'NotPrincipal needs "Effect": "Deny"')
   const at = `${place}.${exceptPrincipals ? 'Not' : ''}Principal`
   const value = plain ?? negated ?? null
-  const items = isObject(value) ? typedPrincipals(value, at) : itemsOf(value, at)
-  return { written: items.map(([item, where]) => parsePrincipal(item, where)), exceptPrincipals }
+  const items = isObject(value) ? typedPrincipals(value, at, effect === 'Allow') : itemsOf(value, at)
+  const foreign = effect === 'Allow' ? items.filter(isForeignPrincipal) : []
+  return {
+    written: items.filter((item) => !foreign.includes(item)).map(([item, where]) => parsePrincipal(item, where)),
+    exceptPrincipals,
+    warnings: [
+      ...warnings,
+      ...foreign.map(([, where]) => `${where}: this principal is not a user, so it is granted nothing`),
+    ],
+    isExtended: isExtended || foreign.length > 0,
+  }
 }
 
-function typedPrincipals(types: JsonObject, place: string): (readonly [Json, string])[] {
+/** A service, an identity provider or a role of AWS. */
+function isForeignPrincipal([value, place]: readonly [Json, string]): boolean {
+  if (typeof value !== 'string') return false
+  return (
+    /\.(Service|Federated)\b/.test(place) ||
+    /^arn:aws:(iam|sts)::(\d*:(assumed-)?role\/|cloudfront:user\/CloudFront )/.test(value)
+  )
+}
+
+function typedPrincipals(types: JsonObject, place: string, isAllow: boolean): (readonly [Json, string])[] {
   const entries = Object.entries(types)
   if (entries.length === 0) refusePolicy(place, 'no principal is named: write {"AWS": "USER"} or "*"')
   return entries.flatMap(([type, value]) => {
-    if (type !== 'AWS' && type !== 'CanonicalUser') {
+    if (type !== 'AWS' && type !== 'CanonicalUser' && !(isAllow && /^(Service|Federated)$/.test(type))) {
       refusePolicy(place, `principal type ${quote(type)} is not supported: use AWS or CanonicalUser`)
     }
     return itemsOf(value ?? null, `${place}.${type}`)

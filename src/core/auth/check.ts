@@ -5,7 +5,7 @@ import { StoreError } from '../../model/errors.ts'
 import { checkBucketOrVolumes, keyBytesMax, quote } from '../../model/names.ts'
 import { unknownKey } from './conditions.ts'
 import { formatDate, parseDate } from './dates.ts'
-import { unknownAction } from './policy.ts'
+import { unknownAction } from './foreign/actions.ts'
 import {
   type AccessRequest,
   allBucketsResource,

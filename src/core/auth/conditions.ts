@@ -12,7 +12,7 @@ import { parseRange } from './ip-address.ts'
 import { isObject, itemsOf, type Json, refusePolicy } from './json.ts'
 import { matches, parsePattern, textOf, variablesOf } from './pattern.ts'
 import type { Context } from './request.ts'
-import { canonicalKey, knownConditionKeys } from './vocabulary.ts'
+import { acceptedKey, knownConditionKeys } from './vocabulary.ts'
 
 export interface Condition {
   readonly key: string
@@ -169,7 +169,7 @@ export function parseConditions(block: Json, place: string): Condition[] {
     const members = membersOf(keys, at, 'condition keys')
     if (members.length === 0) refusePolicy(at, 'the operator has no condition key: add one, or remove the operator')
     return members.map(([name, values]) => {
-      const key = canonicalKey(name) ?? refusePolicy(at, unknownKey(name))
+      const key = acceptedKey(name) ?? refusePolicy(at, unknownKey(name))
       const listed = itemsOf(values, `${at}[${quote(name)}]`).map(([value, where]) => {
         if (typeof value === 'object') refusePolicy(where, 'expected a string, a number, true or false')
         return [String(value), where] as const

@@ -2,7 +2,7 @@
  * The one decision about a data request, for native calls and for the S3 gateway (docs/operating/users.md).
  *
  * A Deny in one of the user's policies or in the bucket policy wins. Otherwise one of these must allow: the user's
- * policies and grants, the bucket policy, ownership, or an ACL.
+ * policies and grants, the bucket policy, ownership, or an ACL. A key's scope is a second gate, which must allow too.
  */
 
 import { isSameUser } from '../../model/access/acl.ts'
@@ -18,6 +18,8 @@ export interface Subject {
   /** Undefined for an anonymous caller. */
   readonly user: Owner | undefined
   readonly policies: readonly Policy[]
+  /** Narrows a key. It is not one of `policies`, which ownership and ACLs would bypass. */
+  readonly scope?: Policy | undefined
 }
 
 export interface ObjectFacts extends Pick<ObjectAttributes, 'owner' | 'acl' | 'tags'> {
@@ -39,8 +41,8 @@ const policyActions: ReadonlySet<string> = new Set([
 ])
 
 /** True if a policy that applies has a condition on the tags or the version ids of existing objects. */
-export function readsObject({ policies }: Subject, bucket: BucketRules | undefined): boolean {
-  return bucket?.policy?.readsObject === true || policies.some((one) => one.readsObject)
+export function readsObject({ policies, scope }: Subject, bucket: BucketRules | undefined): boolean {
+  return bucket?.policy?.readsObject === true || scope?.readsObject === true || policies.some((one) => one.readsObject)
 }
 
 export function decide(subject: Subject, asked: AccessRequest, { bucket, object }: Target): boolean {
@@ -49,6 +51,7 @@ export function decide(subject: Subject, asked: AccessRequest, { bucket, object 
     // The delete marker replaces the null version, which a concurrent put can create.
     request = withObject(request, { versionId: nullVersionId })
   }
+  if (subject.scope !== undefined && !scopeAllows(subject.scope, request)) return false
   const own = evaluate(subject.policies, request).reason
   if (own === 'explicit-deny') return false
   const hasRight = own === 'allowed' || request.effect?.needsNoAllow === true
@@ -60,6 +63,11 @@ export function decide(subject: Subject, asked: AccessRequest, { bucket, object 
     if (shared === 'allowed' && !isRestricted(bucket)) return true
   }
   return hasRight || ownershipAllows(subject.user, request.action, bucket, object)
+}
+
+function scopeAllows(scope: Policy, request: AccessRequest): boolean {
+  const { reason } = evaluate([scope], request)
+  return reason === 'allowed' || (reason === 'no-match' && request.effect?.needsNoAllow === true)
 }
 
 /** With `s3:PutObject`: the request makes an object, as a put, a copy and the completion of an upload do. */
@@ -103,7 +111,13 @@ function mayRepair(
  * True if lists and hints may show the bucket's name: the user owns it, its own policies reach it, or the bucket's
  * policy or ACL gives it a right by name. A bucket that is open to everyone is not listed for everyone.
  */
-export function seesBucket({ user, policies }: Subject, name: string, bucket: BucketRules, context: Context): boolean {
+export function seesBucket(
+  { user, policies, scope }: Subject,
+  name: string,
+  bucket: BucketRules,
+  context: Context,
+): boolean {
+  if (scope !== undefined && !maySeeBucket([scope], name, context)) return false
   if (user !== undefined && isSameUser(user, bucket.owner)) return true
   if (maySeeBucket(policies, name, context)) return true
   if (user === undefined) return false

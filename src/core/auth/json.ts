@@ -34,16 +34,18 @@ export function itemsOf(value: Json, place: string): (readonly [Json, string])[]
   return value.map((item: Json, i) => [item, `${place}[${i}]`] as const)
 }
 
-export function readJson(text: string): Json {
+export function readJson(text: string, refuse: typeof refusePolicy = refusePolicy): Json {
   // Windows editors write a byte order mark.
-  return new Reader(text.replace(/^\uFEFF/, '')).document()
+  return new Reader(text.replace(/^\uFEFF/, ''), refuse).document()
 }
 
 class Reader {
   readonly #text: string
+  readonly #refuse: typeof refusePolicy
   #at = 0
 
-  constructor(text: string) {
+  constructor(text: string, refuse: typeof refusePolicy) {
+    this.#refuse = refuse
     this.#text = text
   }
 
@@ -114,6 +116,6 @@ class Reader {
 
   #fail(reason: string, at: number = this.#at): never {
     const lines = this.#text.slice(0, at).split('\n')
-    return refusePolicy(`line ${lines.length}, column ${(lines.at(-1) ?? '').length + 1}`, reason)
+    return this.#refuse(`line ${lines.length}, column ${(lines.at(-1) ?? '').length + 1}`, reason)
   }
 }

@@ -2,13 +2,13 @@
  * Text with the wildcards `*` and `?` and with policy variables such as `${aws:username}`.
  *
  * Invariants: a match takes at most (pattern length x text length) steps. A variable's value is always literal text.
- * A pattern whose variable has no single value matches nothing.
+ * A pattern whose variable has no value matches nothing.
  */
 
 import { quote } from '../../model/names.ts'
 import { refusePolicy } from './json.ts'
 import type { Context } from './request.ts'
-import { canonicalKey } from './vocabulary.ts'
+import { acceptedKey, isIdentityKey } from './vocabulary.ts'
 
 const anyText = 0
 const oneCharacter = 1
@@ -34,7 +34,7 @@ function parseVariable(token: string, place: string): Pattern[number] {
   if (!token.endsWith('}')) refusePolicy(place, `variable ${quote(token)} lacks its "}": write \${$} for a dollar sign`)
   const name = token.slice(2, -1)
   if (name === '*' || name === '?' || name === '$') return name
-  const variable = canonicalKey(name)
+  const variable = acceptedKey(name)
   if (variable !== undefined) return { variable }
   return refusePolicy(place, `variable ${quote(token)} is unknown: use a condition key, such as \${aws:username}`)
 }
@@ -48,6 +48,18 @@ export function variablesOf(pattern: Pattern): string[] {
   return pattern.flatMap((part) => (typeof part === 'object' ? [part.variable] : []))
 }
 
+/** The pattern with `*` in place of the variables that `isOpen` selects. */
+export function widened(pattern: Pattern, isOpen: (variable: string) => boolean): Pattern {
+  return pattern.map((part) => (typeof part === 'object' && isOpen(part.variable) ? anyText : part))
+}
+
+/** As in MinIO, a list of claims or groups stands for its first value, and an empty claim has no value. */
+export function variableValue(name: string, context: Context): string | undefined {
+  const value = context[name]
+  if (isIdentityKey(name)) return (typeof value === 'object' ? value[0] : value) || undefined
+  return typeof value === 'object' ? undefined : value
+}
+
 function isResolved(pattern: Pattern): pattern is readonly Part[] {
   return pattern.every((part) => typeof part !== 'object')
 }
@@ -56,8 +68,8 @@ function resolve(pattern: Pattern, context: Context): readonly Part[] | undefine
   if (isResolved(pattern)) return pattern
   const parts: Part[] = []
   for (const part of pattern) {
-    const value = typeof part === 'object' ? context[part.variable] : part
-    if (value === undefined || typeof value === 'object') return undefined
+    const value = typeof part === 'object' ? variableValue(part.variable, context) : part
+    if (value === undefined) return undefined
     parts.push(value)
   }
   return parts

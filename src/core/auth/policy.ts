@@ -1,15 +1,18 @@
 /**
  * Parses a policy in the JSON grammar of AWS IAM. Whatever the evaluator would not honor is refused with its place and
- * the reason, so that no part of an accepted document is ignored.
+ * the reason, so that no part of an accepted document is silently ignored. What only AWS or MinIO has gets a warning.
  */
 
 import { checkPolicySize } from '../../model/access/rules.ts'
 import { quote } from '../../model/names.ts'
 import { advise, type Condition, parseConditions } from './conditions.ts'
+import { type ActionEntry, actionWarning, parseAction } from './foreign/actions.ts'
+import { settleKeys } from './foreign/keys.ts'
+import { isOtherService } from './foreign/names.ts'
 import { isObject, itemsOf, type Json, type JsonObject, readJson, refusePolicy } from './json.ts'
-import { matches, type Pattern, parsePattern, variablesOf } from './pattern.ts'
+import { type Pattern, parsePattern, variablesOf } from './pattern.ts'
 import { arnPrefix, clusterResource, webhookArnPrefix } from './request.ts'
-import { canonicalAction, knownActions } from './vocabulary.ts'
+import { credentialActions, knownActions } from './vocabulary.ts'
 
 export interface Statement {
   readonly effect: 'Allow' | 'Deny'
@@ -17,12 +20,19 @@ export interface Statement {
   readonly actions: ReadonlySet<string>
   /** The actions that each entry of Action matches. NotAction has one group. */
   readonly actionGroups: readonly (readonly string[])[]
+  /** The actions that a Deny binds whatever its resources are, because MinIO ignores those of `admin:` and `sts:`. */
+  readonly onAnyResource: readonly string[]
   readonly resources: readonly Pattern[]
   /** True for NotResource. */
   readonly exceptResources: boolean
   readonly conditions: readonly Condition[]
   /** The variables in its resources and conditions. */
   readonly variables: readonly string[]
+  /** Its condition keys and variables that Holdfast lacks. */
+  readonly lackingKeys: readonly string[]
+  readonly warnings: readonly string[]
+  /** See `needsVersionFour`. */
+  readonly isExtended: boolean
   /** The statement as written, for explaining a decision. */
   readonly source: JsonObject
 }
@@ -48,27 +58,36 @@ export function parsePolicy(name: string, document: string): Policy {
 /** Like `parsePolicy`, for a document that is already read. The caller parses the statements' `further` elements. */
 export function compilePolicy(name: string, document: Json, further: readonly string[] = []): Policy {
   const top = 'the top level'
-  const { Version: version, Id: id, Statement: body } = elementsOf(document, top, ['Version', 'Id', 'Statement'])
+  // MinIO writes `ID`.
+  const idName = isObject(document) && 'ID' in document ? 'ID' : 'Id'
+  const {
+    Version: version,
+    [idName]: id,
+    Statement: body,
+  } = elementsOf(document, top, ['Version', idName, 'Statement'])
   if (version !== undefined && version !== currentVersion && version !== firstVersion) {
     refusePolicy('Version', `the version is unknown: write "${currentVersion}"`)
   }
-  if (id !== undefined) textAt(id, 'Id')
+  if (id !== undefined) textAt(id, idName)
   if (body === undefined) refusePolicy(top, 'Statement is missing')
   if (version === firstVersion && JSON.stringify(body).includes('${')) {
     refusePolicy('Version', `version ${firstVersion} has no variables: write "${currentVersion}"`)
   }
   const known = [...statementElements, ...further]
-  const statements = itemsOf(body, 'Statement').map(([value, at]) => parseStatement(elementsOf(value, at, known), at))
+  const statements = itemsOf(body, 'Statement')
+    .map(([value, at]) => parseStatement(elementsOf(value, at, known), at))
+    .map((one) => (idName === 'ID' ? { ...one, isExtended: true } : one))
   return { name, statements, readsObject: /s3:(ExistingObjectTag\/|VersionId)/i.test(JSON.stringify(body)) }
 }
 
 /** True if a binary below cluster version 4 cannot parse the policy, and so would deny everything to its users. */
-export function namesWebhooks({ statements }: Policy): boolean {
-  return statements.some(({ source }) => {
-    const texts = (name: string): string[] => eitherOf(source, name, '').items.map(([text]) => text)
-    const isNew = (text: string): boolean => parseAction(text, '').join() === 'holdfast:SubscribeWebhook'
-    return texts('Action').some(isNew) || texts('Resource').some((text) => text.startsWith(webhookArnPrefix))
-  })
+export function needsVersionFour({ statements }: Policy): boolean {
+  return statements.some(({ isExtended }) => isExtended)
+}
+
+/** One line for each thing that the policy names and Holdfast lacks, with its place and the consequence. */
+export function policyWarnings({ statements }: Policy): string[] {
+  return statements.flatMap(({ warnings }) => warnings)
 }
 
 function elementsOf(value: Json, place: string, known: readonly string[]): JsonObject {
@@ -101,46 +120,98 @@ function parseStatement(source: JsonObject, place: string): Statement {
   const { Sid: sid, Effect: effect, Condition: condition } = source
   if (sid !== undefined) textAt(sid, `${place}.Sid`)
   if (effect !== 'Allow' && effect !== 'Deny') refusePolicy(`${place}.Effect`, 'expected "Allow" or "Deny"')
-  const action = eitherOf(source, 'Action', place)
-  const resource = eitherOf(source, 'Resource', place)
-  const groups = action.items.map(([text, at]) => parseAction(text, at))
-  const named = new Set(groups.flat())
-  const actions = action.negated ? new Set(knownActions.filter((known) => !named.has(known))) : named
-  const resources = resource.items.map(([text, at]) => parseResource(text, at))
-  const namesAll = resource.items.some(([text]) => text === clusterResource)
-  if (actions.size === 0 || (resource.negated && namesAll)) {
+  const isAllow = effect === 'Allow'
+  const { items, negated } = eitherOf(source, 'Action', place)
+  const entries = items.map(([text, at]) => parseAction(text, at, isAllow))
+  const foreign = entries.filter(({ own }) => own.length === 0)
+  const needsResource = negated || entries.some(({ text, own }) => own.length > 0 || /^s3:/i.test(text))
+  const resource = parseResources(source, place, needsResource)
+  const { resources, exceptResources, namesAll, namesWebhook } = resource
+  const covered = coveredActions(entries, isAllow, negated)
+  if ((negated && covered.actionGroups[0]?.length === 0) || (exceptResources && namesAll)) {
     refusePolicy(place, 'the statement excludes everything, so it never applies: remove it')
   }
-  const namesWebhook = resource.items.some(([text]) => text.startsWith(webhookArnPrefix))
-  const ofCluster = action.items.find(
-    ([text], i) =>
-      text.toLowerCase().startsWith('holdfast:') && !(namesWebhook && groups[i]?.includes('holdfast:SubscribeWebhook')),
+  const ofCluster = entries.find(
+    ({ text, own }) => /^holdfast:/i.test(text) && !(namesWebhook && own.includes('holdfast:SubscribeWebhook')),
   )
-  if (ofCluster !== undefined && !action.negated && !resource.negated && !namesAll) {
-    refusePolicy(ofCluster[1], `${quote(ofCluster[0])} applies to the whole cluster: give it "Resource": "*"`)
+  if (ofCluster !== undefined && !negated && !exceptResources && !namesAll) {
+    refusePolicy(ofCluster.place, `${quote(ofCluster.text)} applies to the whole cluster: give it "Resource": "*"`)
   }
   const conditions = condition === undefined ? [] : parseConditions(condition, `${place}.Condition`)
-  const variables = [
-    ...new Set([...resources.flatMap(variablesOf), ...conditions.flatMap((one) => one.variables.flat())]),
-  ]
-  const actionGroups = action.negated ? [[...actions]] : groups
-  return { effect, actions, actionGroups, resources, exceptResources: resource.negated, conditions, variables, source }
+  const { isVoid, ...settled } = settleKeys({ resources, exceptResources, conditions }, isAllow, place)
+  // An exception that excepts nothing here would grant more than its author meant, such as the cluster's actions.
+  const exceptsForeign = (negated && foreign.length > 0) || (exceptResources && resource.warnings.length > 0)
+  const subscribes = entries.some(({ own }) => own.join() === 'holdfast:SubscribeWebhook')
+  return {
+    ...settled,
+    ...(isVoid || (isAllow && exceptsForeign) ? coveredActions([], true, false) : covered),
+    effect,
+    variables: [...new Set([...resources.flatMap(variablesOf), ...conditions.flatMap((one) => one.variables.flat())])],
+    warnings: [
+      ...foreign.flatMap((entry) => actionWarning(entry, isAllow, negated)),
+      ...(needsResource ? resource.warnings : []),
+      ...(covered.actions.size > 0 ? settled.warnings : []),
+    ],
+    isExtended: settled.isExtended || resource.isExtended || foreign.length > 0 || subscribes,
+    source,
+  }
 }
 
-const lowerCaseActions = knownActions.map((action) => action.toLowerCase())
-
-/** Returns the known actions that `text` matches. */
-function parseAction(text: string, place: string): readonly string[] {
-  const exact = canonicalAction(text)
-  if (exact !== undefined) return [exact]
-  const pattern = text.includes('$') ? [] : parsePattern(text.toLowerCase(), place)
-  const found = knownActions.filter((_, i) => matches(pattern, lowerCaseActions[i] ?? '', {}))
-  return found.length > 0 ? found : refusePolicy(place, unknownAction(text))
+function coveredActions(
+  entries: readonly ActionEntry[],
+  isAllow: boolean,
+  isNegated: boolean,
+): Pick<Statement, 'actions' | 'actionGroups' | 'onAnyResource'> {
+  const named = new Set(entries.flatMap(({ own }) => own))
+  const further = isAllow ? [] : entries.flatMap(({ bound }) => bound)
+  if (isNegated) {
+    const rest = knownActions.filter((known) => !named.has(known))
+    const ofCredentials = isAllow ? [] : credentialActions.filter((one) => !further.includes(one))
+    return { actions: new Set([...rest, ...ofCredentials]), actionGroups: [rest], onAnyResource: [] }
+  }
+  const isOfS3 = (action: string): boolean => action.startsWith('s3:')
+  const groups = entries.map(({ own, bound }) => (isAllow || own.length > 0 ? own : bound))
+  return {
+    actions: new Set([...named, ...further]),
+    actionGroups: groups.filter((group) => group.length > 0),
+    onAnyResource: groups
+      .filter((_, i) => entries[i]?.own.length === 0)
+      .flat()
+      .filter((one) => !isOfS3(one)),
+  }
 }
 
-export function unknownAction(text: string): string {
-  const advice = advise(text, knownActions, 'use one such as s3:GetObject or holdfast:Monitor')
-  return `action ${quote(text)} is unknown: ${advice}`
+interface Resources extends Pick<Statement, 'resources' | 'exceptResources' | 'warnings' | 'isExtended'> {
+  readonly namesAll: boolean
+  readonly namesWebhook: boolean
+}
+
+/** MinIO's `admin:`, `kms:` and `sts:` statements have no resource, or an empty list. */
+function parseResources(source: JsonObject, place: string, isNeeded: boolean): Resources {
+  const isAbsent = source['NotResource'] === undefined && JSON.stringify(source['Resource'] ?? []) === '[]'
+  const { items, negated } = eitherOf(isAbsent && !isNeeded ? { Resource: clusterResource } : source, 'Resource', place)
+  const isAllow = source['Effect'] === 'Allow'
+  const foreign = items.filter(([text]) => isForeignResource(text, isAllow))
+  const result =
+    isAllow && negated ? 'the statement grants nothing: list what it allows in Resource' : 'it matches nothing'
+  return {
+    resources: items.map((item) =>
+      foreign.includes(item) ? [item[0]] : parseResource(item[0].replace(otherPartition, arnPrefix), item[1]),
+    ),
+    exceptResources: negated,
+    namesAll: items.some(([text]) => text === clusterResource),
+    namesWebhook: items.some(([text]) => text.startsWith(webhookArnPrefix)),
+    warnings: foreign.map(([text, at]) => `${at}: Holdfast has no resource ${quote(text)}, so ${result}`),
+    isExtended: items.some(([text]) => text !== clusterResource && !text.startsWith(arnPrefix)),
+  }
+}
+
+const otherPartition = /^arn:(?:\*|aws-cn|aws-us-gov):s3:::/
+
+function isForeignResource(text: string, isAllow: boolean): boolean {
+  const [, service = '', rest = ''] = /^arn:(?:\*|aws|aws-cn|aws-us-gov|minio):([^:]+):(.+)$/s.exec(text) ?? []
+  if (service !== 's3') return isOtherService(service, isAllow)
+  return /^[^:]*:[^:]+:(accesspoint|access-grants|async-request|job|storage-lens|storage-lens-group)\//.test(rest)
 }
 
 function parseResource(text: string, place: string): Pattern {

@@ -2,6 +2,7 @@
 
 import { arnOf } from '../../model/replication/webhooks.ts'
 import { formatDate } from './dates.ts'
+import { policyClaims } from './vocabulary.ts'
 
 /** Values of condition keys, spelt as in vocabulary.ts, such as `aws:SourceIp` and `s3:prefix`. */
 export type Context = Readonly<Record<string, string | readonly string[] | undefined>>
@@ -62,6 +63,10 @@ export function objectResource(bucket: string, key: string): string {
 
 export interface CallFacts {
   readonly user?: { readonly name: string; readonly number: number } | undefined
+  /** The claims of a role's session, by their names in the token. */
+  readonly claims?: Context | undefined
+  /** The names of the caller's groups. */
+  readonly groups?: readonly string[] | undefined
   /** The caller's IP address, without a port. */
   readonly sourceIp?: string | undefined
   readonly isTls: boolean
@@ -73,9 +78,11 @@ export interface CallFacts {
 /** Nodes accept a key only over this transport. */
 export const nativeTransport = { isTls: true, tlsVersion: '1.3' } as const
 
+const claimKeys: ReadonlyMap<string, string> = new Map(policyClaims.map((claim) => [claim, `jwt:${claim}`]))
+
 /** The keys that every request has. A listing adds `s3:prefix`, `s3:delimiter` and `s3:max-keys`. */
-export function contextOf({ user, sourceIp, isTls, tlsVersion, nowMs }: CallFacts): Context {
-  return {
+export function contextOf({ user, claims, groups, sourceIp, isTls, tlsVersion, nowMs }: CallFacts): Context {
+  const context: Record<string, Context[string]> = {
     'aws:username': user?.name,
     'aws:userid': user === undefined ? undefined : String(user.number),
     'aws:PrincipalType': user === undefined ? 'Anonymous' : 'User',
@@ -85,6 +92,13 @@ export function contextOf({ user, sourceIp, isTls, tlsVersion, nowMs }: CallFact
     'aws:CurrentTime': formatDate(nowMs),
     'aws:EpochTime': String(Math.floor(nowMs / 1000)),
   }
+  if (groups !== undefined && groups.length > 0) context['aws:groups'] = groups
+  if (claims === undefined) return context
+  for (const claim in claims) {
+    const key = claimKeys.get(claim)
+    if (key !== undefined) context[key] = claims[claim]
+  }
+  return context
 }
 
 /** The keys that describe a retention which a request sets. */

@@ -1,16 +1,11 @@
 /**
  * The actions and condition keys that a policy may name. All those of Amazon S3 are accepted, so that an existing policy
- * loads unchanged. Any other name is refused, because a misspelt Deny would protect nothing.
+ * loads unchanged. So are those in foreign/names.ts. Any other name is refused,
+ * because a misspelt Deny would protect nothing.
  */
 
 import { clusterActions } from '../../model/access/actions.ts'
-
-function words(prefix: string, text: string): string[] {
-  return text
-    .trim()
-    .split(/\s+/)
-    .map((word) => prefix + word)
-}
+import { foreignKeys, isOtherService, words } from './foreign/names.ts'
 
 /** Settings that have a Get and a Put action. */
 const s3Settings = `
@@ -56,7 +51,31 @@ export const knownActions: readonly string[] = [
   ...Object.keys(clusterActions),
 ]
 
+/** What users may do with their own credentials unless a Deny applies. MinIO has the same names and the same rule. */
+export const credentialActions = [
+  'admin:CreateServiceAccount',
+  'admin:UpdateServiceAccount',
+  'admin:RemoveServiceAccount',
+  'admin:ListServiceAccounts',
+  'sts:AssumeRole',
+  'sts:AssumeRoleWithWebIdentity',
+] as const
+
+/** The claims of a web identity token that a policy can read as `jwt:NAME`. MinIO has the same ones. */
+export const policyClaims: readonly string[] = words(
+  '',
+  `address aud birthdate client_id email family_name gender given_name groups iss jti middle_name name nickname
+  phone_number picture preferred_username profile scope sub upn website`,
+)
+
+/** True for the keys that hold the caller's claims and groups. */
+export function isIdentityKey(key: string): boolean {
+  return key.startsWith('jwt:') || key === 'aws:groups'
+}
+
 export const knownConditionKeys: readonly string[] = [
+  'aws:groups',
+  ...policyClaims.map((claim) => `jwt:${claim}`),
   ...words('aws:', 'CurrentTime EpochTime PrincipalType Referer SecureTransport SourceIp UserAgent userid username'),
   ...words(
     's3:',
@@ -84,6 +103,7 @@ function byLowerCase(names: readonly string[]): ReadonlyMap<string, string> {
 
 const actions = byLowerCase(knownActions)
 const conditionKeys = byLowerCase([...knownConditionKeys, ...tagKeyPrefixes])
+const foreignConditionKeys = byLowerCase(foreignKeys)
 
 /** The action as this file spells it, because a policy may use any case. Undefined if it is unknown. */
 export function canonicalAction(name: string): string | undefined {
@@ -92,8 +112,20 @@ export function canonicalAction(name: string): string | undefined {
 
 /** The same for a condition key. A tag's name keeps its case. */
 export function canonicalKey(name: string): string | undefined {
+  return findKey(conditionKeys, name)
+}
+
+/** Like `canonicalKey`, but it also accepts the keys that Holdfast lacks. */
+export function acceptedKey(name: string): string | undefined {
+  const known = canonicalKey(name) ?? findKey(foreignConditionKeys, name)
+  if (known !== undefined) return known
+  const [, service = ''] = /^([^:]+):./.exec(name) ?? []
+  return isOtherService(service.toLowerCase(), true) ? name : undefined
+}
+
+function findKey(keys: ReadonlyMap<string, string>, name: string): string | undefined {
   const tagAt = name.indexOf('/') + 1
-  if (tagAt === 0) return conditionKeys.get(name.toLowerCase())
-  const prefix = conditionKeys.get(name.slice(0, tagAt).toLowerCase())
+  if (tagAt === 0) return keys.get(name.toLowerCase())
+  const prefix = keys.get(name.slice(0, tagAt).toLowerCase())
   return prefix === undefined || tagAt === name.length ? undefined : prefix + name.slice(tagAt)
 }

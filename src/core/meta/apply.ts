@@ -9,6 +9,7 @@ import { unreachable } from '../../base/assert.ts'
 import { SchemaError } from '../../base/schema.ts'
 import { type ErrorCode, isStoreError, type StoreError } from '../../model/errors.ts'
 import { executeAccessCommand } from './access/execute.ts'
+import { executeBatch } from './batch/execute.ts'
 import { trimFeed } from './feed/trim.ts'
 import { executeJobCommand, isJobCommand, type JobCommand } from './jobs/execute.ts'
 import { executeMachineCommand, isMachineCommand, type MachineCommand } from './machines/execute.ts'
@@ -59,6 +60,7 @@ import { removeObjects } from './objects/remove.ts'
 import { updateObject } from './objects/update.ts'
 import { importChange } from './replica/import-change.ts'
 import { changePairing } from './replica/pairing.ts'
+import { executeRoleCommand, isRoleCommand, type RoleCommand } from './roles/execute.ts'
 import { demand, refuse } from './refuse.ts'
 import { pauseRepair, resumeRepair, setBalance, setRepair } from './replicas/repair.ts'
 import { decodeReply, encodeReply, isSessionCommand, type SessionCommand } from './schema/replies.ts'
@@ -67,9 +69,11 @@ import { closeSession, expireSessions, findCall, keepSession, openSession, settl
 import { type ErasureCommand, executeErasureCommand, isErasureCommand } from './stripes/execute.ts'
 import { completeUpload } from './uploads/complete.ts'
 import { abortMultipart, createUpload, sweepUploads } from './uploads/uploads.ts'
+import { executeUsageCommand, isUsageCommand, type UsageCommand } from './usage/execute.ts'
 import { type StateView, Transaction } from './view.ts'
 import { setTime } from './time/set-time.ts'
 import { type DefaultsCommand, executeDefaultsCommand, isDefaultsCommand } from './defaults/execute.ts'
+import { executeRingCommand, isRingCommand, type RingCommand } from './keys/execute.ts'
 
 interface EntryPosition {
   readonly index: number
@@ -206,7 +210,10 @@ function execute(tx: Transaction, command: Command): Reply {
       if (isJobCommand(command)) return executeJobCommand(tx, command)
       if (isAccessCommand(command)) executeAccessCommand(tx, command)
       else if (isErasureCommand(command)) executeErasureCommand(tx, command)
+      else if (isUsageCommand(command)) executeUsageCommand(tx, command)
       else if (isMachineCommand(command)) executeMachineCommand(tx, command)
+      else if (isRoleCommand(command)) executeRoleCommand(tx, command)
+      else if (isRingCommand(command)) executeRingCommand(tx, command)
       else if (isMemberCommand(command)) executeMemberCommand(tx, command)
       else if (isDefaultsCommand(command)) executeDefaultsCommand(tx, command)
       else executeWithoutResult(tx, command)
@@ -239,9 +246,12 @@ type CommandWithoutResult = Exclude<
   | JobCommand
   | AccessCommand
   | ErasureCommand
+  | UsageCommand
   | DefaultsCommand
   | MachineCommand
+  | RoleCommand
   | MemberCommand
+  | RingCommand
 >
 
 type ClusterKind =
@@ -298,6 +308,8 @@ function executeWithoutResult(tx: Transaction, command: CommandWithoutResult): v
       return abortMultipart(tx, command)
     case 'sweepUploads':
       return sweepUploads(tx, command)
+    case 'batch':
+      return executeBatch(tx, command, execute)
     case 'trimFeed':
       return trimFeed(tx, command.bucket)
     case 'setTime':

@@ -62,7 +62,7 @@ export function readApplied(reader: StateReader): AppliedRecord {
  * outcome, and those that authorize a call.
  */
 const hotPrefixes: readonly boolean[] = Array.from({ length: 256 }, (_, byte) =>
-  '2CabklnqXUKPVOBY1'.includes(String.fromCharCode(byte)),
+  '2CabklnqXUK4PVOBY15'.includes(String.fromCharCode(byte)),
 )
 const hotMax = 4096
 

@@ -36,6 +36,7 @@ export const s3Statuses = {
   InvalidStorageClass: 400,
   InvalidTag: 400,
   InvalidToken: 400,
+  ExpiredToken: 400,
   InvalidURI: 400,
   KeyTooLongError: 400,
   MalformedACLError: 400,
@@ -77,6 +78,17 @@ export const s3Statuses = {
   TooManyBuckets: 400,
   UnresolvableGrantByEmailAddress: 400,
   XAmzContentSHA256Mismatch: 400,
+  // Only STS has these.
+  ExpiredTokenException: 400,
+  IDPCommunicationError: 400,
+  IDPRejectedClaim: 403,
+  InvalidClientTokenId: 403,
+  InvalidIdentityToken: 400,
+  MalformedPolicyDocument: 400,
+  MissingAuthenticationToken: 403,
+  PackedPolicyTooLarge: 400,
+  Throttling: 400,
+  ValidationError: 400,
 } as const
 
 export type S3ErrorCode = keyof typeof s3Statuses

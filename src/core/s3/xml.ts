@@ -43,6 +43,11 @@ export function element(name: string, content: XmlContent, attributes?: Readonly
   return { markup: `<${head}>${markupOf(content)}</${name}>` }
 }
 
+/** Replaces the characters that XML 1.0 forbids, which would make the whole answer unreadable. */
+export function readableElement(name: string, text: string | undefined): Xml {
+  return element(name, text?.replaceAll(/[^\t\n\r -\ufffd]/g, '\ufffd'))
+}
+
 /** The root element of an answer. */
 export function root(name: string, content: NonNullable<XmlContent>): Xml {
   return element(name, content, { xmlns: 'http://s3.amazonaws.com/doc/2006-03-01/' })

@@ -2,7 +2,8 @@
 
 import type { IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2'
 import type { StoreError } from '../../model/errors.ts'
-import { accessKeyHeader, type Credentials, secretKeyHeader } from '../../model/access/security.ts'
+import { sessionLimits } from '../../model/access/identity.ts'
+import { accessKeyHeader, type Credentials, secretKeyHeader, sessionTokenHeader } from '../../model/access/security.ts'
 import type { Connection } from '../front/connection.ts'
 import { headersOf, statusOf } from './status.ts'
 
@@ -26,7 +27,9 @@ export function credentialsOf(header: (name: string) => unknown): Credentials | 
   const [id, secret] = [header(accessKeyHeader), header(secretKeyHeader)]
   if (id === undefined && secret === undefined) return undefined
   const text = (value: unknown): string => (typeof value === 'string' ? value.slice(0, keyCharactersMax) : '')
-  return { accessKeyId: text(id), secretAccessKey: text(secret) }
+  const key = { accessKeyId: text(id), secretAccessKey: text(secret) }
+  const token = header(sessionTokenHeader)
+  return typeof token === 'string' ? { ...key, sessionToken: token.slice(0, sessionLimits.tokenLengthMax + 1) } : key
 }
 
 /** False if the stream was answered with its connection's refusal. Call it before the stream is read. */

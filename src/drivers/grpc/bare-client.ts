@@ -19,7 +19,7 @@ import type { Socket } from 'node:net'
 import { Status } from '@grpc/grpc-js/build/src/constants.js'
 import { Metadata } from '@grpc/grpc-js/build/src/metadata.js'
 import { StoreError } from '../../model/errors.ts'
-import { secretKeyHeader } from '../../model/access/security.ts'
+import { secretKeyHeader, sessionTokenHeader } from '../../model/access/security.ts'
 import type { DuplexEnd } from '../net/duplex.ts'
 import { type Dialer, type DialOutcome, roleFor } from '../tls/dialer.ts'
 import { alpn } from '../tls/peer.ts'
@@ -42,7 +42,7 @@ const requestHeaders = {
   'grpc-accept-encoding': 'identity',
 }
 /** Keeps the secret out of the header compression tables. */
-const secretHeaders = { [sensitiveHeaders]: [secretKeyHeader] }
+const secretHeaders = { [sensitiveHeaders]: [secretKeyHeader, sessionTokenHeader] }
 
 /** A connection's traffic: small messages both ways, bulk to the peer, or bulk from the peer. */
 export type Flow = 'small' | 'up' | 'down'

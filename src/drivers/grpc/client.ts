@@ -285,7 +285,7 @@ class GrpcClientDriver implements NetClient {
   }
 
   certificateId(): string | undefined {
-    return this.#dialer?.certificateId
+    return this.#dialer?.certificateId || this.#dialer?.accessKeyId
   }
 
   async close(): Promise<void> {

@@ -282,8 +282,8 @@ const magic = Buffer.from('\0HFLANE\n', 'latin1')
 const version = 1
 /** A hello of this version has metadata after the path. */
 const metadataVersion = 2
-/** Room for an access key and a relayed client of the greatest length, with every character escaped. */
-const metadataBytesMax = 4096
+/** Room for an access key and a relayed client of the greatest length, with every character escaped, and a session token. */
+const metadataBytesMax = 12 * 1024
 
 export interface Hello {
   /** Empty for a hello that this node cannot read. */

@@ -28,9 +28,23 @@ export interface FlushableAuditLog extends AuditLog {
 }
 
 /** Copies the known fields in a fixed order, so that nothing else a caller attaches is written. */
-function fieldsOf({ who, key, call, action, resource, from, result, trace }: AuditEntry): LogFields {
+function fieldsOf(entry: AuditEntry): LogFields {
+  const { who, key, parent, session, role, scoped, call, action, resource, from, result, trace } = entry
   const cut = (text: string | undefined): string | undefined => text?.slice(0, fieldLengthMax)
-  return { who: cut(who), key: cut(key), call: cut(call), action, resource: cut(resource), from, result, trace }
+  return {
+    who: cut(who),
+    key: cut(key),
+    parent,
+    session,
+    role,
+    scoped,
+    call: cut(call),
+    action,
+    resource: cut(resource),
+    from,
+    result,
+    trace,
+  }
 }
 
 export function createAuditLog(clock: Clock, sink: AuditSink, recordsData: boolean): FlushableAuditLog {

@@ -16,6 +16,7 @@ import {
   relayedHeader,
   type NodeRole,
   secretKeyHeader,
+  sessionTokenHeader,
 } from '../../model/access/security.ts'
 import { splitAddress } from '../net/sockets.ts'
 import { every } from '../system/shared-timer.ts'
@@ -156,11 +157,15 @@ export class Dialer {
     return identity === undefined ? '' : `${identity.notBeforeMs}-${identity.notAfterMs}`
   }
 
+  get accessKeyId(): string | undefined {
+    return this.#security.credentials?.accessKeyId
+  }
+
   /** The metadata with the access key for a call of `path`. Throws UNAUTHENTICATED if no header can hold the key. */
   keyHeaders(path: string): Readonly<Record<string, string>> | undefined {
     const { credentials, relayed } = this.#security
     if (credentials === undefined || !path.startsWith('/holdfast.v1.Meta/')) return undefined
-    const { accessKeyId, secretAccessKey } = credentials
+    const { accessKeyId, secretAccessKey, sessionToken } = credentials
     if (!headerValue.test(accessKeyId) || !headerValue.test(secretAccessKey)) {
       const rule = 'its id and its secret are 1 to 256 ASCII characters without spaces'
       throw new StoreError('UNAUTHENTICATED', `the access key is malformed: ${rule}`)
@@ -168,6 +173,7 @@ export class Dialer {
     return {
       [accessKeyHeader]: accessKeyId,
       [secretKeyHeader]: secretAccessKey,
+      ...(sessionToken && { [sessionTokenHeader]: sessionToken }),
       ...(relayed && { [relayedHeader]: formatRelayed(relayed) }),
     }
   }

@@ -3,10 +3,9 @@
 import { parseDate } from '../../core/auth/dates.ts'
 import { createsObject, tagContext } from '../../core/auth/decide.ts'
 import { copySourceAliases } from '../../core/auth/deny/effects.ts'
-import { type Context, contextOf, retentionContext } from '../../core/auth/request.ts'
+import { type CallFacts, type Context, contextOf, retentionContext } from '../../core/auth/request.ts'
 import { knownConditionKeys } from '../../core/auth/vocabulary.ts'
 import { unquoted } from '../../core/s3/objects/conditions.ts'
-import type { Owner } from '../../model/objects/attributes.ts'
 import type { S3Call } from '../s3/call.ts'
 
 export interface RequestFacts extends Pick<S3Call, 'bucketName' | 'key' | 'headers' | 'query' | 'isTls' | 'nowMs'> {
@@ -38,10 +37,21 @@ function usedHeaders({ headers, query }: RequestFacts): RequestFacts['headers'] 
   return Object.fromEntries(Object.entries(headers).filter(([name]) => !/^x-amz-(tagging|object-lock-)/.test(name)))
 }
 
-export function requestContext(request: RequestFacts, user: Owner | undefined): Context {
+export function requestContext(
+  request: RequestFacts,
+  caller: Pick<CallFacts, 'user' | 'groups' | 'claims'> | undefined,
+): Context {
   const { signature, nowMs, sourceIp, isTls, tlsVersion } = request
   const headers = usedHeaders(request)
-  const context: Record<string, Context[string]> = contextOf({ user, sourceIp, isTls, tlsVersion, nowMs })
+  const context: Record<string, Context[string]> = contextOf({
+    user: caller?.user,
+    groups: caller?.groups,
+    claims: caller?.claims,
+    sourceIp,
+    isTls,
+    tlsVersion,
+    nowMs,
+  })
   for (const [key, header] of headerKeys) if (headers[header] !== undefined) context[key] = headers[header]
   const source = headers['x-amz-copy-source']
   if (source !== undefined) context['s3:x-amz-copy-source'] = plainSource(source)

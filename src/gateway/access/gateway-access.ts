@@ -5,11 +5,10 @@
 
 import { merged } from '../../base/merged.ts'
 import { parseStoredBucketPolicy } from '../../core/auth/bucket-policy.ts'
-import { builtInPolicy, grantPolicy, parseStoredPolicy } from '../../core/auth/built-in.ts'
 import { decide } from '../../core/auth/decide.ts'
 import type { BucketRules } from '../../core/auth/ownership.ts'
-import type { Policy } from '../../core/auth/policy.ts'
 import {
+  type AccessRequest,
   allBucketsResource,
   bucketResource,
   type Context,
@@ -17,27 +16,18 @@ import {
   objectResource,
 } from '../../core/auth/request.ts'
 import { S3Error } from '../../core/s3/errors.ts'
-import { isAccessKeyId, isAccessName, isBuiltInPolicy } from '../../model/access/rules.ts'
+import { isAccessName } from '../../model/access/rules.ts'
 import { isStoreError } from '../../model/errors.ts'
 import { checkBucketName } from '../../model/names.ts'
-import type { Owner } from '../../model/objects/attributes.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { BucketDetails } from '../../sdk/api/bucket-types.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import type { Authorizer, Intent } from '../s3/call.ts'
 import { listingContext, requestAliases, requestContext, type RequestFacts, writeContext } from './condition-keys.ts'
 import { RecentValues } from './recent-values.ts'
+import { type Signer, Signers } from './signers.ts'
 
-/** An access key that can sign, with its user and the user's rights. */
-export interface Signer {
-  readonly accessKeyId: string
-  readonly secret: string
-  readonly user: Owner
-  readonly expiresMs: number
-  readonly policies: readonly Policy[]
-  /** The text that `policies` was parsed from. */
-  readonly rightsText: string
-}
+export type { Signer }
 
 interface KnownBucket {
   readonly details: BucketDetails
@@ -58,32 +48,29 @@ type AccessStore = Pick<Store, 'access' | 'buckets'>
 
 export class GatewayAccess {
   readonly #store: AccessStore
-  readonly #clock: Clock
-  readonly #signers: RecentValues<Signer>
+  readonly #signers: Signers
   readonly #buckets: RecentValues<KnownBucket>
 
   constructor(store: AccessStore, clock: Clock) {
     this.#store = store
-    this.#clock = clock
-    this.#signers = new RecentValues(clock, (id, earlier) => loadSigner(store, id, earlier))
+    this.#signers = new Signers(store.access.gateway, clock)
     this.#buckets = new RecentValues(clock, (name, earlier) => loadBucket(store, name, earlier))
   }
 
-  /** Throws InvalidAccessKeyId for a key that is unknown, expired or unable to sign. */
-  async findSigner(accessKeyId: string): Promise<Signer> {
-    const signer =
-      this.#signers.cached(accessKeyId)?.value ??
-      (isAccessKeyId(accessKeyId) ? (await this.#signers.get(accessKeyId)).value : undefined)
-    if (signer === undefined) throw new S3Error('InvalidAccessKeyId', 'The access key is unknown or revoked.')
-    if (this.#clock.wallMs() >= signer.expiresMs) throw new S3Error('InvalidAccessKeyId', 'The access key has expired.')
-    return signer
+  findSigner(accessKeyId: string, sessionToken?: string): Promise<Signer> {
+    return this.#signers.find(accessKeyId, sessionToken)
+  }
+
+  /** True if the bucket existed at its last lookup. */
+  knowsBucket(name: string): boolean {
+    return this.#buckets.has(name)
   }
 
   authorizer(request: AuthorizerRequest): RequestAuthorizer {
     const { signer, bucketName } = request
     let context: Context | undefined
     const allows = (intent: Intent): true | Promise<boolean> =>
-      this.#allows(request, (context ??= requestContext(request, signer?.user)), intent)
+      this.#allows(request, (context ??= requestContext(request, signer)), intent)
     return {
       user: signer?.user,
       bucket: async (name = bucketName) =>
@@ -99,7 +86,8 @@ export class GatewayAccess {
         const action = 's3:ListAllMyBuckets'
         if (signer === undefined || !(await allows({ action, effect: { needsNoAllow: true } })))
           throw denied(signer, action)
-        return this.#store.access.gateway.bucketsOf(signer.user, request)
+        const client = { ...request, limitedKey: signer.limits && signer }
+        return (await this.#store.access.gateway.bucketsOf(signer.user, client).catch(missing)) ?? []
       },
     }
   }
@@ -115,7 +103,7 @@ export class GatewayAccess {
     const asked = { action, resource: intent.resource ?? resourceOf(action, name, key), context, effect }
     const needsBucket = intent.isNewBucket !== true && action !== 's3:CreateBucket' && action !== 's3:ListAllMyBuckets'
     const decideBy = (signer: Signer | undefined, bucket: KnownBucket | undefined): boolean =>
-      decide(signer ?? nobody, asked, {
+      decide(signer ?? nobody, signer === request.signer ? asked : withGroupsOf(signer, asked), {
         bucket: intent.isNewBucket === true ? { owner: signer?.user } : bucket?.rules,
         object: () => intent.object,
       })
@@ -132,12 +120,12 @@ export class GatewayAccess {
     const needsBucket = name !== undefined
     if (decideBy(signer, needsBucket ? await this.#bucket(name, 'get') : undefined)) return true
     const [current, bucket] = await Promise.all([
-      signer && this.#signers.reload(signer.accessKeyId),
+      signer && this.#signers.reload(signer),
       needsBucket ? this.#bucket(name, 'reload') : undefined,
     ])
     // The id may now belong to another key, which has not signed this request.
-    const isSameKey = current?.value?.secret === signer?.secret && current?.value?.user.number === signer?.user.number
-    return isSameKey && decideBy(current?.value, bucket)
+    const isSameKey = current?.secret === signer?.secret && current?.user.number === signer?.user.number
+    return isSameKey && decideBy(current, bucket)
   }
 
   async #bucket(name: string, how: 'get' | 'reload'): Promise<KnownBucket> {
@@ -149,6 +137,11 @@ export class GatewayAccess {
 
 const nobody = { user: undefined, policies: [] }
 
+/** Reloaded policies must not be mixed with the groups from before. */
+function withGroupsOf(signer: Signer | undefined, asked: AccessRequest): AccessRequest {
+  return { ...asked, context: { ...asked.context, 'aws:groups': signer?.groups } }
+}
+
 function resourceOf(action: string, bucket: string, key: string): string {
   if (action === 's3:ListAllMyBuckets') return allBucketsResource
   return isObjectAction(action) ? objectResource(bucket, key) : bucketResource(bucket)
@@ -156,7 +149,10 @@ function resourceOf(action: string, bucket: string, key: string): string {
 
 function denied(signer: Signer | undefined, action: string): S3Error {
   const who = signer === undefined ? 'An anonymous caller' : `User ${signer.user.name}`
-  return new S3Error('AccessDenied', `Access Denied. ${who} is not allowed ${action} here.`)
+  return new S3Error(
+    'AccessDenied',
+    `Access Denied. ${who} is not allowed ${action} here${signer?.scope ? ' with this scoped key' : ''}.`,
+  )
 }
 
 function isBucketName(name: string): boolean {
@@ -171,26 +167,6 @@ function isBucketName(name: string): boolean {
 function missing(error: unknown): undefined {
   if (isStoreError(error) && error.code === 'NOT_FOUND') return undefined
   throw error
-}
-
-async function loadSigner(store: AccessStore, id: string, earlier: Signer | undefined): Promise<Signer | undefined> {
-  const key = await store.access.gateway.signingKey(id).catch((error: unknown) => {
-    if (!isStoreError(error) || error.code !== 'CONDITION_FAILED') return missing(error)
-    throw new S3Error('InvalidAccessKeyId', error.message)
-  })
-  if (key === undefined) return undefined
-  const rightsText = JSON.stringify([key.policies, key.grants])
-  const policies =
-    rightsText === earlier?.rightsText
-      ? earlier.policies
-      : [
-          ...key.policies.map(({ name, document }) =>
-            isBuiltInPolicy(name) ? builtInPolicy(name) : parseStoredPolicy(name, document),
-          ),
-          ...key.grants.map(grantPolicy),
-        ]
-  const expiresMs = key.expiresMs ?? Number.POSITIVE_INFINITY
-  return { accessKeyId: id, secret: key.secretAccessKey, user: key.user, expiresMs, policies, rightsText }
 }
 
 async function loadBucket(store: AccessStore, name: string, earlier?: KnownBucket): Promise<KnownBucket | undefined> {

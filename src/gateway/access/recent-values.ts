@@ -1,5 +1,5 @@
 /**
- * A bounded cache of values that were loaded less than a second ago.
+ * A bounded cache of values that were loaded or confirmed less than a second ago.
  *
  * Anyone can ask a gateway for names that do not exist, so lookups of unknown names take turns, and one that finds
  * nothing holds its turn for a while. Known names never wait for them. A name has one lookup running and one queued.
@@ -11,7 +11,6 @@ import type { Clock } from '../../ports/clock.ts'
 const freshMs = 1_000
 /** From this age on, a use starts a reload without waiting for it. */
 const renewMs = 500
-const entriesMax = 1_024
 /** Together these allow 400 fruitless lookups a second. */
 const turnsMax = 8
 const missPauseMs = 20
@@ -31,6 +30,16 @@ interface Lookups<T> {
   isKept: boolean
 }
 
+interface Keeping<T> {
+  /** The limit of the sum of all weights. */
+  readonly capacity: number
+  weightOf(value: T): number
+  /** True if something that is less than a second old proves that the value has not changed. */
+  isCurrent(value: T): boolean
+}
+
+const plainKeeping: Keeping<unknown> = { capacity: 1_024, weightOf: () => 1, isCurrent: () => false }
+
 export class RecentValues<T> {
   readonly #clock: Clock
   readonly #load: (name: string, earlier: T | undefined) => Promise<T | undefined>
@@ -38,9 +47,16 @@ export class RecentValues<T> {
   readonly #known = new Map<string, Loaded<T>>()
   readonly #lookups = new Map<string, Lookups<T>>()
   readonly #waiting: (() => void)[] = []
+  readonly #keeping: Keeping<T>
+  #weight = 0
   #turns = 0
 
-  constructor(clock: Clock, load: (name: string, earlier: T | undefined) => Promise<T | undefined>) {
+  constructor(
+    clock: Clock,
+    load: (name: string, earlier: T | undefined) => Promise<T | undefined>,
+    keeping: Keeping<T> = plainKeeping,
+  ) {
+    this.#keeping = keeping
     this.#clock = clock
     this.#load = load
   }
@@ -53,10 +69,22 @@ export class RecentValues<T> {
   cached(name: string): Loaded<T> | undefined {
     const known = this.#known.get(name)
     const ageMs = this.#clock.monotonicMs() - (known?.atMs ?? 0)
+    if (ageMs >= renewMs && known?.value !== undefined && this.#keeping.isCurrent(known.value)) return known
     if (known === undefined || ageMs >= freshMs) return undefined
-    // A failure shows when the value has expired.
-    if (ageMs >= renewMs && !this.#lookups.has(name)) this.reload(name).catch(() => undefined)
+    if (ageMs >= renewMs) this.#renew(name)
     return known
+  }
+
+  /** Undefined if the name needs a lookup, which it then starts. */
+  withoutWaiting(name: string): T | undefined {
+    const known = this.cached(name)
+    if (known === undefined) this.#renew(name)
+    return known?.value
+  }
+
+  #renew(name: string): void {
+    // A failure shows when the value has expired.
+    if (!this.#lookups.has(name)) this.reload(name).catch(() => undefined)
   }
 
   /** The result of a lookup that begins after this call. */
@@ -65,6 +93,11 @@ export class RecentValues<T> {
     if (lookups === undefined) return this.#start(name)
     const start = (): Promise<Loaded<T>> => this.#start(name)
     return (lookups.next ??= lookups.running.then(start, start))
+  }
+
+  /** True also for a value that has expired. */
+  has(name: string): boolean {
+    return this.#known.has(name)
   }
 
   drop(name: string): void {
@@ -103,10 +136,17 @@ export class RecentValues<T> {
   }
 
   #keep(name: string, loaded: Loaded<T>): void {
+    this.#forget(name)
+    if (loaded.value === undefined) return
+    this.#known.set(name, loaded)
+    this.#weight += this.#keeping.weightOf(loaded.value)
+    while (this.#weight > this.#keeping.capacity) this.#forget(this.#known.keys().next().value as string)
+  }
+
+  #forget(name: string): void {
+    const value = this.#known.get(name)?.value
+    if (value !== undefined) this.#weight -= this.#keeping.weightOf(value)
     this.#known.delete(name)
-    if (loaded.value !== undefined) this.#known.set(name, loaded)
-    const [oldest] = this.#known.keys()
-    if (oldest !== undefined && this.#known.size > entriesMax) this.#known.delete(oldest)
   }
 
   async #takeTurn(): Promise<void> {

@@ -3,12 +3,11 @@
 import { S3Error } from '../../core/s3/errors.ts'
 import { isStoreError } from '../../model/errors.ts'
 import type { Clock } from '../../ports/clock.ts'
-import type { Log } from '../../ports/log.ts'
-import type { Metrics } from '../../ports/metrics.ts'
 import type { CallContext } from '../../ports/net.ts'
 import type { Signer } from '../access/gateway-access.ts'
-import { RequestRecords } from '../s3/request-records.ts'
+import { type RecordParts, RequestRecords } from '../s3/request-records.ts'
 import { asS3Error } from '../s3/store-errors.ts'
+import { Throttled } from '../usage/request-limits.ts'
 import { sourceIpOf } from './caller.ts'
 
 /** What a call finds out about itself while it runs. The bytes are those of content. */
@@ -33,9 +32,9 @@ export class CallRecords {
   readonly #records: RequestRecords
   inFlight = 0
 
-  constructor(clock: Clock, metrics: Metrics, accessLog: Log | undefined) {
+  constructor(clock: Clock, parts: RecordParts) {
     this.#clock = clock
-    this.#records = new RequestRecords(metrics, accessLog)
+    this.#records = new RequestRecords(parts)
   }
 
   /** Runs `work`, and records it as the operation `Objects.RPC`. */
@@ -46,12 +45,14 @@ export class CallRecords {
     const startMs = this.#clock.monotonicMs()
     let failure: S3Error | undefined
     let hasLeft = false
+    let isThrottled = false
     this.inFlight++
     try {
       return await work(progress)
     } catch (error) {
       hasLeft = context.signal.aborted || (isStoreError(error) && error.code === 'CANCELLED')
       if (!hasLeft) failure = failureOf(error)
+      isThrottled = isStoreError(error) && error.cause instanceof Throttled
       throw error
     } finally {
       this.inFlight--
@@ -63,7 +64,12 @@ export class CallRecords {
         key: signer,
         payload: progress,
       }
-      const outcome = { status: hasLeft ? callerLeft : (failure?.status ?? 200), code: failure?.code, sentBytes }
+      const outcome = {
+        status: hasLeft ? callerLeft : (failure?.status ?? 200),
+        code: failure?.code,
+        sentBytes,
+        isThrottled,
+      }
       this.#records.record(call, outcome, !hasLeft, this.#clock.monotonicMs() - startMs)
     }
   }

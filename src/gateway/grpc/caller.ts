@@ -29,8 +29,8 @@ export async function authenticate(access: GatewayAccess, context: CallContext):
       'an access key requires TLS, and this one was sent in plain text: revoke it',
     )
   }
-  const signer = await access.findSigner(credentials.accessKeyId).catch((error: unknown) => {
-    if (error instanceof S3Error && error.code === 'InvalidAccessKeyId') return undefined
+  const signer = await access.findSigner(credentials.accessKeyId, credentials.sessionToken).catch((error: unknown) => {
+    if (error instanceof S3Error && error.status < 500) return undefined
     throw error
   })
   const matches = timingSafeEqual(hashOf(credentials.secretAccessKey), hashOf(signer?.secret ?? ''))
@@ -46,6 +46,7 @@ const codesByStatus: Readonly<Record<number, ErrorCode>> = {
   403: 'PERMISSION_DENIED',
   404: 'NOT_FOUND',
   405: 'NOT_FOUND',
+  503: 'OVERLOADED',
 }
 
 /** The cluster refuses the gateway with these, not the caller. */

@@ -18,6 +18,7 @@ import {
   type Lookup,
   type Reader,
 } from '../s3/objects/shared/existing-object.ts'
+import type { RequestLimits } from '../usage/request-limits.ts'
 import type { CallProgress, CallRecords } from './call-records.ts'
 import { CallStream } from './call-stream.ts'
 import { authenticate, errorForCaller, sourceIpOf } from './caller.ts'
@@ -31,6 +32,7 @@ export interface ObjectsParts {
   readonly store: Store
   readonly access: GatewayAccess
   readonly clock: Clock
+  readonly limits: RequestLimits
   readonly records: CallRecords
   readonly silenceMs?: number | undefined
 }
@@ -51,7 +53,11 @@ interface Target {
 /** Authenticates the caller, and runs `work` for the target. */
 type Serve = <T>(target: Target, work: (call: Call) => Promise<T>) => Promise<T>
 
-function servingOf({ store, access, clock }: ObjectsParts, context: CallContext, progress: CallProgress): Serve {
+function servingOf(
+  { store, access, clock, limits }: ObjectsParts,
+  context: CallContext,
+  progress: CallProgress,
+): Serve {
   return async ({ bucket: bucketName, key, headers = {}, query = {} }, work) => {
     // The names are not checked yet, and must not make a log line of any length.
     progress.bucket = bucketName.slice(0, keyBytesMax)
@@ -64,6 +70,7 @@ function servingOf({ store, access, clock }: ObjectsParts, context: CallContext,
     const transport = context.tls === undefined ? { isTls: false } : nativeTransport
     const connection = { ...transport, sourceIp: sourceIpOf(context), nowMs: clock.wallMs() }
     try {
+      if (signer !== undefined) limits.admit(signer)
       return await work({
         ...access.authorizer({ signer, ...facts, ...connection }),
         store,
@@ -130,6 +137,7 @@ async function put(serve: Serve, stream: PutStream, first: holdfast.v1.PutObject
       // The caller decides how long its content takes, and the name may belong to another user's bucket by now.
       digests: () => call.authorize({ action: objectsMethods.put.permission }).then(() => ({})),
       owner: config.ownership === 'BucketOwnerEnforced' ? owner : call.user,
+      writer: call.user?.number,
       sourceIp: call.sourceIp,
       signal: call.signal,
     })

@@ -3,7 +3,7 @@
 import type { S3Error } from '../../core/s3/errors.ts'
 import { isHeaderName, isHeaderValue } from '../../core/s3/request/head.ts'
 import { rawText } from '../../core/s3/request/uri.ts'
-import { element, type Xml } from '../../core/s3/xml.ts'
+import { element, readableElement, type Xml } from '../../core/s3/xml.ts'
 import type { WebDownload, WebPage } from '../../ports/web.ts'
 import type { S3Response } from './call.ts'
 
@@ -33,14 +33,11 @@ export interface ErrorPlace {
 }
 
 export function errorXml({ code, message, fields }: S3Error, { id, bucket, key }: ErrorPlace): Xml {
-  // Characters that XML 1.0 forbids would make the whole error unreadable.
-  const shown = (name: string, text: string | undefined): Xml =>
-    element(name, text?.replaceAll(/[^\t\n\r -\ufffd]/g, '\ufffd'))
   const all = { Key: key || undefined, BucketName: bucket || undefined, ...fields }
   return element('Error', [
     element('Code', code),
-    shown('Message', message),
-    ...Object.entries(all).map(([name, text]) => shown(name, text)),
+    readableElement('Message', message),
+    ...Object.entries(all).map(([name, text]) => readableElement(name, text)),
     element('RequestId', id),
   ])
 }

@@ -1,7 +1,6 @@
 /** Authenticates a request and builds the call that its operation gets. */
 
 import * as hashing from 'node:crypto'
-import { S3Error } from '../../core/s3/errors.ts'
 import { type HeaderValues, isLoopback, type RequestHead, withQueryHeaders } from '../../core/s3/request/head.ts'
 import type { Claim } from '../../core/s3/signature/claim.ts'
 import { readClaim, readFormClaim } from '../../core/s3/signature/read-claim.ts'
@@ -10,6 +9,7 @@ import type { Clock } from '../../ports/clock.ts'
 import type { RawWebRequest } from '../../ports/web.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import type { GatewayAccess, Signer as SigningKey } from '../access/gateway-access.ts'
+import type { RequestLimits } from '../usage/request-limits.ts'
 import type { DigestParts } from './body-digests.ts'
 import type { Form, Operation, S3Call } from './call.ts'
 import { type BodyMemory, type BodySource, RequestPayload } from './payload.ts'
@@ -23,6 +23,7 @@ export interface CallParts extends DigestParts {
   readonly clock: Clock
   readonly store: Store
   readonly access: GatewayAccess
+  readonly limits: RequestLimits
   readonly region: string
 }
 
@@ -31,7 +32,7 @@ export interface Progress {
   readonly id: string
   readonly request: RawWebRequest
   head?: RequestHead
-  operation?: Operation
+  operation?: Pick<Operation, 'name'>
   key?: SigningKey
   payload?: RequestPayload
 }
@@ -65,8 +66,7 @@ export class Calls {
   }
 
   async #prove(progress: Progress, claim: Claim, token: string | undefined): Promise<Caller> {
-    if (token) throw new S3Error('InvalidToken', 'Holdfast issues no session tokens. Send only the access key.')
-    const key = await this.#parts.access.findSigner(claim.accessKeyId)
+    const key = await this.#parts.access.findSigner(claim.accessKeyId, token)
     claim.verify(this.#signer, key.secret)
     progress.key = key
     return { claim, key }
@@ -74,6 +74,7 @@ export class Calls {
 
   /** The call of a request whose caller is authenticated. */
   create(progress: Progress, head: RequestHead, operation: Operation, caller: Caller | undefined): S3Call {
+    if (caller !== undefined) this.#parts.limits.admit(caller.key)
     const { body } = progress.request
     const headers = withQueryHeaders(head)
     progress.payload = this.#payload({
@@ -110,6 +111,7 @@ export class Calls {
     const claim = readFormClaim(form.fields)
     const caller =
       claim === undefined ? sender : await this.#prove(progress, claim, form.fields.get('x-amz-security-token'))
+    if (caller !== undefined && caller !== sender) this.#parts.limits.admit(caller.key)
     const payload = this.#payloadOf(form.content, digestHeaders(form))
     progress.head = { ...head, key: form.key }
     return this.#call(progress, head, caller, { key: form.key, headers: form.headers, payload })

@@ -59,8 +59,6 @@ export class Router {
       const isSelected = subresource === named || (named === undefined && query.has(subresource ?? ''))
       if (isSelected && (when === undefined || when({ headers, query }))) return operation
     }
-    // The APIs of STS and IAM post to the root.
-    if (target === 'service' && method === 'POST') throw notImplemented('A POST to the service')
     const siblings = operations.filter(({ subresource }) => subresource === named)
     if (named !== undefined && siblings.length === 0 && method !== 'HEAD')
       throw notImplemented(`The subresource ${named}`)

@@ -8,14 +8,18 @@
 import { toHex } from '../../base/bytes.ts'
 import { S3Error } from '../../core/s3/errors.ts'
 import { type RequestHead, readHead, type Site } from '../../core/s3/request/head.ts'
+import { stsErrorXml } from '../../core/s3/sts/answers.ts'
+import { isStsRequest } from '../../core/s3/sts/request.ts'
 import { asStoreError } from '../../model/errors.ts'
 import type { Env } from '../../ports/env.ts'
 import type { Log } from '../../ports/log.ts'
+import { StsService } from '../sts/service.ts'
 import type { RawWebRequest, WebDownload, WebPage, WebStream } from '../../ports/web.ts'
+import { Throttled } from '../usage/request-limits.ts'
 import { addHeaders, answerOf, errorXml, xmlType } from './answers.ts'
 import type { CorsHook, Operation, S3Call, S3Response } from './call.ts'
 import { type CallParts, Calls, type Progress } from './calls.ts'
-import { type Outcome, RequestRecords } from './request-records.ts'
+import { type Outcome, type RecordParts, RequestRecords } from './request-records.ts'
 import { Router } from './router.ts'
 import { spacesUntil, within } from './slow-answer.ts'
 import { asS3Error } from './store-errors.ts'
@@ -27,6 +31,7 @@ export interface S3ServerParts extends CallParts, Pick<Env, 'entropy' | 'log' | 
   readonly operations: readonly Operation[]
   readonly cors: CorsHook
   readonly accessLog: Log | undefined
+  readonly meter: RecordParts['meter']
   /** How long an operation with `keepsAlive` may be silent. Default 10 s. */
   readonly silenceMs?: number | undefined
 }
@@ -43,6 +48,7 @@ const clientLeft = 499
 export class S3Server {
   readonly #parts: S3ServerParts
   readonly #calls: Calls
+  readonly #sts: StsService
   readonly #router: Router
   readonly #records: RequestRecords
   readonly #idPrefix: string
@@ -53,8 +59,9 @@ export class S3Server {
   constructor(parts: S3ServerParts) {
     this.#parts = parts
     this.#calls = new Calls(parts)
+    this.#sts = new StsService(parts, this.#calls)
     this.#router = new Router(parts.operations)
-    this.#records = new RequestRecords(parts.metrics, parts.accessLog)
+    this.#records = new RequestRecords(parts)
     this.#idPrefix = toHex(parts.entropy.bytes(4)).toUpperCase()
   }
 
@@ -65,6 +72,7 @@ export class S3Server {
     try {
       const head = readHead(request, this.#parts.site)
       served.head = head
+      if (isStsRequest(head)) return await this.#answerSts(served, head)
       const caller = await this.#calls.authenticate(served, head)
       const operation = this.#router.route(head)
       served.operation = operation
@@ -86,10 +94,25 @@ export class S3Server {
     return answer
   }
 
+  async #answerSts(served: Served, head: RequestHead): Promise<Answer> {
+    const response = await this.#sts.answer(served, head).catch((error: unknown): S3Response => {
+      const failure = this.#failure(served, error)
+      return { status: failure.status, body: stsErrorXml(failure, served.id) }
+    })
+    const answer = answerOf(response, {
+      ...this.#headers(served),
+      'x-amzn-requestid': served.id,
+      'content-type': 'text/xml',
+    })
+    served.status = answer.status
+    if ('body' in answer) served.sentBytes = answer.body.length
+    return answer
+  }
+
   #begin(request: RawWebRequest): Served {
     const { clock } = this.#parts
     const id = this.#idPrefix + (++this.#requests).toString(16).toUpperCase().padStart(8, '0')
-    const served: Served = { id, request, status: clientLeft, code: undefined, sentBytes: 0 }
+    const served: Served = { id, request, status: clientLeft, code: undefined, sentBytes: 0, isThrottled: false }
     const startMs = clock.monotonicMs()
     this.inFlight++
     request.onEnd((isSent) => {
@@ -157,6 +180,8 @@ export class S3Server {
   #failure(served: Served, error: unknown): S3Error {
     const failure = asS3Error(error)
     served.code = failure.code
+    served.isThrottled = failure instanceof Throttled
+    if (served.isThrottled) return failure
     if (failure.status < 500 || failure.code === 'NotImplemented' || served.request.signal.aborted) return failure
     const second = Math.floor(this.#parts.clock.monotonicMs() / 1000)
     if (second !== this.#failures.second) this.#failures = { second, count: 0 }

@@ -9,8 +9,8 @@ import { advertisedOf, type NewNode, restoreNode } from './restore-node.ts'
 
 export interface RestoreFromDisksOptions extends Pick<NewNode, 'laterMembers'> {
   readonly disks: readonly string[]
-  /** Undefined: it is not checked. */
-  readonly masterKey: Uint8Array | undefined
+  /** One of them must open the backup. Empty: that is not checked. */
+  readonly masterKeys: readonly Uint8Array[]
   /** Missing, empty, or left by an interrupted restore. */
   readonly dataDir: string
   /** The new member. It must not be among the `usedIds` of the backup. */
@@ -37,7 +37,7 @@ export interface RestoredFromDisks {
 
 /** Throws as `findBackup` and `restoreNode` do. A refusal changes nothing, and an interrupted restore can be repeated. */
 export async function restoreFromDisks(options: RestoreFromDisksOptions): Promise<RestoredFromDisks> {
-  const { disks, masterKey, dataDir, listen, advertise, seen, laterMembers } = options
+  const { disks, masterKeys, dataDir, listen, advertise, seen, laterMembers } = options
   const addresses = advertisedOf(listen, advertise)
   const found = await findBackup(disks)
   const id = typeof options.id === 'string' ? options.id : options.id(found)
@@ -45,7 +45,7 @@ export async function restoreFromDisks(options: RestoreFromDisksOptions): Promis
   if (found.usedIds.includes(id)) {
     throw new StoreError('CONDITION_FAILED', `restore the metadata: meta node ${id} existed before: use a new name`)
   }
-  const security = new RecoveredSecurity(undefined, {}, masterKey)
+  const security = new RecoveredSecurity(undefined, {}, masterKeys)
   const warnings = [...found.skipped]
   const tell = (line: string): void => void warnings.push(line)
   const report = await restoreNode(found, { dataDir, id, addresses, seen, laterMembers, copy: false, security, tell })

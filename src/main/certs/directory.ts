@@ -9,7 +9,7 @@ import { randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { link, mkdir, open, rename, rm } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
-import { masterKeyBytes, readMasterKey } from '../../config/secrets.ts'
+import { readMasterKey } from '../../config/secrets.ts'
 import { changeNames } from '../../drivers/fs/files.ts'
 import { validityOf, validityProblem } from '../../drivers/tls/identity.ts'
 import {
@@ -23,6 +23,7 @@ import { parseCertificates, parsePrivateKey, readPem, refused } from '../../driv
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import type { NodeRole } from '../../model/access/security.ts'
 import { makeDirectory } from '../process/directories.ts'
+import { masterKeyBytes } from '../../model/access/key-ring.ts'
 
 /** Absolute paths. */
 export interface AuthorityFiles {

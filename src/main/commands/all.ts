@@ -3,7 +3,7 @@
 import type { Command } from 'commander'
 import type { Surroundings } from '../../cli/context.ts'
 import { addCertCommands } from '../certs/cert-commands.ts'
-import { addMasterKeyCommands } from '../enrollment/commands.ts'
+import { addMasterKeyCommands } from '../master-key/commands.ts'
 import { addBenchRepair } from '../drill/bench-repair-command.ts'
 import { addNodeCommands } from '../node/node-commands.ts'
 import { addServerCommand } from '../server/command.ts'

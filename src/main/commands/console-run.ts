@@ -5,10 +5,11 @@ import { usesTls } from '../../config/client-security.ts'
 import { createJsonLog } from '../../drivers/telemetry/log-json.ts'
 import { createClient } from '../../sdk/client.ts'
 import { otherClusterWarning } from '../process/other-cluster.ts'
-import type { Start } from '../service/command.ts'
+import { camelCase, type Start } from '../service/command.ts'
 import { runService } from '../service/run.ts'
 import { type ServiceFlags, serviceSettings } from '../service/settings.ts'
 import { serveConsole } from './console.ts'
+import { oidcSettings } from './console-oidc.ts'
 import { consolePorts } from './console-ports.ts'
 import { findGateway } from './share-command.ts'
 
@@ -36,6 +37,7 @@ export async function runConsole(
   const ports = consolePorts(flags.port)
   const found = serviceSettings(flags, environment, host, warn)
   const { meta, ca } = found.connection
+  const oidc = oidcSettings((name) => Reflect.get(flags, camelCase(name)), ca !== undefined)
   const warning = flags.meta === undefined ? otherClusterWarning(meta, dir) : undefined
   if (warning !== undefined) process.stderr.write(`holdfast: ${warning}\n`)
   // Each visitor brings a key, so a key or certificate that other commands would use is left out.
@@ -48,9 +50,9 @@ export async function runConsole(
     const log = createJsonLog({ level: 'error', fields: { by: 'console' } })
     const store = usesTls(found.connection)
       ? undefined
-      : createClient({ ...env, log }, { meta, retryMs: waitMs, sessions: false })
+      : createClient({ ...env, log }, { meta, retryMs: waitMs, sessions: false, reports: 'downloads' })
     cleanups.add(() => store?.close())
-    const page = await serveConsole(store ?? { meta, ca, followed: running.clientSecurity }, {
+    const page = await serveConsole(store ?? { meta, ca, oidc, followed: running.clientSecurity }, {
       host,
       ports,
       names: (flags.name ?? []).filter((name) => name !== ''),

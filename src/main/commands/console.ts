@@ -8,7 +8,7 @@ import { listenWeb, type WebOptions } from '../../drivers/net/http-web.ts'
 import type { ClientSecurity } from '../../drivers/tls/types.ts'
 import { Console, type ConsoleOptions } from '../../console/console.ts'
 import type { PageFile } from '../../console/routes/route.ts'
-import type { SessionOptions } from '../../console/sessions.ts'
+import type { LoginOptions } from '../../console/login.ts'
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import type { Store } from '../../sdk/api/types.ts'
@@ -17,6 +17,7 @@ import { temporaryClusterRunner } from '../drill/runner.ts'
 import { loadClientSecurity, openStore } from '../open-store.ts'
 import { surviveStdoutFailure } from '../process/standard-streams.ts'
 import { originOf } from '../service/admin-port.ts'
+import type { OidcSettings } from './console-oidc.ts'
 
 const pageFiles = [
   { path: '/', name: 'index.html', type: 'text/html; charset=utf-8' },
@@ -67,17 +68,21 @@ export interface SecureCluster {
   readonly ca: string | undefined
   /** Has the current content of `ca`, so that a session outlives a rotation. Without it, each login reads the file. */
   readonly followed?: ClientSecurity | undefined
+  readonly oidc?: OidcSettings | undefined
 }
 
-function loginTo({ meta, ca, followed }: SecureCluster): SessionOptions {
+async function loginTo({ meta, ca, followed, oidc }: SecureCluster): Promise<LoginOptions> {
   const members = new MemberAddresses(meta)
+  const shared = { sessions: false, members, ...(followed && { material: followed.material }) }
   return {
+    singleSignOn: oidc && {
+      provider: new (await import('../../drivers/oidc/login-provider.ts')).OpenIdProvider(oidc),
+      role: oidc.role,
+      connect: () => openStore({ meta, ca }, shared),
+    },
     connect: async (given, relayed) => {
       const { credentials } = checkedSecurity({ credentials: given })
-      return openStore(
-        { meta, ca, credentials },
-        { sessions: false, members, relayed, ...(followed && { material: followed.material }) },
-      )
+      return openStore({ meta, ca, credentials }, { ...shared, relayed })
     },
   }
 }
@@ -102,7 +107,7 @@ export async function serveConsole(cluster: Store | SecureCluster, address: Cons
   // A host name or a proxy brings other machines to a loopback port.
   const isLocal = isLoopback(host) && names.length === 0 && !hasTlsProxy
   const app = new Console({
-    cluster: isOpen ? { store: cluster, readOnly: !isLocal } : loginTo(cluster),
+    cluster: isOpen ? { store: cluster, readOnly: !isLocal } : await loginTo(cluster),
     files: readPage(),
     names: new Set(names.map((name) => name.toLowerCase())),
     transport,

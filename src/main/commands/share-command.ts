@@ -10,6 +10,7 @@ import {
   runWithStore,
   suggestBelow,
   type Surroundings,
+  warn,
   withCommon,
 } from '../../cli/context.ts'
 import { checkedUtf8 } from '../../cli/data/local/names.ts'
@@ -84,6 +85,8 @@ async function share(surroundings: Surroundings, target: string, flags: ShareFla
       await suggestBelow(run, name, 'use ls', () => run.store.head(name.bucket, name.key, { ...run.limits, versionId }))
     })
   }
+  if (credentials.sessionToken)
+    warn(surroundings, 'the link ends with your temporary key, whose expiry "holdfast whoami" shows')
   const result = { ...name, versionId, url, expiresMs: nowMs + expiresSeconds * 1000 }
   surroundings.stdout.write(`${flags.json === true ? JSON.stringify(result) : url}\n`)
 }

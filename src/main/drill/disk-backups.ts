@@ -2,7 +2,7 @@
 
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { readMasterKey } from '../../config/secrets.ts'
+import { readMasterKeys } from '../../config/secrets.ts'
 import type { DiskBackups } from '../../drills/metadata/disk-backups.ts'
 import { isThere } from '../../drivers/fs/files.ts'
 import { createJsonLog } from '../../drivers/telemetry/log-json.ts'
@@ -30,9 +30,9 @@ export function diskBackupsOf(
     restore: async (node) => {
       const { restoreFromDisks } = await import('../backups/restore-from-disks.ts')
       const keyFile = securityFiles(plan.dir).masterKey
-      const masterKey = readMasterKey((await isThere(keyFile)) ? keyFile : undefined, process.env)
+      const masterKeys = readMasterKeys((await isThere(keyFile)) ? keyFile : undefined, process.env)
       const { id, address: listen } = restored
-      return restoreFromDisks({ disks: disksOf(node), masterKey, dataDir: join(plan.dir, id), id, listen })
+      return restoreFromDisks({ disks: disksOf(node), masterKeys, dataDir: join(plan.dir, id), id, listen })
     },
     startRestored: async () => {
       const alone = await prepareSecurity({ ...plan, meta: [restored] }, process.env)

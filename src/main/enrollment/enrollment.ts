@@ -105,6 +105,11 @@ export class Enrollment {
     return this.#saved.assignment
   }
 
+  /** Only on a member. It changes with the CA and with the master key. */
+  get sealedCaKey(): string | undefined {
+    return this.#saved.authority?.sealedKey
+  }
+
   /** Ends the current wait of `follow`, which then asks again. */
   refreshSoon(): void {
     this.#wait.abort()
@@ -120,7 +125,7 @@ export class Enrollment {
       { key: this.#key, request },
       { ...options, addresses: this.#addresses(options) },
     )
-    await this.#store(reply, log, signal)
+    await this.#store(reply, signal)
   }
 
   /**
@@ -171,11 +176,12 @@ export class Enrollment {
     await options.checkIncarnation?.(reply.assignment.clusterIncarnation)
     await this.#checkAddress(assignmentOf(reply))
     await sleep(createNodeClock(), this.#settleMs(reply), waiting)
-    const [before, keysBefore] = [this.assignment, this.#files.readAccessKeys()]
-    await this.#store(reply, options.log, signal)
+    const keys = (): unknown => [this.#files.readAccessKeys(), this.sealedCaKey]
+    const [before, keysBefore] = [this.assignment, keys()]
+    await this.#store(reply, signal)
     const isRenewed = reply.certificates.length > 0
     if (isRenewed) options.log.info('certificates renewed', { machine: before.name })
-    const isSame = isDeepStrictEqual([before, keysBefore], [this.assignment, this.#files.readAccessKeys()])
+    const isSame = isDeepStrictEqual([before, keysBefore], [this.assignment, keys()])
     if (isRenewed || !isSame) options.onChange(this.assignment)
     return reply.stateTag
   }
@@ -227,8 +233,8 @@ export class Enrollment {
     return isRoutine ? Math.max(0, Math.min(settleMsMax, leftMs / 10)) : 0
   }
 
-  async #store(reply: holdfast.v1.CheckInReply, log: Log, signal: AbortSignal): Promise<void> {
-    const saved = await install({ files: this.#files, key: this.#key, log }, reply, signal)
+  async #store(reply: holdfast.v1.CheckInReply, signal: AbortSignal): Promise<void> {
+    const saved = await install({ files: this.#files, key: this.#key }, reply, signal)
     await this.#files.save(saved)
     this.#saved = saved
   }

@@ -8,7 +8,7 @@
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { readMasterKey } from '../../config/secrets.ts'
+import { readMasterKeys } from '../../config/secrets.ts'
 import { isMissingFile, readSmallFile } from '../../config/small-file.ts'
 import { equalBytes, toHex } from '../../base/bytes.ts'
 import { parseCertificates } from '../../drivers/tls/pem.ts'
@@ -16,6 +16,7 @@ import { type Assignment, machineRoles, type MachineNode } from '../../model/enr
 import { StoreError } from '../../model/errors.ts'
 import { authorityFiles, nodeFiles, writeFile } from '../certs/directory.ts'
 import { type SecurityFiles, securityFiles } from '../local/security-files.ts'
+import { masterKeyStore } from '../master-key/files.ts'
 
 const format = 1
 
@@ -169,14 +170,14 @@ export class MachineFiles {
     await this.write(files.cert, cert)
   }
 
-  readMasterKey(): Uint8Array | undefined {
-    return existsSync(this.security.masterKey) ? readMasterKey(this.security.masterKey, {}) : undefined
+  readMasterKeys(): Uint8Array[] {
+    return existsSync(this.security.masterKey) ? readMasterKeys(this.security.masterKey, {}) : []
   }
 
-  /** Resolves with false if the file holds another key. */
-  async offerMasterKey(key: Uint8Array): Promise<boolean> {
-    const present = this.readMasterKey()
-    if (present === undefined) await writeFile(this.security.masterKey, `${toHex(key)}\n`, false)
-    return equalBytes(present ?? key, key)
+  /** A former member has an older key. Its meta node puts the current one first. */
+  async addMasterKey(key: Uint8Array): Promise<void> {
+    const present = this.readMasterKeys()
+    if (present.length === 0) await writeFile(this.security.masterKey, `${toHex(key)}\n`, false)
+    else if (!present.some((one) => equalBytes(one, key))) await masterKeyStore(this.security.masterKey).add(key)
   }
 }

@@ -4,7 +4,6 @@ import { type KeyObject, X509Certificate } from 'node:crypto'
 import { validityOf } from '../../drivers/tls/identity.ts'
 import { nodeRoles } from '../../model/access/security.ts'
 import { type Assignment, machineRoles, memberStates } from '../../model/enrollment/machines.ts'
-import type { Log } from '../../ports/log.ts'
 import { present } from '../../sdk/call/required-fields.ts'
 import { nameOf } from '../../wire/checks.ts'
 import type { holdfast } from '../../wire/messages.ts'
@@ -38,17 +37,15 @@ async function waitUntilValid({ certificates: [first] }: holdfast.v1.CheckInRepl
 
 /** Writes everything but machine.json, and returns its content. */
 export async function install(
-  { files, key, log }: { readonly files: MachineFiles; readonly key: KeyObject; readonly log: Log },
+  { files, key }: { readonly files: MachineFiles; readonly key: KeyObject },
   reply: holdfast.v1.CheckInReply,
   signal: AbortSignal,
 ): Promise<SavedMachine> {
   const assignment = assignmentOf(reply)
   await waitUntilValid(reply, signal)
   const { member, certificatesTag } = reply
-  if (member && !(await files.offerMasterKey(member.masterKey))) {
-    const advice = "move the file away and restart, and this machine gets the cluster's key"
-    log.error('the master key on this machine is not that of the cluster', { file: files.security.masterKey, advice })
-  }
+  if (member) await files.addMasterKey(member.masterKey)
+  if (member?.nextMasterKey.length) await files.addMasterKey(member.nextMasterKey)
   for (const { role, node: id, pem } of reply.certificates) {
     await files.writeCertificate({ role: nameOf(role, nodeRoles, 'role'), id }, pem, key)
   }

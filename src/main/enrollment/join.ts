@@ -162,7 +162,7 @@ export async function joinCluster(
     askWithProbe({ ca, log }, { key, request }, { addresses: [address], listenHost, signal, onUnknown }),
   )
   const key = readPrivateKey(files.joiningKey)
-  const saved = await install({ files, key, log }, reply, signal)
+  const saved = await install({ files, key }, reply, signal)
   await files.write(files.ca, ca)
   await files.write(files.key, pemOf(key))
   await files.save(saved)

@@ -6,12 +6,12 @@ import { type CommonOptions, parseTime, runWithStore, type Surroundings } from '
 import { writePrivate } from '../../config/private-file.ts'
 import { readMasterKey } from '../../config/secrets.ts'
 import { nodeCrypto } from '../../drivers/system/crypto.ts'
-import { masterKeyCheck } from '../../meta/state/secrets.ts'
 import { enrollmentLimits } from '../../model/enrollment/machines.ts'
 import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
 import { authorityFiles, readAuthority } from '../certs/directory.ts'
 import { clusterDirDefault } from '../local/cluster-file.ts'
 import { securityFiles } from '../local/security-files.ts'
+import { masterKeyCheck } from '../../model/access/key-ring.ts'
 
 export async function runImport(
   dir: string,

@@ -21,8 +21,9 @@ export async function renewOffline(
   key: KeyObject,
   host: string = assignment.host,
 ): Promise<number> {
-  const masterKey = authority && files.readMasterKey()
-  if (authority === undefined || masterKey === undefined) return 0
+  if (authority === undefined) return 0
+  const masterKeys = files.readMasterKeys().map((masterKey) => ({ crypto: nodeCrypto, masterKey }))
+  if (masterKeys.length === 0) return 0
   const sealed = { cert: authority.cert, sealedKey: Buffer.from(authority.sealedKey, 'base64') }
   let renewed = 0
   for (const node of nodesOfAssignment(assignment)) {
@@ -31,7 +32,7 @@ export async function renewOffline(
     const { notBeforeMs, notAfterMs } = validityOf(old)
     const added = node.role === 'meta' && host !== assignment.host ? [host] : []
     if (notAfterMs - Date.now() > leftShareMin * authority.certificateMs && added.length === 0) continue
-    const cert = await certifyKey(unsealAuthority({ crypto: nodeCrypto, masterKey }, sealed), {
+    const cert = await certifyKey(unsealAuthority(masterKeys, sealed), {
       role: node.role,
       node: node.id,
       hosts: [...added, ...hostsOf(old)],

@@ -9,11 +9,12 @@ import { createMachine } from '../../meta/state/machine.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { Authority } from '../../ports/security/enrollment.ts'
 import { metaStores } from '../node/meta-stores.ts'
+import { KeyRing } from '../../meta/keys/ring.ts'
 
 /** Rejects with NOT_FOUND, LOCKED while the node runs, and CONDITION_FAILED without a CA or for another master key. */
 export async function readAuthorityOffline(
   metaDir: string,
-  masterKey: Uint8Array,
+  ...masterKeys: readonly Uint8Array[]
 ): Promise<Authority & { readonly machines: readonly MachineRecord[] }> {
   const stores = metaStores(metaDir)
   if ((await readIdentity(stores.files, 'read the CA')) === undefined) {
@@ -22,7 +23,8 @@ export async function readAuthorityOffline(
   const state = createMachine(stores, undefined)
   await state.open()
   try {
-    const authority = unsealAuthority({ crypto: nodeCrypto, masterKey }, mustHaveAuthority(state.points.records))
+    const keys = masterKeys.flatMap((masterKey) => new KeyRing({ crypto: nodeCrypto, masterKey }, state.points).all())
+    const authority = unsealAuthority(keys, mustHaveAuthority(state.points.records))
     return { ...authority, machines: state.points.machines() }
   } finally {
     await state.close()

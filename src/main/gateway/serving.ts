@@ -13,11 +13,13 @@ import { CallRecords } from '../../gateway/grpc/call-records.ts'
 import { errorXml, xmlDeclaration, xmlType } from '../../gateway/s3/answers.ts'
 import { s3Cors, s3Operations } from '../../gateway/s3/operations.ts'
 import { S3Server, type S3ServerParts } from '../../gateway/s3/server.ts'
+import { RequestLimits } from '../../gateway/usage/request-limits.ts'
 import { copiesDefault } from '../../model/limits.ts'
 import type { LogFields } from '../../ports/log.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import { createClient } from '../../sdk/client.ts'
 import { MemberAddresses } from '../../sdk/meta/member-addresses.ts'
+import { UsageMeter } from '../../telemetry/usage-meter.ts'
 import { Cleanups, openServiceEnv } from '../service/service-env.ts'
 import { ClusterWatch, type WatchParts } from './cluster-watch.ts'
 import { identityOf } from './identity.ts'
@@ -46,7 +48,9 @@ export interface Serving {
 }
 
 /** What tests and workers replace. */
-export type ServingOverrides = Partial<Pick<S3ServerParts, 'operations' | 'silenceMs' | 'accessLog' | 'log'>> &
+export type ServingOverrides = Partial<
+  Pick<S3ServerParts, 'operations' | 'silenceMs' | 'accessLog' | 'log' | 'limits'>
+> &
   Pick<WebOptions, 'times'> &
   Partial<Pick<WatchParts, 'isSupervised' | 'onReadiness'>>
 
@@ -66,9 +70,12 @@ async function listen(
   const members = new MemberAddresses(connection.meta)
   const store: Store = createClient(
     { ...env, log: overrides.log ?? env.log },
-    { meta: connection.meta, members, zone, write, gatherBytes },
+    { meta: connection.meta, members, zone, write, gatherBytes, reports: 'gateway' },
   )
   cleanups.add(() => store.close())
+  const meter = new UsageMeter(env, (report) => store.usage.report(report))
+  cleanups.add(() => meter.close())
+  const limits = overrides.limits ?? new RequestLimits(env.clock)
   const accessLog = settings.hasAccessLog ? createBatchedLog(fields) : undefined
   cleanups.add(() => accessLog?.flush())
   const site = siteOf(settings)
@@ -76,7 +83,15 @@ async function listen(
   const parts = { store, access, site, region, operations: s3Operations, cors: s3Cors, accessLog: accessLog?.log }
   const hashing = new HashThreads(env.clock)
   cleanups.add(() => hashing.close())
-  const s3 = new S3Server({ ...env, ...parts, createDigest: await createDigests(), hashing, ...overrides })
+  const s3 = new S3Server({
+    ...env,
+    ...parts,
+    meter,
+    limits,
+    createDigest: await createDigests(),
+    hashing,
+    ...overrides,
+  })
   const watch: ClusterWatch = new ClusterWatch(env, {
     store,
     meta: connection.meta,
@@ -108,20 +123,13 @@ async function listen(
     times: overrides.times,
     malformed: { type: xmlType, text: xmlDeclaration + errorXml(notHttp, { id: '' }).markup },
   })
-  const records = new CallRecords(env.clock, env.metrics, overrides.accessLog ?? accessLog?.log)
+  const records = new CallRecords(env.clock, { ...env, ...parts, meter, ...overrides })
   let objects: ObjectsPort | undefined
   cleanups.add(() => Promise.all([watch.stop(), server.drain(settings.drainMs), objects?.close(settings.drainMs)]))
   if (settings.grpcListen !== undefined) {
     const ready = (): boolean => notReady() === undefined
-    const { silenceMs } = overrides
-    objects = await listenObjects(settings.grpcListen, certificate, {
-      ...env,
-      store,
-      access,
-      records,
-      ready,
-      silenceMs,
-    })
+    const service = { ...env, store, access, records, limits, ready, silenceMs: overrides.silenceMs }
+    objects = await listenObjects(settings.grpcListen, certificate, service)
   }
   env.metrics.onScrape(() => [
     { name: 'holdfast_s3_connections', value: server.connections() },

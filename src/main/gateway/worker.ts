@@ -1,5 +1,7 @@
 /** The program of a worker of `holdfast s3 --workers N`. It obeys its parent (workers.ts). */
 
+import { createNodeClock } from '../../drivers/system/clock.ts'
+import { RequestLimits } from '../../gateway/usage/request-limits.ts'
 import { asStoreError } from '../../model/errors.ts'
 import { type Serving, startServing } from './serving.ts'
 import type { WorkerMessage, WorkerRequest } from './workers.ts'
@@ -7,6 +9,7 @@ import type { WorkerMessage, WorkerRequest } from './workers.ts'
 const stateMs = 500
 /** A parent without a request for this long hangs. */
 const parentSilenceMs = 2500
+const limits = new RequestLimits(createNodeClock(), (admitted) => send({ kind: 'admitted', admitted }))
 let serving: Serving | undefined
 let parentHeardMs = performance.now()
 
@@ -29,7 +32,7 @@ async function obey(request: WorkerRequest): Promise<unknown> {
       serving = await startServing(
         request.settings,
         { by: 'gateway', worker: request.worker },
-        { isSupervised, onReadiness: sendState },
+        { isSupervised, onReadiness: sendState, limits },
       )
       return serving.port
     case 'ready':
@@ -37,6 +40,8 @@ async function obey(request: WorkerRequest): Promise<unknown> {
       return sendState()
     case 'metrics':
       return serving?.metrics()
+    case 'admitted':
+      return limits.charge(request.admitted)
     case 'pulse':
       return undefined
     case 'retire':

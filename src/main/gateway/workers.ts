@@ -6,17 +6,26 @@
 import cluster, { type Worker } from 'node:cluster'
 import { fileURLToPath } from 'node:url'
 import { mergeMetrics } from '../../drivers/telemetry/merge-metrics.ts'
+import type { Admitted } from '../../gateway/usage/request-limits.ts'
 import { type ErrorCode, StoreError } from '../../model/errors.ts'
 import type { Log } from '../../ports/log.ts'
 import type { Serving } from './serving.ts'
 import type { ServingSettings } from './settings.ts'
 
+/** Passed from one worker to all others, so that they share the request limits. */
+interface AdmittedNotice {
+  readonly kind: 'admitted'
+  readonly admitted: Admitted
+}
+
 export type WorkerRequest =
+  | AdmittedNotice
   | { readonly kind: 'listen'; readonly settings: ServingSettings; readonly worker: number }
   | { readonly kind: 'ready'; readonly waitMs: number | undefined }
   | { readonly kind: 'metrics' | 'pulse' | 'retire' | 'stop' }
 
 export type WorkerMessage =
+  | AdmittedNotice
   | { readonly kind: 'loaded' }
   | { readonly kind: 'state'; readonly notReady: string | undefined }
   | {
@@ -28,6 +37,7 @@ export type WorkerMessage =
 
 const restartMs = 1000
 const metricsMs = 2000
+const unansweredMax = 128
 /** How often this process shows its workers that it runs. They send the gateway's heartbeats. */
 const pulseMs = 1000
 
@@ -42,7 +52,7 @@ class WorkerProcess {
   /** Resolves to the exit code or signal. */
   readonly exited: Promise<string>
 
-  constructor() {
+  constructor(relay: (notice: AdmittedNotice, from: WorkerProcess) => void) {
     this.#worker.on('error', () => undefined) // its exit follows
     this.exited = new Promise((resolve) => {
       this.#worker.process.once('close', (code, signal) => {
@@ -56,6 +66,7 @@ class WorkerProcess {
       this.#worker.on('message', (message: WorkerMessage) => {
         if (message.kind === 'loaded') resolve()
         else if (message.kind === 'state') this.notReady = message.notReady
+        else if (message.kind === 'admitted') relay(message, this)
         else this.#waiting.get(message.id)?.(message)
       })
       this.#worker.process.once('close', () => resolve())
@@ -86,6 +97,11 @@ class WorkerProcess {
     })
   }
 
+  /** A worker that hangs misses notices, so that they do not pile up. */
+  tell(notice: AdmittedNotice): void {
+    if (this.#waiting.size < unansweredMax) this.ask(notice).catch(() => undefined) // it has died
+  }
+
   /** Kills a worker that has not stopped after `timeoutMs`. */
   async stop(timeoutMs: number): Promise<void> {
     const timer = setTimeout(() => this.#worker.process.kill('SIGKILL'), timeoutMs)
@@ -98,7 +114,10 @@ class WorkerProcess {
 /** Throws as `startServing` does. */
 export async function startWorkers(settings: ServingSettings, count: number, log: Log): Promise<Serving> {
   cluster.setupPrimary({ exec: fileURLToPath(new URL('worker-program.js', import.meta.url)), args: [] })
-  const workers = Array.from({ length: count }, () => new WorkerProcess())
+  const relay = (notice: AdmittedNotice, from: WorkerProcess): void => {
+    for (const worker of workers) if (worker !== from) worker.tell(notice)
+  }
+  const workers = Array.from({ length: count }, () => new WorkerProcess(relay))
   let isStopping = false
   const pulses = setInterval(() => {
     for (const worker of workers) worker.ask({ kind: 'pulse' }, pulseMs).catch(() => undefined)
@@ -116,7 +135,7 @@ export async function startWorkers(settings: ServingSettings, count: number, log
       if (!isStopping) log.warn('a worker of the s3 gateway died and is replaced', { worker: at + 1, how })
       await new Promise((resolve) => setTimeout(resolve, restartMs).unref())
       if (isStopping) return
-      const next = new WorkerProcess()
+      const next = new WorkerProcess(relay)
       workers[at] = worker = next
       await listen(next, at)
         .then(() => next.ask({ kind: 'ready', waitMs: undefined }))

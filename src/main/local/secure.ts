@@ -11,7 +11,7 @@ import { dirname } from 'node:path'
 import type { SecuritySettings } from '../../config/client-security.ts'
 import { type Environment, environmentName } from '../../config/environment.ts'
 import { writePrivate } from '../../config/private-file.ts'
-import { masterKeyBytes, masterKeyVariable } from '../../config/secrets.ts'
+import { masterKeyVariable } from '../../config/secrets.ts'
 import { changeNames } from '../../drivers/fs/files.ts'
 import { createNodeEntropy } from '../../drivers/system/entropy.ts'
 import { hostsOf } from '../../drivers/tls/identity.ts'
@@ -20,7 +20,7 @@ import { loadMaterial } from '../../drivers/tls/material.ts'
 import { parseCertificates, readPem } from '../../drivers/tls/pem.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { Credentials, NodeRole } from '../../model/access/security.ts'
-import { generateKey } from '../../sdk/access/access.ts'
+import { generateKey } from '../../sdk/access/keys.ts'
 import type { UserEntry } from '../../sdk/api/access-types.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import { hostOf } from '../../sdk/transport/addresses.ts'
@@ -28,6 +28,7 @@ import { authorityFiles, initCertificates, issueNodeFiles, nodeFiles } from '../
 import type { ClusterSecurity } from './cluster-file.ts'
 import { type AdminKey, readAdminKey, securityFiles } from './security-files.ts'
 import { type UpPlan, upHost } from './up-plan.ts'
+import { masterKeyBytes } from '../../model/access/key-ring.ts'
 
 /** Names the gateway's certificate and log. `s3` is the id of the third storage node. */
 export const gatewayId = 'gateway'
@@ -137,7 +138,7 @@ export async function prepareSecurity(plan: UpPlan, environment: Environment): P
   const masterKey = await ensureMasterKey(plan, environment)
   if (plan.secure) await ensureCertificates(plan, notes)
   const securityFlagsOf = (role: NodeRole, node: string): string[] => [
-    ...(role === 'meta' && masterKey !== undefined ? ['--master-key-file', masterKey] : []),
+    ...(role === 'meta' && masterKey !== undefined ? ['--master-key-file', masterKey, '--store-master-key', 'on'] : []),
     ...(plan.secure ? securityFlags(plan.dir, role, node) : []),
   ]
   return { ...plan, notes, securityFlagsOf }

@@ -8,11 +8,13 @@ import { parseTime } from '../../cli/context.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import type { ConsoleServer } from '../commands/console.ts'
+import { type OidcSettings, oidcSettings } from '../commands/console-oidc.ts'
 import { consolePorts } from '../commands/console-ports.ts'
 import { gatewayIn } from '../commands/share-command.ts'
 import { makeDirectory } from '../process/directories.ts'
 import { stopSignal } from '../process/stop-signal.ts'
 import { typedCommand } from '../process/typed-command.ts'
+import { camelCase } from '../service/command.ts'
 import { followJobs } from '../supervisor/jobs.ts'
 import { Supervisor } from '../supervisor/supervisor.ts'
 import { type ClusterFile, clusterDirDefault, clusterFilePath, reviveSignal } from './cluster-file.ts'
@@ -55,13 +57,13 @@ export interface UpOutput {
 /** Starts the console. A failure is only reported. */
 async function openConsole(
   ports: readonly number[],
-  { dir, meta, secure }: UpPlan,
+  { dir, meta, secure, oidc }: UpPlan & { readonly oidc: OidcSettings | undefined },
   store: Store,
   say: (line: string) => void,
 ): Promise<ConsoleServer | undefined> {
   if (ports.length === 0) return undefined
   // Visitors of a secure cluster log in. `store` would give them the rights of this process.
-  const cluster = secure ? { meta: meta.map(({ address }) => address), ca: securityEntry(dir).ca } : store
+  const cluster = secure ? { meta: meta.map(({ address }) => address), ca: securityEntry(dir).ca, oidc } : store
   try {
     const { serveConsole } = await import('../commands/console.ts')
     return await serveConsole(cluster, { host: upHost, ports, gateway: () => gatewayIn(dir) })
@@ -81,6 +83,7 @@ export async function runUp(
   const readyMs = parseTime(typeof timeout === 'string' ? timeout : readyDefault, '--timeout')
   const asked = flags['console']
   const planned = await planUp(flags)
+  const oidc = oidcSettings((name) => flags[camelCase(name)], planned.secure === true)
   // The first meta node keeps its port, so the console keeps its URL.
   const ports = consolePorts(typeof asked === 'string' ? asked : undefined, plannedPort(planned.meta[0]?.address ?? ''))
   const s3Port = await gatewayPort(typeof flags['s3'] === 'string' ? flags['s3'] : undefined, planned)
@@ -109,7 +112,7 @@ export async function runUp(
     await startup
       .run(store, timeout === undefined, (status) => {
         startingGateway = gateway.start(store, status, controller.signal)
-        startingConsole = openConsole(ports, plan, store, say)
+        startingConsole = openConsole(ports, { ...plan, oidc }, store, say)
       })
       .catch((error: unknown) => {
         if (!controller.signal.aborted) throw asStoreError(error, 'start the cluster')

@@ -20,6 +20,13 @@ export interface NodePorts {
   readonly admin: HttpServer
 }
 
+interface PageSources {
+  /** The cluster id for /readyz. */
+  readonly cluster?: () => string | undefined
+  /** Reads what /metrics needs from the disk. */
+  readonly beforeScrape?: () => Promise<void>
+}
+
 function isLoopback(host: string): boolean {
   return /^(localhost|(::ffff:)?127(\.\d+){3}|::1)$/i.test(host)
 }
@@ -30,13 +37,13 @@ async function bindPair(
   env: SecuredEnv,
   bind: (server: GrpcServer) => void,
   notReady: () => string | undefined,
-  cluster: () => string | undefined,
+  { cluster = () => undefined, beforeScrape }: PageSources,
 ): Promise<NodePorts> {
   const adminPort = port === 0 ? 0 : port + adminPortOffset
-  const { server: security, metricsToken } = env.transport ?? {}
-  const admin = await listenAdmin(host, adminPort, {
+  const { server: security, metricsToken, adminHost = host } = env.transport ?? {}
+  const admin = await listenAdmin(adminHost, adminPort, {
     notReady,
-    metrics: () => env.metrics.render(),
+    metrics: () => beforeScrape?.().then(() => env.metrics.render()) ?? env.metrics.render(),
     cluster,
     security: security && { server: security, metricsToken, audit: env.security?.audit },
   })
@@ -67,14 +74,14 @@ async function bindPair(
 /**
  * Binds gRPC on `listen` and HTTP on its port + 1000: both or neither. Port 0 finds a free pair. `bind` registers the
  * services before gRPC accepts calls. `notReady` returns why the node should get no traffic, or undefined; it drives
- * /readyz and grpc.health.v1. `cluster` returns the cluster id for /readyz.
+ * /readyz and grpc.health.v1.
  */
 export async function listenNode(
   listen: string,
   env: SecuredEnv,
   bind: (server: GrpcServer) => void,
   notReady: () => string | undefined,
-  cluster: () => string | undefined = () => undefined,
+  sources: PageSources = {},
 ): Promise<NodePorts> {
   const { host, port } = checkAddress(listen)
   if (port + adminPortOffset > 65_535) {
@@ -87,10 +94,10 @@ export async function listenNode(
     const advice = 'anyone who reaches the port can read and delete everything; see docs/SECURITY.md'
     env.log.warn('the node listens beyond loopback without security', { listen, advice })
   }
-  if (port !== 0) return bindPair(host, port, env, bind, notReady, cluster)
+  if (port !== 0) return bindPair(host, port, env, bind, notReady, sources)
   for (let attempt = 1; ; attempt++) {
     try {
-      return await bindPair(host, 0, env, bind, notReady, cluster)
+      return await bindPair(host, 0, env, bind, notReady, sources)
     } catch (error) {
       const taken = error instanceof StoreError && error.code === 'PORT_IN_USE'
       if (!taken || attempt === pairTries) throw error

@@ -51,6 +51,7 @@ export async function runMetaNode(
     env,
     (server) => node.bind(server),
     () => node.notReady(),
+    { beforeScrape: () => node.readUsage() },
   )
   env.log.info('meta node listens', { address: ports.address, http: ports.admin.port, directory: config.dataDir })
   const end = await untilEnd(env, node, stopped, { diedMs, started: () => marker.start() })

@@ -4,6 +4,7 @@
  */
 
 import type { Command } from 'commander'
+import { oidcOptions } from '../../config/options/oidc.ts'
 import { parseBoolean } from '../../config/units.ts'
 import { type Surroundings, warn } from '../../cli/context.ts'
 import { examples } from '../../cli/format.ts'
@@ -23,7 +24,7 @@ kill -9 of that process, but nothing is served until it is started again. A node
 data does not survive the loss of the disk. The same directory also starts without --single.`
 
 function addUp(program: Command): void {
-  program
+  const up = program
     .command('up')
     .description('run a local cluster in the foreground, by default one process per node; Ctrl-C stops it')
     .option('--dir <dir>', 'data directory', './.holdfast')
@@ -38,7 +39,8 @@ function addUp(program: Command): void {
     .option('--port <n>', 'first port to try (default: 7400)')
     .option('--console <port>', 'port of the web console, or "off" (default: the first port + 90)')
     .option('--s3 <port>', 'port of the S3 gateway, or "off" (default: that of the last start, or the first port + 80)')
-    .option('--timeout <time>', 'startup timeout (default: 60s, plus 1s for each 10,000 stored replicas)')
+  for (const { name, value, doc } of oidcOptions) up.option(`--${name} <${value.toLowerCase()}>`, doc)
+  up.option('--timeout <time>', 'startup timeout (default: 60s, plus 1s for each 10,000 stored replicas)')
     .option('--json', 'when ready, print one JSON document on stdout: the content of cluster.json, plus ready: true')
     .option('--verbose', 'show the causes of an error')
     .addHelpText('after', upHelp)

@@ -14,7 +14,7 @@ export interface SecurityOptions extends Pick<SecuritySetup, 'config' | 'environ
 
 export interface SecuredEnv extends NodeEnv {
   /** What the node's ports need, beyond the `security` of its services. */
-  readonly transport?: Pick<OpenSecurity, 'server' | 'metricsToken' | 'close'>
+  readonly transport?: Pick<OpenSecurity, 'server' | 'metricsToken' | 'adminHost' | 'close'>
 }
 
 /** Rejects as `openSecurity` does. */

@@ -4,9 +4,10 @@ import { X509Certificate } from 'node:crypto'
 import { join, resolve } from 'node:path'
 import { type SecurityConfig, tlsFlags } from '../../config/node-security.ts'
 import type { Environment } from '../../config/environment.ts'
-import { masterKeyVariable, readMasterKey, readMetricsToken } from '../../config/secrets.ts'
+import { masterKeyVariable, readMasterKey, readMasterKeys, readMetricsToken } from '../../config/secrets.ts'
 import { splitAddress } from '../../drivers/net/sockets.ts'
 import { createEnrollmentDriver } from '../../drivers/enrollment/driver.ts'
+import { webIdentityDriver } from '../../drivers/web-identity/driver.ts'
 import { nodeCrypto } from '../../drivers/system/crypto.ts'
 import { AuditFile, checkAuditFile } from '../../drivers/telemetry/audit-file.ts'
 import { type AuditSink, createAuditLog } from '../../drivers/telemetry/audit-log.ts'
@@ -17,8 +18,9 @@ import type { ClientSecurity, ServerSecurity } from '../../drivers/tls/types.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { SecurityMode } from '../../model/access/security.ts'
 import type { Env } from '../../ports/env.ts'
-import type { NodeSecurity } from '../../ports/security/node-security.ts'
+import type { MasterKeyFiles, NodeSecurity } from '../../ports/security/node-security.ts'
 import { findMarker, storeMarker } from './security-marker.ts'
+import { masterKeyStore } from '../master-key/files.ts'
 
 export interface SecuritySetup {
   readonly kind: 'meta' | 'witness' | 'storage'
@@ -39,6 +41,7 @@ export interface OpenSecurity {
   /** Undefined in mode `off`. */
   readonly client: ClientSecurity | undefined
   readonly metricsToken: string | undefined
+  readonly adminHost?: string | undefined
   /** Reads the certificate files now. */
   reload(): Promise<void>
   /** Stops reloading, and writes the rest of the audit log. */
@@ -54,6 +57,14 @@ function masterKeyOf({ kind, config, environment }: SecuritySetup): Uint8Array |
   if (key !== undefined || config.mode === 'off') return key
   const advice = `give --master-key-file or ${masterKeyVariable}, with the same key on all meta nodes`
   throw new StoreError('USAGE', `a meta node in security mode ${config.mode} needs the master key: ${advice}`)
+}
+
+function masterKeyFilesOf({
+  config: { masterKeyFile: file, storesMasterKey },
+  environment,
+}: SecuritySetup): MasterKeyFiles {
+  const store = file !== undefined && storesMasterKey === true ? masterKeyStore(file) : undefined
+  return { read: () => readMasterKeys(file, environment), store }
 }
 
 /** Storage nodes default to the node's log: they record only denials, and any of their disks may fail. */
@@ -136,6 +147,7 @@ export async function openSecurity(env: SecurityEnv, setup: SecuritySetup): Prom
   return {
     node: {
       crypto: nodeCrypto,
+      webIdentity: webIdentityDriver,
       audit,
       configured: config.mode,
       mode,
@@ -144,6 +156,7 @@ export async function openSecurity(env: SecurityEnv, setup: SecuritySetup): Prom
       expiresMs: () => material?.current().expiresMs,
       certificates: () => material?.current().validities ?? [],
       masterKey,
+      masterKeyFiles: masterKey && masterKeyFilesOf(setup),
       enrollment: masterKey && material && createEnrollmentDriver(() => material.current()),
       hasMetricsToken: metricsToken !== undefined,
       replacesMasterKey: config.replacesMasterKey,
@@ -158,6 +171,7 @@ export async function openSecurity(env: SecurityEnv, setup: SecuritySetup): Prom
     },
     client: material && { material: () => material.current(), allowsPlainText: () => mode() === 'permissive' },
     metricsToken,
+    adminHost: config.adminHost,
     reload: async () => material?.reload(),
     close: () => {
       material?.stop()

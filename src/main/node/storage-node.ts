@@ -85,7 +85,7 @@ export async function runStorageNode(
       env,
       (server) => node.bind(server),
       () => node.notReady(),
-      () => engines.find(({ clusterId }) => clusterId !== undefined)?.clusterId,
+      { cluster: () => engines.find(({ clusterId }) => clusterId !== undefined)?.clusterId },
     )
   } catch (error) {
     await node.stop()

@@ -35,7 +35,7 @@ export interface Addresses extends Place {
   readonly consolePort: number
 }
 
-function isWildcard(host: string): boolean {
+export function isWildcard(host: string): boolean {
   return host === '0.0.0.0' || host === '::'
 }
 

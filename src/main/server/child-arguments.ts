@@ -7,7 +7,7 @@ import type { NodeRole } from '../../model/access/security.ts'
 import { addressOf, type Assignment, storagePortOffset } from '../../model/enrollment/machines.ts'
 import { type NodeFiles, nodeFiles } from '../certs/directory.ts'
 import { securityFiles } from '../local/security-files.ts'
-import { type Addresses, isLoopback } from './addresses.ts'
+import { type Addresses, isLoopback, isWildcard } from './addresses.ts'
 import type { ServerSettings } from './settings.ts'
 
 export interface Layout {
@@ -41,10 +41,17 @@ function words(command: string, flags: Readonly<Record<string, string | number |
   return [command, ...given.flatMap(([name, value]) => [`--${name}`, String(value)])]
 }
 
+function tokenFlags({ metricsTokenFile }: ServerSettings): Record<string, string> {
+  return metricsTokenFile === undefined ? {} : { 'metrics-token-file': metricsTokenFile }
+}
+
 function nodeFlags({ settings, addresses }: Layout, role: NodeRole, id: string, port: number): Record<string, string> {
   const { ca, cert, key } = certificateOf(settings, role, id)
   const place = { listen: addressOf(addresses.nodeListen, port), advertise: addressOf(addresses.host, port) }
-  return { id, ...place, security: 'required', 'tls-ca': ca, 'tls-cert': cert, 'tls-key': key }
+  // A single process keeps its nodes on loopback, which no Prometheus outside its container could scrape.
+  const isScraped = settings.metricsTokenFile !== undefined && isWildcard(addresses.webListen)
+  const metrics = { ...tokenFlags(settings), ...(isScraped && { 'admin-host': addresses.webListen }) }
+  return { id, ...place, ...metrics, security: 'required', 'tls-ca': ca, 'tls-cert': cert, 'tls-key': key }
 }
 
 /** The member list can lag behind a move of this machine's own member. */
@@ -69,6 +76,7 @@ export function metaArguments(
     data: metaDirectory(dir),
     peers: peers.map((peer) => `${peer.id}=${peer.address}`).join(','),
     'master-key-file': securityFiles(dir).masterKey,
+    'store-master-key': 'on',
   })
 }
 
@@ -108,7 +116,7 @@ export function gatewayArguments(
   const { settings, addresses } = layout
   const flags = words('s3', {
     ...clientFlags(layout, assignment, id),
-    ...(settings.s3Tls && httpsFlags(layout, id)),
+    ...(settings.s3Tls && { ...httpsFlags(layout, id), ...tokenFlags(settings) }),
     listen: addressOf(addresses.webListen, addresses.s3Port),
     machine: assignment.name,
     zone: assignment.zone,
@@ -133,6 +141,7 @@ export function consoleArguments(layout: Layout, assignment: Assignment, id: str
     port: addresses.consolePort,
     name: [...new Set(names)].filter((name) => isIP(name) === 0 && !name.includes('*')).join(',') || undefined,
     's3-endpoint': process.env[s3EndpointVariable] || s3Endpoint(layout, linkHost),
+    ...settings.oidc?.flags,
   })
 }
 

@@ -11,6 +11,7 @@ import { httpOf, isReady } from '../local/node-http.ts'
 import { followJobs } from '../supervisor/jobs.ts'
 import { type Child, type ChildSpec, failureOf, type Supervisor } from '../supervisor/supervisor.ts'
 import { localHost } from './addresses.ts'
+import { applyStartFile, type StartFile } from './apply-file.ts'
 import {
   certificateOf,
   consoleArguments,
@@ -26,7 +27,7 @@ import { clusterFileOf } from './cluster-entry.ts'
 import { MemberBackups } from './member-backups.ts'
 import { checkNotOutdated, type MetaMember } from './meta-member.ts'
 import { untilValid, withOwnClient } from './own-client.ts'
-import { createBuckets, type Presets } from './presets.ts'
+import { createBuckets, openAsAdmin, type Presets } from './presets.ts'
 import type { SavedState } from './saved-state.ts'
 
 export interface MachineContext {
@@ -43,6 +44,7 @@ export interface MachineStart {
   /** The disks of each storage node. */
   readonly disks: ReadonlyMap<string, readonly string[]>
   readonly presets: Presets
+  readonly startFile: StartFile | undefined
   /** `replicas`: how many a new object gets, if the cluster has said so. */
   readonly onReady: (cluster: ClusterFile, replicas: number | undefined) => void
 }
@@ -167,10 +169,12 @@ export class Machine {
         say,
         signal,
       )
+      await this.#applyFile()
       pages.set('the S3 gateway', this.#startServices(gatewayId))
       const opened = await this.#followJobs(gatewayId)
       replicas = async () => (await opened.admin.defaults.get({ timeoutMs: 2000, signal })).currentReplicas
-    }
+    } else if (this.#start.startFile !== undefined)
+      say('--apply is ignored, because a storage machine has no admin key')
     await this.#untilReady(pages)
     await this.#saveState()
     this.#isReady = true
@@ -178,6 +182,16 @@ export class Machine {
     const count = await replicas().catch(() => undefined)
     if (!signal.aborted) this.#start.onReady(this.#content(), count)
     this.#followBackups()
+  }
+
+  /** If the cluster is slow to answer, the start goes on and the file is applied later. */
+  async #applyFile(): Promise<void> {
+    const { startFile } = this.#start
+    if (startFile === undefined) return
+    const open = (): Promise<Store> => openAsAdmin(this.#context.layout.settings.dir, memberAddresses(this.#assignment))
+    const applied = applyStartFile(startFile, open, this.#context, this.#stopping.signal)
+    this.#spawn(() => applied)
+    await Promise.race([applied, sleep(slowMs, undefined, { ref: false })])
   }
 
   #startChild(spec: Omit<ChildSpec, 'restarts' | 'args'>, args: (assignment: Assignment) => string[]): Child {
@@ -301,7 +315,7 @@ export class Machine {
   }
 
   #followBackups(): void {
-    if (this.#isReady) this.#spawn(() => this.#backups.follow(this.#assignment))
+    if (this.#isReady) this.#spawn(() => this.#backups.follow(this.#assignment, this.#start.enrollment.sealedCaKey))
   }
 
   #content(): ClusterFile {

@@ -11,7 +11,7 @@ export class MemberBackups {
   readonly #settings: ServerSettings
   readonly #changes = new EventTarget()
   #running: { readonly id: string; readonly stop: AbortController } | undefined
-  #members = ''
+  #facts = ''
 
   constructor(env: Pick<Env, 'clock' | 'log'>, settings: ServerSettings) {
     this.#env = env
@@ -19,11 +19,12 @@ export class MemberBackups {
   }
 
   /** Call it with each new assignment. The call that starts the backups resolves when they have stopped. */
-  async follow(assignment: Assignment): Promise<void> {
+  async follow(assignment: Assignment, sealedCaKey: string | undefined): Promise<void> {
     const { member, name: machine } = assignment
-    const members = JSON.stringify(assignment.members)
-    if (members !== this.#members) this.#changes.dispatchEvent(new Event('change'))
-    this.#members = members
+    // After a rotation, the newest backup must open with the new master key.
+    const facts = JSON.stringify([assignment.members, sealedCaKey])
+    if (facts !== this.#facts) this.#changes.dispatchEvent(new Event('change'))
+    this.#facts = facts
     const id = member?.state === 'member' ? member.id : undefined
     if (id === this.#running?.id) return
     this.stop()

@@ -7,6 +7,7 @@ import { checkAccessKeyId, checkSecret, secretLengthMin } from '../../model/acce
 import type { Credentials } from '../../model/access/security.ts'
 import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
 import { checkBucketName } from '../../model/names.ts'
+import type { Store } from '../../sdk/api/types.ts'
 import { securityEntry } from '../local/secure.ts'
 import { readAdminKey, securityFiles } from '../local/security-files.ts'
 import { openStore } from '../open-store.ts'
@@ -61,6 +62,12 @@ export function readPresets(environment: Environment): Presets {
   }
 }
 
+/** The administrator owns the buckets that this client creates. A bucket that a node creates has no owner. */
+export function openAsAdmin(dir: string, meta: readonly string[]): Promise<Store> {
+  const credentials = readAdminKey(securityFiles(dir).adminKey)
+  return openStore({ meta, ca: securityEntry(dir).ca, credentials }, { sessions: false })
+}
+
 /** Creates the preset buckets that no earlier start has created. A failure is reported, and the next start tries again. */
 export async function createBuckets(
   { buckets }: Presets,
@@ -74,9 +81,7 @@ export async function createBuckets(
   if (wanted.length === 0) return
   const created: string[] = []
   try {
-    // The administrator owns them. A bucket that a node creates has no owner.
-    const credentials = readAdminKey(securityFiles(dir).adminKey)
-    const store = await openStore({ meta, ca: securityEntry(dir).ca, credentials }, { sessions: false })
+    const store = await openAsAdmin(dir, meta)
     try {
       for (const name of wanted) {
         await store.buckets.create(name, { timeoutMs: 10_000, signal }).catch((error: unknown) => {

@@ -25,7 +25,7 @@ async function enroll(checked: CheckedStart, member: MetaMember, signal: AbortSi
 }
 
 async function serve(checked: CheckedStart, context: MachineContext, start: Start, signal: AbortSignal): Promise<void> {
-  const { layout, state, presets } = checked
+  const { layout, state, presets, startFile } = checked
   const { dir, acceptsEmpty, saved } = layout.settings
   const enrollment = await enroll(checked, context.member, signal)
   const disks = assignDisks(checked.disks, enrollment.assignment, state.current.disks, acceptsEmpty)
@@ -43,7 +43,7 @@ async function serve(checked: CheckedStart, context: MachineContext, start: Star
   const onReady: MachineStart['onReady'] = (cluster, replicas) =>
     start.ready({ ready: true, ...cluster }, readyText(layout, { cluster, replicas, tokenFile }))
   try {
-    await new Machine(context, { enrollment, disks, presets, onReady }).run(signal)
+    await new Machine(context, { enrollment, disks, presets, startFile, onReady }).run(signal)
   } catch (error) {
     const { code, details } = asStoreError(error, 'run the server')
     if (code === 'NOT_FOUND') await state.update({ refusal: 'unknown' })

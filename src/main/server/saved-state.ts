@@ -17,6 +17,8 @@ export interface ServerState {
   readonly disks: Readonly<Record<string, string>>
   /** Preset buckets that were created. One that is deleted later stays deleted. */
   readonly buckets: readonly string[]
+  /** The digest of the last file of `--apply` that was applied. */
+  readonly applied?: string | undefined
   /** Set while `--init` or `--restore` has not finished. */
   readonly unfinished?: 'init' | 'restore' | undefined
   /** Why the cluster refused this machine at the last contact. Then `--join` joins again instead of restarting. */

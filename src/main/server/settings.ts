@@ -9,6 +9,7 @@ import { defaultPorts, isAddress, withDefaultPort } from '../../model/address.ts
 import { StoreError } from '../../model/errors.ts'
 import { isNodeId } from '../../model/ids.ts'
 import { quote } from '../../model/names.ts'
+import { type OidcSettings, oidcSettings } from '../commands/console-oidc.ts'
 import type { ServerState } from './saved-state.ts'
 
 export interface ServerSettings {
@@ -30,17 +31,29 @@ export interface ServerSettings {
   readonly name: string | undefined
   readonly zone: string | undefined
   readonly s3Port: number | undefined
+  readonly oidc?: OidcSettings | undefined
   readonly s3Tls: boolean
   readonly s3Names: readonly string[]
+  readonly metricsTokenFile: string | undefined
   readonly s3Config: string | undefined
   /** Paths. */
   readonly certificate: WebCertificate | undefined
+  readonly applyFile: string | undefined
   readonly backupMs: number
   /** What to save for the next start. */
   readonly saved: ServerState['options']
 }
 
-const pathOptions = new Set(['disk', 'tls-cert', 'tls-key', 's3-config'])
+const pathOptions = new Set([
+  'disk',
+  'tls-cert',
+  'tls-key',
+  'oidc-client-secret-file',
+  'oidc-ca',
+  'metrics-token-file',
+  's3-config',
+  'apply',
+])
 
 function optional<T>(
   values: ConfigValues,
@@ -136,10 +149,13 @@ export function serverSettings(given: ConfigValues, before: ServerState['options
     name: optional(values, 'machine', nameOf),
     zone: optional(values, 'zone', nameOf),
     s3Port: optional(values, 's3-port', numberOf),
+    oidc: oidcSettings((name) => values.byName[name], true),
     s3Tls: switchOf(values, 's3-tls'),
     s3Names: optional(values, 's3-name', listOf) ?? [],
+    metricsTokenFile: optional(values, 'metrics-token-file', textOf),
     s3Config: optional(values, 's3-config', textOf),
     certificate: cert === undefined || key === undefined ? undefined : { cert, key },
+    applyFile: optional(values, 'apply', textOf),
     backupMs: numberOf(values, 'backup-interval'),
     saved,
   }

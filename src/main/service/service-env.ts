@@ -11,6 +11,7 @@ import { type ReloadingMaterial, watchMaterial } from '../../drivers/tls/reloadi
 import type { ClientSecurity } from '../../drivers/tls/types.ts'
 import { type WatchedCertificate, watchWebCertificate } from '../../drivers/tls/web-certificate.ts'
 import type { CertificateValidity } from '../../model/access/certificate-expiry.ts'
+import { StoreError } from '../../model/errors.ts'
 import type { Log, LogFields } from '../../ports/log.ts'
 import { certificateSamples } from '../../telemetry/security-metrics.ts'
 import { createNodeEnv, type NodeEnv } from '../compose.ts'
@@ -78,7 +79,13 @@ export async function openServiceEnv(
   fields: LogFields,
   cleanups: Cleanups,
 ): Promise<ServiceEnv> {
-  const { ca, credentials } = connection
+  const { ca, credentials, webIdentity } = connection
+  if (webIdentity !== undefined) {
+    throw new StoreError(
+      'USAGE',
+      'this service cannot use a web identity token: give it a certificate or an access key',
+    )
+  }
   const log = createJsonLog({ level: 'info', fields })
   const watch = async (sources: MaterialSources): Promise<ReloadingMaterial> => {
     const watched = await watchMaterial({ clock: createNodeClock(), log }, sources, undefined, () => undefined)

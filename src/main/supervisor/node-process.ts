@@ -7,14 +7,23 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { closeSync, openSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { accessKeyVariable, caVariable, secretKeyVariable } from '../../config/client-security.ts'
+import { accessKeyVariable, caVariable, secretKeyVariable, sessionTokenVariable } from '../../config/client-security.ts'
+import { roleVariable, tokenFileVariable } from '../../config/web-identity.ts'
 import { masterKeyVariable } from '../../config/secrets.ts'
 import { type NodeKind, nodeSettings } from '../node/node-settings.ts'
 import { tailOf } from '../local/logs.ts'
 
 /** A gateway or replicator is a client, so it would follow these. It gets its identity from its flags alone. */
 const hiddenFromClients = Object.fromEntries(
-  [caVariable, accessKeyVariable, secretKeyVariable, masterKeyVariable].map((name) => [name, undefined]),
+  [
+    caVariable,
+    accessKeyVariable,
+    secretKeyVariable,
+    sessionTokenVariable,
+    tokenFileVariable,
+    roleVariable,
+    masterKeyVariable,
+  ].map((name) => [name, undefined]),
 )
 
 /**

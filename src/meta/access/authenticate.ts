@@ -2,10 +2,9 @@
  * Finds out who is on a connection: the user of its access key, or else the node of its certificate.
  *
  * The result is cached until the access epoch changes or the credential expires, and for at most `cachedMs`, because
- * conditions may depend on the time. An unknown key takes the same steps and gets the same error as a wrong secret.
+ * conditions may depend on the time.
  */
 
-import { utf8 } from '../../base/bytes.ts'
 import { builtInPolicy, runJobsPolicy } from '../../core/auth/built-in.ts'
 import { formatDate } from '../../core/auth/dates.ts'
 import type { Policy } from '../../core/auth/policy.ts'
@@ -15,14 +14,12 @@ import { StoreError } from '../../model/errors.ts'
 import type { Credentials, NodeIdentity, NodeRole } from '../../model/access/security.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { CallContext } from '../../ports/net.ts'
-import type { NodeSecurity } from '../../ports/security/node-security.ts'
-import type { AccessPoints } from '../state/access-points.ts'
+import { expired, identify, type KnownSubject, subjectOf } from '../identity/identify.ts'
+import type { TokenParts } from '../identity/session-token.ts'
 import type { NodePrincipal, UserPrincipal } from './principal.ts'
 import { Rights, type SharedRights } from './rights.ts'
 
 const cachedMs = 1_000
-/** Compared in place of the hash of a key that does not exist. */
-const noHash = new Uint8Array(32)
 
 const nodePolicies: Readonly<Record<NodeRole, () => Policy[]>> = {
   meta: () => [builtInPolicy('admin')],
@@ -37,8 +34,8 @@ export interface Identified {
 
 interface Parts {
   readonly clock: Clock
-  readonly security: Pick<NodeSecurity, 'crypto'>
-  readonly machine: { readonly points: AccessPoints }
+  readonly security: TokenParts['security']
+  readonly machine: Pick<TokenParts, 'points'>
   readonly shared: SharedRights
 }
 
@@ -67,11 +64,6 @@ export function missingCredentials({ tls, credentials }: CallContext): StoreErro
   return refusal(
     'this cluster requires an access key: set HOLDFAST_ACCESS_KEY and HOLDFAST_SECRET_KEY, or use a profile',
   )
-}
-
-function expired(what: string, expiresMs: number, nowMs: number, advice: string): StoreError {
-  const [then, now] = [expiresMs, nowMs].map(formatDate)
-  return refusal(`${what} expired at ${then} (the meta node's clock says ${now}): ${advice}`)
 }
 
 export class Authenticator {
@@ -108,28 +100,14 @@ export class Authenticator {
     return identified
   }
 
-  #user({ accessKeyId, secretAccessKey }: Credentials, nowMs: number): Identified | StoreError {
-    const { points } = this.#parts.machine
-    const { crypto } = this.#parts.security
-    const key = points.accessKey(accessKeyId)
-    const matches = crypto.equal(crypto.sha256(utf8(secretAccessKey)), key?.secretHash ?? noHash)
-    this.rejectedKey = key === undefined ? undefined : accessKeyId
-    const user = matches && key !== undefined ? points.user(key.user) : undefined
-    if (key === undefined || user === undefined) {
-      return refusal('the access key is unknown or revoked, or its secret is wrong: check both, or ask for a new key')
-    }
-    const expiresMs = key.expiresMs === 0 ? Number.POSITIVE_INFINITY : key.expiresMs
-    if (nowMs >= expiresMs) return expired(`access key ${accessKeyId}`, expiresMs, nowMs, 'ask for a new key')
-    const { epoch } = points.access()
-    const principal = {
-      kind: 'user',
-      name: key.user,
-      number: user.number,
-      keyId: accessKeyId,
-      expiresMs,
-      epoch,
-    } as const
-    return this.#withRights(principal, points.policiesOf(user), nowMs)
+  #user(credentials: Credentials, nowMs: number): Identified | StoreError {
+    const {
+      security,
+      machine: { points },
+    } = this.#parts
+    this.rejectedKey = points.accessKey(credentials.accessKeyId) && credentials.accessKeyId
+    const found = identify({ security, points }, credentials, nowMs)
+    return found instanceof StoreError ? found : this.#withRights(found.principal, subjectOf(points, found), nowMs)
   }
 
   /** The handshake has checked the certificate, but a connection can outlive it. */
@@ -145,16 +123,15 @@ export class Authenticator {
       return refusal(`${what} was revoked at ${formatDate(revokedMs)}: ${advice}`)
     }
     const principal = { kind: 'node', role, node, expiresMs, epoch: points.access().epoch } as const
-    return this.#withRights(principal, nodePolicies[role](), nowMs)
+    return this.#withRights(principal, { user: undefined, policies: nodePolicies[role]() }, nowMs)
   }
 
-  #withRights(principal: Identified['principal'], policies: readonly Policy[], nowMs: number): Identified {
-    const user = principal.kind === 'user' ? principal : undefined
-    const context = contextOf({ user, sourceIp: hostOf(this.#context.peer), ...nativeTransport, nowMs })
+  #withRights(principal: Identified['principal'], subject: KnownSubject, nowMs: number): Identified {
+    const context = contextOf({ ...subject, sourceIp: hostOf(this.#context.peer), ...nativeTransport, nowMs })
     const { relayed } = this.#context
     // Plain HTTP on loopback crosses no network, so only the console's own connection counts.
     const isLocal = relayed?.isTls === false && isLoopback(relayed.sourceIp)
-    const ofBrowser = relayed && contextOf({ user, ...relayed, ...(isLocal && nativeTransport), nowMs })
-    return { principal, rights: new Rights(principal, policies, context, this.#parts.shared, ofBrowser) }
+    const ofBrowser = relayed && contextOf({ ...subject, ...relayed, ...(isLocal && nativeTransport), nowMs })
+    return { principal, rights: new Rights(principal, subject, context, this.#parts.shared, ofBrowser) }
   }
 }

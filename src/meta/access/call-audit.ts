@@ -3,8 +3,8 @@
 import { clusterActions, type MetaPermission } from '../../model/access/actions.ts'
 import type { ErrorCode } from '../../model/errors.ts'
 import { formatTrace } from '../../model/ids.ts'
-import type { AuditLog } from '../../ports/security/node-security.ts'
-import type { Principal } from './principal.ts'
+import type { AuditEntry, AuditLog } from '../../ports/security/node-security.ts'
+import type { Principal, UserPrincipal } from './principal.ts'
 import type { Need } from './rights.ts'
 
 /** Requests are not validated yet when they are described. */
@@ -41,6 +41,7 @@ export function recordCall(audit: AuditLog, call: AuditedCall, result: ErrorCode
     const entry = {
       who: whoOf(principal),
       key: principal?.kind === 'user' ? principal.keyId : call.rejectedKey,
+      ...(principal?.kind === 'user' && originOf(principal)),
       call: call.path.slice(call.path.lastIndexOf('/') + 1),
       action: need?.action,
       resource: call.subject?.slice(0, subjectLengthMax) ?? need?.resource,
@@ -49,6 +50,15 @@ export function recordCall(audit: AuditLog, call: AuditedCall, result: ErrorCode
       trace: call.trace > 0 ? formatTrace(call.trace) : undefined,
     }
     audit.record(entry, isDenial || call.readsOnly || readActions.has(need?.action ?? ''))
+  }
+}
+
+function originOf({ session, login, scope }: UserPrincipal): Partial<AuditEntry> {
+  return {
+    ...(session?.parent.kind === 'key' && { parent: session.parent.id }),
+    ...(session?.name && { session: session.name }),
+    ...(login && { role: login.role.name }),
+    ...(scope !== undefined && { scoped: true }),
   }
 }
 

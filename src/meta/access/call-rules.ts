@@ -5,7 +5,6 @@
  */
 
 import { allBucketsResource } from '../../core/auth/request.ts'
-import { isAccessKeyId } from '../../model/access/rules.ts'
 import type { ClusterAction, S3Action } from '../../model/access/actions.ts'
 import { formatChunkId } from '../../model/ids.ts'
 import {
@@ -24,6 +23,8 @@ import { checkBucketName, checkBucketOrVolumes, keyBytesMax } from '../../model/
 import type { holdfast } from '../../wire/messages.ts'
 import type { metaCalls } from '../../wire/methods.ts'
 import { enrollmentRules } from '../enrollment/call-rules.ts'
+import { usageRules } from '../usage/call-rules.ts'
+import { identityRules, keySubject } from '../identity/call-rules.ts'
 import { jobRules } from '../jobs/call-rules.ts'
 import { configureNeeds, createConfiguredNeeds, createNeed, hideSettings, readNeeds } from './bucket-rules.ts'
 import { replicaRules, withholdRights } from '../replica/access-rules.ts'
@@ -49,7 +50,7 @@ export interface CallRule<Request, Reply> {
   /** The reply depends on all of the caller's rights, so they are read again after a barrier. */
   readonly showsRights?: true
   /** What an admin call acts on, for the audit log. It never holds a secret. */
-  readonly subject?: (request: Request) => string
+  readonly subject?: (request: Request, reply?: Reply) => string
   /** An admin call that changes nothing although its action could. Its repeats are coalesced in the audit log. */
   readonly readsOnly?: true
   /** A call that the audit log records like an admin call, although it needs no cluster action. */
@@ -134,8 +135,6 @@ function monitorUnless(changes: boolean): Need[] {
 }
 
 const chunkSubject = ({ id }: { readonly id: number }): string => `chunk/${formatChunkId(id)}`
-/** Text that is no key id may be a secret in the wrong field. */
-const keySubject = (id = ''): string => `key/${isAccessKeyId(id) ? id : '?'}`
 const byPermission = {}
 
 export const callRules: CallRules = {
@@ -252,8 +251,11 @@ export const callRules: CallRules = {
   clockStatus: byPermission,
   confirmClock: byPermission,
   correctClock: byPermission,
+  batch: { showsRights: true },
+  compareSecrets: { readsOnly: true },
   getDefaults: byPermission,
   setDefaults: byPermission,
+  ...usageRules,
   scrubStatus: byPermission,
   directScrub: { subject: ({ action, node }) => `storage/${node || '*'} ${action}` },
   repairStatus: byPermission,
@@ -294,7 +296,7 @@ export const callRules: CallRules = {
   deleteUser: { subject: ({ name }) => `user/${name}` },
   listUsers: byPermission,
   createKey: { subject: ({ user, key }) => `user/${user} ${keySubject(key?.id)}` },
-  revokeKey: { subject: ({ id }) => keySubject(id) },
+  ...identityRules,
   putPolicy: { subject: ({ name }) => `policy/${name}` },
   getPolicy: { subject: ({ name }) => `policy/${name}` },
   deletePolicy: { subject: ({ name }) => `policy/${name}` },
@@ -307,6 +309,11 @@ export const callRules: CallRules = {
   },
   checkPolicy: { subject: ({ user }) => `user/${user}` },
   ...enrollmentRules,
+  putRole: { subject: ({ name }) => `role/${name}` },
+  deleteRole: { subject: ({ name }) => `role/${name}` },
+  listRoles: byPermission,
+  // Its handler writes the audit entry, because only the token says who calls.
+  exchangeToken: byPermission,
   securityStatus: byPermission,
   setSecurityMode: { subject: ({ mode }) => `mode/${mode}` },
   revokeCertificate: { subject: ({ role, node }) => `${role}/${node}` },

@@ -12,7 +12,7 @@ import { StoreError } from '../../model/errors.ts'
 import type { NodeSecurity } from '../../ports/security/node-security.ts'
 import { hexId } from '../../wire/checks.ts'
 import type { MetaPoints } from '../state/queries.ts'
-import { ManifestHandles, type OpenedManifest, parseHandle } from './manifest-handles.ts'
+import { type HandlePoints, ManifestHandles, type OpenedManifest, parseHandle } from './manifest-handles.ts'
 import type { Rights } from './rights.ts'
 
 const idBytes = 16
@@ -34,10 +34,10 @@ export class Scopes {
   /** The least recently used first. */
   readonly cursors: Set<string> = new Set<string>()
 
-  constructor(security: NodeSecurity, points: Pick<MetaPoints, 'manifest' | 'records'>) {
+  constructor(security: NodeSecurity, points: Pick<MetaPoints, 'manifest' | 'records'> & HandlePoints) {
     this.crypto = security.crypto
     this.points = points
-    this.handles = new ManifestHandles(security)
+    this.handles = new ManifestHandles(security, points)
   }
 }
 
@@ -72,10 +72,10 @@ export class CallerScope {
   /** Undefined unless a meta node issued this handle. */
   openedBy(handle: string): OpenedManifest | undefined {
     const opened = parseHandle(handle)
-    return (
-      opened &&
-      [opened, { ...opened, isSharedByObject: true }].find((one) => this.#shared.handles.isGenuine(handle, one))
-    )
+    if (opened === undefined) return undefined
+    const { handles } = this.#shared
+    const signed = [opened, { ...opened, isSharedByObject: true }].find((one) => handles.isGenuine(handle, one))
+    return signed ?? (handles.outlivesItsKey(opened) ? opened : undefined)
   }
 
   /** The manifest that a handle stands for, or else the caller's upload with this commit id. */

@@ -140,7 +140,11 @@ export class ConnectionGuard {
       return this.#audited(call, anonymous, () => proceed(call.request, call.ticket))
     }
     const refusal = missingCredentials(this.#context)
-    if (refusal !== undefined) throw this.#refuse(call, this.#hasCredentials ? undefined : anonymous, refusal)
+    if (refusal !== undefined) {
+      // The connection stays within the limits for unauthenticated ones.
+      if (call.method.permission === 'open' && this.#context.tls !== undefined) return proceed(call.request, undefined)
+      throw this.#refuse(call, this.#hasCredentials ? undefined : anonymous, refusal)
+    }
     const identity = this.#context.tls?.node
     if (identity?.role === 'gateway') this.#guard.certificates.seen(identity, this.#host, clock.wallMs())
     if (!this.#guard.freshness.isFresh() || call.rule.showsRights) return this.#runConfirmed(call, proceed)
@@ -219,10 +223,11 @@ export class ConnectionGuard {
     const always =
       audit.recordsData || isAudited === true || isAudited?.(call.request) === true || isAdmin(call.method.permission)
     if (!always && principal.kind === 'anonymous') return work()
-    const record = (result: ErrorCode | 'ok'): void => recordCall(audit, this.#describe(call, principal), result)
+    const record = (result: ErrorCode | 'ok', reply?: Reply): void =>
+      recordCall(audit, this.#describe(call, principal, reply), result)
     return work().then(
       (reply) => {
-        if (always) record('ok')
+        if (always) record('ok', reply)
         return reply
       },
       (error: unknown) => {
@@ -247,7 +252,11 @@ export class ConnectionGuard {
     return error
   }
 
-  #describe<Request, Reply>(call: GuardedCall<Request, Reply>, principal: Principal | undefined): AuditedCall {
+  #describe<Request, Reply>(
+    call: GuardedCall<Request, Reply>,
+    principal: Principal | undefined,
+    reply?: Reply,
+  ): AuditedCall {
     const { method, rule, trace } = call
     let needs: readonly Need[] = []
     try {
@@ -255,8 +264,18 @@ export class ConnectionGuard {
     } catch {
       // A request with a malformed name is recorded without it.
     }
-    const subject = rule.subject?.(call.request)
+    const subject = rule.subject?.(call.request, reply)
     return { path: method.path, principal, host: this.#host, trace, needs, subject, readsOnly: rule.readsOnly === true }
+  }
+
+  /** The guard of this connection with other parts, such as a draft of the state. */
+  fork(parts: Partial<GuardDeps>): ConnectionGuard {
+    return new Guard({ ...this.#guard.deps, ...parts }).open(this.#context)
+  }
+
+  /** Who is on the connection by the state as applied here. */
+  identify(): Identified | StoreError {
+    return this.#authenticator.current()
   }
 
   /** Decides a long call again and again until the result is cancelled. Calls `stop` once, when it must end. */
@@ -284,6 +303,7 @@ export class ConnectionGuard {
 function sharedRightsOf(points: GuardDeps['machine']['points']): SharedRights {
   return {
     bucketRules: (bucket) => points.bucketRules(bucket),
+    userOfKey: (id) => points.accessKey(id)?.user,
     isBucketWriter: (user) => points.isBucketWriter(user),
     isOldVersion: (name, key, versionId) => {
       const bucket = isVersionId(versionId) ? points.bucket(name) : undefined

@@ -7,6 +7,10 @@
 import { toHex, utf8 } from '../../base/bytes.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { NodeSecurity } from '../../ports/security/node-security.ts'
+import { keyBytesMax } from '../../model/names.ts'
+import { isVersionId } from '../../model/objects/attributes.ts'
+import { type KeyRing, keyRingOf, type RingKey, sealingKey } from '../keys/ring.ts'
+import type { MetaPoints } from '../state/queries.ts'
 
 const handlePattern = /^([0-9a-f]{32})\.[0-9a-f]{32}\.([^/@]+)(?:@([^/]+))?\/(.+)$/s
 const macBytes = 16
@@ -27,34 +31,48 @@ export function parseHandle(text: string): OpenedManifest | undefined {
   return id === undefined || bucket === undefined || key === undefined ? undefined : { id, bucket, key, versionId }
 }
 
-export class ManifestHandles {
-  readonly #security: Pick<NodeSecurity, 'crypto' | 'masterKey'>
-  #key: Uint8Array | undefined
+function handleUnder(signer: RingKey, { id, bucket, key, versionId, isSharedByObject }: OpenedManifest): string {
+  const name = `${bucket}${versionId === '' ? '' : `@${versionId}`}/${key}`
+  const mac = signer.crypto.hmac(
+    signer.derive('holdfast manifest handle'),
+    utf8(`${isSharedByObject === true ? 'shared.' : ''}${id}.${name}`),
+  )
+  return `${id}.${toHex(mac.subarray(0, macBytes))}.${name}`
+}
 
-  constructor(security: Pick<NodeSecurity, 'crypto' | 'masterKey'>) {
-    this.#security = security
+export type HandlePoints = Pick<MetaPoints, 'access' | 'bucket' | 'version'>
+
+export class ManifestHandles {
+  readonly #ring: KeyRing
+  readonly #points: HandlePoints
+
+  constructor(security: NodeSecurity, points: HandlePoints) {
+    this.#ring = keyRingOf(security, points)
+    this.#points = points
   }
 
-  issue({ id, bucket, key, versionId, isSharedByObject }: OpenedManifest): string {
-    const name = `${bucket}${versionId === '' ? '' : `@${versionId}`}/${key}`
-    const mac = this.#security.crypto.hmac(
-      this.#macKey(),
-      utf8(`${isSharedByObject === true ? 'shared.' : ''}${id}.${name}`),
-    )
-    return `${id}.${toHex(mac.subarray(0, macBytes))}.${name}`
+  issue(opened: OpenedManifest): string {
+    return handleUnder(this.#currentKey(), opened)
   }
 
   isGenuine(handle: string, parts: OpenedManifest): boolean {
-    return this.#security.crypto.equal(utf8(handle), utf8(this.issue(parts)))
+    const { crypto } = this.#currentKey()
+    return this.#ring.all().some((key) => crypto.equal(utf8(handle), utf8(handleUnder(key, parts))))
   }
 
-  #macKey(): Uint8Array {
-    const { crypto, masterKey } = this.#security
-    if (masterKey === undefined) {
-      throw new StoreError('UNAVAILABLE', 'this meta node has no master key: start it with --master-key-file', {
-        outcome: 'definite',
-      })
-    }
-    return (this.#key ??= crypto.deriveKey(masterKey, 'holdfast manifest handle'))
+  /** A download can outlive the key of its handle. While its object has that manifest, the state proves the same. */
+  outlivesItsKey({ id, bucket: name, key, versionId }: OpenedManifest): boolean {
+    const points = this.#points
+    if (!points.access().ring?.retired.length || (versionId !== '' && !isVersionId(versionId))) return false
+    const bucket = Math.max(name.length, key.length) > keyBytesMax ? undefined : points.bucket(name)
+    return bucket !== undefined && points.version(bucket.number, key, versionId)?.object.manifest === id
+  }
+
+  #currentKey(): RingKey {
+    const key = sealingKey(this.#ring)
+    if (key !== undefined) return key
+    throw new StoreError('UNAVAILABLE', 'this meta node has no master key: start it with --master-key-file', {
+      outcome: 'definite',
+    })
   }
 }

@@ -4,7 +4,7 @@
  */
 
 import type { Clock } from '../../ports/clock.ts'
-import { ownerOf, type Principal } from './principal.ts'
+import { accountOf, type Principal } from './principal.ts'
 
 const reportsPerWindow = 64
 const windowMs = 5_000
@@ -27,7 +27,7 @@ export class ReportLimit {
       this.#counts.clear()
       this.#windowEndMs = nowMs + windowMs
     }
-    const owner = ownerOf(principal)
+    const owner = accountOf(principal)
     const count = this.#counts.get(owner) ?? 0
     if (count >= reportsPerWindow || (count === 0 && this.#counts.size >= reportersMax)) return false
     this.#counts.set(owner, count + 1)

@@ -3,7 +3,6 @@
 import { decide, type ObjectFacts, readsObject, seesBucket, type Subject } from '../../core/auth/decide.ts'
 import type { SettingsInForce } from '../../core/auth/deny/setting-effects.ts'
 import type { BucketRules } from '../../core/auth/ownership.ts'
-import type { Policy } from '../../core/auth/policy.ts'
 import { mayPutAnywhere } from '../../core/auth/reach.ts'
 import {
   arnPrefix,
@@ -13,6 +12,7 @@ import {
   type Effect,
   objectResource,
 } from '../../core/auth/request.ts'
+import type { credentialActions } from '../../core/auth/vocabulary.ts'
 import { versionIdOf } from '../../core/meta/objects/versions.ts'
 import type { ObjectRecord } from '../../core/meta/schema/records.ts'
 import { isSameUser } from '../../model/access/acl.ts'
@@ -21,11 +21,13 @@ import { StoreError } from '../../model/errors.ts'
 import { limits } from '../../model/limits.ts'
 import { quote } from '../../model/names.ts'
 import type { Owner } from '../../model/objects/attributes.ts'
-import { type NodePrincipal, type UserPrincipal, userOf } from './principal.ts'
+import { isBarred, type NodePrincipal, type UserPrincipal } from './principal.ts'
+
+type CredentialAction = (typeof credentialActions)[number]
 
 export interface Need {
   /** `gateway`: a certificate of that role, which no policy can replace. */
-  readonly action: S3Action | ClusterAction | 'gateway'
+  readonly action: S3Action | ClusterAction | CredentialAction | 'gateway'
   readonly resource: string
   /** The bucket whose owner, policy and ACL apply. */
   readonly bucket?: string
@@ -51,6 +53,11 @@ export const asGateway: Need = { action: 'gateway', resource: clusterResource }
 
 export function onCluster(action: ClusterAction): Need {
   return { action, resource: clusterResource }
+}
+
+/** For a user's own keys and sessions, which only a Deny forbids. */
+export function selfService(action: CredentialAction): Need {
+  return { action, resource: clusterResource, effect: { needsNoAllow: true } }
 }
 
 export function onBucket(action: S3Action, bucket: string): Need {
@@ -88,9 +95,11 @@ export interface SharedRights {
   /** True if the version exists, and is a delete marker or not the current one. */
   isOldVersion(bucket: string, key: string, versionId: string): boolean
   settingsInForce(bucket: string): SettingsInForce
+  userOfKey(id: string): string | undefined
 }
 
 export class Rights {
+  readonly #caller: UserPrincipal | NodePrincipal
   readonly #subject: Subject
   readonly #isGateway: boolean
   readonly #context: Context
@@ -102,16 +111,25 @@ export class Rights {
 
   constructor(
     caller: UserPrincipal | NodePrincipal,
-    policies: readonly Policy[],
+    subject: Subject,
     context: Context,
     shared: SharedRights,
     relayed?: Context,
   ) {
-    this.#subject = { user: userOf(caller), policies }
+    this.#caller = caller
+    this.#subject = subject
     this.#isGateway = caller.kind === 'node' && caller.role === 'gateway'
     this.#context = context
     this.shared = shared
     this.#relayed = relayed
+  }
+
+  get user(): Owner | undefined {
+    return this.#subject.user
+  }
+
+  ownsKey(id: string): boolean {
+    return this.user !== undefined && this.shared.userOfKey(id) === this.user.name
   }
 
   allows(need: Need): boolean {
@@ -122,6 +140,7 @@ export class Rights {
     const { action, resource, context: own, bucket, object, effect } = need
     const { user } = this.#subject
     if (action === 'gateway') return this.#isGateway || isSameUser(user, need.unlessUser)
+    if (isBarred(this.#caller, action)) return false
     const context = own === undefined ? this.#context : { ...this.#context, ...own }
     const request = { action, resource, context, effect, relayed: this.#relayed }
     // Bucket policies do not bind nodes: a gateway applies them to its own clients.
@@ -161,12 +180,14 @@ export class Rights {
 
   /** True if the caller may take a lease and write chunks. A new bucket can make it true without a new epoch. */
   mayWrite(): boolean {
-    const { user, policies } = this.#subject
-    this.#mayWrite ||=
-      mayPutAnywhere(policies, this.#context) ||
-      this.allows(onCluster('holdfast:Chunks')) ||
-      (user !== undefined && this.shared.isBucketWriter(user.name))
+    this.#mayWrite ||= this.#mayPut() || this.allows(onCluster('holdfast:Chunks'))
     return this.#mayWrite
+  }
+
+  #mayPut(): boolean {
+    const { user, policies, scope } = this.#subject
+    if (scope !== undefined && !mayPutAnywhere([scope], this.#context)) return false
+    return mayPutAnywhere(policies, this.#context) || (user !== undefined && this.shared.isBucketWriter(user.name))
   }
 
   /** True if lists and hints may show the bucket's name. */
@@ -185,10 +206,18 @@ export function denial(principal: UserPrincipal | NodePrincipal, need: Need): St
   const prefix = context?.['s3:prefix']
   const name = resource.replace(arnPrefix, '') + (typeof prefix === 'string' && prefix !== '' ? `/${prefix}` : '')
   const what = resource === clusterResource || name === '*' ? action : `${action} on ${quote(name)}`
+  if (isBarred(principal, action)) {
+    return new StoreError(
+      'PERMISSION_DENIED',
+      `a scoped or temporary key is never allowed ${action}: use a stored key without a policy`,
+    )
+  }
+  const isScoped = principal.kind === 'user' && principal.scope !== undefined
+  const advice = `${isScoped ? "check this key's policy, or " : ''}ask an administrator for a grant or a policy`
   return new StoreError(
     'PERMISSION_DENIED',
     principal.kind === 'user'
-      ? `user ${quote(principal.name)} is not allowed ${what}: ask an administrator for a grant or a policy`
+      ? `user ${quote(principal.name)} is not allowed ${what}: ${advice}`
       : `the certificate of ${principal.role} node ${principal.node} does not allow ${what}: use an access key`,
   )
 }

@@ -8,6 +8,8 @@ import type { Crypto } from '../../ports/security/crypto.ts'
 /** Enough for two periods of the largest cluster. */
 const cachedKeysMax = 8192
 
+export type Issuer = Pick<CapabilityIssuer, 'issue' | 'nodeKey'>
+
 export class CapabilityIssuer {
   readonly #crypto: Crypto
   readonly #masterKey: Uint8Array

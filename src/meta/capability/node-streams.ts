@@ -12,14 +12,16 @@ import type { Clock } from '../../ports/clock.ts'
 import type { Duplex, NetServer } from '../../ports/net.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { nodeMethods } from '../../wire/methods.ts'
-import type { CapabilityIssuer } from './issuer.ts'
+import type { Issuer } from './issuer.ts'
 
 type MetaOrder = holdfast.v1.MetaOrder.$Properties
 /** A copy, or a member in a combine. */
 type Pulled = Pick<holdfast.v1.Copy.$Properties, 'chunk' | 'sources'>
 
 export interface NodeStreamDeps {
-  readonly issuer: CapabilityIssuer
+  readonly issuer: Issuer
+  /** For the other keys of the ring. Members change their key at slightly different times. */
+  readonly others?: () => readonly Issuer[]
   /** Its wall clock is the cluster's time. */
   readonly clock: Clock
   /** The access epoch, and whether the mode `required` is recorded. */
@@ -27,13 +29,14 @@ export interface NodeStreamDeps {
 }
 
 /** Returns a server whose Attach streams complete each message that they send. */
-export function withNodeKeys(server: NetServer, { issuer, clock, access }: NodeStreamDeps): NetServer {
+export function withNodeKeys(server: NetServer, { issuer, others, clock, access }: NodeStreamDeps): NetServer {
   const securityFor = (node: NodeId | undefined): holdfast.v1.StorageSecurity.$Properties => {
     const { epoch, required } = access()
     if (node === undefined) return { required }
     const timeMs = Math.floor(clock.wallMs())
-    const keys = periodsAround(timeMs).map((period) => ({ period, key: issuer.nodeKey(period, node) }))
-    return { required, epoch, timeMs, keys }
+    const keysOf = (one: Issuer): holdfast.v1.CapabilityKey.$Properties[] =>
+      periodsAround(timeMs).map((period) => ({ period, key: one.nodeKey(period, node) }))
+    return { required, epoch, timeMs, keys: keysOf(issuer), otherKeys: others?.().flatMap(keysOf) ?? [] }
   }
 
   /** Lets `node` read the chunk from each of its sources. */

@@ -14,7 +14,7 @@ import type { holdfast } from '../../wire/messages.ts'
 import type { NodePrincipal, UserPrincipal } from '../access/principal.ts'
 import type { Handler, MetaCalls } from '../rpc/deps.ts'
 import type { MetaQueries } from '../state/queries.ts'
-import type { CapabilityIssuer } from './issuer.ts'
+import type { Issuer } from './issuer.ts'
 
 type Holder = UserPrincipal | NodePrincipal
 type DiskAddress = holdfast.v1.DiskAddress.$Properties
@@ -23,7 +23,7 @@ type Stripe = holdfast.v1.Stripe.$Properties
 type Lease = holdfast.v1.Lease.$Properties
 
 export interface ReplyDeps {
-  readonly issuer: CapabilityIssuer
+  readonly issuer: Issuer
   /** Its wall clock is the cluster's time. */
   readonly clock: Clock
   readonly queries: Pick<MetaQueries, 'nodes'>

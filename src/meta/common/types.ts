@@ -34,6 +34,8 @@ export interface StateMachine {
    * leaves the state of some index. One call at a time. Any rejection is fatal for the node.
    */
   apply(entries: readonly AppliedEntry[]): Promise<readonly AppliedReply[]>
+  /** The check values of the master keys that a new member needs. */
+  masterKeyChecks?(): readonly string[]
   /** Digest of the state at `appliedIndex`, equal on all replicas. */
   digest(): number
   /** A consistent image of the applied state. Never overlaps `apply`, but `apply` may run while the pieces are read. */

@@ -5,6 +5,7 @@ import { type CertifiedNode, certifiedNodes } from '../../core/meta/machines/cer
 import { mustHaveAuthority } from '../../core/meta/machines/execute.ts'
 import type { AuthorityRecord, KeyOwner, MachineRecord } from '../../core/meta/machines/schema.ts'
 import type { holdfast } from '../../wire/messages.ts'
+import { isPlainKey } from '../identity/identify.ts'
 import { revealSecret } from '../state/secrets.ts'
 import { type EnrollmentDeps, requireSecured } from './deps.ts'
 import { unsealAuthority } from './sealed-key.ts'
@@ -33,8 +34,8 @@ function sharedKey(
   if (user?.number !== owner.number) return undefined
   for (const id of [...user.keys.filter((one) => one === imported), ...user.keys.toReversed()]) {
     const record = points.accessKey(id)
-    if (record === undefined || (record.expiresMs !== 0 && record.expiresMs <= deps.env.clock.wallMs())) continue
-    const secret = revealSecret(requireSecured(deps), id, record)
+    if (record === undefined || !isPlainKey(points, id, deps.env.clock.wallMs())) continue
+    const secret = revealSecret(requireSecured(deps).ring, id, record)
     if (secret !== undefined) return { id, secret }
   }
   return undefined
@@ -56,7 +57,8 @@ function keepingQuorum({ replicator }: EnrollmentDeps, machine: MachineRecord): 
 
 export function stateOf(deps: EnrollmentDeps, record: MachineRecord): MachineState {
   const machine = keepingQuorum(deps, record)
-  const { crypto, masterKey } = requireSecured(deps)
+  const { crypto, masterKey, check, ring } = requireSecured(deps)
+  const next = ring.byCheck(deps.machine.points.access().ring?.next[0]?.check ?? '')
   const tagOf = (facts: unknown): string => toHex(crypto.sha256(utf8(JSON.stringify(facts))).subarray(0, 16))
   const { records } = deps.machine.points
   const authority = mustHaveAuthority(records)
@@ -81,11 +83,19 @@ export function stateOf(deps: EnrollmentDeps, record: MachineRecord): MachineSta
   const keys = role === 'server' ? sharedKeys(deps, authority) : []
   const certificatesTag = tagOf([toHex(machine.publicKey), machine.issuedMs, certificateMs, cert, nodes])
   const reply = {
-    stateTag: tagOf([assignment, certificatesTag, keys.map(({ id }) => id), toHex(sealedKey)]),
+    stateTag: tagOf([assignment, certificatesTag, keys, toHex(sealedKey), check, next?.check]),
     certificatesTag,
     assignment,
     keys,
-    ...(member && { member: { masterKey, ca: cert, sealedCaKey: sealedKey, certificateMs } }),
+    ...(member && {
+      member: {
+        masterKey,
+        ...(next && { nextMasterKey: next.masterKey }),
+        ca: cert,
+        sealedCaKey: sealedKey,
+        certificateMs,
+      },
+    }),
   }
   return { machine, authority, nodes, reply }
 }
@@ -96,7 +106,7 @@ export function issueCertificates(
   { machine: { publicKey, issuedMs }, authority, nodes }: MachineState,
 ): Promise<holdfast.v1.NodeCertificate.$Properties[]> {
   const secured = requireSecured(deps)
-  const issuer = unsealAuthority(secured, authority)
+  const issuer = unsealAuthority(secured.ring.all(), authority)
   const validity = { notBeforeMs: issuedMs, notAfterMs: issuedMs + authority.certificateMs }
   return Promise.all(
     nodes.map(async ({ role, id: node, hosts: names }) => {

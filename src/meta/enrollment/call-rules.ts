@@ -1,4 +1,4 @@
-/** What the audit log says about the calls for the CA and for tokens. */
+/** What the audit log says about the calls for the CA, the master key and tokens. */
 
 import { isTokenId } from '../../model/enrollment/token.ts'
 
@@ -10,6 +10,12 @@ function tokenSubject(id: string): string {
 export const enrollmentRules = {
   importAuthority: {},
   noteMasterKeyExport: {},
+  getMasterKeyStatus: {},
+  rotateMasterKey: {
+    subject: ({ check }: { readonly check: string }) => `master-key/${check.length === 16 ? check : '?'}`,
+  },
+  cancelKeyRotation: {},
+  retireMasterKeys: {},
   createToken: {
     subject: ({ id, role }: { readonly id: string; readonly role: string }) => `${tokenSubject(id)} role/${role}`,
   },

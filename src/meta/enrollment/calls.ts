@@ -15,7 +15,8 @@ import type { MetaCalls } from '../rpc/deps.ts'
 import { finish, proposeTo, requireLeader } from '../rpc/propose.ts'
 import type { MetaPoints } from '../state/queries.ts'
 import { type EnrollmentDeps, requireSecured } from './deps.ts'
-import { nonceBytes, sealAuthority } from './sealed-key.ts'
+import { sealAuthority } from './sealed-key.ts'
+import { nonceBytes } from '../keys/seal.ts'
 
 type Calls = Pick<MetaCalls, 'importAuthority' | 'noteMasterKeyExport' | 'createToken' | 'listTokens' | 'revokeToken'>
 
@@ -96,6 +97,7 @@ async function importAuthority(
     nowMs: deps.env.clock.wallMs(),
     cert: authority.cert,
     sealedKey: sealAuthority(secured, secured.entropy.bytes(nonceBytes), authority),
+    masterKeyCheck: secured.check,
     certificateMs,
     adminKeyId: request.adminKeyId || (before?.adminKeyId ?? ''),
     s3KeyId: request.s3KeyId || (before?.s3KeyId ?? ''),

@@ -157,7 +157,7 @@ export class EnrollmentService {
       return admittedMachine(points.records, request.publicKey)
     }
     // A machine that could get no certificates must not be recorded.
-    unsealAuthority(secured, mustHaveAuthority(points.records))
+    unsealAuthority(secured.ring.all(), mustHaveAuthority(points.records))
     await this.#admission.admit(checkIn, request.join)
     const machine = admittedMachine(points.records, request.publicKey)
     this.#audit(checkIn, machine, 'Join', 'ok')
@@ -210,7 +210,7 @@ export class EnrollmentService {
     const { host, port } = moves ? checkIn.request : machine
     const command = { kind: 'renewMachine', nowMs: deps.env.clock.wallMs(), publicKey, host, port, s3Names } as const
     checkRenewal(deps.machine.points.records, command)
-    unsealAuthority(requireSecured(deps), authority)
+    unsealAuthority(requireSecured(deps).ring.all(), authority)
     if (moves) {
       await probeCaller(deps, checkIn)
       if (await this.#admission.isRunning(machine, checkIn)) throw runsElsewhere(machine)

@@ -34,6 +34,7 @@ import { requireVersion } from '../rpc/proposals.ts'
 import { finish, proposeTo, requireLeader, unexpected, withLeader } from '../rpc/propose.ts'
 import { lagEntry } from './report.ts'
 import { decryptSecret, encryptSecret, type SecretEnv, unreadableSecret } from './secrets.ts'
+import { keyRingOf } from '../keys/ring.ts'
 
 type JobDeps = HandlerDeps & { readonly env: SecretEnv }
 type JobEntry = holdfast.v1.Job.$Properties
@@ -135,7 +136,7 @@ function beforeWrite(deps: HandlerDeps): void {
 
 function protect(deps: JobDeps, name: JobName, secret: string): JobSecret {
   beforeWrite(deps)
-  return encryptSecret(deps.env, name, secret)
+  return encryptSecret(keyRingOf(deps.env.security, deps.machine.points), deps.env, name, secret)
 }
 
 function leaseOf(lease: holdfast.v1.JobLeaseId.$Properties | null | undefined): { number: number; generation: number } {
@@ -212,7 +213,7 @@ function listJobs(deps: HandlerDeps, after: number): holdfast.v1.ListJobsReply.$
 }
 
 function secretOf(deps: JobDeps, { settings }: StoredJob): string {
-  const secret = decryptSecret(deps.env, settings)
+  const secret = decryptSecret(keyRingOf(deps.env.security, deps.machine.points), settings)
   if (secret !== undefined) return secret
   const message = `${describeJob({ kind: settings.of, name: settings.name })} cannot run: ${unreadableSecret}`
   throw new StoreError('CONDITION_FAILED', message, { details: { reason: 'no-master-key' } })

@@ -12,12 +12,14 @@ import { s3Version } from '../../model/objects/attributes.ts'
 import type { JobLag, PairedBucket } from '../../model/replication/jobs.ts'
 import type { Sample } from '../../ports/metrics.ts'
 import { type LeaderContext, Worker } from '../control/runtime/leader-context.ts'
+import { metricsShowNames } from '../security/metric-names.ts'
 import type { Caller } from '../rpc/callers.ts'
 import { PairedBuckets } from './paired-buckets.ts'
 import { jobFindings, jobSamples, numberedName } from './report.ts'
 import { decryptSecret, unreadableSecret } from './secrets.ts'
 import { settingFindings } from './setting-findings.ts'
 import { type JobFailure, JobWatch, type WatchedJob } from './watch.ts'
+import { keyRingOf } from '../keys/ring.ts'
 
 /** Long polls hold places of the node's limit on calls in flight. */
 const waitersMax = 256
@@ -90,8 +92,7 @@ export class JobControl {
   }
 
   samples(): Sample[] {
-    const { security } = this.#context.env
-    const showsNames = security === undefined || security.mode() === 'off' || security.hasMetricsToken === true
+    const showsNames = metricsShowNames(this.#context.env.security)
     const lags = this.#jobs().map(({ number, lag }) => (showsNames ? lag : { ...lag, name: numberedName(number) }))
     const value = [...this.#owed.values()].reduce((sum, count) => sum + count, 0)
     return [...jobSamples(lags), { name: 'holdfast_lifecycle_waiting_versions', value }]
@@ -127,7 +128,7 @@ export class JobControl {
     return lagOf(job, {
       nowMs,
       hasHolder: holderOf(job.lease, appliedIncarnation, nowMs) !== undefined,
-      obstacle: decryptSecret(env, job.settings) === undefined ? unreadableSecret : '',
+      obstacle: decryptSecret(keyRingOf(env.security, points), job.settings) === undefined ? unreadableSecret : '',
       // The bucket may have been deleted or replaced since.
       bucketCreatedMs: Math.min(createdMs, points.bucket(bucket)?.createdMs ?? createdMs),
       expiryWaiting: this.#owed.get(bucket),

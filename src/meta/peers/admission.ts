@@ -12,7 +12,7 @@ import type { Env } from '../../ports/env.ts'
 import { raftMethods } from '../../wire/methods.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { isDenial } from '../security/node-guard.ts'
-import { masterKeyCheck } from '../state/secrets.ts'
+import { masterKeyCheck } from '../../model/access/key-ring.ts'
 
 /** Shorter than the timeout of the leader's Hello, which waits for it. */
 const callBackTimeoutMs = 1500
@@ -22,6 +22,15 @@ function keyCheckOf({ security }: Env): string {
   return security?.masterKey === undefined ? '' : masterKeyCheck(security.crypto, security.masterKey)
 }
 
+function storedChecksOf({ security }: Env): string[] {
+  try {
+    return security?.masterKeyFiles?.read().map((key) => masterKeyCheck(security.crypto, key)) ?? []
+  } catch {
+    // The key from the node's start still counts.
+    return []
+  }
+}
+
 /** On the new node `from`: calls the leader at its `addresses`. Never rejects. */
 export async function reportAdmission(
   env: Env,
@@ -29,7 +38,7 @@ export async function reportAdmission(
   addresses: readonly string[],
 ): Promise<holdfast.v1.AdmissionReport.$Properties> {
   const calls = addresses.filter(isAddress).slice(0, callsMax)
-  const report = { masterKeyCheck: keyCheckOf(env) }
+  const report = { masterKeyCheck: keyCheckOf(env), masterKeyChecks: storedChecksOf(env) }
   try {
     const call = (address: string) =>
       env.net.call(address, raftMethods.hello, { from }, { timeoutMs: callBackTimeoutMs })
@@ -46,10 +55,16 @@ export async function reportAdmission(
 export function admissionProblem(
   env: Env,
   { admission }: holdfast.v1.HelloReply,
+  [own = keyCheckOf(env), next]: readonly string[] = [],
 ): { readonly why: string; readonly isFinal: boolean } | undefined {
   if (!admission) return undefined
-  const [own, theirs] = [keyCheckOf(env), admission.masterKeyCheck]
-  if (own !== '' && theirs !== '' && own !== theirs) {
+  const theirs = admission.masterKeyCheck
+  const held = [theirs, ...admission.masterKeyChecks]
+  if (next !== undefined && !held.includes(next)) {
+    const advice = 'add it to its --master-key-file, or run "holdfast master-key cancel"'
+    return { why: `it lacks the new master key with the check value ${next}: ${advice}`, isFinal: false }
+  }
+  if (own !== '' && theirs !== '' && !held.includes(own)) {
     const advice = "restart it with the cluster's key in --master-key-file"
     return {
       why: `its master key has the check value ${theirs}, and the cluster's has ${own}: ${advice}`,

@@ -198,7 +198,7 @@ function join(host: LaunchHost, identity: Identity, opened: Opened): Running {
     heardVersion: (id: NodeId, versionMax: number) => transport.heardVersion(id, versionMax),
   }
   const { use, notLeader, version } = host
-  const members = new Members({ env, core, self, config, use, notLeader, version, ...heard })
+  const members = new Members({ env, machine, core, self, config, use, notLeader, version, ...heard })
   const contact = new Contact({
     env,
     core,

@@ -22,6 +22,7 @@ import { toWire } from '../peers/formation.ts'
 import type { LinkIdentity } from '../peers/link-identity.ts'
 import { admissionProblem, refusedHello } from '../peers/admission.ts'
 import { unknownOutcome } from './waiters.ts'
+import type { StateMachine } from '../common/types.ts'
 
 const callTimeoutMs = 2000
 /** How long Hello is retried on a node that is being added. */
@@ -41,6 +42,7 @@ const membershipVersion = 2
 export interface MemberHost {
   readonly env: Env
   readonly core: Raft
+  readonly machine?: Pick<StateMachine, 'masterKeyChecks'>
   readonly self: LinkIdentity
   readonly config: MetaConfig
   /** Runs `step` on the core and schedules the resulting work. */
@@ -147,7 +149,7 @@ export class Members {
       if (hello !== undefined) {
         // `#candidate` explains a node that is not the expected one.
         const isOurs = hello.node === id && ['', clusterId].includes(hello.clusterId)
-        const problem = isOurs ? admissionProblem(env, hello) : undefined
+        const problem = isOurs ? admissionProblem(env, hello, this.#host.machine?.masterKeyChecks?.()) : undefined
         if (problem === undefined) return hello
         if (problem.isFinal || isLate()) throw new StoreError('CONDITION_FAILED', `${doing}: ${problem.why}`)
       }

@@ -1,6 +1,7 @@
 /** The types that all handlers of the Meta service share: their signatures and their dependencies. */
 
 import type { Env } from '../../ports/env.ts'
+import type { UsageMeter } from '../../telemetry/usage-meter.ts'
 import type { metaCalls } from '../../wire/methods.ts'
 import type { ClusterSecurity } from '../security/cluster-security.ts'
 import type { Caller } from './callers.ts'
@@ -10,6 +11,7 @@ import type { MetaMachine } from '../state/machine.ts'
 import type { DiskLookup } from './data/reads.ts'
 import type { Replicator } from '../common/types.ts'
 import type { ClusterTime } from '../time/cluster-time.ts'
+import type { KeyRotation } from '../keys/rotation.ts'
 
 /** A call's position in its client session. */
 export interface Ticket {
@@ -32,7 +34,7 @@ export interface HandlerDeps {
   readonly env: Pick<Env, 'clock' | 'metrics' | 'hasher' | 'security'>
   readonly machine: Pick<
     MetaMachine,
-    'queries' | 'snapshotQueries' | 'lists' | 'points' | 'applied' | 'cluster' | 'dryRunCommit'
+    'queries' | 'snapshotQueries' | 'lists' | 'points' | 'applied' | 'cluster' | 'dryRunCommit' | 'peek'
   >
   readonly replicator: Pick<
     Replicator,
@@ -52,6 +54,10 @@ export interface HandlerDeps {
   readonly time?: ClusterTime
   /** Absent where the handlers run without a node. */
   readonly handover?: Pick<Handover, 'searches' | 'notices'>
+  /** Absent where the handlers run without a node, and in a simulated one. */
+  readonly meter?: Pick<UsageMeter, 'add' | 'flush'> | undefined
+  /** Absent where the handlers run without a node. */
+  readonly rotation?: KeyRotation
   /** The value of `--min-zones`. */
   readonly minZones: number
 }

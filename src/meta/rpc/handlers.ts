@@ -62,9 +62,11 @@ import { createBucketCalls } from './data/bucket-calls.ts'
 import { createCallerCalls } from './data/caller-calls.ts'
 import { createGatewayCalls } from './data/gateway-calls.ts'
 import { createEnrollmentCalls } from '../enrollment/calls.ts'
+import { createBatchCalls } from '../batch/calls.ts'
 import { createFeedCalls } from '../feed/calls.ts'
 import { createReplicaCalls } from '../replica/calls.ts'
 import { createJobCalls } from '../jobs/calls.ts'
+import { createRoleCalls } from '../roles/calls.ts'
 import { createUploadCalls } from '../uploads/calls.ts'
 import { OverlappedReads } from './overlapped-reads.ts'
 import { volumeSpace } from './volume-space.ts'
@@ -73,7 +75,9 @@ import { createClockCalls } from '../time/calls.ts'
 import { mayReadObjectChunks } from '../security/raw-chunks.ts'
 import { createMachineCalls } from '../control/members/calls.ts'
 import { createClaimCalls } from '../control/claims/calls.ts'
+import { createUsageCalls } from '../usage/calls.ts'
 import { createDefaultsCalls } from '../defaults/calls.ts'
+import { createMasterKeyCalls } from '../keys/calls.ts'
 
 /** Reads are answered by every node from this cluster version on. */
 const followerReadsVersion = 2
@@ -127,11 +131,14 @@ function storedFormCalls(deps: HandlerDeps): MetaCalls {
     ...createAccessCalls(deps),
     ...createSecurityCalls(deps),
     ...createEnrollmentCalls(deps, barrier),
+    ...createMasterKeyCalls(deps, barrier),
     ...createClockCalls(deps),
     ...createDefaultsCalls(deps, barrier),
     ...createClaimCalls(deps),
+    ...createUsageCalls(deps, barrier),
     ...createMachineCalls(deps),
     ...createJobCalls(deps),
+    ...createRoleCalls(deps, barrier),
     ...createCallerCalls(deps),
     ...createObjectCalls(deps, (caller) => newestImage(deps, caller)),
     ...readCalls(deps),
@@ -140,6 +147,7 @@ function storedFormCalls(deps: HandlerDeps): MetaCalls {
     ...createGatewayCalls(deps, { barrier, listBuckets: (caller) => bucketList(deps, caller) }),
     ...createUploadCalls(deps, barrier),
     ...createReplicaCalls(deps, { barrier, newestImage: (caller) => newestImage(deps, caller) }),
+    ...createBatchCalls(deps, barrier, createCalls),
     ...createFeedCalls(deps, barrier),
     deleteBucket: (request, ticket, caller) => finish(write(toDeleteBucket(request, now()), ticket, caller)),
     grantLease: async (request, ticket, caller) => {

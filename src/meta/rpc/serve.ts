@@ -16,6 +16,8 @@ import type { SessionRequest } from '../../wire/session-frames.ts'
 import { hostOf } from '../access/authenticate.ts'
 import { type CallRule, callRules } from '../access/call-rules.ts'
 import type { ConnectionGuard, Guard } from '../access/guard.ts'
+import type { NativeCalls } from '../usage/native-calls.ts'
+import { batchGuards } from '../batch/calls.ts'
 import { type Caller, Callers, UnaryCaller } from './callers.ts'
 import type { MemberNotices } from './member-notices.ts'
 import { Outbox } from './outbox.ts'
@@ -61,6 +63,7 @@ export interface ServeHost {
   readonly members?: MemberNotices
   /** Undefined only in a simulated node, which has no security. */
   readonly guard?: Guard | undefined
+  readonly usage?: NativeCalls | undefined
 }
 
 /** Calls that count as client traffic. Admin and monitoring calls do not. */
@@ -104,14 +107,18 @@ export function serveMeta(
   const gate = new Gate(env)
   const outbox = new Outbox()
   for (const name of Object.keys(metaCalls) as SessionCall[]) {
-    server.unary(metaCalls[name] as Method<unknown, unknown, unknown, unknown>, (request, context) =>
-      answer(
-        { calls, gate, guard: host.guard?.open(context), peer: context.peer },
-        name,
-        request,
-        new UnaryCaller(context),
-      ),
-    )
+    server.unary(metaCalls[name] as Method<unknown, unknown, unknown, unknown>, async (request, context) => {
+      const route = { calls, gate, guard: host.guard?.open(context), peer: context.peer }
+      const caller = new UnaryCaller(context)
+      try {
+        const reply = await answer(route, name, request, caller)
+        host.usage?.answered(name, request, caller.principal, false)
+        return reply
+      } catch (error) {
+        host.usage?.answered(name, request, caller.principal, false, asStoreError(error, 'answer a call').code)
+        throw error
+      }
+    })
   }
   server.stream(metaMethods.session, (stream, context) =>
     serveSession(stream, { calls, gate, guard: host.guard?.open(context), peer: context.peer }, outbox, host, env),
@@ -139,6 +146,7 @@ function answer(
   envelope?: SessionRequest,
 ): Promise<unknown> {
   caller.peer = peer
+  if (name === 'batch' && guard !== undefined) batchGuards.set(caller, guard)
   const handler = calls[name] as AnyHandler
   const trace = envelope?.trace ?? 0
   if (guard === undefined || gate.draining) {
@@ -262,6 +270,7 @@ function serveSession(
   let running = 0
   let ended = false
   let closed = false
+  let isGateway = false
   /** Set from the client's request for the member list until a call has shown that it may know them. */
   let known: readonly string[] | undefined
   let unsubscribe: (() => void) | undefined
@@ -306,6 +315,7 @@ function serveSession(
   stream.onMessage((request) => {
     const { call, body } = request
     if (request.knownMembers) known = request.knownMembers.addresses
+    isGateway ||= request.isGateway
     if (body === undefined) {
       if (request.cancel) callers.cancel(call)
       else fail(call, request.refusal ?? unknownCall())
@@ -318,6 +328,7 @@ function serveSession(
     answer(route, body, request[body], caller, request).then(
       (value) => {
         span?.end()
+        host.usage?.answered(body, request[body], caller.principal, isGateway)
         subscribe()
         try {
           reply(call, body, value)
@@ -331,7 +342,9 @@ function serveSession(
       },
       (cause: unknown) => {
         failSpan(span, cause)
-        fail(call, asStoreError(cause, 'answer a call'))
+        const error = asStoreError(cause, 'answer a call')
+        host.usage?.answered(body, request[body], caller.principal, isGateway, error.code)
+        fail(call, error)
         settle(call)
       },
     )

@@ -25,6 +25,7 @@ import { WriteBackBuffer } from './write-back-buffer.ts'
 import { createPoints, createQueries, type MetaPoints, type MetaQueries, type MetaSnapshot } from './queries.ts'
 import { markCorrupt, refuseCorruptState, StateScrubber } from './corruption-check.ts'
 import type { AppliedEntry, AppliedReply, MetaStores, StateImage, StateMachine } from '../common/types.ts'
+import { openingKeys } from '../../core/meta/keys/uses.ts'
 
 /** Newest cluster version that this binary can apply. */
 export const commandVersion: number = newestVersion
@@ -176,6 +177,10 @@ class Machine implements MetaMachine {
 
   durableIndex(): number {
     return this.#pending.durableIndex
+  }
+
+  masterKeyChecks(): readonly string[] {
+    return openingKeys(this.points.access())
   }
 
   digest(): number {

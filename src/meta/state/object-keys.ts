@@ -4,46 +4,58 @@
  * upload that an authorized call has opened; no call unwraps bytes that a client supplies.
  */
 
-import { concatBytes, fromHex, toHex } from '../../base/bytes.ts'
+import { concatBytes, fromHex } from '../../base/bytes.ts'
 import { dataKeyBytes, unwrapKey, wrapKey } from '../../core/object/encryption.ts'
 import { StoreError } from '../../model/errors.ts'
-import type { NodeSecurity } from '../../ports/security/node-security.ts'
 import type { holdfast } from '../../wire/messages.ts'
-import { masterKeyCheck } from './secrets.ts'
-
-type Security = Pick<NodeSecurity, 'crypto' | 'masterKey'>
+import { checkBytes, checkOfWrapped } from '../../core/meta/keys/uses.ts'
+import { type KeyRing, type RingKey, sealingKey } from '../keys/ring.ts'
 
 type Encryption = holdfast.v1.ObjectEncryption.$Properties
 type Attributes = holdfast.v1.ObjectAttributes.$Properties
 
-/** A wrapped key starts with the check value of its master key. */
-const checkBytes = 8
-
-function masterKeyOf(security: Security | undefined): { crypto: Security['crypto']; masterKey: Uint8Array } {
-  if (security?.masterKey !== undefined) return { crypto: security.crypto, masterKey: security.masterKey }
+function currentKey(ring: KeyRing): RingKey {
+  const key = sealingKey(ring)
+  if (key !== undefined) return key
   const advice = 'start all meta nodes with --master-key-file'
   throw new StoreError('USAGE', `encryption needs a master key, and this meta node has none: ${advice}`)
 }
 
+function wrap({ crypto, masterKey, check }: RingKey, dataKey: Uint8Array): Uint8Array {
+  return concatBytes([fromHex(check) as Uint8Array, wrapKey(crypto, 'cluster', masterKey, dataKey)])
+}
+
+function unwrap(ring: KeyRing, wrapped: Uint8Array): Uint8Array | undefined {
+  const key = ring.byCheck(checkOfWrapped(wrapped))
+  return key && unwrapKey(key.crypto, 'cluster', key.masterKey, wrapped.subarray(checkBytes))
+}
+
+/** The stored form under the current key. Undefined unless an older key of the ring opens `wrapped`. */
+export function rewrapDataKey(ring: KeyRing, wrapped: Uint8Array): Uint8Array | undefined {
+  const current = currentKey(ring)
+  const dataKey = checkOfWrapped(wrapped) === current.check ? undefined : unwrap(ring, wrapped)
+  return dataKey && wrap(current, dataKey)
+}
+
 /** Replaces the data key in a request by its stored form. Does nothing for other kinds of encryption. */
-export function wrapClusterKey(security: Security | undefined, encryption: Encryption | null | undefined): void {
+export function wrapClusterKey(ring: KeyRing, encryption: Encryption | null | undefined): void {
   if (encryption?.kind !== 'cluster') return
-  const { crypto, masterKey } = masterKeyOf(security)
+  const key = currentKey(ring)
   if (encryption.data?.length !== dataKeyBytes) {
     throw new StoreError('INVALID_ARGUMENT', `field encryption.data is not a key of ${dataKeyBytes} bytes`)
   }
-  const check = fromHex(masterKeyCheck(crypto, masterKey)) as Uint8Array
-  encryption.data = concatBytes([check, wrapKey(crypto, 'cluster', masterKey, encryption.data)])
+  encryption.data = wrap(key, encryption.data)
 }
 
 /** The attributes of a reply with the data key in place of its stored form. They are copied, because they share a cached record. */
-export function withDataKey(security: Security | undefined, attributes: Attributes): Attributes {
+export function withDataKey(ring: KeyRing, attributes: Attributes): Attributes {
   const { encryption } = attributes
   if (encryption?.kind !== 'cluster' || !encryption.data) return attributes
-  const { crypto, masterKey } = masterKeyOf(security)
-  const dataKey = unwrapKey(crypto, 'cluster', masterKey, encryption.data.subarray(checkBytes))
+  const dataKey = unwrap(ring, encryption.data)
   if (dataKey === undefined) {
-    const check = toHex(encryption.data.subarray(0, checkBytes))
+    // Nothing is lost if only this node lacks the key.
+    currentKey(ring)
+    const check = checkOfWrapped(encryption.data)
     throw new StoreError(
       'DATA_LOST',
       `the object is encrypted under the master key with check value ${check}, which was replaced: only that key can read it`,

@@ -7,6 +7,7 @@
 
 import { decode, type Schema } from '../../base/schema.ts'
 import { machineKeys, type MachineRecord, machinesRecord } from '../../core/meta/machines/schema.ts'
+import { groupKeys } from '../../core/meta/identity/schema.ts'
 import { type UserRecord, userRecord } from '../../core/meta/schema/access-records.ts'
 import { bucketKeys, type DocumentRecord, documentRecord } from '../../core/meta/schema/bucket-settings.ts'
 import { type GatewayRecord, gatewaysRecord } from '../../core/meta/schema/gateway-records.ts'
@@ -71,7 +72,7 @@ import { createJobQueries, type JobQueries } from '../jobs/queries.ts'
 import { compositePage } from '../uploads/composite.ts'
 import { createUploadQueries, type UploadQueries } from '../uploads/queries.ts'
 import { type AccessPoints, createAccessPoints } from './access-points.ts'
-import { scanOf } from './scan.ts'
+import { objectRange, scanOf } from './scan.ts'
 import { createStripeQueries, type StripeQueries } from './stripe-queries.ts'
 import { noHold, timeKey, type TimeRecord, timeRecord } from '../../core/meta/time/schema.ts'
 import {
@@ -82,6 +83,7 @@ import {
   limitedKey,
   noDefaults,
 } from '../../core/meta/defaults/schema.ts'
+import { createUsageQueries, type UsageQueries } from '../usage/queries.ts'
 
 /** The reads that queries need. `WriteBackBuffer` and `KvSnapshot` both provide them. */
 export interface KvReader {
@@ -171,7 +173,7 @@ export interface DiskEntry {
 }
 
 /** Reads of the state. Byte fields of the answers belong to the caller. */
-export interface MetaQueries extends JobQueries, StripeQueries, UploadQueries {
+export interface MetaQueries extends JobQueries, StripeQueries, UploadQueries, UsageQueries {
   /** Undefined until the first command was applied. */
   cluster(): Promise<ClusterRecord | undefined>
   /** Undefined until the first entry was applied. */
@@ -257,6 +259,9 @@ export interface MetaQueries extends JobQueries, StripeQueries, UploadQueries {
   users(from: string, limit: number): Promise<{ name: string; record: UserRecord }[]>
   /** The names of all stored policies, sorted. */
   policyNames(): Promise<string[]>
+  groupNames(): Promise<string[]>
+  /** Undecoded records, for a scan over several kinds. */
+  entries(range: KvRange & { readonly limit: number }): Promise<KvEntry[]>
   /** Client sessions by id. */
   sessions(from: string, limit: number): Promise<{ id: string; record: SessionRecord }[]>
 }
@@ -274,6 +279,8 @@ export function createQueries(current: () => KvReader): MetaQueries {
     ...single,
     ...scanQueries(current),
     ...uploads,
+    entries: (range) => scanOf(current)(range, (entry) => entry),
+    ...createUsageQueries(current),
     ...createJobQueries(current),
     ...createStripeQueries(current),
     page: async (manifest, page) =>
@@ -403,9 +410,12 @@ async function* scanDisk(reader: KvReader, disk: DiskNumber, from: ChunkId, limi
   for await (const entry of reader.iterate({ atOnce: diskScanBatch, ...range })) yield entryOf(entry)
 }
 
-function scanQueries(
-  current: () => KvReader,
-): Omit<MetaQueries, Single | keyof JobQueries | keyof StripeQueries | keyof UploadQueries> {
+type Scans = Omit<
+  MetaQueries,
+  Single | 'entries' | keyof UsageQueries | keyof JobQueries | keyof StripeQueries | keyof UploadQueries
+>
+
+function scanQueries(current: () => KvReader): Scans {
   const scan = scanOf(current)
   return {
     buckets: (from, limit) =>
@@ -481,6 +491,8 @@ function scanQueries(
         name: keyParts.accessName(entry.key),
         record: decode(userRecord, entry.value),
       })),
+    groupNames: () =>
+      scan({ gte: groupKeys.group(''), lt: groupKeys.group('~') }, ({ key }) => keyParts.accessName(key).slice(1)),
     policyNames: () => scan({ gte: keys.policy(''), lt: prefixEnd('P') }, (entry) => keyParts.accessName(entry.key)),
     sessions: (from, limit) =>
       scan({ gte: keys.session(from), lt: prefixEnd('e'), limit }, (entry) => ({
@@ -495,17 +507,6 @@ const densityMin = 4
 /** Fewer records are read one by one, because starting a scan costs several reads. */
 const scanMin = 4
 const firstId = '0'.repeat(32)
-
-function objectRange(head: Uint8Array, prefix: Uint8Array, fromKey: Uint8Array, limit: number): KvRange {
-  const join = (tail: Uint8Array): Uint8Array => {
-    const out = new Uint8Array(head.length + tail.length)
-    out.set(head)
-    out.set(tail, head.length)
-    return out
-  }
-  const end = keyAfterPrefix(join(prefix))
-  return { gte: join(fromKey), ...(end === undefined ? {} : { lt: end }), limit }
-}
 
 type GarbageEntry = ReturnType<typeof keyParts.garbage>
 export type TrashEntry = ReturnType<typeof keyParts.trash> & { readonly nextPage: number }

@@ -9,8 +9,10 @@ import type { HandlerDeps, MetaCalls, Ticket } from '../rpc/deps.ts'
 import { finish, proposeTo, unexpected } from '../rpc/propose.ts'
 import { withDataKey, wrapClusterKey } from '../state/object-keys.ts'
 import { findUpload, listParts, listUploads, manifestParts, seekManifest, uploadEntry } from './reads.ts'
+import { withWriter, writerOf } from '../usage/writer.ts'
 import { toCompleteUpload, toCreateUpload, toUploadName } from './requests.ts'
 import { withSourceIps } from '../feed/source-ips.ts'
+import { keyRingOf } from '../keys/ring.ts'
 
 export type UploadCall =
   | 'createUpload'
@@ -36,6 +38,7 @@ export function createUploadCalls(
     if (reply.kind !== 'committed' || object === undefined) throw unexpected(reply)
     return { object, facts: reply.facts?.[0] }
   }
+  const ring = keyRingOf(env.security, deps.machine.points)
   const read =
     <Request, Reply>(answer: (from: typeof queries, request: Request, caller: Caller) => Promise<Reply>) =>
     async (request: Request, _ticket: Ticket | undefined, caller: Caller): Promise<Reply> => {
@@ -44,15 +47,16 @@ export function createUploadCalls(
     }
   return {
     createUpload: async (request, ticket, caller) => {
-      wrapClusterKey(env.security, request.attributes?.encryption)
-      const command = toCreateUpload(request, env.clock.wallMs(), caller)
+      wrapClusterKey(ring, request.attributes?.encryption)
+      const writer = writerOf(deps, request.attributes, caller)
+      const command = withWriter(toCreateUpload(request, env.clock.wallMs(), caller), writer)
       const { version, modifiedMs } = (await write(command, ticket, caller)).object
       const id = tableIdAt(version, command.commitId)
       return uploadEntry({ key: command.key, id, record: { ...command, createdMs: modifiedMs } })
     },
     getUpload: read(async (from, request) => {
       const entry = uploadEntry(await findUpload(from, toUploadName(request)), true)
-      return { ...entry, attributes: withDataKey(env.security, entry.attributes ?? {}) }
+      return { ...entry, attributes: withDataKey(ring, entry.attributes ?? {}) }
     }),
     listParts: read(listParts),
     completeUpload: async (request, ticket, caller) => {

@@ -25,12 +25,12 @@ export type ClusterAction = keyof typeof clusterActions
 /**
  * Who may make a call of the Meta service. An action needs that action. `per-object`: the request names what it needs,
  * such as each operation of a commit. `writer`: any caller who may put an object somewhere. `authenticated`: any user,
- * meta node or gateway. `gateway`: only a certificate of that role, except in mode `off`.
+ * meta node or gateway. `gateway`: only a certificate of that role, except in mode `off`. `open`: anyone.
  */
-export type MetaPermission = S3Action | ClusterAction | 'per-object' | 'writer' | 'authenticated' | 'gateway'
+export type MetaPermission = S3Action | ClusterAction | 'per-object' | 'writer' | 'authenticated' | 'gateway' | 'open'
 
 /**
  * Who may make a call of any service. `capability`: the request carries one. `meta-node`, `storage-node`: a certificate
- * of that role. `machine`: a signature by a machine's key, which must be known or come with a token. `open`: anyone.
+ * of that role. `machine`: a signature by a machine's key, which must be known or come with a token.
  */
-export type Permission = MetaPermission | 'capability' | 'meta-node' | 'storage-node' | 'machine' | 'open'
+export type Permission = MetaPermission | 'capability' | 'meta-node' | 'storage-node' | 'machine'

@@ -8,8 +8,13 @@ import { StoreError } from '../errors.ts'
 import { checkBucketOrVolumes, keyBytesMax, quote } from '../names.ts'
 
 export const accessLimits = {
-  usersMax: 10_000,
-  keysOfUserMax: 8,
+  usersMax: 50_000,
+  keysOfUserMax: 100,
+  groupsMax: 1_000,
+  groupsOfUserMax: 32,
+  /** The users that join or leave a group in one change. */
+  memberChangesMax: 1_000,
+  /** These two also hold for a group. */
   policiesOfUserMax: 16,
   grantsOfUserMax: 128,
   /** Not counting the built-in ones. */
@@ -56,7 +61,7 @@ export function isAccessName(name: string): boolean {
   return /^[A-Za-z0-9][\w+=,.@-]{0,63}$/.test(name)
 }
 
-export function checkAccessName(name: string, of: 'user' | 'policy'): void {
+export function checkAccessName(name: string, of: 'user' | 'group' | 'policy' | 'role'): void {
   if (isAccessName(name)) return
   invalid(
     `${of} name ${quote(name)} is not valid: use 1 to 64 letters, digits and _+=,.@-, starting with a letter or digit`,
@@ -64,13 +69,20 @@ export function checkAccessName(name: string, of: 'user' | 'policy'): void {
 }
 
 /** Shorter than a generated secret, so that a secret in the place of an id is refused before anything logs it. */
-export function isAccessKeyId(id: string): boolean {
+export function isVersionThreeKeyId(id: string): boolean {
   return /^[A-Za-z0-9][\w.-]{2,31}$/.test(id)
+}
+
+/** From cluster version 4 also an e-mail address, as MinIO allows. No generated secret has an `@`. */
+export function isAccessKeyId(id: string): boolean {
+  return isVersionThreeKeyId(id) || (/^[A-Za-z0-9][\w.+@-]{2,63}$/.test(id) && id.includes('@'))
 }
 
 export function checkAccessKeyId(id: string): void {
   if (isAccessKeyId(id)) return
-  invalid('the access key id is not valid: use 3 to 32 letters, digits and _.-, starting with a letter or digit')
+  invalid(
+    'the access key id is not valid: use 3 to 32 letters, digits and _.-, starting with a letter or digit, or an e-mail address',
+  )
 }
 
 export const secretLengthMin = 16
@@ -112,4 +124,12 @@ export function userNotFound(name: string): StoreError {
 
 export function policyNotFound(name: string): StoreError {
   return new StoreError('NOT_FOUND', `policy ${quote(name)} does not exist: "holdfast policy ls" lists the policies`)
+}
+
+export function groupNotFound(name: string): StoreError {
+  return new StoreError('NOT_FOUND', `group ${quote(name)} does not exist: "holdfast group ls" lists the groups`)
+}
+
+export function keyNotFound(): StoreError {
+  return new StoreError('NOT_FOUND', 'no access key has this id: "holdfast key ls" lists them')
 }

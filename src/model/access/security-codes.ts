@@ -35,7 +35,16 @@ export const securityCodes = {
     act: 'On one of them, run `holdfast master-key export --dir DIR FILE`. Keep the file outside the cluster, and apart from its backups.',
     verify: 'The notice clears.',
     undo: 'Nothing to undo.',
-    page: 'certificates.md#master-key',
+    page: 'master-key.md',
+  },
+  MASTER_KEY_ROTATING: {
+    meaning:
+      'A rotation of the master key has not finished. All data stays readable meanwhile. This is a notice: it does not change the verdict.',
+    check: '`holdfast master-key status` shows the progress, and each meta node that lacks the new key.',
+    act: 'Start or remove a meta node that is down. Give the key to one that lacks it. The rotation then continues by itself.',
+    verify: 'The notice clears.',
+    undo: '`holdfast master-key cancel`, while the new key is being distributed.',
+    page: 'master-key.md#a-rotation-that-waits',
   },
   CERT_EXPIRING: {
     meaning:

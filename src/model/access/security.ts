@@ -30,11 +30,14 @@ export interface NodeIdentity {
 export interface Credentials {
   readonly accessKeyId: string
   readonly secretAccessKey: string
+  /** Only a temporary key has one. */
+  readonly sessionToken?: string
 }
 
 /** The gRPC metadata that carries an access key. A client sends it only over TLS, and only to meta nodes. */
 export const accessKeyHeader = 'holdfast-access-key'
 export const secretKeyHeader = 'holdfast-secret-key'
+export const sessionTokenHeader = 'holdfast-session-token'
 
 /** The connection of the browser for which a console calls. */
 export interface RelayedClient {

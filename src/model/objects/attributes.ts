@@ -112,4 +112,6 @@ export interface StoredAttributes extends ObjectAttributes, Digests {
   readonly encryption?: StoredEncryption | undefined
   /** The number of parts, if a multipart upload made the object. */
   readonly parts?: number | undefined
+  /** The number of the user whose usage includes the version. */
+  readonly writer?: number | undefined
 }

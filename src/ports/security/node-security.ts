@@ -4,6 +4,7 @@ import type { CertificateValidity } from '../../model/access/certificate-expiry.
 import type { NodeIdentity, SecurityMode } from '../../model/access/security.ts'
 import type { Crypto } from './crypto.ts'
 import type { EnrollmentDriver } from './enrollment.ts'
+import type { WebIdentityDriver } from './web-identity.ts'
 
 /** One line of the audit log. No field ever holds a secret. */
 export interface AuditEntry {
@@ -11,6 +12,13 @@ export interface AuditEntry {
   readonly who: string
   /** The id of the access key that was presented. */
   readonly key?: string | undefined
+  /** For a temporary key: the key that asked for it, and the name of its session. */
+  readonly parent?: string
+  readonly session?: string
+  /** The role that the key comes from. */
+  readonly role?: string
+  /** A policy narrows the key. */
+  readonly scoped?: true
   /** The RPC or route. */
   readonly call: string
   /** The policy action. */
@@ -28,6 +36,20 @@ export interface AuditLog {
   readonly recordsData: boolean
   /** Never blocks or throws. With `coalesce`, repeats of the entry may be written as one line with a count. */
   record(entry: AuditEntry, coalesce: boolean): void
+}
+
+/** Each write is atomic and durable, and loses no key. */
+export interface MasterKeyStore {
+  add(key: Uint8Array): Promise<void>
+  /** Makes it the key that an export and the next start find first. */
+  makeFirst(key: Uint8Array): Promise<void>
+}
+
+export interface MasterKeyFiles {
+  /** All keys that the node would have if it started now. Throws USAGE. */
+  read(): readonly Uint8Array[]
+  /** Undefined if only the operator writes the files. */
+  readonly store?: MasterKeyStore | undefined
 }
 
 export interface NodeSecurity {
@@ -48,12 +70,19 @@ export interface NodeSecurity {
   expiresMs(): number | undefined
   /** Of this node's certificate and each CA above it. */
   certificates?(): readonly CertificateValidity[]
-  /** 32 bytes. Only on meta nodes, and there always present unless the configured mode is `off`. */
+  /**
+   * The first key at the node's start, 32 bytes. Only on meta nodes, and there always present unless the configured mode is
+   * `off`. It may have been rotated since, so seal and derive with meta/keys/ring.ts.
+   */
   readonly masterKey: Uint8Array | undefined
+  /** If absent, `masterKey` is the only key. */
+  readonly masterKeyFiles?: MasterKeyFiles | undefined
   /** Only on a meta node that has a certificate. */
   readonly enrollment?: EnrollmentDriver | undefined
   /** Only callers with a token get the metrics, so they may hold names. */
   readonly hasMetricsToken?: boolean
+  /** Absent in a simulated node. */
+  readonly webIdentity?: WebIdentityDriver
   /** The check value of a lost or leaked master key that `masterKey` may replace. */
   readonly replacesMasterKey?: string | undefined
 }

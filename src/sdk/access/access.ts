@@ -1,142 +1,120 @@
-/**
- * Implements `store.access`. The client generates each key, so that a retry registers the same one and no reply ever
- * carries a secret.
- */
+/** Implements `store.access`. */
 
-import {
-  checkAccessKeyId,
-  checkAccessName,
-  checkGrantLevel,
-  checkGrantPlace,
-  checkPolicySize,
-  checkSecret,
-  type GrantLevel,
-  userNotFound,
-} from '../../model/access/rules.ts'
-import { isStoreError, StoreError } from '../../model/errors.ts'
-import type { Credentials, SecurityMode } from '../../model/access/security.ts'
-import type { Entropy } from '../../ports/entropy.ts'
+import { isStoreError } from '../../model/errors.ts'
+import type { SecurityMode } from '../../model/access/security.ts'
 import type { Env } from '../../ports/env.ts'
-import { type holdfast, v1 } from '../../wire/messages.ts'
+import type { holdfast } from '../../wire/messages.ts'
 import { withVersionErrors } from '../admin/admin.ts'
 import type {
   Access,
   CallerIdentity,
-  KeyOptions,
-  Keys,
   Policies,
   PolicyDecision,
   UserEntry,
+  UserOptions,
   Users,
 } from '../api/access-types.ts'
 import { userIdOf } from '../buckets.ts'
 import { within } from '../call/scope.ts'
 import { checkText } from '../call/validate.ts'
 import type { MetaCaller } from '../meta/calls.ts'
+import { createRoles, webIdentityOf } from '../roles/roles.ts'
 import { createGatewayCalls } from './gateway.ts'
+import { createGroups } from './groups.ts'
+import { createKeys, keyOf, newKey } from './keys.ts'
 import { createSecurity } from './security.ts'
+import { assumeRole, limitsOf } from './temporary-keys.ts'
+import { afterUnknown, checkedGrant, checkedNames, checkName, documentText, grantOf } from './values.ts'
 
 export function createAccess(env: Env, caller: MetaCaller): Access {
   const meta = withVersionErrors(caller)
   const users = createUsers(env, meta)
   return {
     users,
+    groups: createGroups(env, meta, users),
     keys: createKeys(env, meta, users),
     policies: createPolicies(env, meta, users),
     security: createSecurity(env, meta),
+    roles: createRoles(env, meta),
     gateway: createGatewayCalls(env, meta),
     grant: (user, level, place, options = {}) =>
       within(env.clock, options, 'grant', async (signal) => {
         checkName(user, 'user')
-        checkText(level, 'the level')
-        checkGrantLevel(level)
-        checkText(place, 'the bucket')
-        const [bucket = '', ...segments] = place.split('/')
-        const prefix = segments.join('/')
-        checkGrantPlace(bucket, prefix)
         const removal = level === 'none' ? { afterUnknown } : {}
-        await meta.call('setGrant', { user, grant: { level, bucket, prefix } }, { signal, ...removal })
+        await meta.call('setGrant', { user, grant: checkedGrant(level, place) }, { signal, ...removal })
       }),
+    assumeRole: (options) => assumeRole(env, meta, null, options),
     whoAmI: (options = {}) =>
       within(env.clock, options, 'identify the caller', async (signal) => {
-        const { kind, name, mode, actions } = await meta.call('whoAmI', {}, { signal })
-        return { kind: kind as CallerIdentity['kind'], name, mode: mode as SecurityMode, actions }
+        const { kind, name, mode, actions, groups, limits } = await meta.call('whoAmI', {}, { signal })
+        return {
+          kind: kind as CallerIdentity['kind'],
+          name,
+          mode: mode as SecurityMode,
+          actions,
+          ...(groups.length > 0 && { groups }),
+          ...(limits && { limits: limitsOf(limits) }),
+        }
       }),
   }
 }
 
-/** An earlier attempt of a removal may have succeeded. */
-function afterUnknown(error: StoreError): holdfast.v1.Empty | undefined {
-  return error.code === 'NOT_FOUND' ? new v1.Empty() : undefined
-}
-
-function invalid(message: string): never {
-  throw new StoreError('INVALID_ARGUMENT', message)
-}
-
-function checkName(name: unknown, of: 'user' | 'policy'): void {
-  checkText(name, `the ${of} name`)
-  checkAccessName(name, of)
-}
-
-/** 32 symbols, so that each random byte selects one without bias. Shells, URLs and YAML need no quotes for them. */
-const symbols = 'ABCDEFGHIJKLMNOPQRSTUVWXYZ234567'
-
-/** The lengths are those of AWS keys. The id has 90 random bits and the secret 200. */
-export function generateKey(entropy: Entropy): Credentials {
-  const random = (length: number): string =>
-    Array.from(entropy.bytes(length), (byte) => symbols[byte % symbols.length]).join('')
-  return { accessKeyId: `HF${random(18)}`, secretAccessKey: random(40).toLowerCase() }
-}
-
-function newKey(
-  entropy: Entropy,
-  options: KeyOptions,
-): { id: string; secret: string; expiresMs: number; allowShortSecret: boolean } {
-  const { accessKeyId: id, secretAccessKey: secret } = options.credentials ?? generateKey(entropy)
-  checkText(id, 'the access key id')
-  checkAccessKeyId(id)
-  checkText(secret, 'the secret access key')
-  const allowShortSecret = options.allowShortSecret === true
-  checkSecret(secret, allowShortSecret)
-  const { expiresMs } = options
-  if (expiresMs !== undefined && !(Number.isSafeInteger(expiresMs) && expiresMs > 0)) {
-    invalid('expiresMs is not a time: give whole milliseconds since 1970, or omit it for a key that does not expire')
-  }
-  return { id, secret, expiresMs: expiresMs ?? 0, allowShortSecret }
-}
-
-function userOf({ name, createdMs, policies, grants, keys }: holdfast.v1.User.$Properties): UserEntry {
+function userOf({
+  name,
+  createdMs,
+  policies,
+  grants,
+  keys,
+  groups = [],
+  disabled,
+  identity,
+}: holdfast.v1.User.$Properties): UserEntry {
   const user = name ?? ''
   return {
     name: user,
     createdMs: createdMs ?? 0,
     policies: policies ?? [],
-    grants: (grants ?? []).map((grant) => ({
-      level: grant.level as GrantLevel,
-      bucket: grant.bucket ?? '',
-      prefix: grant.prefix ?? '',
-    })),
-    keys: (keys ?? []).map((key) => ({
-      accessKeyId: key.id ?? '',
-      user,
-      createdMs: key.createdMs ?? 0,
-      expiresMs: key.expiresMs || null,
-      canSign: key.canSign === true,
-    })),
+    grants: (grants ?? []).map(grantOf),
+    keys: (keys ?? []).map((key) => keyOf(user, key)),
+    ...(groups.length > 0 && { groups }),
+    ...(disabled && { disabled }),
+    ...(identity && { identity: webIdentityOf(identity) }),
+  }
+}
+
+function newUser(
+  name: string,
+  { policies, groups }: UserOptions,
+): { name: string; policies: string[]; groups: string[] } {
+  checkName(name, 'user')
+  return {
+    name,
+    policies: checkedNames(policies, 'policies', 'policy'),
+    groups: checkedNames(groups, 'groups', 'group'),
   }
 }
 
 function createUsers({ clock, entropy }: Env, meta: MetaCaller): Users {
+  const setDisabled =
+    (disabled: boolean): Users['disable'] =>
+    (name, options = {}) =>
+      within(clock, options, `${disabled ? 'disable' : 'enable'} the user`, async (signal) => {
+        checkName(name, 'user')
+        await meta.call('setUserDisabled', { name, disabled }, { signal })
+      })
   return {
+    disable: setDisabled(true),
+    enable: setDisabled(false),
+    addWithoutKey: (name, options = {}) =>
+      within(clock, options, 'add the user', async (signal) => {
+        await meta.call('addUser', newUser(name, options), { signal })
+      }),
     add: (name, options = {}) =>
       within(clock, options, 'add the user', async (signal) => {
-        checkName(name, 'user')
-        const { policies = [] } = options
-        if (!Array.isArray(policies)) invalid('policies is not a list: give a list of policy names')
-        for (const policy of policies) checkName(policy, 'policy')
+        const user = newUser(name, options)
         const key = newKey(entropy, options)
-        await meta.call('createUser', { name, key, policies: [...policies] }, { signal })
+        // The older call also works before an upgrade.
+        await meta.call(user.groups.length === 0 ? 'createUser' : 'addUser', { ...user, key }, { signal })
         return { name, accessKeyId: key.id, secretAccessKey: key.secret }
       }),
     find: (name, options = {}) =>
@@ -166,42 +144,6 @@ function createUsers({ clock, entropy }: Env, meta: MetaCaller): Users {
   }
 }
 
-function createKeys({ clock, entropy }: Env, meta: MetaCaller, users: Users): Keys {
-  return {
-    add: (user, options = {}) =>
-      within(clock, options, 'add the key', async (signal) => {
-        checkName(user, 'user')
-        const key = newKey(entropy, options)
-        await meta.call('createKey', { user, key }, { signal })
-        return { name: user, accessKeyId: key.id, secretAccessKey: key.secret }
-      }),
-    list: async (user, options) => {
-      if (user !== undefined) checkName(user, 'user')
-      const found = (await users.list(options)).filter(({ name }) => user === undefined || name === user)
-      if (user !== undefined && found.length === 0) throw userNotFound(user)
-      return found.flatMap(({ keys }) => keys)
-    },
-    revoke: (id, options = {}) =>
-      within(clock, options, 'revoke the key', async (signal) => {
-        checkText(id, 'the access key id')
-        checkAccessKeyId(id)
-        await meta.call('revokeKey', { id }, { signal, afterUnknown })
-      }),
-  }
-}
-
-function documentText(document: string | object): string {
-  let text: unknown = document
-  try {
-    if (typeof document === 'object') text = JSON.stringify(document)
-  } catch {
-    invalid('the policy cannot be written as JSON: give JSON text or a plain object')
-  }
-  checkText(text, 'the policy')
-  checkPolicySize(text)
-  return text
-}
-
 function createPolicies({ clock }: Env, meta: MetaCaller, users: Users): Policies {
   const attach =
     (detach: boolean): Policies['attach'] =>
@@ -211,11 +153,17 @@ function createPolicies({ clock }: Env, meta: MetaCaller, users: Users): Policie
         checkName(user, 'user')
         await meta.call('attachPolicy', { policy, user, detach }, { signal, ...(detach ? { afterUnknown } : {}) })
       })
+  const validate: Policies['validate'] = async (document, { bucket } = {}) =>
+    (await import('./review.ts')).validatePolicy(documentText(document), bucket)
   return {
+    validate,
     put: (name, document, options = {}) =>
       within(clock, options, 'put the policy', async (signal) => {
         checkName(name, 'policy')
         await meta.call('putPolicy', { name, document: documentText(document) }, { signal })
+        if (options.onWarning === undefined) return
+        // The policy is stored, even if only a newer cluster than this client can parse it.
+        for (const warning of await validate(document).catch(() => [])) options.onWarning(warning)
       }),
     get: (name, options = {}) =>
       within(clock, options, 'get the policy', async (signal) => {
@@ -247,13 +195,17 @@ function createPolicies({ clock }: Env, meta: MetaCaller, users: Users): Policie
         checkText(resource, 'the resource')
         const context = { ...options.context }
         for (const value of Object.values(context)) checkText(value, 'the value of a condition key')
-        const reply = await meta.call('checkPolicy', { user, action, resource, context }, { signal })
+        const { accessKeyId = '' } = options
+        checkText(accessKeyId, 'the access key id')
+        const reply = await meta.call('checkPolicy', { user, action, resource, context, accessKeyId }, { signal })
         const reason = reply.reason as PolicyDecision['reason']
         return {
           allowed: reason === 'allowed',
           reason,
           policy: reply.policy || null,
           statement: reply.statement || null,
+          ...(reply.group && { group: reply.group }),
+          ...(reply.limitedBy && { limitedBy: reply.limitedBy as NonNullable<PolicyDecision['limitedBy']> }),
         }
       }),
   }

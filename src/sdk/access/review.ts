@@ -1,11 +1,12 @@
-/** Implements `store.access.policies.review`. It reads with the caller's rights, so it shows no name that the caller may not see. */
+/** Implements `store.access.policies.review` and `validate`. A review reads with the caller's rights, so it shows no name that the caller may not see. */
 
-import { parseStoredBucketPolicy } from '../../core/auth/bucket-policy.ts'
+import { parseBucketPolicy, parseStoredBucketPolicy } from '../../core/auth/bucket-policy.ts'
 import { parseStoredPolicy } from '../../core/auth/built-in.ts'
-import { ineffectiveDenies } from '../../core/auth/deny/ineffective.ts'
+import { ineffectiveDenies, refuseIneffective } from '../../core/auth/deny/ineffective.ts'
+import { parsePolicy, policyWarnings } from '../../core/auth/policy.ts'
 import { isStoreError } from '../../model/errors.ts'
 import type { BucketConfig } from '../../model/objects/bucket-config.ts'
-import type { PolicyFinding, Users } from '../api/access-types.ts'
+import type { KeyEntry, PolicyFinding, Users } from '../api/access-types.ts'
 import type { MetaCaller } from '../meta/calls.ts'
 
 const readsAtOnce = 32
@@ -15,6 +16,11 @@ function skip(error: unknown): undefined {
   if (isStoreError(error) && ['PERMISSION_DENIED', 'NOT_FOUND', 'INCOMPATIBLE_VERSION'].includes(error.code))
     return undefined
   throw error
+}
+
+function ofKey({ accessKeyId: name, policy }: KeyEntry): PolicyFinding[] {
+  const found = policy === undefined ? [] : ineffectiveDenies(parseStoredPolicy(name, policy), () => true)
+  return found.map((one) => ({ kind: 'policy', isOfKey: true, name, ...one }))
 }
 
 export async function reviewPolicies(meta: MetaCaller, users: Users, signal: AbortSignal): Promise<PolicyFinding[]> {
@@ -42,10 +48,18 @@ export async function reviewPolicies(meta: MetaCaller, users: Users, signal: Abo
           ofBucket(name ?? ''),
     ),
   ]
-  const findings: PolicyFinding[] = []
+  const findings = (known ?? []).flatMap(({ keys }) => keys.flatMap(ofKey))
   for (let at = 0; at < reads.length; at += readsAtOnce) {
     const results = await Promise.all(reads.slice(at, at + readsAtOnce).map((read) => read().catch(skip)))
     findings.push(...results.flatMap((found) => found ?? []))
   }
   return findings
+}
+
+/** Returns the warnings. Only the cluster knows whether a principal is a user. */
+export function validatePolicy(document: string, bucket: string | undefined): string[] {
+  if (bucket === undefined) return policyWarnings(parsePolicy('', document))
+  const policy = parseBucketPolicy(bucket, document)
+  refuseIneffective(policy, () => true)
+  return policyWarnings(policy)
 }

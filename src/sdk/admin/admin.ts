@@ -26,6 +26,7 @@ import { createMachinesAdmin } from '../machines/admin.ts'
 import { createEnrollmentAdmin } from '../enrollment/admin.ts'
 import { createClockAdmin } from '../clock/admin.ts'
 import { createDefaultsAdmin } from '../defaults/admin.ts'
+import { createMasterKeyAdmin } from '../master-key/admin.ts'
 
 /** The cluster answers a membership change within this time, even if the node has not caught up. */
 const changeMs = 80_000
@@ -123,6 +124,7 @@ export function createAdmin(env: Env, caller: MetaCaller, addresses: readonly st
     },
     ...createClockAdmin(env, meta),
     ...createEnrollmentAdmin(env, meta),
+    masterKey: createMasterKeyAdmin(env, meta),
     defaults: createDefaultsAdmin(env, meta),
     scrub: createScrub(env, meta),
     repair: createRepair(env, meta),

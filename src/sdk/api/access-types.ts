@@ -3,8 +3,17 @@
 import type { Grant, GrantLevel } from '../../model/access/rules.ts'
 import type { Credentials, NodeRole, SecurityMode } from '../../model/access/security.ts'
 import type { Owner } from '../../model/objects/attributes.ts'
+import type {
+  AssumeRoleOptions,
+  GatewayClient,
+  Groups,
+  KeyLimits,
+  KeyReference,
+  TemporaryKey,
+} from '../access/identity-types.ts'
 import type { BucketDetails } from './bucket-types.ts'
 import type { CallLimits } from './call-limits.ts'
+import type { Roles, WebIdentity } from '../roles/types.ts'
 
 export type { Credentials, Grant, GrantLevel, NodeRole, SecurityMode }
 
@@ -16,6 +25,14 @@ export interface KeyEntry {
   readonly expiresMs: number | null
   /** False unless the secret is stored under the cluster's current master key. Only then can it sign S3 requests. */
   readonly canSign: boolean
+  readonly label?: string
+  /** The policy document that narrows its rights, as JSON without white space. */
+  readonly policy?: string
+  readonly disabled?: true
+  /** The key with which its user made it. Revoking or disabling that key does the same to this one. */
+  readonly parent?: string
+  /** The role of the console login that it comes from. */
+  readonly role?: string
 }
 
 export interface UserEntry {
@@ -25,6 +42,11 @@ export interface UserEntry {
   readonly policies: readonly string[]
   readonly grants: readonly Grant[]
   readonly keys: readonly KeyEntry[]
+  /** Absent if it is in no group. */
+  readonly groups?: readonly string[]
+  readonly disabled?: true
+  /** Only for a user that a login created. */
+  readonly identity?: WebIdentity
 }
 
 /** A new key. The cluster never shows its secret again. */
@@ -42,9 +64,30 @@ export interface KeyOptions extends CallLimits {
   readonly allowShortSecret?: boolean | undefined
 }
 
+export interface ScopedKeyOptions extends KeyOptions {
+  /** What the key is for. */
+  readonly label?: string | undefined
+  /** A policy document of at most 4,096 bytes, which must allow each request too. */
+  readonly policy?: string | object | undefined
+}
+
+export interface AddedKey extends NewKey {
+  /** Present if the cluster chose an expiry, because the key may not outlive the caller's. */
+  readonly expiresMs?: number
+}
+
+export interface UserOptions extends CallLimits {
+  readonly policies?: readonly string[] | undefined
+  readonly groups?: readonly string[] | undefined
+}
+
 export interface Users {
   /** Adds a user with one access key. Without policies or grants, the user has no rights. */
-  add(name: string, options?: KeyOptions & { readonly policies?: readonly string[] | undefined }): Promise<NewKey>
+  add(name: string, options?: KeyOptions & UserOptions): Promise<NewKey>
+  addWithoutKey(name: string, options?: UserOptions): Promise<void>
+  /** Stops all keys of the user, also temporary ones, until it is enabled. */
+  disable(name: string, options?: CallLimits): Promise<void>
+  enable(name: string, options?: CallLimits): Promise<void>
   list(options?: CallLimits): Promise<UserEntry[]>
   /** The user as an owner or as the grantee of an ACL. Undefined if there is no such user. */
   find(name: string, options?: CallLimits): Promise<Owner | undefined>
@@ -52,11 +95,22 @@ export interface Users {
   remove(name: string, options?: CallLimits): Promise<void>
 }
 
+/** A user needs no right to manage its own keys. */
 export interface Keys {
-  add(user: string, options?: KeyOptions): Promise<NewKey>
-  /** The keys of `user`, or of all users. */
+  add(user: string, options?: ScopedKeyOptions): Promise<AddedKey>
+  /** Adds a key for the caller, as a child of the caller's key. It expires with that key at the latest. */
+  addOwn(options?: Omit<ScopedKeyOptions, 'credentials' | 'allowShortSecret'>): Promise<AddedKey>
+  listOwn(options?: CallLimits): Promise<KeyEntry[]>
+  /** The keys of `user`, or all keys that the caller may see. */
   list(user?: string, options?: CallLimits): Promise<KeyEntry[]>
-  revoke(accessKeyId: string, options?: CallLimits): Promise<void>
+  /** The keys that were made with this one, directly or not, except the caller's key and its children. */
+  children(accessKeyId: string, options?: CallLimits): Promise<KeyEntry[]>
+  /** Also revokes its `children`, unless `keepChildren` is set. */
+  revoke(accessKeyId: string, options?: CallLimits & { readonly keepChildren?: boolean | undefined }): Promise<void>
+  /** Also disables its `children`. */
+  disable(accessKeyId: string, options?: CallLimits): Promise<void>
+  /** Enables only this key. */
+  enable(accessKeyId: string, options?: CallLimits): Promise<void>
 }
 
 export interface PolicyEntry {
@@ -71,12 +125,18 @@ export interface PolicyDecision {
   readonly policy: string | null
   /** The statement that decided, as JSON text; null for `no-match`. */
   readonly statement: string | null
+  /** The group that has `policy`. */
+  readonly group?: string
+  /** What denies the request apart from the user's rights. */
+  readonly limitedBy?: 'disabled-user' | 'unusable-key' | 'key-policy'
 }
 
 /** A Deny statement that can never apply to an action or a principal that it names. */
 export interface PolicyFinding {
   /** Whether `name` is that of a policy, or of the bucket that has the policy. */
   readonly kind: 'policy' | 'bucket'
+  /** The policy narrows the access key whose id is `name`. */
+  readonly isOfKey?: true
   readonly name: string
   /** Such as `Statement[1]`. */
   readonly place: string
@@ -85,12 +145,21 @@ export interface PolicyFinding {
 }
 
 export interface Policies {
-  /** Creates or replaces a policy. The document uses the JSON grammar of AWS IAM. */
-  put(name: string, document: string | object, options?: CallLimits): Promise<void>
+  /** Creates or replaces a policy. The document uses the JSON grammar of AWS IAM. `onWarning` gets the lines of `validate`. */
+  put(
+    name: string,
+    document: string | object,
+    options?: CallLimits & { readonly onWarning?: ((message: string) => void) | undefined },
+  ): Promise<void>
+  /**
+   * Parses a policy, or with `bucket` a bucket policy, without calling the cluster. Returns one warning for each thing
+   * that it names and Holdfast lacks. INVALID_ARGUMENT for a typo or a syntax error.
+   */
+  validate(document: string | object, options?: { readonly bucket?: string | undefined }): Promise<string[]>
   /** The document as JSON text. */
   get(name: string, options?: CallLimits): Promise<string>
   list(options?: CallLimits): Promise<PolicyEntry[]>
-  /** CONDITION_FAILED while the policy is attached to a user. */
+  /** CONDITION_FAILED while the policy is attached to a user or a group. */
   remove(name: string, options?: CallLimits): Promise<void>
   attach(policy: string, user: string, options?: CallLimits): Promise<void>
   /** NOT_FOUND if the policy is not attached to the user. */
@@ -102,7 +171,11 @@ export interface Policies {
     user: string,
     action: string,
     resource: string,
-    options?: CallLimits & { readonly context?: Readonly<Record<string, string>> | undefined },
+    options?: CallLimits & {
+      readonly context?: Readonly<Record<string, string>> | undefined
+      /** A key of the user, whose state and policy then count too. */
+      readonly accessKeyId?: string | undefined
+    },
   ): Promise<PolicyDecision>
 }
 
@@ -114,6 +187,10 @@ export interface CallerIdentity {
   readonly mode: SecurityMode
   /** The `holdfast:` actions that the caller may use on the cluster, so that a front end can hide the others. */
   readonly actions: readonly string[]
+  /** Including those that a role mapped. Absent if there are none. */
+  readonly groups?: readonly string[]
+  /** Absent for a stored key with the rights of its user. */
+  readonly limits?: KeyLimits
 }
 
 export interface NodeSecurityStatus {
@@ -159,6 +236,8 @@ export interface Security {
 
 /** An access key with its secret, its user and the user's rights. */
 export interface SigningKey {
+  /** The user's request limit, if it has one. */
+  readonly requestsPerSecond?: number | undefined
   readonly secretAccessKey: string
   /** Null if the key does not expire. */
   readonly expiresMs: number | null
@@ -166,16 +245,32 @@ export interface SigningKey {
   /** The document of a built-in policy is empty. */
   readonly policies: readonly { readonly name: string; readonly document: string }[]
   readonly grants: readonly Grant[]
+  /** The groups, whose rights `policies` and `grants` include. */
+  readonly groups?: readonly string[]
+  /** All of this stays true while `accessEpoch` returns the same. Absent with older meta nodes. */
+  readonly epoch?: string
+  readonly limits?: KeyLimits
+  readonly claims?: Readonly<Record<string, string | readonly string[]>>
 }
 
 /** For the S3 gateway. Unless the security mode is `off`, these calls need a gateway's certificate. */
 export interface GatewayCalls {
   /** NOT_FOUND for an unknown key, and CONDITION_FAILED for one that cannot sign. */
   signingKey(accessKeyId: string, options?: CallLimits): Promise<SigningKey>
+  /** Like `signingKey`, also for a key with `limits`, which the caller must enforce. */
+  limitedKey(key: KeyReference, options?: CallLimits): Promise<SigningKey>
+  accessEpoch(options?: CallLimits): Promise<string>
+  /** Like `Access.assumeRole`. A client that may not gets CONDITION_FAILED with the reason `limited-key`. */
+  assumeRole(client: GatewayClient, options?: AssumeRoleOptions): Promise<TemporaryKey>
   /** The buckets that a client of the gateway may see. */
   bucketsOf(
     user: Owner,
-    client: { readonly sourceIp?: string | undefined; readonly isTls: boolean },
+    client: {
+      readonly sourceIp?: string | undefined
+      readonly isTls: boolean
+      /** Needed if the client's key has limits. */
+      readonly limitedKey?: KeyReference | undefined
+    },
     options?: CallLimits,
   ): Promise<Pick<BucketDetails, 'name' | 'createdMs' | 'owner'>[]>
 }
@@ -183,11 +278,15 @@ export interface GatewayCalls {
 /** Changes need cluster version 3. */
 export interface Access {
   readonly users: Users
+  readonly groups: Groups
   readonly keys: Keys
   readonly policies: Policies
   readonly security: Security
+  readonly roles: Roles
   readonly gateway: GatewayCalls
   /** Gives `user` rights on `BUCKET[/PREFIX]`, replacing an earlier grant there. `none` removes it, or is NOT_FOUND. */
   grant(user: string, level: GrantLevel | 'none', place: string, options?: CallLimits): Promise<void>
+  /** Issues a temporary key with at most the caller's rights. It ends with the caller's key. */
+  assumeRole(options?: AssumeRoleOptions): Promise<TemporaryKey>
   whoAmI(options?: CallLimits): Promise<CallerIdentity>
 }

@@ -14,6 +14,7 @@ import type { ClockAdmin } from '../clock/types.ts'
 import type { EnrollmentAdmin } from '../enrollment/types.ts'
 import type { BackupClaim, BackupOptions, LastBackup, SpaceUsage } from './space-types.ts'
 import type { DefaultsAdmin } from '../defaults/types.ts'
+import type { MasterKeyAdmin } from '../master-key/types.ts'
 
 export interface StatusDisk {
   readonly id: string
@@ -459,6 +460,8 @@ export interface DiskWriteTest {
 }
 
 export interface Admin extends ClockAdmin, EnrollmentAdmin {
+  /** Rotation of the master key. */
+  readonly masterKey: MasterKeyAdmin
   /** Asks the leader. NO_QUORUM or UNAVAILABLE when there is none. */
   status(options?: CallLimits): Promise<ClusterStatus>
   /** The cluster's id. Unlike `status`, it needs no permission. */

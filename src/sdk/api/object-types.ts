@@ -12,6 +12,8 @@ export type Encryption = 'cluster' | { readonly customerKey: Uint8Array }
 export interface AttributeOptions extends ObjectAttributes {
   /** Default: the bucket's setting. */
   readonly encryption?: Encryption | undefined
+  /** For gateways: the number of the user whose usage includes the object. With an access key, it is the key's user. */
+  readonly writer?: number | undefined
 }
 
 export interface DigestOptions {

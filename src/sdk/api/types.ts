@@ -5,6 +5,8 @@
  * milliseconds since 1970 UTC, unless the name says otherwise.
  */
 
+import type { UsageCalls } from '../usage/types.ts'
+import type { ApplyFile, ApplyOptions, ApplyResult } from '../apply/types.ts'
 import type { Access } from './access-types.ts'
 import type { Admin } from './admin-types.ts'
 import type { BucketChange, BucketDetails, CreateBucketOptions } from './bucket-types.ts'
@@ -262,6 +264,11 @@ export interface Store extends ChangeFeed {
    * encryption refuses a source in plain text (reason `encryption-required`): use `copy`, or a put.
    */
   commit(operations: readonly CommitOperation[], options?: CallLimits): Promise<(PutResult | undefined)[]>
+  /**
+   * Makes buckets, quotas, users, groups, policies and roles match a file from `readApplyFile` or `parseApplyFile`.
+   * Applies all changes or none. Needs cluster version 4.
+   */
+  apply(file: ApplyFile, options?: ApplyOptions): Promise<ApplyResult>
   readonly buckets: Buckets
   /** Multipart uploads. */
   readonly uploads: Uploads
@@ -275,6 +282,8 @@ export interface Store extends ChangeFeed {
   readonly admin: Admin
   /** Users, access keys, policies and the security mode. */
   readonly access: Access
+  /** Usage by bucket and by user, and request limits. */
+  readonly usage: UsageCalls
   /** Closes open volumes, waits up to 2 s for slow replica writes, releases the writer lease and closes every connection. */
   close(): Promise<void>
 }

@@ -51,6 +51,7 @@ export function checkAttributes({
   headers,
   tags,
   owner,
+  writer,
   acl,
   retention,
   legalHold,
@@ -59,6 +60,7 @@ export function checkAttributes({
   if (headers !== undefined) checkTextMap(headers, 'headers')
   if (tags !== undefined) checkTextMap(tags, 'tags')
   if (owner !== undefined) checkOwner(owner, 'the owner')
+  if (writer !== undefined) checkWholeNumber(writer, 'writer')
   if (acl !== undefined) checkAcl(acl)
   if (retention !== undefined) {
     checkRecord(retention, 'retention')

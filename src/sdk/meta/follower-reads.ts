@@ -57,6 +57,8 @@ export class FollowerReadClient implements MetaCaller {
     } catch (error) {
       if (signal.aborted) throw abortReason(signal)
       const failure = asStoreError(error, kind)
+      // The leader's client can renew a temporary key.
+      if (failure.code === 'UNAUTHENTICATED' && this.#leader.renewsKey) return this.#leader.call(kind, request, options)
       if (!isRetryable(failure.code)) throw failure
       this.#avoid(reader, failure)
       return this.#leader.call(kind, request, options)
@@ -75,7 +77,10 @@ export class FollowerReadClient implements MetaCaller {
   }
 
   #linkOf(reader: Reader): Link {
-    if (reader.link?.closed === true) reader.link = undefined
+    if (reader.link?.closed === true || reader.link?.hasOldCertificate === true) {
+      reader.link.retire()
+      reader.link = undefined
+    }
     reader.link ??= this.#leader.openLink(reader.address)
     return reader.link
   }

@@ -63,6 +63,8 @@ export class Link {
   answered = false
   /** True when the keepalive closed the link. */
   silent = false
+  /** As in `MetaRequest`. Set it before the first call. */
+  isGateway = false
   /** Called once, when the stream has ended for any reason. */
   onClosed: (() => void) | undefined
 
@@ -109,7 +111,7 @@ export class Link {
     return this.#closed !== undefined
   }
 
-  /** True if the process has got a new certificate. The node refuses this stream once the old one expires or is revoked. */
+  /** True if the client has a new certificate or key. The node refuses this stream once the old one ends. */
   get hasOldCertificate(): boolean {
     return this.#certificateId !== this.#net.certificateId?.()
   }
@@ -201,6 +203,7 @@ export class Link {
     return new Promise((resolve, reject) => {
       request.call = call
       if (!this.#hasAskedForMembers && this.#members) request.knownMembers = { addresses: this.#members.all }
+      if (!this.#hasAskedForMembers && this.isGateway) request.isGateway = true
       // If this throws, nothing is registered yet and the stream stays usable.
       this.#stream.send(request)
       this.#hasAskedForMembers = true

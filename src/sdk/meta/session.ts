@@ -4,7 +4,7 @@
  * NOT_LEADER redirects to the leader, and a broken or silent stream moves on to the next address. The error table
  * decides whether and when to retry. Retrying a write with an unknown outcome is safe because it has a commit id or a
  * session ticket, or is idempotent. Without a session, `afterUnknown` interprets a rejection that follows such an
- * attempt. A refused credential is retried only if the certificate has been replaced since, and a failed TLS handshake
+ * attempt. A refused credential is retried only if it has been replaced since, and a failed TLS handshake
  * only on other nodes (tls-failures.ts).
  * While a node is silent or attempts keep failing, the client also asks all nodes for the leader (failover.ts),
  * including the members that it has learned of (member-addresses.ts).
@@ -25,6 +25,7 @@ import { MemberAddresses } from './member-addresses.ts'
 import { TlsFailures } from './tls-failures.ts'
 import { RetryPolicy } from '../call/retry.ts'
 import { abortReason, withSignal } from '../call/scope.ts'
+import type { RenewingKey } from '../roles/renewing-key.ts'
 
 /** Redirects that are followed without backoff. */
 const redirectsFree = 3
@@ -117,6 +118,7 @@ export class MetaClient implements MetaCaller {
   readonly #pin: ClusterPin
   readonly #members: MemberAddresses
   readonly #failover: Failover
+  readonly #key: RenewingKey | undefined
   #order: readonly string[]
   #at = 0
   #link: Link | undefined
@@ -130,6 +132,8 @@ export class MetaClient implements MetaCaller {
   #silent = { address: '', untilMs: 0 }
   /** Called when the stream that calls currently use has ended. */
   onLinkClosed: (() => void) | undefined
+  /** As in `MetaRequest`. Set it before the first call. */
+  isGateway = false
 
   /** `seeds`: addresses of meta nodes, at least one. */
   constructor(
@@ -137,7 +141,9 @@ export class MetaClient implements MetaCaller {
     seeds: readonly string[],
     times: MetaTimes = metaTimesDefault,
     members: MemberAddresses = new MemberAddresses(seeds),
+    key?: RenewingKey,
   ) {
+    this.#key = key
     this.#members = members
     this.#env = env
     this.#running = new PauseAwareClock(env.clock)
@@ -161,6 +167,7 @@ export class MetaClient implements MetaCaller {
     let unknown = false
     let redirects = 0
     let queuedMs = 0
+    let isRenewed = false
     /** The last failure other than cancellation. A local resource error takes precedence over later remote errors. */
     let last: StoreError | undefined
     let tls: TlsFailures | undefined
@@ -190,7 +197,10 @@ export class MetaClient implements MetaCaller {
         throw abortError()
       }
       if (last?.details.isLocal !== true) last = error
-      if (error.code === 'UNAUTHENTICATED' && link.hasOldCertificate) continue
+      if (error.code === 'UNAUTHENTICATED') {
+        if (!isRenewed && !link.hasOldCertificate) isRenewed = await this.#renewKey(options.signal, unknown)
+        if (link.hasOldCertificate) continue
+      }
       if (!isRetryable(error.code) || options.final?.(error) === true) return settle(error, unknown, options)
       if (error.outcome === 'unknown') unknown = true
       tls ??= new TlsFailures()
@@ -240,8 +250,23 @@ export class MetaClient implements MetaCaller {
     }
   }
 
-  /** Waits for the probes of the seeds (cluster-pin.ts). Rejects when the signal aborts. */
+  get renewsKey(): boolean {
+    return this.#key !== undefined
+  }
+
+  /** False if the client's key is a fixed one. `unknown`: an earlier attempt of the call may have been executed. */
+  async #renewKey(signal: AbortSignal, unknown: boolean): Promise<boolean> {
+    if (this.#key === undefined) return false
+    this.#key.refused()
+    await this.checked(signal).catch((error: unknown) => {
+      throw withOutcome(asStoreError(error, 'renew the key'), unknown ? 'unknown' : 'definite')
+    })
+    return true
+  }
+
+  /** Waits for a temporary key, and for the probes of the seeds (cluster-pin.ts). Rejects when the signal aborts. */
   async checked(signal: AbortSignal): Promise<void> {
+    if (this.#key !== undefined) await withSignal(this.#key.ready(), signal)
     const checked = this.#pin.checked()
     if (checked !== undefined) await withSignal(checked, signal)
   }
@@ -253,7 +278,7 @@ export class MetaClient implements MetaCaller {
 
   /** Opens a separate stream to one node. Its replies are checked against the pinned cluster. */
   openLink(address: string): Link {
-    return new Link(
+    const link = new Link(
       this.#env,
       address,
       this.#running,
@@ -261,6 +286,8 @@ export class MetaClient implements MetaCaller {
       this.#times.queueMs,
       this.#members,
     )
+    link.isGateway = this.isGateway
+    return link
   }
 
   #current(): Link {
@@ -365,6 +392,7 @@ export class MetaClient implements MetaCaller {
   close(): void {
     this.#closed = true
     this.#pin.close()
+    this.#key?.close()
     this.#failover.stop()
     this.#link?.destroy()
     this.#link = undefined

@@ -29,6 +29,7 @@ import { limited, Scope, throwIfAborted, withSignal } from '../call/scope.ts'
 import type { OperationTrace } from '../call/trace.ts'
 import { blocksOfSlice, type ObjectKey, SpanDecryptor } from '../encryption/decrypt.ts'
 import type { IsIntact } from '../transport/exact-check.ts'
+import type { DownloadReports } from '../usage/download-reports.ts'
 import type { CallLimits, ObjectEntry, StreamOptions } from '../api/types.ts'
 
 /** Read-ahead limits of one read. */
@@ -46,9 +47,11 @@ export interface DownloadDeps extends ReadDeps {
   readonly parts: ByteBudget
   readonly stripes: StripeReads
   readonly claims: ReadClaims
+  readonly reports?: DownloadReports | undefined
 }
 
 export interface Reading extends DownloadDeps {
+  readonly bucket: string
   readonly trace: OperationTrace
   readonly claim: ReadClaim | undefined
 }
@@ -305,6 +308,7 @@ async function* downloadAhead(
     for (let head = await ahead.head(); head !== undefined; head = await ahead.head()) {
       for await (const piece of decryptor?.plain(head.read(), head.bytes, head.at) ?? head.read()) {
         given += piece.length
+        deps.reports?.add(deps.bucket, piece.length)
         yield piece
         deps.claim?.progress()
         if (options.lend === true) pieceMemory.giveBack(piece)
@@ -331,6 +335,7 @@ async function downloadPart(deps: Reading, wanted: WantedSlice, callLimits: Call
     await limited(deps.env.clock, callLimits, 'get', (signal) =>
       readChunk(deps, chunk, from, to, (piece) => void pieces.push(piece), signal),
     )
+    deps.reports?.add(deps.bucket, to - from)
     return pieces
   } catch (error) {
     throw deps.trace.failed(error)
@@ -392,6 +397,7 @@ export async function downloadWhole(
       )
     }
     checkGiven(given, span)
+    deps.reports?.add(deps.bucket, given)
   } catch (error) {
     throw deps.trace.failed(error)
   } finally {

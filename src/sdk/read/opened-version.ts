@@ -57,7 +57,7 @@ export class OpenedVersion implements StoredVersion {
   constructor(source: Source, range: ByteRange | undefined, openedMs: number = source.deps.env.clock.monotonicMs()) {
     const { opened, trace, signal, timeoutMs } = source
     const { record, manifest } = opened
-    const { env, meta, streams, retryMs, budget, parts, stripes, claims } = source.deps
+    const { env, meta, streams, retryMs, budget, parts, stripes, claims, reports } = source.deps
     const span = spanOfRange(record.size, range)
     const begin = (claim?: ReadClaim): Reading => ({
       env,
@@ -69,6 +69,8 @@ export class OpenedVersion implements StoredVersion {
       stripes,
       claims,
       claim,
+      reports,
+      bucket: record.bucket,
       trace: trace.part('read'),
     })
     const isRange = span.end - span.start < record.size

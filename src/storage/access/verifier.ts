@@ -59,8 +59,8 @@ export type Unverified = 'no-key' | 'expired' | 'invalid'
 export class CapabilityVerifier {
   readonly #crypto: Crypto
   readonly #clock: Clock
-  /** By period. */
-  #keys = new Map<number, Uint8Array>()
+  /** A period has several around a rotation of the master key. */
+  #keys: readonly { readonly period: number; readonly key: Uint8Array }[] = []
   /** For leases and small objects, and for pages of scattered ids. Together they take about 20 MiB at most. */
   readonly #short: VerifiedCache
   readonly #long: VerifiedCache
@@ -75,16 +75,15 @@ export class CapabilityVerifier {
     this.#long = new VerifiedCache(crypto, 128, capabilityBytesMax)
   }
 
-  update({ keys, epoch, timeMs }: holdfast.v1.StorageSecurity): void {
+  update({ keys, otherKeys, epoch, timeMs }: holdfast.v1.StorageSecurity): void {
     if (keys.length === 0) return
     this.epoch = epoch
     this.#offsetMs = timeMs - this.#clock.monotonicMs()
-    const isKnown = ({ period, key }: holdfast.v1.CapabilityKey): boolean => {
-      const known = this.#keys.get(period)
-      return known !== undefined && equalBytes(known, key)
-    }
-    if (keys.every(isKnown)) return
-    this.#keys = new Map(keys.map(({ period, key }) => [period, new Uint8Array(key)]))
+    const sent = [...keys, ...otherKeys]
+    const isKnown = ({ period, key }: holdfast.v1.CapabilityKey): boolean =>
+      this.#keys.some((known) => known.period === period && equalBytes(known.key, key))
+    if (sent.length === this.#keys.length && sent.every(isKnown)) return
+    this.#keys = sent.map(({ period, key }) => ({ period, key: new Uint8Array(key) }))
     this.#short.clear()
     this.#long.clear()
   }
@@ -101,11 +100,15 @@ export class CapabilityVerifier {
     const cache = bytes.length <= this.#short.slotBytes ? this.#short : this.#long
     const known = cache.get(bytes)
     if (known !== undefined) return known
-    const key = this.#keys.get(periodOf(expiresMs))
-    if (key === undefined) return this.#keys.size > 0 && expiresMs <= this.nowMs() ? 'expired' : 'no-key'
-    const capability = verifyCapability(this.#crypto, key, bytes)
-    if (capability === undefined) return 'invalid'
-    cache.set(bytes, capability)
-    return capability
+    let failure: Unverified | undefined
+    for (const { period, key } of this.#keys) {
+      if (period !== periodOf(expiresMs)) continue
+      failure = 'invalid'
+      const capability = verifyCapability(this.#crypto, key, bytes)
+      if (capability === undefined) continue
+      cache.set(bytes, capability)
+      return capability
+    }
+    return failure ?? (this.#keys.length > 0 && expiresMs <= this.nowMs() ? 'expired' : 'no-key')
   }
 }

@@ -1,16 +1,40 @@
 /** The policies of the Access view, with an editor for their JSON documents. */
 
 import type { VNode } from 'preact'
+import type { Warned } from '../../console/protocol.ts'
 import type { PolicyEntry } from '../../sdk/api/access-types.ts'
-import { change, useQuery, withQuery } from '../api.ts'
-import { Panel, Pending, showCount, Table } from '../labels.tsx'
+import { change, postJson, useQuery, withQuery } from '../api.ts'
+import { ErrorNote, Panel, Pending, showCount, Table } from '../labels.tsx'
 import { useRights } from '../session.ts'
-import { Action, Field } from './forms.tsx'
+import { Action, Field, type Step, type Values } from './forms.tsx'
 
 const example = JSON.stringify({
   Version: '2012-10-17',
   Statement: [{ Effect: 'Allow', Action: ['s3:GetObject'], Resource: ['arn:aws:s3:::my-bucket/*'] }],
 })
+
+export function Warnings({ lines }: { readonly lines: readonly string[] }): VNode {
+  return (
+    <>
+      {lines.map((line) => (
+        <ErrorNote key={line} error={line} />
+      ))}
+    </>
+  )
+}
+
+async function save(values: Values): Promise<Step | void> {
+  const { warnings = [] } = await postJson<Warned>('/api/policy/put', values)
+  if (warnings.length === 0) return undefined
+  return {
+    children: (
+      <>
+        <p>The policy is saved.</p>
+        <Warnings lines={warnings} />
+      </>
+    ),
+  }
+}
 
 function Editor({ json, readOnly = false }: { readonly json: string; readonly readOnly?: boolean }): VNode {
   const text = JSON.stringify(JSON.parse(json), null, 2)
@@ -53,7 +77,7 @@ export function Policies({ policies, reload }: PoliciesProps): VNode {
             label="Edit"
             title={`Edit policy ${policy}`}
             submit="Save"
-            run={(values) => change('/api/policy/put', { ...values, policy })}
+            run={(values) => save({ ...values, policy })}
           >
             <Stored policy={policy} readOnly={false} />
           </Action>
@@ -70,9 +94,9 @@ export function Policies({ policies, reload }: PoliciesProps): VNode {
       ),
     ],
   }))
-  const add = async (values: Readonly<Record<string, string>>): Promise<void> => {
+  const add = async (values: Values): Promise<Step | void> => {
     if (policies.some(({ name }) => name === values['policy'])) throw new Error('a policy with this name exists')
-    await change('/api/policy/put', values)
+    return save(values)
   }
   return (
     <Panel title="Policies" note={showCount(policies.length)} wide>

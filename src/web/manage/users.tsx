@@ -1,14 +1,16 @@
 /** The Access view: users with their keys, attached policies and grants. */
 
 import type { ComponentChildren, VNode } from 'preact'
-import { showName, showTime } from '../../cli/format.ts'
+import { useContext } from 'preact/hooks'
+import { showName } from '../../cli/format.ts'
 import type { AccessPage } from '../../console/protocol.ts'
-import type { NewKey, PolicyEntry, UserEntry } from '../../sdk/api/access-types.ts'
-import { change, postJson, useQuery } from '../api.ts'
+import type { PolicyEntry, UserEntry } from '../../sdk/api/access-types.ts'
+import { change, useQuery } from '../api.ts'
 import { Panel, Pending, showCount, Table } from '../labels.tsx'
 import { linkTo } from '../route.ts'
-import { useRights } from '../session.ts'
-import { Action, Choice, Field, type Step, useReload, type Values } from './forms.tsx'
+import { SessionContext, useRights } from '../session.ts'
+import { Action, Choice, Field, useReload } from './forms.tsx'
+import { createKey, KeySummary, RevokeKey } from './keys.tsx'
 import { Policies } from './policies.tsx'
 
 const levels = [
@@ -17,30 +19,10 @@ const levels = [
   ['full', 'full: also create and delete the bucket'],
 ] as const
 
-/** The secret lives in the dialog's state, and is gone when the dialog closes. */
-async function createKey(path: string, values: Values): Promise<Step> {
-  const { accessKeyId, secretAccessKey } = await postJson<NewKey>(path, values)
-  return {
-    children: (
-      <>
-        <p>Copy the secret key now. It is not shown again.</p>
-        <dl class="secret">
-          <dt>Access key</dt>
-          <dd>
-            <code>{accessKeyId}</code>
-          </dd>
-          <dt>Secret key</dt>
-          <dd>
-            <code>{secretAccessKey}</code>
-          </dd>
-        </dl>
-      </>
-    ),
-  }
-}
-
 function Expiry(): VNode {
-  return <Field label="Key expires after" name="expires" hint="For example 12h or 90d. Empty: never." />
+  const longest =
+    useContext(SessionContext).displayName === undefined ? 'never' : '90 days, the most after single sign-on'
+  return <Field label="Key expires after" name="expires" hint={`For example 12h or 90d. Empty: ${longest}.`} />
 }
 
 function optionsOf(policies: readonly PolicyEntry[]): (readonly [string, string])[] {
@@ -83,29 +65,10 @@ interface UserProps {
 }
 
 function Keys({ user: { name: user, keys }, reload }: UserProps): VNode {
-  const items = keys.map(({ accessKeyId, createdMs, expiresMs }) => ({
-    key: accessKeyId,
-    text: (
-      <>
-        <code>{accessKeyId}</code>
-        <br />
-        <span class="note">
-          created {showTime(createdMs)} UTC
-          {expiresMs !== null && `, ${expiresMs > Date.now() ? 'expires' : 'expired'} ${showTime(expiresMs)} UTC`}
-        </span>
-      </>
-    ),
-    remove: (
-      <Action
-        label="Revoke"
-        title={`Revoke ${accessKeyId}`}
-        danger
-        run={() => change('/api/key/revoke', { accessKeyId })}
-        onClose={reload}
-      >
-        <p>The key stops working within 5 seconds, also in console sessions and running transfers.</p>
-      </Action>
-    ),
+  const items = keys.map((entry) => ({
+    key: entry.accessKeyId,
+    text: <KeySummary entry={entry} />,
+    remove: <RevokeKey path="/api/key/revoke" accessKeyId={entry.accessKeyId} reload={reload} />,
   }))
   const add = (
     <Action
@@ -215,9 +178,12 @@ function Users({
   const rows = users.map((user) => ({
     key: user.name,
     cells: [
-      <a key="name" href={linkTo('access', user.name)}>
-        {user.name}
-      </a>,
+      <span key="name">
+        <a href={linkTo('access', user.name)}>{user.name}</a>
+        {user.identity !== undefined && ` ${showName(user.identity.displayName)}`}
+        {user.disabled === true && ' (disabled)'}
+      </span>,
+      user.groups?.join(', ') ?? '',
       user.policies.join(', '),
       user.grants.map((grant) => `${grant.level} on ${showName(placeOf(grant))}`).join(', '),
       showCount(user.keys.length),
@@ -228,7 +194,7 @@ function Users({
       {rows.length === 0 ? (
         <p>There are no users yet.</p>
       ) : (
-        <Table label="Users" head={['Name', 'Policies', 'Grants', 'Keys#']} rows={rows} />
+        <Table label="Users" head={['Name', 'Groups', 'Policies', 'Grants', 'Keys#']} rows={rows} />
       )}
       {canEdit && (
         <div class="pages">

@@ -3,6 +3,7 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { Readable } from 'node:stream'
 import { expect } from 'chai'
 import { parseExpiry } from '../../../src/cli/access/users.ts'
 import type { Surroundings } from '../../../src/cli/context.ts'
@@ -153,5 +154,32 @@ describe('access commands of the command line', () => {
     ])
     for (const text of ['90', 'soon', '2030-02-30', '1970-01-01', '0s'])
       expect(() => parseExpiry(text, 5), text).to.throw('--expires')
+  })
+
+  it('manages a group and a user without a key', async () => {
+    await ok('group add dev --policy monitor')
+    await ok('user add gus --no-key --group dev')
+    await ok('group grant dev write builds')
+    expect(await ok('group show dev')).to.match(/dev +1 +monitor +write builds\n\ngus\n/)
+    expect(await ok('policy check gus s3:PutObject builds/a')).to.contain('allowed by grant write builds of group dev')
+    await ok('user disable gus')
+    expect(await ok('user ls')).to.match(/gus \(disabled\) +0 .* dev\n/)
+    expect(await ok('policy check gus s3:PutObject builds/a')).to.equal('denied: the user is disabled\n')
+    await ok('group rm-user dev gus')
+    await ok('group rm dev')
+    await fails('group attach dev monitor', 3, /group "dev" does not exist/)
+    await fails('key add', 2, /secured cluster/)
+  })
+
+  it('imports a key of MinIO from stdin, and does not print its secret', async () => {
+    const line = 'user add ida --import ida@example.org'
+    const secret = () => ({ stdin: Readable.from(['minio123\r\n']) })
+    await fails(line, 2, /--allow-short-secret/, secret())
+    for (let round = 0; round < 2; round++) {
+      const { out } = await run(`${line} --allow-short-secret`, secret())
+      expect(out).to.contain('imported key ida@example.org').and.not.contain('minio123')
+    }
+    await ok('key disable ida@example.org')
+    expect(await ok('key ls ida')).to.match(/ida@example.org .* disabled\n/)
   })
 })

@@ -92,6 +92,20 @@ describe('versions, bucket settings and links', () => {
     await ok(`rm ${bucket}/a --version-id ${versionId} --bypass-governance`)
   })
 
+  it('takes lifecycle and CORS rules in the JSON of awscli', async () => {
+    const bucket = await kit.bucket()
+    const Rules = [{ ID: 'logs', Status: 'Enabled', Filter: { Prefix: 'logs/' }, Expiration: { Days: 30 } }]
+    expect(await ok(`bucket lifecycle ${bucket} -`, input(JSON.stringify({ Rules })))).to.include(
+      'prefix logs/: expire',
+    )
+    const cors = { CORSRules: [{ AllowedOrigins: ['*'], AllowedMethods: ['GET'], ExposeHeaders: ['ETag'] }] }
+    await ok(`bucket cors ${bucket} -`, input(JSON.stringify(cors)))
+    await fails(`bucket cors ${bucket} -`, 2, 'standard input, line 2', input('{\n,}'))
+    expect(JSON.parse(await ok(`bucket cors ${bucket}`))).to.deep.equal(cors)
+    await ok(`bucket cors ${bucket} --remove`)
+    await fails(`bucket cors ${bucket}`, 3, 'has no CORS configuration')
+  })
+
   it('moves a plain object into a bucket with default encryption', async () => {
     const [plain, encrypted] = [await kit.bucket(), await kit.bucket()]
     await ok(`bucket encryption ${encrypted} on`)

@@ -47,7 +47,7 @@ describe('bucket policies', () => {
     for (const [statement, reason] of [
       [allow('s3:GetObject', 'pix/*'), 'exactly one of Principal'],
       [allow('s3:GetObject', 'pix/*', { NotPrincipal: 'bob' }), 'NotPrincipal needs'],
-      [allow('s3:GetObject', 'pix/*', { Principal: { Service: 'x' } }), 'not supported'],
+      [deny('s3:GetObject', 'pix/*', { Principal: { Service: 'x' } }), 'not supported'],
       [allow('s3:GetObject', 'pix/*', { Principal: { AWS: 'arn:aws:iam:::user/*' } }), 'is unknown'],
       [allow('s3:GetObject', 'pixel/*', all), 'outside the bucket'],
       [allow('holdfast:Backup', '*', all), 'only name s3:'],

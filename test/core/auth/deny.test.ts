@@ -6,7 +6,7 @@ import { builtInPolicy } from '../../../src/core/auth/built-in.ts'
 import { decide } from '../../../src/core/auth/decide.ts'
 import { ineffectiveDenies, refuseIneffective } from '../../../src/core/auth/deny/ineffective.ts'
 import { impliedBySettings, subscribedRules } from '../../../src/core/auth/deny/setting-effects.ts'
-import { namesWebhooks } from '../../../src/core/auth/policy.ts'
+import { needsVersionFour } from '../../../src/core/auth/policy.ts'
 import type { AccessRequest } from '../../../src/core/auth/request.ts'
 import { readHead } from '../../../src/core/s3/request/head.ts'
 import { allow, allows, arn, deny, policyOf } from './kit.ts'
@@ -148,7 +148,7 @@ describe('the right to subscribe to a webhook', () => {
       { ...allow('*'), Resource: 'arn:holdfast:sqs:::a' },
       allow('holdfast:*'),
     ]
-    expect(statements.map((one) => namesWebhooks(policyOf(one)))).to.deep.equal([true, true, false])
+    expect(statements.map((one) => needsVersionFour(policyOf(one)))).to.deep.equal([true, true, false])
   })
 })
 

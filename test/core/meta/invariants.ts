@@ -24,6 +24,7 @@ import {
   objectRecord,
   pageRecord,
 } from '../../../src/core/meta/schema/records.ts'
+import { type StoredRecord, storedRecord, usageKeys } from '../../../src/core/meta/usage/schema.ts'
 import { checkStripes, stripesOf } from './stripes/invariants.ts'
 import { checkUploads } from './uploads/kit.ts'
 import type { World } from './world.ts'
@@ -56,6 +57,19 @@ export function checkInvariants(world: World): void {
   checkManifests(world, uploads.manifests)
   checkTotals(world, chunks, uploads.open)
   checkHistories(world)
+  checkWriters(world)
+}
+
+function checkWriters(world: World): void {
+  const totals = new Map<number, StoredRecord>()
+  for (const { object } of versionsOf(world)) {
+    const writer = object.attributes?.writer
+    if (writer === undefined) continue
+    const { objects = 0, bytes = 0 } = totals.get(writer) ?? {}
+    totals.set(writer, { objects: objects + 1, bytes: bytes + object.size })
+  }
+  expect(world.count('7w'), 'users with stored versions').to.equal(totals.size)
+  for (const [writer, total] of totals) expect(world.get(usageKeys.stored(writer), storedRecord)).to.deep.equal(total)
 }
 
 /** Current versions, older ones and delete markers. */

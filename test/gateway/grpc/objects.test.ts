@@ -122,6 +122,20 @@ describe('the Objects service', () => {
       .and.include('holdfast_s3_inflight_requests 0')
   })
 
+  it("counts calls for their user, and refuses those above the user's limit", async () => {
+    const key = await kit.store.access.users.add('limited', { policies: ['readwrite'] })
+    await kit.store.usage.setLimit('limited', 1)
+    const name = { bucket: await kit.bucket(), key: 'counted' }
+    await call('Put', [{ ...name, data: Buffer.from('hello'), last: true }], key)
+    const codes = await Promise.all([1, 2, 3].map(() => codeOf(call('Stat', [name], key))))
+    expect(codes).to.include('RESOURCE_EXHAUSTED')
+    const usage = await until('the calls are reported', async () =>
+      (await kit.store.usage.users({ name: 'limited' })).find(({ requests }) => requests === 4),
+    )
+    expect(usage).to.include({ bytes: 5, receivedBytes: 5 })
+    expect(usage.throttled).to.be.above(0)
+  })
+
   it('refuses the reserved bucket of volumes, even to an administrator', async () => {
     await kit.store.volumes.create('vm1', { size: 1 })
     for (const name of ['Put', 'Get', 'Stat', 'List', 'Delete']) {

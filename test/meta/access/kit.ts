@@ -7,6 +7,8 @@ import { Guard } from '../../../src/meta/access/guard.ts'
 import { serveBackups } from '../../../src/meta/recovery/backup.ts'
 import { createCalls } from '../../../src/meta/rpc/handlers.ts'
 import { serveMeta } from '../../../src/meta/rpc/serve.ts'
+import { NativeCalls } from '../../../src/meta/usage/native-calls.ts'
+import { recordReport } from '../../../src/meta/usage/reports.ts'
 import type { GrantLevel } from '../../../src/model/access/rules.ts'
 import type { StoreError } from '../../../src/model/errors.ts'
 import type { Credentials, NodeIdentity, SecurityMode } from '../../../src/model/access/security.ts'
@@ -15,6 +17,7 @@ import type { AuditEntry, NodeSecurity } from '../../../src/ports/security/node-
 import { errorOfDetail } from '../../../src/sdk/call/remote-errors.ts'
 import type { MetaReplyOf, MetaRequestOf, Ticket } from '../../../src/sdk/meta/calls.ts'
 import { simMetrics } from '../../../src/sim/world/sinks.ts'
+import { UsageMeter } from '../../../src/telemetry/usage-meter.ts'
 import type { holdfast } from '../../../src/wire/messages.ts'
 import { metaMethods, type SessionCall } from '../../../src/wire/methods.ts'
 import { silentLog } from '../../support/fakes/sinks.ts'
@@ -76,7 +79,13 @@ export class GuardKit {
       unary: () => undefined,
       stream: ({ path }, handler) => void this.#streams.set(path, handler as StreamHandler),
     }
-    serveMeta(server, createCalls(deps), env, { clusterId: () => id(0xc1), waited: () => undefined, guard: this.guard })
+    const meter = new UsageMeter(env, (report) => recordReport(deps, report))
+    serveMeta(server, createCalls({ ...deps, meter }), env, {
+      usage: new NativeCalls(machine, meter),
+      clusterId: () => id(0xc1),
+      waited: () => undefined,
+      guard: this.guard,
+    })
     serveBackups(server, deps, this.guard)
   }
 
@@ -158,7 +167,7 @@ export class Client {
   async call<K extends SessionCall>(
     kind: K,
     request: MetaRequestOf<K>,
-    envelope: Partial<Ticket> & { readonly trace?: number } = {},
+    envelope: Partial<Ticket> & { readonly trace?: number; readonly isGateway?: boolean } = {},
   ): Promise<MetaReplyOf<K>> {
     const call = ++this.#calls
     const find = (): holdfast.v1.MetaReply | undefined => this.session.replies.find((reply) => reply.call === call)

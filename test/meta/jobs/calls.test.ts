@@ -5,13 +5,14 @@ import { decode } from '../../../src/base/schema.ts'
 import { jobKeys, jobSettingsRecord, jobTableRecord } from '../../../src/core/meta/jobs/schema.ts'
 import { nodeCrypto } from '../../../src/drivers/system/crypto.ts'
 import { decryptSecret } from '../../../src/meta/jobs/secrets.ts'
-import { masterKeyCheck } from '../../../src/meta/state/secrets.ts'
 import { jobLimits, type JobNote } from '../../../src/model/replication/jobs.ts'
-import type { NodeSecurity } from '../../../src/ports/security/node-security.ts'
 import { metaMethods } from '../../../src/wire/methods.ts'
 import { codeOf, failureOf } from '../../support/outcomes.ts'
 import { MetaKit } from '../kit.ts'
 import { newRule, onSite, rule } from './site.ts'
+import { masterKeyCheck } from '../../../src/model/access/key-ring.ts'
+import { KeyRing } from '../../../src/meta/keys/ring.ts'
+import { accessDefault } from '../../../src/core/meta/schema/access-records.ts'
 
 const secret = 'the key of the far site'
 
@@ -104,10 +105,10 @@ describe('jobs: calls', () => {
       const shown = JSON.stringify([await jobs.list(), await site.store.admin.status(), site.logged, site.audited])
       expect(Buffer.from(stored).toString('latin1') + shown).to.not.include(secret)
       expect(site.audited.map(({ call }) => call)).to.include.members(['CreateJob', 'GetJobSecret', 'AcquireJob'])
-      const env = { security: { crypto: nodeCrypto, ...site.keys } as NodeSecurity }
+      const ring = new KeyRing({ crypto: nodeCrypto, ...site.keys }, { access: () => accessDefault })
       const settings = decode(jobSettingsRecord, stored)
-      expect(decryptSecret(env, settings)).to.equal(secret)
-      expect(decryptSecret(env, { ...settings, name: 'other' })).to.equal(undefined)
+      expect(decryptSecret(ring, settings)).to.equal(secret)
+      expect(decryptSecret(ring, { ...settings, name: 'other' })).to.equal(undefined)
       await jobs.change(rule, { secret: '' })
       expect(await jobs.secret(rule)).to.equal(undefined)
     }),

@@ -14,6 +14,8 @@ import { encryptBlocks } from '../../../src/sdk/encryption/encrypt.ts'
 import { content } from '../../support/content.ts'
 import { codeOf, failureOf } from '../../support/outcomes.ts'
 import { collect, simulated, streamOf } from './kit.ts'
+import { KeyRing } from '../../../src/meta/keys/ring.ts'
+import { accessDefault } from '../../../src/core/meta/schema/access-records.ts'
 
 const customerKey = content(101, 32)
 const otherKey = content(102, 32)
@@ -196,10 +198,8 @@ describe('encrypted objects', () => {
   })
 
   it('reports an object under a replaced master key as lost', () => {
-    const under = (seed: number): Parameters<typeof withDataKey>[0] => ({
-      crypto: nodeCrypto,
-      masterKey: content(seed, 32),
-    })
+    const under = (seed: number): KeyRing =>
+      new KeyRing({ crypto: nodeCrypto, masterKey: content(seed, 32) }, { access: () => accessDefault })
     const encryption = { kind: 'cluster', data: otherKey }
     wrapClusterKey(under(1), encryption)
     expect(Buffer.from(encryption.data).includes(Buffer.from(otherKey))).to.equal(false)

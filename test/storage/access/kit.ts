@@ -218,7 +218,7 @@ export class SecureCluster implements SimContext {
   }
 }
 
-function metaConfig(id: string, ids: readonly string[]): MetaConfig {
+export function metaConfig(id: string, ids: readonly string[]): MetaConfig {
   return {
     id,
     listen: metaAddress(id),

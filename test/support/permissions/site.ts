@@ -8,7 +8,7 @@ import { text } from 'node:stream/consumers'
 import { Client, credentials as channelCredentials, Metadata, status } from '@grpc/grpc-js'
 import { connect, type Credentials, type Store } from '../../../src/main/index.ts'
 import { type ClusterFile, clusterFilePath } from '../../../src/main/local/cluster-file.ts'
-import { accessKeyHeader, secretKeyHeader } from '../../../src/model/access/security.ts'
+import { accessKeyHeader, secretKeyHeader, sessionTokenHeader } from '../../../src/model/access/security.ts'
 import { objectsMethods } from '../../../src/wire/objects-methods.ts'
 import { startUp, stopUp } from '../local-cluster.ts'
 import type { Running } from '../processes.ts'
@@ -51,7 +51,10 @@ export class SecureSite {
     if (Statement.length > 0) await this.admin.access.policies.put(name, { Statement })
     const policies = [...new Set(rights.map((right) => (typeof right === 'string' ? right : name)))]
     const { accessKeyId, secretAccessKey } = await this.admin.access.users.add(name, { policies })
-    const credentials = { accessKeyId, secretAccessKey }
+    return this.as({ accessKeyId, secretAccessKey })
+  }
+
+  async as(credentials: Credentials): Promise<SiteUser> {
     const store = await connect({ dir: this.dir, credentials, securityFromEnvironment: false })
     this.cleanups.push(() => store.close())
     return new SiteUser(this, credentials, store)
@@ -119,6 +122,7 @@ export class SiteUser {
     const metadata = Metadata.fromHttp2Headers({
       [accessKeyHeader]: this.key.accessKeyId,
       [secretKeyHeader]: this.key.secretAccessKey,
+      ...(this.key.sessionToken && { [sessionTokenHeader]: this.key.sessionToken }),
     })
     const method = objectsMethods[call]
     const same = (bytes: Buffer): Buffer => bytes

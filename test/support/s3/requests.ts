@@ -13,10 +13,10 @@ process.env['AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED'] = 'true'
 
 export function s3Client(
   endpoint: string,
-  { accessKeyId, secretAccessKey }: Credentials,
+  { accessKeyId, secretAccessKey, sessionToken }: Credentials,
   config: S3ClientConfig = {},
 ): S3Client {
-  const credentials = { accessKeyId, secretAccessKey }
+  const credentials = { accessKeyId, secretAccessKey, ...(sessionToken && { sessionToken }) }
   return new S3Client({ endpoint, credentials, region: 'us-east-1', forcePathStyle: true, maxAttempts: 1, ...config })
 }
 

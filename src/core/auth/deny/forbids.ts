@@ -50,10 +50,11 @@ function appliesIn(statement: Statement, request: AccessRequest, given: Context)
 }
 
 function covers(
-  { resources, exceptResources }: Statement,
-  { resource, effect }: AccessRequest,
+  { resources, exceptResources, onAnyResource }: Statement,
+  { action, resource, effect }: AccessRequest,
   context: Context,
 ): boolean {
+  if (onAnyResource.includes(action)) return true
   const test = effect?.isPrefix !== true ? matches : exceptResources ? matchesAllUnder : matchesAtOrUnder
   return resources.some((pattern) => test(pattern, resource, context)) !== exceptResources
 }

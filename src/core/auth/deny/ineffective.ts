@@ -39,6 +39,13 @@ function findDenies({ statements }: AnyPolicy, isUser: IsUser, problemOf: typeof
 export function refuseIneffective(policy: AnyPolicy, isUser: IsUser): void {
   const [first] = findDenies(policy, isUser, statementProblem)
   if (first !== undefined) refusePolicy(first.place, `the Deny can never apply: ${first.reason}`)
+  // An S3 client shows no warning, and such a Deny could close the bucket to everyone.
+  const [blind] = findDenies(policy, isUser, ({ lackingKeys }) => lackingKeys[0])
+  if (blind === undefined) return
+  refusePolicy(
+    blind.place,
+    `Holdfast has no condition key ${quote(blind.reason)}, so the Deny would bind every caller: use aws:SourceIp, aws:username or aws:groups`,
+  )
 }
 
 function principalProblem(statement: Statement | BucketStatement, isUser: IsUser): string | undefined {
@@ -83,7 +90,8 @@ function actionProblem(statement: Statement, action: string): string | undefined
   if ('principals' in statement && /^(holdfast:|s3:(CreateBucket|ListAllMyBuckets)$)/.test(action)) {
     return `a bucket policy has no say in ${action}: deny it in a user's policy`
   }
-  if (!exceptResources && !resources.some((pattern) => canName(pattern, action))) {
+  const isAnywhere = exceptResources || statement.onAnyResource.includes(action)
+  if (!isAnywhere && !resources.some((pattern) => canName(pattern, action))) {
     return `${action} does not apply to any resource of the statement: use ${exampleResource(action)}`
   }
   const needingValue = conditions.filter((one) => !one.holds({}))

@@ -26,6 +26,7 @@ const rows: readonly (readonly [keys: string, actions: RegExp, operators?: RegEx
   ['aws:SecureTransport', all, /^Bool/, bool],
   ['aws:SourceIp', all, /^IpAddress/],
   ['aws:userid aws:username s3:TlsVersion', all, number],
+  ['aws:groups jwt:', all, anyOperator],
   ['aws:Referer aws:UserAgent s3:x-amz-content-sha256', overS3],
   ['s3:authType', overS3, undefined, ['REST-HEADER', 'REST-QUERY-STRING', 'POST']],
   ['s3:signatureversion', overS3, undefined, ['AWS', 'AWS4-HMAC-SHA256']],
@@ -58,5 +59,5 @@ const scopes: ReadonlyMap<string, KeyScope> = new Map(
 )
 
 export function scopeOf(key: string): KeyScope | undefined {
-  return scopes.get(key.replace(/\/.*/s, '/'))
+  return scopes.get(key.startsWith('jwt:') ? 'jwt:' : key.replace(/\/.*/s, '/'))
 }

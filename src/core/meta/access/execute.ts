@@ -1,25 +1,42 @@
-/** Dispatches the commands for users, keys, policies, security and bucket settings. Their only reply is `done`. */
+/** Dispatches the commands for users, groups, keys, policies, security and bucket settings. Their only reply is `done`. */
 
 import { unreachable } from '../../../base/assert.ts'
 import { withSubscriptions } from '../feed/subscriptions.ts'
+import { changeGroup, createGroup, deleteGroup } from '../identity/groups.ts'
 import { createOwnedBucket, mustBucket } from '../objects/buckets.ts'
 import type { AccessCommand } from '../schema/commands.ts'
 import type { Transaction } from '../view.ts'
+import { addKey, changeKey } from './access-keys.ts'
 import { changeSettings } from './bucket-settings.ts'
+import { setGrant } from './grants.ts'
 import { attachPolicy, deletePolicy, detachPolicy, putPolicy } from './policies.ts'
 import { recordMasterKey, revokeCertificate, setSecurityMode } from './settings.ts'
-import { createKey, createUser, deleteUser, revokeKey, setGrant } from './users.ts'
+import { addUser, deleteUser, setUserDisabled } from './users.ts'
 
 export function executeAccessCommand(tx: Transaction, command: AccessCommand): void {
   switch (command.kind) {
     case 'createUser':
-      return createUser(tx, command)
+      return addUser(tx, { ...command, key: [command.key], groups: [] })
+    case 'addUser':
+      return addUser(tx, command)
+    case 'setUserDisabled':
+      return setUserDisabled(tx, command)
+    case 'addKey':
+      return addKey(tx, command)
+    case 'changeKey':
+      return changeKey(tx, command)
+    case 'createGroup':
+      return createGroup(tx, command)
+    case 'changeGroup':
+      return changeGroup(tx, command)
+    case 'deleteGroup':
+      return deleteGroup(tx, command.name)
     case 'deleteUser':
       return deleteUser(tx, command.name)
     case 'createKey':
-      return createKey(tx, command.user, command.key)
+      return addKey(tx, { ...command, byUser: 0, details: {} })
     case 'revokeKey':
-      return revokeKey(tx, command.id)
+      return changeKey(tx, { id: command.id, change: 'revoke', byUser: 0, byKey: '' })
     case 'putPolicy':
       return putPolicy(tx, command.name, command.document)
     case 'deletePolicy':

@@ -15,7 +15,7 @@ import {
 } from '../../../model/access/rules.ts'
 import { quote } from '../../../model/names.ts'
 import { demand, expectLost, refuse, totalLeft } from '../refuse.ts'
-import { policyRecord, type UserRecord, userRecord } from '../schema/access-records.ts'
+import { type HeldRights, policyRecord, type UserRecord, userRecord } from '../schema/access-records.ts'
 import { keys } from '../schema/keys.ts'
 import type { Transaction } from '../view.ts'
 import { changeAccess, getAccess, raiseEpoch } from './settings.ts'
@@ -59,7 +59,7 @@ export function deletePolicy(tx: Transaction, name: string): void {
   const users = tx.get(keys.policy(name), policyRecord)?.users
   if (users === undefined) throw policyNotFound(name)
   if (users > 0) {
-    const whom = users === 1 ? '1 user' : `${users} users`
+    const whom = users === 1 ? '1 user or group' : `${users} users or groups`
     refuse('CONDITION_FAILED', `policy ${quote(name)} is attached to ${whom}: "holdfast policy detach" it first`)
   }
   tx.del(keys.policy(name))
@@ -73,16 +73,35 @@ export function countUsers(tx: Transaction, name: string, by: 1 | -1): void {
   tx.put(keys.policy(name), policyRecord, { ...policy, users: totalLeft(tx, policy.users + by, 'attached policies') })
 }
 
-/** Returns the user with the policy attached. The caller stores it. */
-export function attached(tx: Transaction, name: string, user: UserRecord, policy: string): UserRecord {
-  if (user.policies.includes(policy)) return user
+/** Who has policies and grants, for messages. */
+export interface Holder {
+  readonly kind: 'user' | 'group'
+  readonly name: string
+}
+
+export const listings = { user: '"holdfast user ls"', group: '"holdfast group ls"' } as const
+
+/** Returns the record with the policy attached. The caller stores it. */
+export function attached<T extends HeldRights>(tx: Transaction, { kind, name }: Holder, record: T, policy: string): T {
+  if (record.policies.includes(policy)) return record
   if (!policyExists(tx, policy)) throw policyNotFound(policy)
   const { policiesOfUserMax: max } = accessLimits
-  if (user.policies.length >= max) {
-    refuse('QUOTA_EXCEEDED', `user ${quote(name)} would have more than ${max} policies: merge or detach some`)
+  if (record.policies.length >= max) {
+    refuse('QUOTA_EXCEEDED', `${kind} ${quote(name)} would have more than ${max} policies: merge or detach some`)
   }
   countUsers(tx, policy, 1)
-  return { ...user, policies: [...user.policies, policy] }
+  return { ...record, policies: [...record.policies, policy] }
+}
+
+export function detached<T extends HeldRights>(tx: Transaction, { kind, name }: Holder, record: T, policy: string): T {
+  if (!record.policies.includes(policy)) {
+    refuse(
+      'NOT_FOUND',
+      `policy ${quote(policy)} is not attached to ${kind} ${quote(name)}: ${listings[kind]} lists its policies`,
+    )
+  }
+  countUsers(tx, policy, -1)
+  return { ...record, policies: record.policies.filter((one) => one !== policy) }
 }
 
 /** Like `getUser`, but recognizes that the policy and the user were given in the wrong order. */
@@ -102,19 +121,12 @@ function getUserOfPolicy(tx: Transaction, policy: string, name: string): UserRec
 export function attachPolicy(tx: Transaction, policy: string, name: string): void {
   const user = getUserOfPolicy(tx, policy, name)
   if (user.policies.includes(policy)) return
-  tx.put(keys.user(name), userRecord, attached(tx, name, user, policy))
+  tx.put(keys.user(name), userRecord, attached(tx, { kind: 'user', name }, user, policy))
   raiseEpoch(tx)
 }
 
 export function detachPolicy(tx: Transaction, policy: string, name: string): void {
   const user = getUserOfPolicy(tx, policy, name)
-  if (!user.policies.includes(policy)) {
-    refuse(
-      'NOT_FOUND',
-      `policy ${quote(policy)} is not attached to user ${quote(name)}: "holdfast user ls" lists its policies`,
-    )
-  }
-  countUsers(tx, policy, -1)
-  tx.put(keys.user(name), userRecord, { ...user, policies: user.policies.filter((one) => one !== policy) })
+  tx.put(keys.user(name), userRecord, detached(tx, { kind: 'user', name }, user, policy))
   raiseEpoch(tx)
 }

@@ -15,6 +15,7 @@ import { demand, refuse } from '../refuse.ts'
 import { accessDefault, type AccessRecord, accessRecord, revocationsRecord } from '../schema/access-records.ts'
 import { keys } from '../schema/keys.ts'
 import type { Transaction } from '../view.ts'
+import { requireCurrentKey, withoutOlderKeys } from '../keys/uses.ts'
 
 /** Added to the epoch and the next user number at a recovery: more than the lost members can have added. */
 const recoveryGap: number = 2 ** 32
@@ -47,15 +48,17 @@ export function setSecurityMode(tx: Transaction, required: boolean): void {
 /** Records the first master key, or a new one in place of the key whose check value is `replaces`. */
 export function recordMasterKey(tx: Transaction, check: string, replaces: string): void {
   demand(/^[0-9a-f]{16}$/.test(check), 'the check value of a master key has 16 hex digits')
-  const recorded = getAccess(tx).masterKeyCheck
+  const { masterKeyCheck: recorded, ring } = getAccess(tx)
   if (recorded === check) return
   if (recorded !== '' && recorded !== replaces) {
+    requireCurrentKey(tx, check)
     refuse(
       'CONFLICT',
       `the leader's master key (check value ${check}) is not the cluster's (${recorded}): give every meta node the same key`,
     )
   }
-  changeAccess(tx, { masterKeyCheck: check })
+  // Only the replaced key could open the rest of the ring.
+  changeAccess(tx, { masterKeyCheck: check, ...(ring && { ring: { ...withoutOlderKeys(ring), next: [] } }) })
   // Capabilities under the old key must be renewed.
   if (recorded !== '') raiseEpoch(tx)
 }

@@ -13,6 +13,7 @@ import { readAuthority } from './read.ts'
 import { type AuthorityRecord, authorityRecord, type KeyOwner, machineCommands, machineKeys } from './schema.ts'
 import { putMachine } from './table.ts'
 import { changeToken, createToken } from './tokens.ts'
+import { requireCurrentKey } from '../keys/uses.ts'
 
 export type MachineCommand = Extract<Command, { kind: keyof typeof machineCommands }>
 
@@ -38,7 +39,7 @@ function ownerOf(tx: Transaction, keyId: string): KeyOwner | undefined {
   return key && user && { name: key.user, number: user.number }
 }
 
-function noteExport(tx: Transaction, check: string): void {
+export function noteExport(tx: Transaction, check: string): void {
   const { masterKeyCheck } = getAccess(tx)
   if (check !== masterKeyCheck) {
     refuse('CONFLICT', `this master key (check value ${check}) is not the cluster's (${masterKeyCheck})`)
@@ -50,7 +51,8 @@ function noteExport(tx: Transaction, check: string): void {
 export function executeMachineCommand(tx: Transaction, command: MachineCommand): void {
   switch (command.kind) {
     case 'importAuthority': {
-      const { kind: _kind, nowMs: _nowMs, ...fields } = command
+      const { kind: _kind, nowMs: _nowMs, masterKeyCheck = '', ...fields } = command
+      requireCurrentKey(tx, masterKeyCheck)
       const before = readAuthority(tx)
       return putAuthority(tx, {
         ...fields,

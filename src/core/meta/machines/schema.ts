@@ -1,7 +1,19 @@
 /** The keys, records and commands of machines, join tokens and the replicated CA. They exist from cluster version 4. */
 
 import { concatBytes, utf8 } from '../../../base/bytes.ts'
-import { bool, bytes, fixed, list, oneOf, sparse, struct, text, type TypeOf, uint } from '../../../base/schema.ts'
+import {
+  bool,
+  bytes,
+  fixed,
+  list,
+  oneOf,
+  sparse,
+  struct,
+  text,
+  trailing,
+  type TypeOf,
+  uint,
+} from '../../../base/schema.ts'
 import type { Schema } from '../../../base/schema.ts'
 import type { NodeRole } from '../../../model/access/security.ts'
 import { machineRoles, memberStates } from '../../../model/enrollment/machines.ts'
@@ -107,7 +119,7 @@ const now = { nowMs: uint }
 const location = { host: text, port: uint }
 
 export const machineCommands = {
-  importAuthority: { tag: 320, body: struct({ ...now, ...authorityFields }) },
+  importAuthority: { tag: 320, body: trailing(struct({ ...now, ...authorityFields }), { masterKeyCheck: text }) },
   noteMasterKeyExport: { tag: 321, body: struct({ ...now, check: text }) },
   /** Ignored if the same token exists. */
   createToken: { tag: 322, body: struct({ ...now, ...tokenFields, ttlMs: uint }) },

@@ -13,6 +13,7 @@ import { refuse, totalLeft } from '../refuse.ts'
 import { removePairingRecord } from '../replica/guards.ts'
 import { orphanUploads } from '../uploads/open-uploads.ts'
 import { putPolicy } from '../stripes/totals.ts'
+import { forgetTraffic } from '../usage/traffic.ts'
 import type { Transaction } from '../view.ts'
 
 /** Keeps the bucket list within one message. The reserved bucket does not count. */
@@ -78,6 +79,7 @@ export function deleteBucket(tx: Transaction, name: string): void {
   if (getBucketSettings(tx, name).feed !== undefined) announceFeed(tx, name)
   tx.del(keys.bucket(name))
   orphanUploads(tx, bucket.number)
+  forgetTraffic(tx, 'bucket', name)
   putPolicy(tx, bucket.number, name, [])
   const cluster = tx.cluster()
   tx.put(keys.cluster(), clusterRecord, { ...cluster, buckets: cluster.buckets - 1 })

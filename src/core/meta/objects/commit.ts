@@ -61,6 +61,7 @@ import { admitVersion, checkSharedImport } from '../replica/admission.ts'
 import { countImport, importVersion } from '../replica/import-version.ts'
 import { addPart, countPart } from '../uploads/parts.ts'
 import type { Transaction } from '../view.ts'
+import { checkInheritedDataKey, checkNewDataKey } from '../keys/uses.ts'
 
 type Put = Extract<Operation, { kind: 'put' }>
 type Copy = Extract<Operation, { kind: 'copy' }>
@@ -285,6 +286,7 @@ interface Stored {
 
 function store(tx: Transaction, body: Storing, planned: Planned, position: number): Stored {
   const { operation, options, slot, source } = planned
+  checkNewDataKey(tx, options.attributes)
   if (operation.kind === 'put') {
     const { record, durable } = storePut(tx, body, operation, position)
     const { attributes, part, imported } = options
@@ -315,6 +317,7 @@ function store(tx: Transaction, body: Storing, planned: Planned, position: numbe
 }
 
 function copyOf(tx: Transaction, source: ObjectRecord, options: OperationOptions, commitId: CommitId): ObjectRecord {
+  if (options.attributes?.encryption === undefined) checkInheritedDataKey(tx, source.attributes)
   retain(tx, source)
   return {
     manifest: source.manifest,

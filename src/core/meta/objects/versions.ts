@@ -28,6 +28,7 @@ import {
   type ObjectRecord,
   objectRecord,
 } from '../schema/records.ts'
+import { countWriters } from '../usage/stored.ts'
 import type { Transaction } from '../view.ts'
 import { type Changed, count } from './buckets.ts'
 import { checkUnlocked } from './lock.ts'
@@ -209,6 +210,7 @@ export function addVersion(
   if (!isMarker) tx.put(slot.at, objectRecord, stored)
   else if (current !== undefined) tx.del(slot.at)
   count(bucket, destroyed, stored)
+  countWriters(tx, destroyed, stored)
   return { stored, destroyed }
 }
 
@@ -219,6 +221,7 @@ export function addVersion(
 export function destroyVersion(tx: Transaction, slot: KeySlot, object: ObjectRecord, bypassGovernance: boolean): void {
   checkUnlocked(tx, slot.key, object, bypassGovernance)
   count(slot.bucket, object, undefined)
+  countWriters(tx, object, undefined)
   const isCurrent = object === slot.current
   if (slot.settings.feed !== undefined) {
     const at = keys.history(slot.bucket.before.number, slot.key, sequenceOf(object))

@@ -15,6 +15,7 @@ import {
 import { refuse } from '../refuse.ts'
 import { keys } from '../schema/keys.ts'
 import { type HistoryRecord, historyRecord, type ObjectRecord, objectRecord } from '../schema/records.ts'
+import { countWriters } from '../usage/stored.ts'
 import type { Transaction } from '../view.ts'
 
 /** `apply` has only point reads. The leader names a version near the place, so that few steps remain. */
@@ -69,6 +70,7 @@ export function placeVersion(tx: Transaction, slot: KeySlot, { object, isMarker,
   for (const old of replaces) {
     checkUnlocked(tx, slot.key, old, false)
     count(slot.bucket, old, undefined)
+    countWriters(tx, old, undefined)
     release(tx, old)
     if (old !== current) history.unlink(sequenceOf(old))
     else {
@@ -77,6 +79,7 @@ export function placeVersion(tx: Transaction, slot: KeySlot, { object, isMarker,
     }
   }
   count(slot.bucket, undefined, object)
+  countWriters(tx, undefined, object)
   const replacedMs = replacedNow(tx)
   if (sequence < (current === undefined ? history.newest : sequenceOf(current))) {
     history.insert({ ...neighbours(tx, slot, history, sequence, near), replacedMs, isMarker, object })

@@ -58,6 +58,8 @@ export const storedAttributes: Schema<StoredAttributes> = sparse({
   legalHold: bool,
   encryption: struct({ kind: oneOf(encryptionKinds), plainSize: uint, data: bytes }),
   parts: uint,
+  /** Since cluster version 4. */
+  writer: uint,
 })
 
 export const replaceModes = ['older', 'never', 'always'] as const

@@ -24,7 +24,9 @@ import {
 import type { ErrorCode, ErrorReason } from '../../../model/errors.ts'
 import { diskStates, incidentKinds, modeStates, repairPresets, writeConcerns } from '../../../model/states.ts'
 import type { ChunkId, DiskNumber, NodeId } from '../../../model/ids.ts'
+import { batchCommands } from '../batch/schema.ts'
 import { feedCommands, fromClients } from '../feed/schema.ts'
+import { identityCommands } from '../identity/schema.ts'
 import { jobCommands } from '../jobs/schema.ts'
 import { machineCommands } from '../machines/schema.ts'
 import { memberCommands } from '../members/schema.ts'
@@ -32,7 +34,7 @@ import { erasureCommands } from '../stripes/schema.ts'
 import { bucketCommands } from './bucket-settings.ts'
 import { grantLevels } from '../../../model/access/rules.ts'
 import { nodeRoles, securityVersion } from '../../../model/access/security.ts'
-import { keyFields } from './access-records.ts'
+import { newKey } from './access-records.ts'
 import type { Removal, VersionFacts } from './attributes.ts'
 import { gatewayCommands } from './gateway-records.ts'
 import { lifecycleCommands } from './lifecycle-commands.ts'
@@ -40,9 +42,12 @@ import { objectCommands, operationOptions } from './object-commands.ts'
 import { pairingCommands, type StoredPairing } from './pairing-records.ts'
 import { hexId, root, serviceLevel, userMetadata, machineReport, processMachine } from './records.ts'
 import { uploadCommands } from './upload-records.ts'
+import { usageCommands } from '../usage/schema.ts'
 import { timeCommands } from '../time/schema.ts'
+import { roleCommands } from '../roles/schema.ts'
 import { backupCommands } from './backup-claims.ts'
 import { defaultsCommands } from '../defaults/schema.ts'
+import { ringCommands } from '../keys/schema.ts'
 
 /** A replica as a storage node acknowledged it. */
 const ack = struct({ disk: uint, generation: uint })
@@ -105,7 +110,6 @@ const registeredDisk = struct({
 
 const now = { nowMs: uint }
 
-const newKey = struct({ id: text, ...keyFields })
 export type NewKey = TypeOf<typeof newKey>
 
 /** Cluster version 3: users, keys, policies and security settings. */
@@ -130,6 +134,8 @@ const accessCommands = {
   /** Rejects the node's certificates that were issued up to the command's time. */
   revokeCertificate: { tag: 81, body: struct({ ...now, role: oneOf(nodeRoles), node: text }) },
   ...bucketCommands,
+  // Cluster version 4, by their tags.
+  ...identityCommands,
 }
 
 const commands = {
@@ -320,9 +326,13 @@ const commands = {
   ...pairingCommands,
   ...erasureCommands,
   ...accessCommands,
+  ...batchCommands,
   ...timeCommands,
+  ...usageCommands,
   ...defaultsCommands,
   ...machineCommands,
+  ...ringCommands,
+  ...roleCommands,
   ...memberCommands,
   ...backupCommands,
   /** Like `grantLease`, and records the principal that may use the lease. */

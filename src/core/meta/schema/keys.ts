@@ -43,14 +43,18 @@
  * | `U` | user name | user |
  * | `K` | access key id | access key |
  * | `P` | policy name | policy |
+ * | `4` | see identity/schema.ts | groups |
  * | `V` | - | revoked certificates |
  * | `O` | lease u64 | owner of a writer lease |
  * | `f` | see feed/schema.ts | change feeds |
  * | `Y` | see pairing-records.ts | a bucket's pairing and clock |
  * | `2`, `3` | see defaults/schema.ts | the cluster's defaults, and chunks that wait for a higher replica limit |
+ * | `6` | see keys/schema.ts | the progress of a rotation of the master key |
+ * | `7` | see usage/schema.ts | usage by bucket and by user, and request limits |
  * | `J`, `z` | see jobs/schema.ts | replication rules and webhooks, and their notes |
  * | `E`, `Z`, `Q` | see stripes/schema.ts | erasure coding policies and stripes |
  * | `1` | see machines/schema.ts | machines, join tokens and the CA |
+ * | `5` | see roles/schema.ts | roles, and the users that logins created |
  * | `M`, `T`, `N`, `D` | see upload-records.ts | multipart uploads and their parts |
  */
 

@@ -78,6 +78,16 @@ const sessionKinds = [
   'acquireJob',
   'saveJob',
   'setErasure',
+  'setRequestLimit',
+  'putRole',
+  'deleteRole',
+  'addUser',
+  'setUserDisabled',
+  'addKey',
+  'changeKey',
+  'createGroup',
+  'changeGroup',
+  'deleteGroup',
 ] as const
 export type SessionKind = (typeof sessionKinds)[number]
 export type SessionCommand = Extract<Command, { kind: SessionKind }>

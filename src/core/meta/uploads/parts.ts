@@ -13,6 +13,7 @@ import { partOwnerRecord, type PartRecord, type TableRecord, uploadKeys } from '
 import type { Transaction } from '../view.ts'
 import { partsNear, setPart } from './table.ts'
 import { findUpload, mustHaveTable, type OpenUpload } from './uploads.ts'
+import { checkInheritedDataKey } from '../keys/uses.ts'
 
 type PartName = NonNullable<OperationOptions['part']>
 
@@ -55,6 +56,7 @@ export function addPart(tx: Transaction, slot: KeySlot, name: PartName, record: 
   const { manifest, chunks, attributes = {} } = record
   const { number } = name
   const { upload, table, replaced } = countPart(tx, slot, name, record.size)
+  checkInheritedDataKey(tx, upload.record.attributes)
   checkMatches(upload.record.attributes, attributes)
   const size = plainSizeOf(record)
   const { partBytesMax } = uploadLimits

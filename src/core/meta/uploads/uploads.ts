@@ -31,6 +31,7 @@ import {
 import type { Transaction } from '../view.ts'
 import { countOpenUploads } from './open-uploads.ts'
 import { getTable, putTable, sumOf } from './table.ts'
+import { checkNewDataKey } from '../keys/uses.ts'
 
 type Of<Kind extends Command['kind']> = Extract<Command, { kind: Kind }>
 
@@ -75,6 +76,7 @@ export function createUpload(tx: Transaction, body: Of<'createUpload'>): Reply {
     checkWritable(tx, bucket, number, key)
     checkNewAttributes(tx, bucket, attributes)
   } else admitVersion(tx, openAnySlot(tx, new Totals(tx), body, 'replication'), body.imported, attributes)
+  checkNewDataKey(tx, attributes)
   const id = tableIdAt(tx.index, commitId)
   createTableManifest(tx, id)
   putTable(tx, id, [])

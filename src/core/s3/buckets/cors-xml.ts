@@ -11,7 +11,7 @@ function refuse(values: readonly string[], isWrong: (value: string) => boolean, 
   if (wrong !== undefined) throw new S3Error('InvalidRequest', `${JSON.stringify(wrong)} ${reason}.`)
 }
 
-function readRule(rule: XmlElement): CorsRule {
+export function readCorsRule(rule: XmlElement): CorsRule {
   const lists = ['AllowedOrigin', 'AllowedMethod', 'AllowedHeader', 'ExposeHeader'] as const
   const fields = new Fields(rule, ['ID', 'MaxAgeSeconds', ...lists])
   const list = (name: (typeof lists)[number]): string[] => fields.texts(name).map((text) => text.trim())
@@ -32,7 +32,7 @@ function readRule(rule: XmlElement): CorsRule {
 
 export function readCors(document: XmlElement): CorsRule[] {
   const fields = new Fields(document, ['CORSRule'])
-  const rules = fields.all('CORSRule').map(readRule)
+  const rules = fields.all('CORSRule').map(readCorsRule)
   return rules.length === 0 ? fields.missing('CORSRule') : rules
 }
 

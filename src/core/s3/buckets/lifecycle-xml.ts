@@ -76,7 +76,7 @@ function refuseTransition(transition: XmlElement): never {
   throw new S3Error('NotImplemented', `${transition.name} is not implemented: Holdfast has one storage class.`)
 }
 
-function readRule(rule: XmlElement, defaultId: string): LifecycleRule {
+export function readLifecycleRule(rule: XmlElement, defaultId: string): LifecycleRule {
   const fields = new Fields(rule, ['ID', 'Status', 'Prefix', 'Filter', ...actionNames, ...transitionNames])
   const [prefix, filter] = [fields.text('Prefix'), fields.one('Filter')]
   if (prefix !== undefined && filter !== undefined) throw malformed('a Rule has either Prefix or Filter')
@@ -97,7 +97,7 @@ function readRule(rule: XmlElement, defaultId: string): LifecycleRule {
 /** A rule without an id gets `idPrefix` and its position. */
 export function readLifecycle(document: XmlElement, idPrefix: string): LifecycleRule[] {
   const fields = new Fields(document, ['Rule'])
-  const rules = fields.all('Rule').map((rule, at) => readRule(rule, `${idPrefix}-${at + 1}`))
+  const rules = fields.all('Rule').map((rule, at) => readLifecycleRule(rule, `${idPrefix}-${at + 1}`))
   return rules.length === 0 ? fields.missing('Rule') : rules
 }
 

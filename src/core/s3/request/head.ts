@@ -39,6 +39,8 @@ export interface RequestHead {
   readonly bucket: string
   readonly key: string
   readonly isVirtualHost: boolean
+  /** The service that a signature must name. Default `s3`. */
+  readonly service?: 'sts'
   readonly sourceIp: string
   readonly isTls: boolean
   /** Such as `1.3`, if it is known. */

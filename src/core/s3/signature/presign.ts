@@ -46,6 +46,7 @@ export function presignUrl(hashing: Hashing, request: PresignRequest): string {
       'X-Amz-Algorithm': v4Algorithm,
       'X-Amz-Credential': `${credentials.accessKeyId}/${scope}`,
       'X-Amz-Date': amzDate,
+      ...(credentials.sessionToken && { 'X-Amz-Security-Token': credentials.sessionToken }),
       'X-Amz-Expires': String(expiresSeconds),
       'X-Amz-SignedHeaders': 'host',
     }),

@@ -24,7 +24,10 @@ export interface Hashing {
 
 export const v4Algorithm = 'AWS4-HMAC-SHA256'
 export const emptySha256 = 'e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855'
-const keysMax = 1024
+/** As many as a gateway caches access keys. */
+const keysMax = 32_768
+/** The client chooses the region in the scope. */
+const nameLengthMax = 256
 
 export class Signer {
   readonly hashing: Hashing
@@ -43,7 +46,7 @@ export class Signer {
     let key = utf8(`AWS4${secret}`)
     for (const part of scope.split('/')) key = this.hashing.createHmac('sha256', key).update(part, 'utf8').digest()
     if (this.#keys.size >= keysMax) this.#keys.clear()
-    this.#keys.set(name, key)
+    if (name.length <= nameLengthMax) this.#keys.set(name, key)
     return key
   }
 

@@ -27,14 +27,16 @@ interface Signed extends Credential {
   readonly signature: string
 }
 
-/** Throws an error with `code` unless `text` is a credential for S3 and for the day of `amzDate`. */
-export function parseCredential(text: string, amzDate: string, code: S3ErrorCode): Credential {
+/** Throws an error with `code` unless `text` is a credential for `service` and for the day of `amzDate`. */
+export function parseCredential(text: string, amzDate: string, code: S3ErrorCode, service = 's3'): Credential {
   const match = /^([^/]+)\/((\d{8})\/[^/]{0,64}\/([^/]{1,64})\/aws4_request)$/.exec(text)
   if (match === null) {
     throw new S3Error(code, 'The credential is malformed; expecting "<YOUR-AKID>/YYYYMMDD/REGION/s3/aws4_request".')
   }
-  if (match[4] !== 's3') {
-    if (code !== 'AuthorizationHeaderMalformed') throw new S3Error(code, 'The credential is not for the service "s3".')
+  if (match[4] !== service) {
+    if (code !== 'AuthorizationHeaderMalformed' || service !== 's3') {
+      throw new S3Error(code, `The credential is not for the service "${service}".`)
+    }
     throw new S3Error('NotImplemented', `This endpoint serves only s3, not the service "${match[4]}".`)
   }
   if (!amzDate.startsWith(match[3] as string)) {
@@ -147,7 +149,7 @@ export function headerClaimV4(head: RequestHead, authorization: string, nowMs: n
   const time = head.headers['x-amz-date'] ?? head.headers['date']
   const signedMs = checkedRequestTime(time, nowMs)
   const amzDate = time?.length === 16 ? time : formatAmzDate(signedMs)
-  const { accessKeyId, scope } = parseCredential(credential, amzDate, 'AuthorizationHeaderMalformed')
+  const { accessKeyId, scope } = parseCredential(credential, amzDate, 'AuthorizationHeaderMalformed', head.service)
   const payloadHash = payloadHashOf(head)
   const place = 'header'
   return new V4Claim(head, { accessKeyId, scope, place, amzDate, signedMs, signedHeaders, payloadHash, signature })
@@ -170,7 +172,7 @@ export function queryClaimV4(head: RequestHead, nowMs: number): Claim {
     throw new S3Error(code, `X-Amz-Expires must be a number of seconds from 0 to ${expiresSecondsMax}, which is a week`)
   }
   const signed: Signed = {
-    ...parseCredential(required('Credential'), amzDate, code),
+    ...parseCredential(required('Credential'), amzDate, code, head.service),
     place: 'query',
     amzDate,
     signedMs,

@@ -10,7 +10,7 @@ import { environmentName } from '../../../config/environment.ts'
 import { loadConfig } from '../../../config/load.ts'
 import { metaOptions, storageOptions } from '../../../config/options.ts'
 import { serverOptions, serverVariables } from '../../../config/options/server.ts'
-import { masterKeyVariable, readMasterKey } from '../../../config/secrets.ts'
+import { masterKeyVariable, readMasterKeys, readMetricsToken } from '../../../config/secrets.ts'
 import type { ConfigValues } from '../../../config/values.ts'
 import { hashOfCertificate } from '../../../drivers/tls/issue.ts'
 import { parseCertificates, readPem } from '../../../drivers/tls/pem.ts'
@@ -22,6 +22,7 @@ import { readToken } from '../../enrollment/token-file.ts'
 import { type ClusterFile, readClusterFile, serverStateName } from '../../local/cluster-file.ts'
 import { securityEntry } from '../../local/secure.ts'
 import { addressesOf, choosePlace, keepPlace } from '../addresses.ts'
+import { readStartFile, type StartFile } from '../apply-file.ts'
 import { type Layout, metaDirectory } from '../child-arguments.ts'
 import { type Presets, readPresets } from '../presets.ts'
 import { SavedState } from '../saved-state.ts'
@@ -38,10 +39,11 @@ export interface CheckedStart {
   readonly before: Enrollment | undefined
   readonly disks: readonly Disk[]
   readonly presets: Presets
+  readonly startFile: StartFile | undefined
   /** For `join`. */
   readonly token: string | undefined
   /** The given key, for `init` and `restore`. */
-  readonly masterKey: Uint8Array | undefined
+  readonly masterKeys: readonly Uint8Array[]
   readonly warnings: readonly string[]
 }
 
@@ -57,9 +59,14 @@ function takeEnvironment(): NodeJS.ProcessEnv {
 }
 
 /** A faulty variable or file would otherwise stop a child at every start. Returns warnings. */
-async function checkChildSettings({ certificate, s3Config }: ServerSettings): Promise<readonly string[]> {
+async function checkChildSettings({
+  certificate,
+  s3Config,
+  metricsTokenFile,
+}: ServerSettings): Promise<readonly string[]> {
   const optional = [...metaOptions, ...storageOptions].filter(({ required }) => required !== true)
   const { warnings } = loadConfig(optional, { flags: {}, environment: process.env })
+  if (metricsTokenFile !== undefined) readMetricsToken(metricsTokenFile)
   if (s3Config !== undefined) {
     const { s3Service } = await import('../../service/clients.ts')
     loadConfig(s3Service.options, { flags: {}, environment: {}, file: s3Config })
@@ -144,9 +151,13 @@ export async function checkStart(values: ConfigValues): Promise<CheckedStart> {
   const waitMs = portWaitMs(dir, state)
   const joined = await Enrollment.open(dir)
   const action = actionOf(settings, state, joined !== undefined)
+  // A directory with metadata belongs to a cluster, even if this command takes it over only now.
+  const isNew = joined === undefined && action !== 'restore' && !existsSync(metaDirectory(dir))
+  const startFile =
+    settings.applyFile === undefined ? undefined : readStartFile(settings.applyFile, environment, isNew, warnings)
   const isFirstMember = action === 'init' || action === 'restore'
   const token = action === 'join' ? readToken(settings.tokenFile, environment) : undefined
-  const masterKey = isFirstMember ? readMasterKey(settings.masterKeyFile, environment) : undefined
+  const masterKeys = isFirstMember ? readMasterKeys(settings.masterKeyFile, environment) : []
   if (joined !== undefined) {
     await checkSameCluster(settings, environment)
     checkUnchanged(settings, joined.assignment, state)
@@ -161,5 +172,5 @@ export async function checkStart(values: ConfigValues): Promise<CheckedStart> {
   if (isMoving || isFirstMember) await checkReachable(layout.addresses)
   // A member needs a certificate for its new address before it can tell the cluster.
   const before = isMoving ? await Enrollment.open(dir, place) : joined
-  return { action, layout, state, before, disks, presets, token, masterKey, warnings }
+  return { action, layout, state, before, disks, presets, startFile, token, masterKeys, warnings }
 }

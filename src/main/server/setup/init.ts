@@ -10,7 +10,6 @@ import { existsSync, renameSync } from 'node:fs'
 import { rm, rmdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { writePrivate } from '../../../config/private-file.ts'
-import { masterKeyBytes } from '../../../config/secrets.ts'
 import { createAuthority } from '../../../drivers/tls/issue.ts'
 import type { Credentials } from '../../../model/access/security.ts'
 import { StoreError } from '../../../model/errors.ts'
@@ -22,6 +21,7 @@ import { checkEmpty } from '../checks/directories.ts'
 import type { CheckedStart } from '../checks/start.ts'
 import { joinOwnCluster, writeMasterKey } from './first-member.ts'
 import type { Setup } from './join.ts'
+import { masterKeyBytes } from '../../../model/access/key-ring.ts'
 
 const tokenName = 'join-token'
 /** What an interrupted attempt can leave in the data directory, besides the state that marks it as ours. */
@@ -68,7 +68,7 @@ async function createCluster(
 }
 
 export async function initCluster(
-  { state, disks, presets, masterKey }: CheckedStart,
+  { state, disks, presets, masterKeys }: CheckedStart,
   setup: Setup,
 ): Promise<Enrollment> {
   const { settings } = setup.layout
@@ -85,7 +85,7 @@ export async function initCluster(
     await remove(dir, leftovers)
     await state.update({ unfinished: 'init' })
     makeDirectory(join(dir, 'logs'))
-    return await createCluster(setup, { rootKey: presets.rootKey, masterKey })
+    return await createCluster(setup, { rootKey: presets.rootKey, masterKey: masterKeys[0] })
   } catch (error) {
     await setup.member.stop()
     await remove(dir, [...leftovers, serverStateName])

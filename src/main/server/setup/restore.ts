@@ -9,38 +9,31 @@ import { existsSync } from 'node:fs'
 import { readdir, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { showSeconds, showTime } from '../../../cli/format.ts'
-import { masterKeyVariable, readMasterKey } from '../../../config/secrets.ts'
+import { masterKeyVariable } from '../../../config/secrets.ts'
 import { changeNames } from '../../../drivers/fs/files.ts'
 import { addressOf } from '../../../model/enrollment/machines.ts'
 import { StoreError } from '../../../model/errors.ts'
 import { type RestoredFromDisks, restoreFromDisks } from '../../backups/restore-from-disks.ts'
 import { readAuthorityOffline } from '../../enrollment/stored-authority.ts'
-import { securityFiles } from '../../local/security-files.ts'
 import { makeDirectory } from '../../process/directories.ts'
 import { typedCommand } from '../../process/typed-command.ts'
 import type { CheckedStart } from '../checks/start.ts'
 import { metaDirectory } from '../child-arguments.ts'
-import { joinOwnCluster, writeMasterKey } from './first-member.ts'
+import { joinOwnCluster } from './first-member.ts'
 import type { Setup } from './join.ts'
 import { metaIdentityIn } from '../meta-member.ts'
+import { MachineFiles } from '../../enrollment/files.ts'
 
-function masterKeyOf(dir: string, given: Uint8Array | undefined): Uint8Array {
-  const path = securityFiles(dir).masterKey
-  const own = existsSync(path) ? readMasterKey(path, {}) : undefined
-  if (given !== undefined && own !== undefined && !Buffer.from(given).equals(own)) {
-    throw new StoreError(
-      'UNAUTHENTICATED',
-      `the given master key differs from ${path}: leave it out, or remove that file`,
-    )
-  }
-  const key = given ?? own
-  if (key !== undefined) return key
+/** The machine's own keys may be older than the backup, so given ones take their place. */
+function masterKeysOf(files: MachineFiles, given: readonly Uint8Array[]): readonly Uint8Array[] {
+  const own = files.readMasterKeys()
+  if (given.length + own.length > 0) return given.length > 0 ? given : own
   throw new StoreError('USAGE', `--restore needs the master key: give --master-key-file or ${masterKeyVariable}`)
 }
 
 async function restoreDirectory(
   { layout, request }: Setup,
-  masterKey: Uint8Array,
+  masterKeys: readonly Uint8Array[],
   { state, before }: CheckedStart,
 ): Promise<RestoredFromDisks> {
   const { dir, disks } = layout.settings
@@ -55,7 +48,7 @@ async function restoreDirectory(
   const id = `${request.name.slice(0, 56)}-${randomBytes(3).toString('hex')}`
   const listen = addressOf(layout.addresses.host, layout.addresses.port)
   const laterMembers = before?.assignment.members
-  const restored = await restoreFromDisks({ disks, masterKey, dataDir, id, listen, laterMembers })
+  const restored = await restoreFromDisks({ disks, masterKeys, dataDir, id, listen, laterMembers })
   await state.update({ unfinished: 'restore' })
   await changeNames(dir, () => rename(dataDir, target))
   return restored
@@ -69,19 +62,20 @@ export async function restoreCluster(
 ): Promise<{ readonly json: object; readonly text: string }> {
   const { dir, saved, backupMs } = setup.layout.settings
   const { state } = checked
-  const masterKey = masterKeyOf(dir, checked.masterKey)
+  const files = new MachineFiles(dir)
+  const masterKeys = masterKeysOf(files, checked.masterKeys)
   const isResumed = state.current.unfinished === 'restore' && (await metaIdentityIn(dir)) !== undefined
-  const restored = isResumed ? undefined : await restoreDirectory(setup, masterKey, checked)
+  const restored = isResumed ? undefined : await restoreDirectory(setup, masterKeys, checked)
   for (const line of restored?.warnings ?? []) warn(line)
   if ((restored?.ageMs ?? 0) > 2 * backupMs) {
     warn(
       'the backup is old: if another machine was a member more recently, restore there instead, before you start this one',
     )
   }
-  if (!existsSync(securityFiles(dir).masterKey)) await writeMasterKey(dir, masterKey)
+  for (const key of masterKeys) await files.addMasterKey(key)
   makeDirectory(join(dir, 'logs'))
   const metaId = (await metaIdentityIn(dir))?.node ?? ''
-  const authority = await readAuthorityOffline(metaDirectory(dir), masterKey)
+  const authority = await readAuthorityOffline(metaDirectory(dir), ...masterKeys)
   await joinOwnCluster(setup, { authority, metaId }, async () => undefined)
   await state.update({ options: saved, unfinished: undefined, refusal: undefined })
   const lines = [

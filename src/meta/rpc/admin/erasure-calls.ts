@@ -56,7 +56,7 @@ async function currentLeader(deps: HandlerDeps, caller: Caller): Promise<Leaders
  */
 async function findBucket(deps: HandlerDeps, name: string, suggests: boolean): Promise<ErasureBucket | undefined> {
   const { queries, points } = deps.machine
-  const bucket = (await queries.bucket(name))?.number
+  const bucket = points.bucket(name)?.number
   // The reserved bucket comes into being with its first use.
   if (bucket === undefined && name === volumesBucket) return undefined
   if (bucket === undefined) throw await bucketNotFound(queries, name, () => suggests)

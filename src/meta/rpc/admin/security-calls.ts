@@ -10,6 +10,7 @@ import { shortList } from '../../../model/short-list.ts'
 import { nameOf } from '../../../wire/checks.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import { checkQuorumSurvives } from '../../enrollment/revocation.ts'
+import { isPlainKey } from '../../identity/identify.ts'
 import { activeCallers, namesOf, type Overview } from '../../security/overview.ts'
 import type { Caller } from '../callers.ts'
 import type { HandlerDeps, MetaCalls } from '../deps.ts'
@@ -139,13 +140,15 @@ async function whyNotRequired(
 
 async function hasAdministrator({ env, machine: { points, queries } }: HandlerDeps): Promise<boolean> {
   const nowMs = env.clock.wallMs()
-  const isValid = (id: string): boolean => {
-    const expiresMs = points.accessKey(id)?.expiresMs
-    return expiresMs !== undefined && (expiresMs === 0 || expiresMs > nowMs)
-  }
+  const isValid = (id: string): boolean => isPlainKey(points, id, nowMs)
   const users = await queries.users('', accessLimits.usersMax)
   return users.some(({ name, record }) => {
-    const context = contextOf({ user: { name, number: record.number }, sourceIp: undefined, ...nativeTransport, nowMs })
+    const context = contextOf({
+      user: { name, number: record.number },
+      groups: record.groups,
+      ...nativeTransport,
+      nowMs,
+    })
     const request = { action: 'holdfast:ManageAccess', resource: clusterResource, context }
     return record.keys.some(isValid) && isAllowed(points.policiesOf(record), request)
   })

@@ -17,6 +17,7 @@ import type { ClusterSecurity } from '../../security/cluster-security.ts'
 import type { PeerStatus, Replicator, ReplicatorStatus } from '../../common/types.ts'
 import type { ClusterTime } from '../../time/cluster-time.ts'
 import { clockFindings } from '../../time/report.ts'
+import type { KeyRotation } from '../../keys/rotation.ts'
 
 export type ControlPart = Pick<
   holdfast.v1.StatusReply.$Properties,
@@ -42,6 +43,7 @@ export interface StatusSources {
   readonly control: { readonly current: Leadership | undefined }
   readonly security?: Pick<ClusterSecurity, 'findings'>
   readonly time?: ClusterTime
+  readonly rotation?: Pick<KeyRotation, 'notices'>
   readonly handover?: Pick<Handover, 'notices'>
 }
 
@@ -91,6 +93,7 @@ export function composeStatus(
       ...(members?.notices() ?? []),
       ...security.notices,
       ...(sources.machine.points ? masterKeyNotices(sources.machine.points) : []),
+      ...(sources.rotation?.notices() ?? []),
       ...(sources.handover?.notices() ?? []),
       ...clocks.notices.filter(({ code }) => !security.notices.some((one) => one.code === code)),
     ],

@@ -2,6 +2,7 @@
 
 import { everyone, parseBucketPolicy, writersOf } from '../../../core/auth/bucket-policy.ts'
 import { refuseIneffective } from '../../../core/auth/deny/ineffective.ts'
+import { needsVersionFour } from '../../../core/auth/policy.ts'
 import { noSettings, type SettingsChange, type StoredPolicy } from '../../../core/meta/schema/bucket-settings.ts'
 import type { Command } from '../../../core/meta/schema/commands.ts'
 import { asStoreError, StoreError } from '../../../model/errors.ts'
@@ -11,12 +12,13 @@ import { type BucketChange, documentNames, settingNames } from '../../../model/o
 import { checkOwner, parseBucketChange } from '../../../model/objects/check-settings.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import { userOf } from '../../access/principal.ts'
-import { masterKeyCheck } from '../../state/secrets.ts'
 import type { Caller } from '../callers.ts'
 import type { HandlerDeps, MetaCalls, Ticket } from '../deps.ts'
+import { requireVersion } from '../proposals.ts'
 import { proposeTo, requireLeader } from '../propose.ts'
 import { toCreateBucket } from '../requests.ts'
 import { bucketNotFound } from './suggest.ts'
+import { masterKeyCheck } from '../../../model/access/key-ring.ts'
 
 /** A policy that names more writers is counted as open to all, which bounds the records that one change writes. */
 const writersMax = 256
@@ -124,6 +126,7 @@ function toPolicy({ machine }: HandlerDeps, bucket: string, document: string): S
   try {
     const policy = parseBucketPolicy(bucket, document)
     refuseIneffective(policy, (user) => machine.points.user(user) !== undefined)
+    if (needsVersionFour(policy)) requireVersion(4, machine.cluster()?.version)
     const writers = writersOf(policy)
     return { document, isPublic: policy.isPublic, writers: writers.length > writersMax ? [everyone] : writers }
   } catch (error) {

@@ -1,6 +1,7 @@
 /** The calls that any authenticated client may make. */
 
 import { clusterActions } from '../../../model/access/actions.ts'
+import { limitsOf } from '../../access/principal.ts'
 import { writeDomainsOf } from '../../control/placement/place-chunks.ts'
 import type { HandlerDeps, MetaCalls } from '../deps.ts'
 import { requireLeader } from '../propose.ts'
@@ -33,6 +34,7 @@ export function createCallerCalls(deps: HandlerDeps): Pick<MetaCalls, 'findLeade
           : principal.kind === 'user'
             ? principal.name
             : '',
+      ...(principal.kind === 'user' && { groups: [...(principal.groups ?? [])], ...limitsOf(principal) }),
       mode: deps.env.security?.mode() ?? 'off',
       actions: Object.keys(clusterActions),
       clusterVersion: deps.machine.cluster()?.version ?? 0,

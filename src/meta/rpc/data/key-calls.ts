@@ -3,16 +3,27 @@
 import type { holdfast } from '../../../wire/messages.ts'
 import { withDataKey, wrapClusterKey } from '../../state/object-keys.ts'
 import type { HandlerDeps, MetaCalls } from '../deps.ts'
+import { keyRingOf } from '../../keys/ring.ts'
+import { rewrapInherited } from '../../keys/inherited.ts'
+import { isStoreError } from '../../../model/errors.ts'
 
-export function withObjectKeys({ env: { security } }: HandlerDeps, calls: MetaCalls): MetaCalls {
+export function withObjectKeys(deps: HandlerDeps, calls: MetaCalls): MetaCalls {
+  const { points } = deps.machine
+  const ring = keyRingOf(deps.env.security, points)
   const wrapKeys = (operations: readonly holdfast.v1.ObjectOperation[]): void => {
-    for (const { put, copy } of operations) wrapClusterKey(security, (put ?? copy)?.attributes?.encryption)
+    for (const { put, copy } of operations) wrapClusterKey(ring, (put ?? copy)?.attributes?.encryption)
   }
   return {
     ...calls,
     commit: async (request, ticket, caller) => {
       wrapKeys(request.operations)
-      return calls.commit(request, ticket, caller)
+      const committed = calls.commit(request, ticket, caller)
+      if (points.access().ring?.isRewrapping !== true) return committed
+      return committed.catch(async (error: unknown) => {
+        const isRefused = isStoreError(error) && error.code === 'OVERLOADED'
+        if (!isRefused || !(await rewrapInherited(deps, request.operations))) throw error
+        return calls.commit(request, ticket, caller)
+      })
     },
     checkCommit: async (request, ticket, caller) => {
       wrapKeys(request.operations)
@@ -22,7 +33,7 @@ export function withObjectKeys({ env: { security } }: HandlerDeps, calls: MetaCa
       const reply = await calls.openObject(request, ticket, caller)
       const { object } = reply
       if (object?.attributes && request.canDecrypt && !request.head) {
-        object.attributes = withDataKey(security, object.attributes)
+        object.attributes = withDataKey(ring, object.attributes)
       }
       return reply
     },

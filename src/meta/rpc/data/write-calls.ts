@@ -12,6 +12,7 @@ import { isStoreError, StoreError } from '../../../model/errors.ts'
 import { limits } from '../../../model/limits.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import { withNearVersion } from '../../replica/near-version.ts'
+import { withWriter, writerOf } from '../../usage/writer.ts'
 import type { Caller } from '../callers.ts'
 import { machineRefusal } from './commit-machines.ts'
 import {
@@ -55,7 +56,7 @@ export function createWriteCalls(deps: HandlerDeps): Pick<MetaCalls, 'stagePage'
       for (const { put } of request.operations.length > limits.commitObjectsMax ? [] : request.operations) {
         if (put?.imported && !put.part) await withNearVersion(deps.machine.queries, put, put.imported)
       }
-      const requested = withOptions(toCommit(request, env.clock.wallMs(), sumInto), request, caller)
+      const requested = withOptions(deps, toCommit(request, env.clock.wallMs(), sumInto), request, caller)
       const named = request.operations.map(({ put, copy }) => (put ?? copy)?.sourceIp ?? '')
       const command = withSourceIps(deps, requested, named, caller)
       const staged = stagedPut(command)
@@ -85,8 +86,17 @@ export function createWriteCalls(deps: HandlerDeps): Pick<MetaCalls, 'stagePage'
 }
 
 /** A commit that uses nothing of cluster version 3 stays the command that older members know. */
-function withOptions(command: Commit, { operations }: holdfast.v1.CommitRequest, caller: Caller): Commit {
-  const options = operations.map((operation) => toOptions(operation, caller))
+function withOptions(
+  deps: HandlerDeps,
+  command: Commit,
+  { operations }: holdfast.v1.CommitRequest,
+  caller: Caller,
+): Commit {
+  const options = operations.map((operation) => {
+    const given = toOptions(operation, caller)
+    const writer = writerOf(deps, (operation.put ?? operation.copy)?.attributes, caller)
+    return writer === undefined ? given : withWriter(given ?? {}, writer)
+  })
   if (options.every((one) => one === undefined)) return command
   return { ...command, kind: 'commitObjects', options: options.map((one) => one ?? {}) }
 }

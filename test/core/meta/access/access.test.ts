@@ -160,7 +160,10 @@ describe('access commands', () => {
       world.refused(body(count), 'QUOTA_EXCEEDED')
     }
     world.ok(addUser('ann'))
-    fill(accessLimits.keysOfUserMax - 1, (i) => ({ kind: 'createKey', user: 'ann', key: key(`key${i}`) }))
+    fill(7, (i) => ({ kind: 'createKey', user: 'ann', key: key(`early${i}`) }))
+    world.refused(addUser('ann@example.org'), 'INVALID_ARGUMENT')
+    world.ok({ kind: 'raiseVersion', version: 4 })
+    fill(accessLimits.keysOfUserMax - 8, (i) => ({ kind: 'createKey', user: 'ann', key: key(`key${i}`) }))
     fill(accessLimits.grantsOfUserMax, (i) => setGrant(['read'], `${i}`))
     world.ok(setGrant(['write'], '0'))
     fill(accessLimits.policiesMax, (i) => putPolicy(`p${i}`))
@@ -175,11 +178,10 @@ describe('access commands', () => {
       node: `old${i}`,
     }))
     world.map.set(nameOfKey(keys.revocations()), encode(revocationsRecord, revoked))
-    world.map.set(
-      nameOfKey(keys.access()),
-      encode(accessRecord, { ...accessDefault, users: accessLimits.usersMax - 1 }),
-    )
+    world.map.set(nameOfKey(keys.access()), encode(accessRecord, { ...accessDefault, users: 9_999 }))
     fill(1, (i) => addUser(`user${i}`))
+    world.ok({ kind: 'raiseVersion', version: 4 })
+    world.ok(addUser('one-more'))
     fill(1, (i) => ({ kind: 'revokeCertificate', role: 'gateway', node: `g${i}` }))
     world.ok({ kind: 'remove', node: 'n1', disk: 0 })
   })

@@ -88,7 +88,8 @@ export class Site extends Uploader {
 
   putting(key: string, content: number, attributes: StoredAttributes = {}, imported?: VersionImport): Body {
     const operations = [this.world.put(key, [this.world.acked(this.lease + this.#chunks++, [1, 2, 3])])]
-    const options = [{ attributes: { s3Etag: id(content), ...attributes }, imported }]
+    const writer = this.world.cluster().version < 4 ? undefined : 1 + (content % 3)
+    const options = [{ attributes: { s3Etag: id(content), writer, ...attributes }, imported }]
     return { kind: 'commitObjects', commitId: this.commitId(), lease: this.lease, operations, options }
   }
 

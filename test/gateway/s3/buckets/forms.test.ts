@@ -29,8 +29,8 @@ describe('S3 POST forms', () => {
     Buffer.from(JSON.stringify({ expiration: new Date(Date.now() + inMs), conditions })).toString('base64')
 
   /** Signs with SigV4. Without `conditions`, the policy demands exactly these fields. */
-  function signed(fields: Fields, conditions?: unknown[], inMs = 600_000): Fields {
-    const { accessKeyId, secretAccessKey } = kit.keys.main
+  function signed(fields: Fields, conditions?: unknown[], inMs = 600_000, by = kit.keys.main): Fields {
+    const { accessKeyId, secretAccessKey } = by
     const date = new Date().toISOString().replaceAll(/[-:]|\.\d+/g, '')
     const scope = [date.slice(0, 8), 'us-east-1', 's3', 'aws4_request']
     const claim = {
@@ -67,6 +67,13 @@ describe('S3 POST forms', () => {
     expect(object.head).to.deep.include({ contentType: 'image/png', metadata: { note: 'süß' }, tags: { 'a b': 'c+d' } })
     expect([object.head.encryption, object.head.checksum?.value]).to.deep.equal(['cluster', checksum])
     expect(file.equals(await object.bytes())).to.equal(true)
+  })
+
+  it('obey the request limit of their signer', async () => {
+    const key = await kit.store.access.users.add('limited', { policies: ['readwrite'] })
+    await kit.store.usage.setLimit('limited', 1)
+    const replies = await Promise.all([1, 2, 3].map(() => post(signed({ key: 'a' }, undefined, undefined, key))))
+    expect(replies.map(({ code }) => code)).to.include.members([undefined, 'SlowDown'])
   })
 
   it('accept SigV2, and an empty file', async () => {

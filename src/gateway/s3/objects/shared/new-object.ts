@@ -84,5 +84,5 @@ export async function authorizeNewObject(
     lock.legalHold !== undefined && 's3:PutObjectLegalHold',
   ]
   for (const action of further) if (action) await call.authorize({ action, context, effect })
-  return { tags, owner, acl, encryption, ...describedBy(headers), ...lock }
+  return { tags, owner, writer: call.user?.number, acl, encryption, ...describedBy(headers), ...lock }
 }

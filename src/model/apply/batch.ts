@@ -1,0 +1,32 @@
+/** What a batch may hold. A batch makes several admin calls in one Raft entry. */
+
+export const batchVersion = 4
+
+/** Bounds the time for which one entry occupies the state machine. */
+export const batchCallsMax = 4096
+
+/** Their handlers read the state through `points` and act only by proposing, so they can run on a draft. */
+export const batchCallNames = [
+  'createConfiguredBucket',
+  'configureBucket',
+  'setQuota',
+  'setErasure',
+  'clearErasure',
+  'putPolicy',
+  'deletePolicy',
+  'attachPolicy',
+  'setGrant',
+  'addUser',
+  'setUserDisabled',
+  'deleteUser',
+  'addKey',
+  'setKeyDisabled',
+  'revokeKey',
+  'setRequestLimit',
+  'createGroup',
+  'changeGroup',
+  'deleteGroup',
+  'putRole',
+  'deleteRole',
+] as const
+export type BatchCallName = (typeof batchCallNames)[number]

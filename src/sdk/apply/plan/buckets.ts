@@ -1,0 +1,123 @@
+/** Plans buckets, their settings and quotas. No plan deletes a bucket or an object. */
+
+import type { Field } from '../../../core/document/field.ts'
+import { quote } from '../../../model/names.ts'
+import {
+  type BucketChange,
+  type BucketConfig,
+  type LifecycleRule,
+  settingNames,
+} from '../../../model/objects/bucket-config.ts'
+import type { Observed } from '../observe.ts'
+import type { Quota, WantedBucket } from '../read/buckets.ts'
+import { type Differs, isSame, type Plan, policyValue } from './plan.ts'
+
+/** An empty `bucket` is the cluster. */
+export function planQuota(
+  plan: Plan,
+  differs: Differs,
+  { name: bucket, field, quota }: { name: string; field: Field; quota: Quota | null | undefined },
+  observed: Observed,
+): void {
+  if (!differs('quota', observed.quotas.get(bucket), quota)) return
+  plan.call(field.near('quota'), 'setQuota', { bucket, bytesMax: quota?.bytes ?? 0, objectsMax: quota?.objects ?? 0 })
+}
+
+/** The settings of the file, with the parts that only the cluster knows. */
+function completed({ settings, field }: WantedBucket, before: BucketConfig, { grantees }: Observed): BucketChange {
+  const { acl, feed } = settings
+  // The default limits could be lower than those in force, and would then discard changes.
+  const kept = (option: string): BucketConfig['feed'] =>
+    field.near('feed').at(option) === undefined ? before.feed : undefined
+  return {
+    ...settings,
+    ...(acl && {
+      acl: acl.map(({ grantee, permission }) => ({
+        grantee: typeof grantee === 'string' ? grantee : (grantees.get(grantee.name) ?? grantee),
+        permission,
+      })),
+    }),
+    ...(feed && {
+      feed: { maxAgeMs: (kept('maxAge') ?? feed).maxAgeMs, maxChanges: (kept('maxChanges') ?? feed).maxChanges },
+    }),
+  }
+}
+
+/** As it is compared and shown. A grant to a removed user does not pass to a new one of the same name. */
+function comparable(
+  config: BucketChange,
+  isRemoved: (name: string, number: number) => boolean,
+): Record<string, unknown> {
+  const acl =
+    config.acl &&
+    config.acl.map(({ grantee, permission }) =>
+      typeof grantee === 'string'
+        ? { group: grantee, permission }
+        : { user: grantee.name, permission, ...(isRemoved(grantee.name, grantee.number) && { removed: true }) },
+    )
+  return { ...config, acl, policy: policyValue(config.policy) }
+}
+
+function deletionsOf(rule: LifecycleRule, isVersioned: boolean): string[] {
+  const { prefix, tags = {}, sizeAbove, sizeBelow } = rule.filter
+  const isNarrowed = Object.keys(tags).length > 0 || (sizeAbove ?? sizeBelow) !== undefined
+  const objects = `${isNarrowed ? 'matching' : 'all'} objects${prefix ? ` under ${quote(prefix)}` : ''}`
+  const after = (days: number): string => `after ${days} ${days === 1 ? 'day' : 'days'}`
+  const deletes = isVersioned ? 'deletes' : 'permanently deletes'
+  const effects = [
+    rule.expireDays !== undefined && `${deletes} ${objects} ${after(rule.expireDays)}`,
+    rule.expireAtMs !== undefined && `${deletes} ${objects} from its date on`,
+    rule.noncurrentDays !== undefined &&
+      `permanently deletes older versions of ${objects} ${after(rule.noncurrentDays)}`,
+  ]
+  return effects.filter((effect) => effect !== false).map((effect) => `rule ${quote(rule.id)} ${effect}`)
+}
+
+function warnOfLosses(plan: Plan, field: Field, before: BucketConfig, change: BucketChange): void {
+  const { versioning, lifecycle } = { ...before, ...change }
+  const isSuspended = change.versioning === 'Suspended'
+  for (const rule of lifecycle ?? []) {
+    const isKnown =
+      !isSuspended &&
+      isSame(
+        rule,
+        before.lifecycle?.find(({ id }) => id === rule.id),
+      )
+    if (rule.enabled && !isKnown) plan.warn(field.near('lifecycle'), deletionsOf(rule, versioning === 'Enabled'))
+  }
+  if (change.objectLock && !before.objectLock)
+    plan.warn(field.near('objectLock'), ['object lock can never be turned off again'])
+  if (change.feed === null) plan.warn(field.near('feed'), ['turning the feed off discards its recorded changes'])
+}
+
+export function planBucket(plan: Plan, wanted: WantedBucket, observed: Observed, commitId: string): void {
+  const { name, field, erasure } = wanted
+  const found = observed.buckets.get(name)
+  const before = found?.config ?? {}
+  const settings = completed(wanted, before, observed)
+  const hidden = found?.hidden?.find((setting) => settings[setting] !== undefined)
+  if (hidden !== undefined) field.near(hidden).fail('you may not read this setting', 'PERMISSION_DENIED')
+  const differs = plan.change(found === undefined ? 'create' : 'update', 'bucket', name)
+  const old = comparable(
+    before,
+    (user, number) => observed.grantees.has(user) && observed.grantees.get(user)?.number !== number,
+  )
+  const next = comparable(settings, () => false)
+  const changed = settingNames.filter((setting) => differs(setting, old[setting], next[setting]))
+  const change: BucketChange = Object.fromEntries(changed.map((setting) => [setting, settings[setting]]))
+  const place = changed.length === 1 ? field.near(changed[0] ?? '') : field
+  if (found === undefined) {
+    // `ownership: none` keeps the cluster's default away.
+    plan.call(field, 'createConfiguredBucket', {
+      name,
+      commitId,
+      config: JSON.stringify({ ...change, ownership: settings.ownership }),
+    })
+  } else if (changed.length > 0) plan.call(place, 'configureBucket', { name, change: JSON.stringify(change) })
+  if (change.policy) plan.warn(field.near('policy'), wanted.policyWarnings)
+  warnOfLosses(plan, field, before, change)
+  planQuota(plan, differs, wanted, observed)
+  if (!differs('erasure', observed.erasure.get(name), erasure)) return
+  if (erasure) plan.call(field.near('erasure'), 'setErasure', { bucket: name, ...erasure })
+  else plan.call(field.near('erasure'), 'clearErasure', { name })
+}

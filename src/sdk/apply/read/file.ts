@@ -1,0 +1,85 @@
+/** Reads what a file asks for, and makes every check that needs no cluster. */
+
+import { Field } from '../../../core/document/field.ts'
+import { StoreError } from '../../../model/errors.ts'
+import type { ApplyFile } from '../types.ts'
+import {
+  type AccessContext,
+  type AccessKind,
+  checkName,
+  readGroup,
+  readPolicy,
+  readRole,
+  readUser,
+  type WantedPolicy,
+  type WantedRights,
+  type WantedRole,
+  type WantedUser,
+} from './access.ts'
+import { type Quota, readBucket, readQuota, type WantedBucket } from './buckets.ts'
+import { listOf, membersOf, unlessOff } from './values.ts'
+
+export interface Wanted extends Pick<AccessContext, 'removed'> {
+  readonly field: Field
+  /** Of the cluster. */
+  readonly quota: Quota | null | undefined
+  readonly buckets: readonly WantedBucket[]
+  readonly policies: readonly WantedPolicy[]
+  readonly groups: readonly WantedRights[]
+  readonly users: readonly WantedUser[]
+  readonly roles: readonly WantedRole[]
+}
+
+const sections = ['quota', 'buckets', 'policies', 'groups', 'users', 'roles', 'remove'] as const
+
+function readRemoved(field: Field | undefined): AccessContext['removed'] {
+  field?.at('buckets')?.fail('apply never removes a bucket: use "holdfast rb"')
+  const { users, keys, groups, roles, policies } = membersOf(field, ['users', 'keys', 'groups', 'roles', 'policies'])
+  const read = (kind: AccessKind, list: Field | undefined): Map<string, Field> => {
+    const items = list === undefined || list.value === null ? [] : listOf(list)
+    for (const item of items) checkName(kind, item.text(), item)
+    return new Map(items.map((item) => [item.text(), item]))
+  }
+  return {
+    user: read('user', users),
+    key: read('key', keys),
+    group: read('group', groups),
+    role: read('role', roles),
+    policy: read('policy', policies),
+  }
+}
+
+/** Throws INVALID_ARGUMENT, with the place in the file. */
+export function readWanted(file: ApplyFile): Wanted {
+  if (typeof (file as Partial<ApplyFile> | undefined)?.locate !== 'function') {
+    throw new StoreError('INVALID_ARGUMENT', 'apply takes the result of readApplyFile or parseApplyFile')
+  }
+  const field = new Field(file.content, file.locate)
+  // As in Docker Compose, these hold anchors.
+  const extensions = field
+    .entries()
+    .map(([name]) => name)
+    .filter((name): name is `x-${string}` => name.startsWith('x-'))
+  const given = field.members([...sections, ...extensions])
+  const context = { resolve: file.resolve, removed: readRemoved(given.remove) }
+  const each = <T>(section: Field | undefined, read: (name: string, one: Field, context: AccessContext) => T): T[] =>
+    section === undefined || section.value === null
+      ? []
+      : section.entries().map(([name, one]) => read(name, one, context))
+  const wanted = {
+    field,
+    removed: context.removed,
+    quota: unlessOff(given.quota, readQuota),
+    buckets: each(given.buckets, readBucket),
+    policies: each(given.policies, readPolicy),
+    groups: each(given.groups, readGroup),
+    users: each(given.users, readUser),
+    roles: each(given.roles, readRole),
+  }
+  const ids = new Set<string>()
+  for (const key of wanted.users.flatMap(({ keys }) => keys)) {
+    if (ids.has(key.name)) key.field.fail(`access key ${key.name} appears twice`)
+    ids.add(key.name)
+  }
+  return wanted
+}

@@ -1,0 +1,119 @@
+/** The My keys view, and the parts that it shares with the Access view. */
+
+import type { VNode } from 'preact'
+import { useContext } from 'preact/hooks'
+import { showName, showTime } from '../../cli/format.ts'
+import type { Warned } from '../../console/protocol.ts'
+import type { KeyEntry, NewKey } from '../../sdk/api/access-types.ts'
+import { change, postJson, useQuery } from '../api.ts'
+import { Panel, Pending } from '../labels.tsx'
+import { SessionContext } from '../session.ts'
+import { Action, Field, type Step, useReload, type Values } from './forms.tsx'
+import { Warnings } from './policies.tsx'
+
+/** The secret lives in the dialog's state, and is gone when the dialog closes. */
+export async function createKey(path: string, values: Values): Promise<Step> {
+  const { accessKeyId, secretAccessKey, warnings = [] } = await postJson<NewKey & Warned>(path, values)
+  return {
+    children: (
+      <>
+        <p>Copy the secret key now. It is not shown again.</p>
+        <dl class="secret">
+          <dt>Access key</dt>
+          <dd>
+            <code>{accessKeyId}</code>
+          </dd>
+          <dt>Secret key</dt>
+          <dd>
+            <code>{secretAccessKey}</code>
+          </dd>
+        </dl>
+        <Warnings lines={warnings} />
+      </>
+    ),
+  }
+}
+
+export function KeySummary({ entry }: { readonly entry: KeyEntry }): VNode {
+  const { accessKeyId, label, createdMs, expiresMs, policy, disabled } = entry
+  return (
+    <>
+      <code>{accessKeyId}</code> {label !== undefined && showName(label)}
+      <br />
+      <span class="note">
+        created {showTime(createdMs)} UTC
+        {expiresMs !== null && `, ${expiresMs > Date.now() ? 'expires' : 'expired'} ${showTime(expiresMs)} UTC`}
+        {policy !== undefined && ', narrowed by a policy'}
+        {disabled === true && ', disabled'}
+      </span>
+    </>
+  )
+}
+
+interface RevokeProps {
+  readonly path: string
+  readonly accessKeyId: string
+  readonly reload: () => void
+}
+
+export function RevokeKey({ path, accessKeyId, reload }: RevokeProps): VNode {
+  return (
+    <Action
+      label="Revoke"
+      title={`Revoke ${accessKeyId}`}
+      danger
+      run={() => change(path, { accessKeyId })}
+      onClose={reload}
+    >
+      <p>
+        The key stops working within 5 seconds, also in console sessions and running transfers. So do the keys that its
+        user made with it.
+      </p>
+    </Action>
+  )
+}
+
+export function OwnKeys(): VNode {
+  const [version, reload] = useReload()
+  const { value, error } = useQuery<readonly KeyEntry[]>('/api/own-keys', version)
+  const mustExpire = useContext(SessionContext).displayName !== undefined
+  const hint = `For example 12h or 30d. ${mustExpire ? 'At most 90 days.' : 'Empty: with the key of this login.'}`
+  return (
+    <>
+      <h1 tabIndex={-1}>My keys</h1>
+      <Pending value={value} error={error} />
+      {value !== undefined && (
+        <div class="panels">
+          <Panel title="Access keys" wide>
+            <p class="note">A key gives S3 tools and the command line your rights, or fewer.</p>
+            <ul class="items">
+              {value.map((entry) => (
+                <li key={entry.accessKeyId}>
+                  <span>
+                    <KeySummary entry={entry} />
+                  </span>
+                  <RevokeKey path="/api/own-key/revoke" accessKeyId={entry.accessKeyId} reload={reload} />
+                </li>
+              ))}
+            </ul>
+            <div class="pages">
+              <Action
+                label="Create key"
+                submit="Create"
+                run={(values) => createKey('/api/own-key/add', values)}
+                onClose={reload}
+              >
+                <Field label="Label" name="label" hint="What the key is for." />
+                <Field label="Key expires after" name="expires" initial="30d" hint={hint} required={mustExpire} />
+                <label class="field">
+                  Policy that narrows the key (optional)
+                  <textarea name="document" rows={6} spellcheck={false} />
+                </label>
+              </Action>
+            </div>
+          </Panel>
+        </div>
+      )}
+    </>
+  )
+}

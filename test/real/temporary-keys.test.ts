@@ -1,0 +1,83 @@
+/** Temporary and imported keys in a secure cluster, on every route. */
+
+import * as crypto from 'node:crypto'
+import { readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect } from 'chai'
+import { presignUrl } from '../../src/core/s3/signature/presign.ts'
+import { allow } from '../core/auth/kit.ts'
+import { SecureSite, type SiteUser, verdictOf } from '../support/permissions/site.ts'
+import { until } from '../support/processes.ts'
+
+function postForm(user: SiteUser, bucket: string): Promise<string> {
+  const { accessKeyId, secretAccessKey, sessionToken = '' } = user.key
+  const fields = { key: 'form', 'x-amz-security-token': sessionToken }
+  const conditions = Object.entries({ bucket, ...fields }).map(([name, value]) => ({ [name]: value }))
+  const policy = btoa(JSON.stringify({ expiration: new Date(Date.now() + 60_000).toISOString(), conditions }))
+  const signature = crypto.createHmac('sha1', secretAccessKey).update(policy).digest('base64')
+  const parts = Object.entries({ ...fields, AWSAccessKeyId: accessKeyId, policy, signature, file: 'x' }).map(
+    ([name, value]) =>
+      `--b\r\nContent-Disposition: form-data; name="${name}"${name === 'file' ? '; filename="f"' : ''}\r\n\r\n${value}\r\n`,
+  )
+  return user.unsigned(
+    'POST',
+    `/${bucket}`,
+    { 'content-type': 'multipart/form-data; boundary=b' },
+    `${parts.join('')}--b--\r\n`,
+  )
+}
+
+function onEveryRoute(user: SiteUser, bucket: string): Promise<string[]> {
+  const { endpoint, key: credentials } = user
+  const url = presignUrl(crypto, { endpoint, bucket, key: 'k', credentials, nowMs: Date.now(), expiresSeconds: 86_400 })
+  const calls = [
+    user.s3('GET', `/${bucket}/k`),
+    user.unsigned('GET', url.slice(endpoint.length)),
+    postForm(user, bucket),
+    user.objects('stat', { bucket, key: 'k' }),
+    user.store.get(bucket, 'k'),
+    user.store.put(bucket, 'new', Buffer.from('content')),
+  ]
+  return Promise.all(calls.map(verdictOf))
+}
+
+describe('real processes: temporary keys', () => {
+  let site: SecureSite
+  before(async () => {
+    site = new SecureSite()
+    await site.start()
+  })
+  after(() => site.stop())
+
+  it("narrows an owner's imported key on every route, and ends with it within 5 s (identity rule 4)", async () => {
+    const credentials = { accessKeyId: 'ann+s3@example.org', secretAccessKey: 'minio123' }
+    await site.admin.access.groups.add('dev', { policies: ['ownbuckets'] })
+    await site.admin.access.users.add('ann', { groups: ['dev'], credentials, allowShortSecret: true })
+    const ann = await site.as(credentials)
+    for (const path of ['/inside', '/inside/k', '/outside', '/outside/k']) await ann.s3('PUT', path)
+    const policy = { Statement: allow('s3:*', 'inside/*', { Sid: 'x'.repeat(1_900) }) }
+    const session = await site.as(await ann.store.access.assumeRole({ policy, sessionName: 'job' }))
+    expect(await onEveryRoute(ann, 'outside')).to.deep.equal(Array(6).fill('allowed'))
+    expect(await onEveryRoute(session, 'outside')).to.deep.equal(Array(6).fill('denied'))
+    expect(await onEveryRoute(session, 'inside')).to.deep.equal(Array(6).fill('allowed'))
+    expect(await session.s3('GET', '/'))
+      .to.contain('inside')
+      .and.not.contain('outside')
+
+    await site.admin.access.keys.revoke(credentials.accessKeyId)
+    const revokedMs = performance.now()
+    await until('the session has ended', async () => !(await onEveryRoute(session, 'inside')).includes('allowed'))
+    expect(performance.now() - revokedMs).to.be.below(5_000)
+    for (const verdict of (await onEveryRoute(session, 'inside')).slice(0, 3))
+      expect(verdict).to.match(/^400 .*InvalidToken/s)
+
+    const files = readdirSync(site.dir, { recursive: true, encoding: 'utf8' }).filter((name) =>
+      /[a-z]\d*\.log$/.test(name),
+    )
+    const logs = (): string => files.map((name) => readFileSync(join(site.dir, name), 'utf8')).join('')
+    await until('a denial is audited', () =>
+      logs().includes('"parent":"ann+s3@example.org","session":"job","scoped":true'),
+    )
+    expect(logs()).to.not.contain(session.key.sessionToken)
+  })
+})

@@ -8,6 +8,7 @@ const compaction: Finder = { by: 'test', file: 'test/storage/engine/space/compac
 const secondLooks: Finder = { by: 'test', file: 'test/storage/engine/scrub/quarantine-recheck.test.js' }
 const lostIndex: Finder = { by: 'test', file: 'test/storage/engine/space/compaction-failures.test.js' }
 const buffered: Finder = { by: 'test', file: 'test/storage/engine/index/buffered-records.test.js' }
+const killed: Finder = { by: 'test', file: 'test/storage/engine/recovery/killed.test.js' }
 const early: Finder = { by: 'test', file: 'test/storage/engine/log/early-writes.test.js' }
 
 export const engine: readonly Mutant[] = [
@@ -32,6 +33,10 @@ export const engine: readonly Mutant[] = [
   mutant('engine: a checkpoint omits buffered records', 'storage/engine/index/chunk-index.js', buffered, [
     'await this.#records.write([])',
     'void this.#records',
+  ]),
+  mutant('engine: replay ignores the noted position', 'storage/engine/index/state.js', killed, [
+    'synced ?? books.indexed',
+    'books.indexed',
   ]),
   mutant('engine: groups do not say up to where the log is synced', 'storage/engine/log/writer.js', crashes, [
     'watermark: this.#synced',

@@ -10,10 +10,19 @@ export interface Files {
   write(name: string, bytes: Uint8Array): Promise<void>
   /** Writes in place and fsyncs (fdatasync) the file. */
   overwrite(name: string, bytes: Uint8Array): Promise<void>
+  /** Opens an existing file for notes. Absent if unsupported. */
+  openNote?(name: string): Promise<NoteFile>
   remove(name: string): Promise<void>
   list(): Promise<string[]>
   /** Bytes that may still be written to the filesystem of this directory. */
   freeBytes(): Promise<number>
+}
+
+/** A small file whose content survives the end of the process. A power failure may leave any mix of its versions. */
+export interface NoteFile {
+  /** Overwrites the start of the file before it returns, without a sync. False if that failed or would be slow. */
+  write(bytes: Uint8Array): boolean
+  close(): Promise<void>
 }
 
 /** A position in a disk's log. */

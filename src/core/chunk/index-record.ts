@@ -114,8 +114,8 @@ export function decodeExtentRecord(sequence: number, value: Uint8Array, sum: Sum
   return unseal(extentSchema, indexKeys.extent(sequence), value, sum)?.liveBytes
 }
 
-/** Written with each batch: the log was synced up to this position, whatever the next start finds there. */
-export function indexedChange({ extent, offset }: Position, sum: Sum): IndexChange {
+/** Says that the log was synced up to this position, whatever the next start finds there. */
+export function indexedChange({ extent, offset }: Position, sum: Sum): Extract<IndexChange, { type: 'put' }> {
   const key = indexKeys.indexed()
   return { type: 'put', key, value: seal(indexedSchema, key, { version, extent, offset }, sum) }
 }

@@ -9,6 +9,7 @@ import { dirname, join, resolve } from 'node:path'
 import { StoreError } from '../../model/errors.ts'
 import type { Files } from '../../ports/files.ts'
 import { filesystemSpace } from './filesystem-space.ts'
+import { openNoteFile } from './note-file.ts'
 
 const temporarySuffix = '.tmp'
 
@@ -149,6 +150,7 @@ export function createFiles(directory: string): Files {
           await syncDirectory(directory)
         }
       }),
+    openNote: (name) => guard(`open ${join(directory, name)}`, () => openNoteFile(join(directory, name))),
     remove: (name) =>
       guard(`remove ${join(directory, name)}`, async () => {
         await rm(join(directory, name), { force: true })

@@ -82,6 +82,15 @@ export class SimFilesDisk {
       read: async (name) => this.#files.get(name)?.slice(),
       write: async (name, bytes) => await put(name, bytes, true),
       overwrite: async (name, bytes) => await put(name, bytes, false),
+      // A note survives every crash here, which is the outcome that claims the most.
+      openNote: async (name) => ({
+        write: (bytes) => {
+          if (!this.#files.has(name)) return false
+          this.#files.set(name, bytes.slice())
+          return true
+        },
+        close: async () => {},
+      }),
       remove: async (name) => {
         await this.#device.work('sync', host, `remove ${name}`)
         this.#files.delete(name)

@@ -36,7 +36,8 @@ import { compactionDefaults, Compactor } from './space/compactor.ts'
 import { placeUnknown } from './scrub/damaged-records.ts'
 import { WriteBudget } from './space/write-budget.ts'
 import { adoptIdentity } from './recovery/identity-file.ts'
-import { markCleanShutdown, forgetRebuild, readMark } from './index/state.ts'
+import { removeOpenMarker } from './index/open-marker.ts'
+import { forgetRebuild, readMark } from './index/state.ts'
 import { hasRoomForCopies, optionalCopiesVersion } from './index/small-copies.ts'
 import { KeyedLocks } from './keyed-locks.ts'
 import type { LogItem } from './log/group-layout.ts'
@@ -502,7 +503,7 @@ export class Disk implements DiskEngine {
     await table.close()
     await this.#parts.guard.marked
     await index.close()
-    if (this.#gate.refusal === undefined) await markCleanShutdown(this.#deps.files).catch(() => undefined)
+    if (this.#gate.refusal === undefined) await removeOpenMarker(this.#deps.files).catch(() => undefined)
     // Queued reads now find that the disk is closed.
     release()
   }

@@ -456,6 +456,13 @@ export class DiskJournal {
       read: async (name) => this.#live.files.get(name)?.slice(),
       write: (name, bytes) => this.#change({ kind: 'file', name, bytes: bytes.slice() }),
       overwrite: () => Promise.reject(new Error('the disk engine overwrites no file')),
+      openNote: async (name) => ({
+        write: (bytes) => {
+          this.#begin([{ kind: 'file', name, bytes: bytes.slice() }]).end(false)
+          return true
+        },
+        close: async () => undefined,
+      }),
       remove: (name) => this.#change({ kind: 'file', name, bytes: undefined }),
       list: async () => [...this.#live.files.keys()].sort(),
       freeBytes: async () => this.#free(),

@@ -5,7 +5,7 @@
 
 import { StoreError } from '../../../src/model/errors.ts'
 import type { ExtentFile, ExtentFiles, FileRange } from '../../../src/ports/extents.ts'
-import type { Files } from '../../../src/ports/files.ts'
+import type { Files, NoteFile } from '../../../src/ports/files.ts'
 import { FaultPlan } from '../disk/fault-plan.ts'
 
 const sector = 4096
@@ -236,6 +236,7 @@ function memoryFile(number: number, blocks: Blocks, faults: FaultPlan): ExtentFi
 /** Small files: atomic and durable when the call resolves. */
 export class MemoryFiles implements Files {
   readonly contents = new Map<string, Uint8Array>()
+  acceptsNotes = true
   faults: FaultPlan
 
   constructor(faults: FaultPlan = new FaultPlan()) {
@@ -253,6 +254,16 @@ export class MemoryFiles implements Files {
 
   overwrite(name: string, bytes: Uint8Array): Promise<void> {
     return this.write(name, bytes)
+  }
+
+  openNote(name: string): Promise<NoteFile> {
+    const { faults } = this
+    const write = (bytes: Uint8Array): boolean => {
+      if (faults.stopped || !this.acceptsNotes) return false
+      this.contents.set(name, bytes.slice())
+      return true
+    }
+    return Promise.resolve({ write, close: () => Promise.resolve() })
   }
 
   remove(name: string): Promise<void> {

@@ -72,8 +72,8 @@ async function fill(disk: DiskEngine, from: number, to: number): Promise<void> {
 
 /**
  * Creates the store in three runs, so that the index has several tables. With `crash`, the last run ends uncleanly and
- * the next start must replay the log. By default the index knows the last group, in which rot would otherwise count as
- * a torn write (docs/RULES.md, rule 7).
+ * the next start must replay the log. By default the index has the records of the last group, so rot in its header
+ * hides no chunk.
  */
 export async function makeStore(directory: string, stop: 'clean' | 'crash', indexBufferBytes = 0): Promise<void> {
   const live = `${directory}-live`

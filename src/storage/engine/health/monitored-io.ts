@@ -12,7 +12,7 @@ import { ChurnSet } from '../../../base/churn-map.ts'
 import { type IoKind, ioErrorClass } from '../../../core/health/disk.ts'
 import type { Clock, Timer } from '../../../ports/clock.ts'
 import type { ExtentFile, ExtentFiles } from '../../../ports/extents.ts'
-import type { Files } from '../../../ports/files.ts'
+import type { Files, NoteFile } from '../../../ports/files.ts'
 import type { Kv, KvCheckOptions, KvEntry, KvFactory, KvRange } from '../../../ports/kv.ts'
 import type { DiskDeps, DiskGate } from '../types.ts'
 
@@ -379,7 +379,17 @@ export function monitorExtents(files: ExtentFiles, watch: IoMonitor): ExtentFile
 export function monitorFiles(files: Files, watch: IoMonitor): Files {
   const run = <T>(name: string, io: () => Promise<T>): Promise<T> =>
     watch.run({ kind: 'lookup', place: name, quiet: true }, io)
+  const openNote = files.openNote?.bind(files)
+  // Its writes are not monitored: they end before they return, and each follows a sync that has just succeeded.
+  const wrap = (name: string, note: NoteFile): NoteFile => ({
+    write: (bytes) => note.write(bytes),
+    close: async () => {
+      const closing = note.close().catch(() => undefined)
+      if (!watch.hung) await watch.outlast({ kind: 'lookup', place: name, quiet: true }, closing).catch(() => undefined)
+    },
+  })
   return {
+    ...(openNote === undefined ? {} : { openNote: async (name) => wrap(name, await run(name, () => openNote(name))) }),
     read: (name) => run(name, () => files.read(name)),
     write: (name, bytes) => run(name, () => files.write(name, bytes)),
     overwrite: (name, bytes) => run(name, () => files.overwrite(name, bytes)),

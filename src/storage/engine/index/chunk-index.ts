@@ -29,6 +29,7 @@ import type { ChunkId } from '../../../model/ids.ts'
 import type { Kv, KvOperation } from '../../../ports/kv.ts'
 import { BufferedRecords } from './buffered-records.ts'
 import { IndexCache } from './cache.ts'
+import type { SyncedNote } from './open-marker.ts'
 import type { Recount } from './space-accounting.ts'
 
 /** Limit on remembered ids with quarantined bytes. */
@@ -50,6 +51,7 @@ export class ChunkIndex {
   readonly #kv: Kv
   readonly #records: BufferedRecords
   readonly #sum: Sum
+  readonly #note: SyncedNote | undefined
   readonly #cache = new IndexCache()
   /** Approximate size of the changes since the last checkpoint, which LevelDB rewrites when it opens. */
   unflushedBytes = 0
@@ -58,7 +60,9 @@ export class ChunkIndex {
   /** Resolves to false if reading failed. Each id is then looked up. */
   #quarantinesRead: Promise<boolean> | undefined
 
-  constructor(kv: Kv, sum: Sum) {
+  /** Without `note`, nothing is buffered. */
+  constructor(kv: Kv, sum: Sum, note?: SyncedNote) {
+    this.#note = note
     this.#kv = kv
     this.#records = new BufferedRecords(kv)
     this.#sum = sum
@@ -230,11 +234,16 @@ export class ChunkIndex {
     return this.#records
   }
 
-  /** Adds the records of new chunks without a write. The next `apply` or checkpoint writes them. */
-  buffer(changes: readonly IndexChange[]): void {
+  /**
+   * Adds the records of new chunks without a write. The next `apply` or checkpoint writes them. Does nothing and returns
+   * false if `synced` cannot be noted: after a kill, damage to these chunks would then pass for a torn write.
+   */
+  tryBuffer(changes: readonly IndexChange[], synced: Position): boolean {
+    if (this.#note?.write(synced) !== true) return false
     this.#changing(changes)
     for (const change of changes) this.#records.add(change)
     this.#cache.changed(changes)
+    return true
   }
 
   #changing(changes: readonly IndexChange[]): void {
@@ -352,7 +361,7 @@ export class ChunkIndex {
     return this.#kv.batch([{ type: 'put', key: indexKeys.scrubCursor(), value }], { sync: false })
   }
 
-  close(): Promise<void> {
-    return this.#kv.close()
+  async close(): Promise<void> {
+    await Promise.all([this.#note?.close(), this.#kv.close()])
   }
 }

@@ -16,7 +16,7 @@
 import { Mutex } from '../../../base/async/mutex.ts'
 import { fromUtf8, utf8 } from '../../../base/bytes.ts'
 import type { Checkpoint } from '../../../core/chunk/index-record.ts'
-import type { Position } from '../../../core/chunk/position.ts'
+import { laterOf, type Position } from '../../../core/chunk/position.ts'
 import type { Sum } from '../../../core/chunk/sums.ts'
 import { ioErrorClass } from '../../../core/health/disk.ts'
 import { isStoreError, StoreError } from '../../../model/errors.ts'
@@ -24,13 +24,13 @@ import type { Files } from '../../../ports/files.ts'
 import type { Kv, KvEntry, KvFactory, KvRange } from '../../../ports/kv.ts'
 import { ballastBytesMax, shrinkBallast, removeFreeExtent, makeIndexRoom } from '../space/ballast.ts'
 import { ChunkIndex } from './chunk-index.ts'
+import { openSyncedNote, readOpenMarker, removeOpenMarker, writeOpenMarker } from './open-marker.ts'
 import type { DiskDeps } from '../types.ts'
 
 export const indexName = 'index'
 /** The intact old index, kept during a manual rebuild. */
 const keptName = 'index.kept'
 const markName = 'index-rebuild'
-const openName = 'index-open'
 
 /** Stored in the marker of a manual rebuild and compared on reading. Do not reword. */
 const keptReason = 'it was asked for, and the old one is kept until then'
@@ -40,7 +40,7 @@ export interface IndexState {
   /** Undefined for a new disk or a lost index. */
   readonly checkpoint: Checkpoint | undefined
   readonly live: Map<number, number>
-  /** A position up to which the log is known to be indexed. */
+  /** A position up to which the log is known to be synced. */
   readonly indexed: Position
   /** The index was lost: it is empty, and is to be filled from the log. */
   readonly rebuilt: boolean
@@ -118,16 +118,6 @@ export async function damageOfIndex({ kv }: DiskDeps, whole: boolean): Promise<s
 /** Meta has registered the disk. */
 export function forgetRebuild(files: Files): Promise<void> {
   return files.remove(markName)
-}
-
-/** Consecutive unclean shutdowns since the last full check. */
-async function crashesOf(files: Files): Promise<number> {
-  const bytes = await files.read(openName)
-  return bytes === undefined ? 0 : 1 + (Number.parseInt(fromUtf8(bytes) ?? '', 10) || 0)
-}
-
-export function markCleanShutdown(files: Files): Promise<void> {
-  return files.remove(openName)
 }
 
 /** Wraps a store. CORRUPT errors go to `onDamage`, and the caller gets the error that it returns. */
@@ -255,32 +245,46 @@ export async function loadIndex(
   const mark = await readMark(deps.files)
   // The last process may have ended before dropping it.
   if (mark?.state === 'done') await dropKept(deps.kv)
-  const crashes = await crashesOf(deps.files)
-  const whole = crashes > 1
+  const left = await readOpenMarker(deps.files, sum)
+  const { synced } = left
+  const whole = left.crashes > 1
+  const crashes = whole ? 0 : left.crashes
   let reason = distrust ?? (mark?.state === 'wanted' ? mark.reason : await damageOfIndex(deps, whole))
   const opened = await tryOpen(deps, path, sum, reason !== undefined)
-  // A full disk must open even without this file.
-  await deps.files.write(openName, utf8(`${whole ? 0 : crashes}\n`)).catch(() => undefined)
+  // The position stays, because this process too may be killed before its first checkpoint.
+  await writeOpenMarker(deps.files, { crashes, synced }, sum)
   const guard = new IndexGuard()
+  const indexOver = async (kv: Kv): Promise<ChunkIndex> =>
+    new ChunkIndex(guard.wrap(kv), sum, await openSyncedNote(deps.files, crashes, sum))
+  let old: ChunkIndex | Kv | undefined = opened.kv
   if (opened.kv === undefined) {
     const { error } = opened
     if (reason === undefined && (!isStoreError(error) || error.code !== 'CORRUPT')) throw error
     reason ??= error instanceof Error ? error.message : String(error)
   } else if (reason === undefined) {
-    const index = new ChunkIndex(guard.wrap(opened.kv), sum)
+    const index = await indexOver(opened.kv)
+    old = index
     const books = await readSavedState(index, used).catch(async (error: unknown) => {
       await index.close().catch(() => undefined)
       throw error
     })
-    if (typeof books !== 'string') return { index, ...books, rebuilt: false, unreported: mark?.state === 'done', guard }
+    if (typeof books !== 'string') {
+      const indexed = laterOf(books.indexed, synced ?? books.indexed)
+      return { index, ...books, indexed, rebuilt: false, unreported: mark?.state === 'done', guard }
+    }
     reason = books
   }
   if (distrust === undefined) deps.log.error('the index is damaged and is rebuilt', { disk: path, reason })
   else deps.log.info('the index is rebuilt', { disk: path, reason })
   if (mark?.state !== 'wanted') await requestRebuild(deps.files, reason)
-  await opened.kv?.close()
+  await old?.close()
+  if (synced !== undefined) {
+    // A rebuild trusts only the log, and may end it before this position. Removing works on a full disk too.
+    await removeOpenMarker(deps.files)
+    await writeOpenMarker(deps.files, { crashes, synced: undefined }, sum)
+  }
   await deps.kv.destroy(indexName)
-  const index = new ChunkIndex(guard.wrap(await openStore(deps, path, sum)), sum)
+  const index = await indexOver(await openStore(deps, path, sum))
   return {
     index,
     checkpoint: undefined,

@@ -441,8 +441,8 @@ export class LogWriter {
       checkpointer.applying()
       try {
         if (gate.refusal !== undefined) throw gate.refusal
-        if (this.#mayBuffer(batches, changes)) index.buffer(changes)
-        else if (changes.length > 0 || index.buffered.bytes > 0)
+        const isBuffered = this.#mayBuffer(batches, changes) && index.tryBuffer(changes, last.end)
+        if (!isBuffered && (changes.length > 0 || index.buffered.bytes > 0))
           await index.apply([...changes, indexedChange(last.end, sum)])
       } catch (error) {
         this.#rejectBatches(batches, gate.stop('writing the index', error))

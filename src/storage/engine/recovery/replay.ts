@@ -35,7 +35,7 @@ export interface ReplayStart {
   readonly from: Position
   /** Undefined when the index is rebuilt from nothing. */
   readonly chain: Uint8Array | undefined
-  /** The log before this was synced and indexed. It is either valid or damage, and is never overwritten. */
+  /** The log before this was synced. It is either valid or damage, and is never overwritten. */
   readonly indexed: Position
   /** Sequence numbers of the extents that may hold groups from there on, ascending. */
   readonly extents: readonly number[]

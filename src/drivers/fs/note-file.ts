@@ -1,0 +1,37 @@
+/**
+ * Overwrites a small file in the page cache from the main thread, because a trip to the thread pool costs far more than
+ * the write. The filesystem's journal can still block such a write, so a slow one suspends them.
+ */
+
+import { writeSync } from 'node:fs'
+import { open } from 'node:fs/promises'
+import type { NoteFile } from '../../ports/files.ts'
+
+/** A write that takes longer probably waited for the disk. */
+const slowMs = 1
+/** The suspension is this many times as long as the slow write, which limits the blocked share of the time. */
+const suspensionFactor = 50
+
+export async function openNoteFile(path: string, nowMs = (): number => performance.now()): Promise<NoteFile> {
+  const handle = await open(path, 'r+')
+  let suspendedUntilMs = 0
+  return {
+    write: (bytes) => {
+      const startMs = nowMs()
+      if (startMs < suspendedUntilMs) return false
+      try {
+        return writeSync(handle.fd, bytes, 0, bytes.length, 0) === bytes.length
+      } catch {
+        // The caller's other way of writing reports a bad or full disk.
+        return false
+      } finally {
+        const tookMs = nowMs() - startMs
+        if (tookMs > slowMs) suspendedUntilMs = startMs + suspensionFactor * tookMs
+      }
+    },
+    close: () => {
+      suspendedUntilMs = Number.POSITIVE_INFINITY
+      return handle.close()
+    },
+  }
+}

@@ -136,7 +136,10 @@ export class Leadership {
       node: (after, before) => this.#nodeChanged(after, before),
       // Its chunks no longer wait for the disk to return.
       gone: (disk) => this.#scan.add(disk, true),
-      diskQualityChanged: () => this.#reclassifyAlarm.setEarlier(this.context.nowMs() + reclassifyMs),
+      diskQualityChanged: (turnedUnhealthy) => {
+        this.#reclassifyAlarm.setEarlier(this.context.nowMs() + reclassifyMs)
+        if (turnedUnhealthy) this.#scan.reconsiderLeftOut()
+      },
       domains: () => {
         if (this.#domains?.needsScan(this.topology, this.repair.members.exist) === true)
           this.#scan.addAll(this.topology.disks.keys())

@@ -46,7 +46,7 @@ export interface TopologyEvents {
   /** Its node runs without the disk. */
   gone(disk: DiskNumber): void
   /** A disk began to accept new replicas or moves, or its `healthy` flag changed. */
-  diskQualityChanged(): void
+  diskQualityChanged(turnedUnhealthy: boolean): void
   /** The failure domains may have changed. */
   domains(): void
 }
@@ -518,7 +518,7 @@ export class Topology {
     const { number, weight, filesystem } = disk
     this.placement.set({ disk: number, weight, filesystem, isLeaving: isLeaving(disk, node), ...locationOfNode(node) })
     const takesMore = (before === 0 && disk.weight > 0) || (disk.takesMoves && !tookMoves)
-    if (takesMore || disk.healthy !== wasHealthy) this.#events.diskQualityChanged()
+    if (takesMore || disk.healthy !== wasHealthy) this.#events.diskQualityChanged(wasHealthy && !disk.healthy)
   }
 
   #weight(disk: DiskView, node = this.nodes.get(disk.record.node)): number {

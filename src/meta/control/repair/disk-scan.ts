@@ -117,6 +117,11 @@ export class DiskScan {
     this.#alarm.setEarlier(this.#context.nowMs() + retryMs)
   }
 
+  /** Chunks outside the queue may have become more urgent. A rescan could stop before them, so scan their disks in full. */
+  reconsiderLeftOut(): void {
+    for (const disk of [...this.#again, ...this.#rescans]) this.add(disk, false)
+  }
+
   async #pass(): Promise<void> {
     for (;;) {
       await this.#scanUrgent()

@@ -193,6 +193,44 @@ describe('controllers: disk scans', () => {
     })
   }
 
+  it('find a chunk beyond the cursor of a rescan that became a last replica', async () => {
+    const clock = new ManualClock()
+    const queue = new RepairQueue({} as never, 2000)
+    let read = 0
+    let lastCopy = 0
+    const scan = new DiskScan(
+      contextWith(clock, 10_000, () => read++),
+      {
+        ...idle,
+        visit: (_disk, chunk) => {
+          const need = chunk === lastCopy ? 'last-copy' : 'degraded'
+          queue.put(chunk, { class: need, sinceMs: 0, readyMs: 0, facts: 0, kind: 'a' })
+        },
+        overflowed: () => queue.takeOverflow(),
+        room: () => queue.fill < 0.5,
+        isFullFor: (need) => queue.fill >= 0.9 && !queue.hasLessUrgent(need),
+      },
+    )
+    const settle = async (): Promise<void> => {
+      for (let before = -1; read > before; await turns(2)) {
+        before = read
+        clock.advance(0)
+      }
+    }
+    scan.add(1, true)
+    await settle()
+    for (let chunk = 1; chunk <= 2000; chunk++) queue.drop(chunk)
+    lastCopy = 9000
+    clock.advance(1000)
+    await settle()
+    expect(queue.size).to.be.above(1800)
+    expect(queue.count('last-copy')).to.equal(0)
+    scan.reconsiderLeftOut()
+    await settle()
+    expect(queue.count('last-copy')).to.equal(1)
+    expect(scan.complete).to.equal(false)
+  })
+
   it('rescan one disk for chunks that were dropped from a full queue, once it has room', async () => {
     const clock = new ManualClock()
     const walked: number[] = []

@@ -105,8 +105,8 @@ export const volumes: readonly Mutant[] = [
     'this.readAhead.invalidate(start, end);',
     '',
   ]),
-  mutant('volume rule 15: a page is not verified', 'core/volume/page-sums.js', reading, [
-    'equalBytes(found, expected)',
+  mutant('volume rule 15: a page is not verified', 'core/chunk/page-check.js', reading, [
+    'equalBytes(found, sums)',
     'true',
   ]),
 ]

@@ -3,6 +3,7 @@
  * log and index). The engine knows nothing of nodes, meta or the network.
  */
 
+import type { PageCheck } from '../core/chunk/page-check.ts'
 import type { ExtentLocation } from '../ports/files.ts'
 import type { IoKind } from '../core/health/disk.ts'
 import type { ChunkId } from '../model/ids.ts'
@@ -63,8 +64,8 @@ export interface ChunkReader {
   next(room?: number, unhurried?: boolean): Promise<Uint8Array | undefined>
   /** Instead of `next`: where its first byte is, for a client that reads the file itself. Absent for bytes in the index. */
   locate?(): Omit<ExtentLocation, 'diskId'>
-  /** Instead of `next`: a part of its range, unverified. `offset` counts from the start of the chunk. */
-  readExact?(offset: number, length: number): Promise<Uint8Array | undefined>
+  /** Instead of `next`: the pages with these checksums, from `offset` in the chunk. Undefined if they do not match. */
+  readExact?(offset: number, length: number, check: PageCheck): Promise<Uint8Array | undefined>
   /** Must be called; lets the extent be recycled. */
   close(): void
 }

@@ -3,7 +3,6 @@
  * of the layer, so they are themselves verified against its manifest.
  */
 
-import { equalBytes } from '../../base/bytes.ts'
 import { type Sum, sumBytes } from '../chunk/sums.ts'
 import { encodeIndex, type Layout, pageSumsAt, pageSumsEnd } from './format.ts'
 
@@ -64,13 +63,4 @@ export class IndexEncoder {
     this.#at += sumBytes
     this.#gathered = 0
   }
-}
-
-/** True if `bytes` are exactly the pages that have the checksums `expected`. */
-export function pagesMatch(sum: Sum, bytes: Uint8Array, pageBytes: number, expected: Uint8Array): boolean {
-  const found = new Uint8Array(sumBytes * Math.ceil(bytes.length / pageBytes))
-  for (let from = 0, at = 0; from < bytes.length; from += pageBytes, at += sumBytes) {
-    sum(bytes.subarray(from, from + pageBytes), found, at)
-  }
-  return equalBytes(found, expected)
 }

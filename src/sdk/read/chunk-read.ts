@@ -20,7 +20,7 @@ import { onAbort } from '../../base/async/on-abort.ts'
 import type { Release } from '../../base/async/semaphore.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import { isUntrusted, needsRenewal, renewalDelayMs } from '../transport/capabilities.ts'
-import type { IsIntact } from '../transport/exact-check.ts'
+import type { PageCheck } from '../../core/chunk/page-check.ts'
 import type { MetaCaller } from '../meta/calls.ts'
 import {
   abortError,
@@ -70,7 +70,7 @@ interface Wanted extends PacedRange {
   readonly chunk: LocatedChunk
   readonly member?: MemberOptions
   /** Lets a node send just this range instead of whole blocks. */
-  readonly isIntact?: IsIntact | undefined
+  readonly pageCheck?: PageCheck | undefined
 }
 
 interface MemberOptions {
@@ -110,9 +110,9 @@ export function readChunk(
   to: number,
   give: (bytes: Uint8Array) => void,
   signal: AbortSignal,
-  isIntact?: IsIntact,
+  pageCheck?: PageCheck,
 ): Promise<void> {
-  return startRead(deps, { chunk, from, to, give, signal, isIntact })
+  return startRead(deps, { chunk, from, to, give, signal, pageCheck })
 }
 
 /** Reads a source for decoding. It tries each replica once, never decodes, and rejects with a replica's failure. */

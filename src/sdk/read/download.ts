@@ -28,8 +28,8 @@ import type { StripeReads } from './stripes/stripe-reads.ts'
 import { limited, Scope, throwIfAborted, withSignal } from '../call/scope.ts'
 import type { OperationTrace } from '../call/trace.ts'
 import { blocksOfSlice, type ObjectKey, SpanDecryptor } from '../encryption/decrypt.ts'
-import type { IsIntact } from '../transport/exact-check.ts'
 import type { DownloadReports } from '../usage/download-reports.ts'
+import type { PageCheck } from '../../core/chunk/page-check.ts'
 import type { CallLimits, ObjectEntry, StreamOptions } from '../api/types.ts'
 
 /** Read-ahead limits of one read. */
@@ -365,7 +365,7 @@ export async function downloadWhole(
   span: Span,
   callLimits: CallLimits,
   out: Uint8Array = allocateOutput(span.end - span.start),
-  isIntact?: IsIntact,
+  pageCheck?: PageCheck,
 ): Promise<Uint8Array> {
   let given = 0
   if (opened.key !== undefined) {
@@ -393,7 +393,7 @@ export async function downloadWhole(
     if (only === undefined) await readAll(deps, opened, span, callLimits, placeOf)
     else {
       await limited(deps.env.clock, callLimits, 'get', (signal) =>
-        readChunk(deps, only.chunk, only.from, only.to, placeOf(only), signal, isIntact),
+        readChunk(deps, only.chunk, only.from, only.to, placeOf(only), signal, pageCheck),
       )
     }
     checkGiven(given, span)

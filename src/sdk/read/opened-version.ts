@@ -9,7 +9,7 @@ import type { CallLimits, StoredVersion } from '../api/types.ts'
 import { headOf } from '../attributes/from-wire.ts'
 import type { OperationTrace } from '../call/trace.ts'
 import { checkWholeNumber } from '../call/validate.ts'
-import type { IsIntact } from '../transport/exact-check.ts'
+import type { PageCheck } from '../../core/chunk/page-check.ts'
 import type { ReadClaim } from './claims.ts'
 import { download, type DownloadDeps, downloadWhole, type OpenedObject, type Reading } from './download.ts'
 
@@ -110,13 +110,18 @@ export class OpenedVersion implements StoredVersion {
   }
 
   /**
-   * Like `readInto`, but moves no whole blocks if `isIntact` accepts the bytes. Otherwise they are verified against the
-   * manifest as usual, and `isIntact` is not asked.
+   * Like `readInto`, but moves no whole blocks if the bytes match `pageCheck`, which must come from verified data.
+   * Otherwise they are verified against the manifest as usual.
    */
-  static readChecked(version: OpenedVersion, start: number, out: Uint8Array, isIntact: IsIntact): Promise<Uint8Array> {
+  static readChecked(
+    version: OpenedVersion,
+    start: number,
+    out: Uint8Array,
+    pageCheck: PageCheck,
+  ): Promise<Uint8Array> {
     const source = version.#source
     const span = { start, end: start + out.length }
-    return downloadWhole(version.#begin, source.opened.manifest, span, source, out, isIntact)
+    return downloadWhole(version.#begin, source.opened.manifest, span, source, out, pageCheck)
   }
 
   /** Claims the version for reads with `readInto`. */

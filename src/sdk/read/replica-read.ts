@@ -8,7 +8,8 @@ import type { holdfast } from '../../wire/messages.ts'
 import { noTrace, type Trace } from '../call/trace.ts'
 import { BlockCheck } from '../transport/block-check.ts'
 import type { ChunkStreams, GetReceiver } from '../transport/chunk-streams.ts'
-import { ExactCheck, type IsIntact } from '../transport/exact-check.ts'
+import { allowsExactRead, type PageCheck, pagesMatch } from '../../core/chunk/page-check.ts'
+import { ExactCheck } from '../transport/exact-check.ts'
 import { localBytesMin, localPieces } from '../transport/local-pieces.ts'
 import type { ReadPolicy } from '../transport/read-policy.ts'
 import { type Candidate, weightOf } from '../transport/replica-choice.ts'
@@ -37,7 +38,7 @@ interface ReplicaRange {
   readonly chunk: LocatedChunk
   readonly from: number
   readonly to: number
-  readonly isIntact?: IsIntact | undefined
+  readonly pageCheck?: PageCheck | undefined
   /** `damaged`: ask for the intact blocks of a replica even if its node has quarantined it. */
   readonly member?: { readonly damaged: boolean }
 }
@@ -113,9 +114,10 @@ export class ReplicaRead implements GetReceiver {
   }
 
   #firstMode(): Mode {
-    const { to, isIntact } = this.#wanted
+    const { to, pageCheck } = this.#wanted
     if (this.#damaged || this.#deps.streams.pacedReads !== undefined) return 'blocks'
-    if (isIntact !== undefined && this.at === this.#wanted.from && to - this.at <= limits.blockBytes) return 'exact'
+    const isUnread = this.at === this.#wanted.from
+    if (pageCheck !== undefined && isUnread && allowsExactRead(this.at, to - this.at, pageCheck)) return 'exact'
     return to - this.at >= localBytesMin && this.#deps.env.localDisks?.has(this.target.node) === true
       ? 'local'
       : 'blocks'
@@ -130,7 +132,7 @@ export class ReplicaRead implements GetReceiver {
       trace: this.#deps.trace ?? noTrace,
       damaged: this.#damaged,
       capability: this.#capability,
-      exact: this.#mode === 'exact',
+      pageSums: this.#mode === 'exact' ? this.#wanted.pageCheck?.sums : undefined,
       local: this.#mode === 'local',
     }
     return this.#deps.streams.get(this.target, fields, this)
@@ -145,12 +147,13 @@ export class ReplicaRead implements GetReceiver {
   }
 
   begin(begin: holdfast.v1.GetBegin): void {
-    const { chunk, to, isIntact } = this.#wanted
+    const { chunk, to, pageCheck } = this.#wanted
     const { hasher, localDisks } = this.#deps.env
     const give = (bytes: Uint8Array): void => this.#read.take(this, bytes)
     this.#policy.choice.heard(this.target, this.#policy.nowMs())
     if (this.#check !== undefined) throw this.#refuse('the node began its answer twice')
-    if (begin.exact && !begin.location && this.#mode === 'exact' && isIntact !== undefined) {
+    if (begin.exact && !begin.location && this.#mode === 'exact' && pageCheck !== undefined) {
+      const isIntact = (bytes: Uint8Array): boolean => pagesMatch(hasher.sumInto.bind(hasher), bytes, pageCheck)
       this.#check = new ExactCheck(to - this.at, isIntact, give, () => this.#fallBack())
       return
     }

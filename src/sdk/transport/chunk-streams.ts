@@ -53,7 +53,7 @@ export interface GetFields {
   /** Allows reading the intact blocks of a corrupt replica. */
   readonly damaged?: boolean
   /** As in the Get message. */
-  readonly exact?: boolean
+  readonly pageSums?: Uint8Array | undefined
   readonly local?: boolean
   readonly capability?: Uint8Array | undefined
 }
@@ -361,7 +361,7 @@ class GetOperation extends NodeOperation {
     const { id, offset, length, trace, damaged = false, capability = emptyBytes } = fields
     const { disk } = target
     this.#fields = { id, offset, length, disk, trace: trace.number, traceContext: trace.context, damaged, capability }
-    if (fields.exact === true) this.#fields.exact = true
+    if (fields.pageSums !== undefined) this.#fields.pageSums = fields.pageSums
     if (fields.local === true) this.#fields.local = true
     this.#receiver = receiver
   }

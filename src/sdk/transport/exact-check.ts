@@ -3,7 +3,7 @@
 import { concatBytes } from '../../base/bytes.ts'
 
 /** Checks all bytes of a range against a checksum that was itself verified against the manifest. */
-export type IsIntact = (bytes: Uint8Array) => boolean
+type IsIntact = (bytes: Uint8Array) => boolean
 
 export class ExactCheck {
   readonly #length: number

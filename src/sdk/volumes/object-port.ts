@@ -5,7 +5,7 @@ import type { Clock } from '../../ports/clock.ts'
 import type { Entropy } from '../../ports/entropy.ts'
 import type { Hasher } from '../../ports/hasher.ts'
 import type { Log } from '../../ports/log.ts'
-import type { IsIntact } from '../transport/exact-check.ts'
+import type { PageCheck } from '../../core/chunk/page-check.ts'
 
 /** An empty object that carries a text. */
 export interface StoredRecord {
@@ -60,7 +60,7 @@ export interface SpaceReport {
 }
 
 /** Reads verified bytes from `from` to `to`, exclusive. The last user of the result may return it to `pieceMemory`. */
-export type RangeReader = (from: number, to: number, isIntact?: IsIntact) => Promise<Uint8Array>
+export type RangeReader = (from: number, to: number, pageCheck?: PageCheck) => Promise<Uint8Array>
 
 export interface ObjectPort {
   /** Rejects with INCOMPATIBLE_VERSION if the cluster cannot hold volumes. */

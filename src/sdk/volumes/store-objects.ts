@@ -85,11 +85,11 @@ export function storeObjects(deps: ObjectDeps, objects: Objects, freeing: Commit
     open: async (key, signal) => {
       const kept = keptBy.get(signal)
       const opened = kept?.get(key) ?? (await get(key, signal))
-      return (from, to, isIntact) => {
+      return (from, to, pageCheck) => {
         kept?.progress()
         const out = pieceMemory.take(to - from)
-        return isIntact
-          ? OpenedVersion.readChecked(opened, from, out, isIntact)
+        return pageCheck
+          ? OpenedVersion.readChecked(opened, from, out, pageCheck)
           : OpenedVersion.readInto(opened, from, out)
       }
     },

@@ -17,6 +17,7 @@
 
 import type { Semaphore } from '../../base/async/semaphore.ts'
 import type { ChunkRecord } from '../../core/chunk/index-record.ts'
+import { type PageCheck, pagesMatch } from '../../core/chunk/page-check.ts'
 import { alignUp } from '../../core/chunk/position.ts'
 import { firstBadBlock, type Sum } from '../../core/chunk/sums.ts'
 import { ioErrorClass } from '../../core/health/disk.ts'
@@ -151,8 +152,10 @@ export class ExtentReader implements ChunkReader {
     return { extent, offset: payload + this.offset, cold: this.#parts.directScratch !== undefined }
   }
 
-  readExact(offset: number, length: number): Promise<Uint8Array | undefined> {
-    return this.#read(offset, offset + length, false, false)
+  async readExact(offset: number, length: number, check: PageCheck): Promise<Uint8Array | undefined> {
+    const bytes = await this.#read(offset, offset + length, false, false)
+    // After a lost write, this place may hold the bytes of another user's chunk.
+    return bytes !== undefined && pagesMatch(this.#parts.sum, bytes, check) ? bytes : undefined
   }
 
   #isWhole(room: number, unhurried: boolean): boolean {

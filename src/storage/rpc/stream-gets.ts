@@ -7,6 +7,8 @@
  * Invariant: budget is returned when the client consumes the bytes, the get ends, or the stream closes.
  */
 
+import { emptyBytes } from '../../base/bytes.ts'
+import { allowsExactRead, exactPageBytes, type PageCheck } from '../../core/chunk/page-check.ts'
 import { asStoreError, type StoreError } from '../../model/errors.ts'
 import type { DiskNumber } from '../../model/ids.ts'
 import { limits } from '../../model/limits.ts'
@@ -50,8 +52,10 @@ export interface GetsHost {
   broken(error: StoreError): void
 }
 
-function isExact({ exact, damaged, length }: holdfast.v1.Get, reader: ChunkReader): boolean {
-  return exact && !damaged && length > 0 && length <= limits.blockBytes && reader.readExact !== undefined
+/** Defined if the get may be an exact read. */
+function pageCheckOf({ pageSums, damaged, offset, length }: holdfast.v1.Get): PageCheck | undefined {
+  const check = { pageBytes: exactPageBytes, sums: pageSums }
+  return !damaged && allowsExactRead(offset, length, check) ? check : undefined
 }
 
 export class StreamGets {
@@ -70,6 +74,10 @@ export class StreamGets {
   }
 
   start(request: number, get: Get): void {
+    const { message } = get
+    // The decoded bytes are a view of the receive buffer.
+    if (pageCheckOf(message) !== undefined) message.pageSums = new Uint8Array(message.pageSums)
+    else if (message.pageSums.length > 0) message.pageSums = emptyBytes
     this.#queued.push({ request, get })
     this.#startQueued()
   }
@@ -141,17 +149,18 @@ export class StreamGets {
     }
     get.reader = reader
     try {
-      await this.#deliverFrom(reader, slot, request, get)
+      const check = reader.readExact === undefined ? undefined : pageCheckOf(message)
+      await this.#deliverFrom(reader, slot, request, get, check)
     } finally {
       this.#host.admission.sending.giveBack(get.room)
       get.room = 0
     }
   }
 
-  async #deliverFrom(reader: ChunkReader, slot: DiskSlot, request: number, get: Get): Promise<void> {
+  async #deliverFrom(reader: ChunkReader, slot: DiskSlot, request: number, get: Get, check?: PageCheck): Promise<void> {
     const { message } = get
     const isLocal = message.local && this.#host.mayReadLocally && reader.locate !== undefined
-    const exact = isExact(message, reader)
+    const exact = check !== undefined
     const bytes = exact ? message.length : reader.bytes
     let left = bytes
     while (!get.over && left > 0) {
@@ -162,7 +171,13 @@ export class StreamGets {
       }
       get.recheck?.()
       if (isLocal) return this.#sendLocation(request, get, reader, slot)
-      const piece = await this.#nextPiece(get, reader, slot, left)
+      const piece = await this.#nextPiece(get, reader, slot, left, check)
+      if (piece === undefined && exact && !get.over) {
+        // Only the block's checksum tells whether the replica or the reader is wrong.
+        this.#host.admission.sending.giveBack(get.room)
+        get.room = 0
+        return this.#deliverFrom(reader, slot, request, get)
+      }
       if (piece === undefined || get.over) return
       const nowMs = this.#host.progress()
       // Account before sending, because a send may close the stream.
@@ -214,10 +229,16 @@ export class StreamGets {
   }
 
   /**
-   * Takes send budget (`get.room`) and reads the next piece; undefined if the get ended first. The disk slot is taken
-   * before the budget, so that a get waiting for a hung disk holds none.
+   * Takes send budget (`get.room`) and reads the next piece; undefined if the get ended first or `check` fails. The disk
+   * slot is taken before the budget, so that a get waiting for a hung disk holds none.
    */
-  async #nextPiece(get: Get, reader: ChunkReader, slot: DiskSlot, left: number): Promise<Uint8Array | undefined> {
+  async #nextPiece(
+    get: Get,
+    reader: ChunkReader,
+    slot: DiskSlot,
+    left: number,
+    check: PageCheck | undefined,
+  ): Promise<Uint8Array | undefined> {
     const isShort = isShortRead(reader.bytes)
     const turns = isShort ? slot.shortReads : slot.reads
     const release = turns.tryAcquire() ?? (await turns.acquire())
@@ -231,8 +252,8 @@ export class StreamGets {
       }
       if (get.over) return undefined
       const { message } = get
-      return await (isExact(message, reader)
-        ? reader.readExact?.(message.offset, message.length)
+      return await (check !== undefined
+        ? reader.readExact?.(message.offset, message.length, check)
         : reader.next(get.room, message.repair))
     } finally {
       release()

@@ -1,5 +1,7 @@
 /** An object store in memory, on the simulated clock, and the object port of one client with its faults. */
 
+import { pagesMatch } from '../../../src/core/chunk/page-check.ts'
+import { simHasher } from '../../../src/sim/world/sinks.ts'
 import { concatBytes } from '../../../src/base/bytes.ts'
 import { StoreError } from '../../../src/model/errors.ts'
 import { copiesDefault, limits } from '../../../src/model/limits.ts'
@@ -173,7 +175,7 @@ export class MemoryPort implements ObjectPort {
         const stored = this.#store.get(key).bytes.subarray(from, to)
         const sent = stored.slice()
         if (check !== undefined) this.damage(sent)
-        const isIntact = check?.(sent)
+        const isIntact = check && pagesMatch(simHasher.sumInto, sent, check)
         this.reads.push({ length: to - from, isIntact })
         return isIntact === false ? stored.slice() : sent
       })

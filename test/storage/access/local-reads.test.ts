@@ -2,21 +2,27 @@
 
 import { expect } from 'chai'
 import { equalBytes } from '../../../src/base/bytes.ts'
+import { allowsExactRead } from '../../../src/core/chunk/page-check.ts'
 import type { LocalDisks } from '../../../src/ports/files.ts'
 import type { Store } from '../../../src/sdk/api/types.ts'
 import { createClient } from '../../../src/sdk/client.ts'
 import { OpenedVersion } from '../../../src/sdk/read/opened-version.ts'
+import { ExactCheck } from '../../../src/sdk/transport/exact-check.ts'
 import type { RealDisk } from '../../../src/sim/cluster/real-disk.ts'
+import { simHasher } from '../../../src/sim/world/sinks.ts'
 import { content } from '../../support/content.ts'
 import { chunkBytes, identityOf, SecureCluster } from './kit.ts'
 
-describe('reads that a storage node does not verify', () => {
+describe('local and exact reads', () => {
   const body = new Uint8Array(content(1, 4 * chunkBytes))
   const gateway = { tls: true, node: identityOf('gateway', 'g1') }
   let cluster: SecureCluster
   let admin: Store
   let disk: RealDisk
   let localReads: number
+  /** What nodes sent in answer to exact reads, before the client checked it. */
+  let exactFrames: Uint8Array[]
+  const { frame } = ExactCheck.prototype
 
   const readFile: LocalDisks['read'] = async ({ extent, offset }, skip, length) =>
     disk.fileBytes(extent, offset + skip, length)!
@@ -45,6 +51,15 @@ describe('reads that a storage node does not verify', () => {
     await cluster.pass(2000)
     disk = cluster.storages[0]!.disks[0]!
     localReads = 0
+    exactFrames = []
+    ExactCheck.prototype.frame = function (bytes) {
+      exactFrames.push(new Uint8Array(bytes))
+      return frame.call(this, bytes)
+    }
+  })
+
+  afterEach(() => {
+    ExactCheck.prototype.frame = frame
   })
 
   it('take every chunk from the disk beside a gateway', async () => {
@@ -78,21 +93,39 @@ describe('reads that a storage node does not verify', () => {
     expect(cluster.logged('corrupt replica')).to.have.length(1)
   })
 
-  for (const isCorrupt of [false, true]) {
-    it(isCorrupt ? 'let the node find a corrupt page' : 'read only the page that the caller can check', async () => {
-      disk.rot(disk.intactIds()[0]!, false, isCorrupt ? 5000 : 100)
-      const page = body.subarray(4096, 8192)
-      const verdicts: boolean[] = []
-      const isIntact = (bytes: Uint8Array) => {
-        verdicts.push(equalBytes(bytes, page))
-        return verdicts.at(-1)!
-      }
-      const opened = await openBeside(gateway)
-      expect(await cluster.run(OpenedVersion.readChecked(opened, 4096, new Uint8Array(4096), isIntact))).to.deep.equal(
-        page,
-      )
-      expect(verdicts).to.deep.equal(isCorrupt ? [false, true] : [true])
-      expect(cluster.logged('corrupt replica')).to.have.length(Number(isCorrupt))
-    })
+  /** Reads a range of the first chunk, and gives the node the checksum of `expected`. */
+  async function readChecked(from: number, expected: Uint8Array): Promise<Uint8Array> {
+    const sums = new Uint8Array(8)
+    simHasher.sumInto(expected, sums, 0)
+    const opened = await openBeside(gateway)
+    const out = new Uint8Array(expected.length)
+    return cluster.run(OpenedVersion.readChecked(opened, from, out, { pageBytes: 4096, sums }))
   }
+
+  for (const isCorrupt of [false, true]) {
+    it(
+      isCorrupt ? 'send no corrupt page, and quarantine it' : 'read only the page that the caller can check',
+      async () => {
+        disk.rot(disk.intactIds()[0]!, false, isCorrupt ? 5000 : 100)
+        const page = body.subarray(4096, 8192)
+        expect(await readChecked(4096, page)).to.deep.equal(page)
+        expect(exactFrames).to.deep.equal([page])
+        expect(cluster.logged('corrupt replica')).to.have.length(Number(isCorrupt))
+      },
+    )
+  }
+
+  it('get whole blocks, and blame no replica, if the checksum of the page is wrong', async () => {
+    expect(await readChecked(4096, new Uint8Array(4096))).to.deep.equal(body.subarray(4096, 8192))
+    expect(exactFrames).to.deep.equal([])
+    expect(cluster.logged('corrupt replica')).to.deep.equal([])
+  })
+
+  it('are exact only for whole, aligned pages', () => {
+    const allows = (offset: number, length: number, sumsBytes: number) =>
+      allowsExactRead(offset, length, { pageBytes: 4096, sums: new Uint8Array(sumsBytes) })
+    expect([allows(4096, 4096, 8), allows(0, 65_536, 128)]).to.deep.equal([true, true])
+    const refused = [allows(1, 4096, 8), allows(0, 1, 8), allows(0, 512, 1), allows(0, 0, 0), allows(0, 69_632, 136)]
+    expect(refused).to.not.include(true)
+  })
 })

@@ -5,7 +5,7 @@
 
 import { type Sum, sumBytes } from '../../../core/chunk/sums.ts'
 import { type Layout, type PageSums, pageSumsEnd } from '../../../core/volume/format.ts'
-import { pagesMatch, pagesPerBlock } from '../../../core/volume/page-sums.ts'
+import { pagesPerBlock } from '../../../core/volume/page-sums.ts'
 import { pieceMemory } from '../../../wire/byte-pool.ts'
 import { copyPieces, type Layer, type LayerReader, type Piece, readPieces } from '../engine/layers.ts'
 import type { VolumeTuning } from '../engine/tuning.ts'
@@ -100,7 +100,7 @@ export class LayerData {
     const expected = new Uint8Array(sums.subarray(sumBytes * first, sumBytes * after))
     const start = dataStart + first * pageBytes
     const end = Math.min(size, dataStart + after * pageBytes)
-    const pages = this.#reader.read(layer, start, end, (bytes) => pagesMatch(this.#env.sum, bytes, pageBytes, expected))
+    const pages = this.#reader.read(layer, start, end, { pageBytes, sums: expected })
     return end - start === to - from ? pages : pages.then((bytes) => bytes.subarray(from - start, to - start))
   }
 

@@ -5,7 +5,7 @@ import { emptyBytes } from '../../../base/bytes.ts'
 import { decodeIndex, indexBytesOf, type Layout } from '../../../core/volume/format.ts'
 import { limits } from '../../../model/limits.ts'
 import { pieceMemory } from '../../../wire/byte-pool.ts'
-import type { IsIntact } from '../../transport/exact-check.ts'
+import type { PageCheck } from '../../../core/chunk/page-check.ts'
 import type { CachedRead } from '../cache/read-cache.ts'
 import type { DataObject, ObjectPort, RangeReader } from '../object-port.ts'
 
@@ -120,12 +120,12 @@ export class LayerReader {
     }
   }
 
-  async read(layer: Layer, from: number, to: number, isIntact?: IsIntact): Promise<Uint8Array> {
+  async read(layer: Layer, from: number, to: number, pageCheck?: PageCheck): Promise<Uint8Array> {
     const reader = layer.reader ?? this.#objects.open(layer.key, this.#signal)
     // Only a cached layer keeps its reader, so that the cache bounds their memory too.
     if (layer.layout !== undefined) layer.reader = reader
     try {
-      return await (await reader)(from, to, isIntact)
+      return await (await reader)(from, to, pageCheck)
     } catch (error) {
       layer.reader = undefined
       throw error

@@ -115,7 +115,7 @@ export function decodeExtentRecord(sequence: number, value: Uint8Array, sum: Sum
 }
 
 /** Says that the log was synced up to this position, whatever the next start finds there. */
-export function indexedChange({ extent, offset }: Position, sum: Sum): Extract<IndexChange, { type: 'put' }> {
+export function indexedChange({ extent, offset }: Position, sum: Sum): IndexChange {
   const key = indexKeys.indexed()
   return { type: 'put', key, value: seal(indexedSchema, key, { version, extent, offset }, sum) }
 }

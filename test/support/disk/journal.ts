@@ -17,6 +17,7 @@ import { StoreError } from '../../../src/model/errors.ts'
 import type { ExtentFile, ExtentFiles } from '../../../src/ports/extents.ts'
 import type { Files } from '../../../src/ports/files.ts'
 import type { Kv, KvEntry, KvFactory, KvOperation, KvRange } from '../../../src/ports/kv.ts'
+import { ArenaPool } from './arena-pool.ts'
 
 const sectorBytes = 4096
 const tornBytes = 512
@@ -519,29 +520,5 @@ async function* scan(store: ReadonlyMap<string, Uint8Array>, range: KvRange): As
   if (range.reverse === true) keys.reverse()
   for (const key of keys.slice(0, range.limit ?? keys.length)) {
     yield { key: fromHex(key) as Uint8Array, value: (store.get(key) as Uint8Array).slice() }
-  }
-}
-
-/**
- * Consecutive runs share this memory, because zeroing megabytes would dominate the time. A run that was not closed may
- * still be active and keeps its own memory: its writes would otherwise look like a bug in the engine.
- */
-class ArenaPool {
-  static #latest = new Map<string, Uint8Array>()
-  static #isInUse = (): boolean => false
-  readonly #pool: Map<string, Uint8Array>
-  #taken = 0
-
-  constructor(isInUse: () => boolean) {
-    if (ArenaPool.#isInUse()) ArenaPool.#latest = new Map()
-    ArenaPool.#isInUse = isInUse
-    this.#pool = ArenaPool.#latest
-  }
-
-  take(size: number): Uint8Array {
-    const key = `${++this.#taken}:${size}`
-    const memory = this.#pool.get(key) ?? new Uint8Array(size)
-    this.#pool.set(key, memory)
-    return memory
   }
 }

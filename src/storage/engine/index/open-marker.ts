@@ -6,13 +6,14 @@
  * opens the disk. A position therefore cannot outlive a run that ignored it and cut the log before it.
  */
 
-import { fromHex, fromUtf8, toHex, utf8 } from '../../../base/bytes.ts'
-import { decodeIndexed, indexedChange } from '../../../core/chunk/index-record.ts'
+import { equalBytes, fromHex, fromUtf8, getU64, putU64, toHex, utf8 } from '../../../base/bytes.ts'
 import type { Position } from '../../../core/chunk/position.ts'
-import type { Sum } from '../../../core/chunk/sums.ts'
+import { type Sum, sumBytes, sumOf } from '../../../core/chunk/sums.ts'
 import type { Files } from '../../../ports/files.ts'
 
 const openName = 'index-open'
+const positionBytes = 16
+const hexDigits = '0123456789abcdef'
 
 export interface OpenMarker {
   /** Consecutive unclean shutdowns since the last full check. */
@@ -27,8 +28,30 @@ export interface SyncedNote {
   close(): Promise<void>
 }
 
-function encode({ crashes, synced }: OpenMarker, sum: Sum): Uint8Array {
-  return utf8(synced === undefined ? `${crashes}\n` : `${crashes}\n${toHex(indexedChange(synced, sum).value)}\n`)
+/** The file's content with a position. Its buffers are reused, because every put waits for this. */
+function encoderOf(crashes: number, sum: Sum): (synced: Position) => Uint8Array {
+  const sealed = new Uint8Array(positionBytes + sumBytes)
+  const position = sealed.subarray(0, positionBytes)
+  const text = utf8(`${crashes}\n${toHex(sealed)}\n`)
+  const start = text.length - 1 - 2 * sealed.length
+  return ({ extent, offset }) => {
+    putU64(position, 0, extent)
+    putU64(position, 8, offset)
+    sum(position, sealed, positionBytes)
+    for (let i = 0; i < sealed.length; i++) {
+      const byte = sealed[i] as number
+      text[start + 2 * i] = hexDigits.charCodeAt(byte >> 4)
+      text[start + 2 * i + 1] = hexDigits.charCodeAt(byte & 15)
+    }
+    return text
+  }
+}
+
+function decodePosition(line: string, sum: Sum): Position | undefined {
+  const sealed = fromHex(line)
+  if (sealed?.length !== positionBytes + sumBytes) return undefined
+  const isIntact = equalBytes(sumOf(sum, [sealed.subarray(0, positionBytes)]), sealed.subarray(positionBytes))
+  return isIntact ? { extent: getU64(sealed, 0), offset: getU64(sealed, 8) } : undefined
 }
 
 /** What the last process left. Its own end counts as a crash if it left the file. */
@@ -36,13 +59,13 @@ export async function readOpenMarker(files: Files, sum: Sum): Promise<OpenMarker
   const bytes = await files.read(openName)
   if (bytes === undefined) return { crashes: 0, synced: undefined }
   const [count = '', position = ''] = (fromUtf8(bytes) ?? '').split('\n')
-  const sealed = fromHex(position)
-  return { crashes: 1 + (Number.parseInt(count, 10) || 0), synced: sealed && decodeIndexed(sealed, sum) }
+  return { crashes: 1 + (Number.parseInt(count, 10) || 0), synced: decodePosition(position, sum) }
 }
 
 /** Never rejects, because a full disk must open even without this file. */
-export function writeOpenMarker(files: Files, marker: OpenMarker, sum: Sum): Promise<void> {
-  return files.write(openName, encode(marker, sum)).catch(() => undefined)
+export function writeOpenMarker(files: Files, { crashes, synced }: OpenMarker, sum: Sum): Promise<void> {
+  const bytes = synced === undefined ? utf8(`${crashes}\n`) : encoderOf(crashes, sum)(synced)
+  return files.write(openName, bytes).catch(() => undefined)
 }
 
 export function removeOpenMarker(files: Files): Promise<void> {
@@ -53,5 +76,6 @@ export function removeOpenMarker(files: Files): Promise<void> {
 export async function openSyncedNote(files: Files, crashes: number, sum: Sum): Promise<SyncedNote | undefined> {
   const file = await files.openNote?.(openName).catch(() => undefined)
   if (file === undefined) return undefined
-  return { write: (synced) => file.write(encode({ crashes, synced }, sum)), close: () => file.close() }
+  const encode = encoderOf(crashes, sum)
+  return { write: (synced) => file.write(encode(synced)), close: () => file.close() }
 }

@@ -50,9 +50,9 @@ describe('a disk that was killed with buffered index records', () => {
   it('does so too if its next start is killed before the replay', async () => {
     const world = await killedAndDamaged()
     const { deps } = world
-    await new Promise<void>((resolve) => {
+    await new Promise<void>((resolve, reject) => {
       const open = (): Promise<never> => new Promise(() => resolve())
-      void openDisk({ ...deps, extents: { ...deps.extents, open } }, world.options)
+      openDisk({ ...deps, extents: { ...deps.extents, open } }, world.options).catch(reject)
     })
     world.crash(keepAll)
     await expectOnlyOneQuarantined(world)
@@ -86,6 +86,18 @@ describe('a disk that was killed with buffered index records', () => {
     expect(replayed).to.deep.include({ torn: true, damage: [], suspects: [] })
     expect(await again.missing([1, 2])).to.deep.equal([2])
     expect(await again.quarantined()).to.deep.equal([])
+    await again.close()
+  })
+
+  it('ignores a position that a power failure has torn', async () => {
+    const { world, disk } = await start()
+    await put(disk, 1, content(1, small))
+    world.crash(keepAll)
+    // The extent's last digit.
+    world.files.contents.get('index-open')?.set(Buffer.from('9'), 17)
+    let replayed: unknown
+    const again = await openDisk(world.deps, { ...world.options, onReplayed: (result) => void (replayed = result) })
+    expect(replayed).to.deep.include({ damage: [], groups: 1 })
     await again.close()
   })
 

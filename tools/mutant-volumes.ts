@@ -105,7 +105,7 @@ export const volumes: readonly Mutant[] = [
     'this.readAhead.invalidate(start, end);',
     '',
   ]),
-  mutant('volume rule 15: a page is not verified', 'core/chunk/page-check.js', reading, [
+  mutant('volume rule 15: a page is not verified', 'core/volume/page-check.js', reading, [
     'equalBytes(found, sums)',
     'true',
   ]),

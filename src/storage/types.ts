@@ -3,7 +3,7 @@
  * log and index). The engine knows nothing of nodes, meta or the network.
  */
 
-import type { PageCheck } from '../core/chunk/page-check.ts'
+import type { PageCheck } from '../core/volume/page-check.ts'
 import type { ExtentLocation } from '../ports/files.ts'
 import type { IoKind } from '../core/health/disk.ts'
 import type { ChunkId } from '../model/ids.ts'

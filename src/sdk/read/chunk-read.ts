@@ -20,7 +20,7 @@ import { onAbort } from '../../base/async/on-abort.ts'
 import type { Release } from '../../base/async/semaphore.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import { isUntrusted, needsRenewal, renewalDelayMs } from '../transport/capabilities.ts'
-import type { PageCheck } from '../../core/chunk/page-check.ts'
+import type { PageCheck } from '../../core/volume/page-check.ts'
 import type { MetaCaller } from '../meta/calls.ts'
 import {
   abortError,

@@ -29,7 +29,7 @@ import { limited, Scope, throwIfAborted, withSignal } from '../call/scope.ts'
 import type { OperationTrace } from '../call/trace.ts'
 import { blocksOfSlice, type ObjectKey, SpanDecryptor } from '../encryption/decrypt.ts'
 import type { DownloadReports } from '../usage/download-reports.ts'
-import type { PageCheck } from '../../core/chunk/page-check.ts'
+import type { PageCheck } from '../../core/volume/page-check.ts'
 import type { CallLimits, ObjectEntry, StreamOptions } from '../api/types.ts'
 
 /** Read-ahead limits of one read. */

@@ -9,7 +9,7 @@ import type { CallLimits, StoredVersion } from '../api/types.ts'
 import { headOf } from '../attributes/from-wire.ts'
 import type { OperationTrace } from '../call/trace.ts'
 import { checkWholeNumber } from '../call/validate.ts'
-import type { PageCheck } from '../../core/chunk/page-check.ts'
+import type { PageCheck } from '../../core/volume/page-check.ts'
 import type { ReadClaim } from './claims.ts'
 import { download, type DownloadDeps, downloadWhole, type OpenedObject, type Reading } from './download.ts'
 

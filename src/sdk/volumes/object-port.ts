@@ -5,7 +5,7 @@ import type { Clock } from '../../ports/clock.ts'
 import type { Entropy } from '../../ports/entropy.ts'
 import type { Hasher } from '../../ports/hasher.ts'
 import type { Log } from '../../ports/log.ts'
-import type { PageCheck } from '../../core/chunk/page-check.ts'
+import type { PageCheck } from '../../core/volume/page-check.ts'
 
 /** An empty object that carries a text. */
 export interface StoredRecord {

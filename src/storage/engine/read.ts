@@ -17,7 +17,7 @@
 
 import type { Semaphore } from '../../base/async/semaphore.ts'
 import type { ChunkRecord } from '../../core/chunk/index-record.ts'
-import { type PageCheck, pagesMatch } from '../../core/chunk/page-check.ts'
+import { type PageCheck, pagesMatch } from '../../core/volume/page-check.ts'
 import { alignUp } from '../../core/chunk/position.ts'
 import { firstBadBlock, type Sum } from '../../core/chunk/sums.ts'
 import { ioErrorClass } from '../../core/health/disk.ts'

@@ -8,7 +8,7 @@
  */
 
 import { emptyBytes } from '../../base/bytes.ts'
-import { allowsExactRead, exactPageBytes, type PageCheck } from '../../core/chunk/page-check.ts'
+import { allowsExactRead, exactPageBytes, type PageCheck } from '../../core/volume/page-check.ts'
 import { asStoreError, type StoreError } from '../../model/errors.ts'
 import type { DiskNumber } from '../../model/ids.ts'
 import { limits } from '../../model/limits.ts'

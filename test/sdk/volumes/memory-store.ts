@@ -1,6 +1,6 @@
 /** An object store in memory, on the simulated clock, and the object port of one client with its faults. */
 
-import { pagesMatch } from '../../../src/core/chunk/page-check.ts'
+import { pagesMatch } from '../../../src/core/volume/page-check.ts'
 import { simHasher } from '../../../src/sim/world/sinks.ts'
 import { concatBytes } from '../../../src/base/bytes.ts'
 import { StoreError } from '../../../src/model/errors.ts'

@@ -2,7 +2,7 @@
 
 import { expect } from 'chai'
 import { equalBytes } from '../../../src/base/bytes.ts'
-import { allowsExactRead } from '../../../src/core/chunk/page-check.ts'
+import { allowsExactRead } from '../../../src/core/volume/page-check.ts'
 import type { LocalDisks } from '../../../src/ports/files.ts'
 import type { Store } from '../../../src/sdk/api/types.ts'
 import { createClient } from '../../../src/sdk/client.ts'

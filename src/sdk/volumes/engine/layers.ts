@@ -5,7 +5,7 @@ import { emptyBytes } from '../../../base/bytes.ts'
 import { decodeIndex, indexBytesOf, type Layout } from '../../../core/volume/format.ts'
 import { limits } from '../../../model/limits.ts'
 import { pieceMemory } from '../../../wire/byte-pool.ts'
-import type { PageCheck } from '../../../core/chunk/page-check.ts'
+import type { PageCheck } from '../../../core/volume/page-check.ts'
 import type { CachedRead } from '../cache/read-cache.ts'
 import type { DataObject, ObjectPort, RangeReader } from '../object-port.ts'
 

@@ -2,7 +2,7 @@
 
 import { equalBytes } from '../../base/bytes.ts'
 import { limits } from '../../model/limits.ts'
-import { type Sum, sumBytes } from './sums.ts'
+import { type Sum, sumBytes } from '../chunk/sums.ts'
 
 /** The page size of `Get.page_sums`. */
 export const exactPageBytes = 4096

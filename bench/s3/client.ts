@@ -33,10 +33,10 @@ export class Client {
   readonly #signer: Signer
   readonly #ca: string | undefined
 
-  constructor(access: S3Access) {
+  constructor(access: S3Access, signer: Signer = new Signer(access)) {
     this.#endpoints = access.endpoints
     this.#ca = access.ca
-    this.#signer = new Signer(access)
+    this.#signer = signer
   }
 
   /** Sends a request whose answer is XML or empty. Rejects unless the status is 200. */

@@ -24,7 +24,8 @@ interface Exchange {
 }
 
 export class Connection {
-  readonly #signer: Signer
+  /** Signs the next request. */
+  signer: Signer
   readonly #endpoint: string
   readonly #socket: Socket
   #exchange: Exchange | undefined
@@ -32,7 +33,7 @@ export class Connection {
   #stallsInBody = false
 
   constructor(signer: Signer, endpoint: string, ca?: string) {
-    this.#signer = signer
+    this.signer = signer
     this.#endpoint = endpoint
     const [host, port] = endpoint.split(':') as [string, string]
     const onread = { buffer: readBuffer, callback: (bytes: number) => this.#read(readBuffer.subarray(0, bytes)) }
@@ -75,7 +76,7 @@ export class Connection {
   #request(method: string, target: string, moreHeaders: string, expected: Payload): Promise<string> {
     if (this.#failure !== undefined) return Promise.reject(this.#failure)
     let head = `${method} ${target} HTTP/1.1\r\n${moreHeaders}`
-    const headers = this.#signer.headers(method, this.#endpoint, target)
+    const headers = this.signer.headers(method, this.#endpoint, target)
     for (const name in headers) head += `${name}: ${headers[name]}\r\n`
     this.#socket.write(`${head}\r\n`, 'latin1')
     return new Promise((resolve, reject) => {

@@ -18,35 +18,53 @@ export function queryOf(parameters: Readonly<Record<string, string>>): string {
     .join('&')
 }
 
-export class Signer {
-  readonly #access: S3Access
-  /** What depends only on the time. It is derived once a second. */
-  #now: { readonly second: number; readonly date: string; readonly scope: string; readonly key: Buffer } | undefined
+export interface SigningKey extends Pick<S3Access, 'accessKeyId' | 'secretAccessKey'> {
+  readonly sessionToken?: string
+}
 
-  constructor(access: S3Access) {
-    this.#access = access
+let now = { second: 0, date: '' }
+
+function currentDate(): string {
+  const second = Math.floor(Date.now() / 1000)
+  if (now.second !== second) now = { second, date: new Date(second * 1000).toISOString().replaceAll(/[-:]|\.000/g, '') }
+  return now.date
+}
+
+export class Signer {
+  readonly #key: SigningKey
+  readonly #service: 's3' | 'sts'
+  #derived: { readonly day: string; readonly scope: string; readonly key: Buffer } | undefined
+
+  constructor(key: SigningKey, service: 's3' | 'sts' = 's3') {
+    this.#key = key
+    this.#service = service
   }
 
-  /** `target` is a path that needs no escaping, and optionally `?` and the result of `queryOf`. */
+  /** `target` is a path that needs no escaping, and optionally `?` and the result of `queryOf`. STS gets no body. */
   headers(method: string, host: string, target: string): Record<string, string> {
-    const second = Math.floor(Date.now() / 1000)
-    if (this.#now?.second !== second) {
-      const date = new Date(second * 1000).toISOString().replaceAll(/[-:]|\.000/g, '')
-      const steps = [date.slice(0, 8), region, 's3', 'aws4_request']
-      const key = steps.reduce<Buffer>(hmac, Buffer.from(`AWS4${this.#access.secretAccessKey}`))
-      this.#now = { second, date, scope: steps.join('/'), key }
+    const { accessKeyId, secretAccessKey, sessionToken } = this.#key
+    const date = currentDate()
+    const day = date.slice(0, 8)
+    if (this.#derived?.day !== day) {
+      const steps = [day, region, this.#service, 'aws4_request']
+      const key = steps.reduce<Buffer>(hmac, Buffer.from(`AWS4${secretAccessKey}`))
+      this.#derived = { day, scope: steps.join('/'), key }
     }
-    const { date, scope, key } = this.#now
+    const { scope, key } = this.#derived
+    const payload = this.#service === 's3' ? unsigned : hash('sha256', '')
+    const headers: Record<string, string> = { host, 'x-amz-content-sha256': payload, 'x-amz-date': date }
+    let signed = `host:${host}\nx-amz-content-sha256:${payload}\nx-amz-date:${date}\n`
+    let names = signedNames
+    if (sessionToken !== undefined) {
+      headers['x-amz-security-token'] = sessionToken
+      signed += `x-amz-security-token:${sessionToken}\n`
+      names += ';x-amz-security-token'
+    }
     const [path, query = ''] = target.split('?')
-    const signed = `host:${host}\nx-amz-content-sha256:${unsigned}\nx-amz-date:${date}\n`
-    const request = hash('sha256', `${method}\n${path}\n${query}\n${signed}\n${signedNames}\n${unsigned}`)
+    const request = hash('sha256', `${method}\n${path}\n${query}\n${signed}\n${names}\n${payload}`)
     const signature = hmac(key, `AWS4-HMAC-SHA256\n${date}\n${scope}\n${request}`).toString('hex')
-    const credential = `${this.#access.accessKeyId}/${scope}`
-    return {
-      host,
-      'x-amz-content-sha256': unsigned,
-      'x-amz-date': date,
-      authorization: `AWS4-HMAC-SHA256 Credential=${credential}, SignedHeaders=${signedNames}, Signature=${signature}`,
-    }
+    headers['authorization'] =
+      `AWS4-HMAC-SHA256 Credential=${accessKeyId}/${scope}, SignedHeaders=${names}, Signature=${signature}`
+    return headers
   }
 }

@@ -95,7 +95,7 @@ export class Site {
     await startHoldfast(servers, ['up', '--dir', directory, '--console', 'off', ...upFlags])
     const file = JSON.parse(readFileSync(join(directory, 'cluster.json'), 'utf8')) as ClusterFile
     this.key = { accessKeyId: file.s3!.accessKeyId, secretAccessKey: file.s3!.secretAccessKey }
-    this.#signer = new Signer({ ...this.key, endpoints: [] })
+    this.#signer = new Signer(this.key)
     const meta = file.meta.map(({ address }) => address).join(',')
     this.gateways = gatewayAddresses.map((address) => new Gateway(servers, address, meta))
     await Promise.all(this.gateways.map((gateway) => gateway.start()))

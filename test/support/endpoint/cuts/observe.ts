@@ -61,7 +61,7 @@ class GatewayClients {
   constructor(rack: Rack, store: RackStore, server: number) {
     this.#store = store
     this.#host = `${gatewayAddress(server)}:${ports.s3}`
-    this.#signer = new Signer({ ...store.key, endpoints: [] })
+    this.#signer = new Signer(store.key)
     this.#s3 = new Client(rack.dialer, `http://${this.#host}`)
     this.#admin = new Client(rack.dialer, `http://${gatewayAddress(server)}:${store.readiness.port}`)
   }

@@ -59,10 +59,10 @@ export function readApplied(reader: StateReader): AppliedRecord {
 
 /**
  * Records that almost every command or call reads and few write: cluster, buckets, disks, leases, nodes, the oldest
- * outcome, and those that authorize a call.
+ * outcome, the totals of writers, and those that authorize a call.
  */
 const hotPrefixes: readonly boolean[] = Array.from({ length: 256 }, (_, byte) =>
-  '2CabklnqXUK4PVOBY15'.includes(String.fromCharCode(byte)),
+  '2CabklnqXUK4PVOBY159'.includes(String.fromCharCode(byte)),
 )
 const hotMax = 4096
 

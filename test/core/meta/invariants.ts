@@ -68,7 +68,7 @@ function checkWriters(world: World): void {
     const { objects = 0, bytes = 0 } = totals.get(writer) ?? {}
     totals.set(writer, { objects: objects + 1, bytes: bytes + object.size })
   }
-  expect(world.count('7w'), 'users with stored versions').to.equal(totals.size)
+  expect(world.count('9'), 'users with stored versions').to.equal(totals.size)
   for (const [writer, total] of totals) expect(world.get(usageKeys.stored(writer), storedRecord)).to.deep.equal(total)
 }
 

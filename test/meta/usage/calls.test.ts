@@ -46,6 +46,14 @@ describe('the usage calls', () => {
     expect(await usageOf('bucketUsage', 'photos')).to.include({ objects: 3, bytes: 30, requests: 5 })
   })
 
+  it('count a version once when its writer replaces it', async () => {
+    for (let round = 0; round < 3; round++) await alice.put('photos', 'a')
+    expect(await usageOf('userUsage', 'alice')).to.include({ objects: 1, bytes: 10 })
+    const empty = { put: { ...putOf('photos', 'a', 0).put, size: 0, chunks: [] } }
+    await alice.commit(await alice.lease(), empty)
+    expect(await usageOf('userUsage', 'alice')).to.include({ objects: 1, bytes: 0 })
+  })
+
   it('take downloads only for buckets in which the client has a right', async () => {
     await alice.call('reportDownloads', {
       buckets: ['photos', 'secrets', 'made-up'].map((name) => ({ name, bytes: 7 })),

@@ -8,7 +8,8 @@ import { optional } from '../schema/bucket-settings.ts'
 /** Without its optional argument, a key is the prefix of all keys of its kind. */
 export const usageKeys = {
   limit: (user?: number): Uint8Array => utf8(`7l${user ?? ''}`),
-  stored: (user?: number): Uint8Array => utf8(`7w${user ?? ''}`),
+  /** Each put reads it, so it has a prefix of its own, which is cached (view.ts). */
+  stored: (user?: number): Uint8Array => utf8(`9${user ?? ''}`),
   traffic: (kind: UsageKind, name = ''): Uint8Array => utf8(`7${kind === 'bucket' ? 'b' : 'u'}${name}`),
   seriesCounts: (): Uint8Array => utf8('7n'),
   /** Sources share 256 records, so that those of ended processes drop out without a scan. */

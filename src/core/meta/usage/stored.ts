@@ -11,8 +11,16 @@ import { storedRecord, usageKeys } from './schema.ts'
 
 /** Accounts for a created, replaced or destroyed version. */
 export function countWriters(tx: Transaction, before: ObjectRecord | undefined, after: ObjectRecord | undefined): void {
-  if (before?.attributes?.writer !== undefined) change(tx, before.attributes.writer, -1, -before.size)
-  if (after?.attributes?.writer !== undefined) change(tx, after.attributes.writer, 1, after.size)
+  const old = before?.attributes?.writer
+  const next = after?.attributes?.writer
+  const removed = before?.size ?? 0
+  const added = after?.size ?? 0
+  if (old === next) {
+    if (next !== undefined && added !== removed) change(tx, next, 0, added - removed)
+    return
+  }
+  if (old !== undefined) change(tx, old, -1, -removed)
+  if (next !== undefined) change(tx, next, 1, added)
 }
 
 function change(tx: Transaction, writer: number, addedObjects: number, addedBytes: number): void {

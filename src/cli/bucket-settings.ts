@@ -64,6 +64,9 @@ export function describeSettings({ owner, config, hidden = [] }: BucketDetails):
     fact('encryption', 'encryption', config.encryption === undefined ? 'off' : 'on'),
     fact('object lock', 'objectLock', config.objectLock === undefined ? 'off' : describeLock(config.objectLock)),
     ...(config.lifecycle?.map(describeRule) ?? ['none']).map((text) => fact('lifecycle', 'lifecycle', text)),
+    ...(config.cors ?? []).map(({ methods, origins }) =>
+      fact('CORS', 'cors', `${methods.join(', ')} from ${origins.join(', ')}`),
+    ),
     fact('policy', 'policy', config.policy === undefined ? 'none' : 'set'),
     fact('change feed', 'feed', config.feed === undefined ? 'off' : describeFeed(config.feed)),
     ...(config.notifications ?? []).map((rule) => fact('notification', 'notifications', describeNotification(rule))),

@@ -16,6 +16,7 @@ import {
   runWithStore,
   suggestBucket,
   type Surroundings,
+  warn,
   withCommon,
 } from '../context.ts'
 import { examples, showName, table } from '../format.ts'
@@ -53,6 +54,10 @@ function configure(surroundings: Surroundings, flags: CommonOptions, bucket: str
   checkBucketChange(change)
   return runWithStore(surroundings, flags, async (run) => {
     show(run, await suggestBucket(run, bucket, () => run.store.buckets.configure(bucket, change, run.limits)))
+    if (typeof change.policy !== 'string') return
+    // The policy is stored, even if only a newer cluster than this client can parse it.
+    const warnings = await run.store.access.policies.validate(change.policy, { bucket }).catch(() => [])
+    for (const line of warnings) warn(surroundings, showName(line))
   })
 }
 
@@ -69,7 +74,9 @@ function corsDocument(rules: readonly CorsRule[]): object {
   return { CORSRules }
 }
 
-async function readSetting(surroundings: Surroundings, name: DocumentSetting, file: string): Promise<unknown> {
+async function readSetting(surroundings: Surroundings, name: DocumentSetting, given: string): Promise<unknown> {
+  // awscli names a file this way.
+  const file = given.replace(/^file:\/\/(?=.)/, '')
   const text = await readText(surroundings, file)
   if (name === 'policy') return text
   const { parseCors, parseLifecycle } = await import('../../sdk/apply/bucket-rules.ts')

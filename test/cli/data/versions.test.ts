@@ -99,11 +99,20 @@ describe('versions, bucket settings and links', () => {
       'prefix logs/: expire',
     )
     const cors = { CORSRules: [{ AllowedOrigins: ['*'], AllowedMethods: ['GET'], ExposeHeaders: ['ETag'] }] }
-    await ok(`bucket cors ${bucket} -`, input(JSON.stringify(cors)))
+    expect(await ok(`bucket cors ${bucket} -`, input(JSON.stringify(cors)))).to.match(/CORS +GET from \*/)
+    await fails(`bucket cors ${bucket} file://missing.json`, 1, 'read "missing.json"')
     await fails(`bucket cors ${bucket} -`, 2, 'standard input, line 2', input('{\n,}'))
     expect(JSON.parse(await ok(`bucket cors ${bucket}`))).to.deep.equal(cors)
     await ok(`bucket cors ${bucket} --remove`)
     await fails(`bucket cors ${bucket}`, 3, 'has no CORS configuration')
+  })
+
+  it('warns of what a bucket policy names and Holdfast lacks', async () => {
+    const bucket = await kit.bucket()
+    const Statement = { Effect: 'Allow', Principal: '*', Action: 's3:HeadBucket', Resource: `arn:aws:s3:::${bucket}` }
+    const { code, err } = await run(`bucket policy ${bucket} -`, input(JSON.stringify({ Statement })))
+    expect(code, err).to.equal(0)
+    expect(err).to.include('Holdfast has no action "s3:HeadBucket", so it grants nothing')
   })
 
   it('moves a plain object into a bucket with default encryption', async () => {

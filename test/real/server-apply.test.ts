@@ -1,7 +1,9 @@
 /** `holdfast server --apply` with the example of the manual. The tests run in order. */
 
-import { writeFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { expect } from 'chai'
+import { serverStateName } from '../../src/main/local/cluster-file.ts'
 import { environment, example } from '../sdk/apply/kit.ts'
 import { spawnCli, until } from '../support/processes.ts'
 import { testMachines } from '../support/server/machines.ts'
@@ -27,6 +29,13 @@ describe('real processes: holdfast server --apply', () => {
     await one.ok('key revoke alice-laptop')
     await one.kill()
     await one.start([], environment)
+    expect(await one.ok('key ls')).to.not.include('alice-laptop')
+    await one.kill()
+    // Like a new machine, it now knows of no file.
+    const state = join(one.dir, serverStateName)
+    writeFileSync(state, JSON.stringify({ ...(JSON.parse(readFileSync(state, 'utf8')) as object), applied: undefined }))
+    await one.start([], environment)
+    expect(one.running.output()).to.include('is skipped')
     expect(await one.ok('key ls')).to.not.include('alice-laptop')
     await one.kill()
     await one.start([], { ALICE_SECRET: environment.OTHER })

@@ -1,8 +1,8 @@
 /**
  * The file of `holdfast server --apply`.
  *
- * Invariants: a faulty file never keeps a machine of a cluster from starting. A machine does not apply the same content
- * twice in a row, so a restart neither revives a revoked key nor undoes a newer file.
+ * Invariants: a faulty file never keeps a machine of a cluster from starting. The cluster gets each content once, so
+ * neither a restart nor a new machine revives a revoked key or a lifecycle rule that was removed.
  */
 
 import { createHash } from 'node:crypto'
@@ -12,7 +12,7 @@ import { readApplyFile } from '../../config/apply/file.ts'
 import type { Environment } from '../../config/environment.ts'
 import { asStoreError } from '../../model/errors.ts'
 import { readWanted } from '../../sdk/apply/read/file.ts'
-import type { ApplyFile, ApplyResult } from '../../sdk/apply/types.ts'
+import type { ApplyFile, ApplyOptions, ApplyResult } from '../../sdk/apply/types.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import type { SavedState } from './saved-state.ts'
 
@@ -41,7 +41,7 @@ export function readStartFile(
       return text
     }
     readWanted({ ...file, resolve })
-    return { path, file, digest: hash.digest('hex') }
+    return { path, file, digest: hash.digest('hex').slice(0, 32) }
   } catch (error) {
     if (isNew) throw error
     warnings.push(`--apply: nothing was applied: ${asStoreError(error, 'read the file').message}`)
@@ -49,9 +49,9 @@ export function readStartFile(
   }
 }
 
-async function applyAndClose(store: Store, file: ApplyFile, signal: AbortSignal): Promise<ApplyResult> {
+async function applyAndClose(store: Store, file: ApplyFile, options: ApplyOptions): Promise<ApplyResult> {
   try {
-    return await store.apply(file, { signal })
+    return await store.apply(file, options)
   } finally {
     await store.close()
   }
@@ -64,13 +64,14 @@ export async function applyStartFile(
   { state, say }: { readonly state: SavedState; readonly say: (line: string) => void },
   signal: AbortSignal,
 ): Promise<void> {
-  if (state.current.applied === digest)
-    return say(`--apply: ${path} is skipped, because it has not changed since this machine applied it`)
+  const once = { digest, previous: state.current.applied }
+  const skip = `--apply: ${path} is skipped, because the cluster has had it before: "holdfast apply" enforces it`
+  if (once.previous === digest) return say(skip)
   for (let isFirst = true; !signal.aborted; isFirst = false) {
     try {
-      const { changes, warnings } = await applyAndClose(await open(), file, signal)
+      const { changes, warnings, skipped } = await applyAndClose(await open(), file, { signal, once })
       for (const warning of warnings) say(`warning: ${showName(warning)}`)
-      say(`--apply: ${path}: applied ${plural(changes.length, 'change')}`)
+      say(skipped ? skip : `--apply: ${path}: applied ${plural(changes.length, 'change')}`)
       return await state.update({ applied: digest })
     } catch (error) {
       if (signal.aborted) return

@@ -17,7 +17,7 @@ export interface ServerState {
   readonly disks: Readonly<Record<string, string>>
   /** Preset buckets that were created. One that is deleted later stays deleted. */
   readonly buckets: readonly string[]
-  /** The digest of the last file of `--apply` that was applied. */
+  /** The digest of the last file of `--apply` that was applied, by this machine or another. */
   readonly applied?: string | undefined
   /** Set while `--init` or `--restore` has not finished. */
   readonly unfinished?: 'init' | 'restore' | undefined

@@ -251,7 +251,10 @@ export const callRules: CallRules = {
   clockStatus: byPermission,
   confirmClock: byPermission,
   correctClock: byPermission,
-  batch: { showsRights: true },
+  batch: {
+    needs: ({ startFile }) => (startFile ? [onCluster('holdfast:ManageAccess')] : []),
+    showsRights: true,
+  },
   compareSecrets: { readsOnly: true },
   getDefaults: byPermission,
   setDefaults: byPermission,

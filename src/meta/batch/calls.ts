@@ -9,13 +9,14 @@
 import { assert } from '../../base/assert.ts'
 import { TurnEnd } from '../../base/async/turn-end.ts'
 import { utf8 } from '../../base/bytes.ts'
-import { batchRevision, checkBatchRevision } from '../../core/meta/batch/execute.ts'
+import { batchRevision, checkBatchRevision, startFiles } from '../../core/meta/batch/execute.ts'
 import type { ClusterAction } from '../../model/access/actions.ts'
 import { userNotFound } from '../../model/access/rules.ts'
 import { batchCallNames, batchCallsMax, batchVersion } from '../../model/apply/batch.ts'
 import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
 import { parseBucketChange } from '../../model/objects/check-settings.ts'
 import type { AuditEntry, AuditLog } from '../../ports/security/node-security.ts'
+import { hexId } from '../../wire/checks.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { metaCalls } from '../../wire/methods.ts'
 import { type CallRule, callRules } from '../access/call-rules.ts'
@@ -54,8 +55,11 @@ export function createBatchCalls(
       requireLeader(deps)
       await barrier(caller)
       requireVersion(batchVersion, deps.machine.cluster()?.version)
-      if (request.calls.length === 0) return { revision: batchRevision(points.records) }
-      return runBatch(deps, callsOf, request, caller)
+      if (request.startFile) hexId(request.startFile, 'start_file')
+      if (request.calls.length > 0 || request.startFile) return runBatch(deps, callsOf, request, caller)
+      // A digest covers the secrets of its file.
+      const isShown = caller.rights?.allows(onCluster('holdfast:ManageAccess')) !== false
+      return { revision: batchRevision(points.records), startFiles: isShown ? [...startFiles(points.records)] : [] }
     },
     compareSecrets: async ({ keys }, _ticket, caller) => {
       boundedCount(keys, 'keys', 0, batchCallsMax)
@@ -91,7 +95,7 @@ function proposingTo(draft: Draft, deps: HandlerDeps): HandlerDeps {
 async function runBatch(
   deps: HandlerDeps,
   callsOf: CallsOf,
-  { calls, revision, dryRun }: holdfast.v1.BatchRequest,
+  { calls, revision, dryRun, startFile }: holdfast.v1.BatchRequest,
   caller: Caller,
 ): Promise<holdfast.v1.BatchReply.$Properties> {
   const { clock, security } = deps.env
@@ -139,7 +143,7 @@ async function runBatch(
   try {
     await proposeTo(
       deps,
-      { kind: 'batch', nowMs: clock.wallMs(), revision, commands: draft.commands },
+      { kind: 'batch', nowMs: clock.wallMs(), revision, commands: draft.commands, startFile: startFile || undefined },
       undefined,
       caller,
     )

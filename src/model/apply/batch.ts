@@ -5,6 +5,9 @@ export const batchVersion = 4
 /** Bounds the time for which one entry occupies the state machine. */
 export const batchCallsMax = 4096
 
+/** How many files of `server --apply` the cluster remembers. */
+export const startFilesMax = 1024
+
 /** Their handlers read the state through `points` and act only by proposing, so they can run on a draft. */
 export const batchCallNames = [
   'createConfiguredBucket',

@@ -34,7 +34,7 @@ function planOf(wanted: Wanted, observed: Observed, commitId: string): Plan {
 async function send(
   meta: MetaCaller,
   plan: Plan,
-  options: { revision: number; dryRun: boolean },
+  options: { revision: number; dryRun: boolean; startFile: string },
   signal: AbortSignal,
 ): Promise<void> {
   const calls = plan.calls.map(({ request }) => request)
@@ -44,6 +44,12 @@ async function send(
     throw new StoreError(code, `${plan.calls[refusal.at]?.field.place}: ${refusal.message}`, { outcome: 'definite' })
   }
   for (const { at, message } of warnings) plan.warnings.push(`${plan.calls[at]?.field.place}: ${message}`)
+}
+
+/** `known` is newest first. */
+function isApplied({ digest, previous = '' }: NonNullable<ApplyOptions['once']>, known: readonly string[]): boolean {
+  const isRollback = known.slice(0, known.indexOf(digest)).includes(previous)
+  return known.includes(digest) && !isRollback
 }
 
 export function applyFile(
@@ -56,15 +62,21 @@ export function applyFile(
   const meta = withVersionErrors(caller)
   return within(clock, options, 'apply the file', async (signal) => {
     const dryRun = Boolean(options.dryRun)
+    const { once } = options
     const wanted = readWanted(file)
     /** A plan whose answer was lost. */
     let unanswered: Plan | undefined
     for (let attempt = 1; ; attempt++) {
       let plan: Plan | undefined
       try {
-        const { revision } = await meta.call('batch', {}, { signal })
+        const { revision, startFiles } = await meta.call('batch', {}, { signal })
+        if (once !== undefined && isApplied(once, startFiles)) {
+          const { changes = [], warnings = [] } = unanswered ?? {}
+          return { dryRun, changes, warnings, ...(unanswered === undefined && { skipped: true }) }
+        }
         plan = planOf(wanted, await observe(store, meta, wanted, signal), toHex(entropy.bytes(16)))
-        if (plan.calls.length > 0) await send(meta, plan, { revision, dryRun }, signal)
+        const startFile = once?.digest ?? ''
+        if (plan.calls.length > 0 || startFile !== '') await send(meta, plan, { revision, dryRun, startFile }, signal)
         else plan = unanswered ?? plan
         return { dryRun, changes: plan.changes, warnings: plan.warnings }
       } catch (error) {

@@ -7,6 +7,12 @@ export type { ApplyFile } from '../../model/apply/file.ts'
 export interface ApplyOptions extends CallLimits {
   /** Makes every check, and changes nothing. */
   readonly dryRun?: boolean | undefined
+  /**
+   * For a file that several machines apply at their start. Skips it if the cluster has had it before, unless the caller
+   * goes back to it from a newer one. `digest` names the file in 32 hex digits, and `previous` the caller's last one.
+   * Needs `holdfast:ManageAccess`.
+   */
+  readonly once?: { readonly digest: string; readonly previous?: string | undefined } | undefined
 }
 
 export interface AppliedChange {
@@ -24,4 +30,6 @@ export interface ApplyResult {
   readonly changes: readonly AppliedChange[]
   /** Each starts with a place in the file. */
   readonly warnings: readonly string[]
+  /** Set if `once` skipped the file. */
+  readonly skipped?: true
 }

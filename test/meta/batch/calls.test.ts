@@ -21,12 +21,24 @@ describe('a batch', () => {
     expect(kit.meta.machine.points.user('eve')).to.equal(undefined)
   })
 
+  it("shows and takes the digests of servers' files only with holdfast:ManageAccess", async () => {
+    const kit = await GuardKit.open()
+    const [root, alice] = [await kit.user('root', 'admin'), await kit.user('alice', 'write photos')]
+    await kit.meta.log.command({ kind: 'raiseVersion', version: 4 })
+    const startFile = 'a'.repeat(32)
+    expect((await alice.refused('batch', { startFile })).code).to.equal('PERMISSION_DENIED')
+    expect((await root.refused('batch', { startFile: 'a' })).code).to.equal('INVALID_ARGUMENT')
+    await root.call('batch', { startFile })
+    expect((await root.call('batch', {})).startFiles).to.eql([startFile])
+    expect((await alice.call('batch', {})).startFiles).to.eql([])
+  })
+
   it('leaves nothing if a command is refused after the check, and is applied once', async () => {
     const { log, machine } = (await GuardKit.open()).meta
     await log.command({ kind: 'raiseVersion', version: 4 })
     const add = encodeCommand({ kind: 'addUser', nowMs: 0, ...addUser, key: [], policies: [], groups: [] })
     const run = async (...commands: Uint8Array[]): Promise<unknown> =>
-      (await log.command({ kind: 'batch', revision: 0, commands })).reply
+      (await log.command({ kind: 'batch', revision: 0, commands, startFile: undefined })).reply
     expect(await run(add, add)).to.include({ code: 'ALREADY_EXISTS' })
     expect(machine.points.user('eve')).to.equal(undefined)
     expect(await run(add)).to.include({ ok: true })

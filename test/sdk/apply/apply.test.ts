@@ -201,6 +201,46 @@ describe('apply', () => {
   )
 
   it(
+    "applies a server's file once in a cluster, and again only if a machine goes back to it",
+    onSite(async ({ store }) => {
+      const lifecycle = [{ Status: 'Enabled', Filter: {}, Expiration: { Days: 1 } }]
+      const files = { a: { lifecycle }, b: { lifecycle: 'none' }, c: { lifecycle: 'off' } }
+      const start = async (name: keyof typeof files, previous?: string): Promise<unknown[]> => {
+        const once = { digest: name.repeat(32), previous: previous?.repeat(32) }
+        const { skipped = false } = await store.apply(fileOf({ buckets: { logs: files[name] } }), { once })
+        return [skipped, (await store.buckets.get('logs')).config.lifecycle?.length ?? 0]
+      }
+      expect(await start('a')).to.eql([false, 1])
+      await store.buckets.configure('logs', { lifecycle: null })
+      expect(await start('a'), 'a new machine').to.eql([true, 0])
+      expect(await start('b', 'a'), 'a new file without changes').to.eql([false, 0])
+      expect(await start('c', 'b')).to.eql([false, 0])
+      expect(await start('b', 'a'), 'a machine that is behind').to.eql([true, 0])
+      expect(await start('a'), 'a new machine with an old file').to.eql([true, 0])
+      expect(await start('a', 'c'), 'a rollback').to.eql([false, 1])
+      expect(await start('a', 'c'), 'its second machine').to.eql([true, 1])
+    }),
+  )
+
+  it(
+    'warns of each change that puts data at risk',
+    onSite(async ({ store }) => {
+      const warnings = async (logs: object, locked: object): Promise<string[]> =>
+        (await store.apply(fileOf({ buckets: { logs, locked } }))).warnings.map((line) => line.split(': ')[2]!)
+      const rule = { ID: 'a', Status: 'Enabled', Filter: {}, Expiration: { Days: 1 } }
+      await warnings({ versioning: 'on', lifecycle: [rule] }, { objectLock: { mode: 'GOVERNANCE', days: 30 } })
+      expect(await warnings({ lifecycle: [rule] }, { objectLock: { mode: 'GOVERNANCE', years: 1 } })).to.eql([])
+      expect(
+        await warnings({ lifecycle: [rule, { ...rule, ID: 'b', Status: 'Disabled' }] }, { objectLock: 'on' }),
+      ).to.eql(['rule "a" deletes all objects after 1 day', 'new objects get a weaker default retention, or none'])
+      expect(await warnings({ versioning: 'suspended' }, {})).to.eql([
+        'rule "a" permanently deletes all objects after 1 day',
+        'objects that are written from now on are lost when they are replaced or deleted',
+      ])
+    }),
+  )
+
+  it(
     'never mixes concurrent files',
     onSite(
       async ({ store, login }) => {

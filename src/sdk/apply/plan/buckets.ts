@@ -10,7 +10,7 @@ import {
 } from '../../../model/objects/bucket-config.ts'
 import type { Observed } from '../observe.ts'
 import type { Quota, WantedBucket } from '../read/buckets.ts'
-import { type Differs, isSame, type Plan, policyValue } from './plan.ts'
+import { type Differs, type Plan, policyValue } from './plan.ts'
 
 /** An empty `bucket` is the cluster. */
 export function planQuota(
@@ -73,18 +73,26 @@ function deletionsOf(rule: LifecycleRule, isVersioned: boolean): string[] {
   return effects.filter((effect) => effect !== false).map((effect) => `rule ${quote(rule.id)} ${effect}`)
 }
 
+function isWeakerLock(before: BucketConfig['objectLock'], after: BucketConfig['objectLock']): boolean {
+  const [old, next] = [before?.defaultRetention, after?.defaultRetention]
+  const daysOf = (retention: typeof old): number => retention?.days ?? 365 * (retention?.years ?? 0)
+  return daysOf(next) < daysOf(old) || (old?.mode === 'COMPLIANCE' && next?.mode !== old.mode)
+}
+
 function warnOfLosses(plan: Plan, field: Field, before: BucketConfig, change: BucketChange): void {
   const { versioning, lifecycle } = { ...before, ...change }
   const isSuspended = change.versioning === 'Suspended'
-  for (const rule of lifecycle ?? []) {
-    const isKnown =
-      !isSuspended &&
-      isSame(
-        rule,
-        before.lifecycle?.find(({ id }) => id === rule.id),
-      )
-    if (rule.enabled && !isKnown) plan.warn(field.near('lifecycle'), deletionsOf(rule, versioning === 'Enabled'))
+  // Also of unchanged rules, because setting the list starts the dormant rules of a replica.
+  for (const rule of (change.lifecycle || isSuspended ? lifecycle : undefined) ?? []) {
+    if (rule.enabled) plan.warn(field.near('lifecycle'), deletionsOf(rule, versioning === 'Enabled'))
   }
+  if (isSuspended && before.versioning === 'Enabled') {
+    plan.warn(field.near('versioning'), [
+      'objects that are written from now on are lost when they are replaced or deleted',
+    ])
+  }
+  if (change.objectLock && isWeakerLock(before.objectLock, change.objectLock))
+    plan.warn(field.near('objectLock'), ['new objects get a weaker default retention, or none'])
   if (change.objectLock && !before.objectLock)
     plan.warn(field.near('objectLock'), ['object lock can never be turned off again'])
   if (change.feed === null) plan.warn(field.near('feed'), ['turning the feed off discards its recorded changes'])

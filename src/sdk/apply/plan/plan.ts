@@ -15,7 +15,7 @@ function canonical(value: unknown): string {
   )
 }
 
-export function isSame(a: unknown, b: unknown): boolean {
+function isSame(a: unknown, b: unknown): boolean {
   return canonical(a) === canonical(b)
 }
 

@@ -54,13 +54,13 @@ export async function reportAdmission(
 /** Why the node must not be added. `isFinal` is false if asking again may help. A node of release 0.3 reports nothing. */
 export function admissionProblem(
   env: Env,
-  { admission }: holdfast.v1.HelloReply,
+  { admission, witness }: holdfast.v1.HelloReply,
   [own = keyCheckOf(env), next]: readonly string[] = [],
 ): { readonly why: string; readonly isFinal: boolean } | undefined {
   if (!admission) return undefined
   const theirs = admission.masterKeyCheck
   const held = [theirs, ...admission.masterKeyChecks]
-  if (next !== undefined && !held.includes(next)) {
+  if (next !== undefined && !witness && !held.includes(next)) {
     const advice = 'add it to its --master-key-file, or run "holdfast master-key cancel"'
     return { why: `it lacks the new master key with the check value ${next}: ${advice}`, isFinal: false }
   }

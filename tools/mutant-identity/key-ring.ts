@@ -14,6 +14,10 @@ export const keyRing: readonly Mutant[] = [
     ' && round.lacks.length === 0',
     '',
   ]),
+  mutant('key ring: a key that still opens is replaced', 'meta/keys/ring.js', rotation, [
+    'this.#current === undefined && ',
+    '',
+  ]),
   mutant('key ring: a member stores any key', 'meta/keys/distribution.js', rotation, [
     ' && masterKeyCheck(security.crypto, key) === check',
     '',

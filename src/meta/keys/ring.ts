@@ -95,13 +95,14 @@ export class KeyRing {
     if (access === this.#access) return
     this.#access = access
     const { masterKeyCheck: recorded, ring } = access
-    if (recorded === '' || (recorded === this.#security?.replacesMasterKey && recorded !== this.first.check)) {
+    const [known, next] = openingKeys(access).map((check) => this.#known.get(check))
+    this.#current = known ?? this.#unwrap(next, recorded, ring?.next[0]?.wrapped ?? '')
+    // A replacement loses data, so it applies only to a key that this node cannot open.
+    if (this.#current === undefined && ['', this.#security?.replacesMasterKey].includes(recorded)) {
       this.#current = this.first
       this.#all = [this.first]
       return
     }
-    const [known, next] = openingKeys(access).map((check) => this.#known.get(check))
-    this.#current = known ?? this.#unwrap(next, recorded, ring?.next[0]?.wrapped ?? '')
     const chain = [this.#current]
     for (const { check, wrapped } of ring?.older ?? []) chain.push(this.#unwrap(chain.at(-1), check, wrapped))
     this.#all = [...chain, next].filter((key) => key !== undefined)

@@ -83,6 +83,6 @@ export interface NodeSecurity {
   readonly hasMetricsToken?: boolean
   /** Absent in a simulated node. */
   readonly webIdentity?: WebIdentityDriver
-  /** The check value of a lost or leaked master key that `masterKey` may replace. */
+  /** The check value of a lost master key that `masterKey` may replace. */
   readonly replacesMasterKey?: string | undefined
 }

@@ -12,6 +12,8 @@ import { metaCalls, raftMethods } from '../../../src/wire/methods.ts'
 import { chunkBytes, identityOf, metaConfig } from '../../storage/access/kit.ts'
 import { bucket, checkOf, keyOf, newKey, oldKey, onRing, type RingCluster } from './kit.ts'
 
+const times = { writeMs: 0.1, syncMs: 0.5, stallRate: 0, stallMs: 0 }
+
 /** What the holder of one key and of the state can decrypt. */
 function openedBy(cluster: RingCluster, masterKey: Uint8Array): string[] {
   return new KeyRing({ crypto: nodeCrypto, masterKey }, { access: () => cluster.access })
@@ -79,10 +81,41 @@ describe('the distribution of a new master key', () => {
   )
 
   it(
+    'continues if the nodes restart to replace a key that the ring still opens (identity rule 10)',
+    onRing(async (cluster) => {
+      const { masterKey } = cluster.admin.admin
+      cluster.files.set(cluster.leader.host.id, [newKey])
+      await masterKey.rotate(newKey, { wait: false })
+      cluster.replacesMasterKey = checkOf(oldKey)
+      await cluster.restartWith(newKey)
+      await rotateAndRetire(cluster)
+      await cluster.expectReadable(newKey)
+    }, false),
+  )
+
+  it(
+    'admits a witness, which holds no key',
+    onRing(async (cluster) => {
+      const { admin } = cluster.admin
+      const lost = cluster.followers[0]!
+      lost.crash()
+      cluster.files.set(cluster.leader.host.id, [oldKey, newKey])
+      await admin.masterKey.rotate(newKey, { wait: false })
+      await admin.meta.remove(lost.host.id, { force: true })
+      const config = { ...metaConfig('m4', ['m1', 'm2', 'm3', 'm4']), witness: true }
+      const witness = new MetaHost(cluster, config, times, {})
+      witness.start()
+      await admin.meta.add('m4', witness.address)
+      for (const { host } of cluster.metas) cluster.files.set(host.id, [oldKey, newKey])
+      await rotateAndRetire(cluster)
+      await cluster.expectReadable(newKey)
+    }, false),
+  )
+
+  it(
     'admits only a member with the new key, which needs no older one',
     onRing(async (cluster) => {
       const { admin } = cluster.admin
-      const times = { writeMs: 0.1, syncMs: 0.5, stallRate: 0, stallMs: 0 }
       const added = new MetaHost(cluster, metaConfig('m4', ['m1', 'm2', 'm3', 'm4']), times, {})
       added.start()
       const add = (): Promise<unknown> => admin.meta.add('m4', added.address)
@@ -237,6 +270,16 @@ describe('an older master key', () => {
   )
 
   it(
+    "is not retired because the leader's clock jumps ahead",
+    onRing(async (cluster) => {
+      await cluster.admin.admin.masterKey.rotate(newKey)
+      cluster.leader.host.wallOffsetMs += 2 * olderKeyKeptMs
+      await cluster.sleep(65_000)
+      expect(cluster.access.ring?.older).to.have.length(1)
+    }),
+  )
+
+  it(
     'leaves the ring when a lost key is replaced, and a later rotation still ends',
     onRing(async (cluster) => {
       const { masterKey } = cluster.admin.admin
@@ -250,6 +293,18 @@ describe('an older master key', () => {
         code: 'DATA_LOST',
         message: new RegExp(checkOf(newKey)),
       })
+    }),
+  )
+
+  it(
+    'opens its objects again if it was replaced, is found, and is rotated to',
+    onRing(async (cluster) => {
+      cluster.replacesMasterKey = checkOf(oldKey)
+      await cluster.restartWith(newKey)
+      await cluster.put('later', 'text')
+      await cluster.admin.admin.masterKey.rotate(oldKey)
+      await cluster.admin.admin.masterKey.retire()
+      await cluster.expectReadable(oldKey)
     }),
   )
 })

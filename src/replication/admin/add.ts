@@ -52,6 +52,13 @@ function checkSettings({ source, target, twoWay, deletes }: NewRule, here: Bucke
   }
 }
 
+function checkRemoteKey({ credentials }: Remote): void {
+  if (!credentials?.sessionToken) return
+  refuse(
+    "the remote's key is temporary, so copying would stop when it expires: give a stored key with --remote-access-key",
+  )
+}
+
 /** Returns the settings of both buckets, and the source's name for messages at the destination. */
 async function checkRule(
   rule: NewRule,
@@ -122,6 +129,7 @@ async function undoPairing({ store, bucket }: Site, id: string, before: BucketCo
 }
 
 export async function addRule(rule: NewRule, entropy: Pick<Entropy, 'bytes'>, signal: AbortSignal): Promise<Job> {
+  checkRemoteKey(rule.remote)
   const { source, destination, target, prefix, twoWay } = rule
   const { here, there, peer } = await checkRule(rule, signal)
   const id = toHex(entropy.bytes(16))
@@ -145,6 +153,7 @@ export async function addRule(rule: NewRule, entropy: Pick<Entropy, 'bytes'>, si
 
 /** Gives an existing rule another address, CA, key or rate. It keeps its place in the feed. */
 export async function replaceRule(rule: NewRule, signal: AbortSignal): Promise<Job> {
+  checkRemoteKey(rule.remote)
   const { source, destination, target, prefix, twoWay, deletes, bytesPerSecond } = rule
   const { jobs } = source.store.admin
   const job = await jobs.get(ruleName(source.bucket), { signal })

@@ -1,5 +1,6 @@
 /** What the replicator gives to the code that runs one job. */
 
+import type { Credentials } from '../../model/access/security.ts'
 import type { Env } from '../../ports/env.ts'
 import type { Job, JobSave } from '../../sdk/api/replication/job-types.ts'
 import type { Store } from '../../sdk/api/types.ts'
@@ -33,7 +34,7 @@ export interface Remote {
   readonly meta: readonly string[]
   /** PEM text, so that a replicator needs no file. */
   readonly ca?: string | undefined
-  readonly credentials?: { readonly accessKeyId: string; readonly secretAccessKey: string } | undefined
+  readonly credentials?: Credentials | undefined
 }
 
 export type OpenRemote = (remote: Remote, wan: WanLink) => Promise<Store>

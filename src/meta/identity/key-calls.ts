@@ -13,6 +13,7 @@ import type { MetaCalls } from '../rpc/deps.ts'
 import { finish, proposeTo } from '../rpc/propose.ts'
 import { type AccessDeps, addedKey, cryptographyOf, keysOf, newKey } from './new-key.ts'
 import { checkedScope } from './scope.ts'
+import { SelfServiceLimit } from './self-service-limit.ts'
 
 type KeyCalls = Pick<MetaCalls, 'createKey' | 'addKey' | 'listKeys' | 'revokeKey' | 'setKeyDisabled'>
 type AddKey = Extract<Command, { kind: 'addKey' }>
@@ -67,15 +68,18 @@ function toChangeKey(
 
 export function createKeyCalls(deps: AccessDeps, beforeRead: (caller: Caller) => Promise<void>): KeyCalls {
   const { points } = deps.machine
+  const limit = new SelfServiceLimit(deps.env.clock)
   return {
     createKey: async ({ user, key: given }, ticket, caller) => {
       checkAccessName(user, 'user')
       const command = toAddKey(deps, { user, key: given, label: '', policy: null }, caller.principal)
+      if (command.byUser !== 0) limit.admit(command.byUser)
       await proposeTo(deps, command.byUser === 0 ? { ...command, kind: 'createKey' } : command, ticket, caller)
       return addedKey(deps, command.key)
     },
     addKey: async (request, ticket, caller) => {
       const command = toAddKey(deps, request, caller.principal)
+      if (command.byUser !== 0) limit.admit(command.byUser)
       await proposeTo(deps, command, ticket, caller)
       return { user: command.user, keys: [addedKey(deps, command.key)] }
     },
@@ -84,8 +88,11 @@ export function createKeyCalls(deps: AccessDeps, beforeRead: (caller: Caller) =>
       const isEarlier = command.byUser === 0 && (deps.machine.cluster()?.version ?? 0) < identityVersion
       return finish(proposeTo(deps, isEarlier ? { ...command, kind: 'revokeKey' } : command, ticket, caller))
     },
-    setKeyDisabled: async ({ name, disabled }, ticket, caller) =>
-      finish(proposeTo(deps, toChangeKey(deps, name, disabled ? 'disable' : 'enable', caller), ticket, caller)),
+    setKeyDisabled: async ({ name, disabled }, ticket, caller) => {
+      const command = toChangeKey(deps, name, disabled ? 'disable' : 'enable', caller)
+      if (command.byUser !== 0 && !disabled) limit.admit(command.byUser)
+      return finish(proposeTo(deps, command, ticket, caller))
+    },
     listKeys: async ({ user: named, childrenOf }, _ticket, caller) => {
       await beforeRead(caller)
       const user = childrenOf === '' ? named || requireUser(caller.principal).name : points.accessKey(childrenOf)?.user

@@ -129,6 +129,21 @@ describe('groups and stored keys', () => {
     expect(await outcome(ann.keys.add('admin'))).to.equal('PERMISSION_DENIED')
   })
 
+  it('bounds how often a user makes all clients renew their rights, but never delays a revocation', async () => {
+    const { id } = await team.childOf(ann)
+    const epoch = (): number => team.kit.meta.machine.points.access().epoch
+    const before = epoch()
+    for (let i = 0; i < 3; i++) await ann.keys.disable(id)
+    for (let i = 0; i < 99; i++) await ann.keys.enable(id)
+    expect(epoch()).to.equal(before + 2)
+    expect([await outcome(ann.keys.enable(id)), await outcome(ann.keys.addOwn())]).to.eql(['OVERLOADED', 'OVERLOADED'])
+    await ann.keys.revoke(id)
+    await admin.keys.add('ann')
+    await admin.keys.addOwn()
+    team.clock.advance(5_000)
+    expect([await outcome(ann.keys.addOwn()), await outcome(ann.keys.addOwn())]).to.eql(['ok', 'OVERLOADED'])
+  })
+
   it('lets a Deny forbid self-service', async () => {
     await admin.policies.put('no', { Statement: deny(['admin:*ServiceAccount', 'sts:AssumeRole']) })
     await admin.groups.add('apps', { policies: ['no'], users: ['ann'] })

@@ -115,21 +115,25 @@ export function changeKey(tx: Transaction, { id, change, byUser, byKey }: Body<'
     )
   }
   const ids = [id, ...children]
-  if (change === 'enable') tx.put(keys.accessKey(id), keyRecord, { ...key, disabledBy: undefined })
-  else if (change === 'disable') for (const one of ids) disable(tx, one, byUser)
-  else revoke(tx, ids, key, user)
-  raiseEpoch(tx)
+  if (change === 'revoke' || change === 'revoke-alone') return revoke(tx, ids, key, user)
+  const disabledBy = change === 'enable' ? undefined : byUser === 0 ? 'administrator' : 'user'
+  // Any user can repeat a call, so one that changes nothing must not make all clients renew their rights.
+  if (ids.map((one) => setDisabledBy(tx, one, disabledBy)).includes(true)) raiseEpoch(tx)
 }
 
-function disable(tx: Transaction, id: string, byUser: number): void {
+/** False if nothing changes. */
+function setDisabledBy(tx: Transaction, id: string, disabledBy: KeyRecord['disabledBy']): boolean {
   const key = findKey(tx, id)
-  if (key === undefined || key.disabledBy === 'administrator') return
-  tx.put(keys.accessKey(id), keyRecord, { ...key, disabledBy: byUser === 0 ? 'administrator' : 'user' })
+  if (key === undefined || key.disabledBy === disabledBy) return false
+  if (key.disabledBy === 'administrator' && disabledBy === 'user') return false
+  tx.put(keys.accessKey(id), keyRecord, { ...key, disabledBy })
+  return true
 }
 
 /** Children that stay get the parent of `top`, so that nobody can cut a key loose from a stolen ancestor. */
 function revoke(tx: Transaction, ids: readonly string[], top: KeyRecord, user: UserRecord | undefined): void {
   for (const id of ids) tx.del(keys.accessKey(id))
+  raiseEpoch(tx)
   if (user === undefined) return
   const kept = user.keys.filter((id) => !ids.includes(id))
   tx.put(keys.user(top.user), userRecord, { ...user, keys: kept })

@@ -2,9 +2,12 @@
 
 import json
 import os
+import ssl
 import time
+import urllib.request
 
 import boto3
+from botocore.config import Config
 from botocore.exceptions import ClientError
 
 
@@ -43,3 +46,10 @@ key = stored.assume_role(Policy=policy, PolicyArns=[], **role)["Credentials"]
 reader = boto3.Session(key["AccessKeyId"], key["SecretAccessKey"], key["SessionToken"]).client("s3")
 assert code_of(reader.get_object, Bucket="data", Key="boto3") == "ok"
 assert code_of(reader.delete_object, Bucket="data", Key="boto3") == "AccessDenied"
+
+temporary = boto3.Session(key["AccessKeyId"], key["SecretAccessKey"], key["SessionToken"])
+trust = ssl.create_default_context(cafile=os.environ["AWS_CA_BUNDLE"])
+for version in ("s3", "s3v4"):
+    signer = temporary.client("s3", config=Config(signature_version=version))
+    url = signer.generate_presigned_url("get_object", {"Bucket": "data", "Key": "boto3"})
+    assert urllib.request.urlopen(url, context=trust).read() == b"before"

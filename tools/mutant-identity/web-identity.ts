@@ -26,6 +26,18 @@ export const webIdentity: readonly Mutant[] = [
   mutant('sts: an expired token is accepted', claims, tokens, ['nowMs >= expiresMs', 'false']),
   mutant('sts: a future token is accepted', claims, tokens, ['nowMs + clockSkewMs < startsMs', 'false']),
   mutant('sts: an incomplete list of groups is accepted', claims, tokens, ['if (isLeftOut)', 'if (false)']),
+  mutant('sts: an omitted claim counts as absent', 'core/auth/identity/omitted-claims.js', tokens, [
+    'omitted === undefined',
+    'true',
+  ]),
+  mutant('sts: a narrower role keeps its keys', 'core/auth/web-identity/widening.js', roles, [
+    'all.includes(one)',
+    'true',
+  ]),
+  mutant('sts: concurrent changes of a role keep its keys', 'core/meta/roles/execute.js', roles, [
+    'before?.settings === command.widens',
+    'before !== undefined',
+  ]),
   mutant('sts: a role needs only an audience', 'model/roles/settings.js', roles, ['!selectsHolders(role)', 'false']),
   mutant('sts: each unknown key causes a fetch', keys, fetches, [' || isTooSoon', '']),
   mutant('sts: a document of any size is read', keys, fetches, ['bytesMax: documentBytesMax', 'bytesMax: Infinity']),

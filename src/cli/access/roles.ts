@@ -69,8 +69,8 @@ async function put(run: Run, name: string, settings: RoleSettings): Promise<void
     throw error
   })
   await roles.put(name, settings, run.limits)
-  const isChanged = before !== undefined && JSON.stringify(before.settings) !== JSON.stringify(settings)
-  const remark = isChanged ? '\nIts earlier sessions, and the keys that they created, have ended.' : ''
+  const hasEnded = before !== undefined && (await roles.get(name, run.limits)).revision !== before.revision
+  const remark = hasEnded ? '\nIts earlier sessions, and the keys that they created, have ended.' : ''
   const arn = roleArn(name)
   run.result({ name, arn }, `stored role ${name}: ${arn}${remark}`)
 }
@@ -121,7 +121,7 @@ async function list(run: Run): Promise<void> {
 export function addRoleCommands(program: Command, surroundings: Surroundings): void {
   const role = program.command('role').description('give temporary keys for the tokens of an OpenID Connect provider')
   withCommon(role.command('put <name>'))
-    .description('create or replace a role; a change ends the keys that came from it')
+    .description('create or replace a role; a change that takes anything away ends the keys that came from it')
     .requiredOption('--issuer <url>', "the token's claim iss")
     .requiredOption('--audience <text>', "a value of the token's claim aud")
     .option('--condition <claim=pattern>', 'a claim that must match, with * and ? as wildcards; repeatable', collect)

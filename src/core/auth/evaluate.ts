@@ -4,6 +4,7 @@
  */
 
 import { forbids } from './deny/forbids.ts'
+import { statementsIn } from './identity/omitted-claims.ts'
 import { matches } from './pattern.ts'
 import type { Policy, Statement } from './policy.ts'
 import { type AccessRequest, clusterResource, type Context } from './request.ts'
@@ -29,7 +30,7 @@ function applies(statement: Statement, { action, resource, context }: AccessRequ
 export function evaluate(policies: readonly Policy[], request: AccessRequest): Decision {
   let decision = noMatch
   for (const { name, statements } of policies) {
-    for (const statement of statements) {
+    for (const statement of statementsIn(statements, request.context)) {
       if (statement.effect === 'Allow' && decision !== noMatch) continue
       if (!(statement.effect === 'Deny' ? forbids : applies)(statement, request)) continue
       if (statement.effect === 'Deny') return { reason: 'explicit-deny', policy: name, statement }

@@ -5,6 +5,7 @@
  */
 
 import { coversResource, evaluate } from './evaluate.ts'
+import { statementsIn } from './identity/omitted-claims.ts'
 import { literalStart, matchesAllUnder, matchesSomeUnder } from './pattern.ts'
 import type { Policy, Statement } from './policy.ts'
 import { allBucketsResource, arnPrefix, bucketResource, type Context } from './request.ts'
@@ -19,7 +20,7 @@ function statementsFor(
   context: Context,
 ): { readonly allows: Statement[]; readonly denies: Statement[] } {
   const found = policies
-    .flatMap(({ statements }) => statements)
+    .flatMap(({ statements }) => statementsIn(statements, context))
     .filter(
       ({ effect, actions, conditions }) =>
         actions.has(action) &&

@@ -78,7 +78,13 @@ export interface CallFacts {
 /** Nodes accept a key only over this transport. */
 export const nativeTransport = { isTls: true, tlsVersion: '1.3' } as const
 
-const claimKeys: ReadonlyMap<string, string> = new Map(policyClaims.map((claim) => [claim, `jwt:${claim}`]))
+/** Among a session's claims and in a context: the condition keys whose values are unknown. No policy can name it. */
+export const omittedKeys = 'omitted'
+
+const claimKeys: ReadonlyMap<string, string> = new Map([
+  ...policyClaims.map((claim) => [claim, `jwt:${claim}`] as const),
+  [omittedKeys, omittedKeys],
+])
 
 /** The keys that every request has. A listing adds `s3:prefix`, `s3:delimiter` and `s3:max-keys`. */
 export function contextOf({ user, claims, groups, sourceIp, isTls, tlsVersion, nowMs }: CallFacts): Context {

@@ -1,5 +1,6 @@
 /** The calls that store and list roles. None of them calls a provider, so a role can be changed while that is down. */
 
+import { onlyWidens } from '../../core/auth/web-identity/widening.ts'
 import { roleKeys, roleRecord } from '../../core/meta/roles/schema.ts'
 import { checkAccessName } from '../../model/access/rules.ts'
 import { StoreError } from '../../model/errors.ts'
@@ -30,7 +31,8 @@ export function createRoleCalls(deps: HandlerDeps, barrier: (caller: Caller) => 
       const { issuer, audience, user = '' } = role
       const groups = [...new Set(Object.values(role.groups ?? {}).flat())]
       const fields = { name, settings: JSON.stringify(role), issuer, audience, user, groups }
-      return finish(proposeTo(deps, { kind: 'putRole', nowMs: clock.wallMs(), ...fields }, ticket, caller))
+      const widens = widenedSettings(deps.machine.points, name, role)
+      return finish(proposeTo(deps, { kind: 'putRole', nowMs: clock.wallMs(), ...fields, widens }, ticket, caller))
     },
     deleteRole: async ({ name }, ticket, caller) => {
       checkAccessName(name, 'role')
@@ -42,6 +44,16 @@ export function createRoleCalls(deps: HandlerDeps, barrier: (caller: Caller) => 
     },
     exchangeToken: createExchange(deps, barrier),
   }
+}
+
+/** The stored settings if `role` only adds to them, or else the empty text. */
+function widenedSettings(points: MetaPoints, name: string, role: StoredRoleSettings): string {
+  const stored = points.records.get(roleKeys.role(name), roleRecord)?.settings
+  const hasDeny = (group: string): boolean =>
+    points
+      .policiesOf({ policies: [], grants: [], groups: [group] })
+      .some(({ statements }) => statements.some(({ effect }) => effect === 'Deny'))
+  return stored !== undefined && onlyWidens(JSON.parse(stored) as StoredRoleSettings, role, hasDeny) ? stored : ''
 }
 
 function listFrom(points: MetaPoints, first: string): holdfast.v1.ListRolesReply.$Properties {

@@ -10,7 +10,7 @@ export interface RoleEntry {
   readonly name: string
   /** For `AWS_ROLE_ARN`. */
   readonly arn: string
-  /** Rises with each change. */
+  /** Rises with each change that ends the role's keys. */
   readonly revision: number
   readonly settings: StoredRoleSettings
   /** The role admits nobody until it is put again, even if a new user has the same name. */
@@ -56,7 +56,7 @@ export interface RoleSession extends WebIdentity {
 
 /** Roles need cluster version 4. */
 export interface Roles {
-  /** Creates or replaces a role. A change ends the keys that came from the role. Equal settings change nothing. */
+  /** Creates or replaces a role. A change that takes anything away ends the keys that came from the role. */
   put(name: string, settings: RoleSettings, options?: CallLimits): Promise<void>
   /** Rejects with NOT_FOUND. */
   get(name: string, options?: CallLimits): Promise<RoleEntry>

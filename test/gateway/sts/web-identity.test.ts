@@ -1,6 +1,6 @@
 /** AssumeRoleWithWebIdentity through a real gateway and meta node, with an issuer on loopback. */
 
-import { createHmac } from 'node:crypto'
+import { createHmac, randomUUID } from 'node:crypto'
 import { expect } from 'chai'
 import type { RoleSession, RoleSettings } from '../../../src/main/index.ts'
 import { codeOf, failureOf } from '../../support/outcomes.ts'
@@ -137,7 +137,7 @@ describe('web identity', () => {
     const groups = ['engineering']
     expect(await outcome('staff', { groups: ['dev', 'constructor'] })).to.equal('403 AccessDenied')
     const overage = { _claim_names: { groups: 'src1' }, _claim_sources: { src1: { endpoint: other.url } } }
-    for (const claims of [overage, { groups, hasgroups: true }, { groups: [...groups, 'x'.repeat(5000)] }]) {
+    for (const claims of [overage, { groups, hasgroups: true }]) {
       expect(await outcome('staff', claims)).to.equal('403 IDPRejectedClaim')
     }
     expect(await outcome('mail', { groups, email: 'a@example.com', email_verified: false })).to.equal(
@@ -145,6 +145,51 @@ describe('web identity', () => {
     )
     expect(await kit.store.access.users.list()).to.eql(before)
     expect(other.requests).to.eql([])
+  })
+
+  it('admits a person in 200 groups, and lets no policy gain from the claim that does not fit', async () => {
+    const { policies, groups } = kit.store.access
+    const list = (Effect: string, prefix: string, more: object = {}): object => ({
+      Effect,
+      Action: 's3:ListBucket',
+      Resource: '*',
+      Condition: { StringEquals: { 's3:prefix': prefix }, ...more },
+    })
+    await policies.put('large', {
+      Statement: [
+        list('Allow', 'open'),
+        list('Allow', 'absent', { Null: { 'jwt:groups': 'true' } }),
+        list('Allow', 'guarded'),
+        list('Deny', 'guarded', { 'ForAnyValue:StringEquals': { 'jwt:groups': 'interns' } }),
+        list('Allow', 'named'),
+        { ...list('Deny', 'named'), Resource: 'arn:aws:s3:::${jwt:groups}' },
+      ],
+    })
+    await groups.add('large', { policies: ['large', 'home'] })
+    await put('large', { conditions: {}, groups: { engineering: 'large' } })
+    const outcomes = async (count: number): Promise<string[]> => {
+      const others = Array.from({ length: count }, () => randomUUID())
+      const { credentials } = await login({ groups: ['engineering', ...others], preferred_username: 'ann' }, 'large')
+      return Promise.all(
+        ['open', 'ann/', 'absent', 'guarded', 'named'].map((one) => sts.list(credentials, bucket, one)),
+      )
+    }
+    expect(await outcomes(2)).to.eql(['ok', 'ok', 'AccessDenied', 'ok', 'ok'])
+    expect(await outcomes(199)).to.eql(['ok', 'ok', 'AccessDenied', 'AccessDenied', 'AccessDenied'])
+  })
+
+  it('keeps sessions when their role only admits more, unless a new group has a Deny (identity rule 4)', async () => {
+    const { policies, groups, gateway } = kit.store.access
+    await policies.put('no-deletes', { Statement: { Effect: 'Deny', Action: 's3:DeleteObject', Resource: '*' } })
+    await groups.add('careful', { policies: ['no-deletes'] })
+    await put('growing', people)
+    const { credentials } = await login({}, 'growing')
+    const wider = { ...people.groups, sales: 'dev' }
+    await put('growing', { ...people, groups: wider })
+    expect((await gateway.limitedKey(credentials)).groups).to.eql(['dev'])
+    expect(await outcome('growing', { groups: ['sales'] })).to.equal('200')
+    await put('growing', { ...people, groups: { ...wider, interns: 'careful' } })
+    expect(await codeOf(gateway.limitedKey(credentials))).to.equal('NOT_FOUND')
   })
 
   it('does not pass a role to a new user with the same name, and obeys a Deny', async () => {

@@ -82,6 +82,7 @@ export class Team {
       audience,
       user: '',
       groups: [],
+      widens: '',
     })
   }
 

@@ -7,6 +7,7 @@ import { invalidToken, isJsonObject } from '../../../model/roles/rules.ts'
 import type { StoredRoleSettings } from '../../../model/roles/settings.ts'
 import { formatDate } from '../dates.ts'
 import { matches, parsePattern } from '../pattern.ts'
+import { omittedKeys } from '../request.ts'
 import { policyClaims } from '../vocabulary.ts'
 
 type Claims = Readonly<Record<string, unknown>>
@@ -113,7 +114,7 @@ export function displayNameOf(claims: Claims): string {
   return (names.find((name) => name !== '') ?? '').slice(0, displayLengthMax).replaceAll(/[\p{C}\u2028\u2029]/gu, ' ')
 }
 
-/** The JSON of the claims that policies can read. None is cut short, because a Deny may depend on it. */
+/** The JSON of the claims that policies can read. None is cut short: one that does not fit is named as omitted. */
 export function sessionClaims(claims: Claims): string {
   const kept: Record<string, string | string[] | undefined> = {}
   for (const name of policyClaims) {
@@ -122,7 +123,13 @@ export function sessionClaims(claims: Claims): string {
     if (name === 'picture' && values[0]?.startsWith('data:') === true) continue
     kept[name] = values.length > 1 ? values : values[0]
   }
-  const json = JSON.stringify(kept)
-  if (utf8Length(json) <= claimsBytesMax) return json
-  throw rejectedClaim(`the token's claims take more than ${claimsBytesMax} bytes: have the provider send fewer groups`)
+  const bytesOf = (value: unknown): number => utf8Length(JSON.stringify(value ?? ''))
+  const omitted: string[] = []
+  for (const name of policyClaims.toSorted((a, b) => bytesOf(kept[b]) - bytesOf(kept[a]))) {
+    if (bytesOf(kept) <= claimsBytesMax) break
+    kept[name] = undefined
+    omitted.push(`jwt:${name}`)
+    kept[omittedKeys] = omitted
+  }
+  return JSON.stringify(kept)
 }

@@ -48,7 +48,9 @@ function putRole(tx: Transaction, command: Extract<Command, { kind: 'putRole' }>
   }
   raiseEpoch(tx)
   const { epoch } = getAccess(tx)
-  heads.push({ name, number: head?.number ?? epoch, revision: epoch, issuer, audience })
+  const keepsKeys = command.widens !== '' && before?.settings === command.widens && before.userNumber === userNumber
+  const revision = keepsKeys && head !== undefined ? head.revision : epoch
+  heads.push({ name, number: head?.number ?? epoch, revision, issuer, audience })
   heads.sort((a, b) => (a.name < b.name ? -1 : 1))
   tx.put(roleKeys.table(), roleTableRecord, heads)
   tx.put(roleKeys.role(name), roleRecord, { settings, userNumber })

@@ -10,7 +10,7 @@ export const roleKeys = {
   identity: (user: string): Uint8Array => utf8(`5u${user}`),
 }
 
-/** Both numbers are access epochs, which a recovery does not reuse: that of the creation, and that of the last change. */
+/** Both numbers are access epochs, which a recovery does not reuse: of the creation, and of the last change that ended keys. */
 const roleHead = struct({ name: text, number: uint, revision: uint, issuer: text, audience: text })
 export type RoleHead = TypeOf<typeof roleHead>
 /** Sorted by name. */
@@ -35,7 +35,7 @@ export const identityRecord = struct({
 export type IdentityRecord = TypeOf<typeof identityRecord>
 
 export const roleCommands = {
-  /** The last four fields repeat settings, because apply does not parse them. `user` is empty in a role with groups. */
+  /** The four fields after `settings` repeat some of them, because apply does not parse them. `user` is empty in a role with groups. */
   putRole: {
     tag: 420,
     body: struct({
@@ -46,6 +46,8 @@ export const roleCommands = {
       audience: text,
       user: text,
       groups: list(text),
+      /** If the role has these settings, the change takes nothing away and keeps its keys. Otherwise empty. */
+      widens: text,
     }),
   },
   deleteRole: { tag: 421, body: struct({ nowMs: uint, name: text }) },

@@ -2,6 +2,7 @@
 
 import { expect } from 'chai'
 import { Prng } from '../../../../src/base/prng.ts'
+import { onlyWidens } from '../../../../src/core/auth/web-identity/widening.ts'
 import { identityOf, userOfSubject } from '../../../../src/core/meta/roles/identities.ts'
 import { createPoints, type MetaPoints } from '../../../../src/meta/state/queries.ts'
 import { roleLimits } from '../../../../src/model/roles/rules.ts'
@@ -19,6 +20,40 @@ describe("a role's settings", () => {
     }
     const byAudience = { ...valid, conditions: {}, user: undefined, groupsClaim: 'aud', groups: { app: 'dev' } }
     expect(() => checkedRole(byAudience)).to.throw('would admit every token')
+  })
+
+  it('are widened only by a change that takes nothing away (identity rule 4)', () => {
+    const keySet = (...ids: string[]): string => JSON.stringify({ keys: ids.map((kid) => ({ kty: 'EC', kid })) })
+    const ca = (...ids: string[]): string =>
+      ids.map((id) => `-----BEGIN CERTIFICATE-----\n${id}\n-----END CERTIFICATE-----`).join('\n')
+    const people = { ...valid, user: undefined, groups: { eng: 'dev' } }
+    const widens = (before: object, after: object): boolean =>
+      onlyWidens(
+        checkedRole({ ...people, ...before }),
+        checkedRole({ ...people, ...after }),
+        (name) => name === 'barred',
+      )
+    const wider: [object, object][] = [
+      [{}, { conditions: { sub: ['a', 'b'] } }],
+      [{ conditions: { sub: 'a', constructor: 'b' } }, {}],
+      [{}, { groups: { eng: ['dev', 'ops'], sales: 'dev' } }],
+      [{}, { maxSessionSeconds: 7_200 }],
+      [{ keySet: keySet('a') }, { keySet: keySet('b', 'a') }],
+      [{ ca: ca('AA') }, { ca: ca('AA', 'BB') }],
+    ]
+    for (const [before, after] of wider) expect([widens(before, after), widens(after, before)]).to.eql([true, false])
+    for (const other of [
+      { issuer: 'https://other.example' },
+      { audience: 'other' },
+      { groupsClaim: 'roles' },
+      { groups: { eng: 'dev', interns: 'barred' } },
+      { groups: undefined, user: 'ci' },
+      { consoleLogin: true },
+      { keySet: keySet('a') },
+      { ca: ca('AA') },
+    ]) {
+      expect([widens({}, other), widens(other, {})], JSON.stringify(other)).to.eql([false, false])
+    }
   })
 
   it('are refused with the cause', () => {
@@ -47,6 +82,7 @@ describe('the commands of roles', () => {
     audience: '',
     user: '',
     groups: [],
+    widens: '',
     ...more,
   })
   function open(version: number): { world: World; points: MetaPoints } {
@@ -83,6 +119,15 @@ describe('the commands of roles', () => {
         [...model].map(([one, { revision }]) => `${one} ${revision}`).sort(),
       )
     }
+  })
+
+  it('keep the revision only if the widened settings are still the stored ones (identity rule 4)', () => {
+    const { world, points } = open(4)
+    const revisions = ['a', 'ab', 'ac'].map((settings) => {
+      world.ok(put('r', { settings, widens: 'a' }))
+      return points.roles()[0]?.revision
+    })
+    expect(revisions[1]).to.equal(revisions[0]).and.not.equal(revisions[2])
   })
 
   it('never give a subject an existing user, under random commands (identity rule 7)', () => {

@@ -3,9 +3,12 @@
 import * as crypto from 'node:crypto'
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { Readable } from 'node:stream'
 import { expect } from 'chai'
 import { presignUrl } from '../../src/core/s3/signature/presign.ts'
+import { connect } from '../../src/main/index.ts'
 import { allow } from '../core/auth/kit.ts'
+import { runHoldfast } from '../support/command-line.ts'
 import { SecureSite, type SiteUser, verdictOf } from '../support/permissions/site.ts'
 import { until } from '../support/processes.ts'
 
@@ -79,5 +82,23 @@ describe('real processes: temporary keys', () => {
       logs().includes('"parent":"ann+s3@example.org","session":"job","scoped":true'),
     )
     expect(logs()).to.not.contain(session.key.sessionToken)
+  })
+
+  it('prints a narrowed key as the variables of a shell with assume-role', async () => {
+    await site.admin.buckets.create('printed')
+    await site.admin.put('printed', 'k', 'content')
+    const { code, out, err } = await runHoldfast('assume-role --duration 15m --policy - --session-name ci'.split(' '), {
+      connect: () => connect({ dir: site.dir, securityFromEnvironment: false }),
+      stdin: Readable.from([JSON.stringify({ Statement: allow('s3:GetObject', 'printed/*') })]),
+    })
+    expect(code, err).to.equal(0)
+    const valueOf = (name: string): string => new RegExp(`^export HOLDFAST_${name}=(\\S+)$`, 'm').exec(out)?.[1] ?? ''
+    const { store } = await site.as({
+      accessKeyId: valueOf('ACCESS_KEY'),
+      secretAccessKey: valueOf('SECRET_KEY'),
+      sessionToken: valueOf('SESSION_TOKEN'),
+    })
+    expect(await verdictOf(store.get('printed', 'k'))).to.equal('allowed')
+    expect(await verdictOf(store.put('printed', 'k', 'other'))).to.equal('denied')
   })
 })

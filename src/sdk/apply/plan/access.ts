@@ -90,7 +90,7 @@ function planRole(plan: Plan, { name, field, settings }: WantedRole, { roles }: 
   const changed = Object.keys({ ...before, ...after }).filter((one) => differs(one, before[one], after[one] ?? null))
   if (changed.length === 0) return
   plan.call(field, 'putRole', { name, settings: JSON.stringify(settings) })
-  if (found) plan.warn(field, ['a change of a role ends the keys that came from it'])
+  if (found) plan.warn(field, ['a change that narrows a role ends the keys that came from it'])
 }
 
 const removals = { role: 'deleteRole', user: 'deleteUser', group: 'deleteGroup', policy: 'deletePolicy' } as const

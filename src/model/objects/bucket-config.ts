@@ -4,6 +4,9 @@ import type { FeedConfig } from '../replication/changes.ts'
 import type { NotificationRule } from '../replication/webhooks.ts'
 import type { AclGrant, RetentionMode, Tags } from './attributes.ts'
 
+/** The cluster version that adds the setting `bucketKey`. */
+export const bucketKeyVersion = 4
+
 export interface ObjectLockConfig {
   /** Applies to new versions without a retention of their own. It has `days` or `years`. */
   readonly defaultRetention?: { readonly mode: RetentionMode; readonly days?: number; readonly years?: number }
@@ -61,6 +64,8 @@ export interface BucketConfig {
   readonly objectLock?: ObjectLockConfig
   /** New objects are encrypted under the cluster's master key, unless their writer brings a key. */
   readonly encryption?: 'cluster'
+  /** S3's `BucketKeyEnabled`. It is only stored and returned, because it applies to KMS alone. Needs `bucketKeyVersion`. */
+  readonly bucketKey?: true
   readonly lifecycle?: readonly LifecycleRule[]
   /** A bucket policy, as JSON text. */
   readonly policy?: string
@@ -82,7 +87,7 @@ export interface BucketConfig {
 export type BucketChange = { readonly [Name in keyof BucketConfig]?: BucketConfig[Name] | null }
 
 /** Settings that are stored as JSON. Both lists are stored by position, so names may only be appended. */
-export const documentNames = ['lifecycle', 'cors', 'tags', 'region', 'notifications'] as const
+export const documentNames = ['lifecycle', 'cors', 'tags', 'region', 'notifications', 'bucketKey'] as const
 export type DocumentName = (typeof documentNames)[number]
 
 export const settingNames = [
@@ -99,5 +104,6 @@ export const settingNames = [
   'region',
   'feed',
   'notifications',
+  'bucketKey',
 ] as const
 export type SettingName = (typeof settingNames)[number]

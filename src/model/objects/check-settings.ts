@@ -208,6 +208,9 @@ const settings: Readonly<Record<SettingName, Check>> = {
   versioning: oneOf(['Enabled', 'Suspended']),
   objectLock: object({}, { defaultRetention }),
   encryption: oneOf(['cluster']),
+  bucketKey: (value, place) => {
+    if (value !== true) invalid(place, 'use true, or null to remove it')
+  },
   policy: (value, place) => {
     if (typeof value !== 'string' || !value.isWellFormed()) invalid(place, 'expected the text of a JSON document')
     checkPolicySize(value)

@@ -7,7 +7,7 @@
 
 import { grantsOthers, includesPermission, isPublicAcl, isPublicGrant, isSameUser } from '../../../model/access/acl.ts'
 import type { ObjectAttributes, Owner } from '../../../model/objects/attributes.ts'
-import { documentNames, type SettingName } from '../../../model/objects/bucket-config.ts'
+import { bucketKeyVersion, documentNames, type SettingName } from '../../../model/objects/bucket-config.ts'
 import { mergeVersion } from '../../../model/replication/pairing.ts'
 import { announceFeed, startFeed } from '../feed/record.ts'
 import { refuse } from '../refuse.ts'
@@ -60,7 +60,9 @@ export function removeSettings(tx: Transaction, bucket: string): void {
   if (before === noSettings) return
   countWriters(tx, before, noSettings)
   tx.del(bucketKeys.settings(bucket))
-  for (const name of documentNames) tx.del(bucketKeys.document(name, bucket))
+  for (const name of documentNames) {
+    if (name !== 'bucketKey' || tx.cluster().version >= bucketKeyVersion) tx.del(bucketKeys.document(name, bucket))
+  }
 }
 
 function storeChange(tx: Transaction, bucket: string, before: BucketSettings, change: SettingsChange): BucketSettings {

@@ -64,9 +64,11 @@ function onlyRule(document: XmlElement): XmlElement {
   return fields.one('Rule') ?? fields.missing('Rule')
 }
 
+const apply = 'ApplyServerSideEncryptionByDefault'
+const encryptionFields = [apply, 'BucketKeyEnabled', 'BlockedEncryptionTypes'] as const
+
 export function readEncryption(document: XmlElement): 'cluster' {
-  const apply = 'ApplyServerSideEncryptionByDefault'
-  const rule = new Fields(onlyRule(document), [apply, 'BucketKeyEnabled', 'BlockedEncryptionTypes'])
+  const rule = new Fields(onlyRule(document), encryptionFields)
   const blocked = rule.one('BlockedEncryptionTypes')
   if (
     blocked !== undefined &&
@@ -77,16 +79,19 @@ export function readEncryption(document: XmlElement): 'cluster' {
   const fields = new Fields(rule.one(apply) ?? rule.missing(apply), ['SSEAlgorithm', 'KMSMasterKeyID'])
   const algorithm =
     fields.choice('SSEAlgorithm', ['AES256', 'aws:kms', 'aws:kms:dsse']) ?? fields.missing('SSEAlgorithm')
-  if (algorithm !== 'AES256' || rule.flag('BucketKeyEnabled') === true) {
-    throw new S3Error('NotImplemented', 'KMS and its bucket keys are not implemented. Use AES256 without a bucket key.')
-  }
+  if (algorithm !== 'AES256') throw new S3Error('NotImplemented', 'KMS is not implemented. Use AES256.')
   if (!fields.text('KMSMasterKeyID')) return 'cluster'
   throw new S3Error('InvalidArgument', 'A KMSMasterKeyID is not applicable if the algorithm is not aws:kms.')
 }
 
-export function encryptionXml(): Xml {
-  const apply = element('ApplyServerSideEncryptionByDefault', element('SSEAlgorithm', 'AES256'))
-  return root('ServerSideEncryptionConfiguration', element('Rule', [apply, element('BucketKeyEnabled', false)]))
+/** Reads the same document as `readEncryption`. */
+export function readBucketKey(document: XmlElement): boolean {
+  return new Fields(onlyRule(document), encryptionFields).flag('BucketKeyEnabled') ?? false
+}
+
+export function encryptionXml(hasBucketKey: boolean): Xml {
+  const method = element(apply, element('SSEAlgorithm', 'AES256'))
+  return root('ServerSideEncryptionConfiguration', element('Rule', [method, element('BucketKeyEnabled', hasBucketKey)]))
 }
 
 export function readOwnership(document: XmlElement): ObjectOwnership {

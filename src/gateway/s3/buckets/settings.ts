@@ -12,6 +12,7 @@ import {
   objectLockXml,
   ownershipXml,
   publicAccessBlockXml,
+  readBucketKey,
   readEncryption,
   readObjectLock,
   readOwnership,
@@ -25,8 +26,10 @@ import { bucketTagsMax, taggingXml, tagsOfXml } from '../../../core/s3/objects/t
 import { element, root } from '../../../core/s3/xml.ts'
 import { isPublicAcl } from '../../../model/access/acl.ts'
 import { isStoreError } from '../../../model/errors.ts'
+import { bucketKeyVersion } from '../../../model/objects/bucket-config.ts'
 import type { BucketChange, BucketConfig, BucketDetails } from '../../../sdk/api/bucket-types.ts'
 import type { Operation, S3Call, S3Response } from '../call.ts'
+import { requireVersion } from '../cluster-version.ts'
 import { aclOfRequest, checkAclAllowed } from '../objects/shared/request-acl.ts'
 
 interface Setting {
@@ -82,6 +85,14 @@ async function putVersioning(call: S3Call): Promise<BucketChange> {
   return versioning === undefined ? {} : { versioning }
 }
 
+async function putEncryption(call: S3Call): Promise<BucketChange> {
+  const document = await call.payload.xml('ServerSideEncryptionConfiguration')
+  const encryption = readEncryption(document)
+  if (!readBucketKey(document)) return { encryption }
+  await requireVersion(call, bucketKeyVersion, 'BucketKeyEnabled')
+  return { encryption, bucketKey: true }
+}
+
 async function putTags(call: S3Call): Promise<BucketChange> {
   const tags = tagsOfXml(await call.payload.xml('Tagging'), bucketTagsMax)
   return { tags: Object.keys(tags).length === 0 ? null : tags }
@@ -120,9 +131,9 @@ const settings: readonly Setting[] = [
     subresource: 'encryption',
     name: 'BucketEncryption',
     action: 'EncryptionConfiguration',
-    get: ({ encryption }) => encryption && encryptionXml(),
+    get: ({ encryption, bucketKey }) => encryption && encryptionXml(bucketKey === true),
     absent: 'ServerSideEncryptionConfigurationNotFoundError',
-    put: async (call) => ({ encryption: readEncryption(await call.payload.xml('ServerSideEncryptionConfiguration')) }),
+    put: putEncryption,
     removes: 'encryption',
   },
   {
@@ -228,7 +239,14 @@ async function settingsInForce(call: S3Call, change: BucketChange): Promise<Sett
   return { lifecycle: isReplica ? [] : lifecycle, notifications: subscribedRules(call.bucketName, rules, specOf) }
 }
 
-async function configure(call: S3Call, change: BucketChange): Promise<void> {
+/** The bucket key goes with the encryption that it came with. It is named only if set: version 3 refuses the name. */
+async function withoutOldBucketKey(call: S3Call, change: BucketChange): Promise<BucketChange> {
+  if (change.encryption === undefined || change.bucketKey !== undefined) return change
+  return (await currentBucket(call)).config.bucketKey ? { ...change, bucketKey: null } : change
+}
+
+async function configure(call: S3Call, wanted: BucketChange): Promise<void> {
+  const change = await withoutOldBucketKey(call, wanted)
   const before = await settingsInForce(call, change)
   for (const implied of impliedBySettings(call.bucketName, change, before)) await call.authorize(implied)
   try {

@@ -8,7 +8,12 @@ import type { Command } from '../../../core/meta/schema/commands.ts'
 import { asStoreError, StoreError } from '../../../model/errors.ts'
 import { checkBucketName } from '../../../model/names.ts'
 import { type Owner, s3Version } from '../../../model/objects/attributes.ts'
-import { type BucketChange, documentNames, settingNames } from '../../../model/objects/bucket-config.ts'
+import {
+  type BucketChange,
+  bucketKeyVersion,
+  documentNames,
+  settingNames,
+} from '../../../model/objects/bucket-config.ts'
 import { checkOwner, parseBucketChange } from '../../../model/objects/check-settings.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import { userOf } from '../../access/principal.ts'
@@ -103,6 +108,7 @@ function toOwner({ name, number }: holdfast.v1.UserId.$Properties): Owner {
 
 function toChange(deps: HandlerDeps, bucket: string, change: BucketChange): SettingsChange {
   const { objectLock: lock, policy } = change
+  if (change.bucketKey !== undefined) requireVersion(bucketKeyVersion, deps.machine.cluster()?.version)
   const retention = lock?.defaultRetention
   return {
     set: {

@@ -118,6 +118,7 @@ const readers: Readers = {
     return { defaultRetention: { mode: required(field, 'mode').choice(retentionModes), ...period } }
   },
   encryption: (field) => (/^(cluster|AES256)$/i.test(field.text()) || flagOf(field) ? 'cluster' : null),
+  bucketKey: (field) => flagOf(field) || null,
   acl: (field) => (field.value === 'private' ? null : field.items().map(readGrant)),
   ownership: (field) => field.choice(objectOwnerships),
   publicAccessBlock: (field) => {

@@ -31,6 +31,7 @@ export const s3Statuses = {
   InvalidPartOrder: 400,
   InvalidPolicyDocument: 400,
   InvalidRange: 416,
+  InvalidRedirectLocation: 400,
   InvalidRequest: 400,
   InvalidRetentionPeriod: 400,
   InvalidStorageClass: 400,

@@ -12,7 +12,7 @@ import { attributesToWire } from '../../wire/attributes.ts'
 import { hexId, safeCounter } from '../../wire/checks.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { Caller } from '../rpc/callers.ts'
-import { withoutKey } from '../rpc/data/entries.ts'
+import { listedHeaders, withoutKey } from '../rpc/data/entries.ts'
 import { checkListing } from '../rpc/data/reads.ts'
 import { bucketNotFound } from '../rpc/data/suggest.ts'
 import type { MetaQueries } from '../state/queries.ts'
@@ -37,8 +37,8 @@ export async function findUpload(queries: MetaQueries, { bucket: name, key, id }
 
 /** `withKey`: a `cluster` key is included, in its stored form. */
 export function uploadEntry({ key, id, record }: ListedUpload, withKey = false): UploadEntry {
-  const { owner, checksum, encryption } = (withKey ? record.attributes : withoutKey(record.attributes)) ?? {}
-  const attributes = attributesToWire({ owner, checksum, encryption })
+  const { owner, checksum, encryption, headers } = (withKey ? record.attributes : withoutKey(record.attributes)) ?? {}
+  const attributes = attributesToWire({ owner, checksum, encryption, headers: listedHeaders(headers) })
   return { key, uploadId: id, createdMs: record.createdMs, attributes, importEpoch: record.importEpoch ?? 0 }
 }
 

@@ -114,7 +114,11 @@ export interface Page<Entry> {
   readonly next?: { readonly after: string; readonly id?: string | undefined } | undefined
 }
 
-export type PageEntry = Pick<ObjectHead, 'key' | 'size' | 'etag' | 's3Etag' | 'modifiedMs' | 'owner' | 'checksum'>
+export interface PageEntry
+  extends Pick<ObjectHead, 'key' | 'size' | 'etag' | 's3Etag' | 'modifiedMs' | 'owner' | 'checksum'> {
+  /** The stored header `x-amz-storage-class`. Absent for STANDARD. */
+  readonly storageClass?: string | undefined
+}
 
 export interface VersionEntry extends PageEntry {
   readonly versionId: string

@@ -2,7 +2,15 @@
 
 import type { Checksum, ChecksumAlgorithm, ChecksumType, Digests } from '../../model/objects/attributes.ts'
 import type { CallLimits } from './call-limits.ts'
-import type { AttributeOptions, DigestOptions, ObjectHead, Page, PageOptions, VersionOptions } from './object-types.ts'
+import type {
+  AttributeOptions,
+  DigestOptions,
+  ObjectHead,
+  Page,
+  PageEntry,
+  PageOptions,
+  VersionOptions,
+} from './object-types.ts'
 import type { Body, Conditions, PutOptions, WriteResult } from './put-types.ts'
 
 export interface UploadName {
@@ -19,7 +27,10 @@ export interface CreateUploadOptions
   readonly checksum?: { readonly algorithm: ChecksumAlgorithm; readonly type: ChecksumType } | undefined
 }
 
-export interface UploadEntry extends UploadName, Pick<ObjectHead, 'owner' | 'encryption'> {
+export interface UploadEntry
+  extends UploadName,
+    Pick<ObjectHead, 'owner' | 'encryption'>,
+    Pick<PageEntry, 'storageClass'> {
   readonly createdMs: number
   readonly checksum?: CreateUploadOptions['checksum']
 }

@@ -9,6 +9,7 @@ import {
   nativeS3Etag,
   retentionModes,
 } from '../../model/objects/attributes.ts'
+import { storageClassOf } from '../../model/objects/storage-class.ts'
 import { nameOf, safeCounter } from '../../wire/checks.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { AclGrant, Checksum, ObjectHead, Owner, PageEntry, VersionFacts } from '../api/object-types.ts'
@@ -54,7 +55,7 @@ export function factsOf(entry: Entry): VersionFacts {
 }
 
 export function pageEntryOf(entry: Entry): PageEntry {
-  return {
+  const listed = {
     key: entry.key,
     size: safeCounter(entry.size, 'size'),
     etag: entry.etag,
@@ -63,6 +64,8 @@ export function pageEntryOf(entry: Entry): PageEntry {
     owner: ownerOf(entry.attributes?.owner),
     checksum: checksumOf(entry.attributes?.checksum),
   }
+  const storageClass = storageClassOf(entry.attributes?.headers?.entries)
+  return storageClass === undefined ? listed : { ...listed, storageClass }
 }
 
 export function headOf(entry: Entry, bucket: string): ObjectHead {

@@ -1,5 +1,6 @@
 /** Converts the replies about multipart uploads to the SDK's public types. */
 
+import { storageClassOf } from '../../model/objects/storage-class.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { PartEntry, UploadEntry } from '../api/upload-types.ts'
 import { checksumOf, encryptionKindOf, ownerOf } from '../attributes/from-wire.ts'
@@ -9,6 +10,7 @@ export function uploadOf(
   { key, uploadId, createdMs, attributes }: holdfast.v1.UploadEntry,
 ): UploadEntry {
   const checksum = checksumOf(attributes?.checksum)
+  const storageClass = storageClassOf(attributes?.headers?.entries)
   return {
     bucket,
     key,
@@ -17,6 +19,7 @@ export function uploadOf(
     owner: ownerOf(attributes?.owner),
     encryption: encryptionKindOf(attributes?.encryption),
     checksum: checksum && { algorithm: checksum.algorithm, type: checksum.type },
+    ...(storageClass && { storageClass }),
   }
 }
 

@@ -2,6 +2,7 @@
 
 import { S3Error } from '../errors.ts'
 import { fitsHeader, headerOfText, type RequestHeaders, textOfHeader } from './header-text.ts'
+import { showLabels } from './labels.ts'
 
 export interface Described {
   readonly contentType: string
@@ -62,6 +63,7 @@ export function describingHeaders({ contentType, metadata, headers }: Described)
     const value = headers?.[name]
     if (value !== undefined) result[name] = headerOfText(value)
   }
+  if (headers !== undefined) showLabels(headers, result)
   let missing = 0
   for (const [name, value] of Object.entries(metadata)) {
     const header = metadataPrefix + name.toLowerCase()

@@ -54,13 +54,13 @@ async function list<Entry>(
   }
 }
 
-function contentXml({ s3Etag, size, checksum }: PageEntry): Xml[] {
+function contentXml({ s3Etag, size, checksum, storageClass }: PageEntry): Xml[] {
   return [
     element('ETag', inQuotes(s3Etag)),
     element('ChecksumAlgorithm', checksum?.algorithm),
     element('ChecksumType', checksum?.type),
     element('Size', size),
-    standardClass,
+    storageClass === undefined ? standardClass : element('StorageClass', storageClass),
   ]
 }
 

@@ -9,13 +9,13 @@ import { isoDate, quoted } from '../objects/shared/response-headers.ts'
 import { abortHeaders, uploadNameOf } from './open-upload.ts'
 
 /** The store keeps one user for an upload: the owner of the object that it will make. */
-function aboutUpload({ owner: own, checksum }: UploadEntry, bucketOwner: Owner | undefined): Xml[] {
+function aboutUpload({ owner: own, checksum, storageClass }: UploadEntry, bucketOwner: Owner | undefined): Xml[] {
   const owner = own ?? bucketOwner
   const user = owner && [element('ID', owner.name), element('DisplayName', owner.name)]
   return [
     element('Initiator', user),
     element('Owner', user),
-    element('StorageClass', 'STANDARD'),
+    element('StorageClass', storageClass ?? 'STANDARD'),
     element('ChecksumAlgorithm', checksum?.algorithm),
     element('ChecksumType', checksum?.type),
   ]

@@ -3,6 +3,7 @@
 import { S3Error } from '../../../core/s3/errors.ts'
 import { countOf, pageLimitOf } from '../../../core/s3/objects/listing.ts'
 import { element, root, type Xml } from '../../../core/s3/xml.ts'
+import { storageClassOf } from '../../../model/objects/storage-class.ts'
 import type { ObjectHead } from '../../../sdk/api/object-types.ts'
 import type { S3Call, S3Response } from '../call.ts'
 import { readingKeyOf } from './shared/encryption.ts'
@@ -58,7 +59,7 @@ export function getObjectAttributes(call: S3Call): Promise<S3Response> {
         ifWanted('ETag', head.s3Etag),
         ifWanted('Checksum', head.checksum && checksumXml(head.checksum)),
         parts,
-        ifWanted('StorageClass', 'STANDARD'),
+        ifWanted('StorageClass', storageClassOf(head.headers) ?? 'STANDARD'),
         ifWanted('ObjectSize', head.size),
       ]),
     }

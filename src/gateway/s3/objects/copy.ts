@@ -1,6 +1,7 @@
 /** CopyObject. The copy shares the source's chunks, unless it needs another encryption or a new checksum. */
 
 import { S3Error } from '../../../core/s3/errors.ts'
+import { namesLabel, withLabels } from '../../../core/s3/objects/labels.ts'
 import { element, root } from '../../../core/s3/xml.ts'
 import { isStoreError } from '../../../model/errors.ts'
 import { checksumAlgorithms } from '../../../model/objects/attributes.ts'
@@ -40,8 +41,9 @@ function algorithmOf({ headers }: S3Call): ChecksumAlgorithm | undefined {
 
 function refuseNoChange(call: S3Call, source: Lookup, wanted: NewObject): void {
   if (source.bucket !== call.bucketName || source.key !== call.key || source.versionId !== undefined) return
-  const changes = [wanted.encryption, source.customerKey, call.headers['x-amz-storage-class'], algorithmOf(call)]
-  if (replaces(call, 'x-amz-metadata-directive') || changes.some((change) => change !== undefined)) return
+  const changes = [wanted.encryption, source.customerKey, algorithmOf(call)]
+  if (replaces(call, 'x-amz-metadata-directive') || namesLabel(call.headers)) return
+  if (changes.some((change) => change !== undefined)) return
   throw new S3Error(
     'InvalidRequest',
     'An object cannot be copied to itself without changing its metadata, storage class or encryption',
@@ -54,8 +56,8 @@ async function authorizeCopy(call: S3Call, source: Lookup, head: ObjectHead): Pr
   if (Object.keys(keptTags ?? {}).length > 0)
     await call.authorize(intentOf({ ...source, action: 's3:GetObjectTagging' }, head))
   const wanted = await authorizeNewObject(call, keptTags)
-  const { contentType, metadata, headers = {} } = replaces(call, 'x-amz-metadata-directive') ? wanted : head
-  return { ...wanted, contentType, metadata, headers, tags: wanted.tags ?? {} }
+  const { contentType, metadata, headers } = replaces(call, 'x-amz-metadata-directive') ? wanted : head
+  return { ...wanted, contentType, metadata, headers: withLabels(headers, call.headers) ?? {}, tags: wanted.tags ?? {} }
 }
 
 async function copyAndSum(call: S3Call, object: StoredVersion, options: CopyOptions): Promise<Copied> {

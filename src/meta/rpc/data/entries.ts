@@ -5,6 +5,7 @@ import { plainSizeOf } from '../../../core/meta/objects/versions.ts'
 import type { StoredAttributes, VersionFacts } from '../../../core/meta/schema/attributes.ts'
 import type { CommittedObject } from '../../../core/meta/schema/commands.ts'
 import type { ObjectRecord } from '../../../core/meta/schema/records.ts'
+import { storageClassHeader, storageClassOf } from '../../../model/objects/storage-class.ts'
 import { attributesToWire } from '../../../wire/attributes.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 
@@ -26,12 +27,18 @@ export function toEntry(key: string, record: ObjectRecord, bucket = '', metadata
   }
 }
 
+/** Of the stored headers, a listing shows only the storage class. */
+export function listedHeaders(headers: StoredAttributes['headers']): StoredAttributes['headers'] {
+  const name = storageClassOf(headers)
+  return name && { [storageClassHeader]: name }
+}
+
 /** An entry with the attributes that an S3 listing shows. */
 export function s3Entry(key: string, record: ObjectRecord): Entry {
   const entry = toEntry(key, record)
   if (record.attributes === undefined) return entry
-  const { s3Etag, checksum, owner } = record.attributes
-  entry.attributes = attributesToWire({ s3Etag, checksum, owner })
+  const { s3Etag, checksum, owner, headers } = record.attributes
+  entry.attributes = attributesToWire({ s3Etag, checksum, owner, headers: listedHeaders(headers) })
   return entry
 }
 

@@ -3,27 +3,28 @@
 import { tagContext } from '../../../../core/auth/decide.ts'
 import { aclAliases, sharingGrants } from '../../../../core/auth/deny/acl-keys.ts'
 import type { Context } from '../../../../core/auth/request.ts'
-import { S3Error } from '../../../../core/s3/errors.ts'
 import type { RequestHeaders } from '../../../../core/s3/objects/header-text.ts'
+import { labelsVersion, namesLabel, redirectHeader, withLabels } from '../../../../core/s3/objects/labels.ts'
 import { lockOfHeaders } from '../../../../core/s3/objects/lock.ts'
 import { type Described, describedBy } from '../../../../core/s3/objects/metadata.ts'
 import { tagsOfHeader } from '../../../../core/s3/objects/tags.ts'
+import { storageClassOf } from '../../../../model/objects/storage-class.ts'
 import type { BucketDetails } from '../../../../sdk/api/bucket-types.ts'
 import type { AttributeOptions, Owner, Tags } from '../../../../sdk/api/object-types.ts'
 import type { S3Call } from '../../call.ts'
+import { requireVersion } from '../../cluster-version.ts'
 import { encryptionOf } from './encryption.ts'
 import { aclOfHeaders, checkAclAllowed } from './request-acl.ts'
 
 /** Options for `store.put`, `store.copy` and `store.uploads.create`. */
 export type NewObject = AttributeOptions & Described
 
-function refuseUnsupported(headers: RequestHeaders): void {
-  if ((headers['x-amz-storage-class'] || 'STANDARD') !== 'STANDARD') {
-    throw new S3Error('InvalidStorageClass', 'The storage class you specified is not valid: use STANDARD')
-  }
-  if (headers['x-amz-website-redirect-location']) {
-    throw new S3Error('NotImplemented', 'The header x-amz-website-redirect-location is not supported')
-  }
+async function labelled(call: S3Call, object: NewObject): Promise<NewObject> {
+  const headers = withLabels(object.headers, call.headers)
+  const name = storageClassOf(headers)
+  if (name !== undefined) await requireVersion(call, labelsVersion, `The storage class ${name}`, 'InvalidStorageClass')
+  if (headers?.[redirectHeader] !== undefined) await requireVersion(call, labelsVersion, redirectHeader)
+  return { ...object, headers }
 }
 
 /** Undefined stands for the bucket's owner. */
@@ -67,7 +68,6 @@ export async function authorizeNewObject(
   const put = { action: 's3:PutObject', context: putContext ? { ...context, ...putContext } : context }
   await call.authorize(put)
 
-  refuseUnsupported(headers)
   const encryption = encryptionOf(call)
   const bucket = await call.bucket()
   const owner = ownerOf(call.user, bucket, headers)
@@ -84,5 +84,6 @@ export async function authorizeNewObject(
     lock.legalHold !== undefined && 's3:PutObjectLegalHold',
   ]
   for (const action of further) if (action) await call.authorize({ action, context, effect })
-  return { tags, owner, writer: call.user?.number, acl, encryption, ...describedBy(headers), ...lock }
+  const object = { tags, owner, writer: call.user?.number, acl, encryption, ...describedBy(headers), ...lock }
+  return namesLabel(headers) ? labelled(call, object) : object
 }

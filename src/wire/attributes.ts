@@ -63,10 +63,11 @@ export function legalHoldToWire(legalHold: boolean | undefined): string {
 /** Undefined if no attribute is set. */
 export function attributesFromWire(
   sent: holdfast.v1.ObjectAttributes.$Properties | Unset,
+  isForeignEtag = false,
 ): StoredAttributes | undefined {
   if (!sent) return undefined
   const attributes: StoredAttributes = {
-    s3Etag: s3EtagFromWire(sent.s3Etag),
+    s3Etag: s3EtagFromWire(sent.s3Etag, isForeignEtag),
     checksum: checksumFromWire(sent.checksum),
     headers: headersFromWire(sent.headers),
     tags: tagsFromWire(sent.tags),
@@ -80,8 +81,10 @@ export function attributesFromWire(
   return Object.values(attributes).some((value) => value !== undefined) ? attributes : undefined
 }
 
-function s3EtagFromWire(etag: string | Unset): string | undefined {
+function s3EtagFromWire(etag: string | Unset, isForeign: boolean): string | undefined {
   if (!etag) return undefined
+  // Other stores also use upper case, short sums and Base64.
+  if (isForeign && /^[\w.+/=:-]{1,60}$/.test(etag)) return etag
   if (!/^[0-9a-f]{32}(?:-[0-9]{1,5})?$/.test(etag)) invalid(`${quote(etag)} is not an S3 ETag: use 32 hex digits`)
   return etag
 }

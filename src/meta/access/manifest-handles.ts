@@ -14,6 +14,8 @@ import type { MetaPoints } from '../state/queries.ts'
 
 const handlePattern = /^([0-9a-f]{32})\.[0-9a-f]{32}\.([^/@]+)(?:@([^/]+))?\/(.+)$/s
 const macBytes = 16
+/** A foreign version id can have a slash, which in a handle begins the key. No id has a percent sign. */
+const escapedSlash = '%2F'
 
 export interface OpenedManifest {
   readonly id: string
@@ -27,12 +29,13 @@ export interface OpenedManifest {
 
 /** The parts of a handle, not verified. Undefined for any other text. */
 export function parseHandle(text: string): OpenedManifest | undefined {
-  const [, id, bucket, versionId = '', key] = handlePattern.exec(text) ?? []
+  const [, id, bucket, escaped = '', key] = handlePattern.exec(text) ?? []
+  const versionId = escaped.replaceAll(escapedSlash, '/')
   return id === undefined || bucket === undefined || key === undefined ? undefined : { id, bucket, key, versionId }
 }
 
 function handleUnder(signer: RingKey, { id, bucket, key, versionId, isSharedByObject }: OpenedManifest): string {
-  const name = `${bucket}${versionId === '' ? '' : `@${versionId}`}/${key}`
+  const name = `${bucket}${versionId === '' ? '' : `@${versionId.replaceAll('/', escapedSlash)}`}/${key}`
   const mac = signer.crypto.hmac(
     signer.derive('holdfast manifest handle'),
     utf8(`${isSharedByObject === true ? 'shared.' : ''}${id}.${name}`),

@@ -7,7 +7,6 @@ import {
   s3EtagOf,
   sequenceOf,
   type Version,
-  versionIdAt,
   versionIdOf,
 } from '../../core/meta/objects/versions.ts'
 import { pairingKey, pairingRecord, type StoredPairing } from '../../core/meta/schema/pairing-records.ts'
@@ -77,7 +76,7 @@ export function createReplicaCalls(
       const { prefix: key, versionId } = request
       if (versionId === '') return versionPage(deps, reads, request, caller)
       checkKey(key)
-      checkVersionId(versionId)
+      checkVersionId(versionId, machine.cluster()?.version)
       const found = machine.points.version(await bucketNumber(request.bucket, caller), key, versionId)
       return { entries: found === undefined ? [] : [entryOf(key, found, merges(deps))] }
     },
@@ -114,8 +113,7 @@ async function versionPage(
       limit: request.limit,
       delimiter: '',
     })
-    const afterVersionId = afterSequence === 0 ? '' : versionIdAt(afterSequence)
-    const listed = await listVersions(image.queries, bucket, { prefix, after, afterVersionId, limit: limit + 1 })
+    const listed = await listVersions(image.queries, bucket, { prefix, after, afterSequence, limit: limit + 1 })
     return {
       entries: listed.slice(0, limit).map((one) => entryOf(one.key, one, merges(deps))),
       hasMore: listed.length > limit,
@@ -149,5 +147,6 @@ function entryOf(
     ...(hasStamps && { stamps: stampsOf(object) }),
     expired: object.expired ?? 0,
     isLocal: object.isLocal === true,
+    isForeign: object.foreignId !== undefined,
   }
 }

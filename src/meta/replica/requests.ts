@@ -13,6 +13,7 @@ import type { Command } from '../../core/meta/schema/commands.ts'
 import { importKinds, type PairingChange } from '../../core/meta/schema/pairing-records.ts'
 import { StoreError } from '../../model/errors.ts'
 import { checkBucketName, checkKey } from '../../model/names.ts'
+import { foreignIdVersion, isOwnVersionId, nullVersionId } from '../../model/objects/attributes.ts'
 import { bucketRoles, reportedKeysMax } from '../../model/replication/pairing.ts'
 import { makeStamps } from '../../model/replication/stamps.ts'
 import { attributesFromWire } from '../../wire/attributes.ts'
@@ -35,7 +36,9 @@ export function toVersionImport(sent: holdfast.v1.VersionImport | null): Version
   if (!sent?.versionId) throw new StoreError('INVALID_ARGUMENT', 'the import names no version: give its id, or "null"')
   const { versionId } = sent
   checkVersionId(versionId)
-  const { withheld = [], near = 0, hasOrigin = false } = sent as LeaderFacts
+  checkVersionId(sent.follows)
+  const { withheld = [], near = 0, hasOrigin } = sent as LeaderFacts
+  if (hasOrigin === false) checkNotForeign(sent)
   return {
     epoch: safeCounter(sent.epoch, 'epoch'),
     versionId,
@@ -49,7 +52,20 @@ export function toVersionImport(sent: holdfast.v1.VersionImport | null): Version
   }
 }
 
-function toOrigin({ stamps, expired, updated, isUnversioned }: holdfast.v1.VersionImport): ImportOrigin {
+/** From cluster version 4, an import keeps an ETag of any usual form. */
+export function allowsForeignEtag(sent: holdfast.v1.VersionImport | null | undefined): boolean {
+  return (sent as LeaderFacts | null | undefined)?.hasOrigin === true
+}
+
+/** The error concerns one version, so a replicator parks it and copies the rest. */
+function checkNotForeign({ versionId, isForeign, keepsAge }: holdfast.v1.VersionImport): void {
+  if (!isForeign && !keepsAge && (versionId === nullVersionId || isOwnVersionId(versionId))) return
+  const needs = `a version from another store needs cluster version ${foreignIdVersion}`
+  throw new StoreError('INVALID_ARGUMENT', `${needs}: update all nodes, then run "holdfast upgrade"`)
+}
+
+function toOrigin(sent: holdfast.v1.VersionImport): ImportOrigin {
+  const { stamps, expired, updated, isUnversioned, isForeign, follows, keepsAge } = sent
   // A caller that raises `updated` alone asks to replace all fields.
   const isValid = stamps && (expired > 0 || stamps.updated === updated)
   return {
@@ -58,6 +74,9 @@ function toOrigin({ stamps, expired, updated, isUnversioned }: holdfast.v1.Versi
       : undefined,
     expired: safeCounter(expired, 'expired') || undefined,
     isUnversioned: isUnversioned || undefined,
+    isForeign: isForeign || undefined,
+    follows: follows || undefined,
+    keepsAge: keepsAge || undefined,
   }
 }
 
@@ -74,7 +93,8 @@ export function toImportChange(
   const { bucket, key } = request
   checkBucketName(bucket)
   checkKey(key)
-  const { s3Etag, tags, retention, legalHold } = attributesFromWire(request.attributes) ?? {}
+  const { s3Etag, tags, retention, legalHold } =
+    attributesFromWire(request.attributes, allowsForeignEtag(request.version)) ?? {}
   return {
     kind: 'importChange',
     nowMs,

@@ -6,7 +6,7 @@
 import { compareBytes, utf8 } from '../../base/bytes.ts'
 import { sequenceOf, type Version, versionIdOf } from '../../core/meta/objects/versions.ts'
 import { keyAfterPrefix, keys } from '../../core/meta/schema/keys.ts'
-import { nullVersionId } from '../../model/objects/attributes.ts'
+import { isOwnVersionId, nullVersionId } from '../../model/objects/attributes.ts'
 import type { MetaQueries } from './queries.ts'
 
 export interface ListedVersion extends Version {
@@ -24,6 +24,8 @@ export interface VersionRange {
   /** Only keys after this one. With `afterVersionId`, also its versions that are older than that one. */
   readonly after?: string | undefined
   readonly afterVersionId?: string | undefined
+  /** Like `afterVersionId`, by position. 0: none. */
+  readonly afterSequence?: number | undefined
   readonly limit: number
 }
 
@@ -115,27 +117,37 @@ function listed(key: string, { object, isMarker, replacedMs }: Version): ListedV
 }
 
 /**
- * Where the current objects and the histories begin. The version `afterVersionId` may be gone: an id is a position
- * anyway. A null version that is gone has none, so its key is listed from the start and no version is missed.
+ * The sequence of a version that is not current. It may be gone: an own id is a position anyway. A null version or a
+ * foreign id that is gone has none, so its key is listed from the start and no version is missed.
  */
+async function positionOf(queries: MetaQueries, bucket: number, key: string, versionId: string): Promise<number> {
+  const start = Number.MAX_SAFE_INTEGER
+  if (versionId === nullVersionId) return (await queries.historyHead(bucket, key))?.nullSequence || start
+  const isOwnForm = isOwnVersionId(versionId)
+  const sequence = Number.parseInt(versionId, 16)
+  if (isOwnForm && !(await queries.hasAmbiguousIds(bucket))) return sequence
+  const own = isOwnForm ? await queries.historyEntry(bucket, key, sequence) : undefined
+  if (own !== undefined && versionIdOf(own.object) === versionId) return sequence
+  return (await queries.foreignSequence(bucket, key, versionId)) ?? start
+}
+
+/** Where the current objects and the histories begin. */
 async function startOf(
   queries: MetaQueries,
   bucket: number,
-  { prefix = '', after: given = '', afterVersionId = '' }: VersionRange,
+  { prefix = '', after: given = '', afterVersionId = '', afterSequence = 0 }: VersionRange,
   delimiter: string,
 ): Promise<(Uint8Array | undefined)[]> {
   const [after = ''] = given.split('\0', 1)
   const folded = foldedPrefix(after, prefix, delimiter)
-  if (folded !== undefined || afterVersionId === '') {
+  if (folded !== undefined || (afterVersionId === '' && afterSequence === 0)) {
     const from = folded === undefined ? nameAfter(after) : keyAfterPrefix(utf8(folded))
     return [from, from]
   }
   const current = await queries.object(bucket, after)
-  let sequence = Number.parseInt(afterVersionId, 16)
+  let sequence = afterSequence
   if (current !== undefined && versionIdOf(current) === afterVersionId) sequence = sequenceOf(current)
-  else if (afterVersionId === nullVersionId) {
-    sequence = (await queries.historyHead(bucket, after))?.nullSequence || Number.MAX_SAFE_INTEGER
-  }
+  else if (afterVersionId !== '') sequence = await positionOf(queries, bucket, after, afterVersionId)
   const isOlder = current !== undefined && sequenceOf(current) < sequence
   return [isOlder ? utf8(after) : nameAfter(after), olderThan(after, sequence)]
 }

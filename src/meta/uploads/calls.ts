@@ -47,6 +47,7 @@ export function createUploadCalls(
     }
   return {
     createUpload: async (request, ticket, caller) => {
+      if (request.imported) await withNearVersion(queries, request, request.imported)
       wrapClusterKey(ring, request.attributes?.encryption)
       const writer = writerOf(deps, request.attributes, caller)
       const command = withWriter(toCreateUpload(request, env.clock.wallMs(), caller), writer)

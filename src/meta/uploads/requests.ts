@@ -11,7 +11,7 @@ import { noSuchUpload, uploadLimits } from '../../model/objects/uploads.ts'
 import { attributesFromWire } from '../../wire/attributes.ts'
 import { hexId, nameOf, safeCounter } from '../../wire/checks.ts'
 import type { holdfast } from '../../wire/messages.ts'
-import { toVersionImport } from '../replica/requests.ts'
+import { allowsForeignEtag, toVersionImport } from '../replica/requests.ts'
 import type { Caller } from '../rpc/callers.ts'
 import { optionalToken, toContentType, toMetadata, withOwner } from '../rpc/data/object-requests.ts'
 import { boundedCount } from '../rpc/requests.ts'
@@ -67,7 +67,9 @@ export function toCompleteUpload(
 ): Of<'completeUpload'> {
   const name = toUploadName(request.upload)
   boundedCount(request.parts, 'parts', 1, uploadLimits.partsMax)
-  const { s3Etag, checksum } = attributesFromWire({ s3Etag: request.s3Etag, checksum: request.checksum }) ?? {}
+  const { s3Etag, checksum } =
+    attributesFromWire({ s3Etag: request.s3Etag, checksum: request.checksum }, allowsForeignEtag(request.imported)) ??
+    {}
   const etag = new Uint8Array(sumBytes)
   sumInto(utf8(name.id), etag, 0)
   return {

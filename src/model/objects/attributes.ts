@@ -79,6 +79,8 @@ export const attributeLimits = {
   ownerNameBytesMax: 128,
   checksumCharactersMax: 64,
   encryptionDataBytesMax: 256,
+  /** The longest id still fits into a job's note. */
+  versionIdCharactersMax: 120,
   /** Keys or versions in one call that removes them. */
   removeTargetsMax: 1000,
 } as const
@@ -94,9 +96,22 @@ export function nativeS3Etag(etag: string, size: number): string {
   return `${etag}${size.toString(16).padStart(16, '0')}-1`
 }
 
-/** True for `null` and for the ids that the store makes: a Raft index as 16 hex digits. */
+/** True for the form of the ids that the store makes: a sequence as 16 hex digits. */
+export function isOwnVersionId(text: string): boolean {
+  return /^00[01][0-9a-f]{13}$/.test(text)
+}
+
+/** From this cluster version on, a version can keep the id that another store gave it. */
+export const foreignIdVersion = 4
+
+/**
+ * True for `null`, for the store's own ids, and for those of other stores that an import can keep. Those are long, so a
+ * word that is sent by mistake stays an invalid argument.
+ */
 export function isVersionId(text: string): boolean {
-  return text === nullVersionId || /^00[01][0-9a-f]{13}$/.test(text)
+  return (
+    text === nullVersionId || (text.length <= attributeLimits.versionIdCharactersMax && /^[\w.+/=:~-]{16,}$/.test(text))
+  )
 }
 
 /** How the chunks of an object are encrypted. */

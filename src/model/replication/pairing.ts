@@ -77,6 +77,11 @@ export interface ReplicaVersion {
   readonly expired?: number | undefined
   /** The bucket has it because of its own settings, and the peer is not meant to have it. */
   readonly isLocal?: boolean | undefined
+  /**
+   * Another store gave it its id, which need not match the sequence. An import finds it by that id, and raises a sequence
+   * that is taken. It needs cluster version 4. A null version may be imported with it, and is listed without it.
+   */
+  readonly isForeign?: boolean | undefined
 }
 
 /**

@@ -33,7 +33,7 @@ function compared(source: ReplicaVersion, destination: ReplicaVersion): Comparis
 function order(one: ReplicaVersion, other: ReplicaVersion): number {
   if (one.key !== other.key) return compareBytes(utf8(one.key), utf8(other.key))
   if (one.sequence !== other.sequence) return other.sequence - one.sequence
-  return Number(one.versionId === nullVersionId) - Number(other.versionId === nullVersionId)
+  return compareBytes(utf8(one.versionId), utf8(other.versionId))
 }
 
 /** What a bucket's versioning keeps of its source's overwrites and deletes. It never changes what is current. */

@@ -107,9 +107,10 @@ class Rescue {
     await this.#list({ ...version, size: 0 }, 'delete', 'a permanent delete; not applied')
   }
 
-  async #list({ key, sequence, size, modifiedMs }: ReplicaVersion, kind: StrandedKind, reason: string): Promise<void> {
+  async #list(version: ReplicaVersion, kind: StrandedKind, reason: string): Promise<void> {
+    const { key, sequence, size, modifiedMs } = version
     const { env, job, progress } = this.#rule
-    const versionId = versionIdAt(sequence)
+    const versionId = version.isForeign === true ? version.versionId : versionIdAt(sequence)
     // The notes are limited in number, and the log is not.
     env.log.warn('write stranded by a failover', { bucket: job.bucket, key, versionId, reason })
     await progress.addNote({ kind: 'stranded', key, versionId, bytes: size, timeMs: modifiedMs, reason, data: kind })

@@ -50,8 +50,14 @@ export function withStamps(sent: FieldStamps | null | undefined): { stamps?: Fie
 
 export function replicaVersionOf(entry: holdfast.v1.ReplicaVersionEntry): ReplicaVersion {
   const { key, versionId, sequence, updated, isDeleteMarker, size, etag, s3Etag, isEncrypted, modifiedMs } = entry
-  const { parts, expired, isLocal } = entry
-  const rest = { parts, ...withStamps(entry.stamps), ...(expired > 0 && { expired }), ...(isLocal && { isLocal }) }
+  const { parts, expired, isLocal, isForeign } = entry
+  const rest = {
+    parts,
+    ...withStamps(entry.stamps),
+    ...(expired > 0 && { expired }),
+    ...(isLocal && { isLocal }),
+    ...(isForeign && { isForeign }),
+  }
   return { key, versionId, sequence, updated, isDeleteMarker, size, etag, s3Etag, isEncrypted, modifiedMs, ...rest }
 }
 

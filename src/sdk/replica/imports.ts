@@ -66,7 +66,7 @@ export class Imports implements ImportSession {
 
   #wire(
     version: VersionName & Pick<ReplicaVersion, 'sequence'> & Partial<ReplicaVersion>,
-    { replace = 'older', isUnversioned }: ImportOptions,
+    { replace = 'older', isUnversioned, follows = '', keepsAge }: ImportOptions,
   ): WireImport {
     checkVersionName(this.#bucket, version)
     const { versionId, sequence, stamps, updated = stamps?.updated ?? 0, modifiedMs = 0, expired = 0 } = version
@@ -75,7 +75,9 @@ export class Imports implements ImportSession {
     checkWholeNumber(modifiedMs, 'modifiedMs')
     checkText(replace, 'replace')
     checkWholeNumber(expired, 'expired')
-    const origin = { ...withStamps(stamps), expired, isUnversioned: isUnversioned === true }
+    checkText(follows, 'follows')
+    const foreign = { isForeign: version.isForeign === true, follows, keepsAge: keepsAge === true }
+    const origin = { ...withStamps(stamps), expired, isUnversioned: isUnversioned === true, ...foreign }
     for (const stamp of Object.values(origin.stamps ?? {})) checkWholeNumber(stamp as number, 'a stamp')
     return { epoch: this.#epoch, versionId, sequence, updated, modifiedMs, replace, ...origin }
   }

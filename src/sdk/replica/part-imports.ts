@@ -52,6 +52,7 @@ export class PartImports {
     const { key, s3Etag } = version
     const bucket = this.#bucket
     checkDigests({ s3Etag, checksum })
+    // It names no checksum algorithm, because another store may give the object's checksum without those of its parts.
     const options = {
       contentType,
       metadata,
@@ -59,7 +60,6 @@ export class PartImports {
       tags,
       retention,
       legalHold,
-      checksum: checksum && { algorithm: checksum.algorithm, type: checksum.type },
       encryption: version.isEncrypted ? ('cluster' as const) : undefined,
     }
     const { uploadId } = await createUpload(this.#deps.upload, { bucket, key, imported }, options, call)

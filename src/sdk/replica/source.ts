@@ -66,6 +66,7 @@ function sourceOf(deps: ObjectDeps, wanted: Wanted, reply: holdfast.v1.OpenObjec
     modifiedMs,
     parts,
     ...withStamps(entry.stamps),
+    ...(entry.isForeign && { isForeign: true }),
   }
   const { contentType, metadata, headers, tags, retention, legalHold, checksum } = head
   const { manifest, pages, chunkBytes } = reply

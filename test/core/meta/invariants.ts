@@ -8,13 +8,14 @@ import { decode } from '../../../src/base/schema.ts'
 import { getU32, toHex } from '../../../src/base/bytes.ts'
 import { isReferenced, storedRepairClass } from '../../../src/core/meta/replicas/chunks.ts'
 import { hasManifest } from '../../../src/core/meta/objects/manifests.ts'
-import { sequenceOf } from '../../../src/core/meta/objects/versions.ts'
+import { sequenceOf, versionIdOf } from '../../../src/core/meta/objects/versions.ts'
 import { keyParts, keys } from '../../../src/core/meta/schema/keys.ts'
 import {
   bucketRecord,
   type ChunkRecord,
   chunkRecord,
   diskChunkRecord,
+  foreignIdRecord,
   historyHead,
   type HistoryRecord,
   historyRecord,
@@ -89,7 +90,7 @@ function checkHistories(world: World): void {
     history.records.push(record)
     histories.set(`${bucket}/${name}`, history)
   }
-  expect(world.count('h'), 'heads of histories').to.equal(histories.size)
+  let foreignIds = 0
   for (const { bucket, name, records } of histories.values()) {
     records.sort((a, b) => sequenceOf(b.object) - sequenceOf(a.object))
     const sequences = records.map(({ object }) => sequenceOf(object))
@@ -104,7 +105,16 @@ function checkHistories(world: World): void {
     expect(nulls.length + (current && current.hasId !== true ? 1 : 0), `null versions of ${name}`).to.be.at.most(1)
     const head = { newest: sequences[0], nullSequence: nulls[0] ?? 0 }
     expect(world.get(keys.historyHead(bucket, name), historyHead)).to.deep.equal(head)
+    const ids = [...(current ? [current] : []), ...records.map(({ object }) => object)].map(versionIdOf)
+    expect(new Set(ids).size, `different ids of ${name}`).to.equal(ids.length)
+    for (const { object } of records) {
+      if (object.foreignId === undefined) continue
+      foreignIds++
+      const indexed = world.get(keys.foreignId(bucket, name, object.foreignId), foreignIdRecord)
+      expect(indexed).to.deep.equal({ sequence: sequenceOf(object) })
+    }
   }
+  expect(world.count('h'), 'heads of histories and foreign ids').to.equal(histories.size + foreignIds)
 }
 
 function checkReferences(world: World, chunks: Map<number, ChunkRecord>): void {

@@ -141,7 +141,8 @@ export function readFeed(state: RecordReader, { bucket, prefix, after, limit }: 
 
 function changeOf(bucket: string, record: ChangeRecord, cursor: string): Change {
   const { key, kind, cause, id, index, sequence, previous, size, timeMs } = record
-  const versionId = id === 'none' ? undefined : id === 'null' ? nullVersionId : versionIdAt(sequence)
+  const versionId =
+    id === 'none' ? undefined : id === 'null' ? nullVersionId : (record.foreignId ?? versionIdAt(sequence))
   const s3Etag = record.etag.length === 0 ? record.s3Etag : nativeS3Etag(toHex(record.etag), size)
   const change = {
     bucket,

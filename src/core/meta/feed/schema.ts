@@ -53,8 +53,8 @@ const firstChange = struct({
   /** The head's running total before this change. */
   bytesBefore: uint,
 })
-/** `stamps` and `sourceIp` exist since cluster version 4. */
-export const changeRecord = trailing(firstChange, { stamps: fieldStamps, sourceIp: text })
+/** The optional fields exist since cluster version 4. `foreignId` is shown instead of the id of the sequence. */
+export const changeRecord = trailing(firstChange, { stamps: fieldStamps, sourceIp: text, foreignId: text })
 export type ChangeRecord = TypeOf<typeof changeRecord>
 
 /** Ends a command that writes or deletes objects (cluster version 4). A commit has one address for each operation. */

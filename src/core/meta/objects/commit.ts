@@ -246,7 +246,7 @@ function plan<T extends Change>(
 function sourceOf(tx: Transaction, { fromBucket, fromKey }: Copy, options: OperationOptions): ObjectRecord {
   const { fromVersionId = '', fromIfMatch = '*' } = options
   checkKeyAt(tx, fromKey)
-  checkVersionId(fromVersionId)
+  checkVersionId(fromVersionId, tx.cluster().version)
   const found = findVersion(tx, mustBucketOrVolumes(tx, fromBucket).number, fromKey, fromVersionId)
   const { object } = mustHaveContent(found, fromBucket, fromKey, fromVersionId)
   const name = quote(`${fromBucket}/${fromKey}`)

@@ -62,7 +62,7 @@ export function removeObjects(tx: Transaction, body: Body): Reply {
 
 function removeOne(tx: Transaction, totals: Totals, body: Body, { key, versionId, condition }: RemoveTarget): Removal {
   checkKey(key)
-  checkVersionId(versionId)
+  checkVersionId(versionId, tx.cluster().version)
   const slot = openSlot(tx, totals, { bucket: body.bucket, key }, 'client', body.sourceIps?.[0])
   const found = versionId === '' ? undefined : findVersion(tx, slot.bucket.before.number, key, versionId)
   const object = versionId === '' ? slot.current : found?.object

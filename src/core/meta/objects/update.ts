@@ -29,7 +29,7 @@ export function updateObject(tx: Transaction, body: Extract<Command, { kind: 'up
   const known = knownOutcome(tx, commitId, fingerprint)
   if (known !== undefined) return repeatedReply(commitId, known, [update])
   checkKey(key)
-  checkVersionId(versionId)
+  checkVersionId(versionId, tx.cluster().version)
   const slot = openSlot(tx, new Totals(tx), update)
   if (removesRetention) requireLock(bucket, slot.settings)
   checkLockRequest(tx, bucket, slot.settings, change)

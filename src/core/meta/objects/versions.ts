@@ -12,7 +12,13 @@
 import { emptyBytes, toHex } from '../../../base/bytes.ts'
 import type { Schema } from '../../../base/schema.ts'
 import { quote } from '../../../model/names.ts'
-import { isVersionId, nativeS3Etag, nullVersionId } from '../../../model/objects/attributes.ts'
+import {
+  foreignIdVersion,
+  isOwnVersionId,
+  isVersionId,
+  nativeS3Etag,
+  nullVersionId,
+} from '../../../model/objects/attributes.ts'
 import type { ChangeCause, ChangeKind } from '../../../model/replication/changes.ts'
 import { stampsOf } from '../../../model/replication/stamps.ts'
 import { appendChange } from '../feed/record.ts'
@@ -21,6 +27,7 @@ import { mergingPairing, takeSequence } from '../replica/clock.ts'
 import type { BucketSettings } from '../schema/bucket-settings.ts'
 import { keys } from '../schema/keys.ts'
 import {
+  foreignIdRecord,
   type HistoryHead,
   historyHead,
   type HistoryRecord,
@@ -71,7 +78,7 @@ export function versionIdAt(sequence: number): string {
 }
 
 export function versionIdOf(object: ObjectRecord): string {
-  return object.hasId === true ? versionIdAt(sequenceOf(object)) : nullVersionId
+  return object.hasId === true ? (object.foreignId ?? versionIdAt(sequenceOf(object))) : nullVersionId
 }
 
 /** The version id that replies show: none in a bucket that never had versioning. */
@@ -92,9 +99,11 @@ export function hasS3Etag(object: ObjectRecord, wanted: string): boolean {
   return wanted === '*' || wanted === s3EtagOf(object)
 }
 
-export function checkVersionId(versionId: string): void {
-  if (versionId === '') return
-  demand(isVersionId(versionId), `${quote(versionId)} is not a version id: use one from a list of versions`)
+/** Without `clusterVersion`, it accepts the ids of every cluster version. */
+export function checkVersionId(versionId: string, clusterVersion: number = foreignIdVersion): void {
+  if (versionId === '' || versionId === nullVersionId) return
+  const isValid = clusterVersion < foreignIdVersion ? isOwnVersionId(versionId) : isVersionId(versionId)
+  demand(isValid, `${quote(versionId)} is not a version id: use one from a list of versions`)
 }
 
 /** The version or marker with this id. For an empty id, the latest. */
@@ -104,15 +113,14 @@ export function findVersion(state: RecordReader, bucket: number, key: string, ve
     return { object: current, isMarker: false, replacedMs: 0 }
   }
   const head = (): HistoryHead => state.get(keys.historyHead(bucket, key), historyHead) ?? noHistory
-  const sequence =
-    versionId === ''
-      ? head().newest
-      : versionId === nullVersionId
-        ? head().nullSequence
-        : Number.parseInt(versionId, 16)
-  const found = sequence === 0 ? undefined : state.get(keys.history(bucket, key, sequence), historyRecord)
-  if (found === undefined) return undefined
-  return (versionId === '' ? found.isMarker : versionId === versionIdOf(found.object)) ? found : undefined
+  const at = (sequence = 0): Version | undefined => {
+    const found = sequence === 0 ? undefined : state.get(keys.history(bucket, key, sequence), historyRecord)
+    return found && (versionId === '' ? found.isMarker : versionId === versionIdOf(found.object)) ? found : undefined
+  }
+  if (versionId === '') return at(head().newest)
+  if (versionId === nullVersionId) return at(head().nullSequence)
+  const own = isOwnVersionId(versionId) ? at(Number.parseInt(versionId, 16)) : undefined
+  return own ?? at(state.get(keys.foreignId(bucket, key, versionId), foreignIdRecord)?.sequence)
 }
 
 /** Throws NOT_FOUND, with the reason, unless `found` is a version with content. */
@@ -168,6 +176,7 @@ export function recordChange(
     s3Etag: s3Etag ?? '',
     bytesBefore,
     sourceIp,
+    foreignId: object.foreignId,
     stamps:
       kind === 'delete' && mergingPairing(tx, bucket.before.number)?.twoWay === true ? stampsOf(object) : undefined,
   }))
@@ -274,6 +283,10 @@ export class History {
     return keys.history(this.#slot.bucket.before.number, this.#slot.key, sequence)
   }
 
+  #foreignAt(id: string): Uint8Array {
+    return keys.foreignId(this.#slot.bucket.before.number, this.#slot.key, id)
+  }
+
   get newest(): number {
     return this.#head.newest
   }
@@ -301,6 +314,8 @@ export class History {
     this.change(record.newer, { older: sequence })
     this.change(record.older, { newer: sequence })
     this.#tx.put(this.#at(sequence), historyRecord, record)
+    const { foreignId } = record.object
+    if (foreignId !== undefined) this.#tx.put(this.#foreignAt(foreignId), foreignIdRecord, { sequence })
     this.#tx.put(this.#headAt, historyHead, {
       newest: record.newer === 0 ? sequence : newest,
       nullSequence: record.object.hasId === true ? nullSequence : sequence,
@@ -308,7 +323,8 @@ export class History {
   }
 
   unlink(sequence: number): void {
-    const { newer = 0, older = 0 } = this.get(sequence) ?? {}
+    const { newer = 0, older = 0, object } = this.get(sequence) ?? {}
+    if (object?.foreignId !== undefined) this.#tx.del(this.#foreignAt(object.foreignId))
     this.change(newer, { older })
     this.change(older, { newer })
     this.#tx.del(this.#at(sequence))

@@ -1,7 +1,7 @@
 /** The checks that every import passes before it reads the key's versions. */
 
 import { quote } from '../../../model/names.ts'
-import { nullVersionId } from '../../../model/objects/attributes.ts'
+import { foreignIdVersion, nullVersionId } from '../../../model/objects/attributes.ts'
 import { mergeVersion } from '../../../model/replication/pairing.ts'
 import { timeOfSequence } from '../../../model/replication/sequence.ts'
 import { checkEncrypted } from '../objects/current.ts'
@@ -10,6 +10,7 @@ import { type KeySlot, versionIdAt } from '../objects/versions.ts'
 import { demand, refuse } from '../refuse.ts'
 import type { ImportRight, StoredAttributes, VersionImport } from '../schema/attributes.ts'
 import type { Transaction } from '../view.ts'
+import { foreignIdOf, sequenceInId, withPlace } from './foreign.ts'
 import { mustBeInSession } from './guards.ts'
 
 /** An imported sequence moves the bucket's clock, so a peer with a wrong clock must not move it far. */
@@ -25,6 +26,11 @@ export interface Admitted extends VersionImport {
 /** Refuses an import whose session has ended, or whose key lies outside the pairing. */
 export function admit(tx: Transaction, { bucket, key }: KeySlot, imported: VersionImport): Admitted {
   const { prefix, session } = mustBeInSession(tx, bucket.name, bucket.before.number, imported.epoch)
+  const { isForeign, keepsAge } = imported.origin ?? {}
+  demand(
+    tx.cluster().version >= foreignIdVersion || (isForeign ?? keepsAge) === undefined,
+    `a version from another store needs cluster version ${foreignIdVersion}: run "holdfast upgrade"`,
+  )
   demand(
     key.startsWith(prefix),
     `${quote(key)} lies outside the paired prefix ${quote(prefix)} of bucket ${bucket.name}: import only keys under it`,
@@ -41,12 +47,12 @@ export function checkSharedImport(tx: Transaction, slot: KeySlot, imported: Vers
 export function checkSequences(tx: Transaction, key: string, imported: VersionImport): void {
   const { versionId, sequence, updated, modifiedMs } = imported
   demand(
-    sequence > 0 && (versionId === nullVersionId || versionId === versionIdAt(sequence)),
+    sequence > 0 && (versionId === nullVersionId || versionId === (foreignIdOf(imported) ?? versionIdAt(sequence))),
     `version ${quote(versionId)} of ${quote(key)} does not have the sequence ${sequence}: send both as the source lists them`,
   )
   // A date from a wrong clock stays with its version, which would then never be copied.
   const dateMs = tx.cluster().version < mergeVersion ? modifiedMs : 0
-  const aheadMs = Math.max(timeOfSequence(Math.max(sequence, updated)), dateMs) - tx.nowMs
+  const aheadMs = Math.max(timeOfSequence(Math.max(sequence, updated, sequenceInId(imported))), dateMs) - tx.nowMs
   demand(
     dateMs > 0 || modifiedMs <= dateMaxMs,
     `a version of ${quote(key)} has no valid date: send it as the source lists it`,
@@ -62,7 +68,7 @@ export function checkImportedLock({ bucket, settings }: KeySlot, attributes: Sto
   if (attributes?.retention !== undefined || attributes?.legalHold !== undefined) requireLock(bucket.name, settings)
 }
 
-/** Like `admit`, for a new version with these attributes or for a delete marker. */
+/** Like `admit`, for a new version with these attributes or for a delete marker. The result has its final sequence. */
 export function admitVersion(
   tx: Transaction,
   slot: KeySlot,
@@ -77,10 +83,11 @@ export function admitVersion(
     const message = `bucket ${name} never had versioning, so it cannot keep versions or delete markers: enable versioning`
     refuse('CONDITION_FAILED', message, 'bucket-state')
   }
-  if (attributes === 'marker') return admitted
-  checkImportedLock(slot, attributes)
-  checkEncrypted(name, slot.settings, attributes)
-  return admitted
+  if (attributes !== 'marker') {
+    checkImportedLock(slot, attributes)
+    checkEncrypted(name, slot.settings, attributes)
+  }
+  return withPlace(tx, slot, admitted)
 }
 
 const actionsOfRights: Readonly<Record<ImportRight, string>> = {

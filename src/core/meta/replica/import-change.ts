@@ -10,7 +10,7 @@ import { committedObject, markerRecord, openAnySlot, release } from '../objects/
 import { checkUnlocked, localLockOf } from '../objects/lock.ts'
 import { committedReply, keepOutcome, knownOutcome, repeatedReply } from '../objects/outcomes.ts'
 import { checkQuotas } from '../objects/quotas.ts'
-import { destroyVersion, findVersion, hasS3Etag, type KeySlot, sequenceOf } from '../objects/versions.ts'
+import { destroyVersion, hasS3Etag, type KeySlot, sequenceOf } from '../objects/versions.ts'
 import { demand } from '../refuse.ts'
 import type { VersionImport } from '../schema/attributes.ts'
 import type { Command, Reply } from '../schema/commands.ts'
@@ -18,6 +18,7 @@ import type { ObjectRecord } from '../schema/records.ts'
 import type { Transaction } from '../view.ts'
 import { admit, checkImportedLock, checkSequences, slotFor } from './admission.ts'
 import { importAttributes } from './attributes.ts'
+import { findImported } from './foreign.ts'
 import { importVersion, latestOf, resultOf } from './import-version.ts'
 import { hideKept, keepLocally, keepsNull } from './own-settings.ts'
 import { versionAt } from './place.ts'
@@ -55,18 +56,20 @@ function update(tx: Transaction, slot: KeySlot, { imported: given, attributes }:
   const imported = admit(tx, slot, given)
   checkSequences(tx, slot.key, imported)
   checkImportedLock(slot, attributes)
-  const found = versionAt(tx, slot, imported.sequence)
+  const found =
+    given.origin?.isForeign === true ? findImported(tx, slot, given) : versionAt(tx, slot, imported.sequence)
   // Versions from before the pairing have the Raft indexes of two clusters, so unrelated ones can share a sequence.
   if (found?.isMarker !== false || !hasS3Etag(found.object, attributes.s3Etag ?? '*')) return 'absent'
   return importAttributes(tx, slotFor(slot, imported), found.object, imported, attributes)
 }
 
 function remove(tx: Transaction, slot: KeySlot, { imported: given }: Body): ImportOutcome {
-  const { versionId, sequence, isStranded } = admit(tx, slot, given)
+  const { sequence, isStranded } = admit(tx, slot, given)
   demand(!isStranded, 'a session for stranded writes removes no version: skip the change')
-  const found = findVersion(tx, slot.bucket.before.number, slot.key, versionId)
+  const found = findImported(tx, slot, given)
   if (found === undefined) return 'absent'
-  if (sequenceOf(found.object) > sequence) return 'superseded'
+  // A foreign id names one version, whichever sequence that got here.
+  if (found.object.foreignId === undefined && sequenceOf(found.object) > sequence) return 'superseded'
   if (!found.isMarker && keepsNull(tx, slot, found.object, given)) {
     if (found.object.isLocal === true) return 'absent'
     keepLocally(tx, slot, found.object, undefined)

@@ -27,6 +27,7 @@ import type { Transaction } from '../view.ts'
 import { type Admitted, admitVersion, requireRight, slotFor } from './admission.ts'
 import { importAttributes } from './attributes.ts'
 import { observeSequence, takeSequence } from './clock.ts'
+import { foreignIdOf, reserveId } from './foreign.ts'
 import { hideKept, keepLocally, keepsNull, retentionOfCopy } from './own-settings.ts'
 import { placeVersion, versionAt } from './place.ts'
 import { hidesNewerWrite, withdrawMarker } from './races.ts'
@@ -82,12 +83,13 @@ export function importVersion(
 function arrivalOf(
   tx: Transaction,
   slot: KeySlot,
-  { origin = {} }: Admitted,
+  imported: Admitted,
   { object, isMarker }: Incoming,
-): Pick<ObjectRecord, 'importedMs' | 'stamps' | 'expired' | 'localRetention'> {
+): Pick<ObjectRecord, 'importedMs' | 'stamps' | 'expired' | 'localRetention' | 'foreignId' | 'keepsAge'> {
+  const { origin = {} } = imported
   const stamps = origin.stamps?.updated === 0 ? undefined : origin.stamps
   const own = isMarker ? { expired: origin.expired } : { localRetention: retentionOfCopy(tx, slot, object) }
-  return { importedMs: tx.nowMs, stamps, ...own }
+  return { importedMs: tx.nowMs, stamps, foreignId: foreignIdOf(imported), keepsAge: origin.keepsAge, ...own }
 }
 
 /** For a dry run: counts what an import of `size` bytes would add. */
@@ -150,6 +152,7 @@ function store(
   }
   const after = placeVersion(tx, target, { ...incoming, replaces, near: imported.near })
   observeSequence(tx, slot.bucket.before.number, Math.max(sequence, imported.updated))
+  reserveId(tx, slot, imported)
   const isLatest = latest === undefined || sequenceOf(latest.object) < sequence
   if (isStranded && (isLatest || imported.versionId === nullVersionId)) restate(tx, after, latest, object.commitId)
   return 'applied'
@@ -171,6 +174,8 @@ function restate(tx: Transaction, slot: KeySlot, former: Version | undefined, co
     sequence: takeSequence(tx, slot.bucket.before.number),
     updated: undefined,
     stamps: undefined,
+    foreignId: undefined,
+    keepsAge: undefined,
   }
   placeVersion(tx, slot, { object, isMarker, replaces: isNull && oldNull !== undefined ? [oldNull] : [], near: 0 })
 }

@@ -93,5 +93,20 @@ export function placeVersion(tx: Transaction, slot: KeySlot, { object, isMarker,
       if (current !== undefined) tx.del(slot.at)
     }
   }
-  return { ...slot, current: tx.get(slot.at, objectRecord) }
+  const after = { ...slot, current: tx.get(slot.at, objectRecord) }
+  if (object.keepsAge === true) dateReplacements(tx, after, object)
+  return after
+}
+
+/** As in S3, a version that keeps its age became noncurrent when the next one was written, in any order of arrival. */
+function dateReplacements(tx: Transaction, slot: KeySlot, placed: ObjectRecord): void {
+  const history = new History(tx, slot)
+  const date = (entry: HistoryRecord | undefined, next: ObjectRecord | undefined): void => {
+    if (entry?.object.keepsAge !== true || next?.keepsAge !== true) return
+    const replacedMs = Math.max(1, Math.min(next.modifiedMs, entry.replacedMs))
+    history.change(sequenceOf(entry.object), { replacedMs })
+  }
+  const own = entryAt(tx, slot, sequenceOf(placed))
+  if (own !== undefined) date(own, history.get(own.newer)?.object ?? slot.current)
+  date(history.get(own?.older ?? history.newest), placed)
 }

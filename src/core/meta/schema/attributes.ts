@@ -90,7 +90,14 @@ const firstImport = struct({
 })
 
 /** Since cluster version 4. The fields are those of the message VersionImport. */
-const importOrigin = sparse({ stamps: fieldStamps, expired: uint, isUnversioned: bool })
+const importOrigin = sparse({
+  stamps: fieldStamps,
+  expired: uint,
+  isUnversioned: bool,
+  isForeign: bool,
+  follows: text,
+  keepsAge: bool,
+})
 export type ImportOrigin = TypeOf<typeof importOrigin>
 export type VersionImport = TypeOf<typeof firstImport> & { readonly origin?: ImportOrigin | undefined }
 

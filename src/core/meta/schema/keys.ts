@@ -12,6 +12,7 @@
  * | `o` | bucket number u32, object key | object |
  * | `W` | bucket number u32, object key, NUL, inverted sequence u64 | older version or delete marker, newest first |
  * | `h` | bucket number u32, object key | the newest of those, and the null version among them |
+ * | `h` | bucket number u32, object key, NUL, foreign version id | the sequence of that version, if it is among them |
  * | `m` | manifest id (16) | manifest |
  * | `p` | manifest id (16), page u32 | chunks of the page |
  * | `c` | chunk u64 | chunk |
@@ -172,6 +173,7 @@ export const keys = {
   /** The part that all keys of a bucket's history begin with. */
   historyStart: (bucket: number): Uint8Array => objectKey('W', bucket, ''),
   historyHead: (bucket: number, name: string): Uint8Array => objectKey('h', bucket, name),
+  foreignId: (bucket: number, name: string, id: string): Uint8Array => objectKey('h', bucket, `${name}\0${id}`),
   manifest: (id: string): Uint8Array => ofId('m', id),
   page: pageKey,
   chunk: (id: ChunkId): Uint8Array => ofU64('c', id),

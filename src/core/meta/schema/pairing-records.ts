@@ -40,8 +40,14 @@ const clock = struct({
   incarnation: uint,
 })
 
-/** If absent, `neverPaired` applies. `expiredTo` is as in `Pairing`, since cluster version 4. */
-export const pairingRecord = trailing(clock, { pairing: storedPairing, expiredTo: uint })
+/** If absent, `neverPaired` applies. */
+export const pairingRecord = trailing(clock, {
+  pairing: storedPairing,
+  /** As in `Pairing`. This and the rest exist since cluster version 4. */
+  expiredTo: uint,
+  /** The bucket has imported a foreign version id that has the form of its own ids. */
+  hasAmbiguousIds: bool,
+})
 export type PairingRecord = TypeOf<typeof pairingRecord>
 export const neverPaired: PairingRecord = { side: 0, last: 0, issuedAt: 0, incarnation: 0 }
 

@@ -165,6 +165,10 @@ export const objectRecord = trailing(firstObject, {
   importedMs: uint,
   /** Applies in addition to the retention in its attributes. It is not replicated, and no import lifts it. */
   localRetention: retention,
+  /** The id that another store gave it. It takes the place of the id that follows from the sequence. */
+  foreignId: text,
+  /** Its lifecycle age counts from the times of the store that it came from. */
+  keepsAge: bool,
 })
 export type ObjectRecord = TypeOf<typeof objectRecord>
 
@@ -183,6 +187,9 @@ export type HistoryRecord = TypeOf<typeof historyRecord>
 /** Exists while a key has a history. `nullSequence` is 0 unless the null version is in it. */
 export const historyHead = struct({ newest: uint, nullSequence: uint })
 export type HistoryHead = TypeOf<typeof historyHead>
+
+/** Exists while the version with a foreign id is in its key's history. */
+export const foreignIdRecord = struct({ sequence: uint })
 
 const manifestStates = ['staging', 'committed', 'dropping'] as const
 

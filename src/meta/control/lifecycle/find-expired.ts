@@ -67,9 +67,10 @@ function filteredOf(key: string, object: ObjectRecord): Filtered {
   return { key, size: plainSizeOf(object), tags: object.attributes?.tags }
 }
 
-/** The age of a copy counts from its arrival, so that a wrong clock at the other site cannot expire it early. */
+/** Unless it keeps its age, a copy ages from its arrival, so that a wrong clock at the other site cannot expire it early. */
 function ageStartMs(scan: Scan, object: ObjectRecord): number {
   const { modifiedMs, importedMs } = object
+  if (object.keepsAge === true) return Math.min(modifiedMs, scan.startOf(importedMs ?? modifiedMs))
   if (importedMs !== undefined) return Math.max(scan.startOf(importedMs), scan.isFuture(modifiedMs) ? 0 : modifiedMs)
   // A copy from before cluster version 4 has only the other site's date.
   const isCopy =

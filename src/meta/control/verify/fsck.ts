@@ -9,7 +9,7 @@ import { isReferenced } from '../../../core/meta/replicas/chunks.ts'
 import { concerns } from '../../../core/meta/replicas/incidents.ts'
 import type { ChunkRecord, IncidentRecord, ObjectRecord } from '../../../core/meta/schema/records.ts'
 import { hasManifest } from '../../../core/meta/objects/manifests.ts'
-import { sequenceOf, versionIdAt } from '../../../core/meta/objects/versions.ts'
+import { sequenceOf } from '../../../core/meta/objects/versions.ts'
 import { plainLength } from '../../../core/object/encrypted-size.ts'
 import type { ChunkId, DiskNumber } from '../../../model/ids.ts'
 import { listVersions, type ListedVersion } from '../../state/version-list.ts'
@@ -264,8 +264,8 @@ export async function checkObjects(
   const walk = { ...parts, named: new Set(place?.named), parity: await parityByData(parts, place?.named ?? []) }
   if (within !== undefined && isUploadPlace(within)) return checkUploads(walk, record.number, within)
   // A version that is checked in part comes again.
-  const afterVersionId = within?.version ? versionIdAt(within.version + (within.page > 0 ? 1 : 0)) : ''
-  const range = { after: within?.key, afterVersionId, limit: objectsMax }
+  const afterSequence = within?.version ? within.version + (within.page > 0 ? 1 : 0) : 0
+  const range = { after: within?.key, afterSequence, limit: objectsMax }
   const objects = await listVersions(context.queries, record.number, range)
   const placeOf = ({ key, object }: ListedVersion) => ({ bucket: name, key, version: sequenceOf(object) })
   const damage: holdfast.v1.ObjectDamage.$Properties[] = []

@@ -75,7 +75,7 @@ async function versionPage(
 ): Promise<holdfast.v1.ListVersionsReply.$Properties> {
   const { prefix, after, afterVersionId, delimiter } = request
   const { bucket, limit } = await checkListing(queries, request)
-  checkVersionId(afterVersionId)
+  checkVersionId(afterVersionId, (await queries.cluster())?.version)
   const range = { prefix, after, afterVersionId, limit: limit + 1 }
   const listed = await listFoldedVersions(queries, bucket, range, delimiter, () => caller.check())
   const entries = listed.slice(0, limit).map((one): holdfast.v1.ObjectEntry.$Properties => {

@@ -22,7 +22,7 @@ import {
 } from '../../../wire/attributes.ts'
 import { boundedCount, hexId, safeCounter } from '../../../wire/checks.ts'
 import type { holdfast } from '../../../wire/messages.ts'
-import { toVersionImport } from '../../replica/requests.ts'
+import { allowsForeignEtag, toVersionImport } from '../../replica/requests.ts'
 import type { Caller } from '../callers.ts'
 
 type Calling = Pick<Caller, 'principal'>
@@ -85,8 +85,9 @@ export function withOwner(attributes: StoredAttributes | undefined, caller: Call
 function newAttributes(
   sent: holdfast.v1.ObjectAttributes | null | undefined,
   caller: Calling,
+  isForeignEtag: boolean,
 ): StoredAttributes | undefined {
-  const attributes = attributesFromWire(sent)
+  const attributes = attributesFromWire(sent, isForeignEtag)
   return withOwner(attributes?.parts === undefined ? attributes : { ...attributes, parts: undefined }, caller)
 }
 
@@ -94,7 +95,7 @@ function newAttributes(
 export function toOptions(operation: holdfast.v1.ObjectOperation, caller: Calling): OperationOptions | undefined {
   const { put, copy } = operation
   const ifS3Match = optionalToken((put ?? operation.delete ?? copy)?.condition?.ifS3Match)
-  const attributes = newAttributes((put ?? copy)?.attributes, caller)
+  const attributes = newAttributes((put ?? copy)?.attributes, caller, allowsForeignEtag(put?.imported))
   if (put?.part) {
     if (!isHexId(put.part.uploadId)) throw noSuchUpload(put.bucket, put.key)
     return {
@@ -109,7 +110,7 @@ export function toOptions(operation: holdfast.v1.ObjectOperation, caller: Callin
   const options: OperationOptions = {
     ifS3Match,
     attributes,
-    fromVersionId: optionalToken(copy.fromVersionId),
+    fromVersionId: copy.fromVersionId || undefined,
     fromIfMatch: optionalToken(copy.fromIfMatch),
     fromVersion: (copy as AllowedSource).fromVersion,
     contentType: copy.contentType === '' ? undefined : toContentType(copy.contentType),
@@ -173,7 +174,7 @@ export function toRemoveObjects(
 function toTarget(target: holdfast.v1.RemoveTarget): RemoveTarget {
   return {
     key: cut(target.key, keyBytesMax + 1),
-    versionId: cut(target.versionId, tokenCharactersMax),
+    versionId: cut(target.versionId, attributeLimits.versionIdCharactersMax + 1),
     condition: {
       ifMatch: optionalToken(target.ifMatch),
       ifSize: optionalCounter(target.ifSize, 'if_size'),

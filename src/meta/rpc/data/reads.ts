@@ -81,7 +81,7 @@ export async function openObject(
   const bucket = points.bucket(name)
   if (bucket === undefined) throw await bucketNotFound(view.queries, name)
   checkKey(key)
-  checkVersionId(versionId)
+  checkVersionId(versionId, points.cluster()?.version)
   const record = mustHaveContent(points.version(bucket.number, key, versionId), name, key, versionId).object
   const attributes = request.forCopy ? record.attributes : shownAttributes(points, record)
   const shownId = shownVersionId(points.bucketSettings(name), record)
@@ -99,6 +99,7 @@ export async function openObject(
   if (request.forCopy) {
     object.sequence = sequenceOf(record)
     object.updated = record.updated ?? 0
+    if (record.foreignId !== undefined) object.isForeign = true
     if ((points.cluster()?.version ?? 0) >= mergeVersion) object.stamps = stampsOf(record)
   }
   const chunks = chunksOf(points, record, request.withChunks)

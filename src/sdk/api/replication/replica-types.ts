@@ -29,10 +29,17 @@ export interface ImportOptions extends CallLimits {
   readonly replace?: 'older' | 'never' | 'always' | undefined
   /** The source never had versioning. A bucket with versioning then keeps the null version that is replaced or removed. */
   readonly isUnversioned?: boolean | undefined
+  /** For a foreign version: the id of the next older one at the source. A new version is placed above that one. */
+  readonly follows?: string | undefined
+  /**
+   * Lifecycle rules count the version's age from its `modifiedMs` instead of its arrival. It counts as noncurrent since the
+   * `modifiedMs` of the next version, if that keeps its age too. It needs cluster version 4.
+   */
+  readonly keepsAge?: boolean | undefined
 }
 
 /** With `stamps`, the removal lifts a legal hold or a GOVERNANCE retention that the source had seen. */
-export type RemovedVersion = VersionName & Pick<ReplicaVersion, 'sequence' | 'stamps' | 'expired'>
+export type RemovedVersion = VersionName & Pick<ReplicaVersion, 'sequence' | 'stamps' | 'expired' | 'isForeign'>
 
 export interface ImportPutOptions extends ImportOptions {
   /** Cuts a body in plain text into chunks of these sizes, so that it keeps its native etag. The last size repeats. */
@@ -82,9 +89,9 @@ export interface ImportSession {
   /** For an object that a multipart upload made. It keeps the parts' boundaries, and reads several parts at once. */
   putParts(object: ImportedObject, parts: AsyncIterable<ImportedPart>, options?: ImportOptions): Promise<Imported>
   putMarker(version: ReplicaVersion, options?: ImportOptions): Promise<Imported>
-  /** Merges the tags and lock into the version with the same sequence. Without `stamps`, the higher `updated` wins. */
+  /** Merges the tags and lock into the version with the same sequence or foreign id. Without `stamps`, the higher `updated` wins. */
   update(object: ImportedObject, options?: ImportOptions): Promise<Imported>
-  /** Removes a version permanently, unless its sequence is above `sequence`. */
+  /** Removes a version permanently, unless its sequence is above `sequence` and its id is not foreign. */
   remove(version: RemovedVersion, options?: Omit<ImportOptions, 'replace'>): Promise<Imported>
   /** Raises the pairing's `completeToMs`. */
   reportComplete(completeToMs: number, options?: CallLimits): Promise<void>

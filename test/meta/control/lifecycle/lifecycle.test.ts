@@ -2,7 +2,7 @@
 
 import { expect } from 'chai'
 import { versionIdOf } from '../../../../src/core/meta/objects/versions.ts'
-import type { StoredAttributes } from '../../../../src/core/meta/schema/attributes.ts'
+import type { StoredAttributes, VersionImport } from '../../../../src/core/meta/schema/attributes.ts'
 import { noSettings, type SettingsChange } from '../../../../src/core/meta/schema/bucket-settings.ts'
 import { userMetadataOf } from '../../../../src/core/meta/schema/records.ts'
 import { noHold, timeVersion } from '../../../../src/core/meta/time/schema.ts'
@@ -35,10 +35,16 @@ describe('lifecycle rules', () => {
     return configure({}, { documents: [{ name: 'lifecycle', json }] })
   }
 
-  function put(key: string, attributes?: StoredAttributes): Promise<void> {
+  function put(key: string, attributes?: StoredAttributes, imported?: VersionImport): Promise<void> {
     const content = { size: 0, etag: new Uint8Array(8), chunks: [], stagedPages: 0, copies: 1, concern: 'one' as const }
     const operations = [{ kind: 'put' as const, bucket, key, condition: always, ...content, ...described }]
-    return run({ kind: 'commitObjects', commitId: commitId(), lease: 0, operations, options: [{ attributes }] })
+    return run({
+      kind: 'commitObjects',
+      commitId: commitId(),
+      lease: 0,
+      operations,
+      options: [{ attributes, imported }],
+    })
   }
 
   function remove(key: string, versionId = ''): Promise<void> {
@@ -121,6 +127,31 @@ describe('lifecycle rules', () => {
     await run({ kind: 'changePairing', bucket, change: { kind: 'promote', id, forced: false } })
     await world.advance(dayMs)
     expect(await current()).to.deep.equal([])
+  })
+
+  it('count from the times of the source for an import that keeps its age', async () => {
+    await run({ kind: 'raiseVersion', version: 4 })
+    await configure({ versioning: 'Enabled' })
+    const id = commitId()
+    const terms = { id, side: 1, role: 'replica', prefix: '', twoWay: false, peer: 'minio/pets' } as const
+    await run({ kind: 'changePairing', bucket, change: { kind: 'pair', ...terms } })
+    await run({ kind: 'changePairing', bucket, change: { kind: 'open', id, generation: 1, isStranded: false } })
+    const epoch = (await world.machine.queries.pairing(await number()))?.session[0]?.epoch ?? 0
+    const times = { sequence: 1024, updated: 0, modifiedMs: world.clock.wallMs() - 20 * dayMs }
+    for (const [key, keepsAge] of [
+      ['new', undefined],
+      ['old', true],
+    ] as const) {
+      for (const versionId of ['a'.repeat(32), 'b'.repeat(32)]) {
+        const origin = { isForeign: true, keepsAge }
+        await put(key, undefined, { epoch, versionId, ...times, replace: 'older', near: 0, withheld: [], origin })
+      }
+    }
+    await run({ kind: 'changePairing', bucket, change: { kind: 'unpair', id } })
+    await setRules({ expireDays: 10, noncurrentDays: 10 })
+    await world.advance(2 * dayMs)
+    expect([await current(), await history()]).to.deep.equal([['new'], ['new', 'old marker', 'old']])
+    expect((await historyIds()).at(-1)).to.equal('b'.repeat(32))
   })
 
   it('stay dormant in a replica after the upgrade, until they are set again', async () => {

@@ -20,7 +20,8 @@ export function parseAmzDate(text: string): number {
   return at === null ? Number.NaN : parseDate(`${at[1]}-${at[2]}-${at[3]}T${at[4]}:${at[5]}:${at[6]}Z`)
 }
 
-function parseHttpDate(text: string): number {
+/** NaN unless `text` is like `Thu, 31 Jan 2030 12:00:00 GMT`. */
+export function parseHttpDate(text: string): number {
   const at = /^\w{3}, (\d\d?) (\w{3}) (\d{4}) ([\d:]{8}) (?:GMT|UTC|([+-]\d\d)(\d\d))$/.exec(text)
   if (at === null) return Number.NaN
   const month = String(months.indexOf(at[2] as string) + 1).padStart(2, '0')

@@ -1,0 +1,128 @@
+/** The HttpClient port over node:http, with connections that are kept open. No proxy variable applies. */
+
+import { type ClientRequest, type IncomingMessage, Agent as PlainAgent, request as plainRequest } from 'node:http'
+import { Agent as TlsAgent, request as tlsRequest } from 'node:https'
+import { urlToHttpOptions } from 'node:url'
+import { onAbort } from '../../base/async/on-abort.ts'
+import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
+import type { HttpHeaders, HttpRequest, HttpResponse, OpenHttpClient } from '../../ports/http/client.ts'
+
+/** Below the 5 s after which many servers close an idle connection. */
+const idleMs = 4000
+/** A server that refuses a large body closes the connection, and its reason is lost unless the body waits. */
+const askFirstBytes = 2 ** 20
+/** Not every server answers `Expect`. */
+const askFirstMs = 1000
+const unconnected = /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EMFILE|ENFILE)$/
+
+function failureOf(error: NodeJS.ErrnoException): StoreError {
+  if (isStoreError(error)) return error
+  const code = error.code ?? error.name
+  if (/CERT|SIGNATURE|^ERR_(TLS|SSL)_|^EPROTO$/.test(code)) {
+    return new StoreError('TLS_FAILED', `TLS failed (${code}): check the URL's scheme and the CA`)
+  }
+  const outcome = unconnected.test(code) ? 'definite' : 'unknown'
+  return new StoreError('UNAVAILABLE', `the connection failed (${code})`, { outcome })
+}
+
+function sendBody(request: ClientRequest, body: readonly Uint8Array[], asksFirst: boolean): void {
+  const write = (): void => {
+    for (const piece of body) request.write(piece)
+    request.end()
+  }
+  if (!asksFirst) return write()
+  const stopWaiting = (): void => {
+    clearTimeout(timer)
+    request.off('continue', proceed)
+  }
+  const proceed = (): void => {
+    stopWaiting()
+    write()
+  }
+  const timer = setTimeout(proceed, askFirstMs)
+  request.once('continue', proceed).once('response', stopWaiting).once('close', stopWaiting)
+}
+
+async function* bodyOf(message: IncomingMessage, cause: () => StoreError | undefined): AsyncGenerator<Uint8Array> {
+  try {
+    // A small body has usually arrived with its headers, and needs no stream iterator.
+    if (message.complete && !message.destroyed) {
+      const whole = message.read() as Buffer | null
+      message.resume()
+      if (whole !== null) yield whole
+    } else yield* message as AsyncIterable<Buffer>
+  } catch {
+    throw cause() ?? new StoreError('UNAVAILABLE', 'the body was cut short')
+  }
+}
+
+function exchange(request: ClientRequest, stallMs: number, signal: AbortSignal): Promise<HttpResponse> {
+  return new Promise((resolve, reject) => {
+    let message: IncomingMessage | undefined
+    let cause: StoreError | undefined
+    const end = (error: StoreError): void => {
+      cause ??= error
+      request.destroy(error)
+    }
+    const stopListening = onAbort(signal, () => end(asStoreError(signal.reason, 'send a request')))
+    request.once('socket', (socket) => {
+      const onIdle = (): void => {
+        // Unread bytes mean that the caller is slow, not the server.
+        if (message !== undefined && message.readableLength > 0) socket.setTimeout(stallMs)
+        else end(new StoreError('TIMEOUT', `nothing arrived for ${stallMs / 1000} s`))
+      }
+      socket.setTimeout(stallMs).on('timeout', onIdle)
+      request.once('close', () => socket.off('timeout', onIdle))
+    })
+    request.on('error', (error) => reject(failureOf(error)))
+    request.once('close', () => {
+      stopListening()
+      if (message === undefined) reject(new StoreError('UNAVAILABLE', 'the connection closed without a response'))
+    })
+    request.once('response', (response) => {
+      message = response
+      response.on('error', () => undefined) // the reader of the body gets it
+      if (!request.writableEnded) response.once('end', () => request.destroy())
+      const hasNoBody = request.method === 'HEAD' || response.statusCode === 204
+      resolve({
+        status: response.statusCode ?? 0,
+        headers: response.headers as HttpHeaders,
+        body: bodyOf(response, () => cause),
+        discard: () => void (hasNoBody || response.complete ? response.resume() : response.destroy()),
+      })
+    })
+  })
+}
+
+export const openHttpClient: OpenHttpClient = ({ ca, stallMs }) => {
+  const options = { keepAlive: true, timeout: idleMs }
+  const [plain, tls] = [new PlainAgent(options), new TlsAgent({ ...options, ca })]
+  let last = { origin: '', address: {} }
+  const open = ({ method, origin, target: path, headers }: HttpRequest): ClientRequest => {
+    if (origin !== last.origin) {
+      const { hostname, port } = urlToHttpOptions(new URL(origin))
+      last = { origin, address: { hostname, port } }
+    }
+    const common = { ...last.address, method, path, headers }
+    return origin.startsWith('https:')
+      ? tlsRequest({ ...common, agent: tls })
+      : plainRequest({ ...common, agent: plain })
+  }
+  return {
+    send: async (given, signal) => {
+      if (signal.aborted) throw asStoreError(signal.reason, 'send a request')
+      const { body } = given
+      const bytes = body?.reduce((sum, piece) => sum + piece.length, 0) ?? 0
+      const asksFirst = bytes > askFirstBytes
+      const framing = body && { 'content-length': String(bytes), ...(asksFirst && { expect: '100-continue' }) }
+      const request = open(framing ? { ...given, headers: { ...given.headers, ...framing } } : given)
+      const response = exchange(request, stallMs, signal)
+      sendBody(request, body ?? [], asksFirst)
+      return await response
+    },
+    close: () => {
+      plain.destroy()
+      tls.destroy()
+    },
+  }
+}

@@ -1,0 +1,270 @@
+/** Reads another S3 store. Invariant: it sends only GET and HEAD. */
+
+import { fromUtf8 } from '../../base/bytes.ts'
+import { type RemoteAcl, readAcl, readLegalHold, readRetention, readTags } from '../../core/s3/client/attributes.ts'
+import { checkRoot, invalidAnswer, readDocument, rootName } from '../../core/s3/client/document.ts'
+import { S3Failure } from '../../core/s3/client/failure.ts'
+import {
+  type ListedBucket,
+  type ListedVersion,
+  ListingOrder,
+  type ListingRange,
+  readBuckets,
+  readListing,
+} from '../../core/s3/client/listing.ts'
+import { type ObjectHead, readObjectHead } from '../../core/s3/client/object-head.ts'
+import type { S3Call } from '../../core/s3/client/request.ts'
+import { absenceOf, type BucketSetting, type Found } from '../../core/s3/client/settings.ts'
+import type { XmlElement } from '../../core/s3/xml.ts'
+import { isStoreError, StoreError } from '../../model/errors.ts'
+import type { Retention, Tags } from '../../model/objects/attributes.ts'
+import type { HttpResponse } from '../../ports/http/client.ts'
+import { type CallOptions, readBody, type S3Connection } from './connection.ts'
+
+export interface ObjectName {
+  readonly key: string
+  /** Undefined: the current version. */
+  readonly versionId?: string | undefined
+}
+
+export interface ReadOptions extends CallOptions {
+  /** An ETag without quotes. The read fails with CHANGED if the object has another. */
+  readonly ifMatch?: string | undefined
+  readonly partNumber?: number | undefined
+  /** Without a length, it runs to the end. */
+  readonly range?: { readonly offset: number; readonly length?: number | undefined } | undefined
+  /** Asks for the stored checksum. */
+  readonly checksums?: boolean | undefined
+}
+
+export interface ListOptions extends CallOptions, ListingRange {
+  readonly pageSize?: number | undefined
+}
+
+/** The caller must read the body or discard it. */
+export interface Download {
+  readonly head: ObjectHead
+  /** Exactly `head.length` bytes as they are stored, or an error. A failure here is not retried. */
+  readonly body: AsyncIterable<Uint8Array>
+  discard(): void
+}
+
+type ReadCall = S3Call & { readonly method: 'GET' | 'HEAD' }
+type Pages = AsyncGenerator<readonly ListedVersion[], void>
+
+const bucketsMax = 100_000
+
+function objectCall(method: ReadCall['method'], bucket: string, name: ObjectName, options: ReadOptions): ReadCall {
+  const { ifMatch, partNumber, range, checksums } = options
+  const headers: Record<string, string> = {}
+  if (ifMatch) headers['if-match'] = `"${ifMatch}"`
+  if (checksums === true) headers['x-amz-checksum-mode'] = 'ENABLED'
+  if (range !== undefined) {
+    headers['range'] = `bytes=${range.offset}-${range.length === undefined ? '' : range.offset + range.length - 1}`
+  }
+  return { method, bucket, key: name.key, query: { versionId: name.versionId, partNumber }, headers }
+}
+
+/** A store that ignores a condition, a version id or a range would otherwise pass off other bytes as those asked for. */
+function checkedHead(response: HttpResponse, { versionId }: ObjectName, options: ReadOptions): ObjectHead {
+  const { ifMatch, range, partNumber } = options
+  try {
+    const head = readObjectHead(response.headers)
+    // Some stores give a part its own ETag.
+    if (ifMatch && partNumber === undefined && head.etag !== ifMatch) {
+      throw new StoreError('CHANGED', 'the object has another ETag now')
+    }
+    if (versionId !== undefined && versionId !== 'null' && (head.versionId ?? versionId) !== versionId) {
+      throw invalidAnswer('it is for another version')
+    }
+    const offset = range?.offset ?? 0
+    const length = Math.min(range?.length ?? Infinity, head.size - offset)
+    if (partNumber === undefined && (head.offset !== offset || head.length !== length)) {
+      throw invalidAnswer('it is for another range')
+    }
+    return head
+  } catch (error) {
+    response.discard()
+    throw error
+  }
+}
+
+export class S3Reader {
+  readonly #connection: S3Connection
+
+  constructor(connection: S3Connection) {
+    this.#connection = connection
+  }
+
+  async buckets(options: CallOptions): Promise<ListedBucket[]> {
+    const all = new Map<string, ListedBucket>()
+    let token: string | undefined
+    do {
+      const call: ReadCall = { method: 'GET', bucket: '', query: { 'continuation-token': token } }
+      token = await this.#connection.document(call, options, (document) => {
+        const [page, before] = [readBuckets(document), all.size]
+        for (const bucket of page.buckets) all.set(bucket.name, bucket)
+        if (all.size > bucketsMax) throw invalidAnswer(`it has more than ${bucketsMax} buckets`)
+        if (page.token !== undefined && all.size === before) throw invalidAnswer('the listing repeats a page')
+        return page.token
+      })
+    } while (token !== undefined)
+    return [...all.values()]
+  }
+
+  /** The current objects, page by page. A page may be empty. Throws CORRUPT for a repeated or unsorted page. */
+  objects(bucket: string, options: ListOptions): Pages {
+    return this.#pages(bucket, { 'list-type': 2 }, { 'start-after': options.after || undefined }, options)
+  }
+
+  /** Like `objects`, with all versions and delete markers. A key can span pages. A store without versions lists its objects. */
+  async *versions(bucket: string, options: ListOptions): Pages {
+    const pages = this.#pages(bucket, { versions: '' }, { 'key-marker': options.after || undefined }, options)
+    const first = await pages.next().catch((error: unknown) => {
+      if (error instanceof S3Failure && error.isNotImplemented) return undefined
+      throw error
+    })
+    if (first === undefined) return yield* this.objects(bucket, options)
+    if (first.done !== true) yield first.value
+    yield* pages
+  }
+
+  /** Undefined if there is no such object, or if it is a delete marker. Most stores answer alike for a missing bucket. */
+  async head(bucket: string, name: ObjectName, options: ReadOptions): Promise<ObjectHead | undefined> {
+    try {
+      return await this.#connection.send(objectCall('HEAD', bucket, name, options), options, (response) => {
+        response.discard()
+        return checkedHead(response, name, options)
+      })
+    } catch (error) {
+      if (isStoreError(error) && error.code === 'NOT_FOUND' && error.details.reason !== 'no-bucket') return undefined
+      throw error
+    }
+  }
+
+  /** Whether the version exists, as an object or as a delete marker. */
+  async exists(bucket: string, name: ObjectName, options: CallOptions): Promise<boolean> {
+    try {
+      await this.#connection.send(objectCall('HEAD', bucket, name, options), options, (response) => response.discard())
+      return true
+    } catch (error) {
+      if (!(error instanceof S3Failure) || error.details.reason === 'no-bucket') throw error
+      if (error.status === 405 || error.details.reason === 'delete-marker') return name.versionId !== undefined
+      if (error.code === 'NOT_FOUND') return false
+      throw error
+    }
+  }
+
+  get(bucket: string, name: ObjectName, options: ReadOptions): Promise<Download> {
+    const call = objectCall('GET', bucket, name, options)
+    return this.#connection.send(call, options, (response) => {
+      const head = checkedHead(response, name, options)
+      return { head, body: this.#counted(call, response, head.length), discard: () => response.discard() }
+    })
+  }
+
+  tags(bucket: string, name: ObjectName, options: CallOptions): Promise<Found<Tags>> {
+    return this.#found(bucket, name, 'tagging', options, (root) => readTags(checkRoot(root, 'Tagging')))
+  }
+
+  retention(bucket: string, name: ObjectName, options: CallOptions): Promise<Found<Retention>> {
+    return this.#found(bucket, name, 'retention', options, readRetention)
+  }
+
+  legalHold(bucket: string, name: ObjectName, options: CallOptions): Promise<Found<boolean>> {
+    return this.#found(bucket, name, 'legal-hold', options, readLegalHold)
+  }
+
+  /** Without a name, the ACL of the bucket. */
+  acl(bucket: string, name: ObjectName | undefined, options: CallOptions): Promise<Found<RemoteAcl>> {
+    return this.#found(bucket, name, 'acl', options, (root) => readAcl(checkRoot(root, 'AccessControlPolicy')))
+  }
+
+  /** The document, for the parsers in `core/s3/buckets`. An empty one counts as none. */
+  setting(bucket: string, setting: BucketSetting, options: CallOptions): Promise<Found<XmlElement>> {
+    const isSet = ({ name, text, children }: XmlElement): boolean =>
+      name !== 'IsTruncated' && (text.trim() !== '' || children.length > 0)
+    return this.#found(bucket, undefined, setting, options, (root) => (root.children.some(isSet) ? root : undefined))
+  }
+
+  /** The bucket policy, as JSON text. */
+  policy(bucket: string, options: CallOptions): Promise<Found<string>> {
+    return this.#optional({ method: 'GET', bucket, query: { policy: '' } }, options, (body) => {
+      const text = fromUtf8(body)
+      if (text === undefined) throw invalidAnswer('the policy is not UTF-8')
+      return text
+    })
+  }
+
+  async *#pages(bucket: string, kind: S3Call['query'], start: S3Call['query'], options: ListOptions): Pages {
+    const order = new ListingOrder(options)
+    const common = {
+      ...kind,
+      prefix: options.prefix || undefined,
+      'max-keys': options.pageSize,
+      'encoding-type': 'url',
+    }
+    for (let position = start; position !== undefined; ) {
+      const call: ReadCall = { method: 'GET', bucket, query: { ...common, ...position } }
+      const { entries, next } = await this.#connection.document(call, options, (document) => {
+        const page = readListing(document)
+        order.check(page)
+        return page
+      })
+      yield entries
+      position = next
+    }
+  }
+
+  async *#counted(call: ReadCall, { body }: HttpResponse, length: number): AsyncGenerator<Uint8Array> {
+    let bytes = 0
+    try {
+      for await (const piece of body) {
+        bytes += piece.length
+        if (bytes > length) throw invalidAnswer(`the body is longer than ${length} bytes`)
+        yield piece
+      }
+      if (bytes < length) throw new StoreError('UNAVAILABLE', `the body was cut short at ${bytes} of ${length} bytes`)
+    } catch (error) {
+      throw this.#connection.explained(call, error)
+    }
+  }
+
+  #found<T>(
+    bucket: string,
+    name: ObjectName | undefined,
+    subresource: string,
+    options: CallOptions,
+    read: (root: XmlElement) => T | undefined,
+  ): Promise<Found<T>> {
+    const query = { [subresource]: '', versionId: name?.versionId }
+    return this.#optional({ method: 'GET', bucket, key: name?.key, query }, options, (body) => read(readDocument(body)))
+  }
+
+  async #optional<T>(
+    call: ReadCall,
+    options: CallOptions,
+    read: (body: Uint8Array) => T | undefined,
+  ): Promise<Found<T>> {
+    // A store that does not know a parameter answers with the object or the listing.
+    const ignored = { state: 'unsupported', reason: 'the store ignores the request for it' } as const
+    try {
+      return await this.#connection.send(call, options, async (response): Promise<Found<T>> => {
+        if (call.key !== undefined && response.headers['etag'] && response.headers['accept-ranges']) {
+          response.discard()
+          return ignored
+        }
+        const body = await readBody(response)
+        const root = rootName(body)
+        if (root === 'ListBucketResult') return ignored
+        if (root === 'Error') throw new StoreError('UNAVAILABLE', 'the store sent an error with the status 200')
+        const value = body.length === 0 ? undefined : read(body)
+        return value === undefined ? { state: 'none' } : { state: 'set', value }
+      })
+    } catch (error) {
+      const absence = error instanceof S3Failure ? absenceOf(error) : undefined
+      if (absence === undefined) throw error
+      return absence
+    }
+  }
+}

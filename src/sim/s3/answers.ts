@@ -1,0 +1,38 @@
+/** The requests and answers of the simulated S3 store. */
+
+import { utf8 } from '../../base/bytes.ts'
+import { formatDate } from '../../core/auth/dates.ts'
+import { element, type Xml } from '../../core/s3/xml.ts'
+import type { HttpHeaders, HttpRequest } from '../../ports/http/client.ts'
+
+export interface MemoryRequest {
+  readonly method: HttpRequest['method']
+  readonly bucket: string
+  /** Empty for a request to the bucket. */
+  readonly key: string
+  readonly query: ReadonlyMap<string, string>
+  readonly headers: HttpHeaders
+  readonly body: Uint8Array
+}
+
+export interface Answer {
+  readonly status: number
+  readonly headers?: HttpHeaders
+  readonly body?: Uint8Array
+}
+
+export function xmlAnswer({ markup }: Xml, status = 200): Answer {
+  return { status, body: utf8(`<?xml version="1.0" encoding="UTF-8"?>\n${markup}`) }
+}
+
+export function errorAnswer(status: number, code: string, ...fields: Xml[]): Answer {
+  return xmlAnswer(element('Error', [element('Code', code), ...fields]), status)
+}
+
+export function isoTime(timeMs: number): string {
+  return formatDate(timeMs).replace('Z', `.${String(timeMs % 1000).padStart(3, '0')}Z`)
+}
+
+export function httpTime(timeMs: number): string {
+  return new Date(timeMs).toUTCString()
+}

@@ -24,9 +24,10 @@ function subresourceOf({ query }: Routed): string | undefined {
   let found: string | undefined
   for (const name of query.keys()) {
     if (!subresources.has(name)) continue
-    if (found !== undefined)
-      throw new S3Error('InvalidArgument', `Conflicting query string parameters: ${found}, ${name}`)
-    found = name
+    if (found === undefined) found = name
+    // GetPart is the only operation with two.
+    else if (query.has('part') && query.has('uploadId')) return 'part'
+    else throw new S3Error('InvalidArgument', `Conflicting query string parameters: ${found}, ${name}`)
   }
   return found
 }

@@ -28,6 +28,15 @@ describe("a destination's settings", () => {
   }
 
   it(
+    'leave the storage class of a copy as it is',
+    onPair({}, async (pair) => {
+      await pair.put('near', 'a', { headers: { 'x-amz-storage-class': 'STANDARD_IA' } })
+      await pair.settle()
+      expect((await pair.store.listPage('far')).entries[0]?.storageClass).to.equal('STANDARD_IA')
+    }),
+  )
+
+  it(
     'accept default encryption as the first use of the master key',
     onPair({}, async (pair) => {
       await pair.configure('far', { encryption: 'cluster' })

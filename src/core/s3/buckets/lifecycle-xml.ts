@@ -73,7 +73,10 @@ function readAbort(abort: XmlElement | undefined): Partial<LifecycleRule> {
 function refuseTransition(transition: XmlElement): never {
   const names = ['Days', 'Date', 'NoncurrentDays', 'NewerNoncurrentVersions', 'StorageClass'] as const
   readMidnight(new Fields(transition, names).text('Date'))
-  throw new S3Error('NotImplemented', `${transition.name} is not implemented: Holdfast has one storage class.`)
+  throw new S3Error(
+    'NotImplemented',
+    `${transition.name} is not implemented: all data is kept as in one storage class.`,
+  )
 }
 
 export function readLifecycleRule(rule: XmlElement, defaultId: string): LifecycleRule {

@@ -12,6 +12,7 @@ import { bucketLimits } from '../../../model/objects/check-settings.ts'
 import { S3Error } from '../errors.ts'
 import { element, root, type Xml, type XmlElement } from '../xml.ts'
 import { malformed } from '../objects/elements.ts'
+import { noEventHolds } from '../objects/lock.ts'
 import { Fields, present } from './fields.ts'
 
 /** Undefined if the document leaves the status as it is. */
@@ -36,7 +37,9 @@ export function readObjectLock(document: XmlElement): ObjectLockConfig {
     'Mode',
     'Days',
     'Years',
+    'DefaultEventHold',
   ])
+  if (retention.one('DefaultEventHold') !== undefined) throw noEventHolds()
   const mode = retention.choice('Mode', retentionModes) ?? retention.missing('Mode')
   const [days, years] = [retention.integer('Days'), retention.integer('Years')]
   if ((days === undefined) === (years === undefined)) throw malformed('DefaultRetention needs either Days or Years')

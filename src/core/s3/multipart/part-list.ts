@@ -1,10 +1,11 @@
 /** Reads part numbers, and the list of parts in a CompleteMultipartUpload request. */
 
-import { type Checksum, checksumAlgorithms } from '../../../model/objects/attributes.ts'
+import type { Checksum } from '../../../model/objects/attributes.ts'
 import { uploadLimits } from '../../../model/objects/uploads.ts'
 import { S3Error } from '../errors.ts'
 import { unquoted } from '../objects/conditions.ts'
 import { fieldsOf, itemsOf, malformed } from '../objects/elements.ts'
+import { checksumAlgorithmOf } from '../request/checksums.ts'
 import type { XmlElement } from '../xml.ts'
 
 export interface ListedPart {
@@ -13,7 +14,7 @@ export interface ListedPart {
   readonly checksums: readonly Pick<Checksum, 'algorithm' | 'value'>[]
 }
 
-const partFields = ['PartNumber', 'ETag', ...checksumAlgorithms.map((one) => `Checksum${one}` as const)] as const
+const checksumElement = 'Checksum'
 
 export function parsePartNumber(text: string | undefined): number {
   const number = /^\d+$/.test(text ?? '') ? Number(text) : 0
@@ -24,15 +25,16 @@ export function parsePartNumber(text: string | undefined): number {
 }
 
 function listedPart(part: XmlElement): ListedPart {
-  const fields = fieldsOf(part, partFields)
-  if (fields.PartNumber === undefined || fields.ETag === undefined) throw malformed('a Part needs PartNumber and ETag')
+  const sums = part.children.filter(({ name }) => name.startsWith(checksumElement))
+  const { PartNumber, ETag } = fieldsOf(part, ['PartNumber', 'ETag', ...sums.map(({ name }) => name)])
+  if (PartNumber === undefined || ETag === undefined) throw malformed('a Part needs PartNumber and ETag')
   return {
-    number: parsePartNumber(fields.PartNumber.text.trim()),
-    s3Etag: unquoted(fields.ETag.text),
-    checksums: checksumAlgorithms.flatMap((algorithm) => {
+    number: parsePartNumber(PartNumber.text.trim()),
+    s3Etag: unquoted(ETag.text),
+    checksums: sums.flatMap(({ name, text }) => {
       // Some clients write an empty element for each algorithm that they do not use.
-      const value = fields[`Checksum${algorithm}`]?.text.trim() ?? ''
-      return value === '' ? [] : [{ algorithm, value }]
+      const value = text.trim()
+      return value === '' ? [] : [{ algorithm: checksumAlgorithmOf(name.slice(checksumElement.length)), value }]
     }),
   }
 }

@@ -26,7 +26,16 @@ function legalHoldOf(status: string | undefined, refusal: Refusal): boolean {
   return status === 'ON'
 }
 
+export function noEventHolds(): S3Error {
+  return new S3Error('NotImplemented', 'Event holds are not implemented. Use a legal hold or a retain-until date.')
+}
+
 export function lockOfHeaders(headers: RequestHeaders, nowMs: number): Lock {
+  const eventHold =
+    headers['x-amz-object-lock-event-hold'] ??
+    headers['x-amz-object-lock-event-hold-duration-days'] ??
+    headers['x-amz-object-lock-event-hold-duration-years']
+  if (eventHold !== undefined) throw noEventHolds()
   const refusal: Refusal = (problem) => new S3Error('InvalidArgument', `Invalid x-amz-object-lock header: ${problem}`)
   const mode = headers['x-amz-object-lock-mode']
   const until = headers['x-amz-object-lock-retain-until-date']
@@ -39,7 +48,9 @@ export function lockOfHeaders(headers: RequestHeaders, nowMs: number): Lock {
 
 /** Reads a `Retention` document. An empty one removes the retention. */
 export function retentionOfXml(retention: XmlElement, nowMs: number): Retention | undefined {
-  const { Mode, RetainUntilDate } = fieldsOf(retention, ['Mode', 'RetainUntilDate'])
+  const names = ['Mode', 'RetainUntilDate', 'EventHold', 'EventHoldDuration'] as const
+  const { Mode, RetainUntilDate, EventHold, EventHoldDuration } = fieldsOf(retention, names)
+  if ((EventHold ?? EventHoldDuration) !== undefined) throw noEventHolds()
   if (Mode === undefined && RetainUntilDate === undefined) return undefined
   return retentionOf(Mode?.text.trim(), RetainUntilDate?.text.trim(), nowMs, malformed)
 }

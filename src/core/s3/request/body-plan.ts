@@ -1,7 +1,8 @@
 /** Reads from a request's headers how its body is framed and which digests it must have. */
 
-import { type ChecksumAlgorithm, checksumAlgorithms } from '../../../model/objects/attributes.ts'
+import type { ChecksumAlgorithm } from '../../../model/objects/attributes.ts'
 import { S3Error } from '../errors.ts'
+import { checksumAlgorithmOf, checksumFieldOf, checksumPrefix } from './checksums.ts'
 import type { HeaderValues, RequestHead } from './head.ts'
 
 export interface BodyPlan {
@@ -20,8 +21,6 @@ export interface BodyPlan {
 }
 
 export const unsignedPayload = 'UNSIGNED-PAYLOAD'
-const checksumPrefix = 'x-amz-checksum-'
-const notChecksums: ReadonlySet<string> = new Set(['algorithm', 'mode', 'type'].map((name) => checksumPrefix + name))
 const framings: ReadonlyMap<string, BodyPlan['framing']> = new Map([
   [unsignedPayload, 'plain'],
   ['STREAMING-AWS4-HMAC-SHA256-PAYLOAD', 'signed-chunks'],
@@ -34,14 +33,6 @@ const emptyChecksums: Readonly<Record<ChecksumAlgorithm, string>> = {
   CRC64NVME: 'AAAAAAAAAAA=',
   SHA1: '2jmj7l5rSw0yVb/vlWAYkK/YBwk=',
   SHA256: '47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU=',
-}
-
-function algorithmOf(name: string): ChecksumAlgorithm {
-  const upper = name.toUpperCase()
-  const algorithm = checksumAlgorithms.find((one) => one === upper)
-  if (algorithm !== undefined) return algorithm
-  const valid = checksumAlgorithms.join(', ')
-  throw new S3Error('InvalidRequest', `The checksum algorithm is not supported. Use one of ${valid}.`)
 }
 
 function sizeOf(headers: HeaderValues, name: string): number | undefined {
@@ -60,19 +51,11 @@ function checksumPlan(headers: HeaderValues, query: RequestHead['query']): Check
   if (trailer?.startsWith(checksumPrefix) === false) {
     throw new S3Error('InvalidRequest', 'The value specified in the x-amz-trailer header is not supported')
   }
-  let name = trailer
-  for (const header in headers) {
-    if (!header.startsWith(checksumPrefix) || notChecksums.has(header) || headers[header] === undefined) continue
-    if (name !== undefined) {
-      const message = 'Expecting a single x-amz-checksum- header. Multiple checksum Types are not allowed.'
-      throw new S3Error('InvalidRequest', message)
-    }
-    name = header
-  }
+  const name = checksumFieldOf(headers, trailer)
   const announced = headers['x-amz-sdk-checksum-algorithm']
-  const named = announced === undefined ? undefined : algorithmOf(announced)
+  const named = announced === undefined ? undefined : checksumAlgorithmOf(announced)
   if (name === undefined) return { algorithm: named, checksum: undefined, trailer }
-  const algorithm = algorithmOf(name.slice(checksumPrefix.length))
+  const algorithm = checksumAlgorithmOf(name.slice(checksumPrefix.length))
   const checksum = headers[name]
   // The JS SDK presigns a put without its body, and writes the checksum of no bytes into the URL.
   if (checksum === emptyChecksums[algorithm] && query.get(name) === checksum) {

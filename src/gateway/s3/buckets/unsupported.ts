@@ -40,6 +40,12 @@ function single(subresource: string, name: string, action: string, read: Unsuppo
 const settings: readonly Unsupported[] = [
   single('abac', 'BucketAbac', 'BucketAbac', root('AbacStatus', element('Status', 'Disabled'))),
   single('accelerate', 'BucketAccelerateConfiguration', 'AccelerateConfiguration', root('AccelerateConfiguration', [])),
+  single(
+    'default-storage-class',
+    'BucketDefaultStorageClass',
+    'BucketDefaultStorageClass',
+    root('DefaultStorageClassConfiguration', element('DefaultStorageClass', 'STANDARD')),
+  ),
   single('logging', 'BucketLogging', 'BucketLogging', root('BucketLoggingStatus', [])),
   single(
     'requestPayment',

@@ -7,11 +7,12 @@ import { S3Error } from '../../../core/s3/errors.ts'
 import { combineCrcs, isCrc } from '../../../core/s3/multipart/crc-combine.ts'
 import type { ListedPart } from '../../../core/s3/multipart/part-list.ts'
 import {
-  type Checksum,
-  type ChecksumAlgorithm,
-  checksumAlgorithms,
-  type Digests,
-} from '../../../model/objects/attributes.ts'
+  checksumAlgorithmOf,
+  checksumFieldOf,
+  checksumPrefix,
+  requestedAlgorithm,
+} from '../../../core/s3/request/checksums.ts'
+import type { Checksum, ChecksumAlgorithm, Digests } from '../../../model/objects/attributes.ts'
 import type { PartEntry, UploadEntry } from '../../../sdk/api/upload-types.ts'
 import type { S3Call } from '../call.ts'
 
@@ -23,7 +24,7 @@ function invalid(message: string): S3Error {
 }
 
 export function checksumHeader(algorithm: ChecksumAlgorithm): string {
-  return `x-amz-checksum-${algorithm.toLowerCase()}`
+  return checksumPrefix + algorithm.toLowerCase()
 }
 
 /** Only a CRC can be combined into the sum of the whole object, and S3 has no composite CRC64NVME. */
@@ -36,25 +37,20 @@ function methodOf(algorithm: ChecksumAlgorithm, typeText: string | undefined): M
 
 /** What CreateMultipartUpload asks for. */
 export function requestedChecksum(headers: Headers): Method | undefined {
-  const name = headers['x-amz-checksum-algorithm']?.toUpperCase()
+  const algorithm = requestedAlgorithm(headers)
   const type = headers['x-amz-checksum-type']
-  if (name === undefined) {
+  if (algorithm === undefined) {
     if (type === undefined) return undefined
     throw invalid('The x-amz-checksum-type header needs the x-amz-checksum-algorithm header')
   }
-  const algorithm = checksumAlgorithms.find((one) => one === name)
-  if (algorithm === undefined) throw invalid(`The checksum algorithm must be one of ${checksumAlgorithms.join(', ')}`)
   return methodOf(algorithm, type)
 }
 
 /** The checksum of the object that CompleteMultipartUpload states. */
 function expectedChecksum(headers: Headers): Omit<Checksum, 'type'> | undefined {
-  const given = checksumAlgorithms.flatMap((algorithm) => {
-    const value = headers[checksumHeader(algorithm)]
-    return value === undefined ? [] : [{ algorithm, value }]
-  })
-  if (given.length > 1) throw invalid('Expecting a single x-amz-checksum- header')
-  return given[0]
+  const name = checksumFieldOf(headers)
+  if (name === undefined) return undefined
+  return { algorithm: checksumAlgorithmOf(name.slice(checksumPrefix.length)), value: headers[name] ?? '' }
 }
 
 /**

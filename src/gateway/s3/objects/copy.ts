@@ -2,10 +2,10 @@
 
 import { S3Error } from '../../../core/s3/errors.ts'
 import { namesLabel, withLabels } from '../../../core/s3/objects/labels.ts'
+import { requestedAlgorithm } from '../../../core/s3/request/checksums.ts'
 import { element, root } from '../../../core/s3/xml.ts'
 import { isStoreError } from '../../../model/errors.ts'
-import { checksumAlgorithms } from '../../../model/objects/attributes.ts'
-import type { Checksum, ChecksumAlgorithm, ObjectHead } from '../../../sdk/api/object-types.ts'
+import type { Checksum, ObjectHead } from '../../../sdk/api/object-types.ts'
 import type { CopyOptions, StoredVersion, WriteResult } from '../../../sdk/api/types.ts'
 import type { S3Call, S3Response } from '../call.ts'
 import {
@@ -32,16 +32,9 @@ function replaces({ headers }: S3Call, header: string): boolean {
   return directive === 'REPLACE'
 }
 
-function algorithmOf({ headers }: S3Call): ChecksumAlgorithm | undefined {
-  const name = headers['x-amz-checksum-algorithm']?.toUpperCase()
-  const algorithm = checksumAlgorithms.find((one) => one === name)
-  if (name === undefined || algorithm !== undefined) return algorithm
-  throw new S3Error('InvalidRequest', `The checksum algorithm is not supported: use ${checksumAlgorithms.join(', ')}`)
-}
-
 function refuseNoChange(call: S3Call, source: Lookup, wanted: NewObject): void {
   if (source.bucket !== call.bucketName || source.key !== call.key || source.versionId !== undefined) return
-  const changes = [wanted.encryption, source.customerKey, algorithmOf(call)]
+  const changes = [wanted.encryption, source.customerKey, requestedAlgorithm(call.headers)]
   if (replaces(call, 'x-amz-metadata-directive') || namesLabel(call.headers)) return
   if (changes.some((change) => change !== undefined)) return
   throw new S3Error(
@@ -62,7 +55,7 @@ async function authorizeCopy(call: S3Call, source: Lookup, head: ObjectHead): Pr
 
 async function copyAndSum(call: S3Call, object: StoredVersion, options: CopyOptions): Promise<Copied> {
   const body = call.payloadOf(object.stream())
-  const pieces = body.stream(algorithmOf(call) ?? object.head.checksum?.algorithm)
+  const pieces = body.stream(requestedAlgorithm(call.headers) ?? object.head.checksum?.algorithm)
   const digests = () => ({ s3Etag: body.digests().md5, checksum: body.digests().checksum })
   const written = await call.store.put(call.bucketName, call.key, pieces, {
     ...options,
@@ -95,7 +88,7 @@ async function copyInStore(
 
 export async function copyObject(call: S3Call): Promise<S3Response> {
   const source = copySourceOf(call)
-  const algorithm = algorithmOf(call)
+  const algorithm = requestedAlgorithm(call.headers)
   if (call.headers['x-amz-copy-source-range'] !== undefined) {
     throw new S3Error('InvalidArgument', 'Only UploadPartCopy accepts x-amz-copy-source-range')
   }

@@ -176,6 +176,22 @@ describe('S3 multipart uploads', function () {
     expect(await s3Failure(part(await create({ ChecksumAlgorithm: 'SHA1' }), 1, small))).to.equal('400 InvalidRequest')
   })
 
+  it('takes an empty checksum element of any algorithm for none', async () => {
+    const name = await create()
+    const { ETag } = await part(name, 1, small)
+    await complete(name, [{ PartNumber: 1, ETag, ChecksumSHA1: '', ChecksumXXHASH3: '' }])
+    expect(await bytesOf(name)).to.deep.equal(Buffer.from(small))
+  })
+
+  it('checks a customer key that is given to list the parts', async () => {
+    const keyOf = (letter: string) => ({ SSECustomerAlgorithm: 'AES256', SSECustomerKey: letter.repeat(32) })
+    const name = await create(keyOf('a'))
+    await part(name, 1, small, keyOf('a'))
+    const list = (key = {}) => kit.main.send(new ListPartsCommand({ ...name, ...key }))
+    for (const key of [{}, keyOf('a')]) expect((await list(key)).Parts).to.have.length(1)
+    expect(await s3Failure(list(keyOf('b')))).to.equal('400 InvalidRequest')
+  })
+
   it('copies a range into a part, for a caller who may read the source', async () => {
     const name = await create()
     await kit.main.send(new PutObjectCommand({ Bucket: name.Bucket, Key: 'source', Body: small }))

@@ -16,7 +16,8 @@ import { dataBytesMax, encodeHello, FrameReader, headBytes, putHead } from '../.
 import { splitAddress } from '../../../src/drivers/net/sockets.ts'
 import type { TlsMaterial } from '../../../src/drivers/tls/types.ts'
 import { limits } from '../../../src/model/limits.ts'
-import { accessKeyHeader, secretKeyHeader } from '../../../src/model/access/security.ts'
+import { sessionLimits } from '../../../src/model/access/identity.ts'
+import { accessKeyHeader, sessionTokenHeader, secretKeyHeader } from '../../../src/model/access/security.ts'
 import { silentLog } from '../../support/fakes/sinks.ts'
 import { type TestAuthority, testAuthority } from '../../support/certificates.ts'
 import { until } from '../grpc/kit.ts'
@@ -136,7 +137,7 @@ function readGrpc(pieces: Iterable<Buffer>): string[] {
 
 describe('fuzzing the parsers that run before authentication', () => {
   it('the sniffer decides within the longest hello, and never takes a partial hello for a whole one', () => {
-    const longestHello = encodeHello('x'.repeat(255), { k: 'x'.repeat(4094) }).length
+    const longestHello = encodeHello('x'.repeat(255), { k: 'x'.repeat(12 * 1024 - 2) }).length
     const property = fc.property(openings, fc.nat(60), (bytes, cut) => {
       const [whole, early] = [protocolOf(bytes), protocolOf(bytes.subarray(0, cut))]
       assert.ok(whole !== undefined || bytes.length < longestHello)
@@ -171,10 +172,14 @@ describe('fuzzing the parsers that run before authentication', () => {
 
   it('any key header gives a short key, and never an anonymous call', () => {
     const value = fc.oneof(fc.constant(undefined), fc.string({ maxLength: 600, size: 'max' }), fc.array(fc.string()))
-    const property = fc.property(value, value, (id, secret) => {
-      const key = credentialsOf((name) => (name === accessKeyHeader ? id : secret))
+    const property = fc.property(value, value, fc.nat(20_000), (id, secret, tokenLength) => {
+      const headers = { [accessKeyHeader]: id, [sessionTokenHeader]: 'x'.repeat(tokenLength) }
+      const key = credentialsOf((name) => (name in headers ? headers[name as keyof typeof headers] : secret))
       assert.equal(key === undefined, id === undefined && secret === undefined)
-      for (const text of Object.values(key ?? {})) assert.ok(typeof text === 'string' && text.length <= 256)
+      const { sessionToken = '', ...rest } = key ?? {}
+      for (const text of Object.values(rest)) assert.ok(typeof text === 'string' && text.length <= 256)
+      // One more character than the limit lets the node tell that a token is oversized.
+      assert.ok(sessionToken.length <= sessionLimits.tokenLengthMax + 1)
     })
     fc.assert(property, { numRuns: 200 })
   })

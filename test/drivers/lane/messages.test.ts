@@ -83,7 +83,7 @@ describe('messages on the lane', () => {
   })
 
   it('does not wait for oversized metadata', () => {
-    assert.equal(readHello(encodeHello(method.path, { k: 'x'.repeat(5000) }).subarray(0, 100))?.path, '')
+    assert.equal(readHello(encodeHello(method.path, { k: 'x'.repeat(12 * 1024) }).subarray(0, 100))?.path, '')
   })
 
   it('reports the progress of a partial message at once', async () => {

@@ -88,11 +88,14 @@ describe('HTTP port of a node with a certificate', () => {
     for (const path of ['/metrics/', '//metrics', '/livez/../metrics']) expect(await ask(path)).match(/^404/)
   })
 
-  it('serves the metrics to anyone if no token is set, and no metric names a bucket or an object (security rule 4)', async () => {
+  it('serves the metrics to anyone if no token is set, and only usage metrics can name a bucket or a user (security rule 4)', async () => {
     await start(undefined)
     for (const options of [{}, { ca: authority.ca }])
       expect(await ask('/metrics', options)).include('200 hidden_metric')
-    const labels = Object.values(metricTable).flatMap((metric) => metric.labels)
+    // test/meta/usage/calls.test.ts shows that a secure node without a token exports no usage metric.
+    const labels = Object.entries(metricTable).flatMap(([name, metric]) =>
+      metric.labels.filter((label) => !(['bucket', 'user'].includes(label) && name.startsWith(`holdfast_${label}_`))),
+    )
     expect(labels.filter((label) => /bucket|object|key|prefix|user/.test(label))).deep.equal([])
   })
 

@@ -75,7 +75,7 @@ describe('storage node limits', () => {
     }
     const codes: (string | undefined)[] = []
     const receive = serve(deps, ({ failure }) => void codes.push(failure?.code))
-    const get = { id: 1, disk: 1, offset: 0, length: 0 }
+    const get = { id: 1, disk: 1, offset: 0, length: 0, pageSums: emptyBytes }
     for (let request = 0; request <= limits.streamOperationsMax; request++) {
       receive({ request, get } as holdfast.v1.ChunkRequest)
     }
@@ -209,7 +209,7 @@ describe('storage node limits', () => {
       if (message.getData && sent !== undefined) takes.push(sent)
     })
     const whole = chunkBytes / limits.frameBytes
-    const get = { id: 1, disk: 1, offset: 0, length: 0 }
+    const get = { id: 1, disk: 1, offset: 0, length: 0, pageSums: emptyBytes }
     receive({ request: 1, get } as holdfast.v1.ChunkRequest)
     for (let turns = 0; turns < 10 && takes.length < whole; turns++) await turn()
     expect(rooms[0]).to.equal(chunkBytes)

@@ -148,7 +148,7 @@ describe('a storage node under pressure', () => {
     const node = nodeOf(never)
     const connect = (repair: boolean): Line => {
       const line = node.connect()
-      line.say({ request: 1, get: { id: 1, disk: 1, trace: 0, repair } })
+      line.say({ request: 1, get: { id: 1, disk: 1, trace: 0, repair, pageSums: emptyBytes } })
       return line
     }
     const clients = Array.from({ length: 4096 }, () => connect(false))
@@ -238,7 +238,7 @@ describe('a storage node under pressure', () => {
     const node = nodeOf(wholeReader)
     const [deaf, other] = [node.connect(), node.connect()]
     deaf.reads = false
-    const get = { id: 1, disk: 0, offset: 0, length: 0, trace: 0 }
+    const get = { id: 1, disk: 0, offset: 0, length: 0, trace: 0, pageSums: emptyBytes }
     for (let request = 1; request <= 200; request++) deaf.say({ request, get })
     await turns(500)
     const dataOf = ({ replies }: Line): number => replies.filter(({ getData }) => getData).length
@@ -254,7 +254,7 @@ describe('a storage node under pressure', () => {
   it('disconnects clients that have stopped reading when their gets hold nearly all operation slots, even with free memory', async () => {
     const node = nodeOf(wholeReader)
     const deaf = Array.from({ length: 16 }, () => node.connect())
-    const get = { id: 1, disk: 0, offset: 0, length: 0 }
+    const get = { id: 1, disk: 0, offset: 0, length: 0, pageSums: emptyBytes }
     for (const line of deaf) {
       line.reads = false
       line.takesMore = false
@@ -273,7 +273,7 @@ describe('a storage node under pressure', () => {
     const deaf = node.connect()
     deaf.reads = false
     for (let request = 1; request <= 40_000; request++) {
-      deaf.say({ request, get: { id: 1, disk: 0, offset: 0, length: 1 } })
+      deaf.say({ request, get: { id: 1, disk: 0, offset: 0, length: 1, pageSums: emptyBytes } })
       if (request % 400 === 0) await turn()
     }
     expect(deaf.replies.filter(({ getData }) => getData).length).to.equal((136 << 20) / 4096)
@@ -286,12 +286,13 @@ describe('a storage node under pressure', () => {
       const deaf = node.connect()
       deaf.reads = false
       for (let request = 1; request <= 4; request++)
-        deaf.say({ request, get: { id: 1, disk: 0, offset: 0, length: 0 } })
+        deaf.say({ request, get: { id: 1, disk: 0, offset: 0, length: 0, pageSums: emptyBytes } })
     }
     await turns(500)
     const other = node.connect()
-    for (let request = 1; request <= 4; request++) other.say({ request, get: { id: 1, disk: 0, offset: 0, length: 0 } })
-    other.say({ request: 5, get: { id: 2, disk: 0, offset: 0, length: 4096 } })
+    for (let request = 1; request <= 4; request++)
+      other.say({ request, get: { id: 1, disk: 0, offset: 0, length: 0, pageSums: emptyBytes } })
+    other.say({ request: 5, get: { id: 2, disk: 0, offset: 0, length: 4096, pageSums: emptyBytes } })
     await turns(20)
     expect(other.replies.filter(({ getData }) => getData).map(({ request }) => request)).to.deep.equal([5])
   })

@@ -2,6 +2,7 @@
 
 import { expect } from 'chai'
 import { Semaphore } from '../../../src/base/async/semaphore.ts'
+import { emptyBytes } from '../../../src/base/bytes.ts'
 import { limits } from '../../../src/model/limits.ts'
 import { Admission } from '../../../src/storage/rpc/limits.ts'
 import type { Get } from '../../../src/storage/rpc/operations.ts'
@@ -68,7 +69,12 @@ async function served(endsAt?: 'read' | 'announced') {
       stream.finished = true
     },
   }
-  const get = { message: { id: 1, disk: 1, offset: 0, length: 0 }, askedMs: 0, room: 0, over: false } as Get
+  const get = {
+    message: { id: 1, disk: 1, offset: 0, length: 0, pageSums: emptyBytes },
+    askedMs: 0,
+    room: 0,
+    over: false,
+  } as Get
   const gets = new StreamGets(host as unknown as GetsHost)
   gets.start(1, get)
   await turn()

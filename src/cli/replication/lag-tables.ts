@@ -26,7 +26,7 @@ export function showPairedLag({ role, twoWay, lagSeconds }: PairedBucket): strin
 
 export function showJobLags(lags: readonly JobLag[]): string {
   const rows = lags.map((lag) => [
-    lag.kind === 'webhook' ? `webhook ${lag.name}` : lag.name,
+    lag.kind === 'replication' ? lag.name : `${lag.kind} ${lag.name}`,
     showTarget(lag),
     lag.state,
     showLag(lag.lagSeconds),

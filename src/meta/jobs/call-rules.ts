@@ -12,9 +12,16 @@ const byName = (job: Named): string => `${job?.kind ?? ''}/${job?.name ?? ''}`
 const byJob = ({ job }: { readonly job?: Named }): string => byName(job)
 const byNumber = (lease: Numbered): string => `job/${lease?.number ?? 0}`
 
+/** The replicator writes and removes versions with its own rights, so the creator needs them too. */
+function migrationNeeds(bucket: string): Need[] {
+  const actions = ['s3:ReplicateObject', 's3:PutObject', 's3:DeleteObjectVersion'] as const
+  return actions.map((action) => ({ ...onKey(action, bucket, ''), effect: inBackground }))
+}
+
 /** The replicator reads the bucket with its own rights, so a rule must not copy what its creator is denied. */
 function createNeeds({ kind, bucket }: holdfast.v1.CreateJobRequest): Need[] {
   const manage = onCluster('holdfast:ManageJobs')
+  if (kind === 'migration') return [manage, ...migrationNeeds(bucket.slice(0, keyBytesMax))]
   if (kind !== 'replication') return [manage]
   const effect = { ...inBackground, actions: ['s3:GetObjectVersionForReplication', 's3:InitiateReplication'] }
   return [manage, { ...onKey('s3:GetObjectVersion', bucket.slice(0, keyBytesMax), ''), effect }]

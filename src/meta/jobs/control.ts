@@ -100,7 +100,7 @@ export class JobControl {
 
   async status(): Promise<JobsStatus> {
     if (this.#context.version < s3Version) return { lags: [], codes: [], pairedBuckets: [] }
-    const ruled = this.lags().flatMap(({ kind, bucket }) => (kind === 'replication' ? [bucket] : []))
+    const ruled = this.lags().flatMap(({ kind, bucket }) => (kind === 'webhook' ? [] : [bucket]))
     const paired = await this.#paired.all()
     const pairedBuckets = this.#paired.describe(paired.filter(({ bucket }) => !ruled.includes(bucket)))
     const jobs = this.#jobs()

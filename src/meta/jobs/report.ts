@@ -49,9 +49,10 @@ export function jobFindings(lags: readonly JobLag[], overdue: ReadonlySet<JobLag
       ({ parked }) => `has ${parked} parked change${parked === 1 ? '' : 's'}`,
     ),
     // The lag of a first copy is the age of the bucket, and that of a stalled job has a code of its own.
+    // A migration is behind by one pass, however long that takes.
     ...finding(
       'REPLICATION_LAG',
-      ({ state, lagSeconds }) => (state === 'following' || state === 'switching') && lagSeconds > lagSecondsMax,
+      ({ kind, state, lagSeconds }) => kind !== 'migration' && (state === 'following' || state === 'switching') && lagSeconds > lagSecondsMax,
       ({ lagSeconds }) => `is ${Math.floor(lagSeconds / 60)} minutes behind`,
     ),
   ]

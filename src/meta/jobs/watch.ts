@@ -17,7 +17,12 @@ export interface WatchedJob {
 }
 
 /** `lastGoodMs` is wall time. */
-export type JobFailure = Pick<JobLag, 'kind' | 'name'> & { readonly lastGoodMs: number; readonly reason: string }
+export interface JobFailure {
+  readonly kind: 'replication' | 'webhook'
+  readonly name: string
+  readonly lastGoodMs: number
+  readonly reason: string
+}
 
 interface JobIncidentNote {
   readonly decisions: readonly string[]
@@ -40,8 +45,14 @@ function isStalled({ state }: JobLag): boolean {
   return state === 'broken' || state === 'held' || state === 'waiting'
 }
 
-function reasonOf({ state, target, error }: JobLag): string {
+/** Clients of 0.3 know no other kinds. A bucket never has both a rule and a migration. */
+function incidentKindOf({ kind }: JobLag): JobFailure['kind'] {
+  return kind === 'webhook' ? kind : 'replication'
+}
+
+function reasonOf({ kind, state, target, error }: JobLag): string {
   if (state === 'waiting') return 'no replicator runs it'
+  if (kind === 'migration') return `it cannot copy from ${target}${error && `: ${error}`}`
   return `${state === 'held' ? 'it waits for an operator' : `it cannot deliver to ${target}`}${error && `: ${error}`}`
 }
 
@@ -66,7 +77,8 @@ export class JobWatch {
     this.#seen = new Map(jobs.map((job) => [job.number, this.#observe(job)]))
     for (const { number, lag } of jobs) {
       const { lastGoodMs } = this.#seen.get(number) as Seen
-      if (this.isOverdue(number)) this.#failed({ kind: lag.kind, name: lag.name, lastGoodMs, reason: reasonOf(lag) })
+      if (!this.isOverdue(number)) continue
+      this.#failed({ kind: incidentKindOf(lag), name: lag.name, lastGoodMs, reason: reasonOf(lag) })
     }
     this.#alarm.set(jobs.length === 0 ? undefined : this.#context.nowMs() + pollMs)
   }
@@ -90,7 +102,7 @@ export class JobWatch {
 
   /** The next update to the incident of a job, if any. */
   progress({ kind, subject, decidedMs }: IncidentRecord): JobIncidentNote | undefined {
-    const job = this.#jobs().find(({ lag }) => lag.kind === kind && lag.name === subject)
+    const job = this.#jobs().find(({ lag }) => incidentKindOf(lag) === kind && lag.name === subject)
     if (job === undefined) return { close: true, decisions: ['an operator removed it'] }
     const { lag } = job
     if (lag.state === 'paused') return { close: true, decisions: ['an operator paused it'] }

@@ -10,6 +10,7 @@ import { type Command, type Operation, versionOf } from '../../core/meta/schema/
 import { StoreError } from '../../model/errors.ts'
 import { checkStrictKey, volumesBucket } from '../../model/names.ts'
 import { s3Version } from '../../model/objects/attributes.ts'
+import { migrationVersion } from '../../model/replication/jobs.ts'
 
 export interface ProposalRules {
   /** The active cluster version. Undefined before the cluster is bootstrapped. */
@@ -31,6 +32,7 @@ export function checkProposal(command: Command, rules: ProposalRules): void {
     })
   }
   requireVersion(versionOf(command.kind, rules.told > 1), rules.version)
+  if ('of' in command && command.of === 'migration') requireVersion(migrationVersion, rules.version)
   if (command.kind === 'commit' && (rules.version ?? s3Version) < s3Version) {
     for (const { key } of command.operations) checkStrictKey(key)
   }

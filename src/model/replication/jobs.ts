@@ -1,12 +1,15 @@
 /**
- * Jobs: replication rules and webhooks. The cluster stores them, and gives each to one replicator under a lease.
+ * Jobs: replication rules, webhooks and migrations. The cluster stores them, and gives each to one replicator under a lease.
  * They need cluster version 3. The lists of names are stored by position, so names may only be appended.
  */
 
 import type { BucketRole } from './pairing.ts'
 
-export const jobKinds = ['replication', 'webhook'] as const
+export const jobKinds = ['replication', 'webhook', 'migration'] as const
 export type JobKind = (typeof jobKinds)[number]
+
+/** An older meta node cannot decode a command that names a migration. */
+export const migrationVersion = 4
 
 export interface JobName {
   readonly kind: JobKind

@@ -23,6 +23,17 @@ export interface PairingTerms {
   readonly peer: string
 }
 
+const migrationWords = 'migration from '
+
+/** The `peer` of a bucket that a migration fills. Messages about such a bucket give other advice. */
+export function migrationPeer(source: string): string {
+  return migrationWords + source
+}
+
+export function isMigrationPeer(peer: string): boolean {
+  return peer.startsWith(migrationWords)
+}
+
 export interface Promotion {
   readonly atMs: number
   /** The pairing's `completeToMs` at the promotion. */

@@ -18,7 +18,7 @@ const tones: Readonly<Record<JobLag['state'], Tone>> = {
 }
 
 function titleOf({ kind, name }: JobLag): string {
-  return kind === 'webhook' ? `webhook ${name}` : name
+  return kind === 'replication' ? name : `${kind} ${name}`
 }
 
 export function Replication({ status }: { readonly status: ClusterStatus }): VNode | null {

@@ -1,6 +1,7 @@
 /** What a pairing forbids (docs/RULES.md, rule 23). Other commands call these checks. */
 
 import { quote } from '../../../model/names.ts'
+import { isMigrationPeer } from '../../../model/replication/pairing.ts'
 import { refuse } from '../refuse.ts'
 import type { BucketSettings } from '../schema/bucket-settings.ts'
 import { keys } from '../schema/keys.ts'
@@ -16,6 +17,9 @@ export function isReadOnly(pairing: StoredPairing | undefined, key: string): pai
 
 export function readOnlyMessage(bucket: string, { prefix, peer }: StoredPairing): string {
   const place = prefix === '' ? `bucket ${bucket}` : quote(`${bucket}/${prefix}`)
+  if (isMigrationPeer(peer)) {
+    return `${place} is read-only during its ${peer}: write there, or run "holdfast migrate finish ${bucket}"`
+  }
   return `${place} is a read-only replica of ${peer}: write there, or run "holdfast replication failover"`
 }
 
@@ -29,7 +33,9 @@ export function checkWritable(tx: Transaction, name: string, bucket: number, key
 function checkUnpaired(tx: Transaction, name: string, bucket: number, what: string): void {
   const { pairing } = getPairingRecord(tx, bucket)
   if (pairing === undefined) return
-  const message = `bucket ${name} is paired with ${pairing.peer}, so ${what}: run "holdfast replication rm" first`
+  const message = isMigrationPeer(pairing.peer)
+    ? `bucket ${name} has a ${pairing.peer}, so ${what}: run "holdfast migrate cancel ${name}" first`
+    : `bucket ${name} is paired with ${pairing.peer}, so ${what}: run "holdfast replication rm" first`
   refuse('CONDITION_FAILED', message, 'bucket-state')
 }
 

@@ -13,6 +13,7 @@ import { parseBareNumber, parseDuration } from '../config/units.ts'
 import { asStoreError, errorTable, isStoreError, StoreError } from '../model/errors.ts'
 import { limits } from '../model/limits.ts'
 import { checkBucketName, quote } from '../model/names.ts'
+import type { S3Env } from '../replication/s3/connection.ts'
 import type { CallLimits, Store } from '../sdk/api/types.ts'
 import { plural } from './format.ts'
 import { Progress, type Terminal } from './progress.ts'
@@ -31,6 +32,8 @@ export interface Surroundings {
       sessions?: boolean | undefined
     },
   ): Promise<Store>
+  /** The drivers for requests to another S3 store. */
+  readonly s3Env?: () => Promise<S3Env>
   /** Default: the environment of this process. */
   readonly environment?: Environment
   readonly stdout: Terminal

@@ -23,6 +23,7 @@ import { addGatewayCommands } from './admin/gateways.ts'
 import { addIncidentCommands } from './admin/incidents.ts'
 import { addMachineCommands } from './machines/machine-commands.ts'
 import { addMetaCommands } from './admin/meta.ts'
+import { addMigrateCommands } from './migrate/migrate-commands.ts'
 import { addNodeCommands } from './admin/nodes.ts'
 import { addClusterCommands } from './admin/cluster.ts'
 import { addRepairCommands } from './admin/repair.ts'
@@ -67,6 +68,7 @@ export function addOtherCommands(program: Command, surroundings: Surroundings): 
   addRoleCommands(program, surroundings)
   addUsageCommands(program, surroundings)
   addReplicationCommands(program, surroundings)
+  addMigrateCommands(program, surroundings)
   addWebhookCommands(program, surroundings)
   addBenchCommands(program, surroundings)
   addProfileCommands(program, surroundings)

@@ -35,6 +35,7 @@ function processSurroundings(): Surroundings {
       if (warning !== undefined) process.stderr.write(`holdfast: ${warning}\n`)
       return connect(options)
     },
+    s3Env: async () => (await import('./replicator/s3-env.ts')).s3Env(),
     stdout: process.stdout,
     stderr: process.stderr,
     stdin: readStdin(),

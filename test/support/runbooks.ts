@@ -148,6 +148,9 @@ export const runbooks: readonly Runbook[] = [
   ['drill', { by: 'test/long/drill-times.test.ts' }],
   ['drill **', { by: 'test/long/drill-times.test.ts' }],
   ['replication **', { by: 'test/long/replication.test.ts' }],
+  ...['plan', 'start', 'status', 'verify', 'finish', 'cancel'].flatMap((name) =>
+    [`migrate ${name}`, `migrate ${name} **`].map((pattern): Runbook => [pattern, { by: 'test/long/migrate.test.ts' }]),
+  ),
   ['bench repair', { by: 'test/long/bench-repair.test.ts' }],
   ['server', { by: 'test/real/server.test.ts' }],
   ['server **', { by: 'test/real/server.test.ts' }],

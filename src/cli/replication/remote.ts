@@ -23,7 +23,7 @@ export interface RemoteFlags {
 }
 
 /** The rule stores the text, because a replicator may run on a machine without the file. */
-function pemText(source: string): string {
+export function pemText(source: string): string {
   try {
     const text = source.includes('-----BEGIN') ? source : readSmallFile(source)
     if (text.includes('PRIVATE KEY-----')) throw new Error('it holds a private key')

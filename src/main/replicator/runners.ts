@@ -1,10 +1,12 @@
 /** The code that runs each kind of job, connected to its drivers. */
 
+import { openHttpClient } from '../../drivers/http/client.ts'
 import { openPoster } from '../../drivers/net/http-poster.ts'
 import { nodeCrypto } from '../../drivers/system/crypto.ts'
 import type { Env } from '../../ports/env.ts'
 import type { NetClient } from '../../ports/net.ts'
 import type { JobRunners } from '../../replication/jobs/supervisor.ts'
+import { migrationRunner } from '../../replication/migration/runner.ts'
 import { ruleRunner } from '../../replication/rule/runner.ts'
 import { webhookRunner } from '../../replication/webhook/runner.ts'
 import { createClient } from '../../sdk/client.ts'
@@ -23,5 +25,6 @@ export function runnersOf(env: Env, meta: readonly string[], members?: MemberAdd
   return {
     replication: ruleRunner(openRemote, (wan) => createClient({ ...env, net }, { meta, members, wan })),
     webhook: webhookRunner(openPoster, nodeCrypto),
+    migration: migrationRunner({ crypto: nodeCrypto, openHttp: openHttpClient }),
   }
 }

@@ -52,7 +52,8 @@ export function jobFindings(lags: readonly JobLag[], overdue: ReadonlySet<JobLag
     // A migration is behind by one pass, however long that takes.
     ...finding(
       'REPLICATION_LAG',
-      ({ kind, state, lagSeconds }) => kind !== 'migration' && (state === 'following' || state === 'switching') && lagSeconds > lagSecondsMax,
+      ({ kind, state, lagSeconds }) =>
+        kind !== 'migration' && (state === 'following' || state === 'switching') && lagSeconds > lagSecondsMax,
       ({ lagSeconds }) => `is ${Math.floor(lagSeconds / 60)} minutes behind`,
     ),
   ]

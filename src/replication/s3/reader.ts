@@ -119,7 +119,12 @@ export class S3Reader {
 
   /** Like `objects`, with all versions and delete markers. A key can span pages. A store without versions lists its objects. */
   async *versions(bucket: string, options: ListOptions): Pages {
-    const pages = this.#pages(bucket, { versions: '' }, { 'key-marker': options.after || undefined }, options)
+    const pages = this.#pages(
+      bucket,
+      { versions: '' },
+      { 'key-marker': options.after || undefined, 'version-id-marker': options.afterVersionId },
+      options,
+    )
     const first = await pages.next().catch((error: unknown) => {
       if (error instanceof S3Failure && error.isNotImplemented) return undefined
       throw error

@@ -10,6 +10,7 @@ import type {
   ImportedObject,
   ImportedPart,
   ImportOptions,
+  ImportPartsOptions,
   ImportPutOptions,
   ImportSession,
   Pairing,
@@ -135,10 +136,14 @@ export class Imports implements ImportSession {
     }
   }
 
-  putParts(object: ImportedObject, parts: AsyncIterable<ImportedPart>, options: ImportOptions = {}): Promise<Imported> {
+  putParts(
+    object: ImportedObject,
+    parts: AsyncIterable<ImportedPart>,
+    options: ImportPartsOptions = {},
+  ): Promise<Imported> {
     return runCall(this.#deps, options, 'put', this.#subject(object?.version), async (call) => {
       try {
-        return await this.#parts.run(object, parts, this.#wireObject(object, options), call)
+        return await this.#parts.run(object, parts, this.#wireObject(object, options), call, options.beforeCommit)
       } catch (error) {
         // A newer session aborts this one's uploads. The report then gives FENCED, and otherwise changes nothing.
         if (isStoreError(error) && error.details.reason === 'no-upload') await this.reportComplete(0, call)

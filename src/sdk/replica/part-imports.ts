@@ -47,6 +47,7 @@ export class PartImports {
     parts: AsyncIterable<ImportedPart>,
     imported: holdfast.v1.VersionImport.$Properties,
     call: Call,
+    beforeCommit?: () => Promise<void>,
   ): Promise<Imported> {
     const { version, contentType, metadata, headers, tags, retention, legalHold, checksum } = object
     const { key, s3Etag } = version
@@ -67,6 +68,7 @@ export class PartImports {
     for (const earlier of this.#unaborted.splice(0, partsAtOnce)) this.#deps.upload.background(this.#abort(earlier))
     try {
       const listed = await this.#putAll(upload, parts, version.size, call)
+      await beforeCommit?.()
       const request = { upload, parts: listed, partBytesMin: 0, s3Etag, ...(checksum && { checksum }), imported }
       return importedOf((await this.#deps.upload.meta.call('completeUpload', request, call)).importResult)
     } catch (error) {

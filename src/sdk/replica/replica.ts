@@ -81,11 +81,12 @@ export function createReplica(deps: ObjectDeps): Replica {
       ),
     async *versions(bucket, options = {}) {
       const { prefix = '' } = options
-      for (let from = { after: options.after ?? '', afterSequence: 0 }; ; ) {
+      for (let from = { after: options.after ?? '', afterSequence: options.afterSequence ?? 0 }; ; ) {
         const request = { bucket, prefix, ...from }
         const { entries, hasMore } = await runCall(deps, options, 'list versions', { bucket }, (call) => {
           checkText(prefix, 'prefix')
           checkText(request.after, 'after')
+          checkWholeNumber(request.afterSequence, 'afterSequence')
           return meta.call('listReplicaVersions', request, { ...call, attemptMs: listMs })
         })
         for (const entry of entries) yield replicaVersionOf(entry)

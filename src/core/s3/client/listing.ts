@@ -93,6 +93,8 @@ export interface ListingRange {
   readonly prefix?: string | undefined
   /** The listing starts after all versions of this key. */
   readonly after?: string | undefined
+  /** A listing of versions instead continues with the older versions of `after`. */
+  readonly afterVersionId?: string | undefined
   /** Accepts keys in any order, for a caller that does not merge the listing with another. */
   readonly allowsUnsorted?: boolean | undefined
 }
@@ -107,6 +109,9 @@ export class ListingOrder {
 
   constructor(range: ListingRange) {
     this.#range = range
+    if (range.afterVersionId === undefined) return
+    this.#key = range.after
+    this.#versions.add(range.afterVersionId)
   }
 
   /** Throws CORRUPT if the page repeats an entry, goes backwards, leaves the range or leads to an earlier page. */

@@ -46,6 +46,11 @@ export interface ImportPutOptions extends ImportOptions {
   readonly chunkSizes?: readonly number[] | undefined
 }
 
+export interface ImportPartsOptions extends ImportOptions {
+  /** Called when all parts are stored. If it rejects, nothing is imported. */
+  readonly beforeCommit?: (() => Promise<void>) | undefined
+}
+
 /** A version with content. Owners and ACLs name the users of one cluster, so they are not copied. */
 export interface ImportedObject
   extends Pick<ObjectHead, 'contentType' | 'metadata'>,
@@ -87,7 +92,7 @@ export interface ImportSession {
   readonly stranded?: boolean | undefined
   put(object: ImportedObject, body: Body, options?: ImportPutOptions): Promise<Imported>
   /** For an object that a multipart upload made. It keeps the parts' boundaries, and reads several parts at once. */
-  putParts(object: ImportedObject, parts: AsyncIterable<ImportedPart>, options?: ImportOptions): Promise<Imported>
+  putParts(object: ImportedObject, parts: AsyncIterable<ImportedPart>, options?: ImportPartsOptions): Promise<Imported>
   putMarker(version: ReplicaVersion, options?: ImportOptions): Promise<Imported>
   /** Merges the tags and lock into the version with the same sequence or foreign id. Without `stamps`, the higher `updated` wins. */
   update(object: ImportedObject, options?: ImportOptions): Promise<Imported>
@@ -112,6 +117,8 @@ export interface ReplicaListOptions extends CallLimits {
   readonly prefix?: string | undefined
   /** Only keys after this one. */
   readonly after?: string | undefined
+  /** Continues with the versions of the key `after` that are below this sequence. */
+  readonly afterSequence?: number | undefined
 }
 
 export interface Replica {

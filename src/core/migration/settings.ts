@@ -1,0 +1,171 @@
+/** Translates the settings of another store's bucket, and names each that cannot be kept. */
+
+import type { BucketChange, BucketConfig, LifecycleRule } from '../../model/objects/bucket-config.ts'
+import { checkBucketChange } from '../../model/objects/check-settings.ts'
+import type { Loss } from '../../model/replication/migration.ts'
+import { parseBucketPolicy } from '../auth/bucket-policy.ts'
+import { readCors } from '../s3/buckets/cors-xml.ts'
+import { readLifecycleRule } from '../s3/buckets/lifecycle-xml.ts'
+import { readObjectLock, readOwnership, readPublicAccessBlock } from '../s3/buckets/settings-xml.ts'
+import { readAcl } from '../s3/client/attributes.ts'
+import { childOf, childrenOf, remoteText, textOf } from '../s3/client/document.ts'
+import type { BucketSetting, Found } from '../s3/client/settings.ts'
+import { bucketTagsMax, tagsOfXml } from '../s3/objects/tags.ts'
+import type { XmlElement } from '../s3/xml.ts'
+
+/** These decide how a version is stored, so the bucket gets them before the first one. */
+export const firstSettings = ['versioning', 'object-lock', 'encryption'] as const
+
+export type SourceSettings = Partial<Record<BucketSetting, Found<XmlElement>>> & { readonly policy?: Found<string> }
+
+export interface Translated {
+  readonly config: BucketConfig
+  readonly losses: readonly Loss[]
+}
+
+const withoutCounterpart: Partial<Record<BucketSetting, string>> = {
+  notification: 'they name targets of the source: add them again with "holdfast webhook add"',
+  replication: 'it names another store: add it again with "holdfast replication add"',
+  website: 'Holdfast serves no websites',
+  logging: 'Holdfast writes an audit log instead',
+  analytics: 'Holdfast has no such reports',
+  inventory: 'Holdfast has no such reports',
+  metrics: 'Holdfast has Prometheus metrics instead',
+  'intelligent-tiering': 'Holdfast has one storage class',
+}
+
+export const readSettings: readonly BucketSetting[] = [
+  ...firstSettings,
+  ...(['lifecycle', 'cors', 'tagging', 'acl', 'ownershipControls', 'publicAccessBlock'] as const),
+  ...(Object.keys(withoutCounterpart) as BucketSetting[]),
+]
+
+class Translation {
+  config: BucketConfig = {}
+  readonly losses: Loss[] = []
+
+  lose(what: string, why: string): void {
+    this.losses.push({ what: remoteText(what), why: remoteText(why, 400) })
+  }
+
+  /** The parsers are strict, so a setting with an unknown element is reported instead of being widened. */
+  checked(what: string, read: () => BucketConfig): BucketConfig {
+    try {
+      const config = read()
+      checkBucketChange(config)
+      return config
+    } catch (error) {
+      this.lose(what, (error as Error).message)
+      return {}
+    }
+  }
+
+  keep(what: string, read: () => BucketConfig): void {
+    this.config = { ...this.config, ...this.checked(what, read) }
+  }
+}
+
+function keepVersioning(into: Translation, document: XmlElement): void {
+  const versioning = textOf(document, 'Status')
+  if (versioning === 'Enabled' || versioning === 'Suspended') into.keep('versioning', () => ({ versioning }))
+  if (textOf(document, 'MfaDelete') === 'Enabled') into.lose('MFA delete', 'use object lock to protect versions')
+  if (childOf(document, 'ExcludedPrefixes') !== undefined || textOf(document, 'ExcludeFolders') === 'true') {
+    into.lose('exclusions from versioning', 'versioning applies to every key')
+  }
+}
+
+function keepLock(into: Translation, document: XmlElement): void {
+  if (textOf(document, 'ObjectLockEnabled') !== 'Enabled') return
+  into.keep('object lock', () => ({ objectLock: {} }))
+  into.keep('the default retention', () => ({ objectLock: readObjectLock(document) }))
+}
+
+function keepEncryption(into: Translation, document: XmlElement): void {
+  const algorithm = textOf(childOf(childOf(document, 'Rule'), 'ApplyServerSideEncryptionByDefault'), 'SSEAlgorithm')
+  if (algorithm === undefined) return
+  into.keep('default encryption', () => ({ encryption: 'cluster' }))
+  if (textOf(childOf(document, 'Rule'), 'BucketKeyEnabled') === 'true')
+    into.keep('the bucket key', () => ({ bucketKey: true }))
+  if (algorithm !== 'AES256')
+    into.lose('the KMS key of the bucket', "the cluster's master key takes its place (SSE-S3)")
+}
+
+function keepLifecycle(into: Translation, document: XmlElement): void {
+  const lifecycle = childrenOf(document, 'Rule').flatMap((rule, at): readonly LifecycleRule[] => {
+    const what = `lifecycle rule ${textOf(rule, 'ID') ?? at + 1}`
+    const children = rule.children.filter(({ name }) => !name.endsWith('Transition'))
+    if (children.length < rule.children.length) {
+      into.lose(`the transitions of ${what}`, 'Holdfast has one storage class')
+      if (!children.some(({ name }) => /Expiration|Abort/.test(name))) return []
+    }
+    const read = (): BucketConfig => ({ lifecycle: [readLifecycleRule({ ...rule, children }, `rule-${at + 1}`)] })
+    return into.checked(what, read).lifecycle ?? []
+  })
+  if (lifecycle.length > 0) into.keep('the lifecycle rules', () => ({ lifecycle }))
+}
+
+function reportAcl(into: Translation, document: XmlElement): void {
+  const { ownerId = '', grants } = readAcl(document)
+  for (const { grantee, permission } of grants) {
+    if (grantee === '' || grantee === ownerId) continue
+    into.lose(`the bucket's grant of ${permission} to ${grantee}`, 'ACLs are not copied: use a grant or a policy')
+  }
+}
+
+const translators: Partial<Record<BucketSetting, (into: Translation, document: XmlElement) => void>> = {
+  versioning: keepVersioning,
+  'object-lock': keepLock,
+  encryption: keepEncryption,
+  lifecycle: keepLifecycle,
+  acl: reportAcl,
+  cors: (into, document) => into.keep('the CORS rules', () => ({ cors: readCors(document) })),
+  tagging: (into, document) => into.keep("the bucket's tags", () => ({ tags: tagsOfXml(document, bucketTagsMax) })),
+  ownershipControls: (into, document) => into.keep('object ownership', () => ({ ownership: readOwnership(document) })),
+  publicAccessBlock: (into, document) =>
+    into.keep('the public access block', () => ({ publicAccessBlock: readPublicAccessBlock(document) })),
+}
+
+function keepPolicy(into: Translation, text: string, { from, to }: BucketNames): void {
+  const policy = ['/', '"'].reduce((all, end) => all.replaceAll(`:s3:::${from}${end}`, `:s3:::${to}${end}`), text)
+  into.keep('the bucket policy, with any Deny in it', () => {
+    parseBucketPolicy(to, policy)
+    return { policy }
+  })
+}
+
+interface BucketNames {
+  readonly from: string
+  readonly to: string
+}
+
+export function translateSettings(found: SourceSettings, names: BucketNames): Translated {
+  const into = new Translation()
+  for (const name of [...readSettings, 'policy'] as const) {
+    const one = found[name]
+    if (one?.state === 'denied') into.lose(`the setting ${name}, if there is one`, one.reason)
+    if (one?.state !== 'set') continue
+    if (typeof one.value === 'string') keepPolicy(into, one.value, names)
+    else if (name !== 'policy') {
+      translators[name]?.(into, one.value)
+      const why = withoutCounterpart[name]
+      if (why !== undefined) into.lose(`the setting ${name}`, why)
+    }
+  }
+  if (found.cors?.state === 'unsupported' || found.cors?.state === 'none') {
+    into.lose('access from browsers without a CORS rule', 'MinIO allows every origin by default, and Holdfast none')
+  }
+  return into
+}
+
+/**
+ * What the bucket still needs before versions arrive. A default retention would lock every copy from its arrival, and a
+ * bucket that takes imports cannot suspend versioning.
+ */
+export function firstChange(wanted: BucketConfig, has: BucketConfig): BucketChange {
+  const { versioning, objectLock, encryption } = wanted
+  return {
+    ...(versioning && versioning !== has.versioning && has.versioning !== 'Enabled' && { versioning }),
+    ...(objectLock && has.objectLock === undefined && { versioning: 'Enabled', objectLock: {} }),
+    ...(encryption && has.encryption === undefined && { encryption }),
+  }
+}

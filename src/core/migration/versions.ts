@@ -1,0 +1,77 @@
+/** Compares a version of the source with its copy. */
+
+import type { Checksum, ObjectAttributes } from '../../model/objects/attributes.ts'
+import { isSameRetention } from '../../model/objects/retention.ts'
+import { storageClassHeader, storageClassOf } from '../../model/objects/storage-class.ts'
+import type { ReplicaVersion } from '../../model/replication/pairing.ts'
+import type { ObjectHead } from '../s3/client/object-head.ts'
+import { textOfHeader } from '../s3/objects/header-text.ts'
+import { redirectHeader } from '../s3/objects/labels.ts'
+
+/** A version or delete marker as the source lists it, with the id and time that its copy gets. */
+export interface SourceEntry
+  extends Pick<ReplicaVersion, 'key' | 'versionId' | 'isDeleteMarker' | 'size' | 's3Etag' | 'modifiedMs'> {
+  /** What names it in a request to the source. Only an off-site copy has other values than the above. */
+  readonly remote: { readonly versionId: string | undefined; readonly etag: string }
+  /** Its metadata was read for the id and time that an off-site copy carries. */
+  readonly isIdentified?: boolean | undefined
+  readonly storageClass?: string | undefined
+}
+
+/** What a listing leaves out. */
+export interface VersionFacts extends Pick<ObjectAttributes, 'headers' | 'tags' | 'retention' | 'legalHold'> {
+  readonly contentType: string
+  readonly metadata: Readonly<Record<string, string>>
+  readonly checksum?: Checksum | undefined
+  readonly isEncrypted: boolean
+}
+
+/** With the storage class and the website redirect, which Holdfast keeps as labels. */
+export function storedHeadersOf({ headers, raw }: ObjectHead): VersionFacts['headers'] {
+  const [storageClass, redirect] = [storageClassOf(raw as Record<string, string>), raw[redirectHeader]]
+  if (storageClass === undefined && !redirect) return headers
+  return {
+    ...headers,
+    ...(storageClass && { [storageClassHeader]: storageClass }),
+    ...(redirect && { [redirectHeader]: textOfHeader(redirect) }),
+  }
+}
+
+/** The time tells apart two null versions with the same bytes, whose metadata may differ. */
+export function isSameVersion(entry: SourceEntry, copy: ReplicaVersion): boolean {
+  if (entry.versionId !== copy.versionId || entry.isDeleteMarker !== copy.isDeleteMarker) return false
+  if (entry.modifiedMs !== copy.modifiedMs) return false
+  return entry.isDeleteMarker || (entry.size === copy.size && entry.s3Etag === copy.s3Etag)
+}
+
+type TextMap = Readonly<Record<string, string>> | undefined
+
+function isSameMap(one: TextMap = {}, other: TextMap = {}): boolean {
+  const names = Object.keys(one)
+  return names.length === Object.keys(other).length && names.every((name) => one[name] === other[name])
+}
+
+export type Aspect = 'metadata' | 'encryption' | 'tags' | 'lock'
+
+/** A copy may be encrypted although its source is not, because the bucket's default applies to it. */
+export function differingAspects(source: VersionFacts, copy: VersionFacts): Aspect[] {
+  const isSame: Record<Aspect, boolean> = {
+    metadata:
+      source.contentType === copy.contentType &&
+      isSameMap(source.metadata, copy.metadata) &&
+      isSameMap(source.headers, copy.headers),
+    encryption: copy.isEncrypted || !source.isEncrypted,
+    tags: isSameMap(source.tags, copy.tags),
+    lock:
+      isSameRetention(source.retention, copy.retention) && (source.legalHold === true) === (copy.legalHold === true),
+  }
+  return (Object.keys(isSame) as Aspect[]).filter((aspect) => !isSame[aspect])
+}
+
+export function isSameEntry(one: SourceEntry, other: SourceEntry): boolean {
+  return (
+    one.remote.versionId === other.remote.versionId &&
+    one.modifiedMs === other.modifiedMs &&
+    one.s3Etag === other.s3Etag
+  )
+}

@@ -1,0 +1,121 @@
+/** Ends a migration. Each step can be repeated, so a `finish` or `cancel` that was interrupted is simply run again. */
+
+import { provesEqual } from '../../../core/migration/passes.ts'
+import { StoreError } from '../../../model/errors.ts'
+import type { Job } from '../../../model/replication/jobs.ts'
+import { type Amount, differencesOf, type EndedPass, type Loss } from '../../../model/replication/migration.ts'
+import { isMigrationPeer } from '../../../model/replication/pairing.ts'
+import { specOf } from '../job.ts'
+import { applyEach, sourceSettings } from '../settings.ts'
+import {
+  changeSpec,
+  findMigration,
+  mustMigration,
+  type Operator,
+  orUndefined,
+  routeOf,
+  withSource,
+} from './operator.ts'
+import { type MigrationStatus, type ParkedEntry, parkedOf, statusOf, waitForAnswer } from './status.ts'
+
+export interface FinishReport {
+  readonly bucket: string
+  readonly source: string
+  /** False if the operator gave up versions. */
+  readonly equal: boolean
+  /** The last pass, which compared every version and found no difference. */
+  readonly proof: EndedPass
+  readonly copied: Amount
+  /** The settings that the bucket took from its source. */
+  readonly settings: readonly string[]
+  readonly losses: readonly Loss[]
+  readonly skipped: readonly ParkedEntry[]
+}
+
+export interface FinishOptions {
+  readonly skipParked: boolean
+  readonly onStatus: (status: MigrationStatus) => void
+}
+
+function notEqual({ bucket }: Job, { tally }: EndedPass, skipParked: boolean): StoreError {
+  const why =
+    tally.parked > 0 && !skipParked
+      ? `${tally.parked} of its versions are parked: see "holdfast migrate status ${bucket}", and fix them or add --skip-parked`
+      : `the source still changes (the last pass found ${differencesOf(tally)} differences): stop its writers and its lifecycle rules`
+  return new StoreError('CONDITION_FAILED', `the migration of ${bucket} is not finished, because ${why}`)
+}
+
+/** Pauses the job with the proof in its spec. */
+async function prove(operator: Operator, before: Job, { skipParked, onStatus }: FinishOptions): Promise<Job> {
+  const request = { number: specOf(before).request.number + 1, kind: 'finish', skipParked } as const
+  const asked = await changeSpec(operator, before, { request }, { paused: false })
+  const { job, answer } = await waitForAnswer(operator, asked, onStatus)
+  if (job.revision !== asked.revision) {
+    throw new StoreError('CONDITION_FAILED', `another command has changed the migration of ${job.bucket}: try again`)
+  }
+  if (!provesEqual(answer, request)) throw notEqual(job, answer, skipParked)
+  return changeSpec(operator, job, { proof: answer }, { paused: true })
+}
+
+/** Ending the pairing fences the replicator, and lets clients write. */
+async function release({ store, signal }: Operator, job: Job): Promise<void> {
+  const { pairId, hadFeed } = specOf(job)
+  await store.replica.unpair(job.bucket, { id: pairId, signal })
+  const { config } = await store.buckets.get(job.bucket, { signal })
+  const isNeeded =
+    hadFeed || config.notifications !== undefined || (await store.replica.pairing(job.bucket, { signal }))
+  if (!isNeeded) await store.buckets.configure(job.bucket, { feed: null }, { signal })
+}
+
+export async function finishMigration(
+  operator: Operator,
+  bucket: string,
+  options: FinishOptions,
+): Promise<FinishReport> {
+  const { store, signal } = operator
+  let job = await mustMigration(operator, bucket)
+  // While the bucket is read-only, an earlier proof may be out of date.
+  const isPaired = (await store.replica.pairing(bucket, { signal }))?.id === specOf(job).pairId
+  if (specOf(job).proof === undefined || isPaired) job = await prove(operator, job, options)
+  const route = await routeOf(operator, job)
+  const { config, losses } = await withSource(operator, route, (open) =>
+    sourceSettings(open(), { from: route.source.bucket, to: bucket }, 'all'),
+  )
+  // What protects new versions is set before clients can write. A replica can neither suspend nor expire like its source.
+  const { versioning, lifecycle, ...protecting } = config
+  const refused = await applyEach({ store, bucket }, protecting, signal)
+  await release(operator, job)
+  refused.push(
+    ...(await applyEach(
+      { store, bucket },
+      { ...(versioning && { versioning }), ...(lifecycle && { lifecycle }) },
+      signal,
+    )),
+  )
+  const proof = specOf(job).proof as EndedPass
+  const skipped = await parkedOf(operator, job)
+  await store.admin.jobs.remove(job, { signal })
+  return {
+    bucket,
+    source: job.target,
+    equal: proof.tally.parked === 0,
+    proof,
+    copied: statusOf(job).copied,
+    settings: Object.keys(config).filter((name) => !refused.some((one) => one.name === name)),
+    losses: [...losses, ...refused.map(({ name, why }) => ({ what: `the setting ${name}`, why }))],
+    skipped,
+  }
+}
+
+/** The bucket keeps what has arrived, and becomes an ordinary one. It needs nothing from the source. */
+export async function cancelMigration(operator: Operator, bucket: string): Promise<void> {
+  const { store, signal } = operator
+  const pairing = await store.replica.pairing(bucket, { signal }).catch(orUndefined)
+  // A start that was killed may have left a pairing without a job.
+  if (pairing !== undefined && isMigrationPeer(pairing.peer) && (await findMigration(operator, bucket)) === undefined) {
+    return store.replica.unpair(bucket, { id: pairing.id, signal })
+  }
+  const job = await mustMigration(operator, bucket)
+  await release(operator, job).catch(orUndefined)
+  await store.admin.jobs.remove(job, { signal })
+}

@@ -1,0 +1,137 @@
+/** Starts a migration. It checks both sides before it changes anything. */
+
+import { toHex } from '../../../base/bytes.ts'
+import { StoreError } from '../../../model/errors.ts'
+import { checkBucketName } from '../../../model/names.ts'
+import { type Job, migrationVersion } from '../../../model/replication/jobs.ts'
+import {
+  type Loss,
+  migrationLimits,
+  type MigrationSpec,
+  type MigrationState,
+} from '../../../model/replication/migration.ts'
+import { isMigrationPeer, migrationPeer } from '../../../model/replication/pairing.ts'
+import { withReader } from '../connect.ts'
+import { flowOf, migrationName, sourceName, specOf } from '../job.ts'
+import { applyFirst, sourceSettings } from '../settings.ts'
+import { changeSpec, findMigration, type Operator, orUndefined, type Route, withSource } from './operator.ts'
+
+export interface NewMigration extends Route {
+  readonly concurrency?: number | undefined
+  readonly intervalMs?: number | undefined
+}
+
+async function isEmpty({ store, signal }: Operator, bucket: string): Promise<boolean> {
+  return (await store.listVersions(bucket, { limit: 1, signal })).entries.length === 0
+}
+
+function notEmpty(bucket: string): StoreError {
+  const why = 'and a migration would delete what its source lacks: empty it, or choose another name'
+  return new StoreError('CONDITION_FAILED', `bucket ${bucket} is not empty, ${why}`, {
+    details: { reason: 'not-empty' },
+  })
+}
+
+/** Throws unless a new migration may fill the bucket, which need not exist. */
+export async function checkDestination(operator: Operator, bucket: string): Promise<void> {
+  const { store, signal } = operator
+  checkBucketName(bucket)
+  const { version } = await store.admin.version.status({ signal })
+  if (version < migrationVersion) {
+    const needs = `the cluster runs version ${version}, and a migration needs ${migrationVersion}`
+    throw new StoreError('INCOMPATIBLE_VERSION', `${needs}: upgrade all nodes, then run "holdfast upgrade"`)
+  }
+  const details = await store.buckets.get(bucket, { signal }).catch(orUndefined)
+  if (details === undefined) return
+  if (!(await isEmpty(operator, bucket))) throw notEmpty(bucket)
+  if (details.config.objectLock?.defaultRetention !== undefined || details.config.lifecycle !== undefined) {
+    const why = 'which would lock or delete copies as they arrive: remove them first'
+    throw new StoreError('CONDITION_FAILED', `bucket ${bucket} has a default retention or lifecycle rules, ${why}`)
+  }
+}
+
+export function checkSameSource(job: Job, { source }: Route): void {
+  if (job.target === sourceName(source)) return
+  const advice = `run "holdfast migrate cancel ${job.bucket}" first`
+  throw new StoreError('ALREADY_EXISTS', `bucket ${job.bucket} has a migration from ${job.target}: ${advice}`)
+}
+
+/** Asks for another pass, with the key and the settings that were given this time. */
+function restart(operator: Operator, job: Job, wanted: NewMigration): Promise<Job> {
+  const spec = specOf(job)
+  if (spec.proof !== undefined) {
+    const advice = `run "holdfast migrate finish ${job.bucket}" again`
+    throw new StoreError('CONDITION_FAILED', `the migration of ${job.bucket} is being finished: ${advice}`)
+  }
+  const { source, concurrency = spec.concurrency, intervalMs = spec.intervalMs } = wanted
+  const request = { number: spec.request.number + 1, kind: 'pass' } as const
+  const secret = JSON.stringify(wanted.credentials)
+  return changeSpec(operator, job, { source, concurrency, intervalMs, request }, { paused: false, secret })
+}
+
+async function create(operator: Operator, wanted: NewMigration, hadFeed: boolean): Promise<Job> {
+  const { store, env, signal } = operator
+  const { bucket, source, credentials } = wanted
+  const { concurrency = migrationLimits.concurrencyDefault, intervalMs = migrationLimits.intervalMsDefault } = wanted
+  const target = sourceName(source)
+  // A start that was killed may have left its pairing behind.
+  const left = await store.replica.pairing(bucket, { signal })
+  if (left !== undefined && isMigrationPeer(left.peer)) await store.replica.unpair(bucket, { id: left.id, signal })
+  const id = toHex(env.entropy.bytes(16))
+  const terms = { id, side: 0, role: 'replica', prefix: '', twoWay: false, peer: migrationPeer(target) } as const
+  const spec: MigrationSpec = {
+    pairId: id,
+    source,
+    concurrency,
+    intervalMs,
+    hadFeed,
+    request: { number: 1, kind: 'pass' },
+  }
+  const state: MigrationState = { copied: { versions: 0, bytes: 0 } }
+  try {
+    await store.replica.pair(bucket, terms, { signal })
+    // Only the pairing has stopped the bucket's writers.
+    if (!(await isEmpty(operator, bucket))) throw notEmpty(bucket)
+    const texts = { spec: JSON.stringify(spec), state: JSON.stringify(state), secret: JSON.stringify(credentials) }
+    const job = { ...migrationName(bucket), bucket, target, flows: [flowOf(state)], ...texts }
+    return await store.admin.jobs.create(job, { signal })
+  } catch (error) {
+    // The caller's signal may be what has failed. A job that exists all the same reports the missing pairing.
+    await store.replica.unpair(bucket, { id, timeoutMs: 5000 }).catch(() => undefined)
+    throw error
+  }
+}
+
+/** For a bucket that has a migration from this source, it asks for another pass. `losses` are those of the settings. */
+export async function startMigration(
+  operator: Operator,
+  wanted: NewMigration,
+): Promise<{ job: Job; losses: readonly Loss[] }> {
+  const { store, signal } = operator
+  const { bucket } = wanted
+  checkBucketName(bucket)
+  const { config, losses } = await withSource(operator, wanted, async (open) => {
+    await open().probe()
+    return sourceSettings(open(), { from: wanted.source.bucket, to: bucket }, 'all')
+  })
+  const running = await findMigration(operator, bucket)
+  if (running !== undefined) {
+    checkSameSource(running, wanted)
+    return { job: await restart(operator, running, wanted), losses }
+  }
+  await checkDestination(operator, bucket)
+  if ((await store.buckets.get(bucket, { signal }).catch(orUndefined)) === undefined) {
+    await store.buckets.create(bucket, { signal })
+  }
+  const { feed } = await applyFirst({ store, bucket }, config, signal)
+  return { job: await create(operator, wanted, feed !== undefined), losses }
+}
+
+export function sourceBuckets(
+  { env, signal }: Operator,
+  { source, credentials }: Omit<Route, 'bucket'>,
+): Promise<string[]> {
+  return withReader(env, source, credentials, async (reader) =>
+    (await reader.buckets({ signal })).map(({ name }) => name),
+  )
+}

@@ -1,0 +1,96 @@
+/** Compares a bucket with its source, version by version. It changes nothing. */
+
+import type { Aspect } from '../../../core/migration/versions.ts'
+import { attempt } from '../pass/attempts.ts'
+import { compareListings, type Present } from '../pass/compare.ts'
+import { hasSameBytes, inspect, type InspectParts } from '../pass/inspect.ts'
+import { withPool } from '../pass/pool.ts'
+import { sourceSettings } from '../settings.ts'
+import { OffSiteCopyFound, type Source } from '../source.ts'
+import { type Operator, type Route, withSource } from './operator.ts'
+
+export interface Difference {
+  readonly key: string
+  readonly versionId: string
+  /** `content`: its size, ETag, time or place among the key's versions. `unreadable` has a reason. */
+  readonly kind: 'missing' | 'extra' | 'content' | 'bytes' | 'unreadable' | Aspect
+  readonly reason?: string
+}
+
+export interface VerifyOptions {
+  /** Also reads the bytes of both sides. */
+  readonly deep: boolean
+  /** The migration has not finished, so a lock that is missing is only counted. */
+  readonly isRunning: boolean
+  readonly isOffSiteCopy: boolean
+  readonly concurrency: number
+  readonly onDifference: (difference: Difference) => void
+  readonly onBytes: (bytes: number) => void
+}
+
+export interface Verified {
+  versions: number
+  bytes: number
+  differences: number
+  /** The locks that `finish` will apply. */
+  locksDue: number
+}
+
+const sampledMax = 16
+
+/** Looks at the first few objects. A copy in which those carry nothing is found by a later one. */
+export async function seemsOffSiteCopy(source: Source): Promise<boolean> {
+  for await (const page of source.pages()) {
+    const sample = page.filter(({ isDeleteMarker }) => !isDeleteMarker).slice(0, sampledMax)
+    const results = await Promise.allSettled(sample.map(async (entry) => source.facts(entry, await source.head(entry))))
+    return results.some((result) => result.status === 'rejected' && result.reason instanceof OffSiteCopyFound)
+  }
+  return false
+}
+
+async function differencesOf(parts: InspectParts, step: Present, deep: boolean): Promise<Difference['kind'][]> {
+  const { aspects } = await inspect(parts, step)
+  return deep && !(await hasSameBytes(parts, step)) ? [...aspects, 'bytes'] : aspects
+}
+
+export function verifyMigration(operator: Operator, route: Route, options: VerifyOptions): Promise<Verified> {
+  const { store, env } = operator
+  const destination = { store, bucket: route.bucket }
+  const result: Verified = { versions: 0, bytes: 0, differences: 0, locksDue: 0 }
+  const report = (
+    { key, versionId }: Pick<Difference, 'key' | 'versionId'>,
+    kind: Difference['kind'],
+    reason?: string,
+  ) => {
+    if (kind === 'lock' && options.isRunning) result.locksDue++
+    else {
+      result.differences++
+      options.onDifference({ key, versionId, kind, ...(reason !== undefined && { reason }) })
+    }
+  }
+  const check = async (parts: InspectParts, step: Present): Promise<void> => {
+    const attempted = await attempt({ ...parts, env }, step.entry, () => differencesOf(parts, step, options.deep))
+    if (attempted.kind === 'done') for (const kind of attempted.value) report(step.entry, kind)
+    else if (attempted.kind === 'changed') report(step.entry, 'content')
+    else report(step.entry, 'unreadable', attempted.reason)
+    options.onBytes(step.entry.size)
+  }
+  return withSource(operator, route, async (open) => {
+    const { config } = await sourceSettings(open(), { from: route.source.bucket, to: route.bucket }, 'first')
+    const isOffSiteCopy = options.isOffSiteCopy || (await seemsOffSiteCopy(open()))
+    await withPool(env.clock, { size: options.concurrency, signal: operator.signal }, async ({ add, signal }) => {
+      const source = open({ isOffSiteCopy, signal })
+      const parts = { source, destination, hasLocks: config.objectLock !== undefined, crypto: env.crypto, signal }
+      const sides = { entries: source.entries(), destination, cursor: undefined, clock: env.clock, signal }
+      for await (const step of compareListings(sides)) {
+        if (step.kind === 'unlisted') report(step.copy, 'extra')
+        if (step.kind === 'unlisted' || step.kind === 'mark') continue
+        result.versions++
+        result.bytes += step.entry.size
+        if (step.kind === 'missing') report(step.entry, step.outdated === undefined ? 'missing' : 'content')
+        else if (!step.entry.isDeleteMarker) await add(() => check(parts, step))
+      }
+    })
+    return result
+  })
+}

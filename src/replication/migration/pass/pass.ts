@@ -1,0 +1,170 @@
+/** Runs one pass over both listings, and saves its cursor every second. */
+
+import { Checkpoints } from '../../../core/migration/checkpoints.ts'
+import { RateMeter } from '../../../core/migration/progress.ts'
+import { asStoreError, StoreError } from '../../../model/errors.ts'
+import {
+  type Amount,
+  emptyTally,
+  type EndedPass,
+  type MigrationSpec,
+  type MigrationState,
+  type Pass,
+} from '../../../model/replication/migration.ts'
+import type { Crypto } from '../../../ports/security/crypto.ts'
+import type { ImportSession } from '../../../sdk/api/replication/replica-types.ts'
+import { Scope, sleep } from '../../../sdk/call/scope.ts'
+import type { Site } from '../../copy/types.ts'
+import type { JobEnv } from '../../jobs/types.ts'
+import { applyFirst, sourceSettings } from '../settings.ts'
+import type { Source } from '../source.ts'
+import { compareListings } from './compare.ts'
+import type { ParkedNotes } from './parked.ts'
+import { type Pool, withPool } from './pool.ts'
+import { listedBy, needsWork, runStep, type StepParts } from './steps.ts'
+
+export interface PassParts {
+  readonly env: JobEnv
+  readonly crypto: Crypto
+  readonly spec: MigrationSpec
+  readonly destination: Site
+  readonly session: ImportSession
+  readonly parked: ParkedNotes
+  /** Waits for a share of what all migrations of this replicator may do at once. */
+  readonly turn: (signal: AbortSignal) => Promise<() => void>
+  readonly sourceFor: (signal: AbortSignal) => Source
+  /** Stores the notes so far, and then these parts of the state. */
+  readonly save: (change: Pick<MigrationState, 'pass' | 'total' | 'progress'>) => Promise<void>
+  readonly signal: AbortSignal
+}
+
+const saveMs = 1000
+
+class PassRun {
+  readonly #parts: PassParts
+  readonly #pass: Pass
+  readonly #checkpoints: Checkpoints
+  readonly #meter = new RateMeter()
+  #total: Amount | undefined
+  /** Read for versions that are still in flight. */
+  #movingBytes = 0
+
+  constructor(parts: PassParts, pass: Pass, total: Amount | undefined) {
+    this.#parts = parts
+    this.#pass = pass
+    this.#total = total
+    this.#checkpoints = new Checkpoints(pass.cursor, pass.tally)
+  }
+
+  async run(): Promise<EndedPass> {
+    const { env, spec, signal } = this.#parts
+    const scope = new Scope(env.clock, { signal }, 'migrate')
+    const saving = this.#keepSaving(scope.signal).catch((error: unknown) => scope.abort(asStoreError(error, 'save')))
+    // Without a total, the progress only lacks the time that is left.
+    const counting = this.#total ?? this.#count(scope.signal).catch(() => undefined)
+    try {
+      await withPool(env.clock, { size: spec.concurrency, signal: scope.signal }, (pool) => this.#walk(pool))
+    } finally {
+      scope.abort(new StoreError('CANCELLED', 'the pass has ended'))
+      await Promise.all([saving, Promise.resolve(counting)])
+      scope.close()
+    }
+    const { cursor: _, ...pass } = this.#pass
+    return { ...pass, tally: this.#checkpoints.ended, endedMs: env.clock.wallMs() }
+  }
+
+  async #stepParts({ signal }: Pool): Promise<Omit<StepParts, 'onBytes'>> {
+    const { spec, destination, sourceFor } = this.#parts
+    const source = sourceFor(signal)
+    const { config } = await sourceSettings(source, { from: spec.source.bucket, to: destination.bucket }, 'first')
+    const has = await applyFirst(destination, config, signal)
+    // The source may enable versioning during the pass, and an off-site copy carries ids without it.
+    let enabling: Promise<unknown> | undefined
+    const needVersioning = async (): Promise<void> => {
+      if (has.versioning === undefined) await (enabling ??= applyFirst(destination, { versioning: 'Enabled' }, signal))
+    }
+    return {
+      ...this.#parts,
+      source,
+      signal,
+      pass: this.#pass,
+      hasLocks: config.objectLock !== undefined,
+      needVersioning,
+    }
+  }
+
+  async #walk(pool: Pool): Promise<void> {
+    const parts = await this.#stepParts(pool)
+    const { source, destination, env, signal } = parts
+    const { cursor } = this.#pass
+    for await (const step of compareListings({
+      entries: source.entries(cursor),
+      destination,
+      cursor,
+      clock: env.clock,
+      signal,
+    })) {
+      if (step.kind === 'mark') {
+        this.#checkpoints.mark(step.cursor)
+        continue
+      }
+      const end = this.#checkpoints.begin()
+      if (!needsWork(step, this.#pass)) {
+        end(listedBy(step))
+        continue
+      }
+      await pool.add(async () => {
+        let moved = 0
+        const onBytes = (bytes: number): void => {
+          moved += bytes
+          this.#movingBytes += bytes
+        }
+        const release = await this.#parts.turn(signal)
+        end({ ...listedBy(step), ...(await runStep({ ...parts, onBytes }, step).finally(release)) })
+        this.#movingBytes -= moved
+      })
+    }
+  }
+
+  /** A second listing runs ahead of the first copy. */
+  async #count(signal: AbortSignal): Promise<void> {
+    await sleep(this.#parts.env.clock, saveMs, signal)
+    const total = { versions: 0, bytes: 0 }
+    for await (const page of this.#parts.sourceFor(signal).pages()) {
+      total.versions += page.length
+      for (const { size } of page) total.bytes += size
+    }
+    this.#total = total
+  }
+
+  #progress(): MigrationState['progress'] {
+    const { versions, bytes } = this.#checkpoints.ended
+    const done = { versions, bytes: bytes + this.#movingBytes }
+    return { done, perSecond: this.#meter.sample(this.#parts.env.clock.monotonicMs(), done) }
+  }
+
+  async #keepSaving(signal: AbortSignal): Promise<never> {
+    const { env, save } = this.#parts
+    this.#progress()
+    for (;;) {
+      await sleep(env.clock, saveMs, signal)
+      await save({
+        pass: { ...this.#pass, ...this.#checkpoints.passed },
+        total: this.#total,
+        progress: this.#progress(),
+      })
+    }
+  }
+}
+
+/** A store may answer anything for a marker that names a deleted version, so such a pass begins again. */
+async function resumable({ sourceFor, signal }: PassParts, pass: Pass): Promise<Pass> {
+  const { key = '', within } = pass.cursor ?? {}
+  if (within === undefined || (await sourceFor(signal).has({ key, versionId: within.versionId }))) return pass
+  return { ...pass, cursor: undefined, tally: emptyTally }
+}
+
+/** `total` is the size of the source, if it is known. */
+export async function runPass(parts: PassParts, pass: Pass, total: Amount | undefined): Promise<EndedPass> {
+  return new PassRun(parts, await resumable(parts, pass), total).run()
+}

@@ -1,0 +1,126 @@
+/** Reads the bytes of one version, and checks them before they are committed. */
+
+import { concatBytes, toHex } from '../../../base/bytes.ts'
+import { judgeBytes, partsOfEtag } from '../../../core/migration/etags.ts'
+import type { SourceEntry } from '../../../core/migration/versions.ts'
+import type { Checksum } from '../../../model/objects/attributes.ts'
+import type { Crypto } from '../../../ports/security/crypto.ts'
+import type { Download } from '../../s3/reader.ts'
+import { type Source, SourceError } from '../source.ts'
+
+export interface Piece {
+  readonly offset: number
+  readonly size: number
+  readonly checksum?: Checksum | undefined
+}
+
+export interface ReadingParts {
+  readonly source: Source
+  readonly crypto: Pick<Crypto, 'md5'>
+  /** Is told the length of everything that the first read brings. */
+  readonly onBytes: (bytes: number) => void
+}
+
+export class Reading {
+  readonly #parts: ReadingParts
+  readonly #entry: SourceEntry
+  /** The MD5 of each piece that was read to its end. */
+  readonly #digests = new Map<Piece, Uint8Array>()
+  #isInParts = false
+  /** The SDK reports a failed body in its own words. */
+  failure: SourceError | undefined
+  wasReread = false
+
+  constructor(parts: ReadingParts, entry: SourceEntry) {
+    this.#parts = parts
+    this.#entry = entry
+  }
+
+  get whole(): Piece {
+    return { offset: 0, size: this.#entry.size }
+  }
+
+  /** The parts of a multipart upload, which its ETag depends on. Undefined for other versions, and if the source hides them. */
+  async parts(): Promise<AsyncIterable<Piece> | undefined> {
+    const count = partsOfEtag(this.#entry.remote.etag)
+    if (count === 0) return undefined
+    const first = await this.#parts.source.head(this.#entry, 1).catch((error: unknown) => {
+      if (error instanceof SourceError && error.code === 'INVALID_ARGUMENT') return undefined
+      throw error
+    })
+    if (first?.parts !== count || (count > 1 && first.length === this.#entry.size)) return undefined
+    this.#isInParts = true
+    return this.#pieces(count, { offset: 0, size: first.length, checksum: first.checksum })
+  }
+
+  async *#pieces(count: number, first: Piece): AsyncGenerator<Piece, void, void> {
+    let offset = 0
+    try {
+      for (let number = 1; number <= count; number++) {
+        const head = number === 1 ? undefined : await this.#parts.source.head(this.#entry, number)
+        const { size, checksum } = head === undefined ? first : { size: head.length, checksum: head.checksum }
+        const left = this.#entry.size - offset - size
+        if (left < 0 || (number === count && left > 0)) {
+          throw new SourceError('CORRUPT', `the sizes of its parts do not add up to ${this.#entry.size} bytes`)
+        }
+        // Some stores repeat the object's checksum for each part.
+        yield { offset, size, checksum: checksum?.value.includes('-') === false ? checksum : undefined }
+        offset += size
+      }
+    } catch (error) {
+      this.#failed(error)
+    }
+  }
+
+  /** It may be called again for the same piece. */
+  async *stream(piece: Piece, opened?: Download): AsyncGenerator<Uint8Array, void, void> {
+    const { source, crypto, onBytes } = this.#parts
+    const md5 = crypto.md5()
+    try {
+      for await (const bytes of source.bytes(this.#entry, piece.offset, piece.size, opened)) {
+        md5.update(bytes)
+        onBytes(bytes.length)
+        yield bytes
+      }
+    } catch (error) {
+      this.#failed(error)
+    }
+    this.#digests.set(piece, md5.digest())
+  }
+
+  /** After all pieces were read. Rejects unless they match the ETag or, if that is no digest, a second read. */
+  async check(isEncrypted: boolean): Promise<void> {
+    const { etag } = this.#entry.remote
+    const read = [...this.#digests].sort(([a], [b]) => a.offset - b.offset || b.size - a.size)
+    const computed = this.#etagOf(read.map(([, digest]) => digest))
+    const verdict = judgeBytes({ etag, computed, isEncrypted })
+    if (verdict === 'intact') return
+    try {
+      if (verdict === 'damaged') throw new SourceError('CORRUPT', `its bytes have the ETag ${computed}, not ${etag}`)
+      for (const [piece, digest] of read) {
+        if (toHex(digest) !== (await this.#digestOf(piece))) throw new SourceError('CORRUPT', 'two reads of it differ')
+      }
+      this.wasReread = true
+    } catch (error) {
+      this.#failed(error)
+    }
+  }
+
+  #etagOf(digests: readonly Uint8Array[]): string {
+    if (!this.#isInParts) return toHex(concatBytes(digests))
+    const md5 = this.#parts.crypto.md5()
+    for (const digest of digests) md5.update(digest)
+    return `${toHex(md5.digest())}-${digests.length}`
+  }
+
+  async #digestOf({ offset, size }: Piece): Promise<string> {
+    const md5 = this.#parts.crypto.md5()
+    for await (const bytes of this.#parts.source.bytes(this.#entry, offset, size)) md5.update(bytes)
+    return toHex(md5.digest())
+  }
+
+  #failed(error: unknown): never {
+    if (error instanceof SourceError) this.failure ??= error
+    throw error
+  }
+}

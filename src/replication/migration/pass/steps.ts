@@ -1,0 +1,82 @@
+/** Makes the bucket match the source for one version. */
+
+import type { VersionFacts } from '../../../core/migration/versions.ts'
+import { nullVersionId } from '../../../model/objects/attributes.ts'
+import type { Pass, Tally } from '../../../model/replication/migration.ts'
+import { nextSequence } from '../../../model/replication/sequence.ts'
+import { allFields, stampChange, stampsOf } from '../../../model/replication/stamps.ts'
+import { attempt, type AttemptParts } from './attempts.ts'
+import type { Missing, Present, Step, Unlisted } from './compare.ts'
+import { type CopyParts, copyVersion, removeCopy } from './copy.ts'
+import { inspect, type InspectParts, isLocked } from './inspect.ts'
+import type { ParkedNotes } from './parked.ts'
+
+export interface StepParts extends CopyParts, InspectParts, AttemptParts {
+  readonly pass: Pick<Pass, 'kind' | 'number'>
+  readonly parked: ParkedNotes
+  /** Resolves when the bucket can hold version ids and delete markers. */
+  readonly needVersioning: () => Promise<void>
+}
+
+type Result = Partial<Tally>
+
+const emptySource =
+  'the source lists nothing at all, so nothing is deleted here: check that it has all its disks, or cancel the migration'
+
+async function copy(parts: StepParts, step: Missing): Promise<Result> {
+  const { entry } = step
+  if (entry.isDeleteMarker || entry.versionId !== nullVersionId) await parts.needVersioning()
+  const wasReread = await copyVersion(parts, step)
+  return { copied: 1, copiedBytes: entry.size, reread: Number(wasReread) }
+}
+
+async function remove(parts: StepParts, { copy: unlisted }: Unlisted): Promise<Result> {
+  if (await parts.source.has(unlisted)) return { unsettled: 1 }
+  await removeCopy(parts, unlisted)
+  return { removed: 1 }
+}
+
+async function update({ session, env, signal }: StepParts, { copy: version }: Present, facts: VersionFacts) {
+  const updated = nextSequence(version.updated, env.clock.wallMs(), 1)
+  const stamps = stampChange(stampsOf(version), allFields, updated)
+  await session.update({ ...facts, version: { ...version, updated, stamps } }, { signal, replace: 'always' })
+}
+
+/** A lock may be final, so only a version that has just proved equal gets one. */
+async function prove(parts: StepParts, step: Present): Promise<Result> {
+  const { facts, aspects } = await inspect(parts, step)
+  if (aspects.includes('metadata') || aspects.includes('encryption')) {
+    return copy(parts, { kind: 'missing', entry: step.entry, sequence: step.copy.sequence, outdated: step.copy })
+  }
+  if (aspects.length > 0) await update(parts, step, facts)
+  return { updated: Number(aspects.length > 0), locked: Number(isLocked(facts)) }
+}
+
+/** What the step adds to the size of the source. */
+export function listedBy(step: Step): Result {
+  if (step.kind === 'unlisted') return {}
+  return { versions: 1, markers: Number(step.entry.isDeleteMarker), bytes: step.entry.size }
+}
+
+export function needsWork(step: Step, { kind }: Pick<Pass, 'kind'>): boolean {
+  return step.kind !== 'present' || (kind === 'proof' && !step.entry.isDeleteMarker)
+}
+
+/** Resolves when the result is durable or parked. */
+export async function runStep(parts: StepParts, step: Step): Promise<Result> {
+  const entry = step.kind === 'unlisted' ? undefined : step.entry
+  const version = step.kind === 'unlisted' ? step.copy : step.entry
+  const park = (reason: string): Result => {
+    parts.parked.park(version, reason, parts.pass.number)
+    return { parked: 1 }
+  }
+  if (step.kind === 'unlisted' && step.isSourceEmpty) return park(emptySource)
+  const attempted = await attempt(parts, entry, () => {
+    if (step.kind === 'missing') return copy(parts, step)
+    return step.kind === 'present' ? prove(parts, step) : remove(parts, step)
+  })
+  if (attempted.kind === 'failed') return park(attempted.reason)
+  if (attempted.kind === 'changed') return { unsettled: 1 }
+  if (entry !== undefined) parts.parked.clear(entry)
+  return attempted.value
+}

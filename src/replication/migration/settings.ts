@@ -1,0 +1,73 @@
+/** Gives the bucket the settings of its source. */
+
+import {
+  firstChange,
+  firstSettings,
+  readSettings,
+  type Translated,
+  translateSettings,
+} from '../../core/migration/settings.ts'
+import { asStoreError, StoreError } from '../../model/errors.ts'
+import type { BucketConfig } from '../../model/objects/bucket-config.ts'
+import type { Site } from '../copy/types.ts'
+import type { Source } from './source.ts'
+
+interface Refused {
+  readonly name: string
+  readonly why: string
+}
+
+/** Throws PERMISSION_DENIED if a setting that protects versions cannot be read, because that does not mean "none". */
+export async function sourceSettings(
+  source: Source,
+  names: { readonly from: string; readonly to: string },
+  which: 'first' | 'all',
+): Promise<Translated> {
+  const found = await source.settings(which === 'first' ? firstSettings : [...readSettings, 'policy'])
+  for (const name of firstSettings) {
+    const one = found[name]
+    if (one?.state === 'denied') throw new StoreError('PERMISSION_DENIED', one.reason)
+  }
+  return translateSettings(found, names)
+}
+
+/** Returns the bucket's settings afterwards. */
+export async function applyFirst(
+  { store, bucket }: Site,
+  wanted: BucketConfig,
+  signal: AbortSignal,
+): Promise<BucketConfig> {
+  const { config } = await store.buckets.get(bucket, { signal })
+  const change = firstChange(wanted, config)
+  return Object.keys(change).length === 0 ? config : (await store.buckets.configure(bucket, change, { signal })).config
+}
+
+/** One at a time, so that a refused setting holds up no other. Returns those that were refused. */
+export async function applyEach(
+  { store, bucket }: Site,
+  wanted: BucketConfig,
+  signal: AbortSignal,
+): Promise<Refused[]> {
+  const refused: Refused[] = []
+  // A public access block would refuse a public policy that the source had before it.
+  const order = [
+    'objectLock',
+    'encryption',
+    'bucketKey',
+    'ownership',
+    'policy',
+    'publicAccessBlock',
+    'cors',
+    'tags',
+    'versioning',
+    'lifecycle',
+  ] as const
+  for (const name of order.filter((one) => wanted[one] !== undefined)) {
+    await store.buckets.configure(bucket, { [name]: wanted[name] }, { signal }).catch((thrown: unknown) => {
+      const { code, message } = asStoreError(thrown, 'configure the bucket')
+      if (code !== 'INVALID_ARGUMENT' && code !== 'CONDITION_FAILED') throw thrown
+      refused.push({ name, why: message })
+    })
+  }
+  return refused
+}

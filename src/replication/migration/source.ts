@@ -1,0 +1,224 @@
+/**
+ * The bucket that a migration reads. It has only the client's reader, so it can send nothing but GET and HEAD.
+ *
+ * Invariants: every read of a version names it and its ETag. Every failure is a SourceError, unless the signal aborted.
+ */
+
+import type { SourceSettings } from '../../core/migration/settings.ts'
+import { type SourceEntry, storedHeadersOf, type VersionFacts } from '../../core/migration/versions.ts'
+import type { ListedVersion } from '../../core/s3/client/listing.ts'
+import type { ObjectHead } from '../../core/s3/client/object-head.ts'
+import { splitOrigin } from '../../core/s3/client/origin.ts'
+import type { BucketSetting, Found } from '../../core/s3/client/settings.ts'
+import { asStoreError, StoreError } from '../../model/errors.ts'
+import { nullVersionId } from '../../model/objects/attributes.ts'
+import type { PassCursor } from '../../model/replication/migration.ts'
+import type { VersionName } from '../../sdk/api/replication/replica-types.ts'
+import type { Download, ObjectName, ReadOptions, S3Reader } from '../s3/reader.ts'
+import { identified } from './off-site.ts'
+
+/** Tells a failure of the source from one of this cluster. */
+export class SourceError extends StoreError {}
+
+/** The source turned out to be an off-site copy, so its listing must be read again with the carried ids. */
+export class OffSiteCopyFound extends StoreError {
+  constructor() {
+    super('CHANGED', 'the source is an off-site copy of a Holdfast bucket')
+  }
+}
+
+export interface SourceParts {
+  readonly reader: S3Reader
+  readonly bucket: string
+  readonly isOffSiteCopy: boolean
+  readonly signal: AbortSignal
+}
+
+/** The versions of one key that are searched for a second opinion. */
+const relistedMax = 10_000
+
+function entryOf({ key, versionId, isDeleteMarker, size, etag, modifiedMs, storageClass }: ListedVersion): SourceEntry {
+  const remote = { versionId, etag }
+  const id = versionId ?? nullVersionId
+  return { key, versionId: id, isDeleteMarker, size, s3Etag: etag, modifiedMs, storageClass, remote }
+}
+
+function nameOf({ key, remote }: SourceEntry): ObjectName {
+  return { key, versionId: remote.versionId }
+}
+
+/** A refusal is no proof that there is nothing. */
+function valueOf<T>(found: Found<T>): T | undefined {
+  if (found.state === 'denied') throw new SourceError('PERMISSION_DENIED', found.reason)
+  return found.state === 'set' ? found.value : undefined
+}
+
+export class Source {
+  readonly #parts: SourceParts
+  /** False once the store has said that it has no tags. */
+  #hasTags = true
+
+  constructor(parts: SourceParts) {
+    this.#parts = parts
+  }
+
+  readonly #fail = (thrown: unknown): never => {
+    if (this.#parts.signal.aborted || thrown instanceof SourceError) throw thrown
+    const { code, message, details } = asStoreError(thrown, 'read the source')
+    throw new SourceError(code, message, { cause: thrown, details })
+  }
+
+  async *#listed(range: { prefix?: string; after?: string | undefined; afterVersionId?: string | undefined }) {
+    const { reader, bucket, signal } = this.#parts
+    try {
+      for await (const page of reader.versions(bucket, { ...range, signal })) yield page.map(entryOf)
+    } catch (error) {
+      this.#fail(error)
+    }
+  }
+
+  /** As the source lists them, without the ids and times that an off-site copy carries. */
+  pages(): AsyncIterable<readonly SourceEntry[]> {
+    return this.#listed({})
+  }
+
+  /** The next page is requested while one is being copied. */
+  async *entries(cursor?: PassCursor): AsyncGenerator<SourceEntry, void, void> {
+    const listed = this.#listed({ after: cursor?.key, afterVersionId: cursor?.within?.versionId })
+    const head = (entry: SourceEntry): Promise<ObjectHead | undefined> => this.head(entry).catch(() => undefined)
+    const pages = this.#parts.isOffSiteCopy ? identified(listed, head) : listed
+    for (let page = await pages.next(); page.done !== true; ) {
+      const next = pages.next()
+      // The loop below may end first.
+      next.catch(() => undefined)
+      yield* page.value
+      page = await next
+    }
+  }
+
+  /** Rejects unless the source answers, so that an outage is not blamed on one object. */
+  async probe(): Promise<void> {
+    const { reader, bucket, signal } = this.#parts
+    await reader.versions(bucket, { pageSize: 1, signal }).next().catch(this.#fail)
+  }
+
+  /** Whether a new listing of the key has an entry like this. True if the key has too many versions to tell. */
+  async lists(key: string, isWanted: (entry: SourceEntry) => boolean): Promise<boolean> {
+    const listed = this.#listed({ prefix: key })
+    const head = async (entry: SourceEntry) => (entry.key === key ? await this.head(entry) : undefined)
+    let seen = 0
+    for await (const page of this.#parts.isOffSiteCopy ? identified(listed, head) : listed) {
+      for (const entry of page) {
+        if (entry.key !== key) return false
+        if (isWanted(entry) || ++seen >= relistedMax) return true
+      }
+    }
+    return false
+  }
+
+  /** Asks for the version itself, because a listing may leave it out. */
+  async has({ key, versionId }: VersionName): Promise<boolean> {
+    const { reader, bucket, signal, isOffSiteCopy } = this.#parts
+    if (!isOffSiteCopy) return reader.exists(bucket, { key, versionId }, { signal }).catch(this.#fail)
+    const current = await reader.head(bucket, { key }, { signal }).catch(this.#fail)
+    const currentId = current && (splitOrigin(current.metadata, current.size).origin ?? current).versionId
+    if (current !== undefined && (currentId ?? nullVersionId) === versionId) return true
+    return this.lists(key, (entry) => entry.versionId === versionId)
+  }
+
+  #options({ remote }: SourceEntry): ReadOptions {
+    return { signal: this.#parts.signal, ifMatch: remote.etag, checksums: true }
+  }
+
+  async head(entry: SourceEntry, partNumber?: number): Promise<ObjectHead> {
+    const { reader, bucket } = this.#parts
+    const head = await reader.head(bucket, nameOf(entry), { ...this.#options(entry), partNumber }).catch(this.#fail)
+    if (head === undefined)
+      throw new SourceError('NOT_FOUND', 'the source lists it, but answers that it does not exist')
+    return head
+  }
+
+  open(entry: SourceEntry, range?: ReadOptions['range']): Promise<Download> {
+    const { reader, bucket } = this.#parts
+    return reader.get(bucket, nameOf(entry), { ...this.#options(entry), checksums: !range, range }).catch(this.#fail)
+  }
+
+  /** Continues a body that is cut short where it ended, as long as each request brings something. */
+  async *bytes(entry: SourceEntry, start: number, size: number, opened?: Download): AsyncGenerator<Uint8Array> {
+    const end = start + size
+    for (let offset = start, first = opened; offset < end || first !== undefined; first = undefined) {
+      const before = offset
+      const range = end - offset === entry.size ? undefined : { offset, length: end - offset }
+      const { head, body, discard } = first ?? (await this.open(entry, range))
+      try {
+        if (head.size !== entry.size) {
+          throw new SourceError('CHANGED', `the source lists ${entry.size} bytes, but sends ${head.size}`)
+        }
+        for await (const piece of body) {
+          offset += piece.length
+          yield piece
+        }
+      } catch (error) {
+        const { code } = asStoreError(error, 'read the source')
+        if (offset === before || (code !== 'UNAVAILABLE' && code !== 'TIMEOUT')) this.#fail(error)
+      } finally {
+        discard()
+      }
+    }
+  }
+
+  /** Without the lock. It costs a request only if the version has tags. */
+  async facts(entry: SourceEntry, head: ObjectHead): Promise<VersionFacts> {
+    const { origin, metadata } = splitOrigin(head.metadata, head.size)
+    if (origin !== undefined && !this.#parts.isOffSiteCopy) throw new OffSiteCopyFound()
+    if (origin !== undefined && entry.isIdentified !== true) {
+      throw new SourceError('UNAVAILABLE', 'the version id in its metadata could not be read with the listing')
+    }
+    if (head.missingMetadata > 0) {
+      throw new SourceError(
+        'INVALID_ARGUMENT',
+        `the source cannot send ${head.missingMetadata} of its metadata entries`,
+      )
+    }
+    // The parts of an off-site copy are not those of the original.
+    const isOwnChecksum = entry.s3Etag === entry.remote.etag || head.checksum?.type === 'FULL_OBJECT'
+    return {
+      contentType: head.contentType || 'application/octet-stream',
+      metadata,
+      headers: storedHeadersOf(head),
+      checksum: isOwnChecksum ? head.checksum : undefined,
+      isEncrypted: head.encryption !== undefined,
+      tags: (head.tagCount ?? 0) > 0 ? await this.#tags(entry) : undefined,
+    }
+  }
+
+  /** A store leaves out the headers of tags and locks that the key may not read, so this asks for what is absent. */
+  async allFacts(entry: SourceEntry, hasLocks: boolean): Promise<VersionFacts> {
+    const { reader, bucket, signal } = this.#parts
+    const head = await this.head(entry)
+    const facts = await this.facts(entry, head)
+    const tags = head.tagCount === undefined ? await this.#tags(entry) : facts.tags
+    if (!hasLocks) return { ...facts, tags }
+    const name = nameOf(entry)
+    const retention = head.retention ?? valueOf(await reader.retention(bucket, name, { signal }).catch(this.#fail))
+    const legalHold = head.legalHold ?? valueOf(await reader.legalHold(bucket, name, { signal }).catch(this.#fail))
+    return { ...facts, tags, retention, legalHold }
+  }
+
+  async #tags(entry: SourceEntry): Promise<VersionFacts['tags']> {
+    const { reader, bucket, signal } = this.#parts
+    if (!this.#hasTags) return undefined
+    const found = await reader.tags(bucket, nameOf(entry), { signal }).catch(this.#fail)
+    if (found.state === 'unsupported') this.#hasTags = false
+    return valueOf(found)
+  }
+
+  async settings(names: readonly (BucketSetting | 'policy')[]): Promise<SourceSettings> {
+    const { reader, bucket, signal } = this.#parts
+    const read = async (name: BucketSetting | 'policy'): Promise<[string, Found<unknown>]> => [
+      name,
+      await (name === 'policy' ? reader.policy(bucket, { signal }) : reader.setting(bucket, name, { signal })),
+    ]
+    return Object.fromEntries(await Promise.all(names.map(read)).catch(this.#fail))
+  }
+}

@@ -62,7 +62,9 @@ function exchange(request: ClientRequest, stallMs: number, signal: AbortSignal):
     let cause: StoreError | undefined
     const end = (error: StoreError): void => {
       cause ??= error
-      request.destroy(error)
+      reject(error)
+      // Given the error, a socket whose response has just ended would emit it with no listener left.
+      request.destroy()
     }
     const stopListening = onAbort(signal, () => end(asStoreError(signal.reason, 'send a request')))
     request.once('socket', (socket) => {

@@ -31,7 +31,6 @@ import {
   type FindingRecord,
   findingRecord,
   type HistoryHead,
-  foreignIdRecord,
   historyHead,
   type HistoryRecord,
   historyRecord,
@@ -202,11 +201,8 @@ export interface MetaQueries extends JobQueries, StripeQueries, UploadQueries, U
     limit: number,
   ): Promise<{ key: string; record: HistoryRecord }[]>
   historyHead(bucketNumber: number, key: string): Promise<HistoryHead | undefined>
-  historyEntry(bucketNumber: number, key: string, sequence: number): Promise<HistoryRecord | undefined>
-  /** The sequence of the entry in the key's history that has this foreign id. */
-  foreignSequence(bucketNumber: number, key: string, id: string): Promise<number | undefined>
-  /** As in `PairingRecord`. */
-  hasAmbiguousIds(bucketNumber: number): Promise<boolean>
+  /** For a record that only one caller reads. */
+  record<T>(key: Uint8Array, schema: Schema<T>): Promise<T | undefined>
   pairing(bucketNumber: number): Promise<StoredPairing | undefined>
   manifest(id: string): Promise<ManifestRecord | undefined>
   /** The manifests created by the commit that still exist. */
@@ -303,9 +299,7 @@ type Single =
   | 'bucketsWithFeed'
   | 'object'
   | 'historyHead'
-  | 'historyEntry'
-  | 'foreignSequence'
-  | 'hasAmbiguousIds'
+  | 'record'
   | 'pairing'
   | 'manifest'
   | 'manifestsOf'
@@ -345,11 +339,7 @@ function singleQueries(current: () => KvReader): Pick<MetaQueries, Single> {
     bucketsWithFeed: () => bucketsWithFeed(current()),
     object: (bucketNumber, key) => one(keys.object(bucketNumber, key), objectRecord),
     historyHead: (bucketNumber, key) => one(keys.historyHead(bucketNumber, key), historyHead),
-    historyEntry: (bucketNumber, key, sequence) => one(keys.history(bucketNumber, key, sequence), historyRecord),
-    foreignSequence: async (bucketNumber, key, id) =>
-      (await one(keys.foreignId(bucketNumber, key, id), foreignIdRecord))?.sequence,
-    hasAmbiguousIds: async (bucketNumber) =>
-      (await one(pairingKey(bucketNumber), pairingRecord))?.hasAmbiguousIds === true,
+    record: one,
     pairing: async (bucketNumber) => (await one(pairingKey(bucketNumber), pairingRecord))?.pairing,
     manifest: (id) => one(keys.manifest(id), manifestRecord),
     manifestsOf: async (commitId) => {

@@ -6,6 +6,8 @@
 import { compareBytes, utf8 } from '../../base/bytes.ts'
 import { sequenceOf, type Version, versionIdOf } from '../../core/meta/objects/versions.ts'
 import { keyAfterPrefix, keys } from '../../core/meta/schema/keys.ts'
+import { pairingKey, pairingRecord } from '../../core/meta/schema/pairing-records.ts'
+import { foreignIdRecord, historyRecord } from '../../core/meta/schema/records.ts'
 import { isOwnVersionId, nullVersionId } from '../../model/objects/attributes.ts'
 import type { MetaQueries } from './queries.ts'
 
@@ -125,10 +127,10 @@ async function positionOf(queries: MetaQueries, bucket: number, key: string, ver
   if (versionId === nullVersionId) return (await queries.historyHead(bucket, key))?.nullSequence || start
   const isOwnForm = isOwnVersionId(versionId)
   const sequence = Number.parseInt(versionId, 16)
-  if (isOwnForm && !(await queries.hasAmbiguousIds(bucket))) return sequence
-  const own = isOwnForm ? await queries.historyEntry(bucket, key, sequence) : undefined
+  if (isOwnForm && (await queries.record(pairingKey(bucket), pairingRecord))?.hasAmbiguousIds !== true) return sequence
+  const own = isOwnForm ? await queries.record(keys.history(bucket, key, sequence), historyRecord) : undefined
   if (own !== undefined && versionIdOf(own.object) === versionId) return sequence
-  return (await queries.foreignSequence(bucket, key, versionId)) ?? start
+  return (await queries.record(keys.foreignId(bucket, key, versionId), foreignIdRecord))?.sequence ?? start
 }
 
 /** Where the current objects and the histories begin. */

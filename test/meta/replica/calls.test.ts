@@ -66,6 +66,18 @@ describe('meta service: pairing and imports', () => {
     for (const call of calls) expect((await failureOf(call())).code).to.equal('INVALID_ARGUMENT')
   })
 
+  it('refuses a version from another store below cluster version 4, before it proposes anything', async () => {
+    const version = { ...at(8), versionId: '0d3c7c5e-0a54-4a0e-9d0b-6f1f0a9f3b11' }
+    const { index } = kit.world.applied()
+    const calls = [
+      () => marker('cat', { ...version, isForeign: true }),
+      () => kit.put('cat', 10, { imported: { ...at(8), keepsAge: true } }),
+      () => kit.meta.call(meta.importChange, { commitId: kit.newId(), bucket, key: 'cat', kind: 'remove', version }),
+    ]
+    for (const call of calls) expect((await failureOf(call())).message).to.include('needs cluster version 4')
+    expect(kit.world.applied().index).to.equal(index)
+  })
+
   it('names the peer to a client whose change a replica refuses, before the upload too', async () => {
     const { outcomes } = await kit.meta.call(meta.removeObjects, { commitId: id(1), bucket, targets: [{ key: 'cat' }] })
     const checked = await failureOf(kit.meta.call(meta.checkCommit, { operations: [kit.putOf('cat')] }))

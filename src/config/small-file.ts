@@ -13,11 +13,12 @@ const pipePollMs = 10
 /** The file exists and is readable, but its content cannot be a small text file. */
 export class UnsuitableFile extends Error {}
 
-function readBounded(path: string): Buffer {
+/** Throws UnsuitableFile, or the error of the file system. */
+export function readBounded(path: string, bytesMax: number = smallFileBytesMax): Buffer {
   // Without O_NONBLOCK, opening a FIFO that has no writer never returns.
   const file = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK)
   const deadlineMs = performance.now() + pipeTimeoutMs
-  const buffer = Buffer.allocUnsafe(smallFileBytesMax + 1)
+  const buffer = Buffer.allocUnsafe(bytesMax + 1)
   try {
     for (let length = 0; length < buffer.length; ) {
       if (performance.now() > deadlineMs) throw new UnsuitableFile(`it did not end within ${pipeTimeoutMs / 1000} s`)
@@ -30,7 +31,7 @@ function readBounded(path: string): Buffer {
         Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, pipePollMs)
       }
     }
-    throw new UnsuitableFile(`it is larger than the limit of ${smallFileBytesMax / 2 ** 20} MiB`)
+    throw new UnsuitableFile(`it is larger than the limit of ${bytesMax / 2 ** 20} MiB`)
   } finally {
     closeSync(file)
   }

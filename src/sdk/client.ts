@@ -36,7 +36,7 @@ import { GatherBudget } from './body/gather-budget.ts'
 import { ClusterVersion } from './meta/cluster-version.ts'
 import { Commits } from './write/commits.ts'
 import { Leases } from './write/leases.ts'
-import { routeCalls } from './meta/calls.ts'
+import { type MetaCaller, routeCalls } from './meta/calls.ts'
 import type { MemberAddresses } from './meta/member-addresses.ts'
 import { MetaClient, type MetaTimes, metaTimesDefault } from './meta/session.ts'
 import { Objects } from './objects.ts'
@@ -103,6 +103,15 @@ export interface ClientOptions {
    * meta nodes do not count its calls. Default: nothing.
    */
   readonly reports?: 'downloads' | 'gateway' | undefined
+}
+
+/** Few programs make these calls, so their code is loaded on first use. */
+function batchCalls(env: Env, meta: MetaCaller, store: () => Store): Pick<Store, 'apply' | 'importUsers'> {
+  return {
+    apply: async (file, given) => (await import('./apply/apply.ts')).applyFile(env, meta, store(), file, given),
+    importUsers: async (archive, given) =>
+      (await import('./import-users/import-users.ts')).importUsers(env, meta, store().access, archive, given),
+  }
 }
 
 /** Opens a client. Nothing is sent before the first call. Throws INVALID_ARGUMENT. `tuning` is for tests. */
@@ -185,7 +194,7 @@ export function createClient(ports: Env, options: ClientOptions, tuning?: Partia
     commit: objects.commit.bind(objects),
     contentTag: (body, limited = {}) =>
       within(env.clock, limited, 'read the content', (signal) => contentTag(upload, body, signal)),
-    apply: async (file, given) => (await import('./apply/apply.ts')).applyFile(env, meta, store, file, given),
+    ...batchCalls(env, meta, () => store),
     buckets: createBuckets(env, deps.traces, meta),
     uploads: createUploads(deps),
     replica: createReplica(deps),

@@ -26,7 +26,7 @@ export const layers: Readonly<Record<string, Layer>> = {
   ports: { folders: ['base', 'model'], packages: [], except: ['base/async/'] },
   core: { folders: ['base', 'model'], packages: ['@rgrove/parse-xml'], except: ['base/async/'] },
   wire: { folders: ['base', 'model', 'ports'], packages: ['protobufjs'] },
-  config: { folders: ['base', 'model'], packages: ['node:*', 'yaml'] },
+  config: { folders: ['base', 'model'], packages: ['node:*', 'yaml', 'fflate'] },
   telemetry: { folders: ground, packages: [] },
   meta: { folders: [...ground, 'config/types.ts', 'telemetry'], packages: [] },
   storage: { folders: [...ground, 'config/types.ts', 'telemetry'], packages: [] },

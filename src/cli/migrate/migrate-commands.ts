@@ -4,6 +4,7 @@ import type { Command } from 'commander'
 import { migrationLimits } from '../../model/replication/migration.ts'
 import { type CommonOptions, type Run, runWithStore, type Surroundings, withCommon } from '../context.ts'
 import { examples } from '../format.ts'
+import { addMigrateUsersCommand } from './users-command.ts'
 
 type Actions = typeof import('./actions.ts')
 type Action = (run: Run, bucket: string | undefined, flags: never) => Promise<void>
@@ -16,7 +17,7 @@ function withSource(command: Command): Command {
 }
 
 export function addMigrateCommands(program: Command, surroundings: Surroundings): void {
-  const group = program.command('migrate').description('move buckets in from MinIO or another S3 store')
+  const group = program.command('migrate').description('move buckets and users in from MinIO or another S3 store')
   const command = (name: keyof Actions, description: string): Command =>
     withCommon(group.command(`${name} [bucket]`))
       .description(description)
@@ -56,4 +57,5 @@ export function addMigrateCommands(program: Command, surroundings: Surroundings)
     '--all',
     'every bucket that has a migration',
   )
+  addMigrateUsersCommand(group, surroundings)
 }

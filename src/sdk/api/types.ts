@@ -7,6 +7,7 @@
 
 import type { UsageCalls } from '../usage/types.ts'
 import type { ApplyFile, ApplyOptions, ApplyResult } from '../apply/types.ts'
+import type { ImportUsersOptions, ImportUsersResult, MinioArchive } from '../import-users/types.ts'
 import type { Access } from './access-types.ts'
 import type { Admin } from './admin-types.ts'
 import type { BucketChange, BucketDetails, CreateBucketOptions } from './bucket-types.ts'
@@ -269,6 +270,11 @@ export interface Store extends ChangeFeed {
    * Applies all changes or none. Needs cluster version 4.
    */
   apply(file: ApplyFile, options?: ApplyOptions): Promise<ApplyResult>
+  /**
+   * Adds the users, groups, service accounts and policies of an archive from `readMinioArchive` or `parseMinioArchive`.
+   * It changes nothing that exists, so a repeat completes a call that failed. Needs cluster version 4.
+   */
+  importUsers(archive: MinioArchive, options?: ImportUsersOptions): Promise<ImportUsersResult>
   readonly buckets: Buckets
   /** Multipart uploads. */
   readonly uploads: Uploads

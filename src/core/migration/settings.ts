@@ -104,6 +104,12 @@ function keepLifecycle(into: Translation, document: XmlElement): void {
   if (lifecycle.length > 0) into.keep('the lifecycle rules', () => ({ lifecycle }))
 }
 
+/** SeaweedFS answers with an empty rule for a bucket that has none. */
+function keepOwnership(into: Translation, document: XmlElement): void {
+  if (textOf(childOf(document, 'Rule'), 'ObjectOwnership') === undefined) return
+  into.keep('object ownership', () => ({ ownership: readOwnership(document) }))
+}
+
 function reportAcl(into: Translation, document: XmlElement): void {
   const { ownerId = '', grants } = readAcl(document)
   for (const { grantee, permission } of grants) {
@@ -120,7 +126,7 @@ const translators: Partial<Record<BucketSetting, (into: Translation, document: X
   acl: reportAcl,
   cors: (into, document) => into.keep('the CORS rules', () => ({ cors: readCors(document) })),
   tagging: (into, document) => into.keep("the bucket's tags", () => ({ tags: tagsOfXml(document, bucketTagsMax) })),
-  ownershipControls: (into, document) => into.keep('object ownership', () => ({ ownership: readOwnership(document) })),
+  ownershipControls: keepOwnership,
   publicAccessBlock: (into, document) =>
     into.keep('the public access block', () => ({ publicAccessBlock: readPublicAccessBlock(document) })),
 }
@@ -152,7 +158,7 @@ export function translateSettings(found: SourceSettings, names: BucketNames): Tr
     }
   }
   if (found.cors?.state === 'unsupported' || found.cors?.state === 'none') {
-    into.lose('access from browsers without a CORS rule', 'MinIO allows every origin by default, and Holdfast none')
+    into.lose("MinIO's default for browsers", 'it allows every origin, and Holdfast only those of a CORS rule')
   }
   return into
 }

@@ -27,8 +27,9 @@ export async function findNear(queries: Queries, bucket: number, key: string, se
   if (older !== undefined) return sequenceOf(older.object)
   // Scans run only from newer to older, so this bisects: no entry is at or below `low`, and `high` is one.
   let [low, high] = [sequence, newest]
-  while (high - low > 1) {
-    const middle = low + Math.floor((high - low) / 2)
+  // A migration imports a key's versions downwards, so the oldest entry is usually just above.
+  for (let reach = 1024; high - low > 1; reach *= 16) {
+    const middle = low + Math.min(reach, Math.floor((high - low) / 2))
     const entry = await entryUpTo(queries, bucket, key, middle)
     if (entry === undefined) low = middle
     else if (entry.older === 0) return sequenceOf(entry.object)

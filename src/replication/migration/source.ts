@@ -37,10 +37,14 @@ export interface SourceParts {
 /** The versions of one key that are searched for a second opinion. */
 const relistedMax = 10_000
 
+const emptyEtag = 'd41d8cd98f00b204e9800998ecf8427e'
+
 function entryOf({ key, versionId, isDeleteMarker, size, etag, modifiedMs, storageClass }: ListedVersion): SourceEntry {
   const remote = { versionId, etag }
   const id = versionId ?? nullVersionId
-  return { key, versionId: id, isDeleteMarker, size, s3Etag: etag, modifiedMs, storageClass, remote }
+  // SeaweedFS lists an empty object without an ETag.
+  const s3Etag = etag === '' && size === 0 && !isDeleteMarker ? emptyEtag : etag
+  return { key, versionId: id, isDeleteMarker, size, s3Etag, modifiedMs, storageClass, remote }
 }
 
 function nameOf({ key, remote }: SourceEntry): ObjectName {

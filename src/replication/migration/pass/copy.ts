@@ -18,6 +18,8 @@ import { type Piece, Reading, type ReadingParts } from './reading.ts'
 
 export interface CopyParts extends ReadingParts {
   readonly session: ImportSession
+  /** The bucket has default encryption. */
+  readonly encryptsAll: boolean
   readonly signal: AbortSignal
 }
 
@@ -31,7 +33,7 @@ function versionOf({ entry, sequence }: Missing, isEncrypted: boolean): ReplicaV
 }
 
 /** With the copy's own stamps, the removal lifts a hold or a GOVERNANCE retention that an earlier proof applied. */
-export async function removeCopy({ session, signal }: Omit<CopyParts, keyof ReadingParts>, copy: ReplicaVersion) {
+export async function removeCopy({ session, signal }: CopyParts, copy: ReplicaVersion) {
   const { key, versionId, sequence, isForeign } = copy
   await session.remove({ key, versionId, sequence, isForeign, stamps: stampsOf(copy) }, { signal })
 }
@@ -42,9 +44,9 @@ async function makeRoom(parts: CopyParts, { entry, outdated }: Missing): Promise
   if (outdated !== undefined && !isOverwrite) await removeCopy(parts, outdated)
 }
 
-function objectOf(step: Missing, facts: VersionFacts): ImportedObject {
+function objectOf({ encryptsAll }: CopyParts, step: Missing, facts: VersionFacts): ImportedObject {
   const { contentType, metadata, headers, tags, checksum, isEncrypted } = facts
-  return { version: versionOf(step, isEncrypted), contentType, metadata, headers, tags, checksum }
+  return { version: versionOf(step, isEncrypted || encryptsAll), contentType, metadata, headers, tags, checksum }
 }
 
 function optionsOf({ signal }: CopyParts): ImportOptions {
@@ -59,7 +61,7 @@ async function copySmall(parts: CopyParts, step: Missing, reading: Reading): Pro
   const facts = await source.facts(step.entry, opened.head)
   await reading.check(facts.isEncrypted)
   await makeRoom(parts, step)
-  await session.put(objectOf(step, facts), concatBytes(pieces), optionsOf(parts))
+  await session.put(objectOf(parts, step, facts), concatBytes(pieces), optionsOf(parts))
 }
 
 /** Each body is requested only when the SDK has the memory for it, so no connection waits with an open response. */
@@ -68,7 +70,7 @@ async function copyLarge(parts: CopyParts, step: Missing, reading: Reading): Pro
   const { entry } = step
   const facts = await source.facts(entry, await source.head(entry))
   const pieces = await reading.parts()
-  const object = objectOf(step, facts)
+  const object = objectOf(parts, step, facts)
   const check = (): Promise<void> => reading.check(facts.isEncrypted)
   await makeRoom(parts, step)
   if (pieces !== undefined && partsOfEtag(entry.s3Etag) > 0) {

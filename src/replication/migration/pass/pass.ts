@@ -89,6 +89,7 @@ class PassRun {
       signal,
       pass: this.#pass,
       hasLocks: config.objectLock !== undefined,
+      encryptsAll: has.encryption !== undefined,
       needVersioning,
     }
   }

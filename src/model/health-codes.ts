@@ -330,7 +330,8 @@ export const healthCodes = {
   REPLICATION_PARKED: {
     meaning:
       'Some changes cannot be delivered, for example because of a quota, a permission or a lost chunk. Other keys are not held up.',
-    check: '`holdfast replication status` lists each change with its reason.',
+    check:
+      '`holdfast replication status` lists each change with its reason, and `holdfast migrate status` those of a migration.',
     act: 'Remove the cause. The replicator tries parked changes again by itself.',
     verify: '`holdfast status` shows 0 parked changes.',
     undo: 'Nothing to undo.',

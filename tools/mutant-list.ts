@@ -17,6 +17,7 @@ import { batches } from './mutant-identity/apply.ts'
 import { keyRing } from './mutant-identity/key-ring.ts'
 import { lifecycle } from './mutant-lifecycle.ts'
 import { login } from './mutant-login.ts'
+import { migration } from './mutant-migration.ts'
 import { wire } from './mutant-wire.ts'
 import { incidents, repair } from './mutant-repair.ts'
 import { volumes } from './mutant-volumes.ts'
@@ -446,6 +447,7 @@ export const mutants: readonly Mutant[] = [
   ...usage,
   ...volumes,
   ...login,
+  ...migration,
   ...erasureCombine,
   ...erasureConvert,
   ...erasureGuard,

@@ -40,6 +40,7 @@ export interface Task {
   readonly sites?: boolean | undefined
   readonly partitions?: boolean | undefined
   readonly members?: boolean | undefined
+  readonly migration?: boolean | undefined
   readonly growth?: boolean | undefined
   /** A Raft scenario, as JSON, to run instead of the seed's plan. */
   readonly scenario?: string | undefined
@@ -120,6 +121,7 @@ async function runCluster(task: Task, trace: (line: string) => void): Promise<En
     partitions: task.partitions,
     growth: task.growth,
     members: task.members,
+    migration: task.migration === true ? { crypto: nodeCrypto } : undefined,
   }
   const result = await simulate({ ...options, trace: tracer(task, trace) })
   if (task.twice && (await simulate(options)).hash !== result.hash) throw differ()

@@ -62,6 +62,7 @@ cluster level only:
   --partitions      run silent machines and partial cuts one at a time, and bound stalls and leader changes
   --growth          grow from one disk to three machines under load; even seeds have faults
   --members         grow to three meta members and replace each of them, with crashes and partitions
+  --migration       migrate a bucket from an S3 store that changes and fails, with crashes
   --space           overwrite and fill small disks, with downloads and backups; adds the fault wrong-clock
   --sites           run two sites with all features drawn at random; its faults are ${faultsOfSites.join(', ')}`
 
@@ -102,6 +103,7 @@ function parseFlags() {
         partitions: { type: 'boolean' },
         growth: { type: 'boolean' },
         members: { type: 'boolean' },
+        migration: { type: 'boolean' },
         chaos: { type: 'string' },
         trace: { type: 'boolean', default: false },
         node: { type: 'string' },
@@ -155,6 +157,7 @@ const clusterOptions = [
   'partitions',
   'growth',
   'members',
+  'migration',
   'space',
 ] as const
 
@@ -172,7 +175,7 @@ function checkTogether(flags: Flags, level: Level | 'all'): void {
   if (level === 'raft') refuse(clusterOptions, '--level raft')
   if (flags.storage === 'model') refuse(['volumes', 'erasure', 'space'], '--storage model')
   if (flags.erasure === true) refuse(['volumes'], '--erasure')
-  for (const scenario of ['partitions', 'growth', 'members'] as const) {
+  for (const scenario of ['partitions', 'growth', 'members', 'migration'] as const) {
     const others = clusterOptions.filter((name) => name !== scenario)
     if (flags[scenario] === true) refuse(others, `--${scenario}`)
   }
@@ -217,6 +220,7 @@ function settingsOf(flags: Flags): Settings {
       partitions: flags.partitions,
       growth: flags.growth,
       members: flags.members,
+      migration: flags.migration,
       scenario,
       shrinkRuns: flags.shrink ? shrinkRunsMax : 0,
     },
@@ -245,7 +249,8 @@ function repeatLine(task: Task, replay: string | undefined): string {
   if (replay !== undefined) return `npm run sim -- --replay ${replay} --trace`
   const parts = [`--level ${task.level} --seed ${task.seed}`]
   if (task.level === 'cluster') {
-    if (task.partitions !== true && task.growth !== true && task.members !== true) parts.push(`--chaos ${task.chaosMs}`)
+    if (![task.partitions, task.growth, task.members, task.migration].includes(true))
+      parts.push(`--chaos ${task.chaosMs}`)
     if (task.faults !== undefined) parts.push(`--faults ${task.faults.join(',')}`)
     if (task.clients !== undefined && task.space !== true) parts.push(`--clients ${task.clients}`)
     if (task.storage !== undefined) parts.push(`--storage ${task.storage}`)
@@ -254,6 +259,7 @@ function repeatLine(task: Task, replay: string | undefined): string {
     if (task.partitions === true) parts.push('--partitions')
     if (task.growth === true) parts.push('--growth')
     if (task.members === true) parts.push('--members')
+    if (task.migration === true) parts.push('--migration')
     if (task.space === true) parts.push('--space')
     if (task.sites === true) parts.push('--sites')
   }

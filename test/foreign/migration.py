@@ -134,6 +134,8 @@ def describe_version(s3, bucket, listed):
 def describe(s3, bucket, has_versions):
     pages = list(s3.get_paginator("list_object_versions" if has_versions else "list_objects_v2").paginate(Bucket=bucket))
     listed = [one for page in pages for one in page.get("Versions" if has_versions else "Contents", [])]
+    # SeaweedFS lists objects in the order of its directories. The sort is stable, so a key's versions keep theirs.
+    listed.sort(key=lambda one: one["Key"])
     with ThreadPoolExecutor(4) as pool:
         rows = list(pool.map(lambda one: describe_version(s3, bucket, one), listed))
     fields = ("Key", "VersionId", "IsLatest", "LastModified")

@@ -116,7 +116,7 @@ function unitPart(inputs: Inputs, name: 'unit' | 'unit:slow' | 'unit:all'): Part
 /** The simulator's seeds from 1 to `count`. No seed selects a `scenario` by itself. */
 function swarmParts(
   count: number,
-  scenario?: 'erasure' | 'sites' | 'partitions' | 'growth' | 'members' | 'space',
+  scenario?: 'erasure' | 'sites' | 'partitions' | 'growth' | 'members' | 'space' | 'migration',
 ): Part[] {
   return Array.from({ length: Math.ceil(count / seedsPerPart) }, (_, i) => {
     const from = i * seedsPerPart + 1
@@ -139,6 +139,7 @@ function simParts(inputs: Inputs, seeds: number): Part[] {
     ...swarmParts(2, 'partitions'),
     ...swarmParts(4, 'growth'),
     ...swarmParts(2, 'members'),
+    ...swarmParts(4, 'migration'),
     ...swarmParts(3, 'space'),
   ]
 }
@@ -195,6 +196,7 @@ function longParts(inputs: Inputs): Part[] {
     ...swarmParts(25, 'partitions'),
     ...swarmParts(25, 'growth'),
     ...swarmParts(25, 'members'),
+    ...swarmParts(50, 'migration'),
     ...swarmParts(14, 'space'),
   ]
 }

@@ -60,6 +60,13 @@ describe('jobs: calls', () => {
     expect(await kit.call(metaMethods.listJobs, {})).to.deep.include({ jobs: [], revision: 0 })
   })
 
+  it('include migrations only from cluster version 4, because an older node could not decode them', async () => {
+    const [kit, migration] = [await MetaKit.open(3), { ...rule, kind: 'migration' }]
+    expect((await kit.refused(metaMethods.createJob, migration)).code).to.equal('INCOMPATIBLE_VERSION')
+    expect((await kit.refused(metaMethods.removeJob, migration)).code).to.equal('INCOMPATIBLE_VERSION')
+    expect((await kit.refused(metaMethods.removeJob, rule)).code).to.equal('NOT_FOUND')
+  })
+
   it(
     'list more jobs than one message holds',
     onSite(async ({ store: { admin } }) => {

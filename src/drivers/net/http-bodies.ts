@@ -110,7 +110,7 @@ let closedPort: MessagePort | undefined
  * Node allocates each piece of a body anew, and V8 marks its whole heap every few dozen megabytes of them. A buffer that
  * is transferred to a closed port is freed at once. Node 20 has no `ArrayBuffer.prototype.transfer`.
  */
-function freePiece({ buffer, length }: Uint8Array): void {
+export function freePiece({ buffer, length }: Uint8Array): void {
   // A small piece may share its buffer with others.
   if (length < freedBytesMin || length !== buffer.byteLength) return
   if (closedPort === undefined) {

@@ -3,6 +3,7 @@
 import { randomBytes } from 'node:crypto'
 import { hostname } from 'node:os'
 import type { Environment } from '../../config/environment.ts'
+import { HashThreads } from '../../drivers/digests/hash-threads.ts'
 import { checkAddress } from '../../drivers/grpc/server.ts'
 import { StoreError } from '../../model/errors.ts'
 import { Supervisor } from '../../replication/jobs/supervisor.ts'
@@ -53,7 +54,9 @@ export async function runReplicator(
     const members = new MemberAddresses(meta)
     const store = createClient(env, { meta, members })
     cleanups.add(() => store.close())
-    const runners = runnersOf(env, meta, members)
+    const hashing = new HashThreads(env.clock)
+    cleanups.add(() => hashing.close())
+    const runners = runnersOf(env, meta, members, hashing)
     const supervisor = new Supervisor({
       env,
       store,

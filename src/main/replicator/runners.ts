@@ -1,8 +1,10 @@
 /** The code that runs each kind of job, connected to its drivers. */
 
 import { openHttpClient } from '../../drivers/http/client.ts'
+import { freePiece } from '../../drivers/net/http-bodies.ts'
 import { openPoster } from '../../drivers/net/http-poster.ts'
 import { nodeCrypto } from '../../drivers/system/crypto.ts'
+import type { BackgroundHashing } from '../../ports/digests.ts'
 import type { Env } from '../../ports/env.ts'
 import type { NetClient } from '../../ports/net.ts'
 import type { JobRunners } from '../../replication/jobs/supervisor.ts'
@@ -13,8 +15,13 @@ import { createClient } from '../../sdk/client.ts'
 import type { MemberAddresses } from '../../sdk/meta/member-addresses.ts'
 import { openRemote } from './open-remote.ts'
 
-/** The arguments are those of the replicator's own client. */
-export function runnersOf(env: Env, meta: readonly string[], members?: MemberAddresses): JobRunners {
+/** `env`, `meta` and `members` are those of the replicator's own client. */
+export function runnersOf(
+  env: Env,
+  meta: readonly string[],
+  members?: MemberAddresses,
+  hashing?: BackgroundHashing,
+): JobRunners {
   // The connections outlive the client of a rule.
   const net: NetClient = {
     call: env.net.call.bind(env.net),
@@ -25,6 +32,10 @@ export function runnersOf(env: Env, meta: readonly string[], members?: MemberAdd
   return {
     replication: ruleRunner(openRemote, (wan) => createClient({ ...env, net }, { meta, members, wan })),
     webhook: webhookRunner(openPoster, nodeCrypto),
-    migration: migrationRunner({ crypto: nodeCrypto, openHttp: openHttpClient }),
+    migration: migrationRunner({
+      crypto: nodeCrypto,
+      openHttp: openHttpClient,
+      largeBodies: hashing && { hashing, free: freePiece },
+    }),
   }
 }

@@ -44,13 +44,13 @@ class MigrationRun {
     this.#state = stateOf(run.job)
   }
 
-  async run(reader: S3Reader, crypto: S3Env['crypto'], shares: Semaphore): Promise<void> {
+  async run(reader: S3Reader, drivers: Pick<PassParts, 'crypto' | 'largeBodies'>, shares: Semaphore): Promise<void> {
     const { env, store, job, generation, signal } = this.#run
     const spec = this.#spec
     try {
       const parts: PassParts = {
         env,
-        crypto,
+        ...drivers,
         spec,
         signal,
         destination: { store, bucket: job.bucket },
@@ -110,14 +110,16 @@ class MigrationRun {
   }
 }
 
-export function migrationRunner({ crypto, openHttp }: Pick<S3Env, 'crypto' | 'openHttp'>): JobRunner {
+type Drivers = Pick<S3Env, 'crypto' | 'openHttp'> & Pick<PassParts, 'largeBodies'>
+
+export function migrationRunner({ crypto, openHttp, largeBodies }: Drivers): JobRunner {
   const shares = new Semaphore(sharesInAll)
   return async (run) => {
     const { env, job, secret } = run
     const migration = new MigrationRun(run, await ParkedNotes.load(run))
     const s3 = { clock: env.clock, entropy: env.entropy, crypto, openHttp }
     await withReader(s3, specOf(job).source, credentialsOf(job, secret), (reader) =>
-      migration.run(reader, crypto, shares),
+      migration.run(reader, { crypto, largeBodies }, shares),
     )
   }
 }

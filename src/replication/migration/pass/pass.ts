@@ -21,11 +21,13 @@ import type { Source } from '../source.ts'
 import { compareListings } from './compare.ts'
 import type { ParkedNotes } from './parked.ts'
 import { type Pool, withPool } from './pool.ts'
+import type { LargeBodies } from './reading.ts'
 import { listedBy, needsWork, runStep, type StepParts } from './steps.ts'
 
 export interface PassParts {
   readonly env: JobEnv
   readonly crypto: Crypto
+  readonly largeBodies?: LargeBodies | undefined
   readonly spec: MigrationSpec
   readonly destination: Site
   readonly session: ImportSession

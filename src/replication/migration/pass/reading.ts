@@ -1,9 +1,10 @@
 /** Reads the bytes of one version, and checks them before they are committed. */
 
-import { concatBytes, toHex } from '../../../base/bytes.ts'
+import { concatBytes, fromHex, toHex } from '../../../base/bytes.ts'
 import { judgeBytes, partsOfEtag } from '../../../core/migration/etags.ts'
 import type { SourceEntry } from '../../../core/migration/versions.ts'
 import type { Checksum } from '../../../model/objects/attributes.ts'
+import type { BackgroundHashing } from '../../../ports/digests.ts'
 import type { Crypto } from '../../../ports/security/crypto.ts'
 import type { Download } from '../../s3/reader.ts'
 import { type Source, SourceError } from '../source.ts'
@@ -14,7 +15,18 @@ export interface Piece {
   readonly checksum?: Checksum | undefined
 }
 
+/** What takes the work on large bodies off the main thread and the garbage collector. */
+export interface LargeBodies {
+  readonly hashing: BackgroundHashing
+  /** Frees received bytes that are no longer used. */
+  readonly free: (bytes: Uint8Array) => void
+}
+
+/** A smaller piece is not worth the handoff to a thread. */
+const largeBytesMin = 1024 * 1024
+
 export interface ReadingParts {
+  readonly largeBodies?: LargeBodies | undefined
   readonly source: Source
   readonly crypto: Pick<Crypto, 'md5'>
   /** Is told the length of everything that the first read brings. */
@@ -72,20 +84,28 @@ export class Reading {
     }
   }
 
-  /** It may be called again for the same piece. */
+  /** It may be called again for the same piece. The caller copies the bytes of a large one before it asks for more. */
   async *stream(piece: Piece, opened?: Download): AsyncGenerator<Uint8Array, void, void> {
     const { source, crypto, onBytes } = this.#parts
-    const md5 = crypto.md5()
+    const large = piece.size >= largeBytesMin ? this.#parts.largeBodies : undefined
+    const [md5, background] = [crypto.md5(), large?.hashing.begin(['MD5'])]
     try {
       for await (const bytes of source.bytes(this.#entry, piece.offset, piece.size, opened)) {
-        md5.update(bytes)
+        if (background === undefined) md5.update(bytes)
+        else await background.update(bytes)
         onBytes(bytes.length)
         yield bytes
+        large?.free(bytes)
       }
+      this.#digests.set(
+        piece,
+        background ? (fromHex((await background.digests()).join('')) as Uint8Array) : md5.digest(),
+      )
     } catch (error) {
       this.#failed(error)
+    } finally {
+      await background?.close()
     }
-    this.#digests.set(piece, md5.digest())
   }
 
   /** After all pieces were read. Rejects unless they match the ETag or, if that is no digest, a second read. */

@@ -35,7 +35,8 @@ export interface ParkedEntry {
   readonly reason: string
 }
 
-const pollMs = 200
+/** A short pass is noticed at once, and a long one costs the leader little. */
+const pollMs = { first: 25, step: 2, max: 500 }
 
 function stateName(job: Job, error: string, pass: Pass | undefined): MigrationStatus['state'] {
   if (specOf(job).proof !== undefined) return 'finishing'
@@ -90,8 +91,8 @@ export async function waitForAnswer(
   onStatus: (status: MigrationStatus) => void,
 ): Promise<{ job: Job; answer: EndedPass }> {
   const { request } = specOf(asked)
-  for (;;) {
-    await sleep(operator.env.clock, pollMs, operator.signal)
+  for (let waitMs = pollMs.first; ; waitMs = Math.min(pollMs.max, waitMs + pollMs.step)) {
+    await sleep(operator.env.clock, waitMs, operator.signal)
     const job = await findMigration(operator, asked.bucket).catch((thrown: unknown) => {
       if (operator.signal.aborted || !asStoreError(thrown, 'read the migration').retryable) throw thrown
       return null

@@ -69,8 +69,8 @@ for (const [program, start] of Object.entries(peers)) {
       const [reader, writer] = connect()
       const parts = [randomBytes(5 * 2 ** 20), randomBytes(100)]
       const upload = await writer.beginUpload('data', 'big', plain, options)
-      const etags = await Promise.all(parts.map((part, at) => writer.putPart(upload, at + 1, [part], options)))
-      const { etag } = await writer.completeUpload(upload, etags, options)
+      const written = await Promise.all(parts.map((part, at) => writer.putPart(upload, at + 1, [part], options)))
+      const { etag } = await writer.completeUpload(upload, written.map((part) => part.etag), options)
       expect(etag).to.match(/-2$/)
       const part = await reader.get('data', { key: 'big' }, { ...options, partNumber: 2 })
       part.discard()

@@ -4,12 +4,15 @@ import { randomBytes } from 'node:crypto'
 import { parseBytes } from '../../config/units.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import { checkBucketName, quote } from '../../model/names.ts'
+import type { Job } from '../../model/replication/jobs.ts'
+import { isS3Url } from '../../model/replication/s3-address.ts'
 import { addRule, atRemote, replaceRule } from '../../replication/admin/add.ts'
 import { isAnswered, plannedFailover, request } from '../../replication/admin/requests.ts'
 import { type Difference, repairRule, verifyRule } from '../../replication/admin/verify.ts'
 import { specOf, stateOf } from '../../replication/rule/rule.ts'
 import { ExitWith, type Run, suggestBucket, warn } from '../context.ts'
 import { plural, showBytes, showName } from '../format.ts'
+import type { OffsiteFlags } from './offsite.ts'
 import { chooseRemote, type RemoteFlags, withBothSites, withRemote } from './remote.ts'
 import {
   findRule,
@@ -30,10 +33,10 @@ const parkedShown = 20
 /** Bounds the memory of `verify --json`. */
 const differencesInJsonMax = 10_000
 
-export interface AddFlags extends RemoteFlags {
+export interface AddFlags extends RemoteFlags, OffsiteFlags {
   readonly prefix?: string
   readonly twoWay?: boolean
-  readonly deletes: boolean
+  readonly deletes?: boolean
   readonly rate?: string
   readonly replace?: boolean
 }
@@ -67,8 +70,18 @@ export async function add(run: Run, bucket: string, flags: AddFlags): Promise<vo
   const settings = {
     prefix: flags.prefix ?? '',
     twoWay: flags.twoWay === true,
-    deletes: flags.deletes,
+    deletes: flags.deletes ?? !isS3Url(flags.to),
     bytesPerSecond: parseRate(flags.rate),
+  }
+  const progress = `see its progress with "holdfast replication status ${bucket}"`
+  if (isS3Url(flags.to)) {
+    await (await import('./offsite.ts')).addOffsite(run, bucket, settings, flags)
+    const added = await ruleView(run, bucket)
+    const what = `current objects are copied, ${settings.deletes ? 'and so are deletes' : 'and deletes are not (see --deletes)'}`
+    return run.result(added, flags.replace === true ? `changed the rule of ${bucket}` : `added ${showRoute(added)}; ${what}\n${progress}`)
+  }
+  if ((flags.awsProfile ?? flags.addressing ?? flags.allowExisting ?? flags.allowUnencrypted) !== undefined || !flags.tags) {
+    throw new StoreError('USAGE', 'an option for S3 stores is given, but --to names a cluster: write https://HOST/BUCKET')
   }
   const { remote, bucket: remoteBucket } = await chooseRemote(flags, run.surroundings)
   await suggestBucket(run, bucket, () => run.store.buckets.get(bucket, run.limits))
@@ -86,7 +99,7 @@ export async function add(run: Run, bucket: string, flags: AddFlags): Promise<vo
   }
   const rule = await ruleView(run, bucket)
   const readOnly = settings.twoWay ? '' : `; ${showName(flags.to)} is now read-only`
-  run.result(rule, `added ${showRoute(rule)}${readOnly}\nsee its progress with "holdfast replication status ${bucket}"`)
+  run.result(rule, `added ${showRoute(rule)}${readOnly}\n${progress}`)
 }
 
 export async function list(run: Run): Promise<void> {
@@ -124,10 +137,11 @@ export async function resume(run: Run, bucket: string, { force }: { readonly for
   const job = await ownRule(run, bucket)
   const { held } = stateOf(job)
   if (held !== '' && force !== true) {
-    throw new StoreError(
-      'CONDITION_FAILED',
-      `${held}: add --force to continue without deleting anything, or promote the copy with "holdfast replication failover --force" at its site`,
-    )
+    const other =
+      specOf(job).s3 === undefined
+        ? 'promote the copy with "holdfast replication failover --force" at its site'
+        : 'restore the copy into a new bucket with "holdfast migrate start"'
+    throw new StoreError('CONDITION_FAILED', `${held}: add --force to continue without deleting anything, or ${other}`)
   }
   if (force === true) await request(operatorOf(run), job, 'force')
   else if (job.paused) await run.store.admin.jobs.change(job, { paused: false }, run.limits)
@@ -155,11 +169,14 @@ export async function verify(
       run.print(`${differenceTexts[kind]}: ${showName(key)}${versionId === 'null' ? '' : ` (version ${versionId})`}`)
     else if (listed.length < differencesInJsonMax) listed.push(difference)
   }
-  const verified = await withBothSites(run, found, async (sources) => {
-    await atRemote(found.target, () => sources.in.store.replica.pairing(sources.in.bucket, run.limits))
-    const job = flags.repair === true ? await repairRule(operatorOf(run), found, flags.delete === true) : found
-    return verifyRule(operatorOf(run), job, sources, show)
-  })
+  const repaired = async (): Promise<Job> => flags.repair === true ? repairRule(operatorOf(run), found, flags.delete === true) : found
+  const verified =
+    specOf(found).s3 === undefined
+      ? await withBothSites(run, found, async (sources) => {
+          await atRemote(found.target, () => sources.in.store.replica.pairing(sources.in.bucket, run.limits))
+          return verifyRule(operatorOf(run), await repaired(), sources, show)
+        })
+      : await (await import('./offsite.ts')).verifyOffsite(run, found, repaired, show)
   const { compared, bytes, differences } = verified
   const verdict = differences === 0 ? 'no differences' : plural(differences, 'difference')
   run.result(
@@ -208,7 +225,7 @@ export async function failover(run: Run, bucket: string, { force }: { readonly f
 
 export async function remove(run: Run, bucket: string, { force }: { readonly force?: boolean }): Promise<void> {
   const { job, pairing } = await findRule(run, bucket)
-  if (job !== undefined) {
+  if (job !== undefined && specOf(job).s3 === undefined) {
     try {
       await withBothSites(run, job, ({ in: { store, bucket: other } }) =>
         atRemote(job.target, () => store.replica.unpair(other, { ...run.limits, id: specOf(job).pairId })),
@@ -221,8 +238,8 @@ export async function remove(run: Run, bucket: string, { force }: { readonly for
       }
       if (code !== 'NOT_FOUND') warn(run.surroundings, `${showName(job.target)} stays paired: ${later}`)
     }
-    await run.store.admin.jobs.remove(job, run.limits)
   }
+  if (job !== undefined) await run.store.admin.jobs.remove(job, run.limits)
   if (pairing !== undefined) await run.store.replica.unpair(bucket, { ...run.limits, id: pairing.id })
   run.result({ bucket, removed: true }, `${bucket} no longer replicates; all objects stay, and so does its change feed`)
 }

@@ -8,7 +8,10 @@ import type { BackgroundHashing } from '../../ports/digests.ts'
 import type { Env } from '../../ports/env.ts'
 import type { NetClient } from '../../ports/net.ts'
 import type { JobRunners } from '../../replication/jobs/supervisor.ts'
+import type { OpenLocal } from '../../replication/jobs/types.ts'
 import { migrationRunner } from '../../replication/migration/runner.ts'
+import { offsiteRunner } from '../../replication/offsite/runner.ts'
+import { specOf } from '../../replication/rule/rule.ts'
 import { ruleRunner } from '../../replication/rule/runner.ts'
 import { webhookRunner } from '../../replication/webhook/runner.ts'
 import { createClient } from '../../sdk/client.ts'
@@ -29,8 +32,11 @@ export function runnersOf(
     certificateId: () => env.net.certificateId?.(),
     close: async () => {},
   }
+  const openLocal: OpenLocal = (wan) => createClient({ ...env, net }, { meta, members, wan })
+  const toCluster = ruleRunner(openRemote, openLocal)
+  const toS3 = offsiteRunner({ crypto: nodeCrypto, openHttp: openHttpClient }, openLocal)
   return {
-    replication: ruleRunner(openRemote, (wan) => createClient({ ...env, net }, { meta, members, wan })),
+    replication: (run) => (specOf(run.job).s3 === undefined ? toCluster(run) : toS3(run)),
     webhook: webhookRunner(openPoster, nodeCrypto),
     migration: migrationRunner({
       crypto: nodeCrypto,

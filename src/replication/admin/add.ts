@@ -8,7 +8,7 @@ import type { Entropy } from '../../ports/entropy.ts'
 import type { Site } from '../copy/types.ts'
 import type { Remote } from '../jobs/types.ts'
 import { feedEnd, isEmpty } from '../rule/cursors.ts'
-import { newFlow, noRequests, ruleName, type RuleSpec, type RuleState, specOf } from '../rule/rule.ts'
+import { newFlow, newState, noRequests, ruleName, type RuleSpec, specOf } from '../rule/rule.ts'
 import { alignVersioning } from '../rule/versioning.ts'
 
 export interface NewRule extends Pick<RuleSpec, 'prefix' | 'twoWay' | 'deletes' | 'bytesPerSecond'> {
@@ -96,17 +96,7 @@ async function createJob(rule: NewRule, pairId: string, signal: AbortSignal): Pr
   const isMirror = !twoWay && (await atRemote(target, () => isEmpty(destination, prefix, signal)))
   const settings = { prefix, twoWay, deletes, bytesPerSecond, remote, remoteBucket: destination.bucket }
   const spec: RuleSpec = { pairId, ...settings, requests: noRequests, repairDeletes: false }
-  const state: RuleState = {
-    direction: 'out',
-    failovers: 0,
-    answered: noRequests,
-    failoverError: '',
-    drained: false,
-    isMirror,
-    held: '',
-    destinationCursor,
-    copiedTo: { out: '', in: '' },
-  }
+  const state = newState(isMirror, destinationCursor)
   const flows = [newFlow('out', await feedEnd(source, signal), 0)]
   if (twoWay) flows.push(newFlow('in', destinationCursor, 0))
   const texts = {
@@ -121,7 +111,7 @@ async function createJob(rule: NewRule, pairId: string, signal: AbortSignal): Pr
 }
 
 /** Runs without the caller's signal, so that it also cleans up after Ctrl-C. */
-async function undoPairing({ store, bucket }: Site, id: string, before: BucketConfig): Promise<void> {
+export async function undoPairing({ store, bucket }: Site, id: string, before: BucketConfig): Promise<void> {
   const limits = { timeoutMs: 5_000 }
   if ((await store.replica.pairing(bucket, limits))?.id !== id) return
   await store.replica.unpair(bucket, { ...limits, id })
@@ -158,6 +148,7 @@ export async function replaceRule(rule: NewRule, signal: AbortSignal): Promise<J
   const { jobs } = source.store.admin
   const job = await jobs.get(ruleName(source.bucket), { signal })
   const before = specOf(job)
+  if (before.s3 !== undefined) refuse(`${target} is not the destination of this rule: remove the rule to choose another one`)
   if (prefix !== before.prefix || twoWay !== before.twoWay || deletes !== before.deletes) {
     refuse('--replace keeps --prefix, --two-way and --no-deletes: repeat them as they are, or remove the rule first')
   }

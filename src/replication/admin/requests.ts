@@ -59,7 +59,10 @@ export async function checkActive(operator: Operator, job: Job, doing: string): 
 
 /** Returns the job with its new direction. An abandoned failover throws, and leaves the source writable. */
 export async function plannedFailover(operator: Operator, given: Job): Promise<Job> {
-  const { twoWay, deletes } = specOf(given)
+  const { twoWay, deletes, s3 } = specOf(given)
+  if (s3 !== undefined) {
+    throw new StoreError('CONDITION_FAILED', 'a rule to an S3 store has no failover: restore from it with "holdfast migrate start"')
+  }
   if (twoWay) throw new StoreError('CONDITION_FAILED', 'a two-way rule needs no failover: write to the other site')
   if (!deletes) {
     const advice = 'use --force at the other site if that is what you want'

@@ -5,7 +5,7 @@
 
 import { expiresVersions, prefixesOf } from '../../core/lifecycle/expiry.ts'
 import { StoreError } from '../../model/errors.ts'
-import type { Job } from '../../model/replication/jobs.ts'
+import type { FlowDirection, Job } from '../../model/replication/jobs.ts'
 import type { ReplicaVersion } from '../../model/replication/pairing.ts'
 import { compareSites } from '../copy/compare.ts'
 import type { Comparison, Site } from '../copy/types.ts'
@@ -32,10 +32,10 @@ function isRunning(job: Job): boolean {
 }
 
 /** Waits until the rule has passed all changes up to now, unless nothing is moving it. */
-async function catchUp(operator: Operator, job: Job, sources: Sources): Promise<void> {
+export async function catchUp(operator: Operator, job: Job, sourceOf: (direction: FlowDirection) => Site): Promise<void> {
   const { signal } = operator
   for (const { direction } of job.flows) {
-    const { store, bucket } = sources[direction]
+    const { store, bucket } = sourceOf(direction)
     const { completeToMs: nowMs } = await store.changes(bucket, { signal })
     await awaitJob(operator, job, async (current) => {
       const flow = current.flows.find((one) => one.direction === direction)
@@ -81,7 +81,7 @@ export async function verifyRule(
   const suspects: (Difference & Pick<Comparison, 'source' | 'destination'>)[] = []
   const confirm = async (): Promise<void> => {
     if (suspects.length === 0) return
-    await catchUp(operator, job, sources)
+    await catchUp(operator, job, (one) => sources[one])
     // A parked version is missing for another reason.
     const { notes } = await operator.store.admin.jobs.get(job, { signal })
     const isExpired = notes.parked.count > 0 ? () => false : await expiredAt(destination, signal)

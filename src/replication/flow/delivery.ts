@@ -2,14 +2,12 @@
 
 import type { FlowDirection } from '../../model/replication/jobs.ts'
 import type { VersionName } from '../../sdk/api/replication/replica-types.ts'
-import { sleep } from '../../sdk/call/scope.ts'
 import type { Copied, Link } from '../copy/types.ts'
 import type { RuleContext } from '../rule/context.ts'
+import { waitForParkingSpace } from './follower.ts'
 import type { KeyQueue } from './key-queue.ts'
 import { parkedMax } from './parked.ts'
 import { isObjectError, runStep, type Step } from './step.ts'
-
-const fullCheckMs = 1_000
 
 interface Contender {
   readonly sequence: number
@@ -33,7 +31,7 @@ export class Delivery {
 
   /** Resolves when the step is queued. `onDone` is called once it is delivered or parked. */
   async add(step: Step, onDone: (copied: Copied | undefined) => Promise<void> | void): Promise<void> {
-    if (this.rule.parked.size >= parkedMax) await this.#waitForParkingSpace()
+    if (this.rule.parked.size >= parkedMax) await waitForParkingSpace(this.rule, this.direction, this.link.signal)
     await this.#queue.add(step.key, async () => onDone(await this.#deliver(step)))
   }
 
@@ -101,13 +99,5 @@ export class Delivery {
       if (step !== earlier || reason !== earlier.reason) await parked.add(this.direction, step, reason)
       return undefined
     }
-  }
-
-  async #waitForParkingSpace(): Promise<void> {
-    const { env, parked, progress } = this.rule
-    const error = `${parked.size} changes are parked, which is the limit: remove the causes that "holdfast replication status" lists`
-    progress.setFlow(this.direction, { error })
-    while (parked.size >= parkedMax) await sleep(env.clock, fullCheckMs, this.link.signal)
-    progress.setFlow(this.direction, { error: '' })
   }
 }

@@ -1,49 +1,32 @@
-/**
- * One direction of a rule. It synchronizes if it must, and then follows the source's feed.
- *
- * Invariants: the cursor passes only changes that are durable at the destination or parked. The time up to which the
- * destination is complete passes no parked change.
- */
+/** One direction of a rule between two clusters. It synchronizes if it must, and then follows the source's feed. */
 
-import { Backoff } from '../../base/backoff.ts'
-import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
+import { asStoreError, isStoreError } from '../../model/errors.ts'
 import type { Change, ChangePage } from '../../model/replication/changes.ts'
 import type { FlowDirection, FlowProgress } from '../../model/replication/jobs.ts'
 import { sideOfSequence } from '../../model/replication/sequence.ts'
-import { Scope, sleep, withSignal } from '../../sdk/call/scope.ts'
+import { Scope, withSignal } from '../../sdk/call/scope.ts'
 import type { Copied } from '../copy/types.ts'
 import { UnstampedMerges } from '../copy/unstamped.ts'
 import { openLink, type RuleContext } from '../rule/context.ts'
 import { alignVersioning } from '../rule/versioning.ts'
-import { Checkpoints } from './checkpoints.ts'
 import { reportDeliveries } from './delivery-reports.ts'
 import { Delivery } from './delivery.ts'
+import { Follower, idleMs } from './follower.ts'
 import { KeyQueue } from './key-queue.ts'
 import { stepOfChange } from './step.ts'
 import { synchronize } from './synchronize.ts'
 
-const pageChanges = 256
-/** An idle flow confirms this often that the destination is reachable and complete. */
-const idleMs = 2_000
-const reportMs = 250
-const retryBackoff = { firstMs: 2_000, maxMs: 30_000 }
-
-interface Position extends Omit<ChangePage, 'changes'> {
-  /** The highest sequence of the writes so far, or 0. */
-  readonly sequence: number
-}
-
 export class Flow {
   readonly #delivery: Delivery
   readonly #scope: Scope
-  /** The time that the cursor stands for. Parked changes do not hold it back. */
-  #passedMs = 0
+  readonly #follower: Follower
   #reported = { completeToMs: 0, atMs: -Infinity }
   #synchronized: Promise<void> | undefined
 
   private constructor(delivery: Delivery, scope: Scope) {
     this.#delivery = delivery
     this.#scope = scope
+    this.#follower = new Follower(delivery.rule, delivery.direction, delivery.link.source, scope)
   }
 
   /** Fences the calls of all earlier runs. The flows of a two-way rule share a queue, which orders both sides' steps of a key. */
@@ -97,21 +80,10 @@ export class Flow {
     return this.#delivery.rule.progress.flow(this.#delivery.direction)
   }
 
-  async #withBackgroundWork(work: () => Promise<void>): Promise<void> {
-    const loops = [this.#keepReporting(), this.#keepRetrying()]
+  #withBackgroundWork(work: () => Promise<void>): Promise<void> {
+    const loops = [this.#follower.keepReporting(() => this.#report()), this.#follower.keepRetrying(() => this.#retry())]
     if (this.#delivery.direction === 'in') loops.push(reportDeliveries(this.#delivery))
-    const background = loops.map((loop) =>
-      loop.catch((error: unknown) => this.#scope.abort(asStoreError(error, 'replicate'))),
-    )
-    try {
-      await work()
-    } catch (error) {
-      throw this.#scope.signal.aborted ? this.#scope.signal.reason : error
-    } finally {
-      this.#scope.abort(new StoreError('CANCELLED', 'the flow has ended'))
-      await Promise.allSettled([...background, this.#delivery.drain()])
-      this.#scope.close()
-    }
+    return this.#follower.run(work, loops, () => this.#delivery.drain())
   }
 
   async #catchUp(): Promise<void> {
@@ -123,35 +95,16 @@ export class Flow {
   }
 
   async #readFeed(isLast: (page: ChangePage) => boolean): Promise<void> {
-    const { link, rule } = this.#delivery
-    const checkpoints = new Checkpoints<Position>((position) => this.#advance(position))
-    const options = { prefix: rule.spec.prefix, limit: pageChanges, signal: link.signal }
-    let after = this.#saved().cursor
-    let sequence = 0
-    for (let waitMs = 0; ; waitMs = idleMs) {
-      const page = await link.source.store.changes(link.source.bucket, { ...options, after, waitMs })
-      for (const change of page.changes) {
-        if (change.kind === 'put' || change.kind === 'delete-marker') sequence = Math.max(sequence, change.sequence)
-        const step = stepOfChange(change, rule.spec)
-        if (step === undefined) continue
-        const done = checkpoints.begin()
-        await this.#delivery.add(step, async (copied) => {
-          if (rule.spec.twoWay) await this.#findConflict(change, copied)
-          done()
-        })
-      }
-      const { cursor, completeToMs, remaining } = page
-      checkpoints.mark({ cursor, completeToMs, remaining, sequence })
-      after = cursor
-      if (isLast(page)) return this.#delivery.drain()
-    }
-  }
-
-  #advance({ cursor, completeToMs, remaining, sequence }: Position): void {
-    const { rule, direction } = this.#delivery
-    this.#passedMs = completeToMs
-    if (sequence > 0) rule.progress.pass(direction, sequence)
-    rule.progress.setFlow(direction, { cursor, feedChanges: remaining.changes, feedBytes: remaining.bytes })
+    const { spec } = this.#delivery.rule
+    await this.#follower.read(isLast, (change, done) => {
+      const step = stepOfChange(change, spec)
+      if (step === undefined) return done()
+      return this.#delivery.add(step, async (copied) => {
+        if (spec.twoWay) await this.#findConflict(change, copied)
+        done()
+      })
+    })
+    await this.#delivery.drain()
   }
 
   /** Two writes are concurrent if the destination had one of its own that the source's writer had not seen. */
@@ -164,20 +117,9 @@ export class Flow {
     }
   }
 
-  async #keepReporting(): Promise<never> {
-    const { rule, link } = this.#delivery
-    for (;;) {
-      await this.#report()
-      await sleep(rule.env.clock, reportMs, link.signal)
-    }
-  }
-
   async #report(): Promise<void> {
-    const { rule, link, direction } = this.#delivery
-    const { completeToMs: savedMs } = this.#saved()
-    const completeToMs = Math.min(this.#passedMs || savedMs, ...rule.parked.all(direction).map(({ timeMs }) => timeMs))
-    if (completeToMs !== savedMs) rule.progress.setFlow(direction, { completeToMs })
-    await rule.progress.save()
+    const { rule, link } = this.#delivery
+    const completeToMs = await this.#follower.save()
     // A report is also how the flow learns of a promotion.
     const atMs = rule.env.clock.monotonicMs()
     if (completeToMs <= this.#reported.completeToMs && atMs - this.#reported.atMs < idleMs) return
@@ -185,17 +127,12 @@ export class Flow {
     this.#reported = { completeToMs, atMs }
   }
 
-  async #keepRetrying(): Promise<never> {
+  async #retry(): Promise<void> {
     const { rule, link, direction } = this.#delivery
-    const backoff = new Backoff(retryBackoff)
-    for (;;) {
-      // The source's versioning may have changed since the run began.
-      await alignVersioning(link.source, link.destination, link.signal).catch((error: unknown) => {
-        if (!isStoreError(error) || error.code !== 'PERMISSION_DENIED') throw error
-      })
-      if (rule.parked.all(direction).length === 0) backoff.reset()
-      else await this.#delivery.retryParked()
-      await sleep(rule.env.clock, backoff.next(rule.env.entropy.unit()), link.signal)
-    }
+    // The source's versioning may have changed since the run began.
+    await alignVersioning(link.source, link.destination, link.signal).catch((error: unknown) => {
+      if (!isStoreError(error) || error.code !== 'PERMISSION_DENIED') throw error
+    })
+    if (rule.parked.all(direction).length > 0) await this.#delivery.retryParked()
   }
 }

@@ -13,12 +13,13 @@ const runningMax = 128
 
 export class KeyQueue {
   readonly #queued = new Semaphore(queuedMax)
-  readonly #running = new Semaphore(runningMax)
+  readonly #running: Semaphore
   readonly #lastOfKey = new Map<string, Promise<void>>()
   readonly #onFailure: (error: unknown) => void
   #failure: { readonly error: unknown } | undefined
 
-  constructor(onFailure: (error: unknown) => void = () => undefined) {
+  constructor(onFailure: (error: unknown) => void = () => undefined, running: number = runningMax) {
+    this.#running = new Semaphore(running)
     this.#onFailure = onFailure
   }
 

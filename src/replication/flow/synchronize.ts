@@ -3,7 +3,7 @@
 import type { ReplicaVersion } from '../../model/replication/pairing.ts'
 import { timeOfSequence } from '../../model/replication/sequence.ts'
 import { compareSites } from '../copy/compare.ts'
-import type { Comparison } from '../copy/types.ts'
+import type { Comparison, Site } from '../copy/types.ts'
 import { isPending, opposite } from '../rule/rule.ts'
 import { Checkpoints } from './checkpoints.ts'
 import type { Delivery } from './delivery.ts'
@@ -77,7 +77,7 @@ function conflictFinder(delivery: Delivery): (comparison: Comparison) => Promise
 }
 
 /** The totals of the whole bucket, which overestimate the work of a rule with a prefix. */
-async function estimate({ link: { source, signal } }: Delivery): Promise<{ copyObjects: number; copyBytes: number }> {
+export async function estimate(source: Site, signal: AbortSignal): Promise<{ copyObjects: number; copyBytes: number }> {
   const bucket = (await source.store.buckets.list({ signal }).catch(noneIfDenied)).find(
     ({ name }) => name === source.bucket,
   )
@@ -91,7 +91,7 @@ export async function synchronize(delivery: Delivery): Promise<void> {
   const setCopiedTo = (key: string): void =>
     progress.setState({ copiedTo: { ...progress.state.copiedTo, [direction]: key } })
   const after = progress.state.copiedTo[direction]
-  if (after === '') progress.setFlow(direction, await estimate(delivery))
+  if (after === '') progress.setFlow(direction, await estimate(link.source, link.signal))
   let { copyObjects, copyBytes } = progress.flow(direction)
   const checkpoints = new Checkpoints<{ key: string; copyObjects: number; copyBytes: number }>(({ key, ...left }) => {
     setCopiedTo(key)

@@ -8,16 +8,21 @@ import type { RuleProgress } from './progress.ts'
 import { opposite, type RuleSpec, type Sources } from './rule.ts'
 import type { RuleTraffic } from './traffic.ts'
 
-export interface RuleContext {
+/** What every rule has, whatever its destination. */
+export interface RuleRun {
   readonly env: JobEnv
   readonly job: Job
   readonly spec: RuleSpec
-  readonly generation: number
-  readonly sources: Sources
   readonly progress: RuleProgress
   readonly parked: ParkedSteps
   readonly traffic: RuleTraffic
   readonly signal: AbortSignal
+}
+
+/** For a rule between two clusters. */
+export interface RuleContext extends RuleRun {
+  readonly generation: number
+  readonly sources: Sources
 }
 
 export async function openLink(rule: RuleContext, direction: FlowDirection, stranded: boolean): Promise<Link> {

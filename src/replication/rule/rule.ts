@@ -1,6 +1,7 @@
 /** The settings and the state of a replication rule, as its job stores them. */
 
 import type { FlowDirection, FlowProgress, Job, JobName } from '../../model/replication/jobs.ts'
+import type { S3Endpoint } from '../../model/replication/s3-address.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import type { Site } from '../copy/types.ts'
 import type { Remote } from '../jobs/types.ts'
@@ -11,6 +12,22 @@ export interface Requests {
   /** Continues a rule that is held. */
   readonly force: number
   readonly repair: number
+}
+
+export interface S3Destination extends S3Endpoint {
+  readonly bucket: string
+  /** It is put before every key. Empty, or it ends with a slash. */
+  readonly prefix: string
+  /** An encrypted object may be copied to a store that does not encrypt it. */
+  readonly allowsUnencrypted: boolean
+  readonly copiesTags: boolean
+}
+
+/** The keys that must be checked again, because a write to an S3 destination may arrive late (offsite/rechecks.ts). */
+export interface Rechecks {
+  /** The cursor before the oldest doubtful write that `waiting` does not cover. */
+  readonly open?: string | undefined
+  readonly waiting?: { readonly cursor: string; readonly dueMs: number } | undefined
 }
 
 export interface RuleSpec {
@@ -26,6 +43,8 @@ export interface RuleSpec {
   readonly requests: Requests
   /** The latest repair request also removes what only the destination has. */
   readonly repairDeletes: boolean
+  /** Present if the destination is an S3 store instead of a cluster. */
+  readonly s3?: S3Destination | undefined
 }
 
 /** Counted since the rule was added. A run that fails loses what it counted after its last save. */
@@ -61,9 +80,15 @@ export interface RuleState {
   /** The highest sequence that each direction has passed. A later write has a higher one, even if time was set back. */
   readonly passed?: Readonly<Partial<Record<FlowDirection, number>>> | undefined
   readonly traffic?: TrafficTotals | undefined
+  readonly rechecks?: Rechecks | undefined
 }
 
 export const noRequests: Requests = { failover: 0, force: 0, repair: 0 }
+
+export function newState(isMirror: boolean, destinationCursor: string): RuleState {
+  const idle = { failovers: 0, answered: noRequests, failoverError: '', drained: false, held: '' }
+  return { direction: 'out', ...idle, isMirror, destinationCursor, copiedTo: { out: '', in: '' } }
+}
 
 /** A bucket has at most one rule, so the rule has the bucket's name. */
 export function ruleName(bucket: string): JobName {

@@ -3,22 +3,19 @@
 import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
 import type { FlowDirection } from '../../model/replication/jobs.ts'
 import type { Pairing } from '../../model/replication/pairing.ts'
-import { Scope, sleep } from '../../sdk/call/scope.ts'
+import { Scope } from '../../sdk/call/scope.ts'
 import { Flow } from '../flow/flow.ts'
 import { KeyQueue } from '../flow/key-queue.ts'
 import { ParkedSteps } from '../flow/parked.ts'
 import type { JobRunner, OpenLocal, OpenRemote } from '../jobs/types.ts'
 import { type RuleContext, setRole } from './context.ts'
-import { checkCursors } from './cursors.ts'
+import { checkCursors, clusterEnds, hold } from './cursors.ts'
 import { abandonFailover, failOver } from './failover.ts'
 import { RuleProgress } from './progress.ts'
 import { adoptPromotion, type Pairings, promotedDirection } from './reverse.ts'
 import { isPending, opposite, remoteOf, sourcesOf, specOf, stateOf } from './rule.ts'
 import { RuleTraffic } from './traffic.ts'
 import { alignVersioning } from './versioning.ts'
-
-/** A held rule looks this often for a promotion of the copy. */
-const heldCheckMs = 3_000
 
 async function pairingOf({ job, spec, sources, signal }: RuleContext, direction: FlowDirection): Promise<Pairing> {
   const { store, bucket } = sources[direction]
@@ -29,18 +26,6 @@ async function pairingOf({ job, spec, sources, signal }: RuleContext, direction:
     'CONDITION_FAILED',
     `${name} is no longer paired for this rule: remove the rule and add it again`,
   )
-}
-
-async function hold(rule: RuleContext): Promise<void> {
-  const { env, job, spec, progress, signal } = rule
-  const advice = `"holdfast replication resume ${job.bucket} --force" continues without deleting anything`
-  const error = `${progress.state.held}: ${advice}`
-  if (isPending(spec, progress.state, 'failover')) throw new StoreError('CONDITION_FAILED', error)
-  for (const { direction } of progress.flows) progress.setFlow(direction, { phase: 'held', error })
-  // The operator who asked for a repair did not know why the rule is held.
-  progress.answer(spec, 'repair')
-  await progress.save()
-  await sleep(env.clock, heldCheckMs, signal)
 }
 
 /** Undoes what an abandoned failover or a restore left behind. */
@@ -81,7 +66,7 @@ async function runPhase(rule: RuleContext): Promise<void> {
   const pairings = { out, in: inward }
   const promoted = spec.twoWay ? undefined : promotedDirection(rule, pairings)
   if (promoted !== undefined) return adoptPromotion(rule, pairings, promoted)
-  await checkCursors(rule)
+  await checkCursors(rule, clusterEnds(rule))
   const { direction, held, drained } = progress.state
   if (held !== '') {
     progress.setState({ drained: false })

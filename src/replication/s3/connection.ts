@@ -32,6 +32,8 @@ export interface S3Options extends S3Endpoint {
   readonly stallMs?: number | undefined
   /** Is told each error after which a request waits and is sent again. */
   readonly onRetry?: ((error: StoreError) => void) | undefined
+  /** Is told the error of a request that keeps failing, and undefined when no such request is left. */
+  readonly onTrouble?: ((error: StoreError | undefined) => void) | undefined
 }
 
 export interface CallOptions {
@@ -50,6 +52,8 @@ const retryAfterMsMax = 30_000
 const skewMsMax = 60_000
 /** One for the region and one for the time, and one to spare. */
 const correctionsMax = 3
+/** Fewer failures than this are usual under load. */
+const troubleAttempts = 4
 const regionsMax = 10_000
 
 export async function readBody({ body }: HttpResponse): Promise<Uint8Array> {
@@ -73,6 +77,8 @@ export class S3Connection {
   readonly #regions = new Map<string, string>()
   /** The store's time minus this machine's. */
   #skewMs = 0
+  #server = ''
+  #troubled = 0
 
   constructor(env: S3Env, options: S3Options) {
     this.env = env
@@ -82,11 +88,18 @@ export class S3Connection {
     this.#firstRegion = firstRegion(options)
   }
 
+  /** The name that the store gave itself in its latest response. */
+  get server(): string {
+    return this.#server
+  }
+
   /** `read` gets a successful response, and must read or discard its body. Its errors are retried like the request's. */
   async send<T>(call: S3Call, options: CallOptions, read: (response: HttpResponse) => Promise<T> | T): Promise<T> {
-    const { attempts = defaults.attempts, onRetry } = this.#options
+    const { attempts = defaults.attempts, onRetry, onTrouble } = this.#options
     const { signal, onUncertain } = options
     let backoff: Backoff | undefined
+    let isTroubled = false
+    try {
     for (let attempt = 1; ; attempt++) {
       try {
         return await read(await this.#request(call, signal))
@@ -98,11 +111,19 @@ export class S3Connection {
         const isTransient = error.code === 'OVERLOADED' || error.code === 'UNAVAILABLE' || error.code === 'TIMEOUT'
         if (!isTransient || attempt >= attempts || (isUncertain && onUncertain === undefined)) throw error
         onRetry?.(error)
+        if (attempt === troubleAttempts) {
+ isTroubled = true
+ this.#troubled++
+ onTrouble?.(error)
+}
         backoff ??= new Backoff(retryBackoff)
         const askedMs = Math.min(error.details.retryAfterMs ?? 0, retryAfterMsMax)
         await sleep(this.env.clock, Math.max(askedMs, backoff.next(this.env.entropy.unit())), signal)
       }
     }
+    } finally {
+ if (isTroubled && --this.#troubled === 0) onTrouble?.(undefined)
+}
   }
 
   /** For a call that is answered with XML. */
@@ -139,6 +160,7 @@ export class S3Connection {
       const skewMs = this.#skewMs
       const response = await this.#http.send(this.#signer.sign(call, region, this.env.clock.wallMs() + skewMs), signal)
       const { status, headers } = response
+      this.#server = headers['server'] ?? this.#server
       if (status >= 200 && status < 300) {
         if (!this.#regions.has(bucket)) this.#setRegion(bucket, region)
         return response

@@ -82,15 +82,15 @@ export class S3Writer {
     return { bucket, key, uploadId }
   }
 
-  /** Parts count from 1. Returns the part's ETag. */
+  /** Parts count from 1. */
   async putPart(
     { bucket, key, uploadId }: Upload,
     partNumber: number,
     body: Body,
     options: CallOptions,
-  ): Promise<string> {
+  ): Promise<Written> {
     const call = this.#withBody({ method: 'PUT', bucket, key, query: { uploadId, partNumber } }, body)
-    return (await this.#connection.send(call, repeatable(options), writtenOf)).etag
+    return await this.#connection.send(call, repeatable(options), writtenOf)
   }
 
   completeUpload({ bucket, key, uploadId }: Upload, etags: readonly string[], options: CallOptions): Promise<Written> {

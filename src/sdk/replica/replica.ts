@@ -10,7 +10,7 @@ import { listMs, type ObjectDeps } from '../objects.ts'
 import { runCall } from './calls.ts'
 import { checkVersionName, pairingOf, replicaVersionOf } from './entries.ts'
 import { Imports } from './imports.ts'
-import { openSource } from './source.ts'
+import { openCurrent, openSource } from './source.ts'
 
 type Change = holdfast.v1.ChangePairingRequest.$Properties
 
@@ -75,6 +75,8 @@ export function createReplica(deps: ObjectDeps): Replica {
     },
     version: (bucket, name, options = {}) =>
       runCall(deps, options, 'head', { bucket, key: name?.key }, (call) => find(bucket, name, call)),
+    current: (bucket, key, options = {}) =>
+      runCall(deps, options, 'get', { bucket, key }, (call) => openCurrent(deps, bucket, key, options, call)),
     read: (bucket, name, options = {}) =>
       runCall(deps, options, 'get', { bucket, key: name?.key }, (call) =>
         openSource(deps, { bucket, name, options, find: () => find(bucket, name, call) }, call),

@@ -6,6 +6,7 @@
 import { emptyBytes } from '../../base/bytes.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
+import { nullVersionId } from '../../model/objects/attributes.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { ReplicaVersion, SourceObject, SourceVersion, VersionName } from '../api/replication/replica-types.ts'
 import type { CallLimits, StoredVersion } from '../api/types.ts'
@@ -46,7 +47,22 @@ export async function openSource(deps: ObjectDeps, wanted: Wanted, call: Call): 
   }
 }
 
-function sourceOf(deps: ObjectDeps, wanted: Wanted, reply: holdfast.v1.OpenObjectReply, call: Call): SourceVersion {
+/** Undefined if the key has no current object. */
+export async function openCurrent(deps: ObjectDeps, bucket: string, key: string, options: CallLimits, call: Call): Promise<SourceObject | undefined> {
+  checkVersionName(bucket, { key, versionId: nullVersionId })
+  try {
+    const request = { bucket, key, withChunks: true, canDecrypt: true, forCopy: true }
+    const reply = await deps.upload.meta.call('openObject', request, call)
+    const name = { key, versionId: reply.object?.versionId || nullVersionId }
+    return sourceOf(deps, { bucket, name, options }, reply, call).object
+  } catch (error) {
+    const reason = isStoreError(error) && error.code === 'NOT_FOUND' ? error.details.reason : undefined
+    if (reason === 'no-key' || reason === 'delete-marker') return undefined
+    throw error
+  }
+}
+
+function sourceOf(deps: ObjectDeps, wanted: Omit<Wanted, 'find'>, reply: holdfast.v1.OpenObjectReply, call: Call): SourceVersion {
   const { bucket, name, options } = wanted
   const { env, meta } = deps.upload
   const { key, versionId } = name

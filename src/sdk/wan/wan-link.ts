@@ -36,9 +36,14 @@ export class WanLink {
     }
   }
 
+  /** Counts one message of another protocol. */
+  record(direction: WireDirection, bytes: number): void {
+    this[direction].record(bytes + packetBytes)
+    this.#onBytes(direction, bytes)
+  }
+
   #count(direction: WireDirection, message: Uint8Array): Uint8Array {
-    this[direction].record(message.length + framingBytes + packetBytes)
-    this.#onBytes(direction, message.length + framingBytes)
+    this.record(direction, message.length + framingBytes)
     return message
   }
 

@@ -94,7 +94,7 @@ function answerForUpload({ crypto }: MemoryEnv, bucket: MemoryBucket, request: M
   if (upload?.key !== key) return errorAnswer(404, 'NoSuchUpload')
   if (method === 'PUT') {
     upload.parts.set(Number(query.get('partNumber')), body)
-    return { status: 200, headers: { etag: `"${toHex(md5Of(crypto, body))}"` } }
+    return { status: 200, headers: { ...upload.fields.headers, etag: `"${toHex(md5Of(crypto, body))}"` } }
   }
   if (method === 'DELETE') {
     bucket.uploads.delete(id)

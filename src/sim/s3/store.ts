@@ -47,6 +47,8 @@ export class MemoryS3 {
   pageSize = 1000
   /** How far the store's clock is ahead. */
   skewMs = 0
+  /** False: it ignores a request to encrypt. */
+  encrypts = true
   /** Sees every request, and chooses its fault. */
   intercept: (request: MemoryRequest) => Fault | undefined = () => undefined
   readonly buckets: Map<string, MemoryBucket> = new Map()
@@ -117,6 +119,7 @@ export class MemoryS3 {
     const bucket = this.buckets.get(request.bucket)
     if (bucket === undefined) return errorAnswer(404, 'NoSuchBucket')
     if (request.key === '') return answerBucketCall(bucket, request, this.pageSize)
-    return answerObjectCall(this.#env, bucket, request)
+    const { 'x-amz-server-side-encryption': _ignored, ...others } = request.headers
+    return answerObjectCall(this.#env, bucket, this.encrypts ? request : { ...request, headers: others })
   }
 }

@@ -8,7 +8,7 @@ import type { AuditEntry, NodeSecurity } from '../../../src/ports/security/node-
 import type { NewJob } from '../../../src/sdk/api/replication/job-types.ts'
 import type { Store } from '../../../src/sdk/api/types.ts'
 import { createClient } from '../../../src/sdk/client.ts'
-import type { SimContext } from '../../../src/sim/cluster/context.ts'
+import { killProcess, type SimContext } from '../../../src/sim/cluster/context.ts'
 import { MetaHost } from '../../../src/sim/cluster/meta-host.ts'
 import { type SimProcess, simClock, World } from '../../../src/sim/world/clock.ts'
 import { SimNet } from '../../../src/sim/world/net.ts'
@@ -103,6 +103,12 @@ export class Site {
 
   envOf(id: string): Env {
     return this.#env(living(id))
+  }
+
+  /** A client process that can crash. */
+  process(id: string): { readonly env: Env; readonly kill: () => void } {
+    const host = living(id)
+    return { env: this.#env(host), kill: () => killProcess(host, this.#net) }
   }
 
   client(id: string): Store {

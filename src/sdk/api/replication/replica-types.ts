@@ -142,6 +142,8 @@ export interface Replica {
   reportDelivered(bucket: string, options: DeliveryReport & Omit<SessionOptions, 'stranded'>): Promise<void>
   /** Fences all earlier sessions. A one-way primary refuses with the reason `promoted`, unless `stranded` is set. */
   open(bucket: string, options: SessionOptions): Promise<ImportSession>
+  /** Like `read`, for the key's current object. Undefined if it has none. */
+  current(bucket: string, key: string, options?: CallLimits): Promise<SourceObject | undefined>
   /** Undefined if the bucket has no such version or marker. */
   version(bucket: string, name: VersionName, options?: CallLimits): Promise<ReplicaVersion | undefined>
   /**

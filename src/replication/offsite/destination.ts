@@ -1,0 +1,126 @@
+/** The bucket of an S3 store to which a rule copies. Its methods take the keys of the source. */
+
+import { toHex, utf8 } from '../../base/bytes.ts'
+import type { ObjectHead } from '../../core/s3/client/object-head.ts'
+import type { Credentials } from '../../model/access/security.ts'
+import { isStoreError, StoreError } from '../../model/errors.ts'
+import { Scope } from '../../sdk/call/scope.ts'
+import type { S3Destination } from '../rule/rule.ts'
+import { type CallOptions, S3Connection, type S3Env, type S3Options } from '../s3/connection.ts'
+import { S3Reader } from '../s3/reader.ts'
+import { S3Writer, type Upload } from '../s3/writer.ts'
+
+/** Below the time that an aborted run has to end. */
+const abandonMs = 2_000
+/** An operator may change the store's encryption. */
+const probeAgeMs = 20_000
+
+/** `default`: the store encrypts without being asked. */
+export type Encryption = 'default' | 'on-request' | 'none'
+
+export function secretOf(credentials: Credentials): string {
+  return JSON.stringify({ s3: credentials })
+}
+
+export function credentialsOf(secret: string | undefined): Credentials {
+  const credentials = (JSON.parse(secret ?? '{}') as { s3?: Credentials }).s3
+  if (credentials !== undefined) return credentials
+  throw new StoreError('CONDITION_FAILED', 'the rule has no S3 key: give it one with "holdfast replication add --replace"')
+}
+
+export class Destination {
+  readonly spec: S3Destination
+  readonly reader: S3Reader
+  readonly writer: S3Writer
+  readonly #connection: S3Connection
+  /** The prefix of the rule, within which a key with narrow rights may list and write. */
+  readonly within: string
+  #checking: Promise<void> | undefined
+  #probe: { readonly atMs: number; readonly result: Promise<Encryption> } | undefined
+
+  constructor(env: S3Env, spec: S3Destination, within: string, options: Pick<S3Options, 'credentials' | 'attempts' | 'onTrouble'>) {
+    this.spec = spec
+    this.within = within
+    this.#connection = new S3Connection(env, { ...spec, ...options })
+    this.reader = new S3Reader(this.#connection)
+    this.writer = new S3Writer(this.#connection)
+  }
+
+  /** MinIO stores both `a` and `a/b`, but then leaves `a/b` out of its listings. Valid after the first request. */
+  get hidesNestedKeys(): boolean {
+    return this.#connection.server.startsWith('MinIO')
+  }
+
+  head(key: string, options: CallOptions): Promise<ObjectHead | undefined> {
+    return this.reader.head(this.spec.bucket, { key: this.spec.prefix + key }, options)
+  }
+
+  /** In no certain order. */
+  async *keys(options: CallOptions & { readonly pageSize?: number }, within: string = this.within): AsyncGenerator<string, void> {
+    const { bucket, prefix } = this.spec
+    for await (const page of this.reader.objects(bucket, { ...options, prefix: prefix + within, allowsUnsorted: true })) {
+      // A console creates an empty object for a folder.
+      for (const { key } of page) if (key !== prefix) yield key.slice(prefix.length)
+    }
+  }
+
+  async firstKey({ signal }: CallOptions, within?: string): Promise<string | undefined> {
+    for await (const key of this.keys({ signal, pageSize: 2 }, within)) return key
+    return undefined
+  }
+
+  /** Throws if the store, the bucket or the access key is at fault. Concurrent callers share one request. */
+  check({ signal }: CallOptions): Promise<void> {
+    const { bucket, prefix } = this.spec
+    const list = async (): Promise<void> => {
+      await this.reader.objects(bucket, { signal, prefix: prefix + this.within, pageSize: 1, allowsUnsorted: true }).next()
+    }
+    this.#checking ??= list().finally(() => (this.#checking = undefined))
+    return this.#checking
+  }
+
+  /** Some stores ignore the request to encrypt, so it is tried before any secret is sent. */
+  encryption(options: CallOptions): Promise<Encryption> {
+    const atMs = this.#connection.env.clock.monotonicMs()
+    if (this.#probe === undefined || atMs - this.#probe.atMs > probeAgeMs) {
+      this.#probe = { atMs, result: this.#findEncryption(options) }
+    }
+    return this.#probe.result
+  }
+
+  /** Begins an upload and abandons it, which leaves no object. Returns whether its part was encrypted. */
+  async tryUpload(encrypts: boolean, options: CallOptions, meanwhile?: (name: string) => Promise<void>): Promise<boolean> {
+    const { bucket, prefix } = this.spec
+    const name = `holdfast-probe-${toHex(this.#connection.env.entropy.bytes(8))}`
+    const object = { contentType: '', metadata: {}, encrypts }
+    const upload = await this.writer.beginUpload(bucket, prefix + this.within + name, object, options)
+    try {
+      await meanwhile?.(upload.key)
+      return (await this.writer.putPart(upload, 1, [utf8(name)], options)).encryption !== undefined
+    } finally {
+      await this.abandon(upload)
+    }
+  }
+
+  /** Also works after the caller's signal has aborted. If it fails, the store's lifecycle rules must remove the parts. */
+  async abandon(upload: Upload): Promise<void> {
+    const scope = new Scope(this.#connection.env.clock, { timeoutMs: abandonMs }, 'abort the upload')
+    await this.writer.abortUpload(upload, { signal: scope.signal }).catch(() => undefined)
+    scope.close()
+  }
+
+  close(): void {
+    this.#connection.close()
+  }
+
+  async #findEncryption(options: CallOptions): Promise<Encryption> {
+    const isEncrypted = (encrypts: boolean): Promise<boolean> =>
+      this.tryUpload(encrypts, options).catch((error: unknown) => {
+        // A bucket's policy may refuse every write that does not ask for encryption.
+        if (isStoreError(error) && error.code === (encrypts ? 'INVALID_ARGUMENT' : 'PERMISSION_DENIED')) return false
+        throw error
+      })
+    if (await isEncrypted(false)) return 'default'
+    return (await isEncrypted(true)) ? 'on-request' : 'none'
+  }
+}

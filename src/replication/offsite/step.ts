@@ -1,0 +1,123 @@
+/** A step makes one key of an S3 store match the source's current object. Repeating a step has no effect. */
+
+import type { ObjectHead } from '../../core/s3/client/object-head.ts'
+import { withOrigin } from '../../core/s3/client/origin.ts'
+import { StoreError } from '../../model/errors.ts'
+import { nullVersionId } from '../../model/objects/attributes.ts'
+import type { Change } from '../../model/replication/changes.ts'
+import type { SourceObject } from '../../sdk/api/replication/replica-types.ts'
+import type { Step } from '../flow/step.ts'
+import type { CallOptions } from '../s3/connection.ts'
+import { carriedOrigin, countOf, hasSameTags, isCopyOf, originOf } from './compare.ts'
+import type { Destination } from './destination.ts'
+import { NestedKeys } from './nested-keys.ts'
+import { Sender } from './sender.ts'
+
+/**
+ * What a step may do. With the action `remove`, it also deletes a copy whose object is gone. With `replace: 'older'`, it
+ * leaves a copy alone unless it is older than the object or is that of `versionId`. Only `always` touches an object that no
+ * rule wrote.
+ */
+export type KeyStep = Pick<Step, 'key' | 'versionId' | 'action' | 'replace' | 'bytes' | 'timeMs'>
+
+const repair = '"holdfast replication verify --repair" replaces it'
+
+/** `isMirror`: the destination has nothing that the source has lost. */
+export function stepOfChange(change: Change, deletes: boolean, isMirror: boolean): KeyStep {
+  const { key, kind, versionId = nullVersionId, timeMs } = change
+  const removes = deletes && (kind === 'delete' || kind === 'delete-marker')
+  // The expiry or the tags of an old version do not justify destroying a newer copy.
+  const isOfOneVersion = kind === 'update' || (kind === 'delete' && change.versionId !== undefined)
+  return {
+    key,
+    versionId,
+    action: removes ? 'remove' : kind === 'update' ? 'update' : 'copy',
+    replace: isOfOneVersion && !isMirror ? 'older' : undefined,
+    bytes: kind === 'put' ? change.size : 0,
+    timeMs,
+  }
+}
+
+/** A step that also does the work of an earlier one. */
+export function merged(step: KeyStep, earlier: KeyStep): KeyStep {
+  const both = [step, earlier]
+  const action = (['remove', 'update'] as const).find((one) => both.some((each) => each.action === one)) ?? 'copy'
+  const isCareful = both.every(({ replace }) => replace === 'older')
+  const replace = both.some((each) => each.replace === 'always') ? 'always' : isCareful ? 'older' : undefined
+  return { ...step, action, replace, timeMs: Math.min(step.timeMs, earlier.timeMs) }
+}
+
+/** Why the step must leave the copy as it is, if it must. */
+function obstacle({ replace, versionId }: KeyStep, head: ObjectHead, modifiedMs: number): string | undefined {
+  const origin = carriedOrigin(head)
+  if (replace === 'always') return undefined
+  if (origin === undefined) return 'the destination has an object of its own under this key'
+  const isNamed = origin.versionId === versionId && versionId !== nullVersionId
+  return replace === 'older' && !isNamed && origin.modifiedMs > modifiedMs ? 'the copy is newer than the object' : undefined
+}
+
+export class StepRunner {
+  readonly #destination: Destination
+  readonly #sender: Sender
+  readonly #nested: NestedKeys
+  /** A store without tags may accept them in a put and drop them. */
+  #keepsTags = false
+
+  constructor(destination: Destination, onContent: (bytes: number) => void) {
+    this.#destination = destination
+    this.#sender = new Sender(destination, onContent)
+    this.#nested = new NestedKeys(destination)
+  }
+
+  /** `object` is the key's current object, read after the step's change. */
+  async run(step: KeyStep, object: SourceObject | undefined, options: CallOptions): Promise<void> {
+    const { key, action } = step
+    const { writer, spec } = this.#destination
+    if (object === undefined && action !== 'remove') return
+    const head = await this.#destination.head(key, options)
+    if (object === undefined) {
+      if (head !== undefined && obstacle(step, head, 0) === undefined) await writer.delete(spec.bucket, spec.prefix + key, options)
+      return
+    }
+    if (head === undefined) return this.#nested.guard(key, options, () => this.#copy(object, options))
+    const { version, tags } = object.attributes
+    if (isCopyOf(version, head, this.#destination)) {
+      // Not every store counts the tags in its answer to a HEAD.
+      if (action === 'update' || countOf(tags) > 0 || head.tagCount) await this.#alignTags(object, options)
+      return
+    }
+    const reason = obstacle(step, head, version.modifiedMs)
+    if (reason !== undefined) throw new StoreError('CONFLICT', `${reason}: ${repair}`)
+    await this.#copy(object, options)
+  }
+
+  async #copy(object: SourceObject, options: CallOptions): Promise<void> {
+    const { allowsUnencrypted, copiesTags } = this.#destination.spec
+    const { version, contentType, metadata, headers, tags } = object.attributes
+    const content = object.content()
+    const encryption = version.isEncrypted ? await this.#destination.encryption(options) : undefined
+    const advice = 'enable encryption there, or give the rule --allow-unencrypted'
+    if (encryption === 'none' && !allowsUnencrypted) {
+      throw new StoreError('CONDITION_FAILED', `the object is encrypted, and the store does not encrypt: ${advice}`)
+    }
+    const copy = {
+      contentType,
+      headers,
+      metadata: withOrigin(metadata, originOf(version)),
+      tags: copiesTags ? tags : undefined,
+      encrypts: encryption === 'on-request',
+    }
+    const written = await this.#sender.send(version.key, copy, content, options)
+    if (version.isEncrypted && !allowsUnencrypted && written.encryption === undefined) {
+      throw new StoreError('CONDITION_FAILED', `the store has stopped encrypting, and has this copy in plain text: ${advice}`)
+    }
+    if (countOf(copy.tags) > 0 && !this.#keepsTags) await this.#alignTags(object, options)
+  }
+
+  async #alignTags({ attributes }: SourceObject, options: CallOptions): Promise<void> {
+    const { writer, spec } = this.#destination
+    if (!spec.copiesTags) return
+    if (await hasSameTags(attributes, this.#destination, options)) this.#keepsTags ||= countOf(attributes.tags) > 0
+    else await writer.setTags(spec.bucket, spec.prefix + attributes.version.key, attributes.tags, options)
+  }
+}

@@ -50,7 +50,11 @@ for (const [program, start] of Object.entries(peers)) {
       const [reader, writer] = connect()
       const keys = ['k/a b+c', 'k/a.b', 'k/a/b', 'k/%41&?#', 'k/ü\u{1f600}', 'k/ü\uffee'].sort(compareKeys)
       // Garage signs repeated spaces differently from AWS.
-      const object = { ...plain, metadata: { note: program === 'garage' ? 'one space' : 'two  spaces' }, headers: { 'content-encoding': 'gzip' } }
+      const object = {
+        ...plain,
+        metadata: { note: program === 'garage' ? 'one space' : 'two  spaces' },
+        headers: { 'content-encoding': 'gzip' },
+      }
       for (const key of keys) await writer.put('data', key, object, [Buffer.from(key)], options)
       const listing = { ...options, prefix: 'k/', pageSize: 2 }
       const versions = (await collected(reader.versions('data', listing))).flat()
@@ -70,7 +74,11 @@ for (const [program, start] of Object.entries(peers)) {
       const parts = [randomBytes(5 * 2 ** 20), randomBytes(100)]
       const upload = await writer.beginUpload('data', 'big', plain, options)
       const written = await Promise.all(parts.map((part, at) => writer.putPart(upload, at + 1, [part], options)))
-      const { etag } = await writer.completeUpload(upload, written.map((part) => part.etag), options)
+      const { etag } = await writer.completeUpload(
+        upload,
+        written.map((part) => part.etag),
+        options,
+      )
       expect(etag).to.match(/-2$/)
       const part = await reader.get('data', { key: 'big' }, { ...options, partNumber: 2 })
       part.discard()

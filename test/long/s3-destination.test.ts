@@ -1,6 +1,6 @@
 /** Rules from a real cluster to real S3 stores. The AWS SDK judges what arrives. */
 
-import { createHash, randomBytes } from 'node:crypto'
+import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import {
   CreateBucketCommand,
@@ -34,7 +34,8 @@ async function digestsAt({ client }: Peer, Bucket: string, Prefix = ''): Promise
 
 async function digestsOf({ store }: TestSite, bucket: string): Promise<Record<string, string>> {
   const digests: Record<string, string> = {}
-  for (const { key } of (await store.listPage(bucket)).entries) digests[key] = sha256(await (await store.get(bucket, key)).bytes())
+  for (const { key } of (await store.listPage(bucket)).entries)
+    digests[key] = sha256(await (await store.get(bucket, key)).bytes())
   return digests
 }
 
@@ -49,16 +50,22 @@ describe('a rule to an S3 store', function () {
     await peer.client.send(new CreateBucketCommand({ Bucket: bucket }))
   }
   const add = (peer: Peer, path: string, ...flags: string[]): Promise<Ended> =>
-    a.run(['replication', 'add', path.split('/')[0]!, '--to', `${peer.origin}/${path}`, ...flags], { env: peer.environment })
+    a.run(['replication', 'add', path.split('/')[0]!, '--to', `${peer.origin}/${path}`, ...flags], {
+      env: peer.environment,
+    })
   const added = async (...args: Parameters<typeof add>): Promise<void> => {
     const { code, stderr } = await add(...args)
     expect(code, stderr).to.equal(0)
   }
   const untilIdle = (bucket: string, parked = 0): Promise<unknown> =>
-    until(`${bucket} is copied`, async () => {
-      const lag = await lagOf(a, bucket)
-      return expect(lag, JSON.stringify(lag)).to.include({ state: 'following', lagObjects: parked, parked })
-    }, 45_000)
+    until(
+      `${bucket} is copied`,
+      async () => {
+        const lag = await lagOf(a, bucket)
+        return expect(lag, JSON.stringify(lag)).to.include({ state: 'following', lagObjects: parked, parked })
+      },
+      45_000,
+    )
   const parkedOf = async (bucket: string): Promise<string> => {
     const { parkedChanges } = await a.json<{ parkedChanges: JobNote[] }>(['replication', 'status', bucket])
     return parkedChanges.map(({ key, reason }) => `${key}: ${reason}`).join('\n')
@@ -93,9 +100,14 @@ describe('a rule to an S3 store', function () {
     it('converges after kills of the replicator and of the store', async () => {
       await create(minio, 'kills')
       await a.store.put('kills', 'large', randomBytes(40 * mib + 1))
-      await Promise.all(Array.from({ length: 60 }, (_, at) => a.store.put('kills', `small/${at}`, randomBytes(at * 100))))
+      await Promise.all(
+        Array.from({ length: 60 }, (_, at) => a.store.put('kills', `small/${at}`, randomBytes(at * 100))),
+      )
       await added(minio, 'kills/site', '--deletes', '--rate', '16MiB')
-      await until('the copy has begun', async () => (await a.json<RuleView>(['replication', 'status', 'kills'])).traffic.sentBytes > 0)
+      await until(
+        'the copy has begun',
+        async () => (await a.json<RuleView>(['replication', 'status', 'kills'])).traffic.sentBytes > 0,
+      )
       await kill(replicator)
       expect(await digestsAt(minio, 'kills', 'site/')).not.to.have.property('large')
       await a.store.put('kills', 'small/1', 'changed')
@@ -111,7 +123,8 @@ describe('a rule to an S3 store', function () {
 
     it('parks the keys that MinIO cannot hold, and finds and repairs a damaged copy', async () => {
       await create(minio, 'odd')
-      for (const key of ['a', 'fine', 'x/y']) await a.store.put('odd', key, key, { s3Etag: createHash('md5').update(key).digest('hex') })
+      for (const key of ['a', 'fine', 'x/y'])
+        await a.store.put('odd', key, key, { md5: true })
       await added(minio, 'odd')
       await untilIdle('odd')
       for (const key of ['a/b', 'x', 'n'.repeat(300)]) await a.store.put('odd', key, key)
@@ -133,7 +146,11 @@ describe('a rule to an S3 store', function () {
 
     it('is restored into an empty cluster with its times, ids, ETags, tags and encryption', async () => {
       await create(minio, 'trip')
-      const described = { contentType: 'text/x', metadata: { note: 'grüße  x' }, headers: { 'content-encoding': 'gzip' } }
+      const described = {
+        contentType: 'text/x',
+        metadata: { note: 'grüße  x' },
+        headers: { 'content-encoding': 'gzip' },
+      }
       await a.store.put('trip', 'a b+ü', 'one', { ...described, tags: { kind: 'first' } })
       await a.store.put('trip', 'empty', '')
       await a.store.put('trip', 'secret', randomBytes(9 * mib), { encryption: 'cluster' })
@@ -146,7 +163,9 @@ describe('a rule to an S3 store', function () {
       expect(secret.ServerSideEncryption).to.equal('AES256')
       const { b } = sites
       b.startReplicator()
-      await b.ok(['migrate', 'start', 'trip', '--from', `${minio.origin}/trip/site`, '--wait'], { env: minio.environment })
+      await b.ok(['migrate', 'start', 'trip', '--from', `${minio.origin}/trip/site`, '--wait'], {
+        env: minio.environment,
+      })
       await b.ok(['migrate', 'finish', 'trip'])
       expect(await contentsOf(b, 'trip')).to.deep.equal(await contentsOf(a, 'trip'))
       expect(await b.store.head('trip', 'a b+ü')).to.deep.include(described)

@@ -43,14 +43,13 @@ export async function chooseRoutes(
   flags: SourceFlags,
 ): Promise<Route[]> {
   const url = parseS3Url(flags.from ?? '')
-  if (url.prefix !== '') usage('--from names a prefix, and a migration takes whole buckets: end it with the bucket')
   if (flags.all === true && (bucket ?? url.bucket) !== '')
     usage('--all takes every bucket: name none, also not in --from')
   if (flags.all !== true && url.bucket === '') usage('--from names no bucket: write URL/BUCKET, or add --all')
   if (bucket !== undefined) checkBucketName(bucket)
   const { credentials, region } = readAwsKey(flags.awsProfile, environmentOf(run.surroundings))
   const ca = flags.remoteCa === undefined ? undefined : pemText(flags.remoteCa)
-  const source = { origin: url.origin, bucket: url.bucket, region, ca }
+  const source = { origin: url.origin, bucket: url.bucket, prefix: url.prefix || undefined, region, ca }
   if (flags.all !== true) return [{ source, credentials, bucket: bucket ?? url.bucket }]
   const names = await sourceBuckets(operator, { source, credentials })
   if (names.length === 0)

@@ -78,10 +78,19 @@ export async function add(run: Run, bucket: string, flags: AddFlags): Promise<vo
     await (await import('./offsite.ts')).addOffsite(run, bucket, settings, flags)
     const added = await ruleView(run, bucket)
     const what = `current objects are copied, ${settings.deletes ? 'and so are deletes' : 'and deletes are not (see --deletes)'}`
-    return run.result(added, flags.replace === true ? `changed the rule of ${bucket}` : `added ${showRoute(added)}; ${what}\n${progress}`)
+    return run.result(
+      added,
+      flags.replace === true ? `changed the rule of ${bucket}` : `added ${showRoute(added)}; ${what}\n${progress}`,
+    )
   }
-  if ((flags.awsProfile ?? flags.addressing ?? flags.allowExisting ?? flags.allowUnencrypted) !== undefined || !flags.tags) {
-    throw new StoreError('USAGE', 'an option for S3 stores is given, but --to names a cluster: write https://HOST/BUCKET')
+  if (
+    (flags.awsProfile ?? flags.addressing ?? flags.allowExisting ?? flags.allowUnencrypted) !== undefined ||
+    !flags.tags
+  ) {
+    throw new StoreError(
+      'USAGE',
+      'an option for S3 stores is given, but --to names a cluster: write https://HOST/BUCKET',
+    )
   }
   const { remote, bucket: remoteBucket } = await chooseRemote(flags, run.surroundings)
   await suggestBucket(run, bucket, () => run.store.buckets.get(bucket, run.limits))
@@ -169,7 +178,8 @@ export async function verify(
       run.print(`${differenceTexts[kind]}: ${showName(key)}${versionId === 'null' ? '' : ` (version ${versionId})`}`)
     else if (listed.length < differencesInJsonMax) listed.push(difference)
   }
-  const repaired = async (): Promise<Job> => flags.repair === true ? repairRule(operatorOf(run), found, flags.delete === true) : found
+  const repaired = async (): Promise<Job> =>
+    flags.repair === true ? repairRule(operatorOf(run), found, flags.delete === true) : found
   const verified =
     specOf(found).s3 === undefined
       ? await withBothSites(run, found, async (sources) => {

@@ -45,7 +45,6 @@ export async function addOffsite(
   const { credentials, region } = readAwsKey(flags.awsProfile, environmentOf(run.surroundings))
   const s3: S3Destination = {
     ...url,
-    prefix: url.prefix === '' || url.prefix.endsWith('/') ? url.prefix : `${url.prefix}/`,
     region,
     style: flags.addressing,
     ca: flags.remoteCa === undefined ? undefined : pemText(flags.remoteCa),

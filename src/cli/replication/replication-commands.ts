@@ -17,7 +17,10 @@ export function addReplicationCommands(program: Command, surroundings: Surroundi
     )
   command('add <bucket>', actions.add)
     .description('copy a bucket and all its later changes to another cluster or an S3 store')
-    .requiredOption('--to <remote/bucket>', 'the destination, as PROFILE/BUCKET, HOST:PORT/BUCKET or https://HOST/BUCKET[/PREFIX]')
+    .requiredOption(
+      '--to <remote/bucket>',
+      'the destination, as PROFILE/BUCKET, HOST:PORT/BUCKET or https://HOST/BUCKET[/PREFIX]',
+    )
     .option('--prefix <prefix>', 'copy only the keys with this prefix')
     .option('--two-way', 'keep both buckets writable and copy in both directions; needs versioning')
     .option('--deletes', 'copy deletes (default for a cluster, but not for an S3 store)')
@@ -30,7 +33,11 @@ export function addReplicationCommands(program: Command, surroundings: Surroundi
       "key of the remote cluster, whose secret is read from stdin (default: the profile's)",
     )
     .option('--aws-profile <name>', 'S3: AWS profile with the key (default: AWS_ACCESS_KEY_ID, then AWS_PROFILE)')
-    .addOption(new Option('--addressing <style>', 'S3: the bucket goes into the path or the host name').choices(addressingStyles))
+    .addOption(
+      new Option('--addressing <style>', 'S3: the bucket goes into the path or the host name').choices(
+        addressingStyles,
+      ),
+    )
     .option('--allow-existing', 'S3: accept a destination that is not empty')
     .option('--allow-unencrypted', 'S3: copy encrypted objects even if the store cannot encrypt them')
     .option('--no-tags', 'S3: do not copy tags, for a store that has none')

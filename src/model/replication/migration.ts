@@ -5,6 +5,8 @@ import type { S3Endpoint } from './s3-address.ts'
 
 export interface MigrationSource extends S3Endpoint {
   readonly bucket: string
+  /** Only the keys with this prefix move, and they lose it. */
+  readonly prefix?: string | undefined
 }
 
 export interface MigrationRequest {

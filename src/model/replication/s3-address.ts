@@ -20,7 +20,7 @@ export interface S3Url {
   readonly origin: string
   /** Empty if the URL has no path. */
   readonly bucket: string
-  /** As it was written, without decoding. */
+  /** As it was written, without decoding. Empty, or it ends with a slash. */
   readonly prefix: string
 }
 
@@ -36,7 +36,8 @@ export function parseS3Url(text: string): S3Url {
   if (at === null || Number(at[3] ?? 1) > 65_535) {
     throw new StoreError('USAGE', 'the S3 URL is not valid: write https://HOST[:PORT]/BUCKET, without a key or a query')
   }
-  const [, scheme = '', host = '', port, bucket = '', prefix = ''] = at
+  const [, scheme = '', host = '', port, bucket = '', path = ''] = at
+  const prefix = path === '' || path.endsWith('/') ? path : `${path}/`
   const isDefaultPort = port === undefined || Number(port) === (scheme.length === 5 ? 443 : 80)
   return { origin: `${scheme}://${host}${isDefaultPort ? '' : `:${Number(port)}`}`.toLowerCase(), bucket, prefix }
 }

@@ -148,7 +148,8 @@ export async function replaceRule(rule: NewRule, signal: AbortSignal): Promise<J
   const { jobs } = source.store.admin
   const job = await jobs.get(ruleName(source.bucket), { signal })
   const before = specOf(job)
-  if (before.s3 !== undefined) refuse(`${target} is not the destination of this rule: remove the rule to choose another one`)
+  if (before.s3 !== undefined)
+    refuse(`${target} is not the destination of this rule: remove the rule to choose another one`)
   if (prefix !== before.prefix || twoWay !== before.twoWay || deletes !== before.deletes) {
     refuse('--replace keeps --prefix, --two-way and --no-deletes: repeat them as they are, or remove the rule first')
   }

@@ -61,7 +61,10 @@ export async function checkActive(operator: Operator, job: Job, doing: string): 
 export async function plannedFailover(operator: Operator, given: Job): Promise<Job> {
   const { twoWay, deletes, s3 } = specOf(given)
   if (s3 !== undefined) {
-    throw new StoreError('CONDITION_FAILED', 'a rule to an S3 store has no failover: restore from it with "holdfast migrate start"')
+    throw new StoreError(
+      'CONDITION_FAILED',
+      'a rule to an S3 store has no failover: restore from it with "holdfast migrate start"',
+    )
   }
   if (twoWay) throw new StoreError('CONDITION_FAILED', 'a two-way rule needs no failover: write to the other site')
   if (!deletes) {

@@ -32,7 +32,11 @@ function isRunning(job: Job): boolean {
 }
 
 /** Waits until the rule has passed all changes up to now, unless nothing is moving it. */
-export async function catchUp(operator: Operator, job: Job, sourceOf: (direction: FlowDirection) => Site): Promise<void> {
+export async function catchUp(
+  operator: Operator,
+  job: Job,
+  sourceOf: (direction: FlowDirection) => Site,
+): Promise<void> {
   const { signal } = operator
   for (const { direction } of job.flows) {
     const { store, bucket } = sourceOf(direction)

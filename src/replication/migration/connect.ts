@@ -1,7 +1,7 @@
 /** Opens the store that a migration reads. */
 
 import type { Credentials } from '../../model/access/security.ts'
-import type { S3Endpoint } from '../../model/replication/s3-address.ts'
+import type { MigrationSource } from '../../model/replication/migration.ts'
 import { S3Connection, type S3Env } from '../s3/connection.ts'
 import { S3Reader } from '../s3/reader.ts'
 
@@ -10,13 +10,13 @@ const attempts = 4
 
 export async function withReader<T>(
   env: S3Env,
-  endpoint: S3Endpoint,
+  endpoint: Omit<MigrationSource, 'bucket'>,
   credentials: Credentials,
   work: (reader: S3Reader) => Promise<T>,
 ): Promise<T> {
   const connection = new S3Connection(env, { ...endpoint, credentials, attempts })
   try {
-    return await work(new S3Reader(connection))
+    return await work(new S3Reader(connection, endpoint.prefix))
   } finally {
     connection.close()
   }

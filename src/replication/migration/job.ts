@@ -9,8 +9,8 @@ export function migrationName(bucket: string): JobName {
   return { kind: 'migration', name: bucket }
 }
 
-export function sourceName({ origin, bucket }: MigrationSource): string {
-  return `${origin}/${bucket}`
+export function sourceName({ origin, bucket, prefix }: MigrationSource): string {
+  return `${origin}/${bucket}${prefix ? `/${prefix}` : ''}`
 }
 
 function parsed(text: string | undefined, what: string, { name }: Job): unknown {

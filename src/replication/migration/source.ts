@@ -39,6 +39,9 @@ const relistedMax = 10_000
 
 const emptyEtag = 'd41d8cd98f00b204e9800998ecf8427e'
 
+/** Without the source's prefix, these settings would match other keys. */
+const namesKeys: readonly string[] = ['policy', 'lifecycle', 'notification']
+
 function entryOf({ key, versionId, isDeleteMarker, size, etag, modifiedMs, storageClass }: ListedVersion): SourceEntry {
   const remote = { versionId, etag }
   const id = versionId ?? nullVersionId
@@ -219,10 +222,16 @@ export class Source {
 
   async settings(names: readonly (BucketSetting | 'policy')[]): Promise<SourceSettings> {
     const { reader, bucket, signal } = this.#parts
-    const read = async (name: BucketSetting | 'policy'): Promise<[string, Found<unknown>]> => [
-      name,
-      await (name === 'policy' ? reader.policy(bucket, { signal }) : reader.setting(bucket, name, { signal })),
-    ]
+    const read = async (name: BucketSetting | 'policy'): Promise<[string, Found<unknown>]> => {
+      const found = await (name === 'policy'
+        ? reader.policy(bucket, { signal })
+        : reader.setting(bucket, name, { signal }))
+      const isMisplaced = found.state === 'set' && reader.root !== '' && namesKeys.includes(name)
+      return [
+        name,
+        isMisplaced ? { state: 'denied', reason: 'it is for a whole bucket, and only a prefix moves' } : found,
+      ]
+    }
     return Object.fromEntries(await Promise.all(names.map(read)).catch(this.#fail))
   }
 }

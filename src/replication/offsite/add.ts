@@ -39,13 +39,16 @@ function refuse(message: string): never {
 async function checkDestination(rule: NewOffsiteRule, env: S3Env, signal: AbortSignal): Promise<string | undefined> {
   const { source, s3, prefix, credentials } = rule
   if (credentials.sessionToken !== undefined) {
-    refuse("the destination's key is temporary, so copying would stop when it expires: give a key without a session token")
+    refuse(
+      "the destination's key is temporary, so copying would stop when it expires: give a key without a session token",
+    )
   }
   const { config } = await source.store.buckets.get(source.bucket, { signal })
   const destination = new Destination(env, s3, prefix, { credentials, attempts })
   const checkOther = async (key: string): Promise<void> => {
     const { entries } = await source.store.uploads.list(source.bucket, { prefix: key, signal })
-    if (entries.length > 0) refuse(`${targetOf(s3)} is the bucket ${source.bucket} itself: name a bucket of another store`)
+    if (entries.length > 0)
+      refuse(`${targetOf(s3)} is the bucket ${source.bucket} itself: name a bucket of another store`)
   }
   try {
     const existing = await destination.firstKey({ signal })
@@ -53,10 +56,17 @@ async function checkDestination(rule: NewOffsiteRule, env: S3Env, signal: AbortS
       if (!isStoreError(error) || error.code !== 'PERMISSION_DENIED') throw error
       return destination.tryUpload(true, { signal }, checkOther).catch(() => Promise.reject(error))
     })
-    if (config.encryption !== undefined && !s3.allowsUnencrypted && (await destination.encryption({ signal })) === 'none') {
-      refuse(`${source.bucket} is encrypted, and ${targetOf(s3)} does not encrypt: enable it there, or add --allow-unencrypted`)
+    if (
+      config.encryption !== undefined &&
+      !s3.allowsUnencrypted &&
+      (await destination.encryption({ signal })) === 'none'
+    ) {
+      refuse(
+        `${source.bucket} is encrypted, and ${targetOf(s3)} does not encrypt: enable it there, or add --allow-unencrypted`,
+      )
     }
-    if (config.objectLock !== undefined) rule.onWarning('locks are not copied: give the destination a default retention of its own')
+    if (config.objectLock !== undefined)
+      rule.onWarning('locks are not copied: give the destination a default retention of its own')
     return existing
   } finally {
     destination.close()
@@ -69,11 +79,17 @@ export async function addOffsiteRule(rule: NewOffsiteRule, env: S3Env, signal: A
   const target = targetOf(s3)
   if ((await store.admin.status({ signal })).clusterVersion < offsiteVersion) {
     const advice = 'update all nodes and replicators, then run "holdfast upgrade"'
-    throw new StoreError('INCOMPATIBLE_VERSION', `a rule to an S3 store needs cluster version ${offsiteVersion}: ${advice}`)
+    throw new StoreError(
+      'INCOMPATIBLE_VERSION',
+      `a rule to an S3 store needs cluster version ${offsiteVersion}: ${advice}`,
+    )
   }
   const paired = await store.replica.pairing(bucket, { signal })
   if (paired !== undefined) {
-    throw new StoreError('ALREADY_EXISTS', `${bucket} is already paired with ${paired.peer} (a bucket has at most one rule)`)
+    throw new StoreError(
+      'ALREADY_EXISTS',
+      `${bucket} is already paired with ${paired.peer} (a bucket has at most one rule)`,
+    )
   }
   const existing = await checkDestination(rule, env, signal)
   if (existing !== undefined && !rule.allowsExisting) {

@@ -35,7 +35,11 @@ export function countOf(tags: Tags | undefined): number {
 }
 
 /** Throws if the object has tags and those of its copy cannot be read. */
-export async function hasSameTags({ version, tags }: ImportedObject, destination: Destination, options: CallOptions): Promise<boolean> {
+export async function hasSameTags(
+  { version, tags }: ImportedObject,
+  destination: Destination,
+  options: CallOptions,
+): Promise<boolean> {
   const { bucket, prefix } = destination.spec
   const found = await destination.reader.tags(bucket, { key: prefix + version.key }, options)
   if (found.state === 'set') {

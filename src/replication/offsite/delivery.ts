@@ -73,7 +73,8 @@ export class OffsiteDelivery {
     const { object, failure } = await this.#attempt(step)
     // Expiry at the source looks for a parked step by the id of the current version.
     const { versionId, size: bytes } = object?.attributes.version ?? { versionId: step.versionId, size: step.bytes }
-    if (earlier !== undefined && (failure === undefined || earlier.versionId !== versionId)) parked.remove('out', earlier)
+    if (earlier !== undefined && (failure === undefined || earlier.versionId !== versionId))
+      parked.remove('out', earlier)
     if (failure === undefined) this.#parkedIds.delete(key)
     else if (given !== earlier || earlier.versionId !== versionId || earlier.reason !== failure.message) {
       this.#parkedIds.set(key, versionId)

@@ -25,7 +25,10 @@ export function secretOf(credentials: Credentials): string {
 export function credentialsOf(secret: string | undefined): Credentials {
   const credentials = (JSON.parse(secret ?? '{}') as { s3?: Credentials }).s3
   if (credentials !== undefined) return credentials
-  throw new StoreError('CONDITION_FAILED', 'the rule has no S3 key: give it one with "holdfast replication add --replace"')
+  throw new StoreError(
+    'CONDITION_FAILED',
+    'the rule has no S3 key: give it one with "holdfast replication add --replace"',
+  )
 }
 
 export class Destination {
@@ -38,7 +41,12 @@ export class Destination {
   #checking: Promise<void> | undefined
   #probe: { readonly atMs: number; readonly result: Promise<Encryption> } | undefined
 
-  constructor(env: S3Env, spec: S3Destination, within: string, options: Pick<S3Options, 'credentials' | 'attempts' | 'onTrouble'>) {
+  constructor(
+    env: S3Env,
+    spec: S3Destination,
+    within: string,
+    options: Pick<S3Options, 'credentials' | 'attempts' | 'onTrouble'>,
+  ) {
     this.spec = spec
     this.within = within
     this.#connection = new S3Connection(env, { ...spec, ...options })
@@ -56,9 +64,16 @@ export class Destination {
   }
 
   /** In no certain order. */
-  async *keys(options: CallOptions & { readonly pageSize?: number }, within: string = this.within): AsyncGenerator<string, void> {
+  async *keys(
+    options: CallOptions & { readonly pageSize?: number },
+    within: string = this.within,
+  ): AsyncGenerator<string, void> {
     const { bucket, prefix } = this.spec
-    for await (const page of this.reader.objects(bucket, { ...options, prefix: prefix + within, allowsUnsorted: true })) {
+    for await (const page of this.reader.objects(bucket, {
+      ...options,
+      prefix: prefix + within,
+      allowsUnsorted: true,
+    })) {
       // A console creates an empty object for a folder.
       for (const { key } of page) if (key !== prefix) yield key.slice(prefix.length)
     }
@@ -73,7 +88,9 @@ export class Destination {
   check({ signal }: CallOptions): Promise<void> {
     const { bucket, prefix } = this.spec
     const list = async (): Promise<void> => {
-      await this.reader.objects(bucket, { signal, prefix: prefix + this.within, pageSize: 1, allowsUnsorted: true }).next()
+      await this.reader
+        .objects(bucket, { signal, prefix: prefix + this.within, pageSize: 1, allowsUnsorted: true })
+        .next()
     }
     this.#checking ??= list().finally(() => (this.#checking = undefined))
     return this.#checking
@@ -89,7 +106,11 @@ export class Destination {
   }
 
   /** Begins an upload and abandons it, which leaves no object. Returns whether its part was encrypted. */
-  async tryUpload(encrypts: boolean, options: CallOptions, meanwhile?: (name: string) => Promise<void>): Promise<boolean> {
+  async tryUpload(
+    encrypts: boolean,
+    options: CallOptions,
+    meanwhile?: (name: string) => Promise<void>,
+  ): Promise<boolean> {
     const { bucket, prefix } = this.spec
     const name = `holdfast-probe-${toHex(this.#connection.env.entropy.bytes(8))}`
     const object = { contentType: '', metadata: {}, encrypts }

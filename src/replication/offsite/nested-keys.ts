@@ -30,7 +30,10 @@ export class NestedKeys {
     try {
       const other = rival ?? (await this.#findClash(key, options))
       if (other === undefined) return await create()
-      throw new StoreError('CONFLICT', `the store cannot list both ${quote(key)} and ${quote(other)}: rename one of them`)
+      throw new StoreError(
+        'CONFLICT',
+        `the store cannot list both ${quote(key)} and ${quote(other)}: rename one of them`,
+      )
     } finally {
       this.#creating.delete(key)
       this.#folders.delete(key)

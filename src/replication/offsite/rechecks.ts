@@ -41,7 +41,9 @@ async function advance(delivery: OffsiteDelivery, settleMs: number): Promise<voi
   const { completeToMs: nowMs } = await source.store.changes(source.bucket, { signal })
   const { open, waiting } = progress.state.rechecks ?? {}
   if (waiting === undefined) {
-    return progress.setState({ rechecks: open === undefined ? {} : { waiting: { cursor: open, dueMs: nowMs + settleMs } } })
+    return progress.setState({
+      rechecks: open === undefined ? {} : { waiting: { cursor: open, dueMs: nowMs + settleMs } },
+    })
   }
   // A clock that was set back must not put the check off for good.
   if (waiting.dueMs > nowMs + settleMs) {

@@ -32,9 +32,13 @@ function metered(openHttp: OpenHttpClient, link: WanLink): OpenHttpClient {
     return {
       send: async (request, signal) => {
         const { target, headers, body = [] } = request
-        link.record('sent', body.reduce((sum, piece) => sum + piece.length, target.length + headerBytes(headers)))
+        link.record(
+          'sent',
+          body.reduce((sum, piece) => sum + piece.length, target.length + headerBytes(headers)),
+        )
         const response = await http.send(request, signal)
-        const bodyBytes = request.method === 'HEAD' ? 0 : Number(/^\d{1,7}$/.exec(response.headers['content-length'] ?? '') ?? 0)
+        const bodyBytes =
+          request.method === 'HEAD' ? 0 : Number(/^\d{1,7}$/.exec(response.headers['content-length'] ?? '') ?? 0)
         link.record('received', headerBytes(response.headers) + bodyBytes)
         return response
       },
@@ -75,10 +79,16 @@ function follow(rule: OffsiteRule, settleMs: number): Promise<void> {
 async function runPhase(rule: OffsiteRule, settleMs: number): Promise<void> {
   const { job, spec, source, destination, progress, parked, signal } = rule
   if ((await source.store.replica.pairing(source.bucket, { signal }))?.id !== spec.pairId) {
-    throw new StoreError('CONDITION_FAILED', `${job.bucket} is no longer paired for this rule: remove the rule and add it again`)
+    throw new StoreError(
+      'CONDITION_FAILED',
+      `${job.bucket} is no longer paired for this rule: remove the rule and add it again`,
+    )
   }
   noteDoubt(progress)
-  await checkCursors(rule, { source: () => source, isCopyEmpty: async () => (await destination.firstKey({ signal })) === undefined })
+  await checkCursors(rule, {
+    source: () => source,
+    isCopyEmpty: async () => (await destination.firstKey({ signal })) === undefined,
+  })
   if (progress.state.held !== '') {
     // A delete from before a restore could remove what only the copy has. The next comparison finds the other steps again.
     parked.clear()
@@ -94,7 +104,11 @@ async function runPhase(rule: OffsiteRule, settleMs: number): Promise<void> {
 }
 
 /** `settleMs`: how late a write can arrive. */
-export function offsiteRunner(drivers: Pick<S3Env, 'crypto' | 'openHttp'>, openLocal: OpenLocal, settleMs: number = defaultSettleMs): JobRunner {
+export function offsiteRunner(
+  drivers: Pick<S3Env, 'crypto' | 'openHttp'>,
+  openLocal: OpenLocal,
+  settleMs: number = defaultSettleMs,
+): JobRunner {
   return async (run) => {
     const { env, job, signal } = run
     const spec = specOf(job)
@@ -103,8 +117,9 @@ export function offsiteRunner(drivers: Pick<S3Env, 'crypto' | 'openHttp'>, openL
     const parked = await ParkedSteps.load(run, progress)
     const s3Env = { ...env, crypto: drivers.crypto, openHttp: metered(drivers.openHttp, traffic.remote) }
     const destination = new Destination(s3Env, spec.s3 as S3Destination, spec.prefix, {
-credentials: credentialsOf(run.secret),
- onTrouble: (error) => progress.setFlow('out', { error: error?.message ?? '' }) })
+      credentials: credentialsOf(run.secret),
+      onTrouble: (error) => progress.setFlow('out', { error: error?.message ?? '' }),
+    })
     const source = { store: openLocal(traffic.local), bucket: job.bucket }
     try {
       for (;;) await runPhase({ env, job, spec, signal, progress, parked, traffic, source, destination }, settleMs)

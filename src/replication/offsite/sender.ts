@@ -67,7 +67,11 @@ export class Sender {
       const upload = await writer.beginUpload(spec.bucket, spec.prefix + key, object, options)
       try {
         const parts = await this.#sendParts(upload, content, options)
-        const whole = await writer.completeUpload(upload, parts.map(({ etag }) => etag), options)
+        const whole = await writer.completeUpload(
+          upload,
+          parts.map(({ etag }) => etag),
+          options,
+        )
         return { etag: whole.etag, encryption: whole.encryption ?? parts[0]?.encryption }
       } catch (error) {
         await this.#destination.abandon(upload)
@@ -95,7 +99,9 @@ export class Sender {
           release()
           throw error
         })
-        const sending = this.#destination.writer.putPart(upload, sent.length + 1, next.value ?? [], options).finally(release)
+        const sending = this.#destination.writer
+          .putPart(upload, sent.length + 1, next.value ?? [], options)
+          .finally(release)
         sending.catch((error: unknown) => failures.push(error))
         sent.push(sending)
         this.#onContent(Math.min(left, partBytes))

@@ -53,7 +53,9 @@ function obstacle({ replace, versionId }: KeyStep, head: ObjectHead, modifiedMs:
   if (replace === 'always') return undefined
   if (origin === undefined) return 'the destination has an object of its own under this key'
   const isNamed = origin.versionId === versionId && versionId !== nullVersionId
-  return replace === 'older' && !isNamed && origin.modifiedMs > modifiedMs ? 'the copy is newer than the object' : undefined
+  return replace === 'older' && !isNamed && origin.modifiedMs > modifiedMs
+    ? 'the copy is newer than the object'
+    : undefined
 }
 
 export class StepRunner {
@@ -76,7 +78,8 @@ export class StepRunner {
     if (object === undefined && action !== 'remove') return
     const head = await this.#destination.head(key, options)
     if (object === undefined) {
-      if (head !== undefined && obstacle(step, head, 0) === undefined) await writer.delete(spec.bucket, spec.prefix + key, options)
+      if (head !== undefined && obstacle(step, head, 0) === undefined)
+        await writer.delete(spec.bucket, spec.prefix + key, options)
       return
     }
     if (head === undefined) return this.#nested.guard(key, options, () => this.#copy(object, options))
@@ -109,7 +112,10 @@ export class StepRunner {
     }
     const written = await this.#sender.send(version.key, copy, content, options)
     if (version.isEncrypted && !allowsUnencrypted && written.encryption === undefined) {
-      throw new StoreError('CONDITION_FAILED', `the store has stopped encrypting, and has this copy in plain text: ${advice}`)
+      throw new StoreError(
+        'CONDITION_FAILED',
+        `the store has stopped encrypting, and has this copy in plain text: ${advice}`,
+      )
     }
     if (countOf(copy.tags) > 0 && !this.#keepsTags) await this.#alignTags(object, options)
   }

@@ -14,7 +14,10 @@ import type { KeyStep } from './step.ts'
 const checkpointEvery = 100
 
 /** The latest version of each key, unless it is a delete marker. */
-export async function* currentVersions({ store, bucket }: Site, options: ReplicaListOptions): AsyncGenerator<ReplicaVersion, void> {
+export async function* currentVersions(
+  { store, bucket }: Site,
+  options: ReplicaListOptions,
+): AsyncGenerator<ReplicaVersion, void> {
   let lastKey: string | undefined
   for await (const version of store.replica.versions(bucket, options)) {
     if (version.key !== lastKey && !version.isDeleteMarker) yield version

@@ -28,7 +28,12 @@ function stateOf(object: ImportedObject | undefined): string {
   return `${object?.version.sequence}/${object?.version.updated}`
 }
 
-async function differenceOf(key: string, object: ImportedObject | undefined, destination: Destination, signal: AbortSignal): Promise<Difference['kind'] | undefined> {
+async function differenceOf(
+  key: string,
+  object: ImportedObject | undefined,
+  destination: Destination,
+  signal: AbortSignal,
+): Promise<Difference['kind'] | undefined> {
   const head = await destination.head(key, { signal }).catch((error: unknown) => {
     // The store does not accept such a key.
     if (isStoreError(error) && error.code === 'INVALID_ARGUMENT') return undefined
@@ -37,7 +42,8 @@ async function differenceOf(key: string, object: ImportedObject | undefined, des
   if (object === undefined) return head && 'extra'
   if (head === undefined) return 'missing'
   if (!isCopyOf(object.version, head, destination)) return 'content'
-  if (!destination.spec.copiesTags || (countOf(object.tags) === 0 && !head.tagCount && object.version.updated === 0)) return undefined
+  if (!destination.spec.copiesTags || (countOf(object.tags) === 0 && !head.tagCount && object.version.updated === 0))
+    return undefined
   const isSame = await hasSameTags(object, destination, { signal }).catch((error: unknown) => {
     if (isStoreError(error) && error.code === 'CONDITION_FAILED') return false
     throw error
@@ -45,7 +51,12 @@ async function differenceOf(key: string, object: ImportedObject | undefined, des
   return isSame ? undefined : 'attributes'
 }
 
-export async function verifyOffsiteRule(operator: Operator, job: Job, destination: Destination, onDifference: (difference: Difference) => void): Promise<Verified> {
+export async function verifyOffsiteRule(
+  operator: Operator,
+  job: Job,
+  destination: Destination,
+  onDifference: (difference: Difference) => void,
+): Promise<Verified> {
   const { store, signal } = operator
   const { prefix, deletes } = specOf(job)
   const source = { store, bucket: job.bucket }
@@ -74,7 +85,8 @@ export async function verifyOffsiteRule(operator: Operator, job: Job, destinatio
       if ((object !== undefined) !== expectsObject) return
       totals.compared++
       totals.bytes += object?.version.size ?? 0
-      if ((await differenceOf(key, object, destination, signal)) !== undefined) suspects.push({ key, state: stateOf(object) })
+      if ((await differenceOf(key, object, destination, signal)) !== undefined)
+        suspects.push({ key, state: stateOf(object) })
     })
   }
   for await (const { key } of currentVersions(source, { prefix, signal })) await inspect(key, true)

@@ -42,7 +42,12 @@ async function check({ store, bucket }: Site, after: string, signal: AbortSignal
   }
 }
 
-export function resynchronize({ progress }: RuleRun, direction: FlowDirection, cursor: string, sharedToMs?: number): void {
+export function resynchronize(
+  { progress }: RuleRun,
+  direction: FlowDirection,
+  cursor: string,
+  sharedToMs?: number,
+): void {
   progress.setFlow(direction, newFlow(direction, cursor, progress.flow(direction).completeToMs))
   progress.setState({ sharedToMs, copiedTo: { ...progress.state.copiedTo, [direction]: '' } })
 }
@@ -56,8 +61,7 @@ async function checkSource(rule: RuleRun, ends: RuleEnds, direction: FlowDirecti
   if (found === 'valid') return ''
   if (found !== 'cursor-trimmed') return `${name} was restored or recovered, so it may be older than its copy`
   if (progress.state.isMirror && spec.deletes && (await isEmpty(source, spec.prefix, signal))) {
-    if (!(await ends.isCopyEmpty(direction)))
-      return `${name} is empty, but its copy is not`
+    if (!(await ends.isCopyEmpty(direction))) return `${name} is empty, but its copy is not`
   }
   env.log.warn('replication resynchronizes', { bucket: job.bucket, reason: 'the feed was trimmed' })
   const wasInStep = spec.twoWay && progress.flows.every(({ phase }) => phase === 'following')

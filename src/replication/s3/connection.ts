@@ -100,30 +100,30 @@ export class S3Connection {
     let backoff: Backoff | undefined
     let isTroubled = false
     try {
-    for (let attempt = 1; ; attempt++) {
-      try {
-        return await read(await this.#request(call, signal))
-      } catch (thrown) {
-        const error = this.explained(call, thrown)
-        const isUncertain = error.outcome === 'unknown' && call.method !== 'GET' && call.method !== 'HEAD'
-        if (isUncertain) onUncertain?.()
-        if (signal.aborted) throw signal.reason
-        const isTransient = error.code === 'OVERLOADED' || error.code === 'UNAVAILABLE' || error.code === 'TIMEOUT'
-        if (!isTransient || attempt >= attempts || (isUncertain && onUncertain === undefined)) throw error
-        onRetry?.(error)
-        if (attempt === troubleAttempts) {
- isTroubled = true
- this.#troubled++
- onTrouble?.(error)
-}
-        backoff ??= new Backoff(retryBackoff)
-        const askedMs = Math.min(error.details.retryAfterMs ?? 0, retryAfterMsMax)
-        await sleep(this.env.clock, Math.max(askedMs, backoff.next(this.env.entropy.unit())), signal)
+      for (let attempt = 1; ; attempt++) {
+        try {
+          return await read(await this.#request(call, signal))
+        } catch (thrown) {
+          const error = this.explained(call, thrown)
+          const isUncertain = error.outcome === 'unknown' && call.method !== 'GET' && call.method !== 'HEAD'
+          if (isUncertain) onUncertain?.()
+          if (signal.aborted) throw signal.reason
+          const isTransient = error.code === 'OVERLOADED' || error.code === 'UNAVAILABLE' || error.code === 'TIMEOUT'
+          if (!isTransient || attempt >= attempts || (isUncertain && onUncertain === undefined)) throw error
+          onRetry?.(error)
+          if (attempt === troubleAttempts) {
+            isTroubled = true
+            this.#troubled++
+            onTrouble?.(error)
+          }
+          backoff ??= new Backoff(retryBackoff)
+          const askedMs = Math.min(error.details.retryAfterMs ?? 0, retryAfterMsMax)
+          await sleep(this.env.clock, Math.max(askedMs, backoff.next(this.env.entropy.unit())), signal)
+        }
       }
-    }
     } finally {
- if (isTroubled && --this.#troubled === 0) onTrouble?.(undefined)
-}
+      if (isTroubled && --this.#troubled === 0) onTrouble?.(undefined)
+    }
   }
 
   /** For a call that is answered with XML. */

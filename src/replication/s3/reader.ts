@@ -91,8 +91,11 @@ function checkedHead(response: HttpResponse, { versionId }: ObjectName, options:
 
 export class S3Reader {
   readonly #connection: S3Connection
+  readonly root: string
 
-  constructor(connection: S3Connection) {
+  /** With `root`, it sees only the keys with that prefix, and names them without it. */
+  constructor(connection: S3Connection, root = '') {
+    this.root = root
     this.#connection = connection
   }
 
@@ -114,7 +117,7 @@ export class S3Reader {
 
   /** The current objects, page by page. A page may be empty. Throws CORRUPT for a repeated or unsorted page. */
   objects(bucket: string, options: ListOptions): Pages {
-    return this.#pages(bucket, { 'list-type': 2 }, { 'start-after': options.after || undefined }, options)
+    return this.#pages(bucket, { 'list-type': 2 }, { 'start-after': this.#marker(options) }, options)
   }
 
   /** Like `objects`, with all versions and delete markers. A key can span pages. A store without versions lists its objects. */
@@ -122,7 +125,7 @@ export class S3Reader {
     const pages = this.#pages(
       bucket,
       { versions: '' },
-      { 'key-marker': options.after || undefined, 'version-id-marker': options.afterVersionId },
+      { 'key-marker': this.#marker(options), 'version-id-marker': options.afterVersionId },
       options,
     )
     const first = await pages.next().catch((error: unknown) => {
@@ -137,10 +140,14 @@ export class S3Reader {
   /** Undefined if there is no such object, or if it is a delete marker. Most stores answer alike for a missing bucket. */
   async head(bucket: string, name: ObjectName, options: ReadOptions): Promise<ObjectHead | undefined> {
     try {
-      return await this.#connection.send(objectCall('HEAD', bucket, name, options), options, (response) => {
-        response.discard()
-        return checkedHead(response, name, options)
-      })
+      return await this.#connection.send(
+        objectCall('HEAD', bucket, this.#rooted(name), options),
+        options,
+        (response) => {
+          response.discard()
+          return checkedHead(response, name, options)
+        },
+      )
     } catch (error) {
       if (isStoreError(error) && error.code === 'NOT_FOUND' && error.details.reason !== 'no-bucket') return undefined
       throw error
@@ -150,7 +157,9 @@ export class S3Reader {
   /** Whether the version exists, as an object or as a delete marker. */
   async exists(bucket: string, name: ObjectName, options: CallOptions): Promise<boolean> {
     try {
-      await this.#connection.send(objectCall('HEAD', bucket, name, options), options, (response) => response.discard())
+      await this.#connection.send(objectCall('HEAD', bucket, this.#rooted(name), options), options, (response) =>
+        response.discard(),
+      )
       return true
     } catch (error) {
       if (!(error instanceof S3Failure) || error.details.reason === 'no-bucket') throw error
@@ -161,7 +170,7 @@ export class S3Reader {
   }
 
   get(bucket: string, name: ObjectName, options: ReadOptions): Promise<Download> {
-    const call = objectCall('GET', bucket, name, options)
+    const call = objectCall('GET', bucket, this.#rooted(name), options)
     return this.#connection.send(call, options, (response) => {
       const head = checkedHead(response, name, options)
       return { head, body: this.#counted(call, response, head.length), discard: () => response.discard() }
@@ -201,11 +210,21 @@ export class S3Reader {
     })
   }
 
+  #rooted(name: ObjectName): ObjectName {
+    return this.root === '' ? name : { key: this.root + name.key, versionId: name.versionId }
+  }
+
+  #marker({ after }: ListOptions): string | undefined {
+    return after ? this.root + after : undefined
+  }
+
   async *#pages(bucket: string, kind: S3Call['query'], start: S3Call['query'], options: ListOptions): Pages {
-    const order = new ListingOrder(options)
+    const root = this.root
+    const prefix = root + (options.prefix ?? '')
+    const order = new ListingOrder({ ...options, prefix, after: this.#marker(options) })
     const common = {
       ...kind,
-      prefix: options.prefix || undefined,
+      prefix: prefix || undefined,
       'max-keys': options.pageSize,
       'encoding-type': 'url',
     }
@@ -216,7 +235,10 @@ export class S3Reader {
         order.check(page)
         return page
       })
-      yield entries
+      // The root itself is the empty object that a console creates for a folder.
+      yield root === ''
+        ? entries
+        : entries.flatMap((entry) => (entry.key === root ? [] : { ...entry, key: entry.key.slice(root.length) }))
       position = next
     }
   }
@@ -243,7 +265,9 @@ export class S3Reader {
     read: (root: XmlElement) => T | undefined,
   ): Promise<Found<T>> {
     const query = { [subresource]: '', versionId: name?.versionId }
-    return this.#optional({ method: 'GET', bucket, key: name?.key, query }, options, (body) => read(readDocument(body)))
+    return this.#optional({ method: 'GET', bucket, key: name && this.root + name.key, query }, options, (body) =>
+      read(readDocument(body)),
+    )
   }
 
   async #optional<T>(

@@ -48,7 +48,13 @@ export async function openSource(deps: ObjectDeps, wanted: Wanted, call: Call): 
 }
 
 /** Undefined if the key has no current object. */
-export async function openCurrent(deps: ObjectDeps, bucket: string, key: string, options: CallLimits, call: Call): Promise<SourceObject | undefined> {
+export async function openCurrent(
+  deps: ObjectDeps,
+  bucket: string,
+  key: string,
+  options: CallLimits,
+  call: Call,
+): Promise<SourceObject | undefined> {
   checkVersionName(bucket, { key, versionId: nullVersionId })
   try {
     const request = { bucket, key, withChunks: true, canDecrypt: true, forCopy: true }
@@ -62,7 +68,12 @@ export async function openCurrent(deps: ObjectDeps, bucket: string, key: string,
   }
 }
 
-function sourceOf(deps: ObjectDeps, wanted: Omit<Wanted, 'find'>, reply: holdfast.v1.OpenObjectReply, call: Call): SourceVersion {
+function sourceOf(
+  deps: ObjectDeps,
+  wanted: Omit<Wanted, 'find'>,
+  reply: holdfast.v1.OpenObjectReply,
+  call: Call,
+): SourceVersion {
   const { bucket, name, options } = wanted
   const { env, meta } = deps.upload
   const { key, versionId } = name

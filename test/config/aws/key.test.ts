@@ -9,7 +9,10 @@ describe('the key of another S3 store', () => {
   const files = (): Record<string, string> => {
     const key = (name: string): string => `[${name}]\r\naws_access_key_id = ${name}-id\r\naws_secret_access_key=a=b\r\n`
     writeFileSync(pathOf('credentials'), key('default') + key('old'))
-    writeFileSync(pathOf('config'), '[profile old]\nregion = here\ns3 =\n  region = nested\n[profile sso]\nsso_session = x\n')
+    writeFileSync(
+      pathOf('config'),
+      '[profile old]\nregion = here\ns3 =\n  region = nested\n[profile sso]\nsso_session = x\n',
+    )
     return { AWS_CONFIG_FILE: pathOf('config'), AWS_SHARED_CREDENTIALS_FILE: pathOf('credentials') }
   }
 

@@ -26,7 +26,8 @@ describe('the HTTP client', () => {
   const serve = (listener: RequestListener): Promise<void> => listen(createServer(listener))
   const send = (fields: Partial<HttpRequest> = {}, signal = new AbortController().signal): Promise<HttpResponse> =>
     client.send({ method: 'GET', origin, target: '/', headers: {}, ...fields }, signal)
-  const bodyOf = async (response: Promise<HttpResponse>): Promise<Buffer> => Buffer.concat(await collected((await response).body))
+  const bodyOf = async (response: Promise<HttpResponse>): Promise<Buffer> =>
+    Buffer.concat(await collected((await response).body))
 
   afterEach(() => {
     client.close()
@@ -71,7 +72,10 @@ describe('the HTTP client', () => {
 
   it('trusts only the given CA', async () => {
     const issued = await (await testAuthority()).issue('gateway', 'g1', { hosts: ['127.0.0.1'] })
-    await listen(createTlsServer({ cert: issued.cert, key: issued.key }, (_, response) => response.end('ok')), 'https')
+    await listen(
+      createTlsServer({ cert: issued.cert, key: issued.key }, (_, response) => response.end('ok')),
+      'https',
+    )
     expect(await codeOf(send())).to.equal('TLS_FAILED')
     client = openHttpClient({ stallMs, ca: issued.ca })
     expect(String(await bodyOf(send()))).to.equal('ok')

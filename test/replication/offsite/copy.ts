@@ -85,7 +85,10 @@ export class Copy {
 
   /** `KEY=MARK` for each current object of the store. */
   copies(): string {
-    return this.bucket.objects().map(({ key, headers }) => `${key}=${headers['x-amz-meta-mark']}`).join(' ')
+    return this.bucket
+      .objects()
+      .map(({ key, headers }) => `${key}=${headers['x-amz-meta-mark']}`)
+      .join(' ')
   }
 
   async lag(): Promise<JobLag> {

@@ -123,8 +123,7 @@ describe('a rule to an S3 store', function () {
 
     it('parks the keys that MinIO cannot hold, and finds and repairs a damaged copy', async () => {
       await create(minio, 'odd')
-      for (const key of ['a', 'fine', 'x/y'])
-        await a.store.put('odd', key, key, { md5: true })
+      for (const key of ['a', 'fine', 'x/y']) await a.store.put('odd', key, key, { md5: true })
       await added(minio, 'odd')
       await untilIdle('odd')
       for (const key of ['a/b', 'x', 'n'.repeat(300)]) await a.store.put('odd', key, key)

@@ -30,8 +30,6 @@ export interface S3Options extends S3Endpoint {
   /** How often a request is sent before its error is thrown. */
   readonly attempts?: number | undefined
   readonly stallMs?: number | undefined
-  /** Is told each error after which a request waits and is sent again. */
-  readonly onRetry?: ((error: StoreError) => void) | undefined
   /** Is told the error of a request that keeps failing, and undefined when no such request is left. */
   readonly onTrouble?: ((error: StoreError | undefined) => void) | undefined
 }
@@ -95,7 +93,7 @@ export class S3Connection {
 
   /** `read` gets a successful response, and must read or discard its body. Its errors are retried like the request's. */
   async send<T>(call: S3Call, options: CallOptions, read: (response: HttpResponse) => Promise<T> | T): Promise<T> {
-    const { attempts = defaults.attempts, onRetry, onTrouble } = this.#options
+    const { attempts = defaults.attempts, onTrouble } = this.#options
     const { signal, onUncertain } = options
     let backoff: Backoff | undefined
     let isTroubled = false
@@ -110,7 +108,6 @@ export class S3Connection {
           if (signal.aborted) throw signal.reason
           const isTransient = error.code === 'OVERLOADED' || error.code === 'UNAVAILABLE' || error.code === 'TIMEOUT'
           if (!isTransient || attempt >= attempts || (isUncertain && onUncertain === undefined)) throw error
-          onRetry?.(error)
           if (attempt === troubleAttempts) {
             isTroubled = true
             this.#troubled++

@@ -2,6 +2,7 @@
 
 import { utf8 } from '../../base/bytes.ts'
 import { formatDate } from '../../core/auth/dates.ts'
+import { months } from '../../core/s3/signature/times.ts'
 import { element, type Xml } from '../../core/s3/xml.ts'
 import type { HttpHeaders, HttpRequest } from '../../ports/http/client.ts'
 
@@ -34,5 +35,7 @@ export function isoTime(timeMs: number): string {
 }
 
 export function httpTime(timeMs: number): string {
-  return new Date(timeMs).toUTCString()
+  const [year, month, day, time] = formatDate(timeMs).split(/[-TZ]/)
+  const weekday = ['Thu', 'Fri', 'Sat', 'Sun', 'Mon', 'Tue', 'Wed'][Math.floor(timeMs / 86_400_000) % 7]
+  return `${weekday}, ${day} ${months[Number(month) - 1]} ${year} ${time} GMT`
 }

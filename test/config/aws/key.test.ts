@@ -1,3 +1,5 @@
+/** Where the key of another S3 store comes from. */
+
 import { writeFileSync } from 'node:fs'
 import { expect } from 'chai'
 import { readAwsKey } from '../../../src/config/aws/key.ts'

@@ -1,3 +1,5 @@
+/** The HTTP driver against servers on loopback. */
+
 import { once } from 'node:events'
 import { createServer, type RequestListener, type Server } from 'node:http'
 import { createServer as createTlsServer } from 'node:https'

@@ -71,7 +71,14 @@ export class Copy {
       kill()
     }
     const runners = { replication: offsiteRunner({ crypto: nodeCrypto, openHttp }, connect, settleMs) }
-    void new Supervisor({ env, store: connect(), holder: 'one', runners }).run(this.#operator.signal)
+    // A rejection is thrown in the simulated world, where it fails the test.
+    new Supervisor({ env, store: connect(), holder: 'one', runners })
+      .run(this.#operator.signal)
+      .catch((error: unknown) => {
+        this.site.world.after(0, 'test', undefined, () => {
+          throw error
+        })
+      })
   }
 
   settle(): Promise<void> {

@@ -1,4 +1,9 @@
+/** What a rule to an S3 store copies, refuses, parks and leaves alone. */
+
 import { expect } from 'chai'
+import { openRemote } from '../../../src/main/replicator/open-remote.ts'
+import { remoteOf, specOf } from '../../../src/replication/rule/rule.ts'
+import { WanLink } from '../../../src/sdk/wan/wan-link.ts'
 import { lifecycleDayMs, rule } from '../../meta/jobs/site.ts'
 import { failureOf } from '../../support/outcomes.ts'
 import { type Copy, onCopy, settleMs } from './copy.ts'
@@ -22,6 +27,22 @@ async function pretendRestore(copy: Copy, meanwhile: () => Promise<void>): Promi
 }
 
 describe('a rule to an S3 store', () => {
+  it(
+    'needs cluster version 4, and gives the code for clusters nothing to connect to',
+    onCopy(async (copy) => {
+      const { admin } = copy.store
+      const status = await admin.status()
+      admin.status = () => Promise.resolve({ ...status, clusterVersion: 3 })
+      expect(await failureOf(copy.add())).to.include({ code: 'INCOMPATIBLE_VERSION' })
+      admin.status = () => Promise.resolve(status)
+      await copy.add()
+      const remote = remoteOf(specOf(await admin.jobs.get(rule)), await admin.jobs.secret(rule))
+      expect(remote.credentials).not.to.have.property('accessKeyId')
+      const link = new WanLink(copy.site.envOf('old').clock, 0, () => undefined)
+      expect((await failureOf(openRemote(remote, link))).message).to.contain('is not PEM text')
+    }),
+  )
+
   it(
     'copies under its prefix, and deletes only on request',
     onCopy(async (copy) => {

@@ -1,3 +1,5 @@
+/** The S3 client against the store in memory, with its faults. */
+
 import { expect } from 'chai'
 import { utf8 } from '../../../src/base/bytes.ts'
 import { splitOrigin, withOrigin } from '../../../src/core/s3/client/origin.ts'

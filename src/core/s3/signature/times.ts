@@ -7,7 +7,20 @@ export const skewMsMax: number = 15 * 60_000
 /** The longest life of a SigV4 URL. */
 export const expiresSecondsMax: number = 7 * 86_400
 
-const months = ['Jan', 'Feb', 'Mar', 'Apr', 'May', 'Jun', 'Jul', 'Aug', 'Sep', 'Oct', 'Nov', 'Dec']
+export const months: readonly string[] = [
+  'Jan',
+  'Feb',
+  'Mar',
+  'Apr',
+  'May',
+  'Jun',
+  'Jul',
+  'Aug',
+  'Sep',
+  'Oct',
+  'Nov',
+  'Dec',
+]
 
 /** Such as `20300131T120000Z`. */
 export function formatAmzDate(timeMs: number): string {

@@ -24,9 +24,9 @@ export function shardOf<T>(items: readonly T[], { index, count }: Slice): T[] {
   return items.filter((_, i) => i % count === index - 1)
 }
 
-/** Any commit can break the installation or a real S3 client, and no faster test would notice. */
+/** Any commit can break the installation, a real S3 client or the move from MinIO, and no faster test would notice. */
 function isInEverySlice({ name }: Part): boolean {
-  return name.startsWith('long/install') || name === 'long/s3-clients'
+  return name.startsWith('long/install') || name === 'long/s3-clients' || name === 'long/migrate'
 }
 
 /** What a part adds to the run time of a slice: most parts share the machine with another one. */

@@ -50,6 +50,10 @@ export const migration: readonly Mutant[] = [
     '.entries.length === 0',
     '.entries.length >= 0',
   ]),
+  mutant('migration: a listing in directory order is trusted', source, sources, [
+    '(await this.#latePrefixes()).length > 0',
+    'false',
+  ]),
   mutant('migration: a version that moved keeps its place', copy, sources, [
     'outdated !== undefined && !isOverwrite',
     'false',

@@ -45,6 +45,21 @@ for (const { name, program, start } of peers) {
       expect(await migrate('finish files')).to.include('files is equal to')
       expect(await site.boto('compare-objects', 'files', peer)).to.equal('10 equal\n')
     })
+
+    it('leaves out no key when a page ends inside a directory', async () => {
+      const keys = [...Array.from({ length: 1010 }, (_, at) => `dir/${at}`), 'dir-2/file', 'dir.txt']
+      await peer.client.send(new CreateBucketCommand({ Bucket: 'paged' }))
+      for (let at = 0; at < keys.length; at += 16) {
+        const puts = keys
+          .slice(at, at + 16)
+          .map((Key) => new PutObjectCommand({ Bucket: 'paged', Key, Body: new Uint8Array(0) }))
+        await Promise.all(puts.map((put) => peer.client.send(put)))
+      }
+      await site.run(`migrate start paged --from ${peer.origin}/paged --wait`, peer.environment)
+      expect(await site.run('ls paged'))
+        .to.include('dir-2/')
+        .and.include('dir.txt')
+    })
   })
 }
 

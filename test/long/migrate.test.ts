@@ -117,9 +117,11 @@ requires('minio', boto3).describe('a migration from MinIO', () => {
     await migrate(`start restic --from ${minio.origin}/restic --wait`)
     await migrate('finish restic')
     const store = await connect({ dir: site.dir, securityFromEnvironment: false })
-    await store.access.users
-      .add('backup', { policies: ['readwrite'], credentials: minio.credentials })
-      .finally(() => store.close())
+    try {
+      await store.access.users.add('backup', { policies: ['readwrite'], credentials: minio.credentials })
+    } finally {
+      await store.close()
+    }
     const output = await restic(
       site.file.s3?.endpoint,
       '--cacert',

@@ -55,5 +55,6 @@ export function afterPass(state: MigrationState, last: EndedPass, request: Migra
     total: { versions, bytes },
     copied: { versions: state.copied.versions + copied, bytes: state.copied.bytes + copiedBytes },
     isOffSiteCopy: state.isOffSiteCopy,
+    hasDirectoryOrder: state.hasDirectoryOrder,
   }
 }

@@ -81,7 +81,15 @@ export interface Amount {
   readonly bytes: number
 }
 
-export interface MigrationState {
+/** What a pass may find out about its source. Each changes how the listing is read. */
+export interface SourceTraits {
+  /** It is an off-site copy of a Holdfast bucket, whose metadata carries times and version ids. */
+  readonly isOffSiteCopy?: boolean | undefined
+  /** It lists in the order of its directories, and may then leave versions out. */
+  readonly hasDirectoryOrder?: boolean | undefined
+}
+
+export interface MigrationState extends SourceTraits {
   /** Absent between two passes. */
   readonly pass?: Pass | undefined
   readonly last?: EndedPass | undefined
@@ -93,8 +101,6 @@ export interface MigrationState {
   readonly progress?: { readonly done: Amount; readonly perSecond: Amount } | undefined
   /** What all ended passes have copied. */
   readonly copied: Amount
-  /** The source is an off-site copy of a Holdfast bucket, whose metadata carries times and version ids. */
-  readonly isOffSiteCopy?: boolean | undefined
   /** Why the last run ended, if waiting cannot help. */
   readonly failure?: { readonly request: number; readonly code: ErrorCode; readonly message: string } | undefined
 }

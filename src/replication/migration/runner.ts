@@ -12,7 +12,7 @@ import { withReader } from './connect.ts'
 import { credentialsOf, flowOf, specOf, stateOf } from './job.ts'
 import { ParkedNotes } from './pass/parked.ts'
 import { type PassParts, runPass } from './pass/pass.ts'
-import { OffSiteCopyFound, Source } from './source.ts'
+import { Source, TraitsFound } from './source.ts'
 
 /** The run is still restarted after these, but a command that waits for it reports them. */
 const needsOperator: readonly ErrorCode[] = [
@@ -61,7 +61,8 @@ class MigrationRun {
           new Source({
             reader,
             bucket: spec.source.bucket,
-            isOffSiteCopy: this.#state.isOffSiteCopy === true,
+            isOffSiteCopy: this.#state.isOffSiteCopy,
+            hasDirectoryOrder: this.#state.hasDirectoryOrder,
             signal: own,
           }),
         save: (change) => this.#save({ ...this.#state, ...change }),
@@ -81,7 +82,7 @@ class MigrationRun {
     }
     const pass = nextPass(this.#state, request, env.clock.wallMs())
     this.#state = { ...this.#state, pass }
-    const ended = await runPass(parts, pass, this.#state.total)
+    const ended = await runPass(parts, pass, this.#state)
     this.#parked.keepOnly(ended.number)
     await this.#save(afterPass(this.#state, ended, request))
     if (ended.number === 1 || ended.tally.copied + ended.tally.removed + ended.tally.parked > 0) {
@@ -99,8 +100,8 @@ class MigrationRun {
 
   /** Returns if the next run can go on at once. That run's session fences the imports that this one has cancelled. */
   async #failed(thrown: unknown): Promise<void> {
-    if (thrown instanceof OffSiteCopyFound) {
-      return this.#save({ ...this.#state, isOffSiteCopy: true, pass: undefined, progress: undefined })
+    if (thrown instanceof TraitsFound) {
+      return this.#save({ ...this.#state, ...thrown.traits, pass: undefined, progress: undefined })
     }
     const { code, message } = asStoreError(thrown, 'migrate')
     const failure = needsOperator.includes(code) ? { request: this.#spec.request.number, code, message } : undefined

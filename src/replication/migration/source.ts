@@ -12,25 +12,28 @@ import { splitOrigin } from '../../core/s3/client/origin.ts'
 import type { BucketSetting, Found } from '../../core/s3/client/settings.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import { nullVersionId } from '../../model/objects/attributes.ts'
-import type { PassCursor } from '../../model/replication/migration.ts'
+import type { PassCursor, SourceTraits } from '../../model/replication/migration.ts'
 import type { VersionName } from '../../sdk/api/replication/replica-types.ts'
 import type { Download, ObjectName, ReadOptions, S3Reader } from '../s3/reader.ts'
+import { completed, latePrefixes } from './directory-order.ts'
 import { identified } from './off-site.ts'
 
 /** Tells a failure of the source from one of this cluster. */
 export class SourceError extends StoreError {}
 
-/** The source turned out to be an off-site copy, so its listing must be read again with the carried ids. */
-export class OffSiteCopyFound extends StoreError {
-  constructor() {
-    super('CHANGED', 'the source is an off-site copy of a Holdfast bucket')
+/** The listing must be read again, in the way that these traits need. */
+export class TraitsFound extends StoreError {
+  readonly traits: SourceTraits
+
+  constructor(traits: SourceTraits) {
+    super('CHANGED', 'the source needs another kind of listing: run "holdfast migrate start", which finds it')
+    this.traits = traits
   }
 }
 
-export interface SourceParts {
+export interface SourceParts extends SourceTraits {
   readonly reader: S3Reader
   readonly bucket: string
-  readonly isOffSiteCopy: boolean
   readonly signal: AbortSignal
 }
 
@@ -89,9 +92,26 @@ export class Source {
     return this.#listed({})
   }
 
+  #latePrefixes(): Promise<string[]> {
+    const { reader, bucket, signal } = this.#parts
+    return latePrefixes(reader.objects(bucket, { allowsUnsorted: true, signal })).catch(this.#fail)
+  }
+
+  /** Lists all objects, and rejects with TraitsFound if `entries` may leave some out. */
+  async checkOrder(): Promise<void> {
+    if (this.canResume && (await this.#latePrefixes()).length > 0) throw new TraitsFound({ hasDirectoryOrder: true })
+  }
+
+  /** False if `entries` takes no cursor. */
+  get canResume(): boolean {
+    return this.#parts.hasDirectoryOrder !== true
+  }
+
   /** The next page is requested while one is being copied. */
   async *entries(cursor?: PassCursor): AsyncGenerator<SourceEntry, void, void> {
-    const listed = this.#listed({ after: cursor?.key, afterVersionId: cursor?.within?.versionId })
+    const listed = this.canResume
+      ? this.#listed({ after: cursor?.key, afterVersionId: cursor?.within?.versionId })
+      : completed((prefix) => this.#listed({ prefix }), '', await this.#latePrefixes())
     const head = (entry: SourceEntry): Promise<ObjectHead | undefined> => this.head(entry).catch(() => undefined)
     const pages = this.#parts.isOffSiteCopy ? identified(listed, head) : listed
     for (let page = await pages.next(); page.done !== true; ) {
@@ -177,7 +197,7 @@ export class Source {
   /** Without the lock. It costs a request only if the version has tags. */
   async facts(entry: SourceEntry, head: ObjectHead): Promise<VersionFacts> {
     const { origin, metadata } = splitOrigin(head.metadata, head.size)
-    if (origin !== undefined && !this.#parts.isOffSiteCopy) throw new OffSiteCopyFound()
+    if (origin !== undefined && !this.#parts.isOffSiteCopy) throw new TraitsFound({ isOffSiteCopy: true })
     if (origin !== undefined && entry.isIdentified !== true) {
       throw new SourceError('UNAVAILABLE', 'the version id in its metadata could not be read with the listing')
     }

@@ -1,3 +1,5 @@
+/** Which settings of another store a migration keeps, and which it reports. */
+
 import { expect } from 'chai'
 import { utf8 } from '../../../src/base/bytes.ts'
 import { firstChange, type SourceSettings, translateSettings } from '../../../src/core/migration/settings.ts'

@@ -120,7 +120,7 @@ describe('the passes of a migration', () => {
   it(
     'keeps the order of versions with one time, also of one that was parked, and of those that move',
     onRig(async (rig) => {
-      const versions = [...'01234'].map((text) => rig.put('a', text, { modifiedMs: 1000 }))
+      const versions = ['0', '1', '2', '3', '4'].map((text) => rig.put('a', text, { modifiedMs: 1000 }))
       rig.fault = ({ query }) => (query.get('versionId') === versions[2]?.versionId ? denied : undefined)
       await rig.pass()
       rig.fault = () => undefined
@@ -163,6 +163,28 @@ describe('the passes of a migration', () => {
       const marker = rig.requests.find(({ query }) => query.has('versions'))?.query.get('version-id-marker')
       expect(marker).to.equal(rig.source.versionsOf('key')[999]?.versionId)
       await rig.checkEqual()
+    }),
+  )
+
+  it(
+    'copies the keys that a store in directory order leaves out of its pages',
+    onRig(async (rig) => {
+      for (const key of ['a', 'dir-2', 'dir.d/x', 'dir.d/y', 'dir.d/z', 'dir.d.txt', 'dir/1', 'dir/2', 'z'])
+        rig.put(key)
+      // As SeaweedFS: it walks its directories, keeps what is above the marker, and sorts only the page of versions.
+      const sorted = rig.source.versions()
+      const walked = ['a', 'dir/1', 'dir/2', 'dir-2', 'dir.d/x', 'dir.d/y', 'dir.d/z', 'dir.d.txt', 'z']
+      const left = { '': ['dir-2', 'dir.d/x', 'dir.d/y', 'dir.d/z', 'dir.d.txt'], 'dir.': ['dir.d.txt'] }
+      rig.source.objects = () => walked.flatMap((key) => rig.source.versionsOf(key))
+      rig.fault = ({ query }) => {
+        const omitted: readonly string[] = left[(query.get('prefix') ?? '') as keyof typeof left] ?? []
+        rig.source.versions = () => sorted.filter(({ key }) => !omitted.includes(key))
+        return undefined
+      }
+      expect(await rig.pass()).to.include({ versions: 9 })
+      expect((await rig.finish()).proof.tally).to.include({ versions: 9 })
+      expect(await rig.verify()).to.deep.equal([])
+      expect(await rig.keys()).to.equal(sorted.map(({ key }) => key).join(' '))
     }),
   )
 

@@ -3,7 +3,7 @@
 import type { Credentials } from '../../../model/access/security.ts'
 import { isStoreError, StoreError } from '../../../model/errors.ts'
 import type { Job } from '../../../model/replication/jobs.ts'
-import type { MigrationSource, MigrationSpec } from '../../../model/replication/migration.ts'
+import type { MigrationSource, MigrationSpec, SourceTraits } from '../../../model/replication/migration.ts'
 import type { Store } from '../../../sdk/api/types.ts'
 import type { S3Env } from '../../s3/connection.ts'
 import { withReader } from '../connect.ts'
@@ -26,10 +26,10 @@ export interface Route {
 export function withSource<T>(
   { env, signal }: Operator,
   { source, credentials }: Route,
-  work: (open: (options?: { isOffSiteCopy?: boolean; signal?: AbortSignal }) => Source) => Promise<T>,
+  work: (open: (options?: SourceTraits & { signal?: AbortSignal }) => Source) => Promise<T>,
 ): Promise<T> {
   return withReader(env, source, credentials, (reader) =>
-    work((options) => new Source({ reader, bucket: source.bucket, isOffSiteCopy: false, signal, ...options })),
+    work((options) => new Source({ reader, bucket: source.bucket, signal, ...options })),
   )
 }
 

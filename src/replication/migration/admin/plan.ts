@@ -78,7 +78,7 @@ export function planBucket(operator: Operator, route: Route, options: PlanOption
     const size = { versions: 0, markers: 0, bytes: 0 }
     const counter = new LossCounter()
     await withPool(env.clock, { size: options.concurrency, signal: operator.signal }, async ({ add, signal }) => {
-      const source = open({ signal })
+      const source = open({ hasDirectoryOrder: true, signal })
       for await (const entry of source.entries()) {
         size.versions++
         size.markers += Number(entry.isDeleteMarker)

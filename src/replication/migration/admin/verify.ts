@@ -6,7 +6,7 @@ import { compareListings, type Present } from '../pass/compare.ts'
 import { hasSameBytes, inspect, type InspectParts } from '../pass/inspect.ts'
 import { withPool } from '../pass/pool.ts'
 import { sourceSettings } from '../settings.ts'
-import { OffSiteCopyFound, type Source } from '../source.ts'
+import { TraitsFound, type Source } from '../source.ts'
 import { type Operator, type Route, withSource } from './operator.ts'
 
 export interface Difference {
@@ -43,7 +43,7 @@ export async function seemsOffSiteCopy(source: Source): Promise<boolean> {
   for await (const page of source.pages()) {
     const sample = page.filter(({ isDeleteMarker }) => !isDeleteMarker).slice(0, sampledMax)
     const results = await Promise.allSettled(sample.map(async (entry) => source.facts(entry, await source.head(entry))))
-    return results.some((result) => result.status === 'rejected' && result.reason instanceof OffSiteCopyFound)
+    return results.some((result) => result.status === 'rejected' && result.reason instanceof TraitsFound)
   }
   return false
 }
@@ -79,7 +79,7 @@ export function verifyMigration(operator: Operator, route: Route, options: Verif
     const { config } = await sourceSettings(open(), { from: route.source.bucket, to: route.bucket }, 'first')
     const isOffSiteCopy = options.isOffSiteCopy || (await seemsOffSiteCopy(open()))
     await withPool(env.clock, { size: options.concurrency, signal: operator.signal }, async ({ add, signal }) => {
-      const source = open({ isOffSiteCopy, signal })
+      const source = open({ isOffSiteCopy, hasDirectoryOrder: true, signal })
       const parts = { source, destination, hasLocks: config.objectLock !== undefined, crypto: env.crypto, signal }
       const sides = { entries: source.entries(), destination, cursor: undefined, clock: env.clock, signal }
       for await (const step of compareListings(sides)) {

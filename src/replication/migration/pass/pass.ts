@@ -47,14 +47,17 @@ class PassRun {
   readonly #pass: Pass
   readonly #checkpoints: Checkpoints
   readonly #meter = new RateMeter()
+  /** The first pass and each proof pay for a second listing, which shows whether the first can have gaps. */
+  readonly #mustBeComplete: boolean
   #total: Amount | undefined
   /** Read for versions that are still in flight. */
   #movingBytes = 0
 
-  constructor(parts: PassParts, pass: Pass, total: Amount | undefined) {
+  constructor(parts: PassParts, pass: Pass, { total, last }: MigrationState) {
     this.#parts = parts
     this.#pass = pass
     this.#total = total
+    this.#mustBeComplete = last === undefined || pass.kind === 'proof'
     this.#checkpoints = new Checkpoints(pass.cursor, pass.tally)
   }
 
@@ -100,6 +103,9 @@ class PassRun {
     const parts = await this.#stepParts(pool)
     const { source, destination, env, signal } = parts
     const { cursor } = this.#pass
+    const checking = this.#mustBeComplete ? source.checkOrder() : undefined
+    // The loop below may fail first.
+    checking?.catch(() => undefined)
     for await (const step of compareListings({
       entries: source.entries(cursor),
       destination,
@@ -127,6 +133,7 @@ class PassRun {
         this.#movingBytes -= moved
       })
     }
+    await checking
   }
 
   /** A second listing runs ahead of the first copy. */
@@ -163,11 +170,12 @@ class PassRun {
 /** A store may answer anything for a marker that names a deleted version, so such a pass begins again. */
 async function resumable({ sourceFor, signal }: PassParts, pass: Pass): Promise<Pass> {
   const { key = '', within } = pass.cursor ?? {}
-  if (within === undefined || (await sourceFor(signal).has({ key, versionId: within.versionId }))) return pass
+  const source = sourceFor(signal)
+  if (source.canResume && (within === undefined || (await source.has({ key, versionId: within.versionId }))))
+    return pass
   return { ...pass, cursor: undefined, tally: emptyTally }
 }
 
-/** `total` is the size of the source, if it is known. */
-export async function runPass(parts: PassParts, pass: Pass, total: Amount | undefined): Promise<EndedPass> {
-  return new PassRun(parts, await resumable(parts, pass), total).run()
+export async function runPass(parts: PassParts, pass: Pass, state: MigrationState): Promise<EndedPass> {
+  return new PassRun(parts, await resumable(parts, pass), state).run()
 }

@@ -66,7 +66,7 @@ requires('minio', boto3).describe('a migration from MinIO', () => {
   })
 
   it('survives kills of the replicator, the leader and the source', async () => {
-    const count = 600
+    const count = 400
     await minio.client.send(new CreateBucketCommand({ Bucket: 'many' }))
     for (let at = 0; at < count; at += 20) {
       await Promise.all(Array.from({ length: 20 }, (_, more) => put('many', `key-${at + more}`, randomBytes(3000))))

@@ -148,6 +148,10 @@ export const runbooks: readonly Runbook[] = [
   ['drill', { by: 'test/long/drill-times.test.ts' }],
   ['drill **', { by: 'test/long/drill-times.test.ts' }],
   ['replication **', { by: 'test/long/replication.test.ts' }],
+  ['migrate', { by: 'test/long/migrate.test.ts' }],
+  ...['migrate users', 'migrate users **'].map(
+    (pattern): Runbook => [pattern, { by: 'test/long/migrate-users.test.ts' }],
+  ),
   ...['plan', 'start', 'status', 'verify', 'finish', 'cancel'].flatMap((name) =>
     [`migrate ${name}`, `migrate ${name} **`].map((pattern): Runbook => [pattern, { by: 'test/long/migrate.test.ts' }]),
   ),

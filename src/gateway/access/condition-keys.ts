@@ -75,7 +75,7 @@ export function requestAliases({ headers, signature }: RequestFacts): Context | 
     isPresigned || signature?.version === 2 || headers['x-amz-content-sha256']?.includes('-UNSIGNED-') === true
   if (source === undefined && !isUnsigned) return undefined
   const [, bucket = '', key = '', versionId] =
-    /^([^/]*)\/(.*?)(?:\?versionId=(\w*))?$/s.exec(plainSource(source ?? '')) ?? []
+    /^([^/]*)\/(.*?)(?:\?versionId=([^?]*))?$/s.exec(plainSource(source ?? '')) ?? []
   return {
     ...(source !== undefined && {
       ...copySourceAliases(bucket, key, versionId),

@@ -77,6 +77,18 @@ describe('policies from MinIO', () => {
     }
   })
 
+  it('read the exported form of "*", and lose no restriction with an unknown resource', () => {
+    const exported = { ...everything, Resource: ['**'] }
+    const allows = translated(exported, { ...exported, Effect: 'Deny', Action: ['s3:DeleteObject'] })
+    expect(['s3:GetObject', 's3:DeleteObject'].map((action) => allows(action, 'photos/a'))).to.deep.equal([true, false])
+    const unknown = ['arn:other:s3:::photos/*']
+    const Statement = [everything, { ...everything, Effect: 'Deny', Resource: unknown }]
+    expect(translatePolicy({ Statement }, { bytesMax })).to.include({ isBroken: true })
+    expect(
+      translated({ Effect: 'Allow', Action: ['s3:*'], NotResource: unknown })('s3:GetObject', 'photos/a'),
+    ).to.equal(false)
+  })
+
   it('are not cut to fit, and keep a Deny on making keys', () => {
     const Statement = [everything, { Effect: 'Deny', Action: ['admin:CreateServiceAccount'] }]
     expect(translatePolicy({ Statement }, { bytesMax }).document).to.include('admin:CreateServiceAccount')

@@ -12,7 +12,7 @@ import { compilePolicy } from '../policy.ts'
 import { arnPrefix } from '../request.ts'
 import { type Covered, coveredBy } from './actions.ts'
 import { hasOtherVariable, ownName, translateConditions, withUserName } from './conditions.ts'
-import { bucketPatterns, canMatch, isExactForObjects, namesWholeBuckets } from './resources.ts'
+import { bucketPatterns, canMatch, isExactForObjects, namesWholeBuckets, patternOf } from './resources.ts'
 
 export interface Translation {
   /** JSON text. Undefined if no statement is left. */
@@ -62,8 +62,10 @@ function resourcesOf(source: JsonObject, isAllow: boolean, userName: string, not
   const isNegated = listed.length === 0
   if (isAllow && isNegated && excepted.length === 0) refusePolicy('Resource', 'it is missing')
   const patterns = (isNegated ? excepted : listed).flatMap((text) => {
-    const pattern = text === '*' ? text : text.startsWith(arnPrefix) ? text.slice(arnPrefix.length) : ''
-    const isDropped = !canMatch(pattern) || (hasOtherVariable(pattern) && isAllow !== isNegated)
+    // Without one of its resources, a statement of any other kind would allow more.
+    const mayDrop = isAllow !== isNegated
+    const pattern = patternOf(text) ?? (mayDrop ? '' : refusePolicy('Resource', `${text} has an unknown form`))
+    const isDropped = !canMatch(pattern) || (hasOtherVariable(pattern) && mayDrop)
     if (isDropped) note(`the resource ${text} is dropped`)
     else if (hasOtherVariable(pattern)) note(`the variable in ${text} matches any text`)
     return isDropped ? [] : [withUserName(pattern, userName)]

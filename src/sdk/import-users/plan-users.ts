@@ -98,7 +98,9 @@ function planOrphans({ keys }: Planning, archive: MinioArchive, owner: string | 
     if (parents.size > 1)
       return skipped('key', accessKeyId, `the archive does not tell whether ${parent} is the root user`)
     if (owner === undefined) return skipped('key', accessKeyId, `it belongs to the root user ${parent}: name an owner`)
-    return keys.plan(owner, { ...account, policy }, parent)
+    const step = keys.plan(owner, { ...account, policy }, parent)
+    // MinIO also exports the accounts of a former root user, which have no rights there.
+    return { ...step, notes: [...step.notes, `its parent ${parent} is taken to be the current root user`] }
   })
 }
 

@@ -98,6 +98,8 @@ describe('importing users from MinIO', () => {
         'created key backup',
         'skipped key ldap',
       ])
+      const { names } = await store.importUsers(archive, { owner: 'root', dryRun: true })
+      expect(names[0]?.notes).to.deep.equal(['its parent minioadmin is taken to be the current root user'])
       await login('backup').buckets.create('backups')
       expect((await login('backup').access.whoAmI()).actions).to.deep.equal([])
       expect((await failureOf(login('backup').importUsers(team))).code).to.equal('PERMISSION_DENIED')

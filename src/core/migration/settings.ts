@@ -3,7 +3,8 @@
 import type { BucketChange, BucketConfig, LifecycleRule } from '../../model/objects/bucket-config.ts'
 import { checkBucketChange } from '../../model/objects/check-settings.ts'
 import type { Loss } from '../../model/replication/migration.ts'
-import { parseBucketPolicy } from '../auth/bucket-policy.ts'
+import { type BucketStatement, everyone, parseBucketPolicy } from '../auth/bucket-policy.ts'
+import { type JsonObject, readJson } from '../auth/json.ts'
 import { readCors } from '../s3/buckets/cors-xml.ts'
 import { readLifecycleRule } from '../s3/buckets/lifecycle-xml.ts'
 import { readObjectLock, readOwnership, readPublicAccessBlock } from '../s3/buckets/settings-xml.ts'
@@ -131,11 +132,22 @@ const translators: Partial<Record<BucketSetting, (into: Translation, document: X
     into.keep('the public access block', () => ({ publicAccessBlock: readPublicAccessBlock(document) })),
 }
 
+/** MinIO ignores such a statement, and a user of any other store may have a namesake here. */
+function allowsByName({ effect, principals, source }: BucketStatement): boolean {
+  return effect === 'Allow' && (!principals.has(everyone) || /aws:user(name|id)/i.test(JSON.stringify(source)))
+}
+
 function keepPolicy(into: Translation, text: string, { from, to }: BucketNames): void {
   const policy = ['/', '"'].reduce((all, end) => all.replaceAll(`:s3:::${from}${end}`, `:s3:::${to}${end}`), text)
   into.keep('the bucket policy, with any Deny in it', () => {
-    parseBucketPolicy(to, policy)
-    return { policy }
+    const { statements } = parseBucketPolicy(to, policy)
+    const kept = statements.filter((one) => !allowsByName(one)).map(({ source }) => source)
+    if (kept.length === statements.length) return { policy }
+    into.lose(
+      'what the bucket policy allows to named users',
+      'a name may mean someone else here: use a grant or a policy',
+    )
+    return kept.length === 0 ? {} : { policy: JSON.stringify({ ...(readJson(policy) as JsonObject), Statement: kept }) }
   })
 }
 

@@ -47,6 +47,20 @@ describe('the settings of a migrated bucket', () => {
     ])
   })
 
+  it('gives no user a right through a name in the policy, and keeps the rest of it', () => {
+    const open = { Effect: 'Allow', Principal: '*', Action: 's3:GetObject', Resource: 'arn:aws:s3:::new/*' }
+    const named = { ...open, Principal: { AWS: ['arn:aws:iam::123456789012:user/alice'] }, Action: 's3:*' }
+    const home = { ...open, Resource: 'arn:aws:s3:::new/${aws:username}/*' }
+    const denied = { ...named, Effect: 'Deny' }
+    const policy = (...Statement: object[]): string => JSON.stringify({ Version: '2012-10-17', Statement })
+    const lost = ['what the bucket policy allows to named users']
+    expect(translate({ policy: { state: 'set', value: policy(open, named, home, denied) } })).to.deep.equal({
+      config: { policy: policy(open, denied) },
+      lost,
+    })
+    expect(translate({ policy: { state: 'set', value: policy(named) } })).to.deep.equal({ config: {}, lost })
+  })
+
   it('encrypts a bucket that had KMS, and shows no control character from the source', () => {
     const method =
       '<ApplyServerSideEncryptionByDefault><SSEAlgorithm>aws:kms</SSEAlgorithm></ApplyServerSideEncryptionByDefault>'

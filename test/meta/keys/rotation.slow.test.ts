@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { expect } from 'chai'
+import { utf8 } from '../../../src/base/bytes.ts'
 import { decode } from '../../../src/base/schema.ts'
 import { rewrapKey, rewrapRecord } from '../../../src/core/meta/keys/schema.ts'
 import { nodeCrypto } from '../../../src/drivers/system/crypto.ts'
@@ -174,6 +175,32 @@ describe('the rewrap scan', () => {
       await cluster.restartWith(keyOf(3))
       expect(await look()).to.eql(before)
       await cluster.expectReadable(keyOf(3))
+    }),
+  )
+
+  it(
+    'keeps the ids of versions from another store',
+    onRing(async (cluster) => {
+      const { admin } = cluster
+      const terms = {
+        id: 'ab'.repeat(16),
+        side: 1,
+        role: 'replica',
+        prefix: 'moved',
+        twoWay: false,
+        peer: 'old',
+      } as const
+      await admin.replica.pair(bucket, terms)
+      const session = await admin.replica.open(bucket, { id: terms.id, generation: 1 })
+      for (const versionId of ['0d3c7c5e-0a54-4a0e-9d0b-6f1f0a9f3b11', '3/L4kqtJl40Nr8X8+rmSp.d_']) {
+        const place = { key: 'moved', versionId, isForeign: true, sequence: 1024, modifiedMs: 1, updated: 0 }
+        const content = { size: versionId.length, etag: '', s3Etag: terms.id, isDeleteMarker: false, isEncrypted: true }
+        await session.put({ version: { ...place, ...content }, contentType: '', metadata: {} }, utf8(versionId))
+        cluster.stored.push({ key: 'moved', versionId, text: versionId })
+      }
+      await rotateAndRetire(cluster)
+      await cluster.restartWith(newKey)
+      await cluster.expectReadable(newKey)
     }),
   )
 

@@ -87,6 +87,21 @@ describe('versions from another store', () => {
   )
 
   it(
+    'is checked once by fsck, also across its pages',
+    test(async ({ store, bucket }) => {
+      const before = (await store.admin.fsck()).objects
+      const session = await openReplica(store, bucket)
+      const count = 520
+      const versions = Array.from({ length: count }, (_, n) => {
+        const object = objectOf(`foreign-version-${n}`)
+        return { ...object, version: { ...object.version, size: 0, sequence: object.version.sequence + 2 * n } }
+      })
+      for (const one of versions) await session.put(one, utf8(''))
+      expect(await store.admin.fsck()).to.include({ verdict: 'whole', objects: before + count })
+    }),
+  )
+
+  it(
     'keeps ETags, checksums and parts, also a multipart ETag without its parts',
     test(async ({ store, bucket }) => {
       const session = await openReplica(store, bucket)

@@ -148,7 +148,7 @@ describe('a rule to an S3 store', function () {
       const described = {
         contentType: 'text/x',
         metadata: { note: 'grüße  x' },
-        headers: { 'content-encoding': 'gzip' },
+        headers: { 'content-encoding': 'gzip', 'x-amz-storage-class': 'ONEZONE_IA' },
       }
       await a.store.put('trip', 'a b+ü', 'one', { ...described, tags: { kind: 'first' } })
       await a.store.put('trip', 'empty', '')

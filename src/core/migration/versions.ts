@@ -5,6 +5,7 @@ import { isSameRetention } from '../../model/objects/retention.ts'
 import { storageClassHeader, storageClassOf } from '../../model/objects/storage-class.ts'
 import type { ReplicaVersion } from '../../model/replication/pairing.ts'
 import type { ObjectHead } from '../s3/client/object-head.ts'
+import { splitOrigin } from '../s3/client/origin.ts'
 import { textOfHeader } from '../s3/objects/header-text.ts'
 import { redirectHeader } from '../s3/objects/labels.ts'
 
@@ -27,8 +28,10 @@ export interface VersionFacts extends Pick<ObjectAttributes, 'headers' | 'tags' 
 }
 
 /** With the storage class and the website redirect, which Holdfast keeps as labels. */
-export function storedHeadersOf({ headers, raw }: ObjectHead): VersionFacts['headers'] {
-  const [storageClass, redirect] = [storageClassOf(raw as Record<string, string>), raw[redirectHeader]]
+export function storedHeadersOf({ headers, raw, metadata, size }: ObjectHead): VersionFacts['headers'] {
+  const { origin } = splitOrigin(metadata, size)
+  const name = origin === undefined ? raw[storageClassHeader] : origin.storageClass
+  const [storageClass, redirect] = [storageClassOf({ [storageClassHeader]: name ?? '' }), raw[redirectHeader]]
   if (storageClass === undefined && !redirect) return headers
   return {
     ...headers,

@@ -4,6 +4,7 @@ import type { ObjectHead } from '../../core/s3/client/object-head.ts'
 import { withOrigin } from '../../core/s3/client/origin.ts'
 import { StoreError } from '../../model/errors.ts'
 import { nullVersionId } from '../../model/objects/attributes.ts'
+import { storageClassHeader, storageClassOf } from '../../model/objects/storage-class.ts'
 import type { Change } from '../../model/replication/changes.ts'
 import type { SourceObject } from '../../sdk/api/replication/replica-types.ts'
 import type { Step } from '../flow/step.ts'
@@ -103,10 +104,12 @@ export class StepRunner {
     if (encryption === 'none' && !allowsUnencrypted) {
       throw new StoreError('CONDITION_FAILED', `the object is encrypted, and the store does not encrypt: ${advice}`)
     }
+    // Here the class is a label. Another store may refuse it, or keep the copy with less redundancy.
+    const { [storageClassHeader]: _label, ...otherHeaders } = headers ?? {}
     const copy = {
       contentType,
-      headers,
-      metadata: withOrigin(metadata, originOf(version)),
+      headers: otherHeaders,
+      metadata: withOrigin(metadata, { ...originOf(version), storageClass: storageClassOf(headers) }),
       tags: copiesTags ? tags : undefined,
       encrypts: encryption === 'on-request',
     }

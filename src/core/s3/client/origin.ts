@@ -15,13 +15,17 @@ export interface Origin {
   readonly versionId: string
   /** The S3 ETag, without quotes. The copy's own differs if it was sent in other parts, or is encrypted. */
   readonly etag: string
+  /** The object's label. Absent for STANDARD. The copy's own class is the store's choice. */
+  readonly storageClass?: string | undefined
 }
 
 type Metadata = Readonly<Record<string, string>>
 
 /** Replaces an entry that the object already has. */
-export function withOrigin(metadata: Metadata, { modifiedMs, size, versionId, etag }: Origin): Metadata {
-  return { ...metadata, [originEntry]: `1/${modifiedMs}/${size}/${uriEncode(versionId)}/${uriEncode(etag)}` }
+export function withOrigin(metadata: Metadata, origin: Origin): Metadata {
+  const { modifiedMs, size, versionId, etag, storageClass } = origin
+  const text = `1/${modifiedMs}/${size}/${uriEncode(versionId)}/${uriEncode(etag)}`
+  return { ...metadata, [originEntry]: storageClass === undefined ? text : `${text}/${storageClass}` }
 }
 
 /**
@@ -29,12 +33,12 @@ export function withOrigin(metadata: Metadata, { modifiedMs, size, versionId, et
  * an object of another size, gives no origin and stays in the metadata.
  */
 export function splitOrigin(all: Metadata, size: number): { origin: Origin | undefined; metadata: Metadata } {
-  const at = /^1\/(\d{1,15})\/(\d{1,15})\/([^/]+)\/([^/]+)(?:\/|$)/.exec(all[originEntry] ?? '')
+  const at = /^1\/(\d{1,15})\/(\d{1,15})\/([^/]+)\/([^/]+)(?:\/([A-Z_]+))?(?:\/|$)/.exec(all[originEntry] ?? '')
   if (at === null || Number(at[2]) !== size) return { origin: undefined, metadata: all }
   try {
     const [versionId, etag] = [decodeURIComponent(at[3] as string), decodeURIComponent(at[4] as string)]
     const metadata = Object.fromEntries(Object.entries(all).filter(([name]) => name !== originEntry))
-    return { origin: { modifiedMs: Number(at[1]), size, versionId, etag }, metadata }
+    return { origin: { modifiedMs: Number(at[1]), size, versionId, etag, ...(at[5] && { storageClass: at[5] }) }, metadata }
   } catch {
     return { origin: undefined, metadata: all }
   }

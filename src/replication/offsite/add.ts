@@ -35,6 +35,19 @@ function refuse(message: string): never {
   throw new StoreError('INVALID_ARGUMENT', message)
 }
 
+/** Such rules would overwrite and delete each other's copies, even if each found its destination empty. */
+async function refuseOverlap({ source, s3, prefix }: NewOffsiteRule, signal: AbortSignal): Promise<void> {
+  const own = `${s3.origin}/${s3.bucket}/${s3.prefix}${prefix}`
+  for (const job of (await source.store.admin.jobs.list({ signal })).jobs) {
+    const spec = job.kind === 'replication' ? specOf(job) : undefined
+    if (spec?.s3 === undefined) continue
+    const other = `${spec.s3.origin}/${spec.s3.bucket}/${spec.s3.prefix}${spec.prefix}`
+    if (own.startsWith(other) || other.startsWith(own)) {
+      refuse(`the rule of ${job.bucket} copies to ${job.target}: give each rule a prefix that is not inside the other's`)
+    }
+  }
+}
+
 /** Tries the key's rights to list and to write. Returns a key that the destination has, if there is one. */
 async function checkDestination(rule: NewOffsiteRule, env: S3Env, signal: AbortSignal): Promise<string | undefined> {
   const { source, s3, prefix, credentials } = rule
@@ -91,6 +104,7 @@ export async function addOffsiteRule(rule: NewOffsiteRule, env: S3Env, signal: A
       `${bucket} is already paired with ${paired.peer} (a bucket has at most one rule)`,
     )
   }
+  await refuseOverlap(rule, signal)
   const existing = await checkDestination(rule, env, signal)
   if (existing !== undefined && !rule.allowsExisting) {
     const advice = 'choose another prefix, or add --allow-existing'

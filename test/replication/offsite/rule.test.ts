@@ -131,6 +131,19 @@ describe('a rule to an S3 store', () => {
   }
 
   it(
+    'refuses a destination that overlaps that of another rule',
+    onCopy(async (copy) => {
+      await copy.add({}, { prefix: 'site/' })
+      await copy.store.buckets.create('docs')
+      const source = { store: copy.store, bucket: 'docs' }
+      for (const prefix of ['', 'site/', 'site/docs/']) {
+        expect((await failureOf(copy.add({ source }, { prefix }))).message).to.contain('the rule of photos copies to')
+      }
+      await copy.add({ source }, { prefix: 'site2/' })
+    }),
+  )
+
+  it(
     'sends no encrypted object to a store that ignores encryption',
     onCopy(async (copy) => {
       await copy.add()

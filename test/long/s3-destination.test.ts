@@ -143,6 +143,15 @@ describe('a rule to an S3 store', function () {
       expect(await a.store.replica.pairing('odd')).to.equal(undefined)
     })
 
+    it('forgets a key that MinIO cannot hold once it is deleted', async () => {
+      await create(minio, 'slashes')
+      await added(minio, 'slashes', '--deletes')
+      await a.store.put('slashes', 'a//b', 'x', { anyKey: true })
+      await untilIdle('slashes', 1)
+      await a.store.remove('slashes', [{ key: 'a//b' }])
+      await untilIdle('slashes')
+    })
+
     it('is restored into an empty cluster with its times, ids, ETags, tags and encryption', async () => {
       await create(minio, 'trip')
       const described = {
@@ -187,6 +196,10 @@ describe('a rule to an S3 store', function () {
           await added(peer, program, '--deletes', '--replace', '--no-tags')
         }
         await untilIdle(program)
+        // SeaweedFS takes it for `a/b`.
+        await a.store.put(program, 'a//b', 'other', { anyKey: true })
+        await untilIdle(program, program === 'weed' ? 1 : 0)
+        await a.store.remove(program, [{ key: 'a//b' }])
         await a.store.delete(program, 'gone')
         await untilIdle(program)
         expect(await digestsAt(peer, program)).to.deep.equal(await digestsOf(a, program))

@@ -14,6 +14,10 @@ import { S3Writer, type Upload } from '../s3/writer.ts'
 const abandonMs = 2_000
 /** An operator may change the store's encryption. */
 const probeAgeMs = 20_000
+/** A key comes first among those that it is a prefix of, but not every store sorts its listings. */
+const lookupKeys = 100
+const dotSegment = /(?:^|\/)\.\.?(?:\/|$)/
+const emptySegment = /(?:^|\/)\//
 
 /** `default`: the store encrypts without being asked. */
 export type Encryption = 'default' | 'on-request' | 'none'
@@ -59,8 +63,41 @@ export class Destination {
     return this.#connection.server.startsWith('MinIO')
   }
 
-  head(key: string, options: CallOptions): Promise<ObjectHead | undefined> {
-    return this.reader.head(this.spec.bucket, { key: this.spec.prefix + key }, options)
+  /**
+   * Throws INVALID_ARGUMENT for a key that the store cannot hold. Some stores and proxies take a key for a path, so a
+   * request for `a//b` can reach `a/b`, and one for `../x` another prefix or bucket. Every write follows this call.
+   */
+  async head(key: string, options: CallOptions): Promise<ObjectHead | undefined> {
+    const name = this.spec.prefix + key
+    if (dotSegment.test(name)) {
+      throw new StoreError('INVALID_ARGUMENT', 'a key with the segment . or .. could reach another object: rename it')
+    }
+    const head = await this.reader.head(this.spec.bucket, { key: name }, options)
+    if (head !== undefined && this.#isAmbiguous(key) && !(await this.isListed(key, options))) {
+      throw new StoreError('INVALID_ARGUMENT', 'the store drops the empty segments of this key: rename it')
+    }
+    return head
+  }
+
+  /** Throws as `head` does if a write has arrived under another name. */
+  async confirmName(key: string, options: CallOptions): Promise<void> {
+    if (this.#isAmbiguous(key)) await this.head(key, options)
+  }
+
+  /** False also if the store refuses the key as a prefix. */
+  async isListed(key: string, { signal }: CallOptions): Promise<boolean> {
+    if (dotSegment.test(this.spec.prefix + key)) return false
+    let left = lookupKeys
+    try {
+      for await (const found of this.keys({ signal, pageSize: lookupKeys }, key)) {
+        if (found === key || --left === 0) return found === key
+      }
+    } catch (error) {
+      // A store that changes the prefix answers with keys outside it.
+      if (!isStoreError(error) || (error.code !== 'INVALID_ARGUMENT' && error.code !== 'CORRUPT')) throw error
+      await this.check({ signal })
+    }
+    return false
   }
 
   /** In no certain order. */
@@ -132,6 +169,10 @@ export class Destination {
 
   close(): void {
     this.#connection.close()
+  }
+
+  #isAmbiguous(key: string): boolean {
+    return emptySegment.test(this.spec.prefix + key)
   }
 
   async #findEncryption(options: CallOptions): Promise<Encryption> {

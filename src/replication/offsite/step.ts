@@ -2,7 +2,7 @@
 
 import type { ObjectHead } from '../../core/s3/client/object-head.ts'
 import { withOrigin } from '../../core/s3/client/origin.ts'
-import { StoreError } from '../../model/errors.ts'
+import { isStoreError, StoreError } from '../../model/errors.ts'
 import { nullVersionId } from '../../model/objects/attributes.ts'
 import { storageClassHeader, storageClassOf } from '../../model/objects/storage-class.ts'
 import type { Change } from '../../model/replication/changes.ts'
@@ -75,14 +75,8 @@ export class StepRunner {
   /** `object` is the key's current object, read after the step's change. */
   async run(step: KeyStep, object: SourceObject | undefined, options: CallOptions): Promise<void> {
     const { key, action } = step
-    const { writer, spec } = this.#destination
-    if (object === undefined && action !== 'remove') return
+    if (object === undefined) return action === 'remove' ? this.#remove(step, options) : undefined
     const head = await this.#destination.head(key, options)
-    if (object === undefined) {
-      if (head !== undefined && obstacle(step, head, 0) === undefined)
-        await writer.delete(spec.bucket, spec.prefix + key, options)
-      return
-    }
     if (head === undefined) return this.#nested.guard(key, options, () => this.#copy(object, options))
     const { version, tags } = object.attributes
     if (isCopyOf(version, head, this.#destination)) {
@@ -93,6 +87,18 @@ export class StepRunner {
     const reason = obstacle(step, head, version.modifiedMs)
     if (reason !== undefined) throw new StoreError('CONFLICT', `${reason}: ${repair}`)
     await this.#copy(object, options)
+  }
+
+  async #remove(step: KeyStep, options: CallOptions): Promise<void> {
+    const { writer, spec } = this.#destination
+    const head = await this.#destination.head(step.key, options).catch(async (error: unknown) => {
+      // A key that the store cannot hold has no copy to remove.
+      const isRefused = isStoreError(error) && error.code === 'INVALID_ARGUMENT'
+      if (isRefused && !(await this.#destination.isListed(step.key, options))) return undefined
+      throw error
+    })
+    if (head !== undefined && obstacle(step, head, 0) === undefined)
+      await writer.delete(spec.bucket, spec.prefix + step.key, options)
   }
 
   async #copy(object: SourceObject, options: CallOptions): Promise<void> {
@@ -114,6 +120,7 @@ export class StepRunner {
       encrypts: encryption === 'on-request',
     }
     const written = await this.#sender.send(version.key, copy, content, options)
+    await this.#destination.confirmName(version.key, options)
     if (version.isEncrypted && !allowsUnencrypted && written.encryption === undefined) {
       throw new StoreError(
         'CONDITION_FAILED',

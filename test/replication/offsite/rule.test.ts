@@ -144,6 +144,23 @@ describe('a rule to an S3 store', () => {
   )
 
   it(
+    'sends no request whose path could leave its prefix',
+    onCopy(async (copy) => {
+      await copy.add({}, { prefix: 'site/' })
+      const keys: string[] = []
+      copy.s3.intercept = ({ key }) => void keys.push(key)
+      for (const key of ['../x', 'a//b']) await copy.put(key, '1', { anyKey: true })
+      await copy.settle()
+      expect(copy.copies()).to.equal('site/a//b=1')
+      expect((await copy.parked()).join()).to.match(/^\.\.\/x: .*rename it$/)
+      await copy.store.remove('photos', [{ key: '../x' }, { key: 'a//b' }])
+      await copy.settle()
+      expect([copy.copies(), await copy.parked()]).to.deep.equal(['', []])
+      expect(keys.join()).not.to.contain('..')
+    }),
+  )
+
+  it(
     'sends no encrypted object to a store that ignores encryption',
     onCopy(async (copy) => {
       await copy.add()

@@ -1,6 +1,7 @@
 /** Runs the steps of a rule to an S3 store: in order for each key, and with parking. A key has at most one parked step. */
 
 import { asStoreError, type StoreError } from '../../model/errors.ts'
+import type { ReplicaVersion } from '../../model/replication/pairing.ts'
 import type { SourceObject } from '../../sdk/api/replication/replica-types.ts'
 import type { Scope } from '../../sdk/call/scope.ts'
 import type { Site } from '../copy/types.ts'
@@ -70,9 +71,9 @@ export class OffsiteDelivery {
     const parkedId = this.#parkedIds.get(key)
     const earlier = parkedId === undefined ? undefined : parked.get('out', { key, versionId: parkedId })
     const step = earlier === undefined ? given : merged(given, earlier)
-    const { object, failure } = await this.#attempt(step)
+    const { version, failure } = await this.#attempt(step)
     // Expiry at the source looks for a parked step by the id of the current version.
-    const { versionId, size: bytes } = object?.attributes.version ?? { versionId: step.versionId, size: step.bytes }
+    const { versionId, size: bytes } = version ?? { versionId: step.versionId, size: step.bytes }
     if (earlier !== undefined && (failure === undefined || earlier.versionId !== versionId))
       parked.remove('out', earlier)
     if (failure === undefined) this.#parkedIds.delete(key)
@@ -83,7 +84,7 @@ export class OffsiteDelivery {
   }
 
   /** Returns a failure that concerns only this key, and throws any other. */
-  async #attempt(step: KeyStep): Promise<{ object?: SourceObject | undefined; failure?: StoreError }> {
+  async #attempt(step: KeyStep): Promise<{ version?: ReplicaVersion | undefined; failure?: StoreError }> {
     const { source, traffic } = this.rule
     const { signal } = this
     await traffic.admitChange('out', signal)
@@ -92,14 +93,23 @@ export class OffsiteDelivery {
       object = await source.store.replica.current(source.bucket, step.key, { signal })
     } catch (error) {
       if (!isObjectError(error)) throw error
-      return { failure: error }
+      return { version: await this.#latestVersion(step.key), failure: error }
     }
     try {
       await this.#steps.run(step, object, { signal, onUncertain: this.#onUncertain })
-      return { object }
+      return {}
     } catch (error) {
-      return { object, failure: await this.#blameObject(error) }
+      return { version: object?.attributes.version, failure: await this.#blameObject(error) }
     }
+  }
+
+  /** A listing also names a version that cannot be opened. */
+  async #latestVersion(key: string): Promise<ReplicaVersion | undefined> {
+    const { store, bucket } = this.rule.source
+    for await (const version of store.replica.versions(bucket, { prefix: key, signal: this.signal })) {
+      return version.key === key ? version : undefined
+    }
+    return undefined
   }
 
   /** The answer to a HEAD does not tell a wrong access key from a forbidden object, so another request decides. */

@@ -1,6 +1,7 @@
 /** A rule from the bucket `photos` to an S3 store in memory, with the real replicator and meta nodes in virtual time. */
 
 import { nodeCrypto } from '../../../src/drivers/system/crypto.ts'
+import { StoreError } from '../../../src/model/errors.ts'
 import type { JobLag } from '../../../src/model/replication/jobs.ts'
 import { type Operator, request } from '../../../src/replication/admin/requests.ts'
 import { repairRule } from '../../../src/replication/admin/verify.ts'
@@ -24,6 +25,8 @@ export class Copy {
   readonly store: Store
   readonly s3: MemoryS3
   readonly bucket: MemoryBucket
+  /** The keys that the replicator cannot open. */
+  readonly unreadable: Set<string> = new Set()
   readonly #env: S3Env
   readonly #operator: Operator
   #spec: S3Destination
@@ -60,7 +63,14 @@ export class Copy {
     const { env: bare, kill } = this.site.process(`replicator${++this.#replicators}`)
     const env = { ...bare, crypto: nodeCrypto }
     const net = { call: env.net.call.bind(env.net), open: env.net.open.bind(env.net), close: async () => {} }
-    const connect = (): Store => createClient({ ...env, net }, { meta: this.#meta })
+    const connect = (): Store => {
+      const store = createClient({ ...env, net }, { meta: this.#meta })
+      const current = store.replica.current.bind(store.replica)
+      const refusal = new StoreError('CONDITION_FAILED', 'it cannot be opened', { outcome: 'definite' })
+      store.replica.current = (bucket, key, options) =>
+        this.unreadable.has(key) ? Promise.reject(refusal) : current(bucket, key, options)
+      return store
+    }
     let isAlive = true
     const openHttp: S3Env['openHttp'] = (options) => {
       const http = this.s3.openHttp(options)

@@ -161,6 +161,21 @@ describe('a rule to an S3 store', () => {
   )
 
   it(
+    'keeps a version that the first copy cannot open from expiring',
+    onCopy(async (copy) => {
+      await copy.store.buckets.configure('photos', { versioning: 'Enabled' })
+      for (const key of ['bad', 'good']) await copy.put(key)
+      copy.unreadable.add('bad')
+      await copy.add({ deletes: false })
+      await copy.store.buckets.configure('photos', {
+        lifecycle: [{ id: 'all', enabled: true, filter: {}, expireDays: 1 }],
+      })
+      await copy.site.sleep(5 * lifecycleDayMs)
+      expect((await copy.store.listPage('photos')).entries.map(({ key }) => key)).to.deep.equal(['bad'])
+    }),
+  )
+
+  it(
     'sends no encrypted object to a store that ignores encryption',
     onCopy(async (copy) => {
       await copy.add()

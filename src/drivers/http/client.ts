@@ -115,7 +115,8 @@ export const openHttpClient: OpenHttpClient = ({ ca, stallMs }) => {
       if (signal.aborted) throw asStoreError(signal.reason, 'send a request')
       const { body } = given
       const bytes = body?.reduce((sum, piece) => sum + piece.length, 0) ?? 0
-      const asksFirst = bytes > askFirstBytes
+      // With `Expect`, Node writes the headers as UTF-8, which changes every byte above 0x7f.
+      const asksFirst = bytes > askFirstBytes && !/[\x80-\xff]/.test(Object.values(given.headers).join(''))
       const framing = body && { 'content-length': String(bytes), ...(asksFirst && { expect: '100-continue' }) }
       const request = open(framing ? { ...given, headers: { ...given.headers, ...framing } } : given)
       const response = exchange(request, stallMs, signal)

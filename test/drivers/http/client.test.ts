@@ -72,6 +72,16 @@ describe('the HTTP client', () => {
     expect(String(await bodyOf(send({ method: 'PUT', body: [Buffer.alloc(4 * 2 ** 20)] })))).to.equal('why')
   })
 
+  it('sends the bytes of a header as they are, whatever the size of the body', async () => {
+    await serve((request, response) => {
+      request.resume().on('end', () => response.end(request.headers['content-disposition']))
+    })
+    const headers = { 'content-disposition': '\xc3\xbc' }
+    for (const bytes of [0, 1, 2 * 2 ** 20]) {
+      expect(String(await bodyOf(send({ method: 'PUT', headers, body: [Buffer.alloc(bytes)] })))).to.equal('\xc3\xbc')
+    }
+  })
+
   it('trusts only the given CA', async () => {
     const issued = await (await testAuthority()).issue('gateway', 'g1', { hosts: ['127.0.0.1'] })
     await listen(

@@ -21,13 +21,14 @@ function rankOf({ subresource, when }: Operation): number {
 }
 
 function subresourceOf({ query }: Routed): string | undefined {
+  // GetPart. Without an upload, `part` is an application's own parameter.
+  if (query.has('part') && query.has('uploadId')) return 'part'
   let found: string | undefined
   for (const name of query.keys()) {
     if (!subresources.has(name)) continue
-    if (found === undefined) found = name
-    // GetPart is the only operation with two.
-    else if (query.has('part') && query.has('uploadId')) return 'part'
-    else throw new S3Error('InvalidArgument', `Conflicting query string parameters: ${found}, ${name}`)
+    if (found !== undefined)
+      throw new S3Error('InvalidArgument', `Conflicting query string parameters: ${found}, ${name}`)
+    found = name
   }
   return found
 }

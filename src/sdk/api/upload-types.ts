@@ -80,10 +80,7 @@ export interface Uploads {
   get(upload: UploadName, options?: CallLimits): Promise<UploadEntry>
   /** Stores a part, replacing an earlier one with the same number. */
   putPart(upload: UploadName, number: number, body: Body, options?: PutPartOptions): Promise<PartEntry>
-  parts(
-    upload: UploadName,
-    options?: PartsOptions & Pick<CompleteOptions, 'customerKey'>,
-  ): Promise<PartsPage & { readonly upload: UploadEntry }>
+  parts(upload: UploadName, options?: PartsOptions): Promise<PartsPage & { readonly upload: UploadEntry }>
   /**
    * Makes the listed parts an object and drops the others. No bytes move. For a day, repeating the call with the same
    * parts returns the same result.

@@ -10,7 +10,7 @@ import { wireAttributes } from '../attributes/to-wire.ts'
 import { present } from '../call/required-fields.ts'
 import type { Call, OperationName, Subject } from '../call/trace.ts'
 import { checkBucket, checkFilledText, checkMetadata, checkObjectName, checkText } from '../call/validate.ts'
-import { dataKeyOf, newDataKey, wireEncryption } from '../encryption/keys.ts'
+import { newDataKey, wireEncryption } from '../encryption/keys.ts'
 import { listMs, type ObjectDeps } from '../objects.ts'
 import { pageRequest } from '../versions.ts'
 import { requiresEncryption } from '../write/preflight.ts'
@@ -49,10 +49,8 @@ export function createUploads(objectDeps: ObjectDeps): Uploads {
     parts: (upload, options = {}) =>
       run(options, 'list parts', subjectOf(upload), async (call) => {
         const page = await meta.call('listParts', { upload: checkedUpload(upload), ...checkedPage(options) }, call)
-        const stored = present(page.upload, 'upload')
-        const { customerKey } = options
-        if (customerKey !== undefined) dataKeyOf(env, stored.attributes?.encryption, customerKey, 'the upload')
-        return { upload: uploadOf(upload.bucket, stored), parts: page.parts.map(partOf), hasMore: page.hasMore }
+        const entry = uploadOf(upload.bucket, present(page.upload, 'upload'))
+        return { upload: entry, parts: page.parts.map(partOf), hasMore: page.hasMore }
       }),
     complete: (upload, parts, options = {}) =>
       run(options, 'complete upload', subjectOf(upload), (call) =>

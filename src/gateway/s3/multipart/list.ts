@@ -5,7 +5,6 @@ import { element, root, type Xml } from '../../../core/s3/xml.ts'
 import type { Owner } from '../../../sdk/api/object-types.ts'
 import type { PartEntry, UploadEntry } from '../../../sdk/api/upload-types.ts'
 import type { S3Call, S3Response } from '../call.ts'
-import { customerKeyOf } from '../objects/shared/encryption.ts'
 import { isoDate, quoted } from '../objects/shared/response-headers.ts'
 import { abortHeaders, uploadNameOf } from './open-upload.ts'
 
@@ -36,8 +35,7 @@ export async function listParts(call: S3Call): Promise<S3Response> {
   await call.authorize({ action: 's3:ListMultipartUploadParts' })
   const after = countOf('part-number-marker', call.query.get('part-number-marker') || '0')
   const limit = pageLimitOf('max-parts', call.query.get('max-parts'))
-  const options = { after, limit: limit || 1, customerKey: customerKeyOf(call), signal: call.signal }
-  const page = await call.store.uploads.parts(uploadNameOf(call), options)
+  const page = await call.store.uploads.parts(uploadNameOf(call), { after, limit: limit || 1, signal: call.signal })
   const { upload } = page
   const parts = page.parts.slice(0, limit)
   return {

@@ -77,7 +77,7 @@ export const working: readonly string[] = [
   ...values('StorageClass', 'STANDARD'),
 
   // Multipart uploads
-  ...members('UploadPart UploadPartCopy CompleteMultipartUpload ListParts', `UploadId ${customerKey}`),
+  ...members('UploadPart UploadPartCopy CompleteMultipartUpload', `UploadId ${customerKey}`),
   ...members('UploadPart UploadPartCopy', 'PartNumber'),
   ...members('UploadPartCopy', 'CopySourceRange'),
   ...members('CreateMultipartUpload', 'ChecksumType'),
@@ -94,7 +94,7 @@ export const working: readonly string[] = [
   ...members('ListObjectsV2', 'ContinuationToken FetchOwner StartAfter'),
   ...members('ListObjectVersions', 'KeyMarker VersionIdMarker'),
   ...members('ListMultipartUploads', 'KeyMarker UploadIdMarker MaxUploads'),
-  ...members('ListParts', 'MaxParts PartNumberMarker'),
+  ...members('ListParts', 'UploadId MaxParts PartNumberMarker'),
   ...members('ListBuckets', 'MaxBuckets ContinuationToken Prefix BucketRegion'),
   ...values('EncodingType', 'url'),
 
@@ -213,6 +213,7 @@ export const withoutEffect: readonly string[] = [
   ...members('CopyObject', 'AnnotationDirective'),
   ...members('DeleteObject DeleteObjects PutBucketVersioning', 'MFA'),
   ...members(listings, 'OptionalObjectAttributes'),
+  ...members('ListParts', customerKey),
   ...members('PutObjectLockConfiguration', 'Token'),
   ...members('PutBucketPolicy', 'ConfirmRemoveSelfBucketAccess'),
   ...members('PutBucketNotificationConfiguration', 'SkipDestinationValidation'),

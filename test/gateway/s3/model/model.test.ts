@@ -66,9 +66,11 @@ describe('the S3 service model', () => {
     const known = [...offered, ...emptyReads, ...otherServices]
     const others = modelOperations.filter(({ name }) => !known.includes(name))
     expect(others.map(({ name }) => name)).to.include.members(['GetPart', 'PutBucketWebsite'])
-    for (const operation of others) expect(await outcomeOf(operation), operation.name).to.equal('501 NotImplemented')
-    const part = await kit.send({ path: `/${Bucket}/k?uploadId=1&partNumber=1&part` })
-    expect(outcome(part)).to.equal('501 NotImplemented')
+    for (const operation of others) {
+      const uri = operation.name === 'GetPart' ? `${operation.uri}&uploadId=1&partNumber=1` : operation.uri
+      expect(await outcomeOf({ ...operation, uri }), operation.name).to.equal('501 NotImplemented')
+    }
+    expect((await kit.send({ path: `/${Bucket}/k?part=2` })).text).to.equal('x')
   })
 
   it('has reads of settings that are never configured', async () => {

@@ -27,6 +27,7 @@ const inputs: Readonly<Record<string, (kit: GatewayKit, bucket: string) => Input
   UploadPart: upload,
   CompleteMultipartUpload: upload,
   AbortMultipartUpload: upload,
+  ListParts: upload,
   ListObjects: () => ({}),
   ListObjectsV2: () => ({}),
   ListObjectVersions: () => ({}),

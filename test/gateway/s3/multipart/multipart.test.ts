@@ -183,13 +183,12 @@ describe('S3 multipart uploads', function () {
     expect(await bytesOf(name)).to.deep.equal(Buffer.from(small))
   })
 
-  it('checks a customer key that is given to list the parts', async () => {
+  it('lists the parts with any customer key or none', async () => {
     const keyOf = (letter: string) => ({ SSECustomerAlgorithm: 'AES256', SSECustomerKey: letter.repeat(32) })
     const name = await create(keyOf('a'))
     await part(name, 1, small, keyOf('a'))
     const list = (key = {}) => kit.main.send(new ListPartsCommand({ ...name, ...key }))
-    for (const key of [{}, keyOf('a')]) expect((await list(key)).Parts).to.have.length(1)
-    expect(await s3Failure(list(keyOf('b')))).to.equal('400 InvalidRequest')
+    for (const key of [{}, keyOf('a'), keyOf('b')]) expect((await list(key)).Parts).to.have.length(1)
   })
 
   it('copies a range into a part, for a caller who may read the source', async () => {

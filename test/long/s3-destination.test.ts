@@ -146,7 +146,7 @@ describe('a rule to an S3 store', function () {
     it('forgets a key that MinIO cannot hold once it is deleted', async () => {
       await create(minio, 'slashes')
       await added(minio, 'slashes', '--deletes')
-      await a.store.put('slashes', 'a//b', 'x', { anyKey: true })
+      await a.store.put('slashes', 'a//b', 'x')
       await untilIdle('slashes', 1)
       await a.store.remove('slashes', [{ key: 'a//b' }])
       await untilIdle('slashes')
@@ -197,7 +197,7 @@ describe('a rule to an S3 store', function () {
         }
         await untilIdle(program)
         // SeaweedFS takes it for `a/b`.
-        await a.store.put(program, 'a//b', 'other', { anyKey: true })
+        await a.store.put(program, 'a//b', 'other')
         await untilIdle(program, program === 'weed' ? 1 : 0)
         await a.store.remove(program, [{ key: 'a//b' }])
         await a.store.delete(program, 'gone')

@@ -43,7 +43,9 @@ async function refuseOverlap({ source, s3, prefix }: NewOffsiteRule, signal: Abo
     if (spec?.s3 === undefined) continue
     const other = `${spec.s3.origin}/${spec.s3.bucket}/${spec.s3.prefix}${spec.prefix}`
     if (own.startsWith(other) || other.startsWith(own)) {
-      refuse(`the rule of ${job.bucket} copies to ${job.target}: give each rule a prefix that is not inside the other's`)
+      refuse(
+        `the rule of ${job.bucket} copies to ${job.target}: give each rule a prefix that is not inside the other's`,
+      )
     }
   }
 }

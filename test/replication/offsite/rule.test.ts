@@ -149,7 +149,7 @@ describe('a rule to an S3 store', () => {
       await copy.add({}, { prefix: 'site/' })
       const keys: string[] = []
       copy.s3.intercept = ({ key }) => void keys.push(key)
-      for (const key of ['../x', 'a//b']) await copy.put(key, '1', { anyKey: true })
+      for (const key of ['../x', 'a//b']) await copy.put(key)
       await copy.settle()
       expect(copy.copies()).to.equal('site/a//b=1')
       expect((await copy.parked()).join()).to.match(/^\.\.\/x: .*rename it$/)

@@ -38,7 +38,10 @@ export function splitOrigin(all: Metadata, size: number): { origin: Origin | und
   try {
     const [versionId, etag] = [decodeURIComponent(at[3] as string), decodeURIComponent(at[4] as string)]
     const metadata = Object.fromEntries(Object.entries(all).filter(([name]) => name !== originEntry))
-    return { origin: { modifiedMs: Number(at[1]), size, versionId, etag, ...(at[5] && { storageClass: at[5] }) }, metadata }
+    return {
+      origin: { modifiedMs: Number(at[1]), size, versionId, etag, ...(at[5] && { storageClass: at[5] }) },
+      metadata,
+    }
   } catch {
     return { origin: undefined, metadata: all }
   }

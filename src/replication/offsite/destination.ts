@@ -2,6 +2,7 @@
 
 import { toHex, utf8 } from '../../base/bytes.ts'
 import type { ObjectHead } from '../../core/s3/client/object-head.ts'
+import { originEntry } from '../../core/s3/client/origin.ts'
 import type { Credentials } from '../../model/access/security.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import { Scope } from '../../sdk/call/scope.ts'
@@ -17,7 +18,22 @@ const probeAgeMs = 20_000
 /** A key comes first among those that it is a prefix of, but not every store sorts its listings. */
 const lookupKeys = 100
 const dotSegment = /(?:^|\/)\.\.?(?:\/|$)/
-const emptySegment = /(?:^|\/)\//
+
+/** A request for the key could reach another object, so the key has no copy of its own. */
+export class AmbiguousKey extends StoreError {
+  constructor(why: string) {
+    super('INVALID_ARGUMENT', `${why}: rename it`)
+  }
+}
+
+function withoutEmptySegments(name: string): string {
+  return name.replaceAll(/(?<=^|\/)\/+/g, '')
+}
+
+function isSameObject(one: ObjectHead, other: ObjectHead | undefined): boolean {
+  if (one.etag !== other?.etag || one.versionId !== other.versionId) return false
+  return one.raw['last-modified'] === other.raw['last-modified'] && one.metadata[originEntry] === other.metadata[originEntry]
+}
 
 /** `default`: the store encrypts without being asked. */
 export type Encryption = 'default' | 'on-request' | 'none'
@@ -69,32 +85,32 @@ export class Destination {
    */
   async head(key: string, options: CallOptions): Promise<ObjectHead | undefined> {
     const name = this.spec.prefix + key
-    if (dotSegment.test(name)) {
-      throw new StoreError('INVALID_ARGUMENT', 'a key with the segment . or .. could reach another object: rename it')
-    }
+    if (dotSegment.test(name)) throw new AmbiguousKey('a key with the segment . or .. could reach another object')
     const head = await this.reader.head(this.spec.bucket, { key: name }, options)
-    if (head !== undefined && this.#isAmbiguous(key) && !(await this.isListed(key, options))) {
-      throw new StoreError('INVALID_ARGUMENT', 'the store drops the empty segments of this key: rename it')
+    const plain = withoutEmptySegments(name)
+    if (head === undefined || plain === name || plain === '') return head
+    // A listing cannot tell: SeaweedFS spells its keys like the prefix of the request.
+    if (isSameObject(head, await this.reader.head(this.spec.bucket, { key: plain }, options))) {
+      throw new AmbiguousKey('the store drops the empty segments of this key')
     }
     return head
   }
 
   /** Throws as `head` does if a write has arrived under another name. */
   async confirmName(key: string, options: CallOptions): Promise<void> {
-    if (this.#isAmbiguous(key)) await this.head(key, options)
+    const name = this.spec.prefix + key
+    if (withoutEmptySegments(name) !== name) await this.head(key, options)
   }
 
   /** False also if the store refuses the key as a prefix. */
   async isListed(key: string, { signal }: CallOptions): Promise<boolean> {
-    if (dotSegment.test(this.spec.prefix + key)) return false
     let left = lookupKeys
     try {
       for await (const found of this.keys({ signal, pageSize: lookupKeys }, key)) {
         if (found === key || --left === 0) return found === key
       }
     } catch (error) {
-      // A store that changes the prefix answers with keys outside it.
-      if (!isStoreError(error) || (error.code !== 'INVALID_ARGUMENT' && error.code !== 'CORRUPT')) throw error
+      if (!isStoreError(error) || error.code !== 'INVALID_ARGUMENT') throw error
       await this.check({ signal })
     }
     return false
@@ -169,10 +185,6 @@ export class Destination {
 
   close(): void {
     this.#connection.close()
-  }
-
-  #isAmbiguous(key: string): boolean {
-    return emptySegment.test(this.spec.prefix + key)
   }
 
   async #findEncryption(options: CallOptions): Promise<Encryption> {

@@ -10,7 +10,7 @@ import type { SourceObject } from '../../sdk/api/replication/replica-types.ts'
 import type { Step } from '../flow/step.ts'
 import type { CallOptions } from '../s3/connection.ts'
 import { carriedOrigin, countOf, hasSameTags, isCopyOf, originOf } from './compare.ts'
-import type { Destination } from './destination.ts'
+import { AmbiguousKey, type Destination } from './destination.ts'
 import { NestedKeys } from './nested-keys.ts'
 import { Sender } from './sender.ts'
 
@@ -93,6 +93,7 @@ export class StepRunner {
     const { writer, spec } = this.#destination
     const head = await this.#destination.head(step.key, options).catch(async (error: unknown) => {
       // A key that the store cannot hold has no copy to remove.
+      if (error instanceof AmbiguousKey) return undefined
       const isRefused = isStoreError(error) && error.code === 'INVALID_ARGUMENT'
       if (isRefused && !(await this.#destination.isListed(step.key, options))) return undefined
       throw error

@@ -32,7 +32,9 @@ function withoutEmptySegments(name: string): string {
 
 function isSameObject(one: ObjectHead, other: ObjectHead | undefined): boolean {
   if (one.etag !== other?.etag || one.versionId !== other.versionId) return false
-  return one.raw['last-modified'] === other.raw['last-modified'] && one.metadata[originEntry] === other.metadata[originEntry]
+  return (
+    one.raw['last-modified'] === other.raw['last-modified'] && one.metadata[originEntry] === other.metadata[originEntry]
+  )
 }
 
 /** `default`: the store encrypts without being asked. */

@@ -137,16 +137,21 @@ function allowsByName({ effect, principals, source }: BucketStatement): boolean 
   return effect === 'Allow' && (!principals.has(everyone) || /aws:user(name|id)/i.test(JSON.stringify(source)))
 }
 
-function keepPolicy(into: Translation, text: string, { from, to }: BucketNames): void {
+/** After the public access block. */
+function keepPolicy(into: Translation, text: string, { from, to }: BucketNames, block?: Found<unknown>): void {
+  const isBlockLost = block?.state === 'denied' || (block?.state === 'set' && !into.config.publicAccessBlock)
   const policy = ['/', '"'].reduce((all, end) => all.replaceAll(`:s3:::${from}${end}`, `:s3:::${to}${end}`), text)
   into.keep('the bucket policy, with any Deny in it', () => {
-    const { statements } = parseBucketPolicy(to, policy)
-    const kept = statements.filter((one) => !allowsByName(one)).map(({ source }) => source)
+    const { statements, isPublic } = parseBucketPolicy(to, policy)
+    const unnamed = statements.filter((one) => !allowsByName(one))
+    if (unnamed.length < statements.length) {
+      into.lose('what the bucket policy allows to named users', 'a name may mean someone else here: use a grant or a policy')
+    }
+    const kept = unnamed.filter(({ effect }) => effect === 'Deny' || !isPublic || !isBlockLost).map(({ source }) => source)
+    if (kept.length < unnamed.length) {
+      into.lose('what the bucket policy allows to everyone', 'the public access block is not kept, and may forbid it')
+    }
     if (kept.length === statements.length) return { policy }
-    into.lose(
-      'what the bucket policy allows to named users',
-      'a name may mean someone else here: use a grant or a policy',
-    )
     return kept.length === 0 ? {} : { policy: JSON.stringify({ ...(readJson(policy) as JsonObject), Statement: kept }) }
   })
 }
@@ -162,7 +167,7 @@ export function translateSettings(found: SourceSettings, names: BucketNames): Tr
     const one = found[name]
     if (one?.state === 'denied') into.lose(`the setting ${name}, if there is one`, one.reason)
     if (one?.state !== 'set') continue
-    if (typeof one.value === 'string') keepPolicy(into, one.value, names)
+    if (typeof one.value === 'string') keepPolicy(into, one.value, names, found.publicAccessBlock)
     else if (name !== 'policy') {
       translators[name]?.(into, one.value)
       const why = withoutCounterpart[name]

@@ -27,9 +27,10 @@ function createNeeds({ kind, bucket }: holdfast.v1.CreateJobRequest): Need[] {
   return [manage, { ...onKey('s3:GetObjectVersion', bucket.slice(0, keyBytesMax), ''), effect }]
 }
 
-/** A replication rule has the name of its bucket. */
+/** A replication rule and a migration have the name of their bucket. A migration's spec says what the bucket will hold. */
 function changeNeeds({ job, paused }: holdfast.v1.ChangeJobRequest): Need[] {
   const manage = onCluster('holdfast:ManageJobs')
+  if (job?.kind === 'migration') return [manage, ...migrationNeeds((job.name ?? '').slice(0, keyBytesMax))]
   if (job?.kind !== 'replication' || paused !== true) return [manage]
   return [
     manage,

@@ -12,7 +12,7 @@ import type { BucketConfig } from '../../model/objects/bucket-config.ts'
 import type { Site } from '../copy/types.ts'
 import type { Source } from './source.ts'
 
-interface Refused {
+export interface Refused {
   readonly name: string
   readonly why: string
 }
@@ -49,9 +49,13 @@ export async function applyEach(
   signal: AbortSignal,
 ): Promise<Refused[]> {
   const refused: Refused[] = []
-  // A public access block would refuse a public policy that the source had before it.
+  const block = wanted.publicAccessBlock
+  if (block !== undefined && wanted.policy !== undefined) {
+    // A public policy must never be in force without the block, but the whole block would refuse it.
+    await store.buckets.configure(bucket, { publicAccessBlock: { ...block, blockPublicPolicy: false } }, { signal })
+  }
+  // If a setting fails, the migration goes on, and a default retention would lock what it copies.
   const order = [
-    'objectLock',
     'encryption',
     'bucketKey',
     'ownership',
@@ -59,6 +63,7 @@ export async function applyEach(
     'publicAccessBlock',
     'cors',
     'tags',
+    'objectLock',
     'versioning',
     'lifecycle',
   ] as const

@@ -4,6 +4,7 @@ import { asStoreError, errorTable } from '../../model/errors.ts'
 import { migrationLimits } from '../../model/replication/migration.ts'
 import { cancelMigration, finishMigration } from '../../replication/migration/admin/finish.ts'
 import { findMigration, mustMigration, type Route, routeOf } from '../../replication/migration/admin/operator.ts'
+import { leftBehind } from '../../replication/migration/admin/left-behind.ts'
 import { type BucketPlan, fitOf, planBucket } from '../../replication/migration/admin/plan.ts'
 import { startMigration } from '../../replication/migration/admin/start.ts'
 import { parkedOf, statusOf, waitForAnswer } from '../../replication/migration/admin/status.ts'
@@ -11,7 +12,17 @@ import { type Difference, verifyMigration } from '../../replication/migration/ad
 import { ExitWith, parseTime, type Run, warn } from '../context.ts'
 import { plural, showBytes, showName } from '../format.ts'
 import { allMigrations, chooseBuckets, chooseRoutes, concurrencyOf, operatorOf, type SourceFlags } from './routes.ts'
-import { showFit, showLosses, showParked, showPass, showPlan, showReport, showStatus, showStatuses } from './text.ts'
+import {
+  showFit,
+  showLeftBehind,
+  showLosses,
+  showParked,
+  showPass,
+  showPlan,
+  showReport,
+  showStatus,
+  showStatuses,
+} from './text.ts'
 import { Watcher } from './watcher.ts'
 
 /** Bounds the memory of `verify --json`. */
@@ -98,7 +109,7 @@ export async function start(
 ): Promise<void> {
   const [operator, outcomes, watcher] = [await operatorOf(run), new Outcomes(run, flags), new Watcher(run.surroundings)]
   const intervalMs = flags.interval === undefined ? undefined : parseTime(flags.interval, '--interval')
-  const settings = { concurrency: concurrencyOf(flags), intervalMs }
+  const settings = { concurrency: concurrencyOf(flags), intervalMs, isOfAll: flags.all }
   const routes = await chooseRoutes(run, operator, bucket, flags)
   if (routes[0]?.credentials.sessionToken !== undefined) {
     warn(run.surroundings, "the source's key is temporary: when it expires, repeat this command with a new one")
@@ -193,13 +204,15 @@ export async function finish(
 ): Promise<void> {
   const [operator, outcomes, watcher] = [await operatorOf(run), new Outcomes(run, flags), new Watcher(run.surroundings)]
   const options = { skipParked: flags.skipParked === true, onStatus: watcher.show }
+  const others = flags.all === true ? await leftBehind(operator, await allMigrations(operator)) : []
   for (const name of await chooseBuckets(operator, bucket, flags)) {
     await outcomes.add(name, async () => {
       const value = await finishMigration(operator, name, options).finally(() => watcher.end())
       return { value, text: showReport(value), isGood: true }
     })
   }
-  outcomes.end()
+  const isGood = others.every(({ existsHere }) => existsHere)
+  outcomes.end(others.length > 0 ? { value: { leftBehind: others }, text: showLeftBehind(others), isGood } : undefined)
 }
 
 export async function cancel(run: Run, bucket: string | undefined, flags: SourceFlags): Promise<void> {

@@ -67,7 +67,17 @@ export async function chooseBuckets(
   { all }: SourceFlags,
 ): Promise<string[]> {
   if ((bucket === undefined) !== (all === true)) usage('name a bucket, or add --all')
-  if (bucket === undefined) return (await allMigrations(operator)).map((job) => job.bucket)
-  checkBucketName(bucket)
-  return [bucket]
+  if (bucket !== undefined) {
+    checkBucketName(bucket)
+    return [bucket]
+  }
+  const jobs = await allMigrations(operator)
+  // Success would read as "all are equal".
+  if (jobs.length === 0) {
+    throw new StoreError(
+      'NOT_FOUND',
+      'there is no migration: compare finished ones with "holdfast migrate verify --all --from URL"',
+    )
+  }
+  return jobs.map((job) => job.bucket)
 }

@@ -2,6 +2,7 @@
 
 import type { EndedPass, Loss } from '../../model/replication/migration.ts'
 import type { FinishReport } from '../../replication/migration/admin/finish.ts'
+import type { LeftBehind } from '../../replication/migration/admin/left-behind.ts'
 import type { BucketPlan, Fit } from '../../replication/migration/admin/plan.ts'
 import type { MigrationStatus, ParkedEntry } from '../../replication/migration/admin/status.ts'
 import { plural, showBytes, showName, showSeconds, showTime, table } from '../format.ts'
@@ -96,6 +97,14 @@ export function showFit({ fits, replicas, neededBytes, freeBytes, exceededQuotas
   const free = freeBytes === null ? 'the free space is not known yet' : `${showBytes(freeBytes)} are free`
   const quotas = exceededQuotas.map((bucket) => ` It exceeds the quota of ${bucket ?? 'the cluster'}.`)
   return `It ${fits ? 'fits' : 'does not fit'}: it needs ${showBytes(neededBytes)} with ${plural(replicas, 'replica')}, and ${free}.${quotas.join('')}`
+}
+
+export function showLeftBehind(buckets: readonly LeftBehind[]): string {
+  const rows = buckets.map(({ source, existsHere }) => [
+    source,
+    existsHere ? 'compare it with "holdfast migrate verify --from"' : 'it was not copied: run "holdfast migrate start"',
+  ])
+  return table(['WITHOUT A MIGRATION', 'BEFORE THE OLD STORE GOES'], rows)
 }
 
 export function showReport({ bucket, source, equal, proof, settings, losses, skipped }: FinishReport): string {

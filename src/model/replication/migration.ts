@@ -27,6 +27,8 @@ export interface MigrationSpec {
   readonly request: MigrationRequest
   /** The bucket had a change feed before its pairing switched one on. */
   readonly hadFeed: boolean
+  /** It was started with `--all`, so the operator expects every bucket of the source to move. */
+  readonly isOfAll?: boolean | undefined
   /** Set once both sides were proven equal. The job is then paused, and `finish` only has to release the bucket. */
   readonly proof?: EndedPass | undefined
 }

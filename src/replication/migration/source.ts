@@ -215,7 +215,7 @@ export class Source {
       headers: storedHeadersOf(head),
       checksum: isOwnChecksum ? head.checksum : undefined,
       isEncrypted: head.encryption !== undefined,
-      tags: (head.tagCount ?? 0) > 0 ? await this.#tags(entry) : undefined,
+      tags: (head.tagCount ?? 0) > 0 ? await this.#countedTags(entry) : undefined,
     }
   }
 
@@ -225,11 +225,21 @@ export class Source {
     const head = await this.head(entry)
     const facts = await this.facts(entry, head)
     const tags = head.tagCount === undefined ? await this.#tags(entry) : facts.tags
-    if (!hasLocks) return { ...facts, tags }
+    if (!hasLocks) return { ...facts, tags, retention: head.retention, legalHold: head.legalHold }
     const name = nameOf(entry)
     const retention = head.retention ?? valueOf(await reader.retention(bucket, name, { signal }).catch(this.#fail))
     const legalHold = head.legalHold ?? valueOf(await reader.legalHold(bucket, name, { signal }).catch(this.#fail))
     return { ...facts, tags, retention, legalHold }
+  }
+
+  /** For a version whose head has announced tags. */
+  async #countedTags(entry: SourceEntry): Promise<VersionFacts['tags']> {
+    const { reader, bucket, signal } = this.#parts
+    const found = await reader.tags(bucket, nameOf(entry), { signal }).catch(this.#fail)
+    if (found.state === 'unsupported') {
+      throw new SourceError('INVALID_ARGUMENT', `it has tags, but the source does not send them: ${found.reason}`)
+    }
+    return valueOf(found)
   }
 
   async #tags(entry: SourceEntry): Promise<VersionFacts['tags']> {

@@ -235,10 +235,12 @@ export class S3Reader {
         order.check(page)
         return page
       })
-      // The root itself is the empty object that a console creates for a folder.
+      // The root itself is the empty object that a console creates for a folder. With content, it has the key ''.
       yield root === ''
         ? entries
-        : entries.flatMap((entry) => (entry.key === root ? [] : { ...entry, key: entry.key.slice(root.length) }))
+        : entries.flatMap((entry) =>
+            entry.key === root && entry.size === 0 ? [] : { ...entry, key: entry.key.slice(root.length) },
+          )
       position = next
     }
   }

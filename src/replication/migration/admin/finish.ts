@@ -1,15 +1,17 @@
 /** Ends a migration. Each step can be repeated, so a `finish` or `cancel` that was interrupted is simply run again. */
 
 import { provesEqual } from '../../../core/migration/passes.ts'
+import type { Translated } from '../../../core/migration/settings.ts'
 import { StoreError } from '../../../model/errors.ts'
 import type { Job } from '../../../model/replication/jobs.ts'
 import { type Amount, differencesOf, type EndedPass, type Loss } from '../../../model/replication/migration.ts'
 import { isMigrationPeer } from '../../../model/replication/pairing.ts'
 import { specOf } from '../job.ts'
-import { applyEach, sourceSettings } from '../settings.ts'
+import { applyEach, type Refused, sourceSettings } from '../settings.ts'
 import {
   changeSpec,
   findMigration,
+  isPaired,
   mustMigration,
   type Operator,
   orUndefined,
@@ -48,13 +50,25 @@ function notEqual({ bucket }: Job, { tally }: EndedPass, skipParked: boolean): S
 /** Pauses the job with the proof in its spec. */
 async function prove(operator: Operator, before: Job, { skipParked, onStatus }: FinishOptions): Promise<Job> {
   const request = { number: specOf(before).request.number + 1, kind: 'finish', skipParked } as const
-  const asked = await changeSpec(operator, before, { request }, { paused: false })
+  const asked = await changeSpec(operator, before, { request, proof: undefined }, { paused: false })
   const { job, answer } = await waitForAnswer(operator, asked, onStatus)
   if (job.revision !== asked.revision) {
     throw new StoreError('CONDITION_FAILED', `another command has changed the migration of ${job.bucket}: try again`)
   }
   if (!provesEqual(answer, request)) throw notEqual(job, answer, skipParked)
   return changeSpec(operator, job, { proof: answer }, { paused: true })
+}
+
+/** Sets what protects new versions before clients can write. A replica can neither suspend nor expire like its source. */
+async function protect(operator: Operator, job: Job): Promise<Translated & { refused: Refused[] }> {
+  const { store, signal } = operator
+  const { bucket } = job
+  const route = await routeOf(operator, job)
+  const { config, losses } = await withSource(operator, route, (open) =>
+    sourceSettings(open(), { from: route.source.bucket, to: bucket }, 'all'),
+  )
+  const { versioning: _versioning, lifecycle: _lifecycle, ...protecting } = config
+  return { config, losses, refused: await applyEach({ store, bucket }, protecting, signal) }
 }
 
 /** Ending the pairing fences the replicator, and lets clients write. */
@@ -75,15 +89,14 @@ export async function finishMigration(
   const { store, signal } = operator
   let job = await mustMigration(operator, bucket)
   // While the bucket is read-only, an earlier proof may be out of date.
-  const isPaired = (await store.replica.pairing(bucket, { signal }))?.id === specOf(job).pairId
-  if (specOf(job).proof === undefined || isPaired) job = await prove(operator, job, options)
-  const route = await routeOf(operator, job)
-  const { config, losses } = await withSource(operator, route, (open) =>
-    sourceSettings(open(), { from: route.source.bucket, to: bucket }, 'all'),
-  )
-  // What protects new versions is set before clients can write. A replica can neither suspend nor expire like its source.
-  const { versioning, lifecycle, ...protecting } = config
-  const refused = await applyEach({ store, bucket }, protecting, signal)
+  const isReadOnly = await isPaired(operator, job)
+  if (specOf(job).proof === undefined || isReadOnly) job = await prove(operator, job, options)
+  const { config, losses, refused } = await protect(operator, job).catch(async (error: unknown) => {
+    // The writers may return to the source, so the bucket must follow it again. Otherwise `status` names the next step.
+    if (isReadOnly) await changeSpec(operator, job, { proof: undefined }, { paused: false }).catch(() => undefined)
+    throw error
+  })
+  const { versioning, lifecycle } = config
   await release(operator, job)
   refused.push(
     ...(await applyEach(

@@ -48,6 +48,11 @@ export async function mustMigration(operator: Operator, bucket: string): Promise
   throw new StoreError('NOT_FOUND', `bucket ${bucket} has no migration: see "holdfast migrate status"`)
 }
 
+/** False once `finish` or `cancel` has made the bucket writable. */
+export async function isPaired({ store, signal }: Operator, job: Job): Promise<boolean> {
+  return (await store.replica.pairing(job.bucket, { signal }))?.id === specOf(job).pairId
+}
+
 /** With the key that the job stores. */
 export async function routeOf({ store, signal }: Operator, job: Job): Promise<Route> {
   const credentials = credentialsOf(job, await store.admin.jobs.secret(job, { signal }))

@@ -14,11 +14,12 @@ import { isMigrationPeer, migrationPeer } from '../../../model/replication/pairi
 import { withReader } from '../connect.ts'
 import { flowOf, migrationName, sourceName, specOf } from '../job.ts'
 import { applyFirst, sourceSettings } from '../settings.ts'
-import { changeSpec, findMigration, type Operator, orUndefined, type Route, withSource } from './operator.ts'
+import { changeSpec, findMigration, isPaired, type Operator, orUndefined, type Route, withSource } from './operator.ts'
 
 export interface NewMigration extends Route {
   readonly concurrency?: number | undefined
   readonly intervalMs?: number | undefined
+  readonly isOfAll?: boolean | undefined
 }
 
 async function isEmpty({ store, signal }: Operator, bucket: string): Promise<boolean> {
@@ -57,16 +58,22 @@ export function checkSameSource(job: Job, { source }: Route): void {
 }
 
 /** Asks for another pass, with the key and the settings that were given this time. */
-function restart(operator: Operator, job: Job, wanted: NewMigration): Promise<Job> {
+async function restart(operator: Operator, job: Job, wanted: NewMigration): Promise<Job> {
   const spec = specOf(job)
-  if (spec.proof !== undefined) {
+  if (spec.proof !== undefined && !(await isPaired(operator, job))) {
     const advice = `run "holdfast migrate finish ${job.bucket}" again`
     throw new StoreError('CONDITION_FAILED', `the migration of ${job.bucket} is being finished: ${advice}`)
   }
   const { source, concurrency = spec.concurrency, intervalMs = spec.intervalMs } = wanted
   const request = { number: spec.request.number + 1, kind: 'pass' } as const
   const secret = JSON.stringify(wanted.credentials)
-  return changeSpec(operator, job, { source, concurrency, intervalMs, request }, { paused: false, secret })
+  const isOfAll = wanted.isOfAll ?? spec.isOfAll
+  return changeSpec(
+    operator,
+    job,
+    { source, concurrency, intervalMs, request, isOfAll, proof: undefined },
+    { paused: false, secret },
+  )
 }
 
 async function create(operator: Operator, wanted: NewMigration, hadFeed: boolean): Promise<Job> {
@@ -85,6 +92,7 @@ async function create(operator: Operator, wanted: NewMigration, hadFeed: boolean
     concurrency,
     intervalMs,
     hadFeed,
+    isOfAll: wanted.isOfAll,
     request: { number: 1, kind: 'pass' },
   }
   const state: MigrationState = { copied: { versions: 0, bytes: 0 } }

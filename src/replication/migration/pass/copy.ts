@@ -93,7 +93,8 @@ async function* importedParts(reading: Reading, pieces: AsyncIterable<Piece>): A
 }
 
 /** Throws INVALID_ARGUMENT for a version that must not arrive under another name. */
-export function checkEntry({ versionId, isDeleteMarker, s3Etag }: SourceEntry): void {
+export function checkEntry({ key, versionId, isDeleteMarker, s3Etag }: SourceEntry): void {
+  if (key === '') throw new StoreError('INVALID_ARGUMENT', 'its key is the prefix itself, so it has no name here')
   if (!isVersionId(versionId)) {
     throw new StoreError('INVALID_ARGUMENT', 'its version id cannot be kept: an id has 16 to 120 plain characters')
   }

@@ -19,7 +19,7 @@ export interface ParkedVersion {
 
 /** A version may be parked because of its name, which then fits no note either. */
 function nameOf({ key, versionId }: ParkedVersion): NoteName {
-  const fits = key.isWellFormed() && !key.includes('\0') && utf8Length(key) <= keyBytesMax
+  const fits = key !== '' && key.isWellFormed() && !key.includes('\0') && utf8Length(key) <= keyBytesMax
   const id = /^[ -~]{0,128}$/.test(versionId) ? versionId : versionId.replaceAll(/[^ -~]/g, '?').slice(0, 128)
   return { kind: 'parked', key: fits ? key : quote(key), versionId: id }
 }

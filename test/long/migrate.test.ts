@@ -3,11 +3,18 @@
 import { randomBytes } from 'node:crypto'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { CreateBucketCommand, DeleteObjectCommand, PutObjectCommand, PutObjectTaggingCommand } from '@aws-sdk/client-s3'
+import {
+  CreateBucketCommand,
+  DeleteBucketCommand,
+  DeleteObjectCommand,
+  PutObjectCommand,
+  PutObjectTaggingCommand,
+} from '@aws-sdk/client-s3'
 import { expect } from 'chai'
 import { connect } from '../../src/main/index.ts'
 import { boto3, MigrationSite } from '../support/peers/migration.ts'
 import { type Minio, startMinio } from '../support/peers/peers.ts'
+import { startReadGate } from '../support/peers/read-gate.ts'
 import { until } from '../support/processes.ts'
 import { requires } from '../support/requires.ts'
 
@@ -36,6 +43,13 @@ requires('minio', boto3).describe('a migration from MinIO', () => {
     expect(await site.run(`migrate start photos --from ${minio.origin}/photos`, wrong, 7)).to.include(
       'SignatureDoesNotMatch',
     )
+    const store = await connect({ dir: site.dir, securityFromEnvironment: false })
+    const knowsSpace = async (): Promise<boolean> => ((await store.admin.status()).space?.freeBytes ?? 0) > 0
+    try {
+      await until('the cluster knows its free space', knowsSpace)
+    } finally {
+      await store.close()
+    }
     const plan = await migrate(`plan --all --from ${minio.origin}`)
     expect(plan)
       .to.include('3 delete markers')
@@ -46,7 +60,7 @@ requires('minio', boto3).describe('a migration from MinIO', () => {
 
   it('keeps versions, markers, ETags, tags, locks, encryption and settings, and catches up', async () => {
     const doomed = await put('photos', 'doomed', 'x')
-    await migrate(`start --all --from ${minio.origin} --wait`)
+    await migrate(`start --all --from ${minio.origin} --wait --interval 1h`)
     expect(await site.run(`rm photos/page`, {}, 4)).to.include('holdfast migrate finish photos')
     await put('photos', 'z', 'later')
     await minio.client.send(new DeleteObjectCommand({ Bucket: 'photos', Key: 'doomed', VersionId: doomed.VersionId }))
@@ -57,7 +71,12 @@ requires('minio', boto3).describe('a migration from MinIO', () => {
       .to.match(/^extra +doomed/m)
       .and.match(/^tags +page/m)
       .and.match(/^missing +z/m)
-    const { buckets } = JSON.parse(await migrate('finish --all --json')) as { buckets: { equal: boolean }[] }
+    await minio.client.send(new CreateBucketCommand({ Bucket: 'late' }))
+    const report = await migrate('finish --all --json', 1)
+    const { buckets, leftBehind } = JSON.parse(report) as { buckets: { equal: boolean }[]; leftBehind: unknown }
+    expect(leftBehind).to.deep.equal([{ source: `${minio.origin}/late`, existsHere: false }])
+    await minio.client.send(new DeleteBucketCommand({ Bucket: 'late' }))
+    expect(await migrate('verify --all', 3)).to.include('there is no migration')
     expect(buckets.map(({ equal }) => equal)).to.deep.equal([true, true])
     await Promise.all(['photos', 'vault'].map((bucket) => site.boto('compare-versions', bucket, minio)))
     expect(await migrate(`verify --all --deep --from ${minio.origin}`)).to.include('vault: 0 differences in 4 versions')
@@ -69,9 +88,14 @@ requires('minio', boto3).describe('a migration from MinIO', () => {
     const count = 400
     await minio.client.send(new CreateBucketCommand({ Bucket: 'many' }))
     for (let at = 0; at < count; at += 20) {
-      await Promise.all(Array.from({ length: 20 }, (_, more) => put('many', `key-${at + more}`, randomBytes(3000))))
+      await Promise.all(
+        Array.from({ length: 20 }, (_, more) =>
+          put('many', `key-${String(at + more).padStart(3, '0')}`, randomBytes(3000)),
+        ),
+      )
     }
     const store = await connect({ dir: site.dir, securityFromEnvironment: false })
+    const gate = await startReadGate(minio.origin)
     try {
       const arrived = async (): Promise<number> =>
         (await store.buckets.list()).find(({ name }) => name === 'many')?.objects ?? 0
@@ -79,24 +103,23 @@ requires('minio', boto3).describe('a migration from MinIO', () => {
         const leader = (await store.admin.meta.ls()).find(({ role }) => role === 'leader')
         process.kill(site.file.meta.find(({ id }) => id === leader?.id)!.pid, 'SIGKILL')
       }
-      const waiting = site.spawn(
-        `migrate start many --from ${minio.origin}/many --wait --concurrency 1`,
-        minio.environment,
-      )
+      const waiting = site.spawn(`migrate start many --from ${gate.origin}/many --wait`, minio.environment)
+      let allowed = 0
       for (const kill of [() => process.kill(site.file.replicator!.pid, 'SIGKILL'), killLeader, () => minio.kill()]) {
-        const before = await arrived()
-        await until('more has arrived', async () => (await arrived()) > before + 20)
+        allowed += count / 4
+        gate.openBelow(allowed)
+        await until('all that may arrive has arrived', async () => (await arrived()) === allowed)
         await kill()
-        expect(await arrived(), 'the copy is still running').to.be.below(count)
       }
+      gate.openBelow(count)
       await until('the command reports the outage', () => waiting.output().includes('trying again'))
       await minio.restart()
       expect((await waiting.ended).code, waiting.output()).to.equal(0)
+      expect(await migrate('finish many')).to.include('many is equal to')
     } finally {
+      gate.close()
       await store.close()
     }
-    await migrate(`start many --from ${minio.origin}/many --concurrency 16`)
-    expect(await migrate('finish many')).to.include('many is equal to')
     expect(await site.boto('compare-versions', 'many', minio)).to.equal(`${count} equal\n`)
   })
 

@@ -145,9 +145,14 @@ function keepPolicy(into: Translation, text: string, { from, to }: BucketNames, 
     const { statements, isPublic } = parseBucketPolicy(to, policy)
     const unnamed = statements.filter((one) => !allowsByName(one))
     if (unnamed.length < statements.length) {
-      into.lose('what the bucket policy allows to named users', 'a name may mean someone else here: use a grant or a policy')
+      into.lose(
+        'what the bucket policy allows to named users',
+        'a name may mean someone else here: use a grant or a policy',
+      )
     }
-    const kept = unnamed.filter(({ effect }) => effect === 'Deny' || !isPublic || !isBlockLost).map(({ source }) => source)
+    const kept = unnamed
+      .filter(({ effect }) => effect === 'Deny' || !isPublic || !isBlockLost)
+      .map(({ source }) => source)
     if (kept.length < unnamed.length) {
       into.lose('what the bucket policy allows to everyone', 'the public access block is not kept, and may forbid it')
     }

@@ -1,3 +1,5 @@
+/** The condition keys that the gateway derives from a request. */
+
 import { expect } from 'chai'
 import { requestAliases, type RequestFacts } from '../../../src/gateway/access/condition-keys.ts'
 

@@ -56,15 +56,27 @@ export async function startGarage(directory: string, syncs = true): Promise<S3St
     daemons.start(node.name, 'garage', ['-c', node.config, 'server'])
   }
   const first = nodes[0] as GarageNode
+  const addresses = new Map<GarageNode, string>()
   for (const [index, node] of nodes.entries()) {
     await tell(node, 'status')
     const address = (await tell(node, 'node', 'id', '-q')).trim()
+    addresses.set(node, address)
     for (const earlier of nodes.slice(0, index)) await tell(earlier, 'node', 'connect', address)
     await tell(first, 'layout', 'assign', '-z', node.name, '-c', '50G', address.replace(/@.*/, ''))
   }
   await tell(first, 'layout', 'apply', '--version', '1')
   await tell(first, 'key', 'import', '--yes', '-n', 'bench', key.accessKeyId, key.secretAccessKey)
   await tell(first, 'key', 'allow', '--create-bucket', key.accessKeyId)
+  // A node can lose its connections during the set-up, and is slow to dial again by itself.
+  for (const node of nodes) {
+    await daemons.until(`${node.name} reaches the other nodes`, async () => {
+      const [healthy = ''] = (await tell(node, 'status')).split('FAILED')
+      const lost = [...addresses].filter(([{ rpc }]) => !healthy.includes(rpc))
+      for (const [, address] of lost) await tell(node, 'node', 'connect', address)
+      if (lost.length > 0) throw new Error(`${lost.length} nodes are not connected`)
+      return true
+    })
+  }
   return {
     ...key,
     endpoints: nodes.map((node) => node.s3),

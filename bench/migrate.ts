@@ -14,7 +14,15 @@ import type { ClusterFile } from '../src/main/local/cluster-file.ts'
 import type { Credentials } from '../src/model/access/security.ts'
 import { StoreError } from '../src/model/errors.ts'
 import { circumstances, median, nowMs, pause, rounded, say, writeResults } from './lib/figures.ts'
-import { alone, type BenchCluster, outputOf, peakMebibytes, runInScratch } from './lib/processes.ts'
+import {
+  alone,
+  type BenchCluster,
+  endProcess,
+  outputOf,
+  peakMebibytes,
+  runInScratch,
+  stopAtEnd,
+} from './lib/processes.ts'
 import { countOf, wordsOf } from './lib/words.ts'
 import { startGeneratedSource } from './migrate/generated-source.ts'
 import { isOnPath } from './peers/daemons.ts'
@@ -47,7 +55,9 @@ if (missing !== undefined && (parts.has('4k') || parts.has('64m'))) {
 async function run(program: string, args: readonly string[], variables: Record<string, string>): Promise<void> {
   // rclone refuses AWS_CA_BUNDLE, so nothing else is passed on.
   const env = { PATH: process.env['PATH'], AWS_EC2_METADATA_DISABLED: 'true', ...variables }
-  await outputOf(spawn(program, args, { stdio: ['ignore', 'pipe', 'inherit'], env }))
+  const child = spawn(program, args, { stdio: ['ignore', 'pipe', 'inherit'], env })
+  stopAtEnd(() => endProcess(child, 'SIGKILL'))
+  await outputOf(child)
 }
 
 /** No further pass begins during the benchmark. */

@@ -45,7 +45,7 @@ async function advance(delivery: OffsiteDelivery, settleMs: number): Promise<voi
       rechecks: open === undefined ? {} : { waiting: { cursor: open, dueMs: nowMs + settleMs } },
     })
   }
-  // A clock that was set back must not put the check off for good.
+  // A clock that was set back must not postpone the check indefinitely.
   if (waiting.dueMs > nowMs + settleMs) {
     return progress.setState({ rechecks: { open, waiting: { ...waiting, dueMs: nowMs + settleMs } } })
   }

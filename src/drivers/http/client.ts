@@ -68,13 +68,22 @@ function exchange(request: ClientRequest, stallMs: number, signal: AbortSignal):
     }
     const stopListening = onAbort(signal, () => end(asStoreError(signal.reason, 'send a request')))
     request.once('socket', (socket) => {
+      let isOpen = true
       const onIdle = (): void => {
         // Unread bytes mean that the caller is slow, not the server.
-        if (message !== undefined && message.readableLength > 0) socket.setTimeout(stallMs)
-        else end(new StoreError('TIMEOUT', `nothing arrived for ${stallMs / 1000} s`))
+        if (message !== undefined && message.readableLength > 0) return void socket.setTimeout(stallMs)
+        // The kernel may hold bytes after a pause or a blocked event loop, so the socket is polled once more.
+        const { bytesRead } = socket
+        setImmediate(() => {
+          if (!isOpen || socket.bytesRead !== bytesRead) return
+          end(new StoreError('TIMEOUT', `nothing arrived for ${stallMs / 1000} s`))
+        })
       }
       socket.setTimeout(stallMs).on('timeout', onIdle)
-      request.once('close', () => socket.off('timeout', onIdle))
+      request.once('close', () => {
+        isOpen = false
+        socket.off('timeout', onIdle)
+      })
     })
     request.on('error', (error) => reject(failureOf(error)))
     request.once('close', () => {

@@ -66,6 +66,18 @@ describe('the HTTP client', () => {
     expect(await bodyOf(response)).to.have.lengthOf(8 * 2 ** 20)
   })
 
+  it('reads its socket again before it reports a stall', async () => {
+    await serve((_, response) => response.end(Buffer.alloc(8 * 2 ** 20)))
+    const { body } = await send()
+    await delay(stallMs / 4)
+    await new Promise((resolve) => setImmediate(resolve))
+    // Both timers become due together. The reader empties the buffer first, while the kernel has more.
+    const due = delay(1)
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, stallMs)
+    await due
+    expect(Buffer.concat(await collected(body))).to.have.lengthOf(8 * 2 ** 20)
+  })
+
   it('gets the refusal of a large body before it sends it', async () => {
     await serve(() => undefined)
     server.on('checkContinue', (_, response) => response.writeHead(403).end('why'))

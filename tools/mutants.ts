@@ -1,5 +1,5 @@
 /**
- * `npm run mutants`: mutation testing. Each mutant (mutant-list.ts) removes one safety rule from the build, and a
+ * `npm run mutants`: mutation testing. Each mutant (mutants/list.ts) removes one safety rule from the build, and a
  * simulator seed or the named test file must detect it. A surviving mutant fails the run, as does a stale one, whose
  * patch no longer applies.
  *
@@ -16,8 +16,8 @@ import { spawn } from 'node:child_process'
 import { link, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
-import { mutants } from './mutant-list.ts'
-import { type Mutant, mutate } from './mutant.ts'
+import { mutants } from './mutants/list.ts'
+import { type Mutant, mutate } from './mutants/mutant.ts'
 import { parseSlice, shardOf } from './suite/slices.ts'
 
 const build = resolve(import.meta.dirname, '..')

@@ -13,7 +13,7 @@ import { parseSlice, partsOfSlice, sliceOfCommit } from './suite/slices.ts'
 
 const usage = `usage: node dist/tools/run-tests.js STAGE [PART...] [options]
   STAGE            ${Object.keys(stages).join(', ')}
-  PART             only this part, or the parts in this folder: long/drills, mutants, swarm
+  PART             only this part, or the parts in this folder: long/drills/drills, mutants, swarm
   --list           print the parts and their recorded times, and run nothing
   --slice K/N      only slice K of N
   --commit HASH    only the slice that CI runs for this commit
@@ -114,7 +114,7 @@ async function main(): Promise<number> {
   }
   if (run.list) {
     for (const { name, group } of run.parts)
-      printLine(`${name.padEnd(28)} ${group.padEnd(10)} ${String(run.inputs.costs[name] ?? '?').padStart(5)} s`)
+      printLine(`${name.padEnd(40)} ${group.padEnd(10)} ${String(run.inputs.costs[name] ?? '?').padStart(5)} s`)
     return 0
   }
   const directory = mkdtempSync(join(tmpdir(), 'holdfast-suite-'))

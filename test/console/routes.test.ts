@@ -1,4 +1,4 @@
-/** Every route of the console against every kind of caller. test/long/console-secure.test.ts adds a real cluster. */
+/** Every route of the console against every kind of caller. test/long/console/console-secure.test.ts adds a real cluster. */
 
 import { expect } from 'chai'
 import { routes } from '../../src/console/routes/table.ts'

@@ -1,4 +1,4 @@
-/** The console's half of single sign-on, with a real provider and a fake cluster. test/long/console-sso.test.ts has a browser. */
+/** The console's half of single sign-on, with a real provider and a fake cluster. test/long/console/console-sso.test.ts has a browser. */
 
 import type { ServerResponse } from 'node:http'
 import { expect } from 'chai'

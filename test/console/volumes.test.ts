@@ -1,4 +1,4 @@
-/** The console's list of volumes. test/long/console-secure.test.ts checks the rights on a real cluster. */
+/** The console's list of volumes. test/long/console/console-secure.test.ts checks the rights on a real cluster. */
 
 import { expect } from 'chai'
 import type { VolumesPage } from '../../src/console/protocol.ts'

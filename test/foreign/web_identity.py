@@ -1,4 +1,4 @@
-"""One boto3 client with only AWS_WEB_IDENTITY_TOKEN_FILE works across an expiry. See test/long/sts-clients.test.ts."""
+"""One boto3 client with only AWS_WEB_IDENTITY_TOKEN_FILE works across an expiry. See test/long/s3/sts-clients.test.ts."""
 
 import json
 import os

@@ -1,4 +1,4 @@
-/** What the Helm chart renders, and which values it refuses. test/long/kubernetes-*.test.ts run it. */
+/** What the Helm chart renders, and which values it refuses. test/long/containers/kubernetes-*.test.ts run it. */
 
 import { readFileSync } from 'node:fs'
 import { expect } from 'chai'

@@ -3,8 +3,8 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { expect } from 'chai'
-import { mutants } from '../../tools/mutant-list.ts'
-import { mutant, mutate } from '../../tools/mutant.ts'
+import { mutants } from '../../tools/mutants/list.ts'
+import { mutant, mutate } from '../../tools/mutants/mutant.ts'
 import { sampleMutants } from '../../tools/suite/parts.ts'
 
 const build = resolve(import.meta.dirname, '../..')

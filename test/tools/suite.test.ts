@@ -4,7 +4,7 @@ import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect } from 'chai'
-import { mutants } from '../../tools/mutant-list.ts'
+import { mutants } from '../../tools/mutants/list.ts'
 import { readCosts } from '../../tools/suite/costs.ts'
 import { findTestFiles, type Group, type Inputs, type Part, stages } from '../../tools/suite/parts.ts'
 import { summary } from '../../tools/suite/report.ts'
@@ -13,7 +13,7 @@ import { schedule } from '../../tools/suite/schedule.ts'
 import { parseSlice, partsOfSlice, shardOf, sliceOfCommit } from '../../tools/suite/slices.ts'
 import { turn } from '../support/turns.ts'
 
-const newFiles = ['long/install-new', 'long/new', 'long/new/nested', 'new/folder', 'real/new', 'sim/new']
+const newFiles = ['long/install/install-new', 'long/new', 'long/new/nested', 'new/folder', 'real/new', 'sim/new']
 const inputs: Inputs = { files: [...findTestFiles('.'), ...newFiles], costs: readCosts(), cores: 2, mochaArgs: [] }
 
 function shardText({ command }: Part): string | undefined {
@@ -68,7 +68,7 @@ describe('test runner: slices', () => {
   })
 
   it('together cover every shard of a divided file once', () => {
-    const shards = all.filter(({ name }) => name.startsWith('long/disk-kill/')).map(shardText)
+    const shards = all.filter(({ name }) => name.startsWith('long/engine/disk-kill/')).map(shardText)
     expect(shards).to.have.members(['1/3', '2/3', '3/3'])
   })
 
@@ -81,7 +81,7 @@ describe('test runner: slices', () => {
   })
 
   it('each have the install tests', () => {
-    for (const slice of slices) expect(filesOf(slice)).to.include('long/install-new')
+    for (const slice of slices) expect(filesOf(slice)).to.include('long/install/install-new')
   })
 
   it('rotate with the commit, and an abbreviated hash gives the same one', () => {

@@ -11,7 +11,7 @@ function countIfAny(count: number, what: string): string {
 export function resultLine({ part, seconds, passed, failed, skipped }: Result): string {
   const counts = `${passed} passed${countIfAny(failed, 'failed')}${countIfAny(skipped.length, 'skipped')}`
   const verdict = failed > 0 ? 'FAILED' : passed > 0 ? 'ok' : 'skip'
-  return `${verdict.padEnd(6)} ${part.name.padEnd(28)} ${seconds.toFixed(1).padStart(7)} s  ${counts}`
+  return `${verdict.padEnd(6)} ${part.name.padEnd(40)} ${seconds.toFixed(1).padStart(7)} s  ${counts}`
 }
 
 /** Mocha's list of failures, or else the end of the output. */

@@ -26,7 +26,7 @@ export function shardOf<T>(items: readonly T[], { index, count }: Slice): T[] {
 
 /** Any commit can break the installation, a real S3 client or the move from MinIO, and no faster test would notice. */
 function isInEverySlice({ name }: Part): boolean {
-  return name.startsWith('long/install') || name === 'long/s3-clients' || name === 'long/migrate'
+  return name.startsWith('long/install/install') || name === 'long/s3/s3-clients' || name === 'long/migration/migrate'
 }
 
 /** What a part adds to the run time of a slice: most parts share the machine with another one. */

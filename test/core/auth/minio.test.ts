@@ -1,4 +1,4 @@
-/** Translating MinIO's policies. It covers NotAction, which the MinIO of test/long/migrate-users.test.ts cannot export. */
+/** Translating MinIO's policies. It covers NotAction, which the MinIO of test/long/migration/migrate-users.test.ts cannot export. */
 
 import { expect } from 'chai'
 import fc from 'fast-check'

@@ -1,5 +1,5 @@
 // Judges histories of one register with Porcupine, a checker that others wrote: one JSON history a line in the file that is
-// named, one "true" (linearizable) or "false" a line on stdout. test/long/porcupine.test.ts compares them with our own verdicts.
+// named, one "true" (linearizable) or "false" a line on stdout. test/long/metadata/porcupine.test.ts compares them with our own verdicts.
 package main
 
 import (

@@ -1,5 +1,5 @@
 /**
- * Who may make each RPC in mode `required`. test/long/access.test.ts checks it on real nodes. The expectations are
+ * Who may make each RPC in mode `required`. test/long/security/access.test.ts checks it on real nodes. The expectations are
  * not derived from the call table. Each request is harmless: an allowed one changes no object, user or node.
  */
 

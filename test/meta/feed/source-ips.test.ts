@@ -1,4 +1,4 @@
-/** Whose address the leader records. test/long/event-parsers.test.ts follows it to the events. */
+/** Whose address the leader records. test/long/replication/event-parsers.test.ts follows it to the events. */
 
 import { expect } from 'chai'
 import { withSourceIps } from '../../../src/meta/feed/source-ips.ts'

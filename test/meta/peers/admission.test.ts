@@ -1,4 +1,4 @@
-/** The check of a new meta node, on a simulated network. test/long/readmission.test.ts covers certificates and keys. */
+/** The check of a new meta node, on a simulated network. test/long/metadata/readmission.test.ts covers certificates and keys. */
 
 import { expect } from 'chai'
 import { Cluster } from '../raft-cluster.ts'

@@ -1,4 +1,4 @@
-/** `store.importUsers` on a simulated secure cluster. test/long/migrate-users.test.ts compares the rights with MinIO's. */
+/** `store.importUsers` on a simulated secure cluster. test/long/migration/migrate-users.test.ts compares the rights with MinIO's. */
 
 import { expect } from 'chai'
 import { parseMinioArchive } from '../../../src/config/minio/archive.ts'

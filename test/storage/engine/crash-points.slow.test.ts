@@ -1,4 +1,4 @@
-/** The crash points of the disk engine with a few of their states. test/long/disk-crash-points.test.ts has the rest. */
+/** The crash points of the disk engine with a few of their states. test/long/engine/disk-crash-points.test.ts has the rest. */
 
 import { expect } from 'chai'
 import { crashEverywhere } from '../../support/disk/crash-driver.ts'

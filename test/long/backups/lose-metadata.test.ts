@@ -1,0 +1,36 @@
+/** `holdfast drill lose-metadata` with real processes. */
+
+import { readdir, readFile } from 'node:fs/promises'
+import { expect } from 'chai'
+import type { DrillReport } from '../../../src/drills/types.ts'
+import { runCli, runCommand, spawnCli } from '../../support/processes.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
+
+describe('long: the drill lose-metadata', () => {
+  const path = temporaryDirectory()
+
+  it('restores a secure cluster, loses only the writes after the backup, and leaves no process and no file', async () => {
+    // Wide tolerances, because the machine may be busy.
+    const wide = ['--response-time', '500', '--throughput', '90', '--cpu', '100']
+    const flags = ['--secure', '--warm', '500ms', '--measure', '2s', ...wide, '--json', '--report', path('report.md')]
+    const ended = await spawnCli(['drill', 'lose-metadata', ...flags], { env: { TMPDIR: path() } }).ended
+    expect(ended.code, ended.stderr + ended.stdout).to.equal(0)
+    const { metadataLoss: loss, timeline, verified } = JSON.parse(ended.stdout) as DrillReport
+    if (loss === undefined) expect.fail('the report has no figures')
+    expect(timeline.filter(({ atMs }) => atMs === null)).to.deep.equal([])
+    expect(timeline[4]?.atMs).to.be.at.least(loss.outageMs)
+    expect(verified.lost).to.deep.equal([])
+    expect(loss.restoredObjects).to.be.above(48)
+    expect(loss.backupAgeMs).to.be.at.least(3000)
+    expect(loss.outageMs).to.be.above(loss.restoreMs)
+    expect(loss.lostWrites).not.to.deep.equal([])
+    const markdown = await readFile(path('report.md'), 'utf8')
+    for (const { key } of loss.lostWrites) expect(markdown).to.include(`| ${key} |`)
+    expect(await readdir(path())).to.deep.equal(['report.md'])
+    expect((await runCommand('pgrep', ['-f', path()])).output).to.equal('')
+  })
+
+  it('is listed', async () => {
+    expect((await runCli(['drill', 'ls'])).stdout).to.include('lose-metadata')
+  })
+})

@@ -1,0 +1,58 @@
+/** The image without arguments, from deploy/compose-single.yml. It needs a container engine. */
+
+import { readFileSync, writeFileSync } from 'node:fs'
+import { basename, dirname } from 'node:path'
+import { expect } from 'chai'
+import { type ComposeCommand, findCompose } from '../../support/compose-project.ts'
+import { freePort, runCommand, spawnProgram, until } from '../../support/processes.ts'
+import { requires } from '../../support/requires.ts'
+import { type RawReply, sendRaw, signedHeaders } from '../../support/s3/requests.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
+
+const compose = await findCompose()
+requires(typeof compose === 'string' ? { [compose]: false } : {}).describe('long: one container', () => {
+  const path = temporaryDirectory()
+
+  it('serves the preset key and bucket, opens no native port, and keeps its data in a new container', async () => {
+    const text = readFileSync('deploy/compose-single.yml', 'utf8')
+    expect(text.trimEnd().split('\n').length).to.be.at.most(10)
+    const [port, consolePort] = [await freePort(), await freePort()]
+    const file = path('compose.yml')
+    writeFileSync(file, text.replace("'7480:", `'127.0.0.1:${port}:`).replace("'7490:", `'127.0.0.1:${consolePort}:`))
+    const key = { accessKeyId: 'admin', secretAccessKey: 'choose-a-long-secret' }
+    const run = async (...words: string[]): Promise<string> => {
+      const [program, ...args] = compose as ComposeCommand
+      const project = ['--project-name', basename(dirname(file)).toLowerCase(), '--project-directory', 'deploy']
+      const env = { SECRET: key.secretAccessKey }
+      const { code, stdout, stderr } = await spawnProgram(program, [...args, ...project, '--file', file, ...words], {
+        env,
+      }).ended
+      expect(code, stdout + stderr).to.equal(0)
+      return stdout
+    }
+    const s3 = async (method: string, body?: string): Promise<RawReply> => {
+      const [endpoint, request] = [`http://127.0.0.1:${port}`, { method, path: '/photos/first' }]
+      return sendRaw(endpoint, {
+        ...request,
+        headers: await signedHeaders(endpoint, key, request),
+        ...(body && { body }),
+      })
+    }
+    try {
+      await run('up', '--build', '--detach')
+      expect((await until('S3 answers', () => s3('PUT', 'kept'))).status).to.equal(200)
+      await until('the server is ready', async () => (await run('logs')).includes('holdfast is ready'))
+      expect(await run('exec', '-T', 'holdfast', 'holdfast', 'cat', 'photos/first')).to.equal('kept')
+      const sockets = await run('exec', '-T', 'holdfast', 'cat', '/proc/net/tcp', '/proc/net/tcp6')
+      const open = [...sockets.matchAll(/^ *\d+: 0+:(\w{4}) \S+ 0A /gm)].map(([, hex]) => Number.parseInt(hex!, 16))
+      expect(open).to.have.members([7480, 7490, 8480])
+      await run('stop')
+      const id = (await run('ps', '--all', '--quiet')).trim()
+      expect((await runCommand('docker', ['inspect', '--format', '{{.State.ExitCode}}', id])).output).to.equal('0\n')
+      await run('up', '--detach', '--force-recreate')
+      expect((await until('S3 answers', () => s3('GET'))).text).to.equal('kept')
+    } finally {
+      await run('down', '--volumes', '--rmi', 'local')
+    }
+  })
+})

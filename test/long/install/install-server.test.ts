@@ -1,0 +1,102 @@
+/** Follows docs/operating/server.md on three machines, from the first start to a replacement and a restore. */
+
+import { expect } from 'chai'
+import type { Program } from '../../support/endpoint/network.ts'
+import { type Block, Guide } from '../../support/guides/guide.ts'
+import type { Host } from '../../support/guides/host.ts'
+import { Site, siteRequirements } from '../../support/guides/site.ts'
+import { requires } from '../../support/requires.ts'
+
+const notRun = {
+  'docker compose': 'needs Docker; server-container.test.ts runs the file',
+  'holdfast cert import': 'move-guide.test.ts runs it on the cluster of the install guide',
+  'systemctl disable': 'the same',
+}
+const disks = ['/disks/a', '/disks/b']
+const data = '/var/lib/holdfast'
+const holdfast = (command: string): string => `sudo holdfast ${command} --dir ${data}`
+
+requires(...siteRequirements()).describe('the guide to holdfast server, on three machines', () => {
+  let site: Site
+  let guide: Guide
+  /** The blocks that a further machine needs too. */
+  let blocks: Record<'prepare' | 'join' | 'unit', Block>
+
+  before(async () => {
+    guide = new Guide('server', notRun)
+    site = await Site.start(3, () => disks)
+  })
+  after(() => site.stop())
+
+  const untilHealthy = (): Promise<unknown> => site.untilHealthy(site.machine(1), holdfast('status'))
+  const s3 = (number: number, command: string): Promise<string> =>
+    site.machine(1).run(`aws --endpoint-url https://10.0.0.${number}:7480 s3 ${command}`)
+
+  async function expectObject(number: number): Promise<void> {
+    expect(await s3(number, 'cp s3://photos/first -')).to.include('BEGIN CERTIFICATE')
+  }
+
+  /** The guide asks for this copy in words. */
+  async function join(host: Host, token: string): Promise<Program> {
+    await host.run(`sudo -u holdfast sh -c 'umask 077; cat > ${data}/join-token'`, token)
+    return await site.serve(host, blocks.join.code)
+  }
+
+  async function handToSystemd(host: Host, terminal: Program): Promise<void> {
+    await site.interrupt(terminal)
+    await host.run(blocks.unit.code)
+    await site.untilProbe('readyz', [`${host.address}:8480`])
+  }
+
+  it('makes a cluster with three commands, and hands each machine to systemd', async () => {
+    const [prepare, init, joinBlock, unit] = ['useradd', '--init', '--join', 'systemctl enable'].map((part) =>
+      guide.next(part),
+    ) as [Block, Block, Block, Block]
+    blocks = { prepare, join: joinBlock, unit }
+    await site.run({ machines: 'each', ...prepare })
+    const first = await site.serve(site.machine(1), init.code)
+    const printed = /^ +(holdfast server --join .*)/m.exec(first.output)?.[1]
+    expect(joinBlock.code).to.include(printed)
+    const token = await site.machine(1).run(`sudo cat ${data}/join-token`)
+    const terminals = [first, ...(await Promise.all([2, 3].map((number) => join(site.machine(number), token))))]
+    await untilHealthy()
+    for (const [at, terminal] of terminals.entries()) await handToSystemd(site.machine(at + 1), terminal)
+    await untilHealthy()
+  })
+
+  it('serves S3 on every machine to a client that trusts the CA', async () => {
+    expect(await site.run({ machines: [1], ...guide.next('master-key export') })).to.match(/can lose.* machine/)
+    await site.run({ machines: [1], ...guide.next('s3 mb') })
+    await Promise.all([1, 2, 3].map(expectObject))
+    for (const number of [2, 3]) expect(await site.machine(number).run(holdfast('machine ls'))).to.include('machine1')
+  })
+
+  it('replaces a dead machine with one remove and one join', async () => {
+    await site.run({ machines: [1], ...guide.next('token create') })
+    await site.powerOff(3)
+    await site.until('machine3 is down', async () =>
+      /machine3 .* down/.test(await site.machine(1).run(holdfast('machine ls'))),
+    )
+    await site.machine(1).run(holdfast('machine remove machine3'))
+    const spare = await site.add(4, disks)
+    await spare.run(blocks.prepare.code)
+    await handToSystemd(spare, await join(spare, await site.machine(1).run('cat token')))
+    await untilHealthy()
+    await expectObject(4)
+  })
+
+  it('restores the metadata after every meta directory is lost', async () => {
+    const all = (code: string): Promise<string> => site.run({ machines: 'each', code })
+    // Instead of an hour's wait: a member takes a backup when it starts without one.
+    await site.machine(1).run(`sudo sh -c 'rm -r /disks/*/meta-backups'; sudo systemctl restart holdfast-server`)
+    await site.until('a new backup', () => site.machine(1).run(`sudo sh -c 'ls /disks/*/meta-backups/*.hfb'`))
+    await all(`sudo systemctl stop holdfast-server; sudo rm -r ${data}/meta`)
+    expect(await site.run({ machines: [1], ...guide.next('--restore') })).to.match(/ old| ago/)
+    guide.end()
+    await site.machine(1).run('sudo systemctl start holdfast-server')
+    await site.untilProbe('readyz', ['10.0.0.1:8400'])
+    await all('sudo systemctl start holdfast-server')
+    await site.untilProbe('readyz', ['10.0.0.1:8480', '10.0.0.2:8480', '10.0.0.4:8480'])
+    await Promise.all([1, 2, 4].map(expectObject))
+  })
+})

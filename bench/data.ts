@@ -13,7 +13,7 @@
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
-import { parseSize } from '../src/cli/admin/cluster.ts'
+import { parseSize } from '../src/cli/settings/cluster.ts'
 import { writeConcerns } from '../src/model/states.ts'
 import { hasGoal, showGoals } from './data/goals.ts'
 import { startHoldfast } from './data/holdfast-store.ts'

@@ -8,7 +8,7 @@
 import { StoreError } from '../model/errors.ts'
 import { sessionLimits } from '../model/access/identity.ts'
 import type { Credentials } from '../model/access/security.ts'
-import { checkedWebIdentity, webIdentityOfEnvironment, type WebIdentitySettings } from './web-identity.ts'
+import { checkedWebIdentity, webIdentityOfEnvironment, type WebIdentitySettings } from './credentials/web-identity.ts'
 
 export interface ClientCertificate {
   /** A path or PEM text. */

@@ -6,7 +6,7 @@ import { accessKeyVariable, caVariable, secretKeyVariable, sessionTokenVariable 
 import { metaOptions, storageOptions } from './options.ts'
 import { serverOptions, serverVariables } from './options/server.ts'
 import { masterKeyVariable } from './secrets.ts'
-import { roleVariable, tokenFileVariable } from './web-identity.ts'
+import { roleVariable, tokenFileVariable } from './credentials/web-identity.ts'
 
 export type Environment = Readonly<Record<string, string | undefined>>
 

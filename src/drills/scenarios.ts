@@ -10,7 +10,7 @@ import type { Scenario } from './scenario.ts'
 import { loseSite } from './site/summary.ts'
 import type { Stage } from './stage.ts'
 import type { Targets } from './state.ts'
-import { loseStripeNodes } from './stripes/lose-nodes.ts'
+import { loseStripeNodes } from './lose-stripe-nodes.ts'
 import type { ScenarioSummary } from './types.ts'
 import { killVolumeGateway } from './volume/summary.ts'
 

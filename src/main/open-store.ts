@@ -2,7 +2,7 @@
 
 import { randomUUID } from 'node:crypto'
 import { type SecuritySettings, usesTls } from '../config/client-security.ts'
-import { readWebIdentityToken, type WebIdentitySettings } from '../config/web-identity.ts'
+import { readWebIdentityToken, type WebIdentitySettings } from '../config/credentials/web-identity.ts'
 import { createNodeClock } from '../drivers/system/clock.ts'
 import type { ClientSecurity } from '../drivers/tls/types.ts'
 import type { Store } from '../sdk/api/types.ts'

@@ -2,9 +2,9 @@
 
 import type { Clock } from './clock.ts'
 import type { Entropy } from './entropy.ts'
-import type { ErasureKernel } from './erasure/kernel.ts'
+import type { ErasureKernel } from './compute/erasure-kernel.ts'
 import type { LocalDisks } from './files.ts'
-import type { Hasher } from './hasher.ts'
+import type { Hasher } from './compute/hasher.ts'
 import type { Log } from './log.ts'
 import type { Metrics } from './metrics.ts'
 import type { NetClient } from './net.ts'

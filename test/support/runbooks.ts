@@ -103,7 +103,7 @@ export const runbooks: readonly Runbook[] = [
   ['node drain *', { args: 'node drain s1' }],
   ['node remove *', { args: 'node remove s1 --yes' }],
   ['node remove * --disk *', { by: 'test/meta/control/nodes/modes.test.ts' }],
-  ['node remove * --disk * --yes', { by: 'test/cli/admin/cluster.test.ts' }],
+  ['node remove * --disk * --yes', { by: 'test/cli/settings/cluster.test.ts' }],
   ['security **', { by: 'test/long/security/securing.test.ts' }],
   ['token create **', { by: 'test/main/enrollment/follow.slow.test.ts' }],
   ['master-key export **', { by: 'test/main/enrollment/follow.slow.test.ts' }],

@@ -5,6 +5,7 @@
  * longer reproduces.
  */
 
+import { isNodeException } from './layers.ts'
 import { codeOnly, type Finding, lineAt, type SourceFile } from './source.ts'
 
 /** Folders whose code may do I/O only through ports. */
@@ -94,7 +95,8 @@ export function checkBanned(files: readonly SourceFile[]): Finding[] {
   for (const file of files) {
     const code = codeOnly(file.text, true)
     const folder = folderOf(file.path)
-    if (pureFolders.some((pure) => pure === folder)) findings.push(...checkGlobals(file, code, bannedGlobals))
+    const isPure = pureFolders.some((pure) => pure === folder) && !isNodeException(file.path)
+    if (isPure) findings.push(...checkGlobals(file, code, bannedGlobals))
     if (folder === 'core') findings.push(...checkGlobals(file, code, bannedInCore))
     findings.push(...checkShape(file, code))
   }

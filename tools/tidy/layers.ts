@@ -16,6 +16,8 @@ export interface Layer {
   readonly packages: readonly string[]
   /** Paths that are forbidden although a row above allows their folder. */
   readonly except?: readonly string[]
+  /** A subfolder that may use Node's modules and globals although the rest of the layer may not. */
+  readonly nodeIn?: string
 }
 
 const ground = ['base', 'model', 'ports', 'core', 'wire']
@@ -54,7 +56,8 @@ export const layers: Readonly<Record<string, Layer>> = {
   },
   sim: { folders: [...ground, 'config/types.ts', 'meta', 'storage', 'sdk', 'replication'], packages: [] },
   replication: { folders: [...ground, 'sdk', 'telemetry'], packages: [] },
-  drills: { folders: ['base', 'model', 'ports', 'core', 'sdk', 'replication'], packages: [] },
+  // The NBD and S3 clients stand for outside programs, so they use real sockets.
+  drills: { folders: ['base', 'model', 'ports', 'core', 'sdk', 'replication'], packages: [], nodeIn: 'clients' },
   gateway: { folders: [...ground, 'sdk', 'telemetry'], packages: ['node:*', '@fastify/busboy'] },
   console: {
     folders: ['base', 'model', 'ports', 'sdk', 'drills', 'cli', 'core/s3/signature/presign.ts'],
@@ -114,6 +117,13 @@ function layerOf(path: string): string | undefined {
   return match?.[1]
 }
 
+/** True if the file at `path` is in the `nodeIn` folder of its layer. */
+export function isNodeException(path: string): boolean {
+  const name = layerOf(path) ?? ''
+  const folder = layers[name]?.nodeIn
+  return folder !== undefined && path.startsWith(`src/${name}/${folder}/`)
+}
+
 /** `level/x` -> `level`, `@grpc/grpc-js/y` -> `@grpc/grpc-js`, `node:fs` -> `node:*`. */
 function packageOf(specifier: string): string {
   if (specifier.startsWith('node:')) return 'node:*'
@@ -127,7 +137,7 @@ function packageOf(specifier: string): string {
 function judge(path: string, name: string, layer: Layer, specifier: string): string | undefined {
   if (!specifier.startsWith('.')) {
     const wanted = packageOf(specifier)
-    if (layer.packages.includes(wanted)) return undefined
+    if (layer.packages.includes(wanted) || (wanted === 'node:*' && isNodeException(path))) return undefined
     const may = layer.packages.length === 0 ? 'no package at all' : `only ${layer.packages.join(', ')}`
     return `src/${name} may use ${may}, not "${specifier}": reach the outside world through a port`
   }

@@ -10,7 +10,7 @@ import type { RepairDetails } from '../../sdk/api/admin-types.ts'
 import type { ChunkExplained } from '../../sdk/api/types.ts'
 import { type CommonOptions, parseTime, type Run, runWithStore, type Surroundings, withCommon } from '../context.ts'
 import { examples, plural, showBytes, showSeconds, showTime, table } from '../format.ts'
-import { parseSize } from './cluster.ts'
+import { parseSize } from '../settings/cluster.ts'
 
 /** The longest pause that the cluster accepts. */
 const pauseMaxMs = 24 * 3_600_000

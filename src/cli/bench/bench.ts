@@ -28,7 +28,7 @@ import { type CommonOptions, type Run, runWithStore, type Surroundings, withComm
 import { appendBaseline, dropPageCache, type Rate, tcpBaseline } from './baselines.ts'
 import { examples, showBytes, table } from '../format.ts'
 import { putOptions } from '../put-options.ts'
-import { parseSize } from '../admin/cluster.ts'
+import { parseSize } from '../settings/cluster.ts'
 
 /** Payloads are windows into a random buffer that is this much longer, so that consecutive payloads differ. */
 const payloadSlack = 64 * 1024

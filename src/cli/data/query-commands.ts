@@ -16,7 +16,7 @@ import {
   warn,
 } from '../context.ts'
 import { examples, plural, showBytes, showName } from '../format.ts'
-import { parseSize } from '../admin/cluster.ts'
+import { parseSize } from '../settings/cluster.ts'
 import { checkedRange } from '../ranges.ts'
 import { ignoreNotFound } from './transfer/copy.ts'
 import { isSelectedObject, listObjects, nothingBelow } from './transfer/entries.ts'

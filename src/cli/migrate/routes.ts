@@ -1,6 +1,6 @@
 /** Reads which buckets a `migrate` command is for, and how it reaches their source. */
 
-import { readAwsKey } from '../../config/aws/key.ts'
+import { readAwsKey } from '../../config/credentials/aws-key.ts'
 import { StoreError } from '../../model/errors.ts'
 import { checkBucketName, quote } from '../../model/names.ts'
 import type { Job } from '../../model/replication/jobs.ts'

@@ -1,6 +1,6 @@
 /** `replication add` and `verify` for a destination that is an S3 store. */
 
-import { readAwsKey } from '../../config/aws/key.ts'
+import { readAwsKey } from '../../config/credentials/aws-key.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { Job } from '../../model/replication/jobs.ts'
 import { type AddressingStyle, parseS3Url } from '../../model/replication/s3-address.ts'

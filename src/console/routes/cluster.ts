@@ -1,6 +1,6 @@
 /** The status feed, quotas, and admin actions on storage nodes. Sizes and times are written as on the command line. */
 
-import { parseSize } from '../../cli/admin/cluster.ts'
+import { parseSize } from '../../cli/settings/cluster.ts'
 import { maintenanceMaxMs, showImpact, whyNotDrained } from '../../cli/admin/nodes.ts'
 import { parseTime } from '../../cli/context.ts'
 import { StoreError } from '../../model/errors.ts'

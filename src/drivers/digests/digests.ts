@@ -7,7 +7,7 @@ import { createHash } from 'node:crypto'
 import { crc32 } from 'node:zlib'
 import { createCRC64 } from 'hash-wasm'
 import { crc32c } from '../../base/crc32c.ts'
-import type { CreateDigest, Digest } from '../../ports/digests.ts'
+import type { CreateDigest, Digest } from '../../ports/compute/digests.ts'
 
 type Crc32 = (bytes: Uint8Array, before: number) => number
 

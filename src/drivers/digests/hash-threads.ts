@@ -9,7 +9,7 @@ import { availableParallelism } from 'node:os'
 import { Worker } from 'node:worker_threads'
 import { StoreError } from '../../model/errors.ts'
 import type { Clock, Timer } from '../../ports/clock.ts'
-import type { BackgroundHash, BackgroundHashing, HashAlgorithm } from '../../ports/digests.ts'
+import type { BackgroundHash, BackgroundHashing, HashAlgorithm } from '../../ports/compute/digests.ts'
 import type { HashOrder } from './hash-program.ts'
 
 /** MD5 takes a millisecond for this much, so the two messages of an order cost little. */

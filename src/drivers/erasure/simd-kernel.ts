@@ -3,7 +3,7 @@
  * spends neither time nor memory on it.
  */
 
-import type { ErasureKernel } from '../../ports/erasure/kernel.ts'
+import type { ErasureKernel } from '../../ports/compute/erasure-kernel.ts'
 import { kernelBase64 } from './gen/kernel.ts'
 
 interface KernelExports {

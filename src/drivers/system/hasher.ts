@@ -4,7 +4,7 @@
  */
 
 import xxhash from 'xxhash-wasm'
-import type { Hasher } from '../../ports/hasher.ts'
+import type { Hasher } from '../../ports/compute/hasher.ts'
 
 type Sum64 = (bytes: Uint8Array) => bigint
 

@@ -3,7 +3,7 @@
 import { createSecureContext } from 'node:tls'
 import type { CertificateValidity } from '../../model/access/certificate-expiry.ts'
 import { asStoreError } from '../../model/errors.ts'
-import type { WebCertificate } from '../net/http-web.ts'
+import type { WebCertificate } from '../http/http-web.ts'
 import { untilNextPeriod } from '../system/shared-timer.ts'
 import { stampOf } from './file-stamps.ts'
 import { validityOf, validityProblem } from './identity.ts'

@@ -7,7 +7,7 @@ import type { CallContext } from '../../ports/net.ts'
 import type { Signer } from '../access/gateway-access.ts'
 import { type RecordParts, RequestRecords } from '../s3/request-records.ts'
 import { asS3Error } from '../s3/store-errors.ts'
-import { Throttled } from '../usage/request-limits.ts'
+import { Throttled } from '../access/request-limits.ts'
 import { sourceIpOf } from './caller.ts'
 
 /** What a call finds out about itself while it runs. The bytes are those of content. */

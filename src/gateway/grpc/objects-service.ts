@@ -18,7 +18,7 @@ import {
   type Lookup,
   type Reader,
 } from '../s3/objects/shared/existing-object.ts'
-import type { RequestLimits } from '../usage/request-limits.ts'
+import type { RequestLimits } from '../access/request-limits.ts'
 import type { CallProgress, CallRecords } from './call-records.ts'
 import { CallStream } from './call-stream.ts'
 import { authenticate, errorForCaller, sourceIpOf } from './caller.ts'

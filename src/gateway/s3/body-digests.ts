@@ -1,7 +1,13 @@
 /** Computes the digests of one body, each algorithm once. */
 
 import type { ChecksumAlgorithm } from '../../model/objects/attributes.ts'
-import type { BackgroundHash, BackgroundHashing, CreateDigest, Digest, HashAlgorithm } from '../../ports/digests.ts'
+import type {
+  BackgroundHash,
+  BackgroundHashing,
+  CreateDigest,
+  Digest,
+  HashAlgorithm,
+} from '../../ports/compute/digests.ts'
 
 type Algorithm = ChecksumAlgorithm | 'MD5'
 

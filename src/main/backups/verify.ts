@@ -2,7 +2,7 @@
 
 import { type BackupHead, BackupReader } from '../../core/meta/schema/backup-format.ts'
 import { StoreError } from '../../model/errors.ts'
-import type { Hasher } from '../../ports/hasher.ts'
+import type { Hasher } from '../../ports/compute/hasher.ts'
 import type { BackupSummary } from '../../sdk/api/admin-types.ts'
 
 /** Throws CORRUPT unless the backup is complete and intact. `onPiece` gets each piece of the state's image. */

@@ -6,7 +6,7 @@ import { short, wantsBaselines, withBaselineOptions } from '../../cli/bench/shar
 import type { Surroundings } from '../../cli/context.ts'
 import { appendBaseline, type Rate } from '../../cli/bench/baselines.ts'
 import { examples, plural, showBytes, table } from '../../cli/format.ts'
-import { parseSize } from '../../cli/admin/cluster.ts'
+import { parseSize } from '../../cli/settings/cluster.ts'
 import { StoreError } from '../../model/errors.ts'
 import { copiesDefault } from '../../model/limits.ts'
 import { quote } from '../../model/names.ts'

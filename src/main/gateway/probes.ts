@@ -6,7 +6,7 @@
  */
 
 import { isLoopback, readHead, type Site } from '../../core/s3/request/head.ts'
-import { adminRoutes } from '../../drivers/net/http-admin.ts'
+import { adminRoutes } from '../../drivers/http/http-admin.ts'
 import type { RawWebHandler, RawWebRequest } from '../../ports/web.ts'
 import { isPublicReason } from './cluster-watch.ts'
 

@@ -1,7 +1,7 @@
 /** The program of a worker of `holdfast s3 --workers N`. It obeys its parent (workers.ts). */
 
 import { createNodeClock } from '../../drivers/system/clock.ts'
-import { RequestLimits } from '../../gateway/usage/request-limits.ts'
+import { RequestLimits } from '../../gateway/access/request-limits.ts'
 import { asStoreError } from '../../model/errors.ts'
 import { type Serving, startServing } from './serving.ts'
 import type { WorkerMessage, WorkerRequest } from './workers.ts'

@@ -6,7 +6,7 @@
 import cluster, { type Worker } from 'node:cluster'
 import { fileURLToPath } from 'node:url'
 import { mergeMetrics } from '../../drivers/telemetry/merge-metrics.ts'
-import type { Admitted } from '../../gateway/usage/request-limits.ts'
+import type { Admitted } from '../../gateway/access/request-limits.ts'
 import { type ErrorCode, StoreError } from '../../model/errors.ts'
 import type { Log } from '../../ports/log.ts'
 import type { Serving } from './serving.ts'

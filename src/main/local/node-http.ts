@@ -1,7 +1,7 @@
 /** Reads the readiness and CPU time of nodes from their HTTP ports. */
 
 import { get, type IncomingMessage } from 'node:http'
-import { clusterHeader } from '../../drivers/net/http-admin.ts'
+import { clusterHeader } from '../../drivers/http/http-admin.ts'
 import { adminPortOffset, portOf } from '../../model/address.ts'
 import { StoreError } from '../../model/errors.ts'
 

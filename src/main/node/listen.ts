@@ -3,8 +3,8 @@
 import { adminPortOffset } from '../../model/address.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import { checkAddress, createGrpcServer, type GrpcServer } from '../../drivers/grpc/server.ts'
-import { listenAdmin } from '../../drivers/net/http-admin.ts'
-import type { HttpServer } from '../../drivers/net/http-listen.ts'
+import { listenAdmin } from '../../drivers/http/http-admin.ts'
+import type { HttpServer } from '../../drivers/http/http-listen.ts'
 import { lane } from '../compose.ts'
 import type { SecuredEnv } from './node-env.ts'
 

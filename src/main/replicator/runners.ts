@@ -1,10 +1,10 @@
 /** The code that runs each kind of job, connected to its drivers. */
 
-import { openHttpClient } from '../../drivers/http/client.ts'
-import { freePiece } from '../../drivers/net/http-bodies.ts'
-import { openPoster } from '../../drivers/net/http-poster.ts'
+import { openHttpClient } from '../../drivers/http/http-client.ts'
+import { freePiece } from '../../drivers/http/http-bodies.ts'
+import { openPoster } from '../../drivers/http/http-poster.ts'
 import { nodeCrypto } from '../../drivers/system/crypto.ts'
-import type { BackgroundHashing } from '../../ports/digests.ts'
+import type { BackgroundHashing } from '../../ports/compute/digests.ts'
 import type { Env } from '../../ports/env.ts'
 import type { NetClient } from '../../ports/net.ts'
 import type { JobRunners } from '../../replication/jobs/supervisor.ts'

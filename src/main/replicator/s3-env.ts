@@ -1,6 +1,6 @@
 /** The drivers with which a command reaches another S3 store. */
 
-import { openHttpClient } from '../../drivers/http/client.ts'
+import { openHttpClient } from '../../drivers/http/http-client.ts'
 import { createNodeClock } from '../../drivers/system/clock.ts'
 import { nodeCrypto } from '../../drivers/system/crypto.ts'
 import { createNodeEntropy } from '../../drivers/system/entropy.ts'

@@ -1,7 +1,7 @@
 /** The port on which a service answers /livez, /readyz and /metrics. With a certificate, it speaks HTTP and HTTPS. */
 
-import { type AdminPage, type AdminSecurity, listenAdmin } from '../../drivers/net/http-admin.ts'
-import type { ServerCertificate } from '../../drivers/net/http-or-https.ts'
+import { type AdminPage, type AdminSecurity, listenAdmin } from '../../drivers/http/http-admin.ts'
+import type { ServerCertificate } from '../../drivers/http/http-or-https.ts'
 import type { WatchedCertificate } from '../../drivers/tls/web-certificate.ts'
 import type { ServiceSettings } from './settings.ts'
 

@@ -2,7 +2,7 @@
 
 import { machineOfNode } from '../../core/meta/machines/read.ts'
 import type { MachineRecord } from '../../core/meta/machines/schema.ts'
-import type { ClusterFacts } from '../../core/members/choose.ts'
+import type { ClusterFacts } from '../../core/machines/choose-members.ts'
 import type { MachineNode } from '../../model/enrollment/machines.ts'
 import { StoreError } from '../../model/errors.ts'
 import { majority } from '../../model/limits.ts'

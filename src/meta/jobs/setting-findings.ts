@@ -1,6 +1,6 @@
 /** The health codes for settings of paired buckets that do not take effect now. */
 
-import { expiresVersions } from '../../core/lifecycle/expiry.ts'
+import { expiresVersions } from '../../core/object/expiry.ts'
 import { bucketKeys, documentRecord } from '../../core/meta/schema/bucket-settings.ts'
 import type { HealthFinding } from '../../model/health-codes.ts'
 import type { LifecycleRule } from '../../model/objects/bucket-config.ts'

@@ -76,7 +76,7 @@ import { mayReadObjectChunks } from '../security/raw-chunks.ts'
 import { createMachineCalls } from '../control/members/calls.ts'
 import { createClaimCalls } from '../control/claims/calls.ts'
 import { createUsageCalls } from '../usage/calls.ts'
-import { createDefaultsCalls } from '../defaults/calls.ts'
+import { createDefaultsCalls } from './admin/defaults-calls.ts'
 import { createMasterKeyCalls } from '../keys/calls.ts'
 
 /** Reads are answered by every node from this cluster version on. */

@@ -3,7 +3,7 @@
  * A change that is still on its way is no difference, so each finding is checked again once the rule has caught up.
  */
 
-import { expiresVersions, prefixesOf } from '../../core/lifecycle/expiry.ts'
+import { expiresVersions, prefixesOf } from '../../core/object/expiry.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { FlowDirection, Job } from '../../model/replication/jobs.ts'
 import type { ReplicaVersion } from '../../model/replication/pairing.ts'

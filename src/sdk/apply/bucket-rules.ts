@@ -1,7 +1,7 @@
 /** The public parsers for the lifecycle and CORS rules of a bucket. */
 
 import { readJson } from '../../core/auth/json.ts'
-import { Field } from '../../core/document/field.ts'
+import { Field } from '../../model/document-field.ts'
 import { corsOfJson, lifecycleOfJson } from '../../core/s3/buckets/rules-json.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { CorsRule, LifecycleRule } from '../../model/objects/bucket-config.ts'

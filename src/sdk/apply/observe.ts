@@ -1,6 +1,6 @@
 /** Reads the parts of the cluster that a file names, and only those, so that a caller needs no further rights. */
 
-import type { Field } from '../../core/document/field.ts'
+import type { Field } from '../../model/document-field.ts'
 import { batchCallsMax } from '../../model/apply/batch.ts'
 import { type ErrorCode, isStoreError } from '../../model/errors.ts'
 import type { Owner } from '../../model/objects/attributes.ts'

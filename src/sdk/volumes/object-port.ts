@@ -3,7 +3,7 @@
 import type { WriteConcern } from '../../model/states.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { Entropy } from '../../ports/entropy.ts'
-import type { Hasher } from '../../ports/hasher.ts'
+import type { Hasher } from '../../ports/compute/hasher.ts'
 import type { Log } from '../../ports/log.ts'
 import type { PageCheck } from '../../core/volume/page-check.ts'
 

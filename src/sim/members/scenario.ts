@@ -7,7 +7,7 @@
  */
 
 import { equalBytes } from '../../base/bytes.ts'
-import { replaceAfterMs } from '../../core/members/choose.ts'
+import { replaceAfterMs } from '../../core/machines/choose-members.ts'
 import { isStoreError } from '../../model/errors.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import { createClient } from '../../sdk/client.ts'

@@ -6,7 +6,7 @@
 
 import { Histogram } from '../../base/histogram.ts'
 import type { Entropy } from '../../ports/entropy.ts'
-import type { Hasher } from '../../ports/hasher.ts'
+import type { Hasher } from '../../ports/compute/hasher.ts'
 import type { Log, LogFields } from '../../ports/log.ts'
 import type { Metrics } from '../../ports/metrics.ts'
 import type { World } from './clock.ts'

@@ -3,7 +3,7 @@
 import { createHash } from 'node:crypto'
 import { expect } from 'chai'
 import { HashThreads } from '../../../src/drivers/digests/hash-threads.ts'
-import type { BackgroundHash } from '../../../src/ports/digests.ts'
+import type { BackgroundHash } from '../../../src/ports/compute/digests.ts'
 import { content } from '../../support/disk/world.ts'
 import { ManualClock } from '../../support/fakes/manual-clock.ts'
 import { codeOf } from '../../support/outcomes.ts'

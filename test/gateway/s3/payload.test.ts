@@ -7,7 +7,7 @@ import type { S3Error } from '../../../src/core/s3/errors.ts'
 import { createDigests } from '../../../src/drivers/digests/digests.ts'
 import { RequestPayload } from '../../../src/gateway/s3/payload.ts'
 import { checksumAlgorithms } from '../../../src/model/objects/attributes.ts'
-import type { BackgroundHashing } from '../../../src/ports/digests.ts'
+import type { BackgroundHashing } from '../../../src/ports/compute/digests.ts'
 
 const createDigest = await createDigests()
 const content = '123456789'

@@ -1,8 +1,8 @@
 /** The check for running nodes before metadata is restored or recovered. */
 
 import { expect } from 'chai'
-import { listenAdmin } from '../../../src/drivers/net/http-admin.ts'
-import type { HttpServer } from '../../../src/drivers/net/http-listen.ts'
+import { listenAdmin } from '../../../src/drivers/http/http-admin.ts'
+import type { HttpServer } from '../../../src/drivers/http/http-listen.ts'
 import { adminPortOffset } from '../../../src/model/address.ts'
 import { checkNoLiveLeader } from '../../../src/main/commands/presence.ts'
 

@@ -8,7 +8,7 @@ import {
   PutObjectCommand,
 } from '@aws-sdk/client-s3'
 import { expect } from 'chai'
-import { openPoster } from '../../../src/drivers/net/http-poster.ts'
+import { openPoster } from '../../../src/drivers/http/http-poster.ts'
 import { createNodeClock } from '../../../src/drivers/system/clock.ts'
 import { nodeCrypto } from '../../../src/drivers/system/crypto.ts'
 import { createNodeEntropy } from '../../../src/drivers/system/entropy.ts'

@@ -2,7 +2,7 @@
 
 import { expect } from 'chai'
 import { utf8 } from '../../../src/base/bytes.ts'
-import { openPoster } from '../../../src/drivers/net/http-poster.ts'
+import { openPoster } from '../../../src/drivers/http/http-poster.ts'
 import { testAuthority } from '../../support/certificates.ts'
 import { failureOf } from '../../support/outcomes.ts'
 import { type Receiver, startReceiver } from '../../support/webhook-receiver.ts'

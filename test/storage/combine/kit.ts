@@ -3,7 +3,7 @@
 import { expect } from 'chai'
 import { concatBytes, equalBytes } from '../../../src/base/bytes.ts'
 import { factorsFor } from '../../../src/core/erasure/matrix.ts'
-import type { ErasureKernel } from '../../../src/ports/erasure/kernel.ts'
+import type { ErasureKernel } from '../../../src/ports/compute/erasure-kernel.ts'
 import type { DiskEngine } from '../../../src/storage/types.ts'
 import type { holdfast } from '../../../src/wire/messages.ts'
 import { flipByte } from '../../support/disk/damage.ts'

@@ -3,7 +3,7 @@
 import { factorsFor } from '../../../src/core/erasure/matrix.ts'
 import { createSimdKernel } from '../../../src/drivers/erasure/simd-kernel.ts'
 import { isValidScheme, type Scheme } from '../../../src/model/erasure/scheme.ts'
-import type { ErasureKernel } from '../../../src/ports/erasure/kernel.ts'
+import type { ErasureKernel } from '../../../src/ports/compute/erasure-kernel.ts'
 
 export const simd: ErasureKernel = createSimdKernel({
   addProducts: () => {

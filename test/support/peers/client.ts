@@ -1,6 +1,6 @@
 /** Holdfast's own S3 client, with the real drivers. */
 
-import { openHttpClient } from '../../../src/drivers/http/client.ts'
+import { openHttpClient } from '../../../src/drivers/http/http-client.ts'
 import { createNodeClock } from '../../../src/drivers/system/clock.ts'
 import { nodeCrypto } from '../../../src/drivers/system/crypto.ts'
 import { createNodeEntropy } from '../../../src/drivers/system/entropy.ts'

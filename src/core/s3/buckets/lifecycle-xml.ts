@@ -3,7 +3,7 @@
 import type { Tags } from '../../../model/objects/attributes.ts'
 import type { LifecycleFilter, LifecycleRule } from '../../../model/objects/bucket-config.ts'
 import { formatDate, parseDate } from '../../auth/dates.ts'
-import { calendarDayMs } from '../../lifecycle/expiry.ts'
+import { calendarDayMs } from '../../object/expiry.ts'
 import { S3Error } from '../errors.ts'
 import { element, root, type Xml, type XmlElement } from '../xml.ts'
 import { malformed } from '../objects/elements.ts'

@@ -2,7 +2,7 @@
 
 import { fromUtf8, utf8, utf8Length } from '../../../base/bytes.ts'
 import { S3Error } from '../../../core/s3/errors.ts'
-import { checkForm, type FormPolicy, readFormPolicy, type SizeRange } from '../../../core/s3/forms/policy.ts'
+import { checkForm, type FormPolicy, readFormPolicy, type SizeRange } from '../../../core/s3/signature/form-policy.ts'
 import { tagsOfXml } from '../../../core/s3/objects/tags.ts'
 import { uriEncode } from '../../../core/s3/request/uri.ts'
 import { parseXml } from '../../../core/s3/request/xml-reader.ts'

@@ -1,7 +1,7 @@
 /** Names the upload of a request, and authorizes writing to it. */
 
 import type { Context } from '../../../core/auth/request.ts'
-import { uploadExpiry } from '../../../core/lifecycle/expiry.ts'
+import { uploadExpiry } from '../../../core/object/expiry.ts'
 import { isStoreError } from '../../../model/errors.ts'
 import type { UploadEntry, UploadName } from '../../../sdk/api/upload-types.ts'
 import type { Intent, S3Call } from '../call.ts'

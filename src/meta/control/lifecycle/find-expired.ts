@@ -13,7 +13,7 @@ import {
   noncurrentExpiry,
   prefixesOf,
   uploadExpiry,
-} from '../../../core/lifecycle/expiry.ts'
+} from '../../../core/object/expiry.ts'
 import { plainSizeOf, sequenceOf, versionIdOf } from '../../../core/meta/objects/versions.ts'
 import { keys } from '../../../core/meta/schema/keys.ts'
 import type { Expired } from '../../../core/meta/schema/lifecycle-commands.ts'

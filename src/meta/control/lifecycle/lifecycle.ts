@@ -6,7 +6,7 @@
  */
 
 import { toHex } from '../../../base/bytes.ts'
-import { calendarDayMs } from '../../../core/lifecycle/expiry.ts'
+import { calendarDayMs } from '../../../core/object/expiry.ts'
 import { expiryGuard } from '../../../core/meta/replica/expiry-guard.ts'
 import type { Expired } from '../../../core/meta/schema/lifecycle-commands.ts'
 import { s3Version } from '../../../model/objects/attributes.ts'

@@ -8,7 +8,7 @@
  * last replicas, and never those on a running machine.
  */
 
-import { candidatesOf, spareOf } from '../../../core/members/choose.ts'
+import { candidatesOf, spareOf } from '../../../core/machines/choose-members.ts'
 import type { MachineRecord } from '../../../core/meta/machines/schema.ts'
 import { readMembership } from '../../../core/meta/members/execute.ts'
 import { StoreError } from '../../../model/errors.ts'

@@ -1,12 +1,12 @@
 /**
- * Carries out the steps of core/members/choose.ts. The machine's supervisor starts and stops the meta node that its
+ * Carries out the steps of core/machines/choose-members.ts. The machine's supervisor starts and stops the meta node that its
  * record names, and Raft's leader promotes a learner.
  *
  * Every step is derived from the replicated state and the Raft configuration, so the next leader continues a change.
  */
 
 import { Mutex } from '../../../base/async/mutex.ts'
-import { type ClusterFacts, type MemberStep, nextStep, planFor } from '../../../core/members/choose.ts'
+import { type ClusterFacts, type MemberStep, nextStep, planFor } from '../../../core/machines/choose-members.ts'
 import { unusedNodeId } from '../../../core/meta/machines/read.ts'
 import type { MachineRecord } from '../../../core/meta/machines/schema.ts'
 import { readMembership } from '../../../core/meta/members/execute.ts'

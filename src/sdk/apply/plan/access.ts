@@ -3,7 +3,7 @@
  * makes each call valid: a name exists before its use, and removals make room under the limits.
  */
 
-import type { Field } from '../../../core/document/field.ts'
+import type { Field } from '../../../model/document-field.ts'
 import { formatPlace, type Grant } from '../../../model/access/rules.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import type { UserEntry } from '../../api/access-types.ts'

@@ -1,6 +1,6 @@
 /** Plans buckets, their settings and quotas. No plan deletes a bucket or an object. */
 
-import type { Field } from '../../../core/document/field.ts'
+import type { Field } from '../../../model/document-field.ts'
 import { quote } from '../../../model/names.ts'
 import {
   type BucketChange,

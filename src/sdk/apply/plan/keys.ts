@@ -1,7 +1,7 @@
 /** Plans access keys. A stored key cannot be edited, so a changed one is revoked and added again in the same batch. */
 
 import { formatDate } from '../../../core/auth/dates.ts'
-import type { Field } from '../../../core/document/field.ts'
+import type { Field } from '../../../model/document-field.ts'
 import { secretLengthMin } from '../../../model/access/rules.ts'
 import type { KeyEntry } from '../../api/access-types.ts'
 import type { Observed } from '../observe.ts'

@@ -1,6 +1,6 @@
 /** A plan: the calls that make the cluster match the file, and how they are shown. Planning is pure. */
 
-import type { Field } from '../../../core/document/field.ts'
+import type { Field } from '../../../model/document-field.ts'
 import type { BatchCallName } from '../../../model/apply/batch.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import type { MetaRequestOf } from '../../meta/calls.ts'

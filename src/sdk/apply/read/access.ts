@@ -2,7 +2,7 @@
 
 import { parseDate } from '../../../core/auth/dates.ts'
 import { type Policy, parsePolicy } from '../../../core/auth/policy.ts'
-import type { Field } from '../../../core/document/field.ts'
+import type { Field } from '../../../model/document-field.ts'
 import { checkLabel } from '../../../model/access/identity.ts'
 import {
   checkAccessKeyId,

@@ -1,7 +1,7 @@
 /** Reads a bucket of the file. */
 
 import { parseBucketPolicy } from '../../../core/auth/bucket-policy.ts'
-import type { Field } from '../../../core/document/field.ts'
+import type { Field } from '../../../model/document-field.ts'
 import { present } from '../../../core/s3/buckets/fields.ts'
 import { corsOfJson, lifecycleOfJson } from '../../../core/s3/buckets/rules-json.ts'
 import { erasureLimits, formatScheme, parseScheme } from '../../../model/erasure/scheme.ts'

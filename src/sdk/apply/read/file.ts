@@ -1,6 +1,6 @@
 /** Reads what a file asks for, and makes every check that needs no cluster. */
 
-import { Field } from '../../../core/document/field.ts'
+import { Field } from '../../../model/document-field.ts'
 import { StoreError } from '../../../model/errors.ts'
 import type { ApplyFile } from '../types.ts'
 import {

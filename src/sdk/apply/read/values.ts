@@ -2,7 +2,7 @@
 
 import { bareSizeWarning, parseBoolean, parseBytes, parseDuration } from '../../../config/units.ts'
 import { type Policy, policyWarnings } from '../../../core/auth/policy.ts'
-import type { Field } from '../../../core/document/field.ts'
+import type { Field } from '../../../model/document-field.ts'
 import type { ApplyFile } from '../types.ts'
 
 export type References = Pick<ApplyFile, 'resolve'>

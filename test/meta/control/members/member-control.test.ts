@@ -1,7 +1,7 @@
 /** The member controller on real nodes in virtual time. `npm run sim -- --members` adds faults. */
 
 import { expect } from 'chai'
-import { replaceAfterMs } from '../../../../src/core/members/choose.ts'
+import { replaceAfterMs } from '../../../../src/core/machines/choose-members.ts'
 import { recoverMeta } from '../../../../src/meta/recovery/recover.ts'
 import { placeOf, Servers } from './kit.ts'
 

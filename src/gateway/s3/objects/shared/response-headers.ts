@@ -1,6 +1,6 @@
 /** What answers tell about a version: its ETag, checksum, version id, encryption and expiry. */
 
-import { currentExpiry } from '../../../../core/lifecycle/expiry.ts'
+import { currentExpiry } from '../../../../core/object/expiry.ts'
 import { element, type Xml } from '../../../../core/s3/xml.ts'
 import { nullVersionId } from '../../../../model/objects/attributes.ts'
 import type { Checksum, ObjectHead, Tags } from '../../../../sdk/api/object-types.ts'

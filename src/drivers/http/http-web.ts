@@ -1,0 +1,194 @@
+/**
+ * HTTP and HTTPS for front ends, with streamed bodies and server-sent events. A request has no limit on its total time:
+ * a peer that stalls is disconnected.
+ */
+
+import { createServer, type RequestListener, type Server, type ServerOptions } from 'node:http'
+import { createServer as createTlsServer } from 'node:https'
+import type { Socket } from 'node:net'
+import type { Duplex } from 'node:stream'
+import type { SecureVersion } from 'node:tls'
+import { StoreError } from '../../model/errors.ts'
+import type { RawWebHandler, WebAnswer, WebHandler, WebRequest, WebStream } from '../../ports/web.ts'
+import type { BodyTimes } from './http-bodies.ts'
+import { Exchange, lastUnanswered } from './http-exchange.ts'
+import { type HttpServer, type HttpUse, listenHttp } from './http-listen.ts'
+import { closeAfterDelivery } from '../net/reader-watch.ts'
+
+const handshakeMs = 10_000
+const timesDefault: BodyTimes = { stallMs: 30_000, smallBodyMs: 10_000 }
+/** While a server drains, it looks for connections that have become idle this often. */
+const drainCheckMs = 50
+
+/** PEM texts. */
+export interface WebCertificate {
+  readonly cert: string
+  readonly key: string
+}
+
+export interface WebOptions {
+  /** Serves HTTPS. Called for each new connection, which uses the returned certificate. It must be a valid pair. */
+  readonly certificate?: (() => WebCertificate) | undefined
+  readonly times?: BodyTimes | undefined
+}
+
+export interface WebServer extends HttpServer {
+  /** Open connections. */
+  connections(): number
+  /** From now on, every answer carries `Connection: close`. New connections are still accepted. */
+  endKeepAlive(): void
+  /** Accepts no more connections, and closes each one when it is idle, or after `graceMs`. */
+  drain(graceMs: number): Promise<void>
+}
+
+/** What differs between the servers for browsers and for programs. */
+interface Audience extends Pick<HttpUse, 'purpose' | 'whenTaken' | 'connectionsMax'> {
+  readonly tlsVersionMin: SecureVersion
+  readonly options?: ServerOptions
+  readonly reusesSignals?: boolean
+  /** Adds listeners. `serve` handles a request whose client does not wait for "100 Continue". */
+  readonly prepare?: (server: Server, serve: RequestListener) => void
+}
+
+function webRequest({ request, method, target, body, from, signal }: Exchange): WebRequest {
+  const headers: Record<string, string | undefined> = {}
+  for (const [name, value] of Object.entries(request.headers)) {
+    headers[name] = Array.isArray(value) ? value.join(', ') : value
+  }
+  const at = target.indexOf('?')
+  const query = new URLSearchParams(at < 0 ? '' : target.slice(at + 1))
+  return { method, path: at < 0 ? target : target.slice(0, at), query, headers, body, from, signal }
+}
+
+function createHttps(options: ServerOptions, certificate: () => WebCertificate, minVersion: SecureVersion): Server {
+  let current = certificate()
+  const server = createTlsServer({ ...options, ...current, minVersion, handshakeTimeout: handshakeMs })
+  server.prependListener('connection', () => {
+    const newest = certificate()
+    if (newest !== current) server.setSecureContext({ ...newest, minVersion })
+    current = newest
+  })
+  return server
+}
+
+async function listen(
+  host: string,
+  port: number,
+  handler: (exchange: Exchange) => Promise<WebAnswer | WebStream>,
+  { certificate, times = timesDefault }: WebOptions,
+  audience: Audience,
+): Promise<WebServer> {
+  // Node binds an empty host to all interfaces, so --listen "$UNSET" would expose the server.
+  if (host === '') {
+    throw new StoreError('USAGE', `listen for ${audience.purpose}: the address is empty: give for example 127.0.0.1`)
+  }
+  // The HTTP server does not know a connection before the end of its TLS handshake, and would wait for it at close.
+  const sockets = new Set<Duplex>()
+  // Node takes a connection for idle while the end of an answer is still in the kernel. A new request cancels its close.
+  const closing = new WeakMap<Socket, () => void>()
+  let server: Server
+  let isDraining = false
+  const reusesSignals = audience.reusesSignals === true
+  const isLast = (): boolean => isDraining
+  const serving =
+    (awaitsContinue: boolean): RequestListener =>
+    (request, response) => {
+      closing.get(request.socket)?.()
+      new Exchange(request, response, { times, reusesSignals, awaitsContinue })
+        .run(handler, isLast)
+        .catch(() => response.destroy())
+    }
+  const create: HttpUse['create'] = (limits, onRequest) => {
+    const options = { ...limits, requestTimeout: 0, ...audience.options }
+    server = certificate ? createHttps(options, certificate, audience.tlsVersionMin) : createServer(options)
+    server.on('connection', (socket: Duplex) => {
+      sockets.add(socket)
+      socket.once('close', () => sockets.delete(socket))
+    })
+    server.on('timeout', (socket: Socket) => {
+      closing.get(socket)?.()
+      closing.set(socket, closeAfterDelivery(socket, times.stallMs))
+    })
+    audience.prepare?.(server, onRequest)
+    return server.on('request', onRequest).on('checkContinue', serving(true))
+  }
+  const listening = await listenHttp(host, port, { ...audience, create }, serving(false))
+  const destroyAll = (): void => sockets.forEach((socket) => socket.destroy())
+  return {
+    port: listening.port,
+    connections: () => sockets.size,
+    close: async () => {
+      const closed = listening.close()
+      destroyAll()
+      await closed
+    },
+    endKeepAlive: () => {
+      isDraining = true
+    },
+    drain: async (graceMs) => {
+      isDraining = true
+      const check = setInterval(() => server.closeIdleConnections(), drainCheckMs)
+      const deadline = setTimeout(destroyAll, graceMs)
+      await new Promise((resolve) => server.close(resolve))
+      clearInterval(check)
+      clearTimeout(deadline)
+    },
+  }
+}
+
+const browsers: Audience = {
+  purpose: 'browsers',
+  whenTaken: ': give another --port',
+  connectionsMax: 256,
+  tlsVersionMin: 'TLSv1.3',
+}
+
+/** Listens on `host`:`port` (port 0: any free one). PORT_IN_USE when it is taken, USAGE when it cannot be used. */
+export function listenWeb(
+  host: string,
+  port: number,
+  handler: WebHandler,
+  options: WebOptions = {},
+): Promise<HttpServer> {
+  return listen(host, port, (exchange) => handler(webRequest(exchange)), options, browsers)
+}
+
+export interface RawWebOptions extends WebOptions, Pick<HttpUse, 'purpose' | 'connectionsMax'> {
+  /** The body of the answer 400 to a request that is not valid HTTP. ASCII. */
+  readonly malformed: { readonly type: string; readonly text: string }
+}
+
+/** Longer than clients and load balancers keep an idle connection, so that none sends a request into a closing one. */
+const idleMs = 120_000
+/** A copy can have two keys of 1,024 bytes, percent-encoded, besides its metadata and tags. */
+const headerBytesMax = 32 * 1024
+
+/** Like `listenWeb`, for programs: it also speaks TLS 1.2, and ignores an expectation that it does not know. */
+export function listenRawWeb(
+  host: string,
+  port: number,
+  handler: RawWebHandler,
+  options: RawWebOptions,
+): Promise<WebServer> {
+  const { purpose, connectionsMax, malformed } = options
+  const head = `content-type: ${malformed.type}\r\ncontent-length: ${malformed.text.length}\r\nconnection: close`
+  return listen(host, port, handler, options, {
+    purpose,
+    connectionsMax,
+    whenTaken: ': give another --listen',
+    tlsVersionMin: 'TLSv1.2',
+    reusesSignals: true,
+    options: { keepAliveTimeout: idleMs, maxHeaderSize: headerBytesMax },
+    prepare: (server, serve) => {
+      server.on('checkExpectation', serve).on('clientError', ({ code }: NodeJS.ErrnoException, socket) => {
+        const isMalformed = code?.startsWith('HPE_') === true && socket.writable
+        const last = lastUnanswered(socket)
+        // The bytes after an overlong body are no request, but the client still needs the answer to that body.
+        if (isMalformed && last?.request.complete === true) return last.closeAfterAnswer()
+        if (isMalformed && last === undefined)
+          socket.write(`HTTP/1.1 400 Bad Request\r\n${head}\r\n\r\n${malformed.text}`)
+        socket.destroy()
+      })
+    },
+  })
+}

@@ -17,7 +17,9 @@ const abandonMs = 2_000
 const probeAgeMs = 20_000
 /** A key comes first among those that it is a prefix of, but not every store sorts its listings. */
 const lookupKeys = 100
+const probeBody = [utf8('holdfast-probe')]
 const dotSegment = /(?:^|\/)\.\.?(?:\/|$)/
+const droppedSegments = 'the store drops the empty segments of this key'
 
 /** A request for the key could reach another object, so the key has no copy of its own. */
 export class AmbiguousKey extends StoreError {
@@ -61,6 +63,7 @@ export class Destination {
   /** The prefix of the rule, within which a key with narrow rights may list and write. */
   readonly within: string
   #checking: Promise<void> | undefined
+  #dropsSegments: boolean | undefined
   #probe: { readonly atMs: number; readonly result: Promise<Encryption> } | undefined
 
   constructor(
@@ -93,9 +96,20 @@ export class Destination {
     if (head === undefined || plain === name || plain === '') return head
     // A listing cannot tell: SeaweedFS spells its keys like the prefix of the request.
     if (isSameObject(head, await this.reader.head(this.spec.bucket, { key: plain }, options))) {
-      throw new AmbiguousKey('the store drops the empty segments of this key')
+      throw new AmbiguousKey(droppedSegments)
     }
     return head
+  }
+
+  /**
+   * Throws as `head` does if a write would arrive under another name. `head` cannot tell while neither name exists, and a
+   * write to find out could replace a copy that arrives at the same time.
+   */
+  async checkName(key: string, options: CallOptions): Promise<void> {
+    const name = this.spec.prefix + key
+    if (withoutEmptySegments(name) === name) return
+    this.#dropsSegments ??= await this.#findDroppedSegments(options)
+    if (this.#dropsSegments) throw new AmbiguousKey(droppedSegments)
   }
 
   /** Throws as `head` does if a write has arrived under another name. */
@@ -166,13 +180,10 @@ export class Destination {
     options: CallOptions,
     meanwhile?: (name: string) => Promise<void>,
   ): Promise<boolean> {
-    const { bucket, prefix } = this.spec
-    const name = `holdfast-probe-${toHex(this.#connection.env.entropy.bytes(8))}`
-    const object = { contentType: '', metadata: {}, encrypts }
-    const upload = await this.writer.beginUpload(bucket, prefix + this.within + name, object, options)
+    const upload = await this.#beginProbe('', encrypts, options)
     try {
       await meanwhile?.(upload.key)
-      return (await this.writer.putPart(upload, 1, [utf8(name)], options)).encryption !== undefined
+      return (await this.writer.putPart(upload, 1, probeBody, options)).encryption !== undefined
     } finally {
       await this.abandon(upload)
     }
@@ -187,6 +198,26 @@ export class Destination {
 
   close(): void {
     this.#connection.close()
+  }
+
+  #beginProbe(suffix: string, encrypts: boolean, options: CallOptions): Promise<Upload> {
+    const { bucket, prefix } = this.spec
+    const name = `${prefix}${this.within}holdfast-probe-${toHex(this.#connection.env.entropy.bytes(8))}${suffix}`
+    return this.writer.beginUpload(bucket, name, { contentType: '', metadata: {}, encrypts }, options)
+  }
+
+  /** Begins an upload of `a//b`, and sends its part to `a/b`. A store that keeps the names apart knows no such upload. */
+  async #findDroppedSegments(options: CallOptions): Promise<boolean> {
+    const upload = await this.#beginProbe('//x', (await this.encryption(options)) === 'on-request', options)
+    try {
+      await this.writer.putPart({ ...upload, key: withoutEmptySegments(upload.key) }, 1, probeBody, options)
+      return true
+    } catch (error) {
+      if (isStoreError(error) && error.code === 'NOT_FOUND') return false
+      throw error
+    } finally {
+      await this.abandon(upload)
+    }
   }
 
   async #findEncryption(options: CallOptions): Promise<Encryption> {

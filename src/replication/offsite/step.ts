@@ -120,6 +120,7 @@ export class StepRunner {
       tags: copiesTags ? tags : undefined,
       encrypts: encryption === 'on-request',
     }
+    await this.#destination.checkName(version.key, options)
     const written = await this.#sender.send(version.key, copy, content, options)
     await this.#destination.confirmName(version.key, options)
     if (version.isEncrypted && !allowsUnencrypted && written.encryption === undefined) {

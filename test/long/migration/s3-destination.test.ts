@@ -199,7 +199,11 @@ describe('a rule to an S3 store', function () {
         // SeaweedFS takes it for `a/b`.
         await a.store.put(program, 'a//b', 'other')
         await untilIdle(program, program === 'weed' ? 1 : 0)
-        await a.store.remove(program, [{ key: 'a//b' }])
+        // The store has no `c/d`, and must not get one.
+        await a.store.put(program, 'c//d', 'first')
+        await untilIdle(program, program === 'weed' ? 2 : 0)
+        expect(await digestsAt(peer, program)).not.to.have.property('c/d')
+        await a.store.remove(program, [{ key: 'a//b' }, { key: 'c//d' }])
         await a.store.delete(program, 'gone')
         await untilIdle(program)
         expect(await digestsAt(peer, program)).to.deep.equal(await digestsOf(a, program))

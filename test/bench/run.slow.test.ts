@@ -44,6 +44,7 @@ describe('npm run bench', () => {
     'meta --only ectd': '--only "ectd" is unknown: use holdfast, etcd',
     'scale --part objects': '--part "objects" is unknown: use state, object',
     's3 --stores holdfast,minoi': '--stores "minoi" is unknown: use holdfast, remote, secure, minio, seaweedfs, garage',
+    'recovery --drills lose-sight': '--drills "lose-sight" is unknown: use corrupt-replicas, kill-storage-node',
     'repair-scale --loss zones': '--loss "zones" is unknown: use node, five, zone',
   }
   for (const [line, said] of Object.entries(typos)) {

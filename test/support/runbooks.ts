@@ -16,7 +16,7 @@ export function documentedCommands(): DocumentedCommand[] {
   const pages = [...readdirSync(folder).filter((name) => name.endsWith('.md')), '../VOLUMES.md']
   return pages.flatMap((page) => {
     const text = readFileSync(join(folder, page), 'utf8').replace(/\\\n\s*/g, '')
-    const found = text.matchAll(/(?:^[ \t]*(?:npx )?|`(?:npx )?|"\$\()holdfast ([a-z][^`\n|#]*)/gm)
+    const found = text.matchAll(/(?:^[ \t]*(?:npx )?|`(?:npx )?|"\$\()holdfast ([a-z][^`\n|#)]*)/gm)
     return [...found]
       .map(([, command = '']) => command.replace(/\s*&&.*/, '').trim())
       .filter((command) => !command.endsWith('...'))
@@ -158,6 +158,7 @@ export const runbooks: readonly Runbook[] = [
     ),
   ),
   ['bench repair', { by: 'test/long/repair/bench-repair.test.ts' }],
+  ...['env', 'env **'].map((pattern): Runbook => [pattern, { by: 'test/long/install/client-recipes.test.ts' }]),
   ['server', { by: 'test/real/server.test.ts' }],
   ['server **', { by: 'test/real/server.test.ts' }],
   ['up', { by: 'test/real/up.test.ts' }],

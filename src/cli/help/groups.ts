@@ -37,7 +37,7 @@ const groups: Readonly<Record<string, readonly string[]>> = {
   ],
   'Back up and recover:': ['backup', 'restore', 'master-key', 'deletes', 'replication'],
   'Test and measure:': ['drill', 'bench'],
-  'Set up and learn:': ['apply', 'migrate', 'profile', 'completion', 'help'],
+  'Set up and learn:': ['apply', 'migrate', 'env', 'profile', 'completion', 'help'],
 }
 
 /** Puts the commands into their groups, in the order of the table. */

@@ -9,6 +9,7 @@ import { addNodeCommands } from '../node/node-commands.ts'
 import { addServerCommand } from '../server/command.ts'
 import { addServiceCommands } from '../service/clients.ts'
 import { addBackupCommands } from './backup-commands.ts'
+import { addEnvCommand } from './env-command.ts'
 import { addShareCommand } from './share-command.ts'
 
 export function addMainCommands(program: Command, surroundings: Surroundings): void {
@@ -16,6 +17,7 @@ export function addMainCommands(program: Command, surroundings: Surroundings): v
   addNodeCommands(program, surroundings)
   addServiceCommands(program, surroundings)
   addShareCommand(program, surroundings)
+  addEnvCommand(program, surroundings)
   addBackupCommands(program, surroundings)
   addCertCommands(program, surroundings)
   addMasterKeyCommands(program, surroundings)

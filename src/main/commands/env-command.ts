@@ -1,0 +1,57 @@
+/** `holdfast env`: prints the variables that point an S3 client at the cluster in a directory. It calls no node. */
+
+import type { Command } from 'commander'
+import type { Surroundings } from '../../cli/context.ts'
+import { examples } from '../../cli/format.ts'
+import { quoted } from '../../drills/schedule.ts'
+import { StoreError } from '../../model/errors.ts'
+import { clusterDirDefault, clusterFilePath, readClusterFile } from '../local/cluster-file.ts'
+
+interface EnvFlags {
+  readonly dir?: string
+  readonly json?: boolean
+}
+
+/** The gateway accepts every region, but most clients refuse to sign without one. */
+const region = 'us-east-1'
+
+async function clientVariables(dir: string): Promise<Record<string, string>> {
+  const { s3, security } = readClusterFile(dir) ?? {}
+  if (!s3?.accessKeyId) {
+    throw new StoreError(
+      'NOT_FOUND',
+      `no S3 gateway is recorded in ${clusterFilePath(dir)}: start the cluster, or give its directory with --dir`,
+    )
+  }
+  const { SavedState } = await import('../server/saved-state.ts')
+  // AWS_CA_BUNDLE replaces the system's CAs, so it would break a certificate that the operator has brought.
+  const hasOwnCertificate = new SavedState(dir).current.options['tls-cert'] !== undefined
+  const ca = s3.endpoint.startsWith('https:') && !hasOwnCertificate ? security?.ca : undefined
+  return {
+    AWS_ENDPOINT_URL: s3.endpoint,
+    AWS_ACCESS_KEY_ID: s3.accessKeyId,
+    AWS_SECRET_ACCESS_KEY: s3.secretAccessKey,
+    AWS_REGION: region,
+    AWS_DEFAULT_REGION: region,
+    ...(ca !== undefined && { AWS_CA_BUNDLE: ca }),
+  }
+}
+
+function shellLines(variables: Readonly<Record<string, string>>): string {
+  const exports = Object.entries(variables).map(([name, value]) => `export ${name}=${quoted([value])}`)
+  // A client would send the token of an earlier temporary key with this key, and be refused.
+  return [...exports, 'unset AWS_SESSION_TOKEN'].join('\n')
+}
+
+export function addEnvCommand(program: Command, { stdout }: Surroundings): void {
+  program
+    .command('env')
+    .description('print the S3 endpoint, the key for all buckets and the CA of the cluster in --dir, as shell exports')
+    .option('--dir <dir>', `directory of "holdfast up" or "holdfast server" (default: ${clusterDirDefault})`)
+    .option('--json', 'print one JSON document on stdout')
+    .addHelpText('after', examples('holdfast env', 'holdfast env --dir /var/lib/holdfast --json'))
+    .action(async (flags: EnvFlags) => {
+      const variables = await clientVariables(flags.dir ?? clusterDirDefault)
+      stdout.write(`${flags.json === true ? JSON.stringify(variables) : shellLines(variables)}\n`)
+    })
+}

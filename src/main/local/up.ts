@@ -17,7 +17,7 @@ import { typedCommand } from '../process/typed-command.ts'
 import { camelCase } from '../service/command.ts'
 import { followJobs } from '../supervisor/jobs.ts'
 import { Supervisor } from '../supervisor/supervisor.ts'
-import { type ClusterFile, clusterDirDefault, clusterFilePath, reviveSignal } from './cluster-file.ts'
+import { type ClusterFile, clusterDirDefault, reviveSignal } from './cluster-file.ts'
 import { gatewayPort, LocalGateway } from './gateway.ts'
 import { LocalCluster } from './local-cluster.ts'
 import { prepareSecurity, securityEntry, supervisorSecurity } from './secure.ts'
@@ -42,9 +42,8 @@ function readyLine(dir: string, cluster: ClusterFile, isShared: boolean): string
   const shared = isShared ? '; the nodes share a filesystem' : ''
   const single = cluster.single ? `; ${singleLimits}` : ''
   const page = cluster.console === undefined ? '' : `. Watch it at ${cluster.console}`
-  const s3 =
-    cluster.s3 && `. S3 is at ${cluster.s3.endpoint}, and its key is under "s3" in ${clusterFilePath(shownDir)}`
   const holdfast = typedCommand()
+  const s3 = cluster.s3 && `. S3 is at ${cluster.s3.endpoint}, and "${holdfast} env${at}" prints its key`
   return `holdfast is ready (${nodes}; data in ${shownDir}; repair waits ${repairWait} here; one machine holds all replicas${shared}${single}). Try: "${holdfast} mb photos${at}" and then "echo hello | ${holdfast} put - photos/hello.txt${at}"${s3 ?? ''}${page}`
 }
 

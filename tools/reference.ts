@@ -19,7 +19,6 @@ import { healthCodes } from '../src/model/health-codes.ts'
 import { type MetricRow, metricTable } from '../src/model/metrics.ts'
 
 const code = (text: string): string => `\`${text}\``
-const capitalized = (text: string): string => text.charAt(0).toUpperCase() + text.slice(1)
 
 /** Keeps Markdown from reading placeholders and globs as markup. Code spans stay as they are. */
 const escaped = (text: string): string =>
@@ -54,44 +53,64 @@ const subcommands = (command: Command): Command[] =>
 const withSubcommands = (command: Command): Command[] => [command, ...subcommands(command).flatMap(withSubcommands)]
 const pathOf = (command: Command): string =>
   command.parent?.parent ? `${pathOf(command.parent)} ${command.name()}` : command.name()
-const optionLine = (option: Option): string => `- ${code(option.flags)}: ${escaped(help.optionDescription(option))}`
-const optionLines = (command: Command): string[] => command.options.filter(({ hidden }) => !hidden).map(optionLine)
 
-/** Lists the options that `command` shares with an earlier command by reference, if that saves enough lines. */
-function withoutRepeats(command: Command, lines: readonly string[], earlier: readonly Command[]): string[] {
-  let best = [...lines]
-  for (const other of earlier) {
-    const shared = command.options.filter((option) => {
-      return lines.includes(optionLine(option)) && optionLines(other).includes(optionLine(option))
-    })
-    const rest = lines.filter((line) => !shared.map(optionLine).includes(line))
-    if (shared.length < 3 || rest.length + 1 >= best.length) continue
-    best = [`- As for ${code(pathOf(other))}: ${shared.map((option) => code(option.long ?? '')).join(', ')}`, ...rest]
-  }
-  return best
+/** One option and its line on a page. */
+interface Entry {
+  readonly flag: string
+  readonly line: string
 }
 
-/** `common` has the option lines that all client commands share. `all` has every command, in the order of the page. */
-function commandSection(command: Command, common: readonly string[], all: readonly Command[]): string[] {
+/**
+ * The entries that a page lists only once, because at least two of `lists` have them. A flag with several meanings
+ * shares only its most frequent one, so that its name alone identifies the entry.
+ */
+function sharedEntries(lists: readonly (readonly Entry[])[]): Entry[] {
+  const all = lists.flat()
+  const uses = ({ line }: Entry): number => all.filter((other) => other.line === line).length
+  const byFlag = new Map<string, Entry>()
+  for (const entry of all) {
+    const known = byFlag.get(entry.flag)
+    if (uses(entry) > (known === undefined ? 1 : uses(known))) byFlag.set(entry.flag, entry)
+  }
+  return [...byFlag.values()].sort((a, b) => (a.flag < b.flag ? -1 : 1))
+}
+
+const has = (entries: readonly Entry[], { line }: Entry): boolean => entries.some((other) => other.line === line)
+const without = (entries: readonly Entry[], others: readonly Entry[]): Entry[] =>
+  entries.filter((entry) => !has(others, entry))
+const linesOf = (entries: readonly Entry[]): string[] => entries.map(({ line }) => line)
+const sharedFlags = (entries: readonly Entry[], shared: readonly Entry[]): string[] =>
+  entries.filter((entry) => has(shared, entry)).map(({ flag }) => code(flag))
+
+function entriesOf(command: Command): Entry[] {
+  if (nodeCommands.includes(pathOf(command))) return []
+  const line = (option: Option): string => `- ${code(option.flags)}: ${escaped(help.optionDescription(option))}`
+  return command.options.filter(({ hidden }) => !hidden).map((option) => ({ flag: option.long ?? '', line: line(option) }))
+}
+
+/** A list item with the command, and below it the arguments and options that are not explained elsewhere. */
+function commandItem(command: Command, common: readonly Entry[], shared: readonly Entry[]): string[] {
   const path = pathOf(command)
   const taken = command.registeredArguments.map((argument) => {
     const name = argument.name() + (argument.variadic ? '...' : '')
     return argument.required ? `<${name}>` : `[${name}]`
   })
-  const own = optionLines(command)
-  const isClient = common.every((line) => own.includes(line))
-  const aliases = command.aliases().map((alias) => ` Alias: ${code(alias)}.`)
-  const heading = `### ${code([path, ...taken].join(' '))}`
-  const about = `${capitalized(escaped(command.description()))}.${aliases.join('')}`
-  if (nodeCommands.includes(path)) return [heading, `${about} Options: see [configuration](configuration.md).`]
-  const lines = command.registeredArguments
+  const usage = code([path, ...taken].join(' '))
+  const aliases = command.aliases().map((alias) => ` (alias ${code(alias)})`)
+  const about = `${aliases.join('')}: ${escaped(command.description())}`
+  if (nodeCommands.includes(path)) return [`- ${usage} ‡${about}`]
+  const all = entriesOf(command)
+  // A command that only groups subcommands needs no item.
+  if (command.commands.length > 0 && all.length === 0 && taken.length === 0) return []
+  const isClient = without(common, all).length === 0
+  const own = isClient ? without(all, common) : all
+  const flags = sharedFlags(own, shared)
+  const details = command.registeredArguments
     .filter(({ description }) => description !== '')
     .map((argument) => `- ${code(argument.name())}: ${escaped(help.argumentDescription(argument))}`)
-  const listed = own.filter((line) => !(isClient && common.includes(line)))
-  lines.push(...withoutRepeats(command, listed, all.slice(0, all.indexOf(command))))
-  // A command that only groups subcommands needs no section.
-  if (command.commands.length > 0 && own.length === 0 && taken.length === 0) return []
-  return [heading, isClient ? about : `${about} †`, ...(lines.length > 0 ? [lines.join('\n')] : [])]
+  details.push(...linesOf(without(own, shared)))
+  const item = `- ${usage}${isClient ? '' : ' †'}${about}${flags.length > 0 ? `. Takes ${flags.join(', ')}` : ''}`
+  return [item, ...details.map((line) => `  ${line}`)]
 }
 
 function exitCodes(): string {
@@ -102,22 +121,25 @@ function exitCodes(): string {
 
 function cliPage(): string {
   const top = subcommands(program)
-  const commands = top.flatMap(withSubcommands)
-  const all = commands.map(optionLines)
-  const isCommon = (line: string): boolean => all.filter((lines) => lines.includes(line)).length > all.length / 2
-  const common = [...new Set(all.flat())].filter(isCommon)
+  const all = top.flatMap(withSubcommands).map(entriesOf)
+  const shared = sharedEntries(all)
+  const common = shared.filter((entry) => all.filter((entries) => has(entries, entry)).length > all.length / 2)
   const groups = [...new Set(top.map((command) => command.helpGroup()))]
   return page('Command line', 'the command definitions in src/cli and src/main', [
     '`holdfast COMMAND --help` prints the same options, often with examples. `holdfast --version` prints the version.',
     '## Common options',
-    'Every client command takes these options. A command marked † takes only the options listed with it.',
-    common.join('\n'),
+    'Every command takes these, unless it is marked. †: only the options named with it. ‡: see [configuration](configuration.md).',
+    linesOf(common).join('\n'),
+    '## Shared options',
+    'These options mean the same in every command that names them after "Takes".',
+    linesOf(without(shared, common)).join('\n'),
     ...groups.flatMap((group) => [
       `## ${group.replace(/:$/, '')}`,
-      ...top
+      top
         .filter((command) => command.helpGroup() === group)
         .flatMap(withSubcommands)
-        .flatMap((command) => commandSection(command, common, commands)),
+        .flatMap((command) => commandItem(command, common, shared))
+        .join('\n'),
     ]),
     '## Errors and exit codes',
     'A command exits with 0 on success, 130 after SIGINT and 143 after SIGTERM.',
@@ -137,49 +159,56 @@ function showLimit(value: number, type: ConfigOption['type']): string {
   return `${value / size}${unit}`
 }
 
-function optionTable(options: readonly ConfigOption[]): string {
-  const rows = options.map(({ name, value, type, fallback, required, min, max, doc, form, flagOnly }) => [
-    code(`--${name}${type === 'flag' ? '' : form === 'optional' ? ` [${value}]` : ` ${value}`}`),
+function configEntry({ name, value, type, fallback, required, min, max, doc, form, flagOnly }: ConfigOption): Entry {
+  const usage = code(`--${name}${type === 'flag' ? '' : form === 'optional' ? ` [${value}]` : ` ${value}`}`)
+  const notes = [
     required === true ? 'required' : fallback === undefined || type === 'flag' ? '' : code(fallback),
     min === undefined || max === undefined ? '' : `${showLimit(min, type)} to ${showLimit(max, type)}`,
-    escaped(doc) + (flagOnly ? '; only as a flag' : ''),
-  ])
-  return table(['Option', 'Default', 'Range', 'Meaning'], rows)
+    flagOnly ? 'only as a flag' : '',
+  ].filter((note) => note !== '')
+  return { flag: `--${name}`, line: `- ${usage}${notes.length > 0 ? ` (${notes.join('; ')})` : ''}: ${escaped(doc)}` }
 }
 
-function serviceSections(): string[] {
-  const tables = {
-    'S3 gateway': s3Options,
-    'NBD gateway': nbdOptions,
-    Replicator: replicatorOptions,
-    Console: consoleOptions,
-  }
+/** The sections of the page: a heading with its introduction, and the options. */
+function configurationSections(): [string, readonly ConfigOption[]][] {
   const isOwn = ({ name }: ConfigOption): boolean => !sharedOptions.some((shared) => shared.name === name)
   return [
-    '## Services',
-    `\`s3\`, \`nbd\`, \`replicator\` and \`console\` take their options as flags and from the \`--config FILE\`. They read only the
-variables that a row names. In a file, a flag without a value is \`on\` or \`off\`. All four take these options:`,
-    optionTable(sharedOptions),
-    ...Object.entries(tables).flatMap(([title, options]) => [`### ${title}`, optionTable(options.filter(isOwn))]),
+    [
+      '## holdfast server\n\n[One command for each machine](../operating/server.md) has the variables that preset a container.',
+      serverOptions,
+    ],
+    ['## Meta nodes and witnesses', metaOptions.filter(({ leader }) => leader !== true)],
+    [
+      '## The meta leader\n\nOnly the current leader uses these options, so set them alike on all meta nodes. A witness ignores them.',
+      metaOptions.filter(({ leader }) => leader === true),
+    ],
+    ['## Storage nodes', storageOptions],
+    [
+      `## Services\n\n\`s3\`, \`nbd\`, \`replicator\` and \`console\` take their options as flags and from the \`--config FILE\`. They read only the
+variables that an option names. In a file, a flag without a value is \`on\` or \`off\`. All four take these options.`,
+      sharedOptions,
+    ],
+    ['### S3 gateway', s3Options.filter(isOwn)],
+    ['### NBD gateway', nbdOptions.filter(isOwn)],
+    ['### Replicator', replicatorOptions.filter(isOwn)],
+    ['### Console', consoleOptions.filter(isOwn)],
   ]
 }
 
 function configurationPage(): string {
+  const sections = configurationSections().map(([head, options]) => ({ head, entries: options.map(configEntry) }))
+  const shared = sharedEntries(sections.map(({ entries }) => entries))
   return page('Options of nodes and services', 'src/config/options/', [
     `Each option of a node is a flag (\`--gc-grace 15m\`), an environment variable (\`HOLDFAST_GC_GRACE=15m\`) and a key of the
 \`--config FILE\` (\`gc-grace: 15m\`), in that order of precedence. The [configuration guide](../operating/configuration.md)
-describes files, units and profiles. \`H:P\` stands for host and port.`,
-    '## holdfast server',
-    '[One command for each machine](../operating/server.md) describes these options, and the variables that preset a container.',
-    optionTable(serverOptions),
-    '## Meta nodes and witnesses',
-    optionTable(metaOptions.filter(({ leader }) => leader !== true)),
-    '## The meta leader',
-    'Only the current leader uses these options, so set them alike on all meta nodes. A witness accepts and ignores them.',
-    optionTable(metaOptions.filter(({ leader }) => leader === true)),
-    '## Storage nodes',
-    optionTable(storageOptions),
-    ...serviceSections(),
+describes files, units and profiles. The default and the range are in parentheses. \`H:P\` stands for host and port.`,
+    ...sections.flatMap(({ head, entries }) => {
+      const flags = sharedFlags(entries, shared)
+      const also = flags.length > 0 ? [`- [Shared](#shared-options): ${flags.join(', ')}`] : []
+      return [head, [...linesOf(without(entries, shared)), ...also].join('\n')]
+    }),
+    '## Shared options',
+    linesOf(shared).join('\n'),
     '## Other environment variables',
     table(
       ['Variable', 'Meaning'],
@@ -194,15 +223,18 @@ describes files, units and profiles. \`H:P\` stands for host and port.`,
   ])
 }
 
+/** The sentence that ends the meaning of a notice. The page says it once. */
+const noticeSentence = / This is a notice(?:: it does not change the verdict)?\.$/
+
 function healthCodesPage(): string {
-  const sections = Object.entries(healthCodes).flatMap(([name, { meaning, check, act, verify, undo, page: more }]) => {
-    const steps = { Check: check, Act: act, Verify: verify, Undo: undo, More: `[${more}](../operating/${more})` }
-    const lines = Object.entries(steps).map(([step, text]) => `- **${step}:** ${text}`)
-    return [`## ${name}`, meaning, lines.join('\n')]
+  const sections = Object.entries(healthCodes).map(([name, { meaning, check, act, page: runbook }]) => {
+    const lines = [meaning.replace(noticeSentence, ' (Notice)'), `- ${check}`, `- ${act} [Runbook](../operating/${runbook})`]
+    return [`## ${name}`, ...lines].join('\n')
   })
   return page('Health codes', 'src/model/health-codes.ts', [
-    `\`holdfast status\` marks a problem with \`!\` and a notice with \`i\`. Each of these lines starts with a health code.
-\`holdfast doctor\` prints the advice below for the codes that your cluster reports.`,
+    `\`holdfast status\` marks a problem with \`!\` and a notice with \`i\`, and starts each such line with a code. A notice does not change the verdict.
+Each code below has its meaning, what to check and what to do. \`holdfast doctor\` prints these for the codes that your cluster reports,
+and adds how to verify and undo the action.`,
     ...sections,
   ])
 }
@@ -210,25 +242,38 @@ function healthCodesPage(): string {
 const metricsIntroduction = `Every node serves \`/metrics\` on its port + 1000, in the Prometheus text format.
 [Monitoring](../operating/monitoring.md) describes scraping, alerts and dashboards.
 
-- **Source** names the nodes that export a metric: \`all\` nodes, \`meta\` nodes, the meta \`leader\` or \`storage\` nodes.
+- The source is the kind of process that exports a metric. \`leader\` is the meta leader.
+- A name that ends in \`_total\` is a counter. Any other is a gauge, unless it is marked. Labels are in braces.
 - Aggregate a leader gauge with \`max by (...)\`, because two nodes may export it briefly after a leader change.
 - Aggregate a leader counter with \`sum\`, because each process keeps its own count.
 - Histograms are in seconds and have the usual \`_bucket\`, \`_sum\` and \`_count\` series.
 - Labels identify a disk by its directory. \`holdfast_disk_info\` has the disk number that \`holdfast status\` shows.
 - No label holds an object name or a client address. A node keeps at most 10,000 series.`
 
+/** A section names its most frequent source once. A metric names only another source, and a type that its name does not imply. */
+function metricsSection(heading: string, rows: readonly (readonly [string, MetricRow])[]): string[] {
+  const count = (source: string): number => rows.filter(([, { of }]) => of === source).length
+  const [usual = ''] = rows.map(([, { of }]) => of).sort((a, b) => count(b) - count(a))
+  const lines = rows.map(([name, { kind, of, labels, help: meaning }]) => {
+    const implied = name.endsWith('_total') ? 'counter' : 'gauge'
+    const notes = [...(kind === implied ? [] : [kind]), ...(of === usual ? [] : [of])]
+    const series = code(labels.length > 0 ? `${name}{${labels.join(',')}}` : name)
+    return `- ${series}${notes.length > 0 ? ` (${notes.join(', ')})` : ''}: ${meaning}`
+  })
+  return [`## ${heading}`, `Source: ${usual}.`, lines.join('\n')]
+}
+
 function metricsPage(): string {
   const source = 'src/model/metrics.ts'
   const comments = readFileSync(source, 'utf8').matchAll(/^ {2}\/\/ (.+)\.\n {2}(\w+):/gm)
   const headings = new Map([...comments].map(([, heading, first]) => [first, heading]))
-  const sections: { heading: string; rows: string[][] }[] = []
-  for (const [name, { kind, of, labels, help: meaning }] of Object.entries<MetricRow>(metricTable)) {
-    const heading = headings.get(name)
+  const sections: { heading: string; rows: [string, MetricRow][] }[] = []
+  for (const row of Object.entries<MetricRow>(metricTable)) {
+    const heading = headings.get(row[0])
     if (heading !== undefined || sections.length === 0) sections.push({ heading: heading ?? 'General', rows: [] })
-    sections.at(-1)?.rows.push([code(name), kind, of, labels.map(code).join(', '), meaning])
+    sections.at(-1)?.rows.push(row)
   }
-  const header = ['Metric', 'Type', 'Source', 'Labels', 'Meaning']
-  const blocks = sections.flatMap(({ heading, rows }) => [`## ${heading}`, table(header, rows)])
+  const blocks = sections.flatMap(({ heading, rows }) => metricsSection(heading, rows))
   return page('Metrics', source, [metricsIntroduction, ...blocks])
 }
 

@@ -85,7 +85,9 @@ const sharedFlags = (entries: readonly Entry[], shared: readonly Entry[]): strin
 function entriesOf(command: Command): Entry[] {
   if (nodeCommands.includes(pathOf(command))) return []
   const line = (option: Option): string => `- ${code(option.flags)}: ${escaped(help.optionDescription(option))}`
-  return command.options.filter(({ hidden }) => !hidden).map((option) => ({ flag: option.long ?? '', line: line(option) }))
+  return command.options
+    .filter(({ hidden }) => !hidden)
+    .map((option) => ({ flag: option.long ?? '', line: line(option) }))
 }
 
 /** A list item with the command, and below it the arguments and options that are not explained elsewhere. */
@@ -197,7 +199,9 @@ variables that an option names. In a file, a flag without a value is \`on\` or \
 
 function configurationPage(): string {
   const sections = configurationSections().map(([head, options]) => ({ head, entries: options.map(configEntry) }))
-  const shared = sharedEntries(sections.map(({ entries }) => entries))
+  // A required option stays in its section, which then shows all that a start needs.
+  const isOptional = ({ line }: Entry): boolean => !line.includes('` (required')
+  const shared = sharedEntries(sections.map(({ entries }) => entries.filter(isOptional)))
   return page('Options of nodes and services', 'src/config/options/', [
     `Each option of a node is a flag (\`--gc-grace 15m\`), an environment variable (\`HOLDFAST_GC_GRACE=15m\`) and a key of the
 \`--config FILE\` (\`gc-grace: 15m\`), in that order of precedence. The [configuration guide](../operating/configuration.md)
@@ -228,7 +232,11 @@ const noticeSentence = / This is a notice(?:: it does not change the verdict)?\.
 
 function healthCodesPage(): string {
   const sections = Object.entries(healthCodes).map(([name, { meaning, check, act, page: runbook }]) => {
-    const lines = [meaning.replace(noticeSentence, ' (Notice)'), `- ${check}`, `- ${act} [Runbook](../operating/${runbook})`]
+    const lines = [
+      meaning.replace(noticeSentence, ' (Notice)'),
+      `- ${check}`,
+      `- ${act} [Runbook](../operating/${runbook})`,
+    ]
     return [`## ${name}`, ...lines].join('\n')
   })
   return page('Health codes', 'src/model/health-codes.ts', [

@@ -66,38 +66,6 @@ export interface ServeHost {
   readonly usage?: NativeCalls | undefined
 }
 
-/** Calls that count as client traffic. Admin and monitoring calls do not. */
-const clientCalls: ReadonlySet<SessionCall> = new Set<SessionCall>([
-  'createBucket',
-  'deleteBucket',
-  'listBuckets',
-  'createConfiguredBucket',
-  'configureBucket',
-  'grantLease',
-  'renewLease',
-  'place',
-  'stagePage',
-  'commit',
-  'checkCommit',
-  'openObject',
-  'manifestPage',
-  'listObjects',
-  'listVersions',
-  'updateObject',
-  'removeObjects',
-  'createUpload',
-  'getUpload',
-  'listParts',
-  'completeUpload',
-  'abortUpload',
-  'listUploads',
-  'manifestParts',
-  'seekManifest',
-  'commitChunks',
-  'statChunk',
-  'unpinChunk',
-])
-
 export function serveMeta(
   server: NetServer,
   calls: MetaCalls,
@@ -336,8 +304,9 @@ function serveSession(
           // For example, the reply is too large. That must not affect other calls on the stream.
           fail(call, asStoreError(cause, `answer ${body}`))
         }
-        if (clientCalls.has(body) || body === 'announceGateway') host.served?.(from)
-        if (request.waitedMs > 0 && clientCalls.has(body)) host.waited(request.waitedMs)
+        const { isClientTraffic } = metaCalls[body]
+        if (isClientTraffic || body === 'announceGateway') host.served?.(from)
+        if (request.waitedMs > 0 && isClientTraffic) host.waited(request.waitedMs)
         settle(call)
       },
       (cause: unknown) => {

@@ -2,7 +2,7 @@
 
 import type { StoreError } from '../../model/errors.ts'
 import type { holdfast } from '../../wire/messages.ts'
-import type { SessionCall } from '../../wire/methods.ts'
+import { metaCalls, type SessionCall } from '../../wire/methods.ts'
 import type { Trace } from '../call/trace.ts'
 
 export type MetaRequestOf<K extends SessionCall> = NonNullable<holdfast.v1.MetaRequest.$Properties[K]>
@@ -42,62 +42,6 @@ export interface MetaCaller {
   call<K extends SessionCall>(kind: K, request: MetaRequestOf<K>, options: MetaCallOptions<K>): Promise<MetaReplyOf<K>>
 }
 
-/** Mutating calls that need the client session to execute exactly once. */
-const onceKinds: ReadonlySet<SessionCall> = new Set<SessionCall>([
-  'createBucket',
-  'deleteBucket',
-  'createConfiguredBucket',
-  'configureBucket',
-  'grantLease',
-  'renewLease',
-  'releaseLease',
-  'updateObject',
-  'unpinChunk',
-  'createUpload',
-  'completeUpload',
-  'abortUpload',
-  'changePairing',
-  'importChange',
-  'setQuota',
-  'setRequestLimit',
-  'setErasure',
-  'clearErasure',
-  'createUser',
-  'deleteUser',
-  'createKey',
-  'revokeKey',
-  'addUser',
-  'setUserDisabled',
-  'addKey',
-  'setKeyDisabled',
-  'createGroup',
-  'changeGroup',
-  'deleteGroup',
-  'putPolicy',
-  'deletePolicy',
-  'attachPolicy',
-  'setGrant',
-  'setSecurityMode',
-  'revokeCertificate',
-  'putRole',
-  'deleteRole',
-  'createJob',
-  'changeJob',
-  'removeJob',
-  'acquireJob',
-  'saveJob',
-])
-
-/** Excludes object listings, because their snapshot is kept by the node that served the first page. */
-const readKinds: ReadonlySet<SessionCall> = new Set<SessionCall>([
-  'openObject',
-  'manifestPage',
-  'seekManifest',
-  'manifestParts',
-  'listBuckets',
-  'statChunk',
-])
-
 /**
  * True for commits that a key's state can reject. A commit id deduplicates successes but does not record rejections, so
  * these commits need a session.
@@ -113,7 +57,7 @@ function isRefusable(request: holdfast.v1.CommitRequest.$Properties): boolean {
   )
 }
 
-/** Routes each call by kind. The default is the leader. */
+/** Routes each call as its row in the call table says. A missing way is replaced by the leader. */
 export function routeCalls(ways: {
   readonly leader: MetaCaller
   readonly once?: MetaCaller | undefined
@@ -122,8 +66,9 @@ export function routeCalls(ways: {
   const { leader, once = leader, reads = leader } = ways
   return {
     call: (kind, request, options) => {
-      const isOnce = onceKinds.has(kind) || (kind === 'commit' && isRefusable(request))
-      const way = isOnce ? once : readKinds.has(kind) ? reads : leader
+      const { route } = metaCalls[kind]
+      const isOnce = route === 'once' || (kind === 'commit' && isRefusable(request))
+      const way = isOnce ? once : route === 'reads' ? reads : leader
       return way.call(kind, request, options)
     },
   }

@@ -1,4 +1,9 @@
-/** Node addresses (`host:port`). Every address from outside is checked here before it is used, stored or replicated. */
+/**
+ * Addresses (`host:port`): parsing, formatting and the checks for loopback. Every address from outside is checked here
+ * before it is used, stored or replicated.
+ */
+
+import { StoreError } from './errors.ts'
 
 /** A node's HTTP port is its gRPC port plus this. */
 export const adminPortOffset = 1000
@@ -40,4 +45,58 @@ export function withDefaultPort(text: string, port: number): string {
 export function metaAddresses(given: string | readonly string[]): string[] {
   const parts = (typeof given === 'string' ? given.split(',') : given).map((address) => address.trim())
   return parts.filter((address) => address !== '').map((address) => withDefaultPort(address, defaultPorts.meta))
+}
+
+export interface HostAndPort {
+  /** An IPv6 address has no brackets. */
+  readonly host: string
+  readonly port: number
+}
+
+/** `host:port`, with brackets around an IPv6 address. */
+export function addressOf(host: string, port: number): string {
+  return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`
+}
+
+/** The host of `host:port`, brackets of an IPv6 address included. */
+export function hostOf(address: string): string {
+  const colon = address.lastIndexOf(':')
+  return colon < 0 ? address : address.slice(0, colon)
+}
+
+export function withoutBrackets(host: string): string {
+  return host.replace(/^\[(.*)\]$/, '$1')
+}
+
+/** For an address that was checked before. */
+export function splitAddress(address: string): HostAndPort {
+  return { host: withoutBrackets(hostOf(address)), port: Number(address.slice(address.lastIndexOf(':') + 1)) }
+}
+
+/** The port may be 0. The system judges the host when it is bound. Throws USAGE. */
+export function parseListenAddress(address: string): HostAndPort {
+  const port = Number(/^(?:\[[0-9a-fA-F:.]+\]|[^:\s/]+):(\d{1,5})$/.exec(address)?.[1])
+  if (port <= 65_535) return splitAddress(address)
+  const shown = JSON.stringify(address.slice(0, 80))
+  throw new StoreError('USAGE', `address ${shown} is not host:port: give for example 127.0.0.1:7400`)
+}
+
+/** The IP address of a connection's peer, without port, brackets or the prefix of an IPv4-mapped address. */
+export function peerIpOf(peer: string): string {
+  return withoutBrackets(peer.replace(/:\d+$/, '')).replace(/^::ffff:(?=\d+\.)/, '')
+}
+
+/** For peers. No name counts, because a forwarding header can claim any name. */
+export function isLoopbackIp(ip: string): boolean {
+  return /^(?:(?:::ffff:)?127(?:\.\d+){3}|::1)$/i.test(ip)
+}
+
+/** For a configured host without brackets. Only the usual spellings count. */
+export function isLoopbackHost(host: string): boolean {
+  return /^(?:localhost|127(?:\.\d+){3}|::1)$/.test(host)
+}
+
+/** True if other machines may reach a node that listens on this `host:port` or advertises it, however it is spelled. */
+export function isBeyondLoopback(address: string): boolean {
+  return !/^(localhost\.?|(\[::ffff:)?127(\.\d+){1,3}\]?|\[[0:]+1\]):\d+$/i.test(address)
 }

@@ -6,6 +6,7 @@
  * Invariant: after `close` nothing of the client runs, and its writer lease is released or left to expire.
  */
 
+import { hostOf } from '../model/address.ts'
 import { StoreError } from '../model/errors.ts'
 import { limits } from '../model/limits.ts'
 import type { WriteConcern } from '../model/states.ts'
@@ -16,7 +17,6 @@ import { createErasure } from './admin/erasure.ts'
 import { FollowerReadClient } from './meta/follower-reads.ts'
 import { BufferPool } from './write/body.ts'
 import { ByteBudget } from './call/byte-budget.ts'
-import { hostOf } from './transport/addresses.ts'
 import { ChunkStreams } from './transport/chunk-streams.ts'
 import { createChunks } from './chunks.ts'
 import { contentTag } from './write/content-tag.ts'

@@ -6,6 +6,7 @@
  */
 
 import { Coalescer } from '../base/async/coalescer.ts'
+import { withTimeout } from '../base/async/timeout.ts'
 import { toHex } from '../base/bytes.ts'
 import { asStoreError } from '../model/errors.ts'
 import type { Owner } from '../model/objects/attributes.ts'
@@ -90,12 +91,7 @@ export class UsageMeter {
   close(): Promise<void> {
     this.#isClosed = true
     this.#timer?.cancel()
-    return new Promise((resolve) => {
-      const timer = this.#env.clock.after(closeMs, resolve)
-      this.#drain()
-        .finally(() => timer.cancel())
-        .then(resolve, resolve)
-    })
+    return withTimeout(this.#env.clock, closeMs, this.#drain(), () => undefined).catch(() => undefined)
   }
 
   async #drain(): Promise<void> {

@@ -82,6 +82,15 @@ describe('tidy: banned words', () => {
     expect(bannedFindings('src/drivers/a.ts', 'Date.now()')).to.have.length(0)
   })
 
+  it('allows Node.js in the clients of the drills, and nowhere else in that layer', () => {
+    const text = "import { connect } from 'node:net'\nBuffer.alloc(1)"
+    const findings = (path: string): string[] => [...layerFindings(path, text), ...bannedFindings(path, text)]
+    expect(findings('src/drills/clients/a.ts')).to.have.length(0)
+    expect(findings('src/drills/a.ts')).to.have.length(2)
+    expect(findings('src/sdk/clients/a.ts')).to.have.length(2)
+    expect(layerFindings('src/drills/clients/a.ts', "import { a } from 'level'")).to.have.length(1)
+  })
+
   it('does not mind the words as properties, in strings or in comments', () => {
     expect(bannedFindings('src/core/a.ts', "const x = { process: 1 }; x.process; 'Date'; // Date")).to.have.length(0)
   })

@@ -1,6 +1,7 @@
 /** `replication add` and `verify` for a destination that is an S3 store. */
 
 import { readAwsKey } from '../../config/credentials/aws-key.ts'
+import { isLoopbackHost, withoutBrackets } from '../../model/address.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { Job } from '../../model/replication/jobs.ts'
 import { type AddressingStyle, parseS3Url } from '../../model/replication/s3-address.ts'
@@ -56,7 +57,8 @@ export async function addOffsite(
   const rule = { ...settings, source: { store: run.store, bucket }, s3, credentials, onWarning }
   const store = flags.replace === true ? replaceOffsiteRule : addOffsiteRule
   await store({ ...rule, allowsExisting: flags.allowExisting === true }, await s3EnvOf(run), run.limits.signal)
-  if (/^http:\/\/(?!(127(\.\d+){3}|localhost|\[::1\])(:|$))/.test(url.origin)) {
+  const [scheme, host = ''] = url.origin.replace(/:\d+$/, '').split('://')
+  if (scheme === 'http' && !isLoopbackHost(withoutBrackets(host))) {
     onWarning('the objects cross the network in plain text: use https unless you trust it')
   }
 }

@@ -4,6 +4,7 @@
  * One working address is enough. A loopback address next to a routable one serves local clients and is not checked.
  */
 
+import { isBeyondLoopback } from '../../model/address.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { shortList } from '../../model/short-list.ts'
 
@@ -18,12 +19,7 @@ export interface Advertiser {
 
 /** True for loopback and wildcard addresses, at which every machine reaches itself. */
 function isLocalOnly(address: string): boolean {
-  return /^(localhost\.?|(\[::ffff:)?127(\.\d+){1,3}\]?|0(\.0){0,3}|\[[0:]+1?\]):\d+$/i.test(address)
-}
-
-/** True if other machines may reach a node that listens on this address or advertises it. */
-export function isBeyondLoopback(address: string): boolean {
-  return !/^(localhost\.?|(\[::ffff:)?127(\.\d+){1,3}\]?|\[[0:]+1\]):\d+$/i.test(address)
+  return !isBeyondLoopback(address) || /^(0(\.0){0,3}|\[[0:]+\]):\d+$/.test(address)
 }
 
 /** The addresses that other machines depend on. */

@@ -6,10 +6,9 @@
 import { createHash } from 'node:crypto'
 import { once } from 'node:events'
 import { connect, createServer } from 'node:net'
-import { addressOf } from '../../model/enrollment/machines.ts'
+import { addressOf, splitAddress } from '../../model/address.ts'
 import { StoreError } from '../../model/errors.ts'
 import { errorOfDial } from '../grpc/status.ts'
-import { splitAddress } from '../net/sockets.ts'
 
 const probeMs = 3000
 const connectionsMax = 16

@@ -3,9 +3,9 @@
 import { X509Certificate } from 'node:crypto'
 import { once } from 'node:events'
 import { connect, type DetailedPeerCertificate } from 'node:tls'
+import { splitAddress } from '../../model/address.ts'
 import { StoreError } from '../../model/errors.ts'
 import { errorOfDial } from '../grpc/status.ts'
-import { splitAddress } from '../net/sockets.ts'
 
 const timeoutMs = 5000
 const chainLengthMax = 8

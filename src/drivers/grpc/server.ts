@@ -8,6 +8,7 @@
 
 import type { IncomingHttpHeaders } from 'node:http2'
 import { logVerbosity, Server, ServerCredentials, setLogVerbosity } from '@grpc/grpc-js'
+import { parseListenAddress } from '../../model/address.ts'
 import { StoreError } from '../../model/errors.ts'
 import { limits } from '../../model/limits.ts'
 import type { Log } from '../../ports/log.ts'
@@ -61,19 +62,6 @@ export interface GrpcServerOptions extends FrontOptions {
 
 const defaultBulkPaths = ['/holdfast.v1.Storage/Chunks', '/holdfast.v1.Raft/Snapshot']
 const identity = (bytes: Buffer): Buffer => bytes
-
-/** `host:port` with a numeric port, or USAGE. */
-export function checkAddress(address: string): { host: string; port: number } {
-  const match = /^(\[[0-9a-fA-F:.]+\]|[^:\s/]+):(\d{1,5})$/.exec(address)
-  const port = Number(match?.[2])
-  if (match === null || port > 65_535) {
-    throw new StoreError(
-      'USAGE',
-      `address ${JSON.stringify(address.slice(0, 80))} is not host:port: give for example 127.0.0.1:7400`,
-    )
-  }
-  return { host: (match[1] as string).replace(/^\[|\]$/g, ''), port }
-}
 
 function bindError(error: Error, address: string): StoreError {
   if (error.message.includes('EADDRINUSE')) {
@@ -155,7 +143,7 @@ class GrpcServerDriver implements GrpcServer {
   }
 
   async listen(address: string): Promise<number> {
-    checkAddress(address)
+    parseListenAddress(address)
     const port = await new Promise<number>((resolve, reject) => {
       this.#server.bindAsync(address, ServerCredentials.createInsecure(), (error, bound) => {
         if (error !== null) {

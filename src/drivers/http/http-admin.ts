@@ -9,6 +9,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { TLSSocket } from 'node:tls'
 import { utf8 } from '../../base/bytes.ts'
+import { addressOf } from '../../model/address.ts'
 import type { AuditLog } from '../../ports/security/node-security.ts'
 import { nodeCrypto } from '../system/crypto.ts'
 import { type HttpServer, type HttpUse, listenHttp } from './http-listen.ts'
@@ -88,7 +89,7 @@ function replyTo(page: AdminPage, request: IncomingMessage): Reply {
   if (problem === undefined) return route.reply(page)
   const who = request.headers.authorization === undefined ? 'anonymous' : 'unknown'
   const { remoteAddress = '', remotePort = 0 } = request.socket
-  const from = `${remoteAddress.includes(':') ? `[${remoteAddress}]` : remoteAddress}:${remotePort}`
+  const from = addressOf(remoteAddress, remotePort)
   page.security?.audit?.record({ who, call: `GET ${path}`, from, result: 'UNAUTHENTICATED' }, true)
   return { status: 401, body: `${problem}\n`, headers: { 'www-authenticate': 'Bearer' } }
 }

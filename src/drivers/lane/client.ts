@@ -7,9 +7,10 @@
 
 import { connect } from 'node:net'
 import type { TLSSocket } from 'node:tls'
+import { splitAddress } from '../../model/address.ts'
 import type { StoreError } from '../../model/errors.ts'
 import type { DuplexEnd } from '../net/duplex.ts'
-import { readInto, reset, type SocketReader, splitAddress } from '../net/sockets.ts'
+import { readInto, reset, type SocketReader } from '../net/sockets.ts'
 import { type Dialed, type Dialer, roleFor } from '../tls/dialer.ts'
 import { alpn } from '../tls/peer.ts'
 import { errorOfDetail, errorOfDial, errorOfStatus } from '../grpc/status.ts'

@@ -7,11 +7,6 @@
 
 import { Socket, type SocketConstructorOpts } from 'node:net'
 
-export function splitAddress(address: string): { host: string; port: number } {
-  const at = address.lastIndexOf(':')
-  return { host: address.slice(0, at).replace(/^\[|\]$/g, ''), port: Number(address.slice(at + 1)) }
-}
-
 /** Closes a connection with a TCP reset. `tcp` is the socket under `socket`, because a TLS socket cannot send one. */
 export function reset(socket: Socket, tcp: Socket): void {
   // libuv refuses a reset during a shutdown, and the descriptor would stay open.

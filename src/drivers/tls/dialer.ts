@@ -9,6 +9,7 @@
 import type { X509Certificate } from 'node:crypto'
 import { connect as connectTcp, isIP, type Socket } from 'node:net'
 import { connect as connectTls, createSecureContext, type SecureContext, type TLSSocket } from 'node:tls'
+import { splitAddress } from '../../model/address.ts'
 import { StoreError } from '../../model/errors.ts'
 import {
   accessKeyHeader,
@@ -18,7 +19,6 @@ import {
   secretKeyHeader,
   sessionTokenHeader,
 } from '../../model/access/security.ts'
-import { splitAddress } from '../net/sockets.ts'
 import { every } from '../system/shared-timer.ts'
 import { dnsName, hostsOf, namesHost } from './identity.ts'
 import { Peer, printable, recheckMs } from './peer.ts'

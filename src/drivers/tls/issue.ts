@@ -8,6 +8,7 @@ import { createHash, createPrivateKey, KeyObject, randomBytes, webcrypto, X509Ce
 import { isIP } from 'node:net'
 import { domainToASCII } from 'node:url'
 import type * as X509 from '@peculiar/x509'
+import { withoutBrackets } from '../../model/address.ts'
 import { StoreError } from '../../model/errors.ts'
 import { isNodeId } from '../../model/ids.ts'
 import { quote } from '../../model/names.ts'
@@ -51,7 +52,7 @@ function checkName(kind: string, name: string, isValid: boolean): void {
 }
 
 function alternativeNameOf(host: string): X509.JsonGeneralName | undefined {
-  const address = host.replace(/^\[(.*)\]$/, '$1')
+  const address = withoutBrackets(host)
   if (isIP(address) === 4) return { type: 'ip', value: address }
   // The URL parser rewrites an embedded IPv4 address, which the library would encode wrongly.
   if (isIP(address) === 6 && !address.includes('%')) {

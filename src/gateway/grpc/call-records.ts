@@ -1,6 +1,7 @@
 /** Puts the calls of the Objects service into the access log and the metrics, with the status that S3 would give them. */
 
 import { S3Error } from '../../core/s3/errors.ts'
+import { peerIpOf } from '../../model/address.ts'
 import { isStoreError } from '../../model/errors.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { CallContext } from '../../ports/net.ts'
@@ -8,7 +9,6 @@ import type { Signer } from '../access/gateway-access.ts'
 import { type RecordParts, RequestRecords } from '../s3/request-records.ts'
 import { asS3Error } from '../s3/store-errors.ts'
 import { Throttled } from '../access/request-limits.ts'
-import { sourceIpOf } from './caller.ts'
 
 /** What a call finds out about itself while it runs. The bytes are those of content. */
 export interface CallProgress {
@@ -41,7 +41,7 @@ export class CallRecords {
   async during<T>(rpc: string, context: CallContext, work: (progress: CallProgress) => Promise<T>): Promise<T> {
     const progress: CallProgress = { bucket: '', key: '', signer: undefined, receivedBytes: 0, sentBytes: 0 }
     // A closed connection no longer knows its peer.
-    const from = sourceIpOf(context)
+    const from = peerIpOf(context.peer)
     const startMs = this.#clock.monotonicMs()
     let failure: S3Error | undefined
     let hasLeft = false

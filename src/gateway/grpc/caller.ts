@@ -2,18 +2,11 @@
 
 import { createHash, timingSafeEqual } from 'node:crypto'
 import { S3Error } from '../../core/s3/errors.ts'
-import { isLoopback } from '../../core/s3/request/head.ts'
+import { isLoopbackIp, peerIpOf } from '../../model/address.ts'
 import { asStoreError, type ErrorCode, StoreError } from '../../model/errors.ts'
 import type { CallContext } from '../../ports/net.ts'
 import type { GatewayAccess, Signer } from '../access/gateway-access.ts'
 import { asS3Error } from '../s3/store-errors.ts'
-
-export function sourceIpOf({ peer }: CallContext): string {
-  return peer
-    .replace(/:\d+$/, '')
-    .replace(/^\[(.*)\]$/, '$1')
-    .replace(/^::ffff:(?=\d+\.)/, '')
-}
 
 function hashOf(secret: string): Buffer {
   return createHash('sha256').update(secret).digest()
@@ -23,7 +16,7 @@ function hashOf(secret: string): Buffer {
 export async function authenticate(access: GatewayAccess, context: CallContext): Promise<Signer | undefined> {
   const { credentials, tls } = context
   if (credentials === undefined) return undefined
-  if (tls === undefined && !isLoopback(sourceIpOf(context))) {
+  if (tls === undefined && !isLoopbackIp(peerIpOf(context.peer))) {
     throw new StoreError(
       'UNAUTHENTICATED',
       'an access key requires TLS, and this one was sent in plain text: revoke it',

@@ -1,6 +1,7 @@
 /** The Objects service (proto/holdfast/v1/gateway.proto). The store has the gateway's rights, so each call authorizes first. */
 
 import { nativeTransport } from '../../core/auth/request.ts'
+import { peerIpOf } from '../../model/address.ts'
 import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
 import { checkBucketName, checkKey, keyBytesMax } from '../../model/names.ts'
 import type { Clock } from '../../ports/clock.ts'
@@ -21,7 +22,7 @@ import {
 import type { RequestLimits } from '../access/request-limits.ts'
 import type { CallProgress, CallRecords } from './call-records.ts'
 import { CallStream } from './call-stream.ts'
-import { authenticate, errorForCaller, sourceIpOf } from './caller.ts'
+import { authenticate, errorForCaller } from './caller.ts'
 import { downloadClaimLimits } from '../../model/objects/claim-limits.ts'
 
 /** Below the 4 MiB that gRPC clients accept by default. */
@@ -68,7 +69,7 @@ function servingOf(
     if (key !== undefined) checkKey(key)
     const facts = { bucketName, key: key ?? '', headers, query: new Map(Object.entries(query)) }
     const transport = context.tls === undefined ? { isTls: false } : nativeTransport
-    const connection = { ...transport, sourceIp: sourceIpOf(context), nowMs: clock.wallMs() }
+    const connection = { ...transport, sourceIp: peerIpOf(context.peer), nowMs: clock.wallMs() }
     try {
       if (signer !== undefined) limits.admit(signer)
       return await work({

@@ -1,10 +1,11 @@
 /** Authenticates a request and builds the call that its operation gets. */
 
 import * as hashing from 'node:crypto'
-import { type HeaderValues, isLoopback, type RequestHead, withQueryHeaders } from '../../core/s3/request/head.ts'
+import { type HeaderValues, type RequestHead, withQueryHeaders } from '../../core/s3/request/head.ts'
 import type { Claim } from '../../core/s3/signature/claim.ts'
 import { readClaim, readFormClaim } from '../../core/s3/signature/read-claim.ts'
 import { Signer } from '../../core/s3/signature/signer.ts'
+import { isLoopbackIp } from '../../model/address.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { RawWebRequest } from '../../ports/web.ts'
 import type { Store } from '../../sdk/api/types.ts'
@@ -152,7 +153,7 @@ export class Calls {
       isVirtualHost: head.isVirtualHost,
       isTls,
       sourceIp,
-      isLoopback: isLoopback(sourceIp),
+      isLoopback: isLoopbackIp(sourceIp),
       nowMs,
       payload,
       payloadOf: (pieces) => this.#payloadOf(pieces, {}),

@@ -5,6 +5,7 @@
  * authorizing. A download starts only when its first piece has been read, so an early failure is a proper error.
  */
 
+import { withTimeout } from '../../base/async/timeout.ts'
 import { toHex } from '../../base/bytes.ts'
 import { S3Error } from '../../core/s3/errors.ts'
 import { type RequestHead, readHead, type Site } from '../../core/s3/request/head.ts'
@@ -21,7 +22,7 @@ import type { CorsHook, Operation, S3Call, S3Response } from './call.ts'
 import { type CallParts, Calls, type Progress } from './calls.ts'
 import { type Outcome, type RecordParts, RequestRecords } from './request-records.ts'
 import { Router } from './router.ts'
-import { spacesUntil, within } from './slow-answer.ts'
+import { spacesUntil } from './slow-answer.ts'
 import { asS3Error } from './store-errors.ts'
 
 type Answer = WebPage | WebDownload | WebStream
@@ -135,7 +136,7 @@ export class S3Server {
   /** Undefined once the client has waited too long. A client that is still sending does not wait. */
   async #unlessSlow(served: Served, work: Promise<S3Response>): Promise<S3Response | undefined> {
     for (;;) {
-      const response = await within(this.#parts.clock, this.#silenceMs, work)
+      const response = await withTimeout(this.#parts.clock, this.#silenceMs, work, () => undefined)
       if (response !== undefined || served.payload?.isPending !== true) return response
     }
   }

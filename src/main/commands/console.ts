@@ -9,6 +9,7 @@ import type { ClientSecurity } from '../../drivers/tls/types.ts'
 import { Console, type ConsoleOptions } from '../../console/console.ts'
 import type { PageFile } from '../../console/routes/route.ts'
 import type { LoginOptions } from '../../console/login.ts'
+import { isLoopbackHost } from '../../model/address.ts'
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import type { Store } from '../../sdk/api/types.ts'
@@ -96,7 +97,9 @@ export async function serveConsole(cluster: Store | SecureCluster, address: Cons
   const { host, ports, names = [], certificate, hasTlsProxy = false } = address
   const transport = hasTlsProxy ? 'proxy' : certificate === undefined ? 'http' : 'https'
   const isOpen = 'admin' in cluster
-  if (!isOpen && transport === 'http' && !isLoopback(host)) {
+  // A listen address may be abbreviated, as in 127.1.
+  const isLoopback = isLoopbackHost(host) || /^127(\.\d+){1,2}$/.test(host)
+  if (!isOpen && transport === 'http' && !isLoopback) {
     throw new StoreError(
       'USAGE',
       `the console would take logins in plain text on ${quote(host)}: give --tls-cert and --tls-key, or --tls-proxy if a proxy in front of it terminates TLS`,
@@ -105,7 +108,7 @@ export async function serveConsole(cluster: Store | SecureCluster, address: Cons
   // A CA file that cannot be used fails the start instead of every login.
   if (!isOpen) await loadClientSecurity({ ca: cluster.ca })
   // A host name or a proxy brings other machines to a loopback port.
-  const isLocal = isLoopback(host) && names.length === 0 && !hasTlsProxy
+  const isLocal = isLoopback && names.length === 0 && !hasTlsProxy
   const app = new Console({
     cluster: isOpen ? { store: cluster, readOnly: !isLocal } : await loginTo(cluster),
     files: readPage(),
@@ -113,7 +116,7 @@ export async function serveConsole(cluster: Store | SecureCluster, address: Cons
     transport,
     gateway: address.gateway,
     // Loopback only: a drill loads this machine.
-    drills: isLoopback(host) ? temporaryClusterRunner : undefined,
+    drills: isLoopback ? temporaryClusterRunner : undefined,
   })
   try {
     const server = await listenFirst(ports, (port) =>
@@ -129,10 +132,6 @@ export async function serveConsole(cluster: Store | SecureCluster, address: Cons
     await app.close()
     throw error
   }
-}
-
-function isLoopback(host: string): boolean {
-  return host === 'localhost' || host === '::1' || /^127\.[\d.]+$/.test(host)
 }
 
 async function listenFirst(

@@ -6,7 +6,7 @@
  */
 
 import { connect } from 'node:net'
-import { adminPortOffset } from '../../model/address.ts'
+import { addressOf, adminPortOffset, splitAddress } from '../../model/address.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import type { NetClient } from '../../ports/net.ts'
 import type { Presence } from '../../meta/recovery/recover.ts'
@@ -17,10 +17,8 @@ const connectMs = 1500
 const answerMs = 3000
 
 function acceptsConnections(address: string): Promise<boolean> {
-  const colon = address.lastIndexOf(':')
-  const host = address.slice(0, colon).replace(/^\[|\]$/g, '')
   return new Promise((resolve) => {
-    const socket = connect({ host, port: Number(address.slice(colon + 1)), timeout: connectMs })
+    const socket = connect({ ...splitAddress(address), timeout: connectMs })
     const end = (taken: boolean): void => {
       socket.destroy()
       resolve(taken)
@@ -62,10 +60,8 @@ export async function checkNoLiveLeader(
 ): Promise<void> {
   const found = await Promise.all(
     storage.map(async (address) => {
-      const colon = address.lastIndexOf(':')
-      const served = await clusterServed(
-        `${address.slice(0, colon)}:${Number(address.slice(colon + 1)) + adminPortOffset}`,
-      )
+      const { host, port } = splitAddress(address)
+      const served = await clusterServed(addressOf(host, port + adminPortOffset))
       return served === undefined ? [] : [{ address, served }]
     }),
   )

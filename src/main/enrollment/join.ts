@@ -10,8 +10,8 @@ import { dirname } from 'node:path'
 import { generateMachineKey } from '../../drivers/enrollment/machine-key.ts'
 import { listenForProbe } from '../../drivers/enrollment/address-proof.ts'
 import { createNodeClock } from '../../drivers/system/clock.ts'
-import { isAddress } from '../../model/address.ts'
-import { addressOf, storagePortOffset } from '../../model/enrollment/machines.ts'
+import { addressOf, isAddress, withoutBrackets } from '../../model/address.ts'
+import { storagePortOffset } from '../../model/enrollment/machines.ts'
 import { parseToken } from '../../model/enrollment/token.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
@@ -58,7 +58,7 @@ export interface JoinOptions {
 
 /** The host without brackets. Throws USAGE. */
 export function checkedHost(given: string, port: number): string {
-  const host = given.replace(/^\[(.*)\]$/, '$1')
+  const host = withoutBrackets(given)
   if (isAddress(addressOf(host, port)) && isAddress(addressOf(host, port + storagePortOffset))) return host
   throw new StoreError('USAGE', `${quote(addressOf(host, port))} is not a valid address for a machine`)
 }

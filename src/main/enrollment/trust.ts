@@ -1,10 +1,9 @@
 /** Finds the cluster's CA by the hash in a token, before anything is sent to the cluster. */
 
 import { fetchChain } from '../../drivers/enrollment/fetch-chain.ts'
-import { splitAddress } from '../../drivers/net/sockets.ts'
 import { hostsOf, identityOf, validityOf } from '../../drivers/tls/identity.ts'
 import { hashOfCertificate } from '../../drivers/tls/issue.ts'
-import { addressOf } from '../../model/enrollment/machines.ts'
+import { addressOf, splitAddress } from '../../model/address.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import { throwIfAborted } from '../../sdk/call/scope.ts'
 import { waitForClock } from './clock-skew.ts'

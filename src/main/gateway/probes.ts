@@ -5,8 +5,9 @@
  * missing. Only a client on this machine that did not come through a proxy gets the metrics.
  */
 
-import { isLoopback, readHead, type Site } from '../../core/s3/request/head.ts'
+import { readHead, type Site } from '../../core/s3/request/head.ts'
 import { adminRoutes } from '../../drivers/http/http-admin.ts'
+import { isLoopbackIp } from '../../model/address.ts'
 import type { RawWebHandler, RawWebRequest } from '../../ports/web.ts'
 import { isPublicReason } from './cluster-watch.ts'
 
@@ -23,7 +24,7 @@ function isProbe(request: RawWebRequest, { site, metrics }: Probes): boolean {
   if ((method !== 'GET' && method !== 'HEAD') || isVirtualHost || headers['authorization'] !== undefined) return false
   if (request.target !== '/metrics') return true
   const isForwarded = Object.keys(headers).some((name) => /^(x-forwarded-|forwarded$|x-real-ip$|via$)/.test(name))
-  return metrics !== undefined && !isForwarded && isLoopback(request.from)
+  return metrics !== undefined && !isForwarded && isLoopbackIp(request.from)
 }
 
 export function withProbes(s3: RawWebHandler, probes: Probes): RawWebHandler {

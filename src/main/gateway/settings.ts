@@ -4,9 +4,7 @@ import { parseTime } from '../../cli/context.ts'
 import type { Environment } from '../../config/environment.ts'
 import { parseBoolean, parseDuration } from '../../config/units.ts'
 import { parseRange } from '../../core/auth/ip-address.ts'
-import { isBeyondLoopback } from '../../core/health/addresses.ts'
-import { checkAddress } from '../../drivers/grpc/server.ts'
-import { adminPortOffset } from '../../model/address.ts'
+import { adminPortOffset, isBeyondLoopback, parseListenAddress } from '../../model/address.ts'
 import { isMachineName, machineNameRule } from '../../model/disks/machine.ts'
 import { gatewayIdRule } from '../../model/gateways/gateways.ts'
 import { isNodeId } from '../../model/ids.ts'
@@ -90,7 +88,7 @@ function isZero(time: string): boolean {
 /** Throws USAGE. */
 export function gatewaySettings(flags: GatewayFlags, environment: Environment): GatewaySettings {
   const { region, grpcListen } = flags
-  const { host, port } = checkAddress(flags.listen)
+  const { host, port } = parseListenAddress(flags.listen)
   if (flags.adminPort === undefined && port + adminPortOffset > 65_535) {
     throw invalidFlag(
       'listen',
@@ -108,7 +106,7 @@ export function gatewaySettings(flags: GatewayFlags, environment: Environment): 
   if (write === undefined) throw invalidFlag('write', flags.write, `use ${writeConcerns.join(', ')}`)
   const workers = numberOf('workers', flags.workers, 1, workersMax)
   const isRange = (text: string): boolean => parseRange(text) !== undefined
-  if (grpcListen !== undefined && checkAddress(grpcListen).port === 0)
+  if (grpcListen !== undefined && parseListenAddress(grpcListen).port === 0)
     throw invalidFlag('grpc-listen', grpcListen, 'give a port')
   const isPlainText = flags.tlsCert === undefined && isBeyondLoopback(flags.listen)
   return {

@@ -3,9 +3,10 @@
 import { once } from 'node:events'
 import { lstat, rm } from 'node:fs/promises'
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net'
+import { addressOf, type HostAndPort } from '../../model/address.ts'
 import { StoreError } from '../../model/errors.ts'
 
-export type NbdAddress = { readonly path: string } | { readonly host: string; readonly port: number }
+export type NbdAddress = { readonly path: string } | HostAndPort
 
 export interface NbdListener {
   readonly uri: string
@@ -16,10 +17,6 @@ export interface NbdListener {
 /** A longer path would be cut off silently. */
 const socketPathBytesMax = process.platform === 'linux' ? 107 : 103
 const keepAliveMs = 30_000
-
-function hostAndPort(host: string, port: number | undefined): string {
-  return `${host.includes(':') ? `[${host}]` : host}:${port}`
-}
 
 /** A killed process leaves its socket file behind. Any other file, and a socket that answers, stay. */
 async function removeStaleSocket(path: string): Promise<void> {
@@ -62,12 +59,12 @@ export async function listenNbd(
   const settings = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: keepAliveMs }
   const server = createServer(settings, (socket) => {
     const { remoteAddress, remotePort } = socket
-    accept(socket, remoteAddress === undefined ? 'local' : hostAndPort(remoteAddress, remotePort))
+    accept(socket, remoteAddress === undefined ? 'local' : addressOf(remoteAddress, remotePort ?? 0))
   })
   await bind(server, address).catch((error: unknown) => {
     if (error instanceof StoreError) throw error
     const { code } = error as NodeJS.ErrnoException
-    const where = 'path' in address ? address.path : hostAndPort(address.host, address.port)
+    const where = 'path' in address ? address.path : addressOf(address.host, address.port)
     const isTaken = code === 'EADDRINUSE'
     const why = isTaken ? 'it is taken; stop what uses it or choose another' : String(code)
     throw new StoreError(isTaken ? 'PORT_IN_USE' : 'USAGE', `listen on ${where} for NBD: ${why}`, { cause: error })
@@ -77,6 +74,6 @@ export async function listenNbd(
   const uri =
     'path' in address
       ? `${scheme}+unix://?socket=${address.path.split('/').map(encodeURIComponent).join('/')}`
-      : `${scheme}://${hostAndPort(address.host, (server.address() as AddressInfo).port)}`
+      : `${scheme}://${addressOf(address.host, (server.address() as AddressInfo).port)}`
   return { uri, close: () => void server.close() }
 }

@@ -4,10 +4,9 @@ import { hostname } from 'node:os'
 import { resolve } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Environment } from '../../config/environment.ts'
-import { isBeyondLoopback } from '../../core/health/addresses.ts'
-import { checkAddress } from '../../drivers/grpc/server.ts'
 import type { NbdTls } from '../../gateway/nbd/link.ts'
 import { NbdServer } from '../../gateway/nbd/server.ts'
+import { isBeyondLoopback, parseListenAddress } from '../../model/address.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import type { AttachMode } from '../../model/volumes.ts'
@@ -54,7 +53,7 @@ function addressOf(flags: NbdFlags): NbdAddress {
     if (flags.listen !== undefined) usage('give --listen or --socket, not both')
     return socket === '' ? usage('--socket is empty: give a path') : { path: resolve(socket) }
   }
-  const address = checkAddress(listen)
+  const address = parseListenAddress(listen)
   if (isBeyondLoopback(listen) && !isTls && !flags.allowPlainText) {
     usage(`anyone who reaches ${quote(listen)} could use every volume: give ${tlsFlags}, or --allow-plain-text`)
   }

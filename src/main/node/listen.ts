@@ -1,8 +1,8 @@
 /** Binds a node's gRPC and HTTP ports, and shuts the node down cleanly. */
 
-import { adminPortOffset } from '../../model/address.ts'
+import { addressOf, adminPortOffset, isLoopbackHost, isLoopbackIp, parseListenAddress } from '../../model/address.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
-import { checkAddress, createGrpcServer, type GrpcServer } from '../../drivers/grpc/server.ts'
+import { createGrpcServer, type GrpcServer } from '../../drivers/grpc/server.ts'
 import { listenAdmin } from '../../drivers/http/http-admin.ts'
 import type { HttpServer } from '../../drivers/http/http-listen.ts'
 import { lane } from '../compose.ts'
@@ -25,10 +25,6 @@ interface PageSources {
   readonly cluster?: () => string | undefined
   /** Reads what /metrics needs from the disk. */
   readonly beforeScrape?: () => Promise<void>
-}
-
-function isLoopback(host: string): boolean {
-  return /^(localhost|(::ffff:)?127(\.\d+){3}|::1)$/i.test(host)
 }
 
 async function bindPair(
@@ -60,10 +56,9 @@ async function bindPair(
   try {
     bind(server)
     const wanted = admin.port - adminPortOffset
-    const shownHost = host.includes(':') ? `[${host}]` : host
-    const bound = await server.listen(`${shownHost}:${wanted}`)
+    const bound = await server.listen(addressOf(host, wanted))
     server.setServing(true)
-    return { port: bound, address: `${shownHost}:${bound}`, server, admin }
+    return { port: bound, address: addressOf(host, bound), server, admin }
   } catch (error) {
     await admin.close()
     await server.close(0)
@@ -83,14 +78,14 @@ export async function listenNode(
   notReady: () => string | undefined,
   sources: PageSources = {},
 ): Promise<NodePorts> {
-  const { host, port } = checkAddress(listen)
+  const { host, port } = parseListenAddress(listen)
   if (port + adminPortOffset > 65_535) {
     throw new StoreError(
       'USAGE',
       `listen on ${listen}: HTTP is served on port + ${adminPortOffset}, so use a port up to 64535`,
     )
   }
-  if (env.transport?.server === undefined && !isLoopback(host)) {
+  if (env.transport?.server === undefined && !isLoopbackIp(host) && !isLoopbackHost(host.toLowerCase())) {
     const advice = 'anyone who reaches the port can read and delete everything; see docs/SECURITY.md'
     env.log.warn('the node listens beyond loopback without security', { listen, advice })
   }

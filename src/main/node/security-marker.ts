@@ -7,6 +7,7 @@
  */
 
 import { join } from 'node:path'
+import { withTimeout } from '../../base/async/timeout.ts'
 import { utf8 } from '../../base/bytes.ts'
 import { createFiles, isThere } from '../../drivers/fs/files.ts'
 import { asStoreError } from '../../model/errors.ts'
@@ -19,17 +20,16 @@ const diskTimeoutMs = 5000
 
 type MarkerEnv = Pick<Env, 'clock' | 'log'>
 
-function within<T>({ clock }: MarkerEnv, work: Promise<T>): Promise<T> {
-  return new Promise((resolve, reject) => {
-    const timer = clock.after(diskTimeoutMs, () => reject(new Error(`no answer within ${diskTimeoutMs} ms`)))
-    void work.then(resolve, reject).finally(() => timer.cancel())
-  })
+function timedOut(): never {
+  throw new Error(`no answer within ${diskTimeoutMs} ms`)
 }
 
 /** The path of a marker in one of the directories, or undefined. */
 export async function findMarker(env: MarkerEnv, directories: readonly string[]): Promise<string | undefined> {
   const paths = directories.map((directory) => join(directory, securityMarkerName))
-  const found = await Promise.all(paths.map((path) => within(env, isThere(path)).catch(() => false)))
+  const found = await Promise.all(
+    paths.map((path) => withTimeout(env.clock, diskTimeoutMs, isThere(path), timedOut).catch(() => false)),
+  )
   return paths[found.indexOf(true)]
 }
 
@@ -46,7 +46,7 @@ async function storeIn(directory: string, required: boolean): Promise<void> {
 export async function storeMarker(env: MarkerEnv, directories: readonly string[], required: boolean): Promise<void> {
   await Promise.all(
     directories.map((path) =>
-      within(env, storeIn(path, required)).catch((error: unknown) => {
+      withTimeout(env.clock, diskTimeoutMs, storeIn(path, required), timedOut).catch((error: unknown) => {
         env.log.warn('the security mode was not stored', { path, reason: asStoreError(error, 'store it').message })
       }),
     ),

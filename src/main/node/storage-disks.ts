@@ -9,6 +9,7 @@
 
 import { stat } from 'node:fs/promises'
 import { resolve as resolvePath } from 'node:path'
+import { withTimeout } from '../../base/async/timeout.ts'
 import type { ChurnSet } from '../../base/churn-map.ts'
 import type { StorageConfig } from '../../config/types.ts'
 import { withFaults } from '../../drivers/fs/faulty-extents.ts'
@@ -96,21 +97,13 @@ function ioThreads(): number {
 }
 
 /** Rejects with DISK_FAILED if `work` takes longer than `limitMs`. */
-async function within<T>(env: DisksEnv, limitMs: number, doing: string, work: Promise<T>): Promise<T> {
+function diskCall<T>(env: DisksEnv, limitMs: number, doing: string, work: Promise<T>): Promise<T> {
   const returned = (): void => void env.underWay.delete(work)
   env.underWay.add(work)
   work.then(returned, returned)
-  let timer = env.clock.after(0, () => undefined)
-  const late = new Promise<never>((_resolve, reject) => {
-    timer = env.clock.after(limitMs, () => {
-      reject(new StoreError('DISK_FAILED', `${doing}: no answer within ${limitMs} ms; replace the disk`))
-    })
+  return withTimeout(env.clock, limitMs, work, () => {
+    throw new StoreError('DISK_FAILED', `${doing}: no answer within ${limitMs} ms; replace the disk`)
   })
-  try {
-    return await Promise.race([work, late])
-  } finally {
-    timer.cancel()
-  }
 }
 
 /**
@@ -149,7 +142,7 @@ async function openOne(
     const extents = drillFaults === undefined ? real : withFaults(real, drillFaults)
     return { extents, space: await extents.space() }
   }
-  const { extents, space } = await within(env, diskFailMs, `open disk ${path}`, look())
+  const { extents, space } = await diskCall(env, diskFailMs, `open disk ${path}`, look())
   const engine = await openReopeningDisk(
     { ...env, metrics: env.metrics.with({ path }), files: createFiles(path), extents, kv: createLevelFactory(path) },
     {
@@ -191,7 +184,7 @@ async function failedEngine(
 ): Promise<DiskEngine | undefined> {
   const sum = (bytes: Uint8Array, out: Uint8Array, at: number): void => env.hasher.sumInto(bytes, out, at)
   try {
-    const identity = await within(env, config.diskFailMs, `read ${path}`, readIdentity(createFiles(path), path, sum))
+    const identity = await diskCall(env, config.diskFailMs, `read ${path}`, readIdentity(createFiles(path), path, sum))
     if (identity === undefined || (identity.nodeId ?? config.id) !== config.id) return undefined
     const { diskId, clusterId, clusterIncarnation } = identity
     claimId(env, diskId, path)

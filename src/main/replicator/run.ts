@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto'
 import { hostname } from 'node:os'
 import type { Environment } from '../../config/environment.ts'
 import { HashThreads } from '../../drivers/digests/hash-threads.ts'
-import { checkAddress } from '../../drivers/grpc/server.ts'
+import { parseListenAddress } from '../../model/address.ts'
 import { StoreError } from '../../model/errors.ts'
 import { Supervisor } from '../../replication/jobs/supervisor.ts'
 import { createClient } from '../../sdk/client.ts'
@@ -44,7 +44,7 @@ export async function runReplicator(
 ): Promise<void> {
   const id = idOf(flags)
   const { http, adminPort = http } = flags
-  if (http !== undefined) checkAddress(http)
+  if (http !== undefined) parseListenAddress(http)
   if (http !== undefined && flags.adminPort !== undefined) {
     throw new StoreError('USAGE', 'give --admin-port or --http, not both')
   }

@@ -5,9 +5,8 @@ import { lookup } from 'node:dns/promises'
 import { isIP, isIPv6 } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import { hostName } from '../../drivers/system/machine-id.ts'
-import { defaultPorts } from '../../model/address.ts'
+import { defaultPorts, hostOf, isLoopbackHost, withoutBrackets } from '../../model/address.ts'
 import { StoreError } from '../../model/errors.ts'
-import { hostOf } from '../../sdk/transport/addresses.ts'
 import type { ServerSettings } from './settings.ts'
 
 const portOffsets = { s3: 80, console: 90 } as const
@@ -39,10 +38,6 @@ export function isWildcard(host: string): boolean {
   return host === '0.0.0.0' || host === '::'
 }
 
-export function isLoopback(host: string): boolean {
-  return /^(localhost|127(\.\d+){3}|::1)$/.test(host)
-}
-
 /** The address at which this machine reaches its own port on `listen`. */
 export function localHost(listen: string): string {
   return isWildcard(listen) ? loopback : listen
@@ -64,7 +59,7 @@ function hasAddress(host: string): boolean {
 /** The source address of the route to `address`. Connecting a UDP socket sends nothing. */
 async function sourceTowards(address: string): Promise<string> {
   try {
-    const target = await lookup(hostOf(address).replace(/^\[(.*)\]$/, '$1'))
+    const target = await lookup(withoutBrackets(hostOf(address)))
     const socket = createSocket(target.family === 6 ? 'udp6' : 'udp4')
     return await new Promise<string>((resolve, reject) => {
       socket.once('error', reject).once('connect', () => resolve(socket.address().address))
@@ -83,9 +78,9 @@ async function sourceTowards(address: string): Promise<string> {
 /** The host that the options name for the nodes, if any. A single process keeps its nodes on loopback. */
 function askedHost({ single, start, listen, advertise }: ServerSettings, before?: Place): string | undefined {
   const specific = listen === undefined || isWildcard(listen) ? undefined : listen
-  const isClosed = single && (before === undefined ? start !== 'join' : isLoopback(before.host))
+  const isClosed = single && (before === undefined ? start !== 'join' : isLoopbackHost(before.host))
   if (!isClosed) return advertise ?? specific
-  return before?.host ?? (specific !== undefined && isLoopback(specific) ? specific : loopback)
+  return before?.host ?? (specific !== undefined && isLoopbackHost(specific) ? specific : loopback)
 }
 
 /** The place of a machine that has none yet. Throws USAGE if it has several addresses to choose from. */
@@ -100,15 +95,15 @@ export async function choosePlace(settings: ServerSettings, own: readonly string
 
 /** The place of a machine that has joined at `before`. It follows its only address when that has changed, as with DHCP. */
 export function keepPlace(settings: ServerSettings, before: Place, own: readonly string[] = ownAddresses()): Place {
-  const isGone = isIP(before.host) !== 0 && !isLoopback(before.host) && !own.includes(before.host)
+  const isGone = isIP(before.host) !== 0 && !isLoopbackHost(before.host) && !own.includes(before.host)
   const followed = isGone && own.length === 1 && !hasAddress(before.host) ? own[0] : undefined
   return { host: askedHost(settings, before) ?? followed ?? before.host, port: settings.port ?? before.port }
 }
 
 export function addressesOf(settings: ServerSettings, { host, port }: Place, own = ownAddresses()): Addresses {
-  const isClosed = settings.single && isLoopback(host)
+  const isClosed = settings.single && isLoopbackHost(host)
   const everywhere = isIPv6(settings.advertise ?? host) ? '::' : '0.0.0.0'
-  const webListen = settings.listen ?? (isLoopback(host) && !isClosed ? host : everywhere)
+  const webListen = settings.listen ?? (isLoopbackHost(host) && !isClosed ? host : everywhere)
   const webHost = settings.advertise ?? (isClosed && !isWildcard(webListen) ? webListen : host)
   const further = isWildcard(webListen) ? [hostName(), ...own.slice(0, 8)] : [webListen]
   return {

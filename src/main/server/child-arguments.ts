@@ -4,10 +4,11 @@ import { isIP } from 'node:net'
 import { join } from 'node:path'
 import { environmentName, s3EndpointVariable } from '../../config/environment.ts'
 import type { NodeRole } from '../../model/access/security.ts'
-import { addressOf, type Assignment, storagePortOffset } from '../../model/enrollment/machines.ts'
+import { addressOf, isLoopbackHost } from '../../model/address.ts'
+import { type Assignment, storagePortOffset } from '../../model/enrollment/machines.ts'
 import { type NodeFiles, nodeFiles } from '../certs/directory.ts'
 import { securityFiles } from '../local/security-files.ts'
-import { type Addresses, isLoopback, isWildcard } from './addresses.ts'
+import { type Addresses, isWildcard } from './addresses.ts'
 import type { ServerSettings } from './settings.ts'
 
 export interface Layout {
@@ -131,7 +132,7 @@ export function gatewayArguments(
 export function consoleArguments(layout: Layout, assignment: Assignment, id: string): string[] {
   const { settings, addresses } = layout
   // A container does not know the name at which it is reached. With the wildcard, links get the browser's.
-  const linkHost = isLoopback(addresses.webHost) ? addresses.webListen : addresses.webHost
+  const linkHost = isLoopbackHost(addresses.webHost) ? addresses.webListen : addresses.webHost
   const names = [addresses.host, assignment.name, ...addresses.webNames]
   return words('console', {
     meta: memberAddresses(assignment).join(','),

@@ -1,6 +1,7 @@
 /** What cluster.json says about a machine of `holdfast server`. */
 
-import { addressOf, type Assignment } from '../../model/enrollment/machines.ts'
+import { addressOf } from '../../model/address.ts'
+import type { Assignment } from '../../model/enrollment/machines.ts'
 import type { ClusterFile } from '../local/cluster-file.ts'
 import { securityEntry } from '../local/secure.ts'
 import { readAdminKey, securityFiles } from '../local/security-files.ts'

@@ -1,7 +1,8 @@
 /** Runs the nodes and services of a machine that has joined, and follows what the cluster assigns to it. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { addressOf, type Assignment } from '../../model/enrollment/machines.ts'
+import { addressOf } from '../../model/address.ts'
+import type { Assignment } from '../../model/enrollment/machines.ts'
 import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
 import type { Env } from '../../ports/env.ts'
 import type { Store } from '../../sdk/api/types.ts'

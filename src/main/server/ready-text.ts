@@ -1,11 +1,10 @@
 /** What `holdfast server` prints when the machine is ready. It names files, so that no secret reaches a log. */
 
 import { plural } from '../../cli/format.ts'
-import { defaultPorts } from '../../model/address.ts'
+import { defaultPorts, isLoopbackHost } from '../../model/address.ts'
 import { copiesDefault } from '../../model/limits.ts'
 import { type ClusterFile, clusterFilePath } from '../local/cluster-file.ts'
 import { typedCommand } from '../process/typed-command.ts'
-import { isLoopback } from './addresses.ts'
 import type { Layout } from './child-arguments.ts'
 
 export interface ReadyFacts {
@@ -23,7 +22,7 @@ function word(text: string): string {
 
 function joinLines({ settings, addresses }: Layout, { cluster, tokenFile }: ReadyFacts): string[] {
   const { dir, disks, single, s3Tls } = settings
-  if (single && isLoopback(addresses.host)) return []
+  if (single && isLoopbackHost(addresses.host)) return []
   const holdfast = typedCommand()
   const member = cluster.meta.find(({ pid }) => pid !== 0) ?? cluster.meta[0]
   const address = member?.address.replace(new RegExp(`:${defaultPorts.meta}$`), '') ?? addresses.host

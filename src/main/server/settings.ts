@@ -5,7 +5,7 @@ import { join, resolve } from 'node:path'
 import { savedServerOptions } from '../../config/options/server.ts'
 import { choiceOf, type ConfigValues, invalidValue, listOf, numberOf, switchOf, textOf } from '../../config/values.ts'
 import type { WebCertificate } from '../../drivers/http/http-web.ts'
-import { defaultPorts, isAddress, withDefaultPort } from '../../model/address.ts'
+import { defaultPorts, isAddress, withDefaultPort, withoutBrackets } from '../../model/address.ts'
 import { StoreError } from '../../model/errors.ts'
 import { isNodeId } from '../../model/ids.ts'
 import { quote } from '../../model/names.ts'
@@ -65,7 +65,7 @@ function optional<T>(
 
 function hostOf(values: ConfigValues, name: string): string {
   const text = textOf(values, name)
-  const host = text.replace(/^\[(.*)\]$/, '$1').toLowerCase()
+  const host = withoutBrackets(text).toLowerCase()
   if (isIPv6(host) || (isAddress(`${host}:1`) && !/^\d+$/.test(host))) return host
   throw invalidValue(values, name, `${quote(text)} is not a host name or an IP address: ports are set with --port`)
 }

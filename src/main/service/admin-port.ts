@@ -3,6 +3,7 @@
 import { type AdminPage, type AdminSecurity, listenAdmin } from '../../drivers/http/http-admin.ts'
 import type { ServerCertificate } from '../../drivers/http/http-or-https.ts'
 import type { WatchedCertificate } from '../../drivers/tls/web-certificate.ts'
+import { addressOf } from '../../model/address.ts'
 import type { ServiceSettings } from './settings.ts'
 
 export interface AdminPort {
@@ -12,7 +13,7 @@ export interface AdminPort {
 }
 
 export function originOf(isHttps: boolean, host: string, port: number): string {
-  return `${isHttps ? 'https' : 'http'}://${host.includes(':') ? `[${host}]` : host}:${port}`
+  return `${isHttps ? 'https' : 'http'}://${addressOf(host, port)}`
 }
 
 function materialOf({ current }: WatchedCertificate): AdminSecurity['server'] {

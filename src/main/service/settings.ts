@@ -4,8 +4,8 @@ import { type CommonOptions, parseTime } from '../../cli/context.ts'
 import { securityOfFlags } from '../../config/client-security.ts'
 import type { Environment } from '../../config/environment.ts'
 import { readMetricsToken } from '../../config/secrets.ts'
-import { checkAddress } from '../../drivers/grpc/server.ts'
 import type { WebCertificate } from '../../drivers/http/http-web.ts'
+import { type HostAndPort, parseListenAddress } from '../../model/address.ts'
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import { type Connection, findConnection } from '../find-cluster.ts'
@@ -18,11 +18,6 @@ export interface ServiceFlags extends CommonOptions {
   readonly localDisk?: readonly string[]
 }
 
-export interface ListenAddress {
-  readonly host: string
-  readonly port: number
-}
-
 export interface ServiceSettings {
   readonly connection: Connection
   /** The paths of the certificate for the service's own clients. */
@@ -32,7 +27,7 @@ export interface ServiceSettings {
   /** The directories whose chunks are read directly. */
   readonly localDisks?: readonly string[] | undefined
   /** Where /livez, /readyz and /metrics are served, if anywhere. */
-  readonly admin: ListenAddress | undefined
+  readonly admin: HostAndPort | undefined
   readonly metricsToken: string | undefined
   /** The value of --timeout. */
   readonly waitMs: number | undefined
@@ -48,10 +43,10 @@ export function numberOf(flag: string, text: string, min: number, max: number): 
   throw invalidFlag(flag, text, `use ${min} to ${max}`)
 }
 
-function adminAddress(text: string, host: string): ListenAddress | undefined {
+function adminAddress(text: string, host: string): HostAndPort | undefined {
   // A YAML file may spell "off" in these ways.
   if (/^(off|false|no)$/i.test(text)) return undefined
-  return text.includes(':') ? checkAddress(text) : { host, port: numberOf('admin-port', text, 0, 65_535) }
+  return text.includes(':') ? parseListenAddress(text) : { host, port: numberOf('admin-port', text, 0, 65_535) }
 }
 
 /** `host` is that of an --admin-port without one. Throws USAGE. */

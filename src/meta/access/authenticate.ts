@@ -9,7 +9,7 @@ import { builtInPolicy, runJobsPolicy } from '../../core/auth/built-in.ts'
 import { formatDate } from '../../core/auth/dates.ts'
 import type { Policy } from '../../core/auth/policy.ts'
 import { contextOf, nativeTransport } from '../../core/auth/request.ts'
-import { isLoopback } from '../../core/s3/request/head.ts'
+import { isLoopbackIp, peerIpOf } from '../../model/address.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { Credentials, NodeIdentity, NodeRole } from '../../model/access/security.ts'
 import type { Clock } from '../../ports/clock.ts'
@@ -37,14 +37,6 @@ interface Parts {
   readonly security: TokenParts['security']
   readonly machine: Pick<TokenParts, 'points'>
   readonly shared: SharedRights
-}
-
-/** The IP address of `host:port`, without brackets or the prefix of an IPv4-mapped address. */
-export function hostOf(peer: string): string {
-  return peer
-    .replace(/:\d+$/, '')
-    .replace(/^\[(.*)\]$/, '$1')
-    .replace(/^::ffff:(?=\d+\.)/, '')
 }
 
 function refusal(message: string): StoreError {
@@ -127,10 +119,10 @@ export class Authenticator {
   }
 
   #withRights(principal: Identified['principal'], subject: KnownSubject, nowMs: number): Identified {
-    const context = contextOf({ ...subject, sourceIp: hostOf(this.#context.peer), ...nativeTransport, nowMs })
+    const context = contextOf({ ...subject, sourceIp: peerIpOf(this.#context.peer), ...nativeTransport, nowMs })
     const { relayed } = this.#context
     // Plain HTTP on loopback crosses no network, so only the console's own connection counts.
-    const isLocal = relayed?.isTls === false && isLoopback(relayed.sourceIp)
+    const isLocal = relayed?.isTls === false && isLoopbackIp(relayed.sourceIp)
     const ofBrowser = relayed && contextOf({ ...subject, ...relayed, ...(isLocal && nativeTransport), nowMs })
     return { principal, rights: new Rights(principal, subject, context, this.#parts.shared, ofBrowser) }
   }

@@ -11,6 +11,7 @@ import { findJobNumber, readJob, readJobTable } from '../../core/meta/jobs/read.
 import { keys } from '../../core/meta/schema/keys.ts'
 import { pairingKey, pairingRecord } from '../../core/meta/schema/pairing-records.ts'
 import type { ClusterAction, MetaPermission } from '../../model/access/actions.ts'
+import { peerIpOf } from '../../model/address.ts'
 import { asStoreError, type ErrorCode, isStoreError, StoreError } from '../../model/errors.ts'
 import { formatChunkId } from '../../model/ids.ts'
 import { isVersionId } from '../../model/objects/attributes.ts'
@@ -26,7 +27,7 @@ import { withLeader } from '../rpc/propose.ts'
 import { ClientCertificates } from '../security/client-certificates.ts'
 import type { MetaMachine } from '../state/machine.ts'
 import { AnonymousCallers } from './anonymous-callers.ts'
-import { Authenticator, hostOf, type Identified, missingCredentials } from './authenticate.ts'
+import { Authenticator, type Identified, missingCredentials } from './authenticate.ts'
 import { type AuditedCall, isAdmin, recordCall } from './call-audit.ts'
 import type { CallRule } from './call-rules.ts'
 import { CallerScope, Scopes } from './caller-scope.ts'
@@ -109,7 +110,7 @@ export class ConnectionGuard {
   constructor(guard: Guard, context: CallContext) {
     this.#guard = guard
     this.#context = context
-    this.#host = hostOf(context.peer)
+    this.#host = peerIpOf(context.peer)
     this.#authenticator = new Authenticator({ ...guard.deps, shared: guard.shared }, context)
   }
 

@@ -10,6 +10,7 @@ import { mustHaveAuthority } from '../../core/meta/machines/execute.ts'
 import { admittedMachine, checkRenewal } from '../../core/meta/machines/join.ts'
 import { machineWithKey } from '../../core/meta/machines/read.ts'
 import type { MachineRecord } from '../../core/meta/machines/schema.ts'
+import { peerIpOf } from '../../model/address.ts'
 import { isTokenId } from '../../model/enrollment/token.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import { isHexId } from '../../model/ids.ts'
@@ -18,7 +19,6 @@ import type { Timer } from '../../ports/clock.ts'
 import type { CallContext, Duplex, NetServer } from '../../ports/net.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { enrollmentMethods } from '../../wire/methods.ts'
-import { hostOf } from '../access/authenticate.ts'
 import type { AppliedReply } from '../common/types.ts'
 import { proposeTo, requireLeader, withLeader } from '../rpc/propose.ts'
 import { Admission, type CheckIn, probeCaller } from './admission.ts'
@@ -89,7 +89,7 @@ export class EnrollmentService {
       stream.onMessage((request) => {
         timer.cancel()
         stream.onMessage(() => fail(new StoreError('INVALID_ARGUMENT', 'a challenge allows one request')))
-        const checkIn = { request, challenge, from: hostOf(context.peer), signal: context.signal }
+        const checkIn = { request, challenge, from: peerIpOf(context.peer), signal: context.signal }
         this.#run(checkIn, context).then((reply) => {
           if (context.signal.aborted) return
           timer = limit()

@@ -8,7 +8,7 @@
 import { onAbort } from '../../base/async/on-abort.ts'
 import { toHex } from '../../base/bytes.ts'
 import type { MachineRecord } from '../../core/meta/machines/schema.ts'
-import { addressOf } from '../../model/enrollment/machines.ts'
+import { addressOf } from '../../model/address.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { Clock } from '../../ports/clock.ts'
 

@@ -2,7 +2,7 @@
 
 import { plainAddress } from '../../core/auth/ip-address.ts'
 import type { Command } from '../../core/meta/schema/commands.ts'
-import { hostOf } from '../access/authenticate.ts'
+import { peerIpOf } from '../../model/address.ts'
 import type { Caller } from '../rpc/callers.ts'
 import type { HandlerDeps } from '../rpc/deps.ts'
 
@@ -22,7 +22,9 @@ export function withSourceIps<Write extends ObjectWrite>(
 ): Write {
   if ((machine.cluster()?.version ?? 0) < sourceIpVersion) return command
   if (targetsOf(command).every(({ bucket }) => machine.points.bucketSettings(bucket).feed === undefined)) return command
-  const sourceIps = named.map((one) => plainAddress(one === '' || principal.kind === 'user' ? hostOf(peer) : one) ?? '')
+  const sourceIps = named.map(
+    (one) => plainAddress(one === '' || principal.kind === 'user' ? peerIpOf(peer) : one) ?? '',
+  )
   return { ...command, sourceIps }
 }
 

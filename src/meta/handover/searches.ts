@@ -1,5 +1,6 @@
 /** Answers the searches for the leader (wire/leader-search.ts), and records the callers that cannot reach it. */
 
+import { peerIpOf } from '../../model/address.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import { fenceOf } from '../../model/fence.ts'
 import { isNodeId } from '../../model/ids.ts'
@@ -8,7 +9,6 @@ import type { NetServer } from '../../ports/net.ts'
 import { type LeaderAnswer, leaderPollMs } from '../../wire/leader-search.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { nodeMethods, raftMethods } from '../../wire/methods.ts'
-import { hostOf } from '../access/authenticate.ts'
 import type { Control } from '../control/control.ts'
 import type { RaftReplicator } from '../raft/host.ts'
 import type { Caller } from '../rpc/callers.ts'
@@ -67,7 +67,7 @@ export class Searches {
   answerClient({ unreachableFence }: holdfast.v1.FindLeaderRequest, caller: Caller): Promise<LeaderAnswer> {
     this.#record(
       this.#cutOff[caller.principal.kind === 'user' ? 'users' : 'trusted'],
-      hostOf(caller.peer),
+      peerIpOf(caller.peer),
       unreachableFence,
     )
     return new Promise((resolve) => this.#answer(resolve))

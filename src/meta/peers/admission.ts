@@ -5,7 +5,7 @@
  * certificate or a firewall. Such a node would otherwise stay a learner that never catches up.
  */
 
-import { isAddress } from '../../model/address.ts'
+import { hostOf, isAddress, withoutBrackets } from '../../model/address.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { Env } from '../../ports/env.ts'
@@ -78,7 +78,7 @@ export function admissionProblem(
 
 /** The error for a Hello to the new node that TLS or the node refused. */
 export function refusedHello(doing: string, id: NodeId, address: string, cause: StoreError): StoreError {
-  const host = address.replace(/:\d+$/, '').replace(/^\[(.*)\]$/, '$1')
+  const host = withoutBrackets(hostOf(address))
   const advice = `for a new certificate, run "holdfast cert issue meta ${id} --host ${host} --force"`
   return new StoreError('CONDITION_FAILED', `${doing}: ${cause.message}; ${advice}`, { cause })
 }

@@ -11,10 +11,10 @@ import {
   keyText,
   sessionLimits,
 } from '../../model/access/identity.ts'
+import { peerIpOf } from '../../model/address.ts'
 import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
 import { roleNameOf } from '../../model/roles/rules.ts'
 import type { holdfast } from '../../wire/messages.ts'
-import { hostOf } from '../access/authenticate.ts'
 import { selfService } from '../access/rights.ts'
 import { identify, subjectOf } from '../identity/identify.ts'
 import { type AccessDeps, cryptographyOf } from '../identity/new-key.ts'
@@ -38,7 +38,7 @@ const addressLengthMax = 64
 /** Only a gateway may speak for a client. In mode `off` it has no certificate. */
 function transportOf({ env }: AccessDeps, { client }: Request, { principal, peer }: Caller): Transport {
   const isGateway = (principal.kind === 'node' && principal.role === 'gateway') || env.security?.mode() === 'off'
-  if (!client || !isGateway) return { sourceIp: hostOf(peer ?? ''), ...nativeTransport }
+  if (!client || !isGateway) return { sourceIp: peerIpOf(peer ?? ''), ...nativeTransport }
   const sourceIp = (client.sourceIp ?? '').slice(0, addressLengthMax)
   return { sourceIp, isTls: client.isTls === true, tlsVersion: client.tlsVersion || undefined }
 }

@@ -6,6 +6,7 @@
  */
 
 import type { Histogram } from '../../base/histogram.ts'
+import { peerIpOf } from '../../model/address.ts'
 import { asStoreError, type ErrorCode, StoreError } from '../../model/errors.ts'
 import { formatTrace } from '../../model/ids.ts'
 import type { Duplex, Method, NetServer } from '../../ports/net.ts'
@@ -13,7 +14,6 @@ import type { Env } from '../../ports/env.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { metaCalls, metaMethods, type SessionCall } from '../../wire/methods.ts'
 import type { SessionRequest } from '../../wire/session-frames.ts'
-import { hostOf } from '../access/authenticate.ts'
 import { type CallRule, callRules } from '../access/call-rules.ts'
 import type { ConnectionGuard, Guard } from '../access/guard.ts'
 import type { NativeCalls } from '../usage/native-calls.ts'
@@ -234,7 +234,7 @@ function serveSession(
   { clock, tracer }: Pick<Env, 'clock' | 'tracer'>,
 ): void {
   const callers = new Callers(clock)
-  const from = hostOf(route.peer)
+  const from = peerIpOf(route.peer)
   let running = 0
   let ended = false
   let closed = false

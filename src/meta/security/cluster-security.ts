@@ -6,8 +6,8 @@
  */
 
 import type { MetaConfig } from '../../config/types.ts'
-import { isBeyondLoopback } from '../../core/health/addresses.ts'
 import { reportedCertificates } from '../../model/access/certificate-expiry.ts'
+import { isBeyondLoopback } from '../../model/address.ts'
 import { asStoreError } from '../../model/errors.ts'
 import type { HealthFinding } from '../../model/health-codes.ts'
 import type { NodeId } from '../../model/ids.ts'

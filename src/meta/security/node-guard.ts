@@ -5,6 +5,7 @@
  * In mode `permissive` a caller without credentials passes, because it may be a node that has not been restarted yet.
  */
 
+import { peerIpOf } from '../../model/address.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { quote } from '../../model/names.ts'
@@ -13,7 +14,6 @@ import type { Env } from '../../ports/env.ts'
 import type { CallContext, Duplex, NetServer } from '../../ports/net.ts'
 import type { NodeSecurity } from '../../ports/security/node-security.ts'
 import { raftMethods } from '../../wire/methods.ts'
-import { hostOf } from '../access/authenticate.ts'
 
 /** Certificates of the node that were issued up to the result are rejected. Undefined if none is revoked. */
 export type RevokedMs = (role: NodeRole, node: NodeId) => number | undefined
@@ -147,7 +147,7 @@ export class NodeGuard {
 
   #denied({ name, context }: Call, { code, message }: StoreError): void {
     const who = whoOf(context)
-    this.#security.audit.record({ who, call: name, from: hostOf(context.peer), result: code }, true)
+    this.#security.audit.record({ who, call: name, from: peerIpOf(context.peer), result: code }, true)
     const nowMs = this.#env.clock.monotonicMs()
     if (nowMs - this.#loggedMs >= logEveryMs) {
       this.#logged.clear()

@@ -1,7 +1,7 @@
 /** The security settings of all nodes as the leader knows them, and the health codes that follow from them. */
 
-import { isBeyondLoopback } from '../../core/health/addresses.ts'
 import type { CertificateValidity } from '../../model/access/certificate-expiry.ts'
+import { isBeyondLoopback } from '../../model/address.ts'
 import type { HealthFinding } from '../../model/health-codes.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { type SecurityMode, securityModes } from '../../model/access/security.ts'

@@ -1,6 +1,7 @@
 /** The metrics of usage. Only the leader exports them, so a sum over all nodes counts nothing twice. */
 
 import { Coalescer } from '../../base/async/coalescer.ts'
+import { withTimeout } from '../../base/async/timeout.ts'
 import { noName, noTraffic, type UsageKind, usageLimits, usageVersion } from '../../model/usage/traffic.ts'
 import type { Sample } from '../../ports/metrics.ts'
 import type { HandlerDeps } from '../rpc/deps.ts'
@@ -56,13 +57,7 @@ export class UsageSamples {
 
   /** Never rejects. */
   refresh(): Promise<void> {
-    return new Promise((resolve) => {
-      const timer = this.#deps.env.clock.after(readMs, resolve)
-      this.#reading
-        .run()
-        .finally(() => timer.cancel())
-        .then(resolve, () => resolve())
-    })
+    return withTimeout(this.#deps.env.clock, readMs, this.#reading.run(), () => undefined).catch(() => undefined)
   }
 
   get #isExported(): boolean {

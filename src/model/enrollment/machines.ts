@@ -31,11 +31,6 @@ export const enrollmentLimits = {
 /** A machine's storage node listens on its first port plus this. Its meta node listens on the first port. */
 export const storagePortOffset = 10
 
-/** `host:port`, with brackets around an IPv6 address. */
-export function addressOf(host: string, port: number): string {
-  return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`
-}
-
 export interface MachineNode {
   readonly role: NodeRole
   readonly id: NodeId

@@ -2,6 +2,7 @@
 
 import { isAccessName } from '../access/rules.ts'
 import { sessionLimits } from '../access/identity.ts'
+import { isLoopbackHost, withoutBrackets } from '../address.ts'
 import { StoreError } from '../errors.ts'
 import { quote } from '../names.ts'
 
@@ -41,7 +42,7 @@ export function parseJsonObject(text: unknown): Record<string, unknown> | undefi
 export function isProviderUrl(text: string): boolean {
   if (!/^https?:\/\/[^\s#]+$/.test(text) || !URL.canParse(text)) return false
   const { protocol, hostname, username, password } = new URL(text)
-  const isLoopback = /^(localhost|127(\.\d+){3}|\[::1\])$/.test(hostname)
+  const isLoopback = isLoopbackHost(withoutBrackets(hostname))
   return username === '' && password === '' && (protocol === 'https:' || isLoopback)
 }
 

@@ -8,13 +8,14 @@
  */
 
 import { type BackupHead, BackupReader } from '../../core/meta/schema/backup-format.ts'
+import { hostOf } from '../../model/address.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import type { Timer } from '../../ports/clock.ts'
 import type { Env } from '../../ports/env.ts'
 import type { Duplex } from '../../ports/net.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { metaMethods } from '../../wire/methods.ts'
-import { hostOf, preferHosts } from '../transport/addresses.ts'
+import { preferHosts } from '../transport/addresses.ts'
 import type { BackupSummary } from '../api/admin-types.ts'
 import type { MetaCaller } from '../meta/calls.ts'
 import { abortReason, sleep } from '../call/scope.ts'

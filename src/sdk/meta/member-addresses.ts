@@ -5,8 +5,7 @@
  * network or behind a proxy. So a learned address is only asked who leads, and only an answer of this cluster counts.
  */
 
-import { isAddress } from '../../model/address.ts'
-import { hostOf } from '../transport/addresses.ts'
+import { hostOf, isAddress } from '../../model/address.ts'
 
 const learnedMax = 16
 

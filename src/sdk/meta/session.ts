@@ -13,10 +13,11 @@
  */
 
 import { PauseAwareClock } from '../../base/async/pause-aware-clock.ts'
+import { hostOf } from '../../model/address.ts'
 import { asStoreError, type ErrorCode, errorTable, StoreError, withOutcome } from '../../model/errors.ts'
 import type { Env } from '../../ports/env.ts'
 import type { SessionCall } from '../../wire/methods.ts'
-import { hostOf, preferHosts } from '../transport/addresses.ts'
+import { preferHosts } from '../transport/addresses.ts'
 import { ClusterPin } from './cluster-pin.ts'
 import type { MetaCaller, MetaCallOptions, MetaReplyOf, MetaRequestOf } from './calls.ts'
 import { Failover } from './failover.ts'

@@ -11,12 +11,13 @@ import {
   type Unready,
 } from '../../core/health/gateway-readiness.ts'
 import { countReplicas } from '../../core/placement/write-concern.ts'
+import { hostOf } from '../../model/address.ts'
 import type { GatewayIdentity } from '../../model/gateways/gateways.ts'
 import type { Timer } from '../../ports/clock.ts'
 import type { Env } from '../../ports/env.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { MemberAddresses } from '../meta/member-addresses.ts'
-import { hostOf, preferHosts } from '../transport/addresses.ts'
+import { preferHosts } from '../transport/addresses.ts'
 import { MetaProbe, StorageProbe } from './probes.ts'
 
 /** A healthy gateway without others probes less often, which keeps a small cluster idle. */

@@ -4,11 +4,7 @@
  * first.
  */
 
-/** The host of `host:port`, brackets of an IPv6 address included. */
-export function hostOf(address: string): string {
-  const colon = address.lastIndexOf(':')
-  return colon < 0 ? address : address.slice(0, colon)
-}
+import { hostOf } from '../../model/address.ts'
 
 /** `addresses` with those on a host of `hosts` first; the order is otherwise kept. */
 export function preferHosts(addresses: readonly string[], hosts: ReadonlySet<string>): readonly string[] {

@@ -11,6 +11,7 @@
  * detects its return. Invariant: the state is a few numbers per disk ever read.
  */
 
+import { hostOf } from '../../model/address.ts'
 import type { Env } from '../../ports/env.ts'
 import type { Target } from './target.ts'
 
@@ -68,10 +69,6 @@ function rankOf({ target, state }: Candidate, away: boolean): number {
   if (state !== 'current') return state === 'stale' || state === 'copying' ? 3 : 4
   if (away) return 2.5
   return target.health === 'up' ? 0 : target.health === 'suspected' ? 1 : 2
-}
-
-function hostOf({ addresses: [address = ''] }: Target): string {
-  return address.slice(0, address.lastIndexOf(':'))
 }
 
 export class ReplicaChoice {
@@ -159,7 +156,9 @@ export class ReplicaChoice {
   /** Like `pick`, but prefers another host than that of `slow`, or else another node: their disks often hang together. */
   pickHedge(candidates: readonly Candidate[], tried: readonly number[], slow: Target): Candidate | undefined {
     const otherNodes = candidates.filter((one) => one.target.node !== slow.node && this.isGood(one))
-    const otherHosts = otherNodes.filter(({ target }) => hostOf(target) !== hostOf(slow))
+    const otherHosts = otherNodes.filter(
+      ({ target }) => hostOf(target.addresses[0] ?? '') !== hostOf(slow.addresses[0] ?? ''),
+    )
     return this.pick(otherHosts, tried) ?? this.pick(otherNodes, tried) ?? this.pick(candidates, tried)
   }
 

@@ -2,7 +2,8 @@
 
 import type { MachineRecord } from '../../core/meta/machines/schema.ts'
 import type { Command } from '../../core/meta/schema/commands.ts'
-import { addressOf, storagePortOffset } from '../../model/enrollment/machines.ts'
+import { addressOf } from '../../model/address.ts'
+import { storagePortOffset } from '../../model/enrollment/machines.ts'
 import type { SimContext } from '../cluster/context.ts'
 import { metaConfig, type Timers } from '../cluster/meta-config.ts'
 import { MetaHost } from '../cluster/meta-host.ts'

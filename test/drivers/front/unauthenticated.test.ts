@@ -11,8 +11,8 @@ import {
   unauthenticatedLimits,
 } from '../../../src/drivers/front/unauthenticated.ts'
 import { encodeHello } from '../../../src/drivers/lane/frames.ts'
-import { splitAddress } from '../../../src/drivers/net/sockets.ts'
 import type { TlsMaterial } from '../../../src/drivers/tls/types.ts'
+import { splitAddress } from '../../../src/model/address.ts'
 import { limits } from '../../../src/model/limits.ts'
 import type { SecurityMode } from '../../../src/model/access/security.ts'
 import { type TestAuthority, testAuthority } from '../../support/certificates.ts'

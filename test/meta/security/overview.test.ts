@@ -1,9 +1,9 @@
 /** The health codes that follow from the security settings of the nodes. */
 
 import { expect } from 'chai'
-import { isBeyondLoopback } from '../../../src/core/health/addresses.ts'
 import { certificateCodes } from '../../../src/meta/security/expiring.ts'
 import { type MetaReport, overviewOf, securityNotices } from '../../../src/meta/security/overview.ts'
+import { isBeyondLoopback } from '../../../src/model/address.ts'
 
 const nowMs = 1_800_000_000_000
 const dayMs = 86_400_000

@@ -1,7 +1,8 @@
 /** Which of a node's addresses a client tries first. */
 
 import { expect } from 'chai'
-import { hostOf, preferHosts } from '../../../src/sdk/transport/addresses.ts'
+import { hostOf } from '../../../src/model/address.ts'
+import { preferHosts } from '../../../src/sdk/transport/addresses.ts'
 
 describe('sdk/addresses', () => {
   for (const [given, seeds, expected] of [

@@ -6,11 +6,10 @@
  */
 
 import { equalBytes } from '../../../base/bytes.ts'
-import { isAddress } from '../../../model/address.ts'
-import { addressOf, enrollmentLimits, storagePortOffset } from '../../../model/enrollment/machines.ts'
+import { addressOf, isAddress, isBeyondLoopback } from '../../../model/address.ts'
+import { enrollmentLimits, storagePortOffset } from '../../../model/enrollment/machines.ts'
 import { isNodeId } from '../../../model/ids.ts'
 import { quote } from '../../../model/names.ts'
-import { isBeyondLoopback } from '../../health/addresses.ts'
 import type { RecordReader } from '../objects/versions.ts'
 import { demand, refuse } from '../refuse.ts'
 import type { Command } from '../schema/commands.ts'

@@ -137,10 +137,6 @@ function queryOf(pairs: readonly QueryPair[]): ReadonlyMap<string, string> {
   return query
 }
 
-export function isLoopback(address: string): boolean {
-  return /^(?:(?:::ffff:)?127(?:\.\d+){3}|::1)$/i.test(address)
-}
-
 /** False for a value that could end its header line, or that HTTP cannot carry. */
 export function isHeaderValue(value: string): boolean {
   return !/[^\t -~\u0080-\u00ff]/.test(value)

@@ -2,8 +2,8 @@
 
 import { connect, createServer, type Server } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { adminPortOffset } from '../../../model/address.ts'
-import { addressOf, storagePortOffset } from '../../../model/enrollment/machines.ts'
+import { addressOf, adminPortOffset } from '../../../model/address.ts'
+import { storagePortOffset } from '../../../model/enrollment/machines.ts'
 import { StoreError } from '../../../model/errors.ts'
 import type { Addresses } from '../addresses.ts'
 

@@ -6,6 +6,7 @@
  */
 
 import { Coalescer } from '../../../base/async/coalescer.ts'
+import { withTimeout } from '../../../base/async/timeout.ts'
 import type { ErasureSurvey } from '../../../model/erasure/progress.ts'
 import type { BucketWork, Conversion } from './conversion.ts'
 import { Walk, type WalkParts } from './walk.ts'
@@ -48,10 +49,7 @@ export class Surveys {
   }
 
   #withinBudget(walking: Promise<void>): Promise<void> {
-    return new Promise((resolve, reject) => {
-      const timer = this.#parts.context.after(freshMs, resolve)
-      walking.finally(() => timer.cancel()).then(resolve, reject)
-    })
+    return withTimeout(this.#parts.context, freshMs, walking, () => undefined)
   }
 
   #surveysOf(work: BucketWork): BucketSurveys {

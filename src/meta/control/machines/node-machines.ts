@@ -5,6 +5,7 @@
 
 import { type MachineFacts, mayBeSameMachine, resolveMachines } from '../../../core/machines/resolve.ts'
 import { versionOf } from '../../../core/meta/schema/commands.ts'
+import { hostOf } from '../../../model/address.ts'
 import { isMachineReport, type MachineReport, unnamedMachine } from '../../../model/disks/machine.ts'
 import type { MachineId, NodeId } from '../../../model/ids.ts'
 import type { NodeView } from '../nodes/views.ts'
@@ -109,7 +110,7 @@ export class NodeMachines {
 }
 
 export function advertisedHost(addresses: readonly string[]): string {
-  return (addresses[0] ?? '').replace(/:\d+$/, '')
+  return hostOf(addresses[0] ?? '')
 }
 
 /** The advertised hosts that belong to exactly one machine. They locate nodes that have never reported. */

@@ -6,6 +6,7 @@
  */
 
 import { onAbort } from '../../../base/async/on-abort.ts'
+import { withTimeout } from '../../../base/async/timeout.ts'
 import { type Command, encodeCommand, type Reply } from '../../../core/meta/schema/commands.ts'
 import type { MetaConfig } from '../../../config/types.ts'
 import { isStoreError, StoreError } from '../../../model/errors.ts'
@@ -203,10 +204,8 @@ export class LeaderContext {
 
   /** Waits for `work`, which continues after `limitMs`. False if it has not ended by then. */
   within(limitMs: number, work: Promise<unknown>): Promise<boolean> {
-    return new Promise((resolve, reject) => {
-      const timer = this.after(limitMs, () => resolve(false))
-      work.finally(() => timer.cancel()).then(() => resolve(true), reject)
-    })
+    const ended = work.then(() => true)
+    return withTimeout(this, limitMs, ended, () => false)
   }
 
   /** Yields for one event-loop iteration. Rejects with NOT_LEADER if the term has ended by then. */

@@ -3,6 +3,7 @@
  * replicator and controllers do the work. A slow change answers before the caller times out, and continues.
  */
 
+import { withTimeout } from '../../../base/async/timeout.ts'
 import { bucketsMax } from '../../../core/meta/objects/buckets.ts'
 import { isAddress } from '../../../model/address.ts'
 import { StoreError } from '../../../model/errors.ts'
@@ -91,7 +92,7 @@ async function addMember(
     throw new StoreError('INVALID_ARGUMENT', `field address ${quote(address)} is not host:port`)
   }
   requireLeader(deps)
-  const counts = await within(deps, deps.replicator.addMember(id, address), false)
+  const counts = await withTimeout(deps.env.clock, memberChangeMs, deps.replicator.addMember(id, address), () => false)
   return { members: membersStatus(deps.replicator.status(), deps.control.current), catchingUp: !counts }
 }
 
@@ -122,19 +123,10 @@ async function removeMember(
     throw notLeader(deps.replicator)
   }
   const removed = deps.replicator.removeMember(id).then(() => revokeRemoved(deps, id))
-  await within(deps, removed, late)
-  return { members: membersStatus(deps.replicator.status(), deps.control.current), catchingUp: false }
-}
-
-/** Resolves like `change`. After `memberChangeMs`, resolves with `late` instead, or rejects if that is an error. */
-function within<T>(deps: HandlerDeps, change: Promise<T>, late: T | StoreError): Promise<T> {
-  return new Promise((resolve, reject) => {
-    const timer = deps.env.clock.after(memberChangeMs, () => {
-      if (late instanceof StoreError) reject(late)
-      else resolve(late)
-    })
-    change.then(resolve, reject).finally(() => timer.cancel())
+  await withTimeout(deps.env.clock, memberChangeMs, removed, () => {
+    throw late
   })
+  return { members: membersStatus(deps.replicator.status(), deps.control.current), catchingUp: false }
 }
 
 async function transfer(

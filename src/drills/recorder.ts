@@ -1,12 +1,11 @@
 /**
- * Records the phases, steps and timeline of a drill that has its own runner, and emits each as an event. It takes times
- * on the wall clock, and derives its own from the monotonic clock, so that a step of the wall clock distorts nothing.
+ * Records the phases, steps and timeline of a drill, and emits each as an event. It takes times on the wall clock, and
+ * derives its own from the monotonic clock, so that a step of the wall clock distorts nothing.
  */
 
-import { StoreError } from '../model/errors.ts'
+import { type ErrorCode, isStoreError, StoreError } from '../model/errors.ts'
 import type { Clock } from '../ports/clock.ts'
 import { Scope, sleep, throwIfAborted, withSignal } from '../sdk/call/scope.ts'
-import { measureDefaultMs, recoveryTimeoutDefaultMs } from './run.ts'
 import {
   type DrillEvent,
   type DrillPhase,
@@ -18,10 +17,18 @@ import {
   type TimelinePoint,
 } from './types.ts'
 
+export const measureDefaultMs = 10_000
+const warmDefaultMs = 5000
+export const recoveryTimeoutDefaultMs = 60_000
+
 interface Timed {
   readonly atMs: number
   readonly text: string
 }
+
+/** The part of a report that each drill supplies. */
+type Found = Omit<DrillReport, 'passed' | 't0Ms' | 'timeline' | 'steps' | 'checks' | 'incidents'> &
+  Partial<Pick<DrillReport, 'checks' | 'incidents'>>
 
 export interface RecorderParts {
   readonly clock: Clock
@@ -43,16 +50,21 @@ export class Recorder {
     this.offsetMs = parts.clock.wallMs() - parts.clock.monotonicMs()
   }
 
-  #nowMs(): number {
+  /** The time of the failure, or 0 before it. */
+  get t0Ms(): number {
+    return this.#t0Ms
+  }
+
+  nowMs(): number {
     return this.#parts.clock.monotonicMs() + this.offsetMs
   }
 
   phase(phase: DrillPhase): void {
-    this.#parts.emit({ kind: 'phase', atMs: Math.round(this.#nowMs()), phase })
+    this.#parts.emit({ kind: 'phase', atMs: Math.round(this.nowMs()), phase })
   }
 
   step(text: string): void {
-    const step = { atMs: Math.round(this.#nowMs()), text }
+    const step = { atMs: Math.round(this.nowMs()), text }
     this.#steps.push(step)
     this.#parts.emit({ kind: 'step', ...step })
   }
@@ -64,15 +76,30 @@ export class Recorder {
   }
 
   /** T0 must come first. */
-  point(name: TimelineName, what: string, atMs = this.#nowMs()): void {
+  point(name: TimelineName, what: string, atMs = this.nowMs()): void {
     if (name === 'T0') this.#t0Ms = atMs
-    const point = { name, atMs: Math.round(atMs - this.#t0Ms), what }
-    this.#points.set(name, point)
+    this.#add({ name, atMs: Math.round(atMs - this.#t0Ms), what }, atMs)
+  }
+
+  /** For a point that is found by polling: the first call counts. `sinceT0Ms` is null if the point does not apply. */
+  pointOnce(name: TimelineName, sinceT0Ms: number | null, what: string): void {
+    if (this.#points.has(name)) return
+    this.#add({ name, atMs: sinceT0Ms === null ? null : Math.max(0, Math.round(sinceT0Ms)), what }, this.nowMs())
+  }
+
+  #add(point: TimelinePoint, atMs: number): void {
+    this.#points.set(point.name, point)
     this.#parts.emit({ kind: 'point', atMs: Math.round(atMs), point })
   }
 
   pointOf(name: TimelineName): TimelinePoint | undefined {
     return this.#points.get(name)
+  }
+
+  /** Lets the load run for the warm-up period. */
+  warmUp(): Promise<void> {
+    const { clock, request, signal } = this.#parts
+    return sleep(clock, request.warmMs ?? warmDefaultMs, signal)
   }
 
   /** Lets the load run for the measurement period. */
@@ -99,20 +126,38 @@ export class Recorder {
     }
   }
 
-  /** Completes the report with what was recorded, and emits it. */
-  report(found: Omit<DrillReport, 'passed' | 't0Ms' | 'timeline' | 'steps' | 'checks' | 'incidents'>): DrillReport {
-    const { scenario, ...rest } = found
+  /**
+   * Returns the message of the StoreError that ends `work`, so that the drill fails with a report. Throws after an abort,
+   * and for any other error or a code other than `only`.
+   */
+  async failureOf(work: () => Promise<void>, only?: ErrorCode): Promise<string | undefined> {
+    try {
+      await work()
+      return undefined
+    } catch (error) {
+      if (only !== undefined && isStoreError(error) && error.code !== only) throw error
+      throwIfAborted(this.#parts.signal)
+      if (!isStoreError(error)) throw error
+      return error.message
+    }
+  }
+
+  /** Completes the report with what was recorded, and emits it. `absent` describes points that were not recorded. */
+  report({ scenario, failures, ...rest }: Found, absent: Partial<Record<TimelineName, string>> = {}): DrillReport {
     const report: DrillReport = {
       scenario,
-      passed: found.failures.length === 0,
+      passed: failures.length === 0,
+      failures,
       t0Ms: Math.round(this.#t0Ms),
-      timeline: timelineNames.map((name) => this.#points.get(name) ?? { name, atMs: null, what: 'not reached' }),
+      timeline: timelineNames.map(
+        (name) => this.#points.get(name) ?? { name, atMs: null, what: absent[name] ?? 'not reached' },
+      ),
       steps: since(this.#t0Ms, this.#steps),
       checks: [],
       incidents: [],
       ...rest,
     }
-    this.#parts.emit({ kind: 'report', atMs: Math.round(this.#nowMs()), report })
+    this.#parts.emit({ kind: 'report', atMs: Math.round(this.nowMs()), report })
     return report
   }
 }

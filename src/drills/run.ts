@@ -7,7 +7,7 @@
 
 import { compareService, type ServiceTolerances, tolerancesDefault, waitLimitUs } from '../core/health/service.ts'
 import type { ServiceLevel } from '../core/meta/schema/records.ts'
-import { asStoreError, isStoreError, StoreError } from '../model/errors.ts'
+import { asStoreError, StoreError } from '../model/errors.ts'
 import type { Clock } from '../ports/clock.ts'
 import type { FaultInjector } from '../ports/fault-injector.ts'
 import type { ClusterStatus } from '../sdk/api/admin-types.ts'
@@ -18,17 +18,11 @@ import { CpuWatch } from './cpu-watch.ts'
 import { Load, type Verified } from './load.ts'
 import type { LoadClient } from './clients/load-client.ts'
 import type { DiskBackups } from './metadata/disk-backups.ts'
+import { measureDefaultMs, Recorder, recoveryTimeoutDefaultMs, since } from './recorder.ts'
 import type { Scenario } from './scenario.ts'
 import { Stage } from './stage.ts'
 import { unsafeReason, type Targets, otherFailure, firstProblem } from './state.ts'
-import {
-  type DrillCheck,
-  type DrillEvent,
-  type DrillPhase,
-  type DrillReport,
-  type DrillRequest,
-  timelineNames,
-} from './types.ts'
+import type { DrillCheck, DrillEvent, DrillReport, DrillRequest } from './types.ts'
 
 /** The cluster that a drill runs on. */
 export interface DrillWorld {
@@ -46,9 +40,6 @@ export interface DrillWorld {
   readonly disposable: boolean
 }
 
-export const measureDefaultMs = 10_000
-export const warmDefaultMs = 5000
-export const recoveryTimeoutDefaultMs = 60_000
 /** Latency must stay normal for this long before clients count as recovered. */
 const steadyMs = 3000
 const pollMs = 500
@@ -88,7 +79,7 @@ class Drill {
   readonly #world: DrillWorld
   readonly #scenario: Scenario
   readonly #request: DrillRequest
-  readonly #emit: (event: DrillEvent) => void
+  readonly #record: Recorder
   /** Aborted by the caller, or by a failure that the drill did not cause. */
   readonly #signal: AbortSignal
   readonly #otherFailure = new AbortController()
@@ -96,7 +87,6 @@ class Drill {
   readonly #load: Load
   readonly #cpu: CpuWatch
   readonly #bucket: string
-  readonly #failures: string[] = []
   readonly #seed: number
   #hit: Targets = { storage: [], meta: [] }
   /** Describes what the clean-up could not undo. */
@@ -114,12 +104,11 @@ class Drill {
     this.#scenario = scenario
     this.#request = request
     this.#seed = request.seed ?? 1
-    this.#emit = emit
     this.#signal = AbortSignal.any([signal, this.#otherFailure.signal])
+    this.#record = new Recorder({ clock, request, emit, signal: this.#signal })
     this.#tolerances = { ...tolerancesDefault, ...request.tolerances }
     this.#bucket = `holdfast-drill-${clock.wallMs()}`
     this.#cpu = new CpuWatch(clock, hands)
-    const offsetMs = clock.wallMs() - clock.monotonicMs()
     this.#load = new Load({
       ...scenario.load,
       clock,
@@ -128,26 +117,19 @@ class Drill {
       bucket: this.#bucket,
       seed: this.#seed,
       signal: this.#signal,
-      onSlice: (slice) => {
-        const atMs = Math.round(slice.atMs + offsetMs)
-        emit({ kind: 'load', atMs, slice: { ...slice, atMs } })
-      },
+      onSlice: (slice) => this.#record.slice(slice),
     })
   }
 
-  #phase(phase: DrillPhase): void {
-    this.#emit({ kind: 'phase', atMs: this.#world.clock.wallMs(), phase })
-  }
-
   async run(): Promise<DrillReport> {
-    this.#phase('start')
+    this.#record.phase('start')
     if (this.#world.disposable) await untilHealthy(this.#world, this.#signal)
     this.#hit = await checkDrill(this.#world, this.#scenario, this.#request, this.#signal)
     const before = await this.#world.store.admin.status({ signal: this.#signal })
     const stage = new Stage({
       ...this.#world,
       load: this.#load,
-      emit: this.#emit,
+      record: this.#record,
       signal: this.#signal,
       recorded: this.#scenario.recorded,
       timeoutIsSymptom: this.#hit.meta.length > 0,
@@ -164,11 +146,13 @@ class Drill {
         this.#seed,
       )
       this.#hit = hit
-      this.#phase('failure')
-      await this.#play(() => this.#scenario.play(stage, hit, this.#seed))
+      this.#record.phase('failure')
+      // A recovery timeout fails the drill but does not end it: the data is still verified.
+      const late = await this.#record.failureOf(() => this.#scenario.play(stage, hit, this.#seed), 'TIMEOUT')
+      if (late !== undefined) stage.failures.push(late)
       stage.end()
       const recovery = await this.#recovered(stage, baseline)
-      this.#phase('verification')
+      this.#record.phase('verification')
       await this.#load.stop()
       const verified = await this.#load.verify()
       found = { baseline, recovery, verified, incidents: await this.#incidents(stage) }
@@ -217,26 +201,15 @@ class Drill {
 
   async #measured(): Promise<Span> {
     const { clock } = this.#world
-    const { warmMs = warmDefaultMs, measureMs = measureDefaultMs } = this.#request
-    this.#phase('warm-up')
+    this.#record.phase('warm-up')
     await this.#load.prepare()
     this.#load.start()
     this.#cpu.run().catch(() => undefined)
-    await sleep(clock, warmMs, this.#signal)
-    this.#phase('baseline')
+    await this.#record.warmUp()
+    this.#record.phase('baseline')
     const fromMs = clock.monotonicMs()
-    await sleep(clock, measureMs, this.#signal)
+    await this.#record.measure()
     return { fromMs, toMs: clock.monotonicMs() }
-  }
-
-  /** A recovery timeout fails the drill but does not end it: the data is still verified. */
-  async #play(play: () => Promise<void>): Promise<void> {
-    try {
-      await play()
-    } catch (error) {
-      if (!isStoreError(error) || error.code !== 'TIMEOUT' || this.#signal.aborted) throw error
-      this.#failures.push(error.message)
-    }
   }
 
   #limitMs(baseline: Span): number {
@@ -252,7 +225,7 @@ class Drill {
   async #recovered(stage: Stage, baseline: Span): Promise<Span> {
     const { clock } = this.#world
     const { measureMs = measureDefaultMs, patienceMs = recoveryTimeoutDefaultMs } = this.#request
-    this.#phase('recovery')
+    this.#record.phase('recovery')
     const limitMs = this.#limitMs(baseline)
     const beganMs = clock.monotonicMs()
     for (;;) {
@@ -270,7 +243,7 @@ class Drill {
 
   /** True once latency has been normal for `steadyMs` after the repair. Later spikes are not caused by the failure. */
   #steady(stage: Stage, beganMs: number, toMs: number, limitMs: number): boolean {
-    if (stage.pointOf('T4') !== undefined) return true
+    if (this.#record.pointOf('T4') !== undefined) return true
     const slowMs = this.#load.series.lastSlowMs(stage.t0MonotonicMs, toMs, limitMs)
     if (toMs - Math.max(beganMs, slowMs ?? 0) < steadyMs) return false
     if (slowMs === undefined) stage.point('T4', 0, 'client latency never rose noticeably')
@@ -326,7 +299,7 @@ class Drill {
 
   /** Ignores the drill's signal: nodes must be restored after an interrupt too. */
   async #cleanUp(stage: Stage): Promise<void> {
-    this.#phase('clean-up')
+    this.#record.phase('clean-up')
     // Try twice, because the Ctrl-C that ends a drill may also kill the command that undoes a fault.
     await this.#undo(stage, () => stage.restore().catch(() => stage.restore()))
     await this.#undo(stage, () => this.#load.remove())
@@ -347,7 +320,7 @@ class Drill {
       const left = stage.left.length === 0 ? '' : ` (${stage.left.join(', ')})`
       const failure = `clean-up is incomplete${left}: ${asStoreError(error, 'clean up').message}`
       stage.step(failure)
-      this.#failures.push(failure)
+      stage.failures.push(failure)
       this.leftBehind ??= failure
     }
   }
@@ -360,31 +333,20 @@ class Drill {
     const { name, title, about, needs } = this.#scenario
     const { series, counts } = this.#load
     const checks = this.#checks(baseline, recovery)
-    const failures = [...stage.failures, ...this.#failures]
+    const failures = [...stage.failures]
     if (verified.lost.length > 0) failures.push(`${verified.lost.length} objects do not match what was acknowledged`)
     for (const check of checks) if (check.verdict === 'failed') failures.push(`${check.name} is out of tolerance`)
     const zones = new Set(nodes.map(({ zone }) => zone)).size
     const machines = new Set(nodes.map(({ machine }) => machine)).size
     const size = `${meta.length} meta and ${nodes.length} storage nodes${machines > 1 ? ` on ${machines} machines` : ''} in ${zones} zone${zones === 1 ? '' : 's'}`
-    const report: DrillReport = {
+    const found = {
       scenario: { name, title, about, needs },
-      passed: failures.length === 0,
       failures,
-      t0Ms: stage.t0Ms,
-      timeline: timelineNames.map(
-        (point) =>
-          stage.pointOf(point) ?? {
-            name: point,
-            atMs: null,
-            what: point === 'T2' ? 'nothing to repair' : 'not reached',
-          },
-      ),
-      steps: stage.steps.map(({ atMs, text }) => ({ atMs: atMs - stage.t0Ms, text })),
       checks,
       load: {
         seed: this.#seed,
         ...counts,
-        errors: this.#load.errors.map(({ atMs, text }) => ({ atMs: Math.round(atMs - stage.t0MonotonicMs), text })),
+        errors: since(stage.t0MonotonicMs, this.#load.errors),
         longestGapMs: series.longestGapMs(stage.t0MonotonicMs, recovery.toMs),
       },
       verified,
@@ -394,8 +356,7 @@ class Drill {
       incidents,
       cluster: { about: `${this.#world.about}: ${size}`, settings: this.#world.settings },
     }
-    this.#emit({ kind: 'report', atMs: this.#world.clock.wallMs(), report })
-    return report
+    return this.#record.report(found, { T2: 'nothing to repair' })
   }
 }
 

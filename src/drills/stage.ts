@@ -15,8 +15,9 @@ import { sleep } from '../sdk/call/scope.ts'
 import type { Store } from '../sdk/api/types.ts'
 import type { Load } from './load.ts'
 import type { DiskBackups } from './metadata/disk-backups.ts'
+import type { Recorder } from './recorder.ts'
 import { firstProblem } from './state.ts'
-import type { ConversionLoss, DrillEvent, MetadataLoss, TimelineName, TimelinePoint } from './types.ts'
+import type { ConversionLoss, MetadataLoss, TimelineName } from './types.ts'
 
 const pollMs = 100
 /** The timeout of a status call. */
@@ -56,7 +57,7 @@ export interface StageParts {
   readonly hands: FaultInjector
   readonly backups?: DiskBackups | undefined
   readonly load: Load
-  readonly emit: (event: DrillEvent) => void
+  readonly record: Recorder
   readonly signal: AbortSignal
   /** True if the cluster records an incident for this failure. */
   readonly recorded: boolean
@@ -66,19 +67,14 @@ export interface StageParts {
 
 export class Stage {
   readonly #parts: StageParts
-  readonly #points = new Map<TimelineName, TimelinePoint>()
   readonly #left = new Map<string, Act>()
   readonly #hit = new Set<string>()
   /** The id of the newest incident before the failure. */
   incidentsBefore = 0
-  readonly steps: { readonly atMs: number; readonly text: string }[] = []
-  /** Reasons why the drill fails, which the scenario has found. */
+  /** Reasons why the drill fails. */
   readonly failures: string[] = []
   conversion: ConversionLoss | undefined
   metadataLoss: MetadataLoss | undefined
-  /** The time of the failure, on the wall clock and on the monotonic clock. */
-  t0Ms = 0
-  t0MonotonicMs = 0
   #over = false
 
   constructor(parts: StageParts) {
@@ -105,37 +101,34 @@ export class Stage {
     return this.#parts.signal
   }
 
+  /** The time of the failure on the wall clock. */
+  get t0Ms(): number {
+    return this.#parts.record.t0Ms
+  }
+
+  get t0MonotonicMs(): number {
+    return this.t0Ms - this.#parts.record.offsetMs
+  }
+
   step(text: string): void {
-    const atMs = this.#parts.clock.wallMs()
-    this.steps.push({ atMs, text })
-    this.#parts.emit({ kind: 'step', atMs, text })
+    this.#parts.record.step(text)
   }
 
-  point(name: TimelineName, atMs: number | null, what: string): void {
-    if (this.#points.has(name)) return
-    const point = { name, atMs: atMs === null ? null : Math.max(0, Math.round(atMs)), what }
-    this.#points.set(name, point)
-    this.#parts.emit({ kind: 'point', atMs: this.#parts.clock.wallMs(), point })
-  }
-
-  pointOf(name: TimelineName): TimelinePoint | undefined {
-    return this.#points.get(name)
+  point(name: TimelineName, sinceT0Ms: number | null, what: string): void {
+    this.#parts.record.pointOnce(name, sinceT0Ms, what)
   }
 
   /** Records T0. */
-  #fail(what: string, atMs: number): void {
-    const { clock } = this.#parts
-    this.t0Ms = atMs
-    this.t0MonotonicMs = clock.monotonicMs() - (clock.wallMs() - atMs)
-    this.point('T0', 0, what)
+  #fail(what: string, atMs?: number): void {
+    this.#parts.record.point('T0', what, atMs)
     if (!this.#parts.recorded) this.#watchSigns().catch(() => undefined)
   }
 
   /** Polls in the background for the first unhealthy status, which is T1. */
   async #watchSigns(): Promise<void> {
-    const { clock, signal, timeoutIsSymptom: silenceTells } = this.#parts
-    while (!this.#points.has('T1') && !this.#over) {
-      const askedMs = clock.wallMs()
+    const { clock, record, signal, timeoutIsSymptom: silenceTells } = this.#parts
+    while (record.pointOf('T1') === undefined && !this.#over) {
+      const askedMs = record.nowMs()
       const status = await this.#pollStatus()
       const trouble = status === undefined ? undefined : firstProblem(status)
       if (trouble !== undefined) this.point('T1', askedMs - this.t0Ms, `status reports: ${trouble}`)
@@ -162,7 +155,7 @@ export class Stage {
 
   async act(action: Act, nodes: readonly string[]): Promise<void> {
     const text = `${words[action]} ${nodes.join(', ')}`
-    if (this.t0Ms === 0) this.#fail(text, this.#parts.clock.wallMs())
+    if (this.t0Ms === 0) this.#fail(text)
     for (const node of nodes) this.#hit.add(node)
     const remedy = undoActions[action]
     for (const node of nodes) if (remedy !== undefined) this.#left.set(node, remedy)
@@ -270,7 +263,7 @@ export class Stage {
   /** Waits until the cluster is healthy, and records T3. */
   async recordHealthy(): Promise<void> {
     await this.untilHealthy()
-    this.point('T3', this.#parts.clock.wallMs() - this.t0Ms, 'every node is up and every chunk is fully replicated')
+    this.point('T3', this.#parts.record.nowMs() - this.t0Ms, 'every node is up and every chunk is fully replicated')
   }
 }
 

@@ -28,7 +28,7 @@ export interface Observations {
   /** Both sites after the failback, read for all writes. `differences` is the result of `replication verify`. */
   final?: Readonly<Record<SiteName, Reading>> & { readonly differences: number }
   /** Why the drill ended early. */
-  stopped?: string
+  stopped?: string | undefined
 }
 
 export interface Judgement extends Pick<DrillReport, 'failures' | 'verified'> {

@@ -4,7 +4,6 @@
  * that were measured until then.
  */
 
-import { isStoreError } from '../../model/errors.ts'
 import type { FlowDirection, Job } from '../../model/replication/jobs.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { Entropy } from '../../ports/entropy.ts'
@@ -16,7 +15,7 @@ import type { Remote } from '../../replication/jobs/types.ts'
 import { ruleName, stateOf } from '../../replication/rule/rule.ts'
 import { sleep, throwIfAborted, withSignal } from '../../sdk/call/scope.ts'
 import { Recorder, since } from '../recorder.ts'
-import { untilHealthy, warmDefaultMs } from '../run.ts'
+import { untilHealthy } from '../run.ts'
 import type { DrillEvent, DrillReport, DrillRequest } from '../types.ts'
 import { firstWrites, judge, nameOf, type Observations } from './judge.ts'
 import { readBack } from './read-back.ts'
@@ -65,16 +64,12 @@ class SiteDrill {
     try {
       await this.#prepare()
       const seen = await this.#kill()
-      try {
+      seen.stopped = await this.#record.failureOf(async () => {
         await this.#failOver(seen)
         await this.#bringBack(seen)
         await this.#failBack(seen)
         await this.#verify(seen)
-      } catch (error) {
-        throwIfAborted(this.#signal)
-        if (!isStoreError(error)) throw error
-        seen.stopped = error.message
-      }
+      })
       return this.#report(seen)
     } finally {
       await this.#load.close()
@@ -131,7 +126,7 @@ class SiteDrill {
     }
     this.#record.phase('warm-up')
     this.#load.start('A')
-    await sleep(clock, this.#request.warmMs ?? warmDefaultMs, signal)
+    await this.#record.warmUp()
     const sites = { source: this.#site('A'), destination: this.#site('B'), remote, target: `site-b/${bucket}` }
     await addRule({ ...sites, prefix: '', twoWay: false, deletes: true, bytesPerSecond: 0 }, entropy, signal)
     this.#record.step('added a replication rule from site A to site B')

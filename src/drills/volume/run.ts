@@ -3,12 +3,11 @@
  * verification of every sector, and more load. An error after the kill ends in a report.
  */
 
-import { isStoreError, StoreError } from '../../model/errors.ts'
+import { StoreError } from '../../model/errors.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { Store } from '../../sdk/api/types.ts'
-import { sleep, throwIfAborted } from '../../sdk/call/scope.ts'
 import { Recorder, since } from '../recorder.ts'
-import { untilHealthy, warmDefaultMs } from '../run.ts'
+import { untilHealthy } from '../run.ts'
 import type { DrillEvent, DrillReport, DrillRequest } from '../types.ts'
 import { type BlockDevice, BlockLoad, volumeBytes } from './block-load.ts'
 import { sectorBytes } from './ledger.ts'
@@ -36,7 +35,6 @@ class VolumeDrill {
   readonly #request: DrillRequest
   readonly #record: Recorder
   readonly #signal: AbortSignal
-  readonly #failures: string[] = []
   #device: BlockDevice | undefined
   #killedMs = 0
   #unflushedSectors = 0
@@ -61,14 +59,7 @@ class VolumeDrill {
     const load = new BlockLoad(clock, this.#request.seed ?? 1, (slice) => this.#record.slice(slice))
     try {
       await this.#killUnderLoad(load, gateway, device)
-      try {
-        await this.#takeOver(load, device)
-      } catch (error) {
-        throwIfAborted(this.#signal)
-        if (!isStoreError(error)) throw error
-        this.#failures.push(error.message)
-      }
-      return this.#report(load)
+      return this.#report(load, await this.#record.failureOf(() => this.#takeOver(load, device)))
     } finally {
       load.close()
       this.#device?.close()
@@ -92,7 +83,7 @@ class VolumeDrill {
     const { clock } = this.#world
     this.#record.phase('warm-up')
     load.start(device, this.#signal)
-    await sleep(clock, this.#request.warmMs ?? warmDefaultMs, this.#signal)
+    await this.#record.warmUp()
     this.#record.phase('baseline')
     await this.#record.measure()
     const [failed] = load.errors
@@ -133,9 +124,10 @@ class VolumeDrill {
     await this.#record.within('the second read of every sector', () => load.verify(device))
   }
 
-  #report({ ledger: { lost }, counts, errors, series, startMs }: BlockLoad): DrillReport {
+  #report({ ledger: { lost }, counts, errors, series, startMs }: BlockLoad, stopped: string | undefined): DrillReport {
     const endMs = this.#world.clock.monotonicMs()
-    const failures = [...this.#failures, ...(lost.length > 0 ? [`${lost.length} sectors have a wrong content`] : [])]
+    const failures = stopped === undefined ? [] : [stopped]
+    if (lost.length > 0) failures.push(`${lost.length} sectors have a wrong content`)
     return this.#record.report({
       scenario: killVolumeGateway,
       failures,

@@ -4,20 +4,27 @@ import { utf8 } from '../../base/bytes.ts'
 import { descendantsOf } from '../../core/meta/access/access-keys.ts'
 import type { Command } from '../../core/meta/schema/commands.ts'
 import { checkLabel, identityVersion, keyLimits, keyText } from '../../model/access/identity.ts'
-import { checkAccessKeyId, checkAccessName, keyNotFound, userNotFound } from '../../model/access/rules.ts'
+import { accessLimits, checkAccessKeyId, checkAccessName, keyNotFound, userNotFound } from '../../model/access/rules.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { type Principal, requireUser } from '../access/principal.ts'
 import { onCluster } from '../access/rights.ts'
+import { admitOrThrow, type Rate, RateLimit } from '../common/rate-limit.ts'
 import type { Caller } from '../rpc/callers.ts'
 import type { MetaCalls } from '../rpc/deps.ts'
 import { finish, proposeTo } from '../rpc/propose.ts'
 import { type AccessDeps, addedKey, cryptographyOf, keysOf, newKey } from './new-key.ts'
 import { checkedScope } from './scope.ts'
-import { SelfServiceLimit } from './self-service-limit.ts'
 
 type KeyCalls = Pick<MetaCalls, 'createKey' | 'addKey' | 'listKeys' | 'revokeKey' | 'setKeyDisabled'>
 type AddKey = Extract<Command, { kind: 'addKey' }>
 type ChangeKey = Extract<Command, { kind: 'changeKey' }>
+
+/**
+ * How fast a user may add and enable its own keys: as many as it can have, then one in 5 seconds. Ending a key makes every
+ * client and gateway renew its rights, and each end needs such a call before it. So ending a key has no limit, and a thief
+ * cannot delay it.
+ */
+const selfServiceRate: Rate = { burst: 100, refillMs: 100 * 5_000, keysMax: accessLimits.usersMax }
 
 function storedKeyOf(principal: Principal): string | undefined {
   return principal.kind === 'user' && principal.session === undefined ? principal.keyId : undefined
@@ -68,18 +75,20 @@ function toChangeKey(
 
 export function createKeyCalls(deps: AccessDeps, beforeRead: (caller: Caller) => Promise<void>): KeyCalls {
   const { points } = deps.machine
-  const limit = new SelfServiceLimit(deps.env.clock)
+  const limit = new RateLimit(deps.env.clock, selfServiceRate)
+  const admit = (user: number): void =>
+    admitOrThrow('you add or enable keys too often: wait a few seconds, or use temporary keys', [limit, user])
   return {
     createKey: async ({ user, key: given }, ticket, caller) => {
       checkAccessName(user, 'user')
       const command = toAddKey(deps, { user, key: given, label: '', policy: null }, caller.principal)
-      if (command.byUser !== 0) limit.admit(command.byUser)
+      if (command.byUser !== 0) admit(command.byUser)
       await proposeTo(deps, command.byUser === 0 ? { ...command, kind: 'createKey' } : command, ticket, caller)
       return addedKey(deps, command.key)
     },
     addKey: async (request, ticket, caller) => {
       const command = toAddKey(deps, request, caller.principal)
-      if (command.byUser !== 0) limit.admit(command.byUser)
+      if (command.byUser !== 0) admit(command.byUser)
       await proposeTo(deps, command, ticket, caller)
       return { user: command.user, keys: [addedKey(deps, command.key)] }
     },
@@ -90,7 +99,7 @@ export function createKeyCalls(deps: AccessDeps, beforeRead: (caller: Caller) =>
     },
     setKeyDisabled: async ({ name, disabled }, ticket, caller) => {
       const command = toChangeKey(deps, name, disabled ? 'disable' : 'enable', caller)
-      if (command.byUser !== 0 && !disabled) limit.admit(command.byUser)
+      if (command.byUser !== 0 && !disabled) admit(command.byUser)
       return finish(proposeTo(deps, command, ticket, caller))
     },
     listKeys: async ({ user: named, childrenOf }, _ticket, caller) => {

@@ -1,38 +1,13 @@
 /** Limits the rate of token exchanges. Each costs the leader a signature check, and needs no credential. */
 
-import { StoreError } from '../../model/errors.ts'
 import type { Clock } from '../../ports/clock.ts'
+import { admitOrThrow, RateLimit } from '../common/rate-limit.ts'
 
-const windowMs = 1_000
-const perHost = 50
-/** Even if all wait for a silent provider, they take fewer than half of the node's places for calls. */
-const overall = 300
-
-export class ExchangeLimit {
-  readonly #clock: Pick<Clock, 'monotonicMs'>
-  readonly #counts = new Map<string, number>()
-  #total = 0
-  #windowEndMs = Number.NEGATIVE_INFINITY
-
-  constructor(clock: Pick<Clock, 'monotonicMs'>) {
-    this.#clock = clock
-  }
-
-  /** Throws OVERLOADED. */
-  admit(host: string): void {
-    const nowMs = this.#clock.monotonicMs()
-    if (nowMs >= this.#windowEndMs) {
-      this.#counts.clear()
-      this.#total = 0
-      this.#windowEndMs = nowMs + windowMs
-    }
-    const count = this.#counts.get(host) ?? 0
-    if (count >= perHost || this.#total >= overall) {
-      throw new StoreError('OVERLOADED', 'too many web identity tokens arrive: try again in a second', {
-        details: { retryAfterMs: Math.ceil(this.#windowEndMs - nowMs) },
-      })
-    }
-    this.#counts.set(host, count + 1)
-    this.#total++
-  }
+/** The function throws OVERLOADED. */
+export function exchangeLimit(clock: Pick<Clock, 'monotonicMs'>): (host: string) => void {
+  const perHost = new RateLimit(clock, { burst: 50, refillMs: 1_000, keysMax: 1_024 })
+  // Even if all wait for a silent provider, they take fewer than half of the node's places for calls.
+  const overall = new RateLimit(clock, { burst: 300, refillMs: 1_000, keysMax: 1 })
+  return (host) =>
+    admitOrThrow('too many web identity tokens arrive: try again in a second', [perHost, host], [overall, ''])
 }

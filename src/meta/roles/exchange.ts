@@ -24,7 +24,7 @@ import type { Caller } from '../rpc/callers.ts'
 import type { MetaCalls } from '../rpc/deps.ts'
 import { requireVersion } from '../rpc/proposals.ts'
 import { requireLeader } from '../rpc/propose.ts'
-import { ExchangeLimit } from './exchange-limit.ts'
+import { exchangeLimit } from './exchange-limit.ts'
 import { groupsOfLogin, userOfLogin } from './login-user.ts'
 import { TokenVerifier, type Verified } from './verifier.ts'
 
@@ -48,7 +48,7 @@ export function createExchange(
   barrier: (caller: Caller) => Promise<void>,
 ): MetaCalls['exchangeToken'] {
   const { clock, security } = deps.env
-  const limit = new ExchangeLimit(clock)
+  const admit = exchangeLimit(clock)
   const verifier = security?.webIdentity && new TokenVerifier(clock, security.webIdentity, deps.machine.points)
   return async (request, _ticket, caller) => {
     const role = request.role === '' ? undefined : roleNameOf(request.role)
@@ -56,7 +56,7 @@ export function createExchange(
     checkSessionName(request.sessionName)
     requireLeader(deps)
     const transport = transportOf(deps, request, caller)
-    limit.admit(transport.sourceIp)
+    admit(transport.sourceIp)
     await barrier(caller)
     requireVersion(identityVersion, deps.machine.cluster()?.version)
     if (verifier === undefined) throw new StoreError('INCOMPATIBLE_VERSION', 'this meta node cannot verify tokens')

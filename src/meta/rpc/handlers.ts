@@ -7,6 +7,7 @@
  */
 
 import { spentIdsVersion } from '../../core/meta/replicas/spent-ids.ts'
+import { type Rate, RateLimit } from '../common/rate-limit.ts'
 import { placeOrWait } from '../control/space/waiting-writers.ts'
 import { grantedTtlMs } from '../../core/meta/objects/leases.ts'
 import type { Command } from '../../core/meta/schema/commands.ts'
@@ -16,8 +17,7 @@ import { limits } from '../../model/limits.ts'
 import { securityVersion } from '../../model/access/security.ts'
 import { safeCounter } from '../../wire/checks.ts'
 import type { holdfast } from '../../wire/messages.ts'
-import { ownerOf } from '../access/principal.ts'
-import { ReportLimit } from '../access/report-limit.ts'
+import { accountOf, ownerOf } from '../access/principal.ts'
 import { createAdminCalls } from './admin/cluster-calls.ts'
 import type { Caller } from './callers.ts'
 import { erasureTotals } from '../control/status/erasure-totals.ts'
@@ -79,6 +79,12 @@ import { createUsageCalls } from '../usage/calls.ts'
 import { createDefaultsCalls } from './admin/defaults-calls.ts'
 import { createMasterKeyCalls } from '../keys/calls.ts'
 
+/**
+ * How many replicas each user may report. A report makes a storage node read a whole chunk, and takes a place in a queue
+ * that all readers share. An excess report is dropped: the next reader or the scrub finds the replica.
+ */
+const reportRate: Rate = { burst: 64, refillMs: 5_000, keysMax: 1_024 }
+
 /** Reads are answered by every node from this cluster version on. */
 const followerReadsVersion = 2
 
@@ -122,7 +128,7 @@ function storedFormCalls(deps: HandlerDeps): MetaCalls {
   const write = (command: Command, ticket?: Ticket, caller?: Caller): Promise<Accepted> =>
     proposeTo(deps, command, ticket, caller)
   const barrier = (caller: Caller): Promise<void> => linearizable(deps, caller)
-  const reports = new ReportLimit(env.clock)
+  const reports = new RateLimit(env.clock, reportRate)
   return {
     ...createAdminCalls(deps),
     ...createMaintenanceCalls(deps),
@@ -178,7 +184,9 @@ function storedFormCalls(deps: HandlerDeps): MetaCalls {
       chunkId(request.chunk, 'chunk')
       diskNumber(request.disk, 'disk')
       requireLeader(deps)
-      if (reports.admits(caller.principal)) control.leader().reported(request.chunk, request.disk, request.code)
+      const { principal } = caller
+      const isAdmitted = principal.kind === 'anonymous' || reports.admits(accountOf(principal))
+      if (isAdmitted) control.leader().reported(request.chunk, request.disk, request.code)
       requireMemberReplica(deps.machine.points, request)
       return {}
     },

@@ -1,6 +1,9 @@
 /** The addresses and settings of simulated meta nodes. */
 
 import type { MetaConfig } from '../../config/types.ts'
+import type { Crypto } from '../../ports/security/crypto.ts'
+import type { NodeSecurity } from '../../ports/security/node-security.ts'
+import type { Seeded } from '../world/seed.ts'
 
 export function metaAddress(i: number): string {
   return `10.0.0.${i + 1}:7400`
@@ -37,5 +40,19 @@ export function metaConfig(i: number, count: number, timers: Timers = fastTimers
     repair: { waitDegradedMs: 1500, waitAtRiskMs: 500, stopGraceMs: 0, copiesMax: 16, copiesPerNode: 4, stormMs: 5000 },
     placement: { minCopies: 1, minZones: 1, scatterWidth: 0 },
     gcGraceMs: 3000,
+  }
+}
+
+/** Security stays off. The master key lets the meta nodes keep the secrets of jobs. */
+export function masterKeyOnly(crypto: Crypto, random: Seeded): NodeSecurity {
+  return {
+    crypto,
+    masterKey: random.bytes(32),
+    audit: { recordsData: false, record: () => undefined },
+    configured: 'off',
+    mode: () => 'off',
+    setRecorded: () => Promise.resolve(),
+    identity: () => undefined,
+    expiresMs: () => undefined,
   }
 }

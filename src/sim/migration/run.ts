@@ -15,7 +15,7 @@ import { chunkBytes } from '../clients/store-worker.ts'
 import type { SimWorker } from '../clients/workload.ts'
 import { ClientHost } from '../cluster/client-host.ts'
 import type { SimContext } from '../cluster/context.ts'
-import { metaAddress, metaConfig, type Timers } from '../cluster/meta-config.ts'
+import { masterKeyOnly, metaAddress, metaConfig, type Timers } from '../cluster/meta-config.ts'
 import { MetaHost } from '../cluster/meta-host.ts'
 import { SimFailure, type SimOptions } from '../cluster/outcome.ts'
 import { bystander, SimRun } from '../cluster/run.ts'
@@ -52,16 +52,7 @@ export abstract class MigrationRun extends SimRun implements SimContext {
 
   constructor(options: SimOptions, crypto: Crypto, metaCount: number) {
     super(options)
-    this.#security = {
-      crypto,
-      masterKey: this.random.bytes(32),
-      audit: { recordsData: false, record: () => undefined },
-      configured: 'off',
-      mode: () => 'off',
-      setRecorded: () => Promise.resolve(),
-      identity: () => undefined,
-      expiresMs: () => undefined,
-    }
+    this.#security = masterKeyOnly(crypto, this.random)
     const meta = Array.from({ length: metaCount }, (_, i) => metaAddress(i))
     this.#meta = meta
     this.metas = meta.map((_, i) => new MetaHost(this, metaConfig(i, metaCount, timers), diskTimes, {}))

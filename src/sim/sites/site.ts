@@ -8,7 +8,7 @@ import { History } from '../check/history.ts'
 import { Invariants } from '../check/invariants.ts'
 import { ClientHost, type WorkerFactory } from '../cluster/client-host.ts'
 import type { SimContext } from '../cluster/context.ts'
-import { metaConfig, type Timers } from '../cluster/meta-config.ts'
+import { masterKeyOnly, metaConfig, type Timers } from '../cluster/meta-config.ts'
 import { MetaHost } from '../cluster/meta-host.ts'
 import type { SimRun } from '../cluster/run.ts'
 import { RealStorageHost } from '../cluster/storage-host.ts'
@@ -64,16 +64,7 @@ export class Site implements SimContext {
     this.world = run.world
     this.net = run.net
     this.random = run.random.fork(`site ${name}`)
-    this.#security = {
-      crypto,
-      masterKey: this.random.bytes(32),
-      audit: { recordsData: false, record: () => undefined },
-      configured: 'off',
-      mode: () => 'off',
-      setRecorded: () => Promise.resolve(),
-      identity: () => undefined,
-      expiresMs: () => undefined,
-    }
+    this.#security = masterKeyOnly(crypto, this.random)
     this.metas = this.#createMetas()
     this.meta = this.metas.map(({ address }) => address)
     this.machines = this.plan.machines.map((nodes, machine) => this.#createMachine(machine, nodes))

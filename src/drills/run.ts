@@ -257,7 +257,8 @@ class Drill {
 
   async #closed(stage: Stage): Promise<boolean> {
     const status = await this.#world.store.admin.status({ signal: this.#signal })
-    return stage.incidents(status).every(({ open }) => !open)
+    // The incident of a gateway stays open while the gateway is down, and a drill does not restart it.
+    return stage.incidents(status).every(({ open, kind }) => !open || kind === 'gateway')
   }
 
   #level({ fromMs, toMs }: Span): ServiceLevel | undefined {

@@ -143,6 +143,7 @@ export class Placements {
     const startMs = clock.monotonicMs()
     let shortSinceMs = startMs
     let error: StoreError | undefined
+    let wasAlwaysEnough = true
     for (;;) {
       const set = this.#next(copies)
       if (set !== undefined) {
@@ -153,9 +154,12 @@ export class Placements {
         const { reclaiming = 0, full = 0 } = (counted.count < granted && this.#batches.get(copies)) || {}
         const waits = reclaiming > 0 && counted.count + reclaiming >= least && this.space.mayWait(startMs, !isEnough)
         if (isEnough && !waits) {
-          if (full > 0 && reclaiming === 0) this.space.wentWithout()
+          // Reclamation can be stuck, as on a filesystem that another program has filled.
+          const waitedInVain = error !== undefined && wasAlwaysEnough
+          if (full > 0 && (reclaiming === 0 || waitedInVain)) this.space.wentWithout()
           return set
         }
+        wasAlwaysEnough &&= isEnough
         shortSinceMs = waits ? Number.POSITIVE_INFINITY : Math.min(shortSinceMs, clock.monotonicMs())
         const shortage = this.#shortage(copies, least, counted)
         error = shortage.error

@@ -147,9 +147,14 @@ export class Network {
     return machine
   }
 
+  /** The packets of a machine that is unplugged are dropped. Its own link stays up. */
+  async plug(machine: Machine, state: 'in' | 'out'): Promise<void> {
+    await this.#switch.run(`ip link set ${this.#portOf(machine)} ${state === 'in' ? 'master switch' : 'nomaster'}`)
+  }
+
   /** Like a power failure: the machine sends no reset and no last advertisement. */
   async powerOff(machine: Machine): Promise<void> {
-    await this.#switch.run(`ip link set ${this.#portOf(machine)} nomaster`)
+    await this.plug(machine, 'out')
     await machine.stop()
   }
 

@@ -1,0 +1,72 @@
+/** The soak's rule for resources tells series that leak from series that level off. */
+
+import { expect } from 'chai'
+import { growthOf } from './growth.ts'
+import { judgeResources, type Series } from './resources.ts'
+
+const minutes = Array.from({ length: 720 }, (_, at) => at / 12)
+const sawtooth = (minute: number): number => 40 * (minute % 1)
+
+describe('the growth of a series', () => {
+  const leaking: Record<string, (minute: number) => number> = {
+    'a steady rise': (minute) => minute,
+    'a steady rise under garbage collection': (minute) => minute + sawtooth(minute),
+    'a step at each fault': (minute) => 3 * Math.floor(minute / 2.5),
+    'a rise that starts after half the time': (minute) => 2 * Math.max(0, minute - 30),
+    'a rise that pauses at the end': (minute) => 2 * Math.min(minute, 48),
+  }
+  const level: Record<string, (minute: number) => number> = {
+    'a constant': () => 100,
+    'garbage collection': sawtooth,
+    'a warm-up': (minute) => 200 * (1 - Math.exp(-minute / 8)),
+    'a cache that is full after half the time': (minute) => 5 * Math.min(minute, 30),
+    'a late change of role': (minute) => (minute > 52 ? 200 : 100),
+    'a role that comes and goes': (minute) => (Math.floor(minute / 7.5) % 2 === 1 && minute > 15 ? 110 : 100),
+    'peaks at the end': (minute) => (minute > 58 ? 900 : 100),
+    'a rise within the allowance': (minute) => minute / 2,
+  }
+  for (const [name, valueAt] of Object.entries({ ...leaking, ...level })) {
+    it(`${name in leaking ? 'reports' : 'accepts'} ${name}`, () => {
+      expect(growthOf(minutes.filter((minute) => minute >= 15).map(valueAt), 6).grows).to.equal(name in leaking)
+    })
+  }
+
+  it('refuses to judge a few samples', () => {
+    expect(() => growthOf([1, 2, 3], 6)).to.throw(RangeError)
+  })
+})
+
+describe('the resources of a soak', () => {
+  function life(from: number, to: number, valueAt: (minute: number) => number): Series {
+    const lived = minutes.filter((minute) => minute >= from && minute < to)
+    const samples = lived.map((minute): [number, number] => [minute * 60_000, valueAt(minute - from)])
+    return { resource: 'memory MiB', subject: 'meta', life: `from ${from}`, samples }
+  }
+  const failuresOf = (...series: Series[]): string => judgeResources(series, 3_600_000).failures.join('\n')
+  const rising = (minute: number): number => 3 * minute
+
+  it('ignores the warm-up of a restarted process', () => {
+    expect(failuresOf(life(0, 55, sawtooth), life(55, 60, rising))).to.equal('')
+  })
+
+  it('ignores the first five minutes of a short run, but not the rest', () => {
+    const judged = (valueAt: (minute: number) => number): string[] =>
+      judgeResources([life(0, 10, valueAt)], 600_000).failures
+    expect(judged((minute) => 20 * Math.min(minute, 5))).to.eql([])
+    expect(judged((minute) => 20 * minute)).to.have.length(1)
+  })
+
+  it('reports a leak that a restart has ended', () => {
+    expect(failuresOf(life(0, 35, rising), life(35, 60, sawtooth))).to.include('meta (from 0) keeps growing')
+  })
+
+  it('reports a kind of process that never lived long enough', () => {
+    expect(failuresOf(life(0, 25, sawtooth), life(25, 50, sawtooth))).to.include('no series')
+  })
+
+  it('lets the Raft log grow up to its limit', () => {
+    const log = (to: number): Series => ({ ...life(0, to, rising), resource: 'Raft log MiB' })
+    expect(failuresOf(log(50))).to.equal('')
+    expect(failuresOf(log(60))).to.include('reached')
+  })
+})

@@ -1,0 +1,69 @@
+/** Judges the samples of a soak: most by the rule of growth.ts, and the Raft log by its limit. Pure. */
+
+import { type Growth, growthOf, samplesMin } from './growth.ts'
+
+/** How much each resource may rise from one window to the next. */
+const allowances = {
+  'memory MiB': 6,
+  'file descriptors': 2,
+  /** The used space of a data disk. */
+  'disk MiB': 8,
+  /** The space of all data disks that the cluster reports as neither free nor reclaimable. */
+  'occupied MiB': 16,
+  /** Without the Raft log. LevelDB's own log grows to 64 MiB before its first compaction, which takes over an hour. */
+  'metadata MiB': 8,
+} as const
+export type Resource = keyof typeof allowances | 'Raft log MiB'
+
+/** The log grows until its first compaction, which can be late in a run. docs/operating/disks.md gives this size. */
+const raftLogMiBMax = 160
+/** Under this load, a process takes about this long to reach the size at which V8 starts to return memory. */
+const warmUpMinMs = 300_000
+export const judgedRunMinMs = 2 * warmUpMinMs
+
+export interface Series {
+  readonly resource: Resource
+  /** A machine or a kind of process, such as `storage`. */
+  readonly subject: string
+  /** One life of a process. A restart begins a new series, so that it cannot hide a leak. */
+  readonly life?: string
+  readonly samples: [atMs: number, value: number][]
+}
+
+export interface Judged extends Growth {
+  readonly name: string
+  readonly resource: Resource
+}
+
+function topicOf({ resource, subject }: Series): string {
+  return `${resource} of ${subject}`
+}
+
+/**
+ * Judges each series that covers half of the run. Each resource of each subject needs one. The first quarter of a series
+ * is warm-up, or more of a short one.
+ */
+export function judgeResources(all: readonly Series[], runMs: number): { judged: Judged[]; failures: string[] } {
+  const judged: Judged[] = []
+  const failures: string[] = []
+  const unjudged = new Set(all.map(topicOf))
+  for (const series of all) {
+    const { resource, life, samples } = series
+    const startMs = samples[0]![0]
+    const spanMs = samples.at(-1)![0] - startMs
+    const warmMs = startMs + Math.max(spanMs / 4, warmUpMinMs)
+    const values = samples.filter(([atMs]) => atMs >= warmMs).map(([, value]) => value)
+    if (values.length < samplesMin || spanMs < runMs / 2) continue
+    unjudged.delete(topicOf(series))
+    const name = life === undefined ? topicOf(series) : `${topicOf(series)} (${life})`
+    if (resource === 'Raft log MiB') {
+      if (Math.max(...values) > raftLogMiBMax) failures.push(`${name} reached ${Math.max(...values)}`)
+      continue
+    }
+    const growth = growthOf(values, allowances[resource])
+    judged.push({ name, resource, ...growth })
+    if (growth.grows) failures.push(`${name} keeps growing: ${growth.medians.join(', ')}`)
+  }
+  for (const topic of unjudged) failures.push(`${topic} has no series that covers half of the run`)
+  return { judged, failures }
+}

@@ -1,0 +1,151 @@
+/** The faults of a soak. Each function returns when its cause is removed. The caller waits for the cluster to recover. */
+
+import { rmSync } from 'node:fs'
+import { join } from 'node:path'
+import type { Prng } from '../../src/base/prng.ts'
+import { flipPieces } from '../../src/main/drill/damage.ts'
+import type { Fsck } from '../../src/sdk/api/maintenance-types.ts'
+import type { S3Load } from './load/s3-load.ts'
+import { volumeName } from './load/volume.ts'
+import type { VolumeLoad } from './load/volume-load.ts'
+import type { Sampler } from './sampler.ts'
+import { diskPath, eventually, type Process, type Server, type Service, type Sites } from './sites.ts'
+
+export interface Target {
+  readonly sites: Sites
+  readonly s3: S3Load
+  readonly volume: VolumeLoad
+  readonly sampler: Sampler
+  readonly victim: Server
+  readonly random: Prng
+  /** Waits for as long as a fault lasts. */
+  hold(): Promise<void>
+}
+
+interface Fault {
+  /** It ends processes of its victim. One machine is spared these, so that a leak has time to show. */
+  readonly isFatal?: true
+  inject(target: Target): Promise<void>
+}
+
+function send(processes: readonly Process[], signal: NodeJS.Signals): void {
+  if (processes.length === 0) throw new Error(`there is no process for ${signal}`)
+  for (const { pid } of processes) process.kill(pid, signal)
+}
+
+function kill({ sampler }: Target, processes: readonly Process[]): void {
+  sampler.expectEnd(processes)
+  // No process may see another one die.
+  send(processes, 'SIGSTOP')
+  send(processes, 'SIGKILL')
+}
+
+/** The machine's supervisor restarts the process. */
+function killOne(name: string): Fault {
+  const inject = async (target: Target): Promise<void> => {
+    const running = (): Process[] => target.victim.processes.filter(({ command }) => command === name)
+    const killed = running()
+    kill(target, killed)
+    await eventually(`${name} is restarted`, target.sites.signal, () => {
+      if (!running().some(({ pid }) => pid !== killed[0]?.pid)) throw new Error('it does not run')
+    })
+  }
+  return { isFatal: true, inject }
+}
+
+async function unplugged({ sites }: Target, { machine }: Service, during: () => Promise<void>): Promise<void> {
+  await sites.network.plug(machine, 'out')
+  await during()
+  await sites.network.plug(machine, 'in')
+}
+
+export const faults = {
+  'kill-meta': killOne('meta'),
+  'kill-storage': killOne('storage'),
+  'kill-gateway': killOne('s3'),
+  'kill-replicator': killOne('replicator'),
+  'kill-nbd': {
+    async inject(target) {
+      const { sites, volume } = target
+      volume.crashed()
+      kill(target, sites.nbd.processes)
+      await sites.nbd.ended()
+      await sites.startNbd('--take-over', volumeName)
+    },
+  },
+  /** The machine sends no reset, as after a power failure. Its page cache survives. */
+  'kill-machine': {
+    isFatal: true,
+    async inject(target) {
+      await unplugged(target, target.victim, () => {
+        kill(target, target.victim.processes)
+        return target.hold()
+      })
+      await target.victim.start(target.sites.signal)
+    },
+  },
+  'restart-machine': {
+    isFatal: true,
+    async inject({ sites, sampler, victim }) {
+      sampler.expectEnd(victim.processes)
+      send(victim.processes.slice(0, 1), 'SIGTERM')
+      const code = await victim.ended()
+      if (code !== 0) throw new Error(`the server stopped with exit code ${code}`)
+      await victim.start(sites.signal)
+    },
+  },
+  'silent-machine': { inject: (target) => unplugged(target, target.victim, () => target.hold()) },
+  'pause-machine': {
+    async inject(target) {
+      const { processes } = target.victim
+      send(processes, 'SIGSTOP')
+      await target.hold()
+      send(processes, 'SIGCONT')
+    },
+  },
+  'cut-second-site': { inject: (target) => unplugged(target, target.sites.second, () => target.hold()) },
+  'corrupt-blocks': {
+    async inject({ sites, s3, victim, random }) {
+      const first = random.below(s3.coldSamples.length - 2)
+      const { count, atMs } = await flipPieces([victim.disk], s3.coldSamples.slice(first, first + 3))
+      if (count === 0) throw new Error('the disk has none of the blocks to corrupt')
+      await sites.run(`scrub start --node ${victim.file.storage.find(({ pid }) => pid !== 0)!.id}`)
+      await eventually('the corruption is found and repaired', sites.signal, async () => {
+        const found = (await sites.status()).corruptions.filter(({ foundMs }) => foundMs >= atMs)
+        if (found.length === 0 || found.some(({ repaired }) => !repaired)) throw new Error(JSON.stringify(found))
+        const report = await sites.report<Fsck>('fsck --deep --timeout 60s')
+        if (report.badCopies.length > 0) throw new Error(JSON.stringify(report))
+      })
+    },
+  },
+  /** Another program takes every free byte, also the node's reserve. */
+  'fill-disk': {
+    async inject(target) {
+      const { machine, disk } = target.victim
+      const output = await machine.run(`LC_ALL=C cat /dev/zero 2>&1 >${diskPath}/filler || true`)
+      if (!output.includes('No space left')) throw new Error(`the disk was not filled: ${output}`)
+      await target.hold()
+      rmSync(join(disk, 'filler'))
+    },
+  },
+} as const satisfies Record<string, Fault>
+
+export type FaultKind = keyof typeof faults
+export const faultKinds = Object.keys(faults) as FaultKind[]
+
+/** Each of `kinds` once in a random order, again and again. The only NBD gateway is killed just once, and first. */
+export function* faultOrder(kinds: readonly FaultKind[], random: Prng): Generator<FaultKind, void> {
+  if (kinds.includes('kill-nbd')) yield 'kill-nbd'
+  const repeated = kinds.filter((kind) => kind !== 'kill-nbd')
+  while (repeated.length > 0) {
+    for (const left = [...repeated]; left.length > 0; ) yield* left.splice(random.below(left.length), 1)
+  }
+}
+
+/** The meta leader's machine is the victim more often than the others. */
+export function victimOf(kind: FaultKind, sites: Sites, leader: string, spared: Server, random: Prng): Server {
+  const { isFatal }: Fault = faults[kind]
+  const allowed = sites.servers.filter((server) => !isFatal || server !== spared)
+  const weighted = [...allowed, ...allowed.filter(({ address }) => leader.startsWith(`${address}:`))]
+  return weighted[random.below(weighted.length)]!
+}

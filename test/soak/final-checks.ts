@@ -1,0 +1,41 @@
+/** The checks after the load of a soak has stopped. Each rejects, or adds findings to the journal and the models. */
+
+import { isDeepStrictEqual } from 'node:util'
+import type { Fsck } from '../../src/sdk/api/maintenance-types.ts'
+import { type CheckedBucket, openUploads } from './load/buckets.ts'
+import type { Gateway } from './load/gateway.ts'
+import { eventually, type Server, type Sites } from './sites.ts'
+
+/** Waits until the rules have removed all that they must. The models notice if they remove more. */
+export function checkLifecycle(sites: Sites, gateway: Gateway, buckets: readonly CheckedBucket[]): Promise<void> {
+  return eventually('the lifecycle rules have run', sites.signal, async () => {
+    for (const bucket of buckets) await bucket.list(gateway, '')
+    const [left, uploads] = [buckets.flatMap(({ model }) => model.expiring), await openUploads(gateway)]
+    if (left.length + uploads > 0) throw new Error(`${uploads} uploads and ${left.length} keys are left: ${left[0]}`)
+    const idle = buckets.find(({ model }) => model.expired === 0)
+    if (idle !== undefined) throw new Error(`nothing expired in the bucket ${idle.name}`)
+  })
+}
+
+/** Waits until both sites list the same versions, and then reads every byte at both. */
+export async function checkCopies(sites: Sites, first: Gateway, second: Gateway, bucket: CheckedBucket): Promise<void> {
+  const listing = await eventually(`the second site has the bucket ${bucket.name}`, sites.signal, async () => {
+    const [source, copy] = [await bucket.list(first, ''), await second.list(bucket.name, '')]
+    const keys = [...new Set([...source.keys(), ...copy.keys()])]
+    const differing = keys.filter((key) => !isDeepStrictEqual(source.get(key), copy.get(key)))
+    if (differing.length > 0) throw new Error(`${differing.length} keys differ: ${differing.slice(0, 5).join(', ')}`)
+    return source
+  })
+  for (const [key, versions] of listing) {
+    for (const version of versions)
+      await Promise.all([first, second].map((gateway) => bucket.getVersion(gateway, key, version)))
+  }
+}
+
+export async function checkCluster(sites: Sites, servers: readonly Server[]): Promise<void> {
+  await sites.untilHealthy(servers)
+  const report = await sites.report<Fsck>('fsck --deep --timeout 120s', servers)
+  const { verdict, chunks, copiesRead, copiesUnread } = report
+  if (verdict !== 'whole' || chunks === 0 || copiesUnread > 0 || copiesRead < chunks * servers.length)
+    throw new Error(`fsck at ${servers[0]?.machine.name}: ${JSON.stringify(report)}`)
+}

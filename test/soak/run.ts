@@ -1,0 +1,216 @@
+/** One soak: runs the load and the faults for the given time, and judges the result. */
+
+import { setTimeout as delay } from 'node:timers/promises'
+import { Prng } from '../../src/base/prng.ts'
+import { type FailedRequest, outageMs, unexplained } from './checks/availability.ts'
+import type { Interval } from './checks/object-model.ts'
+import { type Judged, judgedRunMinMs, judgeResources, type Series } from './checks/resources.ts'
+import { type FaultKind, faultOrder, faults, victimOf } from './faults.ts'
+import { checkCluster, checkCopies, checkLifecycle } from './final-checks.ts'
+import { createBuckets, setLifecycleRules } from './load/buckets.ts'
+import { buckets, Gateway } from './load/gateway.ts'
+import { Journal } from './load/journal.ts'
+import { S3Load } from './load/s3-load.ts'
+import { VolumeLoad } from './load/volume-load.ts'
+import { Sampler } from './sampler.ts'
+import { diskMiB, eventually, type Sites } from './sites.ts'
+
+export interface Settings {
+  readonly runMs: number
+  readonly seed: number
+  readonly faultEveryMs: number
+  readonly kinds: readonly FaultKind[]
+}
+
+/** From the injection until the cluster is healthy and every client is served again. */
+export interface FaultRecord extends Interval {
+  readonly kind: FaultKind
+  readonly s3OutageMs: number
+  readonly volumeOutageMs: number
+}
+
+export interface Result {
+  readonly settings: Settings
+  /** Empty if the soak has passed. */
+  readonly failures: readonly string[]
+  readonly counts: Readonly<Record<string, number>>
+  /** The bytes that clients wrote, in sizes of a disk. Each disk gets a replica of them all. */
+  readonly diskFills: number
+  readonly faults: readonly FaultRecord[]
+  readonly failedRequests: readonly FailedRequest[]
+  /** Empty if the run is too short. */
+  readonly growth: readonly Judged[]
+  readonly series: readonly Series[]
+}
+
+const sampleEveryMs = { short: 5000, long: 15_000 }
+/** The least time between the recovery from a fault and the next one. */
+const calmMs = 5000
+/** A fault lasts a quarter of the time between two, within these bounds. A node is declared down after 10 s. */
+const holdMs = { min: 13_000, max: 40_000 }
+const diskFillsMin = 3
+
+export class Soak {
+  readonly #settings: Settings
+  readonly #sites: Sites
+  readonly #say: (line: string) => void
+  readonly #random: Prng
+  readonly #journal = new Journal()
+  readonly #sampler: Sampler
+  readonly #gateways: readonly Gateway[]
+  readonly #second: Gateway
+  readonly #s3: S3Load
+  readonly #volume: VolumeLoad
+  readonly #faults: (Interval & { readonly kind: FaultKind })[] = []
+  readonly #failures: string[] = []
+
+  /** The sites must be running. */
+  constructor(settings: Settings, sites: Sites, say: (line: string) => void) {
+    this.#settings = settings
+    this.#sites = sites
+    this.#say = say
+    this.#random = new Prng(settings.seed)
+    this.#sampler = new Sampler(sites)
+    this.#gateways = sites.servers.map((server) => new Gateway(sites.dialer, server))
+    this.#second = new Gateway(sites.dialer, sites.second)
+    this.#s3 = new S3Load(this.#gateways, this.#journal, this.#random.fork('s3'))
+    this.#volume = new VolumeLoad(sites, this.#journal, this.#random.fork('volume'))
+  }
+
+  async run(): Promise<Result> {
+    await this.#prepare()
+    this.#say('the load starts')
+    const stop = new AbortController()
+    const signal = AbortSignal.any([stop.signal, this.#sites.signal])
+    const sampling = this.#attempt(async () => {
+      const everyMs = this.#settings.runMs < 3 * judgedRunMinMs ? sampleEveryMs.short : sampleEveryMs.long
+      const pause = (): Promise<void> => delay(everyMs, undefined, { signal }).catch(() => undefined)
+      while (!signal.aborted) await Promise.all([this.#sampler.sample(), pause()])
+    })
+    const load = Promise.all([this.#s3.run(signal), this.#volume.run(signal), sampling])
+    const isComplete = await this.#attempt(() => this.#injectFaults())
+    stop.abort()
+    await load
+    this.#say('the load has stopped')
+    await this.#verify()
+    return this.#result(isComplete)
+  }
+
+  /** A failure counts against the soak, and the other checks still run. */
+  async #attempt(step: () => Promise<unknown>): Promise<boolean> {
+    try {
+      await step()
+      return true
+    } catch (error) {
+      this.#failures.push(error instanceof Error ? error.message : String(error))
+      return false
+    }
+  }
+
+  async #prepare(): Promise<void> {
+    const sites = this.#sites
+    const { s3, security } = sites.second.file
+    for (const gateway of [this.#gateways[0]!, this.#second]) await createBuckets(gateway)
+    await setLifecycleRules(this.#gateways[0]!)
+    for (const bucket of Object.values(buckets)) {
+      const remote = `--remote-ca ${security!.ca} --remote-access-key ${s3!.accessKeyId}`
+      await sites.run(
+        `replication add ${bucket} --to ${sites.second.address}:7400/${bucket} ${remote}`,
+        s3!.secretAccessKey,
+      )
+    }
+    await Promise.all([this.#s3.prepare(), this.#volume.prepare()])
+    await sites.untilHealthy()
+  }
+
+  async #injectFaults(): Promise<void> {
+    const { runMs, faultEveryMs, kinds } = this.#settings
+    const [sites, random] = [this.#sites, this.#random.fork('victims')]
+    const wait = (ms: number): Promise<void> => delay(Math.max(0, ms), undefined, { signal: sites.signal })
+    const hold = (): Promise<void> => wait(Math.min(Math.max(faultEveryMs / 4, holdMs.min), holdMs.max))
+    const spared = sites.servers[random.below(sites.servers.length)]!
+    const endMs = Date.now() + runMs
+    let nextMs = Date.now() + faultEveryMs
+    for (const kind of faultOrder(kinds, this.#random.fork('faults'))) {
+      if (nextMs + calmMs > endMs) break
+      await wait(nextMs - Date.now())
+      const leader = (await sites.untilHealthy()).meta.find(({ role }) => role === 'leader')?.address ?? ''
+      const victim = victimOf(kind, sites, leader, spared, random)
+      const startMs = Date.now()
+      const hasVictim = kind !== 'kill-nbd' && kind !== 'cut-second-site'
+      this.#say(`${kind}${hasVictim ? ` on ${victim.machine.name} (${victim.address})` : ''}; the leader is ${leader}`)
+      try {
+        const loads = { s3: this.#s3, volume: this.#volume }
+        await faults[kind].inject({ sites, ...loads, sampler: this.#sampler, victim, random, hold })
+        await this.#untilRecovered()
+      } catch (error) {
+        throw new Error(`${kind}: ${(error as Error).message}`, { cause: error })
+      } finally {
+        this.#faults.push({ kind, startMs, endMs: Date.now() })
+      }
+      nextMs = Math.max(startMs + faultEveryMs, Date.now() + calmMs)
+    }
+    await wait(endMs - Date.now())
+  }
+
+  async #untilRecovered(): Promise<void> {
+    for (const gateway of this.#gateways) gateway.closeIdleConnections()
+    const sinceMs = Date.now()
+    await eventually('all clients are served', this.#sites.signal, () => {
+      if (!this.#s3.servesSince(sinceMs)) throw new Error('a gateway stores nothing')
+      if ((this.#journal.successes.volume.at(-1) ?? 0) < sinceMs) throw new Error('the volume flushes nothing')
+    })
+    await this.#sites.untilHealthy()
+  }
+
+  async #verify(): Promise<void> {
+    const [sites, first, checked] = [this.#sites, this.#gateways[0]!, [this.#s3.plain, this.#s3.versioned]]
+    const steps = [
+      () => this.#volume.verify(),
+      () => checkLifecycle(sites, first, checked),
+      () => this.#s3.checkLock(first),
+      ...checked.map((bucket) => () => checkCopies(sites, first, this.#second, bucket)),
+      () => checkCluster(sites, sites.servers),
+      () => checkCluster(sites, [sites.second]),
+    ]
+    for (const step of steps) {
+      sites.signal.throwIfAborted()
+      await this.#attempt(step)
+    }
+  }
+
+  #result(isComplete: boolean): Result {
+    const { findings, failed, successes, counts, writtenBytes } = this.#journal
+    const { series, crashes } = this.#sampler
+    const models = [this.#s3.plain.model, this.#s3.versioned.model]
+    const { runMs } = this.#settings
+    const isJudged = isComplete && runMs >= judgedRunMinMs
+    const resources = isJudged ? judgeResources(series, runMs) : { judged: [], failures: [] }
+    const diskFills = writtenBytes / 2 ** 20 / diskMiB
+    const failures = [
+      ...findings,
+      ...models.flatMap((model) => model.findings),
+      ...this.#failures,
+      ...crashes,
+      ...resources.failures,
+      ...(isJudged && diskFills < diskFillsMin ? [`the load filled the disks fewer than ${diskFillsMin} times`] : []),
+      ...unexplained(failed, this.#faults).map(
+        ({ what, endMs }) => `a request failed without a fault at ${new Date(endMs).toISOString()}: ${what}`,
+      ),
+    ]
+    return {
+      settings: this.#settings,
+      failures,
+      counts: { ...counts, expiries: models.reduce((sum, { expired }) => sum + expired, 0) },
+      diskFills,
+      faults: this.#faults.map((fault) => ({
+        ...fault,
+        s3OutageMs: outageMs(successes.s3, fault),
+        volumeOutageMs: outageMs(successes.volume, fault),
+      })),
+      failedRequests: failed,
+      growth: resources.judged,
+      series,
+    }
+  }
+}

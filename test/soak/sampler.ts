@@ -1,0 +1,88 @@
+/** Samples the memory and file descriptors of every process, and the use of every disk. */
+
+import { readdirSync, readFileSync, statfsSync } from 'node:fs'
+import { join } from 'node:path'
+import { allocatedBytes } from '../../bench/lib/usage.ts'
+import type { Resource, Series } from './checks/resources.ts'
+import { diskMiB, type Process, type Sites } from './sites.ts'
+
+const MiB = 2 ** 20
+
+/** Undefined if the process has just ended. */
+function usageOf(pid: number): { memoryMiB: number; descriptors: number } | undefined {
+  try {
+    const resident = /^VmRSS:\s+(\d+) kB/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))
+    if (resident === null) return undefined
+    return { memoryMiB: Number(resident[1]) / 1024, descriptors: readdirSync(`/proc/${pid}/fd`).length }
+  } catch {
+    return undefined
+  }
+}
+
+export class Sampler {
+  /** The processes that ended although no fault ended them. */
+  readonly crashes: string[] = []
+  readonly #sites: Sites
+  readonly #series = new Map<string, Series>()
+  readonly #mayEnd = new Set<number>()
+  #running = new Map<number, string>()
+
+  constructor(sites: Sites) {
+    this.#sites = sites
+  }
+
+  get series(): Series[] {
+    return [...this.#series.values()]
+  }
+
+  expectEnd(processes: readonly Process[]): void {
+    for (const { pid } of processes) this.#mayEnd.add(pid)
+  }
+
+  async sample(): Promise<void> {
+    this.#sampleProcesses()
+    const { servers, second } = this.#sites
+    for (const { machine, disk, dir } of [...servers, second]) {
+      const { blocks, bfree, bsize } = statfsSync(disk)
+      this.#add('disk MiB', machine.name, ((blocks - bfree) * bsize) / MiB)
+      const logBytes = allocatedBytes(join(dir, 'meta/raft-segments'))
+      this.#add('Raft log MiB', machine.name, logBytes / MiB)
+      this.#add('metadata MiB', machine.name, (allocatedBytes(join(dir, 'meta')) - logBytes) / MiB)
+    }
+    // The disks fill with deleted data whatever happens, so their use alone would not show space that never returns.
+    const { space, verdict } = await this.#sites.status().catch(() => ({ space: null, verdict: '' }))
+    if (!space || verdict !== 'healthy') return
+    this.#add(
+      'occupied MiB',
+      'the cluster',
+      servers.length * diskMiB - (space.freeBytes + space.reclaimableBytes) / MiB,
+    )
+  }
+
+  #sampleProcesses(): void {
+    const { servers, second, nbd } = this.#sites
+    const running = new Map<number, string>()
+    for (const { machine, processes } of [...servers, second, nbd]) {
+      for (const { pid, command } of processes) {
+        const usage = usageOf(pid)
+        if (usage === undefined) continue
+        const life = `${machine.name}, pid ${pid}`
+        running.set(pid, `${command} (${life})`)
+        this.#add('memory MiB', command, usage.memoryMiB, life)
+        this.#add('file descriptors', command, usage.descriptors, life)
+      }
+    }
+    for (const [pid, name] of this.#running) {
+      if (running.has(pid) || this.#mayEnd.delete(pid)) continue
+      this.crashes.push(`${name} ended by itself before ${new Date().toISOString()}`)
+    }
+    this.#running = running
+  }
+
+  #add(resource: Resource, subject: string, value: number, life?: string): void {
+    const key = [resource, subject, life].join()
+    const series = this.#series.get(key) ?? { resource, subject, ...(life && { life }), samples: [] }
+    series.samples.push([Date.now(), Math.round(value)])
+    this.#series.set(key, series)
+  }
+}

@@ -1,0 +1,208 @@
+/**
+ * The machines of a soak: three servers, a fourth that is the second site, and a client with the NBD gateway.
+ *
+ * Each data disk is a small tmpfs in its machine's mount namespace. The data directories, with the logs, are below `root`.
+ */
+
+import { appendFileSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { setTimeout as delay } from 'node:timers/promises'
+import { fileURLToPath } from 'node:url'
+import { quoted } from '../../src/drills/schedule.ts'
+import { type ClusterFile, readClusterFile } from '../../src/main/local/cluster-file.ts'
+import type { ClusterStatus } from '../../src/sdk/api/admin-types.ts'
+import { Dialer } from '../support/endpoint/client.ts'
+import { type Machine, Network, type Program } from '../support/endpoint/network.ts'
+import { childrenOf } from '../support/server/machines.ts'
+
+export const diskMiB = 320
+export const diskPath = '/run/disk'
+export const lifecycleDayMs = 5000
+const holdfast = fileURLToPath(new URL('../../../bin/holdfast', import.meta.url))
+const waitMaxMs = 180_000
+const pollMs = 500
+
+export interface Process {
+  /** As the host sees it. */
+  readonly pid: number
+  /** The word after `holdfast`. */
+  readonly command: string
+}
+
+function processesBelow(pid: number): Process[] {
+  try {
+    const [program = '', , command = ''] = readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0')
+    const isHoldfast = /(^|\/)node$/.test(program) && /^[a-z\d]+$/.test(command)
+    return [...(isHoldfast ? [{ pid, command }] : []), ...childrenOf(pid).flatMap(processesBelow)]
+  } catch {
+    return [] // it has just ended
+  }
+}
+
+/** Polls slowly, because most checks start a process. `check` throws to say what is missing. */
+export async function eventually<T>(what: string, signal: AbortSignal, check: () => Promise<T> | T): Promise<T> {
+  for (const endMs = Date.now() + waitMaxMs; ; await delay(pollMs, undefined, { signal })) {
+    try {
+      return await check()
+    } catch (error) {
+      if (Date.now() > endMs) throw new Error(`waited ${waitMaxMs / 1000} s until ${what}: ${String(error)}`)
+    }
+  }
+}
+
+/** A `holdfast` command that keeps running on a machine. */
+export class Service {
+  readonly machine: Machine
+  readonly #log: string
+  #program: Program | undefined
+
+  constructor(machine: Machine, root: string) {
+    this.machine = machine
+    this.#log = join(root, `${machine.name}.log`)
+  }
+
+  get processes(): Process[] {
+    return this.#program?.isRunning ? processesBelow(this.#program.child.pid!) : []
+  }
+
+  /** Resolves when it is ready. */
+  async launch(args: readonly string[], signal: AbortSignal): Promise<void> {
+    const day = `HOLDFAST_LIFECYCLE_DAY=${lifecycleDayMs}ms`
+    const program = this.machine.spawn(['env', day, holdfast, ...args, '--json'])
+    this.#program = program
+    program.child.stderr?.on('data', (piece: Buffer) => appendFileSync(this.#log, piece))
+    let isReady = false
+    program.child.stdout?.once('data', () => (isReady = true))
+    await eventually(`${this.machine.name} is ready`, signal, () => {
+      if (!isReady && program.isRunning) throw new Error(program.output)
+    })
+    if (!program.isRunning) throw new Error(`${this.machine.name} did not start: ${program.output}`)
+  }
+
+  /** Resolves to the exit code. */
+  async ended(): Promise<number | null | undefined> {
+    return await this.#program?.ended
+  }
+}
+
+export class Server extends Service {
+  readonly address: string
+  readonly dir: string
+
+  constructor(machine: Machine, root: string, address: string) {
+    super(machine, root)
+    this.address = address
+    this.dir = join(root, machine.name)
+  }
+
+  get file(): ClusterFile {
+    return readClusterFile(this.dir)!
+  }
+
+  /** Where this process finds the machine's data disk. */
+  get disk(): string {
+    return `/proc/${this.machine.pid}/root${diskPath}`
+  }
+
+  /** Without `flags`, it keeps those of its last start. */
+  start(signal: AbortSignal, flags: readonly string[] = []): Promise<void> {
+    return this.launch(['server', '--data', this.dir, ...flags], signal)
+  }
+}
+
+export class Sites {
+  readonly root: string
+  readonly signal: AbortSignal
+  network!: Network
+  servers!: readonly [Server, Server, Server]
+  second!: Server
+  nbd!: Service
+  dialer!: Dialer
+
+  /** `signal` ends every wait. */
+  constructor(root: string, signal: AbortSignal) {
+    this.root = root
+    this.signal = signal
+  }
+
+  get nbdSocket(): string {
+    return join(this.root, 'nbd.socket')
+  }
+
+  /** Call `stop` also if this fails. */
+  async start(): Promise<void> {
+    const { signal } = this
+    this.network = await Network.start()
+    this.servers = [await this.#add('a', 1), await this.#add('b', 2), await this.#add('c', 3)]
+    this.second = await this.#add('second', 4)
+    this.nbd = new Service(await this.network.add('client', ['10.0.0.100']), this.root)
+    this.dialer = new Dialer(this.nbd.machine)
+    const [first, ...others] = this.servers
+    const start = (server: Server, ...flags: string[]): Promise<void> =>
+      server.start(signal, [...flags, '--machine', server.machine.name, '--disk', diskPath, '--backup-interval', '2m'])
+    await Promise.all([start(first, '--init'), start(this.second, '--init')])
+    const token = join(first.dir, 'join-token')
+    await Promise.all(others.map((server) => start(server, '--join', first.address, '--token-file', token)))
+    await this.untilHealthy()
+  }
+
+  async #add(name: string, number: number): Promise<Server> {
+    const address = `10.0.0.${number}`
+    const machine = await this.network.add(name, [address])
+    await machine.run(`mkdir ${diskPath}; mount -t tmpfs -o size=${diskMiB}m,mode=755 disk ${diskPath}`)
+    return new Server(machine, this.root, address)
+  }
+
+  #clusterFlags(servers: readonly Server[]): string[] {
+    return ['--dir', servers[0]!.dir, '--meta', servers.map(({ address }) => `${address}:7400`).join()]
+  }
+
+  startNbd(...flags: readonly string[]): Promise<void> {
+    const args = ['nbd', '--socket', this.nbdSocket, ...this.#clusterFlags(this.servers), ...flags]
+    return this.nbd.launch(args, this.signal)
+  }
+
+  #commandLine(words: string, servers: readonly Server[]): string {
+    const command = quoted([holdfast, ...words.split(' '), ...this.#clusterFlags(servers)])
+    return `XDG_CONFIG_HOME=${quoted([this.root])} ${command}`
+  }
+
+  /** Runs `holdfast WORDS` on the client. Rejects if it fails. */
+  async run(words: string, input: string = ''): Promise<void> {
+    const command = this.#commandLine(`${words} --timeout 60s`, this.servers)
+    await this.nbd.machine.run(`printf %s ${quoted([input])} | ${command}`)
+  }
+
+  /** The JSON that a command prints, whatever its exit code. */
+  async report<T extends object>(words: string, servers: readonly Server[] = this.servers): Promise<T> {
+    const text = await this.nbd.machine.run(`${this.#commandLine(`${words} --json`, servers)} || true`)
+    if (text === '') throw new Error(`"holdfast ${words}" printed nothing`)
+    const report = JSON.parse(text) as T
+    if ('error' in report) throw new Error(`holdfast ${words}: ${text}`)
+    return report
+  }
+
+  status(servers: readonly Server[] = this.servers): Promise<ClusterStatus> {
+    return this.report('status --timeout 3s', servers)
+  }
+
+  /** Waits until each of the servers has a voting member, a storage node and a gateway, and replication has caught up. */
+  untilHealthy(servers: readonly Server[] = this.servers): Promise<ClusterStatus> {
+    return eventually('the cluster is healthy', this.signal, async () => {
+      const status = await this.status(servers)
+      const { verdict, codes, meta, nodes, gateways, replication } = status
+      const up = [
+        meta.filter(({ role, reachable }) => reachable && role !== 'learner'),
+        nodes.filter(({ health }) => health === 'up'),
+        gateways.filter(({ state }) => state === 'up'),
+      ].map(({ length }) => length)
+      const isCopied = replication.every(({ state, lagSeconds }) => state === 'following' && lagSeconds < 10)
+      if (verdict === 'healthy' && up.every((count) => count === servers.length) && isCopied) return status
+      throw new Error(JSON.stringify({ verdict, codes, up, replication }))
+    })
+  }
+
+  async stop(): Promise<void> {
+    await (this.network as Network | undefined)?.stop()
+  }
+}

@@ -1,10 +1,8 @@
 /**
- * Simulated extent files of one disk, with realistic loss of unsynced writes.
+ * The extent files of one simulated disk: stored-extent.ts behind a device with latency and faults.
  *
- * A crash keeps any subset of the unsynced sectors, including writes in flight, and tears some at 512 bytes. A sync
- * covers the writes that completed before it was called. A failed sync drops its sectors: reads still see them, as in
- * the page cache, but no later sync writes them and a crash loses them. Create, rename and remove are durable once they
- * resolve. A crash during one leaves either state.
+ * A crash also hits the writes in flight. Create, rename and remove are durable once they resolve. A crash during one
+ * leaves either state.
  */
 
 import { assert } from '../../base/assert.ts'
@@ -14,99 +12,21 @@ import type { ExtentFile, ExtentFiles } from '../../ports/extents.ts'
 import type { SimProcess } from './clock.ts'
 import type { SimDevice } from './disk.ts'
 import type { Seeded } from './seed.ts'
+import { type SectorFate, sectorBytes, StoredExtent } from './stored-extent.ts'
 
-const sectorBytes = 4096
-const tornBytes = 512
-
-interface Dirty {
-  /** The durable content. */
-  durable: Uint8Array
-  /** The content that the running sync will make durable, if the sector was rewritten since. */
-  covered: Uint8Array | undefined
-  /** A sync failed for it: no later one writes it. */
-  dropped: boolean
-}
-
-/** One file: its current content and its unsynced sectors. */
-class Extent {
-  readonly bytes: Uint8Array
-  readonly dirty = new Map<number, Dirty>()
-
-  constructor(size: number) {
-    this.bytes = new Uint8Array(size)
-  }
-
-  #sector(index: number): Uint8Array {
-    return this.bytes.subarray(index * sectorBytes, (index + 1) * sectorBytes)
-  }
-
-  write(bytes: Uint8Array, offset: number): void {
-    for (let at = 0; at < bytes.length; at += sectorBytes) {
-      const index = (offset + at) / sectorBytes
-      const dirty = this.dirty.get(index)
-      if (dirty === undefined) {
-        this.dirty.set(index, { durable: this.#sector(index).slice(), covered: undefined, dropped: false })
-      } else {
-        dirty.covered ??= this.#sector(index).slice()
-        dirty.dropped = false
-      }
-      this.#sector(index).set(bytes.subarray(at, at + sectorBytes))
-    }
-  }
-
-  /** Captures the sectors that a sync of these bytes covers, if it starts now. */
-  cover(from = 0, to: number = this.bytes.length): number[] {
-    const out: number[] = []
-    for (const [index, dirty] of this.dirty) {
-      if (dirty.dropped || index * sectorBytes < from || index * sectorBytes >= to) continue
-      dirty.covered = undefined
-      out.push(index)
-    }
-    return out
-  }
-
-  /** Completes a sync. Writes made since it began remain unsynced. */
-  harden(sectors: readonly number[]): void {
-    for (const index of sectors) {
-      const dirty = this.dirty.get(index)
-      if (dirty === undefined) continue
-      if (dirty.covered === undefined) this.dirty.delete(index)
-      else this.dirty.set(index, { durable: dirty.covered, covered: undefined, dropped: false })
-    }
-  }
-
-  /** The sync failed. */
-  drop(sectors: readonly number[]): void {
-    for (const index of sectors) {
-      const dirty = this.dirty.get(index)
-      if (dirty !== undefined) dirty.dropped = true
-    }
-  }
-
-  crash(random: Seeded): void {
-    for (const [index, { durable, dropped }] of this.dirty) {
-      const dice = random.unit()
-      if (dice < 0.45 && !dropped) continue
-      const sector = this.#sector(index)
-      if (dice < 0.9) sector.set(durable)
-      else {
-        for (let at = 0; at < sectorBytes; at += tornBytes) {
-          if (random.chance(0.5)) sector.set(durable.subarray(at, at + tornBytes), at)
-        }
-      }
-    }
-    this.dirty.clear()
-  }
+function drawFate(random: Seeded): SectorFate {
+  const dice = random.unit()
+  return dice < 0.45 ? 'kept' : dice < 0.9 ? 'lost' : () => random.chance(0.5)
 }
 
 /** The extents of one simulated disk; they outlive their process. */
 export class SimExtentDisk {
   readonly #random: Seeded
   readonly #device: SimDevice
-  readonly #files = new Map<number, Extent>()
-  readonly #probe = new Extent(sectorBytes)
+  readonly #files = new Map<number, StoredExtent>()
+  readonly #probe = new StoredExtent(sectorBytes)
   /** Writes that are on their way to the device. */
-  readonly #inFlight = new Set<{ readonly extent: Extent; readonly bytes: Uint8Array; readonly offset: number }>()
+  readonly #inFlight = new Set<{ readonly extent: StoredExtent; readonly bytes: Uint8Array; readonly offset: number }>()
 
   constructor(random: Seeded, device: SimDevice) {
     this.#random = random
@@ -117,7 +37,7 @@ export class SimExtentDisk {
   crash(): void {
     for (const { extent, bytes, offset } of this.#inFlight) extent.write(bytes, offset)
     this.#inFlight.clear()
-    for (const extent of this.#files.values()) extent.crash(this.#random)
+    for (const extent of this.#files.values()) extent.crash(() => drawFate(this.#random))
   }
 
   wipe(): void {
@@ -132,20 +52,20 @@ export class SimExtentDisk {
 
   /** What reads of a file would see, for faults and checks from outside. A view, not to be changed. */
   peek(number: number): Uint8Array | undefined {
-    return this.#files.get(number)?.bytes
+    return this.#files.get(number)?.current
   }
 
   /** Flips a bit on disk. Returns false if that position is not synced yet. */
   flip(number: number, offset: number): boolean {
     const extent = this.#files.get(number)
     if (extent === undefined || extent.dirty.has(Math.floor(offset / sectorBytes))) return false
-    extent.bytes[offset] = (extent.bytes[offset] as number) ^ 0x40
+    extent.flip(offset)
     return true
   }
 
   #usedBytes(): number {
     let used = 0
-    for (const extent of this.#files.values()) used += extent.bytes.length
+    for (const extent of this.#files.values()) used += extent.usedBytes
     return used
   }
 
@@ -156,13 +76,13 @@ export class SimExtentDisk {
       alignment: sectorBytes,
       mode: 'direct',
       list: async () => this.numbers,
-      sizeOf: async (number) => this.#files.get(number)?.bytes.length,
+      sizeOf: async (number) => this.#files.get(number)?.current.length,
       create: async (number, size) => {
         if (device.freeBytes() < size) {
           throw new StoreError('NO_SPACE', `make extent ${number}: the filesystem is full`)
         }
         assert(!this.#files.has(number), 'an extent is made once')
-        const extent = new Extent(size)
+        const extent = new StoredExtent(size)
         // From here on the file may or may not survive a crash. If it does, it is empty.
         if (this.#random.chance(0.5)) this.#files.set(number, extent)
         await device.work('sync', host, `extent ${number} made`)
@@ -192,17 +112,17 @@ export class SimExtentDisk {
     }
   }
 
-  #file(number: number): Extent {
+  #file(number: number): StoredExtent {
     const extent = this.#files.get(number)
     if (extent === undefined) throw new StoreError('IO', `open extent ${number}: no such file`)
     return extent
   }
 
-  #open(number: number, extent: Extent, host: SimProcess): ExtentFile {
+  #open(number: number, extent: StoredExtent, host: SimProcess): ExtentFile {
     const device = this.#device
     const write = async (bytes: Uint8Array, offset: number): Promise<void> => {
       assert(offset % sectorBytes === 0 && bytes.length % sectorBytes === 0, 'a write is whole sectors')
-      assert(offset + bytes.length <= extent.bytes.length, 'a write is inside of its extent')
+      assert(offset + bytes.length <= extent.current.length, 'a write is inside of its extent')
       // Not copied: the device may read the bytes at any time, so the caller must not change them until then.
       const flight = { extent, bytes, offset }
       this.#inFlight.add(flight)
@@ -224,7 +144,7 @@ export class SimExtentDisk {
     }
     return {
       number,
-      size: extent.bytes.length,
+      size: extent.current.length,
       write,
       writeSynced: async (pieces, offset) => {
         const bytes = concatBytes(pieces)
@@ -233,7 +153,7 @@ export class SimExtentDisk {
       },
       sync: () => sync(extent.cover()),
       read: async (into, offset) => {
-        const piece = extent.bytes.subarray(offset, offset + into.length)
+        const piece = extent.current.subarray(offset, offset + into.length)
         into.set(piece)
         return piece.length
       },

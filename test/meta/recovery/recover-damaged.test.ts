@@ -108,7 +108,7 @@ async function refusal(promise: Promise<unknown>): Promise<string> {
 
 /** Sectors of the log that are not empty. */
 function written({ extents }: Directory): number[] {
-  const bytes = extents.files.get(1)?.durable ?? new Uint8Array(0)
+  const bytes = extents.files.get(1)?.current ?? new Uint8Array(0)
   return Array.from({ length: bytes.length / 4096 }, (_, i) => i * 4096).filter((at) => bytes[at] !== 0)
 }
 

@@ -85,7 +85,6 @@ async function changed(
     const blocks = copy.files.get(number)
     blocks?.current.set(current)
     if (number === 1 && blocks !== undefined) change(blocks.current)
-    blocks?.durable.set(blocks.current)
   }
   return copy
 }
@@ -188,10 +187,8 @@ describe('raft log in segments', () => {
     let last = 9
     while (!begun()) await store.append(undefined, [entry(++last, 1)], undefined, 4)
     await store.closeFiles()
-    const next = files.files.get(2)
     // The entry's frame was written, but the segment's first frame was not.
-    for (const side of [next?.current, next?.durable])
-      side?.fill(0, segmentHeaderBytes, segmentHeaderBytes + sectorBytes)
+    files.files.get(2)?.current.fill(0, segmentHeaderBytes, segmentHeaderBytes + sectorBytes)
     const { store: cut, recovered } = await opened(files)
     expect(recovered).to.include({ lastIndex: last - 1, cut: 1 })
     for (let index = last; index <= 40; index++) await cut.append(undefined, [entry(index, 2)], undefined, 4)
@@ -224,10 +221,7 @@ describe('raft log in segments', () => {
       if (code === 'opened') {
         // Opening modifies the files, so each byte is corrupted in a fresh copy.
         const recovered = await reopened(files)
-        for (const [number, { current, durable }] of kept.files) {
-          files.files.get(number)?.current.set(current)
-          files.files.get(number)?.durable.set(durable)
-        }
+        for (const [number, { current }] of kept.files) files.files.get(number)?.current.set(current)
         expect({ ...recovered, cut: 0 }, `byte ${at}`).to.deep.equal({ ...whole, cut: 0 })
         outcomes.same++
       } else {
@@ -243,13 +237,9 @@ describe('raft log in segments', () => {
     const { files, store } = await logOf(6)
     await store.closeWatermark(6)
     await store.closeFiles()
-    const file = files.files.get(1)
-    const cut = (length: number): void => {
-      if (file !== undefined) file.current = file.durable = file.durable.slice(0, length)
-    }
-    cut(frameOf(files, 6) + sectorBytes)
+    files.truncate(1, frameOf(files, 6) + sectorBytes)
     expect(await refusal(files)).to.equal('DATA_LOST')
-    cut(frameOf(files, 5))
+    files.truncate(1, frameOf(files, 5))
     expect(await refusal(files)).to.equal('DATA_LOST')
   })
 
@@ -275,7 +265,7 @@ describe('raft log in segments', () => {
       expect(await refusal(copy), `segment ${number}`).to.equal('DATA_LOST')
     }
     const headless = await changed(files)
-    for (const side of ['current', 'durable'] as const) headless.files.get(1)?.[side].fill(0, 0, segmentHeaderBytes)
+    headless.files.get(1)?.current.fill(0, 0, segmentHeaderBytes)
     expect(await refusal(headless)).to.equal('CORRUPT')
   })
 

@@ -1,64 +1,27 @@
 /**
- * In-memory extent files and small files with realistic crashes. Unsynced writes survive at random, sector by sector.
- * Creates, renames, removes and atomic writes are durable when the call resolves.
+ * In-memory extent files and small files whose faults a test scripts. The extents crash as in the simulator
+ * (src/sim/world/stored-extent.ts). Creates, renames, removes and atomic writes are durable when the call resolves.
  */
 
 import { StoreError } from '../../../src/model/errors.ts'
 import type { ExtentFile, ExtentFiles, FileRange } from '../../../src/ports/extents.ts'
 import type { Files, NoteFile } from '../../../src/ports/files.ts'
+import { type SectorFate, sectorBytes, StoredExtent } from '../../../src/sim/world/stored-extent.ts'
 import { FaultPlan } from '../disk/fault-plan.ts'
 
-const sector = 4096
-
-class Blocks {
-  durable: Uint8Array
-  current: Uint8Array
-  readonly dirty = new Set<number>()
-  /** Sectors freed by hole punching. */
-  readonly holes = new Set<number>()
-  /** The content of the page cache, if it differs from the disk. */
-  cached: Uint8Array | undefined
-
-  constructor(size: number) {
-    this.durable = new Uint8Array(size)
-    this.current = new Uint8Array(size)
-  }
-
-  #copy(from: Uint8Array, to: Uint8Array, index: number): void {
-    to.set(from.subarray(index * sector, (index + 1) * sector), index * sector)
-  }
-
-  write(bytes: Uint8Array, offset: number): void {
-    this.current.set(bytes, offset)
-    for (let at = offset; at < offset + bytes.length; at += sector) this.dirty.add(at / sector)
-  }
-
-  punch(offset: number, length: number): void {
-    for (const bytes of [this.durable, this.current, this.cached]) bytes?.fill(0, offset, offset + length)
-    for (let at = offset; at < offset + length; at += sector) this.holes.add(at / sector)
-  }
-
-  harden(sectors: readonly number[]): void {
-    for (const index of sectors) {
-      this.#copy(this.current, this.durable, index)
-      this.dirty.delete(index)
-    }
-  }
-
-  crash(chance: () => number): void {
-    for (const index of [...this.dirty].sort((a, b) => a - b)) {
-      if (chance() < 0.5) this.#copy(this.current, this.durable, index)
-      else this.#copy(this.durable, this.current, index)
-    }
-    this.dirty.clear()
-  }
+/** A low draw keeps the sector and a high one loses it. One between them tears it, by its further digits. */
+function fateOf(draw: number): SectorFate {
+  if (draw < 0.45 || draw >= 0.55) return draw < 0.45 ? 'kept' : 'lost'
+  const lostParts = Math.floor(draw * 2 ** 20)
+  let part = 0
+  return () => ((lostParts >> part++) & 1) === 1
 }
 
 export class MemoryExtents implements ExtentFiles {
-  readonly alignment = sector
+  readonly alignment = sectorBytes
   readonly mode = 'buffered' as const
-  readonly files = new Map<number, Blocks>()
-  readonly probe = new Blocks(sector)
+  readonly files = new Map<number, StoredExtent>()
+  readonly probe = new StoredExtent(sectorBytes)
   faults: FaultPlan
   capacityBytes: number
   /** Whether hole punching is supported. */
@@ -86,19 +49,19 @@ export class MemoryExtents implements ExtentFiles {
     const faults = this.faults
     if ((await this.space()).free < size) throw new StoreError('NO_SPACE', 'make an extent: the filesystem is full')
     await faults.pass('create')
-    this.files.set(number, new Blocks(size))
+    this.files.set(number, new StoredExtent(size))
     return this.open(number)
   }
 
   open(number: number): Promise<ExtentFile> {
-    const blocks = this.files.get(number)
-    if (blocks === undefined) return Promise.reject(new StoreError('IO', `open extent ${number}: no such file`))
+    const extent = this.files.get(number)
+    if (extent === undefined) return Promise.reject(new StoreError('IO', `open extent ${number}: no such file`))
     if (this.denied.has(number)) {
       const cause = Object.assign(new Error(`EACCES: permission denied, open extent ${number}`), { code: 'EACCES' })
       return Promise.reject(new StoreError('IO', `open extent ${number}: ${cause.message}`, { cause }))
     }
-    const hasName = async (): Promise<boolean> => this.files.get(number) === blocks
-    return Promise.resolve({ ...memoryFile(number, blocks, this.faults), hasName })
+    const hasName = async (): Promise<boolean> => this.files.get(number) === extent
+    return Promise.resolve({ ...memoryFile(number, extent, this.faults), hasName })
   }
 
   mayOpen(number: number): Promise<boolean> {
@@ -111,10 +74,10 @@ export class MemoryExtents implements ExtentFiles {
 
   async rename(from: number, to: number): Promise<void> {
     await this.faults.pass('rename')
-    const blocks = this.files.get(from)
-    if (blocks === undefined) throw new StoreError('IO', `rename extent ${from}: no such file`)
+    const extent = this.files.get(from)
+    if (extent === undefined) throw new StoreError('IO', `rename extent ${from}: no such file`)
     this.files.delete(from)
-    this.files.set(to, blocks)
+    this.files.set(to, extent)
   }
 
   async remove(number: number): Promise<void> {
@@ -130,7 +93,7 @@ export class MemoryExtents implements ExtentFiles {
   }
 
   holesOf(number: number): Promise<number> {
-    return Promise.resolve((this.files.get(number)?.holes.size ?? 0) * sector)
+    return Promise.resolve((this.files.get(number)?.holes.size ?? 0) * sectorBytes)
   }
 
   async ballast(bytes: number = this.ballastBytes): Promise<number> {
@@ -147,7 +110,7 @@ export class MemoryExtents implements ExtentFiles {
 
   space(): Promise<{ free: number; total: number }> {
     let used = this.othersBytes + this.ballastBytes
-    for (const blocks of this.files.values()) used += blocks.current.length - blocks.holes.size * sector
+    for (const extent of this.files.values()) used += extent.usedBytes
     return Promise.resolve({ free: Math.max(0, this.capacityBytes - used), total: this.capacityBytes })
   }
 
@@ -177,33 +140,32 @@ export class MemoryExtents implements ExtentFiles {
   }
 
   crash(chance: () => number, faults: FaultPlan): void {
-    for (const number of [...this.files.keys()].sort((a, b) => a - b)) this.files.get(number)?.crash(chance)
+    for (const number of [...this.files.keys()].sort((a, b) => a - b)) this.#file(number).crash(() => fateOf(chance()))
     this.faults = faults
   }
 
-  /** Truncates the file. */
+  #file(number: number): StoredExtent {
+    const extent = this.files.get(number)
+    if (extent === undefined) throw new Error(`no extent ${number}`)
+    return extent
+  }
+
   truncate(number: number, size: number): void {
-    const blocks = this.files.get(number)
-    if (blocks === undefined) throw new Error(`no extent ${number}`)
-    blocks.durable = blocks.durable.slice(0, size)
-    blocks.current = blocks.current.slice(0, size)
-    for (const index of blocks.dirty) if (index * sector >= size) blocks.dirty.delete(index)
+    this.#file(number).truncate(size)
   }
 
   /** Freezes the current content in the page cache. */
   cacheAll(): void {
-    for (const blocks of this.files.values()) blocks.cached = blocks.current.slice()
+    for (const extent of this.files.values()) extent.cached = extent.current.slice()
   }
 
   /** Flips a bit of what is on disk. */
   flip(number: number, offset: number): void {
-    const blocks = this.files.get(number)
-    if (blocks === undefined) throw new Error(`no extent ${number}`)
-    for (const bytes of [blocks.durable, blocks.current]) bytes[offset] = (bytes[offset] ?? 0) ^ 0x40
+    this.#file(number).flip(offset)
   }
 }
 
-function memoryFile(number: number, blocks: Blocks, faults: FaultPlan): ExtentFile {
+function memoryFile(number: number, extent: StoredExtent, faults: FaultPlan): ExtentFile {
   const readFrom = (bytes: Uint8Array, into: Uint8Array, offset: number): Promise<number> => {
     if (faults.failRead?.(number, offset, into.length) === true)
       return Promise.reject(new Error('EIO: i/o error, read'))
@@ -213,22 +175,26 @@ function memoryFile(number: number, blocks: Blocks, faults: FaultPlan): ExtentFi
   }
   return {
     number,
-    size: blocks.current.length,
+    size: extent.current.length,
     write: async (bytes, offset) => {
-      if (offset % sector !== 0 || bytes.length % sector !== 0) throw new Error('a write is not whole sectors')
+      if (offset % sectorBytes !== 0 || bytes.length % sectorBytes !== 0)
+        throw new Error('a write is not whole sectors')
       if (faults.stopped) return faults.pass('write')
       if (faults.failWrite) throw new Error('EIO: i/o error, write')
-      blocks.write(bytes, offset)
+      extent.write(bytes, offset)
       await faults.pass('write')
     },
     sync: async () => {
-      const sectors = [...blocks.dirty]
-      if (faults.failSync) throw new Error('EIO: i/o error, fdatasync')
+      const sectors = extent.cover()
+      if (faults.failSync) {
+        extent.drop(sectors)
+        throw new Error('EIO: i/o error, fdatasync')
+      }
       await faults.pass('sync')
-      blocks.harden(sectors)
+      extent.harden(sectors)
     },
-    read: (into, offset) => readFrom(blocks.cached ?? blocks.current, into, offset),
-    readDirect: (into, offset) => readFrom(blocks.current, into, offset),
+    read: (into, offset) => readFrom(extent.cached ?? extent.current, into, offset),
+    readDirect: (into, offset) => readFrom(extent.current, into, offset),
     close: () => Promise.resolve(),
   }
 }

@@ -1,39 +1,12 @@
-/**
- * An ordered in-memory key-value store with realistic crashes. Like LevelDB, it keeps the synced state and a random
- * subset of the unsynced batches, each batch whole.
- */
+/** In-memory key-value stores whose faults a test scripts. They crash as in the simulator (src/sim/world/stored-kv.ts). */
 
-import { fromHex, toHex } from '../../../src/base/bytes.ts'
 import { StoreError } from '../../../src/model/errors.ts'
-import type { Kv, KvEntry, KvFactory, KvOperation, KvRange } from '../../../src/ports/kv.ts'
+import type { Kv, KvEntry, KvFactory } from '../../../src/ports/kv.ts'
+import { StoredKv } from '../../../src/sim/world/stored-kv.ts'
 import { FaultPlan } from '../disk/fault-plan.ts'
 
-type State = Map<string, Uint8Array>
-
-function applyTo(state: State, operations: readonly KvOperation[]): void {
-  for (const operation of operations) {
-    if (operation.type === 'put') state.set(toHex(operation.key), operation.value.slice())
-    else state.delete(toHex(operation.key))
-  }
-}
-
-class Store {
-  durable: State = new Map()
-  current: State = new Map()
-  unsynced: (readonly KvOperation[])[] = []
+class Store extends StoredKv {
   open = false
-
-  crash(chance: () => number): void {
-    for (const batch of this.unsynced) if (chance() < 0.5) applyTo(this.durable, batch)
-    this.unsynced = []
-    this.current = new Map(this.durable)
-    this.open = false
-  }
-
-  harden(): void {
-    for (const batch of this.unsynced) applyTo(this.durable, batch)
-    this.unsynced = []
-  }
 }
 
 export class MemoryKvFactory implements KvFactory {
@@ -79,36 +52,26 @@ export class MemoryKvFactory implements KvFactory {
 
   /** Simulates a crash. Unsynced batches survive at random. */
   crash(chance: () => number, faults: FaultPlan): void {
-    for (const store of this.#stores.values()) store.crash(chance)
+    for (const store of this.#stores.values()) {
+      store.crash(() => chance() < 0.5)
+      store.open = false
+    }
     this.faults = faults
   }
 
   /** Changes a stored value without the engine's knowledge. */
   tamper(name: string, key: Uint8Array, change: (value: Uint8Array) => void): void {
     const store = this.#stores.get(name)
-    const states = store === undefined ? [] : [store.durable, store.current]
-    // What was flushed is one value in both: it is changed once.
-    for (const value of new Set(states.map((state) => state.get(toHex(key))))) if (value !== undefined) change(value)
+    const value = store?.get(key)
+    if (value === undefined) return
+    change(value)
+    store?.damage(key, value)
   }
 
   /** Silently drops the key. */
   lose(name: string, key: Uint8Array): void {
-    const store = this.#stores.get(name)
-    for (const state of store === undefined ? [] : [store.durable, store.current]) state.delete(toHex(key))
+    this.#stores.get(name)?.damage(key, undefined)
   }
-}
-
-function select(state: State, range: KvRange): KvEntry[] {
-  // Hex sorts as the bytes do.
-  const from = range.gte === undefined ? '' : toHex(range.gte)
-  const to = range.lt === undefined ? undefined : toHex(range.lt)
-  const keys = [...state.keys()].filter((key) => key >= from && (to === undefined || key < to)).sort()
-  if (range.reverse === true) keys.reverse()
-  const entries: KvEntry[] = []
-  for (const hex of range.limit === undefined ? keys : keys.slice(0, range.limit)) {
-    entries.push({ key: fromHex(hex) ?? new Uint8Array(0), value: state.get(hex)?.slice() ?? new Uint8Array(0) })
-  }
-  return entries
 }
 
 function memoryKv(store: Store, faults: FaultPlan): Kv {
@@ -118,9 +81,9 @@ function memoryKv(store: Store, faults: FaultPlan): Kv {
   const look = (key: Uint8Array): void => {
     if (faults.failLookup?.(key) === true) throw new StoreError('IO', 'read store: IO error: Input/output error')
   }
-  async function* iterate(state: State, range: KvRange): AsyncIterable<KvEntry> {
+  async function* read(entries: AsyncIterable<KvEntry>): AsyncIterable<KvEntry> {
     await alive()
-    for (const entry of select(state, range)) {
+    for await (const entry of entries) {
       look(entry.key)
       yield entry
     }
@@ -129,30 +92,28 @@ function memoryKv(store: Store, faults: FaultPlan): Kv {
     get: async (key) => {
       await alive()
       look(key)
-      return store.current.get(toHex(key))?.slice()
+      return store.get(key)
     },
-    getSync: (key) => store.current.get(toHex(key))?.slice(),
-    batch: async (operations, options) => {
-      const copy = operations.map((operation) => ({ ...operation }))
-      store.unsynced.push(copy)
-      await faults.pass('batch')
-      applyTo(store.current, copy)
-      if (options.sync) store.harden()
-    },
-    iterate: (range) => iterate(store.current, range),
-    snapshot: () => {
-      const state = new Map(store.current)
-      return {
-        get: (key) => Promise.resolve(state.get(toHex(key))?.slice()),
-        iterate: (range) => iterate(state, range),
-        close: () => Promise.resolve(),
+    getSync: (key) => store.get(key),
+    batch: async (operations, { sync }) => {
+      const batch = store.begin(operations, sync)
+      try {
+        await faults.pass('batch')
+      } catch (error) {
+        store.fail(batch, true)
+        throw error
       }
+      store.finish(batch)
+    },
+    iterate: (range) => read(store.iterate(range)),
+    snapshot: () => {
+      const view = store.snapshot()
+      return { ...view, iterate: (range) => read(view.iterate(range)) }
     },
     flush: async () => {
-      const batches = [...store.unsynced]
+      const complete = store.beginFlush()
       await faults.pass('flush')
-      for (const batch of batches) applyTo(store.durable, batch)
-      store.unsynced = store.unsynced.filter((batch) => !batches.includes(batch))
+      complete()
     },
     close: () => {
       store.open = false

@@ -19,11 +19,9 @@ function misdirect(world: DiskWorld, random: () => number): void {
   const length = sector * (1 + Math.floor(random() * 8))
   const from = sector * (1 + Math.floor(random() * sectors))
   const to = sector * (1 + Math.floor(random() * sectors))
-  for (const bytes of [extent.current, extent.durable]) {
-    const written = bytes.slice(from, from + length)
-    bytes.fill(0, from, from + length)
-    bytes.set(written, to)
-  }
+  const written = extent.current.slice(from, from + length)
+  extent.current.fill(0, from, from + length)
+  extent.current.set(written, to)
 }
 
 describe('a misdirected write', () => {

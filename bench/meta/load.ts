@@ -9,9 +9,10 @@
 
 import { spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
+import { closedLoop, type LoopFigures, type LoopPlan } from '../../src/cli/bench/closed-loop.ts'
 import type { Connection, Contender } from './contender.ts'
 import { connectEtcd, type EtcdConnection } from './etcd-client.ts'
-import { cpuOf, nowMs, pause, quantile } from '../lib/figures.ts'
+import { cpuOf, nowMs, pause } from '../lib/figures.ts'
 import { connectMeta } from './meta-cluster.ts'
 
 const valueBytes = 1024
@@ -24,6 +25,8 @@ const connectionsMax = 8
  * first 500 calls cost three times the CPU of later ones, and the cost still fell after 5,000.
  */
 const warmCalls = 10_000
+/** The deadline of a loop that something else ends. */
+const secondsMax = 7 * 86_400
 
 export interface ClosedTask {
   readonly kind: 'put' | 'read'
@@ -33,6 +36,15 @@ export interface ClosedTask {
   readonly clients: number
   readonly warmSeconds: number
   readonly seconds: number
+}
+
+type ClientsTask = Pick<ClosedTask, 'kind' | 'contender' | 'addresses' | 'clients'>
+
+interface Span {
+  readonly seconds?: number
+  readonly isOver?: (calls: number) => boolean
+  readonly onFailure?: () => void
+  readonly onLatency?: (ms: number) => void
 }
 
 export interface GapTask {
@@ -76,73 +88,82 @@ function textOf(bytes: number): string {
     .slice(0, bytes)
 }
 
-async function open(task: ClosedTask): Promise<Connection[]> {
-  const value = textOf(valueBytes)
-  const count = Math.min(task.clients, connectionsMax)
-  const address = task.addresses[0] as string
-  const one = (): Promise<Connection> =>
-    task.contender === 'etcd' ? connectEtcd(address, Buffer.from(value)) : connectMeta([address], value)
-  return Promise.all(Array.from({ length: count }, one))
-}
+/** The clients of a closed loop. Each has its own keys. */
+export class Clients {
+  readonly #task: ClientsTask
+  readonly #connections: readonly Connection[]
 
-/** Runs the clients until `untilMs`, and for at least `callsMin` calls. Returns the latencies and the failure count. */
-async function closedLoop(
-  connections: readonly Connection[],
-  task: ClosedTask,
-  untilMs: number,
-  callsMin = 0,
-): Promise<{ latencies: number[]; failures: number }> {
-  const latencies: number[] = []
-  let failures = 0
-  const client = async (number: number): Promise<void> => {
-    const connection = connections[number % connections.length] as Connection
-    for (let n = 0; ; n++) {
-      const start = nowMs()
-      if (start >= untilMs && latencies.length + failures >= callsMin) return
-      const key = `k${number}-${n % keysEach}`
-      try {
-        await (task.kind === 'put' ? connection.put(key) : connection.read(key))
-        latencies.push(nowMs() - start)
-      } catch {
-        failures++
-        await pause(1)
-      }
+  private constructor(task: ClientsTask, connections: readonly Connection[]) {
+    this.#task = task
+    this.#connections = connections
+  }
+
+  static async open(task: ClientsTask, count: number = Math.min(task.clients, connectionsMax)): Promise<Clients> {
+    const value = textOf(valueBytes)
+    const { contender, addresses } = task
+    const one = (): Promise<Connection> =>
+      contender === 'etcd' ? connectEtcd(addresses[0] as string, Buffer.from(value)) : connectMeta(addresses, value)
+    return new Clients(task, await Promise.all(Array.from({ length: count }, one)))
+  }
+
+  #call(kind: ClosedTask['kind'], client: number, n: number): Promise<void> {
+    return (this.#connections[client % this.#connections.length] as Connection)[kind](`k${client}-${n % keysEach}`)
+  }
+
+  async putAllKeys(): Promise<void> {
+    for (let n = 0; n < keysEach; n++) {
+      await Promise.all(Array.from({ length: this.#task.clients }, (_, client) => this.#call('put', client, n)))
     }
   }
-  await Promise.all(Array.from({ length: task.clients }, (_, number) => client(number)))
-  return { latencies, failures }
+
+  /** Calls for `seconds`, or until `isOver`, which gets the number of calls so far. */
+  run({ seconds = secondsMax, isOver, onFailure, onLatency }: Span): Promise<LoopFigures> {
+    const { kind, clients } = this.#task
+    const calls = Array.from({ length: clients }, () => 0)
+    const plan: LoopPlan = {
+      inFlight: clients,
+      seconds,
+      warmSeconds: 0,
+      bytes: valueBytes,
+      onFailure: () => {
+        onFailure?.()
+        return pause(1)
+      },
+      ...(onLatency && { onLatency }),
+    }
+    return closedLoop(plan, async (number, client) => {
+      if (isOver?.(number) === true) return false
+      const n = calls[client] as number
+      calls[client] = n + 1
+      await this.#call(kind, client, n)
+      return true
+    })
+  }
+
+  async close(): Promise<void> {
+    for (const connection of this.#connections) await connection.close()
+  }
 }
 
 async function runClosed(task: ClosedTask): Promise<void> {
-  const connections = await open(task)
-  // Creates every key that will be read, and warms up both sides.
-  if (task.kind === 'read') {
-    for (let n = 0; n < keysEach; n += 8) {
-      const some = Array.from({ length: task.clients }, (_, i) => i)
-      for (let key = n; key < n + 8; key++) {
-        await Promise.all(some.map((i) => (connections[i % connections.length] as Connection).put(`k${i}-${key}`)))
-      }
-    }
-  }
-  await closedLoop(connections, task, nowMs() + task.warmSeconds * 1000, warmCalls)
+  const clients = await Clients.open(task)
+  if (task.kind === 'read') await clients.putAllKeys()
+  const warmMs = nowMs() + task.warmSeconds * 1000
+  await clients.run({ isOver: (calls) => calls >= warmCalls && nowMs() >= warmMs })
   say({ begin: true })
-  const cpu = process.cpuUsage()
-  const start = nowMs()
-  const { latencies, failures } = await closedLoop(connections, task, start + task.seconds * 1000)
-  const seconds = (nowMs() - start) / 1000
-  const { user, system } = process.cpuUsage(cpu)
-  latencies.sort((a, b) => a - b)
+  let failures = 0
+  const loop = await clients.run({ seconds: task.seconds, onFailure: () => failures++ })
   const figures: ClosedFigures = {
-    calls: latencies.length,
+    calls: loop.operations,
     failures,
-    seconds,
-    clientCpu: (user + system) / 1e6,
-    p50: quantile(latencies, 0.5),
-    p99: quantile(latencies, 0.99),
-    max: latencies.at(-1) ?? Number.NaN,
+    seconds: loop.seconds,
+    clientCpu: loop.cpuSeconds,
+    p50: loop.p50Ms,
+    p99: loop.p99Ms,
+    max: loop.maxMs,
   }
   say({ figures })
-  for (const connection of connections) await connection.close()
+  await clients.close()
 }
 
 /** Puts to the survivors in rotation. Reconnects to etcd after a failure; Holdfast's client finds the leader itself. */

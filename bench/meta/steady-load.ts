@@ -7,12 +7,9 @@
  */
 
 import { type ChildProcess, spawn } from 'node:child_process'
-import { randomBytes } from 'node:crypto'
-import { connectMeta } from './meta-cluster.ts'
-import { nowMs, pause, rounded } from '../lib/figures.ts'
+import { Clients } from './load.ts'
+import { pause, rounded } from '../lib/figures.ts'
 
-const valueBytes = 1024
-const keysEach = 1024
 const connections = 8
 const classWidth = Math.log(1.02)
 const leastMs = 0.01
@@ -54,26 +51,11 @@ function msOf(class_: number): number {
 /** The load process: runs until its stdin ends. */
 export async function runSteadyLoad(text: string): Promise<never> {
   const task = JSON.parse(text) as Task
-  const value = randomBytes(valueBytes).toString('base64').slice(0, valueBytes)
-  const opened = await Promise.all(Array.from({ length: connections }, () => connectMeta(task.addresses, value)))
+  const clients = await Clients.open({ ...task, kind: 'put', contender: 'holdfast' }, connections)
   let counts = new Map<number, number>()
   let calls = 0
   let failures = 0
   let over = false
-  const client = async (number: number): Promise<void> => {
-    for (let n = 0; !over; n++) {
-      const start = nowMs()
-      try {
-        await opened[number % connections]?.put(`k${number}-${n % keysEach}`)
-        const class_ = classOf(nowMs() - start)
-        counts.set(class_, (counts.get(class_) ?? 0) + 1)
-        calls++
-      } catch {
-        failures++
-        await pause(1)
-      }
-    }
-  }
   const timer = setInterval(() => {
     const window: Window = { calls, failures, classes: [...counts].flat() }
     counts = new Map()
@@ -85,7 +67,15 @@ export async function runSteadyLoad(text: string): Promise<never> {
     over = true
   })
   process.stdin.resume()
-  await Promise.all(Array.from({ length: task.clients }, (_, number) => client(number)))
+  await clients.run({
+    isOver: () => over,
+    onFailure: () => failures++,
+    onLatency: (ms) => {
+      const class_ = classOf(ms)
+      counts.set(class_, (counts.get(class_) ?? 0) + 1)
+      calls++
+    },
+  })
   clearInterval(timer)
   process.exit(0)
 }

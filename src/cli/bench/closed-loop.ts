@@ -15,6 +15,10 @@ export interface LoopPlan {
   readonly warmSeconds: number
   /** Bytes that one operation moves. */
   readonly bytes: number
+  /** If set, a failed operation is not counted, and its worker goes on when this resolves. */
+  readonly onFailure?: () => Promise<void>
+  /** Gets the latency of each successful operation, including those of the warm-up. */
+  readonly onLatency?: (ms: number) => void
 }
 
 export interface LoopFigures {
@@ -86,21 +90,29 @@ class Count {
 }
 
 /**
- * Calls `operation` with increasing numbers until the deadline, or until it returns false (no work left). Rejects with
- * the first failure, after all pending operations have ended.
+ * Calls `operation` with increasing numbers until the deadline, or until it returns false (no work left). Each worker has
+ * one operation in flight, and a number from 0. Without `onFailure`, rejects with the first failure, after all pending
+ * operations have ended.
  */
 export async function closedLoop(
   plan: LoopPlan,
-  operation: (number: number) => Promise<boolean>,
+  operation: (number: number, worker: number) => Promise<boolean>,
 ): Promise<LoopFigures> {
   let count = new Count()
   let figures: LoopFigures | undefined
   let next = 0
   let over = false
-  const worker = async (): Promise<void> => {
+  const work = async (worker: number): Promise<void> => {
     while (!over) {
       const startMs = performance.now()
-      if (!(await operation(next++))) return
+      try {
+        if (!(await operation(next++, worker))) return
+      } catch (error) {
+        if (plan.onFailure === undefined) throw error
+        await plan.onFailure()
+        continue
+      }
+      plan.onLatency?.(performance.now() - startMs)
       if (figures === undefined) count.add(startMs)
     }
   }
@@ -118,8 +130,8 @@ export async function closedLoop(
     (plan.warmSeconds + plan.seconds) * 1000,
   )
   try {
-    const workers = Array.from({ length: plan.inFlight }, () =>
-      worker().catch((error: unknown) => {
+    const workers = Array.from({ length: plan.inFlight }, (_, worker) =>
+      work(worker).catch((error: unknown) => {
         over = true
         throw error
       }),

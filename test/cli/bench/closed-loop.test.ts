@@ -38,6 +38,28 @@ describe('closed loop', () => {
     expect(ended).to.equal(true)
   })
 
+  it('with onFailure, counts only the successful operations, and each worker goes on', async () => {
+    const seen = { failures: 0, latencies: 0 }
+    const workers = new Set<number>()
+    const onFailure = async (): Promise<void> => void seen.failures++
+    const tolerant = {
+      ...plan,
+      inFlight: 3,
+      warmSeconds: 0,
+      seconds: 600,
+      onFailure,
+      onLatency: () => seen.latencies++,
+    }
+    const { operations } = await closedLoop(tolerant, async (number, worker) => {
+      await turn()
+      if (number < 6) throw new Error('no leader')
+      if (number < 15) workers.add(worker)
+      return number < 15
+    })
+    expect({ operations, ...seen }).to.deep.equal({ operations: 9, failures: 6, latencies: 9 })
+    expect([...workers]).to.have.members([0, 1, 2])
+  })
+
   it('rejects with the first failure after all operations in flight have ended', async () => {
     let running = 0
     const failure = new Error('the disk is on fire')

@@ -5,6 +5,7 @@ import { mkdtempSync, readFileSync } from 'node:fs'
 import { readFile, rm } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import type { ClusterFile } from '../../src/main/local/cluster-file.ts'
+import { cliPath } from '../../src/main/supervisor/node-process.ts'
 import { memoryOf } from './memory.ts'
 
 export interface BenchCluster {
@@ -60,7 +61,7 @@ export async function runInScratch(parent: string, bench: (scratch: string) => P
   process.exit()
 }
 
-export const cliPath: string = resolve(import.meta.dirname, '../../src/main/cli.js')
+export { cliPath }
 /** The command as users run it. */
 export const binPath: string = resolve(import.meta.dirname, '../../../bin/holdfast')
 

@@ -5,24 +5,22 @@
  * put. A read opens such an object linearizably.
  */
 
-import { type ChildProcess, spawn } from 'node:child_process'
-import { mkdirSync, openSync } from 'node:fs'
+import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { connect } from '../../src/main/index.ts'
 import { createNodeEnv } from '../../src/main/compose.ts'
-import { nodeSettings } from '../../src/main/node/node-settings.ts'
+import { NodeProcess } from '../../src/main/supervisor/node-process.ts'
 import { MetaClient } from '../../src/sdk/meta/session.ts'
 import { toHex } from '../../src/base/bytes.ts'
 import type { Connection, Contender, MemberProcess } from './contender.ts'
 import { pause } from '../lib/figures.ts'
-import { cliPath, endProcess } from '../lib/processes.ts'
 
 export const benchBucket = 'bench'
 
 interface Member {
   readonly id: string
   readonly address: string
-  process: ChildProcess
+  readonly process: NodeProcess
 }
 
 export interface MetaClusterOptions {
@@ -39,41 +37,23 @@ export interface MetaClusterOptions {
 class MetaCluster implements Contender {
   readonly kind = 'holdfast'
   readonly name: string
-  readonly #options: MetaClusterOptions
-  readonly #log: number
-  readonly #members: Member[]
+  readonly #members: readonly Member[]
 
-  constructor(options: MetaClusterOptions) {
-    mkdirSync(options.directory, { recursive: true })
-    this.#options = options
-    this.name = options.name ?? this.kind
-    this.#log = openSync(join(options.directory, 'meta.log'), 'a')
-    this.#members = [0, 1, 2].map((i) => {
-      const id = `m${i + 1}`
-      const address = this.#addressOf(i)
-      return { id, address, process: this.#spawn(id, address) }
-    })
-  }
-
-  #addressOf(i: number): string {
-    return `127.0.0.1:${this.#options.basePort + i}`
-  }
-
-  #spawn(id: string, address: string): ChildProcess {
-    const { directory, profile, flags = [] } = this.#options
-    const peers = [0, 1, 2].map((i) => `m${i + 1}=${this.#addressOf(i)}`).join(',')
-    const node =
-      profile === undefined ? [] : ['--cpu-prof', '--cpu-prof-dir', profile, '--cpu-prof-name', `${id}.cpuprofile`]
-    const args = [cliPath, 'meta', '--id', id, '--listen', address, '--data', join(directory, id), '--peers', peers]
-    return spawn(process.execPath, [...node, ...args, ...flags, '--end-with-stdin'], {
-      // The child exits when this process does, for any reason.
-      stdio: ['pipe', this.#log, this.#log],
-      env: { ...process.env, ...nodeSettings('meta', process.env) },
+  constructor({ directory, basePort, name, flags = [], profile }: MetaClusterOptions) {
+    mkdirSync(directory, { recursive: true })
+    this.name = name ?? this.kind
+    const places = [0, 1, 2].map((i) => ({ id: `m${i + 1}`, address: `127.0.0.1:${basePort + i}` }))
+    const peers = places.map(({ id, address }) => `${id}=${address}`).join(',')
+    this.#members = places.map(({ id, address }) => {
+      const args = ['meta', '--id', id, '--listen', address, '--data', join(directory, id), '--peers', peers, ...flags]
+      const nodeFlags =
+        profile === undefined ? [] : ['--cpu-prof', '--cpu-prof-dir', profile, '--cpu-prof-name', `${id}.cpuprofile`]
+      return { id, address, process: new NodeProcess(id, 'meta', args, directory, { logName: 'meta', nodeFlags }) }
     })
   }
 
   get members(): readonly MemberProcess[] {
-    return this.#members.map(({ id, address, process }) => ({ id, address, pid: process.pid as number }))
+    return this.#members.map(({ id, address, process }) => ({ id, address, pid: process.lastPid }))
   }
 
   async leader(): Promise<MemberProcess> {
@@ -90,12 +70,13 @@ class MetaCluster implements Contender {
   }
 
   async signal(id: string, signal: NodeJS.Signals): Promise<void> {
-    this.#member(id).process.kill(signal)
+    this.#member(id).process.signal(signal)
   }
 
   async restart(id: string): Promise<void> {
-    const member = this.#member(id)
-    member.process = this.#spawn(id, member.address)
+    const { process: node } = this.#member(id)
+    await node.ended
+    node.restart()
   }
 
   #member(id: string): Member {
@@ -103,7 +84,12 @@ class MetaCluster implements Contender {
   }
 
   async stop(): Promise<void> {
-    await Promise.all(this.#members.map(({ process: child }) => endProcess(child, 'SIGTERM')))
+    for (const { process: node } of this.#members) {
+      node.signal('SIGTERM')
+      // The benchmark may have paused it.
+      node.signal('SIGCONT')
+    }
+    await Promise.all(this.#members.map(({ process: node }) => node.ended))
   }
 }
 

@@ -10,6 +10,7 @@ import { join } from 'node:path'
 import type { SecuritySettings } from '../../src/config/client-security.ts'
 import { authorityFiles, initCertificates, issueNodeFiles } from '../../src/main/certs/directory.ts'
 import { connect, type ConnectOptions, type Store } from '../../src/main/index.ts'
+import { httpOf, isReady, metricsOf } from '../../src/main/local/node-http.ts'
 import type { NodeRole } from '../../src/model/access/security.ts'
 import type { ClusterStatus } from '../../src/sdk/api/admin-types.ts'
 import { isAttached } from '../../src/sdk/admin/attached.ts'
@@ -311,21 +312,13 @@ export class TestCluster {
   /** Resolves when the node says of itself that it can serve. */
   async untilReady(id: string): Promise<void> {
     const node = this.node(id)
-    const [host, port] = node.listen.split(':')
-    await until(`${id} is ready`, async () => {
-      if (node.running?.child.exitCode !== null) return true
-      return (await fetch(`http://${host}:${Number(port) + 1000}/readyz`)).status === 200
-    })
-    if (node.running?.child.exitCode !== null) throw new Error(`${id} ended by itself: ${node.running?.output()}`)
+    const hasEnded = (): boolean => node.running?.child.exitCode !== null
+    await until(`${id} is ready`, async () => hasEnded() || (await isReady(httpOf(node.listen))))
+    if (hasEnded()) throw new Error(`${id} ended by itself: ${node.running?.output()}`)
   }
 
-  async #metrics(id: string): Promise<string> {
-    const [host, port] = this.node(id).listen.split(':')
-    const url = `http://${host}:${Number(port) + 1000}/metrics`
-    return await fetch(url, { signal: AbortSignal.timeout(1000) }).then(
-      async (answer) => await answer.text(),
-      () => '',
-    )
+  #metrics(id: string): Promise<string> {
+    return metricsOf(httpOf(this.node(id).listen), 1000)
   }
 
   /** How many replicas lie on the disk of a storage node, whether or not the metadata counts them. */

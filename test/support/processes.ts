@@ -7,11 +7,10 @@
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { readFileSync } from 'node:fs'
-import { createServer } from 'node:net'
-import { resolve } from 'node:path'
+import { isPortFree } from '../../src/main/local/ports.ts'
+import { cliPath } from '../../src/main/supervisor/node-process.ts'
 
-/** The command line of this build. */
-export const cliPath: string = resolve(import.meta.dirname, '../../src/main/cli.js')
+export { cliPath }
 
 /** How one command of the CLI ended. */
 export interface Ended {
@@ -101,14 +100,6 @@ export async function runCli(args: readonly string[], input?: Uint8Array | strin
   return await spawnCli(args, { input, cwd }).ended
 }
 
-async function isFree(port: number): Promise<boolean> {
-  return await new Promise((done) => {
-    const server = createServer()
-    server.once('error', () => done(false))
-    server.listen(port, '127.0.0.1', () => server.close(() => done(true)))
-  })
-}
-
 const given = new Set<number>()
 /** Both ports lie below those that Linux gives to outgoing connections (from 32,768 on), which come and go. */
 const ports = { first: 10_000, count: 21_600 }
@@ -121,7 +112,7 @@ export async function freePort(): Promise<number> {
   for (;;) {
     const port = ports.first + lanes * Math.floor((Math.random() * ports.count) / lanes) + lane
     if (given.has(port) || given.has(port - 1000) || given.has(port + 1000)) continue
-    if (!(await isFree(port)) || !(await isFree(port + 1000))) continue
+    if (!(await isPortFree('127.0.0.1', port))) continue
     given.add(port)
     return port
   }

@@ -72,12 +72,16 @@ export async function untilReady(id: string, http: string, failure?: () => Store
   }
 }
 
+/** The text of the node's metrics. Empty if it does not answer. */
+export async function metricsOf(http: string, timeoutMs: number = answerMs): Promise<string> {
+  return (await ask(http, 'metrics', timeoutMs))?.text ?? ''
+}
+
 /** Processor time of each node so far in milliseconds; those that do not answer are left out. */
 export async function cpuOf(nodes: ReadonlyMap<string, string>): Promise<ReadonlyMap<string, number>> {
   const used = new Map<string, number>()
   const look = async ([id, http]: readonly [string, string]): Promise<void> => {
-    const text = (await ask(http, 'metrics'))?.text
-    const found = /^process_cpu_seconds_total (\S+)$/m.exec(text ?? '')
+    const found = /^process_cpu_seconds_total (\S+)$/m.exec(await metricsOf(http))
     if (found !== null) used.set(id, Number(found[1]) * 1000)
   }
   await Promise.all([...nodes].map(look))

@@ -13,6 +13,9 @@ import { masterKeyVariable } from '../../config/secrets.ts'
 import { type NodeKind, nodeSettings } from '../node/node-settings.ts'
 import { tailOf } from '../local/logs.ts'
 
+/** The command line of this build. */
+export const cliPath: string = fileURLToPath(new URL('../cli.js', import.meta.url))
+
 /** A gateway or replicator is a client, so it would follow these. It gets its identity from its flags alone. */
 const hiddenFromClients = Object.fromEntries(
   [
@@ -40,6 +43,8 @@ export interface ProcessOptions {
   readonly logName?: string
   /** Variables that the process gets unless the operator has set them. */
   readonly defaults?: Readonly<Record<string, string>>
+  /** Flags of Node.js itself. */
+  readonly nodeFlags?: readonly string[]
 }
 
 export class NodeProcess {
@@ -47,6 +52,7 @@ export class NodeProcess {
   readonly kind: NodeKind
   readonly logPath: string
   readonly #environment: NodeJS.ProcessEnv
+  readonly #nodeFlags: readonly string[]
   #args: readonly string[]
   #child: ChildProcess
   #alive = false
@@ -60,6 +66,7 @@ export class NodeProcess {
     this.id = id
     this.kind = kind
     this.#args = args
+    this.#nodeFlags = options.nodeFlags ?? []
     this.#environment = { ...options.defaults, ...process.env }
     this.logPath = join(logs, `${options.logName ?? id}.log`)
     this.#child = this.#spawn()
@@ -82,9 +89,8 @@ export class NodeProcess {
 
   #spawn(): ChildProcess {
     const log = openSync(this.logPath, 'a')
-    const script = fileURLToPath(new URL('../cli.js', import.meta.url))
     // A separate process group: Ctrl-C reaches only this process, which then stops the children cleanly.
-    const started = spawn(process.execPath, [script, ...this.#args, '--end-with-stdin'], {
+    const started = spawn(process.execPath, [...this.#nodeFlags, cliPath, ...this.#args, '--end-with-stdin'], {
       stdio: ['pipe', log, log],
       detached: true,
       env: {

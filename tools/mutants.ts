@@ -19,6 +19,7 @@ import { parseArgs } from 'node:util'
 import { mutants } from './mutants/list.ts'
 import { type Mutant, mutate } from './mutants/mutant.ts'
 import { parseSlice, shardOf } from './suite/slices.ts'
+import { v8Flags } from './suite/v8-flags.ts'
 
 const build = resolve(import.meta.dirname, '..')
 const tablePath = resolve('test/sim/mutants.json')
@@ -60,7 +61,7 @@ const runMs = 240_000
 function run(args: readonly string[]): Promise<{ code: number | null; output: string }> {
   return new Promise((done) => {
     const limit = { timeout: runMs, killSignal: 'SIGKILL' } as const
-    const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'], ...limit })
+    const child = spawn(process.execPath, [...v8Flags, ...args], { stdio: ['ignore', 'pipe', 'inherit'], ...limit })
     let output = ''
     child.stdout.on('data', (piece: Buffer) => (output += piece.toString()))
     child.once('close', (code) => done({ code, output }))

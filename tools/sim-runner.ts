@@ -7,30 +7,27 @@ import { fileURLToPath } from 'node:url'
 import { isMainThread, parentPort, Worker } from 'node:worker_threads'
 import type { Ended, Report, Task } from './sim-tasks.ts'
 
-/** A thread's memory grows with each whole-cluster run, so it is replaced after this time. */
-const threadLifeMs = 120_000
+/**
+ * A thread's memory grows with each whole-cluster run, so it is replaced after this many of their events. A limit in time
+ * would make a thread of low priority spend much of its life warming up.
+ */
+const threadEventsMax = 600_000
 
 /** A worker thread that is reused after a passing seed and replaced after a failing one. */
 export class Runner {
-  readonly #limitMs: number
   #worker: Worker | undefined
-  #startedMs = 0
-
-  constructor(limitMs: number) {
-    this.#limitMs = limitMs
-  }
+  #events = 0
 
   /** Runs the task; never rejects. */
-  async run(task: Task, onTrace: (line: string) => void): Promise<Ended> {
-    if (this.#worker === undefined) this.#startedMs = performance.now()
+  async run(task: Task, limitMs: number, onTrace: (line: string) => void): Promise<Ended> {
     const worker = this.#worker ?? new Worker(fileURLToPath(import.meta.url))
     this.#worker = worker
     const done = new AbortController()
     const ended = await new Promise<Ended>((resolve) => {
       const limit = setTimeout(() => {
-        const seconds = this.#limitMs / 1000
+        const seconds = limitMs / 1000
         resolve({ kind: 'failed', reason: `not done within ${seconds} s of real time: it hangs or spins` })
-      }, this.#limitMs)
+      }, limitMs)
       const onMessage = (report: Report): void => {
         if (report.kind === 'trace') onTrace(report.line)
         else resolve(report)
@@ -49,13 +46,15 @@ export class Runner {
       worker.postMessage(task)
     })
     done.abort()
-    if (ended.kind === 'failed' || performance.now() - this.#startedMs > threadLifeMs) await this.close()
+    if (ended.kind === 'passed' && ended.level === 'cluster') this.#events += ended.events
+    if (ended.kind === 'failed' || this.#events > threadEventsMax) await this.close()
     return ended
   }
 
   async close(): Promise<void> {
     const worker = this.#worker
     this.#worker = undefined
+    this.#events = 0
     await worker?.terminate()
   }
 }

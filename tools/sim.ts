@@ -51,6 +51,7 @@ const usage = `usage: npm run sim -- [--seed N [--trace] | --swarm N [--from S]]
   --limit SECONDS   timeout for each seed (default: 60)
   --workers N       seeds at a time (default: the number of cores)
   --shrink          reduce a failing run to a minimal one
+  --then ...        afterwards run these options in the same threads, which saves their warm-up
   --verbose         print a line for passing seeds too
 cluster level only:
   --chaos MS        duration of fault injection, in virtual milliseconds (default: ${chaosDefaultMs}; ${erasureChaosMs} with --erasure, ${sitesChaosMs} with --sites, ${spaceChaosMs} with --space)
@@ -80,9 +81,10 @@ function oneOf<T extends string>(text: string, name: string, all: readonly T[]):
   return found
 }
 
-function parseFlags() {
+function parseFlags(args: string[]) {
   try {
     return parseArgs({
+      args,
       options: {
         level: { type: 'string' },
         seed: { type: 'string' },
@@ -294,24 +296,25 @@ class Swarm {
     this.#endMs = performance.now() + settings.budgetMs
   }
 
-  async run(): Promise<void> {
-    await Promise.all(Array.from({ length: this.#settings.workers }, () => this.#work()))
+  /** Adds to `runners` if there are too few. */
+  async run(runners: Runner[]): Promise<void> {
+    const { workers } = this.#settings
+    while (runners.length < workers) runners.push(new Runner())
+    await Promise.all(runners.slice(0, workers).map((runner) => this.#work(runner)))
     if (!this.#settings.single) this.#summary()
   }
 
-  async #work(): Promise<void> {
-    const runner = new Runner(this.#settings.limitMs)
+  async #work(runner: Runner): Promise<void> {
     while (performance.now() < this.#endMs && !(this.#flags.first && this.failed > 0)) {
       const next = this.#tasks.next()
       if (next.done === true) break
       await this.#runOne(runner, next.value)
     }
-    await runner.close()
   }
 
   async #runOne(runner: Runner, task: Task): Promise<void> {
     const startMs = performance.now()
-    const ended = await runner.run(task, printLine)
+    const ended = await runner.run(task, this.#settings.limitMs, printLine)
     if (ended.kind === 'passed') {
       this.passed++
       const tally = this.#tallies.get(task.level) ?? { runs: 0, events: 0, busyMs: 0 }
@@ -344,7 +347,7 @@ class Swarm {
       task,
       drawn,
       reason,
-      (candidate) => runner.run(candidate, () => undefined),
+      (candidate) => runner.run(candidate, this.#settings.limitMs, () => undefined),
       shrinkRunsMax,
     )
     printLine(`  shrunk in ${smaller.runs} runs to: ${smaller.reason.split('\n')[0]}`)
@@ -370,16 +373,23 @@ class Swarm {
   }
 }
 
+function splitAtThen(args: string[]): string[][] {
+  const at = args.indexOf('--then')
+  return at < 0 ? [args] : [args.slice(0, at), ...splitAtThen(args.slice(at + 1))]
+}
+
 async function main(): Promise<number> {
   try {
-    const flags = parseFlags()
-    if (flags.help) {
+    const lines = splitAtThen(process.argv.slice(2)).map(parseFlags)
+    if (lines.some(({ help }) => help)) {
       printLine(usage)
       return 0
     }
-    const swarm = new Swarm(settingsOf(flags), flags)
-    await swarm.run()
-    return swarm.failed === 0 ? 0 : 1
+    const swarms = lines.map((flags) => new Swarm(settingsOf(flags), flags))
+    const runners: Runner[] = []
+    for (const swarm of swarms) await swarm.run(runners)
+    for (const runner of runners) await runner.close()
+    return swarms.every(({ failed }) => failed === 0) ? 0 : 1
   } catch (error) {
     if (!(error instanceof UsageError)) throw error
     process.stderr.write(`sim: ${error.message}: see --help\n`)

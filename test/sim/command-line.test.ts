@@ -7,11 +7,14 @@ import { join, resolve } from 'node:path'
 import { expect } from 'chai'
 import { shrink } from '../../tools/sim-shrink.ts'
 import type { Ended, Task } from '../../tools/sim-tasks.ts'
+import { v8Flags } from '../../tools/suite/v8-flags.ts'
 
 const tools = resolve(import.meta.dirname, '../../tools')
 
 function runTool(name: string, ...args: string[]): { code: number | null; stdout: string; stderr: string } {
-  const { status, stdout, stderr } = spawnSync(process.execPath, [join(tools, name), ...args], { encoding: 'utf8' })
+  const { status, stdout, stderr } = spawnSync(process.execPath, [...v8Flags, join(tools, name), ...args], {
+    encoding: 'utf8',
+  })
   return { code: status, stdout, stderr }
 }
 
@@ -34,6 +37,7 @@ describe('sim command line', () => {
       ['--storage', 'tape'],
       ['--replay', '/nowhere/scenario.json'],
       ['--sed', '1'],
+      ['--seed', '1', '--then', '--seed', 'abc'],
       ['--level', 'raft', '--clients', '3'],
       ['--seed', '1', '--swarm', '3'],
       ['--erasure', '--storage', 'model'],
@@ -54,6 +58,13 @@ describe('sim command line', () => {
     const hash = /^cluster seed 8: .* hash ([0-9a-f]{8});/m.exec(swarm.stdout)?.[1]
     const single = runSim('--seed', '8', '--chaos', '1000')
     expect(single.stdout).to.contain(`hash ${hash};`)
+  })
+
+  it('runs the options after --then too, and a failure of either gives exit code 1', () => {
+    const good = ['--level', 'raft', '--seed', '3', '--until', '300']
+    const { code, stdout } = runSim('--seed', '1', '--chaos', '100000000', '--limit', '1', '--then', ...good)
+    expect(stdout).to.match(/^seed 1 FAILED: not done within 1 s[^]*^raft seed 3: /m)
+    expect(code).to.equal(1)
   })
 
   it('traces a run up to a given time', () => {

@@ -11,7 +11,7 @@ import { summary } from '../../tools/suite/report.ts'
 import { type Result, runPart } from '../../tools/suite/run-part.ts'
 import { schedule } from '../../tools/suite/schedule.ts'
 import { parseSlice, partsOfSlice, shardOf, sliceOfCommit } from '../../tools/suite/slices.ts'
-import { turn } from '../support/turns.ts'
+import { turn, turns } from '../support/turns.ts'
 
 const newFiles = ['long/install/install-new', 'long/new', 'long/new/nested', 'new/folder', 'real/new', 'sim/new']
 const inputs: Inputs = { files: [...findTestFiles('.'), ...newFiles], costs: readCosts(), cores: 2, mochaArgs: [] }
@@ -119,6 +119,17 @@ describe('test runner: schedule', () => {
       if (name !== 'sim') running.delete(name)
     })
     expect(seen).to.deep.equal(['sim', 'sim b', 'sim b c', 'sim c a', 'sim y', 'sim x'])
+  })
+
+  it('keeps the second background worker until the unit tests have ended', async () => {
+    const parts = [partOf('unit', 'unit'), ...['a', 'b'].map((name) => partOf(name, 'background'))]
+    const seen: string[] = []
+    await schedule(parts, { a: 2, b: 1 }, async ({ name }) => {
+      seen.push(`start ${name}`)
+      await turns(name === 'a' ? 9 : 3)
+      seen.push(`end ${name}`)
+    })
+    expect(seen).to.deep.equal(['start a', 'start unit', 'end unit', 'start b', 'end b', 'end a'])
   })
 })
 

@@ -3,6 +3,7 @@
 import { readdirSync } from 'node:fs'
 import { basename } from 'node:path'
 import type { Costs } from './costs.ts'
+import { compilerFlags, v8Flags } from './v8-flags.ts'
 
 /**
  * What a part may run beside. The groups run in this order, except for `background`, which runs all the time at low
@@ -32,6 +33,8 @@ const slowSeconds = 1
 const seedsPerPart = 100
 /** The seeds of `npm test`. */
 const sampleSeeds = 40
+/** The seeds of `npm test` for each scenario. */
+const scenarioSeeds = { sites: 6, partitions: 2, growth: 4, members: 2, migration: 4, space: 3 } as const
 const mutantShards = 8
 /** As one part, each of these long tests would take longer than a whole slice. */
 const shardCounts: Readonly<Record<string, number>> = {
@@ -75,21 +78,28 @@ export function findTestFiles(root: string): string[] {
     .sort()
 }
 
-function node(...args: readonly string[]): Part['command'] {
-  return [process.execPath, ...args]
+/** A test of real processes may measure its own memory, and a long one its speed. */
+const flagsByGroup: Partial<Record<Group, readonly string[]>> = {
+  unit: v8Flags,
+  background: v8Flags,
+  real: compilerFlags,
 }
 
-function mocha(inputs: Inputs, files: readonly string[], ...flags: readonly string[]): Part['command'] {
+function node(group: Group, ...args: readonly string[]): Part['command'] {
+  return [process.execPath, ...(flagsByGroup[group] ?? []), ...args]
+}
+
+function mocha(inputs: Inputs, group: Group, files: readonly string[], ...flags: readonly string[]): Part['command'] {
   // bin/mocha.js would start this file as a second process with source maps: see source-positions.ts.
   const paths = files.map((file) => `dist/test/${file}.test.js`)
-  return node('node_modules/mocha/lib/cli/cli.js', ...flags, ...inputs.mochaArgs, ...paths)
+  return node(group, 'node_modules/mocha/lib/cli/cli.js', ...flags, ...inputs.mochaArgs, ...paths)
 }
 
-function filePart(inputs: Inputs, file: string, group: Group): Part {
+function filePart(inputs: Inputs, name: string, group: Group, files: readonly string[] = [name]): Part {
   // With --exit, a failed test that leaves a cluster running does not keep the process alive.
   // A background part can wait long for a core, so only the limit of run-part.ts ends it.
   const timeout = group === 'background' ? '0' : '900000'
-  return { name: file, group, command: mocha(inputs, [file], '--exit', '--timeout', timeout) }
+  return { name, group, command: mocha(inputs, group, files, '--exit', '--timeout', timeout) }
 }
 
 function filesIn({ files }: Inputs, ...folders: readonly string[]): string[] {
@@ -110,37 +120,45 @@ function unitPart(inputs: Inputs, name: 'unit' | 'unit:slow' | 'unit:all'): Part
     .filter((file) => !others.has(file) && (name === 'unit:all' || isSlow(file) === (name === 'unit:slow')))
     .sort((a, b) => seconds(b) - seconds(a))
   const flags = ['--parallel', '--jobs', String(inputs.cores), '--reporter', 'dot']
-  return { name, group: 'unit', command: mocha(inputs, files, ...flags) }
+  return { name, group: 'unit', command: mocha(inputs, 'unit', files, ...flags) }
 }
 
-/** The simulator's seeds from 1 to `count`. No seed selects a `scenario` by itself. */
-function swarmParts(
-  count: number,
-  scenario?: 'erasure' | 'sites' | 'partitions' | 'growth' | 'members' | 'space' | 'migration',
-): Part[] {
+/** No seed selects a scenario by itself. */
+function swarmFlags(from: number, seeds: number, scenario?: string): string[] {
+  // The limit is in real time, and a background process can wait long for a core.
+  const flags = ['--from', String(from), '--swarm', String(seeds), '--workers', '1', '--limit', '600']
+  return scenario === undefined ? flags : [...flags, '--level', 'cluster', `--${scenario}`]
+}
+
+/** The simulator's seeds from 1 to `count`. */
+function swarmParts(count: number, scenario?: 'erasure' | keyof typeof scenarioSeeds): Part[] {
   return Array.from({ length: Math.ceil(count / seedsPerPart) }, (_, i) => {
     const from = i * seedsPerPart + 1
     const seeds = Math.min(seedsPerPart, count - from + 1)
-    // The limit is in real time, and a background process can wait long for a core.
-    const flags = ['--from', String(from), '--swarm', String(seeds), '--workers', '1', '--limit', '600']
-    if (scenario !== undefined) flags.push('--level', 'cluster', `--${scenario}`)
     const name = `swarm/${scenario === undefined ? '' : `${scenario}-`}${from}-${from + seeds - 1}`
-    return { name, group: 'background', command: node('dist/tools/sim.js', ...flags) }
+    return {
+      name,
+      group: 'background',
+      command: node('background', 'dist/tools/sim.js', ...swarmFlags(from, seeds, scenario)),
+    }
   })
 }
 
+/** Short simulations share processes, because loading and compiling a cluster's code costs as much as several seeds. */
 function simParts(inputs: Inputs, seeds: number): Part[] {
   // The simulator's command line gives each seed a limit in real time.
-  const groupOf = (file: string): Group => (file === 'sim/command-line' ? 'real' : 'background')
+  const timed = 'sim/command-line'
+  const files = filesIn(inputs, 'sim').filter((file) => file !== timed)
+  const swarms = Object.entries(scenarioSeeds).flatMap(([name, count]) => ['--then', ...swarmFlags(1, count, name)])
   return [
-    ...filesIn(inputs, 'sim').map((file) => filePart(inputs, file, groupOf(file))),
+    filePart(inputs, timed, 'real'),
+    filePart(inputs, 'sim/all', 'background', files),
+    {
+      name: 'swarm/scenarios',
+      group: 'background',
+      command: node('background', 'dist/tools/sim.js', ...swarms.slice(1)),
+    },
     ...swarmParts(seeds),
-    ...swarmParts(6, 'sites'),
-    ...swarmParts(2, 'partitions'),
-    ...swarmParts(4, 'growth'),
-    ...swarmParts(2, 'members'),
-    ...swarmParts(4, 'migration'),
-    ...swarmParts(3, 'space'),
   ]
 }
 
@@ -149,7 +167,7 @@ function realParts(inputs: Inputs): Part[] {
 }
 
 function mutantPart(name: string, group: Group, flags: readonly string[]): Part {
-  return { name: `mutants/${name}`, group, command: node('dist/tools/mutants.js', '--workers', '1', ...flags) }
+  return { name: `mutants/${name}`, group, command: node(group, 'dist/tools/mutants.js', '--workers', '1', ...flags) }
 }
 
 /** Divides the tests of a file: see test/support/shard.ts. */

@@ -1,0 +1,19 @@
+/**
+ * V8 flags for the processes that run tests and simulations. V8's defaults suit a server with idle cores. These processes
+ * run much code for a short time, and allocate many large buffers, while other parts wait for a core. With the defaults, the
+ * optimizing compiler and the garbage collector take about two fifths of their CPU time.
+ *
+ * The nodes and commands that a test starts do not get these flags.
+ */
+
+const collector = [
+  '--min-semi-space-size=32',
+  '--max-semi-space-size=32',
+  '--initial-old-space-size=400',
+  '--single-threaded-gc',
+]
+/** Optimizes only what stays hot. Node 22 has a cheap mid-tier compiler instead, and rejects this flag. */
+export const compilerFlags: readonly string[] =
+  Number.parseInt(process.versions.node, 10) < 22 ? ['--interrupt-budget=500000'] : []
+
+export const v8Flags: readonly string[] = [...collector, ...compilerFlags]

@@ -93,7 +93,7 @@ env:
     valueFrom:
       fieldRef:
         fieldPath: metadata.name
-  {{- if has (last .) (list "meta" "storage") }}
+  {{- if ne (last .) "replicator" }}
   - name: HOLDFAST_MACHINE
     valueFrom:
       fieldRef:

@@ -7,8 +7,8 @@ import type { NodeRole } from '../../../src/model/access/security.ts'
 import { type TestAuthority, testAuthority } from '../../support/certificates.ts'
 import { type Manifest, ofKind, render } from '../../support/kubernetes/chart.ts'
 import { Kubelet, podRequirements } from '../../support/kubernetes/kubelet.ts'
+import { issueCertificates } from '../../support/kubernetes/manual.ts'
 import { Release } from '../../support/kubernetes/release.ts'
-import { shell } from '../../support/processes.ts'
 import { requires } from '../../support/requires.ts'
 
 /** Fills the Secret of each Certificate with what that object asks for. */
@@ -29,13 +29,7 @@ function pods(): void {
     const secrets = roles.map((role) => `tls.secrets.${role}=${role}`)
     const small = ['meta.replicas=1', 'gateway.replicas=1', 'zones.source=none', 'listenHost=[::]']
     kubelet = await Kubelet.create(render('tls.source=secret', ...secrets, ...small))
-    const blocks = readFileSync('docs/operating/kubernetes.md', 'utf8').split('```')
-    const script = blocks.find((block) => block.startsWith('sh\nholdfast cert init'))?.slice(3)
-    const issued = await shell(
-      `set -e; cd "$2"; cli=$1; holdfast() { "$0" "$cli" "$@"; }; ${script}`,
-      kubelet.directory,
-    )
-    expect(issued.code, issued.stderr).to.equal(0)
+    await issueCertificates(kubelet.directory)
     for (const role of roles) {
       const folder = join(kubelet.directory, role)
       const files = readdirSync(folder).map((name) => [name, readFileSync(join(folder, name), 'utf8')] as const)

@@ -1,6 +1,6 @@
 /**
- * A real Kubernetes control plane on loopback: etcd, the API server, some controllers and the scheduler. It has no kubelet,
- * so its pods are admitted and scheduled, but never run.
+ * A real Kubernetes control plane: etcd, the API server, the controllers and the scheduler. On loopback it has no kubelet,
+ * so its pods are admitted and scheduled, but never run. In a private network, machines can join it: see cluster.ts.
  */
 
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
@@ -11,16 +11,31 @@ import { tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
 import { testAuthority } from '../certificates.ts'
 import { freePort, until } from '../processes.ts'
+import { type Namespace, routerAddress } from './network.ts'
 
 export const controlPlanePrograms = ['etcd', 'kube-apiserver', 'kube-controller-manager', 'kube-scheduler', 'kubectl']
 
-const controllers = 'statefulset,deployment,replicaset,serviceaccount,persistentvolume-binder,disruption'
+/** The other controllers would evict the pods of machines that are only records. */
+const controllersWithoutKubelets = 'statefulset,deployment,replicaset,serviceaccount,persistentvolume-binder,disruption'
+
+/** The address of the Service "kubernetes". */
+const serviceAddress = '10.96.0.1'
 
 export class ControlPlane {
   readonly directory: string = mkdtempSync(join(tmpdir(), 'holdfast-kubernetes-'))
   port = 0
+  readonly kubeconfig: string = join(this.directory, 'kubeconfig')
   readonly #children: ChildProcess[] = []
-  readonly #kubeconfig = join(this.directory, 'kubeconfig')
+  readonly #hub: Namespace | undefined
+
+  /** With `hub`, the router of a `PodNetwork`, all programs run in that namespace. */
+  constructor(hub?: Namespace) {
+    this.#hub = hub
+  }
+
+  #command(program: string, args: readonly string[]): [string, readonly string[]] {
+    return this.#hub === undefined ? [program, args] : ['nsenter', this.#hub.enter(program, ...args)]
+  }
 
   /** Creates a file in the directory, and returns its path. */
   write(name: string, content: string | Buffer): string {
@@ -30,7 +45,7 @@ export class ControlPlane {
 
   /** Nothing of the machine's own Kubernetes or proxy settings reaches a program. */
   get #environment(): NodeJS.ProcessEnv {
-    return { PATH: process.env['PATH'], HOME: this.directory, KUBECONFIG: this.#kubeconfig }
+    return { PATH: process.env['PATH'], HOME: this.directory, KUBECONFIG: this.kubeconfig }
   }
 
   #spawn(program: string, flags: Readonly<Record<string, string>>): void {
@@ -41,7 +56,8 @@ export class ControlPlane {
   /** The program runs until `stop`. */
   startProgram(program: string, args: readonly string[], variables: NodeJS.ProcessEnv = {}): void {
     const log = openSync(join(this.directory, `${basename(program)}.log`), 'w')
-    const child = spawn(program, args, { stdio: ['ignore', log, log], env: { ...this.#environment, ...variables } })
+    const env = { ...this.#environment, ...variables }
+    const child = spawn(...this.#command(program, args), { stdio: ['ignore', log, log], env })
     process.once('exit', () => child.kill('SIGKILL'))
     this.#children.push(child)
   }
@@ -56,18 +72,26 @@ export class ControlPlane {
       'listen-peer-urls': `http://127.0.0.1:${etcdPort + 1000}`,
     })
     await this.#startApiServer(etcd)
-    const flags = { kubeconfig: this.#kubeconfig, 'secure-port': '0', 'leader-elect': 'false' }
-    this.#spawn('kube-controller-manager', { ...flags, controllers })
+    const flags = { kubeconfig: this.kubeconfig, 'secure-port': '0', 'leader-elect': 'false' }
+    const controllers = this.#hub === undefined ? controllersWithoutKubelets : '*'
+    this.#spawn('kube-controller-manager', {
+      ...flags,
+      controllers,
+      'root-ca-file': join(this.directory, 'ca.crt'),
+      // It would create the default under /usr/libexec.
+      'flex-volume-plugin-dir': join(this.directory, 'volume-plugins'),
+    })
     this.#spawn('kube-scheduler', flags)
   }
 
   async #startApiServer(etcd: string): Promise<void> {
     this.port = await freePort()
-    const { ca, cert, key } = await (await testAuthority()).issue('meta', 'api')
+    const address = this.#hub === undefined ? '127.0.0.1' : routerAddress
+    const { ca, cert, key } = await (await testAuthority()).issue('meta', 'api', { hosts: [address, serviceAddress] })
     const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
     const signingKey = this.write('tokens.key', privateKey.export({ type: 'sec1', format: 'pem' }))
     const token = randomUUID()
-    const cluster = { server: `https://127.0.0.1:${this.port}`, 'certificate-authority': this.write('ca.crt', ca) }
+    const cluster = { server: `https://${address}:${this.port}`, 'certificate-authority': this.write('ca.crt', ca) }
     const kubeconfig = {
       apiVersion: 'v1',
       kind: 'Config',
@@ -76,12 +100,14 @@ export class ControlPlane {
       contexts: [{ name: 'test', context: { cluster: 'test', user: 'test', namespace: 'store' } }],
       'current-context': 'test',
     }
-    writeFileSync(this.#kubeconfig, JSON.stringify(kubeconfig), { mode: 0o600 })
+    writeFileSync(this.kubeconfig, JSON.stringify(kubeconfig), { mode: 0o600 })
     this.#spawn('kube-apiserver', {
       'etcd-servers': etcd,
-      'bind-address': '127.0.0.1',
-      'advertise-address': '127.0.0.1',
-      'endpoint-reconciler-type': 'none',
+      'bind-address': address,
+      'advertise-address': address,
+      // A Service cannot have a loopback address as its endpoint.
+      'endpoint-reconciler-type': this.#hub === undefined ? 'none' : 'lease',
+      'kubelet-preferred-address-types': 'InternalIP',
       'secure-port': String(this.port),
       'tls-cert-file': this.write('api.crt', cert),
       'tls-private-key-file': this.write('api.key', key),
@@ -103,10 +129,14 @@ export class ControlPlane {
   /** Returns stdout. Rejects with stderr. */
   run(program: string, args: readonly string[], variables: NodeJS.ProcessEnv = {}): Promise<string> {
     return new Promise((resolve, reject) => {
-      execFile(program, args, { env: { ...this.#environment, ...variables } }, (error, stdout, stderr) => {
-        if (error === null) resolve(stdout)
-        else reject(new Error(stderr || stdout || error.message))
-      })
+      execFile(
+        ...this.#command(program, args),
+        { env: { ...this.#environment, ...variables } },
+        (error, stdout, stderr) => {
+          if (error === null) resolve(stdout)
+          else reject(new Error(stderr || stdout || error.message))
+        },
+      )
     })
   }
 

@@ -3,7 +3,7 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { runCommand, until } from '../processes.ts'
+import { until } from '../processes.ts'
 import type { Requirement } from '../requires.ts'
 import { type Labels, type Manifest, matches, ofKind } from './chart.ts'
 import { canCreateNetwork, PodNetwork } from './network.ts'
@@ -156,11 +156,17 @@ export class Kubelet {
   }
 
   /** Runs curl beside the pods and returns the body. Throws for any status from 400 on. */
-  async curl(...args: string[]): Promise<string> {
-    const command = this.network.hub.enter('curl', '-sS', '--fail-with-body', '--noproxy', '*', '--max-time', '30')
-    const { code, output } = await runCommand('nsenter', [...command, ...args])
-    if (code !== 0) throw new Error(output)
-    return output
+  curl(...args: string[]): Promise<string> {
+    return this.network.hub.curl(...args)
+  }
+
+  exec(pod: string, ...command: string[]): Promise<string> {
+    return this.pod(pod).exec(...command)
+  }
+
+  /** There are no Services, so clients use the first gateway. */
+  s3Address(): Promise<string> {
+    return Promise.resolve(this.pod('holdfast-gateway-0').address)
   }
 
   async close(): Promise<void> {

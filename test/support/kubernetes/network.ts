@@ -5,8 +5,9 @@
 
 import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
+import { runCommand } from '../processes.ts'
 
-const router = '10.244.255.254'
+export const routerAddress = '10.244.255.254'
 
 /** A network namespace. It ends with `close`, or with this process, which holds the other end of its stdin. */
 export class Namespace {
@@ -35,6 +36,14 @@ export class Namespace {
     execFileSync('nsenter', this.enter('sh', '-ec', script), { stdio: 'pipe' })
   }
 
+  /** Runs curl here and returns the body. Throws for any status from 400 on. */
+  async curl(...args: string[]): Promise<string> {
+    const command = this.enter('curl', '-sS', '--fail-with-body', '--noproxy', '*', '--max-time', '30')
+    const { code, output } = await runCommand('nsenter', [...command, ...args])
+    if (code !== 0) throw new Error(output)
+    return output
+  }
+
   close(): void {
     this.#holder.kill('SIGKILL')
   }
@@ -61,7 +70,7 @@ export class PodNetwork {
   static async create(): Promise<PodNetwork> {
     const hub = await Namespace.create()
     hub.shell(`echo 1 >/proc/sys/net/ipv4/ip_forward
-      ip address add ${router}/32 dev lo
+      ip address add ${routerAddress}/32 dev lo
       ip route add blackhole 10.244.0.0/16`)
     return new PodNetwork(hub)
   }
@@ -70,15 +79,17 @@ export class PodNetwork {
     return `10.244.0.${++this.#addresses}`
   }
 
-  async attach(address: string): Promise<Namespace> {
+  /** `subnet` has further addresses that are routed to the new namespace. */
+  async attach(address: string, subnet?: string): Promise<Namespace> {
     const pod = await Namespace.create()
     const link = linkOf(address)
     this.hub.shell(`ip link add name ${link} type veth peer name eth0 netns ${pod.pid}
       ip link set ${link} up
-      ip route add ${address}/32 dev ${link} src ${router}`)
+      ip route add ${address}/32 dev ${link} src ${routerAddress}`)
+    if (subnet !== undefined) this.hub.shell(`ip route add ${subnet} via ${address} dev ${link}`)
     pod.shell(`ip address add ${address}/32 dev eth0
       ip link set eth0 up
-      ip route add default via ${router} dev eth0 onlink`)
+      ip route add default via ${routerAddress} dev eth0 onlink`)
     return pod
   }
 

@@ -4,6 +4,8 @@ const KiB = 1024
 const MiB = 1024 * KiB
 
 export const limits = {
+  /** Requests in one check of the caller's own rights, and folders in its answer. */
+  ownRightsMax: 1_000,
   /** Largest chunk. One chunk fits twice in a default stream window and is one disk write. */
   chunkBytesMax: 8 * MiB,
   /** Chunk size of an object put by the SDK. */

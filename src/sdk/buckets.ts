@@ -1,15 +1,23 @@
 /** Bucket operations. */
 
-import { isStoreError } from '../model/errors.ts'
+import { isErrorCode, isStoreError, StoreError } from '../model/errors.ts'
 import { toHex } from '../base/bytes.ts'
 import type { Owner } from '../model/objects/attributes.ts'
 import { checkBucketChange, checkOwner } from '../model/objects/check-settings.ts'
 import type { Env } from '../ports/env.ts'
 import { type holdfast, v1 } from '../wire/messages.ts'
 import { withVersionErrors } from './admin/admin.ts'
-import type { BucketChange, BucketConfig, BucketDetails, SettingName } from './api/bucket-types.ts'
+import type {
+  BucketChange,
+  BucketConfig,
+  BucketDetails,
+  ExpiryGroup,
+  ExpiryPreview,
+  SettingName,
+} from './api/bucket-types.ts'
 import type { BucketEntry, Buckets } from './api/types.ts'
 import { present } from './call/required-fields.ts'
+import { within } from './call/scope.ts'
 import type { Traces } from './call/trace.ts'
 import { checkBucket } from './call/validate.ts'
 import { bucketOf } from './entries.ts'
@@ -18,6 +26,8 @@ import { type Call, ClusterVersion } from './meta/cluster-version.ts'
 import { objectOwnerships } from '../model/objects/bucket-config.ts'
 
 const encodedFiltersVersion = 4
+/** The scan of a preview takes seconds. */
+const dryRunMs = 15_000
 
 export function createBuckets({ clock, entropy }: Env, traces: Traces, meta: MetaCaller): Buckets {
   const newer = withVersionErrors(meta)
@@ -46,6 +56,14 @@ export function createBuckets({ clock, entropy }: Env, traces: Traces, meta: Met
         const json = await changeJson(meta, change, call)
         return detailsOf(await newer.call('configureBucket', { name, change: json }, call))
       }),
+    check: (name, change, options = {}) =>
+      within(clock, options, 'check the bucket settings', async (signal) => {
+        await dryRun(newer, name, change, '', signal)
+      }),
+    previewLifecycle: (name, lifecycle, options = {}) =>
+      within(clock, options, 'preview the lifecycle rules', async (signal) =>
+        expiryOf(await dryRun(newer, name, { lifecycle }, name, signal)),
+      ),
     delete: (name, options = {}) =>
       traces.within(clock, options, 'remove bucket', { bucket: name }, async (call) => {
         checkBucket(name)
@@ -72,6 +90,38 @@ async function changeJson(meta: MetaCaller, change: BucketChange, call: Call): P
   if (isPlain || (await new ClusterVersion(meta).reaches(encodedFiltersVersion, call))) return JSON.stringify(change)
   const notifications = rules.map(({ encodedPrefix: _prefix, encodedSuffix: _suffix, ...rule }) => rule)
   return JSON.stringify({ ...change, notifications })
+}
+
+/** Tries the change on a draft of the state. Throws the error that `configure` would throw. */
+async function dryRun(
+  meta: MetaCaller,
+  name: string,
+  change: BucketChange,
+  previewBucket: string,
+  signal: AbortSignal,
+): Promise<holdfast.v1.BatchReply> {
+  checkBucket(name)
+  const calls = [{ configureBucket: { name, change: await changeJson(meta, change, { signal }) } }]
+  const { revision } = await meta.call('batch', {}, { signal })
+  const request = { calls, revision, dryRun: true, previewBucket }
+  const reply = await meta.call('batch', request, { signal, attemptMs: dryRunMs })
+  if (!reply.refusal) return reply
+  const { code, message } = reply.refusal
+  throw new StoreError(isErrorCode(code) ? code : 'INTERNAL', message, { outcome: 'definite' })
+}
+
+function expiryOf({ expiry }: holdfast.v1.BatchReply): ExpiryPreview {
+  if (!expiry) {
+    throw new StoreError('INCOMPATIBLE_VERSION', 'the leader cannot preview lifecycle rules: upgrade every meta node')
+  }
+  const { atMs, locked, waiting, isPartial, deletesHeld } = expiry
+  const groups = expiry.groups.map(({ kind, count, bytes, keys }) => ({
+    kind: kind as ExpiryGroup['kind'],
+    count,
+    bytes,
+    keys,
+  }))
+  return { atMs, groups, locked, waiting, isPartial, deletesHeld }
 }
 
 export function userIdOf({ name, number }: holdfast.v1.UserId.$Properties): Owner {

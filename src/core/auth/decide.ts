@@ -86,11 +86,11 @@ function withObject(request: AccessRequest, { tags = {}, versionId }: ObjectFact
   return { ...request, context, effect: { ...request.effect, versionId } }
 }
 
-function policyFor(policy: BucketPolicy, user: Owner | undefined): Policy {
+export function policyFor(policy: BucketPolicy, user: Owner | undefined): Policy {
   return { ...policy, statements: policy.statements.filter((statement) => namesCaller(statement, user?.name)) }
 }
 
-function isRestricted({ policy, publicAccessBlock }: BucketRules): boolean {
+export function isRestricted({ policy, publicAccessBlock }: BucketRules): boolean {
   return policy?.isPublic === true && publicAccessBlock?.restrictPublicBuckets === true
 }
 

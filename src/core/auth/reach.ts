@@ -6,7 +6,7 @@
 
 import { coversResource, evaluate } from './evaluate.ts'
 import { statementsIn } from './identity/omitted-claims.ts'
-import { literalStart, matchesAllUnder, matchesSomeUnder } from './pattern.ts'
+import { literalStart, matchesAllUnder, matchesSomeUnder, type Pattern } from './pattern.ts'
 import type { Policy, Statement } from './policy.ts'
 import { allBucketsResource, arnPrefix, bucketResource, type Context } from './request.ts'
 
@@ -71,6 +71,19 @@ function reachingBucket(policies: readonly Policy[], action: string, resource: s
 /** True if the user may put some object, and so may take a lease and write chunks. */
 export function mayPutAnywhere(policies: readonly Policy[], context: Context): boolean {
   return reachingObjects(policies, 's3:PutObject', arnPrefix, context).length > 0
+}
+
+/** True if `action` may reach some resource that starts with `prefix`, such as the objects in a folder. */
+export function mayReachUnder(policies: readonly Policy[], action: string, prefix: string, context: Context): boolean {
+  return reachingObjects(policies, action, prefix, context).length > 0
+}
+
+/** True if the user may create a bucket of some name. */
+export function mayCreateBucket(policies: readonly Policy[], context: Context): boolean {
+  const { allows, denies } = statementsFor(policies, 's3:CreateBucket', context)
+  if (denies.some((deny) => coversAllUnder(deny, arnPrefix, context))) return false
+  const namesBuckets = (pattern: Pattern): boolean => literalStart(pattern, context)?.includes('/') === false
+  return allows.some(({ resources, exceptResources }) => exceptResources || resources.some(namesBuckets))
 }
 
 /**

@@ -4,7 +4,6 @@
  * that has no rule here does not compile, nor does one that acts on objects without naming them.
  */
 
-import { allBucketsResource } from '../../core/auth/request.ts'
 import type { ClusterAction, S3Action } from '../../model/access/actions.ts'
 import { formatChunkId } from '../../model/ids.ts'
 import {
@@ -30,7 +29,7 @@ import { configureNeeds, createConfiguredNeeds, createNeed, hideSettings, readNe
 import { replicaRules, withholdRights } from '../replica/access-rules.ts'
 import type { CallerScope } from './caller-scope.ts'
 import { parseHandle } from './manifest-handles.ts'
-import { asGateway, type Need, onBucket, onCluster, onListing, type Rights } from './rights.ts'
+import { asGateway, type Need, onBucket, onCluster, onListing, type Rights, toListBuckets } from './rights.ts'
 import { uploadRules, withManifest } from './upload-rules.ts'
 import { downloadClaimLimits } from '../../model/objects/claim-limits.ts'
 import { boundedCount } from '../rpc/requests.ts'
@@ -150,7 +149,7 @@ export const callRules: CallRules = {
   listUserBuckets: byPermission,
   deleteBucket: { needs: ({ name }) => [bucketNeed('s3:DeleteBucket', name)] },
   listBuckets: {
-    needs: () => [{ action: 's3:ListAllMyBuckets', resource: allBucketsResource, effect: { needsNoAllow: true } }],
+    needs: () => [toListBuckets],
     reply: hideBuckets,
     showsRights: true,
   },
@@ -310,7 +309,12 @@ export const callRules: CallRules = {
   setGrant: {
     subject: ({ user, grant }) => `user/${user} ${grant?.level ?? ''} ${grant?.bucket ?? ''}/${grant?.prefix ?? ''}`,
   },
-  checkPolicy: { subject: ({ user }) => `user/${user}` },
+  checkPolicy: {
+    needs: ({ own }) => (own ? [] : [onCluster('holdfast:ReadAccess')]),
+    subject: ({ user, own }) => (own ? 'own rights' : `user/${user}`),
+    readsOnly: true,
+    showsRights: true,
+  },
   ...enrollmentRules,
   putRole: { subject: ({ name }) => `role/${name}` },
   deleteRole: { subject: ({ name }) => `role/${name}` },

@@ -2,9 +2,11 @@
 
 import { decide, type ObjectFacts, readsObject, seesBucket, type Subject } from '../../core/auth/decide.ts'
 import type { SettingsInForce } from '../../core/auth/deny/setting-effects.ts'
+import { mayActUnder, namedPrefixes, namesBucket } from '../../core/auth/identity/folders.ts'
 import type { BucketRules } from '../../core/auth/ownership.ts'
-import { mayPutAnywhere } from '../../core/auth/reach.ts'
+import { mayCreateBucket, mayPutAnywhere } from '../../core/auth/reach.ts'
 import {
+  allBucketsResource,
   arnPrefix,
   bucketResource,
   clusterResource,
@@ -50,6 +52,13 @@ export interface Need {
 export const noVersion = 1
 
 export const asGateway: Need = { action: 'gateway', resource: clusterResource }
+
+/** The list shows only the caller's buckets, so only a Deny forbids it. */
+export const toListBuckets: Need = {
+  action: 's3:ListAllMyBuckets',
+  resource: allBucketsResource,
+  effect: { needsNoAllow: true },
+}
 
 export function onCluster(action: ClusterAction): Need {
   return { action, resource: clusterResource }
@@ -188,6 +197,26 @@ export class Rights {
     const { user, policies, scope } = this.#subject
     if (scope !== undefined && !mayPutAnywhere([scope], this.#context)) return false
     return mayPutAnywhere(policies, this.#context) || (user !== undefined && this.shared.isBucketWriter(user.name))
+  }
+
+  mayCreateBucket(): boolean {
+    const { policies, scope } = this.#subject
+    return mayCreateBucket(policies, this.#context) && (scope === undefined || mayCreateBucket([scope], this.#context))
+  }
+
+  /** True if `action` may reach some key under the prefix. */
+  mayActUnder(action: S3Action, bucket: string, prefix: string): boolean {
+    const rules = this.shared.bucketRules(bucket)
+    return mayActUnder(this.#subject, action, objectResource(bucket, prefix), rules, this.#context)
+  }
+
+  /** The prefixes of the bucket that the caller's policies, or the bucket's policy, name for it. */
+  namedPrefixes(bucket: string): string[] {
+    return namedPrefixes(this.#subject, bucket, this.shared.bucketRules(bucket), this.#context)
+  }
+
+  namesBucket(bucket: string): boolean {
+    return namesBucket(this.#subject, bucket, this.#context)
   }
 
   /** True if lists and hints may show the bucket's name. */

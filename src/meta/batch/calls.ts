@@ -30,6 +30,7 @@ import { proposeTo, requireLeader } from '../rpc/propose.ts'
 import { boundedCount } from '../rpc/requests.ts'
 import type { MetaPoints } from '../state/queries.ts'
 import { Draft } from './draft.ts'
+import { expiryOfDraft } from './expiry.ts'
 
 /** How long a batch is checked before Raft and other calls get their turn. */
 const sliceMs = 5
@@ -95,7 +96,7 @@ function proposingTo(draft: Draft, deps: HandlerDeps): HandlerDeps {
 async function runBatch(
   deps: HandlerDeps,
   callsOf: CallsOf,
-  { calls, revision, dryRun, startFile }: holdfast.v1.BatchRequest,
+  { calls, revision, dryRun, startFile, previewBucket }: holdfast.v1.BatchRequest,
   caller: Caller,
 ): Promise<holdfast.v1.BatchReply.$Properties> {
   const { clock, security } = deps.env
@@ -138,6 +139,7 @@ async function runBatch(
   // The draft reads through to the state, so another batch can be the cause of a refusal.
   checkBatchRevision(deps.machine.points.records, revision)
   if (refusal !== undefined) return { refusal }
+  if (dryRun && previewBucket) return { warnings, expiry: await expiryOfDraft(deps, draft, previewBucket, caller) }
   if (dryRun) return { warnings }
   let result: AuditEntry['result'] = 'ok'
   try {

@@ -111,7 +111,7 @@ export class Leadership {
   readonly #deletes: Deletes
   readonly #recompare = new Recompare((session, disk) => this.reconcile.again(session, disk))
   readonly #restart: ClusterRestart
-  readonly #lifecycle: Lifecycle
+  readonly lifecycle: Lifecycle
   readonly #feedTrimmer: FeedTrimmer
   readonly #discards: Discards
   readonly #scan: DiskScan
@@ -176,10 +176,10 @@ export class Leadership {
     this.claims = addClaims(context, this.garbage, this.leases)
     this.space = new SpaceReport(context, topology, this.garbage.usage, this.claims)
     this.pressure = pressureOf(this, this.garbage, this.#deletes)
-    this.#lifecycle = new Lifecycle(context)
+    this.lifecycle = new Lifecycle(context)
     this.#feedTrimmer = new FeedTrimmer(context)
     this.feedWaiters = new FeedWaiters(context.env.clock)
-    this.jobs = new JobControl(context, this.#lifecycle.owed, (failure) => this.incidents.jobFailed(failure))
+    this.jobs = new JobControl(context, this.lifecycle.owed, (failure) => this.incidents.jobFailed(failure))
     this.#discards = new Discards(context, this.repair)
     this.#modes = new Modes(context, this.topology, hasNoTarget)
     this.#scan = diskScanOf(this, (disk, chunk) => this.#deleting(disk, chunk))
@@ -209,7 +209,7 @@ export class Leadership {
     this.nodeAdmin = new NodeAdmin(context, topology, this.garbage.usage)
     this.erasure = erasureOf(this, this.#changes, this.#deletes, () => this.#scanned)
     this.members = new MemberControl(context, this)
-    this.#clusterChanges = new ClusterChanges(this, this.#deletes, this.#lifecycle)
+    this.#clusterChanges = new ClusterChanges(this, this.#deletes, this.lifecycle)
     this.context.run('become leader', () => this.#start())
   }
 
@@ -238,7 +238,7 @@ export class Leadership {
     this.context.run('follow the cluster time', async () => {
       await this.loaded
       this.garbage.start()
-      this.#lifecycle.start()
+      this.lifecycle.start()
       this.#modes.start()
       await this.leases.expirePostdated()
     })
@@ -377,7 +377,7 @@ export class Leadership {
     this.members.start()
     new SlowDisks(this.context, this.topology).start()
     this.garbage.start()
-    this.#lifecycle.start()
+    this.lifecycle.start()
     this.#feedTrimmer.start()
     this.jobs.changed()
     this.#modes.start()
@@ -445,7 +445,7 @@ export class Leadership {
       case 'erasure':
         return this.erasure.policiesChanged()
       case 'lifecycle':
-        return this.#lifecycle.rulesSet(effect.bucket)
+        return this.lifecycle.rulesSet(effect.bucket)
       case 'corrupt':
         return this.#corrupt(effect)
     }

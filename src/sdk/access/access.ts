@@ -22,6 +22,7 @@ import { createRoles, webIdentityOf } from '../roles/roles.ts'
 import { createGatewayCalls } from './gateway.ts'
 import { createGroups } from './groups.ts'
 import { createKeys, keyOf, newKey } from './keys.ts'
+import { createOwnRights } from './own-rights.ts'
 import { createSecurity } from './security.ts'
 import { assumeRole, limitsOf } from './temporary-keys.ts'
 import { afterUnknown, checkedGrant, checkedNames, checkName, documentText, grantOf } from './values.ts'
@@ -43,6 +44,7 @@ export function createAccess(env: Env, caller: MetaCaller): Access {
         const removal = level === 'none' ? { afterUnknown } : {}
         await meta.call('setGrant', { user, grant: checkedGrant(level, place) }, { signal, ...removal })
       }),
+    ...createOwnRights(env, meta),
     assumeRole: (options) => assumeRole(env, meta, null, options),
     whoAmI: (options = {}) =>
       within(env.clock, options, 'identify the caller', async (signal) => {

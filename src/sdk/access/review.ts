@@ -63,3 +63,8 @@ export function validatePolicy(document: string, bucket: string | undefined): st
   refuseIneffective(policy, () => true)
   return policyWarnings(policy)
 }
+
+/** True if the bucket policy allows something to everyone, as a public access block judges it. */
+export function isPublicPolicy(document: string, bucket: string): boolean {
+  return parseBucketPolicy(bucket, document).isPublic
+}

@@ -25,6 +25,13 @@ export function createGateways({ clock }: Env, meta: MetaCaller): GatewaysAdmin 
       within(clock, options, 'list gateways', async (signal) =>
         (await meta.call('status', {}, { signal })).gateways.map(gatewayOf),
       ),
+    endpoints: (options = {}) =>
+      within(
+        clock,
+        options,
+        'find a gateway',
+        async (signal) => (await meta.call('whoAmI', {}, { signal })).s3Endpoints,
+      ),
     forget: (id, options = {}) =>
       within(clock, options, 'forget a gateway', async (signal) => {
         checkText(id, 'the gateway id')

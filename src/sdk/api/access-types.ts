@@ -193,6 +193,25 @@ export interface CallerIdentity {
   readonly limits?: KeyLimits
 }
 
+export interface PossibleRequest {
+  readonly action: `s3:${string}`
+  /** For `s3:CreateBucket`, empty asks about any bucket. */
+  readonly bucket: string
+  /** The key of an object, or the prefix of a listing. */
+  readonly key?: string
+  readonly versionId?: string
+  /** For an action on objects: asks whether it may reach any key that starts with `key`. */
+  readonly isPrefix?: boolean
+  /** The delimiter of a listing. */
+  readonly delimiter?: string
+}
+
+export interface UsableFolder {
+  readonly bucket: string
+  /** Empty for the whole bucket. */
+  readonly prefix: string
+}
+
 export interface NodeSecurityStatus {
   readonly role: NodeRole
   readonly node: string
@@ -289,4 +308,8 @@ export interface Access {
   /** Issues a temporary key with at most the caller's rights. It ends with the caller's key. */
   assumeRole(options?: AssumeRoleOptions): Promise<TemporaryKey>
   whoAmI(options?: CallLimits): Promise<CallerIdentity>
+  /** Whether the caller's own key would be allowed each request, so that a front end can hide the others. */
+  may(requests: readonly PossibleRequest[], options?: CallLimits): Promise<boolean[]>
+  /** The buckets and prefixes in which the caller may work: at most 1,000, sorted. */
+  folders(options?: CallLimits): Promise<UsableFolder[]>
 }

@@ -24,3 +24,28 @@ export interface CreateBucketOptions extends CallLimits {
   readonly owner?: Owner | undefined
   readonly config?: BucketConfig | undefined
 }
+
+export interface ExpiryGroup {
+  /** In a bucket with versioning, a `current` version gets a delete marker. The others are removed permanently. */
+  readonly kind: 'current' | 'noncurrent' | 'marker' | 'upload'
+  readonly count: number
+  /** Uploads count as 0. */
+  readonly bytes: number
+  /** The first few. */
+  readonly keys: readonly string[]
+}
+
+export interface ExpiryPreview {
+  /** The cluster time that was used. */
+  readonly atMs: number
+  /** Only the kinds of which something is due. */
+  readonly groups: readonly ExpiryGroup[]
+  /** Noncurrent versions that are due, and stay under object lock. They are not in `groups`. */
+  readonly locked: number
+  /** Those in `groups` that are deleted only after replication has caught up. */
+  readonly waiting: number
+  /** The scan stopped at its limit, so the counts are lower bounds. */
+  readonly isPartial: boolean
+  /** Nothing expires until deletes resume. */
+  readonly deletesHeld: boolean
+}

@@ -21,6 +21,8 @@ export interface GatewayStatus {
 export interface GatewaysAdmin {
   /** Sorted by id. */
   list(options?: CallLimits): Promise<readonly GatewayStatus[]>
+  /** The URLs of the gateways that are up. Every user may ask. Empty if the meta node is too old to tell. */
+  endpoints(options?: CallLimits): Promise<readonly string[]>
   /** Removes a gateway that is down. NOT_FOUND if it is unknown, CONDITION_FAILED if it is up. */
   forget(id: string, options?: CallLimits): Promise<void>
 }

@@ -10,7 +10,7 @@ import type { ApplyFile, ApplyOptions, ApplyResult } from '../apply/types.ts'
 import type { ImportUsersOptions, ImportUsersResult, MinioArchive } from '../import-users/types.ts'
 import type { Access } from './access-types.ts'
 import type { Admin } from './admin-types.ts'
-import type { BucketChange, BucketDetails, CreateBucketOptions } from './bucket-types.ts'
+import type { BucketChange, BucketDetails, CreateBucketOptions, ExpiryPreview, LifecycleRule } from './bucket-types.ts'
 import type { CallLimits } from './call-limits.ts'
 import type { ChangeFeed } from './replication/change-types.ts'
 import type {
@@ -218,6 +218,13 @@ export interface Buckets {
   get(name: string, options?: CallLimits): Promise<BucketDetails>
   /** Replaces the given settings and keeps the others. */
   configure(name: string, change: BucketChange, options?: CallLimits): Promise<BucketDetails>
+  /** Makes every check of `configure`, and changes nothing. Needs cluster version 4. */
+  check(name: string, change: BucketChange, options?: CallLimits): Promise<void>
+  /**
+   * What these lifecycle rules would delete now. It changes nothing. Needs cluster version 4, and the rights to read and
+   * set the rules and to list what they select.
+   */
+  previewLifecycle(name: string, rules: readonly LifecycleRule[], options?: CallLimits): Promise<ExpiryPreview>
   /** CONDITION_FAILED while it has objects. */
   delete(name: string, options?: CallLimits): Promise<void>
   list(options?: CallLimits): Promise<BucketEntry[]>

@@ -37,6 +37,8 @@ export interface Scan {
   readonly isFuture: (dateMs: number) => boolean
   /** When the age of a record begins that this cluster has dated. A wrong clock may have given it a wrong date. */
   readonly startOf: (dateMs: number) => number
+  /** Called for each version that is due and locked. */
+  readonly onLocked?: () => void
 }
 
 type Steps = AsyncGenerator<Expired[], void, void>
@@ -125,7 +127,11 @@ function history(scan: Scan): Steps {
       { ...filteredOf(key, object), replacedMs: scan.startOf(replacedMs), newer: seen.count++ },
       dayMs,
     )
-    if (!isDue(scan, expiry) || isLocked(object, scan.nowMs)) return undefined
+    if (!isDue(scan, expiry)) return undefined
+    if (isLocked(object, scan.nowMs)) {
+      scan.onLocked?.()
+      return undefined
+    }
     return { kind: 'noncurrent', key, versionId: versionIdOf(object), version: object.version, kept: expiry.kept }
   }
   const headBytes = keys.historyStart(bucketNumber).length

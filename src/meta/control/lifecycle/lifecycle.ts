@@ -9,10 +9,12 @@ import { toHex } from '../../../base/bytes.ts'
 import { calendarDayMs } from '../../../core/object/expiry.ts'
 import { expiryGuard } from '../../../core/meta/replica/expiry-guard.ts'
 import type { Expired } from '../../../core/meta/schema/lifecycle-commands.ts'
+import { StoreError } from '../../../model/errors.ts'
 import { s3Version } from '../../../model/objects/attributes.ts'
 import type { LifecycleRule } from '../../../model/objects/bucket-config.ts'
 import { Alarm, type LeaderContext, Worker } from '../runtime/leader-context.ts'
 import { findExpired, type Scan } from './find-expired.ts'
+import { type Preview, previewExpiry } from './preview.ts'
 import { holdStepMs, isPostdated } from '../../../core/meta/time/hold.ts'
 import { shiftOf } from '../../../core/time/backdating.ts'
 
@@ -23,6 +25,7 @@ const keptReadsMax = 1024
 /** A bucket whose expiry waits is scanned again after this time, plus a multiple of the time that its scan took. */
 const retryMinMs = 2000
 const retryFactor = 20
+const previewsMax = 2
 
 export class Lifecycle {
   readonly #context: LeaderContext
@@ -35,6 +38,7 @@ export class Lifecycle {
   readonly #retry: Alarm
   #retryAtMs = 0
   #wantsAll = false
+  #previews = 0
 
   constructor(context: LeaderContext) {
     this.#context = context
@@ -62,6 +66,22 @@ export class Lifecycle {
     if (this.#context.deletesHeld) return
     this.#waiting.add(bucket)
     this.#worker.kick()
+  }
+
+  /** What `rules` would delete now. It changes nothing. `check` throws if the caller has left. */
+  async preview(bucket: string, number: number, rules: readonly LifecycleRule[], check: () => void): Promise<Preview> {
+    if (this.#previews >= previewsMax) {
+      throw new StoreError('OVERLOADED', 'the leader is previewing other lifecycle rules: try again')
+    }
+    const context = this.#context
+    const time = { nowMs: context.confirmedMs(), dayMs: this.#dayMs }
+    const scan = { queries: context.queries, bucketNumber: number, rules, ...time, ...this.#dates(number) }
+    this.#previews++
+    try {
+      return await previewExpiry(context, scan, () => this.#guard(bucket, number), check)
+    } finally {
+      this.#previews--
+    }
   }
 
   async #scanWaiting(): Promise<void> {

@@ -25,6 +25,7 @@ import { checkPolicy } from '../../identity/check-policy.ts'
 import { checkNames, createGroupCalls, page, toGrantChange } from '../../identity/group-calls.ts'
 import { createKeyCalls } from '../../identity/key-calls.ts'
 import { type AccessDeps, addedKey, keysOf, newKey } from '../../identity/new-key.ts'
+import { checkOwnRights } from '../../identity/own-rights.ts'
 import type { MetaPoints } from '../../state/queries.ts'
 import type { Caller } from '../callers.ts'
 import type { Handler, HandlerDeps, MetaCalls } from '../deps.ts'
@@ -85,6 +86,10 @@ export function createAccessCalls(deps: AccessDeps) {
       return { policies: names.map((name) => ({ name, builtIn: isBuiltInPolicy(name) })) }
     },
     checkPolicy: async (request, _ticket, caller) => {
+      if (request.own) {
+        await read(caller)
+        return checkOwnRights(queries, request.own, caller)
+      }
       checkAccessName(request.user, 'user')
       const asked = parseCheck(request.action, request.resource, request.context)
       await read(caller)

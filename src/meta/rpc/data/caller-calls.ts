@@ -1,5 +1,7 @@
 /** The calls that any authenticated client may make. */
 
+import { gatewaysRecord } from '../../../core/meta/schema/gateway-records.ts'
+import { keys } from '../../../core/meta/schema/keys.ts'
 import { clusterActions } from '../../../model/access/actions.ts'
 import { limitsOf } from '../../access/principal.ts'
 import { writeDomainsOf } from '../../control/placement/place-chunks.ts'
@@ -38,6 +40,13 @@ export function createCallerCalls(deps: HandlerDeps): Pick<MetaCalls, 'findLeade
       mode: deps.env.security?.mode() ?? 'off',
       actions: Object.keys(clusterActions),
       clusterVersion: deps.machine.cluster()?.version ?? 0,
+      s3Endpoints: s3EndpointsOf(deps),
     }),
   }
+}
+
+function s3EndpointsOf({ machine }: HandlerDeps): string[] {
+  if (machine.cluster() === undefined) return []
+  const { gateways = [] } = machine.points.records.get(keys.gateways(), gatewaysRecord) ?? {}
+  return gateways.filter(({ state }) => state === 'up').map(({ address }) => address)
 }

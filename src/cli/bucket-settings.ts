@@ -10,13 +10,13 @@ import type {
 import type { FeedConfig } from '../sdk/api/replication/change-types.ts'
 import { plural, showBytes, showSeconds, showTime } from './format.ts'
 
-function describeLock({ defaultRetention: retention }: ObjectLockConfig): string {
+export function describeLock({ defaultRetention: retention }: ObjectLockConfig): string {
   if (retention === undefined) return 'on, without a default retention'
   const period = retention.days === undefined ? plural(retention.years ?? 0, 'year') : plural(retention.days, 'day')
   return `on, ${retention.mode} for ${period} by default`
 }
 
-function describeRule(rule: LifecycleRule): string {
+export function describeRule(rule: LifecycleRule): string {
   const { prefix, tags = {}, sizeAbove, sizeBelow } = rule.filter
   const after = (days: number): string => `after ${plural(days, 'day')}`
   const conditions = [

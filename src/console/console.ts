@@ -120,7 +120,8 @@ export class Console {
     if (route.permission !== 'open') authorize(route, caller)
     let input = new Input(request.query)
     if (route.method === 'POST') {
-      const body = await request.body.bytes(route.permission === 'open' ? openJsonBytesMax : jsonBytesMax)
+      const bytesMax = route.bodyBytesMax ?? (route.permission === 'open' ? openJsonBytesMax : jsonBytesMax)
+      const body = await request.body.bytes(bytesMax)
       if (body === undefined) return refusal(new StoreError('INVALID_ARGUMENT', 'the request is too long'), 413)
       input = Input.fromJson(body)
     }

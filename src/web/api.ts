@@ -36,9 +36,9 @@ export async function getJson<T>(path: string, signal?: AbortSignal): Promise<T>
   return answerOf<T>(response)
 }
 
-export async function postJson<T>(path: string, body: unknown): Promise<T> {
+export async function postJson<T>(path: string, body: unknown, signal: AbortSignal | null = null): Promise<T> {
   const headers = { 'content-type': 'application/json' }
-  const response = await fetch(path, { method: 'POST', headers, body: JSON.stringify(body) }).catch(unreachable)
+  const response = await fetch(path, { method: 'POST', headers, body: JSON.stringify(body), signal }).catch(unreachable)
   return answerOf<T>(response)
 }
 
@@ -51,18 +51,31 @@ export function withQuery(path: string, parameters: Readonly<Record<string, stri
   return `${path}?${new URLSearchParams(parameters)}`
 }
 
-/** Fetches `path`, again whenever it or `version` changes. The last result for the path stays visible meanwhile. */
-export function useQuery<T>(path: string, version: string | number = 0): QueryResult<T> {
-  const [asked, setAsked] = useState<QueryResult<T> & { readonly path?: string }>({})
+export function messageOf(error: unknown): string {
+  return error instanceof Error ? error.message : String(error)
+}
+
+/**
+ * Fetches `path`, again whenever it or `version` changes. The last result for the path stays visible meanwhile. Without
+ * a path, nothing is fetched. A question that is too long for a URL is posted as `body`.
+ */
+export function useQuery<T>(path: string | undefined, version: string | number = 0, body?: object): QueryResult<T> {
+  const [asked, setAsked] = useState<QueryResult<T> & { readonly id?: string }>({})
+  const id = `${path} ${JSON.stringify(body)}`
   useEffect(() => {
+    if (path === undefined) return undefined
     const controller = new AbortController()
+    const { signal } = controller
     let again: number | undefined
     const run = (): void => {
-      getJson<T>(path, controller.signal).then(
-        (value) => setAsked({ value, path }),
+      const answer = body === undefined ? getJson<T>(path, signal) : postJson<T>(path, body, signal)
+      answer.then(
+        (value) => {
+          if (!signal.aborted) setAsked({ value, id })
+        },
         (error: unknown) => {
-          if (controller.signal.aborted || !(error instanceof ApiError)) return
-          setAsked((before) => ({ ...(before.path === path ? before : {}), error: error.message, path }))
+          if (signal.aborted || !(error instanceof ApiError)) return
+          setAsked((before) => ({ ...(before.id === id ? before : {}), error: error.message, id }))
           if (error.retryable) again = setTimeout(run, retryMs)
         },
       )
@@ -72,6 +85,6 @@ export function useQuery<T>(path: string, version: string | number = 0): QueryRe
       controller.abort()
       clearTimeout(again)
     }
-  }, [path, version])
-  return asked.path === path ? asked : {}
+  }, [id, version])
+  return asked.id === id ? asked : {}
 }

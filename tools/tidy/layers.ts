@@ -73,6 +73,7 @@ export const layers: Readonly<Record<string, Layer>> = {
       'model/health-codes.ts',
       'model/erasure/outlook.ts',
       'model/disks/tolerance.ts',
+      'console/objects/protocol.ts',
       'console/protocol.ts',
       'cli/format.ts',
       'cli/bucket-settings.ts',

@@ -1,16 +1,18 @@
 /** Lookups of buckets, objects and chunk locations. Lists and the chunks of an object are paged. */
 
 import type { CallLimits, ChunkEntry, ListEntry, Store } from '../../sdk/api/types.ts'
+import { noneIfDenied } from '../../sdk/buckets.ts'
 import type { Caller } from '../caller.ts'
 import type { BucketsPage, ObjectPage, ObjectsPage } from '../protocol.ts'
 import type { Input } from './input.ts'
 
 const bucketsMax = 1000
-const entriesMax = 200
+const entriesDefault = 200
+const entriesMax = 1000
 const chunksMax = 100
 
 export async function listBuckets(store: Store, _input: Input, limits: CallLimits): Promise<BucketsPage> {
-  const all = await store.buckets.list(limits)
+  const all = await store.buckets.list(limits).catch(noneIfDenied)
   return { buckets: all.slice(0, bucketsMax), total: all.length }
 }
 
@@ -19,9 +21,10 @@ export async function listObjects(store: Store, input: Input, limits: CallLimits
   const prefix = input.optional('prefix')
   const after = input.optional('after')
   const delimiter = input.flag('recursive') ? undefined : '/'
+  const limit = Math.min(input.integer('limit') || entriesDefault, entriesMax)
   const entries: ListEntry[] = []
   for await (const entry of store.list(input.text('bucket'), { ...limits, prefix, after, delimiter })) {
-    if (entries.length === entriesMax) return { entries, more: true }
+    if (entries.length === limit) return { entries, more: true }
     entries.push(entry)
   }
   return { entries, more: false }

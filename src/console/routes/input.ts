@@ -41,6 +41,25 @@ export class Input {
     return value
   }
 
+  #list(name: string, itemsMax: number): readonly unknown[] {
+    const items = [this.#values.get(name) ?? []].flat()
+    if (items.length <= itemsMax) return items
+    throw new StoreError('INVALID_ARGUMENT', `the ${name} parameter has more than ${itemsMax} items`)
+  }
+
+  /** A list of non-empty strings, or one such string. Default: none. */
+  texts(name: string, itemsMax: number): string[] {
+    return this.#list(name, itemsMax).map((item) => new Input([[name, item]]).text(name))
+  }
+
+  /** A list of JSON objects. Default: none. */
+  records(name: string, itemsMax: number): Input[] {
+    return this.#list(name, itemsMax).map((item) => {
+      if (typeof item === 'object' && item !== null) return new Input(Object.entries(item))
+      throw new StoreError('INVALID_ARGUMENT', `an item of the ${name} parameter is not an object`)
+    })
+  }
+
   /** A non-negative integer. Default 0. */
   integer(name: string): number {
     const text = this.#values.has(name) ? this.optional(name) : '0'

@@ -1,9 +1,21 @@
 /** The rows of the route table for buckets and objects. */
 
+import { downloadArchive, offerArchive } from '../objects/archive.ts'
+import { reviewSetting, saveSetting } from '../objects/bucket-settings.ts'
+import { sendImage, showPreview } from '../objects/preview.ts'
+import { removeStep } from '../objects/removal.ts'
+import { checkRights, listFolders } from '../objects/rights.ts'
+import { countSelection } from '../objects/selection.ts'
+import { shareObject, showSharing } from '../objects/share.ts'
+import { setTags, showTags } from '../objects/tags.ts'
 import { listBuckets, listObjects, showObject } from './browse.ts'
 import { calling, type Route } from './route.ts'
 import { download, upload } from './transfers.ts'
-import { listVersions, restoreVersion, setEncryption, setVersioning, shareObject } from './versions.ts'
+import { listVersions, restoreVersion, setEncryption, setVersioning } from './versions.ts'
+
+/** A selection has up to 1,000 keys. A review has a setting twice: as it is, and as it should become. */
+const selectionBytesMax = 256 * 1024
+const largeBytesMax = 1024 * 1024
 
 export const objectRoutes: readonly Route[] = [
   { method: 'GET', path: '/api/buckets', permission: 'authenticated', public: true, answer: calling(listBuckets) },
@@ -50,5 +62,57 @@ export const objectRoutes: readonly Route[] = [
     path: '/api/bucket/encryption',
     permission: 's3:PutEncryptionConfiguration',
     answer: calling(setEncryption),
+  },
+
+  { method: 'GET', path: '/api/folders', permission: 'authenticated', public: true, answer: calling(listFolders) },
+  {
+    method: 'POST',
+    path: '/api/rights',
+    permission: 'authenticated',
+    bodyBytesMax: largeBytesMax,
+    answer: calling(checkRights),
+  },
+  { method: 'GET', path: '/api/sharing', permission: 'authenticated', answer: showSharing },
+  { method: 'GET', path: '/api/preview', permission: 's3:GetObject', answer: calling(showPreview) },
+  { method: 'GET', path: '/api/preview/image', permission: 's3:GetObject', answer: sendImage },
+  { method: 'GET', path: '/api/object/tags', permission: 's3:GetObjectTagging', answer: calling(showTags) },
+  { method: 'POST', path: '/api/object/tags', permission: 's3:PutObjectTagging', answer: calling(setTags) },
+  {
+    method: 'POST',
+    path: '/api/selection/count',
+    permission: 's3:ListBucket',
+    bodyBytesMax: selectionBytesMax,
+    answer: calling(countSelection),
+  },
+  {
+    method: 'POST',
+    path: '/api/selection/delete',
+    permission: 's3:DeleteObject',
+    bodyBytesMax: selectionBytesMax,
+    answer: calling(removeStep),
+  },
+  {
+    method: 'POST',
+    path: '/api/archive',
+    permission: 's3:GetObject',
+    bodyBytesMax: selectionBytesMax,
+    answer: offerArchive,
+  },
+  // The id is valid only in the session that made it, and the cluster checks each read.
+  { method: 'GET', path: '/api/archive', permission: 'authenticated', answer: downloadArchive },
+  // The cluster asks for the action of the setting that the request names.
+  {
+    method: 'POST',
+    path: '/api/bucket/review',
+    permission: 's3:PutBucket*',
+    bodyBytesMax: largeBytesMax,
+    answer: calling(reviewSetting),
+  },
+  {
+    method: 'POST',
+    path: '/api/bucket/setting',
+    permission: 's3:PutBucket*',
+    bodyBytesMax: largeBytesMax,
+    answer: calling(saveSetting),
   },
 ]

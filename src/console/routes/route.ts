@@ -55,6 +55,8 @@ interface Row {
   readonly path: string
   /** Offered even where the console has no login and other machines can reach it. */
   readonly public?: true
+  /** For a POST that needs more than the usual limit. */
+  readonly bodyBytesMax?: number
 }
 
 interface OpenRoute extends Row {

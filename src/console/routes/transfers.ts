@@ -2,6 +2,7 @@
 
 import { StoreError } from '../../model/errors.ts'
 import type { WebDownload, WebPage } from '../../ports/web.ts'
+import type { StoredObject } from '../../sdk/api/types.ts'
 import { attachmentHeaders, json } from '../answers.ts'
 import type { Context } from './route.ts'
 import { downloadClaimLimits } from '../../model/objects/claim-limits.ts'
@@ -12,7 +13,7 @@ const transfersMax = 16
 const userTransfersMax = 6
 
 /** Takes a transfer slot until the request ends. Returns the signal for the transfer. */
-function beginTransfer({ request, caller, shared: { open } }: Context): AbortSignal {
+export function beginTransfer({ request, caller, shared: { open } }: Context): AbortSignal {
   request.signal.throwIfAborted()
   caller.signal.throwIfAborted()
   const { name } = caller.rights
@@ -53,6 +54,11 @@ export async function download(context: Context): Promise<WebDownload> {
     signal,
     versionId: input.optional('versionId') || undefined,
   })
+  return sendObject(object, key, signal)
+}
+
+/** The object as an attachment. `signal` is that of `beginTransfer`. */
+export async function sendObject(object: StoredObject, key: string, signal: AbortSignal): Promise<WebDownload> {
   // The buffers are not lent: after an abort, the socket may still be sending one that the client would reuse.
   const rest = object.stream({ idleMs: downloadClaimLimits.serverIdleMs })
   // Read before the headers are sent, so that an unreadable object gets an error status.

@@ -1,13 +1,8 @@
-/** The versions of an object, presigned links, and the settings of a bucket. */
+/** The versions of an object, and a bucket's versioning and encryption. */
 
-import * as nodeCrypto from 'node:crypto'
-import { presignUrl } from '../../core/s3/signature/presign.ts'
-import { StoreError } from '../../model/errors.ts'
-import type { WebAnswer } from '../../ports/web.ts'
 import type { CallLimits, Store } from '../../sdk/api/types.ts'
-import type { SharedLink, VersionsPage } from '../protocol.ts'
+import type { VersionsPage } from '../protocol.ts'
 import type { Input } from './input.ts'
-import { calling, type Context } from './route.ts'
 
 const versionsMax = 100
 
@@ -23,32 +18,6 @@ export async function listVersions(store: Store, input: Input, limits: CallLimit
 export function restoreVersion(store: Store, input: Input, limits: CallLimits): Promise<unknown> {
   const name = { bucket: input.userBucket(), key: input.text('key') }
   return store.copy({ ...name, versionId: input.text('versionId') }, name, limits)
-}
-
-/** A wildcard address stands for the host at which the browser has reached the console. `checkCaller` has checked it. */
-function withBrowsersHost(endpoint: string, hostHeader: string): string {
-  return endpoint.replace(/(?<=^https?:\/\/)(0\.0\.0\.0|\[::\])(?=[:/]|$)/, () => hostHeader.replace(/:\d+$/, ''))
-}
-
-/** A session signs with its own key, so a link never gives more than its user has. */
-export function shareObject(context: Context): WebAnswer | Promise<WebAnswer> {
-  const { login, gateway: findGateway } = context.shared
-  return calling(async (store, input, limits, caller): Promise<SharedLink> => {
-    const [bucket, key, seconds] = [input.text('bucket'), input.text('key'), input.integer('seconds')]
-    await store.head(bucket, key, limits)
-    const gateway = findGateway()
-    const credentials = login === undefined ? gateway?.credentials : caller.key?.credentials
-    if (gateway === undefined || credentials === undefined) {
-      throw new StoreError('USAGE', 'this console knows no S3 gateway, or no key to sign with: use "holdfast share"')
-    }
-    const nowMs = Date.now()
-    // A link ends with the temporary key that signed it.
-    const leftMs = (caller.key?.expiresMs ?? Number.POSITIVE_INFINITY) - nowMs
-    const expiresSeconds = Math.min(seconds, Math.max(1, Math.floor(leftMs / 1000)))
-    const endpoint = withBrowsersHost(gateway.endpoint, context.request.headers['host'] ?? '')
-    const url = presignUrl(nodeCrypto, { endpoint, bucket, key, credentials, nowMs, expiresSeconds })
-    return { url, expiresMs: nowMs + expiresSeconds * 1000 }
-  })(context)
 }
 
 export function setVersioning(store: Store, input: Input, limits: CallLimits): Promise<unknown> {

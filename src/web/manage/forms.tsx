@@ -2,6 +2,7 @@
 
 import type { ComponentChildren, VNode } from 'preact'
 import { useId, useLayoutEffect, useRef, useState } from 'preact/hooks'
+import { messageOf } from '../api.ts'
 import { ErrorNote } from '../labels.tsx'
 
 /** A form's fields by name. */
@@ -22,7 +23,7 @@ export function useSubmit(run: (values: Values) => Promise<void>): Submit {
     setState({ busy: true })
     run(values).then(
       () => setState({ busy: false }),
-      (error: unknown) => setState({ busy: false, error: error instanceof Error ? error.message : String(error) }),
+      (error: unknown) => setState({ busy: false, error: messageOf(error) }),
     )
   }
   return { onSubmit, busy: state.busy, error: state.error }
@@ -78,14 +79,74 @@ export function Choice({ label, name, options }: ChoiceProps): VNode {
   )
 }
 
+interface EntryProps {
+  readonly label: string
+  readonly value: string
+  readonly onValue: (value: string) => void
+  readonly hint?: string
+  readonly required?: boolean
+  /** A whole number from this one on. */
+  readonly min?: number
+  /** Shows a text area of this height. */
+  readonly rows?: number
+  /** Shows a choice of pairs of value and text. */
+  readonly options?: ChoiceProps['options']
+}
+
+/** A field whose value its owner keeps. A value that the user does not touch stays exactly as it is. */
+export function Entry({ label, onValue, hint, min, rows, options, ...rest }: EntryProps): VNode {
+  const id = useId()
+  const onInput = ({ currentTarget }: { readonly currentTarget: { readonly value: string } }): void =>
+    onValue(currentTarget.value)
+  const shared = { id, onInput, 'aria-describedby': hint === undefined ? undefined : `${id}-hint`, ...rest }
+  const typed = { ...shared, autocomplete: 'off', spellcheck: false }
+  const control = (): VNode => {
+    if (rows !== undefined) return <textarea rows={rows} autocapitalize="off" {...typed} />
+    if (min !== undefined) return <input type="number" min={min} {...typed} />
+    if (options === undefined) return <input autocapitalize="off" {...typed} />
+    return (
+      <select {...shared}>
+        {options.map(([value, text]) => (
+          <option key={value} value={value}>
+            {text}
+          </option>
+        ))}
+      </select>
+    )
+  }
+  return (
+    <div class="field">
+      <label for={id}>{label}</label>
+      {control()}
+      {hint !== undefined && <small id={`${id}-hint`}>{hint}</small>}
+    </div>
+  )
+}
+
+interface CheckProps {
+  readonly label: string
+  readonly checked: boolean
+  readonly onValue: (checked: boolean) => void
+  readonly required?: boolean
+}
+
+export function Check({ label, onValue, ...input }: CheckProps): VNode {
+  return (
+    <label class="check">
+      <input type="checkbox" onChange={({ currentTarget }) => onValue(currentTarget.checked)} {...input} />
+      {label}
+    </label>
+  )
+}
+
 /** A further step of a dialog. Without `run`, it only shows a result. */
 export interface Step {
   readonly children?: ComponentChildren
   /** The text of the submit button. */
   readonly submit?: string
   readonly danger?: boolean
-  /** Resolves to the next step, or to nothing, which closes the dialog. */
-  readonly run?: (values: Values) => Promise<Step | void>
+  /** Resolves to the next step, to `stay`, or to nothing, which closes the dialog. */
+  readonly run?: (values: Values) => Promise<Step | 'stay' | void>
 }
 
 interface DialogProps {
@@ -94,14 +155,15 @@ interface DialogProps {
   readonly onClose: () => void
 }
 
-function Dialog({ title, first, onClose }: DialogProps): VNode {
+/** Open while it is rendered. */
+export function Dialog({ title, first, onClose }: DialogProps): VNode {
   const dialog = useRef<HTMLDialogElement>(null)
   const [later, setLater] = useState<Step>()
   const { children, submit, danger, run } = later ?? first
   const { onSubmit, busy, error } = useSubmit(async (values) => {
     const next = await run?.(values)
     if (next === undefined) dialog.current?.close()
-    else setLater(next)
+    else if (next !== 'stay') setLater(next)
   })
   useLayoutEffect(() => dialog.current?.showModal(), [])
   // A new step takes the focus from the submit button, so that a second Enter does not confirm it unread.

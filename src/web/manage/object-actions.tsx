@@ -3,6 +3,7 @@
 import type { VNode } from 'preact'
 import { showName } from '../../cli/format.ts'
 import { change, withQuery } from '../api.ts'
+import type { May } from '../objects/rights.ts'
 import { linkTo } from '../route.ts'
 import { Action, Field } from './forms.tsx'
 
@@ -31,20 +32,25 @@ export function DeleteBucket({ bucket, reload }: { readonly bucket: string; read
 interface ObjectActionsProps {
   readonly bucket: string
   readonly name: string
+  readonly may: May
   readonly onDeleted: () => void
 }
 
-export function ObjectActions({ bucket, name, onDeleted }: ObjectActionsProps): VNode {
+export function ObjectActions({ bucket, name, may, onDeleted }: ObjectActionsProps): VNode {
   const link = withQuery('/api/download', { bucket, key: name })
   const run = (): Promise<void> => change('/api/object/delete', { bucket, key: name }).then(onDeleted)
   return (
     <div class="actions">
-      <a class="button" href={link} download aria-label={`Download ${showName(name)}`}>
-        Download
-      </a>
-      <Action label="Delete" title={`Delete ${showName(name)}`} danger run={run}>
-        <p>The object is deleted from bucket {bucket} permanently, unless the bucket has versioning.</p>
-      </Action>
+      {may({ action: 'GetObject', bucket, key: name }) && (
+        <a class="button" href={link} download aria-label={`Download ${showName(name)}`}>
+          Download
+        </a>
+      )}
+      {may({ action: 'DeleteObject', bucket, key: name }) && (
+        <Action label="Delete" title={`Delete ${showName(name)}`} danger run={run}>
+          <p>The object is deleted from bucket {bucket} permanently, unless the bucket has versioning.</p>
+        </Action>
+      )}
     </div>
   )
 }

@@ -6,6 +6,19 @@ import { withQuery } from '../api.ts'
 /** A browser opens six connections to a host, and the page needs some for itself. */
 const parallelMax = 2
 
+/** The most uploads in the list. */
+export const uploadsMax = 50_000
+
+export function tooManyFiles(): Error {
+  return new Error('Nothing was added: the list of uploads holds at most 50,000 files. Use "holdfast put -r" for more.')
+}
+
+export interface PickedFile {
+  /** Its name, after those of the folders that were picked with it. */
+  readonly path: string
+  readonly file: File
+}
+
 export interface Upload {
   readonly id: number
   readonly bucket: string
@@ -34,19 +47,23 @@ export class UploadQueue {
     this.#changed = changed
   }
 
-  add(bucket: string, prefix: string, files: readonly File[]): void {
-    const added = files.map((file): Upload => {
-      const key = prefix + file.name
+  /** Throws if the list would get too long. */
+  add(bucket: string, prefix: string, files: readonly PickedFile[]): void {
+    if (this.uploads.length + files.length > uploadsMax) throw tooManyFiles()
+    const added = files.map(({ path, file }): Upload => {
+      const key = prefix + path
       return { id: this.#nextId++, bucket, key, file, state: 'waiting', replace: false, sentBytes: 0, error: '' }
     })
     this.uploads = [...this.uploads, ...added]
     this.#advance()
   }
 
-  retry(upload: Upload): void {
-    upload.replace ||= upload.state === 'exists'
-    upload.state = 'waiting'
-    upload.sentBytes = 0
+  retry(uploads: readonly Upload[]): void {
+    for (const upload of uploads) {
+      upload.replace ||= upload.state === 'exists'
+      upload.state = 'waiting'
+      upload.sentBytes = 0
+    }
     this.#advance()
   }
 

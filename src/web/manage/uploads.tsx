@@ -1,18 +1,29 @@
-/** The upload button, and the list of uploads with their progress. */
+/** The list of uploads with their progress. */
 
 import type { VNode } from 'preact'
-import { useEffect, useMemo, useRef } from 'preact/hooks'
+import { useEffect, useMemo } from 'preact/hooks'
 import { showBytes, showName } from '../../cli/format.ts'
 import { Panel, StatusIcon, showCount, type Tone } from '../labels.tsx'
 import { useReload } from './forms.tsx'
 import { isActive, type Upload, UploadQueue } from './upload-queue.ts'
 
 const shownMax = 50
+/** A large folder changes the list far more often than anyone can read it. */
+const renderMs = 100
 
 /** The component renders again at each change, and its removal cancels the uploads. */
 export function useUploads(): UploadQueue {
   const [, changed] = useReload()
-  const queue = useMemo(() => new UploadQueue(changed), [])
+  const queue = useMemo(() => {
+    let timer: number | undefined
+    const render = (): void => {
+      timer = undefined
+      changed()
+    }
+    return new UploadQueue(() => {
+      timer ??= setTimeout(render, renderMs)
+    })
+  }, [])
   useEffect(() => {
     const askToStay = (event: Event): void => {
       if (queue.uploads.some(isActive)) event.preventDefault()
@@ -24,23 +35,6 @@ export function useUploads(): UploadQueue {
     }
   }, [queue])
   return queue
-}
-
-export function UploadButton({ onFiles }: { readonly onFiles: (files: readonly File[]) => void }): VNode {
-  const input = useRef<HTMLInputElement>(null)
-  const chosen = ({ currentTarget }: { readonly currentTarget: HTMLInputElement }): void => {
-    onFiles([...(currentTarget.files ?? [])])
-    // Otherwise choosing the same file again would not count as a change.
-    currentTarget.value = ''
-  }
-  return (
-    <>
-      <input ref={input} type="file" multiple hidden onChange={chosen} />
-      <button type="button" class="main" onClick={() => input.current?.click()}>
-        Upload files
-      </button>
-    </>
-  )
 }
 
 /** In the order of the list. */
@@ -72,7 +66,7 @@ function UploadLine({ upload, queue }: { readonly upload: Upload; readonly queue
       {state === 'sending' && <progress aria-label={name} max={file.size || 1} value={sentBytes} />}
       <span class="why">{texts[state]}</span>
       {(state === 'exists' || state === 'failed') && (
-        <button type="button" aria-label={`${retry} ${name}`} onClick={() => queue.retry(upload)}>
+        <button type="button" aria-label={`${retry} ${name}`} onClick={() => queue.retry([upload])}>
           {retry}
         </button>
       )}
@@ -90,6 +84,16 @@ export function Uploads({ queue }: { readonly queue: UploadQueue }): VNode | nul
   if (uploads.length === 0) return null
   const sorted = Object.keys(tones).flatMap((state) => uploads.filter((upload) => upload.state === state))
   const done = uploads.filter(({ state }) => state === 'done').length
+  const again = (state: Upload['state'], verb: string): VNode | false => {
+    const stopped = uploads.filter((upload) => upload.state === state)
+    return (
+      stopped.length > 1 && (
+        <button type="button" onClick={() => queue.retry(stopped)}>
+          {verb} all {showCount(stopped.length)}
+        </button>
+      )
+    )
+  }
   return (
     <div class="uploads">
       <Panel title="Uploads" note={`${showCount(done)} of ${showCount(uploads.length)} stored`}>
@@ -99,6 +103,8 @@ export function Uploads({ queue }: { readonly queue: UploadQueue }): VNode | nul
           ))}
         </ul>
         <p class="pages">
+          {again('exists', 'Replace')}
+          {again('failed', 'Retry')}
           <button type="button" onClick={() => queue.remove(() => true)}>
             {uploads.some(isActive) ? 'Cancel all' : 'Clear the list'}
           </button>

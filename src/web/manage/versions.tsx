@@ -1,15 +1,14 @@
-/** The versions of an object, the dialog for a presigned link, and the settings of a bucket. */
+/** The versions of an object, and the dialog for a presigned link. */
 
 import type { VNode } from 'preact'
-import { useContext, useState } from 'preact/hooks'
-import { describeSettings } from '../../cli/bucket-settings.ts'
+import { useState } from 'preact/hooks'
 import { showBytes, showName, showTime } from '../../cli/format.ts'
+import type { Sharing } from '../../console/objects/protocol.ts'
 import type { SharedLink, VersionsPage } from '../../console/protocol.ts'
-import type { BucketDetails } from '../../sdk/api/bucket-types.ts'
 import { change, postJson, useQuery, withQuery } from '../api.ts'
 import { Panel, Table } from '../labels.tsx'
-import { SessionContext } from '../session.ts'
-import { Action, Choice, Field, type Step, useReload, type Values } from './forms.tsx'
+import { type Question, useMay } from '../objects/rights.ts'
+import { Action, Choice, Field, type Step, type Values } from './forms.tsx'
 
 interface ObjectProps {
   readonly bucket: string
@@ -24,7 +23,8 @@ const lifetimes = [
 
 /** Nothing if the console knows no gateway. */
 export function Share({ bucket, name }: ObjectProps): VNode | null {
-  if (useContext(SessionContext).canShare !== true) return null
+  const { value: sharing } = useQuery<Sharing>('/api/sharing')
+  if (sharing?.isAvailable !== true) return null
   const run = async (values: Values): Promise<Step> => {
     const { url, expiresMs } = await postJson<SharedLink>('/api/object/share', { bucket, key: name, ...values })
     return {
@@ -35,11 +35,22 @@ export function Share({ bucket, name }: ObjectProps): VNode | null {
     <Action label="Share" title={`Share ${showName(name)}`} submit="Make link" run={run}>
       <p>Anyone who has the link can download the object until the link expires.</p>
       <Choice label="Expires in" name="seconds" options={lifetimes} />
+      {sharing.needsKey && (
+        <>
+          <Field
+            label="Access key"
+            name="accessKeyId"
+            hint="The link is signed with a key that may read the object."
+            required
+          />
+          <Field label="Secret key" name="secretAccessKey" type="password" required />
+        </>
+      )}
     </Action>
   )
 }
 
-/** Nothing if the object has no version with an id, or the user may not list versions. */
+/** Nothing if the object has no version with an id. */
 export function Versions({
   bucket,
   name,
@@ -50,12 +61,15 @@ export function Versions({
   const { value } = useQuery<VersionsPage>(
     withQuery('/api/versions', { bucket, key: name, after: starts.at(-1) ?? '' }),
   )
+  const toRead = (versionId: string): Question => ({ action: 'GetObjectVersion', bucket, key: name, versionId })
+  const toWrite = { action: 'PutObject', bucket, key: name }
+  const { may } = useMay([toWrite, ...(value?.versions ?? []).map(({ versionId }) => toRead(versionId))])
   if (value === undefined) return null
   if (starts.length === 1 && value.versions.every((one) => one.versionId === 'null' && !one.isDeleteMarker)) return null
   const rows = value.versions.map(({ versionId, isLatest, isDeleteMarker, size, modifiedMs }) => {
     const version = { bucket, key: name, versionId }
     const restore = (): Promise<void> => change('/api/object/restore', version).then(onRestored)
-    const actions = !isDeleteMarker && (
+    const actions = !isDeleteMarker && may(toRead(versionId)) && (
       <div class="actions">
         <a
           class="button"
@@ -65,7 +79,7 @@ export function Versions({
         >
           Download
         </a>
-        {!isLatest && (
+        {!isLatest && may(toWrite) && (
           <Action label="Restore" title={`Restore version ${versionId}`} run={restore}>
             <p>A copy of this version becomes the current version.</p>
           </Action>
@@ -94,63 +108,6 @@ export function Versions({
             </button>
           </p>
         )}
-      </Panel>
-    </div>
-  )
-}
-
-/** Nothing if the cluster has no bucket settings yet, or the user may read none. */
-export function BucketSettings({ bucket }: { readonly bucket: string }): VNode | null {
-  const [version, reload] = useReload()
-  const { value } = useQuery<BucketDetails>(withQuery('/api/bucket', { bucket }), version)
-  if (value === undefined) return null
-  const { config, hidden = [] } = value
-  const toggle = (setting: 'versioning' | 'encryption', label: string, state: string, text: string): VNode | false =>
-    !hidden.includes(setting) && (
-      <Action label={label} run={() => change(`/api/bucket/${setting}`, { bucket, state })} onClose={reload}>
-        <p>{text}</p>
-      </Action>
-    )
-  return (
-    <div class="below">
-      <Panel title="Bucket settings" wide>
-        <dl class="facts">
-          {describeSettings(value).map(([name, text]) => (
-            <div key={`${name} ${text}`}>
-              <dt>{name}</dt>
-              <dd>{showName(text)}</dd>
-            </div>
-          ))}
-        </dl>
-        {config.policy !== undefined && <pre tabIndex={0}>{config.policy}</pre>}
-        <div class="toolbar">
-          {config.versioning === 'Enabled'
-            ? toggle(
-                'versioning',
-                'Suspend versioning',
-                'suspended',
-                'New objects get no version id. Existing versions stay.',
-              )
-            : toggle(
-                'versioning',
-                'Turn on versioning',
-                'on',
-                'Replaced and deleted objects stay as versions, and use space.',
-              )}
-          {config.encryption === undefined
-            ? toggle(
-                'encryption',
-                'Turn on encryption',
-                'on',
-                'New objects are encrypted under the master key, and are lost without it.',
-              )
-            : toggle(
-                'encryption',
-                'Turn off encryption',
-                'off',
-                'New objects are not encrypted. Stored objects stay as they are.',
-              )}
-        </div>
       </Panel>
     </div>
   )

@@ -162,7 +162,7 @@ describe('real processes: the console of a secure cluster', () => {
     const follow = (name: string) => page.getByRole('link', { name, exact: true }).click()
     const field = (label: string) => page.getByLabel(label, { exact: true })
     const submit = () => page.locator('dialog [type=submit]').click()
-    const upload = (...paths: string[]) => page.locator('[type=file]').setInputFiles(paths)
+    const upload = (...paths: string[]) => page.locator('[type=file][multiple]').setInputFiles(paths)
 
     async function confirm(): Promise<void> {
       await submit()
@@ -345,6 +345,7 @@ describe('real processes: the console of a secure cluster', () => {
       expect(await page.locator('.top nav a').allTextContents()).to.deep.equal(['Objects', 'Volumes', 'My keys'])
       expect(await page.locator('td:first-child').allTextContents()).to.deep.equal(['photos'])
       await follow('photos')
+      await page.getByRole('heading', { name: 'photos' }).waitFor()
       await upload(await local('note.txt', 'from ann'))
       await follow('note.txt')
       await checkPage(page, 'Chunks and replicas')

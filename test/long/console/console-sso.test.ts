@@ -156,6 +156,8 @@ requires(aBrowser).describe('real processes: single sign-on to the console', () 
     expect(Number(link.searchParams.get('X-Amz-Expires'))).to.be.within(40_000, 43_200)
     expect((await sendRaw(link.origin, { path: link.pathname + link.search }, clusterCa())).text).to.equal('ann/note')
     await press('Close')
+    await page.getByRole('link', { name: 'Objects', exact: true }).click()
+    await page.getByRole('heading', { name: 'ann/', exact: true }).waitFor()
   })
 
   it('creates a narrowed key for S3 tools, and revokes it', async () => {

@@ -22,6 +22,7 @@ requires(aBrowser).describe('long: versions in the console', () => {
       await page.goto(server.url)
       await follow('Objects')
       await follow(bucket)
+      await follow('Settings')
       await press('Turn on versioning')
       await confirm()
       await page.getByRole('button', { name: 'Suspend versioning' }).waitFor()
@@ -29,6 +30,7 @@ requires(aBrowser).describe('long: versions in the console', () => {
 
       const { versionId } = await kit.store.put(bucket, 'a', 'one')
       await kit.store.delete(bucket, 'a')
+      await follow(bucket)
       await page.getByRole('searchbox').fill('a')
       await press('Search')
       await follow('look for its versions')

@@ -43,7 +43,7 @@ describe('the resources of a soak', () => {
     return { resource: 'memory MiB', subject: 'meta', life: `from ${from}`, samples }
   }
   const failuresOf = (...series: Series[]): string => judgeResources(series, 3_600_000).failures.join('\n')
-  const rising = (minute: number): number => 3 * minute
+  const rising = (minute: number): number => 4 * minute
 
   it('ignores the warm-up of a restarted process', () => {
     expect(failuresOf(life(0, 55, sawtooth), life(55, 60, rising))).to.equal('')
@@ -60,13 +60,19 @@ describe('the resources of a soak', () => {
     expect(failuresOf(life(0, 35, rising), life(35, 60, sawtooth))).to.include('meta (from 0) keeps growing')
   })
 
+  it("allows for a meta node's write buffer, and for no other process", () => {
+    const filling = life(0, 60, (minute) => (64 * minute) / 60)
+    expect(failuresOf(filling)).to.equal('')
+    expect(failuresOf({ ...filling, subject: 'storage' })).to.include('keeps growing')
+  })
+
   it('reports a kind of process that never lived long enough', () => {
     expect(failuresOf(life(0, 25, sawtooth), life(25, 50, sawtooth))).to.include('no series')
   })
 
   it('lets the Raft log grow up to its limit', () => {
     const log = (to: number): Series => ({ ...life(0, to, rising), resource: 'Raft log MiB' })
-    expect(failuresOf(log(50))).to.equal('')
+    expect(failuresOf(log(35))).to.equal('')
     expect(failuresOf(log(60))).to.include('reached')
   })
 })

@@ -15,6 +15,8 @@ const allowances = {
 } as const
 export type Resource = keyof typeof allowances | 'Raft log MiB'
 
+/** A meta node's write buffer of 64 MiB takes the whole hour to fill. This is its share of one window. */
+const writeBufferMiB = 8
 /** The log grows until its first compaction, which can be late in a run. docs/operating/disks.md gives this size. */
 const raftLogMiBMax = 160
 /** Under this load, a process takes about this long to reach the size at which V8 starts to return memory. */
@@ -60,7 +62,8 @@ export function judgeResources(all: readonly Series[], runMs: number): { judged:
       if (Math.max(...values) > raftLogMiBMax) failures.push(`${name} reached ${Math.max(...values)}`)
       continue
     }
-    const growth = growthOf(values, allowances[resource])
+    const isMetaMemory = resource === 'memory MiB' && series.subject === 'meta'
+    const growth = growthOf(values, allowances[resource] + (isMetaMemory ? writeBufferMiB : 0))
     judged.push({ name, resource, ...growth })
     if (growth.grows) failures.push(`${name} keeps growing: ${growth.medians.join(', ')}`)
   }

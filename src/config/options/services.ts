@@ -1,15 +1,15 @@
 /**
  * The options of the S3 gateway, the NBD gateway, the replicator and the console.
  *
- * Invariant: these services read only the variables of a client. A variable such as HOLDFAST_LISTEN or HOLDFAST_TLS_CERT
- * is meant for the nodes, which often share an environment with them.
+ * Invariant: these services read only the variables of a client, and HOLDFAST_MACHINE. A variable such as HOLDFAST_LISTEN
+ * or HOLDFAST_TLS_CERT is meant for the nodes, which often share an environment with them.
  */
 
 import { oidcOptions } from './oidc.ts'
 import { type ConfigOption, file, flag, list, text } from './option.ts'
 
 /** The options that have a variable: HOLDFAST_META, and so on. */
-export const optionsWithVariable: readonly string[] = ['meta', 'profile', 'ca', 's3-endpoint']
+export const optionsWithVariable: readonly string[] = ['meta', 'profile', 'ca', 's3-endpoint', 'machine']
 
 const tlsKey = file('tls-key', 'private key of --tls-cert')
 const httpsCertificate = file('tls-cert', 'serve HTTPS with this certificate, which is reloaded when the file changes')
@@ -43,7 +43,7 @@ function table(...own: ConfigOption[]): readonly ConfigOption[] {
 export const s3Options = table(
   text('listen', 'HOST:PORT', 'listen address; port 0 is any free port', '127.0.0.1:7480'),
   text('id', 'NAME', 'name of this gateway in the status (default: HOSTNAME-PORT)'),
-  text('machine', 'NAME', 'the physical machine (default: that of the nodes on this host, or else the host name)'),
+  text('machine', 'NAME', 'the physical machine (default: HOLDFAST_MACHINE, that of the nodes here, or the host name)'),
   text('grpc-listen', 'HOST:PORT', 'also serve the gRPC Objects service, with the same certificate'),
   httpsCertificate,
   tlsKey,

@@ -20,10 +20,15 @@ import type { NbdFlags } from '../nbd/run.ts'
 import type { ReplicatorFlags } from '../replicator/run.ts'
 import { camelCase, declareService, type Service, type Start } from './command.ts'
 
-/** A variable only displaces the value of the file here. Its own rank among the ways to name a cluster is in find-cluster.ts. */
+/**
+ * A variable that names the cluster only displaces the value of the file here. Its own rank among the ways to name a
+ * cluster is in find-cluster.ts.
+ */
 function flagsOf(options: readonly ConfigOption[], values: ConfigValues): object {
+  const isClusterVariable = (name: string): boolean =>
+    name !== 'machine' && values.places[name] === environmentName(name)
   const entries = options
-    .filter(({ name }) => values.byName[name] !== undefined && values.places[name] !== environmentName(name))
+    .filter(({ name }) => values.byName[name] !== undefined && !isClusterVariable(name))
     .map(({ name, type }) => {
       const value = type === 'flag' ? switchOf(values, name) : values.byName[name]
       return [camelCase(name), name === 'meta' ? String(value) : value]

@@ -41,7 +41,8 @@ function pods(): void {
     await kubelet.ready()
     await release.setUp()
     await recovered()
-    const { nodes } = await release.status()
+    const { nodes, gateways } = await release.status()
+    expect(gateways.map(({ machine }) => machine)).to.include('machine-0')
     expect(
       nodes.map(({ id, zone, machine, disks }) => `${id} ${zone} ${machine} ${disks.length}`).sort(),
     ).to.deep.equal([0, 1, 2].map((i) => `holdfast-storage-${i} zone-${i} machine-${i} 2`))

@@ -20,7 +20,8 @@ import { testWriting, type WriteReport } from './doctor-writes.ts'
 import { plural, showName, showTime } from '../format.ts'
 import { showEta } from './repair.ts'
 import { showSpaceLines } from './space.ts'
-import { isLeaderless, screenMs, showFailureTolerance, statusWithin } from './status.ts'
+import { showFailureTolerance } from '../can-lose.ts'
+import { isLeaderless, screenMs, statusWithin } from './status.ts'
 
 interface Finding {
   readonly code: string

@@ -1,7 +1,6 @@
 /** `status`: the state of the cluster on one screen, verdict first. */
 
 import type { Command } from 'commander'
-import { showDomainCounts } from '../../model/disks/tolerance.ts'
 import { asStoreError, errorTable, StoreError } from '../../model/errors.ts'
 import { lostCountedMax } from '../../model/lost.ts'
 import type { ClusterStatus, MetaSurvey } from '../../sdk/api/admin-types.ts'
@@ -18,6 +17,7 @@ import {
 import { showSaving } from '../erasure/text.ts'
 import { plural, showBytes, showTime, table } from '../format.ts'
 import { showJobLags, showPairedBuckets } from '../replication/lag-tables.ts'
+import { showFailureTolerance } from '../can-lose.ts'
 import { showGateways } from './gateways.ts'
 import { showIncidents } from './incidents.ts'
 import { describeLeaderless } from './leaderless.ts'
@@ -114,24 +114,6 @@ export async function statusWithin(run: Run, allowedMs: number): Promise<Cluster
     if (run.limits.signal.aborted) throw failure
     return survey.status ?? withoutLeader(survey, performance.now() - startMs)
   }
-}
-
-/** Labelled lines that say what can fail now without loss of data or of the metadata service. */
-export function showFailureTolerance({ canLose, tolerance, chunks, meta, nodes }: ClusterStatus): string[][] {
-  const storage =
-    chunks.total === 0 || (nodes.length > 0 && canLose >= nodes.length)
-      ? 'nothing is stored yet'
-      : `${canLose === 0 ? 'no' : `any ${canLose}`} storage node${canLose > 1 ? 's' : ''}`
-  const voters = meta.filter(({ role }) => role !== 'learner')
-  const spare = voters.filter(({ reachable }) => reachable).length - Math.floor(voters.length / 2) - 1
-  const metaSpare = Math.min(spare, tolerance?.metadata.disks ?? spare)
-  const quorum = `${metaSpare > 0 ? `any ${metaSpare}` : 'no'} meta node${metaSpare > 1 ? 's' : ''}`
-  if (!tolerance) return [['can lose', `${storage}; ${quorum}`]]
-  return [
-    ['can lose', showDomainCounts(tolerance)],
-    ['  data', `${showDomainCounts(tolerance.data)} (${storage})`],
-    ['  metadata', `${showDomainCounts(tolerance.metadata)} (${quorum})`],
-  ]
 }
 
 export function showStatus(status: ClusterStatus): string {

@@ -12,10 +12,14 @@ export interface Voter {
   readonly zone: ZoneId | undefined
 }
 
-/** `isSolo`: only the leader has the newest entries (docs/RULES.md, rule 8). */
+/** How many more voters may fail. `isSolo`: only the leader has the newest entries (docs/RULES.md, rule 8). */
+export function spareVoters(voters: readonly Pick<Voter, 'reachable'>[], isSolo: boolean): number {
+  return isSolo ? 0 : Math.max(0, voters.filter(({ reachable }) => reachable).length - majority(voters.length))
+}
+
 export function quorumTolerance(voters: readonly Voter[], isSolo: boolean): DomainCounts {
   const up = voters.filter(({ reachable }) => reachable)
-  const spare = isSolo ? 0 : Math.max(0, up.length - majority(voters.length))
+  const spare = spareVoters(voters, isSolo)
   const zones = up.flatMap(({ zone }) => zone ?? [])
   const machines = up.map(({ machine }) => machine)
   // At worst, the voters without a zone are all in the first zone that fails.

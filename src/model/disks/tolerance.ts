@@ -27,3 +27,8 @@ export function showDomainCounts({ disks, machines, zones }: DomainCounts): stri
   const show = (count: number, noun: string): string => `${count || 'no'} ${noun}${count > 1 ? 's' : ''}`
   return `${show(disks, 'disk')}, ${show(machines, 'machine')}, ${show(zones, 'zone')}`
 }
+
+/** What a health code says about the meta nodes that may still fail. */
+export function showMetaMargin(spare: number): string {
+  return spare > 0 ? `${spare} more meta node${spare > 1 ? 's' : ''} may fail` : 'no further meta node may fail'
+}

@@ -3,6 +3,7 @@
 import { formatDate } from '../../../core/auth/dates.ts'
 import type { MachineProcess } from '../../../core/machines/down.ts'
 import type { ProcessRole } from '../../../model/disks/machine.ts'
+import { showMetaMargin } from '../../../model/disks/tolerance.ts'
 import type { HealthCodeName, HealthFinding } from '../../../model/health-codes.ts'
 import { type DownMachine, describeProcesses } from './processes.ts'
 
@@ -34,7 +35,7 @@ const otherCauses: readonly HealthCodeName[] = [
 
 /** The covered codes that change what the operator may do next. */
 const cautions: readonly (readonly [HealthCodeName, string])[] = [
-  ['META_DOWN', 'no further meta node may fail'],
+  ['META_DOWN', showMetaMargin(0)],
   ['META_ONE_COPY', 'the newest metadata has one full copy'],
   ['GATEWAY_DOWN', 'no gateway is up'],
   ['STORM_BRAKE', 'non-urgent repair is on hold, see "holdfast repair status"'],

@@ -1,5 +1,7 @@
 /** Composes the cluster status on the leader, from the controllers' part, Raft's status and the metadata counters. */
 
+import { spareVoters } from '../../../core/machines/quorum.ts'
+import { showMetaMargin } from '../../../model/disks/tolerance.ts'
 import type { HealthCodeName, HealthFinding } from '../../../model/health-codes.ts'
 import { shortList } from '../../../model/short-list.ts'
 import { newestVersion } from '../../../model/version.ts'
@@ -66,8 +68,9 @@ export function composeStatus(
   const backupAges = sources.control.current?.claims.backupAges
   const lastBackup = backupAges?.status()
   const clocks = sources.time === undefined ? { codes: [], notices: [] } : clockFindings(sources.time)
+  const voters = whole.peers.filter(({ role }) => role !== 'learner')
   const meta = [
-    ...metaCodes(raft, cluster?.version ?? 1),
+    ...metaCodes(raft, cluster?.version ?? 1, spareVoters(voters, whole.solo)),
     ...clusterCodes(sources, raft),
     ...clocks.codes,
     ...(gateways?.findings() ?? []),
@@ -148,24 +151,21 @@ function namesOf(raft: ReplicatorStatus, which: (peer: PeerStatus) => boolean): 
   return raft.peers.filter(which).map((peer) => peer.id)
 }
 
-function metaCodes(raft: ReplicatorStatus, version: number): HealthFinding[] {
+/** `spare` is counted like the metadata's part of "can lose", so that the two statements agree. */
+function metaCodes(raft: ReplicatorStatus, version: number, spare: number): HealthFinding[] {
   const codes: HealthFinding[] = []
   const add = (code: HealthCodeName, severity: 'warning' | 'critical', summary: string): void => {
     codes.push({ code, severity, summary })
   }
   const silent = silentPeers(raft)
   if (silent.length > 0) {
-    const voters = raft.peers.filter((peer) => peer.role !== 'learner')
-    const gone = voters.filter((peer) => silent.includes(peer.id)).length
-    const spare = Math.ceil(voters.length / 2) - 1 - gone
     const old = namesOf(raft, ({ id, versionMax }) => silent.includes(id) && versionMax > 0 && versionMax < version)
     const remedy =
       old.length > 0 ? `the binary on ${old.join(', ')} is too old for version ${version}: upgrade it` : 'restart it'
-    const margin = spare > 0 ? `${spare} more may fail` : 'no further failure can be tolerated'
     add(
       'META_DOWN',
       spare > 0 ? 'warning' : 'critical',
-      `meta ${silent.join(', ')} does not answer: ${margin}; ${remedy}`,
+      `meta ${silent.join(', ')} does not answer: ${showMetaMargin(spare)}; ${remedy}`,
     )
   }
   if (raft.solo) {

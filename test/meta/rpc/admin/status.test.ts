@@ -1,6 +1,7 @@
 /** Status and advice for the meta nodes. */
 
 import { expect } from 'chai'
+import { quorumTolerance } from '../../../../src/core/machines/quorum.ts'
 import { metaMethods as meta } from '../../../../src/wire/methods.ts'
 import { MetaKit } from '../../kit.ts'
 
@@ -23,6 +24,27 @@ describe('status of the meta nodes', () => {
     expect(status.summary).to.contain('2 of 3 meta nodes')
     expect(status.codes[0]?.summary).to.match(/restart it$/)
   })
+
+  for (const [members, solo, margin, canLose] of [
+    [3, false, 'no further meta node may fail', 0],
+    [4, false, 'no further meta node may fail', 0],
+    [5, false, '1 more meta node may fail', 1],
+    [5, true, 'no further meta node may fail', 0],
+  ] as const) {
+    it(`agrees with "can lose" when one of ${members} is down${solo ? ' and the metadata has one copy' : ''}`, async () => {
+      const all = kit.status()
+      const peers = Array.from({ length: members }, (_, at) => ({
+        ...all.peers[at === 0 ? 0 : 1]!,
+        id: `m${at + 1}`,
+        reachable: at !== 2,
+      }))
+      kit.status = () => ({ ...all, peers, solo })
+      const status = await kit.call(meta.status, {})
+      expect(status.codes[0]?.summary).to.equal(`meta m3 does not answer: ${margin}; restart it`)
+      const voters = peers.map(({ id, reachable }) => ({ reachable, machine: id, zone: id }))
+      expect(quorumTolerance(voters, solo).disks).to.equal(canLose)
+    })
+  }
 
   it('reports that the binary of an unreachable meta node is too old', async () => {
     const all = kit.status()

@@ -1,5 +1,5 @@
 /**
- * T2 and T3 of a gateway's incident. T2: the leader has recorded how many gateways remain. T3: some gateway has sent a
+ * The course of a gateway's incident. T2: the leader has recorded how many gateways remain. T3: some gateway has sent a
  * heartbeat since the detection. The leader does not see a load balancer, so an outage is the time without any gateway.
  */
 
@@ -9,7 +9,7 @@ import type { Gateways } from '../gateways/gateways.ts'
 export type GatewayFacts = Pick<Gateways, 'list' | 'heardMs'>
 
 interface GatewayNote {
-  readonly decisions: readonly string[]
+  readonly decisions?: readonly string[]
   readonly decidedMs?: number
   readonly verifiedMs?: number
   readonly outageMs?: number
@@ -39,4 +39,27 @@ export function gatewayProgress(
     outageMs: Math.max(0, serving.sinceMs - record.lastGoodMs),
     decisions: [`gateway ${serving.id} confirmed that it serves`],
   }
+}
+
+const staysOpen = 'the incident stays open until the gateway is back or forgotten'
+
+export function isGatewayDown(gateways: GatewayFacts, { kind, subject }: IncidentRecord): boolean {
+  return kind === 'gateway' && gateways.list().some(({ id, state }) => id === subject && state === 'down')
+}
+
+/**
+ * Continues a gateway's incident after T3. `measure` gives the note with T4, which would close it. A gateway that is
+ * still down keeps its incident open, unless that is part of a machine's, which stays open instead.
+ */
+export function gatewayEnding(
+  gateways: GatewayFacts,
+  record: IncidentRecord,
+  measure: () => GatewayNote | undefined,
+): GatewayNote | undefined {
+  const mustWait = record.partOf === undefined && isGatewayDown(gateways, record)
+  if (record.decisions.at(-1)?.text === staysOpen) return mustWait ? undefined : { close: true }
+  const note = measure()
+  return note !== undefined && mustWait
+    ? { ...note, close: false, decisions: [...(note.decisions ?? []), staysOpen] }
+    : note
 }

@@ -102,7 +102,7 @@ function toIncident({ id, record, parts }: Known, whole: boolean): holdfast.v1.I
     chunksLost: figures.chunksLost,
     outageMs: figures.outageMs,
     decisions: whole ? [...decisions] : [],
-    checks: figures.closedMs === 0 ? [] : compareService(before[0], after[0], tolerancesDefault),
+    checks: figures.closedMs === 0 && after.length === 0 ? [] : compareService(before[0], after[0], tolerancesDefault),
     ...(record.partOf !== undefined && { partOf: record.partOf }),
     ...(parts.length > 0 && { parts: parts.map((part) => toIncident({ ...part, parts: [] }, false)) }),
   }

@@ -12,11 +12,13 @@ import type { IncidentKind } from '../../../model/states.ts'
 import { describeProcesses, type DownMachine, type MachineProcesses } from '../machines/processes.ts'
 import type { Topology } from '../nodes/topology.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
+import { type GatewayFacts, isGatewayDown } from './gateway-progress.ts'
 import { readIncidents, withParts } from './parts.ts'
 import type { IncidentProgress, Note } from './progress.ts'
 
 export interface MachineParts {
   readonly topology: Topology
+  readonly gateways: GatewayFacts
   readonly processes: Pick<MachineProcesses, 'list' | 'down'>
 }
 
@@ -72,7 +74,7 @@ export class MachineIncidents {
     await this.#context.propose({ kind: 'groupIncidents', machine: machine.name, cause, disks, parts })
   }
 
-  /** Closes a machine's incident once the machine is back or removed, its parts have closed and the data is whole. */
+  /** Closes a machine's incident once the machine is back with its gateway or removed, its parts have closed and the data is whole. */
   async next(record: IncidentRecord): Promise<Note | undefined> {
     const states = this.#parts.processes
       .list()
@@ -85,6 +87,7 @@ export class MachineIncidents {
     if (ending === false) return undefined
     const parts = await readIncidents(this.#context.queries, record.parts)
     if (parts.some((part) => part.record.closedMs === 0)) return undefined
+    if (ending === 'is back' && parts.some((part) => isGatewayDown(this.#parts.gateways, part.record))) return undefined
     if (!(await this.#progress.isFullyReplicated(record))) return undefined
     const { verifiedMs } = withParts(record, parts)
     return { close: true, verifiedMs, decisions: [`the machine ${ending}, and no chunk waits for repair`] }

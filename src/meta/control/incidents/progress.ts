@@ -3,6 +3,7 @@
  *
  * T3: every chunk is fully replicated, as far as there are nodes for it, and each repaired replica is verified.
  * T4: client latency is back at its baseline. An incident closes at T4, or `serviceMaxMs` after T3.
+ * That of a gateway also waits for the gateway (gateway-progress.ts).
  * Redundancy is known only cluster-wide, so concurrent incidents all end when the last is repaired.
  */
 
@@ -12,7 +13,7 @@ import type { DiskNumber } from '../../../model/ids.ts'
 import { isOfJob } from '../../../model/states.ts'
 import type { JobWatch } from '../../jobs/watch.ts'
 import { beforeMs, type ClientTraffic } from './client-traffic.ts'
-import { type GatewayFacts, gatewayProgress } from './gateway-progress.ts'
+import { gatewayEnding, type GatewayFacts, gatewayProgress } from './gateway-progress.ts'
 import { openOf } from '../verify/findings.ts'
 import type { Proposal, LeaderContext } from '../runtime/leader-context.ts'
 import type { Topology } from '../nodes/topology.ts'
@@ -94,7 +95,9 @@ export class IncidentProgress {
   async next(id: number, record: IncidentRecord): Promise<Note | undefined> {
     if (isOfJob(record.kind)) return this.#parts.jobs.progress(record)
     const isDone = record.verifiedMs > 0 && !this.#again.has(id)
-    return isDone ? this.#afterwards(record) : await this.#repaired(id, record)
+    if (!isDone) return await this.#repaired(id, record)
+    if (record.kind !== 'gateway') return this.#afterwards(record)
+    return gatewayEnding(this.#parts.gateways, record, () => this.#afterwards(record))
   }
 
   async #repaired(id: number, record: IncidentRecord): Promise<Note | undefined> {

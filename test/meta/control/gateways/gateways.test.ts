@@ -71,16 +71,37 @@ describe('controllers: gateways', () => {
     const [incident, ...others] = await incidents()
     expect(others).to.deep.equal([])
     expect(incident).to.include({ kind: 'gateway', subject: 'a', lastGoodMs: killedMs, outageMs: 0 })
-    const { detectedMs, decidedMs, verifiedMs, closedMs } = incident!
+    const { detectedMs, decidedMs, verifiedMs } = incident!
     expect(detectedMs).to.equal(killedMs + gatewayTimes.reconnectMs)
     expect(decidedMs).to.be.within(detectedMs, verifiedMs)
-    expect(verifiedMs).to.be.within(killedMs + 1000, closedMs)
+    expect(verifiedMs).to.be.within(killedMs + 1000, killedMs + 10_000)
     expect(table().findings()).to.deep.equal([
       { code: 'GATEWAY_DOWN', severity: 'warning', summary: 'gateway a is down, 1 of 2 up' },
     ])
     const listed = await world.control.incidents(new v1.IncidentsRequest())
     expect(listed.incidents?.[0]).to.include({ kind: 'node', newerKind: 'gateway' })
   })
+
+  for (const [ending, end] of [
+    ['is back', () => connect('a', 2)],
+    ['is forgotten', () => table().forget('a')],
+  ] as const) {
+    it(`keeps the incident of a gateway open while it is down, also under a new leader, until it ${ending}`, async () => {
+      const areOpen = async (): Promise<boolean[]> => (await incidents()).map(({ closedMs }) => closedMs === 0)
+      connect('b')
+      connect('a').close()
+      await run(20_000, 'b')
+      expect([await stored(), await areOpen()]).to.deep.equal([['a down', 'b up'], [true]])
+      await changeLeader()
+      await run(3000, 'b')
+      const { index } = world
+      await run(20_000, 'b')
+      expect([world.index, await areOpen()]).to.deep.equal([index, [true]])
+      await end()
+      await run(2000, 'b')
+      expect(await areOpen()).to.deep.equal([false])
+    })
+  }
 
   it('counts the time without any gateway as an outage', async () => {
     connect('a')

@@ -141,6 +141,19 @@ describe('controllers: a dead machine', function () {
     expect(closed.decisions.at(-1)?.text).to.include('the machine is back')
   })
 
+  it('keeps its incident open if it returns without its gateway', async () => {
+    await start('abc')
+    kill('b')
+    await run(20_000)
+    revive('b')
+    serving.delete('b')
+    await run(15_000)
+    expect([await lines(), await incidents()]).to.deep.equal([['GATEWAY_DOWN'], ['machine b open']])
+    serving.add('b')
+    await run(3000)
+    expect([await lines(), await incidents()]).to.deep.equal([[], ['machine b']])
+  })
+
   it('includes the leader change and the earliest repairs, and outlasts them and the next leader', async () => {
     await start('aabbccd')
     await store(8, [1, 3, 5])
@@ -254,14 +267,14 @@ describe('controllers: a dead machine', function () {
     kill('b')
     await run(20_000)
     expect(await lines()).to.have.members(['META_DOWN', 'GATEWAY_DOWN', 'NODE_MAINTENANCE'])
-    expect(await incidents()).to.deep.equal(['gateway gb'])
+    expect(await incidents()).to.deep.equal(['gateway gb open'])
   })
 
   it('is one line before cluster version 4, and stores nothing new', async () => {
     await start('abc', { version: 3 })
     kill('b')
     await run(20_000)
-    expect([await lines(), await incidents()]).to.deep.equal([['MACHINE_DOWN'], ['gateway gb', 'node s2']])
+    expect([await lines(), await incidents()]).to.deep.equal([['MACHINE_DOWN'], ['gateway gb open', 'node s2']])
     expect(await world.machine.queries.processMachines()).to.equal(undefined)
   })
 })

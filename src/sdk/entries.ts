@@ -22,6 +22,7 @@ import { pick, present } from './call/required-fields.ts'
 import { type Targets, targetsOf } from './write/placements.ts'
 import type {
   ClientCalls,
+  ClusterHistory,
   ClusterStatus,
   DeletesStatus,
   DiskScrub,
@@ -321,6 +322,16 @@ function spaceOf(space: holdfast.v1.SpaceUsage): SpaceUsage {
     reclaimableBytes: pending + grace + backup + download + held,
     freeBytes: space.freeBytes,
     reclaimable: { pending, grace, backup, download, held },
+  }
+}
+
+export function historyOf(history: holdfast.v1.ClusterHistory | null | undefined): ClusterHistory {
+  return {
+    recent: (history?.recent ?? []).map((sample) => ({
+      ...pick(sample, 'ageMs', 'storedBytes', 'underReplicated'),
+      service: serviceOf(present(sample.service, 'service')),
+    })),
+    growth: (history?.growth ?? []).map((sample) => pick(sample, 'ageMs', 'storedBytes')),
   }
 }
 

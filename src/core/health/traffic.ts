@@ -63,10 +63,10 @@ function plus(a: CallSums, b: CallSums): CallSums {
   return { calls: a.calls + b.calls, bytes: a.bytes + b.bytes, waitMs: a.waitMs + b.waitMs }
 }
 
-function ratesOf({ calls, bytes, waitMs }: CallSums): CallRates {
+function ratesOf({ calls, bytes, waitMs }: CallSums, seconds: number): CallRates {
   return {
-    perSecond: calls / windowSeconds,
-    bytesPerSecond: Math.round(bytes / windowSeconds),
+    perSecond: calls / seconds,
+    bytesPerSecond: Math.round(bytes / seconds),
     meanWaitMs: calls === 0 ? 0 : waitMs / calls,
   }
 }
@@ -93,13 +93,13 @@ export class TrafficMeter {
   }
 
   /** Over the last whole seconds. */
-  rates(nowMs: number): Traffic {
-    const sum = sumOf(this.between(nowMs - windowSeconds * secondMs, nowMs))
+  rates(nowMs: number, seconds: number = windowSeconds): Traffic {
+    const sum = sumOf(this.between(nowMs - seconds * secondMs, nowMs))
     const asked = sum.puts.calls + sum.gets.calls + sum.failures
     return {
-      windowMs: windowSeconds * secondMs,
-      puts: ratesOf(sum.puts),
-      gets: ratesOf(sum.gets),
+      windowMs: seconds * secondMs,
+      puts: ratesOf(sum.puts, seconds),
+      gets: ratesOf(sum.gets, seconds),
       errorRate: asked === 0 ? 0 : sum.failures / asked,
       cpu: sum.elapsedMs === 0 ? 0 : sum.cpuMs / sum.elapsedMs,
     }

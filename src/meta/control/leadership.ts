@@ -25,7 +25,7 @@ import { ClientSessions } from './gc/client-sessions.ts'
 import { ClientTraffic } from './incidents/client-traffic.ts'
 import { ClusterRestart } from './nodes/cluster-restart.ts'
 import { clusterSamples, repairSamples, type Totals } from './status/metrics.ts'
-import { controlStatus, type ControlStatus } from './status/cluster-status.ts'
+import { controlStatus, type ControlStatus, countsOf } from './status/cluster-status.ts'
 import type { Deletes } from './gc/deletes.ts'
 import { SlowDisks } from './nodes/disk-health.ts'
 import { Discards } from './repair/discarded.ts'
@@ -58,6 +58,7 @@ import { checkMissing } from './nodes/missing-disks.ts'
 import { NodeAdmin } from './placement/node-actions.ts'
 import { OlderWriters } from './placement/older-writers.ts'
 import { placeChunks } from './placement/place-chunks.ts'
+import { HistoryLog } from './status/history.ts'
 import { RepairReport } from './status/repair-status.ts'
 import { type Session, Sessions } from './nodes/sessions.ts'
 import { Alarm, type LeaderContext } from './runtime/leader-context.ts'
@@ -88,6 +89,7 @@ export class Leadership {
   readonly space: SpaceReport
   readonly pressure: SpacePressure
   readonly incidents: Incidents
+  readonly history: HistoryLog
   readonly gateways: Gateways
   readonly processes: MachineProcesses
   readonly topology: Topology
@@ -185,6 +187,7 @@ export class Leadership {
     this.#scan = diskScanOf(this, (disk, chunk) => this.#deleting(disk, chunk))
     this.#clientSessions = new ClientSessions(context)
     this.#traffic = new ClientTraffic(context)
+    this.history = new HistoryLog(context, this.#traffic, () => countsOf(this.repair, topology).short)
     const attached = (disk: DiskNumber): boolean => this.sessions.ofDisk(disk) !== undefined
     this.incidents = new Incidents(context, {
       topology: this.topology,
@@ -389,7 +392,10 @@ export class Leadership {
     await this.repair.scanShort()
     this.balance.settingsChanged()
     this.erasure.start()
-    this.#tolerance.start(() => this.processes.save())
+    this.#tolerance.start(() => {
+      this.processes.save()
+      this.history.sample()
+    })
     this.#growth.check()
     await this.leases.expirePostdated()
   }

@@ -46,6 +46,8 @@ import {
   type NodeRecord,
   nodeRecord,
   type ProcessMachine,
+  type GrowthRecord,
+  growthRecord,
   processMachinesRecord,
   type ObjectRecord,
   objectRecord,
@@ -249,6 +251,7 @@ export interface MetaQueries extends JobQueries, StripeQueries, UploadQueries, U
   processMachines(): Promise<{ readonly processes: readonly ProcessMachine[] } | undefined>
   /** The service level when clients were last active. */
   service(): Promise<ServiceRecord | undefined>
+  growth(): Promise<GrowthRecord | undefined>
   /** Incidents with ids in [from, to), rising. */
   incidentsFrom(from: number, to: number): Promise<{ id: number; record: IncidentRecord }[]>
   /** Repaired replicas that await verification, by chunk and disk, with their incidents. */
@@ -316,6 +319,7 @@ type Single =
   | 'gateways'
   | 'processMachines'
   | 'service'
+  | 'growth'
 
 function singleQueries(current: () => KvReader): Pick<MetaQueries, Single> {
   async function one<T>(key: Uint8Array, schema: Schema<T>): Promise<T | undefined> {
@@ -381,6 +385,7 @@ function singleQueries(current: () => KvReader): Pick<MetaQueries, Single> {
     gateways: () => one(keys.gateways(), gatewaysRecord),
     processMachines: () => one(keys.processMachines(), processMachinesRecord),
     service: () => one(keys.service(), serviceRecord),
+    growth: () => one(keys.growth(), growthRecord),
   }
 }
 

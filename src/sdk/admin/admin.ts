@@ -11,7 +11,17 @@ import type { Env } from '../../ports/env.ts'
 import { v1 } from '../../wire/messages.ts'
 import { backup } from './backup.ts'
 import { withBackupClaim } from './backup-claim.ts'
-import { deletesOf, impactOf, membersOf, quotaOf, repairOf, scrubOf, statusOf, versionsOf } from '../entries.ts'
+import {
+  deletesOf,
+  historyOf,
+  impactOf,
+  membersOf,
+  quotaOf,
+  repairOf,
+  scrubOf,
+  statusOf,
+  versionsOf,
+} from '../entries.ts'
 import type { BalanceAdmin, BalanceStatus, ForceOptions, NodeDirected, NodesAdmin } from '../api/maintenance-types.ts'
 import { fsck } from './fsck.ts'
 import { createGateways } from './gateways.ts'
@@ -133,6 +143,10 @@ export function createAdmin(env: Env, caller: MetaCaller, addresses: readonly st
     balance: createBalance(env, meta),
     gateways: createGateways(env, meta),
     incidents: createIncidents(env, meta),
+    history: (options = {}) =>
+      within(clock, options, 'read the history', async (signal) =>
+        historyOf((await meta.call('incidents', { history: true, limit: 1 }, { signal })).history),
+      ),
     jobs: createJobs(env, meta),
     backup: (take, options = {}) =>
       within(clock, options, 'back up the metadata', (signal) =>

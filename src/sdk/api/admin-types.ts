@@ -130,6 +130,27 @@ export interface ServiceStatus {
   readonly cpu: number
 }
 
+export interface GrowthSample {
+  /** How long before the reply it was taken. */
+  readonly ageMs: number
+  /** The size of all objects, before replication. */
+  readonly storedBytes: number
+}
+
+export interface HistorySample extends GrowthSample {
+  /** Chunks that are not healthy. */
+  readonly underReplicated: number
+  readonly service: ServiceStatus
+}
+
+/** Both lists are oldest first, and empty from an older leader. */
+export interface ClusterHistory {
+  /** A sample every 10 seconds, for the last hour or since the leader was elected. */
+  readonly recent: readonly HistorySample[]
+  /** A sample for each hour of the last 30 days in which clients were active. Needs cluster version 4. */
+  readonly growth: readonly GrowthSample[]
+}
+
 export interface ClusterStatus {
   readonly verdict: string
   /** Human-readable summary, one line. */
@@ -464,6 +485,8 @@ export interface Admin extends ClockAdmin, EnrollmentAdmin {
   readonly masterKey: MasterKeyAdmin
   /** Asks the leader. NO_QUORUM or UNAVAILABLE when there is none. */
   status(options?: CallLimits): Promise<ClusterStatus>
+  /** The load and the stored bytes over time. */
+  history(options?: CallLimits): Promise<ClusterHistory>
   /** The cluster's id. Unlike `status`, it needs no permission. */
   clusterId(options?: CallLimits): Promise<string>
   /** Probes each meta node directly, so it works without a leader. Default timeout: 1.5 s. */

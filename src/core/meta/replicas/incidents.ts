@@ -22,6 +22,7 @@ import {
   serviceRecord,
   unverifiedRecord,
 } from '../schema/records.ts'
+import { noteGrowth } from '../usage/growth.ts'
 import { refuse } from '../refuse.ts'
 import type { Transaction } from '../view.ts'
 
@@ -218,4 +219,5 @@ export function copiesRead(tx: Transaction, copies: Extract<Command, { kind: 'co
 
 export function noteService(tx: Transaction, level: ServiceLevel): void {
   tx.put(keys.service(), serviceRecord, { atMs: tx.nowMs, level })
+  noteGrowth(tx)
 }

@@ -424,6 +424,10 @@ export type ServiceLevel = TypeOf<typeof serviceLevel>
 export const serviceRecord = struct({ atMs: uint, level: serviceLevel })
 export type ServiceRecord = TypeOf<typeof serviceRecord>
 
+/** The logical bytes of all objects over time, oldest first. */
+export const growthRecord = struct({ samples: list(struct({ atMs: uint, bytes: uint })) })
+export type GrowthRecord = TypeOf<typeof growthRecord>
+
 export const decision = struct({ atMs: uint, text })
 
 /** One failure. Times are 0 until they are reached. */

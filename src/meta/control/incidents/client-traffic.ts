@@ -65,8 +65,9 @@ export class ClientTraffic {
     return noted === undefined || noted.atMs < wallMs - beforeMs ? undefined : noted.level
   }
 
-  status(): holdfast.v1.ServiceStatus.$Properties {
-    const { windowMs, puts, gets, errorRate, cpu } = this.meter.rates(this.#context.nowMs())
+  /** Over the last `seconds`, by default a few. */
+  status(seconds?: number): holdfast.v1.ServiceStatus.$Properties {
+    const { windowMs, puts, gets, errorRate, cpu } = this.meter.rates(this.#context.nowMs(), seconds)
     return { windowMs, puts: toClientCalls(puts), gets: toClientCalls(gets), errorRate, cpu }
   }
 }

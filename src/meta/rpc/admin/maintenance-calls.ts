@@ -87,7 +87,8 @@ export function createMaintenanceCalls(deps: HandlerDeps) {
       safeCounter(request.limit, 'limit', incidentsMax)
       safeCounter(request.windowMs, 'window_ms')
       requireLeader(deps)
-      return listIncidents((await control.loadedLeader()).context, request)
+      const { context, history } = await control.loadedLeader()
+      return request.history ? { history: await history.read() } : listIncidents(context, request)
     },
   } satisfies Partial<MetaCalls>
 }

@@ -8,6 +8,8 @@ import type { ClusterAction } from '../model/access/actions.ts'
 import type { Credentials } from '../model/access/security.ts'
 import { StoreError } from '../model/errors.ts'
 import type { Store } from '../sdk/api/types.ts'
+import type { Remotes } from './operations/commands.ts'
+import { Tasks } from './operations/tasks.ts'
 import { Watcher } from './watcher.ts'
 
 export interface Rights {
@@ -29,6 +31,9 @@ export class Caller {
   readonly store: Store
   /** The session's key, which signs links. Undefined without a login. */
   readonly key: SessionKey | undefined
+  /** Undefined if the console cannot reach other stores. */
+  readonly remotes: Remotes | undefined
+  readonly tasks: Tasks = new Tasks()
   readonly #everyMs: number
   readonly #ended = new AbortController()
   #rights: Rights
@@ -37,9 +42,10 @@ export class Caller {
   calls = 0
 
   /** `everyMs` is the status polling interval while a page is open. */
-  constructor(store: Store, rights: Rights, everyMs: number, key?: SessionKey) {
+  constructor(store: Store, rights: Rights, everyMs: number, key?: SessionKey, remotes?: Remotes) {
     this.store = store
     this.key = key
+    this.remotes = remotes
     this.#rights = rights
     this.#everyMs = everyMs
     // Each request in progress listens. The server limits their number.
@@ -82,10 +88,10 @@ export class Caller {
     if (!this.may('holdfast:Monitor')) await this.#stopWatching()
   }
 
-  /** Cancels the caller's requests and event streams. The owner closes the store. */
+  /** Cancels the caller's requests, tasks and event streams. The owner closes the store. */
   async end(reason: StoreError): Promise<void> {
     this.#ended.abort(reason)
-    await this.#stopWatching()
+    await Promise.all([this.#stopWatching(), this.tasks.end(reason)])
   }
 
   async #stopWatching(): Promise<void> {

@@ -16,6 +16,7 @@ import { Caller } from './caller.ts'
 import { DrillManager } from './drills.ts'
 import { checkCaller } from './guard.ts'
 import { Login, type LoginOptions, type Transport } from './login.ts'
+import type { Remotes } from './operations/commands.ts'
 import { Input } from './routes/input.ts'
 import type { PageFile, Route, Shared } from './routes/route.ts'
 import { routes } from './routes/table.ts'
@@ -30,6 +31,7 @@ interface OpenCluster {
   readonly store: Store
   /** Offers neither changes nor downloads. */
   readonly readOnly: boolean
+  readonly remotes?: Remotes | undefined
 }
 
 export interface ConsoleOptions {
@@ -87,7 +89,7 @@ export class Console {
       open: { feeds: 0, transfers: [] },
     }
     const allRights = { name: '', actions: Object.keys(clusterActions) }
-    this.#visitor = isOpen ? new Caller(cluster.store, allRights, everyMs) : undefined
+    this.#visitor = isOpen ? new Caller(cluster.store, allRights, everyMs, undefined, cluster.remotes) : undefined
     this.#visitor?.watcher()
   }
 

@@ -4,11 +4,13 @@
  */
 
 import type { DrillPhase, LoadSlice, ScenarioSummary, TimelinePoint } from '../drills/types.ts'
+import type { GroupEntry } from '../sdk/access/identity-types.ts'
 import type { PolicyEntry, UserEntry } from '../sdk/api/access-types.ts'
 import type { ClusterStatus, ServiceStatus, StatusMeta } from '../sdk/api/admin-types.ts'
 import type { VersionEntry } from '../sdk/api/object-types.ts'
 import type { BucketEntry, ChunkEntry, ListEntry, ObjectDetails } from '../sdk/api/types.ts'
 import type { VolumeEntry } from '../sdk/api/volume-types.ts'
+import type { CreatedToken } from '../sdk/enrollment/types.ts'
 
 /** Where a provider sends the browser back. It only serves the page, which then posts the query from its own origin. */
 export const callbackPath = '/oidc/callback'
@@ -49,6 +51,8 @@ export interface LiveState {
   readonly statusMs: number
   /** The free space of the cluster as of `status`, in words. */
   readonly space: string
+  /** Of the filesystems of the working disks, as of `status`. Null until a disk has reported. */
+  readonly capacity: { readonly totalBytes: number; readonly freeBytes: number } | null
   readonly point: HistoryPoint
 }
 
@@ -64,6 +68,59 @@ export interface HistoryPoint {
 
 /** The `history` event, which opens a feed: the chart samples, oldest first. */
 export type History = readonly HistoryPoint[]
+
+export interface GrowthPoint {
+  readonly atMs: number
+  /** The size of all objects, before replication. */
+  readonly bytes: number
+}
+
+/** What the cluster has recorded, whether or not a page was open. Both lists are oldest first. */
+export interface HistoryPage {
+  /** The last hour, or the time since the leader was elected. */
+  readonly points: History
+  /** Up to 30 days. */
+  readonly growth: readonly GrowthPoint[]
+}
+
+/** An operation that may outlast its request. Only the session that started it sees it. */
+export interface TaskView {
+  readonly id: number
+  /** The view that shows it. */
+  readonly view: 'machines' | 'migrations' | 'replication' | 'volumes'
+  readonly title: string
+  /** `warned`: it ran to its end and found a problem, which `output` describes. */
+  readonly state: 'running' | 'done' | 'warned' | 'failed'
+  /** What the command line would print. Long output lacks its middle. */
+  readonly output: string
+  /** One line, while it runs. */
+  readonly progress: string
+  readonly error: string
+}
+
+export interface JoinToken extends CreatedToken {
+  /** For a shell on the new machine. It does not hold the token. */
+  readonly command: string
+}
+
+export interface MigrationView {
+  readonly bucket: string
+  readonly source: string
+  readonly state: 'copying' | 'proving' | 'idle' | 'waiting' | 'broken' | 'finishing'
+  readonly error: string
+  /** The running pass in words, and how much of it is done, from 0 to 1. Null if that is unknown. */
+  readonly progress: string
+  readonly share: number | null
+  readonly copied: { readonly versions: number; readonly bytes: number }
+  readonly lastPass: { readonly endedMs: number; readonly text: string } | null
+  readonly parked: number
+}
+
+export interface ParkedPage {
+  /** The first hundred. */
+  readonly parked: readonly { readonly key: string; readonly versionId: string; readonly reason: string }[]
+  readonly more: boolean
+}
 
 export interface VolumesPage {
   /** The first thousand. */
@@ -129,6 +186,8 @@ export interface AccessPage {
   readonly users: readonly UserEntry[]
   readonly policies: readonly PolicyEntry[]
 }
+
+export type GroupPage = GroupEntry & { readonly members: readonly string[] }
 
 /** The available scenarios, and the running or most recent drill. */
 export interface DrillView {

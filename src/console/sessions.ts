@@ -12,6 +12,7 @@ import { isStoreError, StoreError } from '../model/errors.ts'
 import { type Credentials, formatRelayed, type RelayedClient } from '../model/access/security.ts'
 import type { Store } from '../sdk/api/types.ts'
 import { Caller, type SessionKey } from './caller.ts'
+import type { Remotes } from './operations/commands.ts'
 
 const sessionsMax = 128
 /** One more login ends the user's oldest session, so one user cannot fill the table. */
@@ -25,6 +26,7 @@ export const lifetimeMs = 12 * 3_600_000
 export interface SessionOptions {
   /** Opens a client that has this key and no other credential. */
   readonly connect: (credentials: Credentials, browser: RelayedClient) => Promise<Store>
+  readonly remotes?: Remotes | undefined
   /** The pause between two checks of a session's key. Default 2 s. */
   readonly checkMs?: number | undefined
   /** Default: the wall clock, which also advances while the machine sleeps. */
@@ -74,7 +76,7 @@ export class Sessions {
       // A cluster that does not check keys would let any text log in.
       if (identity.kind !== 'user') throw new StoreError('UNAUTHENTICATED', 'the cluster did not accept the access key')
       this.#closed.signal.throwIfAborted()
-      return this.#add(new Caller(store, identity, this.#everyMs, key), formatRelayed(browser))
+      return this.#add(new Caller(store, identity, this.#everyMs, key, this.#options.remotes), formatRelayed(browser))
     } catch (error) {
       await store?.close()
       throw error

@@ -4,10 +4,11 @@
  */
 
 import { Ring } from '../base/ring.ts'
+import { sumSpace } from '../model/disks/space.ts'
 import { asStoreError } from '../model/errors.ts'
 import type { Admin, ClusterStatus, StatusMeta } from '../sdk/api/admin-types.ts'
 import { describeLeaderless } from '../cli/admin/leaderless.ts'
-import { showSpace } from '../cli/admin/space.ts'
+import { showSpace, usableDisks } from '../cli/admin/space.ts'
 import type { Contact, History, HistoryPoint, LiveState } from './protocol.ts'
 
 /** The polling interval while no page is open. */
@@ -62,6 +63,7 @@ export class Watcher {
       status: null,
       statusMs: 0,
       space: '',
+      capacity: null,
       point: unknownAt(nowMs),
     }
   }
@@ -143,6 +145,7 @@ export class Watcher {
       status: status ?? before.status,
       statusMs: status === undefined ? before.statusMs : nowMs,
       space: status === undefined ? before.space : showSpace(status),
+      capacity: status === undefined ? before.capacity : capacityOf(status),
       point,
     }
     if (this.#listeners.size === 0) return
@@ -163,6 +166,11 @@ export class Watcher {
       if (this.#stopped.signal.aborted) this.#wake()
     })
   }
+}
+
+function capacityOf({ nodes }: ClusterStatus): LiveState['capacity'] {
+  const { capacityBytes, freeForNewBytes } = sumSpace(usableDisks(nodes))
+  return capacityBytes > 0 ? { totalBytes: capacityBytes, freeBytes: freeForNewBytes } : null
 }
 
 function unknownAt(atMs: number): HistoryPoint {

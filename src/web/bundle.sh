@@ -3,7 +3,7 @@
 # Skips if no source changed. A missing bundler does not fail the build: `holdfast console` reports the missing page.
 set -eu
 out=dist/src/web
-sources='src/web src/console/protocol.ts src/console/objects/protocol.ts src/cli/format.ts src/cli/bucket-settings.ts src/model src/sdk src/drills package.json'
+sources='src/web src/console src/cli src/model src/sdk src/drills package.json'
 if [ -f "$out/console.js" ] && [ -z "$(find $sources -newer "$out/console.js")" ]; then exit 0; fi
 if ! command -v esbuild >/dev/null; then
   echo 'the page of the console is left out: esbuild is not installed, run "npm ci"' >&2

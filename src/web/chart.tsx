@@ -43,12 +43,15 @@ interface ChartProps {
 const height = 132
 /** Axis steps for bytes: 1, 2, 4 ... 512 of each unit. */
 const byteSteps = Array.from({ length: 50 }, (_, power) => 2 ** power)
-const minutes = [1, 2, 5, 10].map((count) => count * 60_000)
+const dayMs = 86_400_000
+const minutes = [1, 2, 5, 10, 15, 30, 60, 120, 180, 360, 720].map((count) => count * 60_000)
+const clockSteps = [...minutes, ...[1, 2, 5, 10, 30].map((count) => count * dayMs)]
 const seconds = [1, 2, 5, 10, 20, 30, 60, 120].map((count) => count * 1000)
 const powersOfTen = Array.from({ length: 9 }, (_, power) => 10 ** power)
 const spanMsDefault = 120_000
 
-function clock(ms: number): string {
+function clock(ms: number, stepMs: number): string {
+  if (stepMs >= dayMs) return new Date(ms).toLocaleDateString('en-GB', { day: 'numeric', month: 'short' })
   return new Date(ms).toLocaleTimeString('en-GB', { hour: '2-digit', minute: '2-digit' })
 }
 
@@ -69,9 +72,9 @@ function optionsOf(box: HTMLElement, width: number, props: () => ChartProps): uP
   const ink = colourOf(box, 'muted')
   const grid = { stroke: colourOf(box, 'line'), width: 1 }
   const axis = { stroke: ink, grid, ticks: { show: false }, font: '11px system-ui, sans-serif' }
-  const time = (ms: number): string => {
+  const time = (ms: number, stepMs: number): string => {
     const { sinceMs } = props()
-    return sinceMs === undefined ? clock(ms) : `${Math.round((ms - sinceMs) / 1000)} s`
+    return sinceMs === undefined ? clock(ms, stepMs) : `${Math.round((ms - sinceMs) / 1000)} s`
   }
   return {
     width,
@@ -99,9 +102,9 @@ function optionsOf(box: HTMLElement, width: number, props: () => ChartProps): uP
         ...axis,
         size: 22,
         space: 70,
-        incrs: () => (props().sinceMs === undefined ? minutes : seconds),
+        incrs: () => (props().sinceMs === undefined ? clockSteps : seconds),
         splits: (_plot, _axis, min, max, step) => timesBetween(min, max, step, props().sinceMs ?? 0),
-        values: (_plot, splits) => splits.map(time),
+        values: (_plot, splits, _axis, _space, step) => splits.map((ms) => time(ms, step)),
       },
       {
         ...axis,

@@ -2,17 +2,20 @@
 
 import { render, type VNode } from 'preact'
 import { useEffect, useRef } from 'preact/hooks'
+import { Group } from './access/groups.tsx'
 import { Drills } from './drills.tsx'
 import { Incidents, IncidentView } from './incidents.tsx'
 import { type Live, useLive } from './live.ts'
 import { Objects } from './objects.tsx'
-import { Overview, verdictOf } from './overview.tsx'
+import { Machines } from './operations/machines.tsx'
+import { Overview, verdictOf } from './overview/overview.tsx'
+import { Migrations } from './replication/migrations.tsx'
+import { Replication } from './replication/rules.tsx'
 import { linkTo, type Route, useRoute } from './route.ts'
 import { change } from './api.ts'
 import { finishSingleSignOn, LoginPage } from './login.tsx'
 import { useSubmit } from './manage/forms.tsx'
 import { OwnKeys } from './manage/keys.tsx'
-import { Nodes } from './manage/nodes.tsx'
 import { Quotas } from './manage/quotas.tsx'
 import type { UploadQueue } from './manage/upload-queue.ts'
 import { Uploads, useUploads } from './manage/uploads.tsx'
@@ -35,12 +38,21 @@ const views: readonly ViewEntry[] = [
   { name: 'Incidents', at: 'incidents', needs: ['Monitor'] },
   { name: 'Objects', at: 'objects', needs: [] },
   { name: 'Volumes', at: 'volumes', needs: [] },
-  { name: 'Nodes', at: 'nodes', needs: ['Monitor', 'Operate'], changes: true },
+  { name: 'Replication', at: 'replication', needs: ['Monitor'] },
+  { name: 'Migrations', at: 'migrations', needs: ['Monitor'] },
+  { name: 'Machines', at: 'machines', needs: ['Monitor'] },
   { name: 'Quotas', at: 'quotas', needs: ['Quotas'], changes: true },
   { name: 'Access', at: 'access', needs: ['ReadAccess'], changes: true },
   { name: 'Drills', at: 'drills', needs: ['Monitor'] },
   { name: 'My keys', at: 'keys', needs: [], needsLogin: true },
 ]
+
+/** The pages that belong to another view's entry in the navigation. */
+const parents: ReadonlyMap<string, string> = new Map([
+  ['object', 'objects'],
+  ['group', 'access'],
+  ['nodes', 'machines'],
+])
 
 interface ViewProps {
   readonly route: Route
@@ -54,7 +66,10 @@ function View({ route, live, uploads }: ViewProps): VNode {
     return id === undefined ? <Incidents state={live.state} /> : <IncidentView id={id} state={live.state} />
   }
   if (view === 'drills') return <Drills />
-  if (view === 'nodes') return <Nodes state={live.state} />
+  if (view === 'machines' || view === 'nodes') return <Machines state={live.state} />
+  if (view === 'replication') return <Replication state={live.state} />
+  if (view === 'migrations') return <Migrations />
+  if (view === 'group') return <Group key={id} name={id ?? ''} />
   if (view === 'volumes') return <Volumes name={id ?? ''} />
   if (view === 'keys') return <OwnKeys />
   if (view === 'quotas') return <Quotas />
@@ -91,7 +106,7 @@ function Page({ user, onLogout }: { readonly user: string; readonly onLogout: ()
     ({ needs, changes, needsLogin }) =>
       needs.every(may) && (canChange || changes !== true) && (user !== '' || needsLogin !== true),
   )
-  const asked = route[0] === 'object' ? 'objects' : (route[0] ?? '')
+  const asked = parents.get(route[0] ?? '') ?? route[0] ?? ''
   const view = (offered.find(({ at }) => at === asked) ?? offered[0])?.at ?? ''
 
   useEffect(() => {

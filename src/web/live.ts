@@ -9,6 +9,7 @@ import type { History, HistoryPoint, LiveState } from '../console/protocol.ts'
 const reconnectMs = 2000
 /** The server normally sends every second. After this much silence the connection counts as lost. */
 const silentMs = 8000
+/** Older samples come from the cluster's history. */
 const chartMs = 15 * 60_000
 
 export interface Live {
@@ -41,7 +42,9 @@ export function useLive(isAllowed: boolean): Live {
       feed.addEventListener('state', ({ data }: MessageEvent<string>) => {
         heard()
         const state = JSON.parse(data) as LiveState
-        setLive(({ points }) => ({ state, points: withPoint(points, state.point), connected: true }))
+        // The state before the first answer would leave a gap in the charts.
+        const isFirst = state.contact === 'starting'
+        setLive(({ points }) => ({ state, points: isFirst ? points : withPoint(points, state.point), connected: true }))
       })
       feed.addEventListener('error', () => {
         lost()

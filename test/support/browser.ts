@@ -40,10 +40,10 @@ export interface BrowserPage {
   waitForEvent(event: 'download'): Promise<Download>
   setViewportSize(size: { readonly width: number; readonly height: number }): Promise<void>
   emulateMedia(options: { readonly colorScheme: 'light' | 'dark' }): Promise<void>
-  screenshot(options: { readonly path: string }): Promise<unknown>
+  screenshot(options: { readonly path: string; readonly fullPage?: boolean }): Promise<unknown>
   /** Runs a script in the page; resolves to its value. */
   evaluate(script: string): Promise<unknown>
-  readonly keyboard: { press(key: string): Promise<void> }
+  readonly keyboard: { press(key: string): Promise<void>; insertText(text: string): Promise<void> }
   setDefaultTimeout(timeoutMs: number): void
   on(event: 'request', listener: (request: { url(): string }) => void): void
   on(event: 'pageerror', listener: (error: Error) => void): void
@@ -122,10 +122,10 @@ export async function checkPage(page: BrowserPage, heading: string | RegExp): Pr
     const name = join(directory, String(++screenshots).padStart(2, '0'))
     await page.setViewportSize({ width: 1100, height: 700 })
     await page.emulateMedia({ colorScheme: 'dark' })
-    await page.screenshot({ path: `${name}-desktop.png` })
+    await page.screenshot({ path: `${name}-desktop.png`, fullPage: true })
     await page.setViewportSize(phone)
     await page.emulateMedia({ colorScheme: 'light' })
-    await page.screenshot({ path: `${name}-phone.png` })
+    await page.screenshot({ path: `${name}-phone.png`, fullPage: true })
   }
   expect(await page.evaluate(unnamed), String(heading)).to.deep.equal([])
 }

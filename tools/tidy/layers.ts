@@ -60,7 +60,7 @@ export const layers: Readonly<Record<string, Layer>> = {
   drills: { folders: ['base', 'model', 'ports', 'core', 'sdk', 'replication'], packages: [], nodeIn: 'clients' },
   gateway: { folders: [...ground, 'sdk', 'telemetry'], packages: ['node:*', '@fastify/busboy'] },
   console: {
-    folders: ['base', 'model', 'ports', 'sdk', 'drills', 'cli', 'core/s3/signature/presign.ts'],
+    folders: ['base', 'model', 'ports', 'sdk', 'replication', 'drills', 'cli', 'core/s3/signature/presign.ts'],
     packages: ['node:*'],
   },
   cli: {
@@ -75,6 +75,8 @@ export const layers: Readonly<Record<string, Layer>> = {
       'model/disks/tolerance.ts',
       'console/objects/protocol.ts',
       'console/protocol.ts',
+      'console/trend.ts',
+      'cli/can-lose.ts',
       'cli/format.ts',
       'cli/bucket-settings.ts',
       'cli/erasure/text.ts',
@@ -82,6 +84,9 @@ export const layers: Readonly<Record<string, Layer>> = {
       'cli/volumes/tables.ts',
       'sdk/api/replication/job-types.ts',
       'sdk/api/types.ts',
+      'sdk/access/identity-types.ts',
+      'sdk/enrollment/types.ts',
+      'sdk/machines/types.ts',
       'sdk/api/bucket-types.ts',
       'sdk/api/erasure-types.ts',
       'sdk/api/access-types.ts',

@@ -1,10 +1,12 @@
 /** `token create | ls | revoke`: the tokens with which machines join. */
 
 import type { Command } from 'commander'
+import { quoted } from '../../drills/schedule.ts'
 import { defaultPorts } from '../../model/address.ts'
 import { enrollmentLimits, machineRoles } from '../../model/enrollment/machines.ts'
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
+import type { CallLimits, Store } from '../../sdk/api/types.ts'
 import type { CreateTokenOptions } from '../../sdk/enrollment/types.ts'
 import { type CommonOptions, parseTime, type Run, runWithStore, type Surroundings, withCommon } from '../context.ts'
 import { examples, showTime, table } from '../format.ts'
@@ -15,7 +17,7 @@ interface CreateFlags extends CommonOptions {
   readonly uses?: string
 }
 
-function optionsOf(flags: CreateFlags): CreateTokenOptions {
+export function tokenOptionsOf(flags: CreateFlags): CreateTokenOptions {
   const role = machineRoles.find((one) => one === flags.role)
   if (role === undefined) throw new StoreError('USAGE', `--role ${quote(flags.role)} is not server or storage`)
   if (flags.uses !== undefined && !/^[1-9]\d{0,8}$/.test(flags.uses)) {
@@ -25,11 +27,12 @@ function optionsOf(flags: CreateFlags): CreateTokenOptions {
   return { role, ttlMs, uses: flags.uses === undefined ? undefined : Number(flags.uses) }
 }
 
-/** The leader's address, for the join command. A caller who may not read the status gets a placeholder. */
-async function joinAddress(run: Run): Promise<string> {
-  const status = await run.store.admin.status(run.limits).catch(() => undefined)
+/** The command for a new machine, with the leader's address. A caller who may not read the status gets a placeholder. */
+export async function joinCommand(store: Store, limits: CallLimits): Promise<string> {
+  const status = await store.admin.status(limits).catch(() => undefined)
   const address = status?.meta.find(({ role }) => role === 'leader')?.address ?? 'HOST'
-  return address.replace(new RegExp(`:${defaultPorts.meta}$`), '')
+  const host = address.replace(new RegExp(`:${defaultPorts.meta}$`), '')
+  return `holdfast server --join ${quoted([host])} --token-file FILE --data DIR --disk DIR`
 }
 
 async function create(run: Run, options: CreateTokenOptions): Promise<void> {
@@ -41,7 +44,7 @@ async function create(run: Run, options: CreateTokenOptions): Promise<void> {
       ? 'A server token gives full control of the cluster: keep it secret.'
       : 'A storage token admits machines that store and can read chunks: keep it secret.',
     'Copy it into a file on the new machine, and run there:',
-    `  holdfast server --join ${await joinAddress(run)} --token-file FILE --data DIR --disk DIR`,
+    `  ${await joinCommand(run.store, run.limits)}`,
   ]
   run.surroundings.stderr.write(`${remarks.join('\n')}\n`)
 }
@@ -70,7 +73,7 @@ export function addTokenCommands(program: Command, surroundings: Surroundings): 
     .option('--uses <n>', 'how many machines it admits (default: no limit)')
     .addHelpText('after', examples('holdfast token create > token', 'holdfast token create --role storage --uses 1'))
     .action((flags: CreateFlags) => {
-      const options = optionsOf(flags)
+      const options = tokenOptionsOf(flags)
       return runWithStore(surroundings, flags, (run) => create(run, options))
     })
   withCommon(token.command('ls'))

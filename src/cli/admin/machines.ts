@@ -49,7 +49,7 @@ async function maintain(run: Run, name: string, flags: MachineFlags): Promise<vo
   run.result({ machine: name, ...done }, done.nodes.length === 0 ? `${text}${moved}` : `${text}${moved}\n${ends}`)
 }
 
-function showRemoved(name: string, { role, lostChunks }: MachineRemoved): string {
+export function showRemoved(name: string, { role, lostChunks }: MachineRemoved): string {
   return [
     role === null
       ? `the nodes of machine ${name} are removed; in a secure cluster, revoke the certificate of its gateway with "holdfast cert revoke"`

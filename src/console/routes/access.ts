@@ -1,13 +1,15 @@
-/** Users, access keys, policies and grants. A new secret is in one response, and the console keeps no copy. */
+/** Users, groups, access keys, policies and grants. A new secret is in one response, and the console keeps no copy. */
 
 import { parseTime } from '../../cli/context.ts'
 import { keyNotFound } from '../../model/access/rules.ts'
+import type { GroupChange } from '../../sdk/access/identity-types.ts'
 import type { NewKey } from '../../sdk/api/access-types.ts'
 import type { CallLimits, Store } from '../../sdk/api/types.ts'
 import type { AccessPage, Warned } from '../protocol.ts'
 import type { Input } from './input.ts'
 
 const keyLifetimeMaxMs = 36_500 * 86_400_000
+const levels = ['read', 'write', 'full', 'none'] as const
 
 function expiryOf(input: Input): number | undefined {
   const time = input.optional('expires').trim()
@@ -36,10 +38,35 @@ export async function addOwnKey({ access }: Store, input: Input, limits: CallLim
   return { ...(await access.keys.addOwn({ ...limits, label, policy, expiresMs: expiryOf(input) })), warnings }
 }
 
-export async function revokeOwnKey({ access }: Store, input: Input, limits: CallLimits): Promise<void> {
+/** The cluster would also accept another user's key from an administrator. */
+async function ownKeyOf({ access }: Store, input: Input, limits: CallLimits): Promise<string> {
   const id = input.text('accessKeyId')
   if (!(await access.keys.listOwn(limits)).some(({ accessKeyId }) => accessKeyId === id)) throw keyNotFound()
-  await access.keys.revoke(id, limits)
+  return id
+}
+
+export async function revokeOwnKey(store: Store, input: Input, limits: CallLimits): Promise<void> {
+  const keepChildren = input.flag('keepChildren')
+  await store.access.keys.revoke(await ownKeyOf(store, input, limits), { ...limits, keepChildren })
+}
+
+export async function switchOwnKey(store: Store, input: Input, limits: CallLimits): Promise<void> {
+  const action = input.flag('disabled') ? 'disable' : 'enable'
+  await store.access.keys[action](await ownKeyOf(store, input, limits), limits)
+}
+
+export function addGroup({ access }: Store, input: Input, limits: CallLimits): Promise<void> {
+  const policy = input.optional('policy')
+  return access.groups.add(input.text('group').trim(), { ...limits, policies: policy === '' ? [] : [policy] })
+}
+
+export function changeGroup({ access }: Store, input: Input, limits: CallLimits): Promise<void> {
+  const field = input.oneOf('change', ['addUsers', 'removeUsers', 'attach', 'detach', 'grants'])
+  const change: GroupChange =
+    field === 'grants'
+      ? { grants: [{ level: input.oneOf('level', levels), place: input.text('place') }] }
+      : { [field]: [input.text(field === 'attach' || field === 'detach' ? 'policy' : 'user')] }
+  return access.groups.change(input.text('group'), change, limits)
 }
 
 export async function putPolicy({ access }: Store, input: Input, limits: CallLimits): Promise<Warned> {
@@ -52,6 +79,6 @@ export async function putPolicy({ access }: Store, input: Input, limits: CallLim
 }
 
 export function setGrant({ access }: Store, input: Input, limits: CallLimits): Promise<void> {
-  const level = input.oneOf('level', ['read', 'write', 'full', 'none'])
+  const level = input.oneOf('level', levels)
   return access.grant(input.text('user'), level, input.text('place'), limits)
 }

@@ -1,4 +1,4 @@
-/** The status feed, quotas, and admin actions on storage nodes. Sizes and times are written as on the command line. */
+/** The status feed, the history, quotas, and admin actions on storage nodes. Sizes and times are written as on the command line. */
 
 import { parseSize } from '../../cli/settings/cluster.ts'
 import { maintenanceMaxMs, showImpact, whyNotDrained } from '../../cli/admin/nodes.ts'
@@ -9,7 +9,7 @@ import type { WebFeed } from '../../ports/web.ts'
 import type { CallLimits, Store } from '../../sdk/api/types.ts'
 import { safeHeaders } from '../answers.ts'
 import type { Caller } from '../caller.ts'
-import type { NodeOutcome, NodePreview } from '../protocol.ts'
+import type { HistoryPage, NodeOutcome, NodePreview } from '../protocol.ts'
 import type { Input } from './input.ts'
 import type { Context } from './route.ts'
 
@@ -31,6 +31,21 @@ export function feed({ caller, shared: { open } }: Context): WebFeed {
         stop()
       }
     },
+  }
+}
+
+export async function showHistory(store: Store, _input: Input, limits: CallLimits): Promise<HistoryPage> {
+  const { recent, growth } = await store.admin.history(limits)
+  const nowMs = Date.now()
+  const older = growth.filter(({ ageMs }) => ageMs > (recent[0]?.ageMs ?? 0))
+  return {
+    points: recent.map(({ ageMs, underReplicated, service }) => ({
+      atMs: nowMs - ageMs,
+      short: underReplicated,
+      repair: null,
+      service,
+    })),
+    growth: [...older, ...recent].map(({ ageMs, storedBytes }) => ({ atMs: nowMs - ageMs, bytes: storedBytes })),
   }
 }
 

@@ -1,14 +1,26 @@
 /** Every route of the console, with the permission that it needs. The server answers no other request. */
 
 import { json } from '../answers.ts'
+import { operationRoutes } from '../operations/table.ts'
 import { callbackPath } from '../protocol.ts'
-import { addKey, addOwnKey, addUser, putPolicy, revokeOwnKey, setGrant, showAccess } from './access.ts'
-import { activateNode, drainNode, feed, maintainNode, previewNode, setQuota } from './cluster.ts'
+import {
+  addGroup,
+  addKey,
+  addOwnKey,
+  addUser,
+  changeGroup,
+  putPolicy,
+  revokeOwnKey,
+  setGrant,
+  showAccess,
+  switchOwnKey,
+} from './access.ts'
+import { activateNode, drainNode, feed, maintainNode, previewNode, setQuota, showHistory } from './cluster.ts'
 import { drillReport, drillReportPage, showDrill, startDrill, stopDrill } from './drills.ts'
 import { objectRoutes } from './object-table.ts'
 import { calling, type Route } from './route.ts'
 import { beginSingleSignOn, finishSingleSignOn, logIn, logOut, pageFile, showSession } from './session.ts'
-import { listVolumes } from './volumes.ts'
+import { cloneVolume, createVolume, deleteVolume, listVolumes, resizeVolume, snapshotVolume } from './volumes.ts'
 
 export const routes: readonly Route[] = [
   { method: 'GET', path: '/', permission: 'open', public: true, answer: pageFile },
@@ -29,6 +41,7 @@ export const routes: readonly Route[] = [
     answer: ({ caller }) => json(caller.watcher().state),
   },
   { method: 'GET', path: '/api/feed', permission: 'holdfast:Monitor', public: true, answer: feed },
+  { method: 'GET', path: '/api/history', permission: 'holdfast:Monitor', public: true, answer: calling(showHistory) },
   {
     method: 'GET',
     path: '/api/chunk',
@@ -53,6 +66,11 @@ export const routes: readonly Route[] = [
 
   ...objectRoutes,
   { method: 'GET', path: '/api/volumes', permission: 's3:ListBucket', public: true, answer: calling(listVolumes) },
+  { method: 'POST', path: '/api/volume/delete', permission: 's3:DeleteObject', answer: calling(deleteVolume) },
+  { method: 'POST', path: '/api/volume/resize', permission: 's3:PutObject', answer: calling(resizeVolume) },
+  { method: 'POST', path: '/api/volume/create', permission: 's3:PutObject', answer: calling(createVolume) },
+  { method: 'POST', path: '/api/volume/snapshot', permission: 's3:PutObject', answer: calling(snapshotVolume) },
+  { method: 'POST', path: '/api/volume/clone', permission: 's3:PutObject', answer: calling(cloneVolume) },
   {
     method: 'GET',
     path: '/api/erasure',
@@ -72,6 +90,7 @@ export const routes: readonly Route[] = [
   { method: 'POST', path: '/api/node/maintenance', permission: 'holdfast:Operate', answer: calling(maintainNode) },
   { method: 'POST', path: '/api/node/drain', permission: 'holdfast:Operate', answer: calling(drainNode) },
   { method: 'POST', path: '/api/node/activate', permission: 'holdfast:Operate', answer: calling(activateNode) },
+  ...operationRoutes,
 
   {
     method: 'GET',
@@ -81,6 +100,7 @@ export const routes: readonly Route[] = [
   },
   { method: 'POST', path: '/api/own-key/add', permission: 'authenticated', answer: calling(addOwnKey) },
   { method: 'POST', path: '/api/own-key/revoke', permission: 'authenticated', answer: calling(revokeOwnKey) },
+  { method: 'POST', path: '/api/own-key/state', permission: 'authenticated', answer: calling(switchOwnKey) },
 
   { method: 'GET', path: '/api/access', permission: 'holdfast:ReadAccess', answer: calling(showAccess) },
   {
@@ -134,6 +154,26 @@ export const routes: readonly Route[] = [
     ),
   },
   { method: 'POST', path: '/api/grant', permission: 'holdfast:ManageAccess', answer: calling(setGrant) },
+  {
+    method: 'GET',
+    path: '/api/groups',
+    permission: 'holdfast:ReadAccess',
+    answer: calling(({ access }, _input, limits) => access.groups.list(limits)),
+  },
+  {
+    method: 'GET',
+    path: '/api/group',
+    permission: 'holdfast:ReadAccess',
+    answer: calling(({ access }, input, limits) => access.groups.get(input.text('group'), limits)),
+  },
+  { method: 'POST', path: '/api/group/add', permission: 'holdfast:ManageAccess', answer: calling(addGroup) },
+  { method: 'POST', path: '/api/group/change', permission: 'holdfast:ManageAccess', answer: calling(changeGroup) },
+  {
+    method: 'POST',
+    path: '/api/group/remove',
+    permission: 'holdfast:ManageAccess',
+    answer: calling(({ access }, input, limits) => access.groups.remove(input.text('group'), limits)),
+  },
 
   { method: 'GET', path: '/api/drill', permission: 'holdfast:Monitor', public: true, answer: showDrill },
   { method: 'GET', path: '/api/drill/report', permission: 'holdfast:Monitor', public: true, answer: drillReport },

@@ -10,6 +10,7 @@ import { Console, type ConsoleOptions } from '../../console/console.ts'
 import type { PageFile } from '../../console/routes/route.ts'
 import type { LoginOptions } from '../../console/login.ts'
 import { isLoopbackHost } from '../../model/address.ts'
+import type { Remotes } from '../../console/operations/commands.ts'
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import type { Store } from '../../sdk/api/types.ts'
@@ -72,10 +73,16 @@ export interface SecureCluster {
   readonly oidc?: OidcSettings | undefined
 }
 
+const remotes: Remotes = {
+  connect: (remote, retryMs) => openStore(remote, { retryMs }),
+  s3Env: async () => (await import('../replicator/s3-env.ts')).s3Env(),
+}
+
 async function loginTo({ meta, ca, followed, oidc }: SecureCluster): Promise<LoginOptions> {
   const members = new MemberAddresses(meta)
   const shared = { sessions: false, members, ...(followed && { material: followed.material }) }
   return {
+    remotes,
     singleSignOn: oidc && {
       provider: new (await import('../../drivers/oidc/login-provider.ts')).OpenIdProvider(oidc),
       role: oidc.role,
@@ -110,7 +117,7 @@ export async function serveConsole(cluster: Store | SecureCluster, address: Cons
   // A host name or a proxy brings other machines to a loopback port.
   const isLocal = isLoopback && names.length === 0 && !hasTlsProxy
   const app = new Console({
-    cluster: isOpen ? { store: cluster, readOnly: !isLocal } : await loginTo(cluster),
+    cluster: isOpen ? { store: cluster, readOnly: !isLocal, remotes } : await loginTo(cluster),
     files: readPage(),
     names: new Set(names.map((name) => name.toLowerCase())),
     transport,

@@ -392,10 +392,7 @@ export class Leadership {
     await this.repair.scanShort()
     this.balance.settingsChanged()
     this.erasure.start()
-    this.#tolerance.start(() => {
-      this.processes.save()
-      this.history.sample()
-    })
+    this.#tolerance.start(this.processes, this.history)
     this.#growth.check()
     await this.leases.expirePostdated()
   }

@@ -1,12 +1,13 @@
 /** The My keys view, and the parts that it shares with the Access view. */
 
-import type { VNode } from 'preact'
+import type { ComponentChildren, VNode } from 'preact'
 import { useContext } from 'preact/hooks'
 import { showName, showTime } from '../../cli/format.ts'
 import type { Warned } from '../../console/protocol.ts'
 import type { KeyEntry, NewKey } from '../../sdk/api/access-types.ts'
 import { change, postJson, useQuery } from '../api.ts'
 import { Panel, Pending } from '../labels.tsx'
+import { Check } from '../operations/fields.tsx'
 import { SessionContext } from '../session.ts'
 import { Action, Field, type Step, useReload, type Values } from './forms.tsx'
 import { Warnings } from './policies.tsx'
@@ -54,22 +55,54 @@ interface RevokeProps {
   readonly path: string
   readonly accessKeyId: string
   readonly reload: () => void
+  readonly children?: ComponentChildren
 }
 
-export function RevokeKey({ path, accessKeyId, reload }: RevokeProps): VNode {
+export function RevokeKey({ path, accessKeyId, reload, children }: RevokeProps): VNode {
   return (
     <Action
       label="Revoke"
       title={`Revoke ${accessKeyId}`}
       danger
-      run={() => change(path, { accessKeyId })}
+      run={(values) => change(path, { ...values, accessKeyId })}
       onClose={reload}
     >
       <p>
         The key stops working within 5 seconds, also in console sessions and running transfers. So do the keys that its
         user made with it.
       </p>
+      {children}
     </Action>
+  )
+}
+
+function OwnKeyActions({ entry, reload }: { readonly entry: KeyEntry; readonly reload: () => void }): VNode {
+  const { accessKeyId, policy, disabled = false } = entry
+  const verb = disabled ? 'Enable' : 'Disable'
+  return (
+    <div class="actions">
+      {policy !== undefined && (
+        <Action label="Policy" title={`Policy of ${accessKeyId}`}>
+          <pre class="output">{JSON.stringify(JSON.parse(policy), null, 2)}</pre>
+        </Action>
+      )}
+      <Action
+        label={verb}
+        title={`${verb} ${accessKeyId}`}
+        danger={!disabled}
+        run={() => change('/api/own-key/state', { accessKeyId, disabled: !disabled })}
+        onClose={reload}
+      >
+        <p>
+          {disabled
+            ? 'This key works again. The keys that were made with it stay disabled.'
+            : 'The key stops working until it is enabled. So do the keys and console sessions that were made with it.'}
+        </p>
+      </Action>
+      <RevokeKey path="/api/own-key/revoke" accessKeyId={accessKeyId} reload={reload}>
+        <Check name="keepChildren" label="Keep the keys that were made with it; not for a stolen key" />
+      </RevokeKey>
+    </div>
   )
 }
 
@@ -86,13 +119,13 @@ export function OwnKeys(): VNode {
         <div class="panels">
           <Panel title="Access keys" wide>
             <p class="note">A key gives S3 tools and the command line your rights, or fewer.</p>
-            <ul class="items">
+            <ul class="items keys">
               {value.map((entry) => (
                 <li key={entry.accessKeyId}>
                   <span>
                     <KeySummary entry={entry} />
                   </span>
-                  <RevokeKey path="/api/own-key/revoke" accessKeyId={entry.accessKeyId} reload={reload} />
+                  <OwnKeyActions entry={entry} reload={reload} />
                 </li>
               ))}
             </ul>

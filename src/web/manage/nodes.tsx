@@ -1,10 +1,10 @@
-/** The Nodes view: maintenance and drain. Each shows its impact first, and a refused action needs a second confirmation. */
+/** The storage nodes of the Machines view: maintenance and drain. Each shows its impact first, and a refused action needs a second confirmation. */
 
 import type { VNode } from 'preact'
 import type { LiveState, NodeOutcome, NodePreview } from '../../console/protocol.ts'
 import { change, postJson, useQuery, withQuery } from '../api.ts'
 import { ErrorNote, Panel, Pending, StatusIcon, showCount, Table } from '../labels.tsx'
-import { toneOf } from '../map.tsx'
+import { toneOf } from '../overview/map.tsx'
 import { Action, Field, type Step, type Values } from './forms.tsx'
 
 type Node = NonNullable<LiveState['status']>['nodes'][number]
@@ -69,7 +69,7 @@ function NodeActions({ id: node, mode }: Pick<Node, 'id' | 'mode'>): VNode {
   )
 }
 
-export function Nodes({ state }: { readonly state: LiveState | undefined }): VNode {
+export function Nodes({ state }: { readonly state: LiveState | undefined }): VNode | null {
   const nodes = state?.status?.nodes
   const rows = (nodes ?? []).map((node) => ({
     key: node.id,
@@ -87,19 +87,14 @@ export function Nodes({ state }: { readonly state: LiveState | undefined }): VNo
       <NodeActions key="actions" id={node.id} mode={node.mode} />,
     ],
   }))
+  if (nodes === undefined) return null
   return (
-    <>
-      <h1 tabIndex={-1}>Nodes</h1>
-      <Pending value={nodes} error={state?.reason || undefined} />
-      {nodes !== undefined && (
-        <Panel title="Storage nodes" note={showCount(nodes.length)} wide>
-          <Table
-            label="Storage nodes"
-            head={['Node', 'Zone', 'Machine', 'Health', 'Mode', 'Chunks#', 'Actions!']}
-            rows={rows}
-          />
-        </Panel>
-      )}
-    </>
+    <Panel title="Storage nodes" note={showCount(nodes.length)} wide>
+      <Table
+        label="Storage nodes"
+        head={['Node', 'Zone', 'Machine', 'Health', 'Mode', 'Chunks#', 'Actions!']}
+        rows={rows}
+      />
+    </Panel>
   )
 }

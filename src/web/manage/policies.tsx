@@ -88,7 +88,7 @@ export function Policies({ policies, reload }: PoliciesProps): VNode {
             run={() => change('/api/policy/remove', { policy })}
             onClose={reload}
           >
-            <p>Only a policy that is attached to no user can be removed.</p>
+            <p>Only a policy that is attached to no user or group can be removed.</p>
           </Action>
         </div>
       ),

@@ -1,10 +1,12 @@
 /** The Access view: users with their keys, attached policies and grants. */
 
-import type { ComponentChildren, VNode } from 'preact'
+import type { VNode } from 'preact'
 import { useContext } from 'preact/hooks'
 import { showName } from '../../cli/format.ts'
 import type { AccessPage } from '../../console/protocol.ts'
 import type { PolicyEntry, UserEntry } from '../../sdk/api/access-types.ts'
+import { Groups } from '../access/groups.tsx'
+import { EditableList, optionsOf, RightsLists, showGrants } from '../access/rights.tsx'
 import { change, useQuery } from '../api.ts'
 import { Panel, Pending, showCount, Table } from '../labels.tsx'
 import { linkTo } from '../route.ts'
@@ -13,49 +15,12 @@ import { Action, Choice, Field, useReload } from './forms.tsx'
 import { createKey, KeySummary, RevokeKey } from './keys.tsx'
 import { Policies } from './policies.tsx'
 
-const levels = [
-  ['read', 'read: list and download'],
-  ['write', 'write: also upload and delete'],
-  ['full', 'full: also create and delete the bucket'],
-] as const
+const paths = { attach: '/api/policy/attach', detach: '/api/policy/detach', grants: '/api/grant' } as const
 
 function Expiry(): VNode {
   const longest =
     useContext(SessionContext).displayName === undefined ? 'never' : '90 days, the most after single sign-on'
   return <Field label="Key expires after" name="expires" hint={`For example 12h or 90d. Empty: ${longest}.`} />
-}
-
-function optionsOf(policies: readonly PolicyEntry[]): (readonly [string, string])[] {
-  return policies.map(({ name }) => [name, name])
-}
-
-function placeOf({ bucket, prefix }: UserEntry['grants'][number]): string {
-  return prefix === '' ? bucket : `${bucket}/${prefix}`
-}
-
-interface ListProps {
-  readonly title: string
-  readonly add: ComponentChildren
-  readonly items: readonly { readonly key: string; readonly text: ComponentChildren; readonly remove: VNode }[]
-}
-
-/** A panel of items that an administrator can add and remove. */
-function EditableList({ title, add, items }: ListProps): VNode {
-  const canEdit = useRights().may('ManageAccess')
-  return (
-    <Panel title={title} wide>
-      {items.length === 0 && <p class="note">None.</p>}
-      <ul class="items">
-        {items.map(({ key, text, remove }) => (
-          <li key={key}>
-            <span>{text}</span>
-            {canEdit && remove}
-          </li>
-        ))}
-      </ul>
-      {canEdit && <div class="pages">{add}</div>}
-    </Panel>
-  )
 }
 
 interface UserProps {
@@ -83,64 +48,6 @@ function Keys({ user: { name: user, keys }, reload }: UserProps): VNode {
   return <EditableList title="Access keys" add={add} items={items} />
 }
 
-function Attached({ user: { name: user, policies: attached }, policies, reload }: UserProps): VNode {
-  const items = attached.map((policy) => ({
-    key: policy,
-    text: policy,
-    remove: (
-      <Action
-        label="Detach"
-        title={`Detach ${policy}`}
-        danger
-        run={() => change('/api/policy/detach', { policy, user })}
-        onClose={reload}
-      >
-        <p>The policy no longer applies to {user}.</p>
-      </Action>
-    ),
-  }))
-  const others = optionsOf(policies.filter(({ name }) => !attached.includes(name)))
-  const add = (
-    <Action
-      label="Attach policy"
-      submit="Attach"
-      run={(values) => change('/api/policy/attach', { ...values, user })}
-      onClose={reload}
-    >
-      <Choice label="Policy" name="policy" options={[['', 'Choose a policy'], ...others]} />
-    </Action>
-  )
-  return <EditableList title="Attached policies" add={add} items={items} />
-}
-
-function Grants({ user: { name: user, grants }, reload }: UserProps): VNode {
-  const items = grants.map((grant) => {
-    const place = placeOf(grant)
-    const run = (): Promise<void> => change('/api/grant', { user, place, level: 'none' })
-    return {
-      key: place,
-      text: `${grant.level} on ${showName(place)}`,
-      remove: (
-        <Action label="Remove" title={`Remove the grant on ${showName(place)}`} danger run={run} onClose={reload}>
-          <p>The policies and other grants of {user} stay.</p>
-        </Action>
-      ),
-    }
-  })
-  const add = (
-    <Action
-      label="Add grant"
-      submit="Grant"
-      run={(values) => change('/api/grant', { ...values, user })}
-      onClose={reload}
-    >
-      <Field label="Bucket" name="place" hint="A bucket, or BUCKET/PREFIX for a part of it." required />
-      <Choice label="Level" name="level" options={levels} />
-    </Action>
-  )
-  return <EditableList title="Grants" add={add} items={items} />
-}
-
 function User(props: UserProps): VNode {
   const { name: user } = props.user
   const canEdit = useRights().may('ManageAccess')
@@ -160,8 +67,12 @@ function User(props: UserProps): VNode {
       )}
       <div class="panels">
         <Keys {...props} />
-        <Grants {...props} />
-        <Attached {...props} />
+        <RightsLists
+          holder={props.user}
+          policies={props.policies}
+          save={(what, values) => change(paths[what], { ...values, user })}
+          reload={props.reload}
+        />
       </div>
     </>
   )
@@ -185,7 +96,7 @@ function Users({
       </span>,
       user.groups?.join(', ') ?? '',
       user.policies.join(', '),
-      user.grants.map((grant) => `${grant.level} on ${showName(placeOf(grant))}`).join(', '),
+      showGrants(user.grants),
       showCount(user.keys.length),
     ],
   }))
@@ -225,6 +136,7 @@ export function Access({ name }: { readonly name: string | undefined }): VNode {
       {value !== undefined && name === undefined && (
         <div class="panels">
           <Users page={value} reload={reload} />
+          <Groups policies={value.policies} />
           <Policies policies={value.policies} reload={reload} />
         </div>
       )}

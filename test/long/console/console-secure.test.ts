@@ -273,7 +273,7 @@ describe('real processes: the console of a secure cluster', () => {
     it('previews maintenance and drain, and asks again before an action that the cluster refuses', async () => {
       const [node = ''] = file.storage.map(({ id }) => id)
       const mode = async () => (await store.admin.status()).nodes.find(({ id }) => id === node)?.mode
-      await follow('Nodes')
+      await follow('Machines')
       await press(`Maintenance of ${node}`)
       await page.getByText(/It holds/).waitFor()
       await checkPage(page, `Impact of losing ${node}`)
@@ -281,7 +281,7 @@ describe('real processes: the console of a secure cluster', () => {
       expect(await mode()).to.equal('maintenance')
       await press(`Activate ${node}`)
       await confirm()
-      await checkPage(page, 'Nodes')
+      await checkPage(page, 'Machines')
 
       // No other node can take a replica of this object.
       await store.put('large', 'everywhere', 'x', { replicas: file.storage.length, write: 'all' })

@@ -37,11 +37,12 @@ export class ToleranceReport {
     this.#scanned = scanned
   }
 
-  /** `refreshed` shares the timer. Nothing else tells when a meta node has reported its machine. */
-  start(refreshed: () => void): void {
+  /** The arguments share the timer. Nothing else tells `processes` when a meta node has reported its machine. */
+  start(processes: { save(): void }, history: { sample(): void }): void {
     const worker = new Worker(this.#context, 'count the failures that the cluster survives', async () => {
       await this.status()
-      refreshed()
+      processes.save()
+      history.sample()
       this.#context.after(refreshMs, () => worker.kick())
     })
     worker.kick()

@@ -1,18 +1,17 @@
-/** The Overview view. It shows data safety first, then repair, then client performance. */
+/** The Overview view. It leads with capacity, what can be lost, the backup and the copies. Load, machines and repair follow. */
 
 import type { VNode } from 'preact'
-import { plural, showBytes } from '../cli/format.ts'
-import type { HistoryPoint, LiveState } from '../console/protocol.ts'
-import { showDomainCounts } from '../model/disks/tolerance.ts'
-import { CodeList } from './codes.tsx'
-import { Chart, type Mark } from './chart.tsx'
-import { Gateways } from './gateways.tsx'
-import { IncidentTable } from './incidents.tsx'
-import type { Live } from './live.ts'
-import { ClusterMap, MetaNodes } from './map.tsx'
-import { Replication } from './replication/panel.tsx'
-import { linkTo } from './route.ts'
-import { Panel, StatusIcon, showCount, showSpan, type Tone } from './labels.tsx'
+import { showBytes } from '../../cli/format.ts'
+import type { LiveState } from '../../console/protocol.ts'
+import { CodeList } from '../codes.tsx'
+import { IncidentTable } from '../incidents.tsx'
+import { Panel, StatusIcon, showCount, showSpan, type Tone } from '../labels.tsx'
+import type { Live } from '../live.ts'
+import { linkTo } from '../route.ts'
+import { Charts, useHistory } from './activity.tsx'
+import { Capacity } from './capacity.tsx'
+import { MachineMap, MetaNodes } from './map.tsx'
+import { Backup, CanLose, Copies } from './safety.tsx'
 
 type Status = NonNullable<LiveState['status']>
 
@@ -58,40 +57,6 @@ export function verdictOf(state: LiveState): readonly [Tone, string] {
   return verdicts[verdict] ?? ['none', verdict]
 }
 
-function Facts({ status }: { readonly status: Status }): VNode {
-  const { canLose, tolerance, nodes, objects, bytes, chunks, erasure } = status
-  const isEmpty = chunks.total === 0 || canLose >= nodes.length
-  const spare = isEmpty ? 'nothing to lose yet' : canLose === 0 ? 'none' : `any ${plural(canLose, 'node')}`
-  return (
-    <dl class="facts">
-      <div>
-        <dt>Can lose now</dt>
-        {tolerance ? (
-          <dd title={`Data: ${showDomainCounts(tolerance.data)}. Metadata: ${showDomainCounts(tolerance.metadata)}.`}>
-            {showDomainCounts(tolerance)}
-          </dd>
-        ) : (
-          <dd>{spare}</dd>
-        )}
-      </div>
-      <div>
-        <dt>Objects</dt>
-        <dd>{showCount(objects)}</dd>
-      </div>
-      <div>
-        <dt>Stored</dt>
-        <dd>{showBytes(bytes)}</dd>
-      </div>
-      {erasure !== null && (
-        <div>
-          <dt>Saved by erasure coding</dt>
-          <dd>{showBytes(erasure.savedBytes)}</dd>
-        </div>
-      )}
-    </dl>
-  )
-}
-
 /** A probe of a non-leader yields only its address, so take its id from the last status. */
 function named(survey: LiveState['survey'], status: Status | null): LiveState['survey'] {
   return survey.map((node) => ({
@@ -118,7 +83,6 @@ function Verdict({ state }: { readonly state: LiveState }): VNode {
           <p>{isLive && status !== null ? sentenceOf(status) : troubleOf(state)}</p>
         </div>
       </div>
-      {status !== null && isLive && <Facts status={status} />}
       {!isLive && contact !== 'starting' && (
         <>
           <p>
@@ -212,65 +176,9 @@ function Repair({ repair }: Pick<Status, 'repair'>): VNode {
   )
 }
 
-function bytesRate(value: number): string {
-  return `${showBytes(Math.round(value))}/s`
-}
-
-function milliseconds(value: number): string {
-  return `${value.toFixed(value < 10 ? 1 : 0)} ms`
-}
-
-function Charts({
-  points,
-  marks,
-}: {
-  readonly points: readonly HistoryPoint[]
-  readonly marks: readonly Mark[]
-}): VNode {
-  const timesMs = points.map(({ atMs }) => atMs)
-  const service = (of: (service: NonNullable<HistoryPoint['service']>) => number | null): (number | null)[] =>
-    points.map((point) => (point.service === null ? null : of(point.service)))
-  const wait = ({ perSecond, meanWaitMs }: { perSecond: number; meanWaitMs: number }): number | null =>
-    perSecond === 0 ? null : meanWaitMs
-  const shared = { timesMs, marks, sync: 'overview' }
-  return (
-    <Panel title="Recent activity" wide>
-      <div class="charts">
-        <Chart
-          {...shared}
-          title="Throughput"
-          show={bytesRate}
-          unit="bytes"
-          least={1024 * 1024}
-          lines={[
-            { name: 'write', colour: 'one', values: service(({ puts }) => puts.bytesPerSecond) },
-            { name: 'read', colour: 'two', dashed: true, values: service(({ gets }) => gets.bytesPerSecond) },
-          ]}
-        />
-        <Chart
-          {...shared}
-          title="Latency"
-          show={milliseconds}
-          least={10}
-          lines={[
-            { name: 'write', colour: 'one', values: service(({ puts }) => wait(puts)) },
-            { name: 'read', colour: 'two', dashed: true, values: service(({ gets }) => wait(gets)) },
-          ]}
-        />
-        <Chart
-          {...shared}
-          title="Under-replicated"
-          show={(value) => showCount(Math.round(value))}
-          least={10}
-          lines={[{ name: 'chunks', colour: 'warn', filled: true, values: points.map(({ short }) => short) }]}
-        />
-      </div>
-    </Panel>
-  )
-}
-
 export function Overview({ live }: { readonly live: Live }): VNode {
-  const { state, points } = live
+  const { state } = live
+  const { points, growth } = useHistory(live)
   if (state === undefined) return <p class="note">Waiting for the console’s server.</p>
   const { status, contact, nowMs } = state
   const marks = (status?.incidents ?? []).map(({ lastGoodMs, subject }) => ({ atMs: lastGoodMs, text: subject }))
@@ -279,12 +187,16 @@ export function Overview({ live }: { readonly live: Live }): VNode {
       <Verdict state={state} />
       {status !== null && (
         <div class={contact === 'live' ? 'panels' : 'panels past'}>
+          <Capacity state={state} status={status} growth={growth} />
+          <div class="stack">
+            <CanLose status={status} />
+            <Backup status={status} />
+          </div>
+          <Copies status={status} />
+          <Charts points={points} marks={marks} />
+          <MachineMap status={status} nowMs={nowMs} />
           <Redundancy chunks={status.chunks} />
           <Repair repair={status.repair} />
-          <Charts points={points} marks={marks} />
-          <ClusterMap status={status} space={state.space} />
-          {status.gateways.length > 0 && <Gateways gateways={status.gateways} nowMs={nowMs} />}
-          <Replication status={status} />
           {status.incidents.length > 0 && (
             <Panel title="Incidents" note={<a href={linkTo('incidents')}>view all</a>} wide>
               <IncidentTable incidents={status.incidents} nowMs={nowMs} />

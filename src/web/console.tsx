@@ -7,6 +7,7 @@ import { Drills } from './drills.tsx'
 import { Incidents, IncidentView } from './incidents.tsx'
 import { type Live, useLive } from './live.ts'
 import { Objects } from './objects.tsx'
+import { toList, under, useMay } from './objects/rights.ts'
 import { Machines } from './operations/machines.tsx'
 import { Overview, verdictOf } from './overview/overview.tsx'
 import { Migrations } from './replication/migrations.tsx'
@@ -53,6 +54,9 @@ const parents: ReadonlyMap<string, string> = new Map([
   ['group', 'access'],
   ['nodes', 'machines'],
 ])
+
+/** Volumes are objects in a reserved bucket. A grant on one volume gives only the second right. */
+const toSeeVolumes = [toList('.volumes', ''), under('GetObject', '.volumes', '')]
 
 interface ViewProps {
   readonly route: Route
@@ -102,10 +106,14 @@ function Page({ user, onLogout }: { readonly user: string; readonly onLogout: ()
   const shown = useRef(route)
   const { state, connected } = live
   const [tone, word] = state === undefined ? (['busy', 'Connecting'] as const) : verdictOf(state)
-  const offered = views.filter(
-    ({ needs, changes, needsLogin }) =>
-      needs.every(may) && (canChange || changes !== true) && (user !== '' || needsLogin !== true),
-  )
+  const mayData = useMay(toSeeVolumes).may
+  const hasVolumes = route[0] === 'volumes' || toSeeVolumes.some(mayData)
+  const offered = views
+    .filter(({ at }) => hasVolumes || at !== 'volumes')
+    .filter(
+      ({ needs, changes, needsLogin }) =>
+        needs.every(may) && (canChange || changes !== true) && (user !== '' || needsLogin !== true),
+    )
   const asked = parents.get(route[0] ?? '') ?? route[0] ?? ''
   const view = (offered.find(({ at }) => at === asked) ?? offered[0])?.at ?? ''
 

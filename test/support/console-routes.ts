@@ -38,6 +38,13 @@ export const expectedRoutes: ReadonlyMap<string, Expected> = new Map([
   ...rows([...owners, 'ownbuckets'], false, 'POST /api/bucket/create', 'POST /api/bucket/delete'),
   ...rows(readers, false, 'GET /api/versions', 'POST /api/object/share', 'GET /api/bucket'),
   ...rows(owners, false, 'POST /api/object/restore', 'POST /api/bucket/versioning', 'POST /api/bucket/encryption'),
+  ...rows(builtInPolicyNames, true, 'GET /api/folders'),
+  ...rows(builtInPolicyNames, false, 'POST /api/rights', 'GET /api/sharing', 'GET /api/archive'),
+  ...rows(readers, false, 'GET /api/preview', 'GET /api/preview/image', 'GET /api/object/tags'),
+  ...rows(owners, false, 'POST /api/object/tags'),
+  // These read first, and find no sample bucket. test/long/console/console-restricted.test.ts tries their changes.
+  ...rows(readers, false, 'POST /api/selection/count', 'POST /api/selection/delete', 'POST /api/archive'),
+  ...rows(readers, false, 'POST /api/bucket/review', 'POST /api/bucket/setting'),
   ...rows(admins, false, 'GET /api/quotas', 'POST /api/quota'),
   ...rows(operators, false, 'GET /api/node/impact'),
   ...rows(operators, false, 'POST /api/node/maintenance', 'POST /api/node/drain', 'POST /api/node/activate'),
@@ -65,6 +72,9 @@ export const expectedRoutes: ReadonlyMap<string, Expected> = new Map([
 export const sampleInput = {
   bucket: 'sample',
   key: 'sample',
+  folder: 'sample',
+  setting: 'cors',
+  version: '1',
   id: '0000000000009999',
   node: 'sample',
   user: 'sample',

@@ -5,7 +5,7 @@ import { keyNotFound } from '../../model/access/rules.ts'
 import type { GroupChange } from '../../sdk/access/identity-types.ts'
 import type { NewKey } from '../../sdk/api/access-types.ts'
 import type { CallLimits, Store } from '../../sdk/api/types.ts'
-import type { AccessPage, Warned } from '../protocol.ts'
+import type { AccessPage, GroupPage, Warned } from '../protocol.ts'
 import type { Input } from './input.ts'
 
 const keyLifetimeMaxMs = 36_500 * 86_400_000
@@ -53,6 +53,10 @@ export async function revokeOwnKey(store: Store, input: Input, limits: CallLimit
 export async function switchOwnKey(store: Store, input: Input, limits: CallLimits): Promise<void> {
   const action = input.flag('disabled') ? 'disable' : 'enable'
   await store.access.keys[action](await ownKeyOf(store, input, limits), limits)
+}
+
+export function showGroup({ access }: Store, input: Input, limits: CallLimits): Promise<GroupPage> {
+  return access.groups.get(input.text('group'), limits)
 }
 
 export function addGroup({ access }: Store, input: Input, limits: CallLimits): Promise<void> {

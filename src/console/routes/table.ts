@@ -13,6 +13,7 @@ import {
   revokeOwnKey,
   setGrant,
   showAccess,
+  showGroup,
   switchOwnKey,
 } from './access.ts'
 import { activateNode, drainNode, feed, maintainNode, previewNode, setQuota, showHistory } from './cluster.ts'
@@ -164,7 +165,7 @@ export const routes: readonly Route[] = [
     method: 'GET',
     path: '/api/group',
     permission: 'holdfast:ReadAccess',
-    answer: calling(({ access }, input, limits) => access.groups.get(input.text('group'), limits)),
+    answer: calling(showGroup),
   },
   { method: 'POST', path: '/api/group/add', permission: 'holdfast:ManageAccess', answer: calling(addGroup) },
   { method: 'POST', path: '/api/group/change', permission: 'holdfast:ManageAccess', answer: calling(changeGroup) },

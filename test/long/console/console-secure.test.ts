@@ -342,7 +342,7 @@ describe('real processes: the console of a secure cluster', () => {
       await press('Log out')
       await logIn({ accessKeyId, secretAccessKey })
       await checkPage(page, 'Buckets')
-      expect(await page.locator('.top nav a').allTextContents()).to.deep.equal(['Objects', 'Volumes', 'My keys'])
+      expect(await page.locator('.top nav a').allTextContents()).to.deep.equal(['Objects', 'My keys'])
       expect(await page.locator('td:first-child').allTextContents()).to.deep.equal(['photos'])
       await follow('photos')
       await page.getByRole('heading', { name: 'photos' }).waitFor()

@@ -136,7 +136,7 @@ requires(aBrowser).describe('real processes: single sign-on to the console', () 
     await page.goto(`${urls.server}#/object/home/ann%2Fnote`)
     await logIn('ann')
     await page.getByText('ann@team.example').waitFor()
-    expect(await page.locator('.top nav a').allTextContents()).to.deep.equal(['Objects', 'Volumes', 'My keys'])
+    expect(await page.locator('.top nav a').allTextContents()).to.deep.equal(['Objects', 'My keys'])
     for (const [folder, status] of [
       ['ann', 200],
       ['root', 403],

@@ -95,7 +95,8 @@ requires(aBrowser).describe('real processes: the console in a browser', () => {
     await page.keyboard.press('Tab')
     expect(await page.evaluate(focused)).to.equal('Skip to the content')
     await page.keyboard.press('Enter')
-    for (const name of ['buckets', '', 'Search', 'Upload files', '<img src=x onerror=alert(1)>/']) {
+    const tools = ['buckets', '', 'Search', 'Settings', 'Upload folder', 'Upload files']
+    for (const name of [...tools, '', 'Name ↑', 'Size', 'Modified (UTC)', '', '<img src=x onerror=alert(1)>/']) {
       await page.keyboard.press('Tab')
       expect(await page.evaluate(focused)).to.equal(name)
     }

@@ -11,8 +11,10 @@ const entriesDefault = 200
 const entriesMax = 1000
 const chunksMax = 100
 
-export async function listBuckets(store: Store, _input: Input, limits: CallLimits): Promise<BucketsPage> {
-  const all = await store.buckets.list(limits).catch(noneIfDenied)
+/** With `optional`, a user who may not list buckets gets none instead of an error. The page then shows their folders. */
+export async function listBuckets(store: Store, input: Input, limits: CallLimits): Promise<BucketsPage> {
+  const listing = store.buckets.list(limits)
+  const all = await (input.flag('optional') ? listing.catch(noneIfDenied) : listing)
   return { buckets: all.slice(0, bucketsMax), total: all.length }
 }
 

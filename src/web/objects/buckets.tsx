@@ -50,7 +50,7 @@ function BucketTable({ names, buckets, folders, reload }: TableProps): VNode {
 
 export function Buckets({ stored }: { readonly stored: number }): VNode {
   const [version, reload] = useReload()
-  const { value, error } = useQuery<BucketsPage>('/api/buckets', version + stored)
+  const { value, error } = useQuery<BucketsPage>('/api/buckets?optional=true', version + stored)
   const { value: folders, error: foldersError } = useFolders(version)
   const { may, error: rightsError } = useMay([toCreate])
   const isKnown = value !== undefined && folders !== undefined && may(toCreate) !== undefined

@@ -49,14 +49,17 @@ const shardCounts: Readonly<Record<string, number>> = {
 const alone = [
   'backup',
   'compose',
+  'compose-secure',
   'disk-full',
   'disk-kill',
   'drain',
   'drills',
   'endpoint-cuts',
   'history',
+  'kubernetes-kubelet',
   'large',
   'server-container',
+  'soak',
   'upgrade',
 ]
 /** Long tests that only compute. */

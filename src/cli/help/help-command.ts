@@ -10,7 +10,7 @@ import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import type { Surroundings } from '../context.ts'
 import { examples, table } from '../format.ts'
-import { readTopic, topicNames } from './topics.ts'
+import { commandSectionOf, readTopic, topicNames } from './topics.ts'
 
 export function subcommandOf(command: Command, word: string): Command | undefined {
   return command.commands.find((one) => one.name() === word || one.aliases().includes(word))
@@ -42,8 +42,17 @@ function findCommand(program: Command, words: readonly string[]): Command {
   return command
 }
 
+/** The command of an anchor such as `bucket-show-bucket`: its words, and then any arguments, as in the reference of 0.3.0. */
+function commandOfAnchor(parent: Command, anchor: string): Command | undefined {
+  const candidates = parent.commands.filter((one) => `${anchor}-`.startsWith(`${one.name()}-`))
+  const [command] = candidates.sort((a, b) => b.name().length - a.name().length)
+  return command && (commandOfAnchor(command, anchor.slice(command.name().length + 1)) ?? command)
+}
+
 function showHelp(program: Command, words: readonly string[], { stdout }: Surroundings): void {
   const [name = ''] = words
+  const command = commandOfAnchor(program, commandSectionOf(name) ?? '')
+  if (command !== undefined) return command.outputHelp()
   const page = words.length !== 1 ? undefined : name === 'topics' ? listTopics() : readTopic(name)
   const showsUsage = page === undefined || subcommandOf(program, name) !== undefined
   if (showsUsage) findCommand(program, words).outputHelp()

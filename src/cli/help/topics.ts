@@ -11,11 +11,21 @@ import type { Terminal } from '../progress.ts'
 
 const docs = new URL('../../../../docs/', import.meta.url)
 const folders = ['operating', 'reference']
-/** Pages whose file name is not a usable topic, and a former page that 0.2.0 nodes name in their messages. */
+/** Pages whose file name is not a usable topic. */
 const renamed = new Map([
   ['operating/README', 'operating'],
   ['reference/configuration', 'options'],
-  ['operating/replace-a-disk', 'disks'],
+])
+/** Former pages that the messages and alerts of 0.2.0 name. */
+const moved = new Map([
+  ['corruption', 'disks/corruption'],
+  ['full-disk', 'disks/full-disks'],
+  ['lose-a-node', 'nodes/node-down'],
+  ['lose-meta', 'metadata/meta-nodes-down'],
+  ['placement', 'nodes/placement'],
+  ['replace-a-disk', 'disks'],
+  ['replace-a-meta-node', 'metadata/replacement'],
+  ['slow-clients', 'monitoring/slow-clients'],
 ])
 
 /** The paths of a folder's pages, relative to docs/. Empty when the pages were not installed. */
@@ -34,7 +44,7 @@ function topicOf(reference: string): string {
   const [path = '', ...section] = reference.split('#')
   const page = path.replace(/^docs\//, '').replace(/\.md$/, '')
   const name = renamed.get(page) ?? (path.endsWith('.md') ? page.replace(/^(operating|reference)\//, '') : page)
-  return [name, ...section].join('/')
+  return [moved.get(name) ?? name, ...section].join('/')
 }
 
 export function topicNames(): string[] {
@@ -70,6 +80,13 @@ export function readTopic(reference: string): string | undefined {
   if (path === undefined) return undefined
   const page = readFileSync(new URL(path, docs), 'utf8')
   return anchor === undefined ? page : (sectionOf(page, anchor) ?? page)
+}
+
+/** The section of a topic such as `cli/mb-bucket`, if the command reference has no such heading. It may name a command. */
+export function commandSectionOf(reference: string): string | undefined {
+  const [name, anchor] = topicOf(reference).split('/')
+  if (name !== 'cli' || anchor === undefined) return undefined
+  return sectionOf(readTopic(name) ?? '', anchor) === undefined ? anchor : undefined
 }
 
 /**

@@ -69,6 +69,39 @@ describe('help', () => {
     expect((await run('help nodes/none')).out).to.equal((await run('help nodes')).out)
   })
 
+  it('prints one command for a section that the command reference of 0.3.0 had', async () => {
+    const commands = {
+      'cli/status': 'status',
+      'cli/stat-target': 'stat',
+      'cli/mb-bucket': 'mb',
+      'cli/bucket-policy-bucket-file': 'bucket policy',
+      'docs/reference/cli.md#repair-pause': 'repair pause',
+    }
+    for (const [topic, command] of Object.entries(commands)) {
+      expect((await run(`help ${topic}`)).out, topic).to.equal((await run(`${command} --help`)).out)
+    }
+    expect((await run('help cli/common-options')).out).to.match(/^## Common options\n/)
+    expect((await run('help cli/none')).out).to.equal((await run('help cli')).out)
+  })
+
+  it('prints the present section for each runbook that the alerts of 0.2.0 name', async () => {
+    const headings = {
+      corruption: '## Corruption',
+      'full-disk': '## Full disks',
+      'lose-a-node': '## Node down',
+      'lose-meta': '## Meta nodes down',
+      placement: '## Placement',
+      'replace-a-disk': '# Disks',
+      'replace-a-meta-node': '## Replacement',
+      'slow-clients': '## Slow clients',
+    }
+    for (const [page, heading] of Object.entries(headings)) {
+      for (const topic of [page, `docs/operating/${page}.md`]) {
+        expect((await run(`help ${topic}`)).out.slice(0, heading.length), topic).to.equal(heading)
+      }
+    }
+  })
+
   it('suggests a topic for a misspelt one, and reads no other file', async () => {
     expect((await run('help monitorng')).err).to.include('did you mean monitoring?')
     expect((await run('help ../RULES')).code).to.equal(2)

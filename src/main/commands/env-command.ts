@@ -6,6 +6,7 @@ import { examples } from '../../cli/format.ts'
 import { quoted } from '../../drills/schedule.ts'
 import { StoreError } from '../../model/errors.ts'
 import { clusterDirDefault, clusterFilePath, readClusterFile } from '../local/cluster-file.ts'
+import { directorySecurity } from '../local/security-files.ts'
 
 interface EnvFlags {
   readonly dir?: string
@@ -26,7 +27,8 @@ async function clientVariables(dir: string): Promise<Record<string, string>> {
   const { SavedState } = await import('../server/saved-state.ts')
   // AWS_CA_BUNDLE replaces the system's CAs, so it would break a certificate that the operator has brought.
   const hasOwnCertificate = new SavedState(dir).current.options['tls-cert'] !== undefined
-  const ca = s3.endpoint.startsWith('https:') && !hasOwnCertificate ? security?.ca : undefined
+  const needsCa = s3.endpoint.startsWith('https:') && !hasOwnCertificate
+  const ca = needsCa && security !== undefined ? directorySecurity(dir, security).ca : undefined
   return {
     AWS_ENDPOINT_URL: s3.endpoint,
     AWS_ACCESS_KEY_ID: s3.accessKeyId,

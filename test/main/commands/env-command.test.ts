@@ -1,6 +1,6 @@
 /** `holdfast env` on directories as `up` and `server` leave them. */
 
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect } from 'chai'
@@ -39,6 +39,13 @@ describe('holdfast env', () => {
     const state = { format: 1, options: { 'tls-cert': '/web.pem' }, disks: {}, buckets: [] }
     writeFileSync(join(dir, 'server.json'), JSON.stringify(state))
     expect(await ca()).to.equal(undefined)
+  })
+
+  it('names the CA inside a directory that was moved, or that a container mounts elsewhere', async () => {
+    record({})
+    mkdirSync(join(dir, 'security/certs'), { recursive: true })
+    writeFileSync(join(dir, 'security/certs/ca.pem'), '')
+    expect(await ca()).to.equal(join(dir, 'security/certs/ca.pem'))
   })
 
   it('prints nothing for a shell if the directory has no gateway or no key', async () => {

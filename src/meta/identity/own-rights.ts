@@ -1,7 +1,8 @@
 /**
  * Tells a caller which requests its key would be allowed, and in which folders it may work.
  *
- * Invariant: an answer shows nothing that the caller could not learn by making the requests.
+ * Invariant: an answer shows only what the caller could learn by making the requests, and the places that were given to
+ * it. It shows no name that a bucket's policy opens to everyone.
  */
 
 import { createsObject } from '../../core/auth/decide.ts'
@@ -47,7 +48,9 @@ function allows(rights: Rights, request: Request): boolean {
   if (bucket === '') return rights.mayCreateBucket()
   if (action.startsWith('s3:ListBucket')) return mayList(rights, action, bucket, key, request.delimiter)
   if (!isObjectAction(action)) return rights.allows(onBucket(action, bucket))
-  if (request.isPrefix) return rights.mayActUnder(action, bucket, key)
+  if (request.isPrefix) {
+    return rights.mayActUnder(action, bucket, key) || rights.allows(onKey(action, bucket, key + someName))
+  }
   if (action === 's3:PutObject') return mayPut(rights, bucket, key)
   const need = onObject(action, bucket, key, versionId)
   if (action !== 's3:DeleteObject' && action !== 's3:DeleteObjectVersion') return rights.allows(need)

@@ -71,6 +71,20 @@ describe("a caller's own rights", () => {
     expect([await placesOf(ann), await placesOf(bob)]).to.deep.equal([['home/for-ann/'], []])
   })
 
+  it('lets nobody spell out a name that a bucket policy opens to everyone', async () => {
+    const ann = await userWith('ann', allow('s3:ListAllMyBuckets', '*'))
+    const Principal = '*'
+    const Statement = [
+      allow(['s3:GetObject', 's3:PutObject'], 'home/link-9f3a/*', { Principal }),
+      deny('s3:DeleteObject', 'home/link-9f3a/*', { Principal }),
+      allow('s3:PutObject', 'home/u/${aws:username}/*', { Principal }),
+    ]
+    const change = JSON.stringify({ policy: JSON.stringify({ Statement }) })
+    await admin.client.call('configureBucket', { name: 'home', change })
+    const guesses = ['link-8', 'link-9', 'link-9f3a/'].map((key) => onHome('GetObject', key, { isPrefix: true }))
+    expect([await ann.may(guesses), await placesOf(ann)]).to.deep.equal([[false, false, true], ['home/u/ann/']])
+  })
+
   it('names no bucket that a wildcard reaches to a user who may not list buckets', async () => {
     const ann = await userWith(
       'ann',

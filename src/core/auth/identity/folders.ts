@@ -1,23 +1,37 @@
 /** Where in a bucket a caller may work. The answers only guide a front end: `decide` still judges each request. */
 
+import type { BucketStatement } from '../bucket-policy.ts'
 import { builtInPolicy } from '../built-in.ts'
 import { isRestricted, policyFor, type Subject } from '../decide.ts'
 import { type BucketRules, ownershipAllows } from '../ownership.ts'
-import { literalStart, parsePattern } from '../pattern.ts'
+import { literalStart, parsePattern, variablesOf } from '../pattern.ts'
 import type { Policy, Statement } from '../policy.ts'
 import { mayReachUnder } from '../reach.ts'
 import { type Context, objectResource } from '../request.ts'
 import { statementsIn } from './omitted-claims.ts'
 
-/** The statements of the bucket's policy that apply to the caller. */
-function sharedWith({ user }: Subject, bucket: BucketRules): Policy[] {
-  if (bucket.policy === undefined || user === undefined) return []
-  const policy = policyFor(bucket.policy, user)
-  if (!isRestricted(bucket)) return [policy]
-  return [{ ...policy, statements: policy.statements.filter(({ effect }) => effect === 'Deny') }]
+/**
+ * True if the statement names the user, or a place of each user's own. Any other one may open a name to whoever knows it,
+ * as a link does, so no answer may help to guess that name.
+ */
+function isAddressedTo(user: string, { principals, exceptPrincipals, resources }: BucketStatement): boolean {
+  return (principals.has(user) && !exceptPrincipals) || resources.every((pattern) => variablesOf(pattern).length > 0)
 }
 
-/** True if `action` may reach some object whose resource starts with `prefix`. The ACLs of objects do not count. */
+/** The statements of the bucket's policy that are addressed to the caller. `withDenies` adds every Deny that binds it. */
+function sharedWith({ user }: Subject, bucket: BucketRules, withDenies: boolean): Policy[] {
+  if (bucket.policy === undefined || user === undefined) return []
+  const statements = bucket.policy.statements.filter((statement) => {
+    if (statement.effect === 'Deny') return withDenies || isAddressedTo(user.name, statement)
+    return !isRestricted(bucket) && isAddressedTo(user.name, statement)
+  })
+  return [policyFor({ ...bucket.policy, statements }, user)]
+}
+
+/**
+ * True if `action` may reach some object whose resource starts with `prefix`. The ACLs of objects do not count, nor does
+ * what the bucket's policy allows to everyone.
+ */
 export function mayActUnder(
   subject: Subject,
   action: string,
@@ -28,7 +42,7 @@ export function mayActUnder(
   const { user, policies, scope } = subject
   if (scope !== undefined && !mayReachUnder([scope], action, prefix, context)) return false
   const owned = ownershipAllows(user, action, bucket, undefined) ? [builtInPolicy('readwrite')] : []
-  return mayReachUnder([...policies, ...sharedWith(subject, bucket), ...owned], action, prefix, context)
+  return mayReachUnder([...policies, ...sharedWith(subject, bucket, true), ...owned], action, prefix, context)
 }
 
 function prefixesIn({ resources, conditions }: Statement, bucket: string, context: Context): string[] {
@@ -51,7 +65,7 @@ function prefixesIn({ resources, conditions }: Statement, bucket: string, contex
  */
 export function namedPrefixes(subject: Subject, name: string, bucket: BucketRules, context: Context): string[] {
   const { policies, scope } = subject
-  const all = [...policies, ...(scope === undefined ? [] : [scope]), ...sharedWith(subject, bucket)]
+  const all = [...policies, ...(scope === undefined ? [] : [scope]), ...sharedWith(subject, bucket, false)]
   const statements = all.flatMap((policy) => statementsIn(policy.statements, context))
   return [...new Set(statements.flatMap((statement) => prefixesIn(statement, name, context)))].sort()
 }

@@ -186,6 +186,22 @@ describe('console: objects and bucket settings', function () {
     expect(await versions()).to.deep.equal(['log/held', 'log/held', 'log/tagged', 'log/twice', 'other', 'other'])
   })
 
+  it('previews the older versions that the expiry of a current version takes with it', async () => {
+    await put('null')
+    await kit.store.buckets.configure(bucket, { versioning: 'Enabled' })
+    for (const key of ['null', 'third', 'third', 'third']) await put(key)
+    await kit.store.buckets.configure(bucket, { versioning: 'Suspended' })
+    const rules = [{ id: 'all', enabled: true, filter: {}, expireDays: 1, noncurrentDays: 1, noncurrentKept: 2 }]
+    const { expiry } = await until('the objects are due', async () => {
+      const review = await edit('review', 'lifecycle', rules)
+      return review.expiry?.groups[0]?.count === 2 && review
+    })
+    await edit('setting', 'lifecycle', rules)
+    const stored = async () => (await kit.store.listVersions(bucket)).entries.filter((one) => !one.isDeleteMarker)
+    await until('two of the five versions expire', async () => (await stored()).length === 3)
+    expect(expiry?.groups[1]).to.deep.equal({ kind: 'noncurrent', count: 2, bytes: 9, keys: ['null', 'third'] })
+  })
+
   it('validates as the command line does, and names the dangers of a change', async () => {
     const policy = {
       Statement: { Effect: 'Allow', Principal: '*', Action: 's3:GetObject', Resource: `arn:aws:s3:::${bucket}/*` },

@@ -19,6 +19,7 @@ import { keys } from '../../../core/meta/schema/keys.ts'
 import type { Expired } from '../../../core/meta/schema/lifecycle-commands.ts'
 import type { HistoryRecord, ObjectRecord } from '../../../core/meta/schema/records.ts'
 import { uploadKeys } from '../../../core/meta/schema/upload-records.ts'
+import { nullVersionId } from '../../../model/objects/attributes.ts'
 import type { LifecycleRule } from '../../../model/objects/bucket-config.ts'
 import { sideOfSequence } from '../../../model/replication/sequence.ts'
 import type { MetaQueries } from '../../state/queries.ts'
@@ -39,6 +40,8 @@ export interface Scan {
   readonly startOf: (dateMs: number) => number
   /** Called for each version that is due and locked. */
   readonly onLocked?: () => void
+  /** Only for a preview. A real scan has expired the current versions before it reads the older ones. */
+  readonly unexpired?: { readonly isSuspended: boolean; current(key: string): ObjectRecord | undefined }
 }
 
 type Steps = AsyncGenerator<Expired[], void, void>
@@ -84,20 +87,19 @@ function expiresCurrent(rule: LifecycleRule): boolean {
   return rule.expireDays !== undefined || rule.expireAtMs !== undefined
 }
 
+function isCurrentDue(scan: Scan, key: string, record: ObjectRecord): boolean {
+  const version = { ...filteredOf(key, record), modifiedMs: ageStartMs(scan, record) }
+  return isDue(scan, currentExpiry(scan.rules, version, scan.dayMs))
+}
+
 function currentVersions(scan: Scan): Steps {
   const rules = scan.rules.filter(expiresCurrent)
   return steps(
     rules,
     (prefix, from) => scan.queries.objects(scan.bucketNumber, prefix, from, stepRecords),
     ({ key }) => utf8(key),
-    ({ key, record }) => {
-      const expiry = currentExpiry(
-        rules,
-        { ...filteredOf(key, record), modifiedMs: ageStartMs(scan, record) },
-        scan.dayMs,
-      )
-      return isDue(scan, expiry) ? { kind: 'current', key, version: record.version } : undefined
-    },
+    ({ key, record }) =>
+      isCurrentDue(scan, key, record) ? { kind: 'current', key, version: record.version } : undefined,
   )
 }
 
@@ -109,11 +111,22 @@ function isLocked({ attributes, localRetention }: ObjectRecord, nowMs: number): 
   )
 }
 
+/**
+ * What the pending expiry of a key's current version does to the older ones. It becomes the newest of them. With
+ * suspended versioning, its delete marker replaces the null version.
+ */
+function pendingExpiry(scan: Scan, key: string): { count: number; losesNull: boolean } {
+  const current = scan.unexpired?.current(key)
+  if (current === undefined || !isCurrentDue(scan, key, current)) return { count: 0, losesNull: false }
+  const losesNull = scan.unexpired?.isSuspended === true
+  return { count: losesNull && versionIdOf(current) === nullVersionId ? 0 : 1, losesNull }
+}
+
 function history(scan: Scan): Steps {
   const { bucketNumber, dayMs } = scan
   const rules = scan.rules.filter(expiresVersions)
   /** The noncurrent versions of the last key so far. They come newest first. */
-  let seen = { key: '', count: 0 }
+  let seen = { key: '', count: 0, losesNull: false }
   const judge = ({ key, record }: { key: string; record: HistoryRecord }): Expired | undefined => {
     const { object, replacedMs } = record
     if (replacedMs === 0) {
@@ -121,7 +134,10 @@ function history(scan: Scan): Steps {
         record.older === 0 ? markerExpiry(rules, { key, modifiedMs: ageStartMs(scan, object) }, dayMs) : undefined
       return isDue(scan, expiry) ? { kind: 'marker', key, version: object.version } : undefined
     }
-    if (seen.key !== key) seen = { key, count: 0 }
+    if (seen.key !== key) seen = { key, ...pendingExpiry(scan, key) }
+    if (seen.losesNull && versionIdOf(object) === nullVersionId) {
+      return { kind: 'noncurrent', key, versionId: nullVersionId, version: object.version, kept: 0 }
+    }
     const expiry = noncurrentExpiry(
       rules,
       { ...filteredOf(key, object), replacedMs: scan.startOf(replacedMs), newer: seen.count++ },

@@ -75,7 +75,14 @@ export class Lifecycle {
     }
     const context = this.#context
     const time = { nowMs: context.confirmedMs(), dayMs: this.#dayMs }
-    const scan = { queries: context.queries, bucketNumber: number, rules, ...time, ...this.#dates(number) }
+    const unexpired: NonNullable<Scan['unexpired']> = {
+      isSuspended: context.points.bucketSettings(bucket).versioning === 'Suspended',
+      current: (key) => {
+        const found = context.points.version(number, key, '')
+        return found?.isMarker === false ? found.object : undefined
+      },
+    }
+    const scan = { queries: context.queries, bucketNumber: number, rules, unexpired, ...time, ...this.#dates(number) }
     this.#previews++
     try {
       return await previewExpiry(context, scan, () => this.#guard(bucket, number), check)

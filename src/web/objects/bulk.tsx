@@ -167,8 +167,11 @@ function Removal({ selection, versions, total, onEnd }: RemovalProps): VNode {
 }
 
 /** `details` is undefined if the user may not read the bucket's versioning. */
-function consequenceOf(details: BucketDetails | undefined, versions: boolean): string {
-  if (versions) return 'Every version and delete marker is deleted permanently. Versions under object lock stay.'
+function consequenceOf(details: BucketDetails | undefined, versions: boolean, hasFolders: boolean): string {
+  if (versions) {
+    const uncounted = hasFolders ? ', also those of objects that were deleted before and are not counted here' : ''
+    return `Every version and delete marker is deleted permanently${uncounted}. Versions under object lock stay.`
+  }
   if (details === undefined) return 'They are deleted permanently, unless the bucket has versioning.'
   const { versioning } = details.config
   if (versioning === undefined) return 'The bucket has no versioning, so they are deleted permanently.'
@@ -206,7 +209,7 @@ export function DeleteDialog({ selection, onClose, onEnd }: BulkProps & Pick<Rem
           from bucket {bucket}.
         </p>
       )}
-      <p class={versions ? 'trouble' : undefined}>{consequenceOf(details, versions)}</p>
+      <p class={versions ? 'trouble' : undefined}>{consequenceOf(details, versions, folder.length > 0)}</p>
       {mayHaveVersions && toPurge.every(may) && (
         <Check label="Delete all versions too" checked={versions} onValue={setVersions} />
       )}

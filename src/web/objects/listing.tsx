@@ -19,13 +19,15 @@ import { toList, under, useFolders, useMay } from './rights.ts'
 export function Listing(place: Place): VNode {
   const { bucket, prefix, search, uploads } = place
   const at = prefix + search
+  // The prefix of a grant may end within a name. A file's name must not continue it.
+  const uploadFolder = prefix === '' || prefix.endsWith('/') ? prefix : `${prefix}/`
   const isMonitor = useRights().may('Monitor')
   const [uploadError, setUploadError] = useState<string>()
   const asked = {
     list: toList(bucket, at, search !== ''),
     search: toList(bucket, `${prefix}~`, true),
-    putAny: { action: 'PutObject', bucket, key: `${prefix}~` },
-    putSome: under('PutObject', bucket, prefix),
+    putAny: { action: 'PutObject', bucket, key: `${uploadFolder}~` },
+    putSome: under('PutObject', bucket, uploadFolder),
     getSome: under('GetObject', bucket, prefix),
     ...(search !== '' && { get: { action: 'GetObject', bucket, key: at } }),
   }
@@ -39,7 +41,9 @@ export function Listing(place: Place): VNode {
   const mayFind = may(asked.search) || (endsHere && may(asked.getSome))
   const onFiles = (files: Promise<readonly PickedFile[]>): void => {
     setUploadError(undefined)
-    files.then((picked) => uploads.add(bucket, prefix, picked)).catch((thrown) => setUploadError(messageOf(thrown)))
+    files
+      .then((picked) => uploads.add(bucket, uploadFolder, picked))
+      .catch((thrown) => setUploadError(messageOf(thrown)))
   }
   const instead = (): VNode | null => {
     if (may(asked.list) === undefined || folders === undefined)
@@ -62,7 +66,7 @@ export function Listing(place: Place): VNode {
               Settings
             </a>
           )}
-          {mayUpload && <Pickers place={showName(`${bucket}/${prefix}`)} onFiles={onFiles} />}
+          {mayUpload && <Pickers place={showName(`${bucket}/${uploadFolder}`)} onFiles={onFiles} />}
         </div>
       </div>
       {uploadError !== undefined && <ErrorNote error={uploadError} />}

@@ -123,6 +123,15 @@ requires(aBrowser).describe('long: objects and buckets in the console', () => {
     expect(await (await kit.store.get(bucket, 'chosen/in/it')).text()).to.equal('chosen/in/it')
   })
 
+  it('keeps the name of a file that is uploaded at a prefix without a slash, as a grant may have', async () => {
+    const path = join(kit.cluster.directory, 'report.txt')
+    await writeFile(path, 'text')
+    await user.visit(`${server.url}#/objects/${bucket}/ann`)
+    await user.page.locator('[type=file][multiple]').setInputFiles([path])
+    await user.sees('1 of 1 stored')
+    expect(await keys()).to.deep.equal(['ann/report.txt'])
+  })
+
   it('fails the download of a folder visibly if an object cannot be read', async () => {
     await Promise.all([put('d/a', new Uint8Array(2 ** 20)), put('d/b')])
     replaced = {
@@ -142,6 +151,7 @@ requires(aBrowser).describe('long: objects and buckets in the console', () => {
     await user.sees('each object gets a delete marker')
     await checkPage(user.page, 'Delete a/')
     await user.field('Delete all versions too').click()
+    expect(await user.page.locator('dialog .trouble').textContent()).to.include('objects that were deleted before')
     await user.submit()
     await user.sees('Not deleted: 1 under object lock')
     await checkPage(user.page, 'Delete a/')

@@ -159,7 +159,9 @@ export function fromSource(action: 'plan' | 'start'): Call {
     const source = parseS3Url(from)
     const key = keyOf(input)
     const { bucket, ...pace } = given(input, 'bucket', 'concurrency', 'interval')
-    const flags = { from, all: input.flag('all'), quick: input.flag('quick'), ...pace, ...caFlag(input) }
+    // `all: false` would take a running migration out of those that were started together.
+    const all = input.flag('all') ? { all: true } : {}
+    const flags = { from, ...all, quick: input.flag('quick'), ...pace, ...caFlag(input) }
     const title = `${action === 'plan' ? 'Plan' : 'Start'} the migration of ${bucket ?? (source.bucket || source.origin)}`
     return tasks.start('migrations', title, async (io) =>
       (await migrations())[action](commandRun(store, remotes, io, key), bucket, flags),

@@ -119,6 +119,7 @@ describe('holdfast up --single', function () {
     const [, recipe = ''] = /## In CI.*?```sh\n(.*?)```/s.exec(readFileSync('docs/operating/local.md', 'utf8')) ?? []
     const script = recipe
       .replace('holdfast up', `"$0" "$1" up --port ${await freePort()}`)
+      .replace('holdfast env', '"$0" "$1" env')
       .replace('npm test', 'echo "$AWS_ENDPOINT_URL $AWS_ACCESS_KEY_ID $AWS_SECRET_ACCESS_KEY"')
     const { code, stdout, stderr } = await shell(script)
     expect(code, stderr).to.equal(0)

@@ -120,6 +120,8 @@ export class ChunkWrite implements WatchedWrite {
   /** Number of nodes that did not know the writer lease. */
   #unleased = 0
   #firstFailureMs: number | undefined
+  /** When a full disk first refused the chunk. A slow attempt before that must not use up the wait for room. */
+  #refusedMs: number | undefined
   /** When the write last waited for space. Its timeouts run from then. */
   #waitedMs: number | undefined
   /** Searches for replacement disks in progress. */
@@ -450,6 +452,7 @@ export class ChunkWrite implements WatchedWrite {
     const { env, placements, retryMs } = this.#deps
     const { concern, signal } = this.#options
     this.#firstFailureMs ??= env.clock.monotonicMs()
+    if (reason?.code === 'NO_SPACE') this.#refusedMs ??= env.clock.monotonicMs()
     // A rate-limited write may have run for minutes before its first failure.
     const sinceMs = concern === 'all' || this.#relay !== undefined ? this.#firstFailureMs : this.#startMs
     for (let round = 1; !this.#over && this.#lacking > 0; round++) {
@@ -475,7 +478,7 @@ export class ChunkWrite implements WatchedWrite {
       const searchMs = concern === 'all' && away < this.#lacking ? writeAllTimeoutMs : retryMs
       const timeoutMs = Math.min(isFull ? shortageWaitMs : searchMs, retryMs)
       const isHopeless = away === 0 && this.#mayRecover.size === 0 && this.#open.size === 0
-      if (isHopeless || env.clock.monotonicMs() - (this.#waitedMs ?? sinceMs) >= timeoutMs)
+      if (isHopeless || env.clock.monotonicMs() - (this.#waitedMs ?? this.#refusedMs ?? sinceMs) >= timeoutMs)
         throw this.#noPlacement(target, reason)
       await sleep(env.clock, 100 + env.entropy.unit() * 200 * (isFull ? 1 : Math.min(round, 20)), signal)
       if (round >= 2) this.#failed.clear()

@@ -51,6 +51,21 @@ describe('sdk: writes with slow and broken disks', () => {
     while (first.cancels === 0) await turn()
   })
 
+  it('wait for room from the first refusal on, however long that attempt took', async () => {
+    await use(3)
+    await put('warm')
+    const { clock } = cluster.env
+    const fullUntilMs = clock.monotonicMs() + 4_500
+    for (const node of cluster.storage) {
+      const puts = node.puts
+      node.delayMs = () => (node.puts <= puts + 1 ? 4_000 : 0)
+      node.onPut = () =>
+        node.puts <= puts + 1 || clock.monotonicMs() < fullUntilMs ? new StoreError('NO_SPACE', 'it is full') : 'store'
+    }
+    await put('cat', 'quorum')
+    expect(await store.get('photos', 'cat')).to.have.length(100)
+  })
+
   it('are not complete with replicas in one zone when two zones are required', async () => {
     await use(6)
     cluster.meta.zones = { minZones: 2 }

@@ -49,7 +49,11 @@ function fieldsOf(grant: Grant, setGrant: (grant: Grant) => void): VNode {
       <Entry label="Who" options={audiences} {...bound('who')} />
       {grant.who === 'user' && <Entry label="User" required {...bound('user')} />}
       <Entry label="Access" options={levels} {...bound('level')} />
-      <Entry label="Prefix" hint="Such as public/. Empty: the whole bucket." {...bound('prefix')} />
+      <Entry
+        label="Prefix"
+        hint="Such as public/. Without the slash, it also covers public-2/. Empty: the whole bucket."
+        {...bound('prefix')}
+      />
     </>
   )
 }

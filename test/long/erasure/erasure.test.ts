@@ -132,7 +132,7 @@ describe('long: erasure coding from the command line', function () {
     const { browser, page, trouble } = await openBrowser()
     try {
       await page.goto(server.url)
-      await page.locator('dt:text-is("Saved by erasure coding") + dd:text-is("78 MiB")').waitFor()
+      await page.getByText('erasure coding saves 78 MiB').waitFor()
       await checkPage(page, 'Healthy')
       for (const name of ['Objects', Bucket]) await page.getByRole('link', { name, exact: true }).click()
       await page.locator('dt:text-is("Disk space saved") + dd:text-is("78 MiB")').waitFor()

@@ -55,7 +55,8 @@ function ask(net: NetClient, address: string, method: AnyMethod, request: object
 }
 
 describe('real processes: permissions', function () {
-  this.timeout(120_000)
+  // The matrix alone makes calls for a minute, and longer beside other tests.
+  this.timeout(600_000)
   let cluster: TestCluster
   let admin: Store
   let trust: TlsMaterial

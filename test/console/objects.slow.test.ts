@@ -97,10 +97,30 @@ describe('console: objects and bucket settings', function () {
     expect(await versions()).to.deep.equal(['d/held', 'd2'])
   })
 
-  it('refuses a selection that is empty, too long or the whole bucket', async () => {
+  it('keeps the current version of a key until its older versions are deleted', async () => {
+    await kit.store.buckets.configure(bucket, { versioning: 'Enabled' })
+    await put('d/a')
+    for (let round = 0; round < 16; round++) await Promise.all(Array.from({ length: 65 }, () => put('d/b', '')))
+    await Promise.all([put('d/b', 'current'), put('d/c')])
+    const step = (next = {}) => ask<RemovalStep>('POST', 'selection/delete', { folder: 'd/', versions: true, ...next })
+    let last = await step()
+    for (; last.next; last = await step(last.next)) {
+      expect(await (await kit.store.get(bucket, 'd/b')).text()).to.equal('current')
+    }
+    expect([last.deleted, await versions()]).to.deep.equal([44, []])
+  })
+
+  it('refuses a selection that is empty, too long, the whole bucket or no folder', async () => {
     await put('a')
     const tooMany = Array.from({ length: 1001 }, () => 'a')
-    for (const fields of [{}, { folder: [''] }, { key: [1] }, { key: tooMany }, { key: 'a', bucket: '.volumes' }]) {
+    for (const fields of [
+      {},
+      { folder: [''] },
+      { folder: 'a' },
+      { key: [1] },
+      { key: tooMany },
+      { key: 'a', bucket: '.volumes' },
+    ]) {
       expect((await ask('POST', 'selection/delete', fields)).error?.code).to.equal('INVALID_ARGUMENT')
     }
     expect((await web.page('POST', '/api/selection/delete', { body: { key: 'k'.repeat(300_000) } })).status).to.equal(

@@ -43,7 +43,7 @@ export interface RemovalStep {
   readonly deleted: number
   readonly kept: readonly KeptObject[]
   /** The parameters of the next step. Absent after the last one. */
-  readonly next?: { readonly after: string; readonly afterVersionId: string }
+  readonly next?: { readonly after: string; readonly afterVersionId: string; readonly currentVersionId: string }
 }
 
 export type Preview =

@@ -1,6 +1,8 @@
 /**
  * Deletes a selection in short steps. The page asks for each step, so it can show the progress and stop at any time, and
  * the console keeps no state.
+ *
+ * A key's current version goes last. Otherwise a delete that stops would make an older version current.
  */
 
 import { isStoreError, StoreError } from '../../model/errors.ts'
@@ -20,6 +22,9 @@ interface Targets extends Pick<RemovalStep, 'next'> {
 async function targetsOf(store: Store, input: Input, limits: CallLimits): Promise<Targets> {
   const { bucket, key: keys, folder: folders } = selectionOf(input)
   const hasVersions = input.flag('versions')
+  if (folders.some((folder) => !folder.endsWith('/'))) {
+    throw new StoreError('INVALID_ARGUMENT', 'a folder to delete must end in "/"')
+  }
   if (folders.length === 0 && !hasVersions) return { targets: keys.map((key) => ({ key })) }
   const [prefix = '', ...others] = [...keys, ...folders]
   if (others.length > 0) throw new StoreError('INVALID_ARGUMENT', 'a step lists one folder, or the versions of one key')
@@ -28,16 +33,28 @@ async function targetsOf(store: Store, input: Input, limits: CallLimits): Promis
     const { entries, next } = await store.listPage(bucket, options)
     return {
       targets: entries.map(({ key }) => ({ key })),
-      ...(next && { next: { after: next.after, afterVersionId: '' } }),
+      ...(next && { next: { after: next.after, afterVersionId: '', currentVersionId: '' } }),
     }
   }
   const page = await store.listVersions(bucket, { ...options, afterVersionId: input.optional('afterVersionId') })
   // The versions of a key come before those of all longer keys that begin with it.
   const own = page.entries.filter(({ key }) => folders.length > 0 || key === prefix)
   const next = own.length === page.entries.length ? page.next : undefined
+  // The current version of a key that continues on the next page waits there, as `currentVersionId`.
+  const waiting = input.optional('currentVersionId')
+  // After a deleted null version, the listing begins its key again.
+  const isListed = own.some(({ key, versionId }) => key === options.after && versionId === waiting)
+  const versions =
+    waiting === '' || isListed ? own : [{ key: options.after, versionId: waiting, isLatest: true }, ...own]
+  const current = versions.find(({ key, isLatest }) => isLatest && key === next?.after)
   return {
-    targets: own.map(({ key, versionId }) => ({ key, versionId })),
-    ...(next && { next: { after: next.after, afterVersionId: next.id ?? '' } }),
+    targets: versions
+      .filter((version) => version !== current)
+      .map(({ key, versionId }) => ({ key, versionId }))
+      .toReversed(),
+    ...(next && {
+      next: { after: next.after, afterVersionId: next.id ?? '', currentVersionId: current?.versionId ?? '' },
+    }),
   }
 }
 

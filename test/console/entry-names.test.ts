@@ -19,13 +19,19 @@ describe('console: the names in an archive', () => {
     ])
   })
 
+  it('renames a path that Windows or macOS would take for another', () => {
+    const paths = ['A', 'a', 'B', 'b/c', 'caf\u00e9', 'cafe\u0301']
+    const names = entryNames(paths.map((path) => ({ path, size: 1 })))
+    expect(names).to.deep.equal(['A', 'a (1)', 'B (2)', 'b/c', 'caf\u00e9', 'cafe\u0301 (3)'])
+  })
+
   it('gives distinct relative names that stay inside the directory', () => {
-    const unit = fc.constantFrom('/', '.', '..', '\\', '_', 'c', ':', ' ', ' (1)', '\n')
+    const unit = fc.constantFrom('/', '.', '..', '\\', '_', 'c', 'C', ':', ' ', ' (1)', '\n')
     const object = fc.record({ path: fc.string({ unit, maxLength: 5 }), size: fc.nat(1) })
     fc.assert(
       fc.property(fc.uniqueArray(object, { selector: ({ path }) => path, maxLength: 30 }), (objects) => {
         const names = entryNames(objects)
-        expect(new Set(names).size).to.equal(objects.length)
+        expect(new Set(names.map((name) => name.toLowerCase())).size).to.equal(objects.length)
         for (const [at, name] of names.entries()) {
           expect(name).not.to.match(/^$|^\/|^c:|\\|\/\/|\n|(^|\/)[. ]+(\/|$)/)
           if (name.endsWith('/')) expect(objects[at]?.size).to.equal(0)

@@ -2,7 +2,7 @@
  * Turns keys into the names of an archive's entries.
  *
  * Invariants: no name is absolute or leaves the directory into which it is extracted. No two entries have the same name,
- * and no file has the name of a directory.
+ * and no file has the name of a directory. This also holds on a filesystem that ignores case and Unicode normalization.
  */
 
 /** Windows reads a backslash as a separator, ignores trailing dots and spaces, and takes `C:` for a drive. */
@@ -27,18 +27,24 @@ function hasPrefix(sorted: readonly string[], prefix: string): boolean {
   return sorted[low]?.startsWith(prefix) === true
 }
 
-/** One name for each object, in order. A path that is safe keeps its name, unless a directory needs it. */
+const folded = (name: string): string => name.normalize('NFD').toUpperCase().toLowerCase()
+
+/** One name for each object, in order. A path that is safe keeps its name, unless a directory or an earlier path needs it. */
 export function entryNames(objects: readonly { readonly path: string; readonly size: number }[]): string[] {
   const safe = objects.map(({ path, size }) => safeName(path, size === 0))
-  const sorted = safe.toSorted()
-  const isDirectory = (name: string): boolean => hasPrefix(sorted, `${name}/`)
-  const taken = new Set(safe.filter((name, at) => name === objects[at]?.path))
+  const sorted = safe.map(folded).toSorted()
+  const taken = new Set<string>()
+  const take = (name: string): boolean => {
+    const fold = folded(name)
+    if (taken.has(fold) || hasPrefix(sorted, `${fold}/`)) return false
+    taken.add(fold)
+    return true
+  }
+  const isKept = safe.map((name, at) => name === objects[at]?.path && take(name))
   let copies = 0
   return safe.map((wanted, at) => {
-    if (wanted === objects[at]?.path && !isDirectory(wanted)) return wanted
     let name = wanted
-    while (taken.has(name) || isDirectory(name)) name = wanted.replace(/\/?$/, ` (${++copies})$&`)
-    taken.add(name)
+    if (!isKept[at]) while (!take(name)) name = wanted.replace(/\/?$/, ` (${++copies})$&`)
     return name
   })
 }

@@ -27,7 +27,7 @@ export interface ArchiveOffer {
   readonly bytes: number
   /** Objects that are left out, because the user may not read them. */
   readonly denied: number
-  /** Objects whose key is no safe file name. */
+  /** Objects whose key is no safe file name, or collides with another one. */
   readonly renamed: number
 }
 

@@ -50,7 +50,8 @@ export function ArchiveDialog({ selection, onClose }: BulkProps): VNode {
           )}
           {value.renamed > 0 && (
             <p class="trouble">
-              Renamed in the archive: {counted(value.renamed, 'object')} whose name is no safe file name.
+              Renamed in the archive: {counted(value.renamed, 'object')} whose name is unsafe, or too like another for
+              some filesystems.
             </p>
           )}
           <p>

@@ -82,7 +82,8 @@ requires({ 'a loop device': tried !== undefined }).describe('real disk: a filesy
     await disk.close()
     let shown = ''
     await runInspect(thin.directory, {}, (text) => (shown += text))
-    expect(shown).to.match(new RegExp(`${held.length} verified, 0 corrupt[^]*\nsound`))
+    // The refused chunk is in the log if only its sync failed.
+    expect(shown, shown).to.match(new RegExp(` (${held.length}|${held.length + 1}) verified, 0 corrupt[^]*\nsound`))
   })
 
   it('turns read-only while no extent is open: reads still work', async () => {

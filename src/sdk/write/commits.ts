@@ -260,6 +260,9 @@ export class Commits {
     for (const [operation, attempt] of attempts as ReadonlyMap<PutOperation, Attempt>) {
       const { put } = operation
       const { body, secret } = attempt
+      const admit = (bytes: number): Promise<number> => this.#preflight.admit(operation, bytes, planned, call)
+      // A commit that is refused for lack of encryption cannot start over if one of its attempts got no answer.
+      if (isEmpty(operation)) await admit(0)
       attempt.upload = isEmpty(operation)
         ? this.#nothing
         : await Upload.run(
@@ -269,7 +272,7 @@ export class Commits {
               commitId,
               size: put.size ?? (typeof put.body === 'string' ? put.body.length : sizeOfBody(put.body)),
               chunksMax: operations.length === 1 ? undefined : room,
-              admit: (bytes) => this.#preflight.admit(operation, bytes, planned, call),
+              admit,
               sourced: (chunk) => slot.sourced(chunk),
               onProgress: put.onProgress,
               ...checkedWrite(put, this.#write),

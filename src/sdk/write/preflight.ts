@@ -11,6 +11,7 @@ import { asStoreError, isStoreError } from '../../model/errors.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { sizeOfBody } from './body.ts'
 import type { MetaCaller } from '../meta/calls.ts'
+import { isRetryable } from '../meta/session.ts'
 import { conditionOf, importFields, type PutOperation, removalOrCopyOf, wirePurpose } from '../call/validate.ts'
 import type { Call } from '../call/trace.ts'
 import type { CommitOperation } from '../api/types.ts'
@@ -84,7 +85,8 @@ export class Preflight {
       await this.#ask([{ put: { bucket, key, ...(imported && { imported }) } }], call)
     } catch (error) {
       if (requiresEncryption(error)) return true
-      if (asStoreError(error, 'check a commit').outcome === 'unknown') throw error
+      const { outcome, code } = asStoreError(error, 'check a commit')
+      if (outcome === 'unknown' || isRetryable(code)) throw error
       return false
     }
     this.#mayEncrypt.delete(bucket)

@@ -109,6 +109,7 @@ export class FakeMeta {
             leader: [...(details.leader ?? [])],
             retryAfterMs: details.retryAfterMs ?? 0,
             suggestion: details.suggestion ?? '',
+            reason: details.reason ?? '',
           },
         }
       }

@@ -52,12 +52,14 @@ describe('attributes and versions in the SDK', () => {
   it(
     'shares the commits of concurrent puts, and fails only the refused ones',
     on(async ({ store, bucket }) => {
-      // Empty puts become ready in the same turn.
+      // Empty puts become ready in the same turn, once an earlier put has checked the bucket.
+      await store.put(bucket, 'first', '')
       const bad = [{ legalHold: true }, { tags: { a: 'x'.repeat(300) } }, { tags: { a: 1 as unknown as string } }]
       const options = [...bad, ...Array.from({ length: 20 }, () => attributes)]
       const codes = await Promise.all(options.map((one, i) => codeOf(store.put(bucket, `k${i}`, '', one))))
       expect(codes.slice(0, 3)).to.not.include('none')
       expect(new Set(codes.slice(3))).to.deep.equal(new Set(['none']))
+      await store.put(bucket, 'second', '')
       const puts = await Promise.all(options.slice(3).map((one, i) => store.put(bucket, `k${i}`, '', one)))
       // The puts of one commit have the same version.
       expect(new Set(puts.map(({ version }) => version)).size).to.be.below(puts.length)

@@ -2,6 +2,7 @@
 
 import { Readable } from 'node:stream'
 import { expect } from 'chai'
+import { nodeCrypto } from '../../../src/drivers/system/crypto.ts'
 import { StoreError } from '../../../src/model/errors.ts'
 import { limits } from '../../../src/model/limits.ts'
 import { createClient } from '../../../src/sdk/client.ts'
@@ -17,7 +18,7 @@ describe('a put that its commit would refuse', () => {
 
   beforeEach(async () => {
     cluster = await createFakeCluster(3)
-    store = createClient(cluster.env, { meta: ['meta:7400'], retryMs: 1_000, chunkBytes })
+    store = createClient({ ...cluster.env, crypto: nodeCrypto }, { meta: ['meta:7400'], retryMs: 1_000, chunkBytes })
     cluster.meta.bytesMax = room
   })
 
@@ -76,6 +77,31 @@ describe('a put that its commit would refuse', () => {
     expect(await refusal(small)).to.equal('QUOTA_EXCEEDED/definite')
     cluster.meta.before = () => undefined
     expect(await asked()).to.equal(1)
+  })
+
+  describe('for lack of encryption', () => {
+    const required = new StoreError('INVALID_ARGUMENT', 'encrypt it', { details: { reason: 'encryption-required' } })
+    const isPlain = ({ commit, checkCommit }: Parameters<FakeCluster['meta']['before']>[0]): boolean =>
+      (commit ?? checkCommit)?.operations.some(({ put }) => !put?.attributes?.encryption) === true
+
+    it('is encrypted even if it is empty and its first commit gets no answer', async () => {
+      let commits = 0
+      cluster.meta.before = (request) => {
+        if (request.body === 'commit' && commits++ === 0) return 'break'
+        return isPlain(request) ? required : undefined
+      }
+      expect(await refusal('')).to.equal('stored')
+    })
+
+    it('reports an outage during the check as that outage', async () => {
+      let checks = 0
+      cluster.meta.before = (request) => {
+        if (request.body === 'checkCommit' && checks++ > 0)
+          return new StoreError('NO_QUORUM', 'no leader', { outcome: 'definite' })
+        return isPlain(request) ? required : undefined
+      }
+      expect(await refusal('')).to.equal('NO_QUORUM/definite')
+    })
   })
 
   it('is refused only at the commit if meta does not support the preflight call', async () => {

@@ -55,6 +55,17 @@ function discardRest(request: IncomingMessage): void {
   }, lingerMs).unref()
 }
 
+/**
+ * Node pauses its parser at a request that arrives before the previous answer is written. A client that does not pipeline
+ * can be that fast. TLS still delivers the records that it has read, and the paused parser then breaks the connection
+ * with HPE_PAUSED. `requestsMax` limits pipelining instead.
+ */
+function keepParsing(socket: Duplex & { _paused?: boolean }): void {
+  if (socket._paused !== true) return
+  socket._paused = false
+  socket.resume()
+}
+
 /** The unanswered requests of each connection. Node does not report the close of a pipelined one. */
 const unanswered = new WeakMap<Duplex, Set<Exchange>>()
 
@@ -127,6 +138,7 @@ export class Exchange implements RawWebRequest {
     request.on('error', destroy)
     response.on('error', destroy).on('close', () => this.end())
     if (this.#siblings.size > requestsMax) socket.destroy()
+    else if (this.isTls) keepParsing(socket)
   }
 
   proceed(): void {

@@ -182,6 +182,28 @@ describe('http for browsers: streams and TLS', () => {
     expect(received).to.be.above(body.length)
   })
 
+  it('reads an upload that arrives over TLS before the previous answer is written', async () => {
+    const authority = await testAuthority()
+    const certificate = await authority.issue('gateway', 'one')
+    let isAnswering = false
+    const download = (): WebPage => {
+      isAnswering = true
+      return { status: 200, headers: {}, body: new Uint8Array(16 * MiB) }
+    }
+    await serve(async (request) => (request.method === 'GET' ? download() : count(request)), {
+      certificate: () => certificate,
+    })
+    const socket = connectTls({ host: '127.0.0.1', port: server.port, ca: authority.ca }).on('error', () => undefined)
+    socket.write('GET / HTTP/1.1\r\nhost: localhost\r\n\r\n')
+    await until('the download has begun', () => isAnswering)
+    socket.write(`PUT / HTTP/1.1\r\nhost: localhost\r\ncontent-length: ${MiB}\r\n\r\n${'x'.repeat(MiB)}`)
+    await until('the upload has ended', () => received === MiB || failure !== undefined)
+    expect(failure).to.equal(undefined)
+    let last = ''
+    socket.on('data', (piece: Buffer) => (last = (last + piece.toString('latin1')).slice(-20)))
+    await until('both answers have arrived', () => last.endsWith(`\r\n\r\n${MiB}`))
+  })
+
   it('serves HTTPS, takes a renewed certificate, and keeps the last one while the files are invalid', async () => {
     const directory = await mkdtemp(join(tmpdir(), 'holdfast-web-'))
     const files = { cert: join(directory, 'web.crt'), key: join(directory, 'web.key') }

@@ -3,8 +3,9 @@
  * They are found by content, so only the drill's own data can be hit.
  */
 
-import { open, readdir } from 'node:fs/promises'
+import { type FileHandle, open, readdir } from 'node:fs/promises'
 import { join } from 'node:path'
+import { isMissingFile } from '../../config/small-file.ts'
 import { extentNumberOf } from '../../drivers/fs/extents.ts'
 import type { Damage } from '../../ports/fault-injector.ts'
 
@@ -16,11 +17,20 @@ interface Place {
   readonly piece: Uint8Array
 }
 
+/** Undefined if the node has recycled the extent, which renames or removes its file. */
+function openExtent(path: string, flags: 'r' | 'r+'): Promise<FileHandle | undefined> {
+  return open(path, flags).catch((error: unknown) => {
+    if (isMissingFile(error)) return undefined
+    throw error
+  })
+}
+
 async function find(path: string, pieces: readonly Uint8Array[]): Promise<Place[]> {
   const overlap = Math.max(...pieces.map((piece) => piece.length))
   const places: Place[] = []
   const window = Buffer.alloc(windowBytes + overlap)
-  const file = await open(path, 'r')
+  const file = await openExtent(path, 'r')
+  if (file === undefined) return []
   try {
     const { size } = await file.stat()
     for (let at = 0; at < size; at += windowBytes) {
@@ -53,7 +63,8 @@ export async function flipPieces(directories: readonly string[], pieces: readonl
 
 /** False if the content has changed: the search can take minutes, and extents are reused. */
 async function flip({ path, offset, piece }: Place): Promise<boolean> {
-  const file = await open(path, 'r+')
+  const file = await openExtent(path, 'r+')
+  if (file === undefined) return false
   try {
     const { buffer } = await file.read(Buffer.alloc(piece.length), 0, piece.length, offset)
     if (!buffer.equals(piece)) return false

@@ -1,6 +1,6 @@
 /** Drills corrupt only their own data, never data that has replaced it. */
 
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
+import { mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect } from 'chai'
@@ -23,5 +23,11 @@ describe('damage by drills', () => {
     const { count } = await flipPieces([directory, directory], [Buffer.from('PIECE')])
     expect(count).to.equal(1)
     expect(await readFile(path, 'utf8')).to.equal('before QIECE after')
+  })
+
+  it('skips an extent that the node has recycled since the listing', async () => {
+    await symlink(join(directory, 'gone'), extentPathOf(directory, 1))
+    await writeFile(extentPathOf(directory, 2), 'PIECE')
+    expect((await flipPieces([directory], [Buffer.from('PIECE')])).count).to.equal(1)
   })
 })

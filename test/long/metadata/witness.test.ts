@@ -46,7 +46,8 @@ describe('real processes: two meta nodes and a witness', () => {
     cluster.startNode(id)
     await until('nobody is alone', async () => !(await hasCode('META_ONE_COPY')))
     await load.goesOn()
-    await cluster.untilAgreed(['m1', 'm2'])
+    // Under load, a follower may be a commit behind at every look.
+    await load.pausedFor(cluster.untilAgreed(['m1', 'm2']))
   }
 
   it('shows its role, and keeps no state', async () => {

@@ -11,6 +11,7 @@ export class MetaLoad {
   readonly #store: Store
   readonly #work: Promise<void>
   #stopped = false
+  #pause: Promise<unknown> | undefined
   #lastError = ''
 
   private constructor(store: Store) {
@@ -26,6 +27,7 @@ export class MetaLoad {
 
   async #run(): Promise<void> {
     for (let i = 0; !this.#stopped; i++) {
+      await this.#pause
       const key = `k${String(i).padStart(6, '0')}`
       try {
         await this.#store.put(bucket, key, '', { contentType: `v/${i}`, timeoutMs: 30_000 })
@@ -49,6 +51,12 @@ export class MetaLoad {
       },
       timeoutMs,
     )
+  }
+
+  /** Begins no put until `work` has ended. */
+  async pausedFor(work: Promise<void>): Promise<void> {
+    this.#pause = work.catch(() => undefined)
+    await work
   }
 
   /** Ends the puts; rejects when one that was acknowledged is not listed. */

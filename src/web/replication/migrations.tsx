@@ -61,6 +61,10 @@ function MigrationActions({ bucket, parked }: Pick<MigrationView, 'bucket' | 'pa
           Stop the source’s writers first. A last pass proves both sides equal. The bucket then gets the source’s locks
           and settings, becomes writable, and no longer follows the source.
         </p>
+        <p>
+          This finishes one bucket. Before you switch the source off, run <code>holdfast migrate plan --all</code> to
+          find its buckets that have no migration.
+        </p>
         <Check name="skipParked" flag="--skip-parked" label="Finish without the versions that are parked" />
       </Action>
       <Action

@@ -5,7 +5,7 @@
  * It keeps two generations instead of an LRU list, and drops the older one whole. A Map that keeps losing its first
  * entries is slow to iterate and burdens the garbage collector (base/churn-map.ts).
  *
- * Invariant: the total by `sizeOf` is at most `bytesMax`, and the most recently used half is retained.
+ * Invariant: the total by `sizeOf` is at most `bytesMax`, and the most recently used half is retained until it expires.
  */
 
 import type { Clock } from '../../ports/clock.ts'
@@ -49,6 +49,8 @@ export class TtlCache<K extends string | number, T> {
   /** Entries added or used since the last rotation, and those from before it. No key is in both. */
   #newer = new Generation<K, T>()
   #older = new Generation<K, T>()
+  /** No entry of the older generation was set after this time. */
+  #rotatedMs = Number.NEGATIVE_INFINITY
 
   constructor(clock: Clock, sizeOf: (value: T) => number, bytesMax: number = bytesMaxDefault) {
     this.#clock = clock
@@ -64,21 +66,24 @@ export class TtlCache<K extends string | number, T> {
     const newer = this.#newer.get(key)
     const entry = newer ?? this.#older.get(key)
     if (entry === undefined) return undefined
-    if (this.#clock.monotonicMs() - entry.atMs >= freshMs) {
+    const nowMs = this.#clock.monotonicMs()
+    if (nowMs - entry.atMs >= freshMs) {
       this.delete(key)
       return undefined
     }
     if (newer === undefined) {
       this.#older.delete(key)
-      this.#add(key, entry)
+      this.#add(key, entry, nowMs)
     }
     return entry.value
   }
 
-  #add(key: K, entry: Entry<T>): void {
-    if (this.#newer.bytes + entry.bytes > this.#bytesMax / 2) {
+  #add(key: K, entry: Entry<T>, nowMs: number): void {
+    // Without the rotation by time, a slow reader would fill the cache with expired entries for hours.
+    if (this.#newer.bytes + entry.bytes > this.#bytesMax / 2 || nowMs - this.#rotatedMs >= freshMs) {
       this.#older = this.#newer
       this.#newer = new Generation()
+      this.#rotatedMs = nowMs
     }
     this.#newer.add(key, entry)
   }
@@ -87,7 +92,8 @@ export class TtlCache<K extends string | number, T> {
     this.delete(key)
     const bytes = entryBytes + (typeof key === 'string' ? 2 * key.length : 8) + this.#sizeOf(value)
     if (bytes > this.#bytesMax / 8) return
-    this.#add(key, { value, atMs: this.#clock.monotonicMs(), bytes })
+    const atMs = this.#clock.monotonicMs()
+    this.#add(key, { value, atMs, bytes }, atMs)
   }
 
   delete(key: K): void {

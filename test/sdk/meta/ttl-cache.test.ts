@@ -28,6 +28,19 @@ describe('recently opened objects', () => {
     expect(cache.get('k199')?.record.version).to.equal(199)
   })
 
+  it('are kept while they are fresh, and freed soon after they expire', () => {
+    const clock = new ManualClock()
+    const cache = new TtlCache<number, string>(clock, () => 0)
+    cache.set(0, 'object')
+    const one = cache.bytes
+    for (let second = 1; second <= 300; second++) {
+      clock.advance(1000)
+      cache.set(second, 'object')
+      expect(cache.bytes).to.be.at.most(30 * one)
+      expect(cache.get(Math.max(0, second - 9))).to.equal('object')
+    }
+  })
+
   it('count once when they are replaced or removed', () => {
     const cache = new TtlCache<string, OpenedObject>(new ManualClock(), openedBytes)
     for (let i = 0; i < 100; i++) cache.set('k', opened(i, 4))

@@ -33,6 +33,7 @@ export class Daemons {
   readonly #directory: string
   readonly #env: NodeJS.ProcessEnv
   readonly #children = new Map<string, ChildProcess>()
+  readonly #killAll = (): void => this.#children.forEach((child) => child.kill('SIGKILL'))
   #isStopped = false
 
   /** The programs get only `env`, so the user's proxies, credentials and configuration files do not reach them. */
@@ -41,6 +42,8 @@ export class Daemons {
     this.#directory = directory
     this.#env = { PATH: process.env['PATH'], HOME: directory, TMPDIR: directory, ...env }
     stopAtEnd(() => this.stop())
+    // An uncaught exception skips the orderly stop.
+    process.once('exit', this.#killAll)
   }
 
   get pids(): Record<string, number> {
@@ -52,10 +55,6 @@ export class Daemons {
     const log = openSync(this.#logPath(name), 'a')
     const child = spawn(program, args, { cwd: this.#directory, env: this.#env, stdio: ['ignore', log, log] })
     closeSync(log)
-    // An uncaught exception skips the orderly stop.
-    const kill = (): boolean => child.kill('SIGKILL')
-    process.once('exit', kill)
-    child.once('exit', () => process.off('exit', kill))
     this.#children.set(name, child)
   }
 
@@ -90,6 +89,7 @@ export class Daemons {
   async stop(signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
     this.#isStopped = true
     await Promise.all([...this.#children.values()].map((child) => endProcess(child, signal)))
+    process.off('exit', this.#killAll)
   }
 
   #logPath(name: string): string {

@@ -1,19 +1,42 @@
 /** Samples the memory and file descriptors of every process, and the use of every disk. */
 
-import { readdirSync, readFileSync, statfsSync } from 'node:fs'
+import { readdirSync, readFileSync, readlinkSync, statfsSync } from 'node:fs'
 import { join } from 'node:path'
 import { allocatedBytes } from '../../bench/lib/usage.ts'
-import type { Resource, Series } from './checks/resources.ts'
+import { countDescriptors, type Resource, type Series } from './checks/resources.ts'
 import { diskMiB, type Process, type Sites } from './sites.ts'
 
 const MiB = 2 ** 20
 
-/** Undefined if the process has just ended. */
-function usageOf(pid: number): { memoryMiB: number; descriptors: number } | undefined {
+interface Usage {
+  readonly memoryMiB: number
+  /** 0 until the first report of heap-probe-program.ts. */
+  readonly heapMiB: number
+  readonly descriptors: number
+}
+
+function openFilesOf(pid: number): string[] {
+  return readdirSync(`/proc/${pid}/fd`).flatMap((fd) => {
+    try {
+      return [readlinkSync(`/proc/${pid}/fd/${fd}`)]
+    } catch {
+      return [] // it was just closed
+    }
+  })
+}
+
+/** Undefined if the process has just started or ended. */
+function usageOf(pid: number): Usage | undefined {
   try {
-    const resident = /^VmRSS:\s+(\d+) kB/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))
-    if (resident === null) return undefined
-    return { memoryMiB: Number(resident[1]) / 1024, descriptors: readdirSync(`/proc/${pid}/fd`).length }
+    const status = readFileSync(`/proc/${pid}/status`, 'utf8')
+    const resident = /^VmRSS:\s+(\d+) kB/m.exec(status)
+    const ownPid = /^NSpid:.*\b(\d+)$/m.exec(status)
+    if (resident === null || ownPid === null) return undefined
+    return {
+      memoryMiB: Number(resident[1]) / 1024,
+      heapMiB: Number(readFileSync(`/proc/${pid}/root/run/heap-${ownPid[1]}`, 'utf8')) / MiB,
+      descriptors: countDescriptors(openFilesOf(pid)),
+    }
   } catch {
     return undefined
   }
@@ -69,6 +92,7 @@ export class Sampler {
         const life = `${machine.name}, pid ${pid}`
         running.set(pid, `${command} (${life})`)
         this.#add('memory MiB', command, usage.memoryMiB, life)
+        if (usage.heapMiB > 0) this.#add('live heap MiB', command, usage.heapMiB, life)
         this.#add('file descriptors', command, usage.descriptors, life)
       }
     }
@@ -82,7 +106,7 @@ export class Sampler {
   #add(resource: Resource, subject: string, value: number, life?: string): void {
     const key = [resource, subject, life].join()
     const series = this.#series.get(key) ?? { resource, subject, ...(life && { life }), samples: [] }
-    series.samples.push([Date.now(), Math.round(value)])
+    series.samples.push([Date.now(), Math.round(10 * value) / 10])
     this.#series.set(key, series)
   }
 }

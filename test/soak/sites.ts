@@ -19,6 +19,7 @@ export const diskMiB = 320
 export const diskPath = '/run/disk'
 export const lifecycleDayMs = 5000
 const holdfast = fileURLToPath(new URL('../../../bin/holdfast', import.meta.url))
+const heapProbe = new URL('heap-probe-program.js', import.meta.url).href
 const waitMaxMs = 180_000
 const pollMs = 500
 
@@ -68,7 +69,7 @@ export class Service {
   /** Resolves when it is ready. */
   async launch(args: readonly string[], signal: AbortSignal): Promise<void> {
     const day = `HOLDFAST_LIFECYCLE_DAY=${lifecycleDayMs}ms`
-    const program = this.machine.spawn(['env', day, holdfast, ...args, '--json'])
+    const program = this.machine.spawn(['env', day, `NODE_OPTIONS=--import=${heapProbe}`, holdfast, ...args, '--json'])
     this.#program = program
     program.child.stderr?.on('data', (piece: Buffer) => appendFileSync(this.#log, piece))
     let isReady = false

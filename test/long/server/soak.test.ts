@@ -41,6 +41,8 @@ requires('ip', { 'permission to create namespaces': hasNamespaces() }).describe(
     expect(result.counts).to.include.keys('puts', 'gets', 'deletes', 'volume trims', 'snapshots', 'expiries')
     const subjects = result.series.map(({ subject }) => subject)
     expect(subjects).to.include.members(['server', 'meta', 'storage', 's3', 'replicator', 'nbd', 'the cluster'])
+    const probed = result.series.filter(({ resource }) => resource === 'live heap MiB').map(({ subject }) => subject)
+    expect(probed).to.include.members(['server', 'meta', 'storage', 's3'])
   })
 
   it('leaves no process and no file after Ctrl-C', async () => {

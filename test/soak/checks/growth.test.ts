@@ -2,7 +2,7 @@
 
 import { expect } from 'chai'
 import { growthOf } from './growth.ts'
-import { judgeResources, type Series } from './resources.ts'
+import { countDescriptors, judgeResources, type Series } from './resources.ts'
 
 const minutes = Array.from({ length: 720 }, (_, at) => at / 12)
 const sawtooth = (minute: number): number => 40 * (minute % 1)
@@ -68,6 +68,13 @@ describe('the resources of a soak', () => {
 
   it('reports a kind of process that never lived long enough', () => {
     expect(failuresOf(life(0, 25, sawtooth), life(25, 50, sawtooth))).to.include('no series')
+  })
+
+  it('counts every descriptor but the three of an existing extent', () => {
+    const times = (count: number, path: string): string[] => Array.from({ length: count }, () => path)
+    expect(countDescriptors([...times(3, '/d/extent-01.log'), 'socket:[7]', ...times(2, '/d/LOG')])).to.equal(3)
+    expect(countDescriptors(times(5, '/d/extent-01.log'))).to.equal(2)
+    expect(countDescriptors(times(3, '/d/extent-01.log (deleted)'))).to.equal(3)
   })
 
   it('lets the Raft log grow up to its limit', () => {

@@ -5,6 +5,8 @@ import { type Growth, growthOf, samplesMin } from './growth.ts'
 /** How much each resource may rise from one window to the next. */
 const allowances = {
   'memory MiB': 6,
+  /** The JavaScript heap after a collection. It shows a leak that is too slow for the resident memory. */
+  'live heap MiB': 2,
   'file descriptors': 2,
   /** The used space of a data disk. */
   'disk MiB': 8,
@@ -22,6 +24,7 @@ const raftLogMiBMax = 160
 /** Under this load, a process takes about this long to reach the size at which V8 starts to return memory. */
 const warmUpMinMs = 300_000
 export const judgedRunMinMs = 2 * warmUpMinMs
+const extentPath = /\/extent-[^/]+\.log$/
 
 export interface Series {
   readonly resource: Resource
@@ -35,6 +38,16 @@ export interface Series {
 export interface Judged extends Growth {
   readonly name: string
   readonly resource: Resource
+}
+
+/**
+ * Counts the descriptors that could be a leak, given the path of each. An extent is opened three times on its first use, and
+ * stays open. That number follows the reads and the compaction. Further descriptors count, and so do those of a deleted extent.
+ */
+export function countDescriptors(paths: readonly string[]): number {
+  const counts = new Map<string, number>()
+  for (const path of paths) counts.set(path, (counts.get(path) ?? 0) + 1)
+  return [...counts].reduce((sum, [path, count]) => sum + Math.max(0, count - (extentPath.test(path) ? 3 : 0)), 0)
 }
 
 function topicOf({ resource, subject }: Series): string {

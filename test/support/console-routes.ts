@@ -72,7 +72,7 @@ export const expectedRoutes: ReadonlyMap<string, Expected> = new Map([
 export const sampleInput = {
   bucket: 'sample',
   key: 'sample',
-  folder: 'sample',
+  folder: 'sample/',
   setting: 'cors',
   version: '1',
   id: '0000000000009999',

@@ -71,7 +71,8 @@ export const expectedRoutes: ReadonlyMap<string, Expected> = new Map([
 /** Well-formed parameters for every route. They name things that do not exist. */
 export const sampleInput = {
   bucket: 'sample',
-  key: 'sample',
+  // A step of a delete takes one folder, so the key lies inside it.
+  key: 'sample/sample',
   folder: 'sample/',
   setting: 'cors',
   version: '1',

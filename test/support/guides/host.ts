@@ -5,7 +5,7 @@
  */
 
 import { execFileSync } from 'node:child_process'
-import { realpathSync } from 'node:fs'
+import { readFileSync, realpathSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { quoted } from '../../../src/drills/schedule.ts'
 import type { Machine, Program } from '../endpoint/network.ts'
@@ -29,12 +29,18 @@ function ancestorsOf(path: string): string[] {
   return path === '/' ? [] : [path, ...ancestorsOf(dirname(path))]
 }
 
+/** The interpreter of a Python virtual environment is a link, which may lead into a private home directory. */
+function withInterpreter(program: string): string[] {
+  const interpreter = /^#! *(\/\S+)/.exec(readFileSync(program, 'latin1'))?.slice(1) ?? []
+  return [program, ...interpreter].map((path) => realpathSync(path))
+}
+
 /** `shared` is a directory of the host that holds the socket of the stand-ins. */
 function bootScript(name: string, shared: string): string {
   const checkout = realpathSync('.')
   const output = (...command: readonly string[]): string =>
     execFileSync('sh', ['-c', quoted(command)], { encoding: 'utf8' }).trim()
-  const needed = [checkout, process.execPath, realpathSync(output('command', '-v', 'aws'))]
+  const needed = [checkout, process.execPath, ...withInterpreter(output('command', '-v', 'aws'))]
   const mountOf = (path: string): string => output('findmnt', '-fno', 'TARGET', '-T', path)
   const mounts = [...new Set(['/', ...needed.map(mountOf)])].sort()
   const standIn = quoted([process.execPath, `${import.meta.dirname}/stand-in-program.js`, `/run/test/${standInSocket}`])

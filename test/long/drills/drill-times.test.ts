@@ -42,7 +42,8 @@ describe('long: times of drills', () => {
       const status = await store.admin.status()
       return status.canLose > 0 && firstProblem(status) === undefined && status.incidents.every(({ open }) => !open)
     })
-    const onlooker = await Observer.start(cluster.meta)
+    // A timeout is the sign of a missing leader. Otherwise the observer waits, because a repair can delay the status for seconds.
+    const onlooker = await Observer.start(cluster.meta, name === 'kill-meta-leader' ? 500 : 30_000)
     try {
       const world = {
         clock: createNodeClock(),

@@ -1,8 +1,8 @@
 /**
  * An independent client that polls a cluster during a drill, to cross-check the drill's report.
  *
- * It only sees that something changed between two polls, so it reports spans. The true time is inside the span, however
- * busy the machine is.
+ * It only sees that something changed between two answered polls, so it reports spans. The true time is inside the span,
+ * however busy the machine is.
  */
 
 import { connect } from '../../../src/main/index.ts'
@@ -20,9 +20,31 @@ export interface Span {
   readonly toMs: number
 }
 
-interface Look extends Span {
+export interface Look extends Span {
   /** Undefined: no answer in time. */
   readonly status: ClusterStatus | undefined
+}
+
+type Sign = (status: ClusterStatus | undefined) => boolean
+
+function isAnswered({ status }: Look): boolean {
+  return status !== undefined
+}
+
+/** The span in which `sign` first appeared after `sinceMs`. A poll that timed out does not show that it was absent. */
+export function firstSpan(looks: readonly Look[], sinceMs: number, sign: Sign): Span {
+  const at = looks.findIndex((look) => look.toMs > sinceMs && sign(look.status))
+  const look = looks[at]
+  if (look === undefined) throw new Error('the onlooker has not seen it')
+  return { fromMs: Math.max(sinceMs, looks.slice(0, at).findLast(isAnswered)?.fromMs ?? sinceMs), toMs: look.toMs }
+}
+
+/** The span from the last poll that showed `sign` to the next one that was answered. */
+export function lastSpan(looks: readonly Look[], sign: Sign): Span {
+  const at = looks.findLastIndex((look) => sign(look.status))
+  const [look, next] = [looks[at], looks.slice(at + 1).find(isAnswered)]
+  if (look === undefined || next === undefined) throw new Error('the onlooker has not seen it, or not its end')
+  return { fromMs: look.fromMs, toMs: next.toMs }
 }
 
 export class Observer {
@@ -36,11 +58,12 @@ export class Observer {
     this.#store = store
   }
 
-  static async start(meta: readonly string[]): Promise<Observer> {
+  /** `timeoutMs` is that of each poll. */
+  static async start(meta: readonly string[], timeoutMs: number): Promise<Observer> {
     const onlooker = new Observer(await connect({ meta: [...meta], retryMs: 60_000 }))
     await onlooker.#store.buckets.create(bucket).catch(() => undefined)
     const lanes = Array.from({ length: putters }, (_, lane) => onlooker.#put(lane))
-    onlooker.#work = Promise.all([onlooker.#look(), ...lanes])
+    onlooker.#work = Promise.all([onlooker.#look(timeoutMs), ...lanes])
     return onlooker
   }
 
@@ -50,10 +73,10 @@ export class Observer {
     await this.#store.close()
   }
 
-  async #look(): Promise<void> {
+  async #look(timeoutMs: number): Promise<void> {
     while (!this.#stopped) {
       const fromMs = Date.now()
-      const status = await this.#store.admin.status({ timeoutMs: 500 }).catch(() => undefined)
+      const status = await this.#store.admin.status({ timeoutMs }).catch(() => undefined)
       this.#looks.push({ fromMs, toMs: Date.now(), status })
       await new Promise((done) => setTimeout(done, 50))
     }
@@ -68,20 +91,12 @@ export class Observer {
     }
   }
 
-  /** The span in which `sign` first appeared after `sinceMs`. Throws if it never did. */
-  first(sinceMs: number, sign: (status: ClusterStatus | undefined) => boolean): Span {
-    const at = this.#looks.findIndex((look) => look.toMs > sinceMs && sign(look.status))
-    const look = this.#looks[at]
-    if (look === undefined) throw new Error('the onlooker has not seen it')
-    return { fromMs: Math.max(sinceMs, this.#looks[at - 1]?.fromMs ?? sinceMs), toMs: look.toMs }
+  first(sinceMs: number, sign: Sign): Span {
+    return firstSpan(this.#looks, sinceMs, sign)
   }
 
-  /** The span from the last poll that showed `sign` to the next one. */
-  last(sign: (status: ClusterStatus | undefined) => boolean): Span {
-    const at = this.#looks.findLastIndex((look) => sign(look.status))
-    const [look, next] = [this.#looks[at], this.#looks[at + 1]]
-    if (look === undefined || next === undefined) throw new Error('the onlooker has not seen it, or not its end')
-    return { fromMs: look.fromMs, toMs: next.toMs }
+  last(sign: Sign): Span {
+    return lastSpan(this.#looks, sign)
   }
 
   /**

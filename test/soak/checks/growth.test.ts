@@ -6,11 +6,13 @@ import { countDescriptors, judgeResources, type Series } from './resources.ts'
 
 const minutes = Array.from({ length: 720 }, (_, at) => at / 12)
 const sawtooth = (minute: number): number => 40 * (minute % 1)
+const slowCycle = (minute: number): number => 2 * ((minute - 15) % 22.5)
 
 describe('the growth of a series', () => {
   const leaking: Record<string, (minute: number) => number> = {
     'a steady rise': (minute) => minute,
     'a steady rise under garbage collection': (minute) => minute + sawtooth(minute),
+    'a steady rise under a slow cycle': (minute) => 2 * minute + slowCycle(minute),
     'a step at each fault': (minute) => 3 * Math.floor(minute / 2.5),
     'a rise that starts after half the time': (minute) => 2 * Math.max(0, minute - 30),
     'a rise that pauses at the end': (minute) => 2 * Math.min(minute, 48),
@@ -18,6 +20,7 @@ describe('the growth of a series', () => {
   const level: Record<string, (minute: number) => number> = {
     'a constant': () => 100,
     'garbage collection': sawtooth,
+    'a slow cycle that starts low and ends high': slowCycle,
     'a warm-up': (minute) => 200 * (1 - Math.exp(-minute / 8)),
     'a cache that is full after half the time': (minute) => 5 * Math.min(minute, 30),
     'a late change of role': (minute) => (minute > 52 ? 200 : 100),

@@ -5,6 +5,8 @@
  * a garbage collection. The series grows if three of the five steps between the medians exceed the allowance, one of them
  * is among the last two, and the whole rise exceeds three allowances.
  * One or two steps are no growth: a process needs more when it becomes the leader or takes over a job.
+ * A step counts only as far as it lasts, because a leak returns nothing. Compaction makes the occupied space rise and fall
+ * over about 20 minutes, which is longer than a window.
  */
 
 export interface Growth {
@@ -26,7 +28,7 @@ export function growthOf(values: readonly number[], allowance: number): Growth {
   if (values.length < samplesMin) throw new RangeError(`${values.length} samples are too few to show a trend`)
   const startOf = (window: number): number => Math.floor((window * values.length) / windows)
   const medians = Array.from({ length: windows }, (_, at) => medianOf(values.slice(startOf(at), startOf(at + 1))))
-  const rising = medians.slice(1).map((median, at) => median - medians[at]! > allowance)
+  const rising = medians.slice(0, -1).map((median, at) => Math.min(...medians.slice(at + 1)) - median > allowance)
   const rise = medians.at(-1)! - medians[0]!
   const keepsRising = rising.filter(Boolean).length >= risingStepsMin && rising.slice(-2).includes(true)
   return { medians, rise, grows: keepsRising && rise > risingStepsMin * allowance }

@@ -1,6 +1,7 @@
 /** Maintenance, drain, removal and balancing count a stripe by its parity, and keep its members apart. */
 
 import { expect } from 'chai'
+import { canMoveTo } from '../../../../src/meta/control/placement/stripe-room.ts'
 import { bucket, onStripes } from '../../../support/stripes.ts'
 import { CodedWorld } from '../gc/coded-world.ts'
 import { always } from '../world.ts'
@@ -139,6 +140,16 @@ describe('controllers: taking out nodes that hold stripes', () => {
       }
     })
   }
+})
+
+describe('the target of a member that is balanced', () => {
+  it('is no node of another member, also where the machines would be as full as before', () => {
+    const at = (node: string, disk: number) => ({ zone: 'a', machine: node.charAt(0), node, disk })
+    const copies = ['x1', 'x2', 'y1'].map((node, i) => [at(node, i + 1)])
+    expect(canMoveTo(2, copies, 0, at('y2', 4))).to.equal(true)
+    expect(canMoveTo(2, copies, 0, at('y1', 5))).to.equal(false)
+    expect(canMoveTo(2, copies, 0, at('x2', 6))).to.equal(false)
+  })
 })
 
 describe('a simulated cluster with stripes', () => {

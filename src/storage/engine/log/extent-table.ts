@@ -65,6 +65,8 @@ export class ExtentTable {
   readonly #making = new Mutex()
   #ahead: { sequence: number; size: number } | undefined
   #aheadWork: Promise<void> | undefined
+  /** Size of the extent that is being opened for the log. */
+  #openingBytes = 0
   #onFreed: (() => void) | undefined
   /** Retired extents whose recycling must be retried. */
   #unfinished: Entry[] = []
@@ -90,6 +92,11 @@ export class ExtentTable {
   /** Bytes of free files, which the filesystem counts as used. */
   get freeBytes(): number {
     return this.#free.bytes + (this.#ahead?.size ?? 0)
+  }
+
+  /** Bytes of the file that is becoming an extent. Until it is one, they may count as used. */
+  get preparingBytes(): number {
+    return this.#free.makingBytes + this.#openingBytes
   }
 
   /** True if another extent fits without using the reserve. */
@@ -289,7 +296,11 @@ export class ExtentTable {
     const { sequence, size } = this.#ahead
     this.#ahead = undefined
     this.addUsed(sequence)
-    const held = await this.hold(sequence).catch((error: unknown) => {
+    this.#openingBytes = size
+    const opening = this.hold(sequence).finally(() => {
+      this.#openingBytes = 0
+    })
+    const held = await opening.catch((error: unknown) => {
       // It holds nothing yet.
       if (this.#entries.get(sequence)?.holders === 0) {
         this.#entries.delete(sequence)

@@ -50,6 +50,7 @@ export class FreeExtents {
   #nextSequence = 1
   #refused = false
   #usedBytes = 0
+  #makingBytes = 0
 
   constructor(files: ExtentFiles, options: ExtentOptions, space: FilesystemSpace, entropy: Entropy, sum: Sum) {
     this.#files = files
@@ -62,6 +63,11 @@ export class FreeExtents {
 
   get bytes(): number {
     return this.#free.reduce((sum, { size }) => sum + size, 0)
+  }
+
+  /** Size of the file that `make` is working on. It is neither in the free list nor an extent yet. */
+  get makingBytes(): number {
+    return this.#makingBytes
   }
 
   /** The smallest file worth preparing as the next extent. While extents grow, every free file is below their size. */
@@ -124,6 +130,14 @@ export class FreeExtents {
 
   /** Makes an extent with space for `needed` bytes and a durable header, or rejects with NO_SPACE. */
   async make(needed: number, purpose: Purpose): Promise<{ sequence: number; size: number }> {
+    try {
+      return await this.#make(needed, purpose)
+    } finally {
+      this.#makingBytes = 0
+    }
+  }
+
+  async #make(needed: number, purpose: Purpose): Promise<{ sequence: number; size: number }> {
     const sequence = this.#nextSequence++
     const free = await this.#pick(needed)
     if (free !== undefined) {
@@ -137,6 +151,7 @@ export class FreeExtents {
       return { sequence, size: free.size }
     }
     const size = await this.#sizeOfNew(needed, purpose)
+    this.#makingBytes = size
     try {
       await this.#writeHeader(await this.#files.create(sequence, size), sequence, size)
       this.#refused = false
@@ -156,6 +171,7 @@ export class FreeExtents {
     for (;;) {
       const index = this.#free.findIndex((free) => free.size >= needed)
       const [free] = index < 0 ? [] : this.#free.splice(index, 1)
+      this.#makingBytes = free?.size ?? 0
       if (free === undefined || (await this.#files.sizeOf(free.number)) !== undefined) return free
     }
   }

@@ -148,12 +148,15 @@ export class Compactor {
     return (this.#disk.options.roomBytes ?? limits.chunkBytesMax) - (free - reserve)
   }
 
-  /** Dead bytes that will be freed when they are needed. Excludes those that a full disk has no space to reach. */
+  /**
+   * Bytes that will become writable when they are needed: dead ones, and the next extent while it is prepared.
+   * Excludes those that a full disk has no space to reach.
+   */
   get freeableBytes(): number {
     if (this.#over) return 0
-    const { ledger, checkpointer } = this.#disk.parts
+    const { ledger, checkpointer, table } = this.#disk.parts
     const { rankedBytes, emptyBytes } = ledger.ranking
-    const pendingBytes = emptyBytes + checkpointer.retiredBytes
+    const pendingBytes = emptyBytes + checkpointer.retiredBytes + table.preparingBytes
     const hasRoom = this.#lackingBytes() <= 0
     const headBytes = hasRoom || this.#isHeadWanted() ? this.#head().dead : 0
     const canProceed = hasRoom || this.#running || pendingBytes + headBytes > 0 || this.#pick() !== undefined

@@ -74,6 +74,36 @@ describe('a disk under space pressure', () => {
     await disk.close()
   })
 
+  for (const file of ['new', 'reused']) {
+    it(`does not report that it is full while it prepares a ${file} extent file`, async () => {
+      const world = new DiskWorld(1, { extentBytes: 4 * MiB, reserveBytes: 4 * MiB }, 12 * MiB + 64 * 1024)
+      const disk = await world.open()
+      const large = content(1, MiB / 2)
+      const fillExtent = async (from: number): Promise<void> => {
+        for (let id = from; id < from + 8; id++) await put(disk, id, large)
+      }
+      if (file === 'reused') {
+        await fillExtent(1)
+        await disk.delete([1, 2, 3, 4, 5, 6, 7])
+        await world.pass(10_000)
+      }
+      let isWriting = true
+      const writing = fillExtent(11).finally(() => (isWriting = false))
+      // Asks for space between any two I/Os, as another client would.
+      const request = { id: 9000, length: 1.75 * MiB, lease: 0 }
+      for (; isWriting; await turns(1)) {
+        // Each request then sees the filesystem's current free space.
+        world.clock.advance(1001)
+        await disk.beginPut(request, new AbortController().signal).then(
+          (writer) => writer.abort(),
+          (error: StoreError) => expect(error.details.retryAfterMs, error.message).to.equal(100),
+        )
+      }
+      await writing
+      await disk.close()
+    })
+  }
+
   it('gives its headroom only to writes that free space, and can still compact when they have used it', async () => {
     const world = newWorld()
     const disk = await world.open()

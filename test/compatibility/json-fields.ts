@@ -12,7 +12,10 @@ import type { Release } from '../support/released.ts'
 /** Runs a command that must succeed and resolves to its stdout. */
 export type RunCommand = (args: readonly string[]) => Promise<string>
 
-/** In this order they leave the cluster as it was. DIR is a local directory; CHUNK is the id that `chunk put` printed. */
+/**
+ * In this order they leave the cluster as it was. DIR is a local directory; CHUNK is the id that `chunk put` printed.
+ * Repair gets a cap, because its rate limit is otherwise null or a number, depending on recent client traffic.
+ */
 export const commands020 = `
   mb scratch; put DIR/tree/file scratch/file; put -r DIR/tree scratch/tree; get scratch/file DIR/file
   get -r scratch/tree DIR/got; ls; ls scratch; ls scratch --recursive; stat scratch/file; cp scratch/file scratch/copy
@@ -20,8 +23,8 @@ export const commands020 = `
   rm scratch/file; rm -r scratch --yes; rb scratch
   chunk put DIR/tree/file; chunk get CHUNK DIR/chunk; chunk stat CHUNK; chunk why CHUNK; chunk rm CHUNK
   status; doctor; fsck; node ls; node show s1; node maintenance s1 --for 1m --yes; node activate s1; meta ls; upgrade
-  deletes status; scrub status; scrub pause; scrub resume; repair status; repair pause; repair resume
-  repair set --preset balanced; incident ls; balance plan; balance on; balance off
+  deletes status; scrub status; scrub pause; scrub resume; repair set --rate 1GiB; repair status; repair pause
+  repair resume; repair set --preset balanced; repair set --rate none; incident ls; balance plan; balance on; balance off
   backup DIR/meta.hfb; backup --verify DIR/meta.hfb`
 
 /** These also need the data of released-features.ts, and a replication rule for `scratch-mirror`. */

@@ -120,7 +120,7 @@ export class Upgrade {
       const before = await fieldsOf(this.released)
       const now = await fieldsOf(async (args) => await this.cluster.ok(args))
       expect(before.size).to.be.at.least(500)
-      missing = (missing ?? [...before]).filter((field) => !now.has(field))
+      missing = (missing ?? [...before]).filter((field) => before.has(field) && !now.has(field))
     }
     expect(missing).to.deep.equal([])
   }

@@ -1,5 +1,5 @@
 /**
- * Preloaded into each process of a soak. It collects the garbage at an interval, and writes the size of the remaining heap.
+ * Preloaded into each process of a soak. It collects the garbage at an interval, and writes how much memory remains.
  *
  * Under the soak's load, V8 itself collects the old generation as rarely as twice an hour. Until then, garbage looks like a leak.
  */
@@ -33,6 +33,7 @@ if (isMainThread) {
   setInterval(() => {
     collect ??= collector()
     collect()
-    report(String(getHeapStatistics().used_heap_size))
+    const heap = getHeapStatistics()
+    report([process.memoryUsage.rss(), heap.total_physical_size, heap.used_heap_size].join())
   }, everyMs).unref()
 }

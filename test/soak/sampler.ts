@@ -9,9 +9,8 @@ import { diskMiB, type Process, type Sites } from './sites.ts'
 const MiB = 2 ** 20
 
 interface Usage {
-  readonly memoryMiB: number
-  /** 0 until the first report of heap-probe-program.ts. */
-  readonly heapMiB: number
+  /** Empty until the first report of heap-probe-program.ts. */
+  readonly memory: [Resource, number][]
   readonly descriptors: number
 }
 
@@ -25,16 +24,25 @@ function openFilesOf(pid: number): string[] {
   })
 }
 
+function memoryOf(report: string): Usage['memory'] {
+  if (report === '') return []
+  const [resident, heap, live] = report.split(',').map((bytes) => Number(bytes) / MiB) as [number, number, number]
+  const unused = Math.max(0, heap - live)
+  return [
+    ['memory MiB', resident - unused],
+    ['live heap MiB', live],
+    ['unused heap MiB', unused],
+  ]
+}
+
 /** Undefined if the process has just started or ended. */
 function usageOf(pid: number): Usage | undefined {
   try {
     const status = readFileSync(`/proc/${pid}/status`, 'utf8')
-    const resident = /^VmRSS:\s+(\d+) kB/m.exec(status)
     const ownPid = /^NSpid:.*\b(\d+)$/m.exec(status)
-    if (resident === null || ownPid === null) return undefined
+    if (ownPid === null) return undefined
     return {
-      memoryMiB: Number(resident[1]) / 1024,
-      heapMiB: Number(readFileSync(`/proc/${pid}/root/run/heap-${ownPid[1]}`, 'utf8')) / MiB,
+      memory: memoryOf(readFileSync(`/proc/${pid}/root/run/heap-${ownPid[1]}`, 'utf8')),
       descriptors: countDescriptors(openFilesOf(pid)),
     }
   } catch {
@@ -91,8 +99,7 @@ export class Sampler {
         if (usage === undefined) continue
         const life = `${machine.name}, pid ${pid}`
         running.set(pid, `${command} (${life})`)
-        this.#add('memory MiB', command, usage.memoryMiB, life)
-        if (usage.heapMiB > 0) this.#add('live heap MiB', command, usage.heapMiB, life)
+        for (const [resource, value] of usage.memory) this.#add(resource, command, value, life)
         this.#add('file descriptors', command, usage.descriptors, life)
       }
     }

@@ -85,4 +85,14 @@ describe('the resources of a soak', () => {
     expect(failuresOf(log(35))).to.equal('')
     expect(failuresOf(log(60))).to.include('reached')
   })
+
+  it('lets the unused part of the heap grow up to its limit', () => {
+    const unused = (top: number): Series => ({
+      ...life(0, 60, rising),
+      resource: 'unused heap MiB',
+      samples: Array.from({ length: 61 }, (_, minute) => [minute * 60_000, (top * minute) / 60]),
+    })
+    expect(failuresOf(unused(128))).to.equal('')
+    expect(failuresOf(unused(129))).to.include('reached 129')
+  })
 })

@@ -5,7 +5,7 @@
  * a garbage collection. The series grows if three of the five steps between the medians exceed the allowance, one of them
  * is among the last two, and the whole rise exceeds three allowances.
  * One or two steps are no growth: a process needs more when it becomes the leader or takes over a job.
- * A step counts only as far as it lasts, because a leak returns nothing. Compaction makes the occupied space rise and fall
+ * A step counts only as far as it lasts, because a leak returns nothing. The occupied space rises and falls
  * over about 20 minutes, which is longer than a window.
  */
 

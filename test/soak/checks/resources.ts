@@ -1,9 +1,10 @@
-/** Judges the samples of a soak: most by the rule of growth.ts, and the Raft log by its limit. Pure. */
+/** Judges the samples of a soak: most by the rule of growth.ts, and the others by their limits. Pure. */
 
 import { type Growth, growthOf, samplesMin } from './growth.ts'
 
 /** How much each resource may rise from one window to the next. */
 const allowances = {
+  /** The resident memory after a collection, without the unused part of the JavaScript heap. */
   'memory MiB': 6,
   /** The JavaScript heap after a collection. It shows a leak that is too slow for the resident memory. */
   'live heap MiB': 2,
@@ -15,12 +16,18 @@ const allowances = {
   /** Without the Raft log. LevelDB's own log grows to 64 MiB before its first compaction, which takes over an hour. */
   'metadata MiB': 8,
 } as const
-export type Resource = keyof typeof allowances | 'Raft log MiB'
+
+/** Resources that rise in steps until they reach a known size. */
+const limits = {
+  /** The log grows until its first compaction, which can be late in a run. docs/operating/disks.md gives this size. */
+  'Raft log MiB': 160,
+  /** V8 doubles its young generation whenever a process gets busier, up to two semi-spaces of 32 MiB (node-settings.ts). */
+  'unused heap MiB': 128,
+} as const
+export type Resource = keyof typeof allowances | keyof typeof limits
 
 /** A meta node's write buffer of 64 MiB takes the whole hour to fill. This is its share of one window. */
 const writeBufferMiB = 8
-/** The log grows until its first compaction, which can be late in a run. docs/operating/disks.md gives this size. */
-const raftLogMiBMax = 160
 /** Under this load, a process takes about this long to reach the size at which V8 starts to return memory. */
 const warmUpMinMs = 300_000
 export const judgedRunMinMs = 2 * warmUpMinMs
@@ -50,6 +57,10 @@ export function countDescriptors(paths: readonly string[]): number {
   return [...counts].reduce((sum, [path, count]) => sum + Math.max(0, count - (extentPath.test(path) ? 3 : 0)), 0)
 }
 
+function hasLimit(resource: Resource): resource is keyof typeof limits {
+  return resource in limits
+}
+
 function topicOf({ resource, subject }: Series): string {
   return `${resource} of ${subject}`
 }
@@ -71,8 +82,8 @@ export function judgeResources(all: readonly Series[], runMs: number): { judged:
     if (values.length < samplesMin || spanMs < runMs / 2) continue
     unjudged.delete(topicOf(series))
     const name = life === undefined ? topicOf(series) : `${topicOf(series)} (${life})`
-    if (resource === 'Raft log MiB') {
-      if (Math.max(...values) > raftLogMiBMax) failures.push(`${name} reached ${Math.max(...values)}`)
+    if (hasLimit(resource)) {
+      if (Math.max(...values) > limits[resource]) failures.push(`${name} reached ${Math.max(...values)}`)
       continue
     }
     const isMetaMemory = resource === 'memory MiB' && series.subject === 'meta'

@@ -71,8 +71,10 @@ export class Sampler {
   }
 
   async sample(): Promise<void> {
-    this.#sampleProcesses()
     const { servers, second } = this.#sites
+    const status = await this.#sites.status().catch(() => undefined)
+    const leader = status?.meta.find(({ role }) => role === 'leader')?.address
+    this.#sampleProcesses(servers.find(({ address }) => leader?.startsWith(`${address}:`))?.machine.name)
     for (const { machine, disk, dir } of [...servers, second]) {
       const { blocks, bfree, bsize } = statfsSync(disk)
       this.#add('disk MiB', machine.name, ((blocks - bfree) * bsize) / MiB)
@@ -81,8 +83,8 @@ export class Sampler {
       this.#add('metadata MiB', machine.name, (allocatedBytes(join(dir, 'meta')) - logBytes) / MiB)
     }
     // The disks fill with deleted data whatever happens, so their use alone would not show space that never returns.
-    const { space, verdict } = await this.#sites.status().catch(() => ({ space: null, verdict: '' }))
-    if (!space || verdict !== 'healthy') return
+    const space = status?.verdict === 'healthy' && status.space
+    if (!space) return
     this.#add(
       'occupied MiB',
       'the cluster',
@@ -90,7 +92,7 @@ export class Sampler {
     )
   }
 
-  #sampleProcesses(): void {
+  #sampleProcesses(leaderMachine: string | undefined): void {
     const { servers, second, nbd } = this.#sites
     const running = new Map<number, string>()
     for (const { machine, processes } of [...servers, second, nbd]) {
@@ -100,7 +102,9 @@ export class Sampler {
         const life = `${machine.name}, pid ${pid}`
         running.set(pid, `${command} (${life})`)
         for (const [resource, value] of usage.memory) this.#add(resource, command, value, life)
-        this.#add('file descriptors', command, usage.descriptors, life)
+        // A leader keeps its memory when it steps down, but not its connections.
+        const role = command === 'meta' && machine.name === leaderMachine ? 'leader' : undefined
+        this.#add('file descriptors', command, usage.descriptors, life, role)
       }
     }
     for (const [pid, name] of this.#running) {
@@ -110,10 +114,11 @@ export class Sampler {
     this.#running = running
   }
 
-  #add(resource: Resource, subject: string, value: number, life?: string): void {
+  #add(resource: Resource, subject: string, value: number, life?: string, role?: string): void {
     const key = [resource, subject, life].join()
     const series = this.#series.get(key) ?? { resource, subject, ...(life && { life }), samples: [] }
-    series.samples.push([Date.now(), Math.round(10 * value) / 10])
+    const rounded = Math.round(10 * value) / 10
+    series.samples.push(role === undefined ? [Date.now(), rounded] : [Date.now(), rounded, role])
     this.#series.set(key, series)
   }
 }

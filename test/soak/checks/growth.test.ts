@@ -73,6 +73,28 @@ describe('the resources of a soak', () => {
     expect(failuresOf(life(0, 25, sawtooth), life(25, 50, sawtooth))).to.include('no series')
   })
 
+  describe('of a meta node that leads twice', () => {
+    const leads = (minute: number): boolean => (minute > 22 && minute < 36) || minute > 45
+    const descriptors = (asFollower: typeof rising, asLeader: typeof rising): Series => ({
+      resource: 'file descriptors',
+      subject: 'meta',
+      samples: minutes.map((at) => (leads(at) ? [at * 60_000, asLeader(at), 'leader'] : [at * 60_000, asFollower(at)])),
+    })
+    const following = (minute: number): number => (minute < 30 ? 45 : 51)
+    const leading = (minute: number): number => (minute > 45 && minute < 50 ? 71 : 77)
+
+    it('accepts descriptors that follow the role', () => {
+      expect(failuresOf(descriptors(following, leading))).to.equal('')
+    })
+
+    it('reports a leak in either role', () => {
+      expect(failuresOf(descriptors(following, rising))).to.match(
+        /^file descriptors of meta as leader keeps growing.*$/,
+      )
+      expect(failuresOf(descriptors(rising, leading))).to.match(/^file descriptors of meta keeps growing.*$/)
+    })
+  })
+
   it('counts every descriptor but the three of an existing extent', () => {
     const times = (count: number, path: string): string[] => Array.from({ length: count }, () => path)
     expect(countDescriptors([...times(3, '/d/extent-01.log'), 'socket:[7]', ...times(2, '/d/LOG')])).to.equal(3)

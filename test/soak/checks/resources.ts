@@ -39,7 +39,8 @@ export interface Series {
   readonly subject: string
   /** One life of a process. A restart begins a new series, so that it cannot hide a leak. */
   readonly life?: string
-  readonly samples: [atMs: number, value: number][]
+  /** Samples are compared only within a role, because a meta leader has more connections than a follower. */
+  readonly samples: ([atMs: number, value: number] | [atMs: number, value: number, role: string])[]
 }
 
 export interface Judged extends Growth {
@@ -65,6 +66,14 @@ function topicOf({ resource, subject }: Series): string {
   return `${resource} of ${subject}`
 }
 
+/** The values of each role that has enough of them. */
+function valuesByRole(samples: Series['samples']): [role: string | undefined, values: number[]][] {
+  return [...new Set(samples.map(([, , role]) => role))].flatMap((role) => {
+    const values = samples.filter((sample) => sample[2] === role).map(([, value]) => value)
+    return values.length < samplesMin ? [] : [[role, values]]
+  })
+}
+
 /**
  * Judges each series that covers half of the run. Each resource of each subject needs one. The first quarter of a series
  * is warm-up, or more of a short one.
@@ -78,18 +87,19 @@ export function judgeResources(all: readonly Series[], runMs: number): { judged:
     const startMs = samples[0]![0]
     const spanMs = samples.at(-1)![0] - startMs
     const warmMs = startMs + Math.max(spanMs / 4, warmUpMinMs)
-    const values = samples.filter(([atMs]) => atMs >= warmMs).map(([, value]) => value)
-    if (values.length < samplesMin || spanMs < runMs / 2) continue
-    unjudged.delete(topicOf(series))
-    const name = life === undefined ? topicOf(series) : `${topicOf(series)} (${life})`
-    if (hasLimit(resource)) {
-      if (Math.max(...values) > limits[resource]) failures.push(`${name} reached ${Math.max(...values)}`)
-      continue
+    if (spanMs < runMs / 2) continue
+    for (const [role, values] of valuesByRole(samples.filter(([atMs]) => atMs >= warmMs))) {
+      unjudged.delete(topicOf(series))
+      const name = `${topicOf(series)}${life ? ` (${life})` : ''}${role ? ` as ${role}` : ''}`
+      if (hasLimit(resource)) {
+        if (Math.max(...values) > limits[resource]) failures.push(`${name} reached ${Math.max(...values)}`)
+        continue
+      }
+      const isMetaMemory = resource === 'memory MiB' && series.subject === 'meta'
+      const growth = growthOf(values, allowances[resource] + (isMetaMemory ? writeBufferMiB : 0))
+      judged.push({ name, resource, ...growth })
+      if (growth.grows) failures.push(`${name} keeps growing: ${growth.medians.join(', ')}`)
     }
-    const isMetaMemory = resource === 'memory MiB' && series.subject === 'meta'
-    const growth = growthOf(values, allowances[resource] + (isMetaMemory ? writeBufferMiB : 0))
-    judged.push({ name, resource, ...growth })
-    if (growth.grows) failures.push(`${name} keeps growing: ${growth.medians.join(', ')}`)
   }
   for (const topic of unjudged) failures.push(`${topic} has no series that covers half of the run`)
   return { judged, failures }

@@ -13,7 +13,7 @@ import { ExtentRanking } from '../../core/chunk/compaction.ts'
 import { decodeGroupHeader, groupHeadBytesMax } from '../../core/chunk/group.ts'
 import { firstGroupOffset, isBefore, type Position, sectorBytes } from '../../core/chunk/position.ts'
 import type { Sum } from '../../core/chunk/sums.ts'
-import { diskHealthTimes } from '../../core/health/disk.ts'
+import { diskHealthTimes, ioErrorClass } from '../../core/health/disk.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import { limits } from '../../model/limits.ts'
 import { Checkpointer } from './log/checkpointer.ts'
@@ -362,11 +362,7 @@ async function assembled(ports: DiskDeps, options: DiskOptions, sum: Sum) {
   }
 }
 
-/**
- * Opens the disk in a directory, or creates one in an empty directory. Rejects with LOCKED, INCOMPATIBLE_VERSION,
- * CORRUPT (identity), NO_SPACE or IO.
- */
-export async function openDisk(ports: DiskDeps, options: DiskOptions): Promise<Disk> {
+async function startDisk(ports: DiskDeps, options: DiskOptions): Promise<Disk> {
   const sum: Sum = (bytes, out, at) => ports.hasher.sumInto(bytes, out, at)
   const { deps, gate, parts } = await assembled(ports, options, sum)
   const { clean, rebuilt, replayed } = parts
@@ -405,4 +401,23 @@ export async function openDisk(ports: DiskDeps, options: DiskOptions): Promise<D
     throw error
   }
   return disk
+}
+
+/** The ports pass some errors on as the system gave them, with a code such as ENOSPC. */
+function typed(error: unknown, path: string): unknown {
+  if (isStoreError(error) || !(error instanceof Error && 'code' in error && /^E[A-Z]+$/.test(String(error.code))))
+    return error
+  const isFull = ioErrorClass(error) === 'full'
+  const advice = isFull ? 'free some space or use another disk' : 'check the directory and its permissions'
+  return new StoreError(isFull ? 'NO_SPACE' : 'IO', `open disk ${path}: ${error.message}; ${advice}`, { cause: error })
+}
+
+/**
+ * Opens the disk in a directory, or creates one in an empty directory. Rejects with LOCKED, INCOMPATIBLE_VERSION,
+ * CORRUPT (identity), NO_SPACE or IO.
+ */
+export function openDisk(ports: DiskDeps, options: DiskOptions): Promise<Disk> {
+  return startDisk(ports, options).catch((error: unknown) => {
+    throw typed(error, options.path)
+  })
 }

@@ -14,6 +14,12 @@ import { type LoadSlice, sliceMs } from '../types.ts'
 
 const workers = 4
 const everyMs = 100
+/**
+ * A worker slows down until its writes take a quarter of its time. Both sites share one machine, and on a slow one the
+ * full load would leave the replicator too little CPU to catch up.
+ */
+const intervalPerLatency = 4
+const intervalMaxMs = 1000
 const keysPerWorker = 32
 const deleteChance = 0.15
 const leastBytes = 1024
@@ -150,11 +156,14 @@ export class WriteLoad {
         )
       }
       const startMs = clock.monotonicMs()
-      nextMs = startMs + everyMs
       this.#waiting.set(worker, startMs)
       const outcome = await this.#attempt(site, this.#plan(worker, random), signal)
       this.#waiting.delete(worker)
-      this.series.add(startMs, clock.monotonicMs(), outcome === 'acknowledged')
+      const endMs = clock.monotonicMs()
+      this.series.add(startMs, endMs, outcome === 'acknowledged')
+      // A failed write is retried at the full rate, so that the pause does not lengthen a measured outage.
+      const slowedMs = outcome === 'acknowledged' ? Math.min(intervalPerLatency * (endMs - startMs), intervalMaxMs) : 0
+      nextMs = startMs + Math.max(everyMs, slowedMs)
       if (outcome === 'refused') site = site === 'A' ? 'B' : 'A'
     }
   }

@@ -138,13 +138,13 @@ describe('real processes: permissions', function () {
       for (const [allowed, given] of matrix[rpc] ?? []) {
         const request = typeof given === 'function' ? (given(outsider) as object) : given
         const check = async (kind: CallerKind, net: NetClient, via: AnyMethod, message: object): Promise<void> => {
-          let code = await ask(net, address(), via, message)
           // A node closes a connection that it has refused, and a call may be on its way then. On a busy machine, so many
-          // TLS handshakes can also cause an election.
-          for (let tries = 0; tries < 3 && (code === 'UNAVAILABLE' || code === 'NOT_LEADER'); tries++) {
-            if (code === 'NOT_LEADER') leader = await leaderAddress()
-            code = await ask(net, address(), via, message)
-          }
+          // TLS handshakes can also time out, or cause an election.
+          let code = await until(`an answer to ${rpc} over ${via.path} as ${kind}`, async () => {
+            const answer = await ask(net, address(), via, message)
+            if (answer === 'NOT_LEADER') leader = await leaderAddress()
+            return answer !== 'UNAVAILABLE' && answer !== 'NOT_LEADER' && answer
+          })
           // The handler of Attach refuses a registration without a version.
           if (rpc === 'NodeControl/Attach' && code === 'INCOMPATIBLE_VERSION') code = 'none'
           const isRight = allowed.includes(kind) ? handled.has(code) : code === refusalOf(rpc, kind)

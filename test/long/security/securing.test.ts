@@ -114,6 +114,17 @@ describe('securing a running cluster', function () {
     }
   }
 
+  async function term(): Promise<number> {
+    return Math.max(...(await cluster.status()).meta.map((member) => member.term))
+  }
+
+  /** Only a leader with a certificate may refuse the gateway. On a busy machine, an election can bring one early. */
+  async function expectS3InTerm(firstTerm: number): Promise<void> {
+    await expectS3().catch(async (error: unknown) => {
+      if ((await term()) === firstTerm) throw error
+    })
+  }
+
   const certificates = (): string => join(cluster.directory, 'holdfast-certs')
 
   /** Puts this cluster's directory and host, and the node's id, in place of the examples. */
@@ -168,12 +179,13 @@ describe('securing a running cluster', function () {
       for (const { id } of nodes) await type(localized(line, id))
     }
     writeFileSync(join(certificates(), 'master.key'), masterKey)
-    const leader = await cluster.leader()
-    const leaderLast = cluster.nodes.toSorted((a, b) => Number(a.id === leader) - Number(b.id === leader))
     for (const line of linesOf('Restart the nodes')) {
+      const firstTerm = await term()
+      const leader = await cluster.leader()
+      const leaderLast = cluster.nodes.toSorted((a, b) => Number(a.id === leader) - Number(b.id === leader))
       if (line.startsWith('holdfast s3 ')) await restartGateway(localized(line).split(' ').slice(4))
       for (const node of leaderLast.filter(({ kind }) => line.startsWith(`holdfast ${kind} --config `))) {
-        if (node.kind === 'storage' || (await cluster.leader()) === leader) await expectS3()
+        await (node.kind === 'storage' ? expectS3() : expectS3InTerm(firstTerm))
         oldArgs.set(node.id, node.args)
         await restart(node, [...node.args, ...localized(line, node.id).split(' ').slice(4)])
         await untilHealthy()

@@ -13,7 +13,7 @@ import { isStoreError, StoreError } from '../../model/errors.ts'
 import type { ExtentFile, ExtentFiles } from '../../ports/extents.ts'
 import type { Kv } from '../../ports/kv.ts'
 import { extentNumberOf, extentPathOf } from './extents.ts'
-import { fileError, isFull, systemCode } from './files.ts'
+import { fileError, isFull, systemCode } from '../../model/disks/file-errors.ts'
 import { createLevelFactory } from '../leveldb/kv.ts'
 import { checkLevel, type LevelCheck } from '../leveldb/check.ts'
 

@@ -6,7 +6,7 @@
 import { constants } from 'node:fs'
 import { mkdir, open, readdir, readFile, rename, rm, stat } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
-import { StoreError } from '../../model/errors.ts'
+import { fileError, systemCode } from '../../model/disks/file-errors.ts'
 import type { Files } from '../../ports/files.ts'
 import { filesystemSpace } from './filesystem-space.ts'
 import { openNoteFile } from './note-file.ts'
@@ -68,23 +68,6 @@ export async function isThere(path: string): Promise<boolean> {
     if (systemCode(error) === 'ENOENT') return false
     throw error
   }
-}
-
-export function systemCode(error: unknown): string | undefined {
-  const code = error instanceof Error ? (error as NodeJS.ErrnoException).code : undefined
-  return typeof code === 'string' ? code : undefined
-}
-
-export function isFull(error: unknown): boolean {
-  return ['ENOSPC', 'EDQUOT'].includes(systemCode(error) ?? '')
-}
-
-/** Maps a system error to NO_SPACE (full filesystem or quota) or IO. */
-export function fileError(error: unknown, doing: string): StoreError {
-  const full = isFull(error)
-  const reason = error instanceof Error ? error.message : String(error)
-  const advice = full ? 'free some space or use another disk' : 'check the directory and its permissions'
-  return new StoreError(full ? 'NO_SPACE' : 'IO', `${doing}: ${reason}; ${advice}`, { cause: error })
 }
 
 async function guard<T>(doing: string, work: () => Promise<T>): Promise<T> {

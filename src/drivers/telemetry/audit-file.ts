@@ -9,7 +9,7 @@ import { type FileHandle, open, rename } from 'node:fs/promises'
 import { StoreError } from '../../model/errors.ts'
 import type { Clock, Timer } from '../../ports/clock.ts'
 import type { Log, LogFields } from '../../ports/log.ts'
-import { systemCode } from '../fs/files.ts'
+import { systemCode } from '../../model/disks/file-errors.ts'
 import type { AuditSink } from './audit-log.ts'
 
 export interface AuditFileLimits {

@@ -9,7 +9,7 @@
 import { lchown, lstat, open, readdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { extentNumberOf } from '../../drivers/fs/extents.ts'
-import { systemCode } from '../../drivers/fs/files.ts'
+import { systemCode } from '../../model/disks/file-errors.ts'
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import { diskIdentityName, metaIdentityName } from '../../model/identity-names.ts'

@@ -13,9 +13,10 @@ import { ExtentRanking } from '../../core/chunk/compaction.ts'
 import { decodeGroupHeader, groupHeadBytesMax } from '../../core/chunk/group.ts'
 import { firstGroupOffset, isBefore, type Position, sectorBytes } from '../../core/chunk/position.ts'
 import type { Sum } from '../../core/chunk/sums.ts'
-import { diskHealthTimes, ioErrorClass } from '../../core/health/disk.ts'
+import { diskHealthTimes } from '../../core/health/disk.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import { limits } from '../../model/limits.ts'
+import { fileError, systemCode } from '../../model/disks/file-errors.ts'
 import { Checkpointer } from './log/checkpointer.ts'
 import { Disk } from './disk.ts'
 import { earlyBytesDefault } from './log/early-writes.ts'
@@ -403,21 +404,14 @@ async function startDisk(ports: DiskDeps, options: DiskOptions): Promise<Disk> {
   return disk
 }
 
-/** The ports pass some errors on as the system gave them, with a code such as ENOSPC. */
-function typed(error: unknown, path: string): unknown {
-  if (isStoreError(error) || !(error instanceof Error && 'code' in error && /^E[A-Z]+$/.test(String(error.code))))
-    return error
-  const isFull = ioErrorClass(error) === 'full'
-  const advice = isFull ? 'free some space or use another disk' : 'check the directory and its permissions'
-  return new StoreError(isFull ? 'NO_SPACE' : 'IO', `open disk ${path}: ${error.message}; ${advice}`, { cause: error })
-}
-
 /**
  * Opens the disk in a directory, or creates one in an empty directory. Rejects with LOCKED, INCOMPATIBLE_VERSION,
  * CORRUPT (identity), NO_SPACE or IO.
  */
 export function openDisk(ports: DiskDeps, options: DiskOptions): Promise<Disk> {
   return startDisk(ports, options).catch((error: unknown) => {
-    throw typed(error, options.path)
+    // The ports pass some errors on as the system gave them.
+    const isRaw = !isStoreError(error) && /^E[A-Z]+$/.test(systemCode(error) ?? '')
+    throw isRaw ? fileError(error, `open disk ${options.path}`) : error
   })
 }

@@ -114,14 +114,10 @@ describe('securing a running cluster', function () {
     }
   }
 
-  async function term(): Promise<number> {
-    return Math.max(...(await cluster.status()).meta.map((member) => member.term))
-  }
-
   /** Only a leader with a certificate may refuse the gateway. On a busy machine, an election can bring one early. */
-  async function expectS3InTerm(firstTerm: number): Promise<void> {
+  async function expectS3UnlessLedBy(certified: ReadonlySet<string>): Promise<void> {
     await expectS3().catch(async (error: unknown) => {
-      if ((await term()) === firstTerm) throw error
+      if (!certified.has(await cluster.leader())) throw error
     })
   }
 
@@ -180,14 +176,15 @@ describe('securing a running cluster', function () {
     }
     writeFileSync(join(certificates(), 'master.key'), masterKey)
     for (const line of linesOf('Restart the nodes')) {
-      const firstTerm = await term()
+      const certified = new Set<string>()
       const leader = await cluster.leader()
       const leaderLast = cluster.nodes.toSorted((a, b) => Number(a.id === leader) - Number(b.id === leader))
       if (line.startsWith('holdfast s3 ')) await restartGateway(localized(line).split(' ').slice(4))
       for (const node of leaderLast.filter(({ kind }) => line.startsWith(`holdfast ${kind} --config `))) {
-        await (node.kind === 'storage' ? expectS3() : expectS3InTerm(firstTerm))
+        await expectS3UnlessLedBy(certified)
         oldArgs.set(node.id, node.args)
         await restart(node, [...node.args, ...localized(line, node.id).split(' ').slice(4)])
+        certified.add(node.id)
         await untilHealthy()
         await open.untilProgress()
       }

@@ -58,8 +58,6 @@ const alone = [
   'history',
   'kubernetes-kubelet',
   'large',
-  // Its first copy opens about 100 TLS connections at once. Beside another test they time out, and chunks are sent again.
-  'replication-wire',
   'server-container',
   'soak',
   'upgrade',

@@ -114,12 +114,15 @@ export class PullStreams {
 
   /** A stream for one pull, which must return or destroy it. `fresh` forces a new stream. */
   take(address: string, fresh = false): PullStream {
-    const known = fresh ? undefined : this.#idle.findLast((stream) => stream.address === address)
-    if (known !== undefined) {
-      this.#forget(known)
-      return known
-    }
-    return new PullStream(this.#env, address, (stream) => this.#forget(stream))
+    const known = fresh ? undefined : this.takeIdle(address)
+    return known ?? new PullStream(this.#env, address, (stream) => this.#forget(stream))
+  }
+
+  /** Like `take`, but opens no stream. */
+  takeIdle(address: string): PullStream | undefined {
+    const known = this.#idle.findLast((stream) => stream.address === address)
+    if (known !== undefined) this.#forget(known)
+    return known
   }
 
   giveBack(stream: PullStream): void {

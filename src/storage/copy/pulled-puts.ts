@@ -21,7 +21,8 @@ import type { ClientLoad } from '../rpc/client-load.ts'
 import { finishPut, planPut, type PutDoneOut, type PutPlan, tryBeginPut, waitForArena } from '../rpc/put.ts'
 import type { ChunkWriter } from '../types.ts'
 import { checkSums, refusalOf, sourceTimeoutMs, type WantedChunk } from './copy-order.ts'
-import { type PullStream, PullStreams } from './pull-streams.ts'
+import { PacedDials, type PacedStream } from './paced-dials.ts'
+import { PullStreams } from './pull-streams.ts'
 
 /** Each pull has a connection to itself. */
 const pullsPerSource = 16
@@ -62,6 +63,7 @@ export class PulledPuts {
   readonly #disks: Disks
   readonly #clients: ClientLoad
   readonly #streams: PullStreams
+  readonly #dials: PacedDials
   /** By source, so that a hung node delays no pull from another. */
   readonly #turns = new Map<NodeId, Semaphore>()
 
@@ -70,6 +72,7 @@ export class PulledPuts {
     this.#env = env
     this.#disks = disks
     this.#streams = new PullStreams(env)
+    this.#dials = new PacedDials(this.#streams)
   }
 
   /**
@@ -125,26 +128,27 @@ export class PulledPuts {
     fresh = false,
   ): Promise<ChunkWriter | StoreError> {
     const writer = tryBeginPut(this.#disks, plan) ?? (await waitForArena(this.#disks, plan, this.#env.clock, signal))
-    let stream: PullStream | undefined
+    let paced: PacedStream | undefined
     try {
+      paced = await this.#dials.take(address, plan.source.disk, fresh, signal)
       signal.throwIfAborted()
-      stream = this.#streams.take(address, fresh)
-      await this.#receive(plan, stream, writer, signal)
-      this.#streams.giveBack(stream)
+      await this.#receive(plan, paced, writer, signal)
+      this.#streams.giveBack(paced.stream)
       return writer
     } catch (error) {
       writer.abort()
-      stream?.destroy()
       const failure = asStoreError(error, 'pull a chunk')
+      paced?.stream.destroy()
+      paced?.settle(signal.aborted ? undefined : failure)
       // The source may have closed the stream while it was idle.
-      const isStale = stream?.mayBeStale === true && failure.code === 'UNAVAILABLE'
+      const isStale = paced?.stream.mayBeStale === true && failure.code === 'UNAVAILABLE'
       return isStale ? this.#fillFrom(plan, address, signal, true) : failure
     }
   }
 
   #receive(
     { wanted, source, slot }: PullPlan,
-    stream: PullStream,
+    { stream, settle }: PacedStream,
     writer: ChunkWriter,
     signal: AbortSignal,
   ): Promise<void> {
@@ -170,6 +174,7 @@ export class PulledPuts {
       const stopListening = onAbort(signal, () => end(new StoreError('CANCELLED', `${doing}: the caller went away`)))
       const message = ({ failure, getBegin, getData }: holdfast.v1.ChunkReply): void => {
         silence.touch()
+        settle()
         try {
           if (failure?.code === 'CAPABILITY_EXPIRED') throw new StoreError(failure.code, failure.message)
           if (failure) throw refusalOf(doing, stream.address, failure).error

@@ -8,6 +8,7 @@ import { WanLink } from '../../../src/sdk/wan/wan-link.ts'
 import type { RealStorageHost } from '../../../src/sim/cluster/storage-host.ts'
 import type { SimProcess } from '../../../src/sim/world/clock.ts'
 import type { holdfast } from '../../../src/wire/messages.ts'
+import { storageMethods } from '../../../src/wire/methods.ts'
 import { identityOf, SecureCluster } from '../../storage/access/kit.ts'
 import { WireMeter } from '../../support/wire-meter.ts'
 
@@ -27,11 +28,14 @@ export class WanSite {
   host!: SimProcess
   /** Delays the requests of `far`. It must not decrease. */
   queueMs = 0
+  /** The most chunk streams from one storage node to another that awaited their first reply at once. */
+  dialsMax = 0
   near!: Store
   far!: Store
 
   static async start(bytesPerSecond = 0, storages = 3): Promise<WanSite> {
     const site = new WanSite()
+    site.#countDials()
     site.near = await site.cluster.start(storages)
     const client = site.cluster.net.client.bind(site.cluster.net)
     site.cluster.net.client = (host) => client((site.host = host))
@@ -43,6 +47,26 @@ export class WanSite {
     const env = this.cluster.process({ tls: true, node: identityOf('meta', 'm1') })
     const meta = this.cluster.metas.map(({ address }) => address)
     return createClient({ ...env, net: this.#counted(env.net) }, { meta, chunkBytes, wan: wanOf(env.clock) })
+  }
+
+  #countDials(): void {
+    const client = this.cluster.net.client.bind(this.cluster.net)
+    this.cluster.net.client = (host) => {
+      const net = client(host)
+      const dials = new Set<{ address: string }>()
+      const open: NetClient['open'] = (address, method) => {
+        if (method.path !== storageMethods.chunks.path) return net.open(address, method)
+        const dial = { address }
+        dials.add(dial)
+        this.dialsMax = Math.max(this.dialsMax, [...dials].filter((one) => one.address === address).length)
+        const decodeReply: typeof method.decodeReply = (bytes) => {
+          dials.delete(dial)
+          return method.decodeReply(bytes)
+        }
+        return net.open(address, { ...method, decodeReply })
+      }
+      return this.cluster.storages.some((storage) => storage.host.id === host.id) ? { ...net, open } : net
+    }
   }
 
   #counted(net: NetClient): NetClient {

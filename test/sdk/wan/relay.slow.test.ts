@@ -1,6 +1,7 @@
 /** A client across a link sends each chunk once, and the storage nodes pull it from each other. */
 
 import { expect } from 'chai'
+import { sourceTimeoutMs } from '../../../src/storage/copy/copy-order.ts'
 import type { holdfast } from '../../../src/wire/messages.ts'
 import { content, sha256 } from '../../support/content.ts'
 import { codeOf } from '../../support/outcomes.ts'
@@ -14,11 +15,33 @@ async function expectPut(site: WanSite, times: number, durable = 3): Promise<voi
   expect(sha256(await site.read('key', site.near))).to.equal(sha256(body))
 }
 
+async function putMany(site: WanSite): Promise<void> {
+  const puts = Array.from({ length: 16 }, (_, i) => site.far.put('photos', `key${i}`, content(i, 20 * KiB)))
+  for (const { durable } of await site.cluster.run(Promise.all(puts), 600_000)) expect(durable).to.equal(3)
+}
+
 describe('a put across a link', () => {
   it('sends the bytes once for three replicas', async () => {
     const site = await WanSite.start()
     await expectPut(site, 1)
     expect([site.failures, site.cluster.refusals()]).to.deep.equal([[], []])
+  })
+
+  it('opens two connections at a time from one storage node to another', async () => {
+    const site = await WanSite.start()
+    await putMany(site)
+    expect(site.dialsMax).to.equal(2)
+    expect(site.failures).to.deep.equal([])
+  })
+
+  it('adds no timeout for the pulls that wait if the nodes cannot reach each other', async () => {
+    const site = await WanSite.start()
+    const hosts = site.cluster.storages.map(({ host }) => host)
+    for (const from of hosts) for (const to of hosts) site.cluster.net.cut(from, to)
+    const startMs = site.cluster.world.nowMs
+    await putMany(site)
+    // The second and the third replica each try one pull before the client sends the bytes.
+    expect(site.cluster.world.nowMs - startMs).to.be.within(sourceTimeoutMs, 2.5 * sourceTimeoutMs)
   })
 
   it('replaces a first node that dies during the transfer', async () => {

@@ -203,7 +203,8 @@ describe('holdfast migrate users, judged by MinIO', () => {
       'AWS_EC2_METADATA_DISABLED=true',
     ]
     const script = ['cd "$HOME"', ...commands.map((command) => `mc admin ${command} >/dev/null`)].join('\n')
-    const { code, output } = await runCommand('env', ['-i', ...variables, 'sh', '-ec', script], 60_000)
+    const timeoutMs = commands.length * 5_000
+    const { code, output } = await runCommand('env', ['-i', ...variables, 'sh', '-ec', script], timeoutMs)
     expect(code, output).to.equal(0)
     return join(dir, 'old-iam-info.zip')
   }

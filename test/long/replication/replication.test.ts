@@ -35,7 +35,7 @@ describe('real processes: replication commands', () => {
 
   async function refused(args: string[], code: number, message: RegExp, input?: string): Promise<void> {
     const ended = await a.run(['replication', ...args], { input })
-    expect(ended.stderr).to.match(message)
+    expect(ended.stderr, ended.stderr).to.match(message)
     expect(ended.code, ended.stderr).to.equal(code)
   }
 
@@ -47,16 +47,15 @@ describe('real processes: replication commands', () => {
     await b.store.access.policies.put('bucket-only', { Version: '2012-10-17', Statement: [statement] })
     await b.store.access.policies.attach('bucket-only', 'writer')
     const asWriter = ['add', 'plain', ...remote, '--remote-access-key', writer.accessKeyId]
-    await Promise.all([
-      refused(['add', 'plain', '--to', `127.0.0.1:${await freePort()}/plain`], 5, /remote 127\.0\.0\.1/),
-      refused(['add', 'plain', '--to', 'b/missing'], 3, /remote b\/missing.*missing/),
-      refused(['add', 'missing', '--to', 'b/plain'], 3, /missing/),
-      refused(['add', 'plain', '--to', 'a/plain'], 2, /itself/),
-      refused(['add', 'plain', '--to', 'b/plain', '--two-way'], 2, /needs versioning/),
-      refused(['add', 'plain', '--to', 'nowhere/plain'], 2, /no profile/),
-      refused(['add', 'plain', '--to', 'b'], 2, /PROFILE\/BUCKET/),
-      refused(asWriter, 7, /remote /, `${'x'.repeat(40)}\n`),
-    ])
+    // One at a time: a command gives the remote cluster 5 s to answer, and eight at once can take longer to start.
+    await refused(['add', 'plain', '--to', `127.0.0.1:${await freePort()}/plain`], 5, /remote 127\.0\.0\.1/)
+    await refused(['add', 'plain', '--to', 'b/missing'], 3, /remote b\/missing.*missing/)
+    await refused(['add', 'missing', '--to', 'b/plain'], 3, /missing/)
+    await refused(['add', 'plain', '--to', 'a/plain'], 2, /itself/)
+    await refused(['add', 'plain', '--to', 'b/plain', '--two-way'], 2, /needs versioning/)
+    await refused(['add', 'plain', '--to', 'nowhere/plain'], 2, /no profile/)
+    await refused(['add', 'plain', '--to', 'b'], 2, /PROFILE\/BUCKET/)
+    await refused(asWriter, 7, /remote /, `${'x'.repeat(40)}\n`)
     await refused(asWriter, 7, /remote .*Replicate/, `${writer.secretAccessKey}\n`)
     expect(await a.json(['replication', 'ls'])).to.deep.equal([])
     for (const { store } of [a, b]) {

@@ -14,7 +14,7 @@ import { importKinds, type PairingChange } from '../../core/meta/schema/pairing-
 import { StoreError } from '../../model/errors.ts'
 import { checkBucketName, checkKey } from '../../model/names.ts'
 import { foreignIdVersion, isOwnVersionId, nullVersionId } from '../../model/objects/attributes.ts'
-import { bucketRoles, reportedKeysMax } from '../../model/replication/pairing.ts'
+import { bucketRoles, reportedVersionsMax } from '../../model/replication/pairing.ts'
 import { makeStamps } from '../../model/replication/stamps.ts'
 import { attributesFromWire } from '../../wire/attributes.ts'
 import { hexId, nameOf, safeCounter } from '../../wire/checks.ts'
@@ -82,7 +82,7 @@ function toOrigin(sent: holdfast.v1.VersionImport): ImportOrigin {
 
 function toReport(id: string, { generation, cursor, parked }: holdfast.v1.ReportDelivered): PairingChange {
   if (cursor !== '') parseCursor(cursor)
-  safeCounter(parked.length, 'parked.length', reportedKeysMax)
+  safeCounter(parked.length, 'parked.length', reportedVersionsMax)
   return { kind: 'reportDelivered', id, generation: safeCounter(generation, 'generation'), cursor, parked }
 }
 

@@ -59,11 +59,11 @@ export interface Pairing extends PairingTerms {
 export interface DeliveryReport {
   /** Every change of the bucket up to this cursor is delivered or parked. Empty: nothing is known to be delivered. */
   readonly cursor: string
-  /** The CRC-32C of each key that has a parked change, at most 1,024. */
+  /** The CRC-32C of `versionId:key` for each version that has a parked change, at most 1,024. */
   readonly parked: readonly number[]
 }
 
-export const reportedKeysMax = 1024
+export const reportedVersionsMax = 1024
 
 /** A version or delete marker, with all that two sides compare. */
 export interface ReplicaVersion {

@@ -1,9 +1,9 @@
 /** Tells the remote cluster which of its changes are delivered. It cannot read the job, and its expiry waits for this. */
 
-import { parkedKeyHash } from '../../core/meta/replica/expiry-guard.ts'
+import { parkedVersionHash } from '../../core/meta/replica/expiry-guard.ts'
 import { isStoreError } from '../../model/errors.ts'
 import { flowDirections } from '../../model/replication/jobs.ts'
-import { type DeliveryReport, reportedKeysMax } from '../../model/replication/pairing.ts'
+import { type DeliveryReport, reportedVersionsMax } from '../../model/replication/pairing.ts'
 import { sleep } from '../../sdk/call/scope.ts'
 import type { RuleContext } from '../rule/context.ts'
 import type { Delivery } from './delivery.ts'
@@ -14,12 +14,16 @@ const refusedMs = 20_000
 
 function reportOf({ parked, progress }: RuleContext): DeliveryReport {
   const steps = flowDirections.flatMap((direction) => parked.all(direction))
-  const keys = new Set(steps.filter(({ action }) => action !== 'remove').map(({ key }) => key))
-  if (keys.size > reportedKeysMax || progress.flows.some(({ phase }) => phase !== 'following'))
+  const owed = steps.filter(({ action }) => action !== 'remove')
+  if (owed.length > reportedVersionsMax || progress.flows.some(({ phase }) => phase !== 'following'))
     return { cursor: '', parked: [] }
-  // The expiry of a version whose removal is parked would only be withdrawn, so these keys follow as far as they fit.
-  for (const { key } of parked.all('out')) keys.add(key)
-  return { cursor: progress.flow('in').cursor, parked: [...keys].slice(0, reportedKeysMax).map(parkedKeyHash) }
+  // The expiry of a version whose removal is parked would only be withdrawn, so these versions follow as far as they fit.
+  const removals = parked.all('out').filter(({ action }) => action === 'remove')
+  const reported = [...owed, ...removals].slice(0, reportedVersionsMax)
+  return {
+    cursor: progress.flow('in').cursor,
+    parked: reported.map(({ key, versionId }) => parkedVersionHash(key, versionId)),
+  }
 }
 
 export async function reportDeliveries({ rule, link: { source, signal } }: Delivery): Promise<never> {

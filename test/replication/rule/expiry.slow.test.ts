@@ -71,6 +71,21 @@ describe('expiry in a paired bucket', () => {
   )
 
   it(
+    'expires a version at the far side while the removal of another version of its key is parked',
+    onPair({ near: locked, twoWay: true }, async (pair) => {
+      await pair.configure('far', { objectLock: { defaultRetention: { mode: 'COMPLIANCE', days: 1 } } })
+      const versionId = await pair.put('near', 'a')
+      await pair.put('near', 'a')
+      await pair.settle()
+      await pair.store.remove('near', [{ key: 'a', versionId }])
+      await pair.settle()
+      await pair.expire('far', { expireDays: 1 })
+      await pair.days(3)
+      expect([await pair.versions('near'), await pair.versions('far')]).to.deep.equal(['-a a', '-a a a'])
+    }),
+  )
+
+  it(
     'withdraws a marker that would hide a put or new tags of the other site',
     onPair({ near: versioned, twoWay: true }, async (pair) => {
       const tags = { scratch: 'yes' }

@@ -39,8 +39,9 @@ interface Progress {
   isParked(key: string, versionId: string): boolean
 }
 
-export function parkedKeyHash(key: string): number {
-  return crc32c(utf8(key))
+/** A collision only delays an expiry. */
+export function parkedVersionHash(key: string, versionId: string): number {
+  return crc32c(utf8(`${versionId}:${key}`))
 }
 
 function progressOfJob({ state, cluster, nowMs, bucket }: Subject): Progress | undefined {
@@ -68,7 +69,9 @@ function progressOfReport({ state, nowMs, number }: Subject): Progress | undefin
   const report = state.get(deliveryKey(number), deliveryRecord)
   if (report === undefined) return undefined
   const isRunning = Math.abs(nowMs - report.atMs) < jobLimits.leaseMs
-  return { cursor: report.cursor, isRunning, isParked: (key) => report.parked.includes(parkedKeyHash(key)) }
+  const isParked = (key: string, versionId: string): boolean =>
+    report.parked.includes(parkedVersionHash(key, versionId))
+  return { cursor: report.cursor, isRunning, isParked }
 }
 
 /** Every change with a lower Raft index is delivered or parked. */

@@ -58,7 +58,12 @@ export async function runStep(link: Link, step: Step, deletes: boolean, back?: L
     // A null version that is gone also replaced the older one, which the destination may still have.
     if (copied.outcome !== 'gone' || versionId !== 'null' || !deletes) return copied
   }
-  const outcome = action === 'restore' ? 'superseded' : (await remove(link, step)).outcome
+  const refused = async (error: unknown): Promise<never> => {
+    // A removal can stay parked for years, and the site that deleted the version must not have it again for that long.
+    if (back !== undefined && action === 'remove' && isObjectError(error)) await removeAgain(back, step)
+    throw error
+  }
+  const outcome = action === 'restore' ? 'superseded' : (await remove(link, step).catch(refused)).outcome
   if (back === undefined) return undefined
   // The other site has a change that the removal had not seen, so both keep the version.
   if (outcome === 'superseded') return copy(back, { ...step, action: 'copy', replace: undefined }, true, link)

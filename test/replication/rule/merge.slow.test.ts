@@ -71,4 +71,20 @@ describe('concurrent changes of a version', () => {
       expect(await pair.store.head('near', 'unseen')).to.include({ legalHold: true })
     }),
   )
+
+  for (const [deleting, retaining] of [both, both.toReversed()]) {
+    it(
+      `do not bring back a version that was deleted at ${deleting} while ${retaining} retains its copy`,
+      onPair({ near: locked, twoWay: true }, async (pair) => {
+        await pair.configure(retaining, { objectLock: { defaultRetention: { mode: 'COMPLIANCE', days: 1 } } })
+        const versionId = await pair.put(deleting, 'a')
+        await pair.paused(async () => {
+          await pair.store.remove(deleting, [{ key: 'a', versionId }])
+          await pair.resynchronize()
+        })
+        expect([await pair.versions(deleting), await pair.versions(retaining)]).to.deep.equal(['', 'a'])
+        expect(await pair.lag()).to.include({ parked: 1 })
+      }),
+    )
+  }
 })

@@ -3,7 +3,7 @@
 import type { BucketChange, BucketConfig, LifecycleRule } from '../../../src/model/objects/bucket-config.ts'
 import type { JobLag } from '../../../src/model/replication/jobs.ts'
 import { addRule, type NewRule } from '../../../src/replication/admin/add.ts'
-import { type Operator, plannedFailover } from '../../../src/replication/admin/requests.ts'
+import { type Operator, plannedFailover, request } from '../../../src/replication/admin/requests.ts'
 import { verifyRule } from '../../../src/replication/admin/verify.ts'
 import { Supervisor } from '../../../src/replication/jobs/supervisor.ts'
 import { ruleName, sourcesOf } from '../../../src/replication/rule/rule.ts'
@@ -112,6 +112,11 @@ export class Pair {
   async differences(): Promise<number> {
     const job = await this.store.admin.jobs.get(name)
     return (await verifyRule(this.#operator, job, sourcesOf(job, this.store, this.store), () => undefined)).differences
+  }
+
+  /** Also resumes a paused rule. */
+  async resynchronize(): Promise<void> {
+    await request(this.#operator, await this.store.admin.jobs.get(name), 'repair')
   }
 
   async failOver(): Promise<void> {

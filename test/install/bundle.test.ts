@@ -62,6 +62,13 @@ describe('the bundle', () => {
     }
   })
 
+  it('keeps the cache of a process without V8 flags when one with flags starts', () => {
+    holdfast(['--version'])
+    const good = readFileSync(cache)
+    expect(holdfast(['--version'], '--max-semi-space-size=32')).to.equal(version)
+    expect(readFileSync(cache).equals(good)).to.equal(true)
+  })
+
   it('ignores the cache of another bundle of the same length', () => {
     holdfast(['--help'])
     const path = join(root, 'dist/bundle/holdfast.js')

@@ -40,13 +40,15 @@ export function bundleHeader(dist: string): string | undefined {
 }
 
 function openBundle(dist: string, command: string): CachedScript | undefined {
-  if (needsModules.test([...process.execArgv, process.env['NODE_OPTIONS']].join(' '))) return undefined
+  const flags = [...process.execArgv, process.env['NODE_OPTIONS']].join(' ')
+  if (needsModules.test(flags)) return undefined
   const path = `${dist}/bundle/${isObjectCommand(command) ? 'objects' : 'holdfast'}.js`
   const source = readIfThere(path)
   const header = bundleHeader(dist) ?? ''
   if (source?.toString('latin1', 0, header.length) !== header) return undefined
   // Each command has its own cache, which holds only the functions that it calls.
-  return new CachedScript(path, source, `${dist}/bundle/${command}.cache`)
+  // Nodes that start with and without V8 flags would reject and replace each other's cache.
+  return new CachedScript(path, source, `${dist}/bundle/${command}${flags === '' ? '' : '.flags'}.cache`)
 }
 
 export async function launch(program: 'cli' | 'gatewayWorker'): Promise<void> {

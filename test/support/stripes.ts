@@ -18,7 +18,7 @@ import type { Env } from '../../src/ports/env.ts'
 import type { PutOptions, Store } from '../../src/sdk/api/types.ts'
 import { createClient } from '../../src/sdk/client.ts'
 import type { SimContext } from '../../src/sim/cluster/context.ts'
-import { metaAddress, metaConfig } from '../../src/sim/cluster/meta-config.ts'
+import { calmTimers, metaAddress, metaConfig, type Timers } from '../../src/sim/cluster/meta-config.ts'
 import { MetaHost } from '../../src/sim/cluster/meta-host.ts'
 import { RealStorageHost } from '../../src/sim/cluster/storage-host.ts'
 import { type SimProcess, simClock, World } from '../../src/sim/world/clock.ts'
@@ -27,6 +27,7 @@ import { Seeded } from '../../src/sim/world/seed.ts'
 import { type LoggedEvent, simEntropy, simHasher, simLog, simMetrics } from '../../src/sim/world/sinks.ts'
 import { turns } from '../../tools/turns.ts'
 import { ignore, living } from '../sim/living.ts'
+import { content } from './content.ts'
 
 export const chunkBytes = 64 * 1024
 export const bucket = 'photos'
@@ -43,6 +44,8 @@ export interface StripeClusterOptions {
   /** Default: 1. */
   readonly metas?: number
   readonly seed?: number
+  /** Default: `calmTimers`. Heartbeats are most of the cost of a long sleep. */
+  readonly timers?: Timers
   readonly config?: (config: MetaConfig) => MetaConfig
   /** Changes the environment of a process at each of its starts. */
   readonly env?: (env: Env, host: string) => Env
@@ -83,7 +86,7 @@ export class StripeCluster {
   #failure: Error | undefined
 
   constructor(options: StripeClusterOptions = {}) {
-    const { metas = 1, zones = 3, config = (same) => same } = options
+    const { metas = 1, zones = 3, timers = calmTimers, config = (same) => same } = options
     this.#options = options
     this.#random = new Seeded(options.seed ?? 1)
     const faults = { delayMinMs: 0.5, delayMeanMs: 1, lossRate: 0, duplicateRate: 0 }
@@ -105,7 +108,9 @@ export class StripeCluster {
       fail: (error) => this.#fail(error),
     }
     this.#addresses = Array.from({ length: metas }, (_, i) => metaAddress(i))
-    this.metas = this.#addresses.map((_, i) => new MetaHost(this.#context, config(metaConfig(i, metas)), times, {}))
+    this.metas = this.#addresses.map(
+      (_, i) => new MetaHost(this.#context, config(metaConfig(i, metas, timers)), times, {}),
+    )
     for (const meta of this.metas) meta.start()
     const nodes = options.nodes ?? (typeof zones === 'number' ? 6 : zones.length)
     for (let i = 0; i < nodes; i++) this.addNode(typeof zones === 'number' ? `z${(i % zones) + 1}` : (zones[i] ?? ''))
@@ -144,6 +149,7 @@ export class StripeCluster {
       zone,
       address: `10.0.1.${number}:7500`,
       meta: this.#addresses,
+      heartbeatMs: (this.#options.timers ?? calmTimers).health.heartbeatMs,
       get machine() {
         return machines.get(id)
       },
@@ -215,7 +221,7 @@ export class StripeCluster {
   }
 
   content(length: number): Uint8Array {
-    return this.#random.bytes(length)
+    return content(this.#random.u32(), length)
   }
 
   /** Puts random bytes into `photos`, and returns them. `chunks` may have a fraction, for a short last chunk. */

@@ -14,6 +14,7 @@ import type { Store } from '../../../src/sdk/api/types.ts'
 import { type ClientOptions, createClient } from '../../../src/sdk/client.ts'
 import type { Invariants } from '../../../src/sim/check/invariants.ts'
 import type { SimContext } from '../../../src/sim/cluster/context.ts'
+import { calmTimers } from '../../../src/sim/cluster/meta-config.ts'
 import { MetaHost } from '../../../src/sim/cluster/meta-host.ts'
 import { RealStorageHost } from '../../../src/sim/cluster/storage-host.ts'
 import { SimProcess, simClock, World } from '../../../src/sim/world/clock.ts'
@@ -86,11 +87,13 @@ export class SecureCluster implements SimContext {
   readonly #mode: SecurityMode
   /** If the meta nodes name a machine, the storage nodes run on it too. */
   readonly #machine: { machine?: string }
+  readonly #heartbeatMs: number
   readonly #peers = new Map<string, Peer>()
   #failure: unknown
 
   constructor(mode: SecurityMode, metas = 1, config: Partial<MetaConfig> = {}) {
     this.#mode = mode
+    this.#heartbeatMs = (config.health ?? calmTimers.health).heartbeatMs
     this.#machine = config.machine === undefined ? {} : { machine: config.machine }
     const ids = Array.from({ length: metas }, (_, i) => `m${i + 1}`)
     this.metas = ids.map((id) => new MetaHost(this, { ...metaConfig(id, ids), ...config }, times, {}))
@@ -110,7 +113,8 @@ export class SecureCluster implements SimContext {
   addStorage(): RealStorageHost {
     const id = `s${this.storages.length + 1}`
     const place = { id, zone: 'z1', address: storageAddress(id), meta: this.metas.map(({ address }) => address) }
-    const storage = new RealStorageHost(this, { ...this.#machine, ...place }, times, 1)
+    const heartbeatMs = this.#heartbeatMs
+    const storage = new RealStorageHost(this, { ...this.#machine, ...place, heartbeatMs }, times, 1)
     this.storages.push(storage)
     storage.start()
     return storage
@@ -230,7 +234,7 @@ export function metaConfig(id: string, ids: readonly string[]): MetaConfig {
     reserveBytes: 64 * 1024 * 1024,
     repair: { waitDegradedMs: 1500, waitAtRiskMs: 500, stopGraceMs: 0, copiesMax: 16, copiesPerNode: 4, stormMs: 5000 },
     placement: { minCopies: 1, minZones: 1, scatterWidth: 0 },
-    health: { heartbeatMs: 200, suspectMs: 700, downMs: 2000 },
+    health: calmTimers.health,
     gcGraceMs: 15 * 60_000,
   }
 }

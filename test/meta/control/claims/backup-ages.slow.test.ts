@@ -5,6 +5,7 @@ import { showSpaceLines } from '../../../../src/cli/admin/space.ts'
 import { keys } from '../../../../src/core/meta/schema/keys.ts'
 import type { BackupSummary } from '../../../../src/sdk/api/admin-types.ts'
 import type { BackupOptions } from '../../../../src/sdk/api/space-types.ts'
+import { calmTimers } from '../../../../src/sim/cluster/meta-config.ts'
 import { collect } from '../../../sdk/objects/kit.ts'
 import { bucket, type StripeCluster } from '../../../support/stripes.ts'
 import { onShortGrace, storedChunks, untilChunks } from './kit.ts'
@@ -12,6 +13,11 @@ import { onShortGrace, storedChunks, untilChunks } from './kit.ts'
 const hourMs = 3_600_000
 /** The leader first looks for data without a backup after this time. */
 const reviewMs = 601_000
+/** For the tests that sleep until then. */
+const timers = {
+  raft: { ...calmTimers.raft, tickMs: 200 },
+  health: { heartbeatMs: 1500, suspectMs: 5000, downMs: 10_000 },
+}
 
 function backUp({ store }: StripeCluster, options: BackupOptions = {}): Promise<BackupSummary> {
   return store.admin.backup(async (bytes) => void (await collect(bytes)), options)
@@ -63,7 +69,7 @@ describe('the age of backups', () => {
 
   it(
     'reports a cluster without any backup only after it has held data for 26 hours',
-    onShortGrace({ metas: 3 }, async (cluster) => {
+    onShortGrace({ metas: 3, timers }, async (cluster) => {
       await cluster.sleep(reviewMs)
       await setClocks(cluster, 100 * hourMs)
       await cluster.put('a', 1)
@@ -151,7 +157,7 @@ describe('the age of backups', () => {
 
   it(
     'does not take a backup for recent because a clock that was ahead dated it',
-    onShortGrace({ metas: 3 }, async (cluster) => {
+    onShortGrace({ metas: 3, timers }, async (cluster) => {
       await setClocks(cluster, 1000 * hourMs)
       for (const machine of ['a', 'b', 'c']) await backUpOn(cluster, machine)
       await setClocks(cluster, 0)

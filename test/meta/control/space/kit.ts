@@ -2,6 +2,7 @@
 
 import type { MetaConfig } from '../../../../src/config/types.ts'
 import type { Store } from '../../../../src/sdk/api/types.ts'
+import { fastTimers } from '../../../../src/sim/cluster/meta-config.ts'
 import { SecureCluster } from '../../../storage/access/kit.ts'
 import { content } from '../../../support/content.ts'
 import { codeOf } from '../../../support/outcomes.ts'
@@ -15,7 +16,8 @@ export class SmallDisks {
   store!: Store
 
   constructor(config: Partial<MetaConfig> = {}, metas = 1, mode: 'off' | 'required' = 'off') {
-    this.cluster = new SecureCluster(mode, metas, { gcGraceYields: true, ...config })
+    // Heartbeats report the free space, and these disks fill in less than a second.
+    this.cluster = new SecureCluster(mode, metas, { gcGraceYields: true, health: fastTimers.health, ...config })
   }
 
   /** One storage node for each number, with room for about that many times `body`. */

@@ -20,9 +20,6 @@ const usage = `usage: node dist/tools/run-tests.js STAGE [PART...] [options]
   --grep PATTERN   only the mocha tests whose title matches
   --record         write the times of what passed to test/costs.json`
 
-/** Unit tests get a worker for each core. Tests have 8 ranges of ports (test/support/processes.ts). */
-const coresMax = 8
-
 interface Run {
   readonly inputs: Inputs
   readonly parts: readonly Part[]
@@ -61,7 +58,6 @@ function parseCommandLine(): Run {
   const inputs: Inputs = {
     files: findTestFiles('.'),
     costs,
-    cores: Math.min(coresMax, Math.max(2, availableParallelism())),
     mochaArgs: values.grep === undefined ? [] : ['--grep', values.grep],
   }
   let parts = stages[stage as keyof typeof stages](inputs)
@@ -92,9 +88,10 @@ async function execute(run: Run, directory: string): Promise<number> {
   const fileTimes = join(directory, 'file-times')
   writeFileSync(fileTimes, '')
   const results: Result[] = []
-  await schedule(run.parts, run.inputs.costs, async (part, worker) => {
+  await schedule(run.parts, run.inputs.costs, availableParallelism(), async (part, worker) => {
     printLine(`start  ${part.name}`)
-    const env = part.group === 'unit' ? { TEST_FILE_TIMES: fileTimes } : { MOCHA_WORKER_ID: String(worker) }
+    const isTimedByFile = part.group === 'unit' || part.group === 'real'
+    const env = { MOCHA_WORKER_ID: String(worker), ...(isTimedByFile && { TEST_FILE_TIMES: fileTimes }) }
     const result = await runPart(part, join(directory, `${run.parts.indexOf(part)}.log`), env)
     results.push(result)
     printLine(`${result.output}${resultLine(result)}`)

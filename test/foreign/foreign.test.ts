@@ -5,8 +5,9 @@
 
 import { resolve } from 'node:path'
 import { expect } from 'chai'
-import { TestCluster } from '../support/cluster.ts'
+import type { TestCluster } from '../support/cluster.ts'
 import { runCommand } from '../support/processes.ts'
+import { sharedCluster } from '../support/shared-cluster.ts'
 
 /** The repository: where proto/ and the scripts are, whether this runs from dist or from another build. */
 const repository = process.cwd()
@@ -15,11 +16,7 @@ describe('real processes: third-party clients with only the .proto files', () =>
   let cluster: TestCluster
 
   before(async () => {
-    cluster = await TestCluster.start({ meta: 1, storage: 3, zones: 3 })
-  })
-
-  after(async () => {
-    await cluster?.stop()
+    cluster = await sharedCluster()
   })
 
   it('a protobufjs and http2 client stores and reads a chunk and an object', async () => {

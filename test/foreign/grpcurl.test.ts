@@ -1,17 +1,17 @@
 /** grpcurl against real nodes, with nothing but server reflection. */
 
 import { expect } from 'chai'
-import { TestCluster } from '../support/cluster.ts'
-import { runCommand } from '../support/processes.ts'
+import type { TestCluster } from '../support/cluster.ts'
+import { runCommand, until } from '../support/processes.ts'
 import { requires } from '../support/requires.ts'
+import { sharedCluster } from '../support/shared-cluster.ts'
 
 requires('grpcurl').describe('grpcurl', () => {
   let cluster: TestCluster
   before(async () => {
-    cluster = await TestCluster.start({ meta: 1, storage: 1, zones: 1 })
+    cluster = await sharedCluster()
     for (const { id } of cluster.nodes) await cluster.untilReady(id)
   })
-  after(() => cluster.stop())
 
   const grpcurl = (id: string, words: readonly string[], request: object = {}): ReturnType<typeof runCommand> => {
     const data = words[0]?.includes('/') === true ? ['-d', JSON.stringify(request)] : []
@@ -41,9 +41,14 @@ requires('grpcurl').describe('grpcurl', () => {
   }
 
   it('calls a meta node', async () => {
-    await ok('m1', ['holdfast.v1.Meta/CreateBucket'], { name: 'photos', commit_id: 'a'.repeat(32) })
-    expect(await ok('m1', ['holdfast.v1.Meta/ListBuckets'])).to.include('"photos"')
-    expect(await ok('m1', ['holdfast.v1.Meta/Status'])).to.include('"s1"')
+    // grpcurl does not follow a change of the leader.
+    const ask = (method: string, request?: object): Promise<string> =>
+      until(`the leader answers ${method}`, async () =>
+        ok(await cluster.leader(), [`holdfast.v1.Meta/${method}`], request),
+      )
+    await ask('CreateBucket', { name: 'photos', commit_id: 'a'.repeat(32) })
+    expect(await ask('ListBuckets')).to.include('"photos"')
+    expect(await ask('Status')).to.include('"s1"')
   })
 
   it('calls a storage node', async () => {

@@ -20,7 +20,7 @@ describe('real processes: one flipped byte', () => {
 
   before(async () => {
     // After a finding the scrub reads nearby chunks, so it would find the next corruption before the test does.
-    cluster = await TestCluster.start({ storageFlags: ['--scrub', 'off'] })
+    cluster = await TestCluster.start({ meta: 1, storageFlags: ['--scrub', 'off'] })
     store = await connect({ meta: [...cluster.meta] })
     await store.buckets.create('rot')
   })

@@ -8,10 +8,11 @@ import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { expect } from 'chai'
 import { type MetricName, metricTable } from '../../src/model/metrics.ts'
-import { TestCluster } from '../support/cluster.ts'
+import type { TestCluster } from '../support/cluster.ts'
 import { stopUp } from '../support/local-cluster.ts'
 import { freePort, type Running, runCommand, spawnCli, until } from '../support/processes.ts'
 import { requires } from '../support/requires.ts'
+import { sharedCluster } from '../support/shared-cluster.ts'
 
 const httpOf = (listen: string): string => listen.replace(/\d+$/, (port) => String(Number(port) + 1000))
 
@@ -23,7 +24,7 @@ describe('metrics of real nodes', () => {
   let listens: string[]
 
   before(async () => {
-    cluster = await TestCluster.start({ storage: 3 })
+    cluster = await sharedCluster()
     await cluster.ok(['mb', 'bucket'])
     await cluster.ok(['put', '-', 'bucket/key'], 'some bytes')
     await cluster.ok(['get', 'bucket/key', '-'])
@@ -46,7 +47,6 @@ describe('metrics of real nodes', () => {
 
   after(async () => {
     await Promise.all([gateway, ...services].map(stopUp))
-    await cluster?.stop()
   })
 
   const pages = async (): Promise<string[]> =>

@@ -5,9 +5,10 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { expect } from 'chai'
 import { connect } from '../../src/main/index.ts'
-import { TestCluster } from '../support/cluster.ts'
+import type { TestCluster } from '../support/cluster.ts'
 import { content, sha256, sha256File, treeSums } from '../support/content.ts'
 import { codeOf } from '../support/outcomes.ts'
+import { sharedCluster } from '../support/shared-cluster.ts'
 
 interface Stored {
   readonly size: number
@@ -23,12 +24,11 @@ describe('real processes: store', () => {
 
   before(async () => {
     scratch = await mkdtemp(join(tmpdir(), 'holdfast-scratch-'))
-    cluster = await TestCluster.start()
+    cluster = await sharedCluster()
     await cluster.ok(['mb', 'files'])
   })
 
   after(async () => {
-    await cluster?.stop()
     await rm(scratch, { recursive: true, force: true })
   })
 

@@ -15,7 +15,7 @@ describe('traces of real processes', () => {
 
   before(async () => {
     await collector.start()
-    cluster = await TestCluster.start({ storage: 3, env: collector.env })
+    cluster = await TestCluster.start({ meta: 1, storage: 3, env: collector.env })
     await cluster.ok(['mb', 'photos'])
   })
 

@@ -13,7 +13,7 @@ describe('real processes: zones', () => {
   const bodies = new Map<string, Buffer>()
 
   before(async () => {
-    cluster = await TestCluster.start()
+    cluster = await TestCluster.start({ meta: 1 })
     store = await connect({ meta: [...cluster.meta] })
     await store.buckets.create('zones')
   })

@@ -10,12 +10,14 @@ import { join } from 'node:path'
 import { config } from 'chai'
 import fc from 'fast-check'
 import { deepEqual } from './equal-bytes.ts'
-import { endFileTime, startFileTime } from './file-times.ts'
+import { addTestTime, startFileTimes, writeFileTimes } from './file-times.ts'
 import { reportSkipped } from './requires.ts'
 import { keepShard } from './shard.ts'
 
 fc.configureGlobal({ seed: Number(process.env['HOLDFAST_SEED'] ?? 1) })
 config.deepEqual = deepEqual
+// The proxies detect a misspelled assertion, which the type checker already rejects. They make `expect` several times slower.
+config.useProxy = false
 
 // The developer's own profiles name real clusters. No test, and no process that a test starts, may see them.
 process.env['XDG_CONFIG_HOME'] = join(tmpdir(), `holdfast-no-config-${randomUUID()}`)
@@ -29,8 +31,9 @@ function failTest(reason: unknown): never {
   throw reason instanceof Error ? reason : new Error(`nobody handled a rejection: ${String(reason)}`)
 }
 
-/** Mocha ignores such rejections. Its workers drop all listeners after each file, so each file adds a new one. */
+/** Mocha ignores such rejections. With --parallel it drops all listeners after each file, so a hook adds this one. */
 export const mochaHooks = {
-  beforeAll: [(): void => void process.on('unhandledRejection', failTest), startFileTime, keepShard],
-  afterAll: [endFileTime, reportSkipped],
+  beforeAll: [(): void => void process.on('unhandledRejection', failTest), startFileTimes, keepShard],
+  afterEach: [addTestTime],
+  afterAll: [writeFileTimes, reportSkipped],
 }

@@ -11,10 +11,10 @@ import { summary } from '../../tools/suite/report.ts'
 import { type Result, runPart } from '../../tools/suite/run-part.ts'
 import { schedule } from '../../tools/suite/schedule.ts'
 import { parseSlice, partsOfSlice, shardOf, sliceOfCommit } from '../../tools/suite/slices.ts'
-import { turn, turns } from '../support/turns.ts'
+import { turn } from '../support/turns.ts'
 
 const newFiles = ['long/install/install-new', 'long/new', 'long/new/nested', 'new/folder', 'real/new', 'sim/new']
-const inputs: Inputs = { files: [...findTestFiles('.'), ...newFiles], costs: readCosts(), cores: 2, mochaArgs: [] }
+const inputs: Inputs = { files: [...findTestFiles('.'), ...newFiles], costs: readCosts(), mochaArgs: [] }
 
 function shardText({ command }: Part): string | undefined {
   return command.find((arg) => arg.startsWith('TEST_SHARD='))?.slice('TEST_SHARD='.length)
@@ -46,9 +46,18 @@ describe('test runner: stages', () => {
     expect(filesOf(names.flatMap((name) => stages[name](inputs))).sort()).to.deep.equal(inputs.files.toSorted())
   })
 
-  it('check leaves out slow files and starts with the longest of the others', () => {
-    const few = { ...inputs, files: ['a', 'b', 'c', 'd.slow'], costs: { b: 0.6, c: 9 } }
-    expect(filesOf(stages.check(few))).to.deep.equal(['b', 'a'])
+  it('check leaves out slow files, and runs the others of a folder in one process', () => {
+    const few = { ...inputs, files: ['x/a', 'x/sub/b', 'x/c', 'y/d.slow', 'z/e'], costs: { 'x/sub/b': 0.6, 'x/c': 9 } }
+    const parts = stages.check(few).filter(({ group }) => group === 'unit')
+    expect(parts.map((part) => filesOf([part]))).to.deep.equal([['x/a', 'x/sub/b'], ['z/e']])
+  })
+
+  it('the files that use the shared cluster, and no others, run in one process', async () => {
+    const users: string[] = []
+    for (const file of findTestFiles('.')) {
+      if (/^import .*\/shared-cluster\.ts'$/m.test(await readFile(`test/${file}.test.ts`, 'utf8'))) users.push(file)
+    }
+    expect(filesOf(stages.real(inputs).filter(({ name }) => name === 'real/shared-cluster'))).to.have.members(users)
   })
 })
 
@@ -112,7 +121,7 @@ describe('test runner: schedule', () => {
     parts.push(...['a', 'b', 'c'].map((name) => partOf(name, 'pairs')))
     const running = new Set<string>()
     const seen: string[] = []
-    await schedule(parts, { a: 1, b: 3, c: 2, x: 1, y: 2 }, async ({ name }) => {
+    await schedule(parts, { a: 1, b: 3, c: 2, x: 1, y: 2 }, 2, async ({ name }) => {
       running.add(name)
       seen.push([...running].join(' '))
       await turn()
@@ -121,15 +130,17 @@ describe('test runner: schedule', () => {
     expect(seen).to.deep.equal(['sim', 'sim b', 'sim b c', 'sim c a', 'sim y', 'sim x'])
   })
 
-  it('keeps the second background worker until the unit tests have ended', async () => {
-    const parts = [partOf('unit', 'unit'), ...['a', 'b'].map((name) => partOf(name, 'background'))]
-    const seen: string[] = []
-    await schedule(parts, { a: 2, b: 1 }, async ({ name }) => {
-      seen.push(`start ${name}`)
-      await turns(name === 'a' ? 9 : 3)
-      seen.push(`end ${name}`)
-    })
-    expect(seen).to.deep.equal(['start a', 'start unit', 'end unit', 'start b', 'end b', 'end a'])
+  it('runs one unit part more than there are cores, but at most eight', async () => {
+    const parts = Array.from({ length: 12 }, (_, i) => partOf(`unit/${i}`, 'unit'))
+    const workersOn = async (cores: number): Promise<number> => {
+      const workers = new Set<number>()
+      await schedule(parts, {}, cores, async (_, worker) => {
+        workers.add(worker)
+        await turn()
+      })
+      return workers.size
+    }
+    expect([await workersOn(2), await workersOn(64)]).to.deep.equal([3, 8])
   })
 })
 
@@ -175,7 +186,7 @@ describe('test runner: results', () => {
         before(() => { throw new Error('the hook ran') })
         describe('nested', () => it('two', () => {}))
       })`
-    for (const flags of [[], ['--parallel', '--jobs', '2', '--reporter', 'dot']]) {
+    for (const flags of [[], ['--reporter', 'dot']]) {
       const lines = summary([await runTests(source, flags)], 1).split('\n')
       expect(lines.slice(2)).to.deep.equal([
         'skipped (needs no-such-program): one',

@@ -2,7 +2,7 @@
 
 import { readFileSync, writeFileSync } from 'node:fs'
 
-/** Seconds by the name of a part or of a unit test file. */
+/** Seconds by the name of a part or of a test file. */
 export type Costs = Readonly<Record<string, number>>
 
 const path = 'test/costs.json'

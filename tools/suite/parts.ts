@@ -2,7 +2,8 @@
 
 import { readdirSync } from 'node:fs'
 import { basename } from 'node:path'
-import type { Costs } from './costs.ts'
+import { type Costs, secondsOf } from './costs.ts'
+import { shardOf } from './slices.ts'
 import { compilerFlags, v8Flags } from './v8-flags.ts'
 
 /**
@@ -23,13 +24,19 @@ export interface Inputs {
   /** Test files, named by their path below test/ without `.test.ts`. */
   readonly files: readonly string[]
   readonly costs: Costs
-  readonly cores: number
   /** Further arguments of every mocha process. */
   readonly mochaArgs: readonly string[]
 }
 
 /** A unit test file that is recorded with this many seconds is left out of `npm run check`, like a `*.slow.test.ts`. */
 const slowSeconds = 1
+/** Each top folder of unit tests is a part, and so is each of these. */
+const largeFolders = ['meta/control', 'storage/engine']
+/** Shorter files of real tests share `shortParts` processes, because each process loads and optimizes the client again. */
+const shortSeconds = 25
+const shortParts = 5
+/** The users of test/support/shared-cluster.ts. */
+const onSharedCluster = ['foreign/foreign', 'foreign/grpcurl', 'real/metrics', 'real/store']
 const seedsPerPart = 100
 /** The seeds of `npm test`. */
 const sampleSeeds = 40
@@ -114,16 +121,22 @@ function staticParts(): Part[] {
   return scripts.map((name) => ({ name, group: 'static', command: ['npm', 'run', '-s', name] }))
 }
 
-/** Unit test files are many and short, so they share worker processes, which load each module once. */
-function unitPart(inputs: Inputs, name: 'unit' | 'unit:slow' | 'unit:all'): Part {
-  const seconds = (file: string): number => inputs.costs[file] ?? 0
-  const isSlow = (file: string): boolean => file.endsWith('.slow') || seconds(file) >= slowSeconds
+/**
+ * The unit tests of a folder share a process, which loads and optimizes their code once. A process for more folders would
+ * have a larger heap, and V8 marks all of it after every 64 MiB of buffers.
+ */
+function unitParts(inputs: Inputs, speed?: 'fast' | 'slow'): Part[] {
+  const speedOf = (file: string): string =>
+    file.endsWith('.slow') || (inputs.costs[file] ?? 0) >= slowSeconds ? 'slow' : 'fast'
   const others = new Set(filesIn(inputs, 'real', 'foreign', 'long', 'sim'))
-  const files = inputs.files
-    .filter((file) => !others.has(file) && (name === 'unit:all' || isSlow(file) === (name === 'unit:slow')))
-    .sort((a, b) => seconds(b) - seconds(a))
-  const flags = ['--parallel', '--jobs', String(inputs.cores), '--reporter', 'dot']
-  return { name, group: 'unit', command: mocha(inputs, 'unit', files, ...flags) }
+  const files = inputs.files.filter((file) => !others.has(file) && (speed === undefined || speedOf(file) === speed))
+  const folderOf = (file: string): string =>
+    largeFolders.find((folder) => file.startsWith(`${folder}/`)) ?? file.replace(/\/.*/, '')
+  return [...new Set(files.map(folderOf))].map((folder) => {
+    const own = files.filter((file) => folderOf(file) === folder)
+    const name = `${speed ?? 'unit'}/${folder}`
+    return { name, group: 'unit', command: mocha(inputs, 'unit', own, '--exit', '--reporter', 'dot') }
+  })
 }
 
 /** No seed selects a scenario by itself. */
@@ -166,7 +179,22 @@ function simParts(inputs: Inputs, seeds: number): Part[] {
 }
 
 function realParts(inputs: Inputs): Part[] {
-  return filesIn(inputs, 'real', 'foreign').map((file) => filePart(inputs, file, 'real'))
+  const seconds = (name: string): number => secondsOf(inputs.costs, { name })
+  const others = filesIn(inputs, 'real', 'foreign')
+    .filter((file) => !onSharedCluster.includes(file))
+    .sort((a, b) => seconds(b) - seconds(a))
+  const short = others.filter((file) => seconds(file) < shortSeconds)
+  const batches = [
+    ['real/shared-cluster', onSharedCluster] as const,
+    ...Array.from(
+      { length: shortParts },
+      (_, i) => [`real/short/${i + 1}`, shardOf(short, { index: i + 1, count: shortParts })] as const,
+    ),
+  ]
+  return [
+    ...others.filter((file) => !short.includes(file)).map((file) => filePart(inputs, file, 'real')),
+    ...batches.filter(([, files]) => files.length > 0).map(([name, files]) => filePart(inputs, name, 'real', files)),
+  ]
 }
 
 function mutantPart(name: string, group: Group, flags: readonly string[]): Part {
@@ -196,7 +224,7 @@ function testParts(inputs: Inputs): Part[] {
   const sample = sampleMutants.flatMap((name) => ['--only', name])
   return [
     ...staticParts(),
-    unitPart(inputs, 'unit:all'),
+    ...unitParts(inputs),
     ...simParts(inputs, sampleSeeds),
     mutantPart('sample', 'real', ['--tested', ...sample]),
     ...realParts(inputs),
@@ -223,9 +251,9 @@ function longParts(inputs: Inputs): Part[] {
 }
 
 export const stages = {
-  check: (inputs: Inputs): Part[] => [...staticParts(), unitPart(inputs, 'unit')],
-  unit: (inputs: Inputs): Part[] => [unitPart(inputs, 'unit')],
-  'unit:slow': (inputs: Inputs): Part[] => [unitPart(inputs, 'unit:slow')],
+  check: (inputs: Inputs): Part[] => [...staticParts(), ...unitParts(inputs, 'fast')],
+  unit: (inputs: Inputs): Part[] => unitParts(inputs, 'fast'),
+  'unit:slow': (inputs: Inputs): Part[] => unitParts(inputs, 'slow'),
   sim: (inputs: Inputs): Part[] => simParts(inputs, 500),
   real: realParts,
   test: testParts,

@@ -9,7 +9,7 @@ export function skipLine({ title, reason }: Skip): string {
   return `  skipped [${reason}] ${title}\n`
 }
 
-/** The dots of parallel unit tests can come first on a line. */
+/** The dots of unit tests can come first on a line. */
 export function skipsIn(output: string): Skip[] {
   return [...output.matchAll(/ {2}skipped \[(.*?)\] (.*)$/gm)].map(([, reason = '', title = '']) => ({ title, reason }))
 }

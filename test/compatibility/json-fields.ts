@@ -42,6 +42,9 @@ export const commands030 = `${commands020}
   replication ls; replication status scratch-mirror; replication verify scratch-mirror
   replication conflicts scratch-mirror; replication pause scratch-mirror; replication resume scratch-mirror`
 
+/** Without a cap, this field is a number only after recent client traffic. `repair set --rate 1GiB` shows its type. */
+const typedByTraffic = 'repair set --rate none .budget: number'
+
 /** One line for each field, with its type. Any type fits null, so a null field gets the line without a type only. */
 function fieldsOf(value: unknown, path: string): string[] {
   if (value === null) return [path]
@@ -68,11 +71,15 @@ export async function jsonFields(run: RunCommand, commands: string, directory: s
     if (command.startsWith('chunk put')) chunk = printed.id
     for (const field of fieldsOf(printed, `${command} `)) fields.add(field)
   }
+  fields.delete(typedByTraffic)
   return fields
 }
 
 /** The release's command line in this process, which is much faster than a process for each command. */
-export async function releasedCommands(release: Release, { meta, security }: TestCluster): Promise<RunCommand> {
+export async function releasedCommands(
+  release: Release,
+  { meta, security }: Pick<TestCluster, 'meta' | 'security'>,
+): Promise<RunCommand> {
   type Cli = { runCli(args: readonly string[], surroundings: object, options: object): Promise<number> }
   type Backup = { addBackupCommands(program: unknown, surroundings: object): void }
   const cli = await release.load<Cli>('cli/cli')

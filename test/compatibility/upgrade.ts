@@ -114,11 +114,14 @@ export class Upgrade {
   async expectJsonFields(commands: string): Promise<void> {
     const fieldsOf = async (run: RunCommand): Promise<Set<string>> =>
       await jsonFields(run, commands, await mkdtemp(join(this.directory, 'fields-')))
+    // A client connects to every address that it is given, and the TLS handshakes cost more than most commands.
+    const meta = [this.cluster.node(await this.cluster.leader()).address]
+    const released = await releasedCommands(this.release, { meta, security: this.cluster.security })
     let missing: string[] | undefined
     // Some fields appear only for a moment, such as those of a warning. A field that is gone is missing in every round.
     for (let round = 0; round < 3 && missing?.length !== 0; round++) {
-      const before = await fieldsOf(this.released)
-      const now = await fieldsOf(async (args) => await this.cluster.ok(args))
+      const before = await fieldsOf(released)
+      const now = await fieldsOf(async (args) => await this.cluster.ok([...args, '--meta', ...meta]))
       expect(before.size).to.be.at.least(500)
       missing = (missing ?? [...before]).filter((field) => before.has(field) && !now.has(field))
     }

@@ -21,14 +21,14 @@ interface Verified {
 class VerifiedCache {
   readonly slotBytes: number
   readonly #crypto: Crypto
-  readonly #memory: Uint8Array
+  /** Allocated on first use, because a cluster without security verifies nothing. */
+  #memory: Uint8Array | undefined
   readonly #slots: (Verified | undefined)[]
 
   constructor(crypto: Crypto, slots: number, slotBytes: number) {
     this.slotBytes = slotBytes
     this.#crypto = crypto
-    this.#memory = new Uint8Array(slots * slotBytes)
-    this.#slots = Array.from({ length: slots })
+    this.#slots = Array<Verified | undefined>(slots).fill(undefined)
   }
 
   /** The signature ends the capability, and its bytes are evenly distributed. */
@@ -43,6 +43,7 @@ class VerifiedCache {
 
   set(bytes: Uint8Array, capability: Capability): void {
     const slot = this.#slotOf(bytes)
+    this.#memory ??= new Uint8Array(this.#slots.length * this.slotBytes)
     const copy = viewOf(this.#memory, slot * this.slotBytes, bytes.length)
     copy.set(bytes)
     this.#slots[slot] = { bytes: copy, capability }

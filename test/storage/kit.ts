@@ -169,7 +169,8 @@ export class World {
     return world
   }
 
-  async disk(arenaBytes?: number): Promise<DiskEngine> {
+  /** With the engine's default arena, each disk would start a full garbage collection. */
+  async disk(arenaBytes: number = 24 * 2 ** 20): Promise<DiskEngine> {
     const path = await mkdtemp(join(tmpdir(), 'holdfast-storage-'))
     // Last, because a node that started earlier may be given this disk.
     this.#undo.push(() => rm(path, { recursive: true, force: true }))
@@ -180,7 +181,7 @@ export class World {
         path,
         extentBytes: 64 * 1024 * 1024,
         reserveBytes: 0,
-        ...(arenaBytes === undefined ? {} : { arenaBytes }),
+        arenaBytes,
         ...this.diskOptions,
       },
     )

@@ -365,6 +365,8 @@ export class TestCluster {
       .map((node) => node.id)
     await until('all storage nodes up', async () => {
       if (this.#fallen() !== undefined) return true
+      // Cheaper than a status, for which a client connects to every meta node.
+      for (const id of wanted) if (!(await isReady(httpOf(this.node(id).listen)))) return false
       const { nodes } = await this.status()
       return wanted.every((id) => nodes.some((node) => node.id === id && isAttached(node)))
     })

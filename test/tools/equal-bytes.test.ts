@@ -3,7 +3,7 @@
 import { expect, util } from 'chai'
 import { deepEqual } from '../support/equal-bytes.ts'
 
-describe('deep equality with the fast path for bytes', () => {
+describe('deep equality with the fast paths for bytes and maps', () => {
   it("agrees with chai's own, also inside objects, arrays and maps", () => {
     const flat = (): unknown[] => [
       Uint8Array.of(),
@@ -14,6 +14,10 @@ describe('deep equality with the fast path for bytes', () => {
       Buffer.from([1, 2]),
       Int8Array.of(1, 2),
       [1, 2],
+      new Map(),
+      new Map([['other', undefined]]),
+      new Map(Object.entries({ key: 0, other: 1 })),
+      new Map(Object.entries({ other: 1, key: 0 })),
       Number.NaN,
       0,
       -0,

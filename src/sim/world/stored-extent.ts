@@ -5,6 +5,8 @@
  * sync drops its sectors: reads still see them, as in the page cache, but no later sync writes them.
  */
 
+import { copyBytes, viewOf } from '../../base/bytes.ts'
+
 export const sectorBytes = 4096
 const partBytes = 512
 
@@ -39,11 +41,11 @@ export class StoredExtent {
 
   /** Takes whole sectors. */
   write(bytes: Uint8Array, offset: number): void {
-    const before = this.current.slice(offset, offset + bytes.length)
+    const before = copyBytes(this.current.subarray(offset, offset + bytes.length))
     this.current.set(bytes, offset)
     for (let at = 0; at < bytes.length; at += sectorBytes) {
       const index = (offset + at) / sectorBytes
-      const old = before.subarray(at, at + sectorBytes)
+      const old = viewOf(before, at, sectorBytes)
       const dirty = this.dirty.get(index)
       if (dirty === undefined) this.dirty.set(index, { durable: old, covered: undefined, dropped: false })
       else {

@@ -38,7 +38,7 @@ type Without<T> = T extends unknown ? Omit<T, 'nowMs'> : never
 
 /** Name of a key in the map. */
 export function nameOfKey(key: Uint8Array): string {
-  return String.fromCharCode(...key)
+  return Reflect.apply(String.fromCharCode, undefined, key) as string
 }
 
 export const etag = new Uint8Array([1, 2, 3, 4, 5, 6, 7, 8])

@@ -72,6 +72,8 @@ export class SecureCluster implements SimContext {
     lossRate: 0,
     duplicateRate: 0,
   })
+  /** Disks that open later are scrubbed continuously. */
+  scrubs = false
   /** Only `watch` would use them. */
   readonly invariants = undefined as unknown as Invariants
   readonly metas: readonly MetaHost[]

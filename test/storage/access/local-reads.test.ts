@@ -45,7 +45,6 @@ describe('local and exact reads', () => {
 
   beforeEach(async () => {
     cluster = new SecureCluster('required')
-    Object.assign(cluster, { scrubs: false })
     admin = await cluster.start()
     await cluster.run(admin.put('photos', 'cat', body, { write: 'all' }))
     await cluster.pass(2000)

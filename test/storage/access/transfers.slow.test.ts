@@ -18,8 +18,9 @@ const within = { timeoutMs: 5000 }
 let cluster: SecureCluster
 let admin: Store
 
-async function start(storages = 3, metas = 1): Promise<void> {
+async function start(storages = 3, metas = 1, { scrubs = false } = {}): Promise<void> {
   cluster = new SecureCluster('required', metas)
+  cluster.scrubs = scrubs
   admin = await cluster.start(storages)
 }
 
@@ -303,7 +304,7 @@ describe('capabilities in a cluster', () => {
   })
 
   it('let repair salvage a chunk from damaged replicas', async () => {
-    await start()
+    await start(3, 1, { scrubs: true })
     const store = cluster.client({ tls: true, node: identityOf('meta', 'm1') }, { chunkBytes: 4 * chunkBytes })
     const body = content(1, 4 * chunkBytes)
     await cluster.run(store.put('photos', 'a', body, { write: 'all' }))

@@ -32,7 +32,8 @@ function printLine(line: string): void {
 }
 
 function partsNamed(parts: readonly Part[], names: readonly string[]): readonly Part[] {
-  const matches = (part: Part, name: string): boolean => part.name === name || part.name.startsWith(`${name}/`)
+  const matches = (part: Part, name: string): boolean =>
+    [part.name, ...part.name.split('+')].some((own) => own === name || own.startsWith(`${name}/`))
   const unknown = names.find((name) => !parts.some((part) => matches(part, name)))
   if (unknown !== undefined) throw new Error(`no part is named ${JSON.stringify(unknown)}: see --list`)
   return names.length === 0 ? parts : parts.filter((part) => names.some((name) => matches(part, name)))
@@ -87,11 +88,19 @@ async function execute(run: Run, directory: string): Promise<number> {
   const startMs = performance.now()
   const fileTimes = join(directory, 'file-times')
   writeFileSync(fileTimes, '')
+  // From Node 22 on, processes share the bytecode of their modules. Loading extra CAs would double the start of Node.
+  // Long tests keep the environment, because they measure nodes and install packages.
+  const fastStart = { NODE_COMPILE_CACHE: join(directory, 'compile-cache'), NODE_EXTRA_CA_CERTS: '' }
   const results: Result[] = []
   await schedule(run.parts, run.inputs.costs, availableParallelism(), async (part, worker) => {
     printLine(`start  ${part.name}`)
+    const isLong = part.group === 'pairs' || part.group === 'alone'
     const isTimedByFile = part.group === 'unit' || part.group === 'real'
-    const env = { MOCHA_WORKER_ID: String(worker), ...(isTimedByFile && { TEST_FILE_TIMES: fileTimes }) }
+    const env = {
+      MOCHA_WORKER_ID: String(worker),
+      ...(!isLong && fastStart),
+      ...(isTimedByFile && { TEST_FILE_TIMES: fileTimes }),
+    }
     const result = await runPart(part, join(directory, `${run.parts.indexOf(part)}.log`), env)
     results.push(result)
     printLine(`${result.output}${resultLine(result)}`)

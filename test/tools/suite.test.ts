@@ -52,6 +52,14 @@ describe('test runner: stages', () => {
     expect(parts.map((part) => filesOf([part]))).to.deep.equal([['x/a', 'x/sub/b'], ['z/e']])
   })
 
+  it('folders that run the same code share a part, which is named after each of them', () => {
+    const parts = stages.unit({ ...inputs, files: ['meta/a', 'meta/control/b', 'replication/c'] })
+    expect(parts.map((part) => [part.name, filesOf([part])])).to.deep.equal([
+      ['fast/meta+fast/replication', ['meta/a', 'replication/c']],
+      ['fast/meta/control', ['meta/control/b']],
+    ])
+  })
+
   it('the files that use the shared cluster, and no others, run in one process', async () => {
     const users: string[] = []
     for (const file of findTestFiles('.')) {

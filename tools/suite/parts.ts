@@ -32,6 +32,11 @@ export interface Inputs {
 const slowSeconds = 1
 /** Each top folder of unit tests is a part, and so is each of these. */
 const largeFolders = ['meta/control', 'storage/engine']
+/** Folders that run mostly the same code share a part. Each would take seconds to load and optimize it again. */
+const joinedFolders = [
+  ['meta', 'replication'],
+  ['sdk', 'cli', 'gateway', 'console'],
+]
 /** Shorter files of real tests share `shortParts` processes, because each process loads and optimizes the client again. */
 const shortSeconds = 25
 const shortParts = 5
@@ -130,11 +135,13 @@ function unitParts(inputs: Inputs, speed?: 'fast' | 'slow'): Part[] {
     file.endsWith('.slow') || (inputs.costs[file] ?? 0) >= slowSeconds ? 'slow' : 'fast'
   const others = new Set(filesIn(inputs, 'real', 'foreign', 'long', 'sim'))
   const files = inputs.files.filter((file) => !others.has(file) && (speed === undefined || speedOf(file) === speed))
-  const folderOf = (file: string): string =>
-    largeFolders.find((folder) => file.startsWith(`${folder}/`)) ?? file.replace(/\/.*/, '')
-  return [...new Set(files.map(folderOf))].map((folder) => {
-    const own = files.filter((file) => folderOf(file) === folder)
-    const name = `${speed ?? 'unit'}/${folder}`
+  const partOf = (file: string): string => {
+    const folder = largeFolders.find((large) => file.startsWith(`${large}/`)) ?? file.replace(/\/.*/, '')
+    const folders = joinedFolders.find((joined) => joined.includes(folder)) ?? [folder]
+    return folders.map((one) => `${speed ?? 'unit'}/${one}`).join('+')
+  }
+  return [...new Set(files.map(partOf))].map((name) => {
+    const own = files.filter((file) => partOf(file) === name)
     return { name, group: 'unit', command: mocha(inputs, 'unit', own, '--exit', '--reporter', 'dot') }
   })
 }
@@ -161,20 +168,19 @@ function swarmParts(count: number, scenario?: 'erasure' | keyof typeof scenarioS
 }
 
 /** Short simulations share processes, because loading and compiling a cluster's code costs as much as several seeds. */
-function simParts(inputs: Inputs, seeds: number): Part[] {
+function simParts(inputs: Inputs): Part[] {
   // The simulator's command line gives each seed a limit in real time.
   const timed = 'sim/command-line'
   const files = filesIn(inputs, 'sim').filter((file) => file !== timed)
-  const swarms = Object.entries(scenarioSeeds).flatMap(([name, count]) => ['--then', ...swarmFlags(1, count, name)])
+  const scenarios = Object.entries(scenarioSeeds).flatMap(([name, count]) => ['--then', ...swarmFlags(1, count, name)])
   return [
     filePart(inputs, timed, 'real'),
     filePart(inputs, 'sim/all', 'background', files),
     {
-      name: 'swarm/scenarios',
+      name: 'swarm/sample',
       group: 'background',
-      command: node('background', 'dist/tools/sim.js', ...swarms.slice(1)),
+      command: node('background', 'dist/tools/sim.js', ...swarmFlags(1, sampleSeeds), ...scenarios),
     },
-    ...swarmParts(seeds),
   ]
 }
 
@@ -225,7 +231,7 @@ function testParts(inputs: Inputs): Part[] {
   return [
     ...staticParts(),
     ...unitParts(inputs),
-    ...simParts(inputs, sampleSeeds),
+    ...simParts(inputs),
     mutantPart('sample', 'real', ['--tested', ...sample]),
     ...realParts(inputs),
   ]
@@ -254,7 +260,7 @@ export const stages = {
   check: (inputs: Inputs): Part[] => [...staticParts(), ...unitParts(inputs, 'fast')],
   unit: (inputs: Inputs): Part[] => unitParts(inputs, 'fast'),
   'unit:slow': (inputs: Inputs): Part[] => unitParts(inputs, 'slow'),
-  sim: (inputs: Inputs): Part[] => simParts(inputs, 500),
+  sim: (inputs: Inputs): Part[] => [...simParts(inputs), ...swarmParts(500)],
   real: realParts,
   test: testParts,
   long: longParts,

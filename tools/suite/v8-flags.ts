@@ -12,8 +12,14 @@ const collector = [
   '--initial-old-space-size=400',
   '--single-threaded-gc',
 ]
-/** Optimizes only what stays hot. Node 22 has a cheap mid-tier compiler instead, and rejects this flag. */
-export const compilerFlags: readonly string[] =
-  Number.parseInt(process.versions.node, 10) < 22 ? ['--interrupt-budget=500000'] : []
+/** Optimizes only what stays hot. Node 24 has a cheap mid-tier compiler instead. */
+const tierUpByMajor: Readonly<Record<number, string>> = {
+  20: '--interrupt-budget=500000',
+  22: '--invocation-count-for-turbofan=12000',
+}
+const tierUp = tierUpByMajor[Number.parseInt(process.versions.node, 10)]
+
+/** Tests put fakes, simulated ports and drivers behind one call site, so it sees more shapes than V8's default of four. */
+export const compilerFlags: readonly string[] = ['--max-valid-polymorphic-map-count=10', ...(tierUp ? [tierUp] : [])]
 
 export const v8Flags: readonly string[] = [...collector, ...compilerFlags]

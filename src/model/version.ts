@@ -4,4 +4,4 @@
  */
 
 /** Newest version that this binary supports. */
-export const newestVersion = 4
+export const newestVersion = 5

@@ -54,7 +54,8 @@ export const layers: Readonly<Record<string, Layer>> = {
       'openid-client',
     ],
   },
-  sim: { folders: [...ground, 'config/types.ts', 'meta', 'storage', 'sdk', 'replication'], packages: [] },
+  sim: { folders: [...ground, 'config/types.ts', 'meta', 'storage', 'sdk', 'replication', 'server'], packages: [] },
+  server: { folders: [...ground, 'config/types.ts', 'meta', 'storage', 'sdk'], packages: [] },
   replication: { folders: [...ground, 'sdk', 'telemetry'], packages: [] },
   // The NBD and S3 clients stand for outside programs, so they use real sockets.
   drills: { folders: ['base', 'model', 'ports', 'core', 'sdk', 'replication'], packages: [], nodeIn: 'clients' },
@@ -112,6 +113,7 @@ export const layers: Readonly<Record<string, Layer>> = {
       'console',
       'gateway',
       'replication',
+      'server',
     ],
     packages: ['node:*', 'commander'],
   },

@@ -14,6 +14,7 @@ import type { NodeStores } from '../../meta/wal/backend.ts'
 import type { Entropy } from '../../ports/entropy.ts'
 import { SimProcess } from '../world/clock.ts'
 import { exitProcess, killProcess, type SimContext, type Victim } from './context.ts'
+import { segmentSizes } from '../world/directories.ts'
 import { type DiskTimes, SimDevice } from '../world/disk.ts'
 import { SimExtentDisk } from '../world/extents.ts'
 import { SimFilesDisk } from '../world/files.ts'
@@ -24,8 +25,6 @@ import type { Seeded } from '../world/seed.ts'
 /** Written when a snapshot becomes the state. */
 const pointerFile = 'state-current'
 const capacityBytes = 1024 * 1024 * 1024
-/** Small, so that a run of a few seconds fills, rolls and recycles segments. */
-const segmentSizes = { first: 64 * 1024, max: 256 * 1024 }
 
 /** Error codes with which a node with a damaged disk may refuse to start. */
 const refusals: readonly ErrorCode[] = ['CORRUPT', 'DATA_LOST', 'WRONG_CLUSTER']

@@ -7,7 +7,7 @@
 
 import { StoreError } from '../../model/errors.ts'
 import type { SimProcess, World } from './clock.ts'
-import type { Seeded } from './seed.ts'
+import { Seeded } from './seed.ts'
 
 /** How slow a disk is, in milliseconds. */
 export interface DiskTimes {
@@ -21,8 +21,10 @@ export interface DiskTimes {
 /** The kind of device operation. */
 export type DiskWork = 'write' | 'sync'
 
+type Scheduler = Pick<World, 'nowMs' | 'after'>
+
 export class SimDevice {
-  readonly #world: World
+  readonly #world: Scheduler
   readonly #random: Seeded
   readonly #times: DiskTimes
   /** Every write fails with EIO. */
@@ -38,7 +40,7 @@ export class SimDevice {
   /** Some write or sync failed since the process started. */
   faulted = false
 
-  constructor(world: World, random: Seeded, times: DiskTimes, capacityBytes: number) {
+  constructor(world: Scheduler, random: Seeded, times: DiskTimes, capacityBytes: number) {
     this.#world = world
     this.#random = random
     this.#times = times
@@ -107,4 +109,16 @@ export class SimDevice {
     const stall = this.#random.chance(stallRate) ? this.#random.between(0, stallMs) : 0
     return this.#random.between(0.3, 1.7) * (kind === 'sync' ? syncMs : writeMs) + stall
   }
+}
+
+/** A device that needs no event loop, for copies and unit tests. Its work takes no time, and a dead process's never ends. */
+export function instantDevice(capacityBytes: number = 2 ** 40): SimDevice {
+  const scheduler: Scheduler = {
+    nowMs: 0,
+    after: (_delayMs, _label, host, run) => {
+      if (host?.alive !== false) run()
+      return { cancel: () => {} }
+    },
+  }
+  return new SimDevice(scheduler, new Seeded(0), { writeMs: 0, syncMs: 0, stallRate: 0, stallMs: 0 }, capacityBytes)
 }

@@ -45,6 +45,21 @@ export class SimExtentDisk {
     this.#files.clear()
   }
 
+  /** Replaces all files with what reads of `other` see. */
+  copyFrom(other: SimExtentDisk): void {
+    this.wipe()
+    for (const [number, { current }] of other.#files) this.replace(number, current.slice())
+  }
+
+  /** Changes a closed file from outside. Undefined removes it. */
+  replace(number: number, bytes: Uint8Array | undefined): void {
+    this.#files.delete(number)
+    if (bytes === undefined) return
+    const extent = new StoredExtent(0)
+    extent.current = bytes
+    this.#files.set(number, extent)
+  }
+
   /** Numbers of all files. */
   get numbers(): number[] {
     return [...this.#files.keys()].sort((a, b) => a - b)

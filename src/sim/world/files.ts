@@ -51,6 +51,26 @@ export class SimFilesDisk {
     this.#pending.clear()
   }
 
+  /** Replaces all files with what reads of `other` see. */
+  copyFrom(other: SimFilesDisk): void {
+    this.wipe()
+    for (const [name, bytes] of other.#files) this.#files.set(name, bytes.slice())
+  }
+
+  get names(): string[] {
+    return [...this.#files.keys()].sort()
+  }
+
+  peek(name: string): Uint8Array | undefined {
+    return this.#files.get(name)
+  }
+
+  /** Changes a file from outside. Undefined removes it. */
+  replace(name: string, bytes: Uint8Array | undefined): void {
+    if (bytes === undefined) this.#files.delete(name)
+    else this.#files.set(name, bytes)
+  }
+
   has(name: string): boolean {
     return this.#files.has(name)
   }
@@ -95,7 +115,7 @@ export class SimFilesDisk {
         await this.#device.work('sync', host, `remove ${name}`)
         this.#files.delete(name)
       },
-      list: async () => [...this.#files.keys()].sort(),
+      list: async () => this.names,
       freeBytes: async () => this.#device.freeBytes(),
     }
   }

@@ -23,6 +23,8 @@ class SimStore extends StoredKv {
   openBy: { host: SimProcess; incarnation: number } | undefined
   /** A sync failed: LevelDB takes no more writes until it is opened again. */
   latched = false
+  /** One of its files is damaged, so it does not open. */
+  isCorrupt = false
 }
 
 /** The key-value stores of one simulated disk. */
@@ -74,12 +76,45 @@ export class SimKvDisk {
     this.#stores.clear()
   }
 
+  /** Replaces all stores with what reads of `other` see. */
+  copyFrom(other: SimKvDisk): void {
+    this.wipe()
+    for (const [name, { visible, isCorrupt }] of other.#stores) {
+      const store = Object.assign(new SimStore(unsyncedMax), { visible, isCorrupt })
+      store.settle()
+      this.#stores.set(name, store)
+    }
+  }
+
+  get names(): string[] {
+    return [...this.#stores.keys()].sort()
+  }
+
+  /** Damages a closed store as a lost MANIFEST does: it no longer opens, and its content is gone. */
+  corrupt(name: string): void {
+    this.#stores.set(name, Object.assign(new SimStore(unsyncedMax), { isCorrupt: true }))
+  }
+
+  remove(name: string): void {
+    this.#stores.delete(name)
+  }
+
+  /** Replaces the closed store `to`. False if `from` is missing. */
+  rename(from: string, to: string): boolean {
+    const store = this.#stores.get(from)
+    if (store === undefined) return false
+    this.#stores.delete(from)
+    this.#stores.set(to, store)
+    return true
+  }
+
   /** The KvFactory port for one incarnation of a process. */
   factory(host: SimProcess): KvFactory {
     return {
       open: async (name) => {
         const store = this.#stores.get(name) ?? new SimStore(unsyncedMax)
         this.#stores.set(name, store)
+        if (store.isCorrupt) throw new StoreError('CORRUPT', `open store ${name} of ${host.id}: a file is damaged`)
         const { openBy } = store
         if (openBy !== undefined && openBy.host.alive && openBy.incarnation === openBy.host.incarnation) {
           throw new StoreError('LOCKED', `open store ${name} of ${host.id}: it is open already; close it first`)

@@ -1,5 +1,6 @@
 /** What `holdfast server` prints when the machine is ready. It names files, so that no secret reaches a log. */
 
+import { shellWord } from '../../base/shell-word.ts'
 import { plural } from '../../cli/format.ts'
 import { defaultPorts, isLoopbackHost } from '../../model/address.ts'
 import { copiesDefault } from '../../model/limits.ts'
@@ -15,11 +16,6 @@ export interface ReadyFacts {
   readonly tokenFile: string | undefined
 }
 
-/** The text as one word of a shell. */
-function word(text: string): string {
-  return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`
-}
-
 function joinLines({ settings, addresses }: Layout, { cluster, tokenFile }: ReadyFacts): string[] {
   const { dir, disks, single, s3Tls } = settings
   if (single && isLoopbackHost(addresses.host)) return []
@@ -30,9 +26,9 @@ function joinLines({ settings, addresses }: Layout, { cluster, tokenFile }: Read
   if (!s3Tls) flags.push('--s3-tls', 'off')
   return [
     tokenFile === undefined
-      ? `To add a machine, run "${holdfast} token create --dir ${word(dir)} > token", copy that file there, and run:`
+      ? `To add a machine, run "${holdfast} token create --dir ${shellWord(dir)} > token", copy that file there, and run:`
       : `To add a machine, copy ${tokenFile} there. It gives full control and lasts 24 hours. Then run:`,
-    `  ${holdfast} server ${flags.map(word).join(' ')}`,
+    `  ${holdfast} server ${flags.map(shellWord).join(' ')}`,
   ]
 }
 
@@ -49,7 +45,7 @@ export function readyText(layout: Layout, facts: ReadyFacts): string {
     ['CA', security?.ca],
     ['S3 key', hasKeys ? `under "s3" in ${clusterFilePath(dir)}` : undefined],
     ['admin key', hasKeys ? security?.adminKey : undefined],
-    ['status', `${typedCommand()} status --dir ${word(dir)}`],
+    ['status', `${typedCommand()} status --dir ${shellWord(dir)}`],
   ]
   const copies =
     replicas === 1 ? 'one copy of each object, so a failed disk loses data' : `${replicas} copies of each object`

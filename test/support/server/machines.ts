@@ -63,6 +63,17 @@ export class TestMachine {
     await untilReady(this.launch(flags, env))
   }
 
+  /** Takes a server that was started in another way as this machine's. */
+  adopt(running: Running): Running {
+    this.#running = running
+    return running
+  }
+
+  /** Starts it with only `--data`, as the systemd unit does. */
+  async startAsUnit(): Promise<void> {
+    await untilReady(this.adopt(spawnCli(['server', '--data', this.dir])))
+  }
+
   async stop(): Promise<Ended | undefined> {
     this.#running?.child.kill('SIGTERM')
     return await this.#running?.ended

@@ -300,7 +300,7 @@ function shuffle(items: unknown[]): void {
 
 function extentsIn(directory: string): { name: string; size: number; taken: number }[] {
   return readdirSync(directory, { recursive: true, encoding: 'utf8' })
-    .filter((name) => name.endsWith('.log') && name.includes('extent-'))
+    .filter((name) => name.includes('extent-'))
     .map((name) => {
       const { size, blocks } = statSync(join(directory, name))
       return { name: join(directory, name), size, taken: blocks * 512 }

@@ -50,6 +50,12 @@ export interface ExtentFiles {
   /** How writes go to disk, for the log line at start and for benches. */
   readonly mode: 'direct' | 'buffered'
   list(): Promise<number[]>
+  /**
+   * Gives new files the names of cluster version 5, and durably renames the existing ones, or `countMax` of them. Returns
+   * true if none is left. Other calls and open files keep working meanwhile. Call it again after each start. Older
+   * releases do not see the new names, so first store something that they refuse. Absent where files have no names.
+   */
+  upgradeNames?(countMax?: number): Promise<boolean>
   /** Size in bytes of a file of the list, without opening it; undefined when there is none. */
   sizeOf(number: number): Promise<number | undefined>
   /** False if this process lacks permission to open the file. Absent where there are no permissions. */

@@ -154,7 +154,7 @@ def main(directory):
     print("disk %s of node %s" % (identity["diskId"], identity.get("nodeId", "-")))
     held, extents = {}, {}
     for name in sorted(os.listdir(directory)):
-        match = re.fullmatch(r"extent-(\d+)\.log", name)
+        match = re.fullmatch(r"extent-(\d+)\.(?:dat|log)", name)
         if not match:
             continue
         number = int(match.group(1))

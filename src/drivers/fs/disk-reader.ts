@@ -12,7 +12,7 @@ import { join, resolve } from 'node:path'
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import type { ExtentFile, ExtentFiles } from '../../ports/extents.ts'
 import type { Kv } from '../../ports/kv.ts'
-import { extentNumberOf, extentPathOf } from './extents.ts'
+import { listExtents, withExtentPath } from './extent-names.ts'
 import { fileError, isFull, systemCode } from '../../model/disks/file-errors.ts'
 import { createLevelFactory } from '../leveldb/kv.ts'
 import { checkLevel, type LevelCheck } from '../leveldb/check.ts'
@@ -24,16 +24,15 @@ function refuse(): Promise<never> {
 export function readExtentFiles(directory: string): ExtentFiles {
   const sizeOf = async (number: number): Promise<number | undefined> => {
     try {
-      return (await stat(extentPathOf(directory, number))).size
+      return (await withExtentPath(directory, number, (path) => stat(path))).size
     } catch (error) {
       if (systemCode(error) === 'ENOENT') return undefined
       throw fileError(error, `read ${directory}`)
     }
   }
   const openFile = async (number: number): Promise<ExtentFile> => {
-    const path = extentPathOf(directory, number)
     try {
-      const handle = await open(path, 'r')
+      const handle = await withExtentPath(directory, number, (path) => open(path, 'r'))
       const { size } = await handle.stat()
       const read = async (into: Uint8Array, offset: number): Promise<number> => {
         let at = 0
@@ -46,16 +45,13 @@ export function readExtentFiles(directory: string): ExtentFiles {
       }
       return { number, size, write: refuse, sync: refuse, read, close: () => handle.close() }
     } catch (error) {
-      throw fileError(error, `open ${path}`)
+      throw fileError(error, `open extent ${number} in ${directory}`)
     }
   }
   return {
     alignment: 4096,
     mode: 'buffered',
-    list: async () => {
-      const names = await readdir(directory)
-      return names.flatMap((name) => extentNumberOf(name) ?? []).sort((a, b) => a - b)
-    },
+    list: () => listExtents(directory),
     sizeOf,
     open: openFile,
     create: refuse,

@@ -1,19 +1,18 @@
 /**
  * Extent files over node:fs. Writes use O_DIRECT if a trial write succeeds. Reads use a second, buffered descriptor, so
  * hot chunks stay in the page cache. `WebAssembly.Memory` provides the page alignment for O_DIRECT without native code.
- * Numbers in file names are zero-padded, so that a listing sorts.
  */
 
 import { close, constants, fdatasync, fstat, open, read, write, writev } from 'node:fs'
 import { access, open as openHandle, readdir, rename, rm, stat } from 'node:fs/promises'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { promisify } from 'node:util'
-import { assert } from '../../base/assert.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { ExtentFile, ExtentFiles, SyncedWrite } from '../../ports/extents.ts'
 import { pieceMemory } from '../../wire/byte-pool.ts'
 import { alignedMemory, hugeMemory } from './aligned-memory.ts'
 import { CachedReads, type FileReads } from './cached-reads.ts'
+import { ExtentNames, extentNumberOf } from './extent-names.ts'
 import { inodeBallast, preallocate, punch, resizeBallast } from './file-space.ts'
 import { changeNames, makeDirectory, syncDirectory } from './files.ts'
 import { fileError, isFull, systemCode } from '../../model/disks/file-errors.ts'
@@ -22,9 +21,6 @@ import { transferBegan, transferEnded, useSpawner } from '../system/spawner.ts'
 
 const alignment = 4096
 const pageBytes = 64 * 1024
-const namePattern = /^extent-(\d{10,16})\.log$/
-/** New extents are numbered above all existing ones, so this leaves headroom below 2^53. */
-const numberMax = 2 ** 52
 const probeName = 'probe'
 const ballastName = 'ballast'
 
@@ -38,21 +34,6 @@ const closeFd = promisify(close)
 const syncFd = promisify(fdatasync)
 const statFd = promisify(fstat)
 const cachedReads = new CachedReads()
-
-function nameOf(number: number): string {
-  assert(number <= numberMax, 'an extent has a number that a listing knows')
-  return `extent-${String(number).padStart(10, '0')}.log`
-}
-
-export function extentPathOf(directory: string, number: number): string {
-  return join(directory, nameOf(number))
-}
-
-/** The number in an extent file's name. Undefined for other names and for numbers above `numberMax`. */
-export function extentNumberOf(name: string): number | undefined {
-  const [, digits] = namePattern.exec(name) ?? []
-  return digits === undefined || Number(digits) > numberMax ? undefined : Number(digits)
-}
 
 function arena(size: number): Uint8Array {
   const huge = hugeMemory(size)
@@ -125,6 +106,7 @@ interface Opened {
   readonly number: number
   readonly size: number
   readonly path: string
+  readonly names: ExtentNames
   readonly writeFd: number
   readonly readFd: number
   readonly direct: boolean
@@ -138,7 +120,9 @@ class NodeExtentFile implements ExtentFile {
   readonly size: number
   readonly durable: boolean
   readonly readDirect?: (into: Uint8Array, offset: number) => Promise<number>
-  readonly #path: string
+  /** As of the opening, for messages. */
+  readonly #name: string
+  readonly #names: ExtentNames
   readonly #writeFd: number
   readonly #readFd: number
   readonly #reads: FileReads
@@ -146,11 +130,12 @@ class NodeExtentFile implements ExtentFile {
   /** Opened on first use, because most files are only read. */
   #syncedFd: Promise<number | undefined> | undefined
 
-  constructor({ number, size, path, writeFd, readFd, direct, durable, readOnly }: Opened) {
+  constructor({ number, size, path, names, writeFd, readFd, direct, durable, readOnly }: Opened) {
     this.number = number
     this.size = size
     this.durable = durable
-    this.#path = path
+    this.#name = basename(path)
+    this.#names = names
     this.#writeFd = writeFd
     this.#readFd = readFd
     this.#reads = cachedReads.open(readFd, (into, offset) => readAt(readFd, into, offset))
@@ -162,7 +147,7 @@ class NodeExtentFile implements ExtentFile {
     try {
       await writeAt(this.#writeFd, bytes, offset)
     } catch (error) {
-      throw fileError(this.#readOnly ?? error, `write ${this.number === 0 ? probeName : nameOf(this.number)}`)
+      throw fileError(this.#readOnly ?? error, `write ${this.#name}`)
     }
   }
 
@@ -182,7 +167,7 @@ class NodeExtentFile implements ExtentFile {
       const done = await writePieces(fd, pieces, offset)
       if (done < bytes) await this.#writeRest(fd, pieces, offset, done)
     } catch (error) {
-      throw fileError(this.#readOnly ?? error, `write ${nameOf(this.number)}`)
+      throw fileError(this.#readOnly ?? error, `write ${this.#name}`)
     }
   }
 
@@ -202,7 +187,7 @@ class NodeExtentFile implements ExtentFile {
     try {
       await syncFd(this.#writeFd)
     } catch (error) {
-      throw fileError(error, `sync ${this.number === 0 ? probeName : nameOf(this.number)}`)
+      throw fileError(error, `sync ${this.#name}`)
     }
   }
 
@@ -217,7 +202,7 @@ class NodeExtentFile implements ExtentFile {
   async hasName(): Promise<boolean> {
     if ((await statFd(this.#writeFd)).nlink > 0) return true
     // Some filesystems always report a link count of 0.
-    const named = await stat(this.#path).catch(() => undefined)
+    const named = await this.#names.use(this.number, (path) => stat(path)).catch(() => undefined)
     return named !== undefined && named.nlink === 0
   }
 
@@ -285,6 +270,22 @@ async function openBoth(path: string, flags: number): Promise<Pick<Opened, 'writ
   }
 }
 
+async function sizeOfFile(path: string): Promise<number | undefined> {
+  try {
+    return (await stat(path)).size
+  } catch (error) {
+    if (systemCode(error) === 'ENOENT') return undefined
+    throw fileError(error, `stat ${path}`)
+  }
+}
+
+function mayOpen(path: string): Promise<boolean> {
+  return access(path, constants.R_OK | constants.W_OK).then(
+    () => true,
+    (error: unknown) => !['EACCES', 'EPERM'].includes(systemCode(error) ?? ''),
+  )
+}
+
 /** Durably creates a file of `size` bytes. Removes it on failure. */
 async function createFile(directory: string, path: string, size: number): Promise<void> {
   try {
@@ -313,58 +314,48 @@ export async function openExtentFiles(directory: string, { isSequential = false 
     throw fileError(error, `make ${directory}`)
   })
   const direct = await supportsDirectIo(directory)
-  const pathOf = (number: number): string => join(directory, nameOf(number))
+  const names = new ExtentNames(directory)
   const directFlag = direct ? constants.O_DIRECT : 0
 
-  const openFile = async (number: number, durable = false): Promise<ExtentFile> => {
-    const path = pathOf(number)
+  const openFile = async (number: number, path: string, durable = false): Promise<ExtentFile> => {
     const { size } = await stat(path).catch((error: unknown) => {
       throw fileError(error, `open ${path}`)
     })
     const fds = await openBoth(path, directFlag | (durable ? constants.O_DSYNC : 0))
-    return new NodeExtentFile({ number, size, path, ...fds, direct, durable })
+    return new NodeExtentFile({ number, size, path, names, ...fds, direct, durable })
   }
 
   return {
     alignment,
     mode: direct ? 'direct' : 'buffered',
     arena,
-    list: async () => {
-      const names = await readdir(directory)
-      return names.flatMap((name) => extentNumberOf(name) ?? []).sort((a, b) => a - b)
-    },
-    sizeOf: async (number) => {
-      try {
-        return (await stat(pathOf(number))).size
-      } catch (error) {
-        if (systemCode(error) === 'ENOENT') return undefined
-        throw fileError(error, `stat ${pathOf(number)}`)
-      }
-    },
-    mayOpen: (number) =>
-      access(pathOf(number), constants.R_OK | constants.W_OK).then(
-        () => true,
-        (error: unknown) => !['EACCES', 'EPERM'].includes(systemCode(error) ?? ''),
-      ),
-    create: async (number, size) => {
-      await createFile(directory, pathOf(number), size)
-      return openFile(number)
-    },
-    open: openFile,
+    list: () => names.list(),
+    upgradeNames: (countMax) =>
+      names.upgrade(countMax).catch((error: unknown) => {
+        throw fileError(error, `rename the extents in ${directory}`)
+      }),
+    sizeOf: (number) => names.use(number, sizeOfFile),
+    mayOpen: (number) => names.use(number, mayOpen),
+    create: (number, size) =>
+      names.use(number, async (path) => {
+        await createFile(directory, path, size)
+        return openFile(number, path)
+      }),
+    open: (number, durable) => names.use(number, (path) => openFile(number, path, durable)),
     openProbe: async () => {
       const path = join(directory, probeName)
       const fds = await openBoth(path, constants.O_CREAT | directFlag)
-      return new NodeExtentFile({ number: 0, size: alignment, path, ...fds, direct, durable: false })
+      return new NodeExtentFile({ number: 0, size: alignment, path, names, ...fds, direct, durable: false })
     },
     rename: async (from, to) => {
-      await changeNames(directory, () => rename(pathOf(from), pathOf(to)))
+      await changeNames(directory, () => names.use(from, (path) => rename(path, names.newPath(to))))
     },
     remove: async (number) => {
-      await changeNames(directory, () => rm(pathOf(number), { force: true }))
+      await changeNames(directory, () => names.use(number, (path) => rm(path, { force: true })))
     },
-    punch: (number, ranges) => punch(pathOf(number), ranges),
+    punch: (number, ranges) => names.use(number, (path) => punch(path, ranges)),
     holesOf: async (number) => {
-      const found = await stat(pathOf(number)).catch(() => undefined)
+      const found = await names.use(number, (path) => stat(path)).catch(() => undefined)
       // In units of 512 bytes, whatever the filesystem's own block is.
       return found === undefined ? 0 : Math.max(0, found.size - found.blocks * 512)
     },

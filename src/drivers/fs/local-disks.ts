@@ -15,7 +15,8 @@ import type { Clock, Timer } from '../../ports/clock.ts'
 import type { ExtentLocation, LocalDisks } from '../../ports/files.ts'
 import { pieceMemory } from '../../wire/byte-pool.ts'
 import { alignedMemory } from './aligned-memory.ts'
-import { extentPathOf, readAt } from './extents.ts'
+import { withExtentPath } from './extent-names.ts'
+import { readAt } from './extents.ts'
 
 const sectorBytes = 4096
 const lateMs = 250
@@ -114,7 +115,8 @@ export class NodeLocalDisks implements LocalDisks {
     const directory = this.#directoryOf.get(diskId)
     if (directory === undefined)
       throw new StoreError('NOT_FOUND', 'read a local extent: its disk is not a --local-disk')
-    const file = open(extentPathOf(directory, number), constants.O_RDONLY | (cold ? constants.O_DIRECT : 0))
+    const flags = constants.O_RDONLY | (cold ? constants.O_DIRECT : 0)
+    const file = withExtentPath(directory, number, (path) => open(path, flags))
     if (this.#extents.size >= idleFilesMax) this.#closeIdle(0)
     const extent = { file, readers: 0, usedMs: this.#clock.monotonicMs() }
     this.#extents.set(key, extent)

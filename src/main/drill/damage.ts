@@ -6,7 +6,7 @@
 import { type FileHandle, open, readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { isMissingFile } from '../../config/small-file.ts'
-import { extentNumberOf } from '../../drivers/fs/extents.ts'
+import { extentNumberOf } from '../../drivers/fs/extent-names.ts'
 import type { Damage } from '../../ports/fault-injector.ts'
 
 const windowBytes = 4 * 1024 * 1024

@@ -8,7 +8,7 @@
 
 import { lchown, lstat, open, readdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
-import { extentNumberOf } from '../../drivers/fs/extents.ts'
+import { extentNumberOf } from '../../drivers/fs/extent-names.ts'
 import { systemCode } from '../../model/disks/file-errors.ts'
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'

@@ -17,7 +17,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { expect } from 'chai'
-import { extentPathOf, openExtentFiles } from '../../../src/drivers/fs/extents.ts'
+import { extentPathOf } from '../../../src/drivers/fs/extent-names.ts'
+import { openExtentFiles } from '../../../src/drivers/fs/extents.ts'
 
 /** Renames and removes an extent with no file descriptor left, and prints the remaining extents. */
 const withoutDescriptors = `
@@ -64,7 +65,7 @@ describe('extent files on a real filesystem', () => {
       await files.rename(1, 2)
       const bytes = files.arena(8192).fill(1).fill(2, 4096)
       await file.writeSynced!([bytes.subarray(0, 4096), bytes.subarray(4096)], 4096)
-      expect((await readFile(extentPathOf(directory, 2))).indexOf(bytes)).to.equal(4096)
+      expect((await readFile(extentPathOf(directory, 2, 'log'))).indexOf(bytes)).to.equal(4096)
       expect(await syncedDescriptors()).to.equal(1)
       await file.close()
       expect(await syncedDescriptors()).to.equal(0)
@@ -78,7 +79,7 @@ describe('extent files on a real filesystem', () => {
     try {
       const files = await openExtentFiles(directory)
       await (await files.create(1, 65536)).close()
-      await copyFile(extentPathOf(directory, 1), join(directory, `extent-${Number.MAX_SAFE_INTEGER}.log`))
+      await copyFile(extentPathOf(directory, 1, 'log'), join(directory, `extent-${Number.MAX_SAFE_INTEGER}.log`))
       expect(await files.list()).to.deep.equal([1])
     } finally {
       await rm(directory, { recursive: true })
@@ -104,10 +105,10 @@ describe('extent files on a real filesystem', () => {
       const files = await openExtentFiles(directory)
       const [replaced, removed] = [await files.create(1, 65536), await files.create(2, 65536)]
       expect(await replaced.hasName?.()).equal(true)
-      await rename(extentPathOf(directory, 2), extentPathOf(directory, 1))
+      await rename(extentPathOf(directory, 2, 'log'), extentPathOf(directory, 1, 'log'))
       expect(await replaced.hasName?.()).equal(false)
       expect(await removed.hasName?.()).equal(true)
-      await rm(extentPathOf(directory, 1))
+      await rm(extentPathOf(directory, 1, 'log'))
       expect(await removed.hasName?.()).equal(false)
       for (const file of [replaced, removed]) await file.close()
     } finally {

@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process'
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { open } from 'node:fs/promises'
 import { expect } from 'chai'
-import { extentPathOf } from '../../../src/drivers/fs/extents.ts'
+import { extentPathOf } from '../../../src/drivers/fs/extent-names.ts'
 import { NodeLocalDisks } from '../../../src/drivers/fs/local-disks.ts'
 import { ManualClock } from '../../support/fakes/manual-clock.ts'
 import { until } from '../../support/processes.ts'
@@ -25,7 +25,7 @@ describe('local disks', () => {
   function addDisk(diskId: string, nodeId: string) {
     mkdirSync(path(diskId))
     writeFileSync(path(diskId, 'identity'), JSON.stringify({ diskId, nodeId }))
-    writeFileSync(extentPathOf(path(diskId), 1), '0123456789')
+    writeFileSync(extentPathOf(path(diskId), 1, 'log'), '0123456789')
   }
 
   beforeEach(async () => {
@@ -56,14 +56,14 @@ describe('local disks', () => {
 
   it('close an unused file, so that a deleted extent frees its space', async () => {
     await read(1, 4)
-    rmSync(extentPathOf(path('a'), 1))
+    rmSync(extentPathOf(path('a'), 1, 'log'))
     expect(await read(1, 4)).to.equal('3456')
     clock.advance(1000)
     expect(await read(1, 4)).to.equal('ENOENT')
   })
 
   requires('mkfifo').it('do not count as local while a read hangs', async () => {
-    const fifo = extentPathOf(path('a'), 2)
+    const fifo = extentPathOf(path('a'), 2, 'log')
     execFileSync('mkfifo', [fifo])
     const hung = read(2, 4)
     clock.advance(1000)

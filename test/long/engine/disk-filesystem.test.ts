@@ -5,7 +5,7 @@
 
 import { readFile } from 'node:fs/promises'
 import { expect } from 'chai'
-import { extentPathOf } from '../../../src/drivers/fs/extents.ts'
+import { extentPathOf } from '../../../src/drivers/fs/extent-names.ts'
 import { runInspect } from '../../../src/main/commands/storage-tools.ts'
 import { isStoreError } from '../../../src/model/errors.ts'
 import type { DiskEngine } from '../../../src/storage/types.ts'
@@ -101,7 +101,7 @@ requires({ 'a loop device': tried !== undefined }).describe('real disk: a filesy
     const bytes = content(1, 1_200_000)
     for (const id of [1, 2, 3]) await put(disk, id, bytes)
     await until('the next extent has its header', async () => {
-      const extent = await readFile(extentPathOf(thin.directory, 2)).catch(() => Buffer.alloc(0))
+      const extent = await readFile(extentPathOf(thin.directory, 2, 'log')).catch(() => Buffer.alloc(0))
       return extent.subarray(0, 64).some((byte) => byte !== 0)
     })
     await put(disk, 4, content(4, 900))

@@ -4,7 +4,7 @@ import { mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect } from 'chai'
-import { extentPathOf } from '../../../src/drivers/fs/extents.ts'
+import { extentPathOf } from '../../../src/drivers/fs/extent-names.ts'
 import { flipPieces } from '../../../src/main/drill/damage.ts'
 
 describe('damage by drills', () => {
@@ -17,7 +17,7 @@ describe('damage by drills', () => {
   afterEach(() => rm(directory, { recursive: true, force: true }))
 
   it('flips a bit where it finds the data, and skips a location whose bytes have changed', async () => {
-    const path = extentPathOf(directory, 1)
+    const path = extentPathOf(directory, 1, 'log')
     await writeFile(path, 'before PIECE after')
     // Two searches find the same location. By the second flip, its bytes no longer match.
     const { count } = await flipPieces([directory, directory], [Buffer.from('PIECE')])
@@ -26,8 +26,8 @@ describe('damage by drills', () => {
   })
 
   it('skips an extent that the node has recycled since the listing', async () => {
-    await symlink(join(directory, 'gone'), extentPathOf(directory, 1))
-    await writeFile(extentPathOf(directory, 2), 'PIECE')
+    await symlink(join(directory, 'gone'), extentPathOf(directory, 1, 'log'))
+    await writeFile(extentPathOf(directory, 2, 'log'), 'PIECE')
     expect((await flipPieces([directory], [Buffer.from('PIECE')])).count).to.equal(1)
   })
 })

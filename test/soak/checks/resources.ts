@@ -31,7 +31,7 @@ const writeBufferMiB = 8
 /** Under this load, a process takes about this long to reach the size at which V8 starts to return memory. */
 const warmUpMinMs = 300_000
 export const judgedRunMinMs = 2 * warmUpMinMs
-const extentPath = /\/extent-[^/]+\.log$/
+const extentPath = /\/extent-[^/]+\.(dat|log)$/
 
 export interface Series {
   readonly resource: Resource

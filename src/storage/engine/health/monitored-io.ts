@@ -331,6 +331,7 @@ export function monitorExtents(files: ExtentFiles, watch: IoMonitor): ExtentFile
   }
   const probe = files.openProbe?.bind(files)
   const punch = files.punch?.bind(files)
+  const upgradeNames = files.upgradeNames?.bind(files)
   const mayOpen = files.mayOpen?.bind(files)
   const holesOf = files.holesOf?.bind(files)
   const ballast = files.ballast?.bind(files)
@@ -348,6 +349,12 @@ export function monitorExtents(files: ExtentFiles, watch: IoMonitor): ExtentFile
               punch(number, ranges),
             ),
         }),
+    ...(upgradeNames && {
+      upgradeNames: (countMax) =>
+        watch.run({ kind: 'write', place: 'names', thresholdFactor: slowIoFactor, quiet: true }, () =>
+          upgradeNames(countMax),
+        ),
+    }),
     ...(mayOpen === undefined ? {} : { mayOpen: (number) => look(`${number}`, () => mayOpen(number)) }),
     ...(holesOf === undefined ? {} : { holesOf: (number) => look(`${number}`, () => holesOf(number)) }),
     ...(ballast === undefined

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { environmentName, s3EndpointVariable } from '../../config/environment.ts'
 import type { NodeRole } from '../../model/access/security.ts'
 import { addressOf, isLoopbackHost } from '../../model/address.ts'
-import { type Assignment, storagePortOffset } from '../../model/enrollment/machines.ts'
+import { type Assignment, memberAddresses, storagePortOffset } from '../../model/enrollment/machines.ts'
 import { type NodeFiles, nodeFiles } from '../certs/directory.ts'
 import { securityFiles } from '../local/security-files.ts'
 import { type Addresses, isWildcard } from './addresses.ts'
@@ -53,11 +53,6 @@ function nodeFlags({ settings, addresses }: Layout, role: NodeRole, id: string, 
   const isScraped = settings.metricsTokenFile !== undefined && isWildcard(addresses.webListen)
   const metrics = { ...tokenFlags(settings), ...(isScraped && { 'admin-host': addresses.webListen }) }
   return { id, ...place, ...metrics, security: 'required', 'tls-ca': ca, 'tls-cert': cert, 'tls-key': key }
-}
-
-/** The member list can lag behind a move of this machine's own member. */
-export function memberAddresses({ members, member, host, port }: Assignment): string[] {
-  return members.map(({ id, address }) => (id === member?.id ? addressOf(host, port) : address))
 }
 
 export function metaArguments(

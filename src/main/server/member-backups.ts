@@ -1,8 +1,8 @@
 /** Keeps metadata backups on this machine's disks while it is a member. Members are spread over machines and zones. */
 
-import type { Assignment } from '../../model/enrollment/machines.ts'
+import { type Assignment, memberAddresses } from '../../model/enrollment/machines.ts'
 import type { Env } from '../../ports/env.ts'
-import { certificateOf, memberAddresses } from './child-arguments.ts'
+import { certificateOf } from './child-arguments.ts'
 import { withOwnClient } from './own-client.ts'
 import type { ServerSettings } from './settings.ts'
 
@@ -27,7 +27,7 @@ export class MemberBackups {
     this.#facts = facts
     const id = member?.state === 'member' ? member.id : undefined
     if (id === this.#running?.id) return
-    this.stop()
+    void this.stop()
     if (id === undefined) return
     const stop = new AbortController()
     this.#running = { id, stop }
@@ -38,7 +38,10 @@ export class MemberBackups {
     )
   }
 
-  stop(): void {
+  /** A start has nothing to wait for, because backups are taken in the background. */
+  async ready(): Promise<void> {}
+
+  async stop(): Promise<void> {
     this.#running?.stop.abort()
     this.#running = undefined
   }

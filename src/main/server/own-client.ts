@@ -1,32 +1,11 @@
 /** The clients with which `holdfast server` itself calls the cluster. */
 
-import { setTimeout as sleep } from 'node:timers/promises'
-import { loadMaterial } from '../../drivers/tls/material.ts'
 import { watchMaterial } from '../../drivers/tls/reloading-material.ts'
 import type { Env } from '../../ports/env.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import { createClient } from '../../sdk/client.ts'
 import type { NodeFiles } from '../certs/directory.ts'
 import { createNodeEnv } from '../compose.ts'
-
-const pollMs = 250
-
-/** Waits until the certificate is valid. An expired one is renewed as soon as the cluster answers. */
-export async function untilValid(
-  files: NodeFiles,
-  onWait: (error: unknown) => void,
-  signal: AbortSignal,
-): Promise<void> {
-  for (let isFirst = true; ; isFirst = false) {
-    try {
-      await loadMaterial(files)
-      return
-    } catch (error) {
-      if (isFirst) onWait(error)
-      await sleep(pollMs, undefined, { signal })
-    }
-  }
-}
 
 /** Runs `use` with a client that follows the renewals of its certificate. */
 export async function withOwnClient(

@@ -12,7 +12,7 @@ import type { Start } from '../service/command.ts'
 import { Supervisor } from '../supervisor/supervisor.ts'
 import { assignDisks } from './checks/directories.ts'
 import { type CheckedStart, checkStart } from './checks/start.ts'
-import { Machine, type MachineContext, type MachineStart } from './machine.ts'
+import { composeMachine, type MachineContext, type MachineStart } from './machine-parts.ts'
 import { checkOnlyMember, MetaMember } from './meta-member.ts'
 import { presetWarnings } from './presets.ts'
 import { readyText } from './ready-text.ts'
@@ -43,7 +43,7 @@ async function serve(checked: CheckedStart, context: MachineContext, start: Star
   const onReady: MachineStart['onReady'] = (cluster, replicas) =>
     start.ready({ ready: true, ...cluster }, readyText(layout, { cluster, replicas, tokenFile }))
   try {
-    await new Machine(context, { enrollment, disks, presets, startFile, onReady }).run(signal)
+    await composeMachine({ ...context, enrollment, disks, presets, startFile, onReady }).run(signal)
   } catch (error) {
     const { code, details } = asStoreError(error, 'run the server')
     if (code === 'NOT_FOUND') await state.update({ refusal: 'unknown' })

@@ -153,10 +153,11 @@ export class Supervisor {
     this.onChange()
   }
 
-  async stopAll(): Promise<void> {
+  /** Leaves the kinds running that stop after `last`. */
+  async stopAll(last: NodeKind = 'meta'): Promise<void> {
     this.#isStopping = true
     clearInterval(this.#rotation)
-    for (const rank of [0, 1, 2]) {
+    for (let rank = 0; rank <= stopRank(last); rank++) {
       await Promise.all(this.children.filter(({ kind }) => stopRank(kind) === rank).map((child) => this.stop(child)))
     }
   }

@@ -1,6 +1,7 @@
 /** The machines of a cluster that is run by `holdfast server`: their roles, ports, limits and assignments. */
 
 import type { NodeRole } from '../access/security.ts'
+import { addressOf } from '../address.ts'
 import type { NodeId } from '../ids.ts'
 
 /** The cluster version that adds machine records, tokens and the replicated CA. */
@@ -53,4 +54,9 @@ export interface Assignment {
   readonly member?: { readonly id: NodeId; readonly state: MemberState }
   /** All meta members of the cluster. */
   readonly members: readonly { readonly id: NodeId; readonly address: string }[]
+}
+
+/** The member list can lag behind a move of this machine's own member. */
+export function memberAddresses({ members, member, host, port }: Assignment): string[] {
+  return members.map(({ id, address }) => (id === member?.id ? addressOf(host, port) : address))
 }

@@ -1,0 +1,198 @@
+/** Composes a machine from real processes and files. */
+
+import { loadMaterial } from '../../drivers/tls/material.ts'
+import { addressOf } from '../../model/address.ts'
+import { type Assignment, memberAddresses } from '../../model/enrollment/machines.ts'
+import { isStoreError } from '../../model/errors.ts'
+import type { Env } from '../../ports/env.ts'
+import type { Store } from '../../sdk/api/types.ts'
+import type { Enrollment } from '../enrollment/enrollment.ts'
+import { Machine } from '../../server/start/machine.ts'
+import type { Client, Processes, Reports, Services } from '../../server/start/ports.ts'
+import { type ClusterFile, writeClusterFile } from '../local/cluster-file.ts'
+import { httpOf, isReady } from '../local/node-http.ts'
+import { followJobs } from '../supervisor/jobs.ts'
+import { type ChildSpec, failureOf, type Supervisor } from '../supervisor/supervisor.ts'
+import { localHost } from './addresses.ts'
+import { applyStartFile, type StartFile } from './apply-file.ts'
+import { inspectDisks } from './checks/directories.ts'
+import {
+  certificateOf,
+  consoleArguments,
+  gatewayArguments,
+  type Layout,
+  replicatorArguments,
+  storageArguments,
+  storagePort,
+} from './child-arguments.ts'
+import { clusterFileOf } from './cluster-entry.ts'
+import { MemberBackups } from './member-backups.ts'
+import { checkNotOutdated, type MetaMember } from './meta-member.ts'
+import { withOwnClient } from './own-client.ts'
+import { createBuckets, openAsAdmin, type Presets } from './presets.ts'
+import type { SavedState } from './saved-state.ts'
+
+export interface MachineContext {
+  readonly env: Pick<Env, 'clock' | 'log'>
+  readonly layout: Layout
+  readonly state: SavedState
+  readonly supervisor: Supervisor
+  readonly member: MetaMember
+  readonly say: (line: string) => void
+}
+
+export interface MachineStart extends MachineContext {
+  readonly enrollment: Enrollment
+  /** The disks of each storage node. */
+  readonly disks: ReadonlyMap<string, readonly string[]>
+  readonly presets: Presets
+  readonly startFile: StartFile | undefined
+  /** `replicas`: how many a new object gets, if the cluster has said so. */
+  readonly onReady: (cluster: ClusterFile, replicas: number | undefined) => void
+}
+
+interface ClientSpec extends Omit<ChildSpec, 'restarts' | 'args'> {
+  /** The address whose admin port says whether it is ready. */
+  readonly address?: string
+}
+
+function startClient(start: MachineStart, spec: ClientSpec, args: (assignment: Assignment) => string[]): Client {
+  const { supervisor, enrollment, layout } = start
+  const client = {
+    title: spec.title,
+    seeds: [] as string[],
+    isReady: async () => spec.address === undefined || (await isReady(httpOf(spec.address))),
+    replace: async () => {
+      const child = supervisor.children.find(({ id, kind }) => id === spec.id && kind === spec.kind)
+      if (child !== undefined) await supervisor.replace(child)
+    },
+  }
+  supervisor.start({
+    ...spec,
+    // A failed node may have left this process in any state, so the whole process must be restarted.
+    restarts: !layout.settings.single,
+    args: () => {
+      client.seeds = memberAddresses(enrollment.assignment)
+      return args(enrollment.assignment)
+    },
+  })
+  return client
+}
+
+function startStorage(start: MachineStart, id: string, acceptsEmpty: () => boolean): Client {
+  const { layout } = start
+  const disks = start.disks.get(id) ?? []
+  const port = storagePort(start.enrollment.assignment, id)
+  const spec: ClientSpec = {
+    id,
+    kind: 'storage',
+    title: `storage node ${id}`,
+    logName: start.disks.size === 1 ? 'storage' : `storage-${id}`,
+    // A hung disk blocks its share of the threads.
+    defaults: { UV_THREADPOOL_SIZE: String(Math.min((disks.length + 1) * 8, 1024)) },
+    address: addressOf(localHost(layout.addresses.nodeListen), port),
+  }
+  return startClient(start, spec, (now) =>
+    storageArguments(layout, now, { id, port, disks, acceptsEmpty: acceptsEmpty() }),
+  )
+}
+
+function processesOf(start: MachineStart): Processes {
+  const { supervisor, layout } = start
+  return {
+    watch: ({ onChange, onDeath }) => {
+      supervisor.onChange = onChange
+      supervisor.onDeath = (child, { title, restarts, kind }) =>
+        onDeath({ isMeta: kind === 'meta', restarts, reason: child.exitReason, message: `${title} ${failureOf(child)}` })
+    },
+    checkCertificate: ({ role, id }) => loadMaterial(certificateOf(layout.settings, role, id)),
+    startStorage: (id, acceptsEmpty) => startStorage(start, id, acceptsEmpty),
+    stopClients: () => supervisor.stopAll('storage'),
+    stopAll: () => supervisor.stopAll(),
+  }
+}
+
+function servicesOf(start: MachineStart, onStore: (store: Store) => void): Services {
+  const { env, layout, enrollment, supervisor, state, startFile, say } = start
+  const { settings, addresses } = layout
+  const members = (): string[] => memberAddresses(enrollment.assignment)
+  const address = addressOf(localHost(addresses.webListen), addresses.s3Port)
+  return {
+    createBuckets: (signal) => createBuckets(start.presets, settings.dir, members(), state, say, signal),
+    applyFile: async (signal) => {
+      if (startFile) await applyStartFile(startFile, () => openAsAdmin(settings.dir, members()), start, signal)
+    },
+    startGateway: (id) =>
+      startClient(start, { id: 'gateway', kind: 'gateway', title: 'the S3 gateway', address }, (now) =>
+        gatewayArguments(layout, now, id, [...start.disks.values()].flat()),
+      ),
+    startConsole: (id) =>
+      startClient(start, { id: 'console', kind: 'gateway', title: 'the console' }, (now) =>
+        consoleArguments(layout, now, id),
+      ),
+    followJobs: (id, onOpen, signal) =>
+      withOwnClient(env, members(), certificateOf(settings, 'gateway', id), (store) => {
+        onStore(store)
+        onOpen()
+        return followJobs(store, supervisor, () => replicatorArguments(layout, enrollment.assignment, id), signal)
+      }),
+  }
+}
+
+function reportsOf(start: MachineStart, storeOf: () => Store | undefined): Reports {
+  const { layout, enrollment, supervisor, state, disks, say } = start
+  const contentOf = (phase: Parameters<Reports['publish']>[0]): ClusterFile => {
+    const { children } = supervisor
+    const hasStopped = phase.isStopping && children.length === 0
+    return clusterFileOf(layout, enrollment.assignment, { disks, children, isReady: phase.isReady, hasStopped })
+  }
+  let lastWritten = ''
+  return {
+    publish: (phase) => {
+      try {
+        const content = contentOf(phase)
+        const text = JSON.stringify(content)
+        if (text !== lastWritten) writeClusterFile(layout.settings.dir, content)
+        lastWritten = text
+      } catch (error) {
+        say(isStoreError(error) ? error.message : `write cluster.json: ${(error as Error).message}`)
+      }
+    },
+    saveState: async () => {
+      const before = state.current.disks
+      const entries = (await inspectDisks(layout.settings)).flatMap((disk): [string, string][] => {
+        const id = disk.state === 'used' ? disk.nodeId : before[disk.path]
+        return id === undefined ? [] : [[disk.path, id]]
+      })
+      await state.update({ options: layout.settings.saved, disks: Object.fromEntries(entries), refusal: undefined })
+    },
+    ready: async (signal) => {
+      const asked = storeOf()?.admin.defaults.get({ timeoutMs: 2000, signal })
+      const defaults = await asked?.catch(() => undefined)
+      if (!signal.aborted) start.onReady(contentOf({ isReady: true, isStopping: false }), defaults?.currentReplicas)
+    },
+  }
+}
+
+export function composeMachine(start: MachineStart): Machine {
+  const { env, say, enrollment, member, layout } = start
+  const { dir, join, acceptsEmpty } = layout.settings
+  const { host, port, nodeListen: listenHost, webNames: s3Names } = layout.addresses
+  if (enrollment.assignment.gatewayId === undefined && start.startFile !== undefined)
+    say('--apply is ignored, because a storage machine has no admin key')
+  let store: Store | undefined
+  return new Machine(
+    {
+      env,
+      say,
+      enrollment,
+      member,
+      checkIncarnation: (incarnation) => checkNotOutdated(dir, incarnation),
+      backups: new MemberBackups(env, layout.settings),
+      processes: processesOf(start),
+      services: servicesOf(start, (opened) => void (store = opened)),
+      reports: reportsOf(start, () => store),
+    },
+    { dir, host, port, listenHost, s3Names, join, storageIds: [...start.disks.keys()], acceptsEmpty },
+  )
+}

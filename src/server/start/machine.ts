@@ -1,0 +1,261 @@
+/**
+ * Runs the nodes and services of a machine that has joined, and follows what the cluster assigns to it.
+ *
+ * Invariant: the backups stop after the gateways and storage nodes and before the meta node, so that they see the last
+ * change that this machine has acknowledged.
+ */
+
+import { withTimeout } from '../../base/async/timeout.ts'
+import { addressOf } from '../../model/address.ts'
+import { type Assignment, type MachineNode, memberAddresses } from '../../model/enrollment/machines.ts'
+import { asStoreError, StoreError } from '../../model/errors.ts'
+import type { Env } from '../../ports/env.ts'
+import { sleep } from '../../sdk/call/scope.ts'
+import type { Backups, Client, Death, Member, Membership, Processes, Reports, Services } from './ports.ts'
+
+export interface MachineParts {
+  readonly env: Pick<Env, 'clock' | 'log'>
+  readonly say: (line: string) => void
+  readonly enrollment: Membership
+  readonly member: Member
+  /** Rejects with DATA_LOST if the meta directory is from before this incarnation of the cluster. */
+  readonly checkIncarnation: (incarnation: number) => Promise<void>
+  readonly backups: Backups
+  readonly processes: Processes
+  /** Without them, the machine runs only its nodes. */
+  readonly services?: Services
+  readonly reports: Reports
+}
+
+export interface MachineOptions {
+  /** The data directory, for messages. */
+  readonly dir: string
+  readonly host: string
+  readonly port: number
+  readonly listenHost: string
+  readonly s3Names: readonly string[]
+  /** The address of `--join`. */
+  readonly join: string | undefined
+  /** The storage nodes that have a disk. */
+  readonly storageIds: readonly string[]
+  readonly acceptsEmpty: boolean
+}
+
+const pollMs = 20
+/** A machine that is not ready by then says what it waits for, and polls less often. */
+const slowMs = 10_000
+const slowPollMs = 500
+const certificatePollMs = 250
+const verdictMs = 5000
+/** A large backup or a hung disk must not delay a start or a stop for longer. */
+const backupsReadyMs = 2000
+const backupsStopMs = 3000
+
+export class Machine {
+  readonly #parts: MachineParts
+  readonly #options: MachineOptions
+  readonly #stopping = new AbortController()
+  readonly #tasks = new Set<Promise<void>>()
+  /** The machine is ready when these are. */
+  readonly #clients: Client[] = []
+  #console: Client | undefined
+  #jobs: { readonly stop: AbortController; readonly seeds: readonly string[] } | undefined
+  #failure: StoreError | undefined
+  #hasStartedStorage = false
+  #isReady = false
+
+  constructor(parts: MachineParts, options: MachineOptions) {
+    this.#parts = parts
+    this.#options = options
+  }
+
+  get #assignment(): Assignment {
+    return this.#parts.enrollment.assignment
+  }
+
+  /** Resolves when `signal` has aborted and all children have stopped. Rejects if the machine cannot go on. */
+  async run(signal: AbortSignal): Promise<void> {
+    const { processes, backups, say } = this.#parts
+    const stopping = this.#stopping.signal
+    const stop = (): void => this.#stopping.abort()
+    if (signal.aborted) stop()
+    signal.addEventListener('abort', stop)
+    processes.watch({ onChange: () => this.#publish(), onDeath: (death) => this.#spawn(() => this.#onDeath(death)) })
+    this.#spawn(() => this.#startAll())
+    if (!stopping.aborted) await new Promise((resolve) => stopping.addEventListener('abort', resolve))
+    this.#jobs?.stop.abort()
+    await this.#atMost(slowMs, Promise.all(this.#tasks))
+    await processes.stopClients()
+    await this.#atMost(backupsStopMs, backups.stop()).catch((error: unknown) =>
+      say(asStoreError(error, 'stop the backups').message),
+    )
+    await processes.stopAll()
+    this.#publish()
+    if (this.#failure !== undefined) throw this.#failure
+  }
+
+  #atMost(limitMs: number, work: Promise<unknown>): Promise<unknown> {
+    return withTimeout(this.#parts.env.clock, limitMs, work, () => undefined)
+  }
+
+  #sleep(delayMs: number): Promise<void> {
+    return sleep(this.#parts.env.clock, delayMs, this.#stopping.signal)
+  }
+
+  #fail(error: unknown): void {
+    if (this.#stopping.signal.aborted) return
+    this.#failure = asStoreError(error, 'run the server')
+    this.#stopping.abort()
+  }
+
+  async #onDeath({ isMeta, restarts, reason, message }: Death): Promise<void> {
+    if (restarts) return isMeta ? this.#followMember() : undefined
+    // If the cluster refuses the whole machine, `follow` is about to say why and what to do.
+    if (['UNAUTHENTICATED', 'PERMISSION_DENIED'].includes(reason)) await this.#sleep(verdictMs)
+    throw new StoreError('UNAVAILABLE', message, { outcome: 'definite' })
+  }
+
+  /** A task that rejects stops the machine. */
+  #spawn(task: () => Promise<void>): void {
+    if (this.#stopping.signal.aborted) return
+    const running: Promise<void> = task()
+      .catch((error: unknown) => this.#fail(error))
+      .finally(() => this.#tasks.delete(running))
+    this.#tasks.add(running)
+  }
+
+  /** Tells the cluster a new address, and then follows it until the machine stops. */
+  async #followCluster(): Promise<void> {
+    const { env, enrollment, member, checkIncarnation, say } = this.#parts
+    const { signal } = this.#stopping
+    const { host, port, listenHost, s3Names, join } = this.#options
+    const options = { log: env.log, s3Names, seeds: join === undefined ? [] : [join] }
+    const [before, now] = [addressOf(this.#assignment.host, this.#assignment.port), addressOf(host, port)]
+    if (before !== now) {
+      // The leader may be this machine's own meta node, which already has the new address.
+      const seeds = [...(this.#assignment.member === undefined ? [] : [now]), ...options.seeds]
+      await enrollment.move({ ...options, seeds, host, port, listenHost, signal })
+      say(`this machine has moved from ${before} to ${now}`)
+    }
+    const onChange = (): void => this.#spawn(() => this.#followAssignment())
+    this.#spawn(() =>
+      enrollment.follow({ ...options, lostMemberId: () => member.lostId, checkIncarnation, onChange }, signal),
+    )
+  }
+
+  async #startAll(): Promise<void> {
+    const { backups, reports, services, say } = this.#parts
+    const { gatewayId } = this.#assignment
+    await this.#followMember()
+    await this.#followCluster()
+    this.#publish()
+    await this.#startStorage()
+    this.#followBackups()
+    if (gatewayId !== undefined && services !== undefined) await this.#startServices(services, gatewayId)
+    await this.#untilReady()
+    await reports.saveState().catch((error: unknown) => say(asStoreError(error, 'save the options').message))
+    await this.#atMost(backupsReadyMs, backups.ready())
+    this.#isReady = true
+    this.#publish()
+    await reports.ready(this.#stopping.signal)
+  }
+
+  /** An expired certificate is renewed as soon as the cluster answers. */
+  async #untilCertified(node: MachineNode): Promise<void> {
+    const { processes, say } = this.#parts
+    for (let isFirst = true; ; isFirst = false) {
+      try {
+        await processes.checkCertificate(node)
+        return
+      } catch (error) {
+        if (isFirst) say(`waiting for the cluster to renew a certificate: ${asStoreError(error, 'read it').message}`)
+        await this.#sleep(certificatePollMs)
+      }
+    }
+  }
+
+  async #startStorage(): Promise<void> {
+    const { storageIds } = this.#options
+    for (const id of storageIds) await this.#untilCertified({ role: 'storage', id })
+    this.#stopping.signal.throwIfAborted()
+    // After the first start, an empty directory is an unmounted disk again.
+    const acceptsEmpty = (): boolean => this.#options.acceptsEmpty && !this.#isReady
+    for (const id of storageIds) this.#clients.push(this.#parts.processes.startStorage(id, acceptsEmpty))
+    this.#hasStartedStorage = true
+  }
+
+  async #startServices(services: Services, id: string): Promise<void> {
+    const { signal } = this.#stopping
+    await this.#untilCertified({ role: 'gateway', id })
+    // The buckets come first, because a client may take an open S3 port to mean that they exist.
+    await services.createBuckets(signal)
+    // If the cluster is slow to answer, the start goes on and the file is applied later.
+    const applied = services.applyFile(signal)
+    this.#spawn(() => applied)
+    await this.#atMost(slowMs, applied)
+    signal.throwIfAborted()
+    this.#clients.push(services.startGateway(id))
+    this.#console = services.startConsole(id)
+    await this.#followJobs(services, id)
+  }
+
+  #followJobs(services: Services, id: string): Promise<void> {
+    const stop = new AbortController()
+    this.#jobs?.stop.abort()
+    this.#jobs = { stop, seeds: memberAddresses(this.#assignment) }
+    return new Promise((resolve, reject) => {
+      this.#stopping.signal.throwIfAborted()
+      this.#spawn(() => services.followJobs(id, resolve, stop.signal).finally(reject))
+    })
+  }
+
+  async #untilReady(): Promise<void> {
+    const { env, say } = this.#parts
+    const startMs = env.clock.monotonicMs()
+    let isSlow = false
+    for (const client of this.#clients) {
+      while (!(await client.isReady())) {
+        if (!isSlow && env.clock.monotonicMs() - startMs > slowMs) {
+          isSlow = true
+          const need = `It needs a majority of the meta members (${memberAddresses(this.#assignment).join(', ')})`
+          say(`${client.title} is not ready yet. ${need}; see ${this.#options.dir}/logs`)
+        }
+        await this.#sleep(isSlow ? slowPollMs : pollMs)
+      }
+    }
+  }
+
+  async #followMember(): Promise<void> {
+    const { member, enrollment } = this.#parts
+    const lostBefore = member.lostId
+    await member.follow(this.#assignment)
+    if (member.lostId !== lostBefore) enrollment.refreshSoon()
+  }
+
+  async #followAssignment(): Promise<void> {
+    await this.#followMember()
+    this.#publish()
+    this.#followBackups()
+    const members = memberAddresses(this.#assignment)
+    const isStale = (user: Pick<Client, 'seeds'> | undefined): boolean =>
+      user?.seeds.every((seed) => !members.includes(seed)) === true
+    // A client learns the members from the cluster. One that never reached it, as an idle console, must be told.
+    for (const client of this.#clients) if (!this.#isReady && isStale(client)) await client.replace()
+    if (isStale(this.#console)) await this.#console?.replace()
+    const { services } = this.#parts
+    const { gatewayId } = this.#assignment
+    if (this.#isReady || services === undefined || gatewayId === undefined) return
+    if (isStale(this.#jobs)) await this.#followJobs(services, gatewayId)
+  }
+
+  /** The backups are no task, because they outlive the others. */
+  #followBackups(): void {
+    const { backups, enrollment } = this.#parts
+    if (!this.#hasStartedStorage || this.#stopping.signal.aborted) return
+    backups.follow(this.#assignment, enrollment.sealedCaKey).catch((error: unknown) => this.#fail(error))
+  }
+
+  #publish(): void {
+    this.#parts.reports.publish({ isReady: this.#isReady, isStopping: this.#stopping.signal.aborted })
+  }
+}

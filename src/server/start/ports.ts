@@ -1,0 +1,90 @@
+/** The ports through which a machine runs its nodes and services. */
+
+import type { Assignment, MachineNode } from '../../model/enrollment/machines.ts'
+import type { Log } from '../../ports/log.ts'
+
+/** A process that finds the cluster through the members that it was started with. */
+export interface Client {
+  /** As messages name it. */
+  readonly title: string
+  /** The addresses of the members at its last start. */
+  readonly seeds: readonly string[]
+  isReady(): Promise<boolean>
+  /** Starts it again with the current assignment. */
+  replace(): Promise<void>
+}
+
+/** A process has ended that was not told to stop. */
+export interface Death {
+  readonly isMeta: boolean
+  readonly restarts: boolean
+  /** The code of its error, if that is known. */
+  readonly reason: string
+  readonly message: string
+}
+
+export interface Processes {
+  watch(handlers: { readonly onChange: () => void; readonly onDeath: (death: Death) => void }): void
+  /** Rejects unless the node's certificate is valid now. */
+  checkCertificate(node: MachineNode): Promise<unknown>
+  /** `acceptsEmpty` is asked at each start of the process. */
+  startStorage(id: string, acceptsEmpty: () => boolean): Client
+  /** Stops all but the meta node. Nothing is restarted afterwards. */
+  stopClients(): Promise<void>
+  stopAll(): Promise<void>
+}
+
+/** What a machine with the role `server` runs besides its nodes. */
+export interface Services {
+  /** Never rejects. */
+  createBuckets(signal: AbortSignal): Promise<void>
+  /** Tries until the cluster has accepted or refused the file of `--apply`. Never rejects. */
+  applyFile(signal: AbortSignal): Promise<void>
+  startGateway(id: string): Client
+  startConsole(id: string): Client
+  /** Runs a replicator while there is a job, until `signal` aborts. Calls `onOpen` when its client exists. */
+  followJobs(id: string, onOpen: () => void, signal: AbortSignal): Promise<void>
+}
+
+interface Contact {
+  readonly log: Log
+  readonly s3Names: readonly string[]
+  readonly seeds: readonly string[]
+}
+
+/** The machine's enrollment in the cluster. */
+export interface Membership {
+  readonly assignment: Assignment
+  readonly sealedCaKey: string | undefined
+  refreshSoon(): void
+  move(options: Contact & { host: string; port: number; listenHost: string; signal: AbortSignal }): Promise<void>
+  follow(
+    options: Contact & {
+      lostMemberId: () => string | undefined
+      checkIncarnation: (incarnation: number) => Promise<void>
+      onChange: () => void
+    },
+    signal: AbortSignal,
+  ): Promise<void>
+}
+
+export interface Member {
+  readonly lostId: string | undefined
+  follow(assignment: Assignment): Promise<void>
+}
+
+export interface Backups {
+  /** The call that starts the backups resolves when they have stopped. */
+  follow(assignment: Assignment, sealedCaKey: string | undefined): Promise<void>
+  ready(): Promise<void>
+  stop(): Promise<void>
+}
+
+/** What a machine tells its operator, its clients and its next start. */
+export interface Reports {
+  /** Writes cluster.json. Never throws. */
+  publish(phase: { readonly isReady: boolean; readonly isStopping: boolean }): void
+  /** Saves the options, which have now worked. */
+  saveState(): Promise<void>
+  ready(signal: AbortSignal): Promise<void>
+}

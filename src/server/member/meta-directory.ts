@@ -1,0 +1,60 @@
+/**
+ * The meta directory of a machine: whether it may be used, and what to do if not.
+ *
+ * Invariant: a directory is moved aside, never deleted. One from before a restore or a recovery stays in place until the
+ * operator has decided, because it may hold changes that the cluster has lost.
+ */
+
+import { shellWord } from '../../base/shell-word.ts'
+import { type Identity, readIdentity } from '../../meta/common/identity.ts'
+import type { Assignment } from '../../model/enrollment/machines.ts'
+import { StoreError } from '../../model/errors.ts'
+import { restoreCommand } from '../../model/history/restore-commands.ts'
+import type { DataDirectory } from '../directories.ts'
+
+export const metaName = 'meta'
+
+/** Undefined if the directory is empty. Throws CORRUPT, WRONG_CLUSTER or INCOMPATIBLE_VERSION. */
+export function metaIdentity(data: DataDirectory, name: string = metaName): Promise<Identity | undefined> {
+  return readIdentity(data.metaStores(name).files, `read ${data.path}/${name}`)
+}
+
+async function unusedName(data: DataDirectory, label: string): Promise<string> {
+  const taken = await data.list()
+  let name = `${metaName}.${label}`
+  while (taken.includes(name)) name += '+'
+  return name
+}
+
+/** Resolves to the new path. */
+export async function moveMetaAside(data: DataDirectory, label: string): Promise<string> {
+  const name = await unusedName(data, label)
+  await data.rename(metaName, name)
+  return `${data.path}/${name}`
+}
+
+/** True if no other member could replace this machine's. */
+export function isOnlyMember({ member, members }: Pick<Assignment, 'member' | 'members'>): boolean {
+  return member !== undefined && members.every(({ id }) => id === member.id)
+}
+
+export function lostLine(dir: string, assignment: Pick<Assignment, 'member' | 'members'>): string {
+  const problem = `the data of meta node ${assignment.member?.id} is missing from ${dir}/${metaName}`
+  if (isOnlyMember(assignment)) return `${problem}. If it cannot be mounted again, run "${restoreCommand(dir)}"`
+  return [
+    `${problem}. It is replaced if the other members are a majority, so start their machines first`,
+    `If a majority has lost its data, run "${restoreCommand(dir)}" on one machine, if possible one that still has its own`,
+  ].join('. ')
+}
+
+/** Throws DATA_LOST if the meta directory is from before the cluster reached `clusterIncarnation`. */
+export async function checkNotOutdated(data: DataDirectory, clusterIncarnation: number): Promise<void> {
+  const identity = await metaIdentity(data).catch(() => undefined)
+  if (identity === undefined || identity.clusterId === '' || identity.clusterIncarnation >= clusterIncarnation) return
+  const path = `${data.path}/${metaName}`
+  const goal = Number.isFinite(clusterIncarnation) ? `above ${clusterIncarnation}` : "above the restored cluster's"
+  const recover = `holdfast meta recover --data ${shellWord(path)} --id ${identity.node}`
+  const keep = `To keep them, stop all servers and run "${recover}" until its incarnation is ${goal}`
+  const problem = 'is from before the cluster was restored or recovered, and may hold changes that the cluster has lost'
+  throw new StoreError('DATA_LOST', `${path} ${problem}. ${keep}. To give them up, move it aside`)
+}

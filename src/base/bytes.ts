@@ -195,3 +195,17 @@ export function getU64(bytes: Uint8Array, at: number): number {
 export function isSafeU64(bytes: Uint8Array, at: number): boolean {
   return at >= 0 && at + 8 <= bytes.length && getU32(bytes, at) <= 0x1f_ffff
 }
+
+/** For short values. */
+export function toBase64(bytes: Uint8Array): string {
+  return btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(''))
+}
+
+/** Accepts the URL alphabet too. Undefined for a malformed text. */
+export function fromBase64(text: string): Uint8Array | undefined {
+  try {
+    return Uint8Array.from(atob(text.replaceAll('-', '+').replaceAll('_', '/')), (one) => one.charCodeAt(0))
+  } catch {
+    return undefined
+  }
+}

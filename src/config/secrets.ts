@@ -5,17 +5,12 @@
 
 import { readdirSync } from 'node:fs'
 import { basename, dirname } from 'node:path'
-import { masterKeyBytes } from '../model/access/key-ring.ts'
+import { decodeMasterKeys, masterKeyBytes } from '../model/access/key-ring.ts'
 import { StoreError } from '../model/errors.ts'
 import { isMissingFile, readSmallFile, UnsuitableFile } from './small-file.ts'
 
 export const masterKeyVariable = 'HOLDFAST_MASTER_KEY'
 const tokenLengthMin = 16
-
-function decodeMasterKey(text: string): Uint8Array | undefined {
-  if (/^[0-9a-f]{64}$/i.test(text)) return Buffer.from(text, 'hex')
-  return /^[\w+/-]{43}=?$/.test(text) ? Buffer.from(text, 'base64') : undefined
-}
 
 export function looksLikeSecret(path: string): boolean {
   return /^[\w+=-]{32,}$|^[\w+/]{43}=$/.test(path)
@@ -66,8 +61,8 @@ function orNone<T>(read: () => T[]): T[] {
 export function readListedKeys(file: string | undefined, environment: Variables): Uint8Array[] {
   const text = file === undefined ? (environment[masterKeyVariable] ?? '').trim() : readSecret('master key', file)
   if (file === undefined && text === '') return []
-  const keys = text.split(/\s+/).map(decodeMasterKey)
-  if (keys.every((key) => key !== undefined)) return keys
+  const keys = decodeMasterKeys(text)
+  if (keys !== undefined) return keys.map((key) => Buffer.from(key))
   const source = file === undefined ? masterKeyVariable : JSON.stringify(file)
   const format = `${masterKeyBytes} bytes in hex or base64, such as the master.key of "holdfast cert init"`
   throw new StoreError('USAGE', `the master key in ${source} is malformed: it must be ${format}`)

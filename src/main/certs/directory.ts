@@ -64,14 +64,14 @@ export function nodeFiles(directory: string, role: NodeRole, node: string): Node
   return { ca: authorityFiles(directory).ca, cert: `${stem}.pem`, key: `${stem}.key` }
 }
 
-/** Writes atomically and durably. Only the owner can read a .key or .json file. Throws ALREADY_EXISTS or IO. */
+/** Writes atomically and durably. Others can read only a .pem file. Throws ALREADY_EXISTS or IO. */
 export async function writeFile(path: string, text: string, replace: boolean): Promise<void> {
   const directory = dirname(path)
   const temporary = `${path}.${randomBytes(4).toString('hex')}.tmp`
   try {
     makeDirectory(dirname(directory))
     if (!existsSync(directory)) await mkdir(directory, { mode: 0o700, recursive: true })
-    const file = await open(temporary, 'wx', /\.(key|json)$/.test(path) ? 0o600 : 0o644)
+    const file = await open(temporary, 'wx', path.endsWith('.pem') ? 0o644 : 0o600)
     try {
       await file.writeFile(text)
       await file.sync()

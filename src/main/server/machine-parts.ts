@@ -6,7 +6,7 @@ import { type Assignment, memberAddresses } from '../../model/enrollment/machine
 import { isStoreError } from '../../model/errors.ts'
 import type { Env } from '../../ports/env.ts'
 import type { Store } from '../../sdk/api/types.ts'
-import type { Enrollment } from '../enrollment/enrollment.ts'
+import type { Enrollment } from '../../server/enrollment/enrollment.ts'
 import { Machine } from '../../server/start/machine.ts'
 import type { Client, Processes, Reports, Services } from '../../server/start/ports.ts'
 import { type ClusterFile, writeClusterFile } from '../local/cluster-file.ts'

@@ -1,6 +1,6 @@
 /** The names and limits of a rotation of the master key. */
 
-import { toHex } from '../../base/bytes.ts'
+import { fromBase64, fromHex, toHex } from '../../base/bytes.ts'
 
 export const masterKeyBytes = 32
 /** The first cluster version with a key ring. */
@@ -18,4 +18,15 @@ export function masterKeyCheck(
   masterKey: Uint8Array,
 ): string {
   return toHex(crypto.deriveKey(masterKey, 'holdfast master key check').subarray(0, 8))
+}
+
+function decodeMasterKey(text: string): Uint8Array | undefined {
+  if (/^[0-9a-f]{64}$/i.test(text)) return fromHex(text.toLowerCase())
+  return /^[\w+/-]{43}=?$/.test(text) ? fromBase64(text) : undefined
+}
+
+/** The keys of a key file, one on each line, in hex or base64. Undefined if there is none, or one is malformed. */
+export function decodeMasterKeys(text: string): Uint8Array[] | undefined {
+  const keys = text.trim().split(/\s+/).map(decodeMasterKey)
+  return keys.every((key) => key !== undefined) ? keys : undefined
 }

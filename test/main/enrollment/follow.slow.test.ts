@@ -9,7 +9,7 @@ import { expect } from 'chai'
 import type { Surroundings } from '../../../src/cli/context.ts'
 import { hostsOf, validityOf } from '../../../src/drivers/tls/identity.ts'
 import { addMainCommands } from '../../../src/main/commands/all.ts'
-import { Enrollment } from '../../../src/main/enrollment/enrollment.ts'
+import { Enrollment } from '../../../src/server/enrollment/enrollment.ts'
 import { readAdminKey, securityFiles } from '../../../src/main/local/security-files.ts'
 import { parseToken } from '../../../src/model/enrollment/token.ts'
 import { runHoldfast, type Said } from '../../support/command-line.ts'
@@ -17,6 +17,7 @@ import { recordingLog } from '../../support/fakes/recording-log.ts'
 import { codeOf, failureOf } from '../../support/outcomes.ts'
 import { until } from '../../support/processes.ts'
 import { firstPort, host, Site, type TestMachine } from './site.ts'
+import { enrollmentEnv } from '../../../src/main/enrollment/compose.ts'
 
 const certificateOf = (path: string): X509Certificate => new X509Certificate(readFileSync(path))
 
@@ -209,7 +210,7 @@ describe('an enrolled machine', function () {
     const { dir } = await site.joined('damaged')
     for (const text of ['{"format":1,"assi', 'null', '{"format":1,"assignment":{}}']) {
       writeFileSync(join(dir, 'security', 'machine.json'), text)
-      expect(await codeOf(Enrollment.open(dir))).to.equal('CORRUPT')
+      expect(await codeOf(Enrollment.open(enrollmentEnv(dir)))).to.equal('CORRUPT')
     }
   })
 

@@ -14,10 +14,10 @@ import { generateMachineKey, publicKeyOf, signChallenge } from '../../../src/dri
 import { createGrpcClient } from '../../../src/drivers/grpc/client.ts'
 import { hostsOf, identityOf } from '../../../src/drivers/tls/identity.ts'
 import { createAuthority, issueCertificate } from '../../../src/drivers/tls/issue.ts'
-import { Enrollment } from '../../../src/main/enrollment/enrollment.ts'
-import { MachineFiles, readPrivateKey } from '../../../src/main/enrollment/files.ts'
-import type { JoinOptions, JoinRequest } from '../../../src/main/enrollment/join.ts'
-import { LeaderLink } from '../../../src/main/enrollment/leader-link.ts'
+import { Enrollment } from '../../../src/server/enrollment/enrollment.ts'
+import { MachineFiles } from '../../../src/server/enrollment/files.ts'
+import type { JoinOptions, JoinRequest } from '../../../src/server/enrollment/join.ts'
+import { LeaderLink } from '../../../src/server/enrollment/leader-link.ts'
 import { readAdminKey, securityFiles } from '../../../src/main/local/security-files.ts'
 import { formatToken, parseToken } from '../../../src/model/enrollment/token.ts'
 import type { ErrorCode } from '../../../src/model/errors.ts'
@@ -28,6 +28,7 @@ import { codeOf, failureOf } from '../../support/outcomes.ts'
 import { freePort, until } from '../../support/processes.ts'
 import { requires } from '../../support/requires.ts'
 import { firstPort, host, Site, type TestMachine } from './site.ts'
+import { enrollmentEnv } from '../../../src/main/enrollment/compose.ts'
 
 const certificateOf = (path: string): X509Certificate => new X509Certificate(readFileSync(path))
 const { log } = recordingLog()
@@ -71,8 +72,8 @@ describe('joining a cluster', function () {
     machine: TestMachine,
     request: holdfast.v1.CheckInRequest.$Properties,
   ): Promise<holdfast.v1.CheckInReply> {
-    const link = new LeaderLink(site.authority.ca, log)
-    const key = readPrivateKey(new MachineFiles(machine.dir).key)
+    const link = new LeaderLink(enrollmentEnv(machine.dir), site.authority.ca, log)
+    const key = new MachineFiles(enrollmentEnv(machine.dir)).readKey()
     const make = () => ({ key, request: { instance: 'ab'.repeat(16), ...request } })
     try {
       return await link.checkIn([site.first.address], make, new AbortController().signal)
@@ -112,8 +113,8 @@ describe('joining a cluster', function () {
       members: [{ id: 'a', address: site.first.address }],
     })
     expect(readFileSync(securityFiles(site.first.dir).masterKey)).to.deep.equal(masterKey)
-    expect((await Enrollment.open(site.first.dir))?.assignment).to.deep.equal(site.first.assignment)
-    expect(await Enrollment.open(join(directory, 'nothing'))).to.equal(undefined)
+    expect((await Enrollment.open(enrollmentEnv(site.first.dir)))?.assignment).to.deep.equal(site.first.assignment)
+    expect(await Enrollment.open(enrollmentEnv(join(directory, 'nothing')))).to.equal(undefined)
   })
 
   it('gives a server machine the keys but not the master key, in private files (server rule 4)', async () => {
@@ -188,7 +189,7 @@ describe('joining a cluster', function () {
     const { certificates } = securityFiles(machine.dir)
     mkdirSync(join(certificates, 'storage-retry.pem'), { recursive: true })
     expect(await codeOf(machine.join({}, { token }))).to.equal('IO')
-    expect(await Enrollment.open(machine.dir)).to.equal(undefined)
+    expect(await Enrollment.open(enrollmentEnv(machine.dir))).to.equal(undefined)
     await refused('UNAUTHENTICATED', /is used up/, { name: 'retry' }, { token })
     await refused('ALREADY_EXISTS', /already has a machine named retry/, { name: 'retry' })
     rmSync(certificates, { recursive: true })
@@ -198,9 +199,9 @@ describe('joining a cluster', function () {
   it('draws a new key if the record of an interrupted join was removed', async () => {
     await site.runFirstStorage()
     const machine = await site.joined('again')
-    const files = new MachineFiles(machine.dir)
-    writeFileSync(files.joiningKey, readFileSync(files.key))
-    rmSync(join(files.directory, 'machine.json'))
+    const files = new MachineFiles(enrollmentEnv(machine.dir))
+    writeFileSync(files.pathOf('joining.key'), files.readKey().pem)
+    rmSync(files.pathOf('machine.json'))
     await site.store.admin.machines.remove('again')
     expect((await machine.join()).assignment).to.deep.include({ storageIds: ['again-2'], gatewayId: 'again-2' })
   })
@@ -259,13 +260,15 @@ describe('joining a cluster', function () {
     const { dir, port } = await site.machine('ahead')
     const request = { name: 'ahead', host, port, s3Names: [], storageIds: [] }
     const options = { address: site.first.address, token: await site.token(), request, listenHost: host }
-    const module = new URL('../../../src/main/enrollment/enrollment.js', import.meta.url).href
+    const module = new URL('../../../src/server/enrollment/enrollment.js', import.meta.url).href
+    const drivers = new URL('../../../src/main/enrollment/compose.js', import.meta.url).href
     const script = `
       const { Enrollment } = await import(${JSON.stringify(module)})
+      const { enrollmentEnv } = await import(${JSON.stringify(drivers)})
       const now = Date.now
       Date.now = () => now() + 3 * 3_600_000
       const options = { ...${JSON.stringify(options)}, signal: new AbortController().signal }
-      await Enrollment.join(${JSON.stringify(dir)}, options).catch((error) => console.log(error.message))`
+      await Enrollment.join(enrollmentEnv(${JSON.stringify(dir)}), options).catch((error) => console.log(error.message))`
     const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '--eval', script])
     expect(stdout).to.include("is at least 3 h ahead of the cluster's")
     expect([existsSync(dir), (await names()).includes('ahead')]).to.deep.equal([false, false])
@@ -309,7 +312,7 @@ describe('joining a cluster', function () {
   it('accepts only a signature of the fresh challenge by the named key (server rule 7)', async () => {
     const material = { ca: site.authority.ca, own: undefined }
     const net = createGrpcClient({ log, security: { material: () => material, allowsPlainText: () => false } })
-    const key = readPrivateKey(new MachineFiles((await site.joined('signer')).dir).key)
+    const key = createPrivateKey(readFileSync(join((await site.joined('signer')).dir, 'security', 'machine.key')))
     const ask = (sign: (challenge: Uint8Array) => Uint8Array): Promise<string> =>
       new Promise((resolve) => {
         const stream = net.open(site.first.address, enrollmentMethods.checkIn)

@@ -4,8 +4,8 @@ import { mkdirSync, readFileSync, renameSync } from 'node:fs'
 import { join } from 'node:path'
 import { redirectLog } from '../../../src/drivers/telemetry/log-json.ts'
 import { initCertificates, issueNodeFiles, nodeFiles, readAuthority } from '../../../src/main/certs/directory.ts'
-import { Enrollment, type FollowOptions } from '../../../src/main/enrollment/enrollment.ts'
-import type { JoinOptions, JoinRequest } from '../../../src/main/enrollment/join.ts'
+import { Enrollment, type FollowOptions } from '../../../src/server/enrollment/enrollment.ts'
+import type { JoinOptions, JoinRequest } from '../../../src/server/enrollment/join.ts'
 import { isPortFree } from '../../../src/main/local/ports.ts'
 import { securityFiles } from '../../../src/main/local/security-files.ts'
 import { openStore } from '../../../src/main/open-store.ts'
@@ -18,6 +18,7 @@ import type { Store } from '../../../src/sdk/api/types.ts'
 import type { CreateTokenOptions } from '../../../src/sdk/enrollment/types.ts'
 import { recordingLog } from '../../support/fakes/recording-log.ts'
 import { freePort, until } from '../../support/processes.ts'
+import { enrollmentEnv } from '../../../src/main/enrollment/compose.ts'
 
 export const host = '127.0.0.1'
 
@@ -68,7 +69,7 @@ export class TestMachine {
 
   /** Without a token, it gets a new server token. */
   async join(request: Partial<JoinRequest> = {}, options: Partial<JoinOptions> = {}): Promise<Enrollment> {
-    this.enrollment = await Enrollment.join(this.dir, {
+    this.enrollment = await Enrollment.join(enrollmentEnv(this.dir), {
       address: this.site.first.address,
       token: options.token ?? (await this.site.token()),
       request: { name: this.name, host, port: this.port, s3Names: [], storageIds: [], ...request },
@@ -80,7 +81,7 @@ export class TestMachine {
   }
 
   async open(options?: { readonly host: string }): Promise<Enrollment> {
-    this.enrollment = await Enrollment.open(this.dir, options)
+    this.enrollment = await Enrollment.open(enrollmentEnv(this.dir), options)
     return this.enrollment as Enrollment
   }
 

@@ -2,11 +2,12 @@
 
 import { writeFileSync } from 'node:fs'
 import { expect } from 'chai'
-import { waitForClock } from '../../../src/main/enrollment/clock-skew.ts'
+import { waitForClock } from '../../../src/server/enrollment/clock-skew.ts'
 import { readToken } from '../../../src/main/enrollment/token-file.ts'
 import { formatToken } from '../../../src/model/enrollment/token.ts'
 import { failureOf } from '../../support/outcomes.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
+import { createNodeClock } from '../../../src/drivers/system/clock.ts'
 
 const secret = 'c'.repeat(64)
 const token = formatToken({ caHash: 'a'.repeat(64), id: 'b'.repeat(12), secret })
@@ -46,8 +47,10 @@ describe('a machine whose clock is behind', () => {
 
   it('waits out a small skew, and names a large one', async () => {
     const startMs = Date.now() + 50
-    await waitForClock(startMs, signal)
+    await waitForClock(createNodeClock(), startMs, signal)
     expect(Date.now()).to.be.at.least(startMs)
-    expect((await failureOf(waitForClock(Date.now() + 300_400, signal))).message).to.include('300 s behind')
+    expect((await failureOf(waitForClock(createNodeClock(), Date.now() + 300_400, signal))).message).to.include(
+      '300 s behind',
+    )
   })
 })

@@ -6,9 +6,10 @@ import { dirname, join } from 'node:path'
 import { expect } from 'chai'
 import { toHex } from '../../../src/base/bytes.ts'
 import { readListedKeys, readMasterKeys } from '../../../src/config/secrets.ts'
-import { MachineFiles } from '../../../src/main/enrollment/files.ts'
+import { MachineFiles } from '../../../src/server/enrollment/files.ts'
 import { masterKeyStore } from '../../../src/main/master-key/files.ts'
 import { checkOf, newKey, oldKey } from '../../meta/keys/kit.ts'
+import { enrollmentEnv } from '../../../src/main/enrollment/compose.ts'
 
 describe('the files of the master key', () => {
   let dir: string
@@ -16,8 +17,8 @@ describe('the files of the master key', () => {
   afterEach(() => rmSync(dir, { recursive: true }))
 
   it('keep the old key of a former member that is chosen again, and stay private', async () => {
-    const files = new MachineFiles(dir)
-    const file = files.security.masterKey
+    const files = new MachineFiles(enrollmentEnv(dir))
+    const file = files.pathOf('master.key')
     for (const key of [oldKey, newKey]) await files.addMasterKey(key)
     expect(files.readMasterKeys().map(checkOf)).to.eql([oldKey, newKey].map(checkOf))
     await Promise.all([1, 2, 3].map(() => masterKeyStore(file).makeFirst(newKey)))

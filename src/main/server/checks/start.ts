@@ -17,7 +17,7 @@ import { parseCertificates, readPem } from '../../../drivers/tls/pem.ts'
 import type { Assignment } from '../../../model/enrollment/machines.ts'
 import { parseToken } from '../../../model/enrollment/token.ts'
 import { StoreError } from '../../../model/errors.ts'
-import { Enrollment } from '../../enrollment/enrollment.ts'
+import { Enrollment } from '../../../server/enrollment/enrollment.ts'
 import { readToken } from '../../enrollment/token-file.ts'
 import { type ClusterFile, readClusterFile, serverStateName } from '../../local/cluster-file.ts'
 import { securityEntry } from '../../local/secure.ts'
@@ -30,6 +30,7 @@ import { directoryOf, type ServerSettings, serverSettings } from '../settings.ts
 import { checkUsable, type Disk, followLinks, inspectDisks } from './directories.ts'
 import { lockDirectory } from './directory-lock.ts'
 import { checkPorts, checkReachable } from './ports.ts'
+import { enrollmentEnv } from '../../enrollment/compose.ts'
 
 export interface CheckedStart {
   readonly action: 'init' | 'join' | 'restore' | 'restart'
@@ -149,7 +150,7 @@ export async function checkStart(values: ConfigValues): Promise<CheckedStart> {
   const presets = readPresets(environment)
   const warnings = [...values.warnings, ...(await checkChildSettings(settings))]
   const waitMs = portWaitMs(dir, state)
-  const joined = await Enrollment.open(dir)
+  const joined = await Enrollment.open(enrollmentEnv(dir))
   const action = actionOf(settings, state, joined !== undefined)
   // A directory with metadata belongs to a cluster, even if this command takes it over only now.
   const isNew = joined === undefined && action !== 'restore' && !existsSync(metaDirectory(dir))
@@ -171,6 +172,6 @@ export async function checkStart(values: ConfigValues): Promise<CheckedStart> {
   const isMoving = joined !== undefined && joined.assignment.host !== place.host
   if (isMoving || isFirstMember) await checkReachable(layout.addresses)
   // A member needs a certificate for its new address before it can tell the cluster.
-  const before = isMoving ? await Enrollment.open(dir, place) : joined
+  const before = isMoving ? await Enrollment.open(enrollmentEnv(dir), place) : joined
   return { action, layout, state, before, disks, presets, startFile, token, masterKeys, warnings }
 }

@@ -13,7 +13,7 @@ import { type CertificateAndKey, issueCertificate } from '../../../drivers/tls/i
 import { addressOf } from '../../../model/address.ts'
 import { StoreError } from '../../../model/errors.ts'
 import type { Store } from '../../../sdk/api/types.ts'
-import { Enrollment } from '../../enrollment/enrollment.ts'
+import { Enrollment } from '../../../server/enrollment/enrollment.ts'
 import { httpOf, isReady } from '../../local/node-http.ts'
 import { securityFiles } from '../../local/security-files.ts'
 import { openStore } from '../../open-store.ts'
@@ -21,6 +21,7 @@ import { startFailureOf } from '../../supervisor/supervisor.ts'
 import { localHost } from '../addresses.ts'
 import { certificateOf } from '../child-arguments.ts'
 import type { Setup } from './join.ts'
+import { enrollmentEnv } from '../../enrollment/compose.ts'
 
 const pollMs = 10
 
@@ -52,7 +53,7 @@ export async function joinOwnCluster(
     }
     await prepare(store)
     const { token } = await store.admin.tokens.create({ uses: 1, ttlMs: 600_000, signal })
-    return await Enrollment.join(dir, {
+    return await Enrollment.join(enrollmentEnv(dir), {
       address,
       token,
       request: { ...request, metaId },

@@ -1,12 +1,13 @@
 /** `holdfast server --join`, and what a machine says about itself when it joins. */
 
 import { hostName } from '../../../drivers/system/machine-id.ts'
-import { Enrollment } from '../../enrollment/enrollment.ts'
-import type { JoinRequest } from '../../enrollment/join.ts'
+import { Enrollment } from '../../../server/enrollment/enrollment.ts'
+import type { JoinRequest } from '../../../server/enrollment/join.ts'
 import { ownersOf } from '../checks/directories.ts'
 import type { CheckedStart } from '../checks/start.ts'
 import type { Layout } from '../child-arguments.ts'
 import { checkNotOutdated, type MetaMember, metaIdentityIn } from '../meta-member.ts'
+import { enrollmentEnv } from '../../enrollment/compose.ts'
 
 export interface Setup {
   readonly layout: Layout
@@ -32,5 +33,11 @@ export async function joinCluster({ before, state, token = '' }: CheckedStart, s
   const meta = before === undefined ? await metaIdentityIn(dir) : undefined
   const clusterId = setup.request.clusterId ?? (meta?.clusterId || undefined)
   const request = { ...setup.request, metaId: meta?.node, clusterId }
-  return Enrollment.join(dir, { address, token, request, listenHost: layout.addresses.nodeListen, signal })
+  return Enrollment.join(enrollmentEnv(dir), {
+    address,
+    token,
+    request,
+    listenHost: layout.addresses.nodeListen,
+    signal,
+  })
 }

@@ -22,7 +22,8 @@ import { metaDirectory } from '../child-arguments.ts'
 import { joinOwnCluster } from './first-member.ts'
 import type { Setup } from './join.ts'
 import { metaIdentityIn } from '../meta-member.ts'
-import { MachineFiles } from '../../enrollment/files.ts'
+import { MachineFiles } from '../../../server/enrollment/files.ts'
+import { enrollmentEnv } from '../../enrollment/compose.ts'
 
 /** The machine's own keys may be older than the backup, so given ones take their place. */
 function masterKeysOf(files: MachineFiles, given: readonly Uint8Array[]): readonly Uint8Array[] {
@@ -62,7 +63,7 @@ export async function restoreCluster(
 ): Promise<{ readonly json: object; readonly text: string }> {
   const { dir, saved, backupMs } = setup.layout.settings
   const { state } = checked
-  const files = new MachineFiles(dir)
+  const files = new MachineFiles(enrollmentEnv(dir))
   const masterKeys = masterKeysOf(files, checked.masterKeys)
   const isResumed = state.current.unfinished === 'restore' && (await metaIdentityIn(dir)) !== undefined
   const restored = isResumed ? undefined : await restoreDirectory(setup, masterKeys, checked)

@@ -1,7 +1,7 @@
 /** How a machine deals with a clock that differs from the cluster's. Certificates are never backdated. */
 
-import { createNodeClock } from '../../drivers/system/clock.ts'
 import { StoreError } from '../../model/errors.ts'
+import type { Clock } from '../../ports/clock.ts'
 import { sleep } from '../../sdk/call/scope.ts'
 
 /** A machine waits out a smaller skew. */
@@ -16,10 +16,10 @@ export function skewError(skewMs: number): StoreError {
 }
 
 /** Resolves when this machine's clock shows `timeMs`, which is in the cluster's past. Rejects if that takes long. */
-export async function waitForClock(timeMs: number, signal: AbortSignal): Promise<void> {
-  for (let behindMs = timeMs - Date.now(); behindMs > 0; behindMs = timeMs - Date.now()) {
+export async function waitForClock(clock: Clock, timeMs: number, signal: AbortSignal): Promise<void> {
+  for (let behindMs = timeMs - clock.wallMs(); behindMs > 0; behindMs = timeMs - clock.wallMs()) {
     // After a revocation, a certificate starts with the next second.
     if (behindMs > skewMsMax + 2000) throw skewError(-behindMs)
-    await sleep(createNodeClock(), behindMs, signal)
+    await sleep(clock, behindMs, signal)
   }
 }

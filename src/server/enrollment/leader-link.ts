@@ -1,16 +1,15 @@
 /** A machine's connection to the Enrollment service: finds the leader, answers its challenge and reads its answer. */
 
-import type { KeyObject } from 'node:crypto'
 import { onAbort } from '../../base/async/on-abort.ts'
-import { publicKeyOf, signChallenge } from '../../drivers/enrollment/machine-key.ts'
-import { createGrpcClient } from '../../drivers/grpc/client.ts'
 import { pollMs } from '../../meta/enrollment/sessions.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
+import type { Clock, Timer } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
 import type { NetClient } from '../../ports/net.ts'
 import { abortReason, throwIfAborted } from '../../sdk/call/scope.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { enrollmentMethods } from '../../wire/methods.ts'
+import type { EnrollmentEnv, MachineKey } from './ports.ts'
 
 const challengeMs = 3000
 /** The leader holds a poll for `pollMs`, and a probe and a takeover take less. */
@@ -23,7 +22,7 @@ export interface Challenge {
 }
 
 export interface SignedRequest {
-  readonly key: KeyObject
+  readonly key: MachineKey
   readonly request: holdfast.v1.CheckInRequest.$Properties
 }
 
@@ -37,14 +36,14 @@ function isOfNode({ code }: StoreError): boolean {
 }
 
 export class LeaderLink {
+  readonly #clock: Clock
   readonly #net: NetClient
   /** The node that answered last. */
   #leader: string | undefined
 
-  /** Trusts only `ca`, and presents no certificate, because the machine's own may have expired. */
-  constructor(ca: string, log: Log) {
-    const material = { ca, own: undefined }
-    this.#net = createGrpcClient({ log, security: { material: () => material, allowsPlainText: () => false } })
+  constructor({ clock, network }: EnrollmentEnv, ca: string, log: Log) {
+    this.#clock = clock
+    this.#net = network.connect(ca, log)
   }
 
   /** Asks each address, and each leader that one of them names, at most once. `failed` is told of every failure. */
@@ -80,25 +79,27 @@ export class LeaderLink {
   #exchange(address: string, make: MakeRequest, signal: AbortSignal): Promise<holdfast.v1.CheckInReply> {
     throwIfAborted(signal)
     return new Promise((resolve, reject) => {
-      const openedMs = Date.now()
+      const openedMs = this.#clock.wallMs()
       const stream = this.#net.open(address, enrollmentMethods.checkIn)
-      const limit = (ms: number): NodeJS.Timeout =>
-        setTimeout(() => stream.destroy(new StoreError('TIMEOUT', `${address}: no answer within ${ms / 1000} s`)), ms)
+      const limit = (ms: number): Timer =>
+        this.#clock.after(ms, () =>
+          stream.destroy(new StoreError('TIMEOUT', `${address}: no answer within ${ms / 1000} s`)),
+        )
       let timer = limit(challengeMs)
       const stopListening = onAbort(signal, () => stream.destroy(abortReason(signal)))
       stream.onMessage(({ challenge, timeMs }) => {
-        clearTimeout(timer)
+        timer.cancel()
         timer = limit(answerMs)
-        const skewMs = Math.max(0, openedMs - timeMs) + Math.min(0, Date.now() - timeMs)
+        const skewMs = Math.max(0, openedMs - timeMs) + Math.min(0, this.#clock.wallMs() - timeMs)
         const { key, request } = make({ bytes: challenge, skewMs })
         stream.onMessage((reply) => {
           resolve(reply)
           stream.end()
         })
-        stream.send({ ...request, publicKey: publicKeyOf(key), signature: signChallenge(key, challenge) })
+        stream.send({ ...request, publicKey: key.publicKey, signature: key.sign(challenge) })
       })
       stream.onClose((error) => {
-        clearTimeout(timer)
+        timer.cancel()
         stopListening()
         reject(error ?? new StoreError('UNAVAILABLE', `${address} closed the stream without an answer`))
       })

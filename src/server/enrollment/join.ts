@@ -5,11 +5,6 @@
  * of it, and is deleted only if the cluster has certainly not recorded it.
  */
 
-import { existsSync, rmdirSync, rmSync } from 'node:fs'
-import { dirname } from 'node:path'
-import { generateMachineKey } from '../../drivers/enrollment/machine-key.ts'
-import { listenForProbe } from '../../drivers/enrollment/address-proof.ts'
-import { createNodeClock } from '../../drivers/system/clock.ts'
 import { addressOf, isAddress, withoutBrackets } from '../../model/address.ts'
 import { storagePortOffset } from '../../model/enrollment/machines.ts'
 import { parseToken } from '../../model/enrollment/token.ts'
@@ -19,10 +14,11 @@ import type { Log } from '../../ports/log.ts'
 import { sleep } from '../../sdk/call/scope.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { skewError, skewMsMax } from './clock-skew.ts'
-import { type MachineFiles, pemOf, readPrivateKey, type SavedMachine } from './files.ts'
+import { fileNames, type MachineFiles, type SavedMachine } from './files.ts'
 import { install } from './install.ts'
 import { LeaderLink, type MakeRequest, type SignedRequest } from './leader-link.ts'
 import { findAuthority } from './trust.ts'
+import type { EnrollmentEnv } from './ports.ts'
 
 /** Covers an election. */
 const retriesMs = 15_000
@@ -65,7 +61,7 @@ export function checkedHost(given: string, port: number): string {
 
 /** Sends a request that needs the leader's probe, and repeats it through an election. */
 export async function askWithProbe(
-  { ca, log }: { readonly ca: string; readonly log: Log },
+  { env, ca, log }: { readonly env: EnrollmentEnv; readonly ca: string; readonly log: Log },
   { key, request }: SignedRequest,
   options: Pick<JoinOptions, 'listenHost' | 'signal'> & {
     readonly addresses: readonly string[]
@@ -74,9 +70,9 @@ export async function askWithProbe(
   },
 ): Promise<holdfast.v1.CheckInReply> {
   const { signal } = options
-  const listener = await listenForProbe(options.listenHost, (request.port ?? 0) + storagePortOffset)
-  const link = new LeaderLink(ca, log)
-  const untilMs = performance.now() + retriesMs
+  const listener = await env.network.listenForProbe(options.listenHost, (request.port ?? 0) + storagePortOffset)
+  const link = new LeaderLink(env, ca, log)
+  const untilMs = env.clock.monotonicMs() + retriesMs
   let isSent = false
   const failed = ({ outcome }: StoreError): void => {
     if (isSent && outcome === 'unknown') options.onUnknown?.()
@@ -95,34 +91,28 @@ export async function askWithProbe(
       } catch (cause) {
         const error = asStoreError(cause, 'ask the leader')
         if (!error.retryable || error.code === 'OVERLOADED') throw error
-        if (performance.now() > untilMs) {
+        if (env.clock.monotonicMs() > untilMs) {
           const message = `no leader of the cluster answers (${error.message}): check "holdfast status"`
           throw new StoreError('UNAVAILABLE', message, { cause })
         }
       }
-      await sleep(createNodeClock(), retryMs, signal)
+      await sleep(env.clock, retryMs, signal)
     }
   } finally {
     await Promise.all([listener.close(), link.close()])
   }
 }
 
-/** The directories down to `directory` that do not exist, the deepest first. */
-function missingDirectories(directory: string): string[] {
-  return existsSync(directory) ? [] : [directory, ...missingDirectories(dirname(directory))]
-}
-
-/** Resolves with the leader's answer. The key that it is for is in `files.joiningKey`. */
+/** Resolves with the leader's answer. The key that it is for is in `fileNames.joiningKey`. */
 async function askWithKey(
   files: MachineFiles,
   ask: (key: SignedRequest['key'], onUnknown: () => void) => Promise<holdfast.v1.CheckInReply>,
 ): Promise<holdfast.v1.CheckInReply> {
-  const created = missingDirectories(files.directory)
-  const isRetry = existsSync(files.joiningKey)
+  const isRetry = files.textOf(fileNames.joiningKey) !== undefined
   let mayBeRecorded = isRetry
-  if (!isRetry) await files.write(files.joiningKey, generateMachineKey())
+  if (!isRetry) await files.write(fileNames.joiningKey, files.env.pki.generateKey().pem)
   try {
-    return await ask(readPrivateKey(files.joiningKey), () => {
+    return await ask(files.readKey(fileNames.joiningKey), () => {
       mayBeRecorded = true
     })
   } catch (error) {
@@ -130,13 +120,8 @@ async function askWithKey(
     // The operator has removed the record that an interrupted join had left.
     const isRetired = isRetry && (reason === 'machine-removed' || reason === 'key-revoked')
     if (mayBeRecorded && !isRetired) throw error
-    rmSync(files.joiningKey)
+    files.env.directory.remove(fileNames.joiningKey)
     if (isRetired) return askWithKey(files, ask)
-    try {
-      for (const directory of created) rmdirSync(directory)
-    } catch {
-      // Someone else has put a file there.
-    }
     throw error
   }
 }
@@ -157,15 +142,19 @@ export async function joinCluster(
   const { listenHost, signal } = options
   const request = requestOf(options, instance)
   if (!isAddress(options.address)) throw new StoreError('USAGE', `--join ${quote(options.address)} is not host:port`)
-  const { ca, address } = await findAuthority(options.address, parseToken(options.token).caHash, signal)
+  const { ca, address } = await findAuthority(files.env, options.address, parseToken(options.token).caHash, signal)
   const reply = await askWithKey(files, (key, onUnknown) =>
-    askWithProbe({ ca, log }, { key, request }, { addresses: [address], listenHost, signal, onUnknown }),
+    askWithProbe(
+      { env: files.env, ca, log },
+      { key, request },
+      { addresses: [address], listenHost, signal, onUnknown },
+    ),
   )
-  const key = readPrivateKey(files.joiningKey)
+  const key = files.readKey(fileNames.joiningKey)
   const saved = await install({ files, key }, reply, signal)
-  await files.write(files.ca, ca)
-  await files.write(files.key, pemOf(key))
+  await files.write(fileNames.ca, ca)
+  await files.write(fileNames.key, key.pem)
   await files.save(saved)
-  rmSync(files.joiningKey)
+  files.env.directory.remove(fileNames.joiningKey)
   return saved
 }

@@ -1,14 +1,14 @@
 /** Turns the leader's answer into files. */
 
-import { type KeyObject, X509Certificate } from 'node:crypto'
-import { validityOf } from '../../drivers/tls/identity.ts'
+import { toBase64 } from '../../base/bytes.ts'
 import { nodeRoles } from '../../model/access/security.ts'
 import { type Assignment, machineRoles, memberStates } from '../../model/enrollment/machines.ts'
 import { present } from '../../sdk/call/required-fields.ts'
 import { nameOf } from '../../wire/checks.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { skewError, waitForClock } from './clock-skew.ts'
-import type { MachineFiles, SavedMachine } from './files.ts'
+import { fileNames, type MachineFiles, type SavedMachine } from './files.ts'
+import type { EnrollmentEnv, MachineKey } from './ports.ts'
 
 export function assignmentOf(reply: holdfast.v1.CheckInReply): Assignment {
   const sent = present(reply.assignment, 'assignment')
@@ -28,21 +28,26 @@ export function assignmentOf(reply: holdfast.v1.CheckInReply): Assignment {
 }
 
 /** Rejects if this machine's nodes would refuse the certificates, so that they keep those that they have. */
-async function waitUntilValid({ certificates: [first] }: holdfast.v1.CheckInReply, signal: AbortSignal): Promise<void> {
+async function waitUntilValid(
+  { clock, pki }: EnrollmentEnv,
+  { certificates }: holdfast.v1.CheckInReply,
+  signal: AbortSignal,
+): Promise<void> {
+  const [first] = pki.parseCertificates(certificates[0]?.pem ?? '')
   if (first === undefined) return
-  const { notBeforeMs, notAfterMs } = validityOf(new X509Certificate(first.pem))
-  if (Date.now() > notAfterMs) throw skewError(Date.now() - notAfterMs)
-  await waitForClock(notBeforeMs, signal)
+  const { notBeforeMs, notAfterMs } = first
+  if (clock.wallMs() > notAfterMs) throw skewError(clock.wallMs() - notAfterMs)
+  await waitForClock(clock, notBeforeMs, signal)
 }
 
 /** Writes everything but machine.json, and returns its content. */
 export async function install(
-  { files, key }: { readonly files: MachineFiles; readonly key: KeyObject },
+  { files, key }: { readonly files: MachineFiles; readonly key: MachineKey },
   reply: holdfast.v1.CheckInReply,
   signal: AbortSignal,
 ): Promise<SavedMachine> {
   const assignment = assignmentOf(reply)
-  await waitUntilValid(reply, signal)
+  await waitUntilValid(files.env, reply, signal)
   const { member, certificatesTag } = reply
   if (member) await files.addMasterKey(member.masterKey)
   if (member?.nextMasterKey.length) await files.addMasterKey(member.nextMasterKey)
@@ -51,9 +56,9 @@ export async function install(
   }
   for (const { purpose, id: accessKeyId, secret: secretAccessKey } of reply.keys) {
     const text = JSON.stringify({ accessKeyId, secretAccessKey, clusterId: assignment.clusterId }, null, 2)
-    await files.write(purpose === 'admin' ? files.security.adminKey : files.security.s3Key, `${text}\n`)
+    await files.write(purpose === 'admin' ? fileNames.adminKey : fileNames.s3Key, `${text}\n`)
   }
   if (!member) return { assignment, certificatesTag }
-  const sealedKey = Buffer.from(member.sealedCaKey).toString('base64')
+  const sealedKey = toBase64(member.sealedCaKey)
   return { assignment, certificatesTag, authority: { cert: member.ca, sealedKey, certificateMs: member.certificateMs } }
 }

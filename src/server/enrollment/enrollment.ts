@@ -1,32 +1,21 @@
 /** A machine's membership in a cluster: its assignment, and the certificates and keys that its nodes need. */
 
-import { type KeyObject, randomBytes, X509Certificate } from 'node:crypto'
-import { existsSync, rmSync } from 'node:fs'
-import { isDeepStrictEqual } from 'node:util'
 import { onAbort } from '../../base/async/on-abort.ts'
-import { createNodeClock } from '../../drivers/system/clock.ts'
-import { createJsonLog } from '../../drivers/telemetry/log-json.ts'
-import { validityOf } from '../../drivers/tls/identity.ts'
+import { toHex } from '../../base/bytes.ts'
 import { addressOf } from '../../model/address.ts'
 import type { Assignment } from '../../model/enrollment/machines.ts'
 import { asStoreError, type ErrorCode, StoreError } from '../../model/errors.ts'
 import type { Log } from '../../ports/log.ts'
 import { sleep } from '../../sdk/call/scope.ts'
 import type { holdfast } from '../../wire/messages.ts'
-import { MachineFiles, nodesOfAssignment, readPrivateKey, type SavedMachine } from './files.ts'
+import { fileNames, MachineFiles, nodesOfAssignment, type SavedMachine } from './files.ts'
 import { assignmentOf, install } from './install.ts'
 import { askWithProbe, checkedHost, joinCluster, type JoinOptions } from './join.ts'
 import { LeaderLink, type SignedRequest } from './leader-link.ts'
 import { renewOffline } from './offline.ts'
+import { Outage } from './outage.ts'
+import type { EnrollmentEnv, MachineKey } from './ports.ts'
 
-/** The leader expects a running supervisor back within three seconds. */
-const retryMsMin = 100
-const retryMsMax = 1000
-/** After a failure that is not the network's, each attempt may cost a Raft entry. */
-const refusedRetryMs = 5000
-/** Restarts and elections end sooner, and are not worth a warning. */
-const quietMs = 10_000
-const warnEveryMs = 600_000
 /** Machines whose clocks are behind refuse a new certificate, so a renewal waits this long before it is used. */
 const settleMsMax = 5000
 /** The machine is removed, revoked, unknown, a clone or recorded elsewhere, or has metadata that the cluster has lost. */
@@ -57,29 +46,36 @@ export interface MoveOptions extends Pick<FollowOptions, 'log' | 's3Names' | 'se
   readonly signal: AbortSignal
 }
 
-function newInstance(): string {
-  return randomBytes(16).toString('hex')
+function newInstance({ entropy }: EnrollmentEnv): string {
+  return toHex(entropy.bytes(16))
+}
+
+/** For plain data whose fields are always made in the same order. */
+function isEqual(a: unknown, b: unknown): boolean {
+  return JSON.stringify(a) === JSON.stringify(b)
 }
 
 export class Enrollment {
+  readonly #env: EnrollmentEnv
   readonly #files: MachineFiles
-  readonly #key: KeyObject
+  readonly #key: MachineKey
   readonly #instance: string
   #saved: SavedMachine
   /** Ends the current request or pause of `follow`. */
   #wait = new AbortController()
 
   private constructor(files: MachineFiles, saved: SavedMachine, instance: string) {
+    this.#env = files.env
     this.#files = files
-    this.#key = readPrivateKey(files.key)
+    this.#key = files.readKey()
     this.#saved = saved
     this.#instance = instance
   }
 
   /** A refused join changes nothing. After any other failure, the same call continues it. */
-  static async join(dir: string, options: JoinOptions): Promise<Enrollment> {
-    const files = new MachineFiles(dir)
-    const [instance, log] = [newInstance(), options.log ?? createJsonLog({ level: 'error' })]
+  static async join(env: EnrollmentEnv, options: JoinOptions): Promise<Enrollment> {
+    const files = new MachineFiles(env)
+    const [instance, log] = [newInstance(env), options.log ?? env.log]
     return new Enrollment(files, await joinCluster(files, options, { instance, log }), instance)
   }
 
@@ -87,14 +83,14 @@ export class Enrollment {
    * Undefined if the machine has never joined. Uses no network. A member renews the certificates that are due, and its
    * meta node's becomes valid for `host` too, so that the node can start at a new address before `move`.
    */
-  static async open(dir: string, { host }: { readonly host?: string } = {}): Promise<Enrollment | undefined> {
-    const files = new MachineFiles(dir)
+  static async open(env: EnrollmentEnv, { host }: { readonly host?: string } = {}): Promise<Enrollment | undefined> {
+    const files = new MachineFiles(env)
     const saved = files.read()
     if (saved === undefined) return undefined
-    const enrollment = new Enrollment(files, saved, newInstance())
+    const enrollment = new Enrollment(files, saved, newInstance(env))
     const key = enrollment.#key
     // A join was interrupted just before its last step.
-    if (existsSync(files.joiningKey) && readPrivateKey(files.joiningKey).equals(key)) rmSync(files.joiningKey)
+    if (files.textOf(fileNames.joiningKey) === key.pem) env.directory.remove(fileNames.joiningKey)
     await renewOffline(files, saved, key, host && checkedHost(host, saved.assignment.port)).catch((error: unknown) => {
       // After a new master key, only the leader can renew. `follow` logs that.
       if (asStoreError(error, 'renew the certificates').code !== 'CONDITION_FAILED') throw error
@@ -120,7 +116,7 @@ export class Enrollment {
   async move(options: MoveOptions): Promise<void> {
     const { port, log, signal } = options
     const request = { ...this.#request(options), host: checkedHost(options.host, port), port }
-    const trust = { ca: this.#files.readCa(), log }
+    const trust = { env: this.#env, ca: this.#files.readCa(), log }
     const reply = await askWithProbe(
       trust,
       { key: this.#key, request },
@@ -136,9 +132,9 @@ export class Enrollment {
    */
   async follow(options: FollowOptions, signal: AbortSignal): Promise<void> {
     const { log } = options
-    const link = new LeaderLink(this.#files.readCa(), log)
+    const link = new LeaderLink(this.#env, this.#files.readCa(), log)
     const stopListening = onAbort(signal, () => this.#wait.abort())
-    const outage = new Outage(log)
+    const outage = new Outage(this.#env.clock, log)
     let stateTag = ''
     try {
       while (!signal.aborted) {
@@ -152,7 +148,7 @@ export class Enrollment {
           const error = asStoreError(cause, 'follow the cluster')
           if (finalCodes.has(error.code)) throw error
           await this.#renewOffline(outage)
-          await sleep(createNodeClock(), outage.failed(error), waiting).catch(() => undefined)
+          await sleep(this.#env.clock, outage.failed(error), waiting).catch(() => undefined)
         }
       }
     } finally {
@@ -176,13 +172,13 @@ export class Enrollment {
     if (!reply.assignment) return stateTag
     await options.checkIncarnation?.(reply.assignment.clusterIncarnation)
     await this.#checkAddress(assignmentOf(reply))
-    await sleep(createNodeClock(), this.#settleMs(reply), waiting)
+    await sleep(this.#env.clock, this.#settleMs(reply), waiting)
     const keys = (): unknown => [this.#files.readAccessKeys(), this.sealedCaKey]
     const [before, keysBefore] = [this.assignment, keys()]
     await this.#store(reply, signal)
     const isRenewed = reply.certificates.length > 0
     if (isRenewed) options.log.info('certificates renewed', { machine: before.name })
-    const isSame = isDeepStrictEqual([before, keysBefore], [this.assignment, keys()])
+    const isSame = isEqual([before, keysBefore], [this.assignment, keys()])
     if (isRenewed || !isSame) options.onChange(this.assignment)
     return reply.stateTag
   }
@@ -208,7 +204,7 @@ export class Enrollment {
   /** The certificates on disk are checked only for the first request, to keep an idle machine idle. */
   #request({ s3Names }: Pick<FollowOptions, 's3Names'>, stateTag = ''): holdfast.v1.CheckInRequest.$Properties {
     const { assignment, certificatesTag } = this.#saved
-    const isIntact = stateTag !== '' || this.#validUntilMs() > Date.now()
+    const isIntact = stateTag !== '' || this.#validUntilMs() > this.#env.clock.wallMs()
     return {
       instance: this.#instance,
       clusterId: assignment.clusterId,
@@ -221,15 +217,15 @@ export class Enrollment {
   /** 0 if a certificate is missing or damaged. */
   #validUntilMs(): number {
     const certificates = nodesOfAssignment(this.assignment).map((node) => this.#files.readCertificate(node, this.#key))
-    return Math.min(...certificates.map((one) => (one === undefined ? 0 : validityOf(one).notAfterMs)))
+    return Math.min(...certificates.map((one) => one?.notAfterMs ?? 0))
   }
 
   /** 0 unless the answer only replaces certificates that still work. */
   #settleMs(reply: holdfast.v1.CheckInReply): number {
-    const [first] = reply.certificates
-    if (first === undefined || !isDeepStrictEqual(assignmentOf(reply), this.assignment)) return 0
-    const { notBeforeMs, notAfterMs } = validityOf(new X509Certificate(first.pem))
-    const leftMs = this.#validUntilMs() - Date.now()
+    const [first] = this.#env.pki.parseCertificates(reply.certificates[0]?.pem ?? '')
+    if (first === undefined || !isEqual(assignmentOf(reply), this.assignment)) return 0
+    const { notBeforeMs, notAfterMs } = first
+    const leftMs = this.#validUntilMs() - this.#env.clock.wallMs()
     const isRoutine = leftMs <= (notAfterMs - notBeforeMs) / 2
     return isRoutine ? Math.max(0, Math.min(settleMsMax, leftMs / 10)) : 0
   }
@@ -248,46 +244,5 @@ export class Enrollment {
       const { message: reason } = asStoreError(error, 'renew the certificates')
       if (outage.mayWarn('offline')) outage.log.warn('certificates not renewed without a leader', { reason })
     }
-  }
-}
-
-/** Paces the retries of `follow`, and keeps a long outage from filling the log. */
-class Outage {
-  readonly log: Log
-  #sinceMs: number | undefined
-  #retryMs = retryMsMin
-  /** By cause. */
-  readonly #warnedMs = new Map<string, number>()
-
-  constructor(log: Log) {
-    this.log = log
-  }
-
-  /** Returns the pause before the next attempt. */
-  failed(error: StoreError): number {
-    this.#sinceMs ??= performance.now()
-    if (!error.retryable && error.code !== 'TLS_FAILED' && error.code !== 'CANCELLED') {
-      if (this.mayWarn('refused')) this.log.warn('assignment and certificates not updated', { reason: error.message })
-      return refusedRetryMs
-    }
-    if (performance.now() - this.#sinceMs >= quietMs && this.mayWarn('silent')) {
-      this.log.warn('no leader answers this machine', { reason: error.message })
-    }
-    const pauseMs = this.#retryMs
-    this.#retryMs = Math.min(2 * pauseMs, retryMsMax)
-    return pauseMs
-  }
-
-  mayWarn(cause: string): boolean {
-    if (performance.now() - (this.#warnedMs.get(cause) ?? Number.NEGATIVE_INFINITY) < warnEveryMs) return false
-    this.#warnedMs.set(cause, performance.now())
-    return true
-  }
-
-  ended(): void {
-    if (this.#warnedMs.size > 0) this.log.info('the leader answers again')
-    this.#warnedMs.clear()
-    this.#sinceMs = undefined
-    this.#retryMs = retryMsMin
   }
 }

@@ -6,7 +6,7 @@
  * The known seed or test (test/sim/mutants.json) runs first. If it passes, other seeds are searched within a budget, or
  * the whole test file runs. A detection counts only if the same seed or test passes on the unmodified build.
  *
- * - `--tested`: assumes that the test files pass on this build, as in `npm test`.
+ * - `--tested`: assumes that the test files pass on this build, as in `npm run test:full`.
  * - `--find`: repeats every search and rewrites mutants.json.
  * - `--only TEXT`: selects the mutants with TEXT in their name. May be repeated.
  * - `--shard K/N`: selects every Nth mutant, starting at the Kth. `--workers N` runs N mutants at a time.

@@ -5,7 +5,7 @@ import { availableParallelism, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { type Costs, readCosts, recordCosts } from './suite/costs.ts'
-import { findTestFiles, type Inputs, type Part, stages } from './suite/parts.ts'
+import { findTestFiles, type Inputs, leftOutLines, type Part, stages } from './suite/parts.ts'
 import { resultLine, summary } from './suite/report.ts'
 import { type Result, runPart } from './suite/run-part.ts'
 import { schedule } from './suite/schedule.ts'
@@ -23,6 +23,8 @@ const usage = `usage: node dist/tools/run-tests.js STAGE [PART...] [options]
 interface Run {
   readonly inputs: Inputs
   readonly parts: readonly Part[]
+  /** Printed before the totals. */
+  readonly notes: readonly string[]
   readonly list: boolean
   readonly record: boolean
 }
@@ -68,7 +70,8 @@ function parseCommandLine(): Run {
     parts = partsOfSlice(parts, costs, slice)
     printLine(`== --slice ${slice.index}/${slice.count}: ${parts.map(({ name }) => name).join(' ')}`)
   }
-  return { inputs, parts: partsNamed(parts, names), list: values.list, record: values.record }
+  const notes = stage === 'test' ? leftOutLines(inputs) : []
+  return { inputs, parts: partsNamed(parts, names), notes, list: values.list, record: values.record }
 }
 
 /** `fileTimes`: the lines that test/support/file-times.ts wrote. */
@@ -106,7 +109,7 @@ async function execute(run: Run, directory: string): Promise<number> {
     printLine(`${result.output}${resultLine(result)}`)
   })
   if (run.record) record(run.inputs, results, readFileSync(fileTimes, 'utf8'))
-  printLine(summary(results, (performance.now() - startMs) / 1000))
+  printLine(summary(results, (performance.now() - startMs) / 1000, run.notes))
   return results.some(({ failed }) => failed > 0) ? 1 : 0
 }
 

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { expect } from 'chai'
 import { mutants } from '../../tools/mutants/list.ts'
 import { readCosts } from '../../tools/suite/costs.ts'
-import { findTestFiles, type Group, type Inputs, type Part, stages } from '../../tools/suite/parts.ts'
+import { findTestFiles, type Group, type Inputs, leftOutLines, type Part, stages } from '../../tools/suite/parts.ts'
 import { summary } from '../../tools/suite/report.ts'
 import { type Result, runPart } from '../../tools/suite/run-part.ts'
 import { schedule } from '../../tools/suite/schedule.ts'
@@ -36,9 +36,35 @@ function partOf(name: string, group: Group): Part {
 }
 
 describe('test runner: stages', () => {
-  it('npm test and test:long together run every test file once', () => {
+  it('test:full and test:long together run every test file once', () => {
     expect(inputs.files).to.include('tools/suite')
-    expect(filesOf([...stages.test(inputs), ...stages.long(inputs)]).sort()).to.deep.equal(inputs.files.toSorted())
+    expect(filesOf([...stages.full(inputs), ...stages.long(inputs)]).sort()).to.deep.equal(inputs.files.toSorted())
+  })
+
+  it('the steps of .ci/run are test:full and test:long, with each part once', async () => {
+    const { scripts } = JSON.parse(await readFile('package.json', 'utf8')) as { scripts: Record<string, string> }
+    const steps = (await readFile('.ci/run', 'utf8')).matchAll(/^ *step ['"].*['"] npm (?:run -s )?(test\S*)/gm)
+    const parts = [...steps].flatMap(([, script]) => stages[scripts[script!]!.split(' ').at(-1) as 'test'](inputs))
+    expect(parts).to.deep.equal([...stages.full(inputs), ...stages.long(inputs)])
+    expect(new Set(parts.map(({ name }) => name)).size).to.equal(parts.length)
+  })
+
+  it('npm test runs unit files under 3 s or without a recorded time, and says what it left out', () => {
+    const files = ['x/new', 'x/short', 'x/long', 'x/a.slow', 'real/server', 'real/new', 'sim/command-line']
+    const few = { ...inputs, files, costs: { 'x/short': 2.9, 'x/long': 3 } }
+    expect(filesOf(stages.test(few).filter(({ group }) => group === 'unit'))).to.deep.equal(['x/new', 'x/short'])
+    expect(summary([], 1, leftOutLines(few))).to.match(
+      /left out: 2 files of slow unit tests, 1 on real processes, 1 of the sim.*\n"npm run test:full".*\n0 passed, 0 failed$/,
+    )
+  })
+
+  it('npm test runs the first seed of each scenario, and the rest begins with the second', () => {
+    const swarms = (parts: Part[]): string[] =>
+      parts.filter(({ name }) => name.startsWith('swarm/')).flatMap(({ command }) => command.join(' ').split('--then'))
+    const [first, rest] = [swarms(stages.test(inputs)), swarms(stages.rest(inputs))]
+    expect(first.length).to.be.above(6)
+    expect(rest.map((flags) => flags.replace(/--from 2 --swarm [1-9]\d*/, '--from 1 --swarm 1'))).to.deep.equal(first)
+    expect(rest[0]).to.include('--from 2 --swarm 39')
   })
 
   it('the single stages together run every test file once', () => {

@@ -30,6 +30,8 @@ export interface Inputs {
 
 /** A unit test file that is recorded with this many seconds is left out of `npm run check`, like a `*.slow.test.ts`. */
 const slowSeconds = 1
+/** The same for `npm test`. */
+const restSeconds = 3
 /** Each top folder of unit tests is a part, and so is each of these. */
 const largeFolders = ['meta/control', 'storage/engine']
 /** Folders that run mostly the same code share a part. Each would take seconds to load and optimize it again. */
@@ -42,10 +44,12 @@ const shortSeconds = 25
 const shortParts = 5
 /** The users of test/support/shared-cluster.ts. */
 const onSharedCluster = ['foreign/foreign', 'foreign/grpcurl', 'real/metrics', 'real/store']
+/** The other tests on real processes that `npm test` runs. */
+const essentialReal = ['real/server', 'real/server-single', 'real/failures', 'real/disk-kill', 'real/corruption']
 const seedsPerPart = 100
-/** The seeds of `npm test`. */
+/** The seeds of `npm run test:full`. */
 const sampleSeeds = 40
-/** The seeds of `npm test` for each scenario. */
+/** The seeds of `npm run test:full` for each scenario. `npm test` runs the first. */
 const scenarioSeeds = { sites: 6, partitions: 2, growth: 4, members: 2, migration: 4, space: 3 } as const
 const mutantShards = 8
 /** As one part, each of these long tests would take longer than a whole slice. */
@@ -77,7 +81,7 @@ const alone = [
 /** Long tests that only compute. */
 const simulated = ['disk-crash', 'disk-crash-points', 'disk-random-crashes', 'disk-rebuilds', 'large-coded-object']
 
-/** The mutants of `npm test`: each kind of finder, on Raft, the metadata, the disk engine and repair. */
+/** The mutants of `npm run test:full`: each kind of finder, on Raft, the metadata, the disk engine and repair. */
 export const sampleMutants: readonly string[] = [
   'a vote is told before it is on the disk',
   'if-match is not looked at',
@@ -126,19 +130,28 @@ function staticParts(): Part[] {
   return scripts.map((name) => ({ name, group: 'static', command: ['npm', 'run', '-s', name] }))
 }
 
+function without(inputs: Inputs, files: readonly string[]): Inputs {
+  return { ...inputs, files: inputs.files.filter((file) => !files.includes(file)) }
+}
+
+function unitFiles(inputs: Inputs): readonly string[] {
+  return without(inputs, filesIn(inputs, 'real', 'foreign', 'long', 'sim')).files
+}
+
+/** A file without a recorded time counts as fast. */
+function unitFilesUnder(inputs: Inputs, seconds: number): string[] {
+  return unitFiles(inputs).filter((file) => !file.endsWith('.slow') && (inputs.costs[file] ?? 0) < seconds)
+}
+
 /**
  * The unit tests of a folder share a process, which loads and optimizes their code once. A process for more folders would
  * have a larger heap, and V8 marks all of it after every 64 MiB of buffers.
  */
-function unitParts(inputs: Inputs, speed?: 'fast' | 'slow'): Part[] {
-  const speedOf = (file: string): string =>
-    file.endsWith('.slow') || (inputs.costs[file] ?? 0) >= slowSeconds ? 'slow' : 'fast'
-  const others = new Set(filesIn(inputs, 'real', 'foreign', 'long', 'sim'))
-  const files = inputs.files.filter((file) => !others.has(file) && (speed === undefined || speedOf(file) === speed))
+function unitParts(inputs: Inputs, prefix: string, files: readonly string[] = unitFiles(inputs)): Part[] {
   const partOf = (file: string): string => {
     const folder = largeFolders.find((large) => file.startsWith(`${large}/`)) ?? file.replace(/\/.*/, '')
     const folders = joinedFolders.find((joined) => joined.includes(folder)) ?? [folder]
-    return folders.map((one) => `${speed ?? 'unit'}/${one}`).join('+')
+    return folders.map((one) => `${prefix}/${one}`).join('+')
   }
   return [...new Set(files.map(partOf))].map((name) => {
     const own = files.filter((file) => partOf(file) === name)
@@ -168,20 +181,19 @@ function swarmParts(count: number, scenario?: 'erasure' | keyof typeof scenarioS
 }
 
 /** Short simulations share processes, because loading and compiling a cluster's code costs as much as several seeds. */
+function samplePart(name: string, from: number, to: number = sampleSeeds): Part {
+  const flags = (count: number, scenario?: string): string[] =>
+    swarmFlags(from, Math.min(count, to) - from + 1, scenario)
+  const scenarios = Object.entries(scenarioSeeds).flatMap(([scenario, count]) => ['--then', ...flags(count, scenario)])
+  const command = node('background', 'dist/tools/sim.js', ...flags(sampleSeeds), ...scenarios)
+  return { name: `swarm/${name}`, group: 'background', command }
+}
+
 function simParts(inputs: Inputs): Part[] {
   // The simulator's command line gives each seed a limit in real time.
   const timed = 'sim/command-line'
   const files = filesIn(inputs, 'sim').filter((file) => file !== timed)
-  const scenarios = Object.entries(scenarioSeeds).flatMap(([name, count]) => ['--then', ...swarmFlags(1, count, name)])
-  return [
-    filePart(inputs, timed, 'real'),
-    filePart(inputs, 'sim/all', 'background', files),
-    {
-      name: 'swarm/sample',
-      group: 'background',
-      command: node('background', 'dist/tools/sim.js', ...swarmFlags(1, sampleSeeds), ...scenarios),
-    },
-  ]
+  return [filePart(inputs, timed, 'real'), filePart(inputs, 'sim/all', 'background', files)]
 }
 
 function realParts(inputs: Inputs): Part[] {
@@ -191,7 +203,7 @@ function realParts(inputs: Inputs): Part[] {
     .sort((a, b) => seconds(b) - seconds(a))
   const short = others.filter((file) => seconds(file) < shortSeconds)
   const batches = [
-    ['real/shared-cluster', onSharedCluster] as const,
+    ['real/shared-cluster', onSharedCluster.filter((file) => inputs.files.includes(file))] as const,
     ...Array.from(
       { length: shortParts },
       (_, i) => [`real/short/${i + 1}`, shardOf(short, { index: i + 1, count: shortParts })] as const,
@@ -226,14 +238,49 @@ function longFileParts(inputs: Inputs): Part[] {
   })
 }
 
+/** The test files that these parts run. */
+function filesOf(parts: readonly Part[]): string[] {
+  return parts.flatMap(({ command }) => command.flatMap((arg) => /^dist\/test\/(.*)\.test\.js$/.exec(arg)?.[1] ?? []))
+}
+
+function fastParts(inputs: Inputs): Part[] {
+  return unitParts(inputs, 'fast', unitFilesUnder(inputs, slowSeconds))
+}
+
 function testParts(inputs: Inputs): Part[] {
-  const sample = sampleMutants.flatMap((name) => ['--only', name])
   return [
     ...staticParts(),
-    ...unitParts(inputs),
-    ...simParts(inputs),
+    ...unitParts(inputs, 'unit', unitFilesUnder(inputs, restSeconds)),
+    samplePart('first', 1, 1),
+    filePart(inputs, 'real/shared-cluster', 'real', onSharedCluster),
+    ...essentialReal.map((file) => filePart(inputs, file, 'real')),
+  ]
+}
+
+/** What `npm run test:full` adds to `npm test`. It is defined by subtraction, so that no file can be forgotten. */
+function restParts(inputs: Inputs): Part[] {
+  const rest = without(inputs, filesOf(testParts(inputs)))
+  const sample = sampleMutants.flatMap((name) => ['--only', name])
+  return [
+    ...unitParts(rest, 'rest'),
+    ...simParts(rest),
+    samplePart('sample', 2),
     mutantPart('sample', 'real', ['--tested', ...sample]),
-    ...realParts(inputs),
+    ...realParts(rest),
+  ]
+}
+
+/** What `npm test` says about the tests that it does not run. */
+export function leftOutLines(inputs: Inputs): string[] {
+  const rest = { ...inputs, files: filesOf(restParts(inputs)) }
+  const counts = [
+    `${unitFiles(rest).length} files of slow unit tests`,
+    `${filesIn(rest, 'real', 'foreign').length} on real processes`,
+    `${filesIn(rest, 'sim').length} of the simulator`,
+  ]
+  return [
+    `left out: ${counts.join(', ')}, further seeds and the mutants`,
+    `"npm run test:full" adds them, and "npm run test:long" runs the ${filesIn(inputs, 'long').length} files of test/long`,
   ]
 }
 
@@ -257,12 +304,14 @@ function longParts(inputs: Inputs): Part[] {
 }
 
 export const stages = {
-  check: (inputs: Inputs): Part[] => [...staticParts(), ...unitParts(inputs, 'fast')],
-  unit: (inputs: Inputs): Part[] => unitParts(inputs, 'fast'),
-  'unit:slow': (inputs: Inputs): Part[] => unitParts(inputs, 'slow'),
-  sim: (inputs: Inputs): Part[] => [...simParts(inputs), ...swarmParts(500)],
+  check: (inputs: Inputs): Part[] => [...staticParts(), ...fastParts(inputs)],
+  unit: fastParts,
+  'unit:slow': (inputs: Inputs): Part[] => unitParts(without(inputs, filesOf(fastParts(inputs))), 'slow'),
+  sim: (inputs: Inputs): Part[] => [...simParts(inputs), samplePart('sample', 1), ...swarmParts(500)],
   real: realParts,
   test: testParts,
+  rest: restParts,
+  full: (inputs: Inputs): Part[] => [...testParts(inputs), ...restParts(inputs)],
   long: longParts,
   'long:pairs': (inputs: Inputs): Part[] => longFileParts(inputs).filter(({ group }) => group !== 'alone'),
   'long:alone': (inputs: Inputs): Part[] => longFileParts(inputs).filter(({ group }) => group === 'alone'),

@@ -22,7 +22,7 @@ function failureText({ output }: Result): string {
 }
 
 /** Repeats the failures, and lists every part and skipped test. .ci/run reads the last line, which has the totals. */
-export function summary(results: readonly Result[], seconds: number): string {
+export function summary(results: readonly Result[], seconds: number, notes: readonly string[] = []): string {
   const failures = results.filter(({ failed }) => failed > 0)
   const passes = results.filter(({ failed }) => failed === 0).sort((a, b) => b.seconds - a.seconds)
   const total = (field: 'passed' | 'failed'): number => results.reduce((sum, result) => sum + result[field], 0)
@@ -32,6 +32,7 @@ export function summary(results: readonly Result[], seconds: number): string {
     `== summary: ${results.length} parts in ${seconds.toFixed(0)} s`,
     ...[...passes, ...failures].map(resultLine),
     ...skipped.map(({ title, reason }) => `skipped (${reason}): ${title}`),
+    ...notes,
     `${total('passed')} passed, ${total('failed')} failed${countIfAny(skipped.length, 'skipped')}`,
   ].join('\n')
 }

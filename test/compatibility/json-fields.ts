@@ -42,6 +42,10 @@ export const commands030 = `${commands020}
   replication ls; replication status scratch-mirror; replication verify scratch-mirror
   replication conflicts scratch-mirror; replication pause scratch-mirror; replication resume scratch-mirror`
 
+/** For a cluster of `holdfast server`. */
+export const commands040 =
+  'status; machine ls; token ls; meta ls; node ls; deletes status; upgrade; backup DIR/meta.hfb'
+
 /** Without a cap, this field is a number only after recent client traffic. `repair set --rate 1GiB` shows its type. */
 const typedByTraffic = 'repair set --rate none .budget: number'
 

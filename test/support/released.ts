@@ -6,7 +6,7 @@
 import { execFileSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { existsSync, readFileSync } from 'node:fs'
-import { mkdir, mkdtemp, readFile, rename, rm, writeFile } from 'node:fs/promises'
+import { cp, mkdir, mkdtemp, readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { brotliDecompressSync, gunzipSync } from 'node:zlib'
@@ -87,6 +87,9 @@ async function unpack(
       await mkdir(dirname(join(half, name)), { recursive: true })
       await writeFile(join(half, name), bytes)
     }
+    // The fixtures leave out the console's page, without which a server does not start.
+    const page = join(half, 'package/dist/src/web')
+    if (!existsSync(page)) await cp(join(checkout(), 'dist/src/web'), page, { recursive: true })
     provideDependencies(join(half, 'package'))
     // Another run may have been faster.
     await rename(half, home).catch(async () => await rm(half, { recursive: true, force: true }))
@@ -106,6 +109,7 @@ export async function release010(): Promise<Release> {
 /** Version 0.2.0 (commit 98edacab), which knows cluster version 2. tools/pack-release.sh reproduces its fixture. */
 export async function release020(): Promise<Release> {
   return await unpack('holdfast-0.2.0.tar.br', brotliDecompressSync, {
+    'core/meta/schema/commands': 'core/meta/commands',
     'cli/cli': 'faces/cli/cli',
     'main/commands/backup-commands': 'main/backup-commands',
   })
@@ -114,4 +118,9 @@ export async function release020(): Promise<Release> {
 /** Version 0.3.0 (commit 3291e5c7), which knows cluster version 3. tools/pack-release.sh reproduces its fixture. */
 export async function release030(): Promise<Release> {
   return await unpack('holdfast-0.3.0.tar.br', brotliDecompressSync)
+}
+
+/** Version 0.4.0 (commit 8cb90264), which knows cluster version 4. tools/pack-release.sh reproduces its fixture. */
+export async function release040(): Promise<Release> {
+  return await unpack('holdfast-0.4.0.tar.br', brotliDecompressSync)
 }

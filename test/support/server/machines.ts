@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { expect } from 'chai'
 import { type ClusterStatus, connect, type Store } from '../../../src/main/index.ts'
 import { type ClusterFile, readClusterFile } from '../../../src/main/local/cluster-file.ts'
-import { type Ended, freePort, type Running, runCli, spawnCli, until } from '../processes.ts'
+import { cliPath, type Ended, freePort, type Running, runCli, spawnCli, until } from '../processes.ts'
 import { type RawReply, sendRaw, signedHeaders } from '../s3/requests.ts'
 
 type Variables = Readonly<Record<string, string>>
@@ -21,6 +21,8 @@ export class TestMachine {
   readonly name: string
   readonly host: string
   readonly port: number
+  /** The command line that the server runs, which may be that of a release. */
+  build = cliPath
 
   constructor(root: string, name: string, host: string, port: number) {
     this.#root = join(root, name)
@@ -48,7 +50,7 @@ export class TestMachine {
   spawn(flags: readonly string[], env: Variables = {}): Running {
     const disk = flags.includes('--disk') ? [] : ['--disk', this.disk]
     const place = ['--machine', this.name, '--listen', this.host, '--port', String(this.port)]
-    return spawnCli(['server', '--data', this.dir, ...disk, ...place, ...flags], { env })
+    return spawnCli(['server', '--data', this.dir, ...disk, ...place, ...flags], { env, cli: this.build })
   }
 
   /** Starts it without waiting. Default: the command of the last start. */

@@ -1,5 +1,5 @@
 /**
- * Cluster version 3 behaves the same in this build and in the release 0.3.0: equal commands give equal replies, bytes and
+ * Cluster versions 3 and 4 behave the same in this build and in their releases: equal commands give equal replies, bytes and
  * digests. Both can therefore be members of one cluster, and a node can be rolled back.
  */
 
@@ -8,8 +8,9 @@ import fc from 'fast-check'
 import { Prng } from '../../../src/base/prng.ts'
 import type { StoredAttributes } from '../../../src/core/meta/schema/attributes.ts'
 import { bucketKeys, documentRecord, noSettings } from '../../../src/core/meta/schema/bucket-settings.ts'
-import { decodeCommand, type Reply } from '../../../src/core/meta/schema/commands.ts'
-import { release030 } from '../../support/released.ts'
+import { type Command, decodeCommand, type Reply } from '../../../src/core/meta/schema/commands.ts'
+import { commandsOf, randomCommand } from '../../compatibility/random-commands.ts'
+import { type Release, release030, release040 } from '../../support/released.ts'
 import { plain, type Released, replay, rows, stateMachineOf } from './released-apply.ts'
 import { type Body, bucket, pairingId, Site } from './replica/site.ts'
 import { play, step } from './walker.ts'
@@ -62,12 +63,13 @@ function drawCommand(prng: Prng, site: Site, peer: Site): Body | undefined {
 }
 
 /** Two paired buckets with lifecycle rules and an open upload, under clocks that jump both ways. */
-function playSites(seed: number): World[] {
+function playSites(seed: number, version: number): World[] {
   const prng = new Prng(seed)
   const twoWay = seed % 2 === 0
   const objectLock = seed % 3 === 0 ? undefined : { defaultRetention: undefined }
   const sites = ([0, 1] as const).map((side) => {
     const site = Site.with({ versioning: 'Enabled', objectLock })
+    if (version > 3) site.world.ok({ kind: 'raiseVersion', version })
     const documents = [{ name: 'lifecycle', json: '[]' }] as const
     site.world.ok({ kind: 'configureBucket', name: bucket, change: { set: noSettings, documents, removed: [] } })
     const upload = site.create('a')
@@ -96,15 +98,15 @@ function withoutMessage(reply: Reply): unknown {
   return plain({ ...reply, message: undefined })
 }
 
-describe('cluster version 3 gives the same state, replies and digest in the release 0.3.0', () => {
+function describeVersion(version: number, unpack: () => Promise<Release>): void {
   let old: Released
 
   before(async () => {
-    old = await stateMachineOf(await release030())
+    old = await stateMachineOf(await unpack())
   })
 
   function expectSame(world: World): void {
-    expect(world.cluster().version).to.equal(3)
+    expect(world.cluster().version).to.equal(version)
     const { map, replies } = replay(old, world.log)
     expect(world.log.map(({ reply }) => withoutMessage(reply))).to.deep.equal(replies.map(withoutMessage))
     expect(rows(world.map)).to.deep.equal(rows(map))
@@ -113,7 +115,7 @@ describe('cluster version 3 gives the same state, replies and digest in the rele
   it('for objects, chunks and nodes', () => {
     const steps = fc.array(step, { minLength: 20, maxLength: 100, size: 'max' })
     fc.assert(
-      fc.property(steps, (all) => expectSame(play(World.founded(4, 3), all))),
+      fc.property(steps, (all) => expectSame(play(World.founded(4, version), all))),
       { numRuns: 40 },
     )
   })
@@ -121,7 +123,7 @@ describe('cluster version 3 gives the same state, replies and digest in the rele
   it('for versions, locks, lifecycle, quotas, uploads and imports', () => {
     const accepted = new Set<string>()
     for (let seed = 1; seed <= 30; seed++) {
-      for (const world of playSites(seed)) {
+      for (const world of playSites(seed, version)) {
         expectSame(world)
         for (const { payload, reply } of world.log) {
           const hadEffect =
@@ -139,4 +141,41 @@ describe('cluster version 3 gives the same state, replies and digest in the rele
       'completeUpload',
     ])
   })
-})
+
+  /** No leader proposes a command that breaks an assertion, and a random one may. */
+  function isApplicable(world: World, command: Command): boolean {
+    // Version 4 uses the empty version id of an import, which 0.3.0 never proposes, to announce further fields.
+    if (version === 3 && /"imported":\{[^}]*"versionId":""/.test(JSON.stringify(command))) return false
+    try {
+      const view = new old.StateView(world, old.readApplied(world))
+      old.applyEntry(view, { index: world.index + 1, term: 1 }, old.decodeCommand(old.encodeCommand(command)))
+      view.finish()
+      return true
+    } catch {
+      return false
+    }
+  }
+
+  it('for random commands of every kind', () => {
+    const known = commandsOf(old.command)
+    const accepted = new Set<string>()
+    for (let seed = 1; seed <= 12; seed++) {
+      const prng = new Prng(seed)
+      const world = World.founded(4, version)
+      for (let round = 0; round < 500; round++) {
+        const command = {
+          ...randomCommand(old.command, prng, known[prng.below(known.length)]!.tag)!,
+          nowMs: world.nowMs,
+        }
+        if (isApplicable(world, command) && world.run(command).ok) accepted.add(command.kind)
+      }
+      expectSame(world)
+    }
+    expect(accepted.size).to.be.above(known.length / 2)
+  })
+}
+
+describe('cluster version 3 gives the same state, replies and digest in the release 0.3.0', () =>
+  describeVersion(3, release030))
+describe('cluster version 4 gives the same state, replies and digest in the release 0.4.0', () =>
+  describeVersion(4, release040))

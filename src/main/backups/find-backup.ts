@@ -8,8 +8,9 @@ import { asStoreError, StoreError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { shortList } from '../../model/short-list.ts'
 import type { BackupSummary } from '../../sdk/api/admin-types.ts'
-import { BackupDisk, type StoredBackup } from './disk.ts'
-import { backupFolderName, newestFirst } from './names.ts'
+import { BackupDisk, type StoredBackup } from '../../server/backups/disk.ts'
+import { backupFolderName, newestFirst } from '../../server/backups/names.ts'
+import { diskDirectory } from '../node/directories.ts'
 
 const doing = 'restore the metadata'
 
@@ -44,7 +45,7 @@ export async function findBackup(paths: readonly string[]): Promise<FoundBackup>
   const candidates: StoredBackup[] = []
   let seen = 1
   for (const path of new Set(paths.map((one) => resolve(one)))) {
-    const disk = new BackupDisk(env, path)
+    const disk = new BackupDisk(env, diskDirectory(path))
     // A backup names its cluster itself, so it is of use on a disk whose identity is lost.
     const identity = await disk
       .identity()

@@ -13,7 +13,7 @@ import { quote } from '../../model/names.ts'
 import type { BackupSummary } from '../../sdk/api/admin-types.ts'
 import { findBackup } from '../backups/find-backup.ts'
 import { advertisedOf, readBackupFile, restoreNode } from '../backups/restore-node.ts'
-import { verifyBytes } from '../backups/verify.ts'
+import { verifyBytes } from '../../server/backups/verify.ts'
 import { showBackup } from './backup-summary.ts'
 import { RecoveredSecurity } from './recovered-security.ts'
 

@@ -6,7 +6,7 @@ import { changeNames, createFiles } from '../../drivers/fs/files.ts'
 import { filesystemSpace } from '../../drivers/fs/filesystem-space.ts'
 import { createFolder, ignoring, withFileError } from '../../drivers/fs/folder.ts'
 import type { DataDirectory, DiskDirectory } from '../../server/directories.ts'
-import { backupFolderName } from '../backups/names.ts'
+import { backupFolderName } from '../../server/backups/names.ts'
 import { metaStores } from './meta-stores.ts'
 
 async function namesIn(path: string): Promise<string[]> {

@@ -4,7 +4,10 @@ import { execFileSync } from 'node:child_process'
 import { closeSync, mkdirSync, openSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect } from 'chai'
-import { keepBackups, type KeepBackupsOptions } from '../../../src/main/backups/keep-backups.ts'
+import { createNodeEntropy } from '../../../src/drivers/system/entropy.ts'
+import { createXxHasher } from '../../../src/drivers/system/hasher.ts'
+import { diskDirectory } from '../../../src/main/node/directories.ts'
+import { type KeeperOptions, runKeeper } from '../../../src/server/backups/keep-backups.ts'
 import { StoreError } from '../../../src/model/errors.ts'
 import type { Clock } from '../../../src/ports/clock.ts'
 import type { Admin, BackupSummary, ClusterStatus } from '../../../src/sdk/api/admin-types.ts'
@@ -14,6 +17,7 @@ import { until } from '../../support/processes.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { backupBytes, backupFile, clusterId, damage, makeDisk, otherClusterId, putBackup, storedOn } from './kit.ts'
 
+const hasher = await createXxHasher()
 const hourMs = 3_600_000
 const MiB = 1024 * 1024
 /** No wait of the keeper has this length, so it marks the timers of disk requests. */
@@ -57,7 +61,7 @@ class Machine {
     },
   }
 
-  start(disks: readonly string[], options: Partial<KeepBackupsOptions> = {}): void {
+  start(paths: readonly string[], options: Partial<KeeperOptions> = {}): void {
     const clock: Clock = {
       monotonicMs: () => this.clock.monotonicMs(),
       wallMs: () => expect.fail("the machine's date was read"),
@@ -74,11 +78,13 @@ class Machine {
       },
     }
     const { log } = this.#recording
-    const env = { clock, timeoutMs, space: async () => this.space }
+    const env = { clock, timeoutMs, hasher, entropy: createNodeEntropy(), log }
+    const space = async () => ({ freeBytes: this.space.free, totalBytes: this.space.total, device: 1 })
+    const disks = paths.map((path) => ({ ...diskDirectory(path), space }))
     this.#stop = new AbortController()
     this.waitMs = undefined
     const store = { admin: this.#admin }
-    this.#running = keepBackups({ store, machine: 'one', disks, log, env, ...options }, this.#stop.signal)
+    this.#running = runKeeper(env, { store, machine: 'one', disks, ...options }, this.#stop.signal)
   }
 
   async run(disks: readonly string[]): Promise<number> {

@@ -6,7 +6,7 @@ import { encodeIdentity } from '../../../src/core/chunk/identity.ts'
 import { machineKeys } from '../../../src/core/meta/machines/schema.ts'
 import { BackupWriter } from '../../../src/core/meta/schema/backup-format.ts'
 import { createXxHasher } from '../../../src/drivers/system/hasher.ts'
-import { backupNameOf, positionOf } from '../../../src/main/backups/names.ts'
+import { backupNameOf, positionOf } from '../../../src/server/backups/names.ts'
 
 export const clusterId = 'c'.repeat(32)
 export const otherClusterId = 'f'.repeat(32)

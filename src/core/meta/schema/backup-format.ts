@@ -1,23 +1,18 @@
 /**
- * The metadata backup format (docs/formats/backup.md): a header, the pieces of the state image, and a trailer.
- *
- * Each is a frame: kind u8, length u32, body, checksum. The checksum is the XXH64 from the start of the previous
- * checksum (or the magic) to the end of the body. So each piece is verified on its own, and the last checksum covers
- * the whole file: truncation, changes, omissions and reordering are all detected.
+ * The metadata backup format (docs/formats/backup.md): a header, the pieces of the state image, and a trailer, each in a
+ * frame. The trailer shows that the file was not cut off.
  */
 
-import { copyBytes, equalBytes, getU32, putU32, utf8 } from '../../../base/bytes.ts'
+import { equalBytes, utf8 } from '../../../base/bytes.ts'
 import { ByteReader, decode, encode, list, SchemaError, struct, text, type TypeOf, uint } from '../../../base/schema.ts'
 import { StoreError } from '../../../model/errors.ts'
-import { type SumInto, sumBytes } from '../../object/sums.ts'
+import { type Frame, FrameReader, FrameWriter } from '../../backup/frames.ts'
+import type { SumInto } from '../../object/sums.ts'
 import { hexId } from './records.ts'
 
 const formatVersion = 1
 /** As long as a checksum, because it serves as the first frame's previous checksum. */
 const magic: Uint8Array = utf8('HFBACKUP')
-const headBytes = 5
-/** Larger than any state record. A greater length is corruption, and is rejected without buffering. */
-const bodyBytesMax: number = 8 * 1024 * 1024
 const kinds = ['head', 'piece', 'end'] as const
 type Kind = (typeof kinds)[number]
 
@@ -58,13 +53,12 @@ export function beginsAsBackup(bytes: Uint8Array): boolean {
 
 /** Makes the file: `head` once, `piece` for each piece, `end` once. */
 export class BackupWriter {
-  readonly #sumInto: SumInto
-  #sum: Uint8Array = magic
+  readonly #frames: FrameWriter
   #pieces = 0
   #bytes = 0
 
   constructor(sumInto: SumInto) {
-    this.#sumInto = sumInto
+    this.#frames = new FrameWriter(sumInto, magic)
   }
 
   head(head: BackupHead): Uint8Array {
@@ -82,16 +76,7 @@ export class BackupWriter {
   }
 
   #frame(kind: Kind, body: Uint8Array): Uint8Array {
-    const sumAt = sumBytes + headBytes + body.length
-    const out = new Uint8Array(sumAt + sumBytes)
-    out.set(this.#sum)
-    out[sumBytes] = kinds.indexOf(kind)
-    putU32(out, sumBytes + 1, body.length)
-    out.set(body, sumBytes + headBytes)
-    this.#sumInto(out.subarray(0, sumAt), out, sumAt)
-    this.#sum = out.subarray(sumAt)
-    // The previous checksum is already in the file. The magic is not.
-    return kind === 'head' ? out : out.subarray(sumBytes)
+    return this.#frames.frame(kinds.indexOf(kind), body)
   }
 }
 
@@ -100,98 +85,50 @@ export class BackupWriter {
  * INCOMPATIBLE_VERSION for a newer format.
  */
 export class BackupReader {
-  readonly #sumInto: SumInto
-  /** Unparsed bytes, starting at the previous frame's checksum. */
-  #buffer: Uint8Array = new Uint8Array(0)
-  #length = 0
-  /** Where the buffer begins in the file. */
-  #offset = 0
-  #begun = false
+  readonly #frames: FrameReader
   #head = false
   #ended = false
   #pieces = 0
   #bytes = 0
 
   constructor(sumInto: SumInto) {
-    this.#sumInto = sumInto
+    this.#frames = new FrameReader(sumInto)
   }
 
   /** The parts that `bytes` complete. */
   push(bytes: Uint8Array): BackupPart[] {
-    this.#append(bytes)
+    const frames = this.#frames
+    if (this.#ended && bytes.length > 0) throw this.#damaged('unexpected data after its end')
+    frames.push(bytes)
+    if (frames.magic !== undefined && !beginsAsBackup(frames.magic)) {
+      throw new StoreError('CORRUPT', 'read the backup: not a backup file: use a file created by "holdfast backup"')
+    }
     const parts: BackupPart[] = []
-    let at = 0
-    if (!this.#begun) {
-      if (this.#length < sumBytes) return parts
-      if (!beginsAsBackup(this.#buffer)) {
-        throw new StoreError('CORRUPT', 'read the backup: not a backup file: use a file created by "holdfast backup"')
-      }
-      this.#begun = true
-    }
-    for (;;) {
-      const end = this.#frameEnd(at)
-      if (end === undefined) break
-      parts.push(this.#part(at, end))
-      at = end - sumBytes
-    }
-    if (at > 0) {
-      // The returned parts are views on the buffer, so move the remainder to a new one.
-      this.#buffer = copyBytes(this.#buffer.subarray(at, this.#length))
-      this.#length -= at
-      this.#offset += at
+    try {
+      for (let frame = frames.next(); frame !== undefined; frame = frames.next()) parts.push(this.#part(frame))
+    } catch (error) {
+      throw error instanceof SchemaError ? this.#damaged(error.message) : error
     }
     return parts
   }
 
   /** Call it when there are no more bytes. */
   finish(): void {
-    if (this.#ended && this.#length === sumBytes) return
-    if (this.#ended) throw this.#damaged(0, 'unexpected data after its end')
+    if (this.#ended && !this.#frames.hasRest) return
+    if (this.#ended) throw this.#damaged('unexpected data after its end')
     throw new StoreError(
       'CORRUPT',
-      `read the backup: it ends early, after ${this.#offset + this.#length} bytes: it was cut off; use another one`,
+      `read the backup: it ends early, after ${this.#frames.pushedBytes} bytes: it was cut off; use another one`,
     )
   }
 
-  #append(bytes: Uint8Array): void {
-    if (this.#ended && bytes.length > 0) throw this.#damaged(0, 'unexpected data after its end')
-    const length = this.#length + bytes.length
-    if (length > this.#buffer.length) {
-      const grown = new Uint8Array(Math.max(length, 2 * this.#length))
-      grown.set(this.#buffer.subarray(0, this.#length))
-      this.#buffer = grown
-    }
-    this.#buffer.set(bytes, this.#length)
-    this.#length = length
-  }
-
-  /** End of the frame whose previous checksum is at `at`; undefined if the frame is incomplete. */
-  #frameEnd(at: number): number | undefined {
-    const bodyAt = at + sumBytes + headBytes
-    if (this.#length < bodyAt) return undefined
-    const length = getU32(this.#buffer, at + sumBytes + 1)
-    if (length > bodyBytesMax) throw this.#damaged(at, 'invalid frame length')
-    const end = bodyAt + length + sumBytes
-    return this.#length < end ? undefined : end
-  }
-
-  #part(at: number, end: number): BackupPart {
-    if (this.#ended) throw this.#damaged(at, 'unexpected data after its end')
-    const sum = new Uint8Array(sumBytes)
-    this.#sumInto(this.#buffer.subarray(at, end - sumBytes), sum, 0)
-    if (!equalBytes(sum, this.#buffer.subarray(end - sumBytes, end)))
-      throw this.#damaged(at, 'a checksum does not match')
-    const kind = kinds[this.#buffer[at + sumBytes] as number]
-    const body = this.#buffer.subarray(at + sumBytes + headBytes, end - sumBytes)
-    try {
-      if (kind === 'head' && !this.#head) return this.#readHead(body)
-      if (kind === 'piece' && this.#head) return this.#readPiece(body)
-      if (kind === 'end' && this.#head) return this.#readEnd(body)
-    } catch (error) {
-      if (error instanceof SchemaError) throw this.#damaged(at, error.message)
-      throw error
-    }
-    throw this.#damaged(at, 'its parts are out of order')
+  #part({ kind: tag, body }: Frame): BackupPart {
+    if (this.#ended) throw new SchemaError('unexpected data after its end')
+    const kind = kinds[tag]
+    if (kind === 'head' && !this.#head) return this.#readHead(body)
+    if (kind === 'piece' && this.#head) return this.#readPiece(body)
+    if (kind === 'end' && this.#head) return this.#readEnd(body)
+    throw new SchemaError('its parts are out of order')
   }
 
   #readHead(body: Uint8Array): BackupPart {
@@ -220,10 +157,10 @@ export class BackupReader {
     return { kind: 'end', end }
   }
 
-  #damaged(at: number, why: string): StoreError {
+  #damaged(why: string): StoreError {
     return new StoreError(
       'CORRUPT',
-      `read the backup: it is damaged near byte ${this.#offset + at}: ${why}: use another one`,
+      `read the backup: it is damaged near byte ${this.#frames.offset}: ${why}: use another one`,
     )
   }
 }

@@ -83,7 +83,7 @@ export class MachineBackups {
     for (const target of others) {
       const copy = await this.#try(target.disk, async () => {
         await this.#makeRoom(target)
-        return target.disk.store(this.#clusterId, source.disk.read(source.file))
+        return target.disk.store(this.#clusterId, source.disk.io.read(source.name))
       })
       if (copy !== undefined) return true
     }

@@ -1,0 +1,150 @@
+/**
+ * The metadata backups on one data disk.
+ *
+ * Invariants: nothing is written into a directory that lacks the cluster's disk identity. A file gets a backup's name only
+ * after it was synced, read back and verified.
+ */
+
+import type { DiskIdentity } from '../../core/chunk/identity.ts'
+import type { SumInto } from '../../core/object/sums.ts'
+import { headroomOf, reserveOf } from '../../model/disks/reserve.ts'
+import { StoreError } from '../../model/errors.ts'
+import type { BackupSummary } from '../../sdk/api/admin-types.ts'
+import { readIdentity } from '../../storage/engine/recovery/identity-file.ts'
+import type { DiskDirectory } from '../directories.ts'
+import { type DiskEnv, DiskIo } from './disk-io.ts'
+import { backupFolderName, backupNameOf, type BackupPosition, newestFirst, positionOf } from './names.ts'
+import { verifyBytes } from './verify.ts'
+
+/** One name, so that interrupted backups leave at most one file. */
+const partialName = 'partial.tmp'
+/** The file is synced and the free space is read again after this much, so no sync takes long. */
+const stepBytes = 8 * 1024 * 1024
+/** The default of a storage node's `--reserve`. */
+const reserveBytesDefault = 1024 * 1024 * 1024
+
+export interface StoredBackup extends BackupPosition {
+  readonly disk: BackupDisk
+  readonly name: string
+  /** The whole path. */
+  readonly file: string
+  readonly bytes: number
+}
+
+export interface DiskRoom {
+  /** The free space above what the storage node keeps from new data. */
+  readonly roomBytes: number
+  /** What the storage node keeps from new data. */
+  readonly reservedBytes: number
+  readonly totalBytes: number
+  readonly device: number
+}
+
+export class BackupDisk {
+  readonly path: string
+  readonly io: DiskIo
+  readonly sumInto: SumInto
+  readonly #env: DiskEnv
+  readonly #directory: DiskDirectory
+
+  constructor(env: DiskEnv, directory: DiskDirectory) {
+    this.path = directory.path
+    this.io = new DiskIo(env, directory)
+    this.sumInto = (bytes, out, at) => env.hasher.sumInto(bytes, out, at)
+    this.#env = env
+    this.#directory = directory
+  }
+
+  pathOf(name: string): string {
+    return `${this.path}/${backupFolderName}/${name}`
+  }
+
+  /** Undefined if the directory is missing or is no disk. */
+  identity(): Promise<DiskIdentity | undefined> {
+    return this.io.run(() => readIdentity(this.#directory.files, this.path, this.sumInto))
+  }
+
+  /** Throws WRONG_CLUSTER unless the directory is a disk of that cluster. */
+  async checkCluster(clusterId: string): Promise<void> {
+    const own = (await this.identity())?.clusterId
+    if (own === clusterId) return
+    const finding = own === undefined ? 'is not mounted or has not joined the cluster' : `belongs to cluster ${own}`
+    throw new StoreError('WRONG_CLUSTER', `disk ${this.path} ${finding}`)
+  }
+
+  async room(): Promise<DiskRoom> {
+    const { freeBytes, totalBytes, device } = await this.io.run(() => this.#directory.space())
+    const reserveBytes = reserveOf(reserveBytesDefault, totalBytes)
+    const reservedBytes = reserveBytes + headroomOf(reserveBytes, totalBytes)
+    return { roomBytes: freeBytes - reservedBytes, reservedBytes, totalBytes, device }
+  }
+
+  /** Newest first. The files are not read. */
+  async list(): Promise<StoredBackup[]> {
+    const found = (await this.io.list()).flatMap(({ name, bytes }) => {
+      const position = positionOf(name)
+      return position === undefined ? [] : [{ ...position, disk: this, name, file: this.pathOf(name), bytes }]
+    })
+    return found.sort(newestFirst)
+  }
+
+  /** Throws CORRUPT unless the file is intact and holds the backup that its name says. */
+  async verify(backup: StoredBackup, onPiece?: (piece: Uint8Array) => void): Promise<BackupSummary> {
+    const summary = await verifyBytes(this.#env.hasher, this.io.read(backup.name), onPiece)
+    if (newestFirst(summary, backup) === 0) return summary
+    throw new StoreError('CORRUPT', `read the backup: it was renamed from ${backupNameOf(summary)}`)
+  }
+
+  /** Stores a backup of the cluster durably. Throws NO_SPACE before it would take the disk's reserve. */
+  async store(clusterId: string, bytes: AsyncIterable<Uint8Array>): Promise<StoredBackup> {
+    await this.checkCluster(clusterId)
+    try {
+      await this.#write(bytes)
+      const summary = await verifyBytes(this.#env.hasher, this.io.read(partialName))
+      if (summary.clusterId !== clusterId) {
+        throw new StoreError('WRONG_CLUSTER', `the backup is from cluster ${summary.clusterId}, not ${clusterId}`)
+      }
+      const { incarnation, index, fileBytes } = summary
+      const name = backupNameOf(summary)
+      const stored = { incarnation, index, disk: this, name, file: this.pathOf(name), bytes: fileBytes }
+      // A history that was rolled back uses its indexes again.
+      const existing = await this.verify(stored).catch(() => undefined)
+      if (existing !== undefined && existing.createdMs !== summary.createdMs) {
+        throw new StoreError('CONFLICT', `${stored.file} holds another backup`)
+      }
+      await this.io.run(() => this.#directory.backups.rename(partialName, name))
+      return stored
+    } catch (error) {
+      await this.removePartial().catch(() => undefined)
+      throw error
+    }
+  }
+
+  remove({ name }: StoredBackup): Promise<void> {
+    return this.io.remove(name)
+  }
+
+  removePartial(): Promise<void> {
+    return this.io.remove(partialName)
+  }
+
+  async #write(bytes: AsyncIterable<Uint8Array>): Promise<void> {
+    const writer = await this.io.create(partialName)
+    try {
+      let allowedBytes = 0
+      for await (const piece of bytes) {
+        if (piece.length > allowedBytes) {
+          await writer.sync()
+          const { roomBytes } = await this.room()
+          if (piece.length > roomBytes) throw new StoreError('NO_SPACE', `disk ${this.path} is full: add disks`)
+          allowedBytes = Math.min(roomBytes, stepBytes)
+        }
+        await writer.append(piece)
+        allowedBytes -= piece.length
+      }
+      await writer.sync()
+    } finally {
+      await writer.close()
+    }
+  }
+}

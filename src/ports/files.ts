@@ -22,6 +22,8 @@ export interface Files {
 export interface NoteFile {
   /** Overwrites the start of the file before it returns, without a sync. False if that failed or would be slow. */
   write(bytes: Uint8Array): boolean
+  /** Writes at `offset`, without a sync, even if that is slow. The file grows as needed. Absent if unsupported. */
+  writeAt?(bytes: Uint8Array, offset: number): Promise<void>
   close(): Promise<void>
 }
 

@@ -98,6 +98,11 @@ export interface KvFactory {
    */
   repair?(name: string, dry: boolean): Promise<KvRepairResult>
   /**
+   * Creates store `to` with what closed store `from` held at its last `flush`, or later. The copy may be damaged. False
+   * if none can be made.
+   */
+  copyFlushed?(from: string, to: string): Promise<boolean>
+  /**
    * Throws LOCKED if another process has the store open. Does not open it, since a damaged store may crash the process.
    */
   probeLock?(name: string): Promise<void>

@@ -15,19 +15,24 @@ const suspensionFactor = 50
 export async function openNoteFile(path: string, nowMs = (): number => performance.now()): Promise<NoteFile> {
   const handle = await open(path, 'r+')
   let suspendedUntilMs = 0
+  const write = (bytes: Uint8Array, offset = 0): boolean => {
+    const startMs = nowMs()
+    if (startMs < suspendedUntilMs) return false
+    try {
+      return writeSync(handle.fd, bytes, 0, bytes.length, offset) === bytes.length
+    } catch {
+      // The caller's other way of writing reports a bad or full disk.
+      return false
+    } finally {
+      const tookMs = nowMs() - startMs
+      if (tookMs > slowMs) suspendedUntilMs = startMs + suspensionFactor * tookMs
+    }
+  }
   return {
-    write: (bytes) => {
-      const startMs = nowMs()
-      if (startMs < suspendedUntilMs) return false
-      try {
-        return writeSync(handle.fd, bytes, 0, bytes.length, 0) === bytes.length
-      } catch {
-        // The caller's other way of writing reports a bad or full disk.
-        return false
-      } finally {
-        const tookMs = nowMs() - startMs
-        if (tookMs > slowMs) suspendedUntilMs = startMs + suspensionFactor * tookMs
-      }
+    write,
+    writeAt: async (bytes, offset) => {
+      let at = write(bytes, offset) ? bytes.length : 0
+      while (at < bytes.length) at += (await handle.write(bytes, at, bytes.length - at, offset + at)).bytesWritten
     },
     close: () => {
       suspendedUntilMs = Number.POSITIVE_INFINITY

@@ -27,9 +27,9 @@ const snappyType = 1
 const fullType = 1
 const firstType = 2
 const lastType = 4
-/** Tags of a MANIFEST record. The other tags hold plain numbers: log, next file and last sequence. */
-const editTag = { comparator: 1, firstLog: 2, compactPointer: 5, deletedFile: 6, newFile: 7 } as const
-const editNumbers: ReadonlySet<number> = new Set([3, 4, 9])
+/** Tags of a MANIFEST record. The other tags hold plain numbers: previous log and next file. */
+const editTag = { comparator: 1, firstLog: 2, lastSequence: 4, compactPointer: 5, deletedFile: 6, newFile: 7 } as const
+const editNumbers: ReadonlySet<number> = new Set([3, 9])
 /** Bytes checked before yielding to the event loop: about half a millisecond. */
 const turnBytes = 512 * 1024
 /** Our tables have no larger blocks, so a greater length is damage. */
@@ -52,6 +52,8 @@ export class FilesInUse {
   readonly tables = new Map<number, number>()
   /** Logs from this number on hold writes that are not yet in a table. */
   firstLog = 0
+  /** The sequence number of the last write before the newest record. */
+  lastSequence = 0
 
   /** Those of `names` that are tables in use, the newest first. */
   tablesOf(names: readonly string[]): string[] {
@@ -268,6 +270,7 @@ function followEdit(edit: Uint8Array, files: FilesInUse): void {
       skipBytes()
       skipBytes()
     } else if (tag === editTag.firstLog) files.firstLog = number()
+    else if (tag === editTag.lastSequence) files.lastSequence = number()
     else if (editNumbers.has(tag)) number()
     else throw new Damage(`a record has the unknown field ${tag}`)
   }

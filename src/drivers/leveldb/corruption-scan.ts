@@ -11,7 +11,11 @@
 
 import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { concatBytes, emptyBytes } from '../../base/bytes.ts'
 import { byNumber, checkTableFile, Damage, FilesInUse, piecesOf, readManifest } from './check.ts'
+
+/** A batch begins with the sequence number of its first write, u64, and the number of its writes, u32. */
+const batchHeaderBytes = 12
 
 /** Yields a message for each damaged file and undefined for each intact one. `isOpen`: the store is in use. */
 export async function* findCorruption(directory: string, isOpen: boolean): AsyncGenerator<string | undefined> {
@@ -25,7 +29,7 @@ export async function* findCorruption(directory: string, isOpen: boolean): Async
   if (!isOpen && names.includes('CURRENT') && files.firstLog === 0 && ofManifest !== undefined) yield ofManifest
   // An open store builds its next table from the memtable, so its log does not matter.
   if (!isOpen) {
-    yield await damageOf(checkLogs(directory, names, files.firstLog))
+    yield await damageOf(checkLogs(directory, names, files))
     const present = new Set(names.map((name) => Number.parseInt(name, 10)))
     for (const number of files.tables.keys()) if (!present.has(number)) yield `the table ${number}.ldb is missing`
   }
@@ -56,10 +60,14 @@ async function damageOf(work: Promise<unknown>): Promise<string | undefined> {
 }
 
 /**
- * Throws for log damage that a later write follows. Also throws if `firstLog` is missing: it is created before the
+ * Throws for log damage that a later write follows, and for a gap between writes, as an emptied log leaves.
+ * Also throws if `firstLog` is missing: it is created before the
  * MANIFEST names it, and deleted only after the MANIFEST names another.
  */
-export async function checkLogs(directory: string, names: readonly string[], firstLog: number): Promise<void> {
+export async function checkLogs(directory: string, names: readonly string[], files: FilesInUse): Promise<void> {
+  const { firstLog } = files
+  let next = files.lastSequence + 1
+  let head: Uint8Array = emptyBytes
   let damage: Damage | undefined
   const numbers = names.filter((name) => name.endsWith('.log')).map((name) => Number.parseInt(name, 10))
   if (firstLog > 0 && !numbers.includes(firstLog)) throw new Damage(`the log ${firstLog}.log is missing`)
@@ -68,6 +76,14 @@ export async function checkLogs(directory: string, names: readonly string[], fir
     for (const piece of piecesOf(await readFile(join(directory, name)))) {
       if (piece instanceof Damage) damage ??= new Damage(`${name}: ${piece.message}`)
       else if (piece.begins && damage !== undefined) throw damage
+      if (piece instanceof Damage || damage !== undefined) continue
+      if (piece.begins) head = piece.content
+      else if (head.length < batchHeaderBytes) head = concatBytes([head, piece.content])
+      if (!piece.ends || head.length < batchHeaderBytes) continue
+      const view = new DataView(head.buffer, head.byteOffset, batchHeaderBytes)
+      const first = Number(view.getBigUint64(0, true))
+      if (first > next) throw new Damage(`${name}: the writes ${next} to ${first - 1} are missing`)
+      next = first + view.getUint32(8, true)
     }
   }
 }

@@ -13,6 +13,7 @@ import { emptyBytes } from '../../base/bytes.ts'
 import { StoreError } from '../../model/errors.ts'
 import { changeNames, isThere, makeDirectory, syncDirectory } from '../fs/files.ts'
 import { checkLevel, Damage } from './check.ts'
+import { copyTables } from './copy-tables.ts'
 import { LevelFlusher } from './flush.ts'
 import { Lookups } from './lookups.ts'
 import { repairLevel } from './repair.ts'
@@ -224,6 +225,8 @@ export function createLevelFactory(directory: string, options: LevelOptions = {}
         await changeNames(directory, () => rename(join(directory, from), join(directory, to)))
         return true
       }),
+    copyFlushed: (from, to) =>
+      guard(`copy store ${from}`, () => copyTables(join(directory, from), join(directory, to))),
     probeLock: (name) => probeLock(directory, name),
     check: (name, { whole = false, io } = {}) =>
       guard(`check store ${name}`, async () => {

@@ -191,7 +191,7 @@ async function hasLoggedWrites(directory: string, names: readonly string[], firs
 }
 
 /** Finds the MANIFEST that a lost CURRENT named: the newest intact one whose files all exist. */
-async function findManifest(directory: string, names: readonly string[]): Promise<string | undefined> {
+export async function findManifest(directory: string, names: readonly string[]): Promise<string | undefined> {
   const numbers = new Set(
     names.filter((name) => /^\d+\.(ldb|sst|log)$/.test(name)).map((name) => Number.parseInt(name, 10)),
   )
@@ -224,7 +224,7 @@ export async function repairLevel(directory: string, dry: boolean): Promise<KvRe
     }
   }
   try {
-    await checkLogs(directory, names, files.firstLog)
+    await checkLogs(directory, names, files)
   } catch (error) {
     if (!(error instanceof Damage)) throw error
     lost.push(`${error.message}: the writes in that log`)

@@ -2,6 +2,7 @@
 
 import { join } from 'node:path'
 import { createNodeEntropy } from '../../drivers/system/entropy.ts'
+import { machineId } from '../../drivers/system/machine-id.ts'
 import { openExtentFiles } from '../../drivers/fs/extents.ts'
 import { createFiles, setAside } from '../../drivers/fs/files.ts'
 import { createLevelFactory } from '../../drivers/leveldb/kv.ts'
@@ -9,6 +10,8 @@ import { type NodeStores, segmentsName } from '../../meta/wal/backend.ts'
 
 /** The state gets constant small writes. A large write buffer makes LevelDB compact less often. */
 const stateWriteBufferBytes = 64 * 1024 * 1024
+/** The state is flushed after 200 ms or 1 MiB of writes. */
+const tailCopyBytes = 4 * 1024 * 1024
 
 export function metaStores(directory: string): NodeStores {
   return {
@@ -16,6 +19,7 @@ export function metaStores(directory: string): NodeStores {
     kv: createLevelFactory(directory, { writeBufferBytes: stateWriteBufferBytes }),
     segments: () => openExtentFiles(join(directory, segmentsName), { isSequential: true }),
     entropy: createNodeEntropy(),
+    tailCopy: { bytes: tailCopyBytes, bootId: process.platform === 'linux' ? machineId() : undefined },
     setAside: (name) => setAside(directory, name),
   }
 }

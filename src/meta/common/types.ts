@@ -34,6 +34,8 @@ export interface StateMachine {
    * leaves the state of some index. One call at a time. Any rejection is fatal for the node.
    */
   apply(entries: readonly AppliedEntry[]): Promise<readonly AppliedReply[]>
+  /** Moves the state up to `durableIndex` out of the store's own log, which a log cleaner may delete. */
+  flush?(): Promise<void>
   /** The check values of the master keys that a new member needs. */
   masterKeyChecks?(): readonly string[]
   /** Digest of the state at `appliedIndex`, equal on all replicas. */

@@ -8,7 +8,7 @@
 
 import { emptyBytes } from '../../base/bytes.ts'
 import type { Histogram } from '../../base/histogram.ts'
-import { StoreError } from '../../model/errors.ts'
+import { asStoreError, StoreError } from '../../model/errors.ts'
 import type { Env } from '../../ports/env.ts'
 import type { Raft } from '../../core/raft/raft.ts'
 import type { AppendTask, ApplyTask, FetchTask, Ready } from '../../core/raft/ready.ts'
@@ -199,9 +199,23 @@ export class Pipelines {
     const config = core.log.configAt(target)
     core.compacted(target)
     this.run(async () => {
-      await store.compact(target, term, config)
+      if (await this.#flushState()) await store.compact(target, term, config)
       this.#compacting = false
     })
+  }
+
+  /** The Raft log must be able to replace the log of the state's store. False if it has to keep its entries for that. */
+  async #flushState(): Promise<boolean> {
+    const { env, machine } = this.#host
+    // A flush needs space, and the compaction frees some.
+    if (this.#host.lowSpace()) return true
+    try {
+      await machine.flush?.()
+      return true
+    } catch (error) {
+      env.log.warn('the raft log was not compacted', { reason: asStoreError(error, 'flush the state').message })
+      return false
+    }
   }
 
   /** Advances the watermark to the end of an idle log. */

@@ -65,5 +65,7 @@ export async function applyIdGap(kv: Kv, gap: IdGap, clusterId?: string): Promis
   }
   writes.push({ type: 'put', key: keys.cluster(), value: encode(clusterRecord, ahead) })
   await kv.batch(writes, { sync: true })
+  // No entry of the Raft log can repeat this write.
+  await kv.flush()
   return index
 }

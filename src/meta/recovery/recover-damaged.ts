@@ -9,6 +9,7 @@ import type { AppliedRecord } from '../../core/meta/schema/records.ts'
 import { isWitness } from '../../core/raft/membership/membership.ts'
 import type { ClusterConfig, Entry } from '../../core/raft/types.ts'
 import { metaIdentityName } from '../../model/identity-names.ts'
+import { withoutLostAdvice } from '../wal/format.ts'
 import { slotOwner } from '../wal/hard-state.ts'
 import { type Identity, type LogFormat, logFormats, newIdentity } from '../common/identity.ts'
 import { beginLog, type NodeStores, openBackend } from '../wal/backend.ts'
@@ -37,7 +38,7 @@ export function isDamage(error: unknown): error is StoreError {
 
 /** The error message without its advice to remove the member, which would destroy the last copy. */
 export function findingOf({ message }: StoreError): string {
-  return message.split(': remove this')[0] as string
+  return withoutLostAdvice(message)
 }
 
 /** Opens the log of a state at `applied`. A damaged log is refused unless `dropDamaged` is set. */

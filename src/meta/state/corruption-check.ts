@@ -11,7 +11,7 @@ import { fromUtf8, utf8 } from '../../base/bytes.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { Clock, Timer } from '../../ports/clock.ts'
 import type { KvFactory, KvRepairResult } from '../../ports/kv.ts'
-import { lostAdvice } from '../wal/format.ts'
+import { lostAdvice, withoutLostAdvice } from '../wal/format.ts'
 import type { MetaStores } from '../common/types.ts'
 
 /** Pause between files, which gives about 2 MB/s. */
@@ -65,7 +65,7 @@ export async function repairState({ files, kv }: MetaStores, name: string, dry: 
   if (mark === undefined) return repaired
   if (!dry) await files.remove(markFile)
   const [, reason = ''] = (fromUtf8(mark) ?? '').split('\n')
-  const seen = `found while the node was running, and possibly compacted into intact files since: ${reason.split(': remove this')[0]}`
+  const seen = `found while the node was running, and possibly compacted into intact files since: ${withoutLostAdvice(reason)}`
   return { ...repaired, lost: [...repaired.lost, seen] }
 }
 

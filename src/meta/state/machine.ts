@@ -25,6 +25,7 @@ import { WriteBackBuffer } from './write-back-buffer.ts'
 import { createPoints, createQueries, type MetaPoints, type MetaQueries, type MetaSnapshot } from './queries.ts'
 import { markCorrupt, refuseCorruptState, StateScrubber } from './corruption-check.ts'
 import type { AppliedEntry, AppliedReply, MetaStores, StateImage, StateMachine } from '../common/types.ts'
+import { lostAdvice } from '../wal/format.ts'
 import { openingKeys } from '../../core/meta/keys/uses.ts'
 
 /** Newest cluster version that this binary can apply. */
@@ -80,7 +81,7 @@ export function createMachine(stores: MetaStores, clock?: Pick<Clock, 'after'>):
   return new Machine(stores, clock)
 }
 
-function storeName(number: number): string {
+export function storeName(number: number): string {
   return number === 0 ? stateName : `${stateName}-${number}`
 }
 
@@ -89,7 +90,7 @@ async function readPointer(stores: MetaStores): Promise<number> {
   if (bytes === undefined) return 0
   const match = /^state-([1-9][0-9]{0,8})$/.exec(fromUtf8(bytes) ?? '')
   if (match === null) {
-    throw new StoreError('CORRUPT', `open the metadata state: file ${pointerFile} is damaged; replace this meta node`)
+    throw new StoreError('CORRUPT', `open the metadata state: file ${pointerFile} is damaged${lostAdvice}`)
   }
   return Number(match[1])
 }
@@ -121,6 +122,7 @@ class Machine implements MetaMachine {
   #cluster: ClusterFacts | undefined
   #watch: StateScrubber | undefined
   #busy = false
+  #flushing: Promise<void> = Promise.resolve()
   /** Resolves when the store that an install replaced is gone. */
   #leaving: Promise<void> = Promise.resolve()
 
@@ -147,12 +149,14 @@ class Machine implements MetaMachine {
   async open(): Promise<void> {
     assert(this.#open === undefined, 'the state is opened once')
     this.#number = await readPointer(this.#stores)
-    // Remove the leftovers of an interrupted install: the old store here, a half-built new one below.
-    if (this.#number > 0) await this.#stores.kv.destroy(storeName(this.#number - 1))
     await refuseCorruptState(this.#stores, storeName(this.#number))
     this.#use(await this.#stores.kv.open(storeName(this.#number)), storeName(this.#number))
-    // If this state is empty, the pointer file may have been lost, and the next store may be the real state.
-    if (this.#applied.index > 0) await this.#stores.kv.destroy(storeName(this.#number + 1))
+    // Remove the leftovers of an interrupted install. If this state is empty, the pointer file may be lost or wrong, and
+    // one of them may be the real state.
+    if (this.#applied.index > 0) {
+      if (this.#number > 0) await this.#stores.kv.destroy(storeName(this.#number - 1))
+      await this.#stores.kv.destroy(storeName(this.#number + 1))
+    }
     checkVersion(this.#cluster?.version ?? 0, 'open the metadata state')
   }
 
@@ -177,6 +181,12 @@ class Machine implements MetaMachine {
 
   durableIndex(): number {
     return this.#pending.durableIndex
+  }
+
+  flush(): Promise<void> {
+    const flushed = this.#opened.kv.flush()
+    this.#flushing = flushed.catch(() => undefined)
+    return flushed
   }
 
   masterKeyChecks(): readonly string[] {
@@ -295,6 +305,7 @@ class Machine implements MetaMachine {
     try {
       this.lists.clear()
       await pending.stop()
+      await this.#flushing
       await kv.close()
       await this.#stores.kv.destroy(name)
     } catch (error) {

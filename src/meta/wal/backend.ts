@@ -14,7 +14,8 @@ import type { ClusterConfig, Entry, SnapshotMark } from '../../core/raft/types.t
 import { SegmentLog } from './segment-log.ts'
 import { type Salvage, salvageSegments } from './salvage.ts'
 import { LevelDbLog } from './leveldb-log.ts'
-import { defaultSegmentSizes, Segments, type SegmentSizes } from './segments.ts'
+import { defaultSegmentSizes, type FoundSegment, Segments, type SegmentSizes } from './segments.ts'
+import { type FrameCopy, TailCopy, type TailSettings } from './tail-copy.ts'
 import type { LogBackend, RaftLog, RecoveredLog } from './types.ts'
 import { type LogFormat, logFormats } from '../common/identity.ts'
 import type { MetaStores } from '../common/types.ts'
@@ -25,6 +26,8 @@ export interface NodeStores extends MetaStores {
   readonly segments: () => Promise<ExtentFiles>
   readonly entropy: Entropy
   readonly segmentSizes?: SegmentSizes
+  /** If absent, the newest frames of the log get no second copy. */
+  readonly tailCopy?: TailSettings
   /**
    * Durably renames `name` in the node's directory, to keep it for inspection. Resolves to the new location, or
    * undefined if `name` does not exist. Absent if the platform cannot keep it.
@@ -72,6 +75,23 @@ export async function openBackend(stores: NodeStores, format: LogFormat): Promis
   } catch (error) {
     await lock.close()
     throw error
+  }
+}
+
+function tailCopyOf({ files, entropy, tailCopy }: NodeStores): TailCopy | undefined {
+  return tailCopy && new TailCopy(files, entropy, tailCopy)
+}
+
+/** Lends the files of a closed segment log to `read`. The caller holds the backend's lock. */
+export async function readSegments<T>(
+  stores: NodeStores,
+  read: (found: readonly FoundSegment[], copies: readonly FrameCopy[]) => Promise<T>,
+): Promise<T> {
+  const found = await new Segments(await stores.segments(), stores.entropy, defaultSegmentSizes).find()
+  try {
+    return await read(found, (await tailCopyOf(stores)?.read(found)) ?? [])
+  } finally {
+    for (const { file } of found) await file.close()
   }
 }
 
@@ -138,6 +158,7 @@ class SegmentBackend implements LogBackend {
   async create(config: ClusterConfig, first?: Entry): Promise<void> {
     const base = { index: 0, term: 0, config: { index: 0, config } }
     const hard = { term: first?.term ?? 0, vote: '' }
+    await tailCopyOf(this.#stores)?.remove()
     const log = await SegmentLog.create(this.#segments(), { base, baseChain: 0, hard, commit: 0 })
     if (first !== undefined) await log.append(undefined, [first], undefined, first.index)
     await log.closeFiles()
@@ -145,19 +166,14 @@ class SegmentBackend implements LogBackend {
 
   async open(cacheBytes: number): Promise<{ store: RaftLog; recovered: RecoveredLog }> {
     await this.#closeFiles()
-    const opened = await SegmentLog.open(this.#segments(), cacheBytes, () => this.#lock.close())
+    const opened = await SegmentLog.open(this.#segments(), cacheBytes, () => this.#lock.close(), tailCopyOf(this.#stores))
     this.#open = opened.store
     return opened
   }
 
   async salvage(salvage: Salvage): Promise<void> {
     await this.#closeFiles()
-    const found = await this.#segments().find()
-    try {
-      await salvageSegments(found, salvage)
-    } finally {
-      for (const { file } of found) await file.close()
-    }
+    await readSegments(this.#stores, (found, copies) => salvageSegments(found, salvage, copies))
   }
 
   async setAside(): Promise<string | undefined> {

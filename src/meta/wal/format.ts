@@ -140,6 +140,11 @@ export function unseal<T>(schema: Schema<T>, sealed: Uint8Array): T | undefined 
   }
 }
 
-/** Advice for a member that lost data. `meta recover` strips it by matching the prefix ": remove this". */
+/** Advice for a member that lost data. */
 export const lostAdvice =
-  ': remove this member and add it again with an empty directory, or restore a backup if it is the only one (without a backup: holdfast meta recover --drop-damaged)'
+  ': holdfast server repairs this when it starts the node again. For a separate meta node: remove this member and add it again with an empty directory, or restore a backup if it is the only one (without a backup: holdfast meta recover --drop-damaged)'
+
+/** A message without `lostAdvice`, which could destroy the last copy. Older versions stored only its second half. */
+export function withoutLostAdvice(message: string): string {
+  return message.split(/: holdfast server repairs this|: remove this/)[0] as string
+}

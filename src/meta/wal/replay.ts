@@ -132,6 +132,30 @@ export function decodeState(body: Uint8Array, sum: number): LogState | undefined
   }
 }
 
+/** The intact entries of a frame. A damaged entry is skipped by its length field. */
+export function* intactEntries(frame: Frame, bytes: Uint8Array): Generator<StoredEntry> {
+  const end = frame.body + frame.length
+  for (let at = frame.body; at < end; ) {
+    const length = recordLength(bytes, at, end)
+    if (length === undefined) return
+    const stored = decodeEntry(bytes.subarray(at, at + length))
+    if (stored !== undefined) yield stored
+    at += length
+  }
+}
+
+export function hasIntactBody(frame: Frame, bytes: Uint8Array): boolean {
+  if (frame.kind !== 'entries') return crc32c(bytes, 0, frame.body, frame.body + frame.length) === frame.sum
+  const entries = [...intactEntries(frame, bytes)]
+  return entries.length === frame.count && (entries.at(-1)?.chain ?? frame.sum) === frame.sum
+}
+
+/** True if the file after segment `number` is missing or empty, although it was in use: its successor was prepared. */
+export function isNextLost(found: readonly FoundSegment[], number: number): boolean {
+  const size = found.find((one) => one.number === number + 1)?.file.size ?? 0
+  return size === 0 && found.some((one) => one.number > number + 1 && one.seed !== undefined)
+}
+
 export interface Replayed {
   readonly replay: Replay
   /** How many of the found segments hold the log, and where it ends in the last of them. */
@@ -144,7 +168,7 @@ export interface Replayed {
 }
 
 /** Reads and verifies. Throws CORRUPT if there is no readable log, DATA_LOST if part of it is lost. */
-export async function replaySegments(found: readonly FoundSegment[]): Promise<Replayed> {
+export async function replaySegments(found: readonly FoundSegment[], newestCopy?: Frame): Promise<Replayed> {
   const replay = new Replay()
   let live = 0
   let end = segmentHeaderBytes
@@ -167,7 +191,14 @@ export async function replaySegments(found: readonly FoundSegment[]): Promise<Re
     if (position < live) stale.push(...frames.map((frame) => frame.offset))
     behind.push(...frames)
   }
-  refuseLoss(replay, behind, fault ?? 'the log ends there')
+  // A copy from an older term belongs to a log that a recovery has replaced.
+  const copied = newestCopy === undefined || newestCopy.hard.term < replay.hard.term ? [] : [newestCopy]
+  const proofs = copied.map((frame) => ({ ...frame, synced: frame.sequence, watermark: frame.last }))
+  refuseLoss(replay, [...behind, ...proofs], fault ?? 'the log ends there')
+  const { number } = found[live - 1] as FoundSegment
+  if (isNextLost(found, number)) {
+    throw new StoreError('DATA_LOST', `open the raft log: segment ${number + 1} is missing or empty${lostAdvice}`)
+  }
   settleBase(replay)
   const torn = behind.filter((frame) => frame.kind === 'entries' && frame.sequence > replay.sequence)
   return { replay, live, end, stale, cut: torn.reduce((sum, frame) => sum + frame.count, 0) }

@@ -5,10 +5,11 @@
 
 import type { ClusterConfig, ConfigAt, Entry } from '../../core/raft/types.ts'
 import { decodeConfig } from '../../core/raft/messages.ts'
-import { decodeEntry, recordLength, type StoredEntry } from './format.ts'
+import type { StoredEntry } from './format.ts'
 import { type Frame, segmentHeaderBytes } from './frames.ts'
-import { contentOf, decodeState, framesFrom } from './replay.ts'
+import { contentOf, decodeState, framesFrom, intactEntries } from './replay.ts'
 import type { FoundSegment } from './segments.ts'
+import type { FrameCopy } from './tail-copy.ts'
 
 export class Salvage {
   readonly #after: Pick<Entry, 'index' | 'term'>
@@ -67,31 +68,53 @@ export class Salvage {
   }
 }
 
-/** Reads every intact frame, skipping damage. */
-export async function salvageSegments(found: readonly FoundSegment[], salvage: Salvage): Promise<void> {
-  for (const segment of found) {
-    if (segment.seed === undefined) continue
-    const bytes = await contentOf(segment)
-    for (const frame of framesFrom(bytes, segmentHeaderBytes, segment.seed)) {
-      if (frame.kind === 'state') {
-        const state = decodeState(bytes.slice(frame.body, frame.body + frame.length), frame.sum)
-        if (state !== undefined) salvage.takeConfig({ index: state.base.configIndex, config: state.base.config })
-      } else if (frame.kind === 'entries') {
-        for (const stored of intactIn(frame, bytes)) salvage.takeEntry(stored)
+export interface FoundFrame {
+  readonly segment: number
+  readonly frame: Frame
+  /** What the offsets of `frame` refer to. */
+  readonly bytes: Uint8Array
+}
+
+/** Every frame with an intact header, in write order. A copy stands in for its original, which may be damaged. */
+export async function* framesOf(
+  found: readonly FoundSegment[],
+  copies: readonly FrameCopy[],
+): AsyncGenerator<FoundFrame> {
+  const numbers = new Set([...found.map(({ number }) => number), ...copies.map(({ segment }) => segment)])
+  let term = 0
+  for (const segment of [...numbers].sort((a, b) => a - b)) {
+    const frames = new Map<number, FoundFrame>()
+    const stored = found.find(({ number }) => number === segment)
+    if (stored?.seed !== undefined) {
+      const bytes = await contentOf(stored)
+      for (const frame of framesFrom(bytes, segmentHeaderBytes, stored.seed)) {
+        frames.set(frame.sequence, { segment, frame, bytes })
       }
-      salvage.takeEnd(frame.last, frame.hard.term)
+    }
+    for (const copy of copies) {
+      // A copy from an older term belongs to a log that a recovery has replaced.
+      if (copy.segment === segment && copy.frame.hard.term >= term) frames.set(copy.frame.sequence, copy)
+    }
+    for (const one of [...frames.values()].sort((a, b) => a.frame.sequence - b.frame.sequence)) {
+      term = one.frame.hard.term
+      yield one
     }
   }
 }
 
-/** The intact entries of a frame. A damaged entry is skipped by its length field. */
-function* intactIn(frame: Frame, bytes: Uint8Array): Generator<StoredEntry> {
-  const end = frame.body + frame.length
-  for (let at = frame.body; at < end; ) {
-    const length = recordLength(bytes, at, end)
-    if (length === undefined) return
-    const stored = decodeEntry(bytes.subarray(at, at + length))
-    if (stored !== undefined) yield stored
-    at += length
+/** Reads every intact frame, skipping damage. */
+export async function salvageSegments(
+  found: readonly FoundSegment[],
+  salvage: Salvage,
+  copies: readonly FrameCopy[] = [],
+): Promise<void> {
+  for await (const { frame, bytes } of framesOf(found, copies)) {
+    if (frame.kind === 'state') {
+      const state = decodeState(bytes.slice(frame.body, frame.body + frame.length), frame.sum)
+      if (state !== undefined) salvage.takeConfig({ index: state.base.configIndex, config: state.base.config })
+    } else if (frame.kind === 'entries') {
+      for (const stored of intactEntries(frame, bytes)) salvage.takeEntry(stored)
+    }
+    salvage.takeEnd(frame.last, frame.hard.term)
   }
 }

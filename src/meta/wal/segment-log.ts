@@ -23,6 +23,7 @@ import { decodeEntry, lostAdvice, markOf, putEntry, recordOverheadBytes } from '
 import { type LogState, stateRecord } from './frames.ts'
 import { type Replayed, replaySegments } from './replay.ts'
 import type { Segment, Segments } from './segments.ts'
+import { endsAt, rewriteLastFrames, type TailCopy } from './tail-copy.ts'
 import { type RaftLog, type RecoveredLog, writeFailure } from './types.ts'
 import { LogWindow } from './window.ts'
 import { FrameWriter, type Plan, statePlan } from './writer.ts'
@@ -44,6 +45,7 @@ export class SegmentLog implements RaftLog {
   readonly #segments: Segments
   readonly #onClose: () => Promise<void>
   readonly #writer: FrameWriter
+  #tailCopy: TailCopy | undefined
   #base: SnapshotMark
   #baseChain: number
   #installing: SnapshotMark | undefined
@@ -95,11 +97,16 @@ export class SegmentLog implements RaftLog {
     segments: Segments,
     cacheBytes: number,
     onClose: () => Promise<void>,
+    tailCopy?: TailCopy,
   ): Promise<{ store: SegmentLog; recovered: RecoveredLog }> {
     const found = await segments.find()
+    const copies = (await tailCopy?.read(found)) ?? []
+    const newest = copies.at(-1)
     let replayed: Replayed
+    let rewritten: number
     try {
-      replayed = await replaySegments(found)
+      rewritten = await rewriteLastFrames(segments, found, copies)
+      replayed = await replaySegments(found, newest?.frame)
       await segments.erase(found[replayed.live - 1] as Segment, replayed.stale)
     } catch (error) {
       for (const { file } of found) await file.close()
@@ -115,13 +122,15 @@ export class SegmentLog implements RaftLog {
     log.#synced = log.lastIndex
     log.#watermark = Math.min(replay.watermark, log.lastIndex)
     const { sequence, chain } = replay
-    log.#writer.resume({ segment: found[live - 1] as Segment, end, sequence, chain })
+    await tailCopy?.open(newest !== undefined && endsAt(newest, sequence) ? newest : undefined)
+    log.#tailCopy = tailCopy
+    log.#writer.resume({ segment: found[live - 1] as Segment, end, sequence, chain }, tailCopy)
     await segments.settle(found, live)
     await segments.release(log.#firstNeeded())
     const { lastIndex } = log
     const tail = await log.read(log.#tailFrom(cacheBytes), lastIndex, Number.POSITIVE_INFINITY)
     const { termRuns, configs } = replay
-    const rest = { base: start.base, baseChain: start.baseChain, installing: log.#installing }
+    const rest = { base: start.base, baseChain: start.baseChain, installing: log.#installing, ...(rewritten > 0 && { rewritten }) }
     return { store: log, recovered: { ...rest, hardState: hard, commit, lastIndex, termRuns, configs, tail, cut } }
   }
 
@@ -373,6 +382,7 @@ export class SegmentLog implements RaftLog {
   /** Waits for writes in flight, then closes the files but keeps the lock. */
   async closeFiles(): Promise<void> {
     await this.#queue
+    await this.#tailCopy?.close()
     await this.#segments.close()
   }
 

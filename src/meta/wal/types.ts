@@ -26,6 +26,8 @@ export interface RecoveredLog {
   readonly installing: SnapshotMark | undefined
   /** Entries of a torn tail that were cut off. */
   readonly cut: number
+  /** Damaged frames that were rewritten from their copies. Absent if there were none. */
+  readonly rewritten?: number
 }
 
 export interface RaftLog {

@@ -9,6 +9,7 @@ import { crc32c } from '../../base/crc32c.ts'
 import type { HardState } from '../../core/raft/types.ts'
 import { type FrameKind, frameBytes, frameHeaderBytes, putFrameHeader, segmentHeaderBytes } from './frames.ts'
 import type { Segment, Segments } from './segments.ts'
+import type { TailCopy } from './tail-copy.ts'
 
 const arenaBytesMin = 64 * 1024
 
@@ -49,6 +50,7 @@ export function statePlan(
 
 export class FrameWriter {
   readonly #segments: Segments
+  #tail: TailCopy | undefined
   #arena: Uint8Array
   #active: Segment | undefined
   /** Where the next frame goes in the active segment. */
@@ -69,7 +71,8 @@ export class FrameWriter {
   }
 
   /** Continues after the last frame of a replayed log. */
-  resume(at: { segment: Segment; end: number; sequence: number; chain: number }): void {
+  resume(at: { segment: Segment; end: number; sequence: number; chain: number }, tail?: TailCopy): void {
+    this.#tail = tail
     this.#active = at.segment
     this.#offset = at.end
     this.#frames = at.sequence
@@ -91,6 +94,10 @@ export class FrameWriter {
     const place = { segment: segment.number, body: this.#offset + start + frameHeaderBytes(plan.hard.vote) }
     this.#frames++
     if (plan.sync || segment.file.durable === true) this.#framesSynced = this.#frames
+    if (this.#tail !== undefined && this.#framesSynced === this.#frames) {
+      if (start > 0) await this.#tail.add(segment, this.#offset, out.subarray(0, start))
+      await this.#tail.add(segment, this.#offset + start, out.subarray(start, place.body - this.#offset + plan.length))
+    }
     this.#frameChain = chain
     this.#offset += start + bytes
     return place

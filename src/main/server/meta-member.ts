@@ -2,12 +2,16 @@
 
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
+import { createXxHasher } from '../../drivers/system/hasher.ts'
+import { createNodeClock } from '../../drivers/system/clock.ts'
+import { slotNames } from '../../meta/wal/hard-state.ts'
 import type { Assignment } from '../../model/enrollment/machines.ts'
 import { StoreError } from '../../model/errors.ts'
 import { metaIdentityName } from '../../model/identity-names.ts'
+import { BackupDisk } from '../../server/backups/disk.ts'
 import { Member, type MetaProcess } from '../../server/member/member.ts'
 import * as directory from '../../server/member/meta-directory.ts'
-import { dataDirectory } from '../node/directories.ts'
+import { dataDirectory, diskDirectory } from '../node/directories.ts'
 import type { Child, Supervisor } from '../supervisor/supervisor.ts'
 import { type Layout, metaArguments, metaDirectory } from './child-arguments.ts'
 
@@ -20,7 +24,8 @@ export function checkNotOutdated(dir: string, clusterIncarnation: number): Promi
 }
 
 function checkPresent(dir: string, assignment: Assignment): void {
-  if (existsSync(join(metaDirectory(dir), metaIdentityName))) return
+  // The identity can be rebuilt from the hard state.
+  if ([metaIdentityName, ...slotNames].some((name) => existsSync(join(metaDirectory(dir), name)))) return
   throw new StoreError('DATA_LOST', directory.lostLine(dir, assignment))
 }
 
@@ -33,6 +38,7 @@ class SupervisedNode implements MetaProcess {
   readonly #layout: Layout
   readonly #supervisor: Supervisor
   #child: Child | undefined
+  beforeRestart: (() => Promise<void>) | undefined
 
   constructor(layout: Layout, supervisor: Supervisor) {
     this.#layout = layout
@@ -43,6 +49,10 @@ class SupervisedNode implements MetaProcess {
     return this.#child?.id
   }
 
+  get hasEnded(): boolean {
+    return this.#child?.alive === false
+  }
+
   /** Without an assignment, the node is the only member, on the machine `name`, and is not restarted. */
   start(id: string, assignment: () => Assignment | undefined, name = ''): Child {
     const { dir, single } = this.#layout.settings
@@ -51,6 +61,7 @@ class SupervisedNode implements MetaProcess {
       kind: 'meta',
       title: `meta node ${id}`,
       logName: 'meta',
+      beforeRestart: this.beforeRestart,
       args: () => {
         const current = assignment()
         if (current?.member?.state === 'member') checkPresent(dir, current)
@@ -74,7 +85,11 @@ export class MetaMember extends Member {
 
   constructor(layout: Layout, supervisor: Supervisor, say: (line: string) => void) {
     const node = new SupervisedNode(layout, supervisor)
-    super(dataDirectory(layout.settings.dir), node, say)
+    super(dataDirectory(layout.settings.dir), node, say, async () => {
+      const env = { clock: createNodeClock(), hasher: await createXxHasher() }
+      return layout.settings.disks.map((path) => new BackupDisk(env, diskDirectory(path)))
+    })
+    node.beforeRestart = () => this.settled()
     this.#node = node
   }
 

@@ -24,6 +24,8 @@ export interface ChildSpec extends ProcessOptions {
   readonly args: () => readonly string[]
   /** Restart it with backoff when it exits. Otherwise it stays down until `restart` is called. */
   readonly restarts: boolean
+  /** Such a restart also waits for this. */
+  readonly beforeRestart?: (() => Promise<void>) | undefined
 }
 
 export interface SupervisorOptions {
@@ -126,11 +128,11 @@ export class Supervisor {
   #restartLater(child: Child, entry: Entry, failure: string): void {
     this.#options.say(`${entry.spec.title} is restarted, because it ${failure}`)
     entry.timer = setTimeout(() => {
-      try {
-        this.restart(child)
-      } catch (error) {
-        this.#restartLater(child, entry, `did not start: ${asStoreError(error, 'start it').message}`)
-      }
+      Promise.resolve(entry.spec.beforeRestart?.())
+        .then(() => this.restart(child))
+        .catch((error: unknown) => {
+          this.#restartLater(child, entry, `did not start: ${asStoreError(error, 'start it').message}`)
+        })
     }, entry.backoff.next(1))
   }
 

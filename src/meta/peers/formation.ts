@@ -19,6 +19,7 @@ import { type Member, memberRoles } from '../../core/raft/types.ts'
 import { raftMethods } from '../../wire/methods.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { type Identity, type LogFormat, newIdentity, readIdentity, writeIdentity } from '../common/identity.ts'
+import { lossFile, newLogFile } from '../common/repair-files.ts'
 import { isDenial } from '../security/node-guard.ts'
 import { repairedMarkerFile } from '../state/corruption-check.ts'
 
@@ -108,6 +109,9 @@ export class Formation {
         'CONDITION_FAILED',
         `${doing}: "holdfast meta recover --drop-damaged" dropped records here and did not finish: ${remedy}`,
       )
+    }
+    if (((await this.#files.read(newLogFile)) ?? (await this.#files.read(lossFile))) !== undefined) {
+      throw new StoreError('CONDITION_FAILED', `${doing}: a repair did not finish here: holdfast server continues it`)
     }
     if (stored.clusterId === '') this.#checkPeers()
     this.#identity = stored

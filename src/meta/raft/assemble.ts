@@ -2,6 +2,7 @@
  * Wires up a running replicator: log, core, transport, pipelines, snapshots, members. host.ts starts and stops them.
  */
 
+import { utf8 } from '../../base/bytes.ts'
 import { reportMachine } from '../../model/disks/machine.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
@@ -13,6 +14,7 @@ import { Raft } from '../../core/raft/raft.ts'
 import type { ClusterConfig, Member, RaftLimits } from '../../core/raft/types.ts'
 import type { Formation } from '../peers/formation.ts'
 import { type Identity, type LogFormat, logFormats } from '../common/identity.ts'
+import { divergedFile } from '../common/repair-files.ts'
 import type { LinkIdentity } from '../peers/link-identity.ts'
 import type { NodeStores } from '../wal/backend.ts'
 import type { RaftLog } from '../wal/types.ts'
@@ -142,7 +144,9 @@ function join(host: LaunchHost, identity: Identity, opened: Opened): Running {
   }
   const checkDivergence = (): void => {
     const outvoted = digests.outvoted(fullMembers())
-    if (outvoted !== undefined) host.fatal(divergedError(node, outvoted.index, outvoted.by))
+    if (outvoted === undefined || host.stopped()) return
+    pipelines.run(() => host.stores.files.write(divergedFile, utf8(String(clusterIncarnation))))
+    host.fatal(divergedError(node, outvoted.index, outvoted.by))
   }
   const transport = new Transport(env, self, config.advertise, {
     location: { machine: reportMachine(config), zone: config.zone, filesystem: config.filesystem },
@@ -219,6 +223,6 @@ function join(host: LaunchHost, identity: Identity, opened: Opened): Running {
 function divergedError(node: NodeId, index: number, by: readonly NodeId[]): StoreError {
   return new StoreError(
     'CORRUPT',
-    `meta node ${node}: its state differs at entry ${index} from that of ${by.join(', ')}, which agree: it stops; remove this member and add it again with an empty directory`,
+    `meta node ${node}: its state differs at entry ${index} from that of ${by.join(', ')}, which agree: it stops, and holdfast server replaces it. For a separate meta node: remove this member and add it again with an empty directory`,
   )
 }

@@ -66,6 +66,8 @@ const housekeepingTicks = 20
 const idleSpaceRounds = 4
 /** Limit on the ticks that an idle node sleeps through, because housekeeping waits for them. */
 const sleepTicksMax = 10
+/** From this cluster version on, the names of log segments do not end in `.log`. */
+const segmentNamesVersion = 5
 
 class RaftHost implements RaftReplicator {
   readonly #env: Env
@@ -92,6 +94,7 @@ class RaftHost implements RaftReplicator {
   #quorumLacksSpace = false
   #fatalReason: Error | undefined
   #version = 1
+  #hasUpgradedNames = false
   #ticks = 0
   /** The last index at the last free-space check, and the rounds of housekeeping since. */
   #spaceCheck = { index: 0, skipped: 0 }
@@ -225,6 +228,7 @@ class RaftHost implements RaftReplicator {
     const { term, lastIndex: last, applied } = core.view
     this.#env.log.info('raft started', { term, last, applied })
     core.setVersion(this.#version)
+    this.#upgradeNames()
     if (core.config.config.members.length === 1) core.campaign()
     this.#ticker.start()
     running.transport.keep(running.others())
@@ -410,6 +414,14 @@ class RaftHost implements RaftReplicator {
   setVersion(version: number): void {
     this.#version = Math.max(this.#version, version)
     this.#core((raft) => raft.setVersion(this.#version))
+    this.#upgradeNames()
+  }
+
+  #upgradeNames(): void {
+    const running = this.#serving()
+    if (running === undefined || this.#version < segmentNamesVersion || this.#hasUpgradedNames) return
+    this.#hasUpgradedNames = true
+    running.pipelines.run(async () => running.store.upgradeNames?.())
   }
 
   lowSpace(): boolean {

@@ -23,19 +23,19 @@ const passIntervalMs = 600_000
 const startFilesMax = 512
 
 /** Marks a store found damaged at run time. A compaction may since have given the damage valid checksums. */
-const markFile = 'state-rot'
+export const corruptionMarkFile = 'state-rot'
 
 /** Exists from before records are dropped until recovery begins. It stops this node from rejoining diverged. */
 export const repairedMarkerFile = 'state-mended'
 
 /** Records the damage, so that no later start opens the store. */
 export async function markCorrupt({ files }: MetaStores, name: string, error: StoreError): Promise<void> {
-  await files.write(markFile, utf8(`${name}\n${error.message}\n`))
+  await files.write(corruptionMarkFile, utf8(`${name}\n${error.message}\n`))
 }
 
 /** Throws CORRUPT when the closed store is damaged in its newest files, or was found damaged before. */
 export async function refuseCorruptState({ files: small, kv }: MetaStores, name: string): Promise<void> {
-  const mark = await small.read(markFile)
+  const mark = await small.read(corruptionMarkFile)
   const [marked, reason = ''] = (mark === undefined ? '' : (fromUtf8(mark) ?? '')).split('\n')
   if (marked === name) throw new StoreError('CORRUPT', reason)
   let files = 0
@@ -58,12 +58,12 @@ export async function repairState({ files, kv }: MetaStores, name: string, dry: 
     const reason = `the record of the last applied entry is lost (${found.lost.join('; ')}): restore a backup`
     throw new StoreError('CORRUPT', `repair the metadata state: ${reason}`)
   }
-  if (!dry && (found.lost.length > 0 || (await files.read(markFile)) !== undefined))
+  if (!dry && (found.lost.length > 0 || (await files.read(corruptionMarkFile)) !== undefined))
     await files.write(repairedMarkerFile, utf8(name))
   const repaired = dry ? found : ((await kv.repair?.(name, false)) ?? found)
-  const mark = await files.read(markFile)
+  const mark = await files.read(corruptionMarkFile)
   if (mark === undefined) return repaired
-  if (!dry) await files.remove(markFile)
+  if (!dry) await files.remove(corruptionMarkFile)
   const [, reason = ''] = (fromUtf8(mark) ?? '').split('\n')
   const seen = `found while the node was running, and possibly compacted into intact files since: ${withoutLostAdvice(reason)}`
   return { ...repaired, lost: [...repaired.lost, seen] }

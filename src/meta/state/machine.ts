@@ -15,7 +15,7 @@ import { type Command, decodeCommand } from '../../core/meta/schema/commands.ts'
 import { type Change, dryRunCommit } from '../../core/meta/objects/commit.ts'
 import type { AppliedRecord, ClusterRecord } from '../../core/meta/schema/records.ts'
 import { HotRecords, nothingApplied, readApplied, StateView, Transaction } from '../../core/meta/view.ts'
-import { StoreError } from '../../model/errors.ts'
+import { isStoreError, StoreError } from '../../model/errors.ts'
 import { newestVersion } from '../../model/version.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { Kv } from '../../ports/kv.ts'
@@ -162,17 +162,19 @@ class Machine implements MetaMachine {
 
   #use(kv: Kv, name: string): void {
     this.#applied = readApplied(kv)
-    const pending = new WriteBackBuffer(kv, this.#applied, this.#clock, (error) => this.#fail(error))
+    const pending = new WriteBackBuffer(kv, this.#applied, this.#clock, (error) => this.#failIn(name, error))
     this.#open = { kv, pending, hot: new HotRecords() }
     this.#cluster = this.points.cluster()
     this.#watch?.stop()
     if (this.#clock === undefined) return
-    this.#watch = new StateScrubber(this.#stores.kv, name, this.#clock, (error) => {
-      markCorrupt(this.#stores, name, error).then(
-        () => this.#fail(error),
-        () => this.#fail(error),
-      )
-    })
+    this.#watch = new StateScrubber(this.#stores.kv, name, this.#clock, (error) => this.#failIn(name, error))
+  }
+
+  /** Records damage first, because a start checks only the newest files. */
+  #failIn(name: string, error: unknown): void {
+    const fail = (): void => this.#fail(error)
+    if (isStoreError(error) && error.code === 'CORRUPT') markCorrupt(this.#stores, name, error).then(fail, fail)
+    else fail()
   }
 
   appliedIndex(): number {

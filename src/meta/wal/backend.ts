@@ -158,6 +158,9 @@ class SegmentBackend implements LogBackend {
   async create(config: ClusterConfig, first?: Entry): Promise<void> {
     const base = { index: 0, term: 0, config: { index: 0, config } }
     const hard = { term: first?.term ?? 0, vote: '' }
+    await this.#closeFiles()
+    // The directory may have been moved aside.
+    this.#files = await this.#stores.segments()
     await tailCopyOf(this.#stores)?.remove()
     const log = await SegmentLog.create(this.#segments(), { base, baseChain: 0, hard, commit: 0 })
     if (first !== undefined) await log.append(undefined, [first], undefined, first.index)

@@ -14,7 +14,7 @@ import type { Files } from '../../ports/files.ts'
 import type { HardState } from '../../core/raft/types.ts'
 import { lostAdvice, seal, unseal } from './format.ts'
 
-const slotNames = ['raft-hard-0', 'raft-hard-1'] as const
+export const slotNames = ['raft-hard-0', 'raft-hard-1'] as const
 const slotBytes = 512
 
 const slotRecord = extended(
@@ -56,6 +56,7 @@ export class HardStateSlots {
   readonly #owner: SlotOwner
   #sequence: number
   #value: HardState | undefined
+  #intact = 0
 
   private constructor(files: Files, owner: SlotOwner, sequence: number, value: HardState | undefined) {
     this.#files = files
@@ -77,6 +78,7 @@ export class HardStateSlots {
     let sequence = 0
     let value: HardState | undefined
     let seen = 0
+    let intact = 0
     let newest = 0
     for (const name of slotNames) {
       const stored = await files.read(name)
@@ -84,6 +86,7 @@ export class HardStateSlots {
       seen++
       const record = decodeSlot(stored)
       if (record === undefined) continue
+      intact++
       const own =
         toHex(record.cluster) === owner.clusterId &&
         toHex(record.incarnation) === owner.incarnation &&
@@ -112,11 +115,28 @@ export class HardStateSlots {
         `open the hard state: both slots are damaged, so this node could vote twice${lostAdvice}`,
       )
     }
-    return new HardStateSlots(files, owner, sequence, value)
+    const slots = new HardStateSlots(files, owner, sequence, value)
+    slots.#intact = intact
+    return slots
+  }
+
+  /** True if a slot that was written is damaged or missing at open. It may have held a newer vote. */
+  get hasLostSlot(): boolean {
+    return this.#intact < Math.min(this.#sequence, slotNames.length)
+  }
+
+  /** Replaces both files, whatever their length is. */
+  async replace(value: HardState): Promise<void> {
+    await this.#store(value, 'write')
+    await this.#store(value, 'write')
   }
 
   /** Durable when it resolves. One call at a time. */
-  async save(value: HardState): Promise<void> {
+  save(value: HardState): Promise<void> {
+    return this.#store(value, 'overwrite')
+  }
+
+  async #store(value: HardState, how: 'write' | 'overwrite'): Promise<void> {
     const sequence = this.#sequence + 1
     const slot = encodeSlot({
       sequence,
@@ -126,7 +146,7 @@ export class HardStateSlots {
       incarnation: idBytes(this.#owner.incarnation),
       clusterIncarnation: this.#owner.clusterIncarnation,
     })
-    await this.#files.overwrite(slotNames[sequence % 2] as string, slot)
+    await this.#files[how](slotNames[sequence % 2] as string, slot)
     this.#sequence = sequence
     this.#value = value
   }

@@ -379,6 +379,10 @@ export class SegmentLog implements RaftLog {
     }
   }
 
+  upgradeNames(): Promise<void> {
+    return this.#segments.upgradeNames()
+  }
+
   /** Waits for writes in flight, then closes the files but keeps the lock. */
   async closeFiles(): Promise<void> {
     await this.#queue

@@ -134,6 +134,10 @@ export class Segments {
     this.#highest = number
   }
 
+  async upgradeNames(): Promise<void> {
+    await this.#exclusive(async () => this.#files.upgradeNames?.())
+  }
+
   async clear(): Promise<void> {
     for (const number of await this.#files.list()) await this.#files.remove(number)
   }

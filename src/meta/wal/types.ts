@@ -58,6 +58,8 @@ export interface RaftLog {
   cancelInstall(): Promise<void>
   /** The state machine holds the snapshot: makes the log match it, in one synced write. */
   finishInstall(mark: SnapshotMark, keepSuffix: boolean): Promise<void>
+  /** Gives its files the names of cluster version 5, which log cleaners leave alone. */
+  upgradeNames?(): Promise<void>
   /** Waits for writes in flight, then closes the log. */
   close(): Promise<void>
 }

@@ -6,14 +6,18 @@
  */
 
 import type { Assignment } from '../../model/enrollment/machines.ts'
-import { asStoreError } from '../../model/errors.ts'
+import { asStoreError, StoreError } from '../../model/errors.ts'
+import type { BackupDisk } from '../backups/disk.ts'
 import type { DataDirectory } from '../directories.ts'
-import { lostLine, metaIdentity, moveMetaAside } from './meta-directory.ts'
+import { prepareMetadata } from '../metadata/prepare.ts'
+import { isOnlyMember, lostLine, metaIdentity, moveMetaAside } from './meta-directory.ts'
 
 /** The one meta node of a machine. */
 export interface MetaProcess {
   /** The node that was started and not stopped. It may have ended by itself. */
   readonly id: string | undefined
+  /** True if it has ended by itself. It is restarted only after a `follow`, which repairs its directory. */
+  readonly hasEnded?: boolean
   /** `assignment` gives the current one, for each restart. */
   start(id: string, assignment: () => Assignment): void
   /** Does nothing if no node was started. */
@@ -24,24 +28,37 @@ export class Member {
   readonly #data: DataDirectory
   readonly #process: MetaProcess
   readonly #say: (line: string) => void
+  readonly #disks: () => Promise<readonly BackupDisk[]>
+  /** Why the node must not start on its directory. */
+  #damage: string | undefined
   #queue = Promise.resolve()
   /** The last one that `follow` was given. */
   assignment: Assignment | undefined
-  /** The id of the member that this machine should run, if its directory is empty. */
+  /** The id of the member that this machine should run, if its directory is empty or beyond repair. */
   lostId: string | undefined
 
-  constructor(data: DataDirectory, node: MetaProcess, say: (line: string) => void) {
+  constructor(data: DataDirectory, node: MetaProcess, say: (line: string) => void, disks: () => Promise<readonly BackupDisk[]>) {
+    this.#disks = disks
     this.#data = data
     this.#process = node
     this.#say = say
   }
 
-  /** Makes the node match the assignment. Calls run in order, and a failure is reported. */
-  follow(assignment: Assignment): Promise<void> {
+  /**
+   * Makes the node match the assignment. Calls run in order, and a failure is reported. Rejects with DATA_LOST if the
+   * directory of the only member is beyond repair.
+   */
+  async follow(assignment: Assignment): Promise<void> {
     this.assignment = assignment
     this.#queue = this.#queue
       .then(() => this.#match(assignment))
       .catch((error: unknown) => this.#say(asStoreError(error, 'start the meta node').message))
+    await this.#queue
+    if (this.#damage !== undefined && isOnlyMember(assignment)) throw new StoreError('DATA_LOST', this.#damage)
+  }
+
+  /** Resolves when the calls of `follow` so far have ended. */
+  settled(): Promise<void> {
     return this.#queue
   }
 
@@ -52,18 +69,31 @@ export class Member {
   async #match(assignment: Assignment): Promise<void> {
     if (assignment !== this.assignment) return
     const { member } = assignment
-    // A node with a damaged identity is started, so that it says what is wrong.
+    const isRunning = this.#process.id !== undefined && this.#process.hasEnded !== true
+    const damage = isRunning || member === undefined ? undefined : await this.#prepare(assignment)
     const stored = await metaIdentity(this.#data).then(
       (identity) => identity?.node,
-      () => this.#process.id ?? member?.id ?? 'damaged',
+      () => (isRunning ? this.#process.id : member?.state === 'member' ? member.id : 'damaged'),
     )
-    const isLost = member?.state === 'member' && stored !== member.id
-    if (this.#process.id !== member?.id || isLost) await this.stop()
+    this.#damage = stored === member?.id ? damage : undefined
+    const isLost = member !== undefined && (stored === member.id ? damage !== undefined : member.state === 'member')
+    if (this.#process.id !== member?.id || isLost || damage !== undefined) await this.stop()
     if (stored !== undefined && stored !== member?.id) await this.#moveAside(stored)
-    if (isLost && this.lostId !== member.id) this.#say(lostLine(this.#data.path, assignment))
+    const isFatal = this.#damage !== undefined && isOnlyMember(assignment)
+    if (isLost && !isFatal && this.lostId !== member.id) this.#say(this.#damage ?? lostLine(this.#data.path, assignment))
     this.lostId = isLost ? member.id : undefined
     if (member === undefined || isLost || this.#process.id !== undefined) return
     this.#process.start(member.id, () => this.assignment ?? assignment)
+  }
+
+  async #prepare(assignment: Assignment): Promise<string | undefined> {
+    try {
+      return await prepareMetadata({ data: this.#data, disks: await this.#disks(), assignment, say: this.#say })
+    } catch (error) {
+      // The node refuses a directory that is still damaged, and its restart tries again.
+      this.#say(asStoreError(error, 'check the meta directory').message)
+      return undefined
+    }
   }
 
   async #moveAside(id: string): Promise<void> {

@@ -102,6 +102,8 @@ export class SimDirectory {
       segments: async () => this.extents.port(host),
       entropy,
       segmentSizes,
+      // Simulated notes survive every crash.
+      tailCopy: { bytes: segmentSizes.first, bootId: 'simulated' },
       setAside: async (name) => {
         await this.device.work('sync', host, `set ${name} aside`)
         return this.#setAside(name)

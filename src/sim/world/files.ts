@@ -109,6 +109,14 @@ export class SimFilesDisk {
           this.#files.set(name, bytes.slice())
           return true
         },
+        writeAt: async (bytes, offset) => {
+          const old = this.#files.get(name)
+          if (old === undefined || !host.alive) return
+          const content = old.length >= offset + bytes.length ? old : new Uint8Array(2 * (offset + bytes.length))
+          if (content !== old) content.set(old)
+          content.set(bytes, offset)
+          this.#files.set(name, content)
+        },
         close: async () => {},
       }),
       remove: async (name) => {

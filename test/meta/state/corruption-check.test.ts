@@ -138,7 +138,7 @@ describe('meta machine: corruption in the state files', () => {
   it('a missing CURRENT: the node does not start with only the latest records, and repair recovers everything', async () => {
     const applied = await makeTableAndWrite()
     await rm(join(directory, 'state', 'CURRENT'))
-    expect(await refusal()).to.match(/^CORRUPT .*CURRENT is missing: remove this member/)
+    expect(await refusal()).to.match(/^CORRUPT .*CURRENT is missing: .*: remove this member/)
     const { lost, firstLost } = await repairState(stores(), 'state', false)
     expect([lost.length, firstLost]).to.deep.equal([1, false])
     const machine = await openMachine(stores())

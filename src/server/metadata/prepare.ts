@@ -1,0 +1,56 @@
+/** What `holdfast server` does with its meta directory before each start of the meta node. */
+
+import { shellWord } from '../../base/shell-word.ts'
+import { logFormats } from '../../meta/common/identity.ts'
+import { repairedMarkerFile } from '../../meta/state/corruption-check.ts'
+import type { Assignment } from '../../model/enrollment/machines.ts'
+import { restoreCommand } from '../../model/history/restore-commands.ts'
+import type { BackupDisk } from '../backups/disk.ts'
+import type { DataDirectory } from '../directories.ts'
+import { isOnlyMember, metaName } from '../member/meta-directory.ts'
+import { recoverAfterLoss, repairDirectory, repairIdentity } from './repair.ts'
+import { orDamage } from './repair-state.ts'
+
+export interface PrepareOptions {
+  readonly data: DataDirectory
+  readonly disks: readonly BackupDisk[]
+  readonly assignment: Pick<Assignment, 'member' | 'members'>
+  readonly say: (line: string) => void
+}
+
+async function prepare({ data, disks, assignment, say }: PrepareOptions): Promise<undefined> {
+  const stores = data.metaStores(metaName)
+  const report = (line: string): void => say(`${data.path}/${metaName}: ${line}`)
+  const identity = await repairIdentity(stores, report)
+  if (identity?.ready !== true || identity.node !== assignment.member?.id) return
+  if (identity.witness || identity.log !== logFormats.segments) return
+  const memberIds = [...new Set([identity.node, ...assignment.members.map(({ id }) => id)])]
+  const context = { stores, identity, disks, memberIds, report }
+  const isRecovering = identity.recoveryTerm > 0 || (await stores.files.read(repairedMarkerFile)) !== undefined
+  if (!isRecovering) {
+    await repairDirectory(context)
+  }
+  const command = `holdfast deletes status --dir ${shellWord(data.path)}`
+  await recoverAfterLoss(context, () =>
+    report(`the last changes may be lost, so deletes are held. "${command}" shows any data that no object refers to`),
+  )
+}
+
+/**
+ * Rebuilds whatever is damaged and can be derived. If the node must not start, resolves to a message that says why and
+ * what to do. Rejects if the directory cannot be used for now, as on a full filesystem. Safe to repeat after a crash.
+ */
+export async function prepareMetadata(options: PrepareOptions): Promise<string | undefined> {
+  const damage = await orDamage(prepare(options))
+  if (damage === undefined) return undefined
+  const { data, assignment } = options
+  const problem = `${data.path}/${metaName} is damaged: ${damage}`
+  const restore = `run "${restoreCommand(data.path)}"`
+  if (isOnlyMember(assignment)) {
+    return `${problem}. If a disk is not mounted, mount it and start again. Otherwise leave the directory in place and ${restore}`
+  }
+  return [
+    `${problem}. This member is replaced if the others are a majority, so start their machines first`,
+    `If they are no majority, ${restore} on one machine, if possible one whose meta directory is intact`,
+  ].join('. ')
+}

@@ -27,6 +27,9 @@ const shortReadsMax = 32
 /** Concurrent lookups per disk. Generous, because lookups on a hung disk outlive their clients. */
 const lookupsMax = 8192
 
+/** Why a node is not ready that has nothing else wrong. */
+export const noDiskReason = 'all disks have failed'
+
 export interface DiskSlot {
   readonly engine: DiskEngine
   /** Given by meta; undefined before the first registration of this process. */

@@ -23,7 +23,7 @@ import { ClientLoad } from './rpc/client-load.ts'
 import { serveIdentity } from './rpc/identity.ts'
 import { Admission, isShortRead, noMoreStreams, overloaded } from './rpc/limits.ts'
 import { serveChunkStream } from './rpc/chunk-stream.ts'
-import { type DiskFault, Disks, type Host, type OpenedDisks } from './disks.ts'
+import { type DiskFault, Disks, type Host, noDiskReason, type OpenedDisks } from './disks.ts'
 import { HealthCheck, type HealthCheckOptions } from './heartbeat/health-check.ts'
 import { scrubSamples } from './heartbeat/scrub-report.ts'
 import { finishPut, planPut, type PutDoneOut, type PutPlan, tryBeginPut, waitForArena } from './rpc/put.ts'
@@ -44,8 +44,10 @@ export interface StorageNodeConfig {
   readonly metaSilenceMs: number
   /** Directories that could not be opened, for meta to know. */
   readonly faults?: readonly DiskFault[]
-  /** Directories still being opened. Their disks are added when ready. The promises never reject. */
+  /** Directories still being opened. The result replaces a fault of the same path. The promises never reject. */
   readonly late?: readonly Promise<OpenedDisks>[]
+  /** The node's cluster, for the time in which it has no disk that names it. */
+  readonly clusterId?: string | undefined
   /** The declared machine, which overrides what `host` shows. */
   readonly machine?: string | undefined
   readonly host?: Host
@@ -157,7 +159,8 @@ class StorageNodeService implements StorageNode {
       for (const engine of engines) engine.close().catch(() => undefined)
       return
     }
-    this.#faults.push(...faults)
+    const others = this.#faults.filter((fault) => ![...engines, ...faults].some(({ path }) => path === fault.path))
+    this.#faults.splice(0, this.#faults.length, ...others, ...faults)
     for (const engine of engines) {
       const slot = this.#disks.add(engine)
       this.#attach?.added(slot)
@@ -190,7 +193,10 @@ class StorageNodeService implements StorageNode {
       })
     })
     const { putChunk, getChunk } = storageMethods
-    serveIdentity(server, () => ({ node: this.#config.id, clusterId: this.#attach?.clusterId ?? '' }))
+    serveIdentity(server, () => ({
+      node: this.#config.id,
+      clusterId: this.#attach?.clusterId ?? this.#config.clusterId ?? '',
+    }))
     server.unary(putChunk, (request, context) =>
       this.#counted(putChunk, request.begin, () => this.#putChunk(request, context)),
     )
@@ -330,7 +336,7 @@ class StorageNodeService implements StorageNode {
   notReady(): string | undefined {
     if (this.#stopped) return 'stopping'
     if (this.#attach === undefined) return 'starting'
-    if (this.#disks.allFailed) return 'all disks have failed'
+    if (this.#disks.allFailed && (this.#attach.attached || this.#disks.slots.length > 0)) return noDiskReason
     if (this.#attach.attached) return undefined
     return this.#attach.isRejected ? 'no trusted connection to meta: see the log' : 'no contact with meta'
   }

@@ -1,9 +1,8 @@
 /** `holdfast server --apply` with the example of the manual. The tests run in order. */
 
-import { readFileSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { writeFileSync } from 'node:fs'
 import { expect } from 'chai'
-import { serverStateName } from '../../src/main/local/cluster-file.ts'
+import { openSavedState } from '../../src/main/server/state-files.ts'
 import { environment, example } from '../sdk/apply/kit.ts'
 import { spawnCli, until } from '../support/processes.ts'
 import { testMachines } from '../support/server/machines.ts'
@@ -32,8 +31,7 @@ describe('real processes: holdfast server --apply', () => {
     expect(await one.ok('key ls')).to.not.include('alice-laptop')
     await one.kill()
     // Like a new machine, it now knows of no file.
-    const state = join(one.dir, serverStateName)
-    writeFileSync(state, JSON.stringify({ ...(JSON.parse(readFileSync(state, 'utf8')) as object), applied: undefined }))
+    await (await openSavedState(one.dir)).update({ applied: undefined })
     await one.start([], environment)
     expect(one.running.output()).to.include('is skipped')
     expect(await one.ok('key ls')).to.not.include('alice-laptop')

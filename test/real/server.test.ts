@@ -1,12 +1,13 @@
 /** `holdfast server` from one disk to three machines. The tests share one cluster and run in order. */
 
-import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect } from 'chai'
 import { content } from '../support/content.ts'
 import { spawnCli, until } from '../support/processes.ts'
 import { sendRaw } from '../support/s3/requests.ts'
-import { childrenOf, expectStored, isAlive, s3Load, testMachines, untilReady } from '../support/server/machines.ts'
+import { followAdvice } from '../support/server/advice.ts'
+import { childrenOf, expectStored, isAlive, s3Load, testMachines } from '../support/server/machines.ts'
 
 describe('real processes: holdfast server', () => {
   const machine = testMachines()
@@ -122,24 +123,32 @@ describe('real processes: holdfast server', () => {
     await until('the children have ended', () => !children.some(isAlive))
   })
 
-  it('refuses an unmounted or mistyped disk, and restarts with --data alone after a power failure', async () => {
+  it('refuses a mistyped disk, and its advice restarts the machine after a power failure', async () => {
     const c = machine('c')
-    renameSync(c.disk, `${c.disk}-away`)
-    mkdirSync(c.disk)
-    expect(await c.refusal([]))
-      .to.include(c.disk)
-      .and.include('may not be mounted')
-    renameSync(`${c.disk}-away`, c.disk)
-    expect(await c.refusal(['--disk', `${c.disk}-typo`])).to.include(`${c.disk} with data is not given`)
     writeFileSync(join(c.dir, 'cluster.json'), '')
-    const running = spawnCli(['server', '--data', c.dir])
-    try {
-      await untilReady(running)
-      await expectStored(c, 'photos', keys.slice(0, 2))
-    } finally {
-      running.child.kill('SIGTERM')
-    }
-    expect((await running.ended).code).to.equal(0)
+    const message = await c.refusal(['--disk', `${c.disk}-typo`])
+    expect(message).to.include(`${c.disk} with data is not given`)
+    await followAdvice(c, message)
+    await expectStored(c, 'photos', keys.slice(0, 2))
+  })
+
+  it('keeps the quorum when two machines restart without their disks, and takes the disks back', async () => {
+    const [a, b, c] = [machine('a'), machine('b'), machine('c')]
+    await Promise.all([b.stop(), c.stop()])
+    for (const { disk } of [b, c]) renameSync(disk, `${disk}-away`)
+    mkdirSync(c.disk)
+    await Promise.all([b.start(), c.startAsUnit()])
+    await until('the status names both disks', async () => {
+      const { stdout } = await a.cli('status')
+      return [b, c].every(({ disk, name }) => stdout.replaceAll(/\s+/g, ' ').includes(`${disk} of machine ${name}`))
+    })
+    await expectStored(c, 'photos', keys.slice(0, 2))
+    expect([existsSync(b.disk), readdirSync(c.disk)]).to.eql([false, []])
+    const before = c.file.storage
+    for (const { disk } of [b, c]) renameSync(`${disk}-away`, disk)
+    await a.untilHealthy(3)
+    expect(c.file.storage, 'no process was restarted').to.eql(before)
+    expect((await c.stop())?.code).to.equal(0)
     expect(c.file.pid).to.equal(0)
   })
 })

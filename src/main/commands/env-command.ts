@@ -24,9 +24,9 @@ async function clientVariables(dir: string): Promise<Record<string, string>> {
       `no S3 gateway is recorded in ${clusterFilePath(dir)}: start the cluster, or give its directory with --dir`,
     )
   }
-  const { SavedState } = await import('../server/saved-state.ts')
+  const { openSavedState } = await import('../server/state-files.ts')
   // AWS_CA_BUNDLE replaces the system's CAs, so it would break a certificate that the operator has brought.
-  const hasOwnCertificate = new SavedState(dir).current.options['tls-cert'] !== undefined
+  const hasOwnCertificate = (await openSavedState(dir)).current.options['tls-cert'] !== undefined
   const needsCa = s3.endpoint.startsWith('https:') && !hasOwnCertificate
   const ca = needsCa && security !== undefined ? directorySecurity(dir, security).ca : undefined
   return {

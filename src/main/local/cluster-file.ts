@@ -7,7 +7,7 @@
 
 import { renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { isMissingFile, readSmallFile } from '../../config/small-file.ts'
+import { isMissingFile, readSmallFile, UnsuitableFile } from '../../config/small-file.ts'
 import { StoreError } from '../../model/errors.ts'
 
 interface ClusterNode {
@@ -69,8 +69,7 @@ export interface ClusterSecurity {
 
 export const clusterDirDefault = './.holdfast'
 
-/** The file that marks a directory as that of `holdfast server`. */
-export const serverStateName = 'server.json'
+const rewrite = 'remove it, and the next start of "holdfast up" or "holdfast server" writes it again'
 
 export function clusterFilePath(dir: string): string {
   return join(dir, 'cluster.json')
@@ -105,7 +104,11 @@ export function readClusterFile(dir: string): ClusterFile | undefined {
     parsed = JSON.parse(readSmallFile(path))
   } catch (error) {
     if (isMissingFile(error)) return undefined
-    throw new StoreError('IO', `read ${path}: ${(error as Error).message}`, { cause: error, outcome: 'definite' })
+    const advice = error instanceof SyntaxError || error instanceof UnsuitableFile ? `: ${rewrite}` : ''
+    throw new StoreError('IO', `read ${path}: ${(error as Error).message}${advice}`, {
+      cause: error,
+      outcome: 'definite',
+    })
   }
   const fields = (typeof parsed === 'object' && parsed !== null ? parsed : {}) as Record<string, unknown>
   const { clusterId, machine, pid, single, meta, storage, security, s3 } = fields
@@ -125,7 +128,7 @@ export function readClusterFile(dir: string): ClusterFile | undefined {
     }
     return { clusterId, ...(typeof pid === 'number' ? { pid } : {}), meta, storage, ...optional }
   }
-  throw new StoreError('USAGE', `${path} is not a cluster file: remove it, "holdfast up" writes it again`)
+  throw new StoreError('USAGE', `${path} is not a cluster file: ${rewrite}`)
 }
 
 export function writeClusterFile(dir: string, content: ClusterFile): void {

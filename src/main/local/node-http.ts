@@ -48,9 +48,13 @@ export async function isLive(http: string): Promise<boolean> {
   return (await ask(http, 'livez')) !== undefined
 }
 
-/** True if the node accepts traffic. A storage node is ready when it has contact with a meta leader. */
-export async function isReady(http: string): Promise<boolean> {
-  return (await ask(http, 'readyz'))?.status === 200
+/**
+ * True if the node accepts traffic, or refuses it for the reason `excused`. A storage node is ready when it has contact
+ * with a meta leader.
+ */
+export async function isReady(http: string, excused?: string): Promise<boolean> {
+  const answer = await ask(http, 'readyz')
+  return answer?.status === 200 || (excused !== undefined && answer?.text.includes(excused) === true)
 }
 
 /** The cluster id of a ready node. Empty for versions before 0.2.0; undefined if the node is not ready. */

@@ -19,7 +19,8 @@ import { quote } from '../../model/names.ts'
 import type { NodeRole } from '../../model/access/security.ts'
 import type { StatusMeta } from '../../sdk/api/admin-types.ts'
 import type { ClusterFile, ClusterMeta, ClusterStorage } from './cluster-file.ts'
-import { readClusterFile, serverStateName } from './cluster-file.ts'
+import { stateFileNames } from '../../server/start/saved-state.ts'
+import { readClusterFile } from './cluster-file.ts'
 import { findPorts, isPortFree } from './ports.ts'
 
 export const upHost = '127.0.0.1'
@@ -142,7 +143,7 @@ function readRequest(flags: UpFlags): UpRequest {
   // Storage nodes are given their disks as a list.
   if (dir.includes(','))
     throw new StoreError('USAGE', `${quote(dir)} has a comma, which separates the disks of a node: use another --dir`)
-  if (existsSync(join(dir, serverStateName)))
+  if (stateFileNames.some((name) => existsSync(join(dir, name))))
     throw new StoreError('USAGE', `${dir} belongs to "holdfast server": start it with that, or give another --dir`)
   const saved = readRebased(dir)
   const zonesNow = Math.max(1, new Set(saved?.storage.map((node) => node.zone)).size || 2)

@@ -7,6 +7,7 @@ import { filesystemSpace } from '../../drivers/fs/filesystem-space.ts'
 import { createFolder, ignoring, withFileError } from '../../drivers/fs/folder.ts'
 import type { DataDirectory, DiskDirectory } from '../../server/directories.ts'
 import { backupFolderName } from '../../server/backups/names.ts'
+import { unlessHung } from './disks/hung-disks.ts'
 import { metaStores } from './meta-stores.ts'
 
 async function namesIn(path: string): Promise<string[]> {
@@ -27,12 +28,17 @@ export function dataDirectory(path: string): DataDirectory {
 }
 
 export function diskDirectory(path: string): DiskDirectory {
+  const [files, backups] = [createFiles(path), createFolder(join(path, backupFolderName))]
+  // Each use of a disk begins with one of the guarded calls.
   return {
     path,
-    files: createFiles(path),
-    backups: createFolder(join(path, backupFolderName)),
+    files: { ...files, read: (name) => unlessHung(path, () => files.read(name)) },
+    backups: { ...backups, list: () => unlessHung(path, () => backups.list()) },
     space: async () => {
-      const { free, total } = await withFileError(`disk ${path}`, filesystemSpace(path))
+      const { free, total } = await withFileError(
+        `disk ${path}`,
+        unlessHung(path, () => filesystemSpace(path)),
+      )
       const { dev } = await withFileError(`disk ${path}`, stat(path))
       return { freeBytes: free, totalBytes: total, device: dev }
     },

@@ -21,6 +21,8 @@ export interface NodePorts {
 }
 
 interface PageSources {
+  /** True for a reason of /readyz that anyone may see. */
+  readonly isPublicReason?: (reason: string) => boolean
   /** The cluster id for /readyz. */
   readonly cluster?: () => string | undefined
   /** Reads what /metrics needs from the disk. */
@@ -33,12 +35,13 @@ async function bindPair(
   env: SecuredEnv,
   bind: (server: GrpcServer) => void,
   notReady: () => string | undefined,
-  { cluster = () => undefined, beforeScrape }: PageSources,
+  { cluster = () => undefined, beforeScrape, isPublicReason = () => false }: PageSources,
 ): Promise<NodePorts> {
   const adminPort = port === 0 ? 0 : port + adminPortOffset
   const { server: security, metricsToken, adminHost = host } = env.transport ?? {}
   const admin = await listenAdmin(adminHost, adminPort, {
     notReady,
+    isPublicReason,
     metrics: () => beforeScrape?.().then(() => env.metrics.render()) ?? env.metrics.render(),
     cluster,
     security: security && { server: security, metricsToken, audit: env.security?.audit },

@@ -4,7 +4,8 @@
  * A disk that fails to open does not stop the others. It is reported to meta as failed, by id if its identity is
  * readable, else by directory. A slow disk (large or rebuilding index) joins later, and repair waits as for a node
  * restart. The start fails if no disk opens, or on an operator error: a directory that is locked, belongs to another
- * node or cluster, or has a newer format.
+ * node or cluster, or has a newer format. Under `holdfast server`, the node starts even without a disk, and opens a known
+ * disk when it appears.
  */
 
 import { stat } from 'node:fs/promises'
@@ -22,6 +23,8 @@ import { headroomOf, reserveOf } from '../../model/disks/reserve.ts'
 import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
 import { limits } from '../../model/limits.ts'
 import type { Clock } from '../../ports/clock.ts'
+import { absenceOf, awaitDisk } from '../../server/start/await-disk.ts'
+import { inspectDisk } from '../../server/start/inspect-disks.ts'
 import type { DiskFault, Host, OpenedDisks } from '../../storage/disks.ts'
 import { openReopeningDisk } from '../../storage/engine/recovery/reopening-disk.ts'
 import { keptOfReserve } from '../../storage/engine/log/free-extents.ts'
@@ -32,6 +35,7 @@ import type { DiskEngine } from '../../storage/types.ts'
 import type { DiskOptions } from '../../storage/engine/types.ts'
 import type { NodeEnv } from '../compose.ts'
 import { rejectForeignFiles, withOwner } from './disk-directory.ts'
+import { diskPaths } from './disks/disk-paths.ts'
 
 /** Nothing on the disks shows which one is the copy. */
 const sameDisk =
@@ -53,6 +57,21 @@ interface StartEnv extends DisksEnv {
   /** Directories by device and inode, and by disk id, to detect duplicates. */
   readonly claims: Map<string, string>
   readonly host: Host & { readonly filesystems: Map<string, string> }
+}
+
+export interface OpenOptions {
+  /** A file of faults to inject. */
+  readonly drillFaults?: string | undefined
+  /** The paths that have held data of this node. They are never formatted. */
+  readonly known?: { readonly clusterId: string; readonly paths: readonly string[] } | undefined
+  /** Ends the wait for known disks. */
+  readonly signal?: AbortSignal
+}
+
+/** A fault whose reason changes while the node waits for the disk. */
+interface Absent {
+  readonly path: string
+  reason: string
 }
 
 export interface FirstDisks extends OpenedDisks {
@@ -119,7 +138,7 @@ async function claimDirectory({ claims, host }: StartEnv, path: string): Promise
 
 function claim(claims: Map<string, string>, what: string, path: string, finding: string): void {
   const other = claims.get(what)
-  if (other !== undefined) throw new StoreError('USAGE', `disks: ${other} and ${path} ${finding}`)
+  if (other !== undefined && other !== path) throw new StoreError('USAGE', `disks: ${other} and ${path} ${finding}`)
   claims.set(what, path)
 }
 
@@ -226,6 +245,44 @@ async function awaitSlowDisk(
   }
 }
 
+/** An operator can end these faults while the node runs. Another attempt after any other could harm a dying disk. */
+function isWorthRetrying({ code, message }: StoreError): boolean {
+  return code === 'LOCKED' || /permission denied|not permitted|read-only/i.test(message)
+}
+
+/** Finds the known disks that are absent, and opens each when it is back. */
+function knownDisks(
+  env: StartEnv,
+  config: StorageConfig,
+  { known, signal = new AbortController().signal }: OpenOptions,
+) {
+  const disksEnv = { clock: env.clock, hasher: env.hasher, paths: diskPaths }
+  const owner = { clusterId: known?.clusterId ?? '', nodeId: config.id }
+  const inspect = async (path: string): Promise<Absent[]> => {
+    const reason = absenceOf(await inspectDisk(disksEnv, path), owner)
+    return reason === undefined ? [] : [{ path, reason }]
+  }
+  const openWhenBack = async (absent: Absent, open: (path: string) => Promise<DiskEngine>): Promise<OpenedDisks> => {
+    env.log.error('disk left out', { ...absent })
+    for (;;) {
+      try {
+        await awaitDisk(disksEnv, owner, absent, signal)
+        return { engines: [await open(absent.path)], faults: [] }
+      } catch (cause) {
+        if (signal.aborted) return { engines: [], faults: [absent] }
+        const error = faultOf(cause, absent.path)
+        if (!isWorthRetrying(error)) return leftOut(env, config, absent.path, error)
+        absent.reason = error.message
+      }
+    }
+  }
+  return {
+    has: (path: string): boolean => known?.paths.includes(path) === true,
+    findAbsent: async (): Promise<Absent[]> => (await Promise.all((known?.paths ?? []).map(inspect))).flat(),
+    openWhenBack,
+  }
+}
+
 /** Waits until all promises settle, or until one is fulfilled and `forMs` has passed. Pending ones yield undefined. */
 export async function settleWithin<T>(
   clock: Clock,
@@ -256,26 +313,33 @@ export async function settleWithin<T>(
 }
 
 /**
- * Opens every disk. `drillFaults` names a file of faults to inject. Rejects with USAGE, LOCKED, WRONG_CLUSTER or
+ * Opens every disk. Rejects with USAGE, LOCKED, WRONG_CLUSTER or
  * INCOMPATIBLE_VERSION, or with the first disk's error if none opens.
  */
-export async function openDisks(world: DisksEnv, config: StorageConfig, drillFaults?: string): Promise<FirstDisks> {
+export async function openDisks(
+  world: DisksEnv,
+  config: StorageConfig,
+  options: OpenOptions = {},
+): Promise<FirstDisks> {
   const host = { id: machineId(), name: hostName(), filesystems: new Map<string, string>() }
   const env = { ...world, claims: new Map<string, string>(), host }
-  const paths = config.disks.map((path) => resolvePath(path))
-  if (new Set(paths).size !== paths.length) throw new StoreError('USAGE', 'disks: a directory is given twice')
+  const all = config.disks.map((path) => resolvePath(path))
+  if (new Set(all).size !== all.length) throw new StoreError('USAGE', 'disks: a directory is given twice')
   const threads = ioThreads()
-  const share = ioShare(threads, paths.length)
-  if (paths.length > 1 && threads < (paths.length + 1) * shareMin) {
-    const wanted = (paths.length + 1) * 8
+  const share = ioShare(threads, all.length)
+  if (all.length > 1 && threads < (all.length + 1) * shareMin) {
+    const wanted = (all.length + 1) * 8
     const advice = `start with UV_THREADPOOL_SIZE=${wanted}`
-    env.log.warn('few I/O threads', { threads, disks: paths.length, advice })
+    env.log.warn('few I/O threads', { threads, disks: all.length, advice })
   }
-  const opening = paths.map((path) =>
-    openOne(env, config, path, share, drillFaults).catch(async (error: unknown) => {
+  const open = (path: string): Promise<DiskEngine> =>
+    openOne(env, config, path, share, options.drillFaults).catch(async (error: unknown) => {
       throw await withOwner(path, error)
-    }),
-  )
+    })
+  const known = knownDisks(env, config, options)
+  const absent = await known.findAbsent()
+  const paths = all.filter((path) => !absent.some((one) => one.path === path))
+  const opening = paths.map(open)
   let ends = await settleWithin(env.clock, opening, slowOpenMs)
   const isNew = (end: (typeof ends)[number]): boolean =>
     end?.status === 'fulfilled' && end.value.clusterId === undefined
@@ -288,9 +352,14 @@ export async function openDisks(world: DisksEnv, config: StorageConfig, drillFau
     if (end?.status === 'fulfilled') engines.push(end.value)
     else if (end !== undefined) errors.set(path, faultOf(end.reason, path))
   }
-  const [first] = errors.values()
-  let stop = [...errors.values()].find((error) => !isDiskFault(error)) ?? (engines.length === 0 ? first : undefined)
-  const faults: DiskFault[] = []
+  for (const [path, error] of errors) {
+    if (!known.has(path) || !isDiskFault(error) || !isWorthRetrying(error)) continue
+    errors.delete(path)
+    absent.push({ path, reason: error.message })
+  }
+  const [first] = engines.length === 0 && !all.some(known.has) ? errors.values() : []
+  let stop = [...errors.values()].find((error) => !isDiskFault(error)) ?? first
+  const faults: DiskFault[] = [...absent]
   for (const [path, error] of stop === undefined ? errors : []) {
     const left = await leftOut(env, config, path, error)
     engines.push(...left.engines)
@@ -309,5 +378,6 @@ export async function openDisks(world: DisksEnv, config: StorageConfig, drillFau
   const late = ends.flatMap((end, i) =>
     end === undefined ? [awaitSlowDisk(env, config, paths[i] ?? '', opening[i] as Promise<DiskEngine>, clusterId)] : [],
   )
+  late.push(...absent.map((one) => known.openWhenBack(one, open)))
   return { engines, faults, late, host }
 }

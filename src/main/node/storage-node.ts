@@ -8,10 +8,11 @@ import { ChurnSet } from '../../base/churn-map.ts'
 import type { StorageConfig } from '../../config/types.ts'
 import { createCommand } from '../../drivers/system/command.ts'
 import { asStoreError, type StoreError } from '../../model/errors.ts'
+import { noDiskReason } from '../../storage/disks.ts'
 import { createStorageNode } from '../../storage/storage.ts'
 import { listenNode, type NodePorts, stopNode } from './listen.ts'
 import { createSecuredEnv, type SecurityOptions } from './node-env.ts'
-import { type DisksEnv, openDisks } from './storage-disks.ts'
+import { type DisksEnv, openDisks, type OpenOptions } from './storage-disks.ts'
 
 /** Deadline for the exit, even if a disk hangs. A clean shutdown times out before this. */
 const endMs = 9000
@@ -46,14 +47,20 @@ export async function runStorageNode(
   config: StorageConfig,
   security: SecurityOptions,
   stopped: Promise<NodeJS.Signals>,
-  drillFaults?: string,
+  options: Omit<OpenOptions, 'signal'> = {},
 ): Promise<void> {
-  const { id, disks: directories, advertise } = config
+  const { id, advertise } = config
+  const { known } = options
+  // These get the security marker. A known path does so only when it has turned out to hold the node's disk.
+  const directories = config.disks.filter((path) => !known?.paths.includes(path))
   const env = {
     ...(await createSecuredEnv({ kind: 'storage', id, directories, addresses: advertise, ...security })),
     underWay: new ChurnSet<object>(),
   }
-  const opening = openDisks(env, config, drillFaults)
+  const stopping = new AbortController()
+  const stop = (): void => stopping.abort()
+  stopped.then(stop, stop)
+  const opening = openDisks(env, config, { ...options, signal: stopping.signal })
   opening.catch(() => undefined)
   const opened = await Promise.race([opening, stopped]).catch(async (error: unknown) => {
     await killIfHung(env, env.clock.monotonicMs(), asStoreError(error, 'open the disks').message)
@@ -66,6 +73,7 @@ export async function runStorageNode(
     return
   }
   const { engines, faults, late, host } = opened
+  for (const { path } of engines) if (known?.paths.includes(path)) directories.push(path)
   let fail: (error: StoreError) => void = () => undefined
   const fatal = new Promise<StoreError>((resolve) => {
     fail = resolve
@@ -76,7 +84,12 @@ export async function runStorageNode(
     const { user, system } = process.cpuUsage()
     return user + system
   }
-  const node = createStorageNode(env, engines, { ...config, faults, late, host, check, cpuUs }, (error) => fail(error))
+  const node = createStorageNode(
+    env,
+    engines,
+    { ...config, faults, late, host, check, cpuUs, clusterId: known?.clusterId },
+    (error) => fail(error),
+  )
   env.metrics.onScrape(() => node.samples())
   let ports: NodePorts
   try {
@@ -85,9 +98,13 @@ export async function runStorageNode(
       env,
       (server) => node.bind(server),
       () => node.notReady(),
-      { cluster: () => engines.find(({ clusterId }) => clusterId !== undefined)?.clusterId },
+      {
+        cluster: () => known?.clusterId ?? engines.find(({ clusterId }) => clusterId !== undefined)?.clusterId,
+        isPublicReason: (reason) => known !== undefined && reason === noDiskReason,
+      },
     )
   } catch (error) {
+    stop()
     await node.stop()
     await env.net.close()
     throw error
@@ -100,6 +117,7 @@ export async function runStorageNode(
   })
   node.start(addresses)
   const end = await Promise.race([stopped, fatal])
+  stop()
   const endedMs = env.clock.monotonicMs()
   env.log.info('storage node stops', { why: typeof end === 'string' ? end : end.message })
   ports.server.setServing(false)

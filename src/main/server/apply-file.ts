@@ -14,7 +14,7 @@ import { asStoreError } from '../../model/errors.ts'
 import { readWanted } from '../../sdk/apply/read/file.ts'
 import type { ApplyFile, ApplyOptions, ApplyResult } from '../../sdk/apply/types.ts'
 import type { Store } from '../../sdk/api/types.ts'
-import type { SavedState } from './saved-state.ts'
+import type { SavedState } from '../../server/start/saved-state.ts'
 
 const retryMs = 2000
 

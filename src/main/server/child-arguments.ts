@@ -76,16 +76,27 @@ export function metaArguments(
   })
 }
 
+interface StorageStart {
+  readonly id: string
+  readonly port: number
+  readonly disks: readonly string[]
+  /** Those that have held data. The node waits for one that is absent. */
+  readonly known: readonly string[]
+  readonly acceptsEmpty: boolean
+}
+
 export function storageArguments(
   layout: Layout,
   assignment: Assignment,
-  { id, port, disks, acceptsEmpty }: { id: string; port: number; disks: readonly string[]; acceptsEmpty: boolean },
+  { id, port, disks, known, acceptsEmpty }: StorageStart,
 ): string[] {
   return words('storage', {
     ...nodeFlags(layout, 'storage', id, port),
     machine: assignment.name,
     zone: assignment.zone,
     disk: disks.join(','),
+    'known-disk': known.join(',') || undefined,
+    'known-cluster': assignment.clusterId,
     meta: memberAddresses(assignment).join(','),
     'empty-disk': acceptsEmpty ? 'accept' : undefined,
     // A single process often shares its filesystem with other programs.

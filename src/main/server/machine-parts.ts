@@ -7,15 +7,18 @@ import { isStoreError } from '../../model/errors.ts'
 import type { Env } from '../../ports/env.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import type { Enrollment } from '../../server/enrollment/enrollment.ts'
+import type { DisksEnv } from '../../server/start/inspect-disks.ts'
 import { Machine } from '../../server/start/machine.ts'
 import type { Client, Processes, Reports, Services } from '../../server/start/ports.ts'
+import { recordState } from '../../server/start/state-on-disks.ts'
+import { noDiskReason } from '../../storage/disks.ts'
 import { type ClusterFile, writeClusterFile } from '../local/cluster-file.ts'
 import { httpOf, isReady } from '../local/node-http.ts'
+import { isHung } from '../node/disks/hung-disks.ts'
 import { followJobs } from '../supervisor/jobs.ts'
 import { type ChildSpec, failureOf, type Supervisor } from '../supervisor/supervisor.ts'
 import { localHost } from './addresses.ts'
 import { applyStartFile, type StartFile } from './apply-file.ts'
-import { inspectDisks } from './checks/directories.ts'
 import {
   certificateOf,
   consoleArguments,
@@ -30,7 +33,7 @@ import { MemberBackups } from './member-backups.ts'
 import { checkNotOutdated, type MetaMember } from './meta-member.ts'
 import { withOwnClient } from './own-client.ts'
 import { createBuckets, openAsAdmin, type Presets } from './presets.ts'
-import type { SavedState } from './saved-state.ts'
+import type { SavedState } from '../../server/start/saved-state.ts'
 
 export interface MachineContext {
   readonly env: Pick<Env, 'clock' | 'log'>
@@ -45,6 +48,9 @@ export interface MachineStart extends MachineContext {
   readonly enrollment: Enrollment
   /** The disks of each storage node. */
   readonly disks: ReadonlyMap<string, readonly string[]>
+  /** The empty directories that this start makes into disks. */
+  readonly fresh: readonly string[]
+  readonly disksEnv: DisksEnv
   readonly presets: Presets
   readonly startFile: StartFile | undefined
   /** `replicas`: how many a new object gets, if the cluster has said so. */
@@ -61,7 +67,8 @@ function startClient(start: MachineStart, spec: ClientSpec, args: (assignment: A
   const client = {
     title: spec.title,
     seeds: [] as string[],
-    isReady: async () => spec.address === undefined || (await isReady(httpOf(spec.address))),
+    // The machine's meta node and gateway serve even if it has no disk.
+    isReady: async () => spec.address === undefined || (await isReady(httpOf(spec.address), noDiskReason)),
     replace: async () => {
       const child = supervisor.children.find(({ id, kind }) => id === spec.id && kind === spec.kind)
       if (child !== undefined) await supervisor.replace(child)
@@ -92,8 +99,10 @@ function startStorage(start: MachineStart, id: string, acceptsEmpty: () => boole
     defaults: { UV_THREADPOOL_SIZE: String(Math.min((disks.length + 1) * 8, 1024)) },
     address: addressOf(localHost(layout.addresses.nodeListen), port),
   }
+  const isKnown = (path: string): boolean =>
+    !start.fresh.includes(path) || (start.state.current.disks[path] === id && !acceptsEmpty())
   return startClient(start, spec, (now) =>
-    storageArguments(layout, now, { id, port, disks, acceptsEmpty: acceptsEmpty() }),
+    storageArguments(layout, now, { id, port, disks, known: disks.filter(isKnown), acceptsEmpty: acceptsEmpty() }),
   )
 }
 
@@ -103,7 +112,12 @@ function processesOf(start: MachineStart): Processes {
     watch: ({ onChange, onDeath }) => {
       supervisor.onChange = onChange
       supervisor.onDeath = (child, { title, restarts, kind }) =>
-        onDeath({ isMeta: kind === 'meta', restarts, reason: child.exitReason, message: `${title} ${failureOf(child)}` })
+        onDeath({
+          isMeta: kind === 'meta',
+          restarts,
+          reason: child.exitReason,
+          message: `${title} ${failureOf(child)}`,
+        })
     },
     checkCertificate: ({ role, id }) => loadMaterial(certificateOf(layout.settings, role, id)),
     startStorage: (id, acceptsEmpty) => startStorage(start, id, acceptsEmpty),
@@ -124,7 +138,12 @@ function servicesOf(start: MachineStart, onStore: (store: Store) => void): Servi
     },
     startGateway: (id) =>
       startClient(start, { id: 'gateway', kind: 'gateway', title: 'the S3 gateway', address }, (now) =>
-        gatewayArguments(layout, now, id, [...start.disks.values()].flat()),
+        gatewayArguments(
+          layout,
+          now,
+          id,
+          [...start.disks.values()].flat().filter((path) => !isHung(path)),
+        ),
       ),
     startConsole: (id) =>
       startClient(start, { id: 'console', kind: 'gateway', title: 'the console' }, (now) =>
@@ -158,13 +177,9 @@ function reportsOf(start: MachineStart, storeOf: () => Store | undefined): Repor
         say(isStoreError(error) ? error.message : `write cluster.json: ${(error as Error).message}`)
       }
     },
-    saveState: async () => {
-      const before = state.current.disks
-      const entries = (await inspectDisks(layout.settings)).flatMap((disk): [string, string][] => {
-        const id = disk.state === 'used' ? disk.nodeId : before[disk.path]
-        return id === undefined ? [] : [[disk.path, id]]
-      })
-      await state.update({ options: layout.settings.saved, disks: Object.fromEntries(entries), refusal: undefined })
+    saveState: () => {
+      const change = { options: layout.settings.saved, refusal: undefined }
+      return recordState(start.disksEnv, state, enrollment.assignment, layout.settings.disks, change)
     },
     ready: async (signal) => {
       const asked = storeOf()?.admin.defaults.get({ timeoutMs: 2000, signal })

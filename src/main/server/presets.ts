@@ -11,7 +11,7 @@ import type { Store } from '../../sdk/api/types.ts'
 import { securityEntry } from '../local/secure.ts'
 import { readAdminKey, securityFiles } from '../local/security-files.ts'
 import { openStore } from '../open-store.ts'
-import type { SavedState } from './saved-state.ts'
+import type { SavedState } from '../../server/start/saved-state.ts'
 
 export interface Presets {
   readonly rootKey: Credentials | undefined

@@ -6,11 +6,11 @@ import { createNodeClock } from '../../drivers/system/clock.ts'
 import { createJsonLog } from '../../drivers/telemetry/log-json.ts'
 import { asStoreError } from '../../model/errors.ts'
 import type { Enrollment } from '../../server/enrollment/enrollment.ts'
+import { assignDisks } from '../../server/start/assign-disks.ts'
 import { reviveSignal } from '../local/cluster-file.ts'
 import { makeDirectory } from '../process/directories.ts'
 import type { Start } from '../service/command.ts'
 import { Supervisor } from '../supervisor/supervisor.ts'
-import { assignDisks } from './checks/directories.ts'
 import { type CheckedStart, checkStart } from './checks/start.ts'
 import { composeMachine, type MachineContext, type MachineStart } from './machine-parts.ts'
 import { checkOnlyMember, MetaMember } from './meta-member.ts'
@@ -25,10 +25,10 @@ async function enroll(checked: CheckedStart, member: MetaMember, signal: AbortSi
 }
 
 async function serve(checked: CheckedStart, context: MachineContext, start: Start, signal: AbortSignal): Promise<void> {
-  const { layout, state, presets, startFile } = checked
-  const { dir, acceptsEmpty, saved } = layout.settings
+  const { layout, state, presets, startFile, disksEnv } = checked
+  const { dir, saved } = layout.settings
   const enrollment = await enroll(checked, context.member, signal)
-  const disks = assignDisks(checked.disks, enrollment.assignment, state.current.disks, acceptsEmpty)
+  const plan = assignDisks(checked.disks, enrollment.assignment, state.current.disks, layout.settings)
   // With --join, the machine may find members that it does not know of.
   if (layout.settings.join === undefined) checkOnlyMember(dir, enrollment.assignment)
   // The options of a restart are saved only when they have worked.
@@ -38,12 +38,21 @@ async function serve(checked: CheckedStart, context: MachineContext, start: Star
   if ((layout.settings.name ?? name) !== name)
     start.warn(`this machine keeps the name ${name}, under which its disks are known`)
   makeDirectory(join(dir, 'logs'))
-  for (const warning of [...checked.warnings, ...presetWarnings(presets, dir)]) start.warn(warning)
+  for (const warning of [...checked.warnings, ...plan.warnings, ...presetWarnings(presets, dir)]) start.warn(warning)
   const tokenFile = checked.action === 'init' && existsSync(tokenPath(dir)) ? tokenPath(dir) : undefined
   const onReady: MachineStart['onReady'] = (cluster, replicas) =>
     start.ready({ ready: true, ...cluster }, readyText(layout, { cluster, replicas, tokenFile }))
   try {
-    await composeMachine({ ...context, enrollment, disks, presets, startFile, onReady }).run(signal)
+    await composeMachine({
+      ...context,
+      enrollment,
+      disks: plan.nodes,
+      fresh: plan.fresh,
+      disksEnv,
+      presets,
+      startFile,
+      onReady,
+    }).run(signal)
   } catch (error) {
     const { code, details } = asStoreError(error, 'run the server')
     if (code === 'NOT_FOUND') await state.update({ refusal: 'unknown' })

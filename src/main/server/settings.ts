@@ -10,7 +10,7 @@ import { StoreError } from '../../model/errors.ts'
 import { isNodeId } from '../../model/ids.ts'
 import { quote } from '../../model/names.ts'
 import { type OidcSettings, oidcSettings } from '../commands/console-oidc.ts'
-import type { ServerState } from './saved-state.ts'
+import type { ServerState } from '../../server/start/state-file.ts'
 
 export interface ServerSettings {
   /** Absolute, like all paths here. */

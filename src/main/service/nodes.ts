@@ -4,13 +4,18 @@ import { type Environment, unknownVariableWarnings } from '../../config/environm
 import { metaConfig, storageConfig } from '../../config/node-config.ts'
 import { securityConfig } from '../../config/node-security.ts'
 import { metaOptions, storageOptions } from '../../config/options.ts'
-import { file } from '../../config/options/option.ts'
+import { file, list, text } from '../../config/options/option.ts'
 import { masterKeyVariable } from '../../config/secrets.ts'
+import { listOf } from '../../config/values.ts'
 import { createJsonLog } from '../../drivers/telemetry/log-json.ts'
 import type { SecurityOptions } from '../node/node-env.ts'
 import type { Service, Start } from './command.ts'
 
 const drillFaults = { ...file('drill-faults', 'the disk faults that a drill injects'), flagOnly: true }
+/** `holdfast server` sets these two. */
+const knownDisk = { ...list('known-disk', 'DIR', 'disks that have held data, and are waited for'), flagOnly: true }
+const knownCluster = { ...text('known-cluster', 'ID', 'the cluster of those disks'), flagOnly: true }
+const internalOptions = [drillFaults, knownDisk, knownCluster]
 
 let masterKey: Environment | undefined
 
@@ -49,12 +54,17 @@ export const witnessService: Service = {
 }
 
 export const storageService: Service = {
-  options: [...storageOptions, drillFaults],
-  hidden: (option) => option === drillFaults,
+  options: [...storageOptions, ...internalOptions],
+  hidden: (option) => internalOptions.some((one) => one === option),
   run: async (start) => {
     const security = prepare(start)
     const { runStorageNode } = await import('../node/storage-node.ts')
-    const faults = start.values.byName[drillFaults.name]
-    await runStorageNode(storageConfig(start.values), security, start.stopped, faults?.toString())
+    const { values } = start
+    const clusterId = values.byName[knownCluster.name]?.toString()
+    const paths = values.byName[knownDisk.name] === undefined ? [] : listOf(values, knownDisk.name)
+    await runStorageNode(storageConfig(values), security, start.stopped, {
+      drillFaults: values.byName[drillFaults.name]?.toString(),
+      known: clusterId === undefined ? undefined : { clusterId, paths },
+    })
   },
 }

@@ -8,6 +8,7 @@ import { join } from 'node:path'
 import { redirectLog } from '../../drivers/telemetry/log-json.ts'
 import { asStoreError } from '../../model/errors.ts'
 import type { NodeKind } from '../node/node-settings.ts'
+import { makeDirectory } from '../process/directories.ts'
 import { runEmbedded } from '../service/embedded.ts'
 
 export class EmbeddedNode {
@@ -29,6 +30,7 @@ export class EmbeddedNode {
     this.kind = kind
     this.#args = args
     this.logPath = join(logs, `${id}.log`)
+    makeDirectory(logs)
     const log = openSync(this.logPath, 'a')
     redirectLog(id, (text) => writeSync(log, text))
     this.ended = this.#run()

@@ -5,13 +5,14 @@
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { closeSync, openSync } from 'node:fs'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { accessKeyVariable, caVariable, secretKeyVariable, sessionTokenVariable } from '../../config/client-security.ts'
 import { roleVariable, tokenFileVariable } from '../../config/credentials/web-identity.ts'
 import { masterKeyVariable } from '../../config/secrets.ts'
 import { type NodeKind, nodeSettings } from '../node/node-settings.ts'
 import { tailOf } from '../local/logs.ts'
+import { makeDirectory } from '../process/directories.ts'
 
 /** The command line of this build. */
 export const cliPath: string = fileURLToPath(new URL('../cli.js', import.meta.url))
@@ -88,6 +89,8 @@ export class NodeProcess {
   }
 
   #spawn(): ChildProcess {
+    // A log cleaner may have removed the directory.
+    makeDirectory(dirname(this.logPath))
     const log = openSync(this.logPath, 'a')
     // A separate process group: Ctrl-C reaches only this process, which then stops the children cleanly.
     const started = spawn(process.execPath, [...this.#nodeFlags, cliPath, ...this.#args, '--end-with-stdin'], {

@@ -15,7 +15,7 @@ import type { Credentials } from '../../../model/access/security.ts'
 import { StoreError } from '../../../model/errors.ts'
 import type { Store } from '../../../sdk/api/types.ts'
 import type { Enrollment } from '../../../server/enrollment/enrollment.ts'
-import { serverStateName } from '../../local/cluster-file.ts'
+import { stateFileNames } from '../../../server/start/saved-state.ts'
 import { makeDirectory } from '../../process/directories.ts'
 import { checkEmpty } from '../checks/directories.ts'
 import type { CheckedStart } from '../checks/start.ts'
@@ -75,11 +75,11 @@ export async function initCluster(
   const { dir } = settings
   const used = disks.find((disk) => disk.state === 'used')
   if (used !== undefined) {
-    const ways = 'use --join or --restore for that cluster, or give empty disks'
+    const ways = 'use --join or --restore for that cluster, or give other disks'
     throw new StoreError('WRONG_CLUSTER', `--init needs empty disks, but ${used.path} holds data of a cluster: ${ways}`)
   }
-  const own = state.current.unfinished === 'init' ? [...leftovers, serverStateName] : []
-  checkEmpty(settings, (name) => own.includes(name) || name.startsWith(`${serverStateName}.part-`))
+  const own = state.current.unfinished === 'init' ? [...leftovers, ...stateFileNames] : []
+  checkEmpty(settings, (name) => own.includes(name) || stateFileNames.some((one) => name.startsWith(`${one}.part-`)))
   const existed = existsSync(dir)
   try {
     await remove(dir, leftovers)
@@ -88,7 +88,7 @@ export async function initCluster(
     return await createCluster(setup, { rootKey: presets.rootKey, masterKey: masterKeys[0] })
   } catch (error) {
     await setup.member.stop()
-    await remove(dir, [...leftovers, serverStateName])
+    await remove(dir, [...leftovers, ...stateFileNames])
     if (!existed) await rmdir(dir).catch(() => undefined)
     throw error
   }

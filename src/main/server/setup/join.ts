@@ -3,7 +3,7 @@
 import { hostName } from '../../../drivers/system/machine-id.ts'
 import { Enrollment } from '../../../server/enrollment/enrollment.ts'
 import type { JoinRequest } from '../../../server/enrollment/join.ts'
-import { ownersOf } from '../checks/directories.ts'
+import { ownersOf } from '../../../server/start/assign-disks.ts'
 import type { CheckedStart } from '../checks/start.ts'
 import type { Layout } from '../child-arguments.ts'
 import { checkNotOutdated, type MetaMember, metaIdentityIn } from '../meta-member.ts'
@@ -16,12 +16,21 @@ export interface Setup {
   readonly signal: AbortSignal
 }
 
-/** Throws unless all disks can be used. */
-export function setupOf({ layout, disks, before }: CheckedStart, member: MetaMember, signal: AbortSignal): Setup {
+/** Throws if a disk that is new to the machine cannot be used. */
+export function setupOf(
+  { layout, disks, before, state }: CheckedStart,
+  member: MetaMember,
+  signal: AbortSignal,
+): Setup {
   const { settings, addresses } = layout
   const { host, port, webNames: s3Names } = addresses
   const name = settings.name ?? before?.assignment.name ?? hostName().slice(0, 63)
-  return { layout, member, signal, request: { name, host, port, zone: settings.zone, s3Names, ...ownersOf(disks) } }
+  return {
+    layout,
+    member,
+    signal,
+    request: { name, host, port, zone: settings.zone, s3Names, ...ownersOf(disks, state.current.disks) },
+  }
 }
 
 export async function joinCluster({ before, state, token = '' }: CheckedStart, setup: Setup): Promise<Enrollment> {

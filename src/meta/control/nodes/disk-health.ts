@@ -69,6 +69,11 @@ function nameOf(disk: DiskView, reason: string = shownHealth(disk).reason): stri
   return `disk ${disk.number} of ${disk.record.node}${reason === '' ? '' : `: ${reason}`}`
 }
 
+function placeOf({ id, machine, isMachineKnown }: NodeView, path: string): string {
+  if (!isMachineKnown) return `${path} of ${id}`
+  return machine === id ? `${path} of machine ${id}` : `on machine ${machine}, ${path} of ${id}`
+}
+
 function listed(lines: readonly string[]): string {
   const more = lines.length > namedMax ? `; and ${lines.length - namedMax} more` : ''
   return `${lines.slice(0, namedMax).join('; ')}${more}`
@@ -82,7 +87,7 @@ export function diskCodes(disks: Iterable<DiskView>, nodes: Iterable<NodeView>):
   const isRepairable = (disk: DiskView): boolean => disk.restartRepairs && disk.record.state === 'failed'
   const repairable = here.filter(isRepairable).map((disk) => nameOf(disk, disk.reason))
   const faults = [...nodes].flatMap((node) =>
-    node.faults.map(({ path, reason }) => `${path} of ${node.id} cannot be opened: ${reason}`),
+    node.faults.map(({ path, reason }) => `${placeOf(node, path)} cannot be opened: ${reason}`),
   )
   const broken = here.filter((disk) => disk.record.state === 'failed' && !disk.restartRepairs)
   const failed = broken.map((disk) => nameOf(disk))

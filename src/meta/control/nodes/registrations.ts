@@ -113,6 +113,9 @@ export class Registrations {
       )
     }
     const told = registration(request)
+    // A known node whose disks are all absent registers so that the status can name them.
+    if (told.disks.length === 0 && (await this.#context.queries.node(request.node)) === undefined)
+      throw new StoreError('INVALID_ARGUMENT', `register ${request.node}: a new node needs a disk`)
     const machine = machineOf(request)
     await this.#checkOwnDisks(request)
     await this.#checkAlone(stream, request)
@@ -264,8 +267,11 @@ function registration(request: holdfast.v1.Register): {
     throw new StoreError('INVALID_ARGUMENT', `register ${request.node}: give a zone of 1 to 63 characters`)
   }
   const ids = new Set(request.disks.map((disk) => disk.id))
-  if (ids.size !== request.disks.length || ids.size === 0 || ids.size > disksPerNodeMax) {
-    throw new StoreError('INVALID_ARGUMENT', `register ${request.node}: give 1 to ${disksPerNodeMax} different disks`)
+  if (ids.size !== request.disks.length || ids.size > disksPerNodeMax) {
+    throw new StoreError(
+      'INVALID_ARGUMENT',
+      `register ${request.node}: give at most ${disksPerNodeMax} different disks`,
+    )
   }
   if (!request.disks.every((disk) => isHexId(disk.id))) {
     throw new StoreError('INVALID_ARGUMENT', `register ${request.node}: a disk id is not 32 hex digits`)

@@ -24,8 +24,11 @@ export function missingMount(
 ): string | undefined {
   const real = `${follow(path)}/`
   const above = (points: readonly string[]): string[] => points.filter((point) => real.startsWith(`${point}/`))
-  const mounted = above(mountPoints(mounts))
-  return above(mountPoints(fstab).map(follow)).find((point) => !mounted.some(({ length }) => length >= point.length))
+  const all = mountPoints(mounts)
+  const mounted = above(all)
+  // A mounted point has no links, and a look at it may hang.
+  const wanted = mountPoints(fstab).map((point) => (all.includes(point) ? point : follow(point)))
+  return above(wanted).find((point) => !mounted.some(({ length }) => length >= point.length))
 }
 
 /** The tables of this machine, or undefined where there are none. */

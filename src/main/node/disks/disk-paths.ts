@@ -1,0 +1,65 @@
+/** The driver with which `holdfast server` and its storage nodes look at the path of a disk before they use it. */
+
+import { accessSync, constants, existsSync, realpathSync, statSync } from 'node:fs'
+import { basename, dirname, join } from 'node:path'
+import { shellWord } from '../../../base/shell-word.ts'
+import { extentNumberOf } from '../../../drivers/fs/extent-names.ts'
+import { createFiles } from '../../../drivers/fs/files.ts'
+import { createNodeClock } from '../../../drivers/system/clock.ts'
+import { createXxHasher } from '../../../drivers/system/hasher.ts'
+import { systemCode } from '../../../model/disks/file-errors.ts'
+import type { DiskPaths, DisksEnv } from '../../../server/start/inspect-disks.ts'
+import { identityGone } from '../../../storage/engine/recovery/identity-file.ts'
+import { rejectForeignFiles, withOwner } from '../disk-directory.ts'
+import { readGuarded } from './hung-disks.ts'
+import { missingMount, readMountTables } from './mounts.ts'
+
+/** Resolves the symbolic links of the part that exists. */
+export function followLinks(path: string): string {
+  try {
+    return realpathSync(path)
+  } catch {
+    return dirname(path) === path ? path : join(followLinks(dirname(path)), basename(path))
+  }
+}
+
+function writeProblem(path: string): string | undefined {
+  let nearest = path
+  while (!existsSync(nearest)) nearest = dirname(nearest)
+  if (!statSync(nearest).isDirectory()) return `cannot be used: ${nearest} is a file`
+  try {
+    accessSync(nearest, constants.R_OK | constants.W_OK | constants.X_OK)
+    return undefined
+  } catch (error) {
+    if (systemCode(error) === 'EROFS') return 'is on a read-only filesystem: check it, and mount it for writing'
+    const user = process.geteuid?.() ?? 0
+    const fix =
+      statSync(nearest).uid === user ? `chmod u+rwx ${shellWord(nearest)}` : `chown ${user} ${shellWord(path)}`
+    return `is not writable for user ${user}: check that it exists and is mounted, and then run "${fix}"`
+  }
+}
+
+export const diskPaths: DiskPaths = {
+  files: (path) => {
+    const files = createFiles(path)
+    const explain = async (error: unknown): Promise<never> => {
+      throw await withOwner(path, error)
+    }
+    return { ...files, read: (name) => readGuarded(path, () => files.read(name).catch(explain)) }
+  },
+  checkEmpty: (path) =>
+    readGuarded(path, async () => {
+      await rejectForeignFiles(path)
+      if ((await createFiles(path).list()).some((name) => extentNumberOf(name) !== undefined)) throw identityGone(path)
+    }),
+  missingMount: (path) => {
+    const tables = readMountTables()
+    return tables && missingMount(path, tables.fstab, tables.mounts, followLinks)
+  },
+  writeProblem,
+  realPath: followLinks,
+}
+
+export async function createDisksEnv(): Promise<DisksEnv> {
+  return { clock: createNodeClock(), hasher: await createXxHasher(), paths: diskPaths }
+}

@@ -1,0 +1,46 @@
+/**
+ * Waits for a disk that has held data and is not at its path now.
+ *
+ * Invariant: the path is only read until it holds a writable disk of the node. It may be a bare mount point on the
+ * system's disk, or hold the data of another owner.
+ */
+
+import { sleep } from '../../sdk/call/scope.ts'
+import { type Disk, type DisksEnv, inspectDisk } from './inspect-disks.ts'
+
+export interface DiskOwner {
+  readonly clusterId: string
+  readonly nodeId: string
+}
+
+const pollMs = 1000
+
+/** Why the node cannot use the disk, with advice. Undefined if it can. `accept` is how to start with a replacement. */
+export function absenceOf(disk: Disk, owner: DiskOwner, accept = '--empty-disk accept'): string | undefined {
+  const returns = 'The disk is used again as soon as it is back'
+  if (disk.state === 'failed') return `${disk.error.message}. ${returns}`
+  if (disk.state === 'used' && (disk.clusterId !== owner.clusterId || disk.nodeId !== owner.nodeId)) {
+    const other = disk.clusterId === owner.clusterId ? `node ${disk.nodeId}` : 'another cluster'
+    return `the disk there belongs to ${other} and is left alone: mount the right one. ${returns}`
+  }
+  if (disk.problem !== undefined) return `it ${disk.problem}. ${returns}`
+  if (disk.state === 'used') return undefined
+  const replaced = `Only if you have replaced it, restart the server once with ${accept}`
+  return `it is empty or missing, so it may not be mounted: mount it. ${returns}. ${replaced}`
+}
+
+/** Resolves when the disk is back, and rejects when `signal` aborts. Until then, `absent.reason` is kept current. */
+export async function awaitDisk(
+  env: DisksEnv,
+  owner: DiskOwner,
+  absent: { readonly path: string; reason: string },
+  signal: AbortSignal,
+): Promise<void> {
+  for (;;) {
+    await sleep(env.clock, pollMs, signal)
+    const reason = absenceOf(await inspectDisk(env, absent.path), owner)
+    signal.throwIfAborted()
+    if (reason === undefined) return
+    absent.reason = reason
+  }
+}

@@ -5,3 +5,5 @@
 
 export const metaIdentityName = 'raft-identity'
 export const diskIdentityName = 'identity'
+/** A disk that belongs to a cluster has its identity twice. */
+export const diskIdentityCopyName = 'identity.copy'

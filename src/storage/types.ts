@@ -124,8 +124,9 @@ export interface DiskEngine {
   /**
    * Durably records the cluster and node in a new disk's identity, or a higher incarnation in any disk's. Throws
    * WRONG_CLUSTER if the disk has another owner. An already adopted disk with no space for the write turns read-only.
+   * With `clusterVersion`, a new disk has the cluster's format before its first put.
    */
-  adopt(clusterId: string, nodeId: string, incarnation?: number): Promise<void>
+  adopt(clusterId: string, nodeId: string, incarnation?: number, clusterVersion?: number): Promise<void>
   /** The kind of I/O whose hang failed the disk, if any. */
   readonly hungIn?: IoKind | undefined
   configure?(settings: ClusterSettings): void

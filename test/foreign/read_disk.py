@@ -143,7 +143,7 @@ def verdict(data, chunk):
 def main(directory):
     with open(os.path.join(directory, "identity"), encoding="utf-8") as file:
         identity = json.load(file)
-    if identity["format"] != 1:
+    if identity["format"] not in (1, 2):
         sys.exit("disk format %d" % identity["format"])
     names = ["format", "diskId", "clusterId", "nodeId"]
     values = [str(identity.get(name, "-")) for name in names] + [

@@ -209,17 +209,23 @@ describe('storage inspect and rebuild-index', () => {
   })
 
   it('reports that a disk without an identity file cannot be opened, and what to do', async () => {
-    await rm(join(disk, 'identity'))
+    for (const name of ['identity', 'identity.copy']) await rm(join(disk, name))
     const { report, code } = await inspect(disk)
     expect([code, report.verdict, report.start]).to.deep.equal(['CORRUPT', 'damaged', 'refused'])
     expect(report.chunks).to.include({ verified: 7, corrupt: 0 })
-    expect(report.advice).to.match(/^restore .*identity from a backup; without one, replace the disk/)
+    expect(report.advice).to.match(/^keep its files, and run "holdfast storage rebuild-identity /)
     expect(await codeOf(openDisk(await realDeps(disk), realOptions(disk)))).to.equal('CORRUPT')
     expect(await codeOf(runRebuildIndex(disk, {}, () => undefined))).to.equal('CORRUPT')
     const { code: exit, stdout, stderr } = await runCli(['storage', 'inspect', disk])
     expect(exit).to.equal(6)
     expect(stdout).to.match(/^next start +does not open the disk: it has extents and no identity file$/m)
-    expect(stderr).to.match(/^holdfast: disk .* is damaged \(1 finding\); restore /)
+    expect(stderr).to.match(/^holdfast: disk .* is damaged \(1 finding\); keep its files/)
+    const advised = /"holdfast (.*)"/.exec(stderr)![1]!
+    expect((await runCli(advised.split(' '))).code).to.equal(2)
+    const filled = advised.replace('CLUSTER_ID', 'a'.repeat(32)).replace(/NODE$/, 's1').split(' ')
+    expect([(await runCli(filled)).code, (await runCli(filled)).code]).to.deep.equal([0, 4])
+    const engine = await openDisk(await realDeps(disk), realOptions(disk))
+    expect(await get(engine, 4).finally(() => engine.close())).to.deep.equal(content(4, 20_000))
   })
 
   it('shows one chunk', async () => {

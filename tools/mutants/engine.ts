@@ -84,10 +84,7 @@ export const engine: readonly Mutant[] = [
     'engine: a disk has its cluster before that is on the disk',
     'storage/engine/recovery/identity-file.js',
     crashes,
-    [
-      'await files.write(diskIdentityName, encodeIdentity(adopted, sum))',
-      'void files.write(fileName, encodeIdentity(adopted, sum))',
-    ],
+    ['return await writeIdentity(files, adopted, sum)', 'return adopted'],
   ),
   mutant('engine: compaction brings back what was deleted meanwhile', 'storage/engine/space/mover.js', crashes, [
     'const current = await this.#current(id, place)',

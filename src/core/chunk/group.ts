@@ -25,12 +25,14 @@
 
 import { equalBytes, getU32, getU64, isSafeU64, putU32, putU64 } from '../../base/bytes.ts'
 import { alignUp, type Position, sectorBytes } from './position.ts'
-import { type Frame, type Location, mayBeSmall, readFrame } from './record.ts'
-import { type Sum, sumOf } from './sums.ts'
+import { correctFrame, type Frame, type Location, mayBeSmall, readFrame } from './record.ts'
+import { correctByte, type Sum, sumOf } from './sums.ts'
 
 const magic = 0x48464752
 const version = 1
 const checkedBytes = 88
+/** The fields that follow from a group's position. */
+const prefixBytes = 24
 
 /** Bytes of a group's header; the first frame follows. */
 export const groupHeaderBytes = 96
@@ -52,6 +54,8 @@ export interface GroupHeader {
 
 export interface FoundGroup extends GroupHeader {
   readonly checksum: Uint8Array
+  /** The stored header has a wrong byte. */
+  readonly isCorrected?: true
 }
 
 /** Bytes of the header and the frames, padded. */
@@ -67,12 +71,16 @@ export function groupEnd(header: GroupHeader): Position {
   return { extent: header.extent, offset: header.offset + groupBytes(header) }
 }
 
-/** Writes the header at the start of `out` and returns its checksum. */
-export function encodeGroupHeader(header: GroupHeader, nonce: Uint8Array, out: Uint8Array, sum: Sum): Uint8Array {
+function putPrefix(out: Uint8Array, { extent, offset }: Position): void {
   putU32(out, 0, magic)
   putU32(out, 4, version)
-  putU64(out, 8, header.extent)
-  putU64(out, 16, header.offset)
+  putU64(out, 8, extent)
+  putU64(out, 16, offset)
+}
+
+/** Writes the header at the start of `out` and returns its checksum. */
+export function encodeGroupHeader(header: GroupHeader, nonce: Uint8Array, out: Uint8Array, sum: Sum): Uint8Array {
+  putPrefix(out, header)
   putU64(out, 24, header.watermark.extent)
   putU64(out, 32, header.watermark.offset)
   out.set(header.chain, 40)
@@ -109,6 +117,24 @@ export function decodeGroupHeader(from: Uint8Array, at: Position, nonce: Uint8Ar
   return fits && header.extent === at.extent && header.offset === at.offset ? header : undefined
 }
 
+/** `decodeGroupHeader` that corrects one wrong byte. It searches only in a sector that names its own position. */
+export function recoverGroupHeader(
+  from: Uint8Array,
+  at: Position,
+  nonce: Uint8Array,
+  sum: Sum,
+): FoundGroup | undefined {
+  if (from.length < groupHeaderBytes || (getU32(from, 0) !== magic && getU32(from, 4) !== version)) return undefined
+  const decode = (bytes: Uint8Array): FoundGroup | undefined => decodeGroupHeader(bytes, at, nonce, sum)
+  const intact = decode(from)
+  if (intact !== undefined) return intact
+  const header = new Uint8Array(from.subarray(0, groupHeaderBytes))
+  putPrefix(header, at)
+  const hasPrefix = equalBytes(header.subarray(0, prefixBytes), from.subarray(0, prefixBytes))
+  const corrected = hasPrefix ? correctByte(header, groupHeaderBytes, decode) : decode(header)
+  return corrected && { ...corrected, isCorrected: true }
+}
+
 export function frameSeed(nonce: Uint8Array, groupChecksum: Uint8Array): readonly Uint8Array[] {
   return [nonce, groupChecksum]
 }
@@ -116,17 +142,21 @@ export function frameSeed(nonce: Uint8Array, groupChecksum: Uint8Array): readonl
 export interface PlacedFrame extends Frame {
   /** Offset of the frame from the group's start. */
   readonly at: number
+  /** The stored frame has a wrong byte before its payload. */
+  readonly isCorrected?: true
 }
 
 /**
  * Returns a group's frames in order; `whole` is false if one is damaged. A damaged frame's length is not trusted, so
  * the next frame is searched for byte by byte. Its checksum identifies it and cannot be forged without the nonce.
+ * With `corrects`, a frame that has one wrong byte and follows an intact one does not count as damaged.
  */
 export function readFrames(
   head: Uint8Array,
   header: FoundGroup,
   nonce: Uint8Array,
   sum: Sum,
+  corrects = false,
 ): { readonly frames: readonly PlacedFrame[]; readonly whole: boolean } {
   const frames: PlacedFrame[] = []
   const seed = frameSeed(nonce, header.checksum)
@@ -134,15 +164,18 @@ export function readFrames(
   const from = head.subarray(0, end)
   let whole = true
   let at = groupHeaderBytes
+  let expectedAt = at
   while (at < from.length && frames.length < header.frameCount) {
-    const frame = whole || mayBeSmall(from, at) ? readFrame(from, at, seed, sum) : undefined
+    const intact = whole || mayBeSmall(from, at) ? readFrame(from, at, seed, sum) : undefined
+    const frame = intact ?? (corrects && at === expectedAt ? correctFrame(from, at, seed, sum) : undefined)
     if (frame === undefined) {
       whole = false
       at++
       continue
     }
-    frames.push({ ...frame, at })
+    frames.push(frame === intact ? { ...frame, at } : { ...frame, at, isCorrected: true })
     at += frame.length
+    expectedAt = at
   }
   return { frames, whole: whole && at === end && frames.length === header.frameCount }
 }

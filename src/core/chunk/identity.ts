@@ -8,10 +8,12 @@ import { fromUtf8, toHex, utf8 } from '../../base/bytes.ts'
 import { isHexId, isNodeId } from '../../model/ids.ts'
 import { type Sum, sumOf } from './sums.ts'
 
-/** Version of the whole disk: extent log, index and identity. */
-export const diskFormat = 1
+/** Newest version of the whole disk. Format 2 differs from 1 only in the names of the extent files. */
+export const diskFormat = 2
 
 export interface DiskIdentity {
+  /** Absent in format 1. */
+  readonly format?: typeof diskFormat
   readonly diskId: string
   /** Both are undefined until the disk is adopted. */
   readonly clusterId: string | undefined
@@ -31,14 +33,14 @@ function laterFields({ clusterIncarnation }: DiskIdentity): { readonly clusterIn
 }
 
 function checkOf(identity: DiskIdentity, sum: Sum): string {
-  const { diskId, clusterId, nodeId } = identity
-  const values = [diskFormat, diskId, clusterId ?? '-', nodeId ?? '-', ...Object.values(laterFields(identity))]
+  const { format = 1, diskId, clusterId, nodeId } = identity
+  const values = [format, diskId, clusterId ?? '-', nodeId ?? '-', ...Object.values(laterFields(identity))]
   return toHex(sumOf(sum, [utf8(values.join(' '))]))
 }
 
 export function encodeIdentity(identity: DiskIdentity, sum: Sum): Uint8Array {
-  const { diskId, clusterId, nodeId } = identity
-  const fields = { format: diskFormat, diskId, clusterId, nodeId, ...laterFields(identity) }
+  const { format = 1, diskId, clusterId, nodeId } = identity
+  const fields = { format, diskId, clusterId, nodeId, ...laterFields(identity) }
   return utf8(`${JSON.stringify({ ...fields, check: checkOf(identity, sum) })}\n`)
 }
 
@@ -61,6 +63,12 @@ export function decodeIdentity(content: Uint8Array, sum: Sum): IdentityFinding {
   if (clusterId !== undefined && (typeof clusterId !== 'string' || !isHexId(clusterId))) return { kind: 'damaged' }
   if (nodeId !== undefined && (typeof nodeId !== 'string' || !isNodeId(nodeId))) return { kind: 'damaged' }
   if (typeof clusterIncarnation !== 'number' || !Number.isSafeInteger(clusterIncarnation)) return { kind: 'damaged' }
-  const identity = { diskId, clusterId, nodeId, clusterIncarnation }
+  const identity: DiskIdentity = {
+    diskId,
+    clusterId,
+    nodeId,
+    clusterIncarnation,
+    ...(format === diskFormat && { format }),
+  }
   return check === checkOf(identity, sum) ? { kind: 'ok', identity } : { kind: 'damaged' }
 }

@@ -12,7 +12,7 @@ import { equalBytes, getU32, putU32 } from '../../base/bytes.ts'
 import { bool, bytes, decode, encode, fixed, list, SchemaError, struct, text, uint, union } from '../../base/schema.ts'
 import type { TypeOf } from '../../base/schema.ts'
 import { limits } from '../../model/limits.ts'
-import { type Sum, sumOf } from './sums.ts'
+import { correctByte, type Sum, sumOf } from './sums.ts'
 
 /** Where a chunk's bytes are. */
 export const locationSchema = struct({
@@ -136,4 +136,12 @@ export function readFrame(from: Uint8Array, at: number, seed: readonly Uint8Arra
     if (error instanceof SchemaError) return undefined
     throw error
   }
+}
+
+/** The frame at `at` if one byte of its lengths, checksum or body is wrong. */
+export function correctFrame(from: Uint8Array, at: number, seed: readonly Uint8Array[], sum: Sum): Frame | undefined {
+  const bytes = from.subarray(at, at + frameHeadBytes + smallBodyMax + limits.inlineBytesMax)
+  // If the lengths are implausible, the wrong byte is one of them.
+  const count = mayBeSmall(bytes, 0) ? frameHeadBytes + getU32(bytes, 0) : 8
+  return correctByte(bytes, count, (frame) => (mayBeSmall(frame, 0) ? readFrame(frame, 0, seed, sum) : undefined))
 }

@@ -80,3 +80,31 @@ export function firstBadBlock(
   }
   return undefined
 }
+
+/** Tried first, because most damage to one byte is a flipped bit. */
+const singleBits = [1, 2, 4, 8, 16, 32, 64, 128]
+const severalBits = Array.from({ length: 255 }, (_, i) => i + 1).filter((mask) => !singleBits.includes(mask))
+
+/**
+ * Corrects one wrong byte in a short record, by trying every value against its checksum.
+ * Returns what `decode` first makes of `bytes` with one of the first `count` bytes changed. It gets a copy, up to
+ * 255 times for each byte. Its checksum must have 64 bits: a false match in 4 KiB then has a chance of 2^-44.
+ */
+export function correctByte<T>(
+  bytes: Uint8Array,
+  count: number,
+  decode: (candidate: Uint8Array) => T | undefined,
+): T | undefined {
+  const candidate = new Uint8Array(bytes)
+  for (const masks of [singleBits, severalBits]) {
+    for (const [at, byte] of bytes.subarray(0, count).entries()) {
+      for (const mask of masks) {
+        candidate[at] = byte ^ mask
+        const found = decode(candidate)
+        if (found !== undefined) return found
+      }
+      candidate[at] = byte
+    }
+  }
+  return undefined
+}

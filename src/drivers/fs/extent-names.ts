@@ -42,6 +42,10 @@ export async function listExtents(directory: string): Promise<number[]> {
   return numbersOf(await readdir(directory))
 }
 
+export async function hasRenamedExtents(directory: string): Promise<boolean> {
+  return (await readdir(directory)).some((name) => name.endsWith('.dat') && extentNumberOf(name) !== undefined)
+}
+
 /** Runs `work` on an extent that another process may be renaming. It must fail with ENOENT on the wrong path. */
 export async function withExtentPath<T>(
   directory: string,
@@ -108,7 +112,7 @@ export class ExtentNames {
     const old = numbersOf(names).filter(
       (number) => names.has(nameOf(number, 'log')) && !names.has(nameOf(number, 'dat')),
     )
-    if (old.length === 0) return true
+    if (old.length === 0 || countMax === 0) return old.length === 0
     await changeNames(directory, async () => {
       for (const number of old.slice(0, countMax)) await this.#holding(usersMax, () => this.#rename(number))
     })

@@ -50,7 +50,11 @@ export class LevelFlusher {
   /** Resolves when every write that had returned before the call is in a synced table. */
   async flush(): Promise<void> {
     const before = await this.#logFiles()
-    const isProven = async (): Promise<boolean> => !(await this.#logFiles()).some((name) => before.includes(name))
+    const isProven = async (): Promise<boolean> => {
+      const now = await this.#logFiles()
+      // After a log cleaner has deleted the old file, only a new one shows that LevelDB has moved on.
+      return now.length > 0 && !now.some((name) => before.includes(name))
+    }
     for (let attempt = 0; attempt < concurrentAttempts; attempt++) {
       await this.#compact()
       if (await isProven()) return

@@ -1,5 +1,5 @@
 /**
- * `holdfast storage inspect` and `holdfast storage rebuild-index`: offline tools for one disk.
+ * `holdfast storage inspect`, `rebuild-index` and `rebuild-identity`: offline tools for one disk.
  *
  * Inspection never writes to the disk (src/drivers/fs/disk-reader.ts). Exit codes: 0 intact; 6 damaged, or rebuilt with
  * losses; 3 no disk found; 1 locked, newer format or unreadable.
@@ -8,9 +8,11 @@
 import { existsSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { toHex } from '../../base/bytes.ts'
+import { diskFormat } from '../../core/chunk/identity.ts'
 import { createNodeClock } from '../../drivers/system/clock.ts'
 import { openIndexShadow, readExtentFiles } from '../../drivers/fs/disk-reader.ts'
 import { createNodeEntropy } from '../../drivers/system/entropy.ts'
+import { hasRenamedExtents } from '../../drivers/fs/extent-names.ts'
 import { openExtentFiles } from '../../drivers/fs/extents.ts'
 import { createFiles } from '../../drivers/fs/files.ts'
 import { fileError, systemCode } from '../../model/disks/file-errors.ts'
@@ -20,13 +22,14 @@ import { createJsonLog } from '../../drivers/telemetry/log-json.ts'
 import { createTextMetrics } from '../../drivers/telemetry/metrics-text.ts'
 import { plural, showBytes, table } from '../../cli/format.ts'
 import { StoreError } from '../../model/errors.ts'
-import { formatChunkId, parseChunkId } from '../../model/ids.ts'
+import { formatChunkId, isHexId, isNodeId, parseChunkId } from '../../model/ids.ts'
 import { quote } from '../../model/names.ts'
-import { diskIdentityName } from '../../model/identity-names.ts'
+import { diskIdentityCopyName, diskIdentityName } from '../../model/identity-names.ts'
 import { nextIndexName } from '../../storage/engine/index/state.ts'
 import { type DiskInspection, inspectDisk } from '../../storage/engine/inspect/inspect.ts'
 import { type ChunkInspection, inspectChunk } from '../../storage/engine/inspect/chunk.ts'
 import { rebuildIndex, type RebuildReport } from '../../storage/engine/recovery/rebuild.ts'
+import { rebuildIdentity } from '../../storage/engine/recovery/rebuild-identity.ts'
 import { giveToOwner } from '../node/disk-directory.ts'
 
 /** Extent size for rebuilding a disk that has no extent. The new extent holds only damage records. */
@@ -45,12 +48,18 @@ export interface RebuildFlags {
   readonly json?: boolean
 }
 
+export interface IdentityFlags {
+  readonly cluster: string
+  readonly node: string
+  readonly json?: boolean
+}
+
 type Print = (text: string) => void
 
 /** Resolves a disk directory, even one without its identity file. Throws NOT_FOUND if it holds no disk. */
 async function diskDirectory(dir: string): Promise<string> {
   const path = resolve(dir)
-  if (existsSync(join(path, diskIdentityName))) return path
+  if ([diskIdentityName, diskIdentityCopyName].some((name) => existsSync(join(path, name)))) return path
   const extents = await readExtentFiles(path)
     .list()
     .catch((error: unknown): number[] => {
@@ -142,7 +151,7 @@ function showDisk(found: DiskInspection, indexFiles: string, payload: boolean): 
   const rows = [
     ['disk', identity?.diskId ?? 'not known'],
     ['owner', ownerOf(identity)],
-    ['format', '1'],
+    ['format', String(identity?.format ?? 1)],
     ['checkpoint', place + stop],
     ['next start', startTexts[found.start] + (found.startReason === '' ? '' : `: ${found.startReason}`)],
     ['index', indexFiles],
@@ -309,4 +318,25 @@ export async function runRebuildIndex(dir: string, flags: RebuildFlags, print: P
     const message = `disk ${path}: the index was rebuilt, but some chunks are lost; start its node to repair them from other replicas`
     throw new StoreError('CORRUPT', message)
   }
+}
+
+/** Rebuilds the identity of the disk in `dir`. Throws USAGE, NOT_FOUND, CONDITION_FAILED or CORRUPT. */
+export async function runRebuildIdentity(dir: string, flags: IdentityFlags, print: Print): Promise<void> {
+  const { cluster: clusterId, node: nodeId } = flags
+  if (!isHexId(clusterId))
+    throw new StoreError(
+      'USAGE',
+      `--cluster ${quote(clusterId)} is not a cluster id: "holdfast status --json" shows it`,
+    )
+  if (!isNodeId(nodeId))
+    throw new StoreError('USAGE', `--node ${quote(nodeId)} is not a node id: "holdfast node ls" lists them`)
+  const path = await diskDirectory(dir)
+  const hasher = await createXxHasher()
+  const deps = { files: createFiles(path), extents: readExtentFiles(path), sum: hasher.sumInto.bind(hasher) }
+  const isRenamed = await hasRenamedExtents(path)
+  const identity = await rebuildIdentity(deps, path, { clusterId, nodeId, ...(isRenamed && { format: diskFormat }) })
+  await giveToOwner(path)
+  print(
+    flags.json === true ? JSON.stringify(identity) : `rebuilt the identity of disk ${identity.diskId}: start its node`,
+  )
 }

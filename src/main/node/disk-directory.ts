@@ -12,7 +12,7 @@ import { extentNumberOf } from '../../drivers/fs/extent-names.ts'
 import { systemCode } from '../../model/disks/file-errors.ts'
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
-import { diskIdentityName, metaIdentityName } from '../../model/identity-names.ts'
+import { diskIdentityCopyName, diskIdentityName, metaIdentityName } from '../../model/identity-names.ts'
 
 type Rule = readonly [name: RegExp, content: RegExp]
 
@@ -85,7 +85,10 @@ async function foreignPaths(directory: string, names: readonly string[]): Promis
 /** Throws IO, without changing anything, if the directory is not a disk and holds foreign files. */
 export async function rejectForeignFiles(path: string): Promise<void> {
   const isKnown = (names: readonly string[]): boolean =>
-    names.some((name) => name === diskIdentityName || name === metaIdentityName || extentNumberOf(name) !== undefined)
+    names.some(
+      (name) =>
+        [diskIdentityName, diskIdentityCopyName, metaIdentityName].includes(name) || extentNumberOf(name) !== undefined,
+    )
   const names = (await namesIn(path)) ?? []
   if (isKnown(names)) return
   const foreign = await foreignPaths(path, names)

@@ -10,7 +10,7 @@ import { type Surroundings, warn } from '../../cli/context.ts'
 import { examples } from '../../cli/format.ts'
 import { addDrillCommand } from '../drill/command.ts'
 import type { RecoverFlags } from '../commands/recover.ts'
-import type { InspectFlags, RebuildFlags } from '../commands/storage-tools.ts'
+import type { IdentityFlags, InspectFlags, RebuildFlags } from '../commands/storage-tools.ts'
 import { declareService } from '../service/command.ts'
 import { metaService, storageService, witnessService } from '../service/nodes.ts'
 
@@ -129,6 +129,26 @@ function addStorage(program: Command, surroundings: Surroundings): void {
     .action(async (dir: string, flags: RebuildFlags) => {
       const { runRebuildIndex } = await import('../commands/storage-tools.ts')
       await runRebuildIndex(dir, flags, (text) => process.stdout.write(`${text}\n`))
+    })
+  addRebuildIdentity(storage)
+}
+
+function addRebuildIdentity(storage: Command): void {
+  storage
+    .command('rebuild-identity <dir>')
+    .allowExcessArguments(false)
+    .description('rebuild the identity of a disk that has lost both identity files')
+    .requiredOption('--cluster <id>', 'the cluster that the disk belongs to')
+    .requiredOption('--node <id>', 'the storage node that the disk belongs to')
+    .option('--json', 'print one JSON document on stdout')
+    .option('--verbose', 'show the causes of an error')
+    .addHelpText(
+      'after',
+      examples('holdfast storage rebuild-identity /disks/a --cluster 5f0c2a9e7b1d4c368a0e9d2b7c41f365 --node s1'),
+    )
+    .action(async (dir: string, flags: IdentityFlags) => {
+      const { runRebuildIdentity } = await import('../commands/storage-tools.ts')
+      await runRebuildIdentity(dir, flags, (text) => process.stdout.write(`${text}\n`))
     })
 }
 

@@ -9,14 +9,12 @@
  */
 
 import { equalBytes } from '../../base/bytes.ts'
-import { Mutex } from '../../base/async/mutex.ts'
 import { Semaphore } from '../../base/async/semaphore.ts'
 import { sectorBytes } from '../../core/chunk/position.ts'
 import type { Sum } from '../../core/chunk/sums.ts'
 import { type IoKind, ioErrorClass } from '../../core/health/disk.ts'
 import { freedBy } from '../../core/chunk/index-record.ts'
 import type { Freed } from '../../core/chunk/record.ts'
-import type { DiskIdentity } from '../../core/chunk/identity.ts'
 import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
 import { type ChunkId, formatChunkId } from '../../model/ids.ts'
 import type {
@@ -35,7 +33,7 @@ import { Ballast } from './space/ballast.ts'
 import { compactionDefaults, Compactor } from './space/compactor.ts'
 import { placeUnknown } from './scrub/damaged-records.ts'
 import { WriteBudget } from './space/write-budget.ts'
-import { adoptIdentity } from './recovery/identity-file.ts'
+import { IdentityKeeper } from './recovery/identity-keeper.ts'
 import { removeOpenMarker } from './index/open-marker.ts'
 import { forgetRebuild, readMark } from './index/state.ts'
 import { hasRoomForCopies, optionalCopiesVersion } from './index/small-copies.ts'
@@ -73,7 +71,7 @@ export class Disk implements DiskEngine {
   readonly #sum: Sum
   readonly #arena: Arena
   readonly #locks = new KeyedLocks()
-  readonly #adopting = new Mutex()
+  readonly #identity: IdentityKeeper
   readonly #permits = new Semaphore(readsMax)
   readonly #bulk = new Semaphore(bulkReadsMax)
   readonly #work: TaskTracker
@@ -87,7 +85,6 @@ export class Disk implements DiskEngine {
   readonly #readingCold: ReadParts
   readonly #recent = new RecentReads()
   #usedMs = Number.NEGATIVE_INFINITY
-  #identity: DiskIdentity
   #idMax: ChunkId
   #closed: Promise<void> | undefined
 
@@ -124,18 +121,24 @@ export class Disk implements DiskEngine {
     this.#scrubber = new Scrubber({ ...shared, replicas, options: options.scrub, busy })
     const room = (): DiskSpace => this.#budget.forMoves
     this.#compactor = new Compactor({ ...shared, replicas, options: options.compaction ?? compactionDefaults, room })
-    this.#identity = parts.identity
+    this.#identity = new IdentityKeeper(shared, parts.identity)
     this.#idMax = idMax
     const { diskId } = parts.identity
     const { probeMs: everyMs = probeMsDefault } = options
     const onRun = (): void => {
       this.#arena.trim((bytes) => deps.extents.arena(bytes))
       parts.table.retryRefused()
+      void this.#identity.maintain()
       // Other programs may have used up free space since the last change.
       this.#compactor.schedule()
     }
     this.#probe = new Probe({ ...shared, diskId, table: parts.table, everyMs, ballast: this.#ballast, onRun })
     this.#countRead(0)
+  }
+
+  /** At startup, before any append: repairs the identity files, and resumes the upgrade of the disk's format. */
+  maintainIdentity(): Promise<void> {
+    return this.#identity.maintain()
   }
 
   /** At startup: scans the index for chunks in missing or truncated extents. */
@@ -168,33 +171,29 @@ export class Disk implements DiskEngine {
   }
 
   get id(): string {
-    return this.#identity.diskId
+    return this.#identity.current.diskId
   }
 
   get clusterId(): string | undefined {
-    return this.#identity.clusterId
+    return this.#identity.current.clusterId
   }
 
   get clusterIncarnation(): number {
-    return this.#identity.clusterIncarnation
+    return this.#identity.current.clusterIncarnation
   }
 
-  adopt(clusterId: string, nodeId: string, incarnation = 1): Promise<void> {
-    const owner = { clusterId, nodeId, incarnation }
-    // One at a time: registrations may follow each other closely.
-    return this.#adopting.run(async () => {
-      this.#gate.check()
-      try {
-        this.#identity = await adoptIdentity(this.#deps.files, this.path, this.#identity, owner, this.#sum)
-        if (this.rebuilt) await this.#clearRebuildMarker()
-      } catch (error) {
-        if (isStoreError(error) && error.code === 'WRONG_CLUSTER') throw error
-        const doing = 'writing its identity'
-        if (ioErrorClass(error) === 'other') throw this.#gate.stop('writing', error)
-        // No command may run under an incarnation that is not on disk. Reads stay allowed: these may be last replicas.
-        if (this.clusterId === undefined || !this.#gate.turnReadOnly(doing, error)) throw this.#gate.fail(doing, error)
-      }
-    })
+  async adopt(clusterId: string, nodeId: string, incarnation = 1, clusterVersion = 1): Promise<void> {
+    this.#gate.check()
+    try {
+      await this.#identity.adopt({ clusterId, nodeId, incarnation }, clusterVersion)
+      if (this.rebuilt) await this.#clearRebuildMarker()
+    } catch (error) {
+      if (isStoreError(error) && ['WRONG_CLUSTER', 'SHUTTING_DOWN'].includes(error.code)) throw error
+      const doing = 'writing its identity'
+      if (ioErrorClass(error) === 'other') throw this.#gate.stop('writing', error)
+      // No command may run under an incarnation that is not on disk. Reads stay allowed: these may be last replicas.
+      if (this.clusterId === undefined || !this.#gate.turnReadOnly(doing, error)) throw this.#gate.fail(doing, error)
+    }
   }
 
   /** Clears the rebuild marker after meta registered the disk, unless another rebuild has become due. */
@@ -218,6 +217,7 @@ export class Disk implements DiskEngine {
     const { log, ledger, space } = this.#parts
     log.copiesSmallChunks = () => clusterVersion < optionalCopiesVersion || hasRoomForCopies(ledger, space)
     space.metaReserveBytes = metaReserveBytes
+    this.#identity.configure(clusterVersion)
   }
 
   status(): DiskStatus {

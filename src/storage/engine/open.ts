@@ -10,7 +10,7 @@ import { fromHex } from '../../base/bytes.ts'
 import { assert } from '../../base/assert.ts'
 import type { DiskIdentity } from '../../core/chunk/identity.ts'
 import { ExtentRanking } from '../../core/chunk/compaction.ts'
-import { decodeGroupHeader, groupHeadBytesMax } from '../../core/chunk/group.ts'
+import { recoverGroupHeader, groupHeadBytesMax } from '../../core/chunk/group.ts'
 import { firstGroupOffset, isBefore, type Position, sectorBytes } from '../../core/chunk/position.ts'
 import type { Sum } from '../../core/chunk/sums.ts'
 import { diskHealthTimes } from '../../core/health/disk.ts'
@@ -117,6 +117,8 @@ async function assembleDisk(
   if (found !== undefined && options.nodeId !== undefined) checkOwner(path, found, options.nodeId)
   if (found !== undefined) await deps.extents.balanceInodes?.().catch(() => undefined)
   await refuseInUse(deps, path)
+  // Replay may renumber files, which must not give them their old names.
+  if (found?.format !== undefined) await deps.extents.upgradeNames?.(0)
   const used = (await deps.extents.list()).length > 0
   if (found === undefined && used) throw identityGone(path)
   const asked = options.rebuildIndex === true ? 'it was asked for' : undefined
@@ -263,7 +265,7 @@ async function logContinues(
       const nonce = held.header?.nonce
       if (nonce === undefined) continue
       if ((await held.file.read(sector, offset)) < sectorBytes) continue
-      if (decodeGroupHeader(sector, { extent, offset }, nonce, sum) !== undefined) return true
+      if (recoverGroupHeader(sector, { extent, offset }, nonce, sum) !== undefined) return true
     } catch (error) {
       // Unknown, so replay to be safe.
       if (isUnreadable(error)) return true
@@ -392,9 +394,15 @@ async function startDisk(ports: DiskDeps, options: DiskOptions): Promise<Disk> {
   }
   const disk = new Disk(deps, options, parts, gate, sum, parts.idMax)
   try {
+    await disk.maintainIdentity()
     await disk.recall()
     if (parts.suspicious) await disk.sweepAll()
-    for (const suspect of replayed.suspects) await disk.verify(suspect)
+    for (const suspect of replayed.suspects) {
+      await disk.verify(suspect).catch((error: unknown) => {
+        // The chunk can be read where it is, and the scrub heals it later.
+        if (!isStoreError(error) || error.code !== 'NO_SPACE') throw error
+      })
+    }
     await disk.begin()
   } catch (error) {
     // Release the lock for a retry.

@@ -52,7 +52,7 @@ export interface SessionOwner {
   /** Records a current fence of this node's cluster. */
   seen(term: number): void
   /** Writes cluster id, node id and incarnation to the disks that meta has `named`. */
-  adopt(clusterId: string, incarnation: number, named: ReadonlySet<string>): Promise<void>
+  adopt(clusterId: string, incarnation: number, named: ReadonlySet<string>, version: number): Promise<void>
   /** Applies the security settings of Registered or Beat. A leader in mode `off` sends none. */
   secure(settings: holdfast.v1.StorageSecurity): void
   configureDisks(beat: holdfast.v1.Beat): void
@@ -183,7 +183,7 @@ export class Session {
     }))
     const idsEnd = safeCounter(message.idsEnd, 'ids_end')
     const named = new Set(grants.map(({ id }) => id))
-    this.#owner.adopt(message.clusterId, incarnationOf(term), named).then(
+    this.#owner.adopt(message.clusterId, incarnationOf(term), named, message.clusterVersion).then(
       () => {
         if (this.#over) return
         if (this.#replaced) {

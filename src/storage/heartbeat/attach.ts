@@ -354,11 +354,11 @@ export class Attach implements SessionOwner {
    * A disk that cannot store its identity fails or turns read-only by itself, and the node continues with the others. A
    * disk added since the registration is skipped, because meta may refuse it.
    */
-  async adopt(clusterId: string, incarnation: number, named: ReadonlySet<string>): Promise<void> {
+  async adopt(clusterId: string, incarnation: number, named: ReadonlySet<string>, version: number): Promise<void> {
     for (const slot of this.#disks.slots) {
       if (slot.failed || !named.has(slot.engine.id)) continue
       try {
-        await slot.engine.adopt(clusterId, this.#options.id, incarnation)
+        await slot.engine.adopt(clusterId, this.#options.id, incarnation, version)
       } catch (error) {
         if (!slot.failed) throw error
       }

@@ -240,8 +240,8 @@ describe('the golden disk of format 1', () => {
 
   it('is refused in one sentence when it is of a newer format', async () => {
     const world = await goldenWorld(true)
-    await world.files.write('identity', utf8('{"format":2}'))
-    await expectRefusal(world, /has format 2, but this release supports only up to 1: use a newer Holdfast/)
+    await world.files.write('identity', utf8('{"format":3}'))
+    await expectRefusal(world, /has format 3, but this release supports only up to 2: use a newer Holdfast/)
   })
 
   it('is refused in one sentence when an extent is of a newer version', async () => {

@@ -123,6 +123,7 @@ describe('real processes: one disk of two', () => {
   })
 
   it('is reported by its directory when not even its identity can be read', async () => {
+    await rm(join(second, 'identity.copy'))
     const file = await open(join(second, 'identity'), 'r+')
     await file.write(Buffer.alloc(16, 0x5a), 0, 16, 8)
     await file.close()
@@ -217,6 +218,7 @@ describe('real processes: one disk of two', () => {
   it('does not start without any disk that opens, and says why in one line', async () => {
     await cluster.kill('two', 'SIGTERM')
     for (const directory of [first, second]) {
+      await rm(join(directory, 'identity.copy'))
       const file = await open(join(directory, 'identity'), 'r+')
       await file.write(Buffer.alloc(16, 0x5a), 0, 16, 8)
       await file.close()

@@ -427,8 +427,9 @@ describe('disk engine', () => {
       const text = new TextDecoder().decode(identity).replace(from, to)
       world.files.contents.set('identity', new TextEncoder().encode(text))
     }
-    edit('"format":1', '"format":2')
+    edit('"format":1', '"format":30')
     expect(await codeOf(world.open())).to.equal('INCOMPATIBLE_VERSION')
+    world.files.contents.delete('identity.copy')
     edit('aaaa', 'aaab')
     expect(await codeOf(world.open())).to.equal('CORRUPT')
     world.files.contents.delete('identity')

@@ -1,8 +1,8 @@
 /**
  * Flips one byte at a time in a small store on the real drivers, and checks the result.
  *
- * A flip may have no effect, be repaired by the disk, quarantine and report a chunk, or fail the open with a one-line
- * error. It must never return a wrong byte, silently lose an acknowledged chunk, crash the process, or prevent a
+ * A flip may have no effect, be repaired by the disk, or quarantine and report a chunk.
+ * It must never return a wrong byte, silently lose an acknowledged chunk, crash the process, or prevent a
  * repair.
  */
 
@@ -138,13 +138,15 @@ export async function spotsOf(store: string): Promise<Spot[]> {
       spots.push({ file, offset, mask: masks[offset % masks.length] as number, kind })
     }
     if (file.startsWith('extent')) for (const { offset, kind } of extentSpots(bytes)) add(offset, kind)
-    else for (let offset = 0; offset < bytes.length; offset++) add(offset, file === 'identity' ? 'identity' : 'index')
+    else
+      for (let offset = 0; offset < bytes.length; offset++)
+        add(offset, file.startsWith('identity') ? 'identity' : 'index')
   }
   return spots
 }
 
 /** The outcome of a flip. */
-export type Outcome = 'untouched' | 'repaired' | 'reported' | 'refused'
+export type Outcome = 'untouched' | 'repaired' | 'reported'
 
 async function readAll(disk: DiskEngine, reported: ReadonlySet<number>): Promise<number[]> {
   const gone: number[] = []
@@ -209,20 +211,10 @@ async function life(
   }
 }
 
-/**
- * Runs the engine twice on a damaged disk, and throws if a guarantee is broken. `mayRefuse`: the identity file was
- * damaged.
- */
-export async function outcomeOf(world: World, mayRefuse = false): Promise<Outcome> {
+/** Runs the engine twice on a damaged disk, and throws if a guarantee is broken. */
+export async function outcomeOf(world: World): Promise<Outcome> {
   const reported = new Set<number>()
-  let found: { gone: number[]; rebuilt: boolean }
-  try {
-    found = await life(world, reported, true)
-  } catch (error) {
-    if (!isStoreError(error) || !mayRefuse) throw error
-    if (error.code !== 'CORRUPT' && error.code !== 'INCOMPATIBLE_VERSION') throw error
-    return 'refused'
-  }
+  const found = await life(world, reported, true)
   // Repaired and new chunks survive the restart.
   const later = await life(world, new Set(), false)
   if (later.gone.length > 0) throw new Error(`chunks ${later.gone.join(' ')} were repaired and are gone again`)
@@ -236,7 +228,7 @@ export async function flipAndRun(store: string, work: string, spot: Spot): Promi
   await rm(work, { recursive: true, force: true })
   await cp(store, work, { recursive: true })
   await flip(join(work, spot.file), spot.offset, spot.mask)
-  return outcomeOf(() => realDeps(work), spot.file === 'identity')
+  return outcomeOf(() => realDeps(work))
 }
 
 /** Flips each of `spots` in turn. Returns the counts by kind and outcome, and the broken guarantees. */

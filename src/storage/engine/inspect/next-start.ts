@@ -1,6 +1,7 @@
 /** Predicts what the node's next start will do with an inspected disk, and advises the operator. */
 
 import type { Checkpoint } from '../../../core/chunk/index-record.ts'
+import { identityAdvice } from '../recovery/identity-file.ts'
 
 export interface NextStart {
   /** `refused`: the disk does not open. */
@@ -27,7 +28,7 @@ export interface StartFacts {
 export function nextStart(facts: StartFacts): NextStart {
   const { path, hasIdentity, rebuild, checkpoint, goesOn, lacksExtents, sound } = facts
   if (!hasIdentity) {
-    const advice = `restore ${path}/identity from a backup; without one, replace the disk: its data is repaired from other replicas`
+    const advice = identityAdvice(path)
     return { start: 'refused', startReason: 'it has extents and no identity file', advice }
   }
   const advice = sound ? 'start its node' : 'start its node; lost data is repaired from other replicas'

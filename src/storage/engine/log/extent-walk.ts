@@ -12,6 +12,7 @@ import {
   headBytes,
   locationOf,
   readFrames,
+  recoverGroupHeader,
 } from '../../../core/chunk/group.ts'
 import { groupHeadBytesMax } from '../../../core/chunk/group.ts'
 import { sectorBytes } from '../../../core/chunk/position.ts'
@@ -31,35 +32,46 @@ export interface Content {
   readonly location: Location
   /** Bytes of a small chunk, a copy. */
   readonly inline: Uint8Array | undefined
+  /** Its frame or its group's header has a wrong byte on the disk. */
+  readonly isCorrected?: boolean
 }
+
+/**
+ * `direct` bypasses the page cache if possible, and needs an aligned buffer. `correcting` corrects one wrong byte in
+ * each header and record, for recovery, where the log may be all that knows a chunk.
+ */
+type ScanMode = 'plain' | 'direct' | 'correcting'
 
 export class ExtentScanner {
   readonly #held: HeldExtent
   readonly #sum: Sum
   readonly #buffer: Uint8Array
   readonly #direct: boolean
+  readonly #corrects: boolean
   #start = 0
   #filled = 0
   #unreadable = 0
 
-  /** `buffer` has `scanBufferBytes`. `direct` bypasses the page cache if possible, and needs an aligned buffer. */
-  constructor(held: HeldExtent, sum: Sum, buffer: Uint8Array, direct = false) {
+  /** `buffer` has `scanBufferBytes`. */
+  constructor(held: HeldExtent, sum: Sum, buffer: Uint8Array, mode: ScanMode = 'plain') {
     this.#held = held
     this.#sum = sum
     this.#buffer = buffer
-    this.#direct = direct
+    this.#direct = mode === 'direct'
+    this.#corrects = mode === 'correcting'
   }
 
   /** The groups with valid headers, from `from` to `until`. */
   async *groups(from: number, until: number): AsyncGenerator<FoundGroup> {
     const nonce = this.#held.header?.nonce
     if (nonce === undefined) return
+    const decode = this.#corrects ? recoverGroupHeader : decodeGroupHeader
     for (let at = from; at < until; ) {
       let group: FoundGroup | undefined
       try {
         const sector = await this.#at(at, sectorBytes, windowBytes)
         if (sector.length < sectorBytes) return
-        group = decodeGroupHeader(sector, { extent: this.#held.sequence, offset: at }, nonce, this.#sum)
+        group = decode(sector, { extent: this.#held.sequence, offset: at }, nonce, this.#sum)
       } catch (error) {
         // Background scans can fall back to the index, so they do not search for the next header.
         if (this.#direct || !isUnreadable(error) || ++this.#unreadable > unreadableMax) throw error
@@ -77,13 +89,14 @@ export class ExtentScanner {
     const nonce = this.#held.header?.nonce
     if (nonce === undefined) return { contents: [], whole: false }
     const head = await this.#head(group.offset, headBytes(group.framesBytes))
-    const { frames, whole } = readFrames(head, group, nonce, this.#sum)
+    const { frames, whole } = readFrames(head, group, nonce, this.#sum, this.#corrects)
     const contents = frames.map((frame): Content => {
       const small = group.payloadBytes === 0 && frame.record.kind === 'put'
       return {
         record: frame.record,
         location: locationOf(group, frame),
         inline: small ? frame.inline.slice() : undefined,
+        isCorrected: group.isCorrected ?? frame.isCorrected ?? false,
       }
     })
     return { contents, whole }

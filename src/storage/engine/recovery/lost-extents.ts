@@ -53,7 +53,7 @@ export async function hasGroups(files: ExtentFiles, number: number, sum: Sum): P
     const header = await readExtentHeader(file, sum)
     const reads = new FailedReads()
     const held = reads.follow({ sequence: number, file, header, release: () => undefined })
-    const walk = new ExtentScanner(held, sum, new Uint8Array(scanBufferBytes))
+    const walk = new ExtentScanner(held, sum, new Uint8Array(scanBufferBytes), 'correcting')
     const first = await walk.groups(firstGroupOffset, file.size - sectorBytes).next()
     if (first.done === true && reads.any) throw new TransientReadError(`extent ${number} cannot be read`)
     return first.done !== true

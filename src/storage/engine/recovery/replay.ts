@@ -47,7 +47,7 @@ export interface ReplayResult {
   readonly chain: Uint8Array
   readonly groups: number
   readonly damage: readonly Damage[]
-  /** Chunks whose bytes in the log are corrupt. The caller verifies them, which quarantines and reports them. */
+  /** Chunks whose bytes or head in the log are corrupt. The caller verifies them, which heals or quarantines them. */
   readonly suspects: readonly ChunkId[]
   /** True if unacknowledged groups were dropped from the tail. */
   readonly torn: boolean
@@ -122,6 +122,7 @@ class Replayer {
       changes.push(...indexChanges(record, content.location, await this.#inlineOf(content), this.#parts.sum))
       this.#parts.ledger.apply(record, content.location)
       if (record.kind !== 'put') this.suspects.delete(record.id)
+      else if (content.isCorrected === true) this.suspects.add(record.id)
     }
     const { index } = this.#parts
     if (changes.length > 0) await (this.#rebuilding ? index.apply(changes) : index.applyAgain(changes))
@@ -209,7 +210,7 @@ async function scanHeaders(
     if (held === undefined) continue
     try {
       const from = extent === start.from.extent ? start.from.offset : firstGroupOffset
-      const walk = new ExtentScanner(reads.follow(held), parts.sum, buffer)
+      const walk = new ExtentScanner(reads.follow(held), parts.sum, buffer, 'correcting')
       for await (const group of walk.groups(from, held.file.size - sectorBytes)) {
         watermark = laterOf(watermark, group.watermark)
         // The previous extent was recycled, so the chain cannot be checked. But recycling needs a checkpoint in a later
@@ -263,7 +264,7 @@ export async function replay(parts: ReplayParts, start: ReplayStart, reads: Fail
     const held = reads.follow(found)
     try {
       const from = extent === start.from.extent ? start.from.offset : firstGroupOffset
-      const extentWalk = new ExtentScanner(held, parts.sum, buffer)
+      const extentWalk = new ExtentScanner(held, parts.sum, buffer, 'correcting')
       for await (const group of extentWalk.groups(from, until)) {
         torn = !(await step(held, extentWalk, group))
         if (torn) break
@@ -295,7 +296,7 @@ export async function dropTail(
     // Repeat, because erasing a header may expose an older group under it.
     for (let found = true; found; ) {
       found = false
-      for await (const group of new ExtentScanner(held, parts.sum, buffer).groups(end.offset, tail)) {
+      for await (const group of new ExtentScanner(held, parts.sum, buffer, 'correcting').groups(end.offset, tail)) {
         await held.file.write(blank, group.offset)
         found = true
       }

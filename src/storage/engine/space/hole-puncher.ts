@@ -74,7 +74,7 @@ export class HolePuncher {
   /** Undefined if the dead payloads cannot be determined. */
   async #scan(held: HeldExtent): Promise<Findings | undefined> {
     this.#buffer ??= this.#disk.deps.extents.arena(scanBufferBytes)
-    const walk = new ExtentScanner(held, this.#disk.sum, this.#buffer, true)
+    const walk = new ExtentScanner(held, this.#disk.sum, this.#buffer, 'direct')
     const dead: FileRange[] = []
     let liveBytes = 0
     let records = 0

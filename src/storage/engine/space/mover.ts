@@ -69,7 +69,7 @@ export class Mover {
   /** Moves the chunks that a scan finds, and rewrites needed tombstones. False if stopped early. */
   async walk(held: HeldExtent): Promise<boolean> {
     this.#buffer ??= this.#disk.deps.extents.arena(scanBufferBytes)
-    const walk = new ExtentScanner(held, this.#disk.sum, this.#buffer, true)
+    const walk = new ExtentScanner(held, this.#disk.sum, this.#buffer, 'direct')
     let batch: Content[] = []
     let bytes = 0
     const flush = async (): Promise<void> => {

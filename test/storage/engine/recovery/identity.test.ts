@@ -1,8 +1,9 @@
-/** What happens when a disk cannot persist a new cluster incarnation. */
+/** A disk's identity that is damaged or cannot be written. */
 
 import { expect } from 'chai'
 import { StoreError } from '../../../../src/model/errors.ts'
-import { content, DiskWorld, get, put } from '../../../support/disk/world.ts'
+import { readIdentity } from '../../../../src/storage/engine/recovery/identity-file.ts'
+import { content, DiskWorld, get, put, testHasher } from '../../../support/disk/world.ts'
 import { codeOf } from '../../../support/outcomes.ts'
 
 const cluster = 'a'.repeat(32)
@@ -35,6 +36,33 @@ describe('the identity of a disk', () => {
     expect([again.status().state, again.clusterIncarnation]).to.deep.equal(['ok', 5])
     expect(await get(again, 1)).to.deep.equal(content(1, 40_000))
     await again.close()
+  })
+
+  it('is read from its copy after any flipped bit', async () => {
+    const world = new DiskWorld()
+    const disk = await world.open()
+    await disk.adopt(cluster, 'n1', 3, 5)
+    await disk.close()
+    const read = () => readIdentity(world.files, '/disk', testHasher.sumInto.bind(testHasher))
+    const [identity, bytes] = [await read(), world.files.contents.get('identity')!]
+    for (let bit = 0; bit < 8 * bytes.length; bit++) {
+      world.files.contents.set('identity', bytes.with(bit >> 3, bytes[bit >> 3]! ^ (1 << (bit & 7))))
+      expect(await read(), `bit ${bit}`).to.deep.equal(identity)
+    }
+  })
+
+  it('is written again while the disk runs, but not into an empty mount point', async () => {
+    const world = new DiskWorld()
+    const disk = await world.open()
+    await disk.adopt(cluster, 'n1')
+    const { contents } = world.files
+    contents.delete('identity')
+    await world.until(() => contents.has('identity'))
+    expect(disk.status().state).to.equal('ok')
+    contents.clear()
+    await disk.adopt(cluster, 'n1', 1, 5)
+    expect(contents.size).to.equal(0)
+    await disk.close()
   })
 
   it('cannot be written for another reason: the disk fails', async () => {

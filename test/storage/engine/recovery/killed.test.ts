@@ -58,6 +58,28 @@ describe('a disk that was killed with buffered index records', () => {
     await expectOnlyOneQuarantined(world)
   })
 
+  for (const [size, ids] of [
+    [small, [1, 2, 3, 4]],
+    [block + 1, [1]],
+  ] as const) {
+    it(`loses no chunk of ${size} bytes to one wrong byte in a group header or record`, async () => {
+      const options = { indexBufferBytes: 256 * 1024, extentBytes: 256 * 1024, arenaBytes: 256 * 1024 }
+      for (let at = 4096, end = at + 1; at < end; at++) {
+        const world = new DiskWorld(1, options)
+        const disk = await world.open()
+        await Promise.all(ids.map((id) => put(disk, id, content(id, size))))
+        world.crash(keepAll)
+        const log = world.extents.files.get(1)!.current
+        end = 4096 + 96 + 16 + log[4096 + 99]!
+        log[at]! ^= at % 25 === 0 ? 0xff : 1 << (at % 8)
+        const again = await world.open()
+        for (const id of ids) expect(Buffer.compare(await get(again, id), content(id, size)), `byte ${at}`).to.equal(0)
+        expect(again.scrub().healed).to.equal(at < 4096 + 96 ? ids.length : 1)
+        await again.close()
+      }
+    })
+  }
+
   it('keeps the good blocks of a damaged last chunk', async () => {
     const { world, disk } = await start()
     const bytes = content(1, 2 * block)

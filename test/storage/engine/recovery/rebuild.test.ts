@@ -121,7 +121,9 @@ describe('rebuilding the index', () => {
         await Promise.all([1, 2, 3, 4].map((id) => put(filling, id, content(id, 500))))
         await filling.close()
         const log = Buffer.from(world.extents.files.get(1)?.current ?? [])
-        world.extents.flip(1, log.indexOf(content(3, 500)) - back)
+        // One wrong byte would be corrected.
+        const at = log.indexOf(content(3, 500)) - back
+        for (const byte of [at, at + 1]) world.extents.flip(1, byte)
         if (asked) expect((await rebuildIndex(world.deps, world.options)).chunks).to.equal(4)
         else world.kv.corrupt = true
         const disk = await world.open()

@@ -1,0 +1,74 @@
+/** Each kind of damage to each kind of file on the only disk of `holdfast server --single`. */
+
+import { rmSync, truncateSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect } from 'chai'
+import { applyDamage, damagesOf, type FileDamage, filesOf, oneOfEachKind } from '../../support/disk/file-damage.ts'
+import { until } from '../../support/processes.ts'
+import { expectOnlyLost, objects, saveDirectories, startFilled } from '../../support/server/damaged-disk.ts'
+import { testMachines } from '../../support/server/machines.ts'
+
+for (const end of ['kill', 'stop'] as const) {
+  describe(`real processes: a damaged file on the only disk, after a ${end}`, () => {
+    const machine = testMachines()
+    let putBack: () => void
+    let damages: FileDamage[]
+
+    before(async () => {
+      const one = machine('one')
+      await startFilled(one)
+      await one[end]()
+      putBack = saveDirectories(one)
+      damages = oneOfEachKind(damagesOf(one.disk, 1))
+    })
+
+    afterEach(() => machine('one').stop())
+
+    for (const how of ['missing', 'emptied', 'flipped']) {
+      it(`${how}: costs only the objects whose bytes were hit, and reports them`, async () => {
+        const one = machine('one')
+        const chosen = damages.filter(({ kind }) => kind.includes(`: ${how}`))
+        expect(chosen.length).to.be.above(10)
+        const failures: string[] = []
+        for (const damage of chosen) {
+          putBack()
+          const hit = await applyDamage(one.disk, damage, objects)
+          try {
+            await one.start()
+            await expectOnlyLost(one, hit)
+          } catch (error) {
+            failures.push(`${damage.title}: ${String(error)}`)
+          }
+          await one.stop()
+        }
+        expect(failures.length, failures.join('\n')).to.equal(0)
+      })
+    }
+
+    it('reports the objects of a lost extent before anybody reads them', async () => {
+      const one = machine('one')
+      putBack()
+      await damages.find(({ kind }) => kind === 'extent-N.dat: missing')!.apply(one.disk)
+      await one.start()
+      await until('the loss is reported', async () => (await one.cli('status')).stdout.includes('data-lost'), 20_000)
+    })
+
+    it('loses nothing to a log cleaner that ran while the server did', async () => {
+      const one = machine('one')
+      for (const clean of [rmSync, truncateSync]) {
+        putBack()
+        await one.start()
+        await one.ok('put - photos/before', 'before')
+        const logs = filesOf(one.disk).filter((file) => file.endsWith('.log'))
+        expect(logs).not.to.eql([])
+        for (const file of logs) clean(join(one.disk, file))
+        await one.ok('put - photos/after', 'after')
+        await one[end]()
+        await one.start()
+        for (const key of ['before', 'after']) expect(await one.ok(`get photos/${key} -`)).to.equal(key)
+        await expectOnlyLost(one, [])
+        await one.stop()
+      }
+    })
+  })
+}

@@ -198,7 +198,7 @@ export const healthCodes = {
     meaning:
       'A disk failed a write or a sync, hangs, or cannot be opened. Its replicas are treated as lost and rebuilt on other disks.',
     check: 'The message gives the reason. Check `dmesg` and SMART on the machine.',
-    act: 'If the message says that a restart rebuilds the index, restart the node. Otherwise replace the disk: wait until all chunks are healthy, stop the node, create an empty directory on the new device, and start the node.',
+    act: 'If the message says that a restart rebuilds the index, restart the node. Otherwise fix the cause and restart the node. Keep the disk until all chunks are healthy, because it may hold the only copy. Only then stop the node, create an empty directory on the new device, and start the node.',
     verify: '`holdfast node ls` shows the new disk, and the code clears.',
     undo: 'Reinstall the old disk and start the node. Its contents are reconciled with the metadata before they are used.',
     page: 'disks.md#disk-failures',
@@ -215,7 +215,7 @@ export const healthCodes = {
     meaning:
       'A disk has read errors or is much slower than the others. It gets no new chunks, and reads prefer other disks.',
     check: 'The message gives the reason. Check what else is using the device.',
-    act: 'For read errors, plan to replace the disk. If it stays slow, remove the other load or replace it.',
+    act: 'If it is slow, remove the other load. If that does not help, or it has read errors, add another disk. Keep this one until its chunks have other replicas.',
     verify: 'The code clears automatically after some minutes without an error.',
     undo: 'Nothing to undo.',
     page: 'disks.md#disk-failures',
@@ -224,7 +224,7 @@ export const healthCodes = {
     meaning:
       'A replica does not match its checksum. No client received the corrupt data. The replica is rebuilt from an intact one.',
     check: '`holdfast scrub status` lists the findings. Check whether they are all on one disk.',
-    act: 'A single finding needs no action. For several on one disk, run `holdfast scrub start --node ID`, then replace the disk.',
+    act: 'A single finding needs no action. For several on one disk, run `holdfast scrub start --node ID` and add another disk. Keep this one until its chunks have other replicas.',
     verify: '`holdfast scrub status` shows no open finding.',
     undo: 'Nothing to undo.',
     page: 'disks.md#corruption',

@@ -33,6 +33,8 @@ export interface ExtentFile {
   readDirect?(into: Uint8Array, offset: number, spot?: number): Promise<number>
   /** False if the file was removed or replaced. Data written to it is then lost when it is closed. */
   hasName?(): Promise<boolean>
+  /** Durably copies a removed file back to its name, unless another file has that. Later writes do not reach the copy. */
+  writeBack?(): Promise<void>
   close(): Promise<void>
 }
 

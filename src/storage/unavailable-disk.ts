@@ -4,6 +4,7 @@
  */
 
 import type { IoKind } from '../core/health/disk.ts'
+import { failedDiskAdvice } from '../model/disks/advice.ts'
 import { StoreError } from '../model/errors.ts'
 import type { DiskEngine, ScrubStatus } from './types.ts'
 
@@ -35,7 +36,7 @@ const noScrub: ScrubStatus = {
 }
 
 export function unavailableDisk({ reason, ...identity }: UnavailableDisk): DiskEngine {
-  const failure = new StoreError('DISK_FAILED', `disk ${identity.path} failed: ${reason}; replace the disk`)
+  const failure = new StoreError('DISK_FAILED', `disk ${identity.path} failed: ${reason}; ${failedDiskAdvice}`)
   const refuse = (): Promise<never> => Promise.reject(failure)
   const nothing = (): void => undefined
   return {

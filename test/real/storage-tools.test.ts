@@ -268,13 +268,13 @@ describe('storage inspect and rebuild-index', () => {
 
   it('reports what a rebuild lost: the first group of the log, or the whole log', async () => {
     const log = join(disk, 'extent-0000000001.log')
-    await flip(log, 4096 + 20, 1)
+    for (const at of [40, 41]) await flip(log, 4096 + at, 1)
     let { text, code } = await rebuild()
     expect(code, 'the old index knew what was there').to.equal('none')
     expect(text).to.match(/^note: the log from 1:4096 to 1:\d+ is damaged/m)
     await rm(disk, { recursive: true, force: true })
     await cp(join(base, 'clean'), disk, { recursive: true })
-    await flip(log, 4096 + 20, 1)
+    for (const at of [40, 41]) await flip(log, 4096 + at, 1)
     await rm(join(disk, 'index'), { recursive: true })
     ;({ text, code } = await rebuild())
     expect(code).to.equal('CORRUPT')

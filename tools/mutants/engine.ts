@@ -10,8 +10,17 @@ const lostIndex: Finder = { by: 'test', file: 'test/storage/engine/space/compact
 const buffered: Finder = { by: 'test', file: 'test/storage/engine/index/buffered-records.test.js' }
 const killed: Finder = { by: 'test', file: 'test/storage/engine/recovery/killed.test.js' }
 const early: Finder = { by: 'test', file: 'test/storage/engine/log/early-writes.test.js' }
+const upgrade: Finder = { by: 'test', file: 'test/storage/engine/recovery/upgrade.test.js' }
 
 export const engine: readonly Mutant[] = [
+  mutant('engine: replay corrects no header', 'storage/engine/log/extent-walk.js', killed, [
+    "mode === 'correcting'",
+    'false',
+  ]),
+  mutant('engine: extents are renamed on a disk of format 1', 'storage/engine/recovery/identity-keeper.js', upgrade, [
+    'this.#current.format !== undefined && !this.#isRenamed',
+    '!this.#isRenamed',
+  ]),
   mutant(
     'engine: the log does not wait for what is written early in its place',
     'storage/engine/log/writer.js',

@@ -176,6 +176,11 @@ export class DiskHealth {
     this.#final ??= { state: 'read-only', reason }
   }
 
+  /** Gives a read-only disk a newer reason. */
+  updateReason(reason: string): void {
+    if (this.#final?.state === 'read-only') this.#final = { state: 'read-only', reason }
+  }
+
   /** Fails the disk, from any state. */
   fail(reason: string): void {
     if (this.#final?.state !== 'failed') this.#final = { state: 'failed', reason }

@@ -4,8 +4,8 @@
  */
 
 import { close, constants, fdatasync, fstat, open, read, write, writev } from 'node:fs'
-import { access, open as openHandle, readdir, rename, rm, stat } from 'node:fs/promises'
-import { basename, join } from 'node:path'
+import { access, copyFile, link, open as openHandle, readdir, rename, rm, stat } from 'node:fs/promises'
+import { basename, dirname, join } from 'node:path'
 import { promisify } from 'node:util'
 import { StoreError } from '../../model/errors.ts'
 import type { ExtentFile, ExtentFiles, SyncedWrite } from '../../ports/extents.ts'
@@ -206,6 +206,21 @@ class NodeExtentFile implements ExtentFile {
     return named !== undefined && named.nlink === 0
   }
 
+  writeBack(): Promise<void> {
+    return this.#names.use(this.number, async (path) => {
+      const copy = join(dirname(path), 'write-back.tmp')
+      try {
+        // After a crash, this name may still be a link to an extent.
+        await rm(copy, { force: true })
+        await copyFile(`/proc/self/fd/${this.#readFd}`, copy)
+        await syncFile(copy)
+        await changeNames(dirname(path), () => link(copy, path))
+      } finally {
+        await rm(copy, { force: true })
+      }
+    })
+  }
+
   async close(): Promise<void> {
     const syncedFd = await this.#syncedFd
     if (syncedFd !== undefined) await closeFd(syncedFd)
@@ -286,17 +301,17 @@ function mayOpen(path: string): Promise<boolean> {
   )
 }
 
+async function syncFile(path: string): Promise<void> {
+  const handle = await openHandle(path, 'r+')
+  await handle.sync().finally(() => handle.close())
+}
+
 /** Durably creates a file of `size` bytes. Removes it on failure. */
 async function createFile(directory: string, path: string, size: number): Promise<void> {
   try {
     await closeFd(await openFd(path, constants.O_RDWR | constants.O_CREAT | constants.O_EXCL, 0o644))
     await preallocate(path, size)
-    const handle = await openHandle(path, 'r+')
-    try {
-      await handle.sync()
-    } finally {
-      await handle.close()
-    }
+    await syncFile(path)
     await syncDirectory(directory)
   } catch (error) {
     await rm(path, { force: true })

@@ -17,6 +17,7 @@ import {
 } from '../../core/health/disk.ts'
 import type { DiskState } from '../../model/states.ts'
 import type { ScrubTargets } from '../../core/chunk/scrub.ts'
+import { failedDiskAdvice } from '../../model/disks/advice.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { Entropy } from '../../ports/entropy.ts'
@@ -246,7 +247,7 @@ export class DiskGate {
       this.repairableByRestart = isStoreError(cause) && cause.code === 'CORRUPT'
       const advice = this.repairableByRestart
         ? 'restart the node, which rebuilds the index from the log'
-        : 'replace the disk, its chunks are repaired elsewhere'
+        : failedDiskAdvice
       const message = `disk ${this.#path} failed: ${reason}; ${advice}`
       const failure = new StoreError('DISK_FAILED', message, { cause })
       this.#failure = failure
@@ -268,6 +269,12 @@ export class DiskGate {
   /** Turns the disk read-only. */
   refuseWrites(reason: string): void {
     this.#health.refuseWrites(reason)
+    this.evaluate()
+  }
+
+  /** Gives a read-only disk a newer reason. */
+  updateReason(reason: string): void {
+    this.#health.updateReason(reason)
     this.evaluate()
   }
 

@@ -92,7 +92,7 @@ describe('real processes: one disk of two', () => {
       return failure(now) === '' || !isUp ? undefined : now
     })
     // Either the probe or a put that starts a new extent detects the failure, so the reason varies.
-    expect(failure(status)).to.match(/^failed: disk \d+ of two: .+; replace the disk/)
+    expect(failure(status)).to.match(/^failed: disk \d+ of two: .+; fix the cause/)
     expect(
       disksOf(status)
         .map((disk) => disk.state)
@@ -117,7 +117,7 @@ describe('real processes: one disk of two', () => {
         .map((disk) => disk.state)
         .sort(),
     ).to.deep.equal(['failed', 'ok'])
-    expect(failure(status)).to.match(/^failed: disk \d+ of two: .*index.*; replace the disk/)
+    expect(failure(status)).to.match(/^failed: disk \d+ of two: .*index.*; fix the cause/)
     await put(4)
     await allThere()
   })

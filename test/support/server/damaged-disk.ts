@@ -7,7 +7,7 @@ import { until } from '../processes.ts'
 import type { TestMachine } from './machines.ts'
 
 export const objects: ReadonlyMap<string, Uint8Array> = new Map(
-  Array.from({ length: 41 }, (_, i) => [`photos/${i}`, content(i + 1, i % 6 === 0 ? 1_000_000 : 6000 + i)]),
+  Array.from({ length: 41 }, (_, i) => [`key-${i}`, content(i + 1, i % 6 === 0 ? 1_000_000 : 6000 + i)]),
 )
 
 /** The last objects are put together, so that they can share a group. */
@@ -15,8 +15,8 @@ export async function startFilled(machine: TestMachine): Promise<void> {
   await machine.start(['--init', '--single'], { HOLDFAST_BUCKETS: 'photos' })
   const all = [...objects]
   await machine.withStore(async (store) => {
-    for (const [name, bytes] of all.slice(0, -4)) await store.put(name, bytes)
-    await Promise.all(all.slice(-4).map(([name, bytes]) => store.put(name, bytes)))
+    for (const [name, bytes] of all.slice(0, -4)) await store.put('photos', name, bytes)
+    await Promise.all(all.slice(-4).map(([name, bytes]) => store.put('photos', name, bytes)))
   })
 }
 
@@ -38,15 +38,15 @@ export function expectOnlyLost(machine: TestMachine, hit: readonly string[]): Pr
     let lost = 0
     const check = async ([name, bytes]: [string, Uint8Array]): Promise<void> => {
       try {
-        const found = await store.getBytes(name, { timeoutMs: hit.includes(name) ? 5000 : 60_000 })
-        expect(Buffer.compare(found, bytes), name).to.equal(0)
+        const found = await store.get('photos', name, { timeoutMs: hit.includes(name) ? 5000 : 60_000 })
+        expect(Buffer.compare(await found.bytes(), bytes), name).to.equal(0)
       } catch (error) {
         if (!hit.includes(name) || (error as Error).name === 'AssertionError') throw error
         lost++
       }
     }
     await Promise.all([...objects].map(check))
-    await store.put('photos/later', content(99, 50_000))
+    await store.put('photos', 'later', content(99, 50_000))
     const isReported = async (): Promise<true> => {
       const { verdict, chunks, codes } = await store.admin.status()
       const text = JSON.stringify(codes)

@@ -6,6 +6,7 @@
  */
 
 import { type SpeedFigures, SlowWatch } from '../../../core/health/slow.ts'
+import { failedDiskAdvice } from '../../../model/disks/advice.ts'
 import type { HealthFinding } from '../../../model/health-codes.ts'
 import type { DiskNumber } from '../../../model/ids.ts'
 import type { DiskState } from '../../../model/states.ts'
@@ -95,13 +96,13 @@ export function diskCodes(disks: Iterable<DiskView>, nodes: Iterable<NodeView>):
   const suspect = inState('suspect')
   const codes: HealthFinding[] = []
   const failures: string[] = []
-  if (failed.length > 0) failures.push(`failed: ${listed(failed)}; replace the disk: ${runbook}`)
+  if (failed.length > 0) failures.push(`failed: ${listed(failed)}; ${failedDiskAdvice}: ${runbook}`)
   // Do not advise replacement: a healthy disk may have been configured twice. The reason says what to do.
   if (faults.length > 0) failures.push(`${listed(faults)}; see ${runbook}`)
   if (repairable.length > 0) failures.push(`failed: ${listed(repairable)}; ${restart}`)
   if (failures.length > 0) codes.push({ code: 'DISK_FAILED', severity: 'warning', summary: failures.join('; ') })
   if (readOnly.length > 0) {
-    const summary = `read-only: ${listed(readOnly)}; repair the filesystem, then restart the node: ${runbook}`
+    const summary = `read-only: ${listed(readOnly)}; fix the cause, then restart the node: ${runbook}`
     codes.push({ code: 'DISK_READ_ONLY', severity: 'warning', summary })
   }
   if (suspect.length > 0) {

@@ -226,6 +226,7 @@ class MonitoredFile implements ExtentFile {
   readonly writeAll?: (pieces: readonly Uint8Array[], offset: number) => Promise<void>
   readonly writeSynced?: NonNullable<ExtentFile['writeSynced']>
   readonly hasName?: () => Promise<boolean>
+  readonly writeBack?: () => Promise<void>
   readonly #file: ExtentFile
   readonly #watch: IoMonitor
   readonly #place: string
@@ -258,6 +259,10 @@ class MonitoredFile implements ExtentFile {
       this.writeSynced = (pieces, offset) => this.#run('write', offset, () => writeSynced(pieces, offset), true)
     }
     if (hasName !== undefined) this.hasName = () => this.#run('lookup', 0, hasName)
+    const writeBack = file.writeBack?.bind(file)
+    // Not a `write`, because the disk is read-only by then.
+    const copying = { kind: 'lookup', place: this.#place, thresholdFactor: slowIoFactor, quiet: true } as const
+    if (writeBack !== undefined) this.writeBack = () => watch.run(copying, writeBack)
   }
 
   #run<T>(kind: IoKind, offset: number, io: () => Promise<T>, syncs = false): Promise<T> {

@@ -101,14 +101,33 @@ export class Probe {
 
   /**
    * An open file that was removed or replaced keeps working until the process ends, and is then silently lost. The disk
-   * turns read-only, so that its data can still be copied off.
+   * turns read-only, so that the file no longer changes and can be written back.
    */
   async #checkExtents(): Promise<void> {
     const { gate, table } = this.#parts
-    const [first, ...others] = await table.unlinked()
+    const unlinked = await table.unlinked()
+    const [first, ...others] = unlinked
     if (first === undefined) return
     const what = others.length === 0 ? `extent ${first} was` : `extent ${first} and ${others.length} others were`
-    gate.refuseWrites(`${what} removed or replaced while the node was running: drain the node, then restart it`)
+    const advice = 'a restart loses that data, so first drain the node or download the objects'
+    gate.refuseWrites(`${what} removed or replaced while the node was running: ${advice}`)
+    let written = 0
+    for (const sequence of unlinked) if (await this.#writeBack(sequence)) written++
+    if (written === unlinked.length) gate.updateReason(`${what} removed by another program, and written back`)
+  }
+
+  async #writeBack(sequence: number): Promise<boolean> {
+    const held = this.#parts.table.tryHold(sequence)
+    try {
+      if (held?.file.writeBack === undefined) return false
+      await held.file.writeBack()
+      return true
+    } catch (error) {
+      this.#logFailure(error)
+      return false
+    } finally {
+      held?.release()
+    }
   }
 
   async #writeAndRead(file: ExtentFile): Promise<void> {

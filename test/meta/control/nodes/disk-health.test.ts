@@ -44,7 +44,7 @@ describe('controllers: disk health', () => {
     expect(failing.attached).to.equal(true)
     expect(await codes()).to.deep.equal({
       DISK_FAILED:
-        'failed: disk 1 of s1: syncing: EIO: i/o error, fdatasync; replace the disk: docs/operating/disks.md',
+        'failed: disk 1 of s1: syncing: EIO: i/o error, fdatasync; fix the cause and restart the node, and keep the disk until all chunks are healthy: docs/operating/disks.md',
     })
     expect(await diskOf(1)).to.include({ state: 'failed', reason: 'syncing: EIO: i/o error, fdatasync' })
     expect(placed()).not.to.include(1)
@@ -133,7 +133,7 @@ describe('controllers: disk health', () => {
     world.node(2).reason = 'writing: EIO'
     await world.advance(1000)
     expect((await codes())['DISK_FAILED']).to.equal(
-      `failed: disk 2 of s2: writing: EIO; replace the disk: docs/operating/disks.md; failed: disk 1 of s1: ${node.reason}; ${restart}`,
+      `failed: disk 2 of s2: writing: EIO; fix the cause and restart the node, and keep the disk until all chunks are healthy: docs/operating/disks.md; failed: disk 1 of s1: ${node.reason}; ${restart}`,
     )
     // The node was restarted, and the replica is still corrupt.
     node.kill()
@@ -153,7 +153,7 @@ describe('controllers: disk health', () => {
     world.node(2).faults = [{ path: '/disks/b', reason: 'its identity file is damaged' }]
     await world.advance(1000)
     expect((await codes())['DISK_FAILED']).to.equal(
-      'failed: disk 1 of s1: writing: EIO; replace the disk: docs/operating/disks.md; /disks/b of s2 cannot be opened: its identity file is damaged; see docs/operating/disks.md',
+      'failed: disk 1 of s1: writing: EIO; fix the cause and restart the node, and keep the disk until all chunks are healthy: docs/operating/disks.md; /disks/b of s2 cannot be opened: its identity file is damaged; see docs/operating/disks.md',
     )
     world.node(2).faults = []
     // An operator replaced the disk.

@@ -79,7 +79,7 @@ describe('disk health', () => {
         expect(status.state).equal('failed')
         expect(status.reason).match(/(writing|syncing).*EIO/)
         expect(told).length(1)
-        expect(told[0]).match(/disk \/disk failed: (writing|syncing).*: EIO.*replace the disk/)
+        expect(told[0]).match(/disk \/disk failed: (writing|syncing).*: EIO.*keep the disk/)
         const before = new Map(device.done)
         expect(await codeOf(put(disk, 4, small))).equal('DISK_FAILED')
         expect(await codeOf(get(disk, 1))).equal('DISK_FAILED')

@@ -41,6 +41,7 @@ import { incidentOf } from './admin/incidents.ts'
 import { lagOf, pairedBucketOf } from './admin/job-entries.ts'
 import type { BucketEntry, ChunkEntry, ChunkExplained, ObjectEntry } from './api/types.ts'
 import type { BackupClaim, LastBackup, SpaceUsage } from './api/space-types.ts'
+import { evidenceKinds } from '../model/history/evidence.ts'
 
 const metaRoles = ['leader', 'follower', 'learner', 'witness'] as const
 
@@ -139,6 +140,10 @@ export function versionsOf(reply: holdfast.v1.VersionStatusReply): VersionStatus
 }
 
 export function deletesOf(reply: holdfast.v1.DeletesStatusReply): DeletesStatus {
+  const evidence = reply.evidence.map((one) => ({
+    kind: nameOf(one.kind, evidenceKinds, 'kind'),
+    ...pick(one, 'machine', 'place', 'timeMs', 'index', 'command'),
+  }))
   return {
     ...pick(reply, 'held', 'incarnation', 'unknownReplicas'),
     disks: reply.disks.map((disk) => ({
@@ -147,6 +152,7 @@ export function deletesOf(reply: holdfast.v1.DeletesStatusReply): DeletesStatus 
       highest: formatChunkId(disk.highest),
     })),
     awaited: reply.awaited.map((disk) => pick(disk, 'node', 'disk', 'attached')),
+    ...(evidence.length > 0 && { evidence }),
   }
 }
 

@@ -213,6 +213,7 @@ export const metaCalls = {
   manifestParts: client('ManifestParts', 'reads', 'per-object', v1.ManifestPartsRequest, v1.ListPartsReply),
   claimDownloads: other('ClaimDownloads', 'leader', 'per-object', v1.ClaimDownloadsRequest, v1.Empty),
   claimBackup: other('ClaimBackup', 'leader', 'holdfast:Backup', v1.ClaimBackupRequest, v1.ClaimBackupReply),
+  reportHistory: other('ReportHistory', 'leader', 'holdfast:Backup', v1.ReportHistoryRequest, v1.ReportHistoryReply),
   seekManifest: client('SeekManifest', 'reads', 'per-object', v1.SeekManifestRequest, v1.SeekManifestReply),
   getPairing: other('GetPairing', 'leader', 's3:GetReplicationConfiguration', v1.NameRequest, v1.PairingReply),
   changePairing: other(

@@ -11,6 +11,7 @@ import { type ErrorCode, isStoreError, type StoreError } from '../../model/error
 import { executeAccessCommand } from './access/execute.ts'
 import { executeBatch } from './batch/execute.ts'
 import { trimFeed } from './feed/trim.ts'
+import { beginLeadership, endLeadershipBefore, giveUpOtherHistories, noteOtherHistory } from './history/execute.ts'
 import { executeJobCommand, isJobCommand, type JobCommand } from './jobs/execute.ts'
 import { executeMachineCommand, isMachineCommand, type MachineCommand } from './machines/execute.ts'
 import { executeMemberCommand, isMemberCommand, type MemberCommand } from './members/execute.ts'
@@ -90,6 +91,7 @@ const done: Reply = { ok: true, kind: 'done' }
 
 export function applyEntry(view: StateView, entry: EntryPosition, command: Command): Applied {
   const { nowMs } = command
+  endLeadershipBefore(view, entry.term)
   try {
     if (command.kind === 'inSession') return applyInSession(view, entry, command)
     const tx = new Transaction(view, entry.index, entry.term, nowMs)
@@ -152,6 +154,7 @@ function sessionCommand(body: Uint8Array): SessionCommand {
 
 /** Applies an entry without a command: a leader's no-op or a configuration change. */
 export function applyNothing(view: StateView, entry: EntryPosition): Applied {
+  endLeadershipBefore(view, entry.term)
   view.pass(entry.index, entry.term, 0)
   return { reply: done, effects: [] }
 }
@@ -263,6 +266,8 @@ type ClusterKind =
   | 'recovered'
   | 'reserveChunkIds'
   | 'resumeDeletes'
+  | 'beginLeadership'
+  | 'noteOtherHistory'
   | 'setRepair'
   | 'pauseRepair'
   | 'resumeRepair'
@@ -359,7 +364,12 @@ function executeClusterCommand(tx: Transaction, command: Extract<CommandWithoutR
     case 'reserveChunkIds':
       return reserveChunkIds(tx, command.above)
     case 'resumeDeletes':
+      giveUpOtherHistories(tx)
       return resumeDeletes(tx)
+    case 'beginLeadership':
+      return beginLeadership(tx, command.id)
+    case 'noteOtherHistory':
+      return noteOtherHistory(tx, command.history, command.evidence)
     case 'setRepair':
       return setRepair(tx, command.preset[0], command.rateMax[0])
     case 'pauseRepair':

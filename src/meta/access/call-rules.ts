@@ -247,6 +247,7 @@ export const callRules: CallRules = {
   raiseVersion: { subject: ({ version }) => `version/${version}` },
   deletesStatus: byPermission,
   resumeDeletes: byPermission,
+  reportHistory: byPermission,
   clockStatus: byPermission,
   confirmClock: byPermission,
   correctClock: byPermission,

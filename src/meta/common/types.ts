@@ -2,6 +2,7 @@
 
 import type { Effect, Reply } from '../../core/meta/schema/commands.ts'
 import type { ReportedLocation } from '../../model/disks/machine.ts'
+import type { DatedMark } from '../../model/history/mark.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { Files } from '../../ports/files.ts'
 import type { KvFactory } from '../../ports/kv.ts'
@@ -99,6 +100,13 @@ export interface LeaderLoss {
   readonly detectedMs: number
 }
 
+/** The last mark that a meta node has shown. */
+export interface PeerMark {
+  readonly id: NodeId
+  readonly machine: string | undefined
+  readonly mark: DatedMark
+}
+
 export interface Replicator {
   /** `diedMs`: wall time at which the previous process last ran; 0 after a clean shutdown. */
   start(diedMs?: number): Promise<void>
@@ -133,6 +141,8 @@ export interface Replicator {
   /** True while the metadata must not grow, because this node or too many others are low on space. */
   refusesGrowth(): boolean
   status(): ReplicatorStatus
+  /** The meta nodes that have committed entries which this one cannot get. They exchange no Raft messages with it. */
+  peersOfOtherHistories?(): readonly PeerMark[]
   /**
    * Called with the term once this node leads and has applied its first entry, and with undefined when it steps down.
    * `loss` is set after an unplanned period without a leader.

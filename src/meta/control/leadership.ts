@@ -37,6 +37,7 @@ import { Gateways } from './gateways/gateways.ts'
 import { DiskStates } from './nodes/disk-states.ts'
 import type { HeartbeatFacts } from './nodes/heartbeat.ts'
 import { HealthControl } from './nodes/health-control.ts'
+import { HistoryControl } from './history/history-control.ts'
 import { latestIncidents } from './incidents/list.ts'
 import { Incidents } from './incidents/incidents.ts'
 import { Leases } from './gc/leases.ts'
@@ -90,6 +91,7 @@ export class Leadership {
   readonly pressure: SpacePressure
   readonly incidents: Incidents
   readonly history: HistoryLog
+  readonly histories: HistoryControl
   readonly gateways: Gateways
   readonly processes: MachineProcesses
   readonly topology: Topology
@@ -156,6 +158,7 @@ export class Leadership {
       located: () => this.processes.save(),
     })
     this.loaded = this.#load()
+    this.histories = new HistoryControl(context, this)
     this.sessions = new Sessions(context, this, this.loaded)
     this.scrub = new ScrubControl(context, this.sessions, this.topology)
     this.health = new HealthControl(context, this.topology, this.sessions, loss)
@@ -212,7 +215,7 @@ export class Leadership {
     this.nodeAdmin = new NodeAdmin(context, topology, this.garbage.usage)
     this.erasure = erasureOf(this, this.#changes, this.#deletes, () => this.#scanned)
     this.members = new MemberControl(context, this)
-    this.#clusterChanges = new ClusterChanges(this, this.#deletes, this.lifecycle)
+    this.#clusterChanges = new ClusterChanges(this, this.#deletes, [this.lifecycle, this.#feedTrimmer])
     this.context.run('become leader', () => this.#start())
   }
 
@@ -230,6 +233,7 @@ export class Leadership {
   }
 
   onApplied(results: readonly AppliedReply[]): void {
+    this.histories.applied(results)
     for (const { reply, effects } of results) {
       for (const effect of effects) this.#effect(effect)
       this.erasure.applied(reply)

@@ -30,7 +30,7 @@ export class FeedTrimmer {
     this.#alarm = new Alarm(context, () => this.#worker.kick())
   }
 
-  /** At the start of a term. */
+  /** At the start of a term, and when deletes are no longer held. */
   start(): void {
     if (this.#context.version >= s3Version) this.#worker.kick()
   }
@@ -49,6 +49,8 @@ export class FeedTrimmer {
   /** Gives each feed one entry, so that a long removal does not hold up the others. */
   async #pass(): Promise<void> {
     const context = this.#context
+    await context.marksPending
+    if (context.deletesHeld) return
     if (!this.#isLoaded) for (const bucket of await context.queries.bucketsWithFeed()) this.changed(bucket)
     this.#isLoaded = true
     const nowMs = context.nowMs()

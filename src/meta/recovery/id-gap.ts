@@ -7,7 +7,9 @@
  * chance of 1 in 3,000. The gap is written into the first member's state offline. Other members copy that state.
  */
 
-import { decode, encode } from '../../base/schema.ts'
+import { decode, encode, uint } from '../../base/schema.ts'
+import { openLeadership, recordsOf } from '../../core/meta/history/read.ts'
+import { historyKeys } from '../../core/meta/history/schema.ts'
 import { keys } from '../../core/meta/schema/keys.ts'
 import { appliedRecord, clusterRecord } from '../../core/meta/schema/records.ts'
 import { readApplied } from '../../core/meta/view.ts'
@@ -23,6 +25,9 @@ export interface IdGap {
   readonly entries: number
 }
 
+/** Every gap of indexes is a multiple of this. */
+export const indexGapUnit = 100_000_000
+
 /** Minimum gap for a survivor, which may have been cut off for seconds or for weeks. */
 export const recoveryIdGap: IdGap = { leases: 2 ** 20, disks: 128, entries: 10_000_000_000 }
 /** Minimum gap for a backup, which may be older still, and may predate a recovery and its gap. */
@@ -37,7 +42,7 @@ export function idGapFor(least: IdGap, incarnations: number): IdGap {
   return {
     leases: least.leases + incarnations * 2 ** 11,
     disks: least.disks + Math.floor(incarnations / 16),
-    entries: least.entries + incarnations * 100_000_000,
+    entries: least.entries + incarnations * indexGapUnit,
   }
 }
 
@@ -54,6 +59,10 @@ export async function applyIdGap(kv: Kv, gap: IdGap, clusterId?: string): Promis
   const writes: KvOperation[] = [
     { type: 'put', key: keys.applied(), value: encode(appliedRecord, { ...applied, index }) },
   ]
+  // The skipped indexes are those of the lost entries, so the history must not contain them.
+  const leadership = openLeadership(recordsOf(kv))
+  if (leadership !== undefined)
+    writes.push({ type: 'put', key: historyKeys.end(leadership), value: encode(uint, applied.index) })
   const stored = kv.getSync(keys.cluster())
   if (stored === undefined) throw clusterLost()
   const cluster = decode(clusterRecord, stored)

@@ -78,6 +78,7 @@ import { createClaimCalls } from '../control/claims/calls.ts'
 import { createUsageCalls } from '../usage/calls.ts'
 import { createDefaultsCalls } from './admin/defaults-calls.ts'
 import { createMasterKeyCalls } from '../keys/calls.ts'
+import { createHistoryCalls } from '../control/history/calls.ts'
 
 /**
  * How many replicas each user may report. A report makes a storage node read a whole chunk, and takes a place in a queue
@@ -141,6 +142,7 @@ function storedFormCalls(deps: HandlerDeps): MetaCalls {
     ...createClockCalls(deps),
     ...createDefaultsCalls(deps, barrier),
     ...createClaimCalls(deps),
+    ...createHistoryCalls(deps),
     ...createUsageCalls(deps, barrier),
     ...createMachineCalls(deps),
     ...createJobCalls(deps),

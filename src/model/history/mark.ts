@@ -10,3 +10,8 @@ export interface Mark {
   /** A committed Raft index. */
   readonly index: number
 }
+
+/** The time is only displayed. No decision depends on it. */
+export interface DatedMark extends Mark {
+  readonly timeMs: number
+}

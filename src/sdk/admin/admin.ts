@@ -11,18 +11,9 @@ import type { Env } from '../../ports/env.ts'
 import { v1 } from '../../wire/messages.ts'
 import { backup } from './backup.ts'
 import { withBackupClaim } from './backup-claim.ts'
-import {
-  deletesOf,
-  historyOf,
-  impactOf,
-  membersOf,
-  quotaOf,
-  repairOf,
-  scrubOf,
-  statusOf,
-  versionsOf,
-} from '../entries.ts'
+import { historyOf, impactOf, membersOf, quotaOf, repairOf, scrubOf, statusOf, versionsOf } from '../entries.ts'
 import type { BalanceAdmin, BalanceStatus, ForceOptions, NodeDirected, NodesAdmin } from '../api/maintenance-types.ts'
+import { createDeletesAdmin } from './deletes.ts'
 import { fsck } from './fsck.ts'
 import { createGateways } from './gateways.ts'
 import { createIncidents } from './incidents.ts'
@@ -122,16 +113,7 @@ export function createAdmin(env: Env, caller: MetaCaller, addresses: readonly st
           return versionsOf(await meta.call('raiseVersion', { version }, { signal }))
         }),
     },
-    deletes: {
-      status: (options = {}) =>
-        within(clock, options, 'deletes', async (signal) =>
-          deletesOf(await meta.call('deletesStatus', {}, { signal })),
-        ),
-      resume: (options = {}) =>
-        within(clock, options, 'resume deletes', async (signal) =>
-          deletesOf(await meta.call('resumeDeletes', { giveUp: options.giveUp === true }, { signal })),
-        ),
-    },
+    deletes: createDeletesAdmin(env, meta),
     ...createClockAdmin(env, meta),
     ...createEnrollmentAdmin(env, meta),
     masterKey: createMasterKeyAdmin(env, meta),

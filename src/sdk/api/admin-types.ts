@@ -15,6 +15,7 @@ import type { EnrollmentAdmin } from '../enrollment/types.ts'
 import type { BackupClaim, BackupOptions, LastBackup, SpaceUsage } from './space-types.ts'
 import type { DefaultsAdmin } from '../defaults/types.ts'
 import type { MasterKeyAdmin } from '../master-key/types.ts'
+import type { HistoryEvidence, HistoryReport, HistoryVerdict } from '../../model/history/evidence.ts'
 
 export interface StatusDisk {
   readonly id: string
@@ -317,6 +318,8 @@ export interface DeletesStatus {
    * connected, so the report will arrive.
    */
   readonly awaited: readonly { readonly node: string; readonly disk: number; readonly attached: boolean }[]
+  /** What proves the metadata stale, if anything does. Resuming gives up the changes that it shows. */
+  readonly evidence?: readonly HistoryEvidence[]
 }
 
 /** The source and size of a backup. */
@@ -344,6 +347,8 @@ export interface DeletesAdmin {
   status(options?: CallLimits): Promise<DeletesStatus>
   /** Resumes deletes. CONDITION_FAILED while disks are `awaited`, unless `giveUp` declares them permanently lost. */
   resume(options?: CallLimits & { readonly giveUp?: boolean }): Promise<DeletesStatus>
+  /** Compares a backup or journal with the leader's history. Deletes are held if the metadata lacks its changes. */
+  report(report: HistoryReport, options?: CallLimits): Promise<HistoryVerdict>
 }
 
 /** The scrub status of one disk of the cluster. */

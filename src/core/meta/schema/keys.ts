@@ -6,6 +6,7 @@
  * | --- | --- | --- |
  * | `A` | - | applied record: index, term, clock, digest, counters |
  * | `C` | - | cluster record |
+ * | `C` | see history/schema.ts | leaderships, and the evidence of other histories |
  * | `a` | - | the hold on expiry while cluster time is unconfirmed |
  * | `L` | - | number of disk losses |
  * | `b` | bucket name | bucket |

@@ -122,6 +122,7 @@ export class Deletes {
   }
 
   async #pass(disk: DiskNumber): Promise<void> {
+    await this.#context.marksPending
     const queue = this.#queue(disk)
     while (queue.chunks.size + queue.orphans.size > 0) {
       if (this.#sessions.ofDisk(disk) === undefined) {

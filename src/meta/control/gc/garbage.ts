@@ -90,6 +90,7 @@ export class Garbage {
 
   /** Marks the chunks for deletion that have had no reference for `graceMs`. */
   async reclaim(graceMs: number): Promise<void> {
+    await this.#context.marksPending
     const release = await this.#cursorLock.acquire(1)
     try {
       await this.#reclaim(graceMs)
@@ -120,6 +121,7 @@ export class Garbage {
   }
 
   async #emptyTrash(): Promise<void> {
+    await this.#context.marksPending
     const context = this.#context
     const trash = this.manifests
     if (context.nowMs() < trash.opensMs) return this.#trashAlarm.setEarlier(trash.opensMs)

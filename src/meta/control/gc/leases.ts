@@ -103,6 +103,14 @@ export class Leases {
     }
   }
 
+  /** Ends the open leases below `end`, so that their writers take new ids. */
+  async expireOpen(end: ChunkId): Promise<void> {
+    const ids = [...this.#open.keys()].filter((id) => id < end)
+    while (ids.length > 0) {
+      await Promise.all(ids.splice(0, pageLeases).map((id) => this.#context.propose({ kind: 'expireLease', id })))
+    }
+  }
+
   /** Retries waiting sweeps after a node attached, a disk changed or deletes resumed. */
   wake(): void {
     if (this.#later.size > 0) this.#sweepAlarm.setEarlier(this.#context.nowMs() + 100)
@@ -169,6 +177,7 @@ export class Leases {
   }
 
   async #sweepAll(): Promise<void> {
+    await this.#context.marksPending
     while (this.#toSweep.size > 0) {
       const ids = [...this.#toSweep].sort((a, b) => a - b).slice(0, sweepMax)
       for (const id of ids) this.#toSweep.delete(id)
@@ -209,7 +218,8 @@ export class Leases {
 
   /** True when every live disk answered and held no orphan. */
   async #sweep(range: Range): Promise<boolean> {
-    for (const lease of range.leases) await this.#abortUploads(lease)
+    // Another history may have committed these uploads.
+    if (!this.#context.deletesHeld) for (const lease of range.leases) await this.#abortUploads(lease)
     const live = [...this.#parts.topology.disks.values()].filter((disk) => disk.record.live)
     const found = await Promise.all(
       live.map((disk) => this.#sweepDisk(disk.number, this.#parts.sessions.ofDisk(disk.number), range)),

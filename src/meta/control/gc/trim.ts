@@ -131,6 +131,7 @@ export class Trim {
   }
 
   async #pass(): Promise<void> {
+    await this.#context.marksPending
     while (!this.#context.deletesHeld && (this.#chunks.size > 0 || (await this.#takeLeft()))) {
       const decisions: Decision[] = []
       const members = new MemberTrims(this.#topology, this.#sessions)

@@ -92,6 +92,7 @@ export class Lifecycle {
   }
 
   async #scanWaiting(): Promise<void> {
+    await this.#context.marksPending
     // `start` resumes this.
     while (!this.#context.deletesHeld) {
       if (this.#wantsAll) {

@@ -129,7 +129,7 @@ function cut(text: string, lengthMax: number): string {
 }
 
 /** Sanitizes a node's text for display. */
-function oneLine(text: string): string {
+export function oneLine(text: string): string {
   return cut(text, reasonBytesMax).replace(/[\p{Cc}\p{Cf}]/gu, ' ')
 }
 

@@ -5,16 +5,16 @@
  */
 
 import { Mutex } from '../../../base/async/mutex.ts'
-import { type Reply, versionOf } from '../../../core/meta/schema/commands.ts'
+import type { Reply } from '../../../core/meta/schema/commands.ts'
 import type { ClusterRecord } from '../../../core/meta/schema/records.ts'
 import { isAddress } from '../../../model/address.ts'
 import { isMachineReport, type MachineReport } from '../../../model/disks/machine.ts'
 import { StoreError } from '../../../model/errors.ts'
 import { incarnationOf } from '../../../model/fence.ts'
-import { formatChunkId, isHexId, isNodeId, type NodeId } from '../../../model/ids.ts'
+import { isHexId, isNodeId, type NodeId } from '../../../model/ids.ts'
 import { quote } from '../../../model/names.ts'
 import type { DiskState } from '../../../model/states.ts'
-import { hexId, safeCounter } from '../../../wire/checks.ts'
+import { hexId } from '../../../wire/checks.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import { diskFacts, disksPerNodeMax } from './heartbeat.ts'
 import type { NodeStream } from './orders.ts'
@@ -31,6 +31,11 @@ interface NodeProcess {
 }
 
 export interface RegistrationHost {
+  /** See ../history/disk-check.ts. */
+  readonly history: {
+    checkMarks(request: holdfast.v1.Register): Promise<void>
+    checkIds(request: holdfast.v1.Register): Promise<void>
+  }
   /** The disk is known, and was not removed. */
   keeps(disk: string): boolean
   /** The node's attached process, if any. */
@@ -105,7 +110,11 @@ export class Registrations {
     if (!isNodeId(request.node)) {
       throw new StoreError('INVALID_ARGUMENT', 'register: the node id is not valid: use a-z, 0-9, ".", "_" and "-"')
     }
+    // A node that is refused below is evidence too. Its refusal does not wait, because a deposed leader cannot judge.
+    const checked = this.#host.history.checkMarks(request)
+    checked.catch(() => undefined)
     this.#checkFence(request, (await this.#context.queries.node(request.node)) !== undefined)
+    await checked
     if (request.versionMax < cluster.version) {
       throw new StoreError(
         'INCOMPATIBLE_VERSION',
@@ -127,7 +136,7 @@ export class Registrations {
     try {
       const turns = this.#recordLatest(stream, request)
       if (request.disks.some((disk) => disk.blank)) await this.#host.blank(proposal.node, ids)
-      await this.#reserveIds(request, cluster.nextChunk)
+      await this.#host.history.checkIds(request)
       const reply = await turns.run(() => {
         if (!this.isLatest(request.node, stream)) throw overtaken(request.node)
         return this.#context.propose(proposal)
@@ -209,23 +218,6 @@ export class Registrations {
     this.#incarnationSeen = Math.max(this.#incarnationSeen, seen)
     if (isKnown) this.#gone.set(node, seen)
     throw new StoreError('FENCED', why)
-  }
-
-  /**
-   * A disk with a chunk id that was never allocated is newer than this metadata. Its ids must not be reused, and
-   * deletes are held until an operator has checked (docs/RULES.md, rule 2).
-   */
-  async #reserveIds(request: holdfast.v1.Register, nextChunk: number): Promise<void> {
-    let highest = 0
-    for (const disk of request.disks) highest = Math.max(highest, safeCounter(disk.chunkIdMax, 'chunk_id_max'))
-    if (highest < nextChunk) return
-    if (this.#context.version < versionOf('reserveChunkIds', this.#context.appliedIncarnation > 1)) return
-    this.#context.log.warn('a disk holds chunks newer than the metadata', {
-      node: request.node,
-      chunk: formatChunkId(highest),
-    })
-    const reply = await this.#context.propose({ kind: 'reserveChunkIds', above: highest + 1 })
-    if (!reply.ok) throw new StoreError(reply.code, `register ${request.node}: ${reply.message}`)
   }
 }
 

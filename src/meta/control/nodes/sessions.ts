@@ -52,6 +52,11 @@ export interface SessionEvents extends Pick<RegistrationHost, 'keeps' | 'coming'
   lost(session: Session, orderly: boolean): void
   /** The first chunk id that no writer lease has covered. */
   readonly idsEnd: ChunkId
+  readonly histories: {
+    readonly disks: RegistrationHost['history']
+    readonly marks: { beatFields(): holdfast.v1.Beat.$Properties }
+    registered(request: holdfast.v1.Register): void
+  }
   readonly topology: { readonly nodes: ReadonlyMap<NodeId, NodeView> }
 }
 
@@ -72,6 +77,7 @@ export class Sessions {
     this.#events = events
     this.#loaded = loaded
     this.#registrations = new Registrations(context, {
+      history: events.histories.disks,
       of: (node) => this.of(node),
       all: () => this.all(),
       isOpen: (stream) => this.#streams.has(stream),
@@ -154,6 +160,10 @@ export class Sessions {
     for (const session of this.#byNode.values()) session.beat({ survey: true })
   }
 
+  announceMark(): void {
+    for (const session of this.#byNode.values()) session.beat({})
+  }
+
   /** The term is over. */
   end(): void {
     const error = notLeader(this.#context.replicator)
@@ -167,6 +177,7 @@ export class Sessions {
     await this.#loaded
     const { cluster, disks, address } = await this.#registrations.register(stream, request)
     this.#context.check()
+    this.#events.histories.registered(request)
     const { node, incarnation } = request
     if (!this.#streams.has(stream)) throw wentAway(node)
     const orders = new Orders(this.#context, node, stream, () => ++this.#orders)
@@ -245,7 +256,10 @@ export class Sessions {
     const { idsEnd } = this.#events
     const suspectAfterMs = this.#context.config.health.suspectMs
     const beat = { sequence, survey, peers, meta: this.#metaAddresses(), idsEnd, suspectAfterMs }
-    stream.send({ term: this.#context.fence, beat: Object.assign(beat, this.#diskSettings()) })
+    stream.send({
+      term: this.#context.fence,
+      beat: Object.assign(beat, this.#diskSettings(), this.#events.histories.marks.beatFields()),
+    })
   }
 
   #heartbeat(session: Session, heartbeat: holdfast.v1.Heartbeat): void {

@@ -4,8 +4,8 @@ import type { Deletes } from '../gc/deletes.ts'
 import type { Garbage } from '../gc/garbage.ts'
 import type { Leases } from '../gc/leases.ts'
 import type { Trim } from '../gc/trim.ts'
+import type { HistoryControl } from '../history/history-control.ts'
 import type { Incidents } from '../incidents/incidents.ts'
-import type { Lifecycle } from '../lifecycle/lifecycle.ts'
 import type { Sessions } from '../nodes/sessions.ts'
 import type { Topology } from '../nodes/topology.ts'
 import type { Reconcile } from '../reconcile/reconcile.ts'
@@ -20,26 +20,29 @@ interface Controllers {
   readonly reconcile: Reconcile
   readonly trim: Trim
   readonly leases: Leases
+  readonly histories: HistoryControl
 }
 
 export class ClusterChanges {
   readonly #term: Controllers
   readonly #deletes: Deletes
-  readonly #lifecycle: Lifecycle
+  /** The controllers that expire data by time. */
+  readonly #expirers: readonly { start(): void }[]
   /** The last seen value of `deletesHeld`. */
   #held: boolean
   #incarnation: number
 
-  constructor(term: Controllers, deletes: Deletes, lifecycle: Lifecycle) {
+  constructor(term: Controllers, deletes: Deletes, expirers: readonly { start(): void }[]) {
     this.#term = term
     this.#deletes = deletes
-    this.#lifecycle = lifecycle
+    this.#expirers = expirers
     this.#held = term.context.deletesHeld
     this.#incarnation = term.context.appliedIncarnation
   }
 
   applied(): void {
     const { context, topology, sessions, garbage, incidents, reconcile, trim, leases } = this.#term
+    this.#term.histories.clusterChanged()
     garbage.retryLeased()
     topology.nodeMachines.update()
     // The cluster version that incidents need may have become active.
@@ -56,7 +59,7 @@ export class ClusterChanges {
     context.log.info('deletes go on')
     this.#deletes.resume()
     garbage.start()
-    this.#lifecycle.start()
+    for (const expirer of this.#expirers) expirer.start()
     trim.resume()
     leases.wake()
     reconcile.resume(sessions.all())

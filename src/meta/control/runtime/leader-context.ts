@@ -46,6 +46,7 @@ export class LeaderContext {
   readonly #time: ControlDeps['time']
   readonly #abort = new AbortController()
   readonly #timers = new Set<Timer>()
+  #marksPending: Promise<void> | undefined
 
   constructor(number: number, env: Env, deps: ControlDeps, config: MetaConfig) {
     this.term = number
@@ -62,6 +63,14 @@ export class LeaderContext {
   /** The active cluster version. */
   get version(): number {
     return this.#machine.cluster()?.version ?? 0
+  }
+
+  get appliedIndex(): number {
+    return this.#machine.applied().index
+  }
+
+  get appliedTerm(): number {
+    return this.#machine.applied().term
   }
 
   /** The time of the last applied entry. */
@@ -88,6 +97,26 @@ export class LeaderContext {
   get deletesHeld(): boolean {
     const cluster = this.#machine.cluster()
     return cluster === undefined || cluster.deletesHeld || this.incarnation > cluster.incarnation
+  }
+
+  /**
+   * Set until the marks of the disks are checked in this term (docs/RULES.md, history rule 2). Whatever deletes awaits
+   * it before it reads `deletesHeld`.
+   */
+  get marksPending(): Promise<void> | undefined {
+    return this.#marksPending
+  }
+
+  /** Sets `marksPending` until the returned function is called. */
+  deferDeletes(): () => void {
+    let allow = (): void => {}
+    this.#marksPending = new Promise((resolve) => {
+      allow = resolve
+    })
+    return () => {
+      this.#marksPending = undefined
+      allow()
+    }
   }
 
   get ended(): boolean {

@@ -134,6 +134,7 @@ export class SpacePressure {
   }
 
   async #pass(): Promise<void> {
+    await this.#context.marksPending
     const context = this.#context
     const { garbage, topology } = this.#parts
     if (context.nowMs() < garbage.manifests.opensMs && (await this.#cursors.grace.next()) !== undefined) {

@@ -191,7 +191,15 @@ function deletesStatus(deps: HandlerDeps): holdfast.v1.DeletesStatusReply.$Prope
   const leader = deps.control.current
   const disks = leader?.reconcile.strays.heldBack ?? []
   const awaited = held && leader !== undefined ? awaitedDisks(leader) : []
-  return { held, incarnation, disks, unknownReplicas: disks.reduce((sum, { replicas }) => sum + replicas, 0), awaited }
+  const evidence = [...(leader?.histories.hold.evidence ?? [])]
+  return {
+    held,
+    incarnation,
+    evidence,
+    disks,
+    unknownReplicas: disks.reduce((sum, { replicas }) => sum + replicas, 0),
+    awaited,
+  }
 }
 
 /** Disks that have not sent a full report since deletes were held. Meaningful only while deletes are held. */

@@ -3,6 +3,7 @@
 import { spareVoters } from '../../../core/machines/quorum.ts'
 import { showMetaMargin } from '../../../model/disks/tolerance.ts'
 import type { HealthCodeName, HealthFinding } from '../../../model/health-codes.ts'
+import { adviceOnEvidence, type HistoryEvidence, showEvidence } from '../../../model/history/evidence.ts'
 import { shortList } from '../../../model/short-list.ts'
 import { newestVersion } from '../../../model/version.ts'
 import type { holdfast } from '../../../wire/messages.ts'
@@ -201,7 +202,9 @@ function clusterCodes({ machine, replicator, control }: StatusSources, raft: Rep
   const cluster = machine.cluster()
   if (cluster === undefined) return codes
   const incarnation = Math.max(cluster.incarnation, replicator.clusterIncarnation())
-  if (cluster.deletesHeld || incarnation > cluster.incarnation) {
+  const evidence = control.current?.histories.hold.evidence ?? []
+  if (evidence.length > 0) codes.push(staleFinding(evidence))
+  else if (cluster.deletesHeld || incarnation > cluster.incarnation) {
     const why = incarnation > 1 ? 'after a metadata recovery' : 'because a disk is newer than the metadata'
     const summary = `deletes are held ${why}: check that no data is missing, then run "holdfast deletes resume"`
     codes.push({ code: 'DELETES_HELD', severity: 'warning', summary })
@@ -213,6 +216,13 @@ function clusterCodes({ machine, replicator, control }: StatusSources, raft: Rep
     codes.push({ code: 'VERSION_BEHIND', severity: 'warning', summary })
   }
   return codes
+}
+
+function staleFinding(evidence: readonly HistoryEvidence[]): HealthFinding {
+  const first = evidence.slice(0, 1).map(showEvidence).join('')
+  const more = evidence.length > 1 ? ` (1 of ${evidence.length} findings)` : ''
+  const summary = `deletes are held because ${first}${more}: ${adviceOnEvidence(evidence)}; see "holdfast deletes status"`
+  return { code: 'DELETES_HELD', severity: 'warning', summary }
 }
 
 function summaryOf(

@@ -1,0 +1,104 @@
+/**
+ * Finds out in each term whether the metadata is stale (docs/RULES.md, history rules).
+ *
+ * A stale leader cannot tell by itself. So nothing is deleted or expires in a new term until every storage node has
+ * registered, or no further one has for `quietMs`. A disk that comes later is still checked before it gets any command.
+ */
+
+import type { NodeId } from '../../../model/ids.ts'
+import type { holdfast } from '../../../wire/messages.ts'
+import type { AppliedReply } from '../../common/types.ts'
+import type { Leases } from '../gc/leases.ts'
+import type { Topology } from '../nodes/topology.ts'
+import { Alarm, type LeaderContext, Worker } from '../runtime/leader-context.ts'
+import { DiskCheck } from './disk-check.ts'
+import { FileCheck } from './file-check.ts'
+import { Hold } from './hold.ts'
+import { Marks } from './marks.ts'
+
+const quietMs = 10_000
+
+interface HistoryParts {
+  readonly topology: Topology
+  readonly leases: Leases
+  readonly loaded: Promise<void>
+  readonly sessions: { announceMark(): void }
+}
+
+export class HistoryControl {
+  readonly hold: Hold
+  readonly marks: Marks
+  readonly disks: DiskCheck
+  readonly files: FileCheck
+  readonly #context: LeaderContext
+  readonly #parts: HistoryParts
+  readonly #members: Worker
+  readonly #opener: Worker
+  readonly #quiet: Alarm
+  readonly #registered = new Set<NodeId>()
+  /** A disk has chunks and no mark. Only the backups that the machines are about to report can reveal its history. */
+  #awaitsFiles = false
+
+  constructor(context: LeaderContext, parts: HistoryParts) {
+    this.#context = context
+    this.#parts = parts
+    this.hold = new Hold(context, parts.leases)
+    this.disks = new DiskCheck(context, this.hold)
+    this.files = new FileCheck(context, this.hold)
+    this.marks = new Marks(context, this.hold, () => parts.sessions.announceMark())
+    this.#members = new Worker(context, 'check the marks of meta nodes', () => this.#checkMembers())
+    const allowDeletes = context.deferDeletes()
+    this.#opener = new Worker(context, 'check the marks', async () => {
+      await this.#checkMembers()
+      await this.hold.settled()
+      allowDeletes()
+    })
+    this.#quiet = new Alarm(context, () => this.#opener.kick())
+    context.run('await the marks', () => parts.loaded.then(() => this.#openIfComplete()))
+  }
+
+  applied(results: readonly AppliedReply[]): void {
+    this.marks.applied(results)
+    this.files.applied()
+  }
+
+  clusterChanged(): void {
+    this.hold.clusterChanged()
+    this.disks.clusterChanged()
+    this.marks.clusterChanged()
+  }
+
+  /** The node's disks have passed `DiskCheck`. */
+  registered({ node, disks }: holdfast.v1.Register): void {
+    if (this.#context.marksPending === undefined || this.#registered.has(node)) return
+    this.#registered.add(node)
+    const hasMachines = this.#context.points.machines().length > 0
+    this.#awaitsFiles ||= hasMachines && disks.some(({ chunks, mark }) => chunks > 0 && !mark)
+    this.#quiet.set(this.#context.nowMs() + quietMs)
+    this.#openIfComplete()
+  }
+
+  /** A meta node shows a mark that this one lacks. */
+  memberDiffers(): void {
+    this.#members.kick()
+  }
+
+  #openIfComplete(): void {
+    if (this.#awaitsFiles) return
+    for (const { id, record } of this.#parts.topology.nodes.values()) {
+      if (record.mode !== 'decommissioned' && !this.#registered.has(id)) return
+    }
+    this.#quiet.set(undefined)
+    this.#opener.kick()
+  }
+
+  async #checkMembers(): Promise<void> {
+    await this.#parts.loaded
+    const { replicator, points } = this.#context
+    for (const { id, mark, machine: reported } of replicator.peersOfOtherHistories?.() ?? []) {
+      const machine = points.machines().find(({ member }) => member?.id === id)?.name ?? reported ?? id
+      const { timeMs, index } = mark
+      await this.hold.judge(mark, { kind: 'member', machine, place: id, timeMs, index, command: '' })
+    }
+  }
+}

@@ -137,6 +137,7 @@ class Node implements MetaNode {
       this.#control.onApplied(index, results)
       this.#enrollment.onApplied(results)
     })
+    this.#replicator.onHousekeeping(() => this.#control.current?.histories.watchMembers())
     this.#replicator.onLeadership((term, loss) => this.#onLeadership(term, loss))
     const fatal = (reason: Error): void => {
       this.#fatal = true

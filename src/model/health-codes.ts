@@ -367,12 +367,12 @@ export const healthCodes = {
   },
   DELETES_HELD: {
     meaning:
-      'The metadata may be older than the disks: it was recovered or restored, or a disk holds a chunk id that it never allocated. Chunk deletion is suspended until an operator resumes it.',
-    check: '`holdfast deletes status` shows how much stored data is unknown to the metadata.',
-    act: 'Start every storage node, check which objects are missing, then run `holdfast deletes resume`.',
+      'The metadata may be older than the disks: it was recovered or restored, or a disk, backup, journal or meta node shows changes that it lacks. Chunk deletion is suspended until an operator resumes it.',
+    check: '`holdfast deletes status` lists the evidence, and shows how much stored data is unknown to the metadata.',
+    act: 'Start every storage node. If a newer backup is named, continue from it. Otherwise check which objects are missing, then run `holdfast deletes resume`, which gives them up.',
     verify: 'The code clears.',
     undo: 'Not possible: chunks that are deleted after the resume cannot be recovered.',
-    page: 'metadata.md#recovery',
+    page: 'metadata.md#held-deletes',
   },
   VERSION_BEHIND: {
     meaning:

@@ -9,6 +9,7 @@ import type { IoKind } from '../core/health/disk.ts'
 import type { ChunkId } from '../model/ids.ts'
 import type { ScrubStatus } from '../model/disks/scrub.ts'
 import type { DiskState } from '../model/states.ts'
+import type { DatedMark } from '../model/history/mark.ts'
 
 export type { ScrubStatus }
 
@@ -109,6 +110,13 @@ export interface ClusterSettings {
   readonly metaReserveBytes: number
 }
 
+/** The newest point of the metadata's history that a disk has seen. */
+export interface StoredMark {
+  readonly current: DatedMark | undefined
+  /** Writes in the background. Undefined removes the mark. Call it at every heartbeat, even if nothing has changed. */
+  store(mark: DatedMark | undefined): void
+}
+
 export interface DiskEngine {
   /** 32 hex digits, from the identity file. */
   readonly id: string
@@ -127,6 +135,8 @@ export interface DiskEngine {
    * With `clusterVersion`, a new disk has the cluster's format before its first put.
    */
   adopt(clusterId: string, nodeId: string, incarnation?: number, clusterVersion?: number): Promise<void>
+  /** Absent for a disk that did not open. */
+  readonly mark?: StoredMark | undefined
   /** The kind of I/O whose hang failed the disk, if any. */
   readonly hungIn?: IoKind | undefined
   configure?(settings: ClusterSettings): void

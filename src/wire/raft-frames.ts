@@ -79,7 +79,7 @@ function encodeHead(frame: FrameOut): Uint8Array {
 export function encodeRaftFrame(frame: FrameOut): Uint8Array {
   const { messages = [], wallMs = 0 } = frame
   const isFirstOfStream = frame.machine || frame.zone || frame.filesystem || frame.addresses?.length
-  if (isFirstOfStream || wallMs < 0) return v1.RaftFrame.encode(frame).finish()
+  if (isFirstOfStream || frame.mark || wallMs < 0) return v1.RaftFrame.encode(frame).finish()
   const head = encodeHead(frame)
   let size = head.length + 1 + varintBytes(wallMs)
   for (const { length } of messages) size += 1 + varintBytes(length) + length
@@ -142,6 +142,7 @@ export function readRaftFrame(bytes: Uint8Array): Frame | undefined {
     filesystem: fields.filesystem,
     configIndex: fields.configIndex,
     diedMs: fields.diedMs,
+    mark: fields.mark,
     wallMs,
     messages,
   }

@@ -3,6 +3,7 @@
 import type { Command } from 'commander'
 import { bareSizeWarning, parseBytes } from '../../config/units.ts'
 import { StoreError } from '../../model/errors.ts'
+import { adviceOnEvidence, showEvidence } from '../../model/history/evidence.ts'
 import { quote } from '../../model/names.ts'
 import type { DeletesStatus, QuotaEntry, VersionStatus } from '../../sdk/api/admin-types.ts'
 import { type CommonOptions, type Run, runWithStore, type Surroundings, warn, withCommon } from '../context.ts'
@@ -147,11 +148,16 @@ function addUpgrade(program: Command, surroundings: Surroundings): void {
 
 /** Maximum number of disks named in one line. */
 const awaitedMax = 8
+const resumeCost = 'gives up those changes for good: their replicas are deleted, and their backups are pruned'
 
-function showDeletes({ held, incarnation, unknownReplicas, awaited }: DeletesStatus): string {
+function showDeletes({ held, incarnation, unknownReplicas, awaited, evidence }: DeletesStatus): string {
   if (!held) return 'deletes are running normally'
   const unknown = plural(unknownReplicas, 'replica')
-  const known = `deletes are held since the metadata was recovered (incarnation ${incarnation}): ${unknown} on disk that the metadata does not reference`
+  const isRecovered = incarnation > 1 && evidence === undefined
+  const why = isRecovered
+    ? `since the metadata was recovered (incarnation ${incarnation})`
+    : 'because the metadata lacks later changes'
+  const known = `deletes are held ${why}: ${unknown} on disk that the metadata does not reference`
   if (awaited.length === 0) return known
   const named = awaited
     .slice(0, awaitedMax)
@@ -160,15 +166,29 @@ function showDeletes({ held, incarnation, unknownReplicas, awaited }: DeletesSta
   return `${known}, counted so far; waiting for reports from: ${named.join(', ')}${more}`
 }
 
-function adviceOf({ awaited }: DeletesStatus, giveUp: boolean): string {
+function adviceOf({ awaited, evidence = [] }: DeletesStatus, giveUp: boolean): string {
   if (awaited.length > 0 && !giveUp) {
     return 'start the nodes of those disks and wait until they have reported, or, if they will never return, give --give-up'
+  }
+  const [first] = evidence
+  if (first !== undefined) {
+    return `${showEvidence(first)}: ${adviceOnEvidence(evidence)}; or give --yes, which ${resumeCost}`
   }
   return 'if you do not need these replicas, give --yes to delete them permanently'
 }
 
+function listEvidence({ evidence = [] }: DeletesStatus): string {
+  return evidence.map((one) => `\n  ${showEvidence(one)}`).join('')
+}
+
+function explainDeletes(status: DeletesStatus): string {
+  if (status.evidence === undefined) return showDeletes(status)
+  const advice = `Next: ${adviceOnEvidence(status.evidence)}.\nResuming deletes ${resumeCost}.`
+  return `${showDeletes(status)}\n${listEvidence(status)}\n\n${advice}`
+}
+
 function listDeletes(status: DeletesStatus): string {
-  if (status.disks.length === 0) return showDeletes(status)
+  if (status.disks.length === 0) return explainDeletes(status)
   const rows = status.disks.map(({ node, disk, replicas, lowest, highest }) => [
     node,
     String(disk),
@@ -177,15 +197,15 @@ function listDeletes(status: DeletesStatus): string {
     highest,
   ])
   const header = ['NODE', 'DISK', 'REPLICAS', 'FIRST CHUNK', 'LAST CHUNK']
-  return `${showDeletes(status)}\n\n${table(header, rows, ['DISK', 'REPLICAS'])}`
+  return `${explainDeletes(status)}\n\n${table(header, rows, ['DISK', 'REPLICAS'])}`
 }
 
 function addDeletes(program: Command, surroundings: Surroundings): void {
   const deletes = program
     .command('deletes')
-    .description('inspect or resume replica deletion, which is held after "meta recover" and "restore"')
+    .description('inspect or resume replica deletion, which is held while the metadata may be stale')
   withCommon(deletes.command('status'))
-    .description('show whether deletes are held, and the unreferenced replicas on each disk')
+    .description('show whether and why deletes are held, and the unreferenced replicas on each disk')
     .action((flags: CommonOptions) =>
       runWithStore(surroundings, flags, async (run) => {
         const status = await run.store.admin.deletes.status(run.limits)
@@ -193,7 +213,9 @@ function addDeletes(program: Command, surroundings: Surroundings): void {
       }),
     )
   withCommon(deletes.command('resume'))
-    .description('resume deletes; replicas that the metadata does not reference are permanently deleted')
+    .description(
+      'resume deletes and give up any later history; replicas that the metadata does not reference are permanently deleted',
+    )
     .option('--yes', 'confirm the deletion')
     .option('--give-up', 'do not wait for disks that have not reported; use only if they will never return')
     .addHelpText('after', examples('holdfast deletes status', 'holdfast deletes resume --yes'))
@@ -205,7 +227,8 @@ function addDeletes(program: Command, surroundings: Surroundings): void {
           throw new StoreError('CONDITION_FAILED', `not done: ${showDeletes(before)}: ${adviceOf(before, giveUp)}`)
         }
         const status = before.held ? await run.store.admin.deletes.resume({ ...run.limits, giveUp }) : before
-        run.result(status, showDeletes(status))
+        const givenUp = before.evidence === undefined ? '' : `\n\nGiven up:${listEvidence(before)}`
+        run.result(status, `${showDeletes(status)}${givenUp}`)
       }),
     )
 }

@@ -2,7 +2,7 @@
 
 import type { Effect, Reply } from '../../core/meta/schema/commands.ts'
 import type { ReportedLocation } from '../../model/disks/machine.ts'
-import type { DatedMark } from '../../model/history/mark.ts'
+import type { DatedMark, Mark } from '../../model/history/mark.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { Files } from '../../ports/files.ts'
 import type { KvFactory } from '../../ports/kv.ts'
@@ -21,8 +21,18 @@ export interface AppliedEntry {
   readonly payload: Uint8Array
 }
 
+/** The history of the applied state. It is empty below cluster version 5. */
+export interface StateHistory {
+  /** The id of the newest leadership, from memory. */
+  leadership(): string | undefined
+  mark(): DatedMark | undefined
+  contains(mark: Mark): boolean
+}
+
 /** The replicated state machine as the replicator drives it. */
 export interface StateMachine {
+  /** Absent on a witness. */
+  readonly history?: StateHistory
   /** Index of the last entry that was applied. Right after opening it is `durableIndex`. */
   appliedIndex(): number
   /**

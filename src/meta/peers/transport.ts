@@ -18,6 +18,7 @@ import { decodeMessage, type Message, MessageEncoder } from '../../core/raft/mes
 import { raftMethods } from '../../wire/methods.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { incarnationOnWire, type LinkIdentity, type SenderKind, classifySender } from './link-identity.ts'
+import type { PeerHistories } from './peer-histories.ts'
 import { PeerTable, type PeerInfo } from './peer-table.ts'
 import { isDenial } from '../security/node-guard.ts'
 import type { Checkpoint } from '../raft/digests.ts'
@@ -42,6 +43,8 @@ export interface OwnInfo {
 
 export interface TransportHandlers {
   readonly location?: ReportedLocation
+  /** Absent on a witness. */
+  readonly histories?: PeerHistories | undefined
   /** Incarnation of a member; undefined for a non-member. */
   incarnationOf(id: NodeId): string | undefined
   /** Addresses of a member, to be tried in turn. */
@@ -81,6 +84,8 @@ interface Link {
   retry: Timer | undefined
   /** Index of the newest checkpoint that was sent on this stream. */
   sentCheckpoint: number
+  /** The leadership of the newest mark that was sent on this stream. */
+  sentLeadership?: string | undefined
 }
 
 export class Transport {
@@ -104,11 +109,14 @@ export class Transport {
     this.#peers = new PeerTable(env.clock, (id) => handlers.incarnationOf(id) !== undefined)
   }
 
+  /** True if the peer accepted our current stream, and its mark does not contradict this node's history. */
+  sharesHistory(id: NodeId): boolean {
+    return this.#links.get(id)?.welcome === true && this.#handlers.histories?.differs(id) !== true
+  }
+
   /** True if the peer accepted our current stream and was heard from recently. */
   reachable(id: NodeId): boolean {
-    return (
-      this.#links.get(id)?.welcome === true && this.#peers.lively(id) && !this.#isOutdated(this.infoOf(id)?.versionMax)
-    )
+    return this.sharesHistory(id) && this.#peers.lively(id) && !this.#isOutdated(this.infoOf(id)?.versionMax)
   }
 
   /**
@@ -226,6 +234,12 @@ export class Transport {
   #flushLink(link: Link): void {
     if (link.retry !== undefined) return
     link.stream ??= this.#open(link)
+    if (link.stream !== undefined && this.#handlers.histories !== undefined && !this.sharesHistory(link.id)) {
+      // The welcome brings the peer's mark. Until then the messages wait, and afterwards they are dropped.
+      if (!link.begun) this.#sendFrame(link, link.stream, [])
+      if (link.welcome) Object.assign(link, { queue: [], queueBytes: 0 })
+      return
+    }
     while (link.stream !== undefined && !link.blocked && link.queue.length > 0) {
       let count = 0
       let size = 0
@@ -244,6 +258,8 @@ export class Transport {
     const { versionMax, lowSpace, diedMs, checkpoint } = this.#handlers.news()
     const news = checkpoint?.index === link.sentCheckpoint ? undefined : checkpoint
     const location = link.begun ? undefined : this.#handlers.location
+    const mark = this.#handlers.histories?.markAfter(link.sentLeadership)
+    if (mark !== undefined) link.sentLeadership = mark.leadership
     // One literal with all fields, since zeros are not sent. Building it in steps costs more than encoding it.
     const sent = stream.send({
       clusterId,
@@ -263,6 +279,7 @@ export class Transport {
       zone: location?.zone ?? '',
       ...(location?.filesystem && { filesystem: location.filesystem }),
       ...(location?.machine && { machine: location.machine }),
+      ...(mark && { mark }),
     })
     if (news !== undefined) link.sentCheckpoint = news.index
     link.begun = true
@@ -288,6 +305,7 @@ export class Transport {
     link.begun = false
     link.silentRounds = 0
     link.sentCheckpoint = 0
+    link.sentLeadership = undefined
     stream.onMessage((welcome) => {
       if (link.stream !== stream || welcome.node !== link.id) return
       if (!link.welcome) this.#env.log.info('raft peer connected', { peer: link.id, address })
@@ -296,6 +314,8 @@ export class Transport {
       link.refusalLogged = false
       this.#peers.worked(link.id, address)
       this.#peers.heardVersion(link.id, welcome.versionMax || 1)
+      this.#handlers.histories?.heard(link.id, welcome.mark)
+      if (link.queue.length > 0) this.#flushLink(link)
     })
     stream.onDrain(() => {
       if (link.stream !== stream) return
@@ -340,6 +360,8 @@ export class Transport {
     let sender: NodeId | undefined
     let location: ReportedLocation = {}
     let refused = false
+    let sentLeadership: string | undefined
+    const { histories } = this.#handlers
     stream.onMessage((frame) => {
       if (refused) return
       const read = this.#read(frame)
@@ -349,6 +371,7 @@ export class Transport {
         stream.destroy(read)
         return
       }
+      const isFirst = sender === undefined
       if (sender === undefined) {
         sender = frame.from
         location = locationOf(frame)
@@ -357,12 +380,18 @@ export class Transport {
         if (link !== undefined && link.silentRounds > 0) this.#dropStream(link)
         this.#senders.set(sender, stream)
         this.#peers.learned(sender, frame.addresses)
-        stream.send({ node: this.#self.node, versionMax: this.#handlers.news().versionMax })
       }
+      if (isFirst || frame.mark) histories?.heard(frame.from, frame.mark, location.machine?.name)
+      const mark = histories?.markAfter(sentLeadership)
+      if (isFirst || mark !== undefined) {
+        sentLeadership = mark?.leadership
+        stream.send({ node: this.#self.node, versionMax: this.#handlers.news().versionMax, ...(mark && { mark }) })
+      }
+      const differs = histories?.differs(frame.from) === true
       const { messages, standing } = read
       // Only a verified member may update the status stored under its id.
-      if (standing === 'member') this.#heard(frame, location)
-      if (messages.length > 0) this.#handlers.onMessages(messages)
+      if (standing === 'member') this.#heard(frame, location, differs)
+      if (messages.length > 0 && !differs) this.#handlers.onMessages(messages)
     })
     stream.onEnd(() => stream.end())
     stream.onClose((error) => {
@@ -373,11 +402,12 @@ export class Transport {
     })
   }
 
-  #heard(frame: holdfast.v1.RaftFrame, location: ReportedLocation): void {
+  #heard(frame: holdfast.v1.RaftFrame, location: ReportedLocation, differs: boolean): void {
     const { lowSpace, diedMs, wallMs } = frame
     this.#peers.heard(frame.from, { versionMax: frame.versionMax || 1, lowSpace, diedMs, location }, wallMs)
     const { digestIndex: index, digest } = frame
-    if (index > 0) this.#handlers.onCheckpoint(frame.from, { index, digest })
+    // The digests of a stale majority would make this node declare its own state corrupt.
+    if (index > 0 && !differs) this.#handlers.onCheckpoint(frame.from, { index, digest })
   }
 
   #read(frame: holdfast.v1.RaftFrame): { messages: Message[]; standing: SenderKind } | StoreError {

@@ -28,6 +28,7 @@ import { Snapshots } from './snapshots.ts'
 import { Transport } from '../peers/transport.ts'
 import type { AppliedEntry, AppliedReply, StateMachine } from '../common/types.ts'
 import { WitnessMachine } from '../state/witness-machine.ts'
+import { PeerHistories } from '../peers/peer-histories.ts'
 
 /** The parts that exist only while the node runs. */
 export interface Running {
@@ -40,6 +41,7 @@ export interface Running {
   readonly members: Members
   readonly contact: Contact
   readonly digests: Digests
+  readonly histories: PeerHistories | undefined
   /** Looks up `id` in the active configuration. */
   memberOf(id: NodeId): Member | undefined
   /** All members but this node. */
@@ -148,8 +150,10 @@ function join(host: LaunchHost, identity: Identity, opened: Opened): Running {
     pipelines.run(() => host.stores.files.write(divergedFile, utf8(String(clusterIncarnation))))
     host.fatal(divergedError(node, outvoted.index, outvoted.by))
   }
+  const histories = historiesOf(env, opened)
   const transport = new Transport(env, self, config.advertise, {
     location: { machine: reportMachine(config), zone: config.zone, filesystem: config.filesystem },
+    histories,
     incarnationOf: (id) => memberOf(id)?.incarnation,
     addressesOf,
     configIndex: () => core.config.index,
@@ -190,6 +194,7 @@ function join(host: LaunchHost, identity: Identity, opened: Opened): Running {
     self,
     signal,
     addressOf: (id) => transport.addressOf(id),
+    sharesHistory: (id) => transport.sharesHistory(id),
     onMachine: (task) => pipelines.onMachine(task),
     progress: () => pipelines.progress(),
     replaced: () => digests.replaced(),
@@ -216,8 +221,18 @@ function join(host: LaunchHost, identity: Identity, opened: Opened): Running {
     move: (id, addresses) => members.move(id, addresses),
     fatal: host.fatal,
   })
-  const parts = { core, store, transport, self, pipelines, snapshots, members, contact, digests }
+  const parts = { core, store, transport, self, pipelines, snapshots, members, contact, digests, histories }
   return { ...parts, memberOf, others, fullMembers }
+}
+
+function historiesOf({ log }: Env, { core, machine }: Opened): PeerHistories | undefined {
+  if (machine.history === undefined) return undefined
+  return new PeerHistories({
+    state: machine.history,
+    log,
+    appliedIndex: () => machine.appliedIndex(),
+    leaderLastIndex: () => (core.view.role === 'leader' ? core.log.lastIndex : undefined),
+  })
 }
 
 function divergedError(node: NodeId, index: number, by: readonly NodeId[]): StoreError {

@@ -28,7 +28,14 @@ import { quorumLacksSpace, SpaceWatch } from './free-space.ts'
 import { statusOf } from './status.ts'
 import { Ticker } from './ticker.ts'
 import { unknownOutcome, Waiters } from './waiters.ts'
-import type { AppliedEntry, AppliedReply, Replicator, ReplicatorStatus, StateMachine } from '../common/types.ts'
+import type {
+  AppliedEntry,
+  AppliedReply,
+  PeerMark,
+  Replicator,
+  ReplicatorStatus,
+  StateMachine,
+} from '../common/types.ts'
 
 /** The replicator and what only its composition root needs of it. */
 export interface RaftReplicator extends Replicator {
@@ -40,7 +47,7 @@ export interface RaftReplicator extends Replicator {
   clusterId(): ClusterId | undefined
   /** What a peer's wall clock shows now; undefined unless it was heard from recently. */
   wallMsOf(id: NodeId): number | undefined
-  /** Sets a handler that a leader calls every 20 ticks. It shares Raft's timer, so an idle node wakes no more often. */
+  /** Adds a handler that a leader calls every 20 ticks. It shares Raft's timer, so an idle node wakes no more often. */
   onHousekeeping(handler: () => void): void
   /** Called on every node when its Raft configuration has changed, committed or not. */
   onMembers(handler: () => void): void
@@ -84,7 +91,7 @@ class RaftHost implements RaftReplicator {
   readonly #leaderWatch: LeaderWatch
   readonly #appliedHandlers: ((index: number, results: readonly AppliedReply[]) => void)[] = []
   readonly #fatalHandlers: ((reason: Error) => void)[] = []
-  #onHousekeeping: (() => void) | undefined
+  readonly #housekeepingHandlers: (() => void)[] = []
   #onMembers: (() => void) | undefined
   #configIndex = -1
   #running: Running | undefined
@@ -139,6 +146,10 @@ class RaftHost implements RaftReplicator {
     return this.#running?.transport.wallMsOf(id)
   }
 
+  peersOfOtherHistories(): readonly PeerMark[] {
+    return this.#running?.histories?.differing() ?? []
+  }
+
   clusterIncarnation(): number {
     return this.#formation.identity?.clusterIncarnation ?? 1
   }
@@ -156,7 +167,7 @@ class RaftHost implements RaftReplicator {
   }
 
   onHousekeeping(handler: () => void): void {
-    this.#onHousekeeping = handler
+    this.#housekeepingHandlers.push(handler)
   }
 
   onMembers(handler: () => void): void {
@@ -267,7 +278,7 @@ class RaftHost implements RaftReplicator {
     const isAnyLow = this.#space.low || others.some((id) => running.transport.infoOf(id)?.lowSpace === true)
     this.#quorumLacksSpace = isAnyLow && quorumLacksSpace(this.status().peers)
     const { lastIndex, role } = running.core.view
-    if (role === 'leader') this.#onHousekeeping?.()
+    if (role === 'leader') for (const handler of this.#housekeepingHandlers) handler()
     if (lastIndex === this.#spaceCheck.index && ++this.#spaceCheck.skipped < idleSpaceRounds) return
     this.#spaceCheck = { index: lastIndex, skipped: 0 }
     running.pipelines.run(() => this.#space.check())

@@ -26,6 +26,8 @@ export interface SnapshotHost {
   /** Aborts when the node stops. */
   readonly signal: AbortSignal
   addressOf(id: NodeId): string
+  /** False until the mark of `id` is known, and if it belongs to another history. */
+  sharesHistory(id: NodeId): boolean
   /** Runs `task` with exclusive use of the state machine. */
   onMachine(task: () => Promise<void>): Promise<void>
   /** Runs `step` on the core and schedules the resulting work. */
@@ -121,6 +123,11 @@ export class Snapshots {
   async send(to: NodeId, term: number): Promise<void> {
     const { env, core, self } = this.#host
     const signal = AbortSignal.any([this.#host.signal, this.#leading.signal])
+    if (!this.#host.sharesHistory(to)) {
+      await this.#sleepUntil(env.clock.monotonicMs() + retryMs)
+      if (core.view.term === term) this.#host.use((raft) => raft.snapshotSent(to, false, 0))
+      return
+    }
     const image = await this.#imageFor(to)
     const { index, pieces } = image
     const sent: Sent = { reached: index, inFlight: true, movedMs: 0 }

@@ -24,9 +24,11 @@ import { ListImages } from './list-images.ts'
 import { WriteBackBuffer } from './write-back-buffer.ts'
 import { createPoints, createQueries, type MetaPoints, type MetaQueries, type MetaSnapshot } from './queries.ts'
 import { markCorrupt, refuseCorruptState, StateScrubber } from './corruption-check.ts'
-import type { AppliedEntry, AppliedReply, MetaStores, StateImage, StateMachine } from '../common/types.ts'
+import type { AppliedEntry, AppliedReply, MetaStores, StateHistory, StateImage, StateMachine } from '../common/types.ts'
 import { lostAdvice } from '../wal/format.ts'
 import { openingKeys } from '../../core/meta/keys/uses.ts'
+import { containsMark, currentMark } from '../../core/meta/history/read.ts'
+import { historyVersion } from '../../model/history/mark.ts'
 
 /** Newest cluster version that this binary can apply. */
 export const commandVersion: number = newestVersion
@@ -111,6 +113,14 @@ class Machine implements MetaMachine {
   readonly queries: MetaQueries
   readonly points: MetaPoints
   readonly lists: ListImages
+  readonly history: StateHistory = {
+    leadership: () => ((this.#cluster?.version ?? 0) < historyVersion ? undefined : this.points.leadership()),
+    mark: () => {
+      const mark = currentMark(this.points.records)
+      return mark && { ...mark, timeMs: this.#applied.timeMs }
+    },
+    contains: (mark) => containsMark(this.points.records, mark),
+  }
   readonly #stores: MetaStores
   readonly #clock: Pick<Clock, 'after'> | undefined
   readonly #clusterHandlers: ((cluster: ClusterFacts) => void)[] = []

@@ -46,6 +46,10 @@ export class WatchedEngine implements DiskEngine {
     return this.#engine.rebuilt
   }
 
+  get mark(): DiskEngine['mark'] {
+    return this.#engine.mark
+  }
+
   get clusterIncarnation(): number {
     return this.#engine.clusterIncarnation
   }

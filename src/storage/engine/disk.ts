@@ -34,6 +34,7 @@ import { compactionDefaults, Compactor } from './space/compactor.ts'
 import { placeUnknown } from './scrub/damaged-records.ts'
 import { WriteBudget } from './space/write-budget.ts'
 import { IdentityKeeper } from './recovery/identity-keeper.ts'
+import { readIdentity } from './recovery/identity-file.ts'
 import { removeOpenMarker } from './index/open-marker.ts'
 import { forgetRebuild, readMark } from './index/state.ts'
 import { hasRoomForCopies, optionalCopiesVersion } from './index/small-copies.ts'
@@ -48,6 +49,7 @@ import { holds, Replicas } from './replicas.ts'
 import { Scrubber } from './scrub/scrubber.ts'
 import type { DiskDeps, DiskGate, DiskOptions } from './types.ts'
 import { TaskTracker } from './work.ts'
+import { MarkFile } from './recovery/mark-file.ts'
 
 const arenaBytesDefault = 64 * 1024 * 1024
 /** Concurrent extent reads. They share the process's I/O threads with log writes. */
@@ -64,6 +66,7 @@ export class Disk implements DiskEngine {
   readonly path: string
   readonly clean: boolean
   readonly rebuilt: boolean
+  readonly mark: MarkFile
   readonly #deps: DiskDeps
   readonly #options: DiskOptions
   readonly #parts: DiskParts
@@ -133,6 +136,9 @@ export class Disk implements DiskEngine {
       this.#compactor.schedule()
     }
     this.#probe = new Probe({ ...shared, diskId, table: parts.table, everyMs, ballast: this.#ballast, onRun })
+    const mayWrite = async (): Promise<boolean> =>
+      gate.failure === undefined && (await readIdentity(deps.files, this.path, sum))?.diskId === diskId
+    this.mark = new MarkFile({ ...deps, path: this.path, mayWrite })
     this.#countRead(0)
   }
 
@@ -153,6 +159,7 @@ export class Disk implements DiskEngine {
 
   /** Starts background work. */
   async begin(): Promise<void> {
+    await this.mark.load()
     this.#growBallast()
     await this.#scrubber.start()
     this.#replicas.recheck.all()
@@ -500,6 +507,7 @@ export class Disk implements DiskEngine {
     }
     const release = await this.#permits.acquire(readsMax)
     if (this.#gate.refusal === undefined) await table.trim().catch(() => undefined)
+    await this.mark.close()
     await table.close()
     await this.#parts.guard.marked
     await index.close()

@@ -13,6 +13,7 @@ import type { Timer } from '../../ports/clock.ts'
 import type { Env } from '../../ports/env.ts'
 import type { Duplex } from '../../ports/net.ts'
 import { safeCounter } from '../../wire/checks.ts'
+import { markOf } from '../../wire/marks.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { nodeMethods } from '../../wire/methods.ts'
 import type { Disks } from '../disks.ts'
@@ -88,6 +89,8 @@ export class Session {
   #registered = false
   #over = false
   #replaced = false
+  /** The disks whose marks this leader has checked. */
+  #named: ReadonlySet<string> = new Set()
   /** The unanswered heartbeat that was sent to report findings. */
   #findingsSequence: number | undefined
 
@@ -159,7 +162,7 @@ export class Session {
     }
     // Record fences only after registration, which proves that the leader is of this cluster.
     if (this.#registered) this.#owner.seen(term)
-    if (message.registered || message.beat?.survey === false) {
+    if (message.registered || (message.beat?.survey === false && message.beat.sequence > 0)) {
       this.#late?.cancel()
       this.#late = undefined
       this.#owner.answered(this)
@@ -167,6 +170,7 @@ export class Session {
     if (message.registered) this.#onRegistered(message.registered, term)
     else if (!this.#registered) this.#drop(new StoreError('INVALID_ARGUMENT', 'meta sent an order before Registered'))
     else if (message.beat?.survey) this.#owner.surveyed()
+    else if (message.beat?.sequence === 0) this.#storeMark(message.beat)
     else if (message.beat) this.#onBeat(message.beat)
     else this.#orders.take(message)
   }
@@ -192,6 +196,7 @@ export class Session {
           return
         }
         this.#registered = true
+        this.#named = named
         this.#owner.seen(term)
         if (message.security) this.#owner.secure(message.security)
         this.#disks.grant(grants)
@@ -215,6 +220,7 @@ export class Session {
     if (sentMs !== undefined) this.#disks.contact(sentMs)
     this.#disks.ids.update(safeCounter(beat.idsEnd, 'ids_end'), sentMs ?? Number.NEGATIVE_INFINITY)
     this.#owner.configureDisks(beat)
+    this.#storeMark(beat)
     this.#disks.peers.update(beat.peers, sentMs ?? Number.NEGATIVE_INFINITY)
     for (const kept of this.#sent.keys()) {
       if (kept <= sequence) this.#sent.delete(kept)
@@ -224,6 +230,13 @@ export class Session {
       this.#findingsSequence = undefined
       if (this.#owner.unsent) this.reportFindings()
     }
+  }
+
+  #storeMark(beat: holdfast.v1.Beat): void {
+    const mark = markOf(beat.mark)
+    // The next leader is checking the marks that the disks had when this stream was replaced.
+    if (this.#replaced || (mark === undefined && !beat.clearsMark)) return
+    for (const { engine } of this.#disks.slots) if (this.#named.has(engine.id)) engine.mark?.store(mark)
   }
 
   /** Sends a heartbeat with findings now, or as soon as meta answers the previous one. */

@@ -240,7 +240,10 @@ export class Attach implements SessionOwner {
       addresses: [...this.#options.addresses],
       zone: this.#options.zone,
       incarnation: this.#incarnation,
-      disks: this.#disks.reported.map((slot) => ({ ...this.#report(slot), blank: this.#isBlank(slot) })),
+      disks: this.#disks.reported.map((slot) => {
+        const mark = slot.engine.mark?.current
+        return { ...this.#report(slot), blank: this.#isBlank(slot), path: slot.engine.path, ...(mark && { mark }) }
+      }),
       termSeen: this.#termSeen,
       versionMax: newestVersion,
       sequence: this.#registrations,

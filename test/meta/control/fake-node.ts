@@ -9,6 +9,7 @@ import { digestsOf } from '../../../src/sim/cluster/agent.ts'
 import type { holdfast } from '../../../src/wire/messages.ts'
 import { nodeMethods } from '../../../src/wire/methods.ts'
 import type { ManualClock } from '../../support/fakes/manual-clock.ts'
+import type { DatedMark } from '../../../src/model/history/mark.ts'
 
 type Message = holdfast.v1.NodeMessage.$Properties
 type Order = holdfast.v1.MetaOrder
@@ -114,6 +115,7 @@ export class FakeNode {
   incarnation: string
   clusterId = ''
   termSeen = 0
+  mark: DatedMark | undefined
   versionMax = 2
   freeForNewBytes = 99 * gib
   capacityBytes = 100 * gib
@@ -287,6 +289,7 @@ export class FakeNode {
       chunkIdMax: Math.max(0, ...this.chunks.keys()),
       clean: true,
       rebuilt: false,
+      ...(this.mark && { mark: this.mark }),
       unnamedLosses: this.unnamedLosses,
       ...(this.scrub === undefined ? {} : { scrub: this.scrub }),
     }
@@ -303,6 +306,8 @@ export class FakeNode {
 
   #order(order: Order, end: ServerEnd): void {
     if (order.beat) {
+      if (order.beat.mark || order.beat.clearsMark) this.mark = order.beat.mark ?? undefined
+      if (order.beat.sequence === 0) return
       this.corrupt = []
       this.idsEnd = order.beat.idsEnd ?? 0
       return

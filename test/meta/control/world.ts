@@ -333,7 +333,7 @@ export class ControlWorld {
     }
     return {
       clock: clusterClock(clock, { ...clock, committedMs: () => this.machine.applied().timeMs }),
-      entropy: { bytes: (length) => new Uint8Array(length), unit },
+      entropy: { bytes: (length) => new Uint8Array(length).fill(this.term - 1), unit },
       hasher: { sumInto: () => undefined },
       metrics: simMetrics,
       // The controllers ask only for the mode.

@@ -14,6 +14,8 @@ import { type LoggedEvent, simEntropy, simHasher, simLog, simMetrics } from '../
 import { raftMethods } from '../../../src/wire/methods.ts'
 import type { holdfast } from '../../../src/wire/messages.ts'
 import { hexId as id, turns } from '../raft-cluster.ts'
+import { PeerHistories } from '../../../src/meta/peers/peer-histories.ts'
+import type { DatedMark } from '../../../src/model/history/mark.ts'
 
 const faults = { delayMinMs: 0.2, delayMeanMs: 0.1, lossRate: 0, duplicateRate: 0 }
 
@@ -29,6 +31,9 @@ class End {
   readonly checkpoints: [string, Checkpoint][] = []
   news: OwnInfo = { versionMax: 2, lowSpace: false, diedMs: 0, checkpoint: undefined }
   configIndex = 10
+  /** The last mark of each leadership that it has applied. */
+  marks: DatedMark[] = []
+  leaderLastIndex: number | undefined
   version = 2
   /** Incarnations of the members as this end knows them. */
   members: Record<string, string> = { a: id(1), b: id(2) }
@@ -48,6 +53,16 @@ class End {
     const self = { node: name, incarnation: id(number), clusterId: id(99), clusterIncarnation }
     this.transport = new Transport(env, self, [`${name}:1`], {
       location,
+      histories: new PeerHistories({
+        log: env.log,
+        appliedIndex: () => this.marks.at(-1)?.index ?? 0,
+        leaderLastIndex: () => this.leaderLastIndex,
+        state: {
+          leadership: () => this.marks.at(-1)?.leadership,
+          mark: () => this.marks.at(-1),
+          contains: (mark) => this.marks.some((own) => own.leadership === mark.leadership && own.index >= mark.index),
+        },
+      }),
       incarnationOf: (peer) => this.members[peer],
       addressesOf: (peer) => this.addresses[peer] ?? [],
       configIndex: () => this.configIndex,
@@ -287,5 +302,44 @@ describe('raft transport', () => {
     }
     await pair.send(heartbeat)
     expect(b.transport.infoOf('a')?.versionMax, 'members are remembered').to.equal(2)
+  })
+})
+
+describe('raft transport between histories', () => {
+  const marks = (...ends: [number, number][]): DatedMark[] =>
+    ends.map(([leadership, index]) => ({ leadership: id(leadership), index, timeMs: 1 }))
+  const early = marks([1, 10])
+  const continued = marks([1, 20], [2, 30])
+  const diverged = marks([1, 10], [3, 90])
+
+  async function delivered(sender: DatedMark[], receiver: DatedMark[], leaderLastIndex?: number): Promise<number> {
+    const pair = new Pair()
+    Object.assign(pair.a, { marks: sender, leaderLastIndex })
+    pair.b.marks = receiver
+    await pair.send(heartbeat)
+    return pair.b.messages.length
+  }
+
+  it('delivers to and from a node that is behind', async () => {
+    expect([await delivered(continued, early, 30), await delivered(early, continued)]).to.eql([1, 1])
+  })
+
+  it('delivers nothing between diverged nodes, whichever has applied more', async () => {
+    expect([await delivered(diverged, continued), await delivered(continued, diverged)]).to.eql([0, 0])
+  })
+
+  it('delivers nothing from a leader whose log ends before the mark of the receiver', async () => {
+    expect([await delivered(early, continued, 11), await delivered([], continued, 11)]).to.eql([0, 0])
+  })
+
+  it('notices a node that diverges while its stream is open, and ignores its digests', async () => {
+    const pair = new Pair()
+    pair.a.marks = early
+    pair.b.marks = continued
+    await pair.send(vote)
+    pair.a.marks = marks([1, 10], [3, 12])
+    pair.a.news = { ...pair.a.news, checkpoint: { index: 12, digest: 1 } }
+    await pair.send(heartbeat)
+    expect([pair.b.messages.map(({ kind }) => kind), pair.b.checkpoints]).to.eql([['vote'], []])
   })
 })

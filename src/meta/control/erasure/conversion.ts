@@ -132,6 +132,7 @@ export class Conversion {
   }
 
   async #takeTurns(): Promise<void> {
+    await this.#context.marksPending
     for (const work of this.buckets.values()) {
       if (work.dueMs > this.#context.nowMs()) continue
       try {

@@ -65,6 +65,7 @@ export class Unsealing {
   }
 
   async #pass(): Promise<void> {
+    await this.#context.marksPending
     const context = this.#context
     const [startMs, drops] = [context.nowMs(), this.#drops]
     const left = new Set<number>()

@@ -7,7 +7,7 @@
 
 import type { NodeId } from '../../../model/ids.ts'
 import type { holdfast } from '../../../wire/messages.ts'
-import type { AppliedReply } from '../../common/types.ts'
+import type { AppliedReply, PeerMark } from '../../common/types.ts'
 import type { Leases } from '../gc/leases.ts'
 import type { Topology } from '../nodes/topology.ts'
 import { Alarm, type LeaderContext, Worker } from '../runtime/leader-context.ts'
@@ -78,9 +78,25 @@ export class HistoryControl {
     this.#openIfComplete()
   }
 
-  /** A meta node shows a mark that this one lacks. */
-  memberDiffers(): void {
-    this.#members.kick()
+  /** Call about once a second. */
+  watchMembers(): void {
+    if (this.#otherMembers.length > 0) this.#members.kick()
+  }
+
+  /** A member of another history may have its only copy, so it is not replaced during the hold. */
+  get keepsMembers(): boolean {
+    return this.#context.deletesHeld && this.hold.evidence.some(({ kind }) => kind === 'member')
+  }
+
+  /** True for a member whose history the operator has given up. It can never follow this leader. */
+  isGivenUp(member: NodeId): boolean {
+    return this.#otherMembers.some(
+      ({ id, mark }) => id === member && this.hold.standingOf(mark.leadership) === 'given-up',
+    )
+  }
+
+  get #otherMembers(): readonly PeerMark[] {
+    return this.#context.replicator.peersOfOtherHistories?.() ?? []
   }
 
   #openIfComplete(): void {
@@ -94,8 +110,11 @@ export class HistoryControl {
 
   async #checkMembers(): Promise<void> {
     await this.#parts.loaded
-    const { replicator, points } = this.#context
-    for (const { id, mark, machine: reported } of replicator.peersOfOtherHistories?.() ?? []) {
+    const { points } = this.#context
+    for (const { id, mark, machine: reported } of this.#otherMembers) {
+      // It may keep writing, which is no news.
+      const isNamed = this.hold.evidence.some(({ kind, place }) => kind === 'member' && place === id)
+      if (isNamed && this.hold.standingOf(mark.leadership) !== undefined) continue
       const machine = points.machines().find(({ member }) => member?.id === id)?.name ?? reported ?? id
       const { timeMs, index } = mark
       await this.hold.judge(mark, { kind: 'member', machine, place: id, timeMs, index, command: '' })

@@ -16,6 +16,7 @@ import { asStoreError, StoreError } from '../../../model/errors.ts'
 import type { HealthFinding } from '../../../model/health-codes.ts'
 import type { NodeId } from '../../../model/ids.ts'
 import type { PeerStatus } from '../../common/types.ts'
+import type { HistoryControl } from '../history/history-control.ts'
 import type { Sessions } from '../nodes/sessions.ts'
 import type { Topology } from '../nodes/topology.ts'
 import { Alarm, type LeaderContext, type Proposal, Worker } from '../runtime/leader-context.ts'
@@ -31,6 +32,7 @@ const settlingMs = 15_000
 
 export interface MemberParts {
   readonly topology: Topology
+  readonly histories?: Pick<HistoryControl, 'keepsMembers' | 'isGivenUp'>
   readonly sessions: Pick<Sessions, 'of' | 'versionOf'>
 }
 
@@ -130,7 +132,7 @@ export class MemberControl {
         isEligible: this.#canRun(record, foreign) && nowMs >= (stall?.retryAtMs ?? 0),
         isLeaving: leaving.includes(name),
         stalls: stall?.count ?? 0,
-        isLost: lostMember,
+        isLost: lostMember || (member !== undefined && this.#parts.histories?.isGivenUp(member.id) === true),
         isStalled: member !== undefined && this.#watch.isStalled(member.id, nowMs),
       }
     })
@@ -151,7 +153,7 @@ export class MemberControl {
   /** Running nodes that support different cluster versions show an upgrade in progress. */
   #isPaused(peers: readonly PeerStatus[]): boolean {
     const nodes = [...this.#parts.topology.nodes.values()]
-    if (isInMaintenance({ nodes })) return true
+    if (isInMaintenance({ nodes }) || this.#parts.histories?.keepsMembers === true) return true
     const versions = [
       ...peers.filter(({ reachable }) => reachable).map(({ versionMax }) => versionMax),
       ...nodes.filter(({ health }) => health === 'up').map(({ id }) => this.#parts.sessions.versionOf(id)),

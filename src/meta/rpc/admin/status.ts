@@ -42,7 +42,7 @@ export type ControlPart = Pick<
 
 export interface StatusSources {
   readonly machine: Pick<MetaMachine, 'applied' | 'cluster'> & Partial<Pick<MetaMachine, 'points'>>
-  readonly replicator: Pick<Replicator, 'status' | 'clusterIncarnation'>
+  readonly replicator: Pick<Replicator, 'status' | 'clusterIncarnation' | 'peersOfOtherHistories'>
   readonly control: { readonly current: Leadership | undefined }
   readonly security?: Pick<ClusterSecurity, 'findings'>
   readonly time?: ClusterTime
@@ -70,8 +70,9 @@ export function composeStatus(
   const lastBackup = backupAges?.status()
   const clocks = sources.time === undefined ? { codes: [], notices: [] } : clockFindings(sources.time)
   const voters = whole.peers.filter(({ role }) => role !== 'learner')
+  const ofOtherHistories = sources.replicator.peersOfOtherHistories?.().map(({ id }) => id) ?? []
   const meta = [
-    ...metaCodes(raft, cluster?.version ?? 1, spareVoters(voters, whole.solo)),
+    ...metaCodes(raft, cluster?.version ?? 1, spareVoters(voters, whole.solo), ofOtherHistories),
     ...clusterCodes(sources, raft),
     ...clocks.codes,
     ...(gateways?.findings() ?? []),
@@ -153,7 +154,12 @@ function namesOf(raft: ReplicatorStatus, which: (peer: PeerStatus) => boolean): 
 }
 
 /** `spare` is counted like the metadata's part of "can lose", so that the two statements agree. */
-function metaCodes(raft: ReplicatorStatus, version: number, spare: number): HealthFinding[] {
+function metaCodes(
+  raft: ReplicatorStatus,
+  version: number,
+  spare: number,
+  ofOtherHistories: readonly string[],
+): HealthFinding[] {
   const codes: HealthFinding[] = []
   const add = (code: HealthCodeName, severity: 'warning' | 'critical', summary: string): void => {
     codes.push({ code, severity, summary })
@@ -161,8 +167,13 @@ function metaCodes(raft: ReplicatorStatus, version: number, spare: number): Heal
   const silent = silentPeers(raft)
   if (silent.length > 0) {
     const old = namesOf(raft, ({ id, versionMax }) => silent.includes(id) && versionMax > 0 && versionMax < version)
+    const apart = silent.filter((id) => ofOtherHistories.includes(id)).join(', ')
+    const usual =
+      apart === ''
+        ? 'restart it'
+        : `${apart} has another history: keep its directory, and see docs/operating/metadata.md, Stale metadata`
     const remedy =
-      old.length > 0 ? `the binary on ${old.join(', ')} is too old for version ${version}: upgrade it` : 'restart it'
+      old.length > 0 ? `the binary on ${old.join(', ')} is too old for version ${version}: upgrade it` : usual
     add(
       'META_DOWN',
       spare > 0 ? 'warning' : 'critical',

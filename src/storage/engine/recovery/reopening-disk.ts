@@ -118,6 +118,10 @@ class ReopeningDisk implements DiskEngine {
     return this.#engine.clusterId
   }
 
+  get mark(): DiskEngine['mark'] {
+    return this.#engine.mark
+  }
+
   get clusterIncarnation(): number {
     return this.#engine.clusterIncarnation
   }

@@ -102,6 +102,7 @@ class FakeControl {
         versionOf: (node: string) => this.versions.find((one) => one.id === node)?.versionMax,
         ofDisk: (disk: number) => (awaited(disk)?.attached ? {} : undefined),
       },
+      histories: { hold: { evidence: [] } },
       reconcile: { strays: { heldBack: this.heldBack() }, isCompared: () => false },
       claims: {},
       processes: { machinesOf: () => new Map(), down: () => [] },

@@ -2,7 +2,7 @@
 
 import { X509Certificate } from 'node:crypto'
 import type { Authority, EnrollmentDriver } from '../../ports/security/enrollment.ts'
-import { certifyKey, hashOfCertificate, isCertificateHost, issuerOf } from '../tls/issue.ts'
+import { certifyKey, hashOfCertificate, hashOfRenewed, isCertificateHost, issuerOf } from '../tls/issue.ts'
 import { parseCertificates, parsePrivateKey, refused } from '../tls/pem.ts'
 import type { TlsMaterial } from '../tls/types.ts'
 import { isAddressTaken, probeAddress } from './address-proof.ts'
@@ -23,12 +23,19 @@ function checkAuthority({ cert, key }: Authority, material: TlsMaterial): Author
   return authority
 }
 
+/** A certificate ends no later than its CA, so a renewed one from the node's CA file is preferred. */
+function renewed(authority: Authority, { ca = '' }: TlsMaterial): Authority {
+  const hash = hashOfCertificate(new X509Certificate(authority.cert))
+  const found = parseCertificates({ name: "the leader's CA", text: ca }).find((one) => hashOfRenewed(one) === hash)
+  return { ...authority, cert: found?.toString() ?? authority.cert }
+}
+
 export function createEnrollmentDriver(material: () => TlsMaterial): EnrollmentDriver {
   return {
     checkAuthority: (authority) => checkAuthority(authority, material()),
     hashOf: (cert) => hashOfCertificate(new X509Certificate(cert)),
     isHost: isCertificateHost,
-    issue: certifyKey,
+    issue: (authority, request) => certifyKey(renewed(authority, material()), request),
     verify: verifyChallenge,
     probe: probeAddress,
     isTaken: isAddressTaken,

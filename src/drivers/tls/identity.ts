@@ -32,6 +32,14 @@ export function urisOf(certificate: X509Certificate): string[] {
   return alternativeNames(certificate, 'URI')
 }
 
+/** The prefixes of URI SANs: the time of issue of a backdated certificate, and the original of a renewed CA. */
+export const uriPrefixes = { issued: 'urn:holdfast:issued:', renews: 'urn:holdfast:renews:' } as const
+
+export function uriValue(certificate: X509Certificate, kind: keyof typeof uriPrefixes): string | undefined {
+  const prefix = uriPrefixes[kind]
+  return urisOf(certificate).find((uri) => uri.startsWith(prefix))?.slice(prefix.length)
+}
+
 /** The DNS names and IP addresses. */
 export function hostsOf(certificate: X509Certificate): string[] {
   return alternativeNames(certificate, 'DNS', 'IP Address')
@@ -57,7 +65,8 @@ export function identityOf(certificate: X509Certificate): NodeIdentity | undefin
   const [, cluster = '', named, node = ''] = /^spiffe:\/\/([^/]+)\/([^/]+)\/([^/]+)$/.exec(uri) ?? []
   const role = nodeRoles.find((one) => one === named)
   if (second !== undefined || role === undefined || !isClusterName(cluster) || !isNodeId(node)) return undefined
-  return { cluster, role, node, ...validityOf(certificate) }
+  const issuedMs = Number(uriValue(certificate, 'issued'))
+  return { cluster, role, node, ...validityOf(certificate), ...(Number.isSafeInteger(issuedMs) && { issuedMs }) }
 }
 
 /** A time in whole seconds, as certificates store it. */

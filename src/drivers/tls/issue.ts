@@ -1,7 +1,8 @@
 /**
  * Creates a cluster's CA and issues node certificates, with P-256 keys.
  *
- * Invariant: a node certificate is not backdated. A revocation rejects the certificates that start before it.
+ * Invariant: a revocation rejects the certificates that were issued before it. That time is a certificate's start, unless
+ * it names another.
  */
 
 import { createHash, createPrivateKey, KeyObject, randomBytes, webcrypto, X509Certificate } from 'node:crypto'
@@ -13,7 +14,7 @@ import { StoreError } from '../../model/errors.ts'
 import { isNodeId } from '../../model/ids.ts'
 import { quote } from '../../model/names.ts'
 import type { NodeRole } from '../../model/access/security.ts'
-import { identityUri, isClusterName, urisOf, type Validity, validityOf } from './identity.ts'
+import { identityUri, isClusterName, uriPrefixes, urisOf, uriValue, type Validity, validityOf } from './identity.ts'
 
 /** PEM texts. */
 export interface CertificateAndKey {
@@ -28,11 +29,15 @@ export interface CertificateRequest extends Partial<Validity> {
   readonly hosts: readonly string[]
   /** Default: the cluster that the CA names. */
   readonly cluster?: string | undefined
+  /** For a certificate that starts before its time of issue. */
+  readonly issuedMs?: number
 }
 
 export const dayMs = 86_400_000
 export const authorityDaysDefault = 3650
 export const certificateDaysDefault = 365
+/** Valid by any clock. RFC 5280 defines this end as no expiry. */
+export const alwaysValid: Validity = { notBeforeMs: 0, notAfterMs: Date.UTC(9999, 11, 31, 23, 59, 59) }
 const algorithm = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' } as const
 
 /** The library takes longer to load than most commands take to run. It needs the Reflect polyfill first. */
@@ -124,6 +129,47 @@ export function issuerOf(
   return { issuer, issuerKey, cluster }
 }
 
+/**
+ * A certificate with the CA's name and key that is always valid, so either of the two verifies the same node
+ * certificates. It contains the original, whose hash is in the join tokens. Throws USAGE.
+ */
+export async function renewAuthority(authority: CertificateAndKey): Promise<string> {
+  const { issuer, issuerKey, cluster } = issuerOf(authority)
+  const x509 = await loadLibrary()
+  const { subjectName, publicKey, extensions } = new x509.X509Certificate(authority.cert)
+  const names = new x509.SubjectAlternativeNameExtension([
+    { type: 'url', value: `spiffe://${cluster}` },
+    { type: 'url', value: `${uriPrefixes.renews}${issuer.raw.toString('base64url')}` },
+  ])
+  const certificate = await x509.X509CertificateGenerator.create({
+    subject: subjectName,
+    issuer: subjectName,
+    notBefore: new Date(alwaysValid.notBeforeMs),
+    notAfter: new Date(alwaysValid.notAfterMs),
+    signingAlgorithm: algorithm,
+    publicKey,
+    signingKey: await signingKeyOf(issuerKey),
+    extensions: extensions.map((one) => (one.type === names.type ? names : one)),
+  })
+  return `${certificate.toString('pem')}\n`
+}
+
+/** The hash of the CA that `certificate` renews. Undefined unless that CA has signed it. */
+export function hashOfRenewed(certificate: X509Certificate): string | undefined {
+  const encoded = uriValue(certificate, 'renews')
+  if (encoded === undefined || !certificate.ca) return undefined
+  try {
+    const original = new X509Certificate(Buffer.from(encoded, 'base64url'))
+    return certificate.verify(original.publicKey) ? hashOfCertificate(original) : undefined
+  } catch {
+    return undefined
+  }
+}
+
+function signingKeyOf(key: KeyObject): Promise<webcrypto.CryptoKey> {
+  return webcrypto.subtle.importKey('pkcs8', key.export({ type: 'pkcs8', format: 'der' }), algorithm, false, ['sign'])
+}
+
 /** Like `certifyKey`, with a new key. */
 export async function issueCertificate(
   authority: CertificateAndKey,
@@ -146,12 +192,13 @@ export async function certifyKey(
   const { role, node, notBeforeMs = Date.now(), notAfterMs = notBeforeMs + certificateDaysDefault * dayMs } = request
   checkName('node', node, isNodeId(node))
   const names = [...new Set(request.hosts)].map(alternativeName)
+  const { issuedMs = notBeforeMs } = request
+  if (issuedMs > notBeforeMs) names.push({ type: 'url', value: `${uriPrefixes.issued}${issuedMs}` })
   const x509 = await loadLibrary()
   const publicKey = await webcrypto.subtle.importKey('spki', Buffer.from(request.publicKey), algorithm, true, [
     'verify',
   ])
   const parent = new x509.X509Certificate(authority.cert)
-  const encodedKey = issuerKey.export({ type: 'pkcs8', format: 'der' })
   const certificate = await x509.X509CertificateGenerator.create({
     subject: [{ O: [cluster] }, { OU: [role] }, { CN: [`${role}:${node}`.slice(0, 64)] }],
     issuer: parent.subjectName,
@@ -159,7 +206,7 @@ export async function certifyKey(
     notAfter: new Date(Math.min(notAfterMs, validityOf(issuer).notAfterMs)),
     signingAlgorithm: algorithm,
     publicKey,
-    signingKey: await webcrypto.subtle.importKey('pkcs8', encodedKey, algorithm, false, ['sign']),
+    signingKey: await signingKeyOf(issuerKey),
     extensions: [
       new x509.BasicConstraintsExtension(false, undefined, true),
       new x509.KeyUsagesExtension(x509.KeyUsageFlags.digitalSignature, true),

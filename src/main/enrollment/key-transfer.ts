@@ -12,6 +12,9 @@ import { authorityFiles, readAuthority } from '../certs/directory.ts'
 import { clusterDirDefault } from '../local/cluster-file.ts'
 import { securityFiles } from '../local/security-files.ts'
 import { masterKeyCheck } from '../../model/access/key-ring.ts'
+import { fileNames, MachineFiles } from '../../server/enrollment/files.ts'
+import { provenMasterKey } from '../../server/enrollment/repair.ts'
+import { enrollmentEnv } from './compose.ts'
 
 export async function runImport(
   dir: string,
@@ -33,6 +36,15 @@ export async function runImport(
   })
 }
 
+/** A damaged master.key may still look like a key, so one without an intact copy yields to the key that the record proves. */
+function keyToExport(dir: string): Uint8Array | undefined {
+  const files = new MachineFiles(enrollmentEnv(dir))
+  const saved = files.readRecord(fileNames.record)
+  const proven = typeof saved === 'object' && !files.hasCheckedMasterKey() ? provenMasterKey(files, saved) : undefined
+  const source = securityFiles(dir).masterKey
+  return proven ?? (existsSync(source) ? readMasterKey(source, {}) : undefined)
+}
+
 /** The key is written first, because an operator may need it most while the cluster is down. */
 export async function runExport(
   file: string | undefined,
@@ -40,7 +52,7 @@ export async function runExport(
   surroundings: Surroundings,
 ): Promise<void> {
   const source = securityFiles(flags.dir ?? clusterDirDefault).masterKey
-  const key = existsSync(source) ? readMasterKey(source, {}) : undefined
+  const key = keyToExport(flags.dir ?? clusterDirDefault)
   if (key === undefined) {
     const advice = 'give --dir the data directory of a machine that runs a meta node'
     throw new StoreError('NOT_FOUND', `there is no master key in ${JSON.stringify(source)}: ${advice}`)

@@ -7,8 +7,8 @@ import {
   signChallenge,
   verifyChallenge,
 } from '../../drivers/enrollment/machine-key.ts'
-import { hostsOf, identityOf, validityOf } from '../../drivers/tls/identity.ts'
-import { certifyKey, hashOfCertificate } from '../../drivers/tls/issue.ts'
+import { hostsOf, identityOf, namesHost, validityOf } from '../../drivers/tls/identity.ts'
+import { certifyKey, hashOfCertificate, hashOfRenewed, renewAuthority } from '../../drivers/tls/issue.ts'
 import { parseCertificates } from '../../drivers/tls/pem.ts'
 import type { Certificate, MachineKey, Pki } from '../../server/enrollment/ports.ts'
 
@@ -20,6 +20,9 @@ export function describeCertificate(certificate: X509Certificate): Certificate {
     hosts: hostsOf(certificate),
     publicKey: certificate.publicKey.export({ type: 'spki', format: 'der' }),
     ...validityOf(certificate),
+    issuedMs: identityOf(certificate)?.issuedMs ?? validityOf(certificate).notBeforeMs,
+    renews: hashOfRenewed(certificate),
+    names: (host) => namesHost(certificate, host),
     isSignedBy: ({ pem }) => certificate.verify(new X509Certificate(pem).publicKey),
   }
 }
@@ -35,6 +38,8 @@ function keyOf(text: string): MachineKey {
 
 export const nodePki: Pki = {
   issue: certifyKey,
+  renewAuthority,
+  verify: verifyChallenge,
   generateKey: () => keyOf(generateMachineKey()),
   parseKey: (text) => {
     try {

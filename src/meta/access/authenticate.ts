@@ -111,7 +111,7 @@ export class Authenticator {
     const advice = `issue a new one with "holdfast cert issue ${role} ${node} --force"`
     if (nowMs >= expiresMs) return expired(what, expiresMs, nowMs, advice)
     const revokedMs = points.revokedMs(role, node)
-    if (revokedMs !== undefined && notBeforeMs <= revokedMs) {
+    if (revokedMs !== undefined && (identity.issuedMs ?? notBeforeMs) <= revokedMs) {
       return refusal(`${what} was revoked at ${formatDate(revokedMs)}: ${advice}`)
     }
     const principal = { kind: 'node', role, node, expiresMs, epoch: points.access().epoch } as const

@@ -11,12 +11,14 @@ import { StoreError } from '../../model/errors.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { proposeTo } from '../rpc/propose.ts'
 import { type EnrollmentDeps, requireSecured } from './deps.ts'
-import type { MachineSessions } from './sessions.ts'
+import { type MachineSessions, runsElsewhere } from './sessions.ts'
 
 /** Wrong tokens that one host may send in a period. */
 const wrongTokensMax = 10
 const periodMs = 10_000
 const hostsMax = 1024
+/** In the record of a machine whose address another one has taken. */
+const vacatedPort = 1
 
 /** One request, whose signature is verified. */
 export interface CheckIn {
@@ -72,7 +74,7 @@ export class Admission {
     const former = checkJoin(deps.machine.points.records, command)
     if (metaId !== '') this.#checkMember(metaId, addressOf(host, port))
     await probeCaller(deps, checkIn)
-    if (former !== undefined && (await this.isRunning(former, checkIn))) {
+    if (former !== undefined && (await this.#presence(former, checkIn)) !== 'stopped') {
       const advice = 'stop it first, or use empty disks if these are copies'
       const running = `which is running at ${addressOf(former.host, former.port)}`
       throw new StoreError('ALREADY_EXISTS', `these disks belong to machine ${former.name}, ${running}: ${advice}`)
@@ -80,19 +82,48 @@ export class Admission {
     await proposeTo(deps, { ...command, replacesKey: former?.publicKey ?? emptyBytes })
   }
 
+  /** Rejects while the machine that the caller wants to move may be running at its recorded address. */
+  async checkStopped(machine: MachineRecord, checkIn: CheckIn): Promise<void> {
+    const presence = await this.#presence(machine, checkIn)
+    if (presence === 'running') throw runsElsewhere(machine)
+    if (presence === 'stopped') return
+    const problem = `something still answers at ${machine.host}, the former address of machine ${machine.name}`
+    throw new StoreError('UNAVAILABLE', `${problem}: wait until its storage node counts as down`)
+  }
+
   /**
-   * True if the machine runs at its recorded address, and is not the caller. After an election its supervisor and its
+   * Takes the caller's new address from the record of a stopped machine. Otherwise two machines that have swapped their
+   * addresses would wait for each other. That machine records its own address when it starts.
+   */
+  async vacate(checkIn: CheckIn, caller: MachineRecord): Promise<void> {
+    const deps = this.#deps
+    const holderOf = (port: number): MachineRecord | undefined =>
+      deps.machine.points.machines().find((one) => one.host.toLowerCase() === checkIn.request.host.toLowerCase() && one.port === port)
+    const holder = holderOf(checkIn.request.port)
+    if (holder === undefined || holder.name === caller.name || holder.isRevoked) return
+    await probeCaller(deps, checkIn)
+    const [presence] = await Promise.all([this.#presence(holder, checkIn), this.checkStopped(caller, checkIn)])
+    if (presence !== 'stopped' || holderOf(holder.port)?.name !== holder.name) return
+    let port = vacatedPort
+    while (holderOf(port) !== undefined) port++
+    const { publicKey, host, s3Names } = holder
+    await proposeTo(deps, { kind: 'renewMachine', nowMs: deps.env.clock.wallMs(), publicKey, host, port, s3Names })
+  }
+
+  /**
+   * Whether the machine runs at its recorded address, and is not the caller. After an election its supervisor and its
    * storage node may both need longer than the wait to find the leader, so an open port counts until the node is down.
    */
-  async isRunning(machine: MachineRecord, { request, challenge, signal }: CheckIn): Promise<boolean> {
+  async #presence(machine: MachineRecord, { request, challenge, signal }: CheckIn): Promise<'running' | 'port-open' | 'stopped'> {
     const address = addressOf(machine.host, machine.port + storagePortOffset)
     const { sessions, topology } = await this.#deps.control.loadedLeader()
     const isNotDown = (id: string): boolean => (topology.nodes.get(id)?.health ?? 'down') !== 'down'
     const [answers, isTaken] = await Promise.all([
       this.#sessions.anotherAnswers(machine, request.instance, signal),
-      machine.storageIds.some(isNotDown) && requireSecured(this.#deps).driver.isTaken(address, challenge),
+      machine.port !== vacatedPort && machine.storageIds.some(isNotDown) && requireSecured(this.#deps).driver.isTaken(address, challenge),
     ])
-    return answers || isTaken || machine.storageIds.some((id) => sessions.of(id) !== undefined)
+    if (answers || machine.storageIds.some((id) => sessions.of(id) !== undefined)) return 'running'
+    return isTaken ? 'port-open' : 'stopped'
   }
 
   /** A machine that was stopped by a revocation may return after the leader has replaced its member. */

@@ -3,11 +3,14 @@
 import { toHex, utf8 } from '../../base/bytes.ts'
 import { type CertifiedNode, certifiedNodes } from '../../core/meta/machines/certificates.ts'
 import { mustHaveAuthority } from '../../core/meta/machines/execute.ts'
+import { revokedMsOf } from '../../core/meta/machines/read.ts'
 import type { AuthorityRecord, KeyOwner, MachineRecord } from '../../core/meta/machines/schema.ts'
+import { skewMaxMs } from '../../core/time/agreement.ts'
+import { backdatedMs } from '../../model/enrollment/machines.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { isPlainKey } from '../identity/identify.ts'
 import { revealSecret } from '../state/secrets.ts'
-import { type EnrollmentDeps, requireSecured } from './deps.ts'
+import { type EnrollmentDeps, ownClockMs, requireSecured } from './deps.ts'
 import { unsealAuthority } from './sealed-key.ts'
 
 export interface MachineState {
@@ -107,11 +110,18 @@ export function issueCertificates(
 ): Promise<holdfast.v1.NodeCertificate.$Properties[]> {
   const secured = requireSecured(deps)
   const issuer = unsealAuthority(secured.ring.all(), authority)
-  const validity = { notBeforeMs: issuedMs, notAfterMs: issuedMs + authority.certificateMs }
+  // TLS judges a certificate by the clock, and a meta node by cluster time. It must be valid by both.
+  const clockMs = ownClockMs(deps)
+  const notBeforeMs = issuedMs > clockMs + skewMaxMs ? backdatedMs(clockMs) : issuedMs
+  const notAfterMs = issuedMs + authority.certificateMs
   return Promise.all(
     nodes.map(async ({ role, id: node, hosts: names }) => {
       // A machine's name need not be a host name.
       const hosts = names.filter((one) => secured.driver.isHost(one))
+      // A time of issue in the future would outlast a revocation when cluster time is set back, so only a node that
+      // must get past an earlier revocation has one.
+      const wasRevoked = (revokedMsOf(deps.machine.points.records, { role, id: node }) ?? -Infinity) > notBeforeMs - 1000
+      const validity = { notBeforeMs, notAfterMs, ...(wasRevoked && { issuedMs }) }
       return { role, node, pem: await secured.driver.issue(issuer, { role, node, hosts, publicKey, ...validity }) }
     }),
   )

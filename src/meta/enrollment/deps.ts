@@ -29,3 +29,8 @@ export function requireSecured({ env: { security, entropy }, machine }: Enrollme
   }
   return { ...key, ring, driver: security.enrollment, entropy }
 }
+
+/** This machine's own clock, which TLS uses. That of `env` shows cluster time. */
+export function ownClockMs({ time, env }: EnrollmentDeps): number {
+  return Math.floor(time?.readings()[0]?.timeMs ?? env.clock.wallMs())
+}

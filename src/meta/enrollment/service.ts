@@ -23,9 +23,9 @@ import type { AppliedReply } from '../common/types.ts'
 import { proposeTo, requireLeader, withLeader } from '../rpc/propose.ts'
 import { Admission, type CheckIn, probeCaller } from './admission.ts'
 import { issueCertificates, type MachineState, stateOf } from './answers.ts'
-import { type EnrollmentDeps, requireSecured } from './deps.ts'
+import { type EnrollmentDeps, ownClockMs, requireSecured } from './deps.ts'
 import { unsealAuthority } from './sealed-key.ts'
-import { MachineSessions, pollMs, runsElsewhere } from './sessions.ts'
+import { MachineSessions, pollMs } from './sessions.ts'
 
 type Reply = holdfast.v1.CheckInReply.$Properties
 type Stream = Duplex<Reply, holdfast.v1.CheckInRequest>
@@ -97,7 +97,7 @@ export class EnrollmentService {
           stream.end()
         }, fail)
       })
-      stream.send({ challenge, timeMs: clock.wallMs() })
+      stream.send({ challenge, timeMs: clock.wallMs(), clockMs: ownClockMs(this.#deps) })
     } catch (error) {
       fail(error)
     }
@@ -209,14 +209,17 @@ export class EnrollmentService {
     const moves = isMoved(checkIn.request, machine)
     const { host, port } = moves ? checkIn.request : machine
     const command = { kind: 'renewMachine', nowMs: deps.env.clock.wallMs(), publicKey, host, port, s3Names } as const
+    if (moves) await this.#admission.vacate(checkIn, machine)
     checkRenewal(deps.machine.points.records, command)
     unsealAuthority(requireSecured(deps).ring.all(), authority)
     if (moves) {
       await probeCaller(deps, checkIn)
-      if (await this.#admission.isRunning(machine, checkIn)) throw runsElsewhere(machine)
-      // Another copy may have moved the record during the wait.
+      await this.#admission.checkStopped(machine, checkIn)
+      // Another copy, or a machine that has taken the address, may have changed the record during the wait.
       const current = this.#state(checkIn).machine
-      if (current.host !== machine.host || current.port !== machine.port) throw runsElsewhere(current)
+      if (current.host !== machine.host || current.port !== machine.port) {
+        throw new StoreError('UNAVAILABLE', `the address of machine ${machine.name} has just changed: try again`)
+      }
     }
     await proposeTo(deps, command)
     if (moves) this.sessions.take(machine, checkIn.request.instance)

@@ -289,11 +289,25 @@ export class Transport {
 
   /** The best known address of `id`; empty when there is none. */
   addressOf(id: NodeId): string {
-    return this.#peers.ordered(id, this.#handlers.addressesOf(id))[0] ?? ''
+    return this.addressesOf(id)[0] ?? ''
+  }
+
+  /** The best first. */
+  addressesOf(id: NodeId): readonly string[] {
+    return this.#peers.ordered(id, this.#handlers.addressesOf(id))
+  }
+
+  /** The member has answered at `address`. A stream that works is kept, because that may be a copy of the member. */
+  found(id: NodeId, address: string): void {
+    if (this.reachable(id) || this.addressOf(id) === address) return
+    this.#peers.worked(id, address)
+    const link = this.#linkTo(id)
+    this.#dropStream(link)
+    link.attempts = 0
   }
 
   #open(link: Link): OutStream | undefined {
-    const addresses = this.#peers.ordered(link.id, this.#handlers.addressesOf(link.id))
+    const addresses = this.addressesOf(link.id)
     const address = addresses[link.attempts % Math.max(1, addresses.length)]
     if (address === undefined) {
       link.queue = []

@@ -214,7 +214,7 @@ function join(host: LaunchHost, identity: Identity, opened: Opened): Running {
     config,
     identity,
     joinIndex: () => formation.identity?.joinIndex ?? 0,
-    addressesOf,
+    addressesOf: (id) => transport.addressesOf(id),
     hello: (peer) => formation.hello(peer),
     versionOf: (id) => transport.infoOf(id)?.versionMax ?? 0,
     heardVersion: heard.heardVersion,

@@ -1,5 +1,6 @@
 /** The Raft service between meta nodes: hello, form, messages and snapshots. Not for clients. */
 
+import { isAddress } from '../../model/address.ts'
 import type { StoreError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { Env } from '../../ports/env.ts'
@@ -30,6 +31,7 @@ export interface ServiceHost {
 
 export function bindRaft(server: NetServer, host: ServiceHost, report?: ReportSecurity): void {
   server.unary(raftMethods.hello, async (request, context) => {
+    takeFound(host.running(), request, context)
     const security = report?.(request, context)
     const reply = { ...answerHello(host, request), ...(security && { security }) }
     if (!request.admits) return reply
@@ -58,6 +60,14 @@ export function bindRaft(server: NetServer, host: ServiceHost, report?: ReportSe
   })
 }
 
+/** The node's own supervisor says where a member is now (server/enrollment/member-search.ts). */
+function takeFound(running: Running | undefined, { found }: holdfast.v1.HelloRequest, { tls }: CallContext): void {
+  if (!found || running === undefined || tls?.node?.node !== running.self.node) return
+  const [address = ''] = found.addresses
+  const isMember = running.memberOf(found.id)?.incarnation === found.incarnation
+  if (isMember && isAddress(address)) running.transport.found(found.id, address)
+}
+
 /** Reports this node's identity. A leader also checks whether the caller's addresses have changed. */
 function answerHello(host: ServiceHost, request: holdfast.v1.HelloRequest): holdfast.v1.HelloReply.$Properties {
   host.formation.asked(request.from, request.incarnation)
@@ -76,5 +86,6 @@ function answerHello(host: ServiceHost, request: holdfast.v1.HelloRequest): hold
   const { index, config } = core.log.configAt(core.view.commit)
   const empty = core.log.lastIndex === 0
   const reply = host.formation.onHello({ members: config.members, configIndex: index, empty })
-  return { ...reply, hearsAsker: isMember && running.transport.hears(request.from) }
+  const memberAddresses = request.searches ? running.others().flatMap((id) => running.transport.addressesOf(id)) : []
+  return { ...reply, memberAddresses, hearsAsker: isMember && running.transport.hears(request.from) }
 }

@@ -130,7 +130,7 @@ export class NodeGuard {
     }
     const whose = `the certificate of ${peer.role} node ${peer.node}`
     const revokedMs = this.#revokedMs(peer.role, peer.node)
-    if (revokedMs !== undefined && peer.notBeforeMs <= revokedMs) {
+    if (revokedMs !== undefined && (peer.issuedMs ?? peer.notBeforeMs) <= revokedMs) {
       const remedy = `stop the node, or give it a certificate that is valid from a later time: ${issue(peer.role, peer.node)}`
       return new StoreError('UNAUTHENTICATED', `${whose} is revoked: ${remedy}`)
     }

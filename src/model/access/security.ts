@@ -24,6 +24,8 @@ export interface NodeIdentity {
   /** The certificate's validity period, in milliseconds since 1970 UTC. */
   readonly notBeforeMs: number
   readonly notAfterMs: number
+  /** Only in a backdated certificate. A revocation is compared with it instead of `notBeforeMs`. */
+  readonly issuedMs?: number
 }
 
 /** An access key. One key works for the SDK, the command line, the console and S3. */

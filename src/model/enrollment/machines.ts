@@ -32,6 +32,14 @@ export const enrollmentLimits = {
 /** A machine's storage node listens on its first port plus this. Its meta node listens on the first port. */
 export const storagePortOffset = 10
 
+/** The certificates of meta nodes and gateways name these too. */
+export const loopbackHosts = ['localhost', '127.0.0.1', '::1'] as const
+
+/** The start of a certificate for a clock that was set back. Other clocks may be a little further behind. */
+export function backdatedMs(clockMs: number): number {
+  return Math.max(0, clockMs - 15 * 60_000)
+}
+
 export interface MachineNode {
   readonly role: NodeRole
   readonly id: NodeId

@@ -16,6 +16,8 @@ export interface NodeCertificateRequest {
   readonly publicKey: Uint8Array
   readonly notBeforeMs: number
   readonly notAfterMs: number
+  /** The time that revocations are compared with. Default: `notBeforeMs`. */
+  readonly issuedMs?: number
 }
 
 export interface EnrollmentDriver {

@@ -1,8 +1,9 @@
-/** How a machine deals with a clock that differs from the cluster's. Certificates are never backdated. */
+/** How a machine deals with a clock that differs from the cluster's. */
 
 import { StoreError } from '../../model/errors.ts'
 import type { Clock } from '../../ports/clock.ts'
 import { sleep } from '../../sdk/call/scope.ts'
+import type { Certificate } from './ports.ts'
 
 /** A machine waits out a smaller skew. */
 export const skewMsMax = 10_000
@@ -22,4 +23,8 @@ export async function waitForClock(clock: Clock, timeMs: number, signal: AbortSi
     if (behindMs > skewMsMax + 2000) throw skewError(-behindMs)
     await sleep(clock, behindMs, signal)
   }
+}
+
+export function isValidAt({ notBeforeMs, notAfterMs }: Certificate, nowMs: number): boolean {
+  return notBeforeMs <= nowMs && nowMs <= notAfterMs
 }

@@ -2,22 +2,29 @@
 
 import { onAbort } from '../../base/async/on-abort.ts'
 import { toHex } from '../../base/bytes.ts'
+import { shellWord } from '../../base/shell-word.ts'
 import { addressOf } from '../../model/address.ts'
 import type { Assignment } from '../../model/enrollment/machines.ts'
 import { asStoreError, type ErrorCode, StoreError } from '../../model/errors.ts'
 import type { Log } from '../../ports/log.ts'
 import { sleep } from '../../sdk/call/scope.ts'
 import type { holdfast } from '../../wire/messages.ts'
-import { fileNames, MachineFiles, nodesOfAssignment, type SavedMachine } from './files.ts'
+import { isValidAt } from './clock-skew.ts'
+import { fileNames, MachineFiles, nodesOfAssignment } from './files.ts'
 import { assignmentOf, install } from './install.ts'
 import { askWithProbe, checkedHost, joinCluster, type JoinOptions } from './join.ts'
 import { LeaderLink, type SignedRequest } from './leader-link.ts'
+import { MemberSearch, type SearchOptions } from './member-search.ts'
 import { renewOffline } from './offline.ts'
-import { Outage } from './outage.ts'
-import type { EnrollmentEnv, MachineKey } from './ports.ts'
+import { isOutage, Outage } from './outage.ts'
+import type { Certificate, EnrollmentEnv, MachineKey } from './ports.ts'
+import type { SavedMachine } from './record.ts'
+import { findMachineKey, repairFiles, repairMasterKey } from './repair.ts'
 
 /** Machines whose clocks are behind refuse a new certificate, so a renewal waits this long before it is used. */
 const settleMsMax = 5000
+/** How often a running machine checks its files, while its certificates are valid and the leader answers. */
+const checkEveryMs = 600_000
 /** The machine is removed, revoked, unknown, a clone or recorded elsewhere, or has metadata that the cluster has lost. */
 const finalCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'PERMISSION_DENIED',
@@ -29,8 +36,9 @@ const finalCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
 export interface FollowOptions {
   readonly log: Log
   readonly s3Names: readonly string[]
-  /** Addresses of meta nodes to try after the saved members. */
+  /** Addresses of other machines, to try besides the saved members. */
   readonly seeds: readonly string[]
+  readonly listenHost?: string
   /** The id of the assigned meta node, if its directory is lost. */
   readonly lostMemberId: () => string | undefined
   /** Gets the leader's cluster incarnation before anything is saved. Rejecting with DATA_LOST ends `follow`. */
@@ -39,11 +47,20 @@ export interface FollowOptions {
   readonly onChange: (assignment: Assignment) => void
 }
 
-export interface MoveOptions extends Pick<FollowOptions, 'log' | 's3Names' | 'seeds'> {
+export interface MoveOptions extends Pick<FollowOptions, 'log' | 's3Names' | 'seeds' | 'checkIncarnation'> {
+  /** Called when no leader has answered for some seconds, and then rarely. */
+  readonly onWait?: (error: StoreError) => void
   readonly host: string
   readonly port: number
   readonly listenHost: string
   readonly signal: AbortSignal
+}
+
+export interface OpenOptions {
+  /** The machine's new address. */
+  readonly host?: string
+  /** Keys from the operator, for a member that has lost the current one. */
+  readonly masterKeys?: readonly Uint8Array[]
 }
 
 function newInstance({ entropy }: EnrollmentEnv): string {
@@ -63,11 +80,15 @@ export class Enrollment {
   #saved: SavedMachine
   /** Ends the current request or pause of `follow`. */
   #wait = new AbortController()
+  /** The last check of the files: its monotonic time, and each node's certificate unless that was damaged. */
+  #checked = { atMs: 0, certificates: [] as readonly (Certificate | undefined)[] }
+  /** Set from a move until `follow` has reported its assignment. */
+  #hasMoved = false
 
   private constructor(files: MachineFiles, saved: SavedMachine, instance: string) {
     this.#env = files.env
     this.#files = files
-    this.#key = files.readKey()
+    this.#key = findMachineKey(files, saved)
     this.#saved = saved
     this.#instance = instance
   }
@@ -80,10 +101,10 @@ export class Enrollment {
   }
 
   /**
-   * Undefined if the machine has never joined. Uses no network. A member renews the certificates that are due, and its
-   * meta node's becomes valid for `host` too, so that the node can start at a new address before `move`.
+   * Undefined if the machine has never joined. Uses no network. Repairs the files. A member issues the certificates that it
+   * needs, and its meta node's becomes valid for `host` too, so that the node can start at a new address before `move`.
    */
-  static async open(env: EnrollmentEnv, { host }: { readonly host?: string } = {}): Promise<Enrollment | undefined> {
+  static async open(env: EnrollmentEnv, { host, masterKeys = [] }: OpenOptions = {}): Promise<Enrollment | undefined> {
     const files = new MachineFiles(env)
     const saved = files.read()
     if (saved === undefined) return undefined
@@ -91,7 +112,9 @@ export class Enrollment {
     const key = enrollment.#key
     // A join was interrupted just before its last step.
     if (files.textOf(fileNames.joiningKey) === key.pem) env.directory.remove(fileNames.joiningKey)
-    await renewOffline(files, saved, key, host && checkedHost(host, saved.assignment.port)).catch((error: unknown) => {
+    for (const given of saved.authority === undefined ? [] : masterKeys) await files.copyMasterKey(given)
+    await repairMasterKey(files, saved)
+    await enrollment.#checkFiles(host && checkedHost(host, saved.assignment.port)).catch((error: unknown) => {
       // After a new master key, only the leader can renew. `follow` logs that.
       if (asStoreError(error, 'renew the certificates').code !== 'CONDITION_FAILED') throw error
     })
@@ -100,6 +123,15 @@ export class Enrollment {
 
   get assignment(): Assignment {
     return this.#saved.assignment
+  }
+
+  /** The address that the cluster has for this machine. */
+  get recordedAddress(): string {
+    return this.#saved.recordedAddress ?? addressOf(this.assignment.host, this.assignment.port)
+  }
+
+  get #ca(): string {
+    return this.#saved.copies?.ca ?? this.#files.readCa()
   }
 
   /** Only on a member. It changes with the CA and with the master key. */
@@ -112,17 +144,37 @@ export class Enrollment {
     this.#wait.abort()
   }
 
-  /** Records a new address after the leader's probe. Call it before `follow`, while the storage port is free. */
+  /**
+   * Records a new address after the leader's probe. Call it before `follow`, while the storage port is free. It waits
+   * without limit for a leader, because the other members may have to move too.
+   */
   async move(options: MoveOptions): Promise<void> {
     const { port, log, signal } = options
-    const request = { ...this.#request(options), host: checkedHost(options.host, port), port }
-    const trust = { env: this.#env, ca: this.#files.readCa(), log }
-    const reply = await askWithProbe(
-      trust,
-      { key: this.#key, request },
-      { ...options, addresses: this.#addresses(options) },
-    )
-    await this.#store(reply, signal)
+    const host = checkedHost(options.host, port)
+    const outage = new Outage(this.#env.clock, log, options.onWait)
+    const search = this.#search({ ...options, host })
+    search.moved()
+    search.leaderLost()
+    try {
+      for (;;) {
+        try {
+          const request = { ...this.#request(options), host, port }
+          const asking = { ...options, addresses: search.addresses, isOnce: true }
+          const reply = await askWithProbe({ env: this.#env, ca: this.#ca, log }, { key: this.#key, request }, asking)
+          await options.checkIncarnation?.(reply.assignment?.clusterIncarnation ?? 0)
+          await this.#store(reply, signal)
+          this.#hasMoved = true
+          return
+        } catch (cause) {
+          const error = asStoreError(cause, 'record the new address')
+          if (signal.aborted || !isOutage(error)) throw error
+          await this.#maintain(outage, host)
+          await sleep(this.#env.clock, outage.failed(error), signal)
+        }
+      }
+    } finally {
+      await search.stop()
+    }
   }
 
   /**
@@ -132,34 +184,45 @@ export class Enrollment {
    */
   async follow(options: FollowOptions, signal: AbortSignal): Promise<void> {
     const { log } = options
-    const link = new LeaderLink(this.#env, this.#files.readCa(), log)
+    let link = new LeaderLink(this.#env, this.#ca, log)
+    const search = this.#search({ ...options, host: this.assignment.host, port: this.assignment.port })
+    if (this.#hasMoved) search.moved()
     const stopListening = onAbort(signal, () => this.#wait.abort())
     const outage = new Outage(this.#env.clock, log)
     let stateTag = ''
+    this.#readCertificates()
     try {
       while (!signal.aborted) {
         this.#wait = new AbortController()
         const waiting = this.#wait.signal
         try {
-          stateTag = await this.#poll(link, options, stateTag, { waiting, signal })
+          // Open connections outlive a change of the clock, so no failure shows it.
+          const isCheckDue = !this.#isCertified || this.#env.clock.monotonicMs() - this.#checked.atMs > checkEveryMs
+          if (isCheckDue) await this.#maintain(outage)
+          if (link.ca !== this.#ca) {
+            await link.close()
+            link = new LeaderLink(this.#env, this.#ca, log)
+          }
+          stateTag = await this.#poll({ link, search }, options, stateTag, { waiting, signal })
           outage.ended()
         } catch (cause) {
           if (waiting.aborted) continue
           const error = asStoreError(cause, 'follow the cluster')
           if (finalCodes.has(error.code)) throw error
-          await this.#renewOffline(outage)
+          if (isOutage(error)) search.leaderLost()
+          await this.#maintain(outage)
           await sleep(this.#env.clock, outage.failed(error), waiting).catch(() => undefined)
         }
       }
     } finally {
       stopListening()
-      await link.close()
+      await Promise.all([link.close(), search.stop()])
     }
   }
 
   /** Resolves with the tag of the state that is now on disk. */
   async #poll(
-    link: LeaderLink,
+    { link, search }: { readonly link: LeaderLink; readonly search: MemberSearch },
     options: FollowOptions,
     stateTag: string,
     { waiting, signal }: Record<'waiting' | 'signal', AbortSignal>,
@@ -168,7 +231,8 @@ export class Enrollment {
       key: this.#key,
       request: { ...this.#request(options, stateTag), lostMemberId: options.lostMemberId() ?? '' },
     })
-    const reply = await link.checkIn(this.#addresses(options), make, waiting)
+    const reply = await link.checkIn(search.addresses, make, waiting)
+    await search.leaderAnswered(this.assignment)
     if (!reply.assignment) return stateTag
     await options.checkIncarnation?.(reply.assignment.clusterIncarnation)
     await this.#checkAddress(assignmentOf(reply))
@@ -176,10 +240,12 @@ export class Enrollment {
     const keys = (): unknown => [this.#files.readAccessKeys(), this.sealedCaKey]
     const [before, keysBefore] = [this.assignment, keys()]
     await this.#store(reply, signal)
+    await search.leaderAnswered(before)
     const isRenewed = reply.certificates.length > 0
     if (isRenewed) options.log.info('certificates renewed', { machine: before.name })
     const isSame = isEqual([before, keysBefore], [this.assignment, keys()])
-    if (isRenewed || !isSame) options.onChange(this.assignment)
+    if (isRenewed || !isSame || this.#hasMoved) options.onChange(this.assignment)
+    this.#hasMoved = false
     return reply.stateTag
   }
 
@@ -190,55 +256,70 @@ export class Enrollment {
   async #checkAddress({ host, port }: Assignment): Promise<void> {
     const own = this.assignment
     if (host === own.host && port === own.port) return
-    const saved = { ...this.#saved, assignment: { ...own, host, port } }
+    const saved = { ...this.#saved, recordedAddress: addressOf(host, port) }
     await this.#files.save(saved)
     const problem = `the cluster has the address ${addressOf(host, port)} for machine ${own.name}, as after a restore`
-    const advice = `start it again with "--advertise ${own.host} --port ${own.port}", which records this address`
+    const advice = `run "holdfast server --data ${shellWord(this.#files.dataPath)}" again, which records this address`
     throw new StoreError('ALREADY_EXISTS', `${problem}, but it runs at ${addressOf(own.host, own.port)}: ${advice}`)
   }
 
-  #addresses({ seeds }: Pick<FollowOptions, 'seeds'>): string[] {
-    return [...this.assignment.members.map(({ address }) => address), ...seeds]
+  #search(options: SearchOptions): MemberSearch {
+    return new MemberSearch(this.#files, this.#key, () => this.assignment, options)
   }
 
-  /** The certificates on disk are checked only for the first request, to keep an idle machine idle. */
   #request({ s3Names }: Pick<FollowOptions, 's3Names'>, stateTag = ''): holdfast.v1.CheckInRequest.$Properties {
     const { assignment, certificatesTag } = this.#saved
-    const isIntact = stateTag !== '' || this.#validUntilMs() > this.#env.clock.wallMs()
     return {
       instance: this.#instance,
       clusterId: assignment.clusterId,
       s3Names: [...s3Names],
       stateTag,
-      certificatesTag: isIntact ? certificatesTag : '',
+      certificatesTag: this.#isCertified ? certificatesTag : '',
     }
   }
 
-  /** 0 if a certificate is missing or damaged. */
-  #validUntilMs(): number {
+  get #isCertified(): boolean {
+    return this.#checked.certificates.every((one) => one !== undefined && isValidAt(one, this.#env.clock.wallMs()))
+  }
+
+  #readCertificates(): void {
     const certificates = nodesOfAssignment(this.assignment).map((node) => this.#files.readCertificate(node, this.#key))
-    return Math.min(...certificates.map((one) => one?.notAfterMs ?? 0))
+    this.#checked = { atMs: this.#env.clock.monotonicMs(), certificates }
   }
 
   /** 0 unless the answer only replaces certificates that still work. */
   #settleMs(reply: holdfast.v1.CheckInReply): number {
     const [first] = this.#env.pki.parseCertificates(reply.certificates[0]?.pem ?? '')
-    if (first === undefined || !isEqual(assignmentOf(reply), this.assignment)) return 0
+    if (first === undefined || !this.#isCertified || !isEqual(assignmentOf(reply), this.assignment)) return 0
     const { notBeforeMs, notAfterMs } = first
-    const leftMs = this.#validUntilMs() - this.#env.clock.wallMs()
+    const leftMs = Math.min(...this.#checked.certificates.map((one) => one?.notAfterMs ?? 0)) - this.#env.clock.wallMs()
     const isRoutine = leftMs <= (notAfterMs - notBeforeMs) / 2
     return isRoutine ? Math.max(0, Math.min(settleMsMax, leftMs / 10)) : 0
   }
 
   async #store(reply: holdfast.v1.CheckInReply, signal: AbortSignal): Promise<void> {
-    const saved = await install({ files: this.#files, key: this.#key }, reply, signal)
+    const saved = await install({ files: this.#files, key: this.#key, ca: this.#ca }, reply, signal)
     await this.#files.save(saved)
     this.#saved = saved
+    this.#readCertificates()
   }
 
-  async #renewOffline(outage: Outage): Promise<void> {
+  /** Repairs the files, and issues what a member needs. Resolves with the number of new certificates. */
+  async #checkFiles(host?: string): Promise<number> {
     try {
-      const count = await renewOffline(this.#files, this.#saved, this.#key)
+      this.#saved = await repairFiles(this.#files, this.#saved, this.#key)
+      const count = await renewOffline(this.#files, this.#saved, this.#key, host)
+      // The CA file may have gained a renewed CA.
+      if (count > 0) this.#saved = await repairFiles(this.#files, this.#saved, this.#key)
+      return count
+    } finally {
+      this.#readCertificates()
+    }
+  }
+
+  async #maintain(outage: Outage, host?: string): Promise<void> {
+    try {
+      const count = await this.#checkFiles(host)
       if (count > 0) outage.log.info('certificates renewed without a leader', { count })
     } catch (error) {
       const { message: reason } = asStoreError(error, 'renew the certificates')

@@ -2,19 +2,21 @@
  * The files of an enrolled machine, under DIR/security.
  *
  * Invariants: machine.json is written last, so it describes files that exist. Every certificate is for the machine key,
- * so a renewal replaces one file for each node. A master key is never overwritten or deleted.
+ * so a renewal replaces one file for each node. A master key is never discarded. Every file has a second source (repair.ts).
  */
 
 import { equalBytes, toHex } from '../../base/bytes.ts'
-import { type Assignment, machineRoles, type MachineNode } from '../../model/enrollment/machines.ts'
+import { shellWord } from '../../base/shell-word.ts'
+import { restoreCommand } from '../../model/history/restore-commands.ts'
+import { type Assignment, type MachineNode } from '../../model/enrollment/machines.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import { decodeMasterKeys, masterKeyCheck } from '../../model/access/key-ring.ts'
 import type { Certificate, EnrollmentEnv, MachineKey } from './ports.ts'
-
-const format = 1
+import { decodeRecord, encodeRecord, type SavedMachine } from './record.ts'
 
 export const fileNames = {
   record: 'machine.json',
+  recordCopy: 'machine.copy.json',
   key: 'machine.key',
   /** The key of a join whose outcome is not known yet. */
   joiningKey: 'joining.key',
@@ -24,15 +26,6 @@ export const fileNames = {
   s3Key: 's3-key.json',
 } as const
 
-/** The content of machine.json. */
-export interface SavedMachine {
-  readonly assignment: Assignment
-  /** The leader's tag of the certificates on disk. */
-  readonly certificatesTag: string
-  /** Only on a member, which renews its own certificates while there is no leader. The key is in base64. */
-  readonly authority?: { readonly cert: string; readonly sealedKey: string; readonly certificateMs: number } | undefined
-}
-
 export function nodesOfAssignment({ storageIds, gatewayId, member }: Assignment): MachineNode[] {
   return [
     ...storageIds.map((id) => ({ role: 'storage', id }) as const),
@@ -41,30 +34,8 @@ export function nodesOfAssignment({ storageIds, gatewayId, member }: Assignment)
   ]
 }
 
-function damaged(path: string): StoreError {
-  const advice = [
-    'restore the file. Otherwise, if other meta members are a majority, delete security/machine.json and join again with a server token',
-    'If this machine has the only member, move security/machine.json and the meta directory aside, and run "holdfast server --restore", which loses the changes since the last backup',
-  ].join('. ')
-  return new StoreError('CORRUPT', `cannot read ${path} (it is damaged): ${advice}`)
-}
-
-function parseSaved(text: string): SavedMachine & { readonly format: number } {
-  const saved = JSON.parse(text) as SavedMachine & { readonly format: number }
-  if (saved.format > format) return saved
-  const { clusterId, name, role, host, port, zone, storageIds, members } = saved.assignment
-  const texts = [
-    saved.certificatesTag,
-    clusterId,
-    name,
-    host,
-    zone,
-    ...storageIds,
-    ...members.map((one) => one.address),
-  ]
-  const isValid = texts.every((one) => typeof one === 'string') && Number.isInteger(port) && machineRoles.includes(role)
-  if (!isValid) throw new SyntaxError('a field is missing')
-  return saved
+export function nodeFileName({ role, id }: MachineNode, extension: 'pem' | 'key'): string {
+  return `certs/${role}-${id}.${extension}`
 }
 
 export class MachineFiles {
@@ -88,22 +59,40 @@ export class MachineFiles {
     }
   }
 
+  get dataPath(): string {
+    return this.env.directory.path.replace(/\/[^/]+$/, '')
+  }
+
+  /** The error for a file that cannot be rebuilt. Both commands enroll the machine again, with its disks and metadata. */
+  damaged(name: string): StoreError {
+    const join = `holdfast server --join HOST --token-file FILE --data ${shellWord(this.dataPath)}`
+    const sentences = [
+      `${this.pathOf(name)} is missing or damaged, and has no intact copy`,
+      `If the cluster works without this machine, create a token there and run "${join}"`,
+      `Otherwise run "${restoreCommand(this.dataPath)}"`,
+    ]
+    return new StoreError('CORRUPT', sentences.join('. '))
+  }
+
+  readRecord(name: string): ReturnType<typeof decodeRecord> | undefined {
+    const text = this.textOf(name)
+    return text === undefined ? undefined : decodeRecord(this.env.crypto, text)
+  }
+
   /** Undefined if the machine has never joined. Throws CORRUPT or INCOMPATIBLE_VERSION. */
   read(): SavedMachine | undefined {
-    const [path, text] = [this.pathOf(fileNames.record), this.textOf(fileNames.record)]
-    if (text === undefined) return undefined
-    let saved: ReturnType<typeof parseSaved>
-    try {
-      saved = parseSaved(text)
-    } catch {
-      throw damaged(path)
-    }
-    if (saved.format === format) return saved
+    const found = [fileNames.record, fileNames.recordCopy].flatMap((name) => this.readRecord(name) ?? [])
+    const saved = found.find((one) => one !== 'damaged')
+    if (saved === undefined && found.length > 0) throw this.damaged(fileNames.record)
+    if (saved !== 'newer') return saved
+    const path = this.pathOf(fileNames.record)
     throw new StoreError('INCOMPATIBLE_VERSION', `${path} has another format: run the newest Holdfast`)
   }
 
-  save(saved: SavedMachine): Promise<void> {
-    return this.write(fileNames.record, `${JSON.stringify({ format, ...saved }, null, 2)}\n`)
+  async save(saved: SavedMachine): Promise<void> {
+    const text = encodeRecord(this.env.crypto, saved)
+    await this.write(fileNames.record, text)
+    await this.write(fileNames.recordCopy, text)
   }
 
   /** Durable and atomic. Leaves a file that has this content alone. */
@@ -114,7 +103,7 @@ export class MachineFiles {
   /** Throws CORRUPT. */
   readKey(name: string = fileNames.key): MachineKey {
     const key = this.env.pki.parseKey(this.textOf(name) ?? '')
-    if (key === undefined) throw damaged(this.pathOf(name))
+    if (key === undefined) throw this.damaged(name)
     return key
   }
 
@@ -123,36 +112,61 @@ export class MachineFiles {
     return [fileNames.adminKey, fileNames.s3Key].map((name) => this.textOf(name))
   }
 
-  /** Two CAs during a rotation. */
+  /** Several during a rotation and after a renewal of the CA. Empty if the file is malformed. */
+  readTrusted(): Certificate[] {
+    return this.env.pki.parseCertificates(this.textOf(fileNames.ca) ?? '')
+  }
+
+  /** Throws CORRUPT. */
   readCa(): string {
-    const trusted = this.env.pki.parseCertificates(this.textOf(fileNames.ca) ?? '')
-    if (trusted.length === 0) throw damaged(this.pathOf(fileNames.ca))
+    const trusted = this.readTrusted()
+    if (trusted.length === 0) throw this.damaged(fileNames.ca)
     return trusted.map(({ pem }) => pem).join('')
   }
 
   /** Undefined unless both files of the node are intact and belong to `key`. */
-  readCertificate({ role, id }: MachineNode, key: MachineKey): Certificate | undefined {
-    const [certificate] = this.env.pki.parseCertificates(this.textOf(`certs/${role}-${id}.pem`) ?? '')
-    const isOwn = certificate !== undefined && equalBytes(certificate.publicKey, key.publicKey)
-    return isOwn && this.textOf(`certs/${role}-${id}.key`) === key.pem ? certificate : undefined
+  readCertificate(node: MachineNode, key: MachineKey): Certificate | undefined {
+    const [certificate] = this.env.pki.parseCertificates(this.textOf(nodeFileName(node, 'pem')) ?? '')
+    if (certificate === undefined || !equalBytes(certificate.publicKey, key.publicKey)) return undefined
+    const isSigned = this.readTrusted().some((ca) => certificate.isSignedBy(ca))
+    return isSigned && this.textOf(nodeFileName(node, 'key')) === key.pem ? certificate : undefined
   }
 
-  async writeCertificate({ role, id }: MachineNode, cert: string, key: MachineKey): Promise<void> {
-    await this.write(`certs/${role}-${id}.key`, key.pem)
-    await this.write(`certs/${role}-${id}.pem`, cert)
+  async writeCertificate(node: MachineNode, cert: string, key: MachineKey): Promise<void> {
+    await this.write(nodeFileName(node, 'key'), key.pem)
+    await this.write(nodeFileName(node, 'pem'), cert)
   }
 
-  /** Those of master.key first, and then those that rotations have left beside it. */
+  #keysIn(name: string): Uint8Array[] {
+    return decodeMasterKeys(this.textOf(name) ?? '') ?? []
+  }
+
+  /** The name verifies the content. A meta node reads these files too, and uses no key that its state has retired. */
+  #copyName(key: Uint8Array): string {
+    return `${fileNames.masterKey}.${masterKeyCheck(this.env.crypto, key)}`
+  }
+
+  /** Those of master.key first, and then the other keys of the intact copies beside it. */
   readMasterKeys(): Uint8Array[] {
-    const others = this.env.directory.list().filter((name) => /^master\.key\.[0-9a-f]{16}$/.test(name))
-    return [fileNames.masterKey, ...others].flatMap((name) => decodeMasterKeys(this.textOf(name) ?? '') ?? [])
+    const listed = this.#keysIn(fileNames.masterKey)
+    const names = this.env.directory.list().filter((name) => /^master\.key\.[0-9a-f]{16}$/.test(name))
+    const copies = names.flatMap((name) => this.#keysIn(name).filter((key) => this.#copyName(key) === name))
+    return [...listed, ...copies.filter((key) => !listed.some((one) => equalBytes(one, key)))]
+  }
+
+  /** True if the first key of master.key has a copy with its check value. */
+  hasCheckedMasterKey(): boolean {
+    const [first] = this.#keysIn(fileNames.masterKey)
+    return first !== undefined && this.textOf(this.#copyName(first)) !== undefined
+  }
+
+  copyMasterKey(key: Uint8Array): Promise<void> {
+    return this.write(this.#copyName(key), `${toHex(key)}\n`)
   }
 
   /** A former member has an older key. Its meta node puts the current one first. */
   async addMasterKey(key: Uint8Array): Promise<void> {
-    const [name, text] = [fileNames.masterKey, `${toHex(key)}\n`]
-    if (this.textOf(name) === undefined) return this.write(name, text)
-    if (this.readMasterKeys().some((one) => equalBytes(one, key))) return
-    await this.write(`${name}.${masterKeyCheck(this.env.crypto, key)}`, text)
+    await this.copyMasterKey(key)
+    if (this.#keysIn(fileNames.masterKey).length === 0) await this.write(fileNames.masterKey, `${toHex(key)}\n`)
   }
 }

@@ -7,8 +7,9 @@ import { present } from '../../sdk/call/required-fields.ts'
 import { nameOf } from '../../wire/checks.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { skewError, waitForClock } from './clock-skew.ts'
-import { fileNames, type MachineFiles, type SavedMachine } from './files.ts'
+import { fileNames, type MachineFiles } from './files.ts'
 import type { EnrollmentEnv, MachineKey } from './ports.ts'
+import type { SavedMachine } from './record.ts'
 
 export function assignmentOf(reply: holdfast.v1.CheckInReply): Assignment {
   const sent = present(reply.assignment, 'assignment')
@@ -40,9 +41,9 @@ async function waitUntilValid(
   await waitForClock(clock, notBeforeMs, signal)
 }
 
-/** Writes everything but machine.json, and returns its content. */
+/** Writes everything but the CA file, the machine key and the record, and returns the record. */
 export async function install(
-  { files, key }: { readonly files: MachineFiles; readonly key: MachineKey },
+  { files, key, ca }: { readonly files: MachineFiles; readonly key: MachineKey; readonly ca: string },
   reply: holdfast.v1.CheckInReply,
   signal: AbortSignal,
 ): Promise<SavedMachine> {
@@ -54,11 +55,14 @@ export async function install(
   for (const { role, node: id, pem } of reply.certificates) {
     await files.writeCertificate({ role: nameOf(role, nodeRoles, 'role'), id }, pem, key)
   }
+  const copies: Record<string, string> = { ca }
   for (const { purpose, id: accessKeyId, secret: secretAccessKey } of reply.keys) {
     const text = JSON.stringify({ accessKeyId, secretAccessKey, clusterId: assignment.clusterId }, null, 2)
-    await files.write(purpose === 'admin' ? fileNames.adminKey : fileNames.s3Key, `${text}\n`)
+    const kind = purpose === 'admin' ? 'adminKey' : 's3Key'
+    copies[kind] = `${text}\n`
+    await files.write(fileNames[kind], copies[kind])
   }
-  if (!member) return { assignment, certificatesTag }
+  if (!member) return { assignment, certificatesTag, copies }
   const sealedKey = toBase64(member.sealedCaKey)
-  return { assignment, certificatesTag, authority: { cert: member.ca, sealedKey, certificateMs: member.certificateMs } }
+  return { assignment, certificatesTag, copies, authority: { cert: member.ca, sealedKey, certificateMs: member.certificateMs } }
 }

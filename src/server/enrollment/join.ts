@@ -14,11 +14,12 @@ import type { Log } from '../../ports/log.ts'
 import { sleep } from '../../sdk/call/scope.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { skewError, skewMsMax } from './clock-skew.ts'
-import { fileNames, type MachineFiles, type SavedMachine } from './files.ts'
+import { fileNames, type MachineFiles } from './files.ts'
 import { install } from './install.ts'
 import { LeaderLink, type MakeRequest, type SignedRequest } from './leader-link.ts'
 import { findAuthority } from './trust.ts'
 import type { EnrollmentEnv } from './ports.ts'
+import type { SavedMachine } from './record.ts'
 
 /** Covers an election. */
 const retriesMs = 15_000
@@ -67,6 +68,8 @@ export async function askWithProbe(
     readonly addresses: readonly string[]
     /** The cluster may have acted on a request that failed. */
     readonly onUnknown?: () => void
+    /** The caller repeats the request itself. */
+    readonly isOnce?: boolean
   },
 ): Promise<holdfast.v1.CheckInReply> {
   const { signal } = options
@@ -90,7 +93,7 @@ export async function askWithProbe(
         return await link.checkIn(options.addresses, make, signal, failed)
       } catch (cause) {
         const error = asStoreError(cause, 'ask the leader')
-        if (!error.retryable || error.code === 'OVERLOADED') throw error
+        if (options.isOnce || !error.retryable || error.code === 'OVERLOADED') throw error
         if (env.clock.monotonicMs() > untilMs) {
           const message = `no leader of the cluster answers (${error.message}): check "holdfast status"`
           throw new StoreError('UNAVAILABLE', message, { cause })
@@ -108,7 +111,7 @@ async function askWithKey(
   files: MachineFiles,
   ask: (key: SignedRequest['key'], onUnknown: () => void) => Promise<holdfast.v1.CheckInReply>,
 ): Promise<holdfast.v1.CheckInReply> {
-  const isRetry = files.textOf(fileNames.joiningKey) !== undefined
+  const isRetry = files.env.pki.parseKey(files.textOf(fileNames.joiningKey) ?? '') !== undefined
   let mayBeRecorded = isRetry
   if (!isRetry) await files.write(fileNames.joiningKey, files.env.pki.generateKey().pem)
   try {
@@ -151,7 +154,7 @@ export async function joinCluster(
     ),
   )
   const key = files.readKey(fileNames.joiningKey)
-  const saved = await install({ files, key }, reply, signal)
+  const saved = await install({ files, key, ca }, reply, signal)
   await files.write(fileNames.ca, ca)
   await files.write(fileNames.key, key.pem)
   await files.save(saved)

@@ -17,7 +17,7 @@ const answerMs = 2 * pollMs
 
 export interface Challenge {
   readonly bytes: Uint8Array
-  /** How far this machine's clock is ahead of cluster time at least, or behind it if negative. */
+  /** How far this machine's clock is ahead, or behind if negative: of cluster time or the leader's clock, whichever is nearer. */
   readonly skewMs: number
 }
 
@@ -36,12 +36,15 @@ function isOfNode({ code }: StoreError): boolean {
 }
 
 export class LeaderLink {
+  readonly ca: string
   readonly #clock: Clock
   readonly #net: NetClient
   /** The node that answered last. */
   #leader: string | undefined
 
+  /** Trusts only `ca`, and presents no certificate, because the machine's own may have expired. */
   constructor({ clock, network }: EnrollmentEnv, ca: string, log: Log) {
+    this.ca = ca
     this.#clock = clock
     this.#net = network.connect(ca, log)
   }
@@ -87,10 +90,11 @@ export class LeaderLink {
         )
       let timer = limit(challengeMs)
       const stopListening = onAbort(signal, () => stream.destroy(abortReason(signal)))
-      stream.onMessage(({ challenge, timeMs }) => {
+      stream.onMessage(({ challenge, timeMs, clockMs }) => {
         timer.cancel()
         timer = limit(answerMs)
-        const skewMs = Math.max(0, openedMs - timeMs) + Math.min(0, this.#clock.wallMs() - timeMs)
+        const skewFrom = (ms: number): number => Math.max(0, openedMs - ms) + Math.min(0, this.#clock.wallMs() - ms)
+        const [skewMs = 0] = [timeMs, clockMs || timeMs].map(skewFrom).sort((a, b) => Math.abs(a) - Math.abs(b))
         const { key, request } = make({ bytes: challenge, skewMs })
         stream.onMessage((reply) => {
           resolve(reply)

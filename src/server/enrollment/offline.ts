@@ -1,16 +1,46 @@
-/** What a machine does with the CA's key while no leader answers. */
+/** What a member issues with the CA's key, without a leader. */
 
-import { fromBase64, emptyBytes } from '../../base/bytes.ts'
+import { emptyBytes, equalBytes, fromBase64 } from '../../base/bytes.ts'
 import { unsealAuthority } from '../../meta/enrollment/sealed-key.ts'
-import { type MachineFiles, nodesOfAssignment, type SavedMachine } from './files.ts'
-import type { MachineKey } from './ports.ts'
+import { backdatedMs, loopbackHosts } from '../../model/enrollment/machines.ts'
+import type { Authority } from '../../ports/security/enrollment.ts'
+import { isValidAt } from './clock-skew.ts'
+import { fileNames, type MachineFiles, nodesOfAssignment } from './files.ts'
+import type { Certificate, EnrollmentEnv, MachineKey } from './ports.ts'
+import type { SavedMachine } from './record.ts'
 
 /** The leader renews while at least this part of the lifetime is left. */
 const leftShareMin = 0.4
 
+/** Throws CONDITION_FAILED if no key fits. */
+export function openAuthority(
+  { crypto }: EnrollmentEnv,
+  { cert, sealedKey }: NonNullable<SavedMachine['authority']>,
+  masterKeys: readonly Uint8Array[],
+): Authority {
+  const keys = masterKeys.map((masterKey) => ({ crypto, masterKey }))
+  return unsealAuthority(keys, { cert, sealedKey: fromBase64(sealedKey) ?? emptyBytes })
+}
+
 /**
- * On a member, extends the certificates that the leader should have renewed by now, and adds `host` to that of the meta
- * node. Each keeps its start, so a revoked one stays revoked. Resolves with the number of new certificates.
+ * A certificate of the CA `cert` that is valid by this machine's clock. If the CA file has none, a renewed one is added.
+ * Undefined if the operator has taken that CA out of the file.
+ */
+async function validIssuer(files: MachineFiles, cert: string, open: () => Authority): Promise<Certificate | undefined> {
+  const { clock, pki } = files.env
+  const publicKey = pki.parseCertificates(cert)[0]?.publicKey ?? emptyBytes
+  const own = files.readTrusted().filter((one) => equalBytes(one.publicKey, publicKey))
+  const valid = own.find((one) => isValidAt(one, clock.wallMs()))
+  if (valid !== undefined || own.length === 0 || own.some(({ renews }) => renews !== undefined)) return valid
+  const renewed = await pki.renewAuthority(open())
+  await files.write(fileNames.ca, renewed + files.readCa())
+  return pki.parseCertificates(renewed)[0]
+}
+
+/**
+ * Makes a member's certificates valid by its own clock, and that of its meta node valid for `host`. A period only grows,
+ * because nobody knows yet which clock is right. Each certificate keeps its time of issue, so a revoked one stays revoked.
+ * Resolves with the number of new certificates.
  */
 export async function renewOffline(
   files: MachineFiles,
@@ -19,26 +49,29 @@ export async function renewOffline(
   host: string = assignment.host,
 ): Promise<number> {
   if (authority === undefined) return 0
-  const { clock, crypto, pki } = files.env
-  const masterKeys = files.readMasterKeys().map((masterKey) => ({ crypto, masterKey }))
-  if (masterKeys.length === 0) return 0
-  const sealed = { cert: authority.cert, sealedKey: fromBase64(authority.sealedKey) ?? emptyBytes }
+  const open = (): Authority => openAuthority(files.env, authority, files.readMasterKeys())
+  const issuer = await validIssuer(files, authority.cert, open)
+  if (issuer === undefined) return 0
+  const nowMs = files.env.clock.wallMs()
+  const dueMs = Math.min(nowMs + leftShareMin * authority.certificateMs, issuer.notAfterMs)
+  const nodes = nodesOfAssignment(assignment).map((node) => ({ node, old: files.readCertificate(node, key) }))
+  const sibling = nodes.find(({ old }) => old !== undefined)?.old
   let renewed = 0
-  for (const node of nodesOfAssignment(assignment)) {
-    const old = files.readCertificate(node, key)
-    if (old === undefined) continue
-    const { notBeforeMs, notAfterMs } = old
-    const added = node.role === 'meta' && host !== assignment.host ? [host] : []
-    if (notAfterMs - clock.wallMs() > leftShareMin * authority.certificateMs && added.length === 0) continue
-    const cert = await pki.issue(unsealAuthority(masterKeys, sealed), {
+  for (const { node, old } of nodes) {
+    // The leader replaces any other damaged certificate, but there may be no leader without this meta node.
+    const lacksHost = node.role === 'meta' && old?.names(host) !== true
+    if (!lacksHost && (old === undefined || (old.notBeforeMs <= nowMs && old.notAfterMs >= dueMs))) continue
+    const { issuedMs = nowMs, notBeforeMs = nowMs, notAfterMs = nowMs } = old ?? sibling ?? {}
+    const request = {
       role: node.role,
       node: node.id,
-      hosts: [...added, ...old.hosts],
+      hosts: [...(lacksHost ? [host] : []), ...(old?.hosts ?? loopbackHosts)],
       publicKey: key.publicKey,
-      notBeforeMs,
-      notAfterMs: Math.max(notAfterMs, clock.wallMs() + authority.certificateMs),
-    })
-    await files.writeCertificate(node, cert, key)
+      issuedMs,
+      notBeforeMs: notBeforeMs <= nowMs ? notBeforeMs : backdatedMs(nowMs),
+      notAfterMs: Math.max(notAfterMs, nowMs + authority.certificateMs),
+    }
+    await files.writeCertificate(node, await files.env.pki.issue({ ...open(), cert: issuer.pem }, request), key)
     renewed++
   }
   return renewed

@@ -13,15 +13,22 @@ const refusedRetryMs = 5000
 const quietMs = 10_000
 const warnEveryMs = 600_000
 
+/** False if the cluster has answered, and refused. */
+export function isOutage({ retryable, code }: StoreError): boolean {
+  return retryable || code === 'TLS_FAILED' || code === 'CANCELLED'
+}
+
 export class Outage {
   readonly log: Log
   readonly #clock: Clock
+  readonly #onWait: ((error: StoreError) => void) | undefined
   #sinceMs: number | undefined
   #retryMs = retryMsMin
   /** By cause. */
   readonly #warnedMs = new Map<string, number>()
 
-  constructor(clock: Clock, log: Log) {
+  constructor(clock: Clock, log: Log, onWait?: (error: StoreError) => void) {
+    this.#onWait = onWait
     this.#clock = clock
     this.log = log
   }
@@ -29,12 +36,13 @@ export class Outage {
   /** Returns the pause before the next attempt. */
   failed(error: StoreError): number {
     this.#sinceMs ??= this.#clock.monotonicMs()
-    if (!error.retryable && error.code !== 'TLS_FAILED' && error.code !== 'CANCELLED') {
+    if (!isOutage(error)) {
       if (this.mayWarn('refused')) this.log.warn('assignment and certificates not updated', { reason: error.message })
       return refusedRetryMs
     }
     if (this.#clock.monotonicMs() - this.#sinceMs >= quietMs && this.mayWarn('silent')) {
       this.log.warn('no leader answers this machine', { reason: error.message })
+      this.#onWait?.(error)
     }
     const pauseMs = this.#retryMs
     this.#retryMs = Math.min(2 * pauseMs, retryMsMax)

@@ -6,6 +6,7 @@
  */
 
 import { withTimeout } from '../../base/async/timeout.ts'
+import { shellWord } from '../../base/shell-word.ts'
 import { addressOf } from '../../model/address.ts'
 import { type Assignment, type MachineNode, memberAddresses } from '../../model/enrollment/machines.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
@@ -129,12 +130,13 @@ export class Machine {
     const { env, enrollment, member, checkIncarnation, say } = this.#parts
     const { signal } = this.#stopping
     const { host, port, listenHost, s3Names, join } = this.#options
-    const options = { log: env.log, s3Names, seeds: join === undefined ? [] : [join] }
-    const [before, now] = [addressOf(this.#assignment.host, this.#assignment.port), addressOf(host, port)]
+    const options = { log: env.log, s3Names, listenHost, seeds: join === undefined ? [] : [join] }
+    const [before, now] = [enrollment.recordedAddress, addressOf(host, port)]
     if (before !== now) {
-      // The leader may be this machine's own meta node, which already has the new address.
-      const seeds = [...(this.#assignment.member === undefined ? [] : [now]), ...options.seeds]
-      await enrollment.move({ ...options, seeds, host, port, listenHost, signal })
+      const command = `holdfast server --data ${shellWord(this.#options.dir)} --join ${shellWord(now)}`
+      const advice = `If the others have new addresses too, run "${command}" on each of them`
+      const onWait = (): void => say(`this machine needs a majority of the meta members to move to ${now}. ${advice}`)
+      await enrollment.move({ ...options, host, port, checkIncarnation, onWait, signal })
       say(`this machine has moved from ${before} to ${now}`)
     }
     const onChange = (): void => this.#spawn(() => this.#followAssignment())

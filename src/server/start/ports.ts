@@ -2,6 +2,7 @@
 
 import type { Assignment, MachineNode } from '../../model/enrollment/machines.ts'
 import type { Log } from '../../ports/log.ts'
+import type { MoveOptions } from '../enrollment/enrollment.ts'
 
 /** A process that finds the cluster through the members that it was started with. */
 export interface Client {
@@ -56,8 +57,9 @@ interface Contact {
 export interface Membership {
   readonly assignment: Assignment
   readonly sealedCaKey: string | undefined
+  readonly recordedAddress: string
   refreshSoon(): void
-  move(options: Contact & { host: string; port: number; listenHost: string; signal: AbortSignal }): Promise<void>
+  move(options: MoveOptions): Promise<void>
   follow(
     options: Contact & {
       lostMemberId: () => string | undefined

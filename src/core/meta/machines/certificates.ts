@@ -1,11 +1,10 @@
 /** Which certificates a machine gets, and when it gets new ones. All of it follows from the machine's record. */
 
-import type { MachineNode } from '../../../model/enrollment/machines.ts'
+import { loopbackHosts, type MachineNode } from '../../../model/enrollment/machines.ts'
 import type { RecordReader } from '../objects/versions.ts'
 import { isRemovedStorageNode, nodesOf, revokedMsOf } from './read.ts'
 import type { MachineRecord } from './schema.ts'
 
-const loopback = ['localhost', '127.0.0.1', '::1'] as const
 /** Certificates start at most this long after the entry that allowed them. */
 const postdatedMsMax = 2000
 
@@ -16,7 +15,7 @@ export interface CertifiedNode extends MachineNode {
 /** The nodes that the machine must run. A storage certificate names no loopback address: no client could need it. */
 export function certifiedNodes(reader: RecordReader, machine: MachineRecord): CertifiedNode[] {
   const { host, name, s3Names, lostMember } = machine
-  const hosts = { storage: [host], meta: [host, ...loopback], gateway: [host, name, ...loopback, ...s3Names] }
+  const hosts = { storage: [host], meta: [host, ...loopbackHosts], gateway: [host, name, ...loopbackHosts, ...s3Names] }
   return nodesOf(machine)
     .filter(({ role, id }) => !(role === 'storage' ? isRemovedStorageNode(reader, id) : role === 'meta' && lostMember))
     .map((node) => ({ ...node, hosts: hosts[node.role] }))

@@ -10,7 +10,7 @@ import { existsSync, renameSync } from 'node:fs'
 import { rm, rmdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { writePrivate } from '../../../config/private-file.ts'
-import { createAuthority } from '../../../drivers/tls/issue.ts'
+import { alwaysValid, createAuthority } from '../../../drivers/tls/issue.ts'
 import type { Credentials } from '../../../model/access/security.ts'
 import { StoreError } from '../../../model/errors.ts'
 import type { Store } from '../../../sdk/api/types.ts'
@@ -55,7 +55,8 @@ async function createCluster(
   const { signal, layout } = setup
   const { dir, certificateMs, single } = layout.settings
   await writeMasterKey(dir, given.masterKey ?? randomBytes(masterKeyBytes))
-  const authority = await createAuthority(`holdfast-${randomBytes(4).toString('hex')}`)
+  // The clock may be wrong now, and clients keep their copies of the CA.
+  const authority = await createAuthority(`holdfast-${randomBytes(4).toString('hex')}`, alwaysValid)
   return joinOwnCluster(setup, { authority, metaId: setup.request.name }, async (store) => {
     const { admin } = store
     const [keyIds] = await Promise.all([

@@ -4,9 +4,12 @@ import { createSocket } from 'node:dgram'
 import { lookup } from 'node:dns/promises'
 import { isIP, isIPv6 } from 'node:net'
 import { networkInterfaces } from 'node:os'
+import { shellWord } from '../../base/shell-word.ts'
+import type { ConfigValues } from '../../config/values.ts'
 import { hostName } from '../../drivers/system/machine-id.ts'
 import { defaultPorts, hostOf, isLoopbackHost, withoutBrackets } from '../../model/address.ts'
 import { StoreError } from '../../model/errors.ts'
+import { type AddressFacts, type AddressSource, successorsOf } from '../../server/enrollment/own-address.ts'
 import type { ServerSettings } from './settings.ts'
 
 const portOffsets = { s3: 80, console: 90 } as const
@@ -93,11 +96,46 @@ export async function choosePlace(settings: ServerSettings, own: readonly string
   throw new StoreError('USAGE', `this machine has several addresses (${own.join(', ')}): ${advice}`)
 }
 
-/** The place of a machine that has joined at `before`. It follows its only address when that has changed, as with DHCP. */
-export function keepPlace(settings: ServerSettings, before: Place, own: readonly string[] = ownAddresses()): Place {
-  const isGone = isIP(before.host) !== 0 && !isLoopbackHost(before.host) && !own.includes(before.host)
-  const followed = isGone && own.length === 1 && !hasAddress(before.host) ? own[0] : undefined
-  return { host: askedHost(settings, before) ?? followed ?? before.host, port: settings.port ?? before.port }
+function isAbsent(host: string): boolean {
+  return isIP(host) !== 0 && !isLoopbackHost(host) && !isWildcard(host) && !hasAddress(host)
+}
+
+async function addressFacts(
+  settings: ServerSettings,
+  ownBefore: AddressFacts['ownBefore'],
+  before: Place,
+): Promise<AddressFacts> {
+  const { listen, advertise, join } = settings
+  const own = ownAddresses()
+  const routed = join !== undefined && isAbsent(before.host) ? await sourceTowards(join).catch(() => '') : ''
+  return { isAbsent, own, ownBefore, hinted: [advertise, listen, routed].find((one) => own.includes(one ?? '')) }
+}
+
+/**
+ * The place of a machine that has joined at `before`, and its settings. It follows an address that has changed, as with
+ * DHCP, unless the command names that address. Throws USAGE if it has several to choose from.
+ */
+export async function keepPlace(
+  asked: ServerSettings,
+  { places: given }: ConfigValues,
+  before: Place,
+  ownBefore: AddressFacts['ownBefore'],
+): Promise<{ readonly settings: ServerSettings; readonly place: Place }> {
+  const facts = await addressFacts(asked, ownBefore, before)
+  const follow = (host: string, source: AddressSource): string => {
+    const successors = successorsOf(host, source, facts)
+    if (successors.length <= 1) return successors[0] ?? host
+    const problem = `this machine no longer has the address ${host}, and has several others (${successors.join(', ')})`
+    const command = `holdfast server --data ${shellWord(asked.dir)} --advertise HOST`
+    throw new StoreError('USAGE', `${problem}: run "${command}" with the one at which the other machines reach it`)
+  }
+  const followed: { listen?: string; advertise?: string } = {}
+  for (const name of ['listen', 'advertise'] as const) {
+    if (asked[name] !== undefined && given[name] === undefined) followed[name] = follow(asked[name], name)
+  }
+  const settings = { ...asked, ...followed, saved: { ...asked.saved, ...followed } }
+  const host = askedHost(settings, before) ?? follow(before.host, 'chosen')
+  return { settings, place: { host, port: settings.port ?? before.port } }
 }
 
 export function addressesOf(settings: ServerSettings, { host, port }: Place, own = ownAddresses()): Addresses {

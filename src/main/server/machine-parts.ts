@@ -17,7 +17,7 @@ import { httpOf, isReady } from '../local/node-http.ts'
 import { isHung } from '../node/disks/hung-disks.ts'
 import { followJobs } from '../supervisor/jobs.ts'
 import { type ChildSpec, failureOf, type Supervisor } from '../supervisor/supervisor.ts'
-import { localHost } from './addresses.ts'
+import { localHost, ownAddresses } from './addresses.ts'
 import { applyStartFile, type StartFile } from './apply-file.ts'
 import {
   certificateOf,
@@ -178,7 +178,7 @@ function reportsOf(start: MachineStart, storeOf: () => Store | undefined): Repor
       }
     },
     saveState: () => {
-      const change = { options: layout.settings.saved, refusal: undefined }
+      const change = { options: layout.settings.saved, addresses: ownAddresses(), refusal: undefined }
       return recordState(start.disksEnv, state, enrollment.assignment, layout.settings.disks, change)
     },
     ready: async (signal) => {

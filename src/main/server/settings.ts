@@ -98,13 +98,31 @@ export function directoryOf(values: ConfigValues): string {
   return resolve(textOf(values, 'data'))
 }
 
-/** A command with --init or --join is complete, so leaving an option out of it resets that option. */
-function withSaved(given: ConfigValues, before: ServerState['options']): [ConfigValues, ServerState['options']] {
+const placeOptions: readonly string[] = ['disk', 'machine', 'listen', 'advertise', 'port']
+
+/**
+ * A command with --init or --join is complete, so leaving an option out of it resets that option. But a --join only says
+ * where the cluster is now if it has no other option, or has no token and only options for the machine's place.
+ */
+function resets(given: ConfigValues, hasToken: boolean, name: string): boolean {
   const start = startOf(given)
-  const isComplete = start === 'init' || start === 'join'
+  if (name === 'disk' || (start !== 'init' && start !== 'join')) return false
+  const isGiven = (one: string): boolean => given.places[one] !== undefined
+  const hasOthers = savedServerOptions.some((one) => isGiven(one.name) && !placeOptions.includes(one.name))
+  const repeatsJoin = (hasToken || isGiven('token-file')) && savedServerOptions.some((one) => isGiven(one.name))
+  if (start === 'init' || repeatsJoin || hasOthers) return true
+  const hostOptions = ['listen', 'advertise']
+  return hostOptions.includes(name) && hostOptions.some(isGiven)
+}
+
+function withSaved(
+  given: ConfigValues,
+  before: ServerState['options'],
+  hasToken: boolean,
+): [ConfigValues, ServerState['options']] {
   const saved: Record<string, string | number | readonly string[]> = {}
   for (const { name } of savedServerOptions) {
-    const kept = isComplete && name !== 'disk' ? undefined : before[name]
+    const kept = resets(given, hasToken, name) ? undefined : before[name]
     const value = given.places[name] === undefined ? kept : given.byName[name]
     if (value === undefined) continue
     if (!pathOptions.has(name)) saved[name] = value
@@ -113,9 +131,9 @@ function withSaved(given: ConfigValues, before: ServerState['options']): [Config
   return [{ ...given, byName: { ...given.byName, ...saved } }, saved]
 }
 
-/** Throws USAGE. */
-export function serverSettings(given: ConfigValues, before: ServerState['options']): ServerSettings {
-  const [values, saved] = withSaved(given, before)
+/** `hasToken`: the environment holds a join token. Throws USAGE. */
+export function serverSettings(given: ConfigValues, before: ServerState['options'], hasToken = false): ServerSettings {
+  const [values, saved] = withSaved(given, before, hasToken)
   const dir = directoryOf(values)
   const disks = optional(values, 'disk', listOf) ?? [join(dir, 'disk')]
   // Storage nodes are given their disks as a list.

@@ -166,11 +166,11 @@ describe('an enrolled machine', function () {
     await moveTo(other, port)
     const before = readFileSync(machine.files('storage').cert)
     const following = machine.follow()
-    expect((await following.ended)?.message).to.include(`--advertise ${host} --port ${machine.port}`)
+    expect((await following.ended)?.message).to.include(`"holdfast server --data ${machine.dir}"`)
     expect([following.changes, readFileSync(machine.files('storage').cert)]).to.deep.equal([[], before])
-    expect((await machine.open()).assignment.port).to.equal(port)
+    expect((await machine.open()).recordedAddress).to.equal(`${host}:${port}`)
     await moveTo(machine, machine.port)
-    expect(machine.assignment.port).to.equal(machine.port)
+    expect(machine.enrollment?.recordedAddress).to.equal(machine.address)
   })
 
   it('gets the newest key of the same user after a revocation, and none of a new user with that name', async () => {
@@ -206,10 +206,10 @@ describe('an enrolled machine', function () {
     expect(machine.assignment.member).to.equal(undefined)
   })
 
-  it('reports a damaged machine.json', async () => {
+  it('reports a damaged machine.json without an intact copy', async () => {
     const { dir } = await site.joined('damaged')
     for (const text of ['{"format":1,"assi', 'null', '{"format":1,"assignment":{}}']) {
-      writeFileSync(join(dir, 'security', 'machine.json'), text)
+      for (const name of ['machine.json', 'machine.copy.json']) writeFileSync(join(dir, 'security', name), text)
       expect(await codeOf(Enrollment.open(enrollmentEnv(dir)))).to.equal('CORRUPT')
     }
   })

@@ -127,6 +127,7 @@ describe('joining a cluster', function () {
     expect(found).to.have.members([
       'admin-key.json',
       's3-key.json',
+      'machine.copy.json',
       'machine.json',
       'machine.key',
       'certs/ca.pem',

@@ -31,6 +31,12 @@ describe('the options of holdfast server', () => {
     })
   })
 
+  it('are kept by a --join that only says where the cluster is', () => {
+    expect(settingsOf({ join: 'm1' }, saved)).to.include({ s3Tls: false, listen: '10.0.0.1' })
+    expect(settingsOf({ join: 'm1', advertise: 'm2' }, saved)).to.include({ s3Tls: false, listen: undefined })
+    expect(settingsOf({ join: 'm1', 'token-file': 't', disk: 'a' }, saved)).to.include({ s3Tls: true })
+  })
+
   it('are not taken from the variables that Kubernetes sets for a service', () => {
     const environment = { HOLDFAST_PORT: 'tcp://10.96.0.5:7480', HOLDFAST_S3_PORT: '9000' }
     const settings = serverSettings(loadConfig(serverOptions, { flags: {}, environment }), {})

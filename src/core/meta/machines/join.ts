@@ -121,7 +121,7 @@ export function checkJoin(reader: RecordReader, command: JoinCommand): MachineRe
   const former = formerMachine(reader, command)
   const others = readMachines(reader).filter(({ name }) => name !== former?.name)
   if (former === undefined && others.some(({ name }) => name === command.name)) {
-    const advice = `give another --name, or run "holdfast machine remove ${command.name}" first`
+    const advice = `give another --machine, or run "holdfast machine remove ${command.name}" first`
     refuse('ALREADY_EXISTS', `the cluster already has a machine named ${command.name}: ${advice}`)
   }
   const { machinesMax } = enrollmentLimits

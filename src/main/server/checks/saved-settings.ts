@@ -28,8 +28,9 @@ export async function recallSettings(
   values: ConfigValues,
   state: SavedState,
   owner: Owner,
+  hasToken: boolean,
 ): Promise<ServerSettings> {
-  const { dir, disks } = serverSettings(values, state.current.options)
+  const { dir, disks } = serverSettings(values, state.current.options, hasToken)
   const paths = state.exists ? disks : [...disks, ...Object.keys(disksOfLastRun(dir))]
   await recallState(env, state, owner, { dir, paths })
   const { options, outdatedDisks } = state.current

@@ -1,14 +1,14 @@
 /**
  * Gathers what a start of `holdfast server` needs, and checks all that can be checked before anything runs.
  *
- * Invariant: it writes nothing, except that a member renews certificates that are due.
+ * Invariant: it writes nothing, except that it repairs DIR/security and renews a member's certificates.
  */
 
 import { existsSync } from 'node:fs'
 import { environmentName } from '../../../config/environment.ts'
 import { loadConfig } from '../../../config/load.ts'
 import { metaOptions, storageOptions } from '../../../config/options.ts'
-import { serverOptions, serverVariables } from '../../../config/options/server.ts'
+import { serverOptions, serverVariables, tokenVariable } from '../../../config/options/server.ts'
 import { masterKeyVariable, readMasterKeys, readMetricsToken } from '../../../config/secrets.ts'
 import type { ConfigValues } from '../../../config/values.ts'
 import { hashOfCertificate } from '../../../drivers/tls/issue.ts'
@@ -30,6 +30,7 @@ import { openSavedState } from '../state-files.ts'
 import { directoryOf, type ServerSettings, serverSettings } from '../settings.ts'
 import { checkUsable } from './directories.ts'
 import { lockDirectory } from './directory-lock.ts'
+import { openEnrollment } from './enrollment.ts'
 import { checkPorts, checkReachable } from './ports.ts'
 import { disksOfLastRun, lastClusterFile, recallSettings } from './saved-settings.ts'
 import { enrollmentEnv } from '../../enrollment/compose.ts'
@@ -114,12 +115,14 @@ export async function checkStart(values: ConfigValues): Promise<CheckedStart> {
   checkUsable('the data directory', dir)
   checkUsable('the meta directory', metaDirectory(dir))
   const state = await openSavedState(dir)
-  const given = serverSettings(values, state.current.options)
+  const hasToken = Boolean(environment[tokenVariable])
+  const given = serverSettings(values, state.current.options, hasToken)
   const presets = readPresets(environment)
   const waitMs = portWaitMs(dir, state)
-  const joined = await Enrollment.open(enrollmentEnv(dir))
+  const joined = await openEnrollment(given, environment)
   const disksEnv = await createDisksEnv()
-  const settings = joined === undefined ? given : await recallSettings(disksEnv, values, state, joined.assignment)
+  const settings =
+    joined === undefined ? given : await recallSettings(disksEnv, values, state, joined.assignment, hasToken)
   const warnings = [...values.warnings, ...state.warnings, ...(await checkChildSettings(settings))]
   const action = actionOf(settings, state, joined !== undefined)
   if (joined !== undefined && !state.exists) state.assume({ disks: disksOfLastRun(dir) })
@@ -134,8 +137,9 @@ export async function checkStart(values: ConfigValues): Promise<CheckedStart> {
     await checkSameCluster(settings, environment)
     checkUnchanged(settings, joined.assignment, state)
   }
-  const place = joined === undefined ? await choosePlace(settings) : keepPlace(settings, joined.assignment)
-  const layout = { settings, addresses: addressesOf(settings, place) }
+  const kept = joined && (await keepPlace(settings, values, joined.assignment, state.current.addresses))
+  const { place, settings: placed } = kept ?? { settings, place: await choosePlace(settings) }
+  const layout = { settings: placed, addresses: addressesOf(placed, place) }
   const disks = await inspectDisks(disksEnv, settings)
   // The meta node that a machine takes over may have to answer the join, so it can still be running.
   const takesOver = action === 'join' && existsSync(metaDirectory(dir))

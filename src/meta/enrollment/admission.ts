@@ -101,7 +101,8 @@ export class Admission {
       deps.machine.points.machines().find((one) => one.host.toLowerCase() === checkIn.request.host.toLowerCase() && one.port === port)
     const holder = holderOf(checkIn.request.port)
     if (holder === undefined || holder.name === caller.name || holder.isRevoked) return
-    await probeCaller(deps, checkIn)
+    const address = addressOf(holder.host, holder.port + storagePortOffset)
+    if ((await requireSecured(deps).driver.probe(address, checkIn.challenge)) !== undefined) return
     const [presence] = await Promise.all([this.#presence(holder, checkIn), this.checkStopped(caller, checkIn)])
     if (presence !== 'stopped' || holderOf(holder.port)?.name !== holder.name) return
     let port = vacatedPort

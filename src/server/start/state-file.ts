@@ -22,6 +22,8 @@ export interface ServerState {
   readonly outdatedDisks?: readonly string[] | undefined
   /** Preset buckets that were created. One that is deleted later stays deleted. */
   readonly buckets: readonly string[]
+  /** The machine's own addresses at its last start. They show which address is new. */
+  readonly addresses?: readonly string[] | undefined
   /** The digest of the last file of `--apply` that was applied, by this machine or another. */
   readonly applied?: string | undefined
   /** Set while `--init` or `--restore` has not finished. */

@@ -35,7 +35,7 @@ export async function recallSettings(
   await recallState(env, state, owner, { dir, paths })
   const { options, outdatedDisks } = state.current
   const { disk: given, ...places } = values.places
-  if (isSameList(disks, outdatedDisks)) return serverSettings({ ...values, places }, options)
+  if (isSameList(disks, outdatedDisks)) return serverSettings({ ...values, places }, options, hasToken)
   if (given !== undefined && outdatedDisks !== undefined) state.assume({ outdatedDisks: undefined })
-  return serverSettings(values, options)
+  return serverSettings(values, options, hasToken)
 }

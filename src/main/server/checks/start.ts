@@ -119,7 +119,7 @@ export async function checkStart(values: ConfigValues): Promise<CheckedStart> {
   const given = serverSettings(values, state.current.options, hasToken)
   const presets = readPresets(environment)
   const waitMs = portWaitMs(dir, state)
-  const joined = await openEnrollment(given, environment)
+  const joined = await openEnrollment(given, state, environment)
   const disksEnv = await createDisksEnv()
   const settings =
     joined === undefined ? given : await recallSettings(disksEnv, values, state, joined.assignment, hasToken)

@@ -17,6 +17,7 @@ import { batches } from './identity/apply.ts'
 import { keyRing } from './identity/key-ring.ts'
 import { lifecycle } from './lifecycle.ts'
 import { login } from './login.ts'
+import { marks } from './recovery/marks.ts'
 import { migration } from './migration.ts'
 import { wire } from './wire.ts'
 import { incidents, repair } from './repair.ts'
@@ -437,6 +438,7 @@ export const mutants: readonly Mutant[] = [
   ...incidents,
   ...batches,
   ...lifecycle,
+  ...marks,
   ...wire,
   ...clients,
   ...access,

@@ -59,7 +59,8 @@ describe('the history of the metadata', () => {
       await apply(1, { kind: 'noteOtherHistory', history, evidence })
     }
     const records = recordsOf(kv)
-    expect(readHold(records).evidence).to.have.length(32).and.nested.include({ '0.place': '/disk39' })
+    const { evidence } = readHold(records)
+    expect([evidence.length, evidence[0]?.place]).to.eql([32, '/disk39'])
     expect(marks.filter((mark) => isGivenUp(records, mark))).to.eql([])
     await apply(1, { kind: 'resumeDeletes' })
     expect(marks.filter((mark) => isGivenUp(records, mark))).to.eql(marks)

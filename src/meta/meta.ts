@@ -18,6 +18,7 @@ import { capabilityHooks } from './capability/hooks.ts'
 import { Control } from './control/control.ts'
 import { EnrollmentService } from './enrollment/service.ts'
 import { Handover } from './handover/handover.ts'
+import { serveJournal } from './journal/serve.ts'
 import { serveBackups } from './recovery/backup.ts'
 import { createCalls, redirectWithoutState } from './rpc/handlers.ts'
 import { readIdentity } from './common/identity.ts'
@@ -102,7 +103,7 @@ class Node implements MetaNode {
   readonly #witness: boolean
   readonly #minZones: number
   #service: MetaService | undefined
-  #stopBackups: () => void = () => {}
+  #stopStreams: readonly (() => void)[] = []
   #started = false
   #stopping = false
   #fatal = false
@@ -186,7 +187,7 @@ class Node implements MetaNode {
       waited: (waitedMs) => this.#control.current?.incidents.waited(waitedMs),
       served: (host) => this.#handover.served.add(host),
     })
-    this.#stopBackups = serveBackups(server, deps, guard)
+    this.#stopStreams = [serveBackups(server, deps, guard), serveJournal(server, deps, guard)]
     this.#enrollment.bind(server)
     const nodes = this.#security.protect(server)
     this.#replicator.bind(nodes, (request, context) => this.#security.answer(request, context))
@@ -220,7 +221,7 @@ class Node implements MetaNode {
     this.#security.stop()
     this.#masterKey.stop()
     this.#rotation.stop()
-    this.#stopBackups()
+    for (const stop of this.#stopStreams) stop()
     this.#control.current?.feedWaiters.close()
     this.#control.current?.jobs.close()
     await this.#drain()

@@ -312,6 +312,7 @@ export function backupClaimOf(claim: holdfast.v1.BackupClaim | null | undefined)
   return {
     ...pick(claim, 'state', 'index', 'createdMs', 'keptUntilMs', 'replicated'),
     givenUpMs: claim.givenUpMs || null,
+    ...(claim.automatic && { automatic: true }),
   }
 }
 

@@ -214,6 +214,7 @@ export const metaCalls = {
   claimDownloads: other('ClaimDownloads', 'leader', 'per-object', v1.ClaimDownloadsRequest, v1.Empty),
   claimBackup: other('ClaimBackup', 'leader', 'holdfast:Backup', v1.ClaimBackupRequest, v1.ClaimBackupReply),
   reportHistory: other('ReportHistory', 'leader', 'holdfast:Backup', v1.ReportHistoryRequest, v1.ReportHistoryReply),
+  reportJournal: other('ReportJournal', 'leader', 'holdfast:Backup', v1.ReportJournalRequest, v1.Empty),
   seekManifest: client('SeekManifest', 'reads', 'per-object', v1.SeekManifestRequest, v1.SeekManifestReply),
   getPairing: other('GetPairing', 'leader', 's3:GetReplicationConfiguration', v1.NameRequest, v1.PairingReply),
   changePairing: other(
@@ -414,6 +415,7 @@ export const metaMethods = {
   >,
   /** Streams a copy of all metadata. The Session stream does not carry it. */
   backup: method(`${meta}Backup`, 'stream', 'holdfast:Backup', v1.Empty, v1.BackupPiece),
+  journal: method(`${meta}Journal`, 'stream', 'holdfast:Backup', v1.JournalRequest, v1.JournalPiece),
   ...metaCalls,
 }
 

@@ -60,9 +60,10 @@ function showLastBackup({ backup: claim, lastBackup: last }: ClusterStatus): str
 }
 
 /** Continues the words "its data". */
-export function showBackupClaim({ state, keptUntilMs, givenUpMs, replicated }: BackupClaim): string {
+export function showBackupClaim({ state, keptUntilMs, givenUpMs, replicated, automatic }: BackupClaim): string {
   if (givenUpMs !== null) return `was given up at ${showTime(givenUpMs)} UTC for lack of space`
   const until = `kept until ${showTime(keptUntilMs)} UTC`
   if (state !== 'kept') return `was ${until}`
-  return `is ${until} while space allows${replicated ? '' : ' and the leader stays the same (see "holdfast upgrade")'}`
+  if (automatic === true) return `is kept at least until ${showTime(keptUntilMs)} UTC while space allows`
+  return `is ${until} while space allows${replicated ? '' : ' and the leader stays the same (see "holdfast upgrade")'}, unless a newer manual backup replaces it`
 }

@@ -29,7 +29,7 @@ import {
   storagePort,
 } from './child-arguments.ts'
 import { clusterFileOf } from './cluster-entry.ts'
-import { MemberBackups } from './member-backups.ts'
+import { memberBackups } from './member-backups.ts'
 import { checkNotOutdated, type MetaMember } from './meta-member.ts'
 import { withOwnClient } from './own-client.ts'
 import { createBuckets, openAsAdmin, type Presets } from './presets.ts'
@@ -203,7 +203,7 @@ export function composeMachine(start: MachineStart): Machine {
       enrollment,
       member,
       checkIncarnation: (incarnation) => checkNotOutdated(dir, incarnation),
-      backups: new MemberBackups(env, layout.settings),
+      backups: memberBackups(env, layout),
       processes: processesOf(start),
       services: servicesOf(start, (opened) => void (store = opened)),
       reports: reportsOf(start, () => store),

@@ -12,14 +12,14 @@ export async function withOwnClient(
   env: Pick<Env, 'clock' | 'log'>,
   meta: readonly string[],
   files: NodeFiles,
-  use: (store: Store) => Promise<unknown>,
+  use: (store: Store, net: Env['net']) => Promise<unknown>,
 ): Promise<void> {
   const material = await watchMaterial(env, files, undefined, () => undefined)
   const clientSecurity = { material: () => material.current(), allowsPlainText: () => false }
   const own = await createNodeEnv({ level: 'error', fields: { by: 'server' }, clientSecurity })
   const store = createClient(own, { meta, sessions: false })
   try {
-    await use(store)
+    await use(store, own.net)
   } finally {
     material.stop()
     await store.close()

@@ -222,6 +222,7 @@ export const callRules: CallRules = {
   seekManifest: { needs: pageNeeds, request: withManifest },
   claimDownloads: { needs: () => [], request: withReadableManifests },
   claimBackup: { subject: ({ step }) => `backup ${step.slice(0, 16)}` },
+  reportJournal: { readsOnly: true },
   commitChunks: {
     lease: ({ lease }) => lease,
     request: withCommitId,

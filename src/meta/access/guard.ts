@@ -20,7 +20,7 @@ import type { Clock, Timer } from '../../ports/clock.ts'
 import type { CallContext } from '../../ports/net.ts'
 import type { NodeSecurity } from '../../ports/security/node-security.ts'
 import type { Replicator } from '../common/types.ts'
-import type { Caller } from '../rpc/callers.ts'
+import { Caller } from '../rpc/callers.ts'
 import { bucketNotFound, MissingBucket } from '../rpc/data/suggest.ts'
 import type { Ticket } from '../rpc/deps.ts'
 import { withLeader } from '../rpc/propose.ts'
@@ -154,6 +154,19 @@ export class ConnectionGuard {
       return this.#runConfirmed(call, proceed)
     }
     return this.#runAllowed(call, identified, proceed)
+  }
+
+  /** Runs `send` for a stream that needs only the permission of its method. `stop` is called if the caller loses it. */
+  async runStream(
+    method: GuardedCall<object, void>['method'],
+    send: () => Promise<void>,
+    stop: (error: StoreError) => void,
+  ): Promise<void> {
+    const call = { method, rule: {}, request: {}, ticket: undefined, caller: new Caller(), trace: 0 }
+    await this.run(call, () => {
+      const watch = this.watch(call, stop)
+      return send().finally(() => watch.cancel())
+    })
   }
 
   async #runConfirmed<Request, Reply>(

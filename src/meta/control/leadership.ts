@@ -238,6 +238,7 @@ export class Leadership {
       for (const effect of effects) this.#effect(effect)
       this.erasure.applied(reply)
     }
+    this.claims.journals.applied()
   }
 
   /** Cluster time has stepped, or a hold has ended. The alarms that were set by wall time are wrong. */
@@ -435,6 +436,7 @@ export class Leadership {
       case 'session':
         return this.#clientSessions.changed(effect.session, effect.open, effect.expiresMs)
       case 'cluster':
+        this.claims.journals.followMembers()
         return this.#clusterChanges.applied()
       case 'defaults':
         return this.#growth.check()
@@ -445,6 +447,7 @@ export class Leadership {
         this.feedWaiters.changed(effect.bucket)
         return this.#feedTrimmer.changed(effect.bucket)
       case 'machines':
+        this.claims.journals.followMembers()
         this.gateways.dropRemoved()
         return this.members.changed()
       case 'jobs':

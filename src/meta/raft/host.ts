@@ -14,7 +14,7 @@ import type { Env } from '../../ports/env.ts'
 import type { NetServer } from '../../ports/net.ts'
 import type { MetaConfig } from '../../config/types.ts'
 import type { Raft, RaftView } from '../../core/raft/raft.ts'
-import { defaultRaftLimits, type RaftLimits } from '../../core/raft/types.ts'
+import { type ConfigAt, defaultRaftLimits, type RaftLimits } from '../../core/raft/types.ts'
 import type { Reply } from '../../core/meta/schema/commands.ts'
 import type { Ready } from '../../core/raft/ready.ts'
 import type { Caller } from '../rpc/callers.ts'
@@ -51,6 +51,10 @@ export interface RaftReplicator extends Replicator {
   onHousekeeping(handler: () => void): void
   /** Called on every node when its Raft configuration has changed, committed or not. */
   onMembers(handler: () => void): void
+  /** The stored log, of which only applied entries may be read. Throws unless the node serves. */
+  log(): Pick<Running['store'], 'baseIndex' | 'read'>
+  /** The configuration in force at an index. Undefined if the log does not have it, as during a snapshot install. */
+  configAt(index: number): ConfigAt | undefined
 }
 
 /** Creates a replicator, idle until `start`. A witness has no `machine`. `limits` and `versionMax` are for tests. */
@@ -172,6 +176,17 @@ class RaftHost implements RaftReplicator {
 
   onMembers(handler: () => void): void {
     this.#onMembers = handler
+  }
+
+  log(): Running['store'] {
+    const running = this.#serving()
+    if (running === undefined) throw this.#notServing()
+    return running.store
+  }
+
+  configAt(index: number): ConfigAt | undefined {
+    const log = this.#serving()?.core.log
+    return log?.term(index) === undefined ? undefined : log.configAt(index)
   }
 
   addressOf(id: NodeId): string {

@@ -1,6 +1,16 @@
 /** The health codes about space and the claims on it (../health-codes.ts). */
 
 export const spaceCodes = {
+  JOURNAL_LAGGING: {
+    meaning:
+      'A meta member of `holdfast server` has not synced a change to its metadata journal within 10 s. A restore from its disks would lack the later changes, and the cluster keeps the data that was deleted since. This is a notice: it does not change the verdict.',
+    check:
+      'On that machine, the log events `metadata journal failed` and `metadata backup failed` give the cause. After a long stop, the notice lasts until a new backup is stored.',
+    act: 'Free space on the disks of that machine, mount them, or add one.',
+    verify: 'The notice clears.',
+    undo: 'Nothing to undo.',
+    page: 'backup.md#the-journal',
+  },
   BACKUP_STALE: {
     meaning:
       'The loss of all meta nodes would lose more than it should. With `holdfast server`, fewer machines than there are meta nodes have stored a metadata backup in the last 3 hours. Any other cluster holds data and has had no backup for 26 hours. This is a notice: it does not change the verdict.',

@@ -10,7 +10,10 @@ export interface BackupClaim {
   /** The Raft index in the backup. */
   readonly index: number
   readonly createdMs: number
+  /** An automatic backup's claim lasts at least until then. Any other ends then, or with the next manual backup. */
   readonly keptUntilMs: number
+  /** A machine took the backup by itself. The claim then also lasts until that machine's next backup. */
+  readonly automatic?: boolean
   readonly givenUpMs: number | null
   /** False below cluster version 4, where the claim ends with a change of leader. */
   readonly replicated: boolean

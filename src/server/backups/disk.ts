@@ -34,8 +34,8 @@ export interface StoredBackup extends BackupPosition {
 export interface DiskRoom {
   /** The free space above what the storage node keeps from new data. */
   readonly roomBytes: number
-  /** What the storage node keeps from new data. */
-  readonly reservedBytes: number
+  /** The part of what it keeps that is above its reserve. */
+  readonly headroomBytes: number
   readonly totalBytes: number
   readonly device: number
 }
@@ -75,8 +75,8 @@ export class BackupDisk {
   async room(): Promise<DiskRoom> {
     const { freeBytes, totalBytes, device } = await this.io.run(() => this.#directory.space())
     const reserveBytes = reserveOf(reserveBytesDefault, totalBytes)
-    const reservedBytes = reserveBytes + headroomOf(reserveBytes, totalBytes)
-    return { roomBytes: freeBytes - reservedBytes, reservedBytes, totalBytes, device }
+    const headroomBytes = headroomOf(reserveBytes, totalBytes)
+    return { roomBytes: freeBytes - reserveBytes - headroomBytes, headroomBytes, totalBytes, device }
   }
 
   /** Newest first. The files are not read. */
@@ -118,10 +118,6 @@ export class BackupDisk {
       await this.removePartial().catch(() => undefined)
       throw error
     }
-  }
-
-  remove({ name }: StoredBackup): Promise<void> {
-    return this.io.remove(name)
   }
 
   removePartial(): Promise<void> {

@@ -1,5 +1,5 @@
 /**
- * Takes metadata backups at an interval and keeps them on the data disks of this machine.
+ * Takes metadata backups and keeps them, with their journals, on the data disks of this machine.
  *
  * The machine's clock is never read. The interval runs on the monotonic clock, and after a start the leader says how old
  * this machine's backup is. A backup that the leader does not know has no claim on its data, so it is taken again.
@@ -7,15 +7,18 @@
 
 import { Backoff } from '../../base/backoff.ts'
 import { asStoreError } from '../../model/errors.ts'
+import { historyVersion } from '../../model/history/mark.ts'
 import { backupAgeLimits, checkBackupSchedule } from '../../model/objects/backup-schedule.ts'
-import type { Clock } from '../../ports/clock.ts'
 import type { Env } from '../../ports/env.ts'
-import type { Admin } from '../../sdk/api/admin-types.ts'
+import type { Admin, ClusterStatus } from '../../sdk/api/admin-types.ts'
 import { sleep } from '../../sdk/call/scope.ts'
 import type { DiskDirectory } from '../directories.ts'
+import { BackupJournals } from '../journal/backup-journals.ts'
+import type { MemberLink } from '../journal/feed.ts'
 import type { DiskEnv } from './disk-io.ts'
 import { BackupDisk, type StoredBackup } from './disk.ts'
 import { MachineBackups } from './machine-backups.ts'
+import { askStandings, type Standings } from './standing.ts'
 
 const retryFirstMs = 500
 const retryMaxMs = 60_000
@@ -23,78 +26,106 @@ const retryMaxMs = 60_000
 const quietMs = 60_000
 /** Changes within this time share one backup. A join changes the machines, and soon afterwards the members. */
 const settleMs = 3000
+/** A disk that is too slow for its journal keeps asking for backups. They then take at most a fifth of the time. */
+const restFactor = 4
 
 export interface KeeperOptions {
   /** Needs the actions `holdfast:Backup` and `holdfast:Monitor`. */
-  readonly store: { readonly admin: Pick<Admin, 'status' | 'backup'> }
+  readonly store: {
+    readonly admin: Pick<Admin, 'status' | 'backup' | 'reportJournal'> & { deletes: Pick<Admin['deletes'], 'report'> }
+  }
   readonly machine: string
   readonly disks: readonly DiskDirectory[]
+  /** The data directory, for the command that moves the cluster to one of these backups. */
+  readonly dir?: string | undefined
+  /** The machine's own meta node. Without it, no journal is kept. */
+  readonly member?: (MemberLink & { readonly clusterId: string }) | undefined
   /** Default one hour, at most a day. */
   readonly intervalMs?: number | undefined
   /** Dispatch a `change` event when the machines or members have changed. A restore from an older backup would not know them. */
   readonly changes?: EventTarget | undefined
+  /** Called each time that the machine has a current backup. */
+  readonly onReady?: (() => void) | undefined
 }
 
 export type KeeperEnv = DiskEnv & Pick<Env, 'entropy' | 'log'>
 
-/** Resolves when `signal` aborts. Rejects only for a malformed machine name or interval. */
+/** Resolves when `signal` has aborted and the journals are synced. Rejects only for a malformed machine name or interval. */
 export async function runKeeper(env: KeeperEnv, options: KeeperOptions, signal: AbortSignal): Promise<void> {
   const { machine, intervalMs = backupAgeLimits.intervalMsDefault } = options
   checkBackupSchedule({ machine, intervalMs })
-  const disks = options.disks.map((directory) => new BackupDisk({ ...env, signal }, directory))
-  const keeper = new Keeper({ ...env, ...options, intervalMs }, env.clock, disks, signal)
-  const pause = (ms: number, until: AbortSignal): Promise<void> => sleep(env.clock, ms, until).catch(() => undefined)
-  let wake = new AbortController()
-  const interrupt = (): void => wake.abort()
-  signal.addEventListener('abort', interrupt, { once: true })
-  options.changes?.addEventListener('change', interrupt, { signal })
-  while (!signal.aborted) {
-    // A change during the round has aborted `wake`, so it gets a backup of its own.
-    await pause(await keeper.round(), wake.signal)
-    if (!wake.signal.aborted) continue
-    await pause(settleMs, signal)
-    wake = new AbortController()
-    keeper.makeDue()
-  }
+  await new Keeper(env, { ...options, intervalMs }, signal).run()
 }
 
-type Settings = KeeperOptions & KeeperEnv & { readonly intervalMs: number }
+type Settings = KeeperOptions & { readonly intervalMs: number }
 
 class Keeper {
+  readonly #env: KeeperEnv
   readonly #settings: Settings
-  readonly #clock: Clock
   readonly #disks: readonly BackupDisk[]
+  readonly #journals: BackupJournals | undefined
   readonly #signal: AbortSignal
   readonly #afterFailure: Backoff
   /** For a backup that is stored, but lacks its second copy or its claim. That may last, so it backs off further. */
   readonly #afterFlaw: Backoff
+  #wake = new AbortController()
+  #isChanged = false
   #dueMs = Number.POSITIVE_INFINITY
+  #restsUntilMs = 0
   #troubledSinceMs: number | undefined
+  /** The copies of the newest backup that this process has verified. */
+  #copies: readonly StoredBackup[] = []
+  #isHeld = false
+  #firstInHold: StoredBackup | undefined
 
-  constructor(settings: Settings, clock: Clock, disks: readonly BackupDisk[], signal: AbortSignal) {
+  constructor(env: KeeperEnv, settings: Settings, signal: AbortSignal) {
+    const { store, machine, member, disks, intervalMs } = settings
+    this.#env = env
     this.#settings = settings
-    this.#clock = clock
-    this.#disks = disks
+    this.#disks = disks.map((directory) => new BackupDisk({ ...env, signal }, directory))
     this.#signal = signal
-    this.#afterFailure = new Backoff({ firstMs: retryFirstMs, maxMs: Math.min(retryMaxMs, settings.intervalMs) })
-    this.#afterFlaw = new Backoff({ firstMs: retryFirstMs, maxMs: 2 * settings.intervalMs })
+    this.#afterFailure = new Backoff({ firstMs: retryFirstMs, maxMs: Math.min(retryMaxMs, intervalMs) })
+    this.#afterFlaw = new Backoff({ firstMs: retryFirstMs, maxMs: 2 * intervalMs })
+    const options = { admin: store.admin, machine, disks, onNeed: () => this.#wake.abort() }
+    this.#journals = member && new BackupJournals(env, { ...options, member, clusterId: member.clusterId }, signal)
   }
 
-  /** The next round that succeeds takes a new backup. Call it only between rounds. */
-  makeDue(): void {
-    this.#dueMs = this.#clock.monotonicMs()
+  async run(): Promise<void> {
+    const { clock } = this.#env
+    const signal = this.#signal
+    const pause = (ms: number, until: AbortSignal): Promise<void> => sleep(clock, ms, until).catch(() => undefined)
+    const interrupt = (): void => {
+      this.#isChanged = true
+      this.#wake.abort()
+    }
+    signal.addEventListener('abort', interrupt, { once: true })
+    this.#settings.changes?.addEventListener('change', interrupt, { signal })
+    const journaling = this.#journals?.run()
+    while (!signal.aborted) {
+      // A change during the round has aborted `wake`, so it gets a backup of its own.
+      await pause(await this.#round(), this.#wake.signal)
+      if (!this.#wake.signal.aborted) continue
+      const settles = this.#isChanged && this.#journals?.needsBackup !== true
+      await pause(Math.max(settles ? settleMs : 0, this.#restsUntilMs - clock.monotonicMs()), signal)
+      if (this.#isChanged) this.#dueMs = clock.monotonicMs()
+      this.#wake = new AbortController()
+      this.#isChanged = false
+    }
+    await journaling
   }
 
   /** Resolves to the time until the next round. Never rejects. */
-  async round(): Promise<number> {
-    const { log } = this.#settings
+  async #round(): Promise<number> {
+    const { clock, entropy, log } = this.#env
     try {
       const flaw = await this.#ensureBackup()
       this.#afterFailure.reset()
-      const waitMs = Math.max(0, this.#dueMs - this.#clock.monotonicMs())
+      this.#settings.onReady?.()
+      // Pruning resumes when the hold has ended.
+      const waitMs = Math.min(Math.max(0, this.#dueMs - clock.monotonicMs()), this.#isHeld ? retryMaxMs : Infinity)
       if (flaw !== undefined) {
         if (this.#hasLasted()) log.warn('metadata backup incomplete', { reason: flaw })
-        return Math.min(waitMs, this.#afterFlaw.next(this.#settings.entropy.unit()))
+        return Math.min(waitMs, this.#afterFlaw.next(entropy.unit()))
       }
       this.#afterFlaw.reset()
       this.#troubledSinceMs = undefined
@@ -104,39 +135,76 @@ class Keeper {
       const reason = asStoreError(error, 'back up the metadata').message
       if (this.#hasLasted()) log.warn('metadata backup failed', { reason })
       else log.info('metadata backup put off', { reason })
-      return this.#afterFailure.next(this.#settings.entropy.unit())
+      return this.#afterFailure.next(entropy.unit())
     }
   }
 
   /** Resolves to what the backup still lacks, if anything. */
   async #ensureBackup(): Promise<string | undefined> {
-    const { store, machine, intervalMs, log } = this.#settings
-    const signal = this.#signal
-    const { clusterId, lastBackup } = await store.admin.status({ signal })
-    const backups = await MachineBackups.open(clusterId, this.#disks)
-    const known = lastBackup?.machines.find((one) => one.machine === machine)
-    const nowMs = this.#clock.monotonicMs()
+    const { store, machine, intervalMs } = this.#settings
+    const status = await store.admin.status({ signal: this.#signal })
+    // A journal must begin before the backup that it continues.
+    if (status.clusterVersion >= historyVersion) await this.#journals?.untilBegun()
+    const backups = await MachineBackups.open(status.clusterId, this.#disks, this.#journals?.paths ?? [])
+    const standings = await this.#askStandings(status, backups)
+    const known = status.lastBackup?.machines.find((one) => one.machine === machine)
+    const nowMs = this.#env.clock.monotonicMs()
     this.#dueMs = Math.min(this.#dueMs, nowMs + intervalMs - (known?.ageMs ?? 0))
-    const copies = known !== undefined && nowMs < this.#dueMs ? await backups.intactCopies(known.index) : []
-    let isClaimed = true
-    let newest: StoredBackup | undefined = copies[0]
-    if (newest === undefined) {
-      newest = await backups.add(async (take) => {
-        isClaimed = Boolean((await store.admin.backup(take, { schedule: { machine, intervalMs }, signal })).claim)
-      })
-      copies.push(newest)
-      this.#dueMs = this.#clock.monotonicMs() + intervalMs
-      log.info('metadata backup stored', { file: newest.file, index: newest.index, bytes: newest.bytes })
-    }
-    const isSpread = await backups.spread(copies, newest)
-    await backups.prune(newest)
+    const recorded = standings.backups.filter(
+      ({ index, standing = 'contained' }) => index === known?.index && standing === 'contained' && nowMs < this.#dueMs,
+    )
+    this.#copies = await backups.intactCopies(recorded, this.#copies)
+    const [current] = this.#copies
+    if (current !== undefined) await this.#journals?.resume(current, standings)
+    const isCurrent = current !== undefined && this.#journals?.needsBackup !== true
+    if (!isCurrent) await backups.makeRoom(standings, this.#firstInHold)
+    const { newest, isClaimed } = isCurrent ? { newest: current, isClaimed: true } : await this.#take(backups)
+    const isSpread = await backups.spread(this.#copies, newest)
+    // A backup can take long, and a hold may have begun meanwhile.
+    await backups.prune(isCurrent ? standings : await this.#askStandings(status, backups), newest, this.#firstInHold)
     if (!isClaimed) return 'the leader has not recorded it'
     return isSpread ? undefined : `it has no second copy: ${[...backups.faults.values()].join('; ')}`
   }
 
+  async #take(backups: MachineBackups): Promise<{ readonly newest: StoredBackup; readonly isClaimed: boolean }> {
+    const { store, machine, intervalMs } = this.#settings
+    const { clock, log } = this.#env
+    const startMs = clock.monotonicMs()
+    let [isClaimed, version] = [false, 0]
+    const newest = await backups.add(async (take) => {
+      this.#journals?.beforeBackup()
+      const summary = await store.admin.backup(take, { schedule: { machine, intervalMs }, signal: this.#signal })
+      isClaimed = Boolean(summary.claim)
+      version = summary.version
+    })
+    const endMs = clock.monotonicMs()
+    this.#dueMs = endMs + intervalMs
+    this.#restsUntilMs = endMs + Math.min(restFactor * (endMs - startMs), intervalMs)
+    this.#copies = [newest]
+    if (this.#isHeld) this.#firstInHold ??= newest
+    this.#journals?.afterBackup(newest, version)
+    log.info('metadata backup stored', { file: newest.file, index: newest.index, bytes: newest.bytes })
+    return { newest, isClaimed }
+  }
+
+  async #askStandings({ clusterId, codes }: ClusterStatus, { disks }: MachineBackups): Promise<Standings> {
+    const { store, machine, dir } = this.#settings
+    const limits = { signal: this.#signal }
+    const found = await askStandings(disks, {
+      clusterId,
+      machine,
+      dir,
+      report: (report) => store.admin.deletes.report(report, limits),
+    })
+    // A leader of release 0.4 judges no file, but shows its hold.
+    this.#isHeld = found.deletesHeld || codes.some(({ code }) => code === 'DELETES_HELD')
+    if (!this.#isHeld) this.#firstInHold = undefined
+    return { ...found, deletesHeld: this.#isHeld }
+  }
+
   /** Call it after each round that had trouble. */
   #hasLasted(): boolean {
-    const nowMs = this.#clock.monotonicMs()
+    const nowMs = this.#env.clock.monotonicMs()
     this.#troubledSinceMs ??= nowMs
     return nowMs - this.#troubledSinceMs >= quietMs
   }

@@ -6,10 +6,11 @@
 
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import type { BackupDisk, DiskRoom, StoredBackup } from './disk.ts'
-import { backupNameOf, newestFirst } from './names.ts'
+import type { BackupPosition } from './names.ts'
+import { type PruneOptions, surplusFiles } from './prune.ts'
+import type { Standings } from './standing.ts'
 
-const backupsKept = 3
-const copiesWanted = 2
+export const copiesWanted = 2
 /** Older backups stay only while all backups of a disk fit into this part of its filesystem. */
 const filesystemShare = 0.01
 /** The errors that another disk may not have. */
@@ -17,16 +18,19 @@ const diskCodes = ['IO', 'NO_SPACE', 'DISK_FAILED', 'CORRUPT', 'WRONG_CLUSTER']
 
 interface Usable extends DiskRoom {
   readonly disk: BackupDisk
-  readonly backups: readonly StoredBackup[]
 }
 
-/** Make one for each round, because it lists the disks only once. */
+async function checkRoom(disk: BackupDisk): Promise<void> {
+  if ((await disk.room()).roomBytes <= 0) throw new StoreError('NO_SPACE', `disk ${disk.path} is full: add disks`)
+}
+
+/** Make one for each round, because it looks at the disks only once. */
 export class MachineBackups {
   /** Why disks were left out, by path. */
   readonly faults = new Map<string, string>()
   readonly #clusterId: string
   readonly #disks: readonly BackupDisk[]
-  /** Most room first. */
+  /** Those with a journal first, and then by their room. */
   #usable: readonly Usable[] = []
 
   private constructor(clusterId: string, disks: readonly BackupDisk[]) {
@@ -34,24 +38,35 @@ export class MachineBackups {
     this.#disks = disks
   }
 
-  static async open(clusterId: string, disks: readonly BackupDisk[]): Promise<MachineBackups> {
+  static async open(
+    clusterId: string,
+    disks: readonly BackupDisk[],
+    withJournal: readonly string[],
+  ): Promise<MachineBackups> {
     const backups = new MachineBackups(clusterId, disks)
     const look = async (disk: BackupDisk): Promise<Usable> => {
       await disk.checkCluster(clusterId)
       // A read-only disk may still hold the newest backup.
       await backups.#try(disk, () => disk.removePartial())
-      return { disk, backups: await disk.list(), ...(await disk.room()) }
+      return { disk, ...(await disk.room()) }
     }
     const found = await Promise.all(disks.map((disk) => backups.#try(disk, () => look(disk))))
-    backups.#usable = found.flatMap((one) => one ?? []).sort((a, b) => b.roomBytes - a.roomBytes)
+    const rank = ({ disk }: Usable): number => Number(withJournal.includes(disk.path))
+    backups.#usable = found.flatMap((one) => one ?? []).sort((a, b) => rank(b) - rank(a) || b.roomBytes - a.roomBytes)
     return backups
   }
 
-  /** The intact copies of the backup at that Raft index. */
-  async intactCopies(index: number): Promise<StoredBackup[]> {
+  /** The disks of the cluster that answer. */
+  get disks(): BackupDisk[] {
+    return this.#usable.map(({ disk }) => disk)
+  }
+
+  /** Those among `verified` are not read again. */
+  async intactCopies(found: readonly StoredBackup[], verified: readonly StoredBackup[]): Promise<StoredBackup[]> {
     const copies: StoredBackup[] = []
-    for (const backup of this.#usable.flatMap(({ backups }) => backups)) {
-      if (backup.index === index && (await this.#isIntact(backup))) copies.push(backup)
+    for (const backup of found) {
+      const isKnown = verified.some(({ file, bytes }) => file === backup.file && bytes === backup.bytes)
+      if (isKnown || (await this.#isIntact(backup))) copies.push(backup)
     }
     return copies
   }
@@ -63,7 +78,7 @@ export class MachineBackups {
     for (const target of this.#usable) {
       let stored: StoredBackup | undefined
       await this.#try(target.disk, async () => {
-        await this.#makeRoom(target)
+        await checkRoom(target.disk)
         await take(async (bytes) => {
           stored = await target.disk.store(this.#clusterId, bytes)
         })
@@ -82,7 +97,7 @@ export class MachineBackups {
       .sort((a, b) => Number(a.device === own) - Number(b.device === own))
     for (const target of others) {
       const copy = await this.#try(target.disk, async () => {
-        await this.#makeRoom(target)
+        await checkRoom(target.disk)
         return target.disk.store(this.#clusterId, source.disk.io.read(source.name))
       })
       if (copy !== undefined) return true
@@ -90,30 +105,29 @@ export class MachineBackups {
     return false
   }
 
-  /** Deletes the surplus among the backups that are older than `verified`. */
-  async prune(verified: StoredBackup): Promise<void> {
-    const isOlder = (backup: StoredBackup): boolean => newestFirst(verified, backup) < 0
-    const older = this.#usable.flatMap(({ backups }) => backups.filter(isOlder)).sort(newestFirst)
-    const kept = [...new Set(older.map(backupNameOf))].slice(0, backupsKept - 1)
-    for (const { disk, backups, totalBytes } of this.#usable) {
-      let bytes = verified.bytes
-      for (const backup of backups.filter(isOlder)) {
-        bytes += backup.bytes
-        if (kept.includes(backupNameOf(backup)) && bytes <= totalBytes * filesystemShare) continue
-        await this.#try(disk, () => disk.remove(backup))
-      }
+  /** Deletes the surplus among the files that are older than `verified`. */
+  prune(standings: Standings, verified: StoredBackup, firstInHold: BackupPosition | undefined): Promise<void> {
+    const bytesMax = (disk: BackupDisk): number =>
+      (this.#usable.find((one) => one.disk === disk)?.totalBytes ?? 0) * filesystemShare
+    return this.#remove(standings, { verified, firstInHold, bytesMax }, this.disks)
+  }
+
+  /** On a full disk, the older files make room for the next backup. */
+  async makeRoom(standings: Standings, firstInHold: BackupPosition | undefined): Promise<void> {
+    for (const { disk, roomBytes } of this.#usable) {
+      const own = standings.backups.filter((one) => one.disk === disk)
+      const verified = own.find(({ standing = 'contained' }) => standing === 'contained')
+      // The state may have grown since.
+      if (verified === undefined || own.length === 1 || roomBytes > 2 * verified.bytes) continue
+      if (await this.#isIntact(verified))
+        await this.#remove(standings, { verified, firstInHold, bytesMax: () => 0 }, [disk])
     }
   }
 
-  /** On a full disk, the older backups make room for the next one. Throws NO_SPACE if it cannot fit. */
-  async #makeRoom({ disk, backups, roomBytes }: Usable): Promise<void> {
-    const [newest, ...older] = backups
-    // The state may have grown since.
-    if (roomBytes > 2 * (newest?.bytes ?? 0)) return
-    if (newest !== undefined && older.length > 0 && (await this.#isIntact(newest))) {
-      for (const backup of older) await disk.remove(backup)
+  async #remove(standings: Standings, options: PruneOptions, from: readonly BackupDisk[]): Promise<void> {
+    for (const { disk, name } of surplusFiles(standings, options)) {
+      if (from.includes(disk)) await this.#try(disk, () => disk.io.remove(name))
     }
-    if ((await disk.room()).roomBytes <= 0) throw new StoreError('NO_SPACE', `disk ${disk.path} is full: add disks`)
   }
 
   async #isIntact(backup: StoredBackup): Promise<boolean> {

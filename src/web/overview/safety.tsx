@@ -33,9 +33,11 @@ export function CanLose({ status }: StatusProps): VNode {
   )
 }
 
-function showClaim({ state, keptUntilMs, givenUpMs }: NonNullable<ClusterStatus['backup']>): string {
+function showClaim({ state, keptUntilMs, givenUpMs, automatic }: NonNullable<ClusterStatus['backup']>): string {
   if (givenUpMs !== null) return `given up at ${showTime(givenUpMs)} UTC for lack of space`
-  return `${state === 'kept' ? 'kept' : 'was kept'} until ${showTime(keptUntilMs)} UTC`
+  const until = `until ${showTime(keptUntilMs)} UTC`
+  if (state !== 'kept') return `was kept ${until}`
+  return `kept ${automatic === true ? `at least ${until}` : `${until} or the next manual backup`}, while space allows`
 }
 
 export function Backup({ status: { lastBackup: last, backup: claim } }: StatusProps): VNode {
@@ -43,7 +45,7 @@ export function Backup({ status: { lastBackup: last, backup: claim } }: StatusPr
   const facts = [
     ['Taken', last && `${showTime(last.createdMs)} UTC`],
     ['Recent on', holders.join(', ')],
-    ['Deleted data', claim && showClaim(claim)],
+    ['Its data', claim && showClaim(claim)],
   ].filter(([, text]) => text)
   return (
     <Panel title="Last verified backup" note="of the metadata">

@@ -1,7 +1,7 @@
 /** The hourly backups of one machine, on real directories, with a made-up cluster and a clock that the test moves. */
 
 import { execFileSync } from 'node:child_process'
-import { closeSync, mkdirSync, openSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { closeSync, mkdirSync, openSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect } from 'chai'
 import { createNodeEntropy } from '../../../src/drivers/system/entropy.ts'
@@ -9,8 +9,9 @@ import { createXxHasher } from '../../../src/drivers/system/hasher.ts'
 import { diskDirectory } from '../../../src/main/node/directories.ts'
 import { type KeeperOptions, runKeeper } from '../../../src/server/backups/keep-backups.ts'
 import { StoreError } from '../../../src/model/errors.ts'
+import type { HistoryReport, HistoryStanding } from '../../../src/model/history/evidence.ts'
 import type { Clock } from '../../../src/ports/clock.ts'
-import type { Admin, BackupSummary, ClusterStatus } from '../../../src/sdk/api/admin-types.ts'
+import type { BackupSummary, ClusterStatus } from '../../../src/sdk/api/admin-types.ts'
 import { ManualClock } from '../../support/fakes/manual-clock.ts'
 import { recordingLog } from '../../support/fakes/recording-log.ts'
 import { until } from '../../support/processes.ts'
@@ -32,6 +33,10 @@ class Machine {
   recorded: { index: number; atMs: number } | undefined
   failure: StoreError | undefined
   records = true
+  deletesHeld = false
+  /** The backups that the leader's history lacks, by their index. */
+  readonly standings = new Map<number, HistoryStanding>()
+  readonly reports: HistoryReport[] = []
   bytes = (index: number): Uint8Array => backupBytes(index)
   space = { free: 10_000 * MiB, total: 10_000 * MiB }
   /** Set while the keeper sleeps. */
@@ -41,12 +46,19 @@ class Machine {
   #stop = new AbortController()
   #running: Promise<void> = Promise.resolve()
 
-  readonly #admin: Pick<Admin, 'status' | 'backup'> = {
+  readonly #admin: KeeperOptions['store']['admin'] = {
+    reportJournal: async () => expect.fail('a machine without a member has no journal'),
+    deletes: {
+      report: async (report) => {
+        this.reports.push(report)
+        return { standing: this.standings.get(report.index) ?? 'contained', deletesHeld: this.deletesHeld }
+      },
+    },
     status: async () => {
       if (this.failure !== undefined) throw this.failure
       const { index = 0, atMs = 0 } = this.recorded ?? {}
       const machines = this.recorded ? [{ machine: 'one', index, ageMs: this.clock.monotonicMs() - atMs }] : []
-      return { clusterId, lastBackup: { machines } } as unknown as ClusterStatus
+      return { clusterId, codes: [], lastBackup: { machines } } as unknown as ClusterStatus
     },
     backup: async (take) => {
       const index = ++this.index
@@ -209,6 +221,36 @@ describe('the automatic backups of a machine', () => {
     machine.space = { free: 300 * MiB, total: 300 * MiB }
     await machine.wake()
     expect(storedOn(disk)).to.deep.equal([10])
+  })
+
+  it('names a later backup, and prunes only its own new ones until the hold has ended (history rule 1)', async () => {
+    const [disk = ''] = disks('a')
+    const [, , later] = [1, 2, 900].map((index) => putBackup(disk, index))
+    machine.standings.set(900, 'later')
+    Object.assign(machine, { deletesHeld: true, index: 9 })
+    machine.bytes = (index) => backupBytes(index, { incarnation: 5 })
+    machine.start([disk], { dir: '/data', intervalMs: 1000 })
+    await machine.asleep()
+    expect(machine.reports[0]).to.include({ command: `holdfast server --restore --backup ${later} --data /data` })
+    while (machine.index < 15) await machine.wake()
+    expect(storedOn(disk)).to.deep.equal([1, 2, 900, 13, 14, 15])
+    const { space } = machine
+    machine.space = { free: 0, total: space.total }
+    await machine.wake()
+    expect(storedOn(disk)).to.deep.equal([1, 2, 900, 15])
+    machine.standings.set(900, 'given-up')
+    Object.assign(machine, { deletesHeld: false, space })
+    await machine.wake()
+    expect(storedOn(disk)).to.deep.equal([2, 15, 16])
+  })
+
+  it('never replaces the backup of another history that has the same index', async () => {
+    const [disk = ''] = disks('a')
+    const file = putBackup(disk, 1, { createdMs: 77 })
+    const bytes = readFileSync(file)
+    await machine.run([disk])
+    await machine.wake()
+    expect([storedOn(disk), readFileSync(file)]).to.deep.equal([[1, 2], bytes])
   })
 
   it('leaves the reserve of a full disk alone, and makes room only by deleting older backups', async () => {

@@ -236,6 +236,8 @@ export const matrix: Readonly<Record<string, readonly Entry[]>> = {
   // The test also sends each request above on this stream.
   'Meta/FindLeader': [[clients, {}]],
   'Meta/Session': [[clients, { call: 1, whoAmI: {} }]],
+  'Meta/Journal': [[admins, { isStopping: true }]],
+  'Meta/ReportJournal': [[admins, { machine: 'one' }]],
   'Meta/Backup': [[admins, {}]],
 
   'Raft/Messages': [[['meta'], (from) => ({ from })]],

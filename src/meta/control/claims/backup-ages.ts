@@ -65,6 +65,11 @@ export class BackupAges {
     })
   }
 
+  /** The interval of the machine's last backup, or 0. */
+  intervalOf(machine: string): number {
+    return this.#record?.backups.find((one) => one.machine === machine)?.intervalMs ?? 0
+  }
+
   status(): holdfast.v1.LastBackup.$Properties | undefined {
     const [newest] = this.#record?.backups ?? []
     if (newest === undefined) return undefined

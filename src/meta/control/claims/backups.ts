@@ -4,6 +4,9 @@
  *
  * A backup needs what existed at its snapshot: data that was written before it finished and deleted after it began.
  * So two times describe a claim, whatever the number of objects. Below cluster version 4 the claims live only in memory.
+ * A backup with a journal also needs all that was deleted after the journal's last synced entry.
+ *
+ * Invariant: the status promises a machine's claim for one interval, and no later backup ends it before that.
  */
 
 import { Semaphore } from '../../../base/async/semaphore.ts'
@@ -23,11 +26,21 @@ import type { MetaPoints } from '../../state/queries.ts'
 import { isSteady } from '../gc/grace.ts'
 import type { Leases } from '../gc/leases.ts'
 import { Alarm, type LeaderContext } from '../runtime/leader-context.ts'
+import type { BackupAges } from './backup-ages.ts'
+import type { JournalProgress } from './journals.ts'
 
 /** `machine` is empty for the operator's backups. */
 type Claim = BackupClaimRecord & { readonly machine: string }
 type Claims = readonly Claim[]
 
+interface ClaimParts {
+  readonly leases: Leases
+  readonly backupAges: BackupAges
+  readonly journals: JournalProgress
+}
+
+/** A machine has at most this many claims of backups that newer ones have replaced. */
+const replacedMax = 3
 /** Confirmed time can step, so expiry is checked at least this often. */
 const checkMs = 10_000
 /** For this long after a step of cluster time, an open lease may have chunks with dates from before the step. */
@@ -47,19 +60,19 @@ function firstChunkOf(points: MetaPoints, manifest: string): ChunkId | undefined
 
 export class BackupClaims {
   readonly #context: LeaderContext
-  readonly #leases: Leases
+  readonly #parts: ClaimParts
   readonly #released: () => void
   readonly #turn = new Semaphore(1)
   readonly #alarm: Alarm
-  /** In the order in which they began. At most one of each machine has finished. */
+  /** In the order in which they began. */
   #claims: Claims = []
   #inForce: Claims = []
   #isReplicated = true
 
   /** `released` is called when a claim has ended. */
-  constructor(context: LeaderContext, leases: Leases, released: () => void) {
+  constructor(context: LeaderContext, parts: ClaimParts, released: () => void) {
     this.#context = context
-    this.#leases = leases
+    this.#parts = parts
     this.#released = released
     this.#alarm = new Alarm(context, () => {
       this.#review()
@@ -93,8 +106,8 @@ export class BackupClaims {
   }
 
   /**
-   * Ends the earlier claims of the same machine. A machine also ends the stale claims of the others, so that a dead one
-   * keeps no data. Resolves to undefined if this backup's claim has ended already.
+   * Ends the earlier claims of the same machine, at the times that were promised. A machine also ends the stale claims of
+   * the others, so that a dead one keeps no data. Resolves to undefined if this backup's claim has ended already.
    */
   async finish(
     id: string,
@@ -105,17 +118,24 @@ export class BackupClaims {
     await this.#change((claims) => {
       const claim = this.#inForce.find((one) => one.id === id && isRunning(one))
       if (claim === undefined) return claims
-      const olderIdsEnd = isSteady(this.#context, leaseUseMs) ? this.#leases.firstOpenId : this.#leases.idsEnd
+      const { leases } = this.#parts
+      const olderIdsEnd = isSteady(this.#context, leaseUseMs) ? leases.firstOpenId : leases.idsEnd
       const finished = { ...claim, finishedMs: this.#stampMs(), index, keepMs, olderIdsEnd }
       const staleMs = this.#context.confirmedMs() - backupAgeLimits.missedIntervals * (schedule?.intervalMs ?? Infinity)
       const at = claims.indexOf(claim)
       const others = claims.slice(0, at).filter(({ machine }) => machine !== claim.machine)
-      const recent = others.filter((one) => one.machine !== '' && !isRunning(one) && one.finishedMs >= staleMs)
-      const kept = recent.slice(1 - backupAgeLimits.machinesMax)
+      const recent = others.filter(
+        (one) => one.machine !== '' && !isRunning(one) && (one.finishedMs >= staleMs || this.#isPromised(one)),
+      )
+      const kept = recent.slice((1 - backupAgeLimits.machinesMax) * (replacedMax + 1))
       const earlier = others.filter((one) => one.machine === '' || isRunning(one) || kept.includes(one))
-      return [...earlier, finished, ...claims.slice(at + 1)]
+      const own = claims.slice(0, at).filter((one) => !others.includes(one) && this.#isPromised(one))
+      return [...this.#shortened(own), ...earlier, finished, ...claims.slice(at + 1)]
     })
-    return this.#statusOf(this.#claims.find((claim) => claim.id === id && !isRunning(claim)))
+    return this.#statusOf(
+      this.#claims.find((claim) => claim.id === id && !isRunning(claim)),
+      schedule?.intervalMs,
+    )
   }
 
   abandon(id: string): Promise<void> {
@@ -158,7 +178,7 @@ export class BackupClaims {
     const newest = this.#newest()
     if (newest === undefined) return []
     return [
-      { name: 'holdfast_backup_kept_until_timestamp_seconds', value: this.#untilMs(newest) / 1000 },
+      { name: 'holdfast_backup_kept_until_timestamp_seconds', value: this.#promisedMs(newest) / 1000 },
       { name: 'holdfast_backup_given_up_timestamp_seconds', value: newest.givenUpMs / 1000 },
     ]
   }
@@ -167,11 +187,38 @@ export class BackupClaims {
     return this.#claims.findLast((claim) => !isRunning(claim))
   }
 
-  #statusOf(claim: Claim | undefined): holdfast.v1.BackupClaim.$Properties | undefined {
+  #statusOf(claim: Claim | undefined, intervalMs?: number): holdfast.v1.BackupClaim.$Properties | undefined {
     if (claim === undefined) return undefined
     const { index, finishedMs: createdMs, givenUpMs } = claim
     const state = givenUpMs > 0 ? 'given-up' : this.#inForce.includes(claim) ? 'kept' : 'expired'
-    return { state, index, createdMs, keptUntilMs: this.#untilMs(claim), givenUpMs, replicated: this.#isReplicated }
+    const keptUntilMs = state === 'expired' ? this.#untilMs(claim) : this.#promisedMs(claim, intervalMs)
+    const automatic = claim.machine !== ''
+    return { state, index, createdMs, keptUntilMs, givenUpMs, replicated: this.#isReplicated, automatic }
+  }
+
+  #promisedMs(claim: Claim, intervalMs = this.#parts.backupAges.intervalOf(claim.machine)): number {
+    const isReplaced = this.#claims.some((one) => one.machine === claim.machine && one.index > claim.index)
+    if (claim.machine === '' || isReplaced) return this.#untilMs(claim)
+    return this.#untilMs({ ...claim, keepMs: Math.min(claim.keepMs, intervalMs) })
+  }
+
+  #isPromised(claim: Claim): boolean {
+    const isIntact = claim.machine !== '' && !isRunning(claim) && claim.givenUpMs === 0
+    return isIntact && this.#promisedMs(claim) > this.#context.confirmedMs()
+  }
+
+  /** Makes the claims end when they were promised to. If there are too many, the newest becomes one that covers the rest. */
+  #shortened(replaced: Claims): Claims {
+    const until = (claim: Claim, untilMs: number): Claim => ({
+      ...claim,
+      keepMs: untilMs - this.#context.startOf(claim.finishedMs),
+    })
+    const single = replaced.slice(0, replacedMax - 1).map((claim) => until(claim, this.#promisedMs(claim)))
+    const rest = replaced.slice(replacedMax - 1)
+    const [first, last] = [rest[0], rest.at(-1)]
+    if (first === undefined || last === undefined) return single
+    const untilMs = Math.max(...rest.map((claim) => this.#promisedMs(claim)))
+    return [...single, until({ ...last, begunMs: first.begunMs }, untilMs)]
   }
 
   #needing(manifest: string, trashedMs: number): Claims {
@@ -180,7 +227,13 @@ export class BackupClaims {
     const chunk = id === undefined ? undefined : this.#context.points.chunk(id)
     if (id === undefined || chunk === undefined) return []
     const writtenMs = this.#context.startOf(chunk.committedMs)
-    return earlier.filter((claim) => isRunning(claim) || id < claim.olderIdsEnd || writtenMs <= claim.finishedMs)
+    return earlier.filter(
+      (claim) =>
+        isRunning(claim) ||
+        id < claim.olderIdsEnd ||
+        writtenMs <= claim.finishedMs ||
+        this.#parts.journals.covers(claim.machine, trashedMs),
+    )
   }
 
   /** A date from before cluster time was set back can be recognized only until that time returns. */

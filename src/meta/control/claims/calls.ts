@@ -1,5 +1,6 @@
 /** The calls by which downloads and backups claim data. */
 
+import { isMachineName } from '../../../model/disks/machine.ts'
 import { StoreError } from '../../../model/errors.ts'
 import { checkBackupSchedule } from '../../../model/objects/backup-schedule.ts'
 import { backupClaimLimits, downloadClaimLimits } from '../../../model/objects/claim-limits.ts'
@@ -13,7 +14,9 @@ function manifestsOf(given: readonly string[], field: string): string[] {
   return given.map((manifest) => hexId(manifest, field))
 }
 
-export function createClaimCalls(deps: HandlerDeps): Pick<MetaCalls, 'claimDownloads' | 'claimBackup'> {
+export function createClaimCalls(
+  deps: HandlerDeps,
+): Pick<MetaCalls, 'claimDownloads' | 'claimBackup' | 'reportJournal'> {
   return {
     claimDownloads: async (request, _ticket, caller) => {
       const reader = hexId(request.reader, 'reader')
@@ -23,6 +26,16 @@ export function createClaimCalls(deps: HandlerDeps): Pick<MetaCalls, 'claimDownl
       const { downloads } = (await caller.wait(deps.control.loadedLeader())).claims
       for (const manifest of release) downloads.release(reader, manifest)
       downloads.keep(reader, keep, caller.principal.kind === 'user' ? caller.principal.name : undefined)
+      return {}
+    },
+    reportJournal: async (request, _ticket, caller) => {
+      const { machine } = request
+      if (!isMachineName(machine)) throw new StoreError('INVALID_ARGUMENT', 'field machine is not a machine name')
+      const index = safeCounter(request.index, 'index', Number.MAX_SAFE_INTEGER)
+      const timeMs = safeCounter(request.timeMs, 'time_ms', Number.MAX_SAFE_INTEGER)
+      requireLeader(deps)
+      const { journals } = (await caller.wait(deps.control.loadedLeader())).claims
+      journals.report(machine, index, timeMs)
       return {}
     },
     claimBackup: async (request, _ticket, caller) => {

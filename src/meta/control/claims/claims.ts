@@ -9,18 +9,22 @@ import type { LeaderContext } from '../runtime/leader-context.ts'
 import { BackupAges } from './backup-ages.ts'
 import { BackupClaims } from './backups.ts'
 import { DownloadClaims } from './downloads.ts'
+import { JournalProgress } from './journals.ts'
 
 export interface Claims {
   readonly downloads: DownloadClaims
   readonly backups: BackupClaims
   readonly backupAges: BackupAges
+  readonly journals: JournalProgress
 }
 
 export function addClaims(context: LeaderContext, garbage: Garbage, leases: Leases): Claims {
   const hasData = (context.points.records.get(keys.applied(), appliedRecord)?.chunks ?? 0) > 0
   if (hasData) garbage.manifests.opensMs = context.nowMs() + downloadClaimLimits.learnMs
   const downloads = new DownloadClaims(context, (trashedMs) => garbage.released(trashedMs))
-  const backups = new BackupClaims(context, leases, () => garbage.released())
+  const backupAges = new BackupAges(context)
+  const journals = new JournalProgress(context, (fromMs) => garbage.released(fromMs))
+  const backups = new BackupClaims(context, { leases, backupAges, journals }, () => garbage.released())
   garbage.addClaim('download', {
     covers: ({ manifest }) => downloads.covers(manifest),
     giveUp: ({ manifest }) => context.log.warn('data of a download given up', { manifest }),
@@ -30,5 +34,5 @@ export function addClaims(context: LeaderContext, garbage: Garbage, leases: Leas
     giveUp: ({ manifest, sinceMs }) => backups.giveUp(manifest, sinceMs),
     isGivenUp: () => backups.isGivenUp,
   })
-  return { downloads, backups, backupAges: new BackupAges(context) }
+  return { downloads, backups, backupAges, journals }
 }

@@ -96,6 +96,7 @@ export class SpaceReport {
       { name: 'holdfast_download_claims', value: this.#claims.downloads.count },
       ...this.#claims.backups.samples(),
       ...this.#claims.backupAges.samples(),
+      ...this.#claims.journals.samples(),
     ]
   }
 

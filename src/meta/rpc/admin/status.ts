@@ -95,6 +95,7 @@ export function composeStatus(
       ...(control.notices ?? []),
       ...(backups?.notices() ?? []),
       ...(backupAges?.notices() ?? []),
+      ...(sources.control.current?.claims.journals.notices() ?? []),
       ...(members?.notices() ?? []),
       ...security.notices,
       ...(sources.machine.points ? masterKeyNotices(sources.machine.points) : []),

@@ -1,0 +1,62 @@
+/** Keeps metadata backups on this machine's disks while it is a member. Members are spread over machines and zones. */
+
+import type { Assignment } from '../../model/enrollment/machines.ts'
+import type { Backups } from '../start/ports.ts'
+import type { KeeperOptions } from './keep-backups.ts'
+
+/** Calls `runKeeper` with a client that has the rights of the meta node `memberId`. */
+export type KeepBackups = (
+  member: { readonly memberId: string; readonly assignment: Assignment },
+  options: Pick<KeeperOptions, 'machine' | 'changes' | 'onReady'>,
+  signal: AbortSignal,
+) => Promise<void>
+
+export class MemberBackups implements Backups {
+  readonly #keep: KeepBackups
+  readonly #changes = new EventTarget()
+  #running: { readonly id: string; readonly stop: AbortController } | undefined
+  #ready = Promise.resolve()
+  #ended = Promise.resolve()
+  #facts = ''
+
+  constructor(keep: KeepBackups) {
+    this.#keep = keep
+  }
+
+  /** Call it with each new assignment. The call that starts the backups resolves when they have stopped. */
+  async follow(assignment: Assignment, sealedCaKey: string | undefined): Promise<void> {
+    const { member, name: machine } = assignment
+    // After a rotation, the newest backup must open with the new master key.
+    const facts = JSON.stringify([assignment.members, sealedCaKey])
+    if (facts !== this.#facts) this.#changes.dispatchEvent(new Event('change'))
+    this.#facts = facts
+    const id = member?.state === 'member' ? member.id : undefined
+    if (id === this.#running?.id) return
+    const stopped = this.stop()
+    if (id === undefined) return
+    const stop = new AbortController()
+    this.#running = { id, stop }
+    let onReady = (): void => {}
+    this.#ready = new Promise((resolve) => {
+      onReady = resolve
+    })
+    // Two keepers must not write to one disk.
+    const kept = stopped.then(() =>
+      this.#keep({ memberId: id, assignment }, { machine, changes: this.#changes, onReady }, stop.signal),
+    )
+    this.#ended = kept.then(onReady, onReady)
+    await kept
+  }
+
+  /** Resolves when the disks have a current backup, or if this machine keeps none. */
+  ready(): Promise<void> {
+    return this.#ready
+  }
+
+  /** Resolves when the journals have the last entries. */
+  stop(): Promise<void> {
+    this.#running?.stop.abort()
+    this.#running = undefined
+    return this.#ended
+  }
+}

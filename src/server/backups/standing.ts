@@ -1,0 +1,101 @@
+/** Asks the leader whether its history contains the backups and journals of this machine (docs/RULES.md, history rule 1). */
+
+import { currentMark, recordsOf } from '../../core/meta/history/read.ts'
+import { historyKeys } from '../../core/meta/history/schema.ts'
+import { type BackupHead, BackupReader } from '../../core/meta/schema/backup-format.ts'
+import { keyName, readApplied, type StateReader } from '../../core/meta/view.ts'
+import { ImageReader } from '../../meta/state/image.ts'
+import { asStoreError } from '../../model/errors.ts'
+import type { HistoryReport, HistoryStanding, HistoryVerdict } from '../../model/history/evidence.ts'
+import type { Mark } from '../../model/history/mark.ts'
+import { restoreCommand } from '../../model/history/restore-commands.ts'
+import { findJournals, type StoredJournal } from '../journal/stored.ts'
+import { findBackups } from '../metadata/rebuild-state.ts'
+import type { BackupDisk, StoredBackup } from './disk.ts'
+
+export interface Standings {
+  /** Newest first. A backup has no standing if it is damaged, or if the leader is too old to say. */
+  readonly backups: readonly (StoredBackup & { readonly standing: HistoryStanding | undefined })[]
+  readonly journals: readonly { readonly journal: StoredJournal; readonly standing: HistoryStanding | undefined }[]
+  readonly deletesHeld: boolean
+}
+
+export interface StandingOptions {
+  readonly clusterId: string
+  readonly machine: string
+  /** The data directory, for the command that `status` advises. */
+  readonly dir: string | undefined
+  report(report: HistoryReport): Promise<HistoryVerdict>
+}
+
+interface BackupStart extends BackupHead {
+  readonly mark: Mark | undefined
+  readonly committedMs: number
+}
+
+const lastName = keyName(historyKeys.newest())
+
+/** The records of the history come first in an image, so this reads only the start of the file. */
+async function readStart({ disk, name }: StoredBackup): Promise<BackupStart | undefined> {
+  const [reader, image] = [new BackupReader(disk.sumInto), new ImageReader()]
+  const records = new Map<string, Uint8Array>()
+  const state: StateReader = { getSync: (key) => records.get(keyName(key)) }
+  let head: BackupHead | undefined
+  for await (const bytes of disk.io.read(name)) {
+    for (const part of reader.push(bytes)) {
+      if (part.kind === 'head') head = part.head
+      const writes = part.kind === 'piece' ? [...image.writes(part.piece)].flat() : []
+      const early = writes.filter(({ key }) => keyName(key) <= lastName)
+      for (const write of early) if (write.type === 'put') records.set(keyName(write.key), write.value)
+      if (early.length === writes.length && part.kind !== 'end') continue
+      return head && { ...head, mark: currentMark(recordsOf(state)), committedMs: readApplied(state).timeMs }
+    }
+  }
+  return undefined
+}
+
+/** True if the journal passes through the state of the backup. */
+async function continues(journal: StoredJournal, { index, mark }: BackupStart): Promise<boolean> {
+  if (index < journal.startIndex) return false
+  for await (const { start, end } of journal.scan(index - 1)) {
+    return mark?.leadership === start.leadership || mark?.leadership === end.leadership
+  }
+  return false
+}
+
+/** A file that the leader's history lacks holds deletes from then on. Rejects if the leader does not answer. */
+export async function askStandings(disks: readonly BackupDisk[], options: StandingOptions): Promise<Standings> {
+  const { clusterId, machine, dir } = options
+  let deletesHeld = false
+  const ask = async (report: Omit<HistoryReport, 'machine'>, source?: string): Promise<HistoryStanding | undefined> => {
+    const command = dir === undefined ? undefined : restoreCommand(dir, source)
+    const verdict = await options.report({ ...report, machine, command }).catch((error: unknown) => {
+      if (asStoreError(error, 'report a backup').code !== 'INCOMPATIBLE_VERSION') throw error
+    })
+    deletesHeld ||= verdict?.deletesHeld === true
+    return verdict?.standing
+  }
+  const backups: Standings['backups'][number][] = []
+  const starts = new Map<string, BackupStart>()
+  for (const backup of await findBackups(disks)) {
+    const start = await readStart(backup).catch(() => undefined)
+    if (start === undefined) backups.push({ ...backup, standing: undefined })
+    if (start?.clusterId !== clusterId) continue
+    const { createdMs: timeMs, incarnation, index, mark, committedMs } = start
+    const path = backup.file
+    const standing = await ask({ kind: 'backup', path, timeMs, incarnation, index, mark, committedMs }, path)
+    backups.push({ ...backup, standing })
+    starts.set(path, start)
+  }
+  const journals: Standings['journals'][number][] = []
+  for (const journal of await findJournals(disks, clusterId)) {
+    let source: string | undefined
+    for (const [path, start] of starts) {
+      if (source === undefined && (await continues(journal, start).catch(() => false))) source = path
+    }
+    const { timeMs, incarnation, index, leadership } = journal.end
+    const position = { timeMs, incarnation, index, mark: { leadership, index } }
+    journals.push({ journal, standing: await ask({ kind: 'journal', path: journal.file, ...position }, source) })
+  }
+  return { backups, journals, deletesHeld }
+}

@@ -4,6 +4,7 @@ import { addressOf } from '../../model/address.ts'
 import { memberAddresses } from '../../model/enrollment/machines.ts'
 import type { Env } from '../../ports/env.ts'
 import { MemberBackups } from '../../server/backups/member-backups.ts'
+import { dataDirectory } from '../node/directories.ts'
 import { certificateOf, type Layout } from './child-arguments.ts'
 import { withOwnClient } from './own-client.ts'
 
@@ -14,7 +15,7 @@ export function memberBackups(env: Pick<Env, 'clock' | 'log'>, { settings, addre
     const { keepBackups } = await import('../backups/keep-backups.ts')
     await withOwnClient(env, memberAddresses(assignment), certificateOf(settings, 'meta', memberId), (store, net) => {
       const member = { net, address, clusterId: assignment.clusterId }
-      return keepBackups({ ...options, store, member, dir, disks, intervalMs, log: env.log }, signal)
+      return keepBackups({ ...options, store, member, data: dataDirectory(dir), disks, intervalMs, log: env.log }, signal)
     })
   })
 }

@@ -20,7 +20,7 @@ import type { Clock, Timer } from '../../ports/clock.ts'
 import type { CallContext } from '../../ports/net.ts'
 import type { NodeSecurity } from '../../ports/security/node-security.ts'
 import type { Replicator } from '../common/types.ts'
-import { Caller } from '../rpc/callers.ts'
+import type { Caller } from '../rpc/callers.ts'
 import { bucketNotFound, MissingBucket } from '../rpc/data/suggest.ts'
 import type { Ticket } from '../rpc/deps.ts'
 import { withLeader } from '../rpc/propose.ts'
@@ -154,19 +154,6 @@ export class ConnectionGuard {
       return this.#runConfirmed(call, proceed)
     }
     return this.#runAllowed(call, identified, proceed)
-  }
-
-  /** Runs `send` for a stream that needs only the permission of its method. `stop` is called if the caller loses it. */
-  async runStream(
-    method: GuardedCall<object, void>['method'],
-    send: () => Promise<void>,
-    stop: (error: StoreError) => void,
-  ): Promise<void> {
-    const call = { method, rule: {}, request: {}, ticket: undefined, caller: new Caller(), trace: 0 }
-    await this.run(call, () => {
-      const watch = this.watch(call, stop)
-      return send().finally(() => watch.cancel())
-    })
   }
 
   async #runConfirmed<Request, Reply>(
@@ -304,12 +291,16 @@ export class ConnectionGuard {
     return { cancel: () => timer.cancel() }
   }
 
-  /** A refusal needs no barrier here: the state has only moved on since it allowed the call. */
-  #recheck<Request, Reply>(call: GuardedCall<Request, Reply>): StoreError | undefined {
+  /** Why the state as applied here no longer allows a call. That needs no barrier: the state has only moved on. */
+  refusal<Request, Reply>(call: GuardedCall<Request, Reply>): StoreError | undefined {
+    if (this.#isUnchecked) return undefined
     const identified = missingCredentials(this.#context) ?? this.#authenticator.cached()
-    if (isStoreError(identified)) return identified
-    const objection = this.#objection(call, identified)
-    if (objection !== undefined || this.#guard.freshness.ageMs() <= watchAgeMaxMs) return objection?.error
+    return isStoreError(identified) ? identified : this.#objection(call, identified)?.error
+  }
+
+  #recheck<Request, Reply>(call: GuardedCall<Request, Reply>): StoreError | undefined {
+    const refusal = this.refusal(call)
+    if (refusal !== undefined || this.#guard.freshness.ageMs() <= watchAgeMaxMs) return refusal
     return new StoreError('UNAVAILABLE', 'this meta node cannot reach the leader to check your rights: ask another one')
   }
 }

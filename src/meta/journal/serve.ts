@@ -6,6 +6,7 @@
  */
 
 import { withTimeout } from '../../base/async/timeout.ts'
+import { emptyBytes } from '../../base/bytes.ts'
 import { encode } from '../../base/schema.ts'
 import { checkpointRecord, type JournalCheckpoint, journalEntries } from '../../core/backup/journal-format.ts'
 import { containsMark, openLeadership } from '../../core/meta/history/read.ts'
@@ -18,6 +19,7 @@ import type { holdfast } from '../../wire/messages.ts'
 import { metaMethods } from '../../wire/methods.ts'
 import type { Guard } from '../access/guard.ts'
 import type { RaftReplicator } from '../raft/host.ts'
+import { Caller } from '../rpc/callers.ts'
 import type { HandlerDeps } from '../rpc/deps.ts'
 import { linearizable } from '../rpc/handlers.ts'
 
@@ -50,7 +52,9 @@ export function serveJournal(server: NetServer, deps: JournalDeps, guard?: Guard
     for (const outlet of running) outlet.applied()
   })
   server.stream(metaMethods.journal, (stream, context) => {
-    const outlet = new JournalStream(deps, stream)
+    const connection = guard?.open(context)
+    const call = { method: metaMethods.journal, rule: {}, request: {}, ticket: undefined, caller: new Caller(), trace: 0 }
+    const outlet = new JournalStream(deps, stream, () => connection?.refusal(call))
     const fail = (error: unknown): void => outlet.fail(asStoreError(error, doing))
     let isBegun = false
     stream.onMessage((request) => {
@@ -58,8 +62,8 @@ export function serveJournal(server: NetServer, deps: JournalDeps, guard?: Guard
       if (isBegun) return
       isBegun = true
       const send = (): Promise<void> => run(outlet, request)
-      const sent = guard === undefined ? send() : guard.open(context).runStream(metaMethods.journal, send, fail)
-      sent.then(() => stream.end(), fail)
+      const guarded = async (): Promise<void> => connection?.run(call, send) ?? send()
+      guarded().then(() => stream.end(), fail)
     })
   })
   return () => {
@@ -71,13 +75,15 @@ export function serveJournal(server: NetServer, deps: JournalDeps, guard?: Guard
 class JournalStream {
   readonly #deps: JournalDeps
   readonly #stream: Stream
+  readonly #refusal: () => StoreError | undefined
   #isAsked = false
   #isFull = false
   #isStopping = false
   #failure: StoreError | undefined
   #wake: () => void = () => {}
 
-  constructor(deps: JournalDeps, stream: Stream) {
+  constructor(deps: JournalDeps, stream: Stream, refusal: () => StoreError | undefined) {
+    this.#refusal = refusal
     this.#deps = deps
     this.#stream = stream
     stream.onDrain(() => {
@@ -130,7 +136,7 @@ class JournalStream {
       const entries = await this.#deps.replicator.log().read(sent + 1, end.index, pieceBytes)
       if (entries.length === 0) throw new StoreError('NOT_FOUND', `${doing}: entry ${sent + 1} has left the Raft log`)
       sent += entries.length
-      const checkpoint = sent === end.index ? encode(checkpointRecord, end) : null
+      const checkpoint = sent === end.index ? encode(checkpointRecord, end) : emptyBytes
       this.#send({ entries: encode(journalEntries, entries), checkpoint })
     }
     return end.index
@@ -162,7 +168,10 @@ class JournalStream {
     return this.#isAsked && !this.#isFull
   }
 
+  /** The caller gets no entry from after it lost its right, because this node has applied all that it sends. */
   #send(piece: Piece): void {
+    const refusal = this.#refusal()
+    if (refusal !== undefined) throw refusal
     this.#isAsked = false
     this.#isFull = !this.#stream.send(piece)
   }

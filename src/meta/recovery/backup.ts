@@ -11,6 +11,7 @@ import { type BackupHead, BackupWriter } from '../../core/meta/schema/backup-for
 import type { holdfast } from '../../wire/messages.ts'
 import { metaMethods } from '../../wire/methods.ts'
 import type { ConnectionGuard, Guard } from '../access/guard.ts'
+import { Caller } from '../rpc/callers.ts'
 import type { HandlerDeps } from '../rpc/deps.ts'
 import { linearizable } from '../rpc/handlers.ts'
 import { IdleGuard, idleMs } from '../peers/idle-guard.ts'
@@ -51,11 +52,18 @@ export function serveBackups(server: NetServer, deps: BackupDeps, guard?: Guard)
   /** The backup stops when its caller loses the right to it. */
   const runGuarded = async (outlet: BackupStream, connection: ConnectionGuard): Promise<void> => {
     if (stopped) throw stopping()
-    await connection.runStream(
-      metaMethods.backup,
-      () => run(outlet),
-      (error) => outlet.fail(error),
-    )
+    const call = {
+      method: metaMethods.backup,
+      rule: {},
+      request: {},
+      ticket: undefined,
+      caller: new Caller(),
+      trace: 0,
+    }
+    await connection.run(call, () => {
+      const watch = connection.watch(call, (error) => outlet.fail(error))
+      return run(outlet).finally(() => watch.cancel())
+    })
   }
   server.stream(metaMethods.backup, (stream, context) => {
     let asked = false

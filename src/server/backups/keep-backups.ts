@@ -12,9 +12,11 @@ import { backupAgeLimits, checkBackupSchedule } from '../../model/objects/backup
 import type { Env } from '../../ports/env.ts'
 import type { Admin, ClusterStatus } from '../../sdk/api/admin-types.ts'
 import { sleep } from '../../sdk/call/scope.ts'
-import type { DiskDirectory } from '../directories.ts'
+import type { DataDirectory, DiskDirectory } from '../directories.ts'
 import { BackupJournals } from '../journal/backup-journals.ts'
 import type { MemberLink } from '../journal/feed.ts'
+import { metaName } from '../member/meta-directory.ts'
+import { reportRollback } from '../metadata/rollback-note.ts'
 import type { DiskEnv } from './disk-io.ts'
 import { BackupDisk, type StoredBackup } from './disk.ts'
 import { MachineBackups } from './machine-backups.ts'
@@ -36,8 +38,8 @@ export interface KeeperOptions {
   }
   readonly machine: string
   readonly disks: readonly DiskDirectory[]
-  /** The data directory, for the command that moves the cluster to one of these backups. */
-  readonly dir?: string | undefined
+  /** Without it, `status` can name no complete command that moves the cluster to one of these backups. */
+  readonly data?: DataDirectory | undefined
   /** The machine's own meta node. Without it, no journal is kept. */
   readonly member?: (MemberLink & { readonly clusterId: string }) | undefined
   /** Default one hour, at most a day. */
@@ -188,12 +190,17 @@ class Keeper {
   }
 
   async #askStandings({ clusterId, codes }: ClusterStatus, { disks }: MachineBackups): Promise<Standings> {
-    const { store, machine, dir } = this.#settings
+    const { store, machine, data } = this.#settings
     const limits = { signal: this.#signal }
+    if (data !== undefined) {
+      await reportRollback(data.metaStores(metaName).files, (note) =>
+        store.admin.deletes.report({ ...note, kind: 'rollback', machine }, limits),
+      )
+    }
     const found = await askStandings(disks, {
       clusterId,
       machine,
-      dir,
+      dir: data?.path,
       report: (report) => store.admin.deletes.report(report, limits),
     })
     // A leader of release 0.4 judges no file, but shows its hold.

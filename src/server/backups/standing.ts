@@ -54,21 +54,12 @@ async function readStart({ disk, name }: StoredBackup): Promise<BackupStart | un
   return undefined
 }
 
-/** True if the journal passes through the state of the backup. */
-async function continues(journal: StoredJournal, { index, mark }: BackupStart): Promise<boolean> {
-  if (index < journal.startIndex) return false
-  for await (const { start, end } of journal.scan(index - 1)) {
-    return mark?.leadership === start.leadership || mark?.leadership === end.leadership
-  }
-  return false
-}
-
 /** A file that the leader's history lacks holds deletes from then on. Rejects if the leader does not answer. */
 export async function askStandings(disks: readonly BackupDisk[], options: StandingOptions): Promise<Standings> {
   const { clusterId, machine, dir } = options
   let deletesHeld = false
-  const ask = async (report: Omit<HistoryReport, 'machine'>, source?: string): Promise<HistoryStanding | undefined> => {
-    const command = dir === undefined ? undefined : restoreCommand(dir, source)
+  const ask = async (report: Omit<HistoryReport, 'machine'>): Promise<HistoryStanding | undefined> => {
+    const command = dir === undefined ? undefined : restoreCommand(dir, report.path)
     const verdict = await options.report({ ...report, machine, command }).catch((error: unknown) => {
       if (asStoreError(error, 'report a backup').code !== 'INCOMPATIBLE_VERSION') throw error
     })
@@ -76,26 +67,20 @@ export async function askStandings(disks: readonly BackupDisk[], options: Standi
     return verdict?.standing
   }
   const backups: Standings['backups'][number][] = []
-  const starts = new Map<string, BackupStart>()
   for (const backup of await findBackups(disks)) {
     const start = await readStart(backup).catch(() => undefined)
     if (start === undefined) backups.push({ ...backup, standing: undefined })
     if (start?.clusterId !== clusterId) continue
     const { createdMs: timeMs, incarnation, index, mark, committedMs } = start
     const path = backup.file
-    const standing = await ask({ kind: 'backup', path, timeMs, incarnation, index, mark, committedMs }, path)
+    const standing = await ask({ kind: 'backup', path, timeMs, incarnation, index, mark, committedMs })
     backups.push({ ...backup, standing })
-    starts.set(path, start)
   }
   const journals: Standings['journals'][number][] = []
   for (const journal of await findJournals(disks, clusterId)) {
-    let source: string | undefined
-    for (const [path, start] of starts) {
-      if (source === undefined && (await continues(journal, start).catch(() => false))) source = path
-    }
     const { timeMs, incarnation, index, leadership } = journal.end
     const position = { timeMs, incarnation, index, mark: { leadership, index } }
-    journals.push({ journal, standing: await ask({ kind: 'journal', path: journal.file, ...position }, source) })
+    journals.push({ journal, standing: await ask({ kind: 'journal', path: journal.file, ...position }) })
   }
   return { backups, journals, deletesHeld }
 }

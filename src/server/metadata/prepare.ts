@@ -8,6 +8,7 @@ import { restoreCommand } from '../../model/history/restore-commands.ts'
 import type { BackupDisk } from '../backups/disk.ts'
 import type { DataDirectory } from '../directories.ts'
 import { isOnlyMember, metaName } from '../member/meta-directory.ts'
+import { catchUp } from './catch-up.ts'
 import { recoverAfterLoss, repairDirectory, repairIdentity } from './repair.ts'
 import { orDamage } from './repair-state.ts'
 
@@ -28,7 +29,7 @@ async function prepare({ data, disks, assignment, say }: PrepareOptions): Promis
   const context = { stores, identity, disks, memberIds, report }
   const isRecovering = identity.recoveryTerm > 0 || (await stores.files.read(repairedMarkerFile)) !== undefined
   if (!isRecovering) {
-    await repairDirectory(context)
+    await catchUp(context, await repairDirectory(context))
   }
   const command = `holdfast deletes status --dir ${shellWord(data.path)}`
   await recoverAfterLoss(context, () =>

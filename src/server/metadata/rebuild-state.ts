@@ -12,6 +12,8 @@ import { findJournals } from '../journal/stored.ts'
 
 export interface RebuiltState extends Replayed {
   readonly backup: StoredBackup
+  /** The members at the time of the backup. */
+  readonly memberIds: readonly string[]
   readonly applied: AppliedRecord
 }
 
@@ -19,8 +21,6 @@ export interface RebuildOptions {
   readonly disks: readonly BackupDisk[]
   readonly clusterId: string
   readonly incarnation: number
-  /** Only backups from this index on are tried. */
-  readonly firstIndex?: number
   /** The state does not go beyond this index. */
   readonly lastIndex?: number
   /** The disks may hold several histories. False tries the next older backup. */
@@ -49,11 +49,11 @@ export async function rebuildState(
   name: string,
   options: RebuildOptions,
 ): Promise<RebuiltState | undefined> {
-  const { disks, clusterId, incarnation, firstIndex = 0, lastIndex = Number.POSITIVE_INFINITY } = options
+  const { disks, clusterId, incarnation, lastIndex = Number.POSITIVE_INFINITY } = options
   const journals = await findJournals(disks, clusterId)
   const tried = new Set<string>()
   for (const backup of await findBackups(disks)) {
-    if (backup.incarnation !== incarnation || backup.index < firstIndex || backup.index > lastIndex) continue
+    if (backup.incarnation !== incarnation || backup.index > lastIndex) continue
     const summary = await backup.disk.verify(backup).catch(() => undefined)
     if (summary?.clusterId !== clusterId || tried.has(`${summary.index} ${summary.createdMs}`)) continue
     tried.add(`${summary.index} ${summary.createdMs}`)
@@ -62,7 +62,8 @@ export async function rebuildState(
     let isAccepted = false
     try {
       await fillStore(kv, piecesOf(backup))
-      const rebuilt = { ...(await replayJournals(kv, journals, lastIndex)), backup, applied: readApplied(kv) }
+      const memberIds = summary.members.map(({ id }) => id)
+      const rebuilt = { ...(await replayJournals(kv, journals, lastIndex)), backup, memberIds, applied: readApplied(kv) }
       isAccepted = await options.accepts(kv, rebuilt)
       if (isAccepted) return rebuilt
     } finally {

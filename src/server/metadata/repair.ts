@@ -51,8 +51,8 @@ export async function repairIdentity(stores: NodeStores, report: (line: string) 
   return identity
 }
 
-/** Rejects with CORRUPT or DATA_LOST if the node must not start on this directory. */
-export async function repairDirectory(context: RepairContext): Promise<void> {
+/** Resolves to the last index of the log. Rejects with CORRUPT or DATA_LOST if the node must not start on this directory. */
+export async function repairDirectory(context: RepairContext): Promise<number> {
   const { stores, identity, report } = context
   const diverged = await stores.files.read(divergedFile)
   // Its backups may have the same fault.
@@ -69,6 +69,7 @@ export async function repairDirectory(context: RepairContext): Promise<void> {
     if (typeof log === 'string') log = await repairLog(context, backend, state, log)
     else await matchState(context, log, state)
     await repairHardState(context, log.recovered.hardState, false)
+    return log.recovered.lastIndex
   } finally {
     await backend.close()
   }

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { expect } from 'chai'
 import { createNodeEntropy } from '../../../src/drivers/system/entropy.ts'
 import { createXxHasher } from '../../../src/drivers/system/hasher.ts'
-import { diskDirectory } from '../../../src/main/node/directories.ts'
+import { dataDirectory, diskDirectory } from '../../../src/main/node/directories.ts'
 import { type KeeperOptions, runKeeper } from '../../../src/server/backups/keep-backups.ts'
 import { StoreError } from '../../../src/model/errors.ts'
 import type { HistoryReport, HistoryStanding } from '../../../src/model/history/evidence.ts'
@@ -229,9 +229,9 @@ describe('the automatic backups of a machine', () => {
     machine.standings.set(900, 'later')
     Object.assign(machine, { deletesHeld: true, index: 9 })
     machine.bytes = (index) => backupBytes(index, { incarnation: 5 })
-    machine.start([disk], { dir: '/data', intervalMs: 1000 })
+    machine.start([disk], { data: dataDirectory(path('data')), intervalMs: 1000 })
     await machine.asleep()
-    expect(machine.reports[0]).to.include({ command: `holdfast server --restore --backup ${later} --data /data` })
+    expect(machine.reports[0]).to.include({ command: `holdfast server --restore --backup ${later} --data ${path('data')}` })
     while (machine.index < 15) await machine.wake()
     expect(storedOn(disk)).to.deep.equal([1, 2, 900, 13, 14, 15])
     const { space } = machine

@@ -8,6 +8,7 @@ import { decode, type Schema } from '../../src/base/schema.ts'
 import type { MetaConfig } from '../../src/config/types.ts'
 import type { ChunkRecord } from '../../src/core/meta/schema/records.ts'
 import { readStripe, type Stripe } from '../../src/core/meta/stripes/read.ts'
+import type { RaftLimits } from '../../src/core/raft/types.ts'
 import { Control } from '../../src/meta/control/control.ts'
 import type { Leadership } from '../../src/meta/control/leadership.ts'
 import type { ErasureSurvey } from '../../src/model/erasure/progress.ts'
@@ -44,6 +45,7 @@ export interface StripeClusterOptions {
   /** Default: 1. */
   readonly metas?: number
   readonly seed?: number
+  readonly raft?: Partial<RaftLimits>
   /** Default: `calmTimers`. Heartbeats are most of the cost of a long sleep. */
   readonly timers?: Timers
   readonly config?: (config: MetaConfig) => MetaConfig
@@ -109,7 +111,7 @@ export class StripeCluster {
     }
     this.#addresses = Array.from({ length: metas }, (_, i) => metaAddress(i))
     this.metas = this.#addresses.map(
-      (_, i) => new MetaHost(this.#context, config(metaConfig(i, metas, timers)), times, {}),
+      (_, i) => new MetaHost(this.#context, config(metaConfig(i, metas, timers)), times, options.raft ?? {}),
     )
     for (const meta of this.metas) meta.start()
     const nodes = options.nodes ?? (typeof zones === 'number' ? 6 : zones.length)

@@ -1,6 +1,7 @@
 /** The mutants. Each removes one safety rule by patching the compiled code, in a copy that `npm run mutants` makes. */
 
 import { access } from './access.ts'
+import { journal } from './journal.ts'
 import { usage } from './usage.ts'
 import { uploads } from './uploads.ts'
 import { versioning } from './versions.ts'
@@ -447,6 +448,7 @@ export const mutants: readonly Mutant[] = [
   ...versioning,
   ...uploads,
   ...usage,
+  ...journal,
   ...volumes,
   ...login,
   ...migration,

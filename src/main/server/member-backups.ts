@@ -15,7 +15,10 @@ export function memberBackups(env: Pick<Env, 'clock' | 'log'>, { settings, addre
     const { keepBackups } = await import('../backups/keep-backups.ts')
     await withOwnClient(env, memberAddresses(assignment), certificateOf(settings, 'meta', memberId), (store, net) => {
       const member = { net, address, clusterId: assignment.clusterId }
-      return keepBackups({ ...options, store, member, data: dataDirectory(dir), disks, intervalMs, log: env.log }, signal)
+      return keepBackups(
+        { ...options, store, member, data: dataDirectory(dir), disks, intervalMs, log: env.log },
+        signal,
+      )
     })
   })
 }

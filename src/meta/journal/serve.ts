@@ -53,7 +53,14 @@ export function serveJournal(server: NetServer, deps: JournalDeps, guard?: Guard
   })
   server.stream(metaMethods.journal, (stream, context) => {
     const connection = guard?.open(context)
-    const call = { method: metaMethods.journal, rule: {}, request: {}, ticket: undefined, caller: new Caller(), trace: 0 }
+    const call = {
+      method: metaMethods.journal,
+      rule: {},
+      request: {},
+      ticket: undefined,
+      caller: new Caller(),
+      trace: 0,
+    }
     const outlet = new JournalStream(deps, stream, () => connection?.refusal(call))
     const fail = (error: unknown): void => outlet.fail(asStoreError(error, doing))
     let isBegun = false

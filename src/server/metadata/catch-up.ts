@@ -56,7 +56,9 @@ export async function catchUp(context: StateContext, lastIndex: number): Promise
   const isLater = ({ incarnation, index }: Pick<JournalCheckpoint, 'incarnation' | 'index'>): boolean =>
     incarnation === identity.clusterIncarnation && index > lastIndex
   const later = journals.filter(({ end }) => isLater(end)).sort((a, b) => b.end.timeMs - a.end.timeMs)
-  const indexes = [...later.map(({ end }) => end), ...(await findBackups(disks)).filter(isLater)].map((one) => one.index)
+  const indexes = [...later.map(({ end }) => end), ...(await findBackups(disks)).filter(isLater)].map(
+    (one) => one.index,
+  )
   if (indexes.length === 0) return
   const backend = await openBackend(stores, logFormats.segments)
   try {
@@ -108,7 +110,12 @@ class CatchUp {
     const isComplete = this.#journals.some((journal) => journal.isComplete && journal.end.index === end.index)
     // The last moment before a crash may be missing, and no other member has it.
     if (!isComplete && end.config.config.members.length === 1) {
-      await noteRollback(stores.files, { path: source, timeMs, index: end.index, incarnation: identity.clusterIncarnation })
+      await noteRollback(stores.files, {
+        path: source,
+        timeMs,
+        index: end.index,
+        incarnation: identity.clusterIncarnation,
+      })
       await stores.files.write(lossFile, utf8(String(identity.clusterIncarnation)))
     }
     // A forgotten vote of that term does no harm, because no candidate of a term has entries of it.
@@ -121,7 +128,8 @@ class CatchUp {
   async #plan(state: Kv, furthestIndex: number): Promise<Step | undefined> {
     const [latest] = this.#journals
     // The cluster has gone on without that history, so the choice is the operator's.
-    if (latest !== undefined && recordedStanding(recordsOf(state), latest.end.leadership) !== undefined) return undefined
+    if (latest !== undefined && recordedStanding(recordsOf(state), latest.end.leadership) !== undefined)
+      return undefined
     let best: Step | undefined
     for (const journal of this.#journals) {
       const step = await this.#planAppend(state, journal)
@@ -187,7 +195,8 @@ class CatchUp {
   #endOf({ reached, applied: { index, term }, memberIds }: RebuiltState): SnapshotMark | undefined {
     if (reached !== undefined) return snapshotMarkOf(reached)
     const { members } = this.#config.config
-    const isSame = members.length === memberIds.length && members.every((one) => one.role === 'voter' && memberIds.includes(one.id))
+    const isSame =
+      members.length === memberIds.length && members.every((one) => one.role === 'voter' && memberIds.includes(one.id))
     return isSame ? { index, term, config: this.#config } : undefined
   }
 
@@ -196,7 +205,8 @@ class CatchUp {
     await machine.open()
     try {
       await this.#log.beginInstall(end)
-      const copy = async (newer: Kv): Promise<void> => machine.install(end.index, end.term, imagePieces(newer.snapshot()))
+      const copy = async (newer: Kv): Promise<void> =>
+        machine.install(end.index, end.term, imagePieces(newer.snapshot()))
       await withState(this.#context, copy, scratchName)
       await this.#log.finishInstall(end, false)
     } finally {

@@ -63,7 +63,12 @@ export async function rebuildState(
     try {
       await fillStore(kv, piecesOf(backup))
       const memberIds = summary.members.map(({ id }) => id)
-      const rebuilt = { ...(await replayJournals(kv, journals, lastIndex)), backup, memberIds, applied: readApplied(kv) }
+      const rebuilt = {
+        ...(await replayJournals(kv, journals, lastIndex)),
+        backup,
+        memberIds,
+        applied: readApplied(kv),
+      }
       isAccepted = await options.accepts(kv, rebuilt)
       if (isAccepted) return rebuilt
     } finally {

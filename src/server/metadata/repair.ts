@@ -36,7 +36,10 @@ interface OpenLog {
 }
 
 /** Undefined in an empty directory. Rejects with CORRUPT if it cannot be rebuilt. */
-export async function repairIdentity(stores: NodeStores, report: (line: string) => void): Promise<Identity | undefined> {
+export async function repairIdentity(
+  stores: NodeStores,
+  report: (line: string) => void,
+): Promise<Identity | undefined> {
   const doing = 'read the identity'
   const stored = await orDamage(readIdentity(stores.files, doing))
   if (typeof stored !== 'string') return stored
@@ -75,7 +78,10 @@ export async function repairDirectory(context: RepairContext): Promise<number> {
   }
 }
 
-function shortfallOf({ lastIndex, commit, installing }: RecoveredLog, state: AppliedRecord | string): string | undefined {
+function shortfallOf(
+  { lastIndex, commit, installing }: RecoveredLog,
+  state: AppliedRecord | string,
+): string | undefined {
   const applied = typeof state === 'string' || state.index === installing?.index ? 0 : state.index
   const needed = Math.max(applied, commit)
   return needed > lastIndex ? `it ends at entry ${lastIndex}, but entry ${needed} was committed` : undefined
@@ -89,7 +95,9 @@ async function stateFor(
 ): Promise<AppliedRecord | string> {
   if (typeof state !== 'string' && state.index >= log.base.index) return state
   const damage = typeof state === 'string' ? state : `it lacks the entries ${state.index + 1} to ${log.base.index}`
-  return (await repairState(context, log, damage)) ?? `the state cannot be rebuilt from a backup on the disks (${damage})`
+  return (
+    (await repairState(context, log, damage)) ?? `the state cannot be rebuilt from a backup on the disks (${damage})`
+  )
 }
 
 async function matchState(context: RepairContext, log: OpenLog, state: AppliedRecord | string): Promise<void> {

@@ -110,7 +110,9 @@ describe('long: the claims of downloads and backups', () => {
     const file = join(cluster.directory, 'meta.hfb')
     await store.volumes.create('vm', { size: bytes.length })
     await writeVolume('vm', bytes)
-    expect(await cluster.ok(['backup', file])).to.match(/Its data is kept until .* UTC while space allows, unless a newer manual backup replaces it\./)
+    expect(await cluster.ok(['backup', file])).to.match(
+      /Its data is kept until .* UTC while space allows, unless a newer manual backup replaces it\./,
+    )
     const { claim } = await cluster.json<BackupSummary>(['backup', file, '--keep', '30d'])
     expect(claim?.keptUntilMs).to.equal((claim?.createdMs ?? 0) + 30 * 86_400_000)
     const volume = await store.volumes.open('vm')

@@ -231,7 +231,9 @@ describe('the automatic backups of a machine', () => {
     machine.bytes = (index) => backupBytes(index, { incarnation: 5 })
     machine.start([disk], { data: dataDirectory(path('data')), intervalMs: 1000 })
     await machine.asleep()
-    expect(machine.reports[0]).to.include({ command: `holdfast server --restore --backup ${later} --data ${path('data')}` })
+    expect(machine.reports[0]).to.include({
+      command: `holdfast server --restore --backup ${later} --data ${path('data')}`,
+    })
     while (machine.index < 15) await machine.wake()
     expect(storedOn(disk)).to.deep.equal([1, 2, 900, 13, 14, 15])
     const { space } = machine

@@ -62,6 +62,25 @@ describe('the claim of a backup', () => {
     }),
   )
 
+  it(
+    'lasts as long as the status says for a machine, however many backups follow',
+    onShortGrace({}, async (cluster) => {
+      const { store } = cluster
+      const schedule = { machine: 'one', intervalMs: 60_000 }
+      const promised: number[] = []
+      for (let round = 0; round < 24; round++) {
+        if (round < 6) await cluster.put('a', 1)
+        const { claim } = await store.admin.backup(async (bytes) => void (await collect(bytes)), { schedule })
+        assert.deepEqual((await store.admin.status()).backup, claim)
+        if (round < 6) promised.push(claim!.keptUntilMs)
+        await cluster.sleep(10_000)
+        const nowMs = cluster.leadership.context.confirmedMs()
+        assert.ok(storedChunks(cluster) >= promised.filter((untilMs) => untilMs > nowMs).length)
+      }
+      await untilChunks(cluster, 1)
+    }),
+  )
+
   const changes: Record<string, (cluster: StripeCluster) => Promise<unknown>> = {
     'was coded': (cluster) => cluster.convert(),
     'moved to other nodes': async (cluster) => {

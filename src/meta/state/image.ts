@@ -77,7 +77,7 @@ export class ImageReader {
     this.#last = key
     group.push({ type: 'put', key, value })
     // The cluster record comes before every chunk.
-    if (key[0] === clusterPrefix) this.#diskIndexOmitted = omitsDiskIndex(value)
+    if (key[0] === clusterPrefix && key.length === 1) this.#diskIndexOmitted = omitsDiskIndex(value)
     else if (key[0] === chunkPrefix && this.#diskIndexOmitted) {
       for (const mirror of diskIndexEntriesOf(keyParts.chunk(key), value)) group.push({ type: 'put', ...mirror })
     }

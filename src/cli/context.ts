@@ -114,7 +114,7 @@ export function withCommon(command: Command): Command {
     .option('--timeout <time>', 'overall timeout, for example 500ms, 30s or 5m')
     .option('--meta <host:port,...>', 'meta nodes (default: HOLDFAST_META, then cluster.json under --dir)')
     .option('--profile <name>', 'cluster saved with "holdfast profile add" (default: HOLDFAST_PROFILE)')
-    .option('--dir <dir>', 'directory of a cluster that "holdfast up" runs (default: ./.holdfast)')
+    .option('--dir <dir>', 'directory of "holdfast up" or "holdfast server" (default: ./.holdfast)')
   return withSecurity(command).option('--verbose', 'show the causes of an error')
 }
 

@@ -71,7 +71,7 @@ function addressedCluster(meta: readonly string[], dir: string | undefined): Fou
 function noCluster(dir: string): never {
   throw new StoreError(
     'USAGE',
-    `no cluster is named and there is no ${clusterFilePath(dir)}: give --meta host:port, set HOLDFAST_META, or run "holdfast up"`,
+    `no cluster is named and there is no ${clusterFilePath(dir)}: give --meta host:port, set HOLDFAST_META, or run "holdfast up". For "holdfast server", give its data directory as --dir`,
   )
 }
 

@@ -32,7 +32,7 @@ export const healthCodes = {
       'The meta nodes that answered predate a recovery or restore. The storage nodes follow the new meta nodes and reject these.',
     check:
       'Check which addresses you are using. The restored meta node is at the `--listen` address that was given to `holdfast restore`.',
-    act: 'If these are the meta nodes that you recovered or restored last, they may hold the only copy of the metadata. Stop one and repeat `holdfast meta recover` on its directory until the incarnation exceeds the number in the message, or restore again with `--seen` and that number. Otherwise stop these meta nodes and remove their addresses from `--meta`. To reuse such a machine once the cluster works without it, empty its directory, start the node and run `holdfast meta add`.',
+    act: 'With `holdfast server`, follow the output of each machine. The rest is for separate meta nodes. If these are the meta nodes that you recovered or restored last, they may hold the only copy of the metadata. Stop one and repeat `holdfast meta recover` on its directory until the incarnation exceeds the number in the message, or restore again with `--seen` and that number. Otherwise stop these meta nodes and remove their addresses from `--meta`. To reuse such a machine once the cluster works without it, move its directory aside, start the node and run `holdfast meta add`.',
     verify: '`holdfast status` against the restored meta node shows the storage nodes as up.',
     undo: 'Nothing to undo: the data on these meta nodes is unchanged.',
     page: 'backup.md#outdated-meta-nodes',
@@ -105,7 +105,7 @@ export const healthCodes = {
     meaning:
       'New objects cannot be placed: too few disks, nodes, machines or zones are up and have free space. Existing objects can still be read.',
     check: '`holdfast node ls` shows which nodes are down, draining, in maintenance or full.',
-    act: 'Bring nodes back or add more. A machine that is down counts towards the write concern until it is removed with `holdfast machine remove`. If the nodes are full, the message says how to make room. Lower `--min-copies` or `--min-zones` on the meta nodes only if you accept lower durability.',
+    act: 'Bring nodes back or add more. A machine that is down counts towards the write concern until it is removed with `holdfast machine remove`. If the nodes are full, the message says how to make room. Lower `--min-copies` or `--min-zones` on the meta nodes only if you accept lower durability. With `holdfast server`, they are the variables `HOLDFAST_MIN_COPIES` and `HOLDFAST_MIN_ZONES`.',
     verify: 'A put succeeds and the code clears.',
     undo: 'If you lowered a minimum, restore it on each meta node and restart them one at a time.',
     page: 'nodes.md#placement',
@@ -162,7 +162,7 @@ export const healthCodes = {
     meaning: 'A storage node has crashed, hangs or is unreachable. Clients use the other nodes.',
     check:
       'Check whether its process is running, and read the end of its log. `holdfast incident ls` shows when it went down.',
-    act: 'Restart it with the same flags. If the machine is permanently lost, run `holdfast node remove ID`.',
+    act: 'Restart it with the same flags. If the machine is permanently lost, run `holdfast node remove ID`, or with `holdfast server` run `holdfast machine remove NAME`.',
     verify: '`holdfast node ls` shows it as up, or no longer shows it.',
     undo: '`holdfast node activate ID` reactivates a removed node.',
     page: 'nodes.md#node-down',
@@ -279,7 +279,7 @@ export const healthCodes = {
     meaning:
       'The state of a meta node differs from the leader’s at the same log index. The cause is a hardware fault or a bug.',
     check: 'Run `holdfast meta ls`, and check the memory and disk of the named machine.',
-    act: 'Replace that meta node: remove it, empty its directory and add it again. Keep a copy of the directory for a bug report.',
+    act: '`holdfast server` replaces that meta node by itself. Otherwise remove it, empty its directory and add it again. Keep a copy of the directory for a bug report.',
     verify: 'The code clears.',
     undo: 'Nothing to undo.',
     page: 'metadata.md#replacement',
@@ -322,7 +322,7 @@ export const healthCodes = {
   REPLICATOR_MISSING: {
     meaning: 'No replicator runs a replication rule or webhook. Its changes wait in the change feed.',
     check: 'Check whether a replicator is running, and read the end of its log.',
-    act: 'Start `holdfast replicator` with the addresses of this cluster.',
+    act: '`holdfast server` starts one by itself, so read `logs/replicator.log` in its data directory. Otherwise start `holdfast replicator` with the addresses of this cluster.',
     verify: '`holdfast status` no longer shows it as `waiting`.',
     undo: 'Nothing to undo.',
     page: 'monitoring.md#replication-and-webhooks',

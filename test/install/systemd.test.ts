@@ -16,15 +16,20 @@ const units = readdirSync(folder)
 const linesOf = (unit: string): string[] => readFileSync(join(folder, unit), 'utf8').split('\n')
 
 describe('systemd units', () => {
-  it('wait for the network and restart after a delay, without a limit', () => {
+  it('wait for the network and the clock, and restart after a delay, without a limit', () => {
     const servers = units.filter((unit) => unit !== 'holdfast-smart@.service')
     expect(servers).to.have.length(8)
     for (const unit of servers) {
       const lines = linesOf(unit)
       const wanted = ['Wants=network-online.target', 'Restart=always', 'RestartSec=2', 'StartLimitIntervalSec=0']
       expect(lines, unit).to.include.members(wanted)
-      expect(lines.join('\n'), unit).to.match(/^After=network-online\.target/m)
+      expect(lines.join('\n'), unit).to.match(/^After=network-online\.target time-sync\.target/m)
     }
+  })
+
+  it('keep a service running when the kernel kills one of its children for memory', () => {
+    for (const name of ['server', 's3', 'storage@'])
+      expect(linesOf(`holdfast-${name}.service`), name).to.include('OOMPolicy=continue')
   })
 
   it('read the configuration files of the install guide, which are valid', async () => {

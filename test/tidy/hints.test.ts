@@ -7,6 +7,7 @@ import { commandTree } from '../../tools/reference.ts'
 import { readSources, type SourceFile } from '../../tools/tidy/source.ts'
 import { type Mention, mentionsOf } from '../support/hints/mentions.ts'
 import { Parser } from '../support/hints/parser.ts'
+import { separateOnly } from '../support/hints/server-advice.ts'
 
 /** Flags of other programs, by the start of the paths that name them without their program. */
 const foreignFlags: Readonly<Record<string, string>> = {
@@ -97,6 +98,14 @@ describe('commands in messages, pages and deployment files', function () {
 
   it('the strings of src name only what the parser accepts', async () => {
     expectAccepted([...(await readSources('.', 'src')), ...read(['src/web/index.html'])], 300)
+  })
+
+  it('the messages that a user of holdfast server can meet advise nothing that it rejects', async () => {
+    const rejected = (file: SourceFile): string[] =>
+      mentionsIn([file]).flatMap((one) => (separateOnly(parser, file, one) ? `${one.place}: ${one.words.join(' ')}` : []))
+    expect(rejected({ path: 'src/core/meta/machines/a.ts', text: `f('give another --name')` })).to.have.length(1)
+    expect(rejected({ path: 'src/meta/a.ts', text: `f('check --peers, or "holdfast meta add" it')` })).to.have.length(2)
+    expect((await readSources('.', 'src')).flatMap(rejected).join('\n')).to.equal('')
   })
 
   it('the pages name only what the parser accepts', () => {

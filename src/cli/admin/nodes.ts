@@ -221,7 +221,7 @@ async function warnIfRevoked({ store, limits: within, surroundings }: Run, id: s
   if (status === undefined || status.mode === 'off') return
   const isRevoked = status.revoked.some(({ role, node }) => role === 'storage' && node === id)
   if (!isRevoked || status.nodes.some(({ node, mode }) => node === id && mode !== null)) return
-  const advice = `run "holdfast cert issue storage ${id} --force" and copy the files to the node`
+  const advice = `run "holdfast cert issue storage ${id} --force" and copy the files to the node. A machine of holdfast server gets one when it joins again`
   warn(surroundings, `the earlier certificates of ${id} are revoked, so it registers only with a new one: ${advice}`)
 }
 

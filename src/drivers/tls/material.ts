@@ -82,7 +82,7 @@ function checkHosts(cert: Pem, leaf: X509Certificate, { role, node, hosts }: Exp
   if (missing.length === 0 && hostsOf(leaf).length > 0) return
   const problem = missing.length === 0 ? 'names no host' : `does not name ${missing.join(' and ')}`
   const wanted = hosts.length === 0 ? 'ADDRESS' : [...new Set([...hostsOf(leaf), ...hosts])].join(' ')
-  const advice = `run "holdfast cert issue ${role} ${node} --host ${wanted} --force"`
+  const advice = `run "holdfast cert issue ${role} ${node} --host ${wanted} --force". With holdfast server, give that host as --advertise instead`
   throw refused(cert, `${problem}, so connections to this node would fail: ${advice}`)
 }
 

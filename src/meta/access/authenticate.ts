@@ -108,7 +108,7 @@ export class Authenticator {
     const { points } = this.#parts.machine
     const { role, node, notBeforeMs, notAfterMs: expiresMs } = identity
     const what = `the certificate of ${role} node ${node}`
-    const advice = `issue a new one with "holdfast cert issue ${role} ${node} --force"`
+    const advice = `issue a new one with "holdfast cert issue ${role} ${node} --force". With holdfast server, follow the output of that machine instead`
     if (nowMs >= expiresMs) return expired(what, expiresMs, nowMs, advice)
     const revokedMs = points.revokedMs(role, node)
     if (revokedMs !== undefined && (identity.issuedMs ?? notBeforeMs) <= revokedMs) {

@@ -145,7 +145,7 @@ export class EnrollmentService {
     }
     if (request.clusterId !== '' && request.clusterId !== deps.machine.cluster()?.clusterId) {
       const whose = `the disks of this machine belong to another cluster (${quote(request.clusterId)})`
-      throw new StoreError('WRONG_CLUSTER', `${whose}: use empty disks, or join that cluster`)
+      throw new StoreError('WRONG_CLUSTER', `${whose}: join that cluster, or give other disks`)
     }
     if (!isHexId(request.instance)) throw new StoreError('INVALID_ARGUMENT', 'field instance must have 32 hex digits')
     const bad = [...request.s3Names, request.host || 'localhost'].find((one) => !secured.driver.isHost(one))

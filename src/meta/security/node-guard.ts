@@ -186,5 +186,5 @@ export function isDenial(error: unknown): error is StoreError {
 }
 
 function issue(role: NodeRole, node: NodeId): string {
-  return `run "holdfast cert issue ${role} ${node} --force" and copy the files to the node`
+  return `run "holdfast cert issue ${role} ${node} --force" and copy the files to the node. With holdfast server, follow the output of that machine instead`
 }

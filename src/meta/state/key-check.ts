@@ -40,7 +40,7 @@ export function wrongMasterKey(
 
 export function replaceAdvice(recorded: string): string {
   const loss = 'which makes objects that are encrypted under the old key unreadable'
-  return `start all meta nodes with a new key and --replace-master-key ${recorded}, ${loss}`
+  return `start all meta nodes with a new key and --replace-master-key ${recorded}, ${loss}. A cluster of holdfast server cannot do without its key`
 }
 
 export class MasterKeyGuard {

@@ -51,7 +51,7 @@ export const securityCodes = {
       'A certificate or CA of a node, a gateway or a replicator has expired, or has less than 30 days and less than a quarter of its lifetime left. Connections that depend on it are refused from its expiry. This code does not change the verdict.',
     check:
       'The line names the certificate that expires first. `holdfast security status` lists the expiry for each node.',
-    act: 'Issue a new certificate and replace the files, which the process reloads without a restart. If the CA expires, rotate it first.',
+    act: '`holdfast server` renews its certificates, and its output says why that fails. Otherwise issue a new certificate and replace the files, which the process reloads without a restart. If the CA expires, rotate it first.',
     verify: 'The code clears.',
     undo: 'Put the previous files back.',
     page: 'securing.md#expiring-certificates',

@@ -371,7 +371,7 @@ export class MetaClient implements MetaCaller {
     if (!this.#everAnswered) {
       return new StoreError(
         'UNAVAILABLE',
-        `no meta node answers at ${asked} (${shortReason(error)}): is the cluster running? check --meta or run "holdfast up"`,
+        `no meta node answers at ${asked} (${shortReason(error)}): is the cluster running? check --meta, or start its "holdfast server" or "holdfast up"`,
         { cause: error, outcome },
       )
     }

@@ -7,6 +7,7 @@ import { expect } from 'chai'
 import { faketimeEnv, faketimeLibrary } from '../../support/history/nemesis.ts'
 import { until } from '../../support/processes.ts'
 import { requires } from '../../support/requires.ts'
+import { followAdvice } from '../../support/server/advice.ts'
 import { expectStored, s3Load, type TestMachine, testMachines } from '../../support/server/machines.ts'
 
 /** Starts the machine once for each path, and kills it as soon as that path exists. */
@@ -71,10 +72,30 @@ describe('long: holdfast server during its set-up', () => {
   it('refuses a disk or a data directory of another cluster', async () => {
     const [a, other, g] = [machine('a'), machine('other'), machine('g')]
     await other.start(['--init', '--single'])
+    await other.s3('PUT', '/photos')
+    const keys = await s3Load(other, 'photos').stop()
     await Promise.all([other.stop(), g.stop()])
     expect(await machine('h').refusal([...a.joinFlags(), '--disk', other.disk])).to.match(/(another|different) cluster/)
-    expect(await g.refusal(['--disk', g.disk, other.disk])).to.include(`${other.disk} belongs to another cluster`)
-    expect(await other.refusal(a.joinFlags())).to.include('another cluster than the token')
+    const foreignDisk = await g.refusal(['--disk', g.disk, other.disk])
+    expect(foreignDisk).to.include(`${other.disk} belongs to another cluster`)
+    await followAdvice(g, foreignDisk)
+    const foreignToken = await other.refusal(a.joinFlags())
+    expect(foreignToken).to.include('another cluster than the token')
+    await followAdvice(other, foreignToken)
+    await expectStored(other, 'photos', keys)
+    await other.stop()
+  })
+
+  it('admits a machine that follows the advice for a used token and for a taken name', async () => {
+    const [a, h] = [machine('a'), machine('h')]
+    await a.s3('PUT', '/photos')
+    const keys = await s3Load(a, 'photos').stop()
+    const flags = [...a.joinFlags(machine.path('once')), '--machine', 'b']
+    const created = await followAdvice(a, await h.refusal(flags))
+    writeFileSync(machine.path('once'), /HF1\S+/.exec(created)![0])
+    const [, flag] = /give another (--[a-z-]+)/.exec(await h.refusal(flags))!
+    await h.start([...flags, flag!, 'h'])
+    await expectStored(h, 'photos', keys)
   })
 })
 

@@ -4,6 +4,7 @@ import { cpSync, existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect } from 'chai'
 import { runCli, until } from '../../support/processes.ts'
+import { followAdvice } from '../../support/server/advice.ts'
 import { expectStored, s3Load, type TestMachine, testMachines } from '../../support/server/machines.ts'
 
 describe('long: holdfast server after losses', () => {
@@ -38,7 +39,7 @@ describe('long: holdfast server after losses', () => {
     await b.withStore((store) =>
       until('one incident is open', async () => (await store.admin.status()).incidents.length === 1),
     )
-    await b.ok('machine remove a')
+    await followAdvice(b, stdout, { only: 'machine remove' })
     expect((await a.launch().ended).stderr).to.include('removed')
     a.erase()
     await a.start(await joinFlags(b))
@@ -77,6 +78,7 @@ describe('long: holdfast server after losses', () => {
     expect((await c.running.ended).stderr).to.include('--join')
     await c.start(await joinFlags(b))
     await c.untilHealthy(3)
+    await expectStored(c, 'photos', keys)
   })
 
   it('restores from the disks and the master key after the loss of every meta directory', async () => {

@@ -130,7 +130,10 @@ describe('long: a single process that grows', () => {
     rmSync(a.disk, { recursive: true })
     mkdirSync(a.disk)
     const flags = ['--init', '--single', '--disk', a.disk, second()]
-    expect(await a.refusal(flags)).to.include('--empty-disk accept')
+    await a.start(flags)
+    expect(a.running.output()).to.include('--empty-disk accept')
+    await expectStored(a, 'photos', keys)
+    await a.stop()
     await a.start([...flags, '--empty-disk', 'accept'], { HOLDFAST_REPAIR_WAIT_AT_RISK: '1s' })
     await expectStored(a, 'photos', keys)
     await until('the object has two replicas', async () => (await replicasOf(keys[0]!)) === 2)

@@ -56,7 +56,7 @@ function refuseRetired(reader: RecordReader, publicKey: Uint8Array): void {
     const message = [
       `machine ${retired.name} was removed from the cluster. To join again, it needs an empty data directory`,
       'Its disks may hold last replicas: to keep them, run "holdfast node activate ID" for its storage node first',
-      'Otherwise empty the disks too',
+      'Otherwise give it empty disks, and keep the old ones until the cluster is healthy',
     ].join('. ')
     refuse('PERMISSION_DENIED', message, 'machine-removed')
   }
@@ -78,7 +78,7 @@ function checkLocation(others: readonly MachineRecord[], { host, port, s3Names }
   demand(s3Names.length <= s3NamesMax, `a machine can have at most ${s3NamesMax} further names for S3`)
   const holder = others.find((one) => one.host.toLowerCase() === host.toLowerCase() && one.port === port)
   if (holder !== undefined) {
-    const advice = `use another address, or run "holdfast machine remove ${holder.name}" first`
+    const advice = `give another --advertise, or mount and name the disks of that machine. Only if those are lost, run "holdfast machine remove ${holder.name}" first`
     refuse('ALREADY_EXISTS', `${address} is the address of machine ${holder.name}: ${advice}`)
   }
   const isRoutable = (one: Location): boolean => isBeyondLoopback(addressOf(one.host, one.port))
@@ -96,7 +96,7 @@ function formerMachine(reader: RecordReader, { storageIds, metaId }: JoinCommand
   for (const id of storageIds) {
     checkName('node id', id)
     if (!isRemovedStorageNode(reader, id)) continue
-    const advice = `empty its disks, or run "holdfast node activate ${id}" first`
+    const advice = `to keep its data, run "holdfast node activate ${id}" first. Otherwise give other disks`
     refuse('CONDITION_FAILED', `storage node ${id} was removed from the cluster: ${advice}`)
   }
   if (metaId !== '') checkName('node id', metaId)
@@ -121,7 +121,11 @@ export function checkJoin(reader: RecordReader, command: JoinCommand): MachineRe
   const former = formerMachine(reader, command)
   const others = readMachines(reader).filter(({ name }) => name !== former?.name)
   if (former === undefined && others.some(({ name }) => name === command.name)) {
-    const advice = `give another --machine, or run "holdfast machine remove ${command.name}" first`
+    const advice = [
+      'if this is another machine, give another --machine',
+      'If it is the same one, mount its disks and name them with --disk',
+      `Only if those are lost, run "holdfast machine remove ${command.name}" first`,
+    ].join('. ')
     refuse('ALREADY_EXISTS', `the cluster already has a machine named ${command.name}: ${advice}`)
   }
   const { machinesMax } = enrollmentLimits

@@ -66,7 +66,7 @@ export async function checkMissing(
     if (!(await isNeeded(context, topology, view, here))) continue
     throw new StoreError(
       'CONDITION_FAILED',
-      `it is empty, but disk ${number} of node ${node} is missing and its replicas are still needed: mount that disk and restart the node; if it is permanently lost, start the node once with --empty-disk accept`,
+      `it is empty, but disk ${number} of node ${node} is missing and its replicas are still needed: mount that disk and restart the node; if it is permanently lost, start the node or its server once with --empty-disk accept`,
     )
   }
 }

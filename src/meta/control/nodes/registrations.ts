@@ -178,7 +178,7 @@ export class Registrations {
       if (there.heardMs - sinceMs > remnantMs) {
         const why =
           there.node === node
-            ? `node ${node} is already running at ${there.address}: give this node a different --id and its own disk, or stop the other one`
+            ? `node ${node} is already running at ${there.address}: give this node a different --id and its own disk, or stop the other one. With holdfast server, stop the copy of the machine`
             : `a disk of node ${node} is a copy of one that node ${there.node} at ${there.address} uses: give this node an empty directory`
         throw new StoreError('LOCKED', why)
       }
@@ -211,7 +211,7 @@ export class Registrations {
     if (termSeen <= this.#context.fence) return
     const [seen, own] = [incarnationOf(termSeen), incarnationOf(this.#context.fence)]
     if (seen <= own) throw notLeader(this.#context.replicator)
-    const why = `node ${node} has followed cluster incarnation ${seen}, but these meta nodes have ${own}: stop them; if they are the latest recovery, recover again until their incarnation is higher; if they are the latest restore, restore again with --seen ${seen}`
+    const why = `node ${node} has followed cluster incarnation ${seen}, but these meta nodes have ${own}: stop them; if they are the latest recovery, recover again until their incarnation is higher; if they are the latest restore, restore again with --seen ${seen}, a flag that holdfast server does not need`
     // Log only once: nodes retry every second.
     if (seen > this.#incarnationSeen)
       this.#context.log.warn('a storage node follows a later incarnation', { node, seen, own, reason: why })

@@ -121,7 +121,7 @@ export class SpaceReport {
     if (deletesHeld) return 'deletes are held, so no space is reclaimed: see "holdfast deletes status", or add disks'
     const { held, live } = this.#figures()
     if (held <= Math.min(limits.chunkBytesMax, live / 100)) return undefined
-    return `--gc-grace keeps deleted data for ${Math.ceil(config.gcGraceMs / 1000)} s: wait, unset it on the meta nodes, or add disks`
+    return `--gc-grace keeps deleted data for ${Math.ceil(config.gcGraceMs / 1000)} s: wait, unset it on the meta nodes (HOLDFAST_GC_GRACE for holdfast server), or add disks`
   }
 
   /** Removing an object of a versioned bucket frees nothing. */

@@ -20,6 +20,7 @@ import { lifecycle } from './lifecycle.ts'
 import { login } from './login.ts'
 import { marks } from './recovery/marks.ts'
 import { migration } from './migration.ts'
+import { start } from './recovery/start.ts'
 import { wire } from './wire.ts'
 import { incidents, repair } from './repair.ts'
 import { volumes } from './volumes.ts'
@@ -450,6 +451,7 @@ export const mutants: readonly Mutant[] = [
   ...usage,
   ...journal,
   ...volumes,
+  ...start,
   ...login,
   ...migration,
   ...erasureCombine,

@@ -83,7 +83,7 @@ async function foreignPaths(directory: string, names: readonly string[]): Promis
 }
 
 /** Throws IO, without changing anything, if the directory is not a disk and holds foreign files. */
-export async function rejectForeignFiles(path: string): Promise<void> {
+export async function rejectForeignFiles(path: string, advice = 'use an empty directory'): Promise<void> {
   const isKnown = (names: readonly string[]): boolean =>
     names.some(
       (name) =>
@@ -96,7 +96,7 @@ export async function rejectForeignFiles(path: string): Promise<void> {
   if (foreign.length === 0 || isKnown((await namesIn(path)) ?? [])) return
   const named = foreign.sort().slice(0, namedMax).map(quote).join(', ')
   const more = foreign.length > namedMax ? ` and ${foreign.length - namedMax} more` : ''
-  const message = `disk ${path} has no identity file and is not empty, it holds ${named}${more}: use an empty directory`
+  const message = `disk ${path} has no identity file and is not empty, it holds ${named}${more}: ${advice}`
   throw new StoreError('IO', message, { outcome: 'definite' })
 }
 

@@ -7,6 +7,7 @@ import { createJsonLog } from '../../drivers/telemetry/log-json.ts'
 import { asStoreError } from '../../model/errors.ts'
 import type { Enrollment } from '../../server/enrollment/enrollment.ts'
 import { assignDisks } from '../../server/start/assign-disks.ts'
+import { recallState } from '../../server/start/state-on-disks.ts'
 import { reviveSignal } from '../local/cluster-file.ts'
 import { makeDirectory } from '../process/directories.ts'
 import type { Start } from '../service/command.ts'
@@ -28,6 +29,10 @@ async function serve(checked: CheckedStart, context: MachineContext, start: Star
   const { layout, state, presets, startFile, disksEnv } = checked
   const { dir, saved } = layout.settings
   const enrollment = await enroll(checked, context.member, signal)
+  if (checked.action === 'join') {
+    state.assume({ options: saved })
+    await recallState(disksEnv, state, enrollment.assignment, { dir, paths: layout.settings.disks })
+  }
   const plan = assignDisks(checked.disks, enrollment.assignment, state.current.disks, layout.settings)
   // With --join, the machine may find members that it does not know of.
   if (layout.settings.join === undefined) checkOnlyMember(dir, enrollment.assignment)

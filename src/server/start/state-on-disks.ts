@@ -65,14 +65,15 @@ export async function recallState(
 ): Promise<void> {
   const { options, disks } = state.current
   const before = Object.keys(disks)
-  // A join or a restore has just been given its disks.
-  if (state.exists && before.length === 0) return
   const copy = await newerCopy(env, owner, paths, revisionOf(state.current))
   if (copy === undefined) return
   const listed = Object.keys(copy.disks)
   if (!state.exists) {
     state.assume(copy)
     state.warnings.push(`${dir}/server.json is missing or damaged, and is rebuilt from its copy on the disks`)
+  } else if (before.length === 0) {
+    // A join or a restore has just been given its disks. One of them may have held data and be unmounted now.
+    state.assume({ disks: Object.fromEntries(Object.entries(copy.disks).filter(([path]) => paths.includes(path))) })
   } else if (listed.some((path) => !before.includes(path))) {
     // The other options stay, because they may name files that were rolled back too.
     state.assume({ options: { ...options, disk: listed }, disks: copy.disks, outdatedDisks: before })

@@ -98,7 +98,6 @@ for (const mode of [['--single'], []]) {
       await one.start()
       expect((await untilAbsent(one, disks)).join()).to.match(/may not be mounted.*notes\.txt.*another cluster/)
       expect((await one.s3('GET', '/photos')).text).to.include(keys[0])
-      if (process.env['SHOW']) console.log(one.running.output(), (await one.cli('status')).stdout)
       await one.kill()
       await one.startAsUnit()
       await untilAbsent(one, disks)

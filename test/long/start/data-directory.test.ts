@@ -1,6 +1,6 @@
 /** `holdfast server` with a damaged or outdated data directory, apart from its metadata and keys. */
 
-import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect } from 'chai'
 import { spawnCli } from '../../support/processes.ts'
@@ -103,12 +103,21 @@ describe('long: holdfast server with damage in its data directory', () => {
     await a.start(['--init'])
     const [path, token] = [machine.path('token'), await a.ok('token create --role storage')]
     writeFileSync(path, token)
-    await b.start(a.joinFlags(path))
+    await b.start([...a.joinFlags(path), '--disk', b.disk, machine.path('second')])
     const firstDigit = /^HF1\.\D*\d/.exec(token)![0]
     for (const damage of [() => flip(path, firstDigit), () => writeFileSync(path, ''), () => rmSync(path)]) {
       await b.stop()
       damage()
       await b.start()
     }
+  })
+
+  it('leaves the path of an unmounted disk alone when it joins again after the loss of its data directory', async () => {
+    const [a, b, second] = [machine('a'), machine('b'), machine.path('second')]
+    await b.stop()
+    for (const path of [b.dir, second]) rmSync(path, { recursive: true })
+    await b.start([...a.joinFlags(), '--disk', b.disk, second])
+    expect(b.running.output()).to.include(`starts without the disk ${second}`)
+    expect(existsSync(second)).to.equal(false)
   })
 })

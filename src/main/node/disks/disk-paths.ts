@@ -49,7 +49,7 @@ export const diskPaths: DiskPaths = {
   },
   checkEmpty: (path) =>
     readGuarded(path, async () => {
-      await rejectForeignFiles(path)
+      await rejectForeignFiles(path, 'mount the right disk there, or give --disk another directory')
       if ((await createFiles(path).list()).some((name) => extentNumberOf(name) !== undefined)) throw identityGone(path)
     }),
   missingMount: (path) => {

@@ -50,7 +50,8 @@ export function classifySender(
   configIndex: number,
 ): SenderKind | StoreError {
   const refuse = (why: string): StoreError => new StoreError('WRONG_CLUSTER', `meta node ${self.node}: ${why}`)
-  if (head.clusterId !== self.clusterId) return refuse('the sender belongs to another cluster: check --peers, or --advertise of holdfast server')
+  if (head.clusterId !== self.clusterId)
+    return refuse('the sender belongs to another cluster: check --peers, or --advertise of holdfast server')
   const incarnation = head.clusterIncarnation || 1
   if (incarnation < self.clusterIncarnation) {
     return refuse('the cluster was recovered without the sender: move its meta directory aside and add it again')
@@ -58,7 +59,8 @@ export function classifySender(
   if (incarnation > self.clusterIncarnation) {
     return refuse('the cluster was recovered without this node: move its meta directory aside and add it again')
   }
-  if (head.to !== self.node) return refuse('the frame is for another node: check the addresses of --peers, or --advertise of holdfast server')
+  if (head.to !== self.node)
+    return refuse('the frame is for another node: check the addresses of --peers, or --advertise of holdfast server')
   if (head.incarnation === expected) return 'member'
   if (!isHexId(head.incarnation)) return refuse('the sender has no valid incarnation')
   if (expected === undefined) return 'stranger'

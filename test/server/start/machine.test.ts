@@ -26,6 +26,7 @@ async function stepsOf(pause: () => Promise<void>): Promise<string> {
     enrollment: {
       assignment: { ...place, clusterId: 'c', name: 'a', role: 'server', zone: 'z', members: [] },
       sealedCaKey: undefined,
+      recordedAddress: '127.0.0.1:7400',
       refreshSoon: () => undefined,
       move: nothing,
       follow: nothing,
@@ -47,7 +48,11 @@ async function stepsOf(pause: () => Promise<void>): Promise<string> {
       stopClients: step('stop storage'),
       stopAll: step('stop meta'),
     },
-    reports: { publish: () => undefined, saveState: nothing, ready: () => step('ready')().then(() => stopping.abort()) },
+    reports: {
+      publish: () => undefined,
+      saveState: nothing,
+      ready: () => step('ready')().then(() => stopping.abort()),
+    },
   }
   const options = { ...place, dir: '/data', listenHost: place.host, s3Names: [], join: undefined, acceptsEmpty: false }
   await new Machine(parts, options).run(stopping.signal)

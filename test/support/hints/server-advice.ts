@@ -45,6 +45,8 @@ export function separateOnly(parser: Parser, { path, text }: SourceFile, { words
   const line = text.split('\n')[Number(place.split(':').at(-1)) - 1] ?? ''
   if (exempt[path]?.includes(name) === true || (ofNodes.test(path) && line.includes('holdfast server'))) return false
   if (kind !== 'flag') return name === 'cert issue' || name === 'meta add'
+  // The flag is part of a whole command, which the parser judges.
+  if (new RegExp(`(holdfast|typedCommand\\(\\)\\}) [^"\`,]*${name}`).test(line)) return false
   const isFlagOf = (command: string): boolean => parser.problemOf({ words, kind }, command) === undefined
   if (isFlagOf('server')) return false
   return ofServer.test(path) || (!clientFlags.includes(name) && separateCommands.some(isFlagOf))

@@ -182,6 +182,8 @@ export function noRoom({ disks, nodes }: Pick<Topology, 'disks' | 'nodes'>): Sto
     const message = 'place a chunk: every disk of the nodes that are up is failed or read-only; see status'
     return new StoreError('NO_PLACEMENT', message)
   }
+  if ([...nodes.values()].some(({ health, faults }) => health === 'up' && faults.length > 0))
+    return new StoreError('NO_PLACEMENT', 'place a chunk: the nodes that are up cannot open their disks; see status')
   return new StoreError('NO_PLACEMENT', 'place a chunk: no storage node is up; start storage nodes and try again')
 }
 

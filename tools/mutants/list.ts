@@ -15,6 +15,7 @@ import { erasureRead } from './erasure/read.ts'
 import { erasureRepair } from './erasure/repair.ts'
 import { erasureSeal } from './erasure/seal.ts'
 import { batches } from './identity/apply.ts'
+import { enrollment } from './identity/enrollment.ts'
 import { keyRing } from './identity/key-ring.ts'
 import { lifecycle } from './lifecycle.ts'
 import { login } from './login.ts'
@@ -446,6 +447,7 @@ export const mutants: readonly Mutant[] = [
   ...access,
   ...capabilities,
   ...keyRing,
+  ...enrollment,
   ...versioning,
   ...uploads,
   ...usage,

@@ -159,7 +159,7 @@ export class Enrollment {
       for (;;) {
         try {
           const request = { ...this.#request(options), host, port }
-          const asking = { ...options, addresses: search.addresses, isOnce: true }
+          const asking = { ...options, addresses: search.answering, isOnce: true }
           const reply = await askWithProbe({ env: this.#env, ca: this.#ca, log }, { key: this.#key, request }, asking)
           await options.checkIncarnation?.(reply.assignment?.clusterIncarnation ?? 0)
           await this.#store(reply, signal)

@@ -78,6 +78,11 @@ export class MemberSearch {
     return [...new Set([...(member ? [this.#own] : []), ...this.#found, ...recorded, ...this.#options.seeds])]
   }
 
+  /** Without the addresses that the search has found silent, once it has found a meta node. */
+  get answering(): string[] {
+    return this.#found.size > 0 ? [...this.#found] : this.addresses
+  }
+
   /** This machine has a new address, so the others may have new ones too. */
   moved(): void {
     for (const seed of this.#options.seeds) this.#untold.add(seed)
@@ -96,7 +101,9 @@ export class MemberSearch {
     this.#hasLeader = true
     if (member === undefined) return
     // The meta node knows the others only from its command line and its log, which it may no longer receive.
-    this.#hasNews ||= members.some(({ id, address }) => !before.members.some((one) => one.id === id && one.address === address))
+    this.#hasNews ||= members.some(
+      ({ id, address }) => !before.members.some((one) => one.id === id && one.address === address),
+    )
     this.#start()
     await this.#stopListening()
   }

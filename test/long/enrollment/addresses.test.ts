@@ -58,6 +58,17 @@ for (const names of [
       await expectAt(places)
     })
 
+    it('do not take in a machine of another cluster that names one of them', async () => {
+      const other = machine('other')
+      await other.start(['--init'])
+      await other.stop()
+      launch('other', 'other2', 'a2')
+      await untilReady(other.running)
+      await other.untilHealthy(1)
+      await machine('a').untilHealthy(members, names.length)
+      await other.stop()
+    })
+
     it('then start without options', async () => {
       await stopAll()
       await Promise.all(names.map((name) => machine(name).startAsUnit()))

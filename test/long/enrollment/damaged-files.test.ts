@@ -1,4 +1,4 @@
-/** Damage to the files in DIR/security of a real server. test/server/enrollment flips each byte. */
+/** Damage to the files in DIR/security of a real server. test/server/enrollment flips more bits. */
 
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -28,8 +28,7 @@ async function refusalOf({ dir }: TestMachine): Promise<string> {
 
 function repairsEachFile(machine: () => TestMachine, keys: string[]): void {
   for (const how of damages) {
-    it(`starts with any one file ${how}`, async function () {
-      this.timeout(300_000)
+    it(`starts with any one file ${how}`, async () => {
       const dir = join(machine().dir, 'security')
       const names = filesBelow(dir).sort()
       for (const name of names) {

@@ -100,7 +100,7 @@ function metadataLossLines(loss: MetadataLoss): string[] {
   return [
     `Age of the backup at the failure: ${showSpan(loss.backupAgeMs)}. Time to restore it from the disks of ${loss.node}: ${showSpan(loss.restoreMs)}.`,
     `Outage: ${showSpan(loss.outageMs)}, from the kill to the first acknowledged put.`,
-    `Acknowledged writes after the backup, which are lost: ${loss.lostWrites.length}.`,
+    `Lost: the last ${showSpan(loss.lostMs)}, with ${loss.lostWrites.length} acknowledged writes and ${loss.volume.lostFlushes} of ${loss.volume.flushes} flushes of a volume.`,
     `Verified byte for byte right after the restore: ${loss.restoredObjects} objects, ${mib(loss.restoredBytes)}.`,
   ]
 }
@@ -162,7 +162,7 @@ export function verdictOf({ passed, failures, siteLoss, takeover, metadataLoss }
   if (!passed) return `NOT passed: ${failures.join('; ')}`
   if (takeover !== undefined) return 'passed: no flushed write was lost'
   if (metadataLoss !== undefined)
-    return 'passed: only writes after the backup were lost, and all metrics are within tolerance'
+    return 'passed: under 2 s of writes were lost, and all metrics are within tolerance'
   return `passed: nothing was lost and ${siteLoss === undefined ? 'all metrics are within tolerance' : 'both sites are equal'}`
 }
 

@@ -159,7 +159,11 @@ export interface MetadataLoss {
   /** What was read back and compared byte for byte, right after the restore. */
   readonly restoredObjects: number
   readonly restoredBytes: number
-  /** The writes that were acknowledged after the backup, oldest first. `atMs` is the acknowledgement, since T0. */
+  /** The age at T0 of the oldest acknowledged write or flush that was lost. 0 if none was. */
+  readonly lostMs: number
+  /** The acknowledged flushes of a volume, and how many of the last ones were lost. */
+  readonly volume: { readonly flushes: number; readonly lostFlushes: number }
+  /** The acknowledged writes that were lost, oldest first. `atMs` is the acknowledgement, since T0. */
   readonly lostWrites: readonly Pick<NotArrived, 'key' | 'kind' | 'bytes' | 'atMs'>[]
 }
 

@@ -10,7 +10,6 @@ import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import type { DiskBackups } from '../../drills/metadata/disk-backups.ts'
 import type { ClusterShape } from '../../drills/scenario.ts'
 import { ownersAreKnown } from '../../drivers/net/connection-owner.ts'
 import type { DiskFaults } from '../../drivers/fs/faulty-extents.ts'
@@ -23,7 +22,6 @@ import { openStore } from '../open-store.ts'
 import { makeDirectory } from '../process/directories.ts'
 import type { S3Access } from '../../drills/clients/balanced-client.ts'
 import { flipPieces } from './damage.ts'
-import { diskBackupsOf } from './disk-backups.ts'
 import { DrillPauses } from './pauses.ts'
 import { DrillProxies } from './proxies.ts'
 import { cpuOf, untilReady } from '../local/node-http.ts'
@@ -206,18 +204,6 @@ export class DrillCluster implements FaultInjector {
       if (failure !== undefined) throw failure
       await delay(pollMs, undefined, { signal })
     }
-  }
-
-  diskBackups(signal: AbortSignal): DiskBackups {
-    return diskBackupsOf(this.#plan, (id, address, args) => {
-      signal.throwIfAborted()
-      // The lost nodes never return, and one's address now belongs to the new node.
-      for (const lost of this.#plan.meta) this.#nodes.delete(lost.id)
-      const node = new NodeProcess(id, 'meta', args, join(this.#plan.dir, 'logs'))
-      this.#listen.set(id, address)
-      this.#nodes.set(id, node)
-      return this.#ready(node)
-    })
   }
 
   async #openProxies(): Promise<void> {

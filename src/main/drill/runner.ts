@@ -5,6 +5,7 @@ import { readFile } from 'node:fs/promises'
 import { createNodeClock } from '../../drivers/system/clock.ts'
 import { closest } from '../../base/suggest.ts'
 import { checkDrill, runDrill } from '../../drills/run.ts'
+import { loseMetadata, untilBackedUp } from '../../drills/metadata/lose-metadata.ts'
 import type { Scenario } from '../../drills/scenario.ts'
 import { allDrills, scenarios } from '../../drills/scenarios.ts'
 import { loseSite } from '../../drills/site/summary.ts'
@@ -122,6 +123,31 @@ async function drillOnVolume(
   })
 }
 
+async function drillOnServers(
+  request: DrillRequest,
+  watch: (event: DrillEvent) => void,
+  signal: AbortSignal,
+  onReady: TemporaryClusterOptions['onReady'],
+): Promise<DrillReport> {
+  const { DrillServers } = await import('./servers.ts')
+  const clock = createNodeClock()
+  watch({ kind: 'step', atMs: clock.wallMs(), text: 'starting three machines of "holdfast server" for the drill' })
+  const servers = await DrillServers.plan(signal)
+  let store: Store | undefined
+  try {
+    const connection = await withSignal(servers.start(), signal)
+    store = await openStore(connection, { retryMs: drillRetryMs })
+    await untilBackedUp(clock, store, signal)
+    onReady?.(connection.meta)
+    const cluster = { about: 'temporary local servers', settings: ['security required'], disposable: true }
+    const world = { clock, store, hands: servers, backups: servers, ...cluster }
+    return await runDrill(world, loseMetadata, request, watch, signal)
+  } finally {
+    await store?.close()
+    await servers.close()
+  }
+}
+
 /** Rejects as `DrillRunner.run` does. */
 export async function drillOnTemporaryCluster(
   request: DrillRequest,
@@ -132,6 +158,7 @@ export async function drillOnTemporaryCluster(
   if (request.scenario === loseSite.name) return drillOnTwoSites(request, watch, signal, { proxies: false, ...options })
   if (request.scenario === killVolumeGateway.name)
     return drillOnVolume(request, watch, signal, { proxies: false, ...options })
+  if (request.scenario === loseMetadata.name) return drillOnServers(request, watch, signal, onReady)
   const scenario = findScenario(request.scenario)
   const clock = createNodeClock()
   watch({ kind: 'step', atMs: clock.wallMs(), text: 'starting a cluster for the drill' })
@@ -154,7 +181,6 @@ export async function drillOnTemporaryCluster(
         store,
         client,
         hands: cluster,
-        backups: cluster.diskBackups(signal),
         about,
         settings,
         disposable: true,

@@ -44,6 +44,8 @@ export interface ProcessOptions {
   readonly logName?: string
   /** Variables that the process gets unless the operator has set them. */
   readonly defaults?: Readonly<Record<string, string>>
+  /** Variables that the process does not inherit. */
+  readonly hidden?: readonly string[]
   /** Flags of Node.js itself. */
   readonly nodeFlags?: readonly string[]
 }
@@ -69,6 +71,7 @@ export class NodeProcess {
     this.#args = args
     this.#nodeFlags = options.nodeFlags ?? []
     this.#environment = { ...options.defaults, ...process.env }
+    for (const name of options.hidden ?? []) delete this.#environment[name]
     this.logPath = join(logs, `${options.logName ?? id}.log`)
     this.#child = this.#spawn()
     this.ended = this.#watch()

@@ -161,8 +161,7 @@ function aboutOf({ scenario: { about } }: DrillReport): string {
 export function verdictOf({ passed, failures, siteLoss, takeover, metadataLoss }: DrillReport): string {
   if (!passed) return `NOT passed: ${failures.join('; ')}`
   if (takeover !== undefined) return 'passed: no flushed write was lost'
-  if (metadataLoss !== undefined)
-    return 'passed: under 2 s of writes were lost, and all metrics are within tolerance'
+  if (metadataLoss !== undefined) return 'passed: under 2 s of writes were lost, and all metrics are within tolerance'
   return `passed: nothing was lost and ${siteLoss === undefined ? 'all metrics are within tolerance' : 'both sites are equal'}`
 }
 

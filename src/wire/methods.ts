@@ -449,6 +449,16 @@ export const enrollmentMethods = {
   checkIn: method('/holdfast.v1.Enrollment/CheckIn', 'stream', 'machine', v1.CheckInRequest, v1.CheckInReply),
 }
 
+export const restoreMethods = {
+  newestBackup: method(
+    '/holdfast.v1.Restore/NewestBackup',
+    'unary',
+    'meta-node',
+    v1.NewestBackupRequest,
+    v1.NewestBackupReply,
+  ),
+}
+
 const raftMessages = method(
   `${raft}Messages`,
   'stream',

@@ -12,6 +12,7 @@ import {
   metaMethods,
   nodeMethods,
   raftMethods,
+  restoreMethods,
   storageMethods,
 } from '../../src/wire/methods.ts'
 import { codeOnly, readSources } from '../../tools/tidy/source.ts'
@@ -29,6 +30,7 @@ describe('method descriptors', () => {
     Storage: storageMethods,
     NodeControl: nodeMethods,
     Raft: raftMethods,
+    Restore: restoreMethods,
     Enrollment: enrollmentMethods,
   }
 

@@ -1,6 +1,7 @@
 /** The mutants. Each removes one safety rule by patching the compiled code, in a copy that `npm run mutants` makes. */
 
 import { access } from './access.ts'
+import { restore } from './recovery/restore.ts'
 import { journal } from './journal.ts'
 import { usage } from './usage.ts'
 import { uploads } from './uploads.ts'
@@ -452,6 +453,7 @@ export const mutants: readonly Mutant[] = [
   ...uploads,
   ...usage,
   ...journal,
+  ...restore,
   ...volumes,
   ...start,
   ...login,

@@ -13,7 +13,25 @@ const startOptions: readonly ConfigOption[] = [
   text('join', 'HOST', 'join the cluster of this machine, unless this one already belongs to a cluster'),
   file('token-file', 'file with the token for --join (or set HOLDFAST_TOKEN to the token)'),
   {
-    ...flag('restore', 'after the loss of every meta directory: restore it from the backups on the disks, and exit'),
+    ...flag(
+      'restore',
+      'after the loss of the metadata: restore it from the backups and journals on the disks, and exit',
+    ),
+    flagOnly: true,
+  },
+  {
+    ...file(
+      'backup',
+      'with --restore: the backup, journal or meta directory whose history the whole cluster continues',
+    ),
+    flagOnly: true,
+  },
+  {
+    name: 'replay',
+    type: 'switch',
+    fallback: 'on',
+    value: 'on|off',
+    doc: 'with --restore: off leaves out all changes after the backup',
     flagOnly: true,
   },
   file('master-key-file', 'the master key for --restore, if the data directory has lost it; for --init, a key to use'),

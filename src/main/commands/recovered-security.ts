@@ -13,6 +13,7 @@ import { createJsonLog } from '../../drivers/telemetry/log-json.ts'
 import { quoted } from '../../drills/schedule.ts'
 import { replaceAdvice, wrongMasterKey } from '../../meta/state/key-check.ts'
 import type { StoreError } from '../../model/errors.ts'
+import type { NodeFiles } from '../certs/directory.ts'
 import { storeMarker } from '../node/security-marker.ts'
 import { masterKeyCheck } from '../../model/access/key-ring.ts'
 import { openingKeys } from '../../core/meta/keys/uses.ts'
@@ -100,9 +101,9 @@ export class RecoveredSecurity {
   }
 
   /** Flags to append to the node's start command. Capital words stand for the operator's files. */
-  startFlags(): string {
+  startFlags({ ca, cert, key }: NodeFiles = { ca: 'CA_FILE', cert: 'CERT_FILE', key: 'KEY_FILE' }): string {
     const { required, masterKeyCheck: recorded } = this.#access
-    const flags = required ? ['--tls-ca', 'CA_FILE', '--tls-cert', 'CERT_FILE', '--tls-key', 'KEY_FILE'] : []
+    const flags = required ? ['--tls-ca', ca, '--tls-cert', cert, '--tls-key', key] : []
     const isInEnvironment = this.#given.length > 0 && this.#file === undefined
     if ((required || recorded !== '') && !isInEnvironment)
       flags.push('--master-key-file', this.#file ?? 'MASTER_KEY_FILE')

@@ -1,21 +1,37 @@
 /** The offline backup commands: `holdfast backup --verify` and `holdfast restore`. */
 
+import { readdir, rm } from 'node:fs/promises'
+import { resolve } from 'node:path'
 import { utf8 } from '../../base/bytes.ts'
 import { environmentOf, type Surroundings, warn } from '../../cli/context.ts'
-import { showSeconds } from '../../cli/format.ts'
+import { fileError } from '../../cli/data/local/files.ts'
+import { plural, showSeconds, showTime } from '../../cli/format.ts'
+import { loadConfig } from '../../config/load.ts'
+import { nodeAddresses } from '../../config/node-config.ts'
+import { metaOptions } from '../../config/options.ts'
+import { readMasterKeys } from '../../config/secrets.ts'
 import { quoted } from '../../drills/schedule.ts'
 import { createXxHasher } from '../../drivers/system/hasher.ts'
-import type { RestoreReport } from '../../meta/recovery/restore.ts'
+import { type RestoreReport, restoreMeta } from '../../meta/recovery/restore.ts'
 import { StoreError } from '../../model/errors.ts'
 import { incarnationMax } from '../../model/fence.ts'
 import { isNodeId } from '../../model/ids.ts'
 import { quote } from '../../model/names.ts'
 import type { BackupSummary } from '../../sdk/api/admin-types.ts'
-import { findBackup } from '../backups/find-backup.ts'
-import { advertisedOf, readBackupFile, restoreNode } from '../backups/restore-node.ts'
+import { type RestoredNode, restoreNode } from '../../server/restore/restore-node.ts'
+import { doing } from '../../server/restore/survey.ts'
+import { equipCopy } from '../backups/restore-copy.ts'
+import { restoreEnv } from '../backups/restore-env.ts'
+import { backupDisks, namedSource, readBackupFile } from '../backups/restore-sources.ts'
+import type { NodeFiles } from '../certs/directory.ts'
+import { findPorts } from '../local/ports.ts'
+import { metaStores } from '../node/meta-stores.ts'
 import { verifyBytes } from '../../server/backups/verify.ts'
 import { showBackup } from './backup-summary.ts'
 import { RecoveredSecurity } from './recovered-security.ts'
+
+/** The first port that a copy tries. It is above those of a server. */
+const copyPort = 7600
 
 export interface RestoreFlags {
   readonly fromDisk?: readonly string[]
@@ -24,6 +40,7 @@ export interface RestoreFlags {
   readonly listen?: string
   readonly advertise?: string
   readonly seen?: string
+  readonly replay?: string
   readonly copy?: boolean
   readonly masterKeyFile?: string
   readonly json?: boolean
@@ -51,10 +68,14 @@ function showRestored(
   flags: RestoreFlags,
   addresses: readonly string[],
   security: RecoveredSecurity,
+  certificate: NodeFiles | undefined,
 ): string {
   const { node, clusterId, clusterIncarnation, backup } = report
-  const start = startCommand(node, flags, addresses) + security.startFlags()
-  const about = `restored as cluster ${clusterId}, incarnation ${clusterIncarnation}\n\n${showBackup(backup)}${security.show('the backup')}`
+  const start = startCommand(node, flags, addresses) + security.startFlags(certificate)
+  const about = `restored as cluster ${clusterId}, incarnation ${clusterIncarnation}\n\n${showBackup(backup)}${security.show('reachedMs' in report ? 'the last restored change' : 'the backup')}`
+  const dir = quoted(['--dir', flags.data ?? ''])
+  const read = `While that runs:\n  holdfast ls ${dir}\n  holdfast sync BUCKET ./FOLDER ${dir}\nThen stop it and delete its directory, which holds keys of the cluster.`
+  if (certificate !== undefined) return `${about}\n\nNext:\n  ${start}\n${read}`
   if (flags.copy === true) return `${about}\n\nNext:\n  ${start}`
   return `${about}
 
@@ -69,13 +90,32 @@ Next:
   holdfast deletes resume --yes      # permanently deletes those chunks`
 }
 
-/** Throws USAGE, or as `findBackup` and `restoreNode` do. */
-export async function runRestore(
-  file: string | undefined,
-  flags: RestoreFlags,
-  surroundings: Surroundings,
-): Promise<void> {
-  const { fromDisk, data, id, listen, advertise, seen, copy = false } = flags
+/** The addresses that the node advertises. Throws USAGE. */
+function advertisedOf(listen: string, advertise: string | undefined): readonly string[] {
+  const options = metaOptions.filter(({ name }) => name === 'listen' || name === 'advertise')
+  return nodeAddresses(loadConfig(options, { flags: { listen, advertise }, environment: {} })).advertise
+}
+
+/** Resolves to false if the directory is missing. */
+async function checkEmpty(dir: string): Promise<boolean> {
+  let names: string[]
+  try {
+    names = await readdir(dir)
+  } catch (error) {
+    if ((error as { code?: string }).code === 'ENOENT') return false
+    throw fileError(error, `read ${quote(dir)}`)
+  }
+  // A fresh filesystem has lost+found. The restore checks a directory with an identity file itself.
+  if (names.includes('raft-identity') || names.every((name) => name === 'lost+found')) return true
+  throw new StoreError('CONDITION_FAILED', `${doing}: ${quote(dir)} is not empty: give an empty directory`)
+}
+
+type CheckedFlags = RestoreFlags & Required<Pick<RestoreFlags, 'data' | 'id' | 'listen'>>
+
+/** Adds the defaults of a copy. Throws USAGE. */
+async function checkFlags(file: string | undefined, flags: RestoreFlags): Promise<CheckedFlags> {
+  const { fromDisk, data, seen, copy, replay = 'on', id = copy ? 'copy' : undefined } = flags
+  const listen = flags.listen ?? (copy ? `127.0.0.1:${(await findPorts('127.0.0.1', copyPort, 1))[0]}` : undefined)
   if ((file === undefined) === (fromDisk === undefined)) {
     throw new StoreError('USAGE', 'restore needs one source: a backup file, or --from-disk DIR')
   }
@@ -83,31 +123,79 @@ export async function runRestore(
     throw new StoreError('USAGE', 'restore needs a new meta node: --data DIR --id M --listen HOST:PORT')
   }
   if (!isNodeId(id)) throw new StoreError('USAGE', `--id ${quote(id)} is not a node name`)
+  if (replay !== 'on' && replay !== 'off') throw new StoreError('USAGE', `--replay ${quote(replay)} is not on or off`)
   if (seen !== undefined && !(/^[1-9]\d{0,6}$/.test(seen) && Number(seen) < incarnationMax)) {
     throw new StoreError(
       'USAGE',
       `--seen ${quote(seen)} is not an incarnation: use the number that the storage node reports`,
     )
   }
-  const addresses = advertisedOf(listen, advertise)
-  const security = new RecoveredSecurity(flags.masterKeyFile, environmentOf(surroundings))
-  const found = fromDisk && (await findBackup(fromDisk))
-  for (const line of found?.skipped ?? []) warn(surroundings, line)
-  const report = await restoreNode(found ?? readBackup(file ?? '-', surroundings.stdin), {
-    dataDir: data,
-    id,
-    addresses,
-    seen: seen === undefined ? undefined : Number(seen),
-    copy,
-    security,
-    tell: (line) => surroundings.stderr.write(`${line}\n`),
+  return { ...flags, data, id, listen }
+}
+
+async function restore(
+  file: string | undefined,
+  flags: CheckedFlags,
+  { security, masterKeys }: { readonly security: RecoveredSecurity; readonly masterKeys: readonly Uint8Array[] },
+  { stdin, stderr }: Surroundings,
+): Promise<RestoreReport | RestoredNode> {
+  const { fromDisk = [], copy = false } = flags
+  const dir = resolve(flags.data)
+  const existed = await checkEmpty(dir)
+  const env = await restoreEnv((line) => stderr.write(`${line}\n`), 'restore')
+  const named = file === undefined || file === '-' ? undefined : await namedSource(file)
+  const disks = backupDisks(env, fromDisk, named)
+  const member = { node: flags.id, addresses: advertisedOf(flags.listen, flags.advertise) }
+  const options = { copy, seen: Number(flags.seen ?? 1), checkAccess: security.check.bind(security) }
+  if (disks.length > 0 || named?.kind === 'directory') {
+    // The copy of a backup serves to undo a delete, which a replay would repeat.
+    const replays = flags.replay === undefined ? !copy || (named?.kind ?? 'backup') !== 'backup' : flags.replay === 'on'
+    const memberOf = async (): Promise<typeof member> => member
+    return restoreNode(env, metaStores(dir), { ...options, disks, named, replays, masterKeys, memberOf }).catch(
+      async (error: unknown) => {
+        if (!existed && (error as StoreError).code !== 'LOCKED') await rm(dir, { recursive: true, force: true })
+        throw error
+      },
+    )
+  }
+  const checkStopped: typeof env.checkStopped = async (...given) => (copy ? undefined : env.checkStopped(...given))
+  return restoreMeta(metaStores(dir), env.hasher, readBackup(file ?? '-', stdin), {
+    ...options,
+    ...member,
+    check: ({ clusterId, members }) =>
+      checkStopped(
+        clusterId,
+        members.flatMap(({ id, addresses }) => addresses.map((address) => ({ id, address }))),
+        [],
+      ),
+    checkStorage: (storage, clusterId) => checkStopped(clusterId, [], storage),
   })
-  for (const warning of security.warnings()) warn(surroundings, warning)
-  const source = found && { file: found.file, ageMs: found.ageMs, skipped: found.skipped }
-  const age = found === undefined ? '' : `the backup is ${showSeconds(found.ageMs / 1000)} old: ${found.file}\n`
+}
+
+function showReached({ file, ageMs, reachedIndex, reachedMs, objects }: RestoredNode): string {
+  const reached = `the metadata is that of ${showTime(reachedMs)} UTC (entry ${reachedIndex}), with ${plural(objects, 'object')}`
+  return `the backup is ${showSeconds(ageMs / 1000)} old: ${file}\n${reached}\n`
+}
+
+/** Throws USAGE, UNAUTHENTICATED for a wrong master key, or as `restoreNode` does. */
+export async function runRestore(
+  file: string | undefined,
+  given: RestoreFlags,
+  surroundings: Surroundings,
+): Promise<void> {
+  const flags = await checkFlags(file, given)
+  const dir = resolve(flags.data)
+  const addresses = advertisedOf(flags.listen, flags.advertise)
+  const masterKeys = readMasterKeys(flags.masterKeyFile, environmentOf(surroundings))
+  const security = new RecoveredSecurity(flags.masterKeyFile, {}, masterKeys)
+  const report = await restore(file, flags, { security, masterKeys }, surroundings)
+  await security.keepMode(dir)
+  const certificate = flags.copy ? await equipCopy(dir, report, addresses[0] ?? '', masterKeys) : undefined
+  const found = 'file' in report ? report : undefined
+  for (const warning of [...(found?.warnings ?? []), ...security.warnings()]) warn(surroundings, warning)
   const text =
     flags.json === true
-      ? JSON.stringify({ ...report, ...source, ...security.fields() })
-      : age + showRestored(report, flags, addresses, security)
+      ? JSON.stringify({ ...report, skipped: found?.warnings, ...security.fields() })
+      : (found ? showReached(found) : '') + showRestored(report, flags, addresses, security, certificate)
   surroundings.stdout.write(`${text}\n`)
 }

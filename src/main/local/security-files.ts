@@ -4,7 +4,7 @@
  */
 
 import { existsSync } from 'node:fs'
-import { basename, join, resolve } from 'node:path'
+import { basename, dirname, join, resolve } from 'node:path'
 import { checkedCredentials, type StoredSecurity } from '../../config/client-security.ts'
 import { isMissingFile, readSmallFile } from '../../config/small-file.ts'
 import { StoreError } from '../../model/errors.ts'
@@ -32,6 +32,12 @@ export function securityFiles(dir: string): SecurityFiles {
     adminKey: join(directory, 'admin-key.json'),
     s3Key: join(directory, 's3-key.json'),
   }
+}
+
+/** The directory whose `securityFiles` hold this certificate. Empty if it is elsewhere. */
+export function dataDirectoryOf(certificate: string): string {
+  const dir = resolve(certificate, '../../..')
+  return securityFiles(dir).certificates === dirname(certificate) ? dir : ''
 }
 
 /** Undefined if there is no such file. Throws UNAUTHENTICATED. */

@@ -9,7 +9,11 @@ import type { StorageConfig } from '../../config/types.ts'
 import { createCommand } from '../../drivers/system/command.ts'
 import { asStoreError, type StoreError } from '../../model/errors.ts'
 import { noDiskReason } from '../../storage/disks.ts'
+import { BackupDisk } from '../../server/backups/disk.ts'
+import { serveNewestBackup } from '../../server/restore/other-machines.ts'
 import { createStorageNode } from '../../storage/storage.ts'
+import { dataDirectoryOf } from '../local/security-files.ts'
+import { diskDirectory } from './directories.ts'
 import { listenNode, type NodePorts, stopNode } from './listen.ts'
 import { createSecuredEnv, type SecurityOptions } from './node-env.ts'
 import { type DisksEnv, openDisks, type OpenOptions } from './storage-disks.ts'
@@ -96,7 +100,11 @@ export async function runStorageNode(
     ports = await listenNode(
       config.listen,
       env,
-      (server) => node.bind(server),
+      (server) => {
+        node.bind(server)
+        const disks = config.disks.map((path) => new BackupDisk(env, diskDirectory(path)))
+        serveNewestBackup(server, env, disks, dataDirectoryOf(security.config.tls?.ca ?? ''))
+      },
       () => node.notReady(),
       {
         cluster: () => known?.clusterId ?? engines.find(({ clusterId }) => clusterId !== undefined)?.clusterId,

@@ -2,30 +2,42 @@
 
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
+import { switchOf } from '../../config/values.ts'
 import { createNodeClock } from '../../drivers/system/clock.ts'
 import { createJsonLog } from '../../drivers/telemetry/log-json.ts'
-import { asStoreError } from '../../model/errors.ts'
+import { asStoreError, StoreError } from '../../model/errors.ts'
 import type { Enrollment } from '../../server/enrollment/enrollment.ts'
 import { assignDisks } from '../../server/start/assign-disks.ts'
 import { recallState } from '../../server/start/state-on-disks.ts'
 import { reviveSignal } from '../local/cluster-file.ts'
+import { followLinks } from '../node/disks/disk-paths.ts'
 import { makeDirectory } from '../process/directories.ts'
 import type { Start } from '../service/command.ts'
 import { Supervisor } from '../supervisor/supervisor.ts'
-import { type CheckedStart, checkStart } from './checks/start.ts'
+import { lockDirectory } from './checks/directory-lock.ts'
+import { type CheckedStart, checkStart, takeEnvironment } from './checks/start.ts'
 import { composeMachine, type MachineContext, type MachineStart } from './machine-parts.ts'
 import { checkOnlyMember, MetaMember } from './meta-member.ts'
 import { presetWarnings } from './presets.ts'
 import { readyText } from './ready-text.ts'
+import { directoryOf } from './settings.ts'
+import { composeFollower } from './setup/follower.ts'
 import { initCluster, tokenPath } from './setup/init.ts'
 import { joinCluster, setupOf } from './setup/join.ts'
+import { RestoreRequest } from './setup/restore-pause.ts'
 
 async function enroll(checked: CheckedStart, member: MetaMember, signal: AbortSignal): Promise<Enrollment> {
   if (checked.action === 'restart' && checked.before !== undefined) return checked.before
   return (checked.action === 'init' ? initCluster : joinCluster)(checked, setupOf(checked, member, signal))
 }
 
-async function serve(checked: CheckedStart, context: MachineContext, start: Start, signal: AbortSignal): Promise<void> {
+/** Resolves to true if the machine must start again, because it follows a restore. */
+async function serve(
+  checked: CheckedStart,
+  context: MachineContext,
+  start: Start,
+  signal: AbortSignal,
+): Promise<boolean> {
   const { layout, state, presets, startFile, disksEnv } = checked
   const { dir, saved } = layout.settings
   const enrollment = await enroll(checked, context.member, signal)
@@ -48,7 +60,7 @@ async function serve(checked: CheckedStart, context: MachineContext, start: Star
   const onReady: MachineStart['onReady'] = (cluster, replicas) =>
     start.ready({ ready: true, ...cluster }, readyText(layout, { cluster, replicas, tokenFile }))
   try {
-    await composeMachine({
+    const machine = composeMachine({
       ...context,
       enrollment,
       disks: plan.nodes,
@@ -57,13 +69,41 @@ async function serve(checked: CheckedStart, context: MachineContext, start: Star
       presets,
       startFile,
       onReady,
-    }).run(signal)
+    })
+    return await composeFollower(checked, context, enrollment, signal).run(machine, signal)
   } catch (error) {
     const { code, details } = asStoreError(error, 'run the server')
     if (code === 'NOT_FOUND') await state.update({ refusal: 'unknown' })
     if (details.reason === 'key-revoked') await state.update({ refusal: 'revoked' })
     throw error
   }
+}
+
+function say(line: string): void {
+  process.stderr.write(`holdfast: ${line}\n`)
+}
+
+/** Resolves to true if the machine must start again. */
+async function runOnce(checked: CheckedStart, start: Start, stopping: AbortSignal): Promise<boolean> {
+  const { layout, state } = checked
+  const supervisor = new Supervisor({ dir: layout.settings.dir, single: layout.settings.single, say })
+  const member = new MetaMember(layout, supervisor, say)
+  const env = { clock: createNodeClock(), log: createJsonLog({ level: 'warn', fields: { by: 'server' } }) }
+  const request = new RestoreRequest(layout.settings.dir)
+  const signal = AbortSignal.any([stopping, request.signal])
+  try {
+    const follows = await serve(checked, { env, layout, state, supervisor, member, say }, start, signal)
+    if (!signal.aborted) return follows
+  } catch (error) {
+    if (!signal.aborted) throw error
+  } finally {
+    request.close()
+    await supervisor.stopAll()
+  }
+  if (stopping.aborted) return false
+  say('the nodes have stopped for a restore, and start again when it ends')
+  await request.wait(stopping)
+  return !stopping.aborted
 }
 
 /** Resolves when the machine has stopped, or when a restore has finished. */
@@ -73,23 +113,27 @@ export async function runServer(start: Start): Promise<void> {
   const stopping = new AbortController()
   const stop = (): void => stopping.abort()
   start.stopped.then(stop, stop)
-  const checked = await checkStart(start.values)
-  const { layout, state } = checked
-  const say = (line: string): void => void process.stderr.write(`holdfast: ${line}\n`)
-  const supervisor = new Supervisor({ dir: layout.settings.dir, single: layout.settings.single, say })
-  const member = new MetaMember(layout, supervisor, say)
-  try {
-    if (checked.action === 'restore') {
-      const { restoreCluster } = await import('./setup/restore.ts')
-      const setup = setupOf(checked, member, stopping.signal)
-      const { json, text } = await restoreCluster(checked, setup, (line) => start.warn(line))
-      return start.ready(json, text)
-    }
-    const env = { clock: createNodeClock(), log: createJsonLog({ level: 'warn', fields: { by: 'server' } }) }
-    await serve(checked, { env, layout, state, supervisor, member, say }, start, stopping.signal)
-  } catch (error) {
-    if (!stopping.signal.aborted || checked.action === 'restore') throw error
-  } finally {
-    await supervisor.stopAll()
+  const { values } = start
+  const environment = takeEnvironment()
+  if (switchOf(values, 'restore')) {
+    const { restoreCluster } = await import('./setup/restore.ts')
+    return restoreCluster(start, environment, stopping.signal)
+  }
+  const misplaced = values.places['backup'] ?? values.places['replay']
+  if (misplaced !== undefined) throw new StoreError('USAGE', `${misplaced} needs --restore`)
+  await lockDirectory(followLinks(directoryOf(values)))
+  // Scripts expect one document.
+  let wasReady = false
+  const ready: Start['ready'] = (json, text) => {
+    if (wasReady) say('this machine is ready again')
+    else start.ready(json, text)
+    wasReady = true
+  }
+  for (
+    let given = values;
+    await runOnce(await checkStart(given, environment), { ...start, ready }, stopping.signal);
+  ) {
+    // By now, an empty directory is an unmounted disk again.
+    if (wasReady) given = { ...values, byName: { ...values.byName, 'empty-disk': 'refuse' } }
   }
 }

@@ -21,7 +21,7 @@ export interface MachineState {
   readonly reply: holdfast.v1.CheckInReply.$Properties & { stateTag: string; certificatesTag: string }
 }
 
-function membersOf({ replicator }: EnrollmentDeps): holdfast.v1.AssignedMember.$Properties[] {
+export function membersOf({ replicator }: EnrollmentDeps): holdfast.v1.AssignedMember.$Properties[] {
   return replicator.status().peers.map(({ id, addresses }) => ({ id, address: addresses[0] ?? '' }))
 }
 
@@ -120,7 +120,8 @@ export function issueCertificates(
       const hosts = names.filter((one) => secured.driver.isHost(one))
       // A time of issue in the future would outlast a revocation when cluster time is set back, so only a node that
       // must get past an earlier revocation has one.
-      const wasRevoked = (revokedMsOf(deps.machine.points.records, { role, id: node }) ?? -Infinity) > notBeforeMs - 1000
+      const wasRevoked =
+        (revokedMsOf(deps.machine.points.records, { role, id: node }) ?? -Infinity) > notBeforeMs - 1000
       const validity = { notBeforeMs, notAfterMs, ...(wasRevoked && { issuedMs }) }
       return { role, node, pem: await secured.driver.issue(issuer, { role, node, hosts, publicKey, ...validity }) }
     }),

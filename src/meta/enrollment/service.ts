@@ -24,6 +24,7 @@ import { proposeTo, requireLeader, withLeader } from '../rpc/propose.ts'
 import { Admission, type CheckIn, probeCaller } from './admission.ts'
 import { issueCertificates, type MachineState, stateOf } from './answers.ts'
 import { type EnrollmentDeps, ownClockMs, requireSecured } from './deps.ts'
+import { checkNotSuperseded, restoreStatusOf } from './restore-status.ts'
 import { unsealAuthority } from './sealed-key.ts'
 import { MachineSessions, pollMs } from './sessions.ts'
 
@@ -108,6 +109,12 @@ export class EnrollmentService {
     this.#requests++
     let machine: MachineRecord | undefined
     try {
+      if (checkIn.request.asksRestoreStatus) {
+        const restoreStatus = restoreStatusOf(this.#deps, checkIn)
+        if (restoreStatus.isAdmitted) context.tls?.authenticated()
+        return { restoreStatus }
+      }
+      checkNotSuperseded(this.#deps, checkIn)
       machine = await this.#identify(checkIn)
       context.tls?.authenticated()
       // A caller at another address holds nothing until its move is recorded, so the recorded address wins.

@@ -10,27 +10,34 @@
 
 import { toHex } from '../../base/bytes.ts'
 import { decode, encode } from '../../base/schema.ts'
+import { restoreKey, restoreRecord } from '../../core/meta/machines/restore-record.ts'
 import { type AccessRecord, accessRecord } from '../../core/meta/schema/access-records.ts'
 import { type BackupHead, BackupReader } from '../../core/meta/schema/backup-format.ts'
 import { keys, prefixEnd } from '../../core/meta/schema/keys.ts'
 import { leaseRecord, nodeRecord } from '../../core/meta/schema/records.ts'
+import { readApplied } from '../../core/meta/view.ts'
 import { encodeConfig } from '../../core/raft/messages.ts'
 import type { ClusterConfig } from '../../core/raft/types.ts'
 import { StoreError } from '../../model/errors.ts'
+import { historyVersion } from '../../model/history/mark.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { newestVersion } from '../../model/version.ts'
 import type { Hasher } from '../../ports/compute/hasher.ts'
 import type { Kv, KvOperation } from '../../ports/kv.ts'
 import { HardStateSlots } from '../wal/hard-state.ts'
-import { type Identity, logFormats, newIdentity, noRecovery, readIdentity, writeIdentity } from '../common/identity.ts'
+import { type Identity, logFormats, newIdentity, readIdentity, writeIdentity } from '../common/identity.ts'
 import { damaged, fillStore } from '../state/image.ts'
-import { type IdGap, applyIdGap, idGapFor, restoreIdGap } from './id-gap.ts'
+import { applyIdGap, idGapFor, restoreIdGap } from './id-gap.ts'
 import { beginLog, type NodeStores, openBackend } from '../wal/backend.ts'
 import { stateName } from '../state/machine.ts'
 import { createPoints } from '../state/queries.ts'
 import { appendConfig, drawIncarnation, storageAddressesOf } from './recover.ts'
 
 const leasesAtOnce = 1024
+/** The largest step of `drawIncarnation`. */
+const incarnationStepMax = 2 ** 16 + 1
+/** The storage nodes refuse capabilities below the original's access epoch, which each of its recoveries raises by 2^32. */
+const copyEpochGap = 2 ** 40
 
 export interface RestoreOptions {
   readonly node: NodeId
@@ -45,6 +52,13 @@ export interface RestoreOptions {
   readonly checkStorage?: (addresses: readonly string[], clusterId: string) => Promise<void>
   /** Called with the backup's security settings before the node can start. May throw to refuse. */
   readonly checkAccess?: (access: AccessRecord) => void
+}
+
+export interface FirstMember extends Pick<RestoreOptions, 'node' | 'addresses' | 'seen' | 'copy'> {
+  /** The cluster of the loaded state. */
+  readonly source: Pick<BackupHead, 'clusterId' | 'incarnation'>
+  /** The operator has named the source, so the other machines give up their meta directories. */
+  readonly isChosen?: boolean | undefined
 }
 
 export interface RestoreReport {
@@ -68,31 +82,67 @@ export async function restoreMeta(
   const backup = new Backup(hasher, bytes)
   try {
     const head = await backup.head()
-    checkVersion(head)
     await options.check?.(head)
-    const clusterIncarnation = drawIncarnation(stores.entropy, Math.max(head.incarnation, options.seen ?? 1))
-    const gap = idGapFor(restoreIdGap, clusterIncarnation - head.incarnation)
-    const begun = { clusterIncarnation, recoveryTerm: head.term + 1, recoveryIndex: head.index + gap.entries + 1 }
-    const identity = { ...identityOf(stores, head, options), ...begun }
-    const backend = await openBackend(stores, logFormats.segments)
-    try {
-      await clear(stores)
-      await writeIdentity(stores.files, identity)
-      const { index, storage, access } = await restoreState(stores, backup, head, gap, identity.clusterId)
-      options.checkAccess?.(access)
-      await options.checkStorage?.(storage, identity.clusterId)
-      const { config, recoveryTerm: term } = identity
-      const store = await beginLog(backend, { index, term: head.term, config: { index, config } })
-      await appendConfig(store, { index: index + 1, term, type: 'config', payload: encodeConfig(config) })
-      const slots = await HardStateSlots.open(stores.files, identity)
-      await slots.save({ term, vote: '' })
-    } finally {
-      await backend.close()
-    }
-    const done = { ready: true, log: logFormats.segments, ...noRecovery }
-    await writeIdentity(stores.files, { ...identity, ...done })
-    const { node, clusterId } = identity
+    const { node, clusterId, clusterIncarnation } = await restoreDirectory(
+      stores,
+      { node: options.node, clusterId: head.clusterId },
+      () =>
+        withStore(stores, stateName, async (kv) => {
+          await backup.fill(kv)
+          options.checkAccess?.(createPoints((key) => kv.getSync(key)).access())
+          await options.checkStorage?.(await storageIn(kv), head.clusterId)
+          return { ...options, source: head }
+        }),
+    )
     return { node, clusterId, clusterIncarnation, backup: head }
+  } finally {
+    await backup.close()
+  }
+}
+
+/** `load` durably creates the store `stateName`, and may throw to refuse. Rejects as `restoreMeta` does. */
+export async function restoreDirectory<Member extends FirstMember>(
+  stores: NodeStores,
+  { node, clusterId }: Pick<Identity, 'node' | 'clusterId'>,
+  load: () => Promise<Member>,
+): Promise<Omit<RestoreReport, 'backup'> & { readonly member: Member }> {
+  await checkUnused(stores)
+  const blank = { ...newIdentity(node, toHex(stores.entropy.bytes(16)), false), clusterId }
+  const backend = await openBackend(stores, logFormats.segments)
+  let member: Member
+  let identity: Identity
+  try {
+    await clear(stores)
+    await writeIdentity(stores.files, { ...blank, recoveryTerm: 1 })
+    member = await load()
+    identity = identityOf(stores, blank, member)
+    const { index, term } = await withStore(stores, stateName, (kv) => prepareState(kv, member, identity))
+    const { config } = identity
+    const store = await beginLog(backend, { index, term, config: { index, config } })
+    await appendConfig(store, { index: index + 1, term: term + 1, type: 'config', payload: encodeConfig(config) })
+    const slots = await HardStateSlots.open(stores.files, identity)
+    await slots.save({ term: term + 1, vote: '' })
+  } finally {
+    await backend.close()
+  }
+  await writeIdentity(stores.files, { ...identity, ready: true, log: logFormats.segments })
+  return { member, node: identity.node, clusterId: identity.clusterId, clusterIncarnation: identity.clusterIncarnation }
+}
+
+export async function withStore<T>(stores: NodeStores, name: string, use: (kv: Kv) => Promise<T>): Promise<T> {
+  const kv = await stores.kv.open(name)
+  try {
+    return await use(kv)
+  } finally {
+    await kv.close()
+  }
+}
+
+/** Durably writes a backup into an empty store. Rejects with CORRUPT or INCOMPATIBLE_VERSION. */
+export async function loadBackup(kv: Kv, hasher: Hasher, bytes: AsyncIterable<Uint8Array>): Promise<void> {
+  const backup = new Backup(hasher, bytes)
+  try {
+    await backup.fill(kv)
   } finally {
     await backup.close()
   }
@@ -116,12 +166,14 @@ function checkVersion({ version }: BackupHead): void {
   )
 }
 
-function identityOf(stores: NodeStores, head: BackupHead, options: RestoreOptions): Identity {
-  const { node: id, addresses, copy = false } = options
-  const incarnation = toHex(stores.entropy.bytes(16))
-  const clusterId = copy ? toHex(stores.entropy.bytes(16)) : head.clusterId
-  const config: ClusterConfig = { members: [{ id, incarnation, addresses, role: 'voter' }], outgoing: [] }
-  return { ...newIdentity(id, incarnation, false), clusterId, config }
+function identityOf({ entropy }: NodeStores, blank: Identity, member: FirstMember): Identity {
+  const { node, addresses, source, seen = 1, copy = false, isChosen = false } = member
+  // The operator's choice must also win over another restore of this history that only stopped machines know of.
+  const floor = Math.max(seen, source.incarnation + (isChosen ? incarnationStepMax : 0))
+  const { incarnation } = blank
+  const config: ClusterConfig = { members: [{ id: node, incarnation, addresses, role: 'voter' }], outgoing: [] }
+  const clusterId = copy ? toHex(entropy.bytes(16)) : source.clusterId
+  return { ...blank, node, clusterId, config, clusterIncarnation: drawIncarnation(entropy, floor) }
 }
 
 /** Removes the leftovers of an unfinished restore. */
@@ -130,35 +182,34 @@ async function clear(stores: NodeStores): Promise<void> {
   await stores.kv.destroy(stateName)
 }
 
-/** Creates the state. Resolves to its new applied index, the storage nodes' addresses and the security settings. */
-async function restoreState(
-  stores: NodeStores,
-  backup: Backup,
-  head: BackupHead,
-  gap: IdGap,
-  clusterId: string,
-): Promise<{ readonly index: number; readonly storage: readonly string[]; readonly access: AccessRecord }> {
-  const kv = await stores.kv.open(stateName)
-  try {
-    const applied = await fillStore(kv, backup.pieces())
-    if (applied.index !== head.index || applied.term !== head.term)
-      throw damaged('it is not the one that was announced')
-    if (kv.getSync(keys.cluster()) === undefined) throw damaged('it has no cluster record')
-    await endLeases(kv)
-    const index = await applyIdGap(kv, gap, clusterId)
-    const access = createPoints((key) => kv.getSync(key)).access()
-    // Without a master key there are no capabilities, and an older cluster version has no such record.
-    if (clusterId !== head.clusterId && access.masterKeyCheck !== '') {
-      const value = encode(accessRecord, { ...access, copyOf: access.copyOf || head.clusterId })
-      await kv.batch([{ type: 'put', key: keys.access(), value }], { sync: true })
-    }
-    return { index, storage: await storageIn(kv), access }
-  } finally {
-    await kv.close()
+/** Makes the loaded state that of the new cluster. Resolves to its new applied index and its term. */
+async function prepareState(
+  kv: Kv,
+  { source: { clusterId: sourceClusterId, incarnation: sourceIncarnation }, isChosen }: FirstMember,
+  { clusterId, clusterIncarnation }: Identity,
+): Promise<{ readonly index: number; readonly term: number }> {
+  const { index: sourceIndex, term } = readApplied(kv)
+  await endLeases(kv)
+  const index = await applyIdGap(kv, idGapFor(restoreIdGap, clusterIncarnation - sourceIncarnation), clusterId)
+  const points = createPoints((key) => kv.getSync(key))
+  const access = points.access()
+  const writes: KvOperation[] = []
+  // Without a master key there are no capabilities, and an older cluster version has no such record.
+  if (clusterId !== sourceClusterId && access.masterKeyCheck !== '') {
+    const copy = { copyOf: access.copyOf || sourceClusterId, epoch: access.epoch + copyEpochGap }
+    writes.push({ type: 'put', key: keys.access(), value: encode(accessRecord, { ...access, ...copy }) })
   }
+  if ((points.cluster()?.version ?? 0) >= historyVersion) {
+    const before = points.records.get(restoreKey, restoreRecord)?.chosenIncarnation ?? 0
+    const record = { chosenIncarnation: isChosen ? clusterIncarnation : before, sourceIncarnation, sourceIndex }
+    writes.push({ type: 'put', key: restoreKey, value: encode(restoreRecord, record) })
+  }
+  await kv.batch(writes, { sync: true })
+  return { index, term }
 }
 
-async function storageIn(kv: Kv): Promise<string[]> {
+/** The addresses of the storage nodes. */
+export async function storageIn(kv: Kv): Promise<string[]> {
   const addresses: string[] = []
   for await (const { value } of kv.iterate({ gte: keys.node(''), lt: prefixEnd('n') })) {
     addresses.push(...storageAddressesOf(decode(nodeRecord, value)))
@@ -207,7 +258,15 @@ class Backup {
 
   async head(): Promise<BackupHead> {
     while (this.#head === undefined) await this.#more()
+    checkVersion(this.#head)
     return this.#head
+  }
+
+  async fill(kv: Kv): Promise<void> {
+    const { index, term } = await this.head()
+    const applied = await fillStore(kv, this.pieces())
+    if (applied.index !== index || applied.term !== term) throw damaged('it is not the one that was announced')
+    if (kv.getSync(keys.cluster()) === undefined) throw damaged('it has no cluster record')
   }
 
   async *pieces(): AsyncGenerator<Uint8Array> {

@@ -2,7 +2,7 @@
 
 import { shellWord } from '../../base/shell-word.ts'
 
-/** With `source`, a backup or a meta directory, the command moves the cluster to that history. */
+/** With `source`, a backup, a journal or a meta directory, the command moves the cluster to that history. */
 export function restoreCommand(dir: string, source?: string): string {
   const named = source === undefined ? '' : ` --backup ${shellWord(source)}`
   return `holdfast server --restore${named} --data ${shellWord(dir)}`
@@ -11,5 +11,5 @@ export function restoreCommand(dir: string, source?: string): string {
 /** Makes a separate cluster from which the objects of `source` can be read. */
 export function copyCommand(dir: string, source: string): string {
   const [data, key] = [shellWord(`${dir}/copy`), shellWord(`${dir}/security/master.key`)]
-  return `holdfast restore ${shellWord(source)} --copy --data ${data} --master-key-file ${key}`
+  return `holdfast restore ${shellWord(source)} --copy --replay on --data ${data} --master-key-file ${key}`
 }

@@ -272,6 +272,7 @@ export class Enrollment {
     return {
       instance: this.#instance,
       clusterId: assignment.clusterId,
+      clusterIncarnation: this.#saved.incarnation ?? 0,
       s3Names: [...s3Names],
       stateTag,
       certificatesTag: this.#isCertified ? certificatesTag : '',

@@ -62,7 +62,14 @@ export async function install(
     copies[kind] = `${text}\n`
     await files.write(fileNames[kind], copies[kind])
   }
-  if (!member) return { assignment, certificatesTag, copies }
+  const incarnation = reply.assignment?.clusterIncarnation
+  if (!member) return { assignment, incarnation, certificatesTag, copies }
   const sealedKey = toBase64(member.sealedCaKey)
-  return { assignment, certificatesTag, copies, authority: { cert: member.ca, sealedKey, certificateMs: member.certificateMs } }
+  return {
+    assignment,
+    incarnation,
+    certificatesTag,
+    copies,
+    authority: { cert: member.ca, sealedKey, certificateMs: member.certificateMs },
+  }
 }

@@ -63,7 +63,7 @@ export class LeaderLink {
       if (asked.has(address)) continue
       asked.add(address)
       try {
-        const reply = await this.#exchange(address, make, signal)
+        const reply = await this.exchange(address, make, signal)
         this.#leader = address
         return reply
       } catch (error) {
@@ -79,7 +79,8 @@ export class LeaderLink {
     throw failure
   }
 
-  #exchange(address: string, make: MakeRequest, signal: AbortSignal): Promise<holdfast.v1.CheckInReply> {
+  /** Asks only this address. */
+  exchange(address: string, make: MakeRequest, signal: AbortSignal): Promise<holdfast.v1.CheckInReply> {
     throwIfAborted(signal)
     return new Promise((resolve, reject) => {
       const openedMs = this.#clock.wallMs()

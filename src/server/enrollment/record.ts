@@ -8,6 +8,8 @@ const format = 1
 
 export interface SavedMachine {
   readonly assignment: Assignment
+  /** The cluster incarnation of the assignment. Release 0.4 did not save it. */
+  readonly incarnation?: number | undefined
   /** The leader's tag of the certificates on disk. */
   readonly certificatesTag: string
   /** Only on a member, which renews its own certificates while there is no leader. The key is in base64. */

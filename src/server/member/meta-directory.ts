@@ -41,6 +41,9 @@ export function isOnlyMember({ member, members }: Pick<Assignment, 'member' | 'm
 export function lostLine(dir: string, assignment: Pick<Assignment, 'member' | 'members'>): string {
   const problem = `the data of meta node ${assignment.member?.id} is missing from ${dir}/${metaName}`
   if (isOnlyMember(assignment)) return `${problem}. If it cannot be mounted again, run "${restoreCommand(dir)}"`
+  if (!assignment.members.some(({ id }) => id === assignment.member?.id)) {
+    return `the cluster continues without meta node ${assignment.member?.id}, and chooses a new member by itself`
+  }
   return [
     `${problem}. It is replaced if the other members are a majority, so start their machines first`,
     `If a majority has lost its data, run "${restoreCommand(dir)}" on one machine, if possible one that still has its own`,
@@ -52,9 +55,11 @@ export async function checkNotOutdated(data: DataDirectory, clusterIncarnation: 
   const identity = await metaIdentity(data).catch(() => undefined)
   if (identity === undefined || identity.clusterId === '' || identity.clusterIncarnation >= clusterIncarnation) return
   const path = `${data.path}/${metaName}`
-  const goal = Number.isFinite(clusterIncarnation) ? `above ${clusterIncarnation}` : "above the restored cluster's"
-  const recover = `holdfast meta recover --data ${shellWord(path)} --id ${identity.node}`
-  const keep = `To keep them, stop all servers and run "${recover}" until its incarnation is ${goal}`
+  const keep = `To continue with them instead, run "${restoreCommand(data.path, path)}"`
+  const move = `mv ${shellWord(path)} ${shellWord(`${data.path}/${await unusedName(data, 'before-restore')}`)}`
   const problem = 'is from before the cluster was restored or recovered, and may hold changes that the cluster has lost'
-  throw new StoreError('DATA_LOST', `${path} ${problem}. ${keep}. To give them up, move it aside`)
+  throw new StoreError(
+    'DATA_LOST',
+    `${path} ${problem}. ${keep}. To follow the cluster as it is, run "${move}" and start again`,
+  )
 }

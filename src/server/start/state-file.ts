@@ -26,6 +26,12 @@ export interface ServerState {
   readonly addresses?: readonly string[] | undefined
   /** The digest of the last file of `--apply` that was applied, by this machine or another. */
   readonly applied?: string | undefined
+  /** The cluster incarnation for which `buckets` and `applied` hold. */
+  readonly incarnation?: number | undefined
+  /** That of the leader when this machine last failed. A restore here must exceed it. */
+  readonly seenIncarnation?: number | undefined
+  /** The addresses at which a restored cluster may appear. */
+  readonly servers?: readonly string[] | undefined
   /** Set while `--init` or `--restore` has not finished. */
   readonly unfinished?: 'init' | 'restore' | undefined
   /** Why the cluster refused this machine at the last contact. Then `--join` joins again instead of restarting. */

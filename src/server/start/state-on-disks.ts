@@ -19,7 +19,7 @@ interface OwnDisk {
   readonly copy: ServerState | undefined
 }
 
-async function readCopy(env: DisksEnv, path: string): Promise<ServerState | undefined> {
+export async function readCopy(env: DisksEnv, path: string): Promise<ServerState | undefined> {
   const bytes = await askDisk(env, path, env.paths.files(path).read(copyName))
   return bytes && decodeState(bytes, `${path}/${copyName}`, [])
 }

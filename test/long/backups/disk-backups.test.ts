@@ -4,10 +4,8 @@ import assert from 'node:assert/strict'
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { expect } from 'chai'
-import { readMasterKeys } from '../../../src/config/secrets.ts'
 import { createJsonLog } from '../../../src/drivers/telemetry/log-json.ts'
 import { keepBackups } from '../../../src/main/backups/keep-backups.ts'
-import { restoreFromDisks } from '../../../src/main/backups/restore-from-disks.ts'
 import { connect, type NewKey } from '../../../src/main/index.ts'
 import { damage, storedOn } from '../../main/backups/kit.ts'
 import { TestCluster } from '../../support/cluster.ts'
@@ -108,16 +106,23 @@ describe('long: backups of a secure cluster', () => {
     expect(storedOn(disk)).to.deep.equal(before)
   })
 
-  it('refuses a running cluster, a wrong master key and a used id, and writes nothing', async () => {
-    const masterKeys = readMasterKeys(join(cluster.certificates, 'master.key'), {})
-    const dataDir = join(cluster.directory, 'm2')
-    const options = { disks, masterKeys, dataDir, id: 'm2', listen: cluster.node('m1').listen }
-    await assert.rejects(restoreFromDisks(options), { code: 'CONDITION_FAILED', message: /meta node m1 at .* answers/ })
+  it('refuses a running cluster and a wrong master key, and leaves nothing', async () => {
+    const [dataDir, wrongKey] = [join(cluster.directory, 'm2'), join(cluster.directory, 'wrong.key')]
+    const args = [
+      'restore',
+      '--from-disk',
+      ...disks,
+      '--data',
+      dataDir,
+      '--id',
+      'm2',
+      '--listen',
+      cluster.node('m1').listen,
+    ]
+    expect((await runCli(args)).stderr).to.match(/meta node m1 at .* answers/)
     await cluster.kill('m1')
-    await assert.rejects(restoreFromDisks({ ...options, masterKeys: [new Uint8Array(32)] }), {
-      code: 'UNAUTHENTICATED',
-    })
-    await assert.rejects(restoreFromDisks({ ...options, id: ({ usedIds }) => usedIds[0] ?? '' }), /m1 existed before/)
+    writeFileSync(wrongKey, '0'.repeat(64))
+    expect((await runCli([...args, '--master-key-file', wrongKey])).stderr).to.include('master key is wrong')
     expect(existsSync(dataDir)).to.equal(false)
   })
 

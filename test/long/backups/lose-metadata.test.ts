@@ -13,7 +13,9 @@ describe('long: the drill lose-metadata', () => {
     // Wide tolerances, because the machine may be busy.
     const wide = ['--response-time', '500', '--throughput', '90', '--cpu', '100']
     const flags = ['--secure', '--warm', '500ms', '--measure', '2s', ...wide, '--json', '--report', path('report.md')]
-    const ended = await spawnCli(['drill', 'lose-metadata', ...flags], { env: { TMPDIR: path(), HOLDFAST_DISK: path('real-disk') } }).ended
+    const ended = await spawnCli(['drill', 'lose-metadata', ...flags], {
+      env: { TMPDIR: path(), HOLDFAST_DISK: path('real-disk') },
+    }).ended
     expect(ended.code, ended.stderr + ended.stdout).to.equal(0)
     const { metadataLoss: loss, timeline, verified } = JSON.parse(ended.stdout) as DrillReport
     if (loss === undefined) expect.fail('the report has no figures')

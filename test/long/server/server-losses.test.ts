@@ -3,9 +3,10 @@
 import { cpSync, existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect } from 'chai'
-import { runCli, until } from '../../support/processes.ts'
+import { until } from '../../support/processes.ts'
 import { followAdvice } from '../../support/server/advice.ts'
 import { expectStored, s3Load, type TestMachine, testMachines } from '../../support/server/machines.ts'
+import { untilStored } from '../../support/server/restore.ts'
 
 describe('long: holdfast server after losses', () => {
   const machine = testMachines()
@@ -122,26 +123,14 @@ describe('long: holdfast server after losses', () => {
     await until('c has a backup', () => readdirSync(join(c.disk, 'meta-backups')).length > 0)
     await c.kill()
     keys.push(...(await s3Load(b, 'photos').stop()))
-    const survivor = b.file.meta.find(({ pid }) => pid !== 0)!.id
     await Promise.all([a.kill(), b.kill()])
     rmSync(join(c.dir, 'meta'), { recursive: true })
     expect((await c.spawn(['--restore']).ended).code).to.equal(0)
     await c.start()
-    const { stderr } = await b.launch().ended
-    const recover = `meta recover --data ${b.dir}/meta --id ${survivor}`
-    expect(stderr).to.include(recover)
-    await c.stop()
-    const goal = Number(/incarnation is above (\d+)/.exec(stderr)![1])
-    await until('the recovery has passed the restore', async () => {
-      const { stdout } = await runCli([...recover.split(' '), '--yes'])
-      return Number(/incarnation (\d+)/.exec(stdout)![1]) > goal
-    })
-    for (const one of [a, c]) rmSync(join(one.dir, 'meta'), { recursive: true })
-    await Promise.all([a.start(), b.start()])
-    // The restore gave c a key that the recovered metadata does not know.
-    expect((await c.launch().ended).stderr).to.include('join again')
-    await c.start(await joinFlags(b))
-    await expectStored(c, 'photos', keys)
+    await followAdvice(b, (await b.launch().ended).stderr, { only: '--restore' })
+    await b.start()
+    await a.start()
+    await untilStored(c, keys)
     await until('the held deletes are released', async () => (await b.cli('deletes resume --yes')).code === 0)
     await b.untilHealthy(3)
   })

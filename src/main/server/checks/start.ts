@@ -20,7 +20,7 @@ import { type Action, actionOf, checkTokenCluster, checkUnchanged } from '../../
 import { type Disk, type DisksEnv, inspectDisks } from '../../../server/start/inspect-disks.ts'
 import type { SavedState } from '../../../server/start/saved-state.ts'
 import { readToken } from '../../enrollment/token-file.ts'
-import { createDisksEnv, followLinks } from '../../node/disks/disk-paths.ts'
+import { createDisksEnv } from '../../node/disks/disk-paths.ts'
 import { securityEntry } from '../../local/secure.ts'
 import { addressesOf, choosePlace, keepPlace } from '../addresses.ts'
 import { readStartFile, type StartFile } from '../apply-file.ts'
@@ -29,7 +29,6 @@ import { type Presets, readPresets } from '../presets.ts'
 import { openSavedState } from '../state-files.ts'
 import { directoryOf, type ServerSettings, serverSettings } from '../settings.ts'
 import { checkUsable } from './directories.ts'
-import { lockDirectory } from './directory-lock.ts'
 import { openEnrollment } from './enrollment.ts'
 import { checkPorts, checkReachable } from './ports.ts'
 import { disksOfLastRun, lastClusterFile, recallSettings } from './saved-settings.ts'
@@ -56,7 +55,7 @@ export interface CheckedStart {
 const orphansMs = 13_000
 
 /** Takes the secrets and this command's own options out of the environment, which its children inherit. */
-function takeEnvironment(): NodeJS.ProcessEnv {
+export function takeEnvironment(): NodeJS.ProcessEnv {
   const environment = { ...process.env }
   const options = serverOptions.map(({ name }) => environmentName(name))
   for (const name of [...options, ...serverVariables, masterKeyVariable]) delete process.env[name]
@@ -108,10 +107,9 @@ async function checkSameCluster(
   checkTokenCluster(dir, caHash, trusted)
 }
 
-export async function checkStart(values: ConfigValues): Promise<CheckedStart> {
-  const environment = takeEnvironment()
+/** The caller holds the lock of the directory. */
+export async function checkStart(values: ConfigValues, environment: NodeJS.ProcessEnv): Promise<CheckedStart> {
   const dir = directoryOf(values)
-  await lockDirectory(followLinks(dir))
   checkUsable('the data directory', dir)
   checkUsable('the meta directory', metaDirectory(dir))
   const state = await openSavedState(dir)
@@ -137,15 +135,20 @@ export async function checkStart(values: ConfigValues): Promise<CheckedStart> {
     await checkSameCluster(settings, environment)
     checkUnchanged(settings, joined.assignment, state)
   }
+  // Only the restored metadata says where such a machine was, so nothing may listen yet (setup/restore-layout.ts).
+  const isUnplaced = joined === undefined && action === 'restore'
   const kept = joined && (await keepPlace(settings, values, joined.assignment, state.current.addresses))
-  const { place, settings: placed } = kept ?? { settings, place: await choosePlace(settings) }
+  const { place, settings: placed } = kept ?? {
+    settings,
+    place: await choosePlace(settings, isUnplaced ? [] : undefined),
+  }
   const layout = { settings: placed, addresses: addressesOf(placed, place) }
   const disks = await inspectDisks(disksEnv, settings)
   // The meta node that a machine takes over may have to answer the join, so it can still be running.
   const takesOver = action === 'join' && existsSync(metaDirectory(dir))
-  await checkPorts(layout.addresses, { meta: !takesOver, waitMs })
+  if (!isUnplaced) await checkPorts(layout.addresses, { meta: !takesOver, waitMs })
   const isMoving = joined !== undefined && joined.assignment.host !== place.host
-  if (isMoving || isFirstMember) await checkReachable(layout.addresses)
+  if (isMoving || (isFirstMember && !isUnplaced)) await checkReachable(layout.addresses)
   // A member needs a certificate for its new address before it can tell the cluster.
   const before = isMoving ? await Enrollment.open(enrollmentEnv(dir), place) : joined
   return { action, layout, state, before, disks, disksEnv, presets, startFile, token, masterKeys, warnings }

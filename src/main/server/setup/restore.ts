@@ -1,90 +1,171 @@
-/**
- * `holdfast server --restore`: makes this machine the only member of its cluster, from the backups on its disks.
- *
- * Invariant: the meta directory appears only when it is complete, and an existing one is never replaced.
- */
+/** `holdfast server --restore`: makes this machine the only member of its cluster. The decisions are in server/restore. */
 
 import { randomBytes } from 'node:crypto'
-import { existsSync } from 'node:fs'
-import { readdir, rename, rm } from 'node:fs/promises'
+import { existsSync, statSync } from 'node:fs'
+import { rmdir } from 'node:fs/promises'
 import { join } from 'node:path'
-import { showSeconds, showTime } from '../../../cli/format.ts'
+import { plural, showSeconds, showTime } from '../../../cli/format.ts'
+import { shellWord } from '../../../base/shell-word.ts'
 import { masterKeyVariable } from '../../../config/secrets.ts'
-import { changeNames } from '../../../drivers/fs/files.ts'
+import { switchOf, textOf } from '../../../config/values.ts'
+import { openingKeys } from '../../../core/meta/keys/uses.ts'
+import type { MachineRecord } from '../../../core/meta/machines/schema.ts'
+import type { AccessRecord } from '../../../core/meta/schema/access-records.ts'
+import { nodeCrypto } from '../../../drivers/system/crypto.ts'
+import { wrongMasterKey } from '../../../meta/state/key-check.ts'
+import { masterKeyCheck } from '../../../model/access/key-ring.ts'
 import { addressOf } from '../../../model/address.ts'
 import { StoreError } from '../../../model/errors.ts'
-import { type RestoredFromDisks, restoreFromDisks } from '../../backups/restore-from-disks.ts'
+import { copyCommand } from '../../../model/history/restore-commands.ts'
+import { MachineFiles } from '../../../server/enrollment/files.ts'
+import type { NamedSource } from '../../../server/restore/furthest-state.ts'
+import { type RestoredMachine, restoreMachine } from '../../../server/restore/restore-machine.ts'
+import { ownersOf } from '../../../server/start/assign-disks.ts'
+import { restoreEnv } from '../../backups/restore-env.ts'
+import { backupDisks, namedSource } from '../../backups/restore-sources.ts'
+import { enrollmentEnv } from '../../enrollment/compose.ts'
 import { readAuthorityOffline } from '../../enrollment/stored-authority.ts'
+import { dataDirectory } from '../../node/directories.ts'
 import { makeDirectory } from '../../process/directories.ts'
 import { typedCommand } from '../../process/typed-command.ts'
-import type { CheckedStart } from '../checks/start.ts'
-import { metaDirectory } from '../child-arguments.ts'
+import type { Start } from '../../service/command.ts'
+import { Supervisor } from '../../supervisor/supervisor.ts'
+import { followLinks } from '../../node/disks/disk-paths.ts'
+import { lockDirectory } from '../checks/directory-lock.ts'
+import { type CheckedStart, checkStart } from '../checks/start.ts'
+import { type Layout, metaDirectory } from '../child-arguments.ts'
+import { MetaMember, metaIdentityIn } from '../meta-member.ts'
+import { directoryOf } from '../settings.ts'
 import { joinOwnCluster } from './first-member.ts'
-import type { Setup } from './join.ts'
-import { metaIdentityIn } from '../meta-member.ts'
-import { MachineFiles } from '../../../server/enrollment/files.ts'
-import { enrollmentEnv } from '../../enrollment/compose.ts'
+import { setupOf } from './join.ts'
+import { restoredLayout } from './restore-layout.ts'
+import { pauseServer } from './restore-pause.ts'
 
-/** The machine's own keys may be older than the backup, so given ones take their place. */
-function masterKeysOf(files: MachineFiles, given: readonly Uint8Array[]): readonly Uint8Array[] {
-  const own = files.readMasterKeys()
-  if (given.length + own.length > 0) return given.length > 0 ? given : own
-  throw new StoreError('USAGE', `--restore needs the master key: give --master-key-file or ${masterKeyVariable}`)
+interface Restore {
+  readonly start: Start
+  readonly checked: CheckedStart
+  readonly masterKeys: readonly Uint8Array[]
+  readonly layoutOf: (own: MachineRecord | undefined) => Promise<Layout>
+}
+
+/** After `sudo`, the server's own user could not read the new files. */
+function becomeOwner(dir: string): void {
+  const { uid = 0, gid = 0 } = statSync(join(dir, 'security'), { throwIfNoEntry: false }) ?? {}
+  if (uid === 0 || process.geteuid?.() !== 0) return
+  process.setgid?.(gid)
+  process.setuid?.(uid)
+}
+
+function checkMasterKey(masterKeys: readonly Uint8Array[], access: AccessRecord): void {
+  const checks = masterKeys.map((key) => masterKeyCheck(nodeCrypto, key))
+  if (openingKeys(access).some((check) => checks.includes(check))) return
+  const ifLost =
+    'name a backup from before its rotation with --backup, and add --replay off, which loses all later changes'
+  throw wrongMasterKey(checks[0] ?? '', access.masterKeyCheck, ifLost, 'that key with --master-key-file')
 }
 
 async function restoreDirectory(
-  { layout, request }: Setup,
-  masterKeys: readonly Uint8Array[],
-  { state, before }: CheckedStart,
-): Promise<RestoredFromDisks> {
-  const { dir, disks } = layout.settings
-  const target = metaDirectory(dir)
-  if (existsSync(target) && (await readdir(target)).length > 0) {
-    const ways = 'start the server without --restore, see "holdfast help metadata/recovery", or move it aside'
-    throw new StoreError('CONDITION_FAILED', `${target} holds metadata, which is newer than any backup: ${ways}`)
+  { start, checked, masterKeys, layoutOf }: Restore,
+  named: NamedSource | undefined,
+): Promise<RestoredMachine | undefined> {
+  const { state, before } = checked
+  const { dir, disks } = checked.layout.settings
+  const env = await restoreEnv((line) => start.warn(line), 'server')
+  const existed = existsSync(dir)
+  try {
+    return await restoreMachine(env, {
+      data: dataDirectory(dir),
+      state,
+      disks: backupDisks(env, disks, named),
+      named,
+      replays: switchOf(start.values, 'replay'),
+      masterKeys,
+      laterMembers: before?.assignment.members,
+      checkAccess: (access) => checkMasterKey(masterKeys, access),
+      memberOf: async (own) => {
+        const { settings, addresses } = await layoutOf(own)
+        // Members that joined after the restored state have ids that it does not know.
+        const node = `${(own?.name ?? settings.name ?? 'meta').slice(0, 56)}-${randomBytes(3).toString('hex')}`
+        return { node, addresses: [addressOf(addresses.host, addresses.port)] }
+      },
+    })
+  } catch (error) {
+    if (!existed) await rmdir(dir).catch(() => undefined)
+    throw error
   }
-  const dataDir = join(dir, 'meta.restoring')
-  await rm(dataDir, { recursive: true, force: true })
-  // Members that joined after the backup have ids that it does not know.
-  const id = `${request.name.slice(0, 56)}-${randomBytes(3).toString('hex')}`
-  const listen = addressOf(layout.addresses.host, layout.addresses.port)
-  const laterMembers = before?.assignment.members
-  const restored = await restoreFromDisks({ disks, masterKeys, dataDir, id, listen, laterMembers })
-  await state.update({ unfinished: 'restore' })
-  await changeNames(dir, () => rename(dataDir, target))
-  return restored
 }
 
-/** Resolves to what is printed. Repeating the command finishes an interrupted restore. */
-export async function restoreCluster(
-  checked: CheckedStart,
-  setup: Setup,
-  warn: (line: string) => void,
-): Promise<{ readonly json: object; readonly text: string }> {
-  const { dir, saved, backupMs } = setup.layout.settings
-  const { state } = checked
+async function joinRestored({ start, checked, masterKeys, layoutOf }: Restore, signal: AbortSignal): Promise<void> {
+  const { state, disks } = checked
+  const { dir } = checked.layout.settings
+  const authority = await readAuthorityOffline(metaDirectory(dir), ...masterKeys)
   const files = new MachineFiles(enrollmentEnv(dir))
-  const masterKeys = masterKeysOf(files, checked.masterKeys)
-  const isResumed = state.current.unfinished === 'restore' && (await metaIdentityIn(dir)) !== undefined
-  const restored = isResumed ? undefined : await restoreDirectory(setup, masterKeys, checked)
-  for (const line of restored?.warnings ?? []) warn(line)
-  if ((restored?.ageMs ?? 0) > 2 * backupMs) {
-    warn(
-      'the backup is old: if another machine was a member more recently, restore there instead, before you start this one',
-    )
-  }
   for (const key of masterKeys) await files.addMasterKey(key)
   makeDirectory(join(dir, 'logs'))
-  const metaId = (await metaIdentityIn(dir))?.node ?? ''
-  const authority = await readAuthorityOffline(metaDirectory(dir), ...masterKeys)
-  await joinOwnCluster(setup, { authority, metaId }, async () => undefined)
-  await state.update({ options: saved, unfinished: undefined, refusal: undefined })
-  const lines = [
-    restored === undefined
-      ? 'finished the interrupted restore'
-      : `restored the backup of ${showTime(restored.createdMs)}, which was ${showSeconds(restored.ageMs / 1000)} old. Later changes are lost.`,
-    `Start this machine as before, then the others. A machine that lost its data directory needs --join with a new token.`,
-    `Nothing is deleted until you run "${typedCommand()} deletes resume --yes".`,
+  const { storageIds } = ownersOf(disks, state.current.disks)
+  const layout = await layoutOf(authority.machines.find((one) => one.storageIds.some((id) => storageIds.includes(id))))
+  const say = (line: string): void => start.warn(line)
+  const supervisor = new Supervisor({ dir, single: layout.settings.single, say })
+  try {
+    const setup = setupOf({ ...checked, layout }, new MetaMember(layout, supervisor, say), signal)
+    await joinOwnCluster(setup, { authority, metaId: (await metaIdentityIn(dir))?.node ?? '' }, async () => undefined)
+  } finally {
+    await supervisor.stopAll()
+  }
+  await state.update({ options: layout.settings.saved, unfinished: undefined, refusal: undefined })
+}
+
+function resultLines(dir: string, restored: RestoredMachine): string[] {
+  const { backup, file, ageMs, reachedIndex, reachedMs, objects, keptAside, isChosen } = restored
+  const replayed = `and replayed ${plural(reachedIndex - backup.index, 'later change')}`
+  const old = `the backup of ${showTime(backup.createdMs)}, which was ${showSeconds(ageMs / 1000)} old,`
+  const read = isChosen && keptAside !== undefined ? ` To read its objects, run "${copyCommand(dir, keptAside)}".` : ''
+  return [
+    `restored ${backup.node === '' ? `the state and the Raft log of ${file},` : old} ${replayed}.`,
+    `The metadata is that of ${showTime(reachedMs)} UTC (entry ${reachedIndex}), with ${plural(objects, 'object')}. It lacks any later change.`,
+    ...(keptAside === undefined ? [] : [`The old meta directory is kept as ${keptAside}.${read}`]),
   ]
-  return { json: { restored: true, ...restored }, text: lines.join('\n') }
+}
+
+function textOfResult(dir: string, restored: RestoredMachine | undefined, isPaused: boolean): string {
+  const others = restored?.isChosen
+    ? 'The others follow by themselves, now or at their next start'
+    : 'Start the others, if they are stopped'
+  return [
+    ...(restored === undefined ? ['finished the interrupted restore'] : resultLines(dir, restored)),
+    `${isPaused ? 'The server of this machine starts again by itself' : 'Start this machine as before'}. ${others}.`,
+    'A machine that lost its data directory needs --join with a new token.',
+    `Deletes are held. When all machines run, "${typedCommand()} deletes status --dir ${shellWord(dir)}" shows what is left to decide.`,
+  ].join('\n')
+}
+
+/** Repeating the command finishes an interrupted restore. */
+export async function restoreCluster(start: Start, environment: NodeJS.ProcessEnv, signal: AbortSignal): Promise<void> {
+  const { values } = start
+  const dir = directoryOf(values)
+  const named = values.byName['backup'] === undefined ? undefined : await namedSource(textOf(values, 'backup'))
+  const isPaused = await pauseServer(dir, named !== undefined, signal)
+  // A server that waits keeps its lock.
+  if (!isPaused) await lockDirectory(followLinks(dir))
+  const checked = await checkStart(values, environment)
+  becomeOwner(dir)
+  ownersOf(checked.disks, checked.state.current.disks)
+  // After a rotation, either the given key or the machine's own may be the newer one.
+  const masterKeys = [...checked.masterKeys, ...new MachineFiles(enrollmentEnv(dir)).readMasterKeys()]
+  if (masterKeys.length === 0) {
+    throw new StoreError('USAGE', `--restore needs the master key: give --master-key-file or ${masterKeyVariable}`)
+  }
+  let layout: Promise<Layout> | undefined
+  const layoutOf: Restore['layoutOf'] = (own) =>
+    (layout ??= restoredLayout(checked, values, own, (line) => start.warn(line)))
+  const restore = { start, checked, masterKeys, layoutOf }
+  const restored = await restoreDirectory(restore, named)
+  for (const line of restored?.warnings ?? []) start.warn(line)
+  await joinRestored(restore, signal)
+  const aliases = restored && {
+    id: restored.node,
+    incarnation: restored.clusterIncarnation,
+    createdMs: restored.backup.createdMs,
+  }
+  start.ready({ restored: true, ...restored, ...aliases }, textOfResult(dir, restored, isPaused))
 }

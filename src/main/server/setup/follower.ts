@@ -1,0 +1,61 @@
+/** Composes what a machine needs in order to follow a restore on another machine. */
+
+import { asStoreError, StoreError } from '../../../model/errors.ts'
+import { Enrollment } from '../../../server/enrollment/enrollment.ts'
+import { RestoreFollower } from '../../../server/restore/follow-restore.ts'
+import { enrollmentEnv } from '../../enrollment/compose.ts'
+import { dataDirectory } from '../../node/directories.ts'
+import { openStore } from '../../open-store.ts'
+import { applyStartFile } from '../apply-file.ts'
+import type { CheckedStart } from '../checks/start.ts'
+import { certificateOf } from '../child-arguments.ts'
+import type { MachineContext } from '../machine-parts.ts'
+import { createBuckets, openAsAdmin } from '../presets.ts'
+
+/** A member's certificate or the admin key could create a token at any time, so this gives the machine no new right. */
+async function rejoin(
+  { layout }: CheckedStart,
+  { assignment }: Enrollment,
+  meta: readonly string[],
+  signal: AbortSignal,
+): Promise<void> {
+  const { dir } = layout.settings
+  const { host, port, webNames: s3Names, nodeListen: listenHost } = layout.addresses
+  const { name, zone, storageIds, clusterId, member } = assignment
+  const certificate = member && certificateOf(layout.settings, 'meta', member.id)
+  try {
+    const store = await (certificate
+      ? openStore({ meta, ca: certificate.ca, certificate }, { sessions: false })
+      : openAsAdmin(dir, meta))
+    const { token } = await store.admin.tokens.create({ uses: 1, ttlMs: 600_000, signal }).finally(() => store.close())
+    const request = { name, host, port, zone, s3Names, storageIds, clusterId }
+    await Enrollment.join(enrollmentEnv(dir), { address: meta[0] ?? '', token, request, listenHost, signal })
+  } catch (cause) {
+    const problem = `the restored cluster does not know this machine (${asStoreError(cause, 'join it').message})`
+    throw new StoreError('NOT_FOUND', `${problem}: join again with --join ${meta[0]} and a new server token`, { cause })
+  }
+}
+
+export function composeFollower(
+  checked: CheckedStart,
+  context: MachineContext,
+  enrollment: Enrollment,
+  stopping: AbortSignal,
+): RestoreFollower {
+  const { state, presets, startFile } = checked
+  const { dir } = checked.layout.settings
+  const { say } = context
+  return new RestoreFollower({
+    env: enrollmentEnv(dir),
+    data: dataDirectory(dir),
+    state,
+    enrollment,
+    say,
+    rejoin: (meta) => rejoin(checked, enrollment, meta, stopping),
+    applyPresets: async (meta, signal) => {
+      if (enrollment.assignment.gatewayId === undefined) return
+      await createBuckets(presets, dir, meta, state, say, signal)
+      if (startFile !== undefined) await applyStartFile(startFile, () => openAsAdmin(dir, meta), context, signal)
+    },
+  })
+}

@@ -1,0 +1,184 @@
+/**
+ * Lets a machine follow a restore that ran on another machine.
+ *
+ * The old members may still be a majority, so a member asks every server for a leader of a later cluster incarnation.
+ * Invariant: a meta directory is moved aside only if the operator has named the source of the restore, or if the restored
+ * history reaches at least as far. Otherwise the machine stops, and the operator decides.
+ */
+
+import type { Assignment } from '../../model/enrollment/machines.ts'
+import { isStoreError } from '../../model/errors.ts'
+import { sleep } from '../../sdk/call/scope.ts'
+import type { holdfast } from '../../wire/messages.ts'
+import type { DataDirectory } from '../directories.ts'
+import { MachineFiles } from '../enrollment/files.ts'
+import { LeaderLink, type SignedRequest } from '../enrollment/leader-link.ts'
+import type { EnrollmentEnv, MachineKey } from '../enrollment/ports.ts'
+import { metaIdentity, metaName, moveMetaAside } from '../member/meta-directory.ts'
+import type { SavedState } from '../start/saved-state.ts'
+import { OldDirectory } from './old-directory.ts'
+import { forgottenAt } from './restore-machine.ts'
+
+type News = holdfast.v1.RestoreStatus
+
+const pollMs = 5000
+const leaderlessPollMs = 1000
+/** A leader of release 0.4 refuses the question, and logs that. */
+const refusedPollMs = 600_000
+
+export interface FollowerParts {
+  readonly env: EnrollmentEnv
+  readonly data: DataDirectory
+  readonly state: Pick<SavedState, 'current' | 'update'>
+  readonly enrollment: { readonly assignment: Assignment }
+  readonly say: (line: string) => void
+  /** Creates a token at these members with the machine's own credentials, and joins with it. No node is running. */
+  rejoin(addresses: readonly string[]): Promise<void>
+  /** Creates the preset buckets and applies the file of `--apply`, as a start does. */
+  applyPresets?(addresses: readonly string[], signal: AbortSignal): Promise<void>
+}
+
+export class RestoreFollower {
+  readonly #parts: FollowerParts
+  readonly #files: MachineFiles
+  readonly #key: MachineKey
+  /** The storage nodes with which the machine was started. */
+  readonly #storageIds: string
+  #isRefused = false
+
+  constructor(parts: FollowerParts) {
+    this.#parts = parts
+    this.#files = new MachineFiles(parts.env)
+    this.#key = this.#files.readKey()
+    this.#storageIds = parts.enrollment.assignment.storageIds.join()
+  }
+
+  /** Runs the machine. Resolves to true if it has stopped in order to follow a restore, and must be started again. */
+  async run(machine: { run(signal: AbortSignal): Promise<void> }, signal: AbortSignal): Promise<boolean> {
+    const { env, data, state } = this.#parts
+    const link = new LeaderLink(env, this.#files.readCa(), env.log)
+    const ended = new AbortController()
+    const running = AbortSignal.any([signal, ended.signal])
+    const before = state.current.incarnation ?? (await this.#ownIncarnation())
+    const watching = this.#watch(link, before, running).finally(() => ended.abort())
+    try {
+      const [outcome] = await Promise.allSettled([machine.run(running).finally(() => ended.abort())])
+      let news = await watching
+      if (news === undefined && outcome.status === 'rejected') {
+        // The restored cluster may have refused this machine or its meta node before the next question was due.
+        news = await this.#ask(link, signal).catch(() => undefined)
+        // The operator may now choose this machine's history, which must then win.
+        if (news !== undefined) await state.update({ seenIncarnation: news.incarnation }).catch(() => undefined)
+        if (
+          news === undefined ||
+          !((await this.#mustRestart(news, state.current.incarnation ?? before)) || (await this.#isCovered(news)))
+        )
+          throw outcome.reason
+      }
+      if (news === undefined || signal.aborted) return false
+      const isOutdated = ((await this.#ownIncarnation()) ?? 0) < news.incarnation && !(await data.isEmpty(metaName))
+      await this.#follow(news, isOutdated ? await moveMetaAside(data, 'before-restore') : undefined)
+      return true
+    } finally {
+      await link.close()
+    }
+  }
+
+  async #ownIncarnation(): Promise<number | undefined> {
+    const identity = await metaIdentity(this.#parts.data).catch(() => undefined)
+    return identity?.clusterId ? identity.clusterIncarnation : undefined
+  }
+
+  /** Resolves when the machine must restart, or to undefined when `signal` aborts. Never rejects. */
+  async #watch(link: LeaderLink, before: number | undefined, signal: AbortSignal): Promise<News | undefined> {
+    const { env, state } = this.#parts
+    while (!signal.aborted) {
+      const news = await this.#ask(link, signal).catch(() => undefined)
+      const known = state.current.incarnation ?? before
+      if (news !== undefined && (await this.#mustRestart(news, known))) return news
+      // A full filesystem must not stop the machine. The next round tries again.
+      if (news !== undefined) await this.#note(news, known, signal).catch(() => undefined)
+      const idleMs = this.#isRefused ? refusedPollMs : leaderlessPollMs
+      await sleep(env.clock, news === undefined ? idleMs : pollMs, signal).catch(() => undefined)
+    }
+    return undefined
+  }
+
+  /** The answer of the leader with the highest cluster incarnation. */
+  async #ask(link: LeaderLink, signal: AbortSignal): Promise<News | undefined> {
+    const { clusterId, member, members } = this.#parts.enrollment.assignment
+    const addresses = [
+      ...new Set([...members.map(({ address }) => address), ...(this.#parts.state.current.servers ?? [])]),
+    ]
+    const make = (): SignedRequest => ({ key: this.#key, request: { clusterId, asksRestoreStatus: true } })
+    // Any other machine loses its leader as soon as the members follow.
+    const outcomes = await Promise.allSettled(
+      member === undefined
+        ? [link.checkIn(addresses, make, signal)]
+        : addresses.map((one) => link.exchange(one, make, signal)),
+    )
+    this.#isRefused = outcomes.some(
+      (one) => 'reason' in one && isStoreError(one.reason) && one.reason.code === 'INVALID_ARGUMENT',
+    )
+    const answers = outcomes.flatMap((one) => ('value' in one && one.value.restoreStatus) || []) as News[]
+    return answers.sort((a, b) => b.incarnation - a.incarnation)[0]
+  }
+
+  async #mustRestart(news: News, known: number | undefined): Promise<boolean> {
+    const own = await this.#ownIncarnation()
+    if (own !== undefined && own < news.incarnation) return own < news.chosenIncarnation
+    if (known === undefined || news.incarnation <= known) return false
+    // Its nodes and gateways may remember the revocations and keys of the history that was given up.
+    if (known < news.chosenIncarnation) return true
+    const { members } = this.#parts.enrollment.assignment
+    const isReachable = news.members.some(({ address }) => members.some((one) => one.address === address))
+    return news.isAdmitted && (!isReachable || news.storageIds.join() !== this.#storageIds)
+  }
+
+  /** True if the meta directory is outdated, and has no entry beyond the restored history. Its node has stopped. */
+  async #isCovered({ isAdmitted, sourceIncarnation, sourceIndex }: News): Promise<boolean> {
+    const { data } = this.#parts
+    if (!isAdmitted || (await this.#ownIncarnation()) !== sourceIncarnation) return false
+    return (await OldDirectory.read(data.metaStores(metaName), metaName)).lastIndex <= sourceIndex
+  }
+
+  async #note(news: News, known: number | undefined, signal: AbortSignal): Promise<void> {
+    const { state } = this.#parts
+    const { incarnation, servers } = news
+    const own = await this.#ownIncarnation()
+    if (!news.isAdmitted || incarnation < (known ?? 0) || incarnation !== (own ?? incarnation)) return
+    const isRestored = incarnation > (known ?? 1)
+    await state.update({ incarnation, servers, ...(isRestored && forgottenAt(incarnation)) })
+    if (isRestored)
+      await this.#parts.applyPresets?.(
+        news.members.map(({ address }) => address),
+        signal,
+      )
+  }
+
+  async #follow(news: News, aside: string | undefined): Promise<void> {
+    const { state, say } = this.#parts
+    const { incarnation } = news
+    const members = news.members.map(({ id, address }) => ({ id, address }))
+    const kept = aside === undefined ? '' : `. Its former metadata is kept in ${aside}`
+    say(`the cluster was restored as incarnation ${incarnation}, and this machine follows it${kept}`)
+    const saved = this.#files.read()
+    if (news.isUnknown) {
+      // If this fails, a start with --join and a token joins again.
+      await state.update({ refusal: 'unknown' })
+      await this.#parts.rejoin(members.map(({ address }) => address))
+    } else if (saved !== undefined) {
+      const { member, ...rest } = saved.assignment
+      const storageIds = news.isAdmitted ? news.storageIds : rest.storageIds
+      // The machine may already have become a member of the restored cluster.
+      const assignment = {
+        ...rest,
+        members,
+        storageIds,
+        ...(saved.incarnation === incarnation && member && { member }),
+      }
+      await this.#files.save({ ...saved, assignment, incarnation })
+    }
+    await state.update(forgottenAt(incarnation))
+  }
+}

@@ -1,0 +1,56 @@
+/** Tells a restore how far the backups of the other machines reach (docs/RULES.md, history rule 9). */
+
+import type { MachineRecord } from '../../core/meta/machines/schema.ts'
+import { addressOf } from '../../model/address.ts'
+import { storagePortOffset } from '../../model/enrollment/machines.ts'
+import { StoreError } from '../../model/errors.ts'
+import type { Env } from '../../ports/env.ts'
+import type { NetClient, NetServer } from '../../ports/net.ts'
+import type { holdfast } from '../../wire/messages.ts'
+import { restoreMethods } from '../../wire/methods.ts'
+import type { BackupDisk } from '../backups/disk.ts'
+import { surveyDisks } from './survey.ts'
+
+const answerMs = 10_000
+
+export interface MachineAnswer {
+  readonly name: string
+  /** Undefined if the machine did not answer. */
+  readonly newest: holdfast.v1.NewestBackupReply | undefined
+}
+
+/** A storage node answers, because it runs without any metadata. `dir` is its machine's data directory, or empty. */
+export function serveNewestBackup(
+  server: NetServer,
+  { security }: Pick<Env, 'security'>,
+  disks: readonly BackupDisk[],
+  dir: string,
+): void {
+  server.unary(restoreMethods.newestBackup, async ({ clusterId }, { tls }) => {
+    if (security?.mode() === 'required' && tls?.node?.role !== 'meta') {
+      throw new StoreError('UNAUTHENTICATED', 'the call NewestBackup needs the certificate of a meta node')
+    }
+    const identities = await Promise.all(disks.map((disk) => disk.identity().catch(() => undefined)))
+    const { seen, backups, journals } = await surveyDisks(
+      disks.filter((_, at) => identities[at]?.clusterId === clusterId),
+    )
+    const { incarnation = 0, index = 0 } = backups[0] ?? {}
+    const ends = journals.flatMap(({ end }) => (end.incarnation === incarnation ? [end.index] : []))
+    return { seenIncarnation: seen, incarnation, index: Math.max(index, ...ends), dataDirectory: dir }
+  })
+}
+
+/** Never rejects. */
+export function askMachines(
+  net: NetClient,
+  clusterId: string,
+  machines: readonly Pick<MachineRecord, 'name' | 'host' | 'port'>[],
+): Promise<MachineAnswer[]> {
+  return Promise.all(
+    machines.map(async ({ name, host, port }) => {
+      const address = addressOf(host, port + storagePortOffset)
+      const asked = net.call(address, restoreMethods.newestBackup, { clusterId }, { timeoutMs: answerMs })
+      return { name, newest: await asked.catch(() => undefined) }
+    }),
+  )
+}

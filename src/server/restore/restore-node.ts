@@ -1,0 +1,239 @@
+/**
+ * Restores the metadata from a machine's disks into the directory of a new meta node.
+ *
+ * The restored cluster takes over the storage nodes. So this refuses while the same history is still running, and while
+ * another machine has newer metadata. All checks use the state after the replay, whose keys and members may differ from
+ * those of the backup.
+ */
+
+import { containsMark, isGivenUp } from '../../core/meta/history/read.ts'
+import { mustHaveAuthority } from '../../core/meta/machines/execute.ts'
+import type { MachineRecord } from '../../core/meta/machines/schema.ts'
+import type { AccessRecord } from '../../core/meta/schema/access-records.ts'
+import { unsealAuthority } from '../../meta/enrollment/sealed-key.ts'
+import { KeyRing } from '../../meta/keys/ring.ts'
+import {
+  type FirstMember,
+  restoreDirectory,
+  type RestoreReport,
+  storageIn,
+  withStore,
+} from '../../meta/recovery/restore.ts'
+import { stateName } from '../../meta/state/machine.ts'
+import { createPoints, type MetaPoints } from '../../meta/state/queries.ts'
+import type { NodeStores } from '../../meta/wal/backend.ts'
+import { hostOf, portOf, withoutBrackets } from '../../model/address.ts'
+import type { Assignment } from '../../model/enrollment/machines.ts'
+import { StoreError } from '../../model/errors.ts'
+import { restoreCommand } from '../../model/history/restore-commands.ts'
+import { shortList } from '../../model/short-list.ts'
+import type { Env } from '../../ports/env.ts'
+import type { Kv } from '../../ports/kv.ts'
+import type { NetClient } from '../../ports/net.ts'
+import type { Crypto } from '../../ports/security/crypto.ts'
+import type { Authority } from '../../ports/security/enrollment.ts'
+import type { BackupDisk } from '../backups/disk.ts'
+import { newestFirst } from '../backups/names.ts'
+import { FurthestState, type NamedSource, type ReachedState, type Sources } from './furthest-state.ts'
+import { OldDirectory } from './old-directory.ts'
+import { askMachines, type MachineAnswer } from './other-machines.ts'
+import { checkOneCluster, doing, surveyDisks } from './survey.ts'
+
+export interface RestoreEnv extends Pick<Env, 'clock' | 'hasher'> {
+  readonly crypto: Crypto
+  /** A client with the certificate of a meta node. */
+  connect(authority: Authority): Promise<NetClient>
+  /** Throws CONDITION_FAILED if one of the members answers, or one of the storage nodes has a leader. */
+  checkStopped(clusterId: string, members: Assignment['members'], storage: readonly string[]): Promise<void>
+}
+
+export interface NodeRestore {
+  readonly disks: readonly BackupDisk[]
+  /** The machine's meta directory, unless it is empty. */
+  readonly current?: OldDirectory | undefined
+  readonly named?: NamedSource | undefined
+  /** False: the backup as it is. */
+  readonly replays?: boolean | undefined
+  readonly masterKeys: readonly Uint8Array[]
+  /** A cluster incarnation that the disks may not have seen. */
+  readonly seen?: number | undefined
+  /** The members that the machine remembers. They may have joined after the restored state. */
+  readonly laterMembers?: Assignment['members'] | undefined
+  readonly copy?: boolean | undefined
+  /** The data directory, for `holdfast server --restore`. Only there does a named source end another history. */
+  readonly dir?: string | undefined
+  /** Throws if the master key does not fit. */
+  checkAccess?(access: AccessRecord): void
+  /** The new member. `own` is the record of the machine that has these disks. */
+  memberOf(own: MachineRecord | undefined): Promise<Pick<FirstMember, 'node' | 'addresses'>>
+}
+
+export interface RestoredNode extends RestoreReport {
+  /** The backup or the directory at which the replay began, and its age by the clock of this machine. */
+  readonly file: string
+  readonly ageMs: number
+  /** The last restored entry, and its time. */
+  readonly reachedIndex: number
+  readonly reachedMs: number
+  readonly objects: number
+  /** True if the other machines give up their meta directories by themselves. */
+  readonly isChosen: boolean
+  /** One line for each damaged source, each history that was left out, and the machines that were not asked. */
+  readonly warnings: readonly string[]
+}
+
+/** Throws CONDITION_FAILED, LOCKED, or as `FurthestState.build` does. It can then be repeated in the same directory. */
+export async function restoreNode(env: RestoreEnv, stores: NodeStores, options: NodeRestore): Promise<RestoredNode> {
+  const { named, copy } = options
+  const sources = await sourcesOf(options)
+  const [clusterId = ''] = sources.survey.clusters.keys()
+  const search = new FurthestState(stores, env.hasher, sources)
+  const { member, ...report } = await restoreDirectory(stores, { node: 'restoring', clusterId }, async () => {
+    const state = await search.build()
+    const checked = await withStore(stores, stateName, (kv) => check(env, options, sources, state, kv))
+    const isChosen = named !== undefined && options.dir !== undefined
+    return { ...checked, state, copy, isChosen, source: state.start }
+  })
+  const { file, start, applied, mark } = member.state
+  return {
+    ...report,
+    backup: start,
+    file,
+    ageMs: Math.max(0, Math.round(env.clock.wallMs() - start.createdMs)),
+    reachedIndex: applied.index,
+    reachedMs: Math.max(applied.timeMs, applied.index === start.index ? start.createdMs : 0),
+    objects: applied.objects,
+    isChosen: member.isChosen && mark !== undefined,
+    warnings: [...new Set([...search.skipped, ...member.warnings])],
+  }
+}
+
+async function sourcesOf({ disks, current, named, replays = true }: NodeRestore): Promise<Sources> {
+  const survey = await surveyDisks(disks)
+  const isOther = named?.kind === 'directory' && named.path !== current?.path
+  const directory = isOther ? await OldDirectory.read(named.stores, named.path) : current
+  for (const old of [current, directory])
+    if (old?.owner !== undefined) survey.clusters.set(old.owner.clusterId, old.path)
+  checkOneCluster(survey.clusters)
+  if (replays) return { survey, directory, named }
+  if (named !== undefined && named.kind !== 'backup') throw new StoreError('USAGE', '--replay off needs a backup file')
+  return { survey: { ...survey, journals: [] }, directory: undefined, named }
+}
+
+async function check(
+  env: RestoreEnv,
+  options: NodeRestore,
+  sources: Sources,
+  state: ReachedState,
+  kv: Kv,
+): Promise<Pick<FirstMember, 'node' | 'addresses'> & { readonly seen: number; readonly warnings: string[] }> {
+  const { current, named, dir, laterMembers = [] } = options
+  const points = createPoints((key) => kv.getSync(key))
+  options.checkAccess?.(points.access())
+  const identities = await Promise.all(options.disks.map((disk) => disk.identity().catch(() => undefined)))
+  const [own] = identities.flatMap((disk) =>
+    points.machines().filter(({ storageIds }) => storageIds.includes(disk?.nodeId ?? '')),
+  )
+  const member = await options.memberOf(own)
+  const warnings = leftOut(sources, state, points)
+  if (options.copy === true) return { ...member, seen: options.seen ?? 1, warnings }
+  const answers = await askOthers(env, options, points, own)
+  const known = [
+    options.seen,
+    current?.owner?.clusterIncarnation,
+    ...answers.map(({ newest }) => newest?.seenIncarnation),
+  ]
+  const seen = Math.max(sources.survey.seen, ...known.map((one) => one ?? 1))
+  if (named === undefined || dir === undefined || !(await isOtherHistory(state, points, current, seen))) {
+    const members = state.members.flatMap(({ id, addresses }) => addresses.map((address) => ({ id, address })))
+    await env.checkStopped(state.start.clusterId, [...members, ...laterMembers], await storageIn(kv))
+  }
+  if (named === undefined) warnings.push(...checkNewest(state, answers, dir))
+  return { ...member, seen, warnings }
+}
+
+/** True if a running cluster lacks changes of the state. Its machines then follow the restore, so they need not stop. */
+async function isOtherHistory(
+  { mark, incarnation }: ReachedState,
+  { records }: MetaPoints,
+  current: OldDirectory | undefined,
+  seen: number,
+): Promise<boolean> {
+  if (mark === undefined) return false
+  const running = current?.owner?.clusterIncarnation === seen ? current : undefined
+  if (running?.state?.mark === undefined) return incarnation < seen
+  return !containsMark(records, running.state.mark) && !(await running.contains(mark))
+}
+
+async function askOthers(
+  env: RestoreEnv,
+  { masterKeys, laterMembers = [], dir }: NodeRestore,
+  points: MetaPoints,
+  own: MachineRecord | undefined,
+): Promise<MachineAnswer[]> {
+  const later = laterMembers
+    .map(({ id, address }) => ({ name: id, host: withoutBrackets(hostOf(address)), port: portOf(address) ?? 0 }))
+    .filter(({ host, port }) => !points.machines().some((one) => one.host === host && one.port === port))
+  const others = [...points.machines().filter(({ role, name }) => role === 'server' && name !== own?.name), ...later]
+  let authority: Authority
+  try {
+    authority = authorityOf(env.crypto, points, masterKeys)
+  } catch (error) {
+    // A server could not start without the CA, so it must refuse before it replaces anything.
+    if (dir !== undefined && masterKeys.length > 0) throw error
+    return others.map(({ name }) => ({ name, newest: undefined }))
+  }
+  if (others.length === 0) return []
+  const net = await env.connect(authority)
+  try {
+    return await askMachines(net, points.cluster()?.clusterId ?? '', others)
+  } finally {
+    await net.close()
+  }
+}
+
+function authorityOf(crypto: Crypto, points: MetaPoints, masterKeys: readonly Uint8Array[]): Authority {
+  const keys = masterKeys.flatMap((masterKey) => new KeyRing({ crypto, masterKey }, points).all())
+  return unsealAuthority(keys, mustHaveAuthority(points.records))
+}
+
+/** Throws CONDITION_FAILED if another machine has newer metadata. Returns a warning about those that may have. */
+function checkNewest(state: ReachedState, answers: readonly MachineAnswer[], dir: string | undefined): string[] {
+  const [best] = answers
+    .flatMap(({ name, newest }) => (newest ? [{ name, newest }] : []))
+    .sort((a, b) => newestFirst(a.newest, b.newest))
+  if (best !== undefined && newestFirst(best.newest, state) < 0) {
+    const { name, newest } = best
+    const here =
+      dir === undefined ? `give ${state.file} in place of --from-disk` : `run "${restoreCommand(dir, state.file)}" here`
+    const lines = [
+      `${doing}: the disks of machine ${name} have newer metadata, up to entry ${newest.index}, and these only up to ${state.index}`,
+      `Run "${restoreCommand(newest.dataDirectory || 'DIR')}" on machine ${name}`,
+      `Only to give up the newer changes, ${here}`,
+    ]
+    throw new StoreError('CONDITION_FAILED', lines.join('. '))
+  }
+  const silent = answers.flatMap(({ name, newest }) => (newest === undefined ? [name] : []))
+  if (silent.length === 0) return []
+  const advice =
+    'Start them before any client writes: the status then names any newer backup, and the command that moves to it'
+  return [`these machines did not answer, and may have newer metadata: ${shortList(silent)}. ${advice}`]
+}
+
+/** Describes the damage that the replay met, and the changes on this machine that the state lacks. */
+function leftOut({ survey, directory, named }: Sources, state: ReachedState, { records }: MetaPoints): string[] {
+  const lines = [...state.problems]
+  const lacks = (path: string, index: number): string =>
+    `${path} has changes up to entry ${index} that were not restored`
+  for (const { file, end, damage } of survey.journals) {
+    if (damage !== undefined && end.incarnation === state.incarnation) lines.push(damage)
+    const isOfInterest = named === undefined || end.incarnation === state.incarnation
+    if (isOfInterest && !containsMark(records, end) && !isGivenUp(records, end)) lines.push(lacks(file, end.index))
+  }
+  if (directory !== undefined && (named === undefined || state.usesDirectory)) {
+    const mark = directory.state?.mark
+    const isLeftOut = directory.lastIndex > state.index || (mark !== undefined && !containsMark(records, mark))
+    if (isLeftOut) lines.push(lacks('the old meta directory', directory.lastIndex))
+  }
+  return lines
+}

@@ -225,7 +225,8 @@ describe('storage inspect and rebuild-index', () => {
     const filled = advised.replace('CLUSTER_ID', 'a'.repeat(32)).replace(/NODE$/, 's1').split(' ')
     expect([(await runCli(filled)).code, (await runCli(filled)).code]).to.deep.equal([0, 4])
     const engine = await openDisk(await realDeps(disk), realOptions(disk))
-    expect(await get(engine, 4).finally(() => engine.close())).to.deep.equal(content(4, 20_000))
+    expect(await get(engine, 4)).to.deep.equal(content(4, 20_000))
+    await engine.close()
   })
 
   it('shows one chunk', async () => {

@@ -303,7 +303,11 @@ function mayOpen(path: string): Promise<boolean> {
 
 async function syncFile(path: string): Promise<void> {
   const handle = await openHandle(path, 'r+')
-  await handle.sync().finally(() => handle.close())
+  try {
+    await handle.sync()
+  } finally {
+    await handle.close()
+  }
 }
 
 /** Durably creates a file of `size` bytes. Removes it on failure. */

@@ -39,7 +39,7 @@ import { diskPaths } from './disks/disk-paths.ts'
 
 /** Nothing on the disks shows which one is the copy. */
 const sameDisk =
-  'are the same disk: keep the most recently used one, and either remove the other from the configuration or empty it to reuse it as a new disk'
+  'are the same disk: give only the most recently used one, and keep the other until all chunks are healthy'
 /** libuv's default. */
 const threadsDefault = 4
 /** With fewer concurrent I/Os, writes would wait behind reads. */
@@ -122,7 +122,7 @@ function diskCall<T>(env: DisksEnv, limitMs: number, doing: string, work: Promis
   env.underWay.add(work)
   work.then(returned, returned)
   return withTimeout(env.clock, limitMs, work, () => {
-    throw new StoreError('DISK_FAILED', `${doing}: no answer within ${limitMs} ms; replace the disk`)
+    throw new StoreError('DISK_FAILED', `${doing}: no answer within ${limitMs} ms; check the device and its cable`)
   })
 }
 

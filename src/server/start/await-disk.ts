@@ -6,6 +6,7 @@
  */
 
 import { sleep } from '../../sdk/call/scope.ts'
+import { identityAdvice } from '../../storage/engine/recovery/identity-file.ts'
 import { type Disk, type DisksEnv, inspectDisk } from './inspect-disks.ts'
 
 export interface DiskOwner {
@@ -18,7 +19,11 @@ const pollMs = 1000
 /** Why the node cannot use the disk, with advice. Undefined if it can. `accept` is how to start with a replacement. */
 export function absenceOf(disk: Disk, owner: DiskOwner, accept = '--empty-disk accept'): string | undefined {
   const returns = 'The disk is used again as soon as it is back'
-  if (disk.state === 'failed') return `${disk.error.message}. ${returns}`
+  if (disk.state === 'failed') {
+    // A disk without an identity does not know its owner, but the machine does.
+    const complete = (): string => identityAdvice(disk.path, owner.clusterId, owner.nodeId)
+    return `${disk.error.message.replace(identityAdvice(disk.path), complete)}. ${returns}`
+  }
   if (disk.state === 'used' && (disk.clusterId !== owner.clusterId || disk.nodeId !== owner.nodeId)) {
     const other = disk.clusterId === owner.clusterId ? `node ${disk.nodeId}` : 'another cluster'
     return `the disk there belongs to ${other} and is left alone: mount the right one. ${returns}`

@@ -131,7 +131,7 @@ export class Disk implements DiskEngine {
     const onRun = (): void => {
       this.#arena.trim((bytes) => deps.extents.arena(bytes))
       parts.table.retryRefused()
-      void this.#identity.maintain()
+      this.#identity.startMaintenance()
       // Other programs may have used up free space since the last change.
       this.#compactor.schedule()
     }

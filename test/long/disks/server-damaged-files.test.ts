@@ -1,10 +1,12 @@
 /** Each kind of damage to each kind of file on the only disk of `holdfast server --single`. */
 
-import { rmSync, truncateSync } from 'node:fs'
+import { readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect } from 'chai'
 import { applyDamage, damagesOf, type FileDamage, filesOf, oneOfEachKind } from '../../support/disk/file-damage.ts'
+import { extentOf } from '../../support/metadata/corruption.ts'
 import { until } from '../../support/processes.ts'
+import { followAdvice } from '../../support/server/advice.ts'
 import { expectOnlyLost, objects, saveDirectories, startFilled } from '../../support/server/damaged-disk.ts'
 import { testMachines } from '../../support/server/machines.ts'
 
@@ -16,10 +18,15 @@ for (const end of ['kill', 'stop'] as const) {
 
     before(async () => {
       const one = machine('one')
+      // Some kinds of file exist only after a restart.
+      await one.start(['--init', '--single'])
+      await one.stop()
       await startFilled(one)
       await one[end]()
       putBack = saveDirectories(one)
       damages = oneOfEachKind(damagesOf(one.disk, 1))
+      for (const part of ['spare extent', '.ldb', '.hfb', 'journal', 'mark'])
+        expect(damages.map(({ kind }) => kind).join()).to.include(part)
     })
 
     afterEach(() => machine('one').stop())
@@ -51,6 +58,34 @@ for (const end of ['kill', 'stop'] as const) {
       await damages.find(({ kind }) => kind === 'extent-N.dat: missing')!.apply(one.disk)
       await one.start()
       await until('the loss is reported', async () => (await one.cli('status')).stdout.includes('data-lost'), 20_000)
+    })
+
+    it('reports an object whose record is gone from both the log and the index', async () => {
+      const one = machine('one')
+      putBack()
+      const { path, offset } = await extentOf(one.disk, objects.get('key-36')!)
+      writeFileSync(path, readFileSync(path).fill(0, offset - 4096, offset))
+      for (const file of filesOf(one.disk))
+        if (file.endsWith('.log') || (end === 'stop' && file.startsWith('index/'))) rmSync(join(one.disk, file))
+      await one.start()
+      await until('the loss is reported', async () => (await one.cli('status')).stdout.includes('data-lost'), 20_000)
+      expect((await one.cli('fsck')).stdout).to.include('key-36')
+      await expectOnlyLost(one, ['key-36'])
+    })
+
+    it('names the command that rebuilds both identity files', async () => {
+      const one = machine('one')
+      putBack()
+      for (const name of ['identity', 'identity.copy']) (end === 'kill' ? rmSync : truncateSync)(join(one.disk, name))
+      await one.start()
+      const { summary } = await one.withStore(({ admin }) =>
+        until('the disk is reported', async () =>
+          (await admin.status()).codes.find(({ code }) => code === 'DISK_FAILED'),
+        ),
+      )
+      await followAdvice(one, summary)
+      await one.untilHealthy(1)
+      await expectOnlyLost(one, [])
     })
 
     it('loses nothing to a log cleaner that ran while the server did', async () => {

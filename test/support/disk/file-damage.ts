@@ -48,7 +48,9 @@ function* partsOfExtent(bytes: Buffer): Generator<Part> {
 export function damagesOf(disk: string, flips: number): FileDamage[] {
   return filesOf(disk).flatMap((file) => {
     const bytes = readFileSync(join(disk, file))
-    const isSpare = isExtent(file) && bytes.readUInt32BE(sectorBytes + 12) !== Number(/\d+/.exec(file))
+    // A kill can leave a new extent without its size.
+    const firstGroupOf = bytes.length > 2 * sectorBytes ? bytes.readUInt32BE(sectorBytes + 12) : 0
+    const isSpare = isExtent(file) && firstGroupOf !== Number(/\d+/.exec(file))
     const name = `${isSpare ? 'spare ' : ''}${file.replaceAll(/[0-9a-f]{8,}|\d+/g, 'N')}`
     const damage = (what: string, apply: (path: string) => Promise<void> | void, where = ''): FileDamage => ({
       file,

@@ -2,12 +2,13 @@
 
 import { cpSync, rmSync } from 'node:fs'
 import { expect } from 'chai'
+import { filesOf } from '../disk/file-damage.ts'
 import { content } from '../disk/world.ts'
 import { until } from '../processes.ts'
 import type { TestMachine } from './machines.ts'
 
 export const objects: ReadonlyMap<string, Uint8Array> = new Map(
-  Array.from({ length: 41 }, (_, i) => [`key-${i}`, content(i + 1, i % 6 === 0 ? 1_000_000 : 6000 + i)]),
+  Array.from({ length: 41 }, (_, i) => [`key-${i}`, content(i + 1, i % 6 === 0 ? 2_200_000 : 6000 + i)]),
 )
 
 /** The last objects are put together, so that they can share a group. */
@@ -16,6 +17,11 @@ export async function startFilled(machine: TestMachine): Promise<void> {
   const all = [...objects]
   await machine.withStore(async (store) => {
     for (const [name, bytes] of all.slice(0, -4)) await store.put('photos', name, bytes)
+    await until(
+      'a spare extent exists',
+      () => filesOf(machine.disk).filter((file) => file.startsWith('extent-')).length > 2,
+      20_000,
+    )
     await Promise.all(all.slice(-4).map(([name, bytes]) => store.put('photos', name, bytes)))
   })
 }

@@ -49,7 +49,7 @@ export class IdentityKeeper {
 
   /** Starts the upgrade once the cluster allows it. */
   configure(clusterVersion: number): void {
-    if (this.#learn(clusterVersion)) void this.maintain()
+    if (this.#learn(clusterVersion)) this.startMaintenance()
   }
 
   /** True if this makes the upgrade due. */
@@ -76,6 +76,10 @@ export class IdentityKeeper {
     }
   }
 
+  startMaintenance(): void {
+    this.maintain().catch(() => undefined)
+  }
+
   async #maintain(): Promise<void> {
     const { deps, gate, path, sum } = this.#disk
     if (gate.refusal !== undefined || gate.closing) return
@@ -84,7 +88,7 @@ export class IdentityKeeper {
       this.#current = await writeIdentity(deps.files, { ...this.#current, format: diskFormat }, sum)
     if (this.#current.format !== undefined && !this.#isRenamed) {
       this.#isRenamed = (await deps.extents.upgradeNames?.(renamesAtOnce)) ?? true
-      if (!this.#isRenamed) void this.maintain()
+      if (!this.#isRenamed) this.startMaintenance()
     }
     for (const file of await repairIdentity(deps.files, this.#current, sum))
       deps.log.warn('an identity file was written again', { disk: path, file })

@@ -16,8 +16,12 @@ async function diskIdsOf(extents: ExtentFiles, sum: Sum): Promise<Set<string>> {
   const ids = new Set<string>()
   for (const number of await extents.list()) {
     const file = await extents.open(number)
-    const { diskId } = await readExtentHeaders(file, sum).finally(() => file.close())
-    if (diskId !== undefined) ids.add(toHex(diskId))
+    try {
+      const { diskId } = await readExtentHeaders(file, sum)
+      if (diskId !== undefined) ids.add(toHex(diskId))
+    } finally {
+      await file.close()
+    }
   }
   return ids
 }

@@ -7,7 +7,7 @@ import { adviceOnEvidence, showEvidence } from '../../model/history/evidence.ts'
 import { quote } from '../../model/names.ts'
 import type { DeletesStatus, QuotaEntry, VersionStatus } from '../../sdk/api/admin-types.ts'
 import { type CommonOptions, type Run, runWithStore, type Surroundings, warn, withCommon } from '../context.ts'
-import { examples, plural, showBytes, table } from '../format.ts'
+import { examples, plural, showBytes, showTime, table } from '../format.ts'
 
 /** `10GiB` in bytes, `none` as 0. Throws USAGE. */
 export function parseSize(text: string, option: string): number {
@@ -172,13 +172,13 @@ function adviceOf({ awaited, evidence = [] }: DeletesStatus, giveUp: boolean): s
   }
   const [first] = evidence
   if (first !== undefined) {
-    return `${showEvidence(first)}: ${adviceOnEvidence(evidence)}; or give --yes, which ${resumeCost}`
+    return `${showEvidence(first, showTime)}: ${adviceOnEvidence(evidence)}; or give --yes, which ${resumeCost}`
   }
   return 'if you do not need these replicas, give --yes to delete them permanently'
 }
 
 function listEvidence({ evidence = [] }: DeletesStatus): string {
-  return evidence.map((one) => `\n  ${showEvidence(one)}`).join('')
+  return evidence.map((one) => `\n  ${showEvidence(one, showTime)}`).join('')
 }
 
 function explainDeletes(status: DeletesStatus): string {

@@ -182,6 +182,12 @@ export class Raft {
     this.#state.check()
   }
 
+  /** Steps down. The node campaigns again after an election timeout of ticks. */
+  resign(): void {
+    this.#state.becomeFollower(this.#state.term, '')
+    this.#state.check()
+  }
+
   step(message: Message): void {
     // While the log store is reset to a snapshot, new entries would be lost, and commit must not pass the snapshot. The
     // leader resends both.

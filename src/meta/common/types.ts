@@ -115,6 +115,10 @@ export interface PeerMark {
   readonly id: NodeId
   readonly machine: string | undefined
   readonly mark: DatedMark
+  /** The index of its newest configuration. 0 if it is unknown. */
+  readonly configIndex: number
+  /** It is the only voter in its configuration, which is older than that of this node. */
+  readonly isOutgrown: boolean
 }
 
 export interface Replicator {
@@ -153,6 +157,11 @@ export interface Replicator {
   status(): ReplicatorStatus
   /** The meta nodes that have committed entries which this one cannot get. They exchange no Raft messages with it. */
   peersOfOtherHistories?(): readonly PeerMark[]
+  /**
+   * Stops leading until the next start, if this node is a copy from before the cluster got its other members. Callers are
+   * then sent to `peer`. Without that, the same addresses would lead to two leaders.
+   */
+  yieldIfOutgrown?(peer: PeerMark): void
   /**
    * Called with the term once this node leads and has applied its first entry, and with undefined when it steps down.
    * `loss` is set after an unplanned period without a leader.

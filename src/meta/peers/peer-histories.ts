@@ -20,6 +20,8 @@ interface HistoryHost {
   appliedIndex(): number
   /** The end of the log while this node leads. A leader gets no entry from anyone. */
   leaderLastIndex(): number | undefined
+  /** The index of the configuration, if this node is its only voter. */
+  aloneSince(): number | undefined
 }
 
 export class PeerHistories {
@@ -37,13 +39,18 @@ export class PeerHistories {
     return state.leadership() === told ? undefined : state.mark()
   }
 
-  heard(id: NodeId, mark: holdfast.v1.HistoryMark | null | undefined, machine?: string): void {
+  heard(
+    id: NodeId,
+    mark: holdfast.v1.HistoryMark | null | undefined,
+    facts: Partial<Omit<PeerMark, 'id' | 'mark'>>,
+  ): void {
     const before = this.#unmatched.get(id)
     this.#unmatched.delete(id)
     if (!mark || !isHexId(mark.leadership) || ![mark.index, mark.timeMs].every(Number.isSafeInteger)) return
     const [oldest] = this.#unmatched.keys()
     if (oldest !== undefined && this.#unmatched.size >= peersMax) this.#unmatched.delete(oldest)
-    this.#unmatched.set(id, { id, mark, machine: machine ?? before?.machine, isLogged: before?.isLogged === true })
+    const { machine, configIndex = 0, isOutgrown = false } = { ...before, ...facts }
+    this.#unmatched.set(id, { id, mark, machine, configIndex, isOutgrown, isLogged: before?.isLogged === true })
   }
 
   /** Also true for the successor of a leader that has not stepped down yet. It does so for lack of a quorum. */
@@ -59,6 +66,11 @@ export class PeerHistories {
     if (!peer.isLogged) this.#host.log.warn('a meta node has another history', { peer: id, index })
     peer.isLogged = true
     return true
+  }
+
+  /** True if this node is the only voter, and a peer has the newer configuration `configIndex`. */
+  isOutgrownBy(configIndex: number): boolean {
+    return configIndex > (this.#host.aloneSince() ?? configIndex)
   }
 
   differing(): PeerMark[] {

@@ -328,7 +328,7 @@ export class Transport {
       link.refusalLogged = false
       this.#peers.worked(link.id, address)
       this.#peers.heardVersion(link.id, welcome.versionMax || 1)
-      this.#handlers.histories?.heard(link.id, welcome.mark)
+      this.#handlers.histories?.heard(link.id, welcome.mark, { isOutgrown: welcome.outgrown })
       if (link.queue.length > 0) this.#flushLink(link)
     })
     stream.onDrain(() => {
@@ -395,11 +395,18 @@ export class Transport {
         this.#senders.set(sender, stream)
         this.#peers.learned(sender, frame.addresses)
       }
-      if (isFirst || frame.mark) histories?.heard(frame.from, frame.mark, location.machine?.name)
+      if (isFirst || frame.mark)
+        histories?.heard(frame.from, frame.mark, { machine: location.machine?.name, configIndex: frame.configIndex })
       const mark = histories?.markAfter(sentLeadership)
       if (isFirst || mark !== undefined) {
         sentLeadership = mark?.leadership
-        stream.send({ node: this.#self.node, versionMax: this.#handlers.news().versionMax, ...(mark && { mark }) })
+        const outgrown = histories?.isOutgrownBy(frame.configIndex) === true
+        stream.send({
+          node: this.#self.node,
+          outgrown,
+          versionMax: this.#handlers.news().versionMax,
+          ...(mark && { mark }),
+        })
       }
       const differs = histories?.differs(frame.from) === true
       const { messages, standing } = read

@@ -231,6 +231,10 @@ function historiesOf({ log }: Env, { core, machine }: Opened): PeerHistories | u
     state: machine.history,
     log,
     appliedIndex: () => machine.appliedIndex(),
+    aloneSince: () => {
+      const { config, index } = core.config
+      return config.members.filter(({ role }) => role !== 'learner').length === 1 ? index : undefined
+    },
     leaderLastIndex: () => (core.view.role === 'leader' ? core.log.lastIndex : undefined),
   })
 }

@@ -98,6 +98,8 @@ class RaftHost implements RaftReplicator {
   readonly #housekeepingHandlers: (() => void)[] = []
   #onMembers: (() => void) | undefined
   #configIndex = -1
+  /** The member of the later history to which this node sends its callers. */
+  #yieldedTo: NodeId | undefined
   #running: Running | undefined
   #phase: 'new' | 'running' | 'stopping' | 'stopped' = 'new'
   #pumpQueued = false
@@ -152,6 +154,13 @@ class RaftHost implements RaftReplicator {
 
   peersOfOtherHistories(): readonly PeerMark[] {
     return this.#running?.histories?.differing() ?? []
+  }
+
+  yieldIfOutgrown({ id, configIndex }: PeerMark): void {
+    if (this.#running?.histories?.isOutgrownBy(configIndex) !== true) return
+    this.#env.log.warn('this meta node is an old copy and stops leading', { peer: id })
+    this.#yieldedTo = id
+    this.#core((raft) => raft.resign())
   }
 
   clusterIncarnation(): number {
@@ -279,7 +288,7 @@ class RaftHost implements RaftReplicator {
     if (running === undefined || (this.#phase !== 'running' && this.#phase !== 'stopping')) return
     this.#core((raft) => {
       raft.clock(this.#nowTicks())
-      for (let tick = 0; tick < count; tick++) raft.tick()
+      if (this.#yieldedTo === undefined) for (let tick = 0; tick < count; tick++) raft.tick()
     })
     for (let tick = 0; tick < count; tick++) this.#waiters.tick(readExpired)
     running.pipelines.tick()
@@ -479,6 +488,7 @@ class RaftHost implements RaftReplicator {
     }
     const { core, transport, digests } = running
     return statusOf({
+      redirect: this.#yieldedTo === undefined ? [] : [transport.addressOf(this.#yieldedTo)],
       core,
       config: this.#config,
       own: { versionMax: this.#versionMax, lowSpace: this.#space.low, diedMs: this.#diedMs },

@@ -18,6 +18,8 @@ export interface StatusSource {
   reachable(id: NodeId): boolean
   infoOf(id: NodeId): PeerInfo | undefined
   readonly diverged: readonly NodeId[]
+  /** Where callers are sent while no leader is known. */
+  readonly redirect: readonly string[]
 }
 
 export function statusOf(source: StatusSource): ReplicatorStatus {
@@ -54,7 +56,7 @@ export function statusOf(source: StatusSource): ReplicatorStatus {
     commit,
     applied,
     leader: leader === '' ? undefined : leader,
-    leaderAddresses: leading === undefined ? [] : addressesOf(leading),
+    leaderAddresses: leading === undefined ? source.redirect : addressesOf(leading),
     peers,
     solo,
     diverged,

@@ -5,7 +5,7 @@ import type { Mark } from './mark.ts'
 
 export const reportKinds = ['backup', 'journal', 'rollback'] as const
 /** Stored by position, so kinds may only be appended. */
-export const evidenceKinds = ['disk', 'member', ...reportKinds] as const
+export const evidenceKinds = ['disk', 'member', ...reportKinds, 'clone'] as const
 
 export const standings = ['contained', 'later', 'given-up'] as const
 /** `later` is ahead of the leader's history, or has diverged from it. An operator has abandoned what is `given-up`. */
@@ -13,6 +13,7 @@ export type HistoryStanding = (typeof standings)[number]
 
 /** Something that shows changes which the metadata lacks. */
 export interface HistoryEvidence {
+  /** `clone`: a meta node that was copied while it was the only member, and has led by itself since. */
   readonly kind: (typeof evidenceKinds)[number]
   readonly machine: string
   /** The path of the disk or file, or the id of the meta node. */
@@ -47,19 +48,27 @@ export interface HistoryVerdict {
   readonly deletesHeld: boolean
 }
 
+/** The year 10000. */
+const shownTimeEndMs = 253_402_300_800_000
+
 function isFile({ kind }: HistoryEvidence): boolean {
   return kind === 'backup' || kind === 'journal'
 }
 
-/** What the cluster can continue from comes first, and then the newest. */
+/** A clone comes first, because it explains the rest. Then comes what the cluster can continue from, newest first. */
 export function byUsefulness(a: HistoryEvidence, b: HistoryEvidence): number {
-  const rank = (one: HistoryEvidence): number => (isFile(one) ? 0 : one.kind === 'member' ? 1 : 2)
+  const rank = (one: HistoryEvidence): number =>
+    one.kind === 'clone' ? -1 : isFile(one) ? 0 : one.kind === 'member' ? 1 : 2
   return rank(a) - rank(b) || b.index - a.index
 }
 
-export function showEvidence({ kind, machine, place, timeMs }: HistoryEvidence): string {
-  const date = new Date(timeMs)
-  const until = date.getTime() > 0 ? ` up to ${date.toISOString().slice(0, 19).replace('T', ' ')} UTC` : ''
+export function showEvidence(
+  { kind, machine, place, timeMs }: HistoryEvidence,
+  showUtc: (timeMs: number) => string,
+): string {
+  const until = timeMs > 0 && timeMs < shownTimeEndMs ? ` up to ${showUtc(timeMs)} UTC` : ''
+  if (kind === 'clone')
+    return `meta node ${place} of machine ${machine} started from an old copy, and has led by itself`
   if (kind === 'rollback') {
     return `the metadata of machine ${machine} was rolled back, and has caught up from ${place}${until}, which may lack the last second`
   }
@@ -70,9 +79,12 @@ export function showEvidence({ kind, machine, place, timeMs }: HistoryEvidence):
 export function adviceOnEvidence(evidence: readonly HistoryEvidence[]): string {
   const [best] = evidence.filter(({ kind }) => kind !== 'rollback').sort(byUsefulness)
   if (best === undefined) return 'check the objects that were written last'
+  // The files of a clone lack everything since the copy was made.
+  if (best.kind === 'clone')
+    return 'this metadata lacks only what was written to that copy, so resume deletes unless you need that'
   if (isFile(best)) {
     const command = best.command || `holdfast server --restore --backup ${shellWord(best.place)}`
-    return `to continue from that ${best.kind} instead, run "${command}" on machine ${best.machine}`
+    return `to continue from that ${best.kind}, and set aside what only the present metadata has, run "${command}" on machine ${best.machine}`
   }
   if (best.kind === 'member') {
     return `keep the directory of meta node ${best.place}, and choose the history to continue (docs/operating/metadata.md, Stale metadata)`

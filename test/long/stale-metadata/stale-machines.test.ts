@@ -3,7 +3,7 @@
 import { readdirSync } from 'node:fs'
 import { expect } from 'chai'
 import { until } from '../../support/processes.ts'
-import { followAdvice } from '../../support/server/advice.ts'
+import { adviceIn, followAdvice } from '../../support/server/advice.ts'
 import { expectStored, type TestMachine, testMachines } from '../../support/server/machines.ts'
 import { copyAside, putPhotos, untilHeld } from '../../support/server/stale-copies.ts'
 
@@ -91,17 +91,16 @@ describe('long: the stale clone of one machine', () => {
     await expectStored(c, 'photos', keys)
   })
 
-  it('holds deletes on both sides if it was the only member', async () => {
+  it('gives way to the others, which hold deletes, if it was the only member', async () => {
     const [a, b] = [machine('a'), machine('b')]
     await a.stop()
     revertToOnlyMember()
     await a.start()
-    await untilHeld(a, { kind: 'member' })
-    await expectStored(b, 'photos', keys)
-    await a.stop()
-    await untilHeld(b, { kind: 'member', machine: 'a' })
-    await b.ok('machine remove a')
+    await untilHeld(a, { kind: 'clone', machine: 'a' })
+    for (const one of [a, b]) await expectStored(one, 'photos', keys)
+    expect(adviceIn((await b.cli('status')).stdout, { only: '--restore' })).to.eql([])
     await resume(b)
-    await expectStored(b, 'photos', keys)
+    await a.untilHealthy(3)
+    await a.ok('fsck --deep')
   })
 })

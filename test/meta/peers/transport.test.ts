@@ -56,6 +56,7 @@ class End {
       histories: new PeerHistories({
         log: env.log,
         appliedIndex: () => this.marks.at(-1)?.index ?? 0,
+        aloneSince: () => undefined,
         leaderLastIndex: () => this.leaderLastIndex,
         state: {
           leadership: () => this.marks.at(-1)?.leadership,

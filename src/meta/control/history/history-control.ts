@@ -5,6 +5,7 @@
  * registered, or no further one has for `quietMs`. A disk that comes later is still checked before it gets any command.
  */
 
+import type { HistoryStanding } from '../../../model/history/evidence.ts'
 import type { NodeId } from '../../../model/ids.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import type { AppliedReply, PeerMark } from '../../common/types.ts'
@@ -85,7 +86,7 @@ export class HistoryControl {
 
   /** A member of another history may have its only copy, so it is not replaced during the hold. */
   get keepsMembers(): boolean {
-    return this.#context.deletesHeld && this.hold.evidence.some(({ kind }) => kind === 'member')
+    return this.#context.deletesHeld && this.hold.evidence.some(({ kind }) => kind === 'member' || kind === 'clone')
   }
 
   /** True for a member whose history the operator has given up. It can never follow this leader. */
@@ -110,14 +111,26 @@ export class HistoryControl {
 
   async #checkMembers(): Promise<void> {
     await this.#parts.loaded
-    const { points } = this.#context
-    for (const { id, mark, machine: reported } of this.#otherMembers) {
-      // It may keep writing, which is no news.
-      const isNamed = this.hold.evidence.some(({ kind, place }) => kind === 'member' && place === id)
-      if (isNamed && this.hold.standingOf(mark.leadership) !== undefined) continue
-      const machine = points.machines().find(({ member }) => member?.id === id)?.name ?? reported ?? id
-      const { timeMs, index } = mark
-      await this.hold.judge(mark, { kind: 'member', machine, place: id, timeMs, index, command: '' })
+    for (const peer of this.#otherMembers) {
+      // The hold comes first, because this node leads again after a restart.
+      if ((await this.#judgeMember(peer)) === 'later') this.#context.replicator.yieldIfOutgrown?.(peer)
+      this.#context.check()
     }
+  }
+
+  async #judgeMember({ id, mark, machine: reported, isOutgrown }: PeerMark): Promise<HistoryStanding> {
+    const known = this.hold.standingOf(mark.leadership)
+    // It may keep writing, which is no news.
+    if (known !== undefined && this.hold.evidence.some(({ place }) => place === id)) return known
+    const machine = this.#context.points.machines().find(({ member }) => member?.id === id)?.name ?? reported ?? id
+    const { timeMs, index } = mark
+    return await this.hold.judge(mark, {
+      kind: isOutgrown ? 'clone' : 'member',
+      machine,
+      place: id,
+      timeMs,
+      index,
+      command: '',
+    })
   }
 }

@@ -10,11 +10,12 @@ import { Mutex } from '../../../base/async/mutex.ts'
 import { containsMark, readHold, recordedStanding, withEvidence } from '../../../core/meta/history/read.ts'
 import { versionOf } from '../../../core/meta/schema/commands.ts'
 import { StoreError } from '../../../model/errors.ts'
-import { type HistoryEvidence, type HistoryStanding, showEvidence } from '../../../model/history/evidence.ts'
+import type { HistoryEvidence, HistoryStanding } from '../../../model/history/evidence.ts'
 import { historyVersion, type Mark } from '../../../model/history/mark.ts'
 import { type ChunkId, leaseSpan } from '../../../model/ids.ts'
 import type { Leases } from '../gc/leases.ts'
 import type { LeaderContext, Proposal } from '../runtime/leader-context.ts'
+import { describeEvidence } from './finding.ts'
 
 /** More leases than another history can have granted, as after a recovery. */
 const skippedLeasesMin: number = 2 ** 20
@@ -72,7 +73,7 @@ export class Hold {
       if (standing === 'later' && withEvidence(listed, evidence) === listed) return standing
       if (context.version >= historyVersion) await this.#propose({ kind: 'noteOtherHistory', history, evidence })
       else this.#remember(history, evidence)
-      context.log.warn('the metadata is stale', { reason: showEvidence(evidence) })
+      context.log.warn('the metadata is stale', { reason: describeEvidence(evidence) })
       return 'later'
     })
   }

@@ -3,10 +3,10 @@
 import { spareVoters } from '../../../core/machines/quorum.ts'
 import { showMetaMargin } from '../../../model/disks/tolerance.ts'
 import type { HealthCodeName, HealthFinding } from '../../../model/health-codes.ts'
-import { adviceOnEvidence, type HistoryEvidence, showEvidence } from '../../../model/history/evidence.ts'
 import { shortList } from '../../../model/short-list.ts'
 import { newestVersion } from '../../../model/version.ts'
 import type { holdfast } from '../../../wire/messages.ts'
+import { staleFinding } from '../../control/history/finding.ts'
 import type { Leadership } from '../../control/leadership.ts'
 import { coverByMachines } from '../../control/machines/down-findings.ts'
 import { locateMetaNodes } from '../../control/machines/meta-locations.ts'
@@ -228,13 +228,6 @@ function clusterCodes({ machine, replicator, control }: StatusSources, raft: Rep
     codes.push({ code: 'VERSION_BEHIND', severity: 'warning', summary })
   }
   return codes
-}
-
-function staleFinding(evidence: readonly HistoryEvidence[]): HealthFinding {
-  const first = evidence.slice(0, 1).map(showEvidence).join('')
-  const more = evidence.length > 1 ? ` (1 of ${evidence.length} findings)` : ''
-  const summary = `deletes are held because ${first}${more}: ${adviceOnEvidence(evidence)}; see "holdfast deletes status"`
-  return { code: 'DELETES_HELD', severity: 'warning', summary }
 }
 
 function summaryOf(

@@ -1,0 +1,16 @@
+/** What the leader's status and log say about stale metadata. */
+
+import { formatDate } from '../../../core/auth/dates.ts'
+import type { HealthFinding } from '../../../model/health-codes.ts'
+import { adviceOnEvidence, type HistoryEvidence, showEvidence } from '../../../model/history/evidence.ts'
+
+export function describeEvidence(evidence: HistoryEvidence): string {
+  return showEvidence(evidence, (timeMs) => formatDate(timeMs).slice(0, 19).replace('T', ' '))
+}
+
+export function staleFinding(evidence: readonly HistoryEvidence[]): HealthFinding {
+  const first = evidence.slice(0, 1).map(describeEvidence).join('')
+  const more = evidence.length > 1 ? ` (1 of ${evidence.length} findings)` : ''
+  const summary = `deletes are held because ${first}${more}: ${adviceOnEvidence(evidence)}; see "holdfast deletes status"`
+  return { code: 'DELETES_HELD', severity: 'warning', summary }
+}

@@ -32,6 +32,14 @@ describe('trimming of change feeds', () => {
     expect([kept(), world.index, world.timers]).to.deep.equal([0, index + 1, timers])
   })
 
+  it('trims nothing while deletes are held', async () => {
+    await run(feedOn({ maxAgeMs: 1000 }), put('a'), { kind: 'reserveChunkIds', above: 2 ** 30 })
+    await world.advance(5000)
+    expect(kept()).to.equal(1)
+    await run({ kind: 'resumeDeletes' })
+    await world.until('trimmed', () => kept() === 0, 2000)
+  })
+
   it('keeps up with 5,000 changes a second', async () => {
     await run(feedOn({ maxChanges: 1000 }))
     for (let tenth = 0; tenth < 30; tenth++) {

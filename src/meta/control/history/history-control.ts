@@ -39,6 +39,8 @@ export class HistoryControl {
   readonly #registered = new Set<NodeId>()
   /** A disk has chunks and no mark. Only the backups that the machines are about to report can reveal its history. */
   #awaitsFiles = false
+  /** Nodes of older releases have no mark, and expect no announcement. */
+  #hasShownMark = false
 
   constructor(context: LeaderContext, parts: HistoryParts) {
     this.#context = context
@@ -67,10 +69,13 @@ export class HistoryControl {
     this.hold.clusterChanged()
     this.disks.clusterChanged()
     this.marks.clusterChanged()
+    // Below cluster version 5, only the removal of a mark keeps the next leader from reporting it again.
+    if (this.#hasShownMark && this.marks.beatFields().clearsMark === true) this.#parts.sessions.announceMark()
   }
 
   /** The node's disks have passed `DiskCheck`. */
   registered({ node, disks }: holdfast.v1.Register): void {
+    this.#hasShownMark ||= disks.some(({ mark }) => Boolean(mark))
     if (this.#context.marksPending === undefined || this.#registered.has(node)) return
     this.#registered.add(node)
     const hasMachines = this.#context.points.machines().length > 0

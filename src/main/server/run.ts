@@ -49,7 +49,7 @@ async function serve(
   // With --join, the machine may find members that it does not know of.
   if (layout.settings.join === undefined) checkOnlyMember(dir, enrollment.assignment)
   // The options of a restart are saved only when they have worked.
-  const isNew = checked.action !== 'restart' || state.current.unfinished !== undefined
+  const isNew = checked.action !== 'restart' || state.current.unfinished !== undefined || !state.hasFile
   if (isNew) await state.update({ options: saved, unfinished: undefined, refusal: undefined })
   const { name } = enrollment.assignment
   if ((layout.settings.name ?? name) !== name)

@@ -48,6 +48,11 @@ export class SavedState {
     return this.#current !== undefined
   }
 
+  /** False until the first write, as after a join that was interrupted just before it. */
+  get hasFile(): boolean {
+    return this.#stored.size > 0
+  }
+
   get current(): ServerState {
     return this.#current ?? { options: {}, disks: {}, buckets: [] }
   }

@@ -39,9 +39,16 @@ const newLogRecord = struct({
   entries: list(bytes),
 })
 
-/** Keeps applied entries too, because they connect a backup with the end of the log. */
-export function planLog(remains: LogRemains, applied: AppliedRecord, identity: Identity): NewLog {
-  const configAt = (index: number): ConfigAt => remains.configAt(index) ?? { index: 0, config: identity.config }
+/**
+ * Keeps applied entries too, because they connect a backup with the end of the log. `otherConfig` is the newest
+ * configuration that is known from outside the log.
+ */
+export function planLog(remains: LogRemains, applied: AppliedRecord, otherConfig: ConfigAt): NewLog {
+  const configAt = (index: number): ConfigAt => {
+    const found = remains.configAt(index)
+    if (found !== undefined && (found.index >= otherConfig.index || otherConfig.index > index)) return found
+    return { ...otherConfig, index: Math.min(index, otherConfig.index) }
+  }
   const markAt = ({ index, term }: Pick<Entry, 'index' | 'term'>): SnapshotMark => {
     return { index, term, config: configAt(index) }
   }
@@ -67,7 +74,7 @@ export function planLog(remains: LogRemains, applied: AppliedRecord, identity: I
     commit: applied.index,
     lastIndex: last.index,
     config,
-    isConfigKnown: isComplete && (isFromBase || config.index >= base.index),
+    isConfigKnown: isComplete && (isFromBase || (remains.configAt(last.index)?.index ?? -1) >= base.index),
     isComplete,
   }
 }

@@ -7,9 +7,10 @@
 
 import { fromUtf8, utf8 } from '../../base/bytes.ts'
 import type { AppliedRecord } from '../../core/meta/schema/records.ts'
-import type { ClusterConfig, HardState } from '../../core/raft/types.ts'
+import type { ClusterConfig, ConfigAt, HardState } from '../../core/raft/types.ts'
 import { type Identity, logFormats, readIdentity, writeIdentity } from '../../meta/common/identity.ts'
 import { divergedFile, lossFile } from '../../meta/common/repair-files.ts'
+import { snapshotMarkOf } from '../../meta/journal/replay.ts'
 import { recoverMeta } from '../../meta/recovery/recover.ts'
 import { applyEntries, rebuildIdentity } from '../../meta/recovery/recover-damaged.ts'
 import { type NodeStores, openBackend } from '../../meta/wal/backend.ts'
@@ -17,6 +18,7 @@ import { HardStateSlots } from '../../meta/wal/hard-state.ts'
 import type { LogBackend, RaftLog, RecoveredLog } from '../../meta/wal/types.ts'
 import { StoreError } from '../../model/errors.ts'
 import { metaIdentityName } from '../../model/identity-names.ts'
+import { findJournals } from '../journal/stored.ts'
 import { LogRemains } from './log-remains.ts'
 import { finishNewLog, type NewLog, planLog, replaceLog } from './repair-log.ts'
 import { inspectState, type LogSuffix, orDamage, repairState, type StateContext } from './repair-state.ts'
@@ -128,7 +130,7 @@ async function repairLog(
   const best = remains.lastIndex === 0 ? state : await stateFor(context, suffixOf(remains), state)
   const applied = typeof best === 'string' ? state : best
   if (typeof applied === 'string') throw new StoreError('DATA_LOST', `${damage}, and ${applied}`)
-  const log = planLog(remains, applied, identity)
+  const log = planLog(remains, applied, await configOutsideLog(context, applied))
   // An empty state would create a new cluster over the old data.
   if ((applied.index === 0 && !log.isComplete) || !mayVoteWith(log, context)) throw new StoreError('DATA_LOST', damage)
   const isAlone = log.config.config.members.length === 1
@@ -140,6 +142,15 @@ async function repairLog(
   const extent = log.isComplete ? 'with all its entries' : `up to entry ${log.lastIndex}${rest}`
   report(`the Raft log was damaged (${damage}), and is rebuilt ${extent}${kept}`)
   return await backend.open(0)
+}
+
+/** From the journals, or else from the time at which this member joined. */
+async function configOutsideLog({ disks, identity }: RepairContext, applied: AppliedRecord): Promise<ConfigAt> {
+  const [newest] = (await findJournals(disks, identity.clusterId))
+    .map(({ end }) => end)
+    .filter((end) => end.incarnation === identity.clusterIncarnation && end.configIndex <= applied.index)
+    .sort((a, b) => b.configIndex - a.configIndex)
+  return newest === undefined ? { index: 0, config: identity.config } : snapshotMarkOf(newest).config
 }
 
 /** Of two members, both have every committed entry and both must vote. So one of them may lose entries. */

@@ -3,6 +3,7 @@
 import { access } from './access.ts'
 import { restore } from './recovery/restore.ts'
 import { journal } from './journal.ts'
+import { metaDamage } from './recovery/meta-damage.ts'
 import { usage } from './usage.ts'
 import { uploads } from './uploads.ts'
 import { versioning } from './versions.ts'
@@ -454,6 +455,7 @@ export const mutants: readonly Mutant[] = [
   ...usage,
   ...journal,
   ...restore,
+  ...metaDamage,
   ...volumes,
   ...start,
   ...login,

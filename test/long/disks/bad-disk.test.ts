@@ -132,6 +132,8 @@ describe('real processes: damage to the files of a meta node', () => {
     await cluster.kill(id, 'SIGTERM')
     await replaceBy(log, copy)
     await replaceBy(old, log)
+    // The node would take the missing frames from their copies.
+    await rm(join(directory, 'raft-tail'))
     await expectRefused(id, 6, /the state is at entry \d+ and the log ends at \d+.*empty directory/)
     await replaceBy(copy, log)
     await expectBack(id)

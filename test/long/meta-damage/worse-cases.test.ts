@@ -1,7 +1,7 @@
 /** Damage in a meta directory that the Raft log alone cannot repair, or that happens while the server runs. */
 
 import { execFileSync } from 'node:child_process'
-import { readdirSync, renameSync, rmSync } from 'node:fs'
+import { readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect } from 'chai'
 import { metaStores } from '../../../src/main/node/meta-stores.ts'
@@ -69,9 +69,11 @@ describe('real processes: damage on one server whose Raft log is compacted', fun
   it("notices writes that are missing from the start of LevelDB's log", async () => {
     // A list waits until the state is written.
     await one.s3('GET', '/photos')
-    damage(one, /^state.*\.log$/, 'emptied')
     await putMore(one, keys, 5)
     await one.stop()
+    const path = join(one.dir, 'meta', filesBelow(join(one.dir, 'meta')).find((name) => /^state.*\.log$/.test(name))!)
+    const log = readFileSync(path)
+    writeFileSync(path, log.subarray(7 + log.readUInt16LE(4)))
     await expectWhole('rebuilt from its tables')
   })
 
@@ -134,6 +136,7 @@ describe('real processes: a server loses its whole Raft log', function () {
     await startCluster([a, b])
     for (const one of [b, a]) {
       await putMore(a, keys, 5)
+      await until('a journal names the members', () => filesBelow(one.disk).some((name) => name.endsWith('.hfj')))
       await one.kill()
       damage(one, wholeLog, 'emptied')
       await one.start()

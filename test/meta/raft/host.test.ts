@@ -35,6 +35,18 @@ describe('raft host', () => {
     expect(status.peers.every((peer) => peer.reachable)).to.equal(true)
   })
 
+  it('compacts its log only after the state was flushed', async () => {
+    const cluster = new Cluster(['m1'], { compactEntries: 10, trailingEntries: 0 })
+    await cluster.startAll()
+    const leader = await cluster.untilLeader()
+    Object.assign(leader.machine!, { flush: () => Promise.reject(new Error('too many open files')) })
+    for (let i = 0; i < 30; i++) await cluster.propose(leader, `x${i}`)
+    expect(leader.logEntry(3)).not.to.equal(undefined)
+    Object.assign(leader.machine!, { flush: () => Promise.resolve() })
+    for (let i = 0; i < 30; i++) await cluster.propose(leader, `y${i}`)
+    expect(leader.logEntry(3)).to.equal(undefined)
+  })
+
   it('a single node works alone', async () => {
     const cluster = new Cluster(['m1'])
     await cluster.startAll()

@@ -27,9 +27,9 @@ const snappyType = 1
 const fullType = 1
 const firstType = 2
 const lastType = 4
-/** Tags of a MANIFEST record. The other tags hold plain numbers: previous log and next file. */
+/** Tags of a MANIFEST record. The other tags hold plain numbers: previous log, next file and last sequence. */
 const editTag = { comparator: 1, firstLog: 2, lastSequence: 4, compactPointer: 5, deletedFile: 6, newFile: 7 } as const
-const editNumbers: ReadonlySet<number> = new Set([3, 9])
+const editNumbers: ReadonlySet<number> = new Set([3, 4, 9])
 /** Bytes checked before yielding to the event loop: about half a millisecond. */
 const turnBytes = 512 * 1024
 /** Our tables have no larger blocks, so a greater length is damage. */
@@ -52,7 +52,7 @@ export class FilesInUse {
   readonly tables = new Map<number, number>()
   /** Logs from this number on hold writes that are not yet in a table. */
   firstLog = 0
-  /** The sequence number of the last write before the newest record. */
+  /** The sequence number of the last write when `firstLog` was recorded. That log begins with the next, or earlier. */
   lastSequence = 0
 
   /** Those of `names` that are tables in use, the newest first. */
@@ -244,6 +244,7 @@ function* recordsOf(bytes: Uint8Array): Generator<Uint8Array> {
 
 /** Applies one MANIFEST record to `files`. */
 function followEdit(edit: Uint8Array, files: FilesInUse): void {
+  const { firstLog } = files
   let at = 0
   const number = (): number => {
     const { value, end } = varint(edit, at)
@@ -270,7 +271,7 @@ function followEdit(edit: Uint8Array, files: FilesInUse): void {
       skipBytes()
       skipBytes()
     } else if (tag === editTag.firstLog) files.firstLog = number()
-    else if (tag === editTag.lastSequence) files.lastSequence = number()
+    else if (tag === editTag.lastSequence && files.firstLog !== firstLog) files.lastSequence = number()
     else if (editNumbers.has(tag)) number()
     else throw new Damage(`a record has the unknown field ${tag}`)
   }

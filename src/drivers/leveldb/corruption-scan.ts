@@ -61,8 +61,8 @@ async function damageOf(work: Promise<unknown>): Promise<string | undefined> {
 
 /**
  * Throws for log damage that a later write follows, and for a gap between writes, as an emptied log leaves.
- * Also throws if `firstLog` is missing: it is created before the
- * MANIFEST names it, and deleted only after the MANIFEST names another.
+ * Also throws if `firstLog` is missing: it is created before the MANIFEST names it, and deleted only after the
+ * MANIFEST names another.
  */
 export async function checkLogs(directory: string, names: readonly string[], files: FilesInUse): Promise<void> {
   const { firstLog } = files

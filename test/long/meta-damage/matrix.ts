@@ -18,14 +18,17 @@ export function describeMatrix(title: string, names: readonly string[], flags: r
     this.timeout(600_000)
     const machine = testMachines()
     const keys: string[] = []
+    const isSingle = flags.includes('--single')
     before(() => startCluster(names.map(machine), flags))
     for (const end of ['kill', 'stop'] as const) {
       for (const how of damages) {
+        // A single process restarts fastest, so it takes every pair. Each other layout has one damage after a stop.
+        if (!isSingle && (end === 'stop') !== (how === damages[names.length - 1])) continue
         it(`loses nothing to a file that is ${how} after a ${end}`, async () => {
           const one = machine('a')
           const kinds = await damageEachKind(join(one.dir, 'meta'), how, {
-            // The lock and LevelDB's messages hold no data, so one layout is enough for them.
-            ...(flags.length === 0 && { only: /^(?!raft-lock\/|.*\/LOG)/ }),
+            // The lock and LevelDB's messages hold no data, so they are damaged only once in each way.
+            ...(!(isSingle && end === 'kill') && { only: /^(?!raft-lock\/|.*\/LOG)/ }),
             stop: () => putMore(one, keys, 2).then((): Promise<unknown> => one[end]()),
             check: async () => {
               await one.start()

@@ -12,6 +12,7 @@ import { until } from '../../support/processes.ts'
 import { followAdvice } from '../../support/server/advice.ts'
 import { damageFile, type FileDamage, filesBelow, putMore } from '../../support/server/file-damage.ts'
 import { expectStored, type TestMachine, testMachines } from '../../support/server/machines.ts'
+import { untilJournaled } from '../../support/server/rollback.ts'
 import { startCluster } from './matrix.ts'
 
 function damage({ dir }: TestMachine, pattern: RegExp, how: FileDamage, place?: number): void {
@@ -36,7 +37,7 @@ async function compactLog({ dir }: TestMachine): Promise<void> {
 const wholeLog = /^raft-(segments|tail)/
 
 describe('real processes: damage on one server whose Raft log is compacted', function () {
-  this.timeout(120_000)
+  this.timeout(60_000)
   const machine = testMachines()
   const keys: string[] = []
   let one: TestMachine
@@ -113,7 +114,7 @@ describe('real processes: damage on one server whose Raft log is compacted', fun
 })
 
 describe('real processes: a server loses its whole Raft log', function () {
-  this.timeout(120_000)
+  this.timeout(60_000)
   const machine = testMachines()
   const keys: string[] = []
 
@@ -136,7 +137,8 @@ describe('real processes: a server loses its whole Raft log', function () {
     await startCluster([a, b])
     for (const one of [b, a]) {
       await putMore(a, keys, 5)
-      await until('a journal names the members', () => filesBelow(one.disk).some((name) => name.endsWith('.hfj')))
+      // Only the journal still has the Raft configuration.
+      await untilJournaled(one)
       await one.kill()
       damage(one, wholeLog, 'emptied')
       await one.start()

@@ -1,9 +1,8 @@
 /** The mutants. Each removes one safety rule by patching the compiled code, in a copy that `npm run mutants` makes. */
 
 import { access } from './access.ts'
-import { restore } from './recovery/restore.ts'
 import { journal } from './journal.ts'
-import { metaDamage } from './recovery/meta-damage.ts'
+import { recovery } from './recovery/list.ts'
 import { usage } from './usage.ts'
 import { uploads } from './uploads.ts'
 import { versioning } from './versions.ts'
@@ -21,9 +20,7 @@ import { enrollment } from './identity/enrollment.ts'
 import { keyRing } from './identity/key-ring.ts'
 import { lifecycle } from './lifecycle.ts'
 import { login } from './login.ts'
-import { marks } from './recovery/marks.ts'
 import { migration } from './migration.ts'
-import { start } from './recovery/start.ts'
 import { wire } from './wire.ts'
 import { incidents, repair } from './repair.ts'
 import { volumes } from './volumes.ts'
@@ -443,7 +440,6 @@ export const mutants: readonly Mutant[] = [
   ...incidents,
   ...batches,
   ...lifecycle,
-  ...marks,
   ...wire,
   ...clients,
   ...access,
@@ -453,11 +449,9 @@ export const mutants: readonly Mutant[] = [
   ...versioning,
   ...uploads,
   ...usage,
+  ...recovery,
   ...journal,
-  ...restore,
-  ...metaDamage,
   ...volumes,
-  ...start,
   ...login,
   ...migration,
   ...erasureCombine,

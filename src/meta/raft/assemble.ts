@@ -144,12 +144,7 @@ function join(host: LaunchHost, identity: Identity, opened: Opened): Running {
     const configured = config.peers.filter((peer) => peer.id === id).map((peer) => peer.address)
     return [...new Set([...configured, ...(memberOf(id)?.addresses ?? [])])]
   }
-  const checkDivergence = (): void => {
-    const outvoted = digests.outvoted(fullMembers())
-    if (outvoted === undefined || host.stopped()) return
-    pipelines.run(() => host.stores.files.write(divergedFile, utf8(String(clusterIncarnation))))
-    host.fatal(divergedError(node, outvoted.index, outvoted.by))
-  }
+  const checkDivergence = (): void => stopIfDiverged(host, { self, digests, pipelines, fullMembers })
   const histories = historiesOf(env, opened)
   const transport = new Transport(env, self, config.advertise, {
     location: { machine: reportMachine(config), zone: config.zone, filesystem: config.filesystem },
@@ -237,6 +232,17 @@ function historiesOf({ log }: Env, { core, machine }: Opened): PeerHistories | u
     },
     leaderLastIndex: () => (core.view.role === 'leader' ? core.log.lastIndex : undefined),
   })
+}
+
+function stopIfDiverged(
+  host: LaunchHost,
+  parts: Pick<Running, 'self' | 'digests' | 'pipelines' | 'fullMembers'>,
+): void {
+  const { node, clusterIncarnation } = parts.self
+  const outvoted = parts.digests.outvoted(parts.fullMembers())
+  if (outvoted === undefined || host.stopped()) return
+  parts.pipelines.run(() => host.stores.files.write(divergedFile, utf8(String(clusterIncarnation))))
+  host.fatal(divergedError(node, outvoted.index, outvoted.by))
 }
 
 function divergedError(node: NodeId, index: number, by: readonly NodeId[]): StoreError {

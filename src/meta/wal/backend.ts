@@ -169,7 +169,12 @@ class SegmentBackend implements LogBackend {
 
   async open(cacheBytes: number): Promise<{ store: RaftLog; recovered: RecoveredLog }> {
     await this.#closeFiles()
-    const opened = await SegmentLog.open(this.#segments(), cacheBytes, () => this.#lock.close(), tailCopyOf(this.#stores))
+    const opened = await SegmentLog.open(
+      this.#segments(),
+      cacheBytes,
+      () => this.#lock.close(),
+      tailCopyOf(this.#stores),
+    )
     this.#open = opened.store
     return opened
   }

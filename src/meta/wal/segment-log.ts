@@ -130,7 +130,12 @@ export class SegmentLog implements RaftLog {
     const { lastIndex } = log
     const tail = await log.read(log.#tailFrom(cacheBytes), lastIndex, Number.POSITIVE_INFINITY)
     const { termRuns, configs } = replay
-    const rest = { base: start.base, baseChain: start.baseChain, installing: log.#installing, ...(rewritten > 0 && { rewritten }) }
+    const rest = {
+      base: start.base,
+      baseChain: start.baseChain,
+      installing: log.#installing,
+      ...(rewritten > 0 && { rewritten }),
+    }
     return { store: log, recovered: { ...rest, hardState: hard, commit, lastIndex, termRuns, configs, tail, cut } }
   }
 

@@ -37,7 +37,12 @@ export class Member {
   /** The id of the member that this machine should run, if its directory is empty or beyond repair. */
   lostId: string | undefined
 
-  constructor(data: DataDirectory, node: MetaProcess, say: (line: string) => void, disks: () => Promise<readonly BackupDisk[]>) {
+  constructor(
+    data: DataDirectory,
+    node: MetaProcess,
+    say: (line: string) => void,
+    disks: () => Promise<readonly BackupDisk[]>,
+  ) {
     this.#disks = disks
     this.#data = data
     this.#process = node
@@ -80,7 +85,8 @@ export class Member {
     if (this.#process.id !== member?.id || isLost || damage !== undefined) await this.stop()
     if (stored !== undefined && stored !== member?.id) await this.#moveAside(stored)
     const isFatal = this.#damage !== undefined && isOnlyMember(assignment)
-    if (isLost && !isFatal && this.lostId !== member.id) this.#say(this.#damage ?? lostLine(this.#data.path, assignment))
+    if (isLost && !isFatal && this.lostId !== member.id)
+      this.#say(this.#damage ?? lostLine(this.#data.path, assignment))
     this.lostId = isLost ? member.id : undefined
     if (member === undefined || isLost || this.#process.id !== undefined) return
     this.#process.start(member.id, () => this.assignment ?? assignment)

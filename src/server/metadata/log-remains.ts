@@ -87,7 +87,9 @@ export class LogRemains {
     const entries = this.#entries
     const follows = (at: number): boolean => {
       const [before, stored] = [entries[at - 1], entries[at]]
-      return before !== undefined && stored?.previousChain === before.chain && stored.entry.index === before.entry.index + 1
+      return (
+        before !== undefined && stored?.previousChain === before.chain && stored.entry.index === before.entry.index + 1
+      )
     }
     let first = entries.findIndex(({ entry }) => entry.index === index || entry.index === index + 1)
     if (first === -1) return []

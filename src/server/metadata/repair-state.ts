@@ -87,7 +87,11 @@ async function hasSameHistory({ index, term, timeMs }: AppliedRecord, log: LogSu
 }
 
 /** Tries the cheapest source first. */
-async function findState(context: StateContext, log: LogSuffix, active: string | undefined): Promise<Found | undefined> {
+async function findState(
+  context: StateContext,
+  log: LogSuffix,
+  active: string | undefined,
+): Promise<Found | undefined> {
   const { stores, identity, disks } = context
   const { kv } = stores
   const usable = async (name: string, source: string): Promise<Found | undefined> => {

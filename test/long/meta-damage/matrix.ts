@@ -36,7 +36,12 @@ export function describeMatrix(title: string, names: readonly string[], flags: r
               await expectStored(one, 'photos', keys.slice(-6))
             },
           })
-          expect(kinds).to.include.members(['raft-identity', 'raft-segments/extent.dat', 'state/MANIFEST', 'state/.ldb'])
+          expect(kinds).to.include.members([
+            'raft-identity',
+            'raft-segments/extent.dat',
+            'state/MANIFEST',
+            'state/.ldb',
+          ])
           await expectStored(one, 'photos', keys)
         })
       }

@@ -161,3 +161,24 @@ describe('real processes: a server loses its whole Raft log', function () {
     await expectStored(a, 'photos', keys)
   })
 })
+
+describe('real processes: one of two members cannot rebuild its state', function () {
+  this.timeout(60_000)
+  const machine = testMachines()
+
+  it('gives advice that loses nothing', async () => {
+    const [a, b, keys] = [machine('a'), machine('b'), [] as string[]]
+    await startCluster([a, b])
+    await putMore(a, keys, 5)
+    await b.stop()
+    await compactLog(b)
+    damage(b, /^state.*MANIFEST/, 'emptied')
+    rmSync(join(b.disk, 'meta-backups'), { recursive: true, force: true })
+    const { output } = b.launch()
+    const line = await until('it names the damage', () => /.*is damaged.*\n/.exec(output())?.[0])
+    await followAdvice(a, line.replaceAll(b.dir, a.dir))
+    await a.start()
+    await until('the other machine follows', () => output().includes('holdfast is ready'))
+    await expectStored(a, 'photos', keys)
+  })
+})

@@ -1,0 +1,9 @@
+/** The mutants of this folder. */
+
+import type { Mutant } from '../mutant.ts'
+import { marks } from './marks.ts'
+import { metaDamage } from './meta-damage.ts'
+import { restore } from './restore.ts'
+import { start } from './start.ts'
+
+export const recovery: readonly Mutant[] = [...marks, ...metaDamage, ...restore, ...start]

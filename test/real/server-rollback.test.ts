@@ -6,7 +6,8 @@ import { expect } from 'chai'
 import { until } from '../support/processes.ts'
 import { putMore } from '../support/server/file-damage.ts'
 import { expectStored, testMachines } from '../support/server/machines.ts'
-import { copyData, untilJournaled } from '../support/server/rollback.ts'
+import { untilJournaled } from '../support/server/journal.ts'
+import { copyAside } from '../support/server/stale-copies.ts'
 
 describe('holdfast server on an older copy of its data directory', function () {
   this.timeout(120_000)
@@ -18,7 +19,7 @@ describe('holdfast server on an older copy of its data directory', function () {
     await one.start(['--init', '--single'], { HOLDFAST_BUCKETS: 'photos' })
     await putMore(one, keys, 3)
     await one.stop()
-    const putBack = copyData(one)
+    const putBack = copyAside(one.dir)
     await one.start()
     await putMore(one, keys, 20)
     await one.stop()
@@ -35,7 +36,7 @@ describe('holdfast server on an older copy of its data directory', function () {
     const one = machine('one')
     const files = (): string[] => readdirSync(join(one.disk, 'meta-backups'))
     await one.stop()
-    const putBack = copyData(one)
+    const putBack = copyAside(one.dir)
     await one.start(['--backup-interval', '1s'])
     const old = files()
     await until('the old files are pruned', () => !files().some((name) => old.includes(name)))

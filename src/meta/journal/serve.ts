@@ -27,6 +27,8 @@ const doing = 'read the journal'
 /** A machine needs two. The rest is for streams whose end the node has not noticed yet. */
 const streamsMax = 16
 const pieceBytes = 1024 * 1024
+/** Entries that only advance the time wait for a change of the state, but not until the log is compacted. */
+const unchangedEntriesMax = 1000
 /** The other members may be stopping too, and then no barrier passes. */
 const lastBarrierMs = 300
 
@@ -86,6 +88,8 @@ class JournalStream {
   #isAsked = false
   #isFull = false
   #isStopping = false
+  /** Of the last checkpoint that was sent. */
+  #digest: number | undefined
   #failure: StoreError | undefined
   #wake: () => void = () => {}
 
@@ -146,6 +150,7 @@ class JournalStream {
       const checkpoint = sent === end.index ? encode(checkpointRecord, end) : emptyBytes
       this.#send({ entries: encode(journalEntries, entries), checkpoint })
     }
+    this.#digest = end.digest
     return end.index
   }
 
@@ -159,12 +164,13 @@ class JournalStream {
     return found
   }
 
-  /** Undefined below cluster version 5, and between two leaderships. */
+  /** Undefined if there is nothing to send, below cluster version 5, and between two leaderships. */
   #checkpoint(after: number): JournalCheckpoint | undefined {
     const { machine, replicator } = this.#deps
     const { index, term, digest, timeMs } = machine.applied()
     const { incarnation = 1, version = 0 } = machine.cluster() ?? {}
-    const leadership = index > after && version >= historyVersion && openLeadership(machine.points.records)
+    const isDue = index > after + (digest === this.#digest && !this.#isStopping ? unchangedEntriesMax : 0)
+    const leadership = isDue && version >= historyVersion && openLeadership(machine.points.records)
     const inForce = leadership ? replicator.configAt(index) : undefined
     if (!leadership || inForce === undefined) return undefined
     const config = { configIndex: inForce.index, config: encodeConfig(inForce.config) }

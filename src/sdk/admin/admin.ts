@@ -134,12 +134,13 @@ export function createAdmin(env: Env, caller: MetaCaller, addresses: readonly st
       within(clock, options, 'back up the metadata', (signal) =>
         withBackupClaim(env, meta, { ...options, signal }, () => backup(env, meta, addresses, take, signal)),
       ),
-    reportJournal: ({ machine, index, timeMs }, options = {}) =>
+    reportJournal: ({ machine, index, timeMs, digest }, options = {}) =>
       within(clock, options, 'report a journal', async (signal) => {
         checkText(machine, 'the machine')
         checkWholeNumber(index, 'the index')
         checkWholeNumber(timeMs, 'the time')
-        await meta.call('reportJournal', { machine, index, timeMs }, { signal })
+        checkWholeNumber(digest, 'the digest')
+        await meta.call('reportJournal', { machine, index, timeMs, digest }, { signal })
       }),
     fsck: (options = {}) => within(clock, options, 'fsck', (signal) => fsck(meta, options, signal)),
   }

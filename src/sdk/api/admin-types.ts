@@ -520,8 +520,11 @@ export interface Admin extends ClockAdmin, EnrollmentAdmin {
    * `bytes` throws and `take` is called again with a new stream. Keep only a stream that ended without an error.
    */
   backup(take: (bytes: AsyncIterable<Uint8Array>) => Promise<void>, options?: BackupOptions): Promise<BackupSummary>
-  /** For `holdfast server`: reports the Raft index and the committed time up to which a machine's journal is synced. */
-  reportJournal(synced: { machine: string; index: number; timeMs: number }, options?: CallLimits): Promise<void>
+  /** For `holdfast server`: reports the Raft index, committed time and state digest up to which a machine's journal is synced. */
+  reportJournal(
+    synced: { machine: string; index: number; timeMs: number; digest: number },
+    options?: CallLimits,
+  ): Promise<void>
   /** Checks every chunk and object. With `deep` the nodes also read every replica. There is no default timeout. */
   fsck(options?: FsckOptions): Promise<Fsck>
 }

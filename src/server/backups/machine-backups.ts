@@ -46,6 +46,7 @@ export class MachineBackups {
     const backups = new MachineBackups(clusterId, disks)
     const look = async (disk: BackupDisk): Promise<Usable> => {
       await disk.checkCluster(clusterId)
+      await disk.io.list()
       // A read-only disk may still hold the newest backup.
       await backups.#try(disk, () => disk.removePartial())
       return { disk, ...(await disk.room()) }

@@ -110,7 +110,8 @@ export class BackupJournals {
     const { needsBackup } = this
     if (needsBackup && !this.#hasAsked) this.#options.onNeed()
     this.#hasAsked = needsBackup
-    if (!this.#isReporting) void this.#report()
+    // Only a stop makes it reject.
+    if (!this.#isReporting) this.#report().catch(() => undefined)
   }
 
   async #report(): Promise<void> {
@@ -119,13 +120,14 @@ export class BackupJournals {
     this.#isReporting = true
     while (!signal.aborted) {
       const ends = this.#writers.filter((writer) => this.#continues(writer)).map(({ synced }) => synced)
-      const [{ index = 0, timeMs = 0 } = {}] = ends.sort((a, b) => b.index - a.index)
-      if (index <= this.#reportedIndex) break
+      const [furthest] = ends.sort((a, b) => b.index - a.index)
+      if (furthest === undefined || furthest.index <= this.#reportedIndex) break
+      const { index, timeMs, digest } = furthest
       try {
-        await admin.reportJournal({ machine, index, timeMs }, { signal })
+        await admin.reportJournal({ machine, index, timeMs, digest }, { signal })
         this.#reportedIndex = index
       } catch {
-        await sleep(this.#env.clock, reportRetryMs, signal).catch(() => undefined)
+        await sleep(this.#env.clock, reportRetryMs, signal)
       }
     }
     this.#isReporting = false

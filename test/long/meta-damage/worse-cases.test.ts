@@ -12,7 +12,7 @@ import { until } from '../../support/processes.ts'
 import { followAdvice } from '../../support/server/advice.ts'
 import { damageFile, type FileDamage, filesBelow, putMore } from '../../support/server/file-damage.ts'
 import { expectStored, type TestMachine, testMachines } from '../../support/server/machines.ts'
-import { untilJournaled } from '../../support/server/rollback.ts'
+import { untilJournaled } from '../../support/server/journal.ts'
 import { startCluster } from './matrix.ts'
 
 function damage({ dir }: TestMachine, pattern: RegExp, how: FileDamage, place?: number): void {

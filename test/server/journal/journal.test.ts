@@ -106,10 +106,9 @@ describe('the journal of a member', () => {
     'writes nothing while the cluster is idle (history rule 12)',
     onMachine({}, async (machine, cluster) => {
       const sizes = () => machine.names('').map((name) => machine.disks[0]!.backups.peek(name)!.length)
-      await cluster.store.close()
       await cluster.sleep(10_000)
       const before = sizes()
-      await cluster.sleep(120_000)
+      await cluster.sleep(250_000)
       assert.deepEqual(sizes(), before)
     }),
   )

@@ -101,8 +101,7 @@ export class JournalMachine {
   async assertCurrent(disks = this.disks): Promise<void> {
     await this.cluster.sleep(3000)
     const expected = this.meta.node!.applied()
-    const { index, digest } = (await this.replay(disks)).applied
-    assert.deepEqual({ index, digest }, expected)
+    assert.equal((await this.replay(disks)).applied.digest, expected.digest)
   }
 
   #backupDisks(disks: readonly SimDirectory[]): BackupDisk[] {

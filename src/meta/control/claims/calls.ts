@@ -29,13 +29,13 @@ export function createClaimCalls(
       return {}
     },
     reportJournal: async (request, _ticket, caller) => {
-      const { machine } = request
+      const { machine, digest } = request
       if (!isMachineName(machine)) throw new StoreError('INVALID_ARGUMENT', 'field machine is not a machine name')
       const index = safeCounter(request.index, 'index', Number.MAX_SAFE_INTEGER)
       const timeMs = safeCounter(request.timeMs, 'time_ms', Number.MAX_SAFE_INTEGER)
       requireLeader(deps)
       const { journals } = (await caller.wait(deps.control.loadedLeader())).claims
-      journals.report(machine, index, timeMs)
+      journals.report(machine, { index, timeMs, digest })
       return {}
     },
     claimBackup: async (request, _ticket, caller) => {

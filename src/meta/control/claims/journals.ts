@@ -5,6 +5,7 @@
  * every machine report again.
  */
 
+import type { AppliedRecord } from '../../../core/meta/schema/records.ts'
 import type { HealthFinding } from '../../../model/health-codes.ts'
 import { historyVersion } from '../../../model/history/mark.ts'
 import { backupAgeLimits } from '../../../model/objects/backup-schedule.ts'
@@ -13,10 +14,10 @@ import type { LeaderContext } from '../runtime/leader-context.ts'
 
 const lagMsMax = 10_000
 
-interface Progress {
-  /** The last synced entry and its committed time. Both are 0 until the machine has reported. */
-  index: number
-  timeMs: number
+/** The last synced entry. All are 0 until the machine has reported. */
+type Synced = Pick<AppliedRecord, 'index' | 'timeMs' | 'digest'>
+
+interface Progress extends Synced {
   /** An entry that the journal lacks, and since when, in monotonic time. */
   awaited: { readonly index: number; readonly sinceMs: number } | undefined
   /** It has kept deleted data since its last report. */
@@ -43,17 +44,19 @@ export class JournalProgress {
   }
 
   applied(): void {
-    const index = this.#context.appliedIndex
+    const { appliedIndex: index, appliedDigest } = this.#context
     for (const progress of this.#machines.values()) {
-      if (progress.index < index) progress.awaited ??= { index, sinceMs: this.#context.nowMs() }
+      // A journal leaves out the latest entries if they change nothing.
+      if (progress.index >= index || progress.digest === appliedDigest) progress.awaited = undefined
+      else progress.awaited ??= { index, sinceMs: this.#context.nowMs() }
     }
   }
 
-  report(machine: string, index: number, timeMs: number): void {
+  report(machine: string, synced: Synced): void {
     const progress = this.#of(machine)
     if (progress.hasCovered) this.#released(this.#context.startOf(progress.timeMs))
-    Object.assign(progress, { index, timeMs, hasCovered: false })
-    if (index >= (progress.awaited?.index ?? 0)) progress.awaited = undefined
+    Object.assign(progress, synced, { hasCovered: false })
+    if (synced.index >= (progress.awaited?.index ?? 0)) progress.awaited = undefined
     this.applied()
   }
 
@@ -91,7 +94,13 @@ export class JournalProgress {
 
   /** Forgets the machine that was used least recently if there are too many. */
   #of(machine: string): Progress {
-    const progress = this.#machines.get(machine) ?? { index: 0, timeMs: 0, awaited: undefined, hasCovered: false }
+    const progress = this.#machines.get(machine) ?? {
+      index: 0,
+      timeMs: 0,
+      digest: 0,
+      awaited: undefined,
+      hasCovered: false,
+    }
     this.#machines.delete(machine)
     this.#machines.set(machine, progress)
     const [oldest = ''] = this.#machines.keys()

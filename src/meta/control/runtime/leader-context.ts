@@ -69,6 +69,10 @@ export class LeaderContext {
     return this.#machine.applied().index
   }
 
+  get appliedDigest(): number {
+    return this.#machine.applied().digest
+  }
+
   get appliedTerm(): number {
     return this.#machine.applied().term
   }

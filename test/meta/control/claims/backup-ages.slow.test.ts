@@ -193,7 +193,7 @@ describe('the claims of several machines (rule 27)', () => {
       await store.delete(bucket, 'of the operator')
       await cluster.put('of a', 2)
       await cluster.sleep(100)
-      await backUpOn(cluster, 'a')
+      await backUpOn(cluster, 'a', 10_000)
       await store.delete(bucket, 'of a')
       await store.admin.meta.transfer()
       const together = await Promise.all([backUpOn(cluster, 'b'), backUpOn(cluster, 'c')])

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect } from 'chai'
-import { cliPath, type Ended, type Running, spawnProgram, until } from '../processes.ts'
+import { cliPath, type Running, spawnProgram, until } from '../processes.ts'
 import type { TestMachine } from './machines.ts'
 
 export interface AdviceOptions {
@@ -31,7 +31,7 @@ function spawnAdvice(machine: TestMachine, command: string): Running {
   const cwd = mkdtempSync(join(tmpdir(), 'holdfast-advice-'))
   symlinkSync(machine.dir, join(cwd, '.holdfast'))
   const running = spawnProgram('sh', ['-c', script, process.execPath, cliPath], { cwd })
-  void running.ended.then(() => rmSync(cwd, { recursive: true }))
+  running.child.once('exit', () => rmSync(cwd, { recursive: true }))
   return running
 }
 
@@ -48,10 +48,9 @@ export async function followAdvice(machine: TestMachine, message: string, option
     if (isServer) await machine.stop()
     const running = spawnAdvice(machine, command)
     if (isServer) machine.adopt(running)
-    let ended: Ended | undefined
-    void running.ended.then((result) => (ended = result))
-    await until(`"${command}" is done`, () => ended !== undefined || running.output().includes('holdfast is ready'))
-    expect(ended?.code ?? 0, `${command}: ${running.output()}`).to.equal(0)
+    const hasExited = (): boolean => (running.child.exitCode ?? running.child.signalCode) !== null
+    await until(`"${command}" is done`, () => hasExited() || running.output().includes('holdfast is ready'))
+    if (hasExited()) expect((await running.ended).code, `${command}: ${running.output()}`).to.equal(0)
     output += running.output()
   }
   return output

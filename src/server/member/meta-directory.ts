@@ -60,6 +60,6 @@ export async function checkNotOutdated(data: DataDirectory, clusterIncarnation: 
   const problem = 'is from before the cluster was restored or recovered, and may hold changes that the cluster has lost'
   throw new StoreError(
     'DATA_LOST',
-    `${path} ${problem}. ${keep}. To follow the cluster as it is, run "${move}" and start again`,
+    `${path} ${problem}. ${keep}. To follow the cluster as it is, run "${move}" while this server is stopped`,
   )
 }

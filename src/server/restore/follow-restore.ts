@@ -14,7 +14,7 @@ import type { DataDirectory } from '../directories.ts'
 import { MachineFiles } from '../enrollment/files.ts'
 import { LeaderLink, type SignedRequest } from '../enrollment/leader-link.ts'
 import type { EnrollmentEnv, MachineKey } from '../enrollment/ports.ts'
-import { metaIdentity, metaName, moveMetaAside } from '../member/meta-directory.ts'
+import { checkNotOutdated, metaIdentity, metaName, moveMetaAside } from '../member/meta-directory.ts'
 import type { SavedState } from '../start/saved-state.ts'
 import { OldDirectory } from './old-directory.ts'
 import { forgottenAt } from './restore-machine.ts'
@@ -45,6 +45,7 @@ export class RestoreFollower {
   /** The storage nodes with which the machine was started. */
   readonly #storageIds: string
   #isRefused = false
+  #outdatedRounds = 0
 
   constructor(parts: FollowerParts) {
     this.#parts = parts
@@ -146,6 +147,11 @@ export class RestoreFollower {
     const { state } = this.#parts
     const { incarnation, servers } = news
     const own = await this.#ownIncarnation()
+    if (incarnation > (own ?? incarnation) && ++this.#outdatedRounds === 2) {
+      await state.update({ seenIncarnation: incarnation })
+      // The machine would have stopped by now, unless the old members are still a majority.
+      await checkNotOutdated(this.#parts.data, incarnation).catch(({ message }: Error) => this.#parts.say(message))
+    }
     if (!news.isAdmitted || incarnation < (known ?? 0) || incarnation !== (own ?? incarnation)) return
     const isRestored = incarnation > (known ?? 1)
     await state.update({ incarnation, servers, ...(isRestored && forgottenAt(incarnation)) })

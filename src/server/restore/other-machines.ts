@@ -7,7 +7,7 @@ import { StoreError } from '../../model/errors.ts'
 import type { Env } from '../../ports/env.ts'
 import type { NetClient, NetServer } from '../../ports/net.ts'
 import type { holdfast } from '../../wire/messages.ts'
-import { restoreMethods } from '../../wire/methods.ts'
+import { metaCalls, restoreMethods } from '../../wire/methods.ts'
 import type { BackupDisk } from '../backups/disk.ts'
 import { surveyDisks } from './survey.ts'
 
@@ -42,15 +42,28 @@ export function serveNewestBackup(
 
 /** Never rejects. */
 export function askMachines(
-  net: NetClient,
+  net: NetClient | undefined,
   clusterId: string,
   machines: readonly Pick<MachineRecord, 'name' | 'host' | 'port'>[],
 ): Promise<MachineAnswer[]> {
   return Promise.all(
     machines.map(async ({ name, host, port }) => {
       const address = addressOf(host, port + storagePortOffset)
-      const asked = net.call(address, restoreMethods.newestBackup, { clusterId }, { timeoutMs: answerMs })
-      return { name, newest: await asked.catch(() => undefined) }
+      const asked = net?.call(address, restoreMethods.newestBackup, { clusterId }, { timeoutMs: answerMs })
+      return { name, newest: await asked?.catch(() => undefined) }
     }),
   )
+}
+
+/** True if one of the members leads a history that lacks the reported mark. Never rejects. */
+export async function leaderLacks(
+  net: NetClient | undefined,
+  members: readonly { readonly address: string }[],
+  report: holdfast.v1.ReportHistoryRequest.$Properties,
+): Promise<boolean> {
+  const ask = async (address: string): Promise<boolean> => {
+    const reply = await net?.call(address, metaCalls.reportHistory, report, { timeoutMs: answerMs }).catch(() => undefined)
+    return reply !== undefined && reply.standing !== 'contained'
+  }
+  return (await Promise.all([...new Set(members.map(({ address }) => address))].map(ask))).includes(true)
 }

@@ -36,7 +36,7 @@ import type { BackupDisk } from '../backups/disk.ts'
 import { newestFirst } from '../backups/names.ts'
 import { FurthestState, type NamedSource, type ReachedState, type Sources } from './furthest-state.ts'
 import { OldDirectory } from './old-directory.ts'
-import { askMachines, type MachineAnswer } from './other-machines.ts'
+import { askMachines, leaderLacks, type MachineAnswer } from './other-machines.ts'
 import { checkOneCluster, doing, surveyDisks } from './survey.ts'
 
 export interface RestoreEnv extends Pick<Env, 'clock' | 'hasher'> {
@@ -137,22 +137,31 @@ async function check(
   const member = await options.memberOf(own)
   const warnings = leftOut(sources, state, points)
   if (options.copy === true) return { ...member, seen: options.seen ?? 1, warnings }
-  const answers = await askOthers(env, options, points, own)
-  const known = [
-    options.seen,
-    current?.owner?.clusterIncarnation,
-    ...answers.map(({ newest }) => newest?.seenIncarnation),
-  ]
-  const seen = Math.max(sources.survey.seen, ...known.map((one) => one ?? 1))
-  if (named === undefined || dir === undefined || !(await isOtherHistory(state, points, current, seen))) {
-    const members = state.members.flatMap(({ id, addresses }) => addresses.map((address) => ({ id, address })))
-    await env.checkStopped(state.start.clusterId, [...members, ...laterMembers], await storageIn(kv))
+  const members = state.members.flatMap(({ id, addresses }) => addresses.map((address) => ({ id, address })))
+  members.push(...laterMembers)
+  const net = await connect(env, options, points)
+  try {
+    const answers = await askMachines(net, state.start.clusterId, othersOf(points, laterMembers, own))
+    const known = [options.seen, current?.owner?.clusterIncarnation, ...answers.map(({ newest }) => newest?.seenIncarnation)]
+    const seen = Math.max(sources.survey.seen, ...known.map((one) => one ?? 1))
+    let othersFollow = false
+    if (named !== undefined && dir !== undefined) {
+      // The end of a Raft log may be uncommitted, so a leader of the same history may lack it.
+      const mark = state.usesDirectory ? sources.directory?.state?.mark : state.mark
+      const source = { machine: own?.name ?? member.node, path: named.path, command: restoreCommand(dir, named.path) }
+      const report = { ...source, kind: 'journal', timeMs: state.applied.timeMs, incarnation: state.incarnation }
+      othersFollow = await isOtherHistory(state, points, current, seen)
+      othersFollow ||= mark !== undefined && (await leaderLacks(net, members, { ...report, mark, index: mark.index }))
+    }
+    if (!othersFollow) await env.checkStopped(state.start.clusterId, members, await storageIn(kv))
+    if (named === undefined) warnings.push(...checkNewest(state, answers, dir))
+    return { ...member, seen, warnings }
+  } finally {
+    await net?.close()
   }
-  if (named === undefined) warnings.push(...checkNewest(state, answers, dir))
-  return { ...member, seen, warnings }
 }
 
-/** True if a running cluster lacks changes of the state. Its machines then follow the restore, so they need not stop. */
+/** True if this machine's files show that the cluster has gone on without changes of the state. */
 async function isOtherHistory(
   { mark, incarnation }: ReachedState,
   { records }: MetaPoints,
@@ -165,30 +174,22 @@ async function isOtherHistory(
   return !containsMark(records, running.state.mark) && !(await running.contains(mark))
 }
 
-async function askOthers(
-  env: RestoreEnv,
-  { masterKeys, laterMembers = [], dir }: NodeRestore,
-  points: MetaPoints,
-  own: MachineRecord | undefined,
-): Promise<MachineAnswer[]> {
+/** The machines that may have backups. */
+function othersOf(points: MetaPoints, laterMembers: Assignment['members'], own: MachineRecord | undefined): Pick<MachineRecord, 'name' | 'host' | 'port'>[] {
   const later = laterMembers
     .map(({ id, address }) => ({ name: id, host: withoutBrackets(hostOf(address)), port: portOf(address) ?? 0 }))
     .filter(({ host, port }) => !points.machines().some((one) => one.host === host && one.port === port))
-  const others = [...points.machines().filter(({ role, name }) => role === 'server' && name !== own?.name), ...later]
-  let authority: Authority
+  return [...points.machines().filter(({ role, name }) => role === 'server' && name !== own?.name), ...later]
+}
+
+/** Undefined if no certificate can be issued, as without a master key. */
+async function connect(env: RestoreEnv, { masterKeys, dir }: NodeRestore, points: MetaPoints): Promise<NetClient | undefined> {
   try {
-    authority = authorityOf(env.crypto, points, masterKeys)
+    return await env.connect(authorityOf(env.crypto, points, masterKeys)).catch(() => undefined)
   } catch (error) {
     // A server could not start without the CA, so it must refuse before it replaces anything.
     if (dir !== undefined && masterKeys.length > 0) throw error
-    return others.map(({ name }) => ({ name, newest: undefined }))
-  }
-  if (others.length === 0) return []
-  const net = await env.connect(authority)
-  try {
-    return await askMachines(net, points.cluster()?.clusterId ?? '', others)
-  } finally {
-    await net.close()
+    return undefined
   }
 }
 
@@ -217,7 +218,7 @@ function checkNewest(state: ReachedState, answers: readonly MachineAnswer[], dir
   if (silent.length === 0) return []
   const advice =
     'Start them before any client writes: the status then names any newer backup, and the command that moves to it'
-  return [`these machines did not answer, and may have newer metadata: ${shortList(silent)}. ${advice}`]
+  return [`these machines could not be asked, and may have newer metadata: ${shortList(silent)}. ${advice}`]
 }
 
 /** Describes the damage that the replay met, and the changes on this machine that the state lacks. */

@@ -28,7 +28,7 @@ export interface ServerState {
   readonly applied?: string | undefined
   /** The cluster incarnation for which `buckets` and `applied` hold. */
   readonly incarnation?: number | undefined
-  /** That of the leader when this machine last failed. A restore here must exceed it. */
+  /** That of a leader which this machine has not followed. A restore here must exceed it. */
   readonly seenIncarnation?: number | undefined
   /** The addresses at which a restored cluster may appear. */
   readonly servers?: readonly string[] | undefined

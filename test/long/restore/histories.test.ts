@@ -6,6 +6,8 @@ import { expect } from 'chai'
 import { httpOf, isLive } from '../../../src/main/local/node-http.ts'
 import { runCli, until } from '../../support/processes.ts'
 import { followAdvice } from '../../support/server/advice.ts'
+import { putMore } from '../../support/server/file-damage.ts'
+import { untilJournaled } from '../../support/server/rollback.ts'
 import { type TestMachine, testMachines, untilReady } from '../../support/server/machines.ts'
 import {
   advisedWords,
@@ -97,6 +99,30 @@ describe('long: restores while one machine is behind', () => {
     await followAdvice(b, (await b.launch().ended).stderr, { only: 'mv ' })
     await b.start()
     expect((await newerHistory(c)).name).to.equal('b')
+  })
+
+  it('moves a running majority that was rolled back to the history of the third machine', async () => {
+    await Promise.all([a, b, c].map((one) => one.start()))
+    const later = [...keys]
+    await putMore(a, later, 5)
+    await untilJournaled(c)
+    await Promise.all([a, b, c].map((one) => one.stop()))
+    for (const { name, dir, disk } of [a, b]) {
+      for (const path of [dir, join(disk, 'meta-backups')]) rmSync(path, { recursive: true })
+      cpSync(machine.path(`${name}.copy/data`), dir, { recursive: true })
+    }
+    await Promise.all([a.start(), b.start()])
+    await c.start()
+    await succeeds(runCli((await newerHistory(a)).words))
+    await untilStored(a, later)
+  })
+
+  it('refuses to restore a backup of the history that is running', async () => {
+    await Promise.all([a, b, c].map((one) => one.start()))
+    await a.ok(`backup ${machine.path('manual.hfb')}`)
+    const { stderr } = await runCli(['server', '--restore', '--backup', machine.path('manual.hfb'), '--data', b.dir])
+    expect(stderr).to.include('is running')
+    await a.untilHealthy(3)
   })
 
   it('restores from one surviving directory, and an older directory follows without being moved by hand', async () => {

@@ -104,6 +104,7 @@ class Node implements MetaNode {
   readonly #minZones: number
   #service: MetaService | undefined
   #stopStreams: readonly (() => void)[] = []
+  #starting = Promise.resolve()
   #started = false
   #stopping = false
   #fatal = false
@@ -196,7 +197,12 @@ class Node implements MetaNode {
     this.#control.bind(capabilities.nodeControl(nodes))
   }
 
-  async start(diedMs?: number): Promise<void> {
+  start(diedMs?: number): Promise<void> {
+    this.#starting = this.#start(diedMs)
+    return this.#starting
+  }
+
+  async #start(diedMs: number | undefined): Promise<void> {
     // Check before creating anything: the directory may be a storage node's disk.
     const identity = await readIdentity(this.#files, `start meta node ${this.#id}`)
     // A witness has no state (docs/RULES.md, rule 8). It only redirects calls to the leader.
@@ -229,6 +235,11 @@ class Node implements MetaNode {
     this.#time.stepDown()
     await this.#control.stop()
     await this.#replicator.stop()
+    if (!this.#started) {
+      // An unfinished start would keep its stores locked, and a single process may go on to start another node.
+      await this.#starting.catch(() => undefined)
+      for (const part of [this.#security, this.#masterKey, this.#rotation]) part.stop()
+    }
     await this.#machine.close()
   }
 

@@ -4,6 +4,7 @@
  * its disks and exits within ten seconds. SIGKILL is always safe.
  */
 
+import { setTimeout as sleep } from 'node:timers/promises'
 import { ChurnSet } from '../../base/churn-map.ts'
 import type { StorageConfig } from '../../config/types.ts'
 import { createCommand } from '../../drivers/system/command.ts'
@@ -20,6 +21,7 @@ import { type DisksEnv, openDisks, type OpenOptions } from './storage-disks.ts'
 
 /** Deadline for the exit, even if a disk hangs. A clean shutdown times out before this. */
 const endMs = 9000
+const openGraceMs = 5000
 
 /** The advertised addresses; a configured port of 0 is replaced by the one that was found. */
 function advertised(config: StorageConfig, ports: NodePorts): readonly string[] {
@@ -66,7 +68,11 @@ export async function runStorageNode(
   stopped.then(stop, stop)
   const opening = openDisks(env, config, { ...options, signal: stopping.signal })
   opening.catch(() => undefined)
-  const opened = await Promise.race([opening, stopped]).catch(async (error: unknown) => {
+  // A shared process may go on to start this node again, so disks that open soon must be closed.
+  const interrupted = security.sharesProcess
+    ? stopped.then((signal) => sleep(openGraceMs, signal, { ref: false }))
+    : stopped
+  const opened = await Promise.race([opening, interrupted]).catch(async (error: unknown) => {
     await killIfHung(env, env.clock.monotonicMs(), asStoreError(error, 'open the disks').message)
     throw error
   })

@@ -65,17 +65,7 @@ export class RestoreFollower {
     try {
       const [outcome] = await Promise.allSettled([machine.run(running).finally(() => ended.abort())])
       let news = await watching
-      if (news === undefined && outcome.status === 'rejected') {
-        // The restored cluster may have refused this machine or its meta node before the next question was due.
-        news = await this.#ask(link, signal).catch(() => undefined)
-        // The operator may now choose this machine's history, which must then win.
-        if (news !== undefined) await state.update({ seenIncarnation: news.incarnation }).catch(() => undefined)
-        if (
-          news === undefined ||
-          !((await this.#mustRestart(news, state.current.incarnation ?? before)) || (await this.#isCovered(news)))
-        )
-          throw outcome.reason
-      }
+      if (outcome.status === 'rejected') news ??= await this.#explain(outcome.reason, link, before, signal)
       if (news === undefined || signal.aborted) return false
       const isOutdated = ((await this.#ownIncarnation()) ?? 0) < news.incarnation && !(await data.isEmpty(metaName))
       await this.#follow(news, isOutdated ? await moveMetaAside(data, 'before-restore') : undefined)
@@ -83,6 +73,26 @@ export class RestoreFollower {
     } finally {
       await link.close()
     }
+  }
+
+  /** A restored cluster may refuse the machine or its meta node before the next question is due. Rejects unless it can follow. */
+  async #explain(failure: unknown, link: LeaderLink, before: number | undefined, signal: AbortSignal): Promise<News> {
+    const { state } = this.#parts
+    const news = await this.#ask(link, signal).catch(() => undefined)
+    if (news === undefined) throw failure
+    if (await this.#mustRestart(news, state.current.incarnation ?? before)) return news
+    if (await this.#isCovered(news).catch(() => false)) return news
+    await this.#checkNotOutdated(news)
+    throw failure
+  }
+
+  async #checkNotOutdated({ incarnation }: News): Promise<void> {
+    const { data, state } = this.#parts
+    await checkNotOutdated(data, incarnation).catch(async (error: unknown) => {
+      // The operator may now choose this machine's history, which must then win.
+      await state.update({ seenIncarnation: incarnation }).catch(() => undefined)
+      throw error
+    })
   }
 
   async #ownIncarnation(): Promise<number | undefined> {
@@ -148,9 +158,8 @@ export class RestoreFollower {
     const { incarnation, servers } = news
     const own = await this.#ownIncarnation()
     if (incarnation > (own ?? incarnation) && ++this.#outdatedRounds === 2) {
-      await state.update({ seenIncarnation: incarnation })
       // The machine would have stopped by now, unless the old members are still a majority.
-      await checkNotOutdated(this.#parts.data, incarnation).catch(({ message }: Error) => this.#parts.say(message))
+      await this.#checkNotOutdated(news).catch(({ message }: Error) => this.#parts.say(message))
     }
     if (!news.isAdmitted || incarnation < (known ?? 0) || incarnation !== (own ?? incarnation)) return
     const isRestored = incarnation > (known ?? 1)

@@ -35,8 +35,14 @@ export function serveNewestBackup(
       disks.filter((_, at) => identities[at]?.clusterId === clusterId),
     )
     const { incarnation = 0, index = 0 } = backups[0] ?? {}
-    const ends = journals.flatMap(({ end }) => (end.incarnation === incarnation ? [end.index] : []))
-    return { seenIncarnation: seen, incarnation, index: Math.max(index, ...ends), dataDirectory: dir }
+    const { end } = journals.find((one) => one.end.incarnation === incarnation && one.end.index >= index) ?? {}
+    return {
+      seenIncarnation: seen,
+      incarnation,
+      index: end?.index ?? index,
+      digest: end?.digest ?? 0,
+      dataDirectory: dir,
+    }
   })
 }
 
@@ -62,7 +68,9 @@ export async function leaderLacks(
   report: holdfast.v1.ReportHistoryRequest.$Properties,
 ): Promise<boolean> {
   const ask = async (address: string): Promise<boolean> => {
-    const reply = await net?.call(address, metaCalls.reportHistory, report, { timeoutMs: answerMs }).catch(() => undefined)
+    const reply = await net
+      ?.call(address, metaCalls.reportHistory, report, { timeoutMs: answerMs })
+      .catch(() => undefined)
     return reply !== undefined && reply.standing !== 'contained'
   }
   return (await Promise.all([...new Set(members.map(({ address }) => address))].map(ask))).includes(true)

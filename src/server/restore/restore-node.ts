@@ -142,7 +142,11 @@ async function check(
   const net = await connect(env, options, points)
   try {
     const answers = await askMachines(net, state.start.clusterId, othersOf(points, laterMembers, own))
-    const known = [options.seen, current?.owner?.clusterIncarnation, ...answers.map(({ newest }) => newest?.seenIncarnation)]
+    const known = [
+      options.seen,
+      current?.owner?.clusterIncarnation,
+      ...answers.map(({ newest }) => newest?.seenIncarnation),
+    ]
     const seen = Math.max(sources.survey.seen, ...known.map((one) => one ?? 1))
     let othersFollow = false
     if (named !== undefined && dir !== undefined) {
@@ -175,7 +179,11 @@ async function isOtherHistory(
 }
 
 /** The machines that may have backups. */
-function othersOf(points: MetaPoints, laterMembers: Assignment['members'], own: MachineRecord | undefined): Pick<MachineRecord, 'name' | 'host' | 'port'>[] {
+function othersOf(
+  points: MetaPoints,
+  laterMembers: Assignment['members'],
+  own: MachineRecord | undefined,
+): Pick<MachineRecord, 'name' | 'host' | 'port'>[] {
   const later = laterMembers
     .map(({ id, address }) => ({ name: id, host: withoutBrackets(hostOf(address)), port: portOf(address) ?? 0 }))
     .filter(({ host, port }) => !points.machines().some((one) => one.host === host && one.port === port))
@@ -183,7 +191,11 @@ function othersOf(points: MetaPoints, laterMembers: Assignment['members'], own: 
 }
 
 /** Undefined if no certificate can be issued, as without a master key. */
-async function connect(env: RestoreEnv, { masterKeys, dir }: NodeRestore, points: MetaPoints): Promise<NetClient | undefined> {
+async function connect(
+  env: RestoreEnv,
+  { masterKeys, dir }: NodeRestore,
+  points: MetaPoints,
+): Promise<NetClient | undefined> {
   try {
     return await env.connect(authorityOf(env.crypto, points, masterKeys)).catch(() => undefined)
   } catch (error) {
@@ -203,7 +215,7 @@ function checkNewest(state: ReachedState, answers: readonly MachineAnswer[], dir
   const [best] = answers
     .flatMap(({ name, newest }) => (newest ? [{ name, newest }] : []))
     .sort((a, b) => newestFirst(a.newest, b.newest))
-  if (best !== undefined && newestFirst(best.newest, state) < 0) {
+  if (best !== undefined && newestFirst(best.newest, state) < 0 && best.newest.digest !== state.applied.digest) {
     const { name, newest } = best
     const here =
       dir === undefined ? `give ${state.file} in place of --from-disk` : `run "${restoreCommand(dir, state.file)}" here`

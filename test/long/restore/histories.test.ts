@@ -7,7 +7,7 @@ import { httpOf, isLive } from '../../../src/main/local/node-http.ts'
 import { runCli, until } from '../../support/processes.ts'
 import { followAdvice } from '../../support/server/advice.ts'
 import { putMore } from '../../support/server/file-damage.ts'
-import { untilJournaled } from '../../support/server/rollback.ts'
+import { untilJournaled } from '../../support/server/journal.ts'
 import { type TestMachine, testMachines, untilReady } from '../../support/server/machines.ts'
 import {
   advisedWords,

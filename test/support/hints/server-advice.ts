@@ -25,6 +25,8 @@ const exempt: Readonly<Record<string, readonly string[]>> = {
   'src/meta/peers/formation.ts': ['--peers', 'meta add'],
   'src/meta/control/nodes/registrations.ts': ['--meta'],
   'src/storage/engine/recovery/identity-file.ts': ['--id'],
+  // Only `holdfast restore` gets this form of the message.
+  'src/server/restore/restore-node.ts': ['--from-disk'],
   // It does not manage these members.
   'src/meta/control/members/member-control.ts': ['meta add'],
   'src/meta/peers/admission.ts': ['cert issue'],

@@ -30,7 +30,7 @@ import type { Deletes } from './gc/deletes.ts'
 import { SlowDisks } from './nodes/disk-health.ts'
 import { Discards } from './repair/discarded.ts'
 import type { DiskScan } from './repair/disk-scan.ts'
-import { change, ReplicaVerifier } from './verify/replica-verifier.ts'
+import { ReplicaVerifier } from './verify/replica-verifier.ts'
 import type { Erasure } from './erasure/erasure.ts'
 import { Garbage } from './gc/garbage.ts'
 import { Gateways } from './gateways/gateways.ts'
@@ -61,6 +61,7 @@ import { OlderWriters } from './placement/older-writers.ts'
 import { placeChunks } from './placement/place-chunks.ts'
 import { HistoryLog } from './status/history.ts'
 import { RepairReport } from './status/repair-status.ts'
+import { corruptReplicas, isOutdated } from './nodes/generations.ts'
 import { type Session, Sessions } from './nodes/sessions.ts'
 import { Alarm, type LeaderContext } from './runtime/leader-context.ts'
 import { deletesOf, diskScanOf, erasureOf, growthOf, pressureOf, reconcileOf, repairOf } from './runtime/wiring.ts'
@@ -293,7 +294,7 @@ export class Leadership {
   }
 
   attached(session: Session): void {
-    if (this.#isOld(session)) {
+    if (isOutdated(session, this.topology)) {
       this.sessions.fence(session.node, 'it was fenced before its first heartbeat')
       return
     }
@@ -333,11 +334,7 @@ export class Leadership {
     }
     this.#recompare.heard(session, facts.disks)
     if (facts.corrupt.length === 0) return undefined
-    const changes = facts.corrupt.flatMap((found) => {
-      const generation = session.disks.find((disk) => disk.number === found.disk)?.generation
-      return generation === undefined ? [] : [change(found.chunk, found.disk, generation, 'corrupt', found.finding)]
-    })
-    return this.#changes.add(changes)
+    return this.#changes.add(corruptReplicas(session, facts))
   }
 
   /** A client failed to read a replica. Verifies the replica, and probes its node if that was unreachable. */
@@ -497,18 +494,11 @@ export class Leadership {
     else this.#modes.kept(after.number)
     if (counts && !counted) this.#modes.counts()
     const session = this.sessions.ofDisk(after.number)
-    if (after.record.live && session !== undefined && this.#isOld(session)) {
+    if (after.record.live && session !== undefined && isOutdated(session, this.topology)) {
       this.sessions.fence(session.node, 'its disks were registered again')
     }
     this.incidents.diskChanged(after, before)
     this.leases.wake()
     this.repair.unpark()
-  }
-
-  /** True when a disk of the session has a newer generation, so the session's acknowledgements would be ignored. */
-  #isOld(session: Session): boolean {
-    return session.disks.some(
-      ({ number, generation }) => (this.topology.disks.get(number)?.record.generation ?? 0) > generation,
-    )
   }
 }

@@ -130,7 +130,7 @@ type Opened = Pick<Running, 'core' | 'store'> &
   Pick<Awaited<ReturnType<typeof bootRaft>>, 'slots'> & { readonly machine: StateMachine }
 
 function join(host: LaunchHost, identity: Identity, opened: Opened): Running {
-  const { env, config, limits, formation, signal } = host
+  const { env, config, limits, signal } = host
   const { core, store, slots, machine } = opened
   const { node, incarnation, clusterId, clusterIncarnation } = identity
   const self: LinkIdentity = { node, incarnation, clusterId, clusterIncarnation }
@@ -203,7 +203,19 @@ function join(host: LaunchHost, identity: Identity, opened: Opened): Running {
   }
   const { use, notLeader, version } = host
   const members = new Members({ env, machine, core, self, config, use, notLeader, version, ...heard })
-  const contact = new Contact({
+  const contact = contactOf(host, identity, { core, transport, members })
+  const parts = { core, store, transport, self, pipelines, snapshots, members, contact, digests, histories }
+  return { ...parts, memberOf, others, fullMembers }
+}
+
+function contactOf(
+  host: LaunchHost,
+  identity: Identity,
+  parts: Pick<Running, 'core' | 'transport' | 'members'>,
+): Contact {
+  const { env, config, formation } = host
+  const { core, transport, members } = parts
+  return new Contact({
     env,
     core,
     config,
@@ -212,12 +224,10 @@ function join(host: LaunchHost, identity: Identity, opened: Opened): Running {
     addressesOf: (id) => transport.addressesOf(id),
     hello: (peer) => formation.hello(peer),
     versionOf: (id) => transport.infoOf(id)?.versionMax ?? 0,
-    heardVersion: heard.heardVersion,
+    heardVersion: (id, versionMax) => transport.heardVersion(id, versionMax),
     move: (id, addresses) => members.move(id, addresses),
     fatal: host.fatal,
   })
-  const parts = { core, store, transport, self, pipelines, snapshots, members, contact, digests, histories }
-  return { ...parts, memberOf, others, fullMembers }
 }
 
 function historiesOf({ log }: Env, { core, machine }: Opened): PeerHistories | undefined {

@@ -21,7 +21,7 @@ import type { Caller } from '../rpc/callers.ts'
 import { Formation } from '../peers/formation.ts'
 import type { NodeStores } from '../wal/backend.ts'
 import { notLeader, overloaded, readExpired, tooLarge } from './errors.ts'
-import { LeaderWatch } from './leader-watch.ts'
+import { LeaderWatch, outageSince } from './leader-watch.ts'
 import { launch, type Running } from './assemble.ts'
 import { bindRaft, type ReportSecurity } from './service.ts'
 import { quorumLacksSpace, SpaceWatch } from './free-space.ts'
@@ -133,7 +133,9 @@ class RaftHost implements RaftReplicator {
     this.#limits = limits
     this.#versionMax = versionMax
     this.#formation = new Formation(env, stores.files, config, versionMax)
-    this.#leaderWatch = new LeaderWatch(env, config.id, config.raft.tickMs, () => this.#outageSince())
+    this.#leaderWatch = new LeaderWatch(env, config.id, config.raft.tickMs, () =>
+      outageSince(this.#running, this.#diedMs),
+    )
     this.#space = new SpaceWatch(stores.files, env.log, config.reserveBytes)
     this.#ticker = new Ticker(
       env.clock,
@@ -268,15 +270,6 @@ class RaftHost implements RaftReplicator {
     this.#ticker.start()
     running.transport.keep(running.others())
     this.#pump()
-  }
-
-  /** Wall time at which the cluster lost its majority in a mass crash. Undefined if most nodes shut down cleanly. */
-  #outageSince(): number | undefined {
-    const { core, transport } = this.#running ?? {}
-    const voters = (core?.config.config.members ?? []).filter(({ role }) => role !== 'learner')
-    const died = voters.map(({ id }) => (id === this.#config.id ? this.#diedMs : (transport?.infoOf(id)?.diedMs ?? 0)))
-    // A peer that has not reported yet sorts as the oldest: it may have been down for long.
-    return died.sort((a, b) => b - a)[Math.floor(voters.length / 2)] || undefined
   }
 
   #ticksUntilDue(): number {

@@ -5,6 +5,7 @@
 import type { Env } from '../../ports/env.ts'
 import type { RaftView } from '../../core/raft/raft.ts'
 import type { LeaderLoss } from '../common/types.ts'
+import type { Running } from './assemble.ts'
 
 /** A shorter loss of quorum is not reported. */
 const quorumLossMinMs = 1000
@@ -151,4 +152,13 @@ export class LeaderWatch {
     const watchers = Array.from(this.#watchers)
     for (const watcher of watchers) watcher()
   }
+}
+
+/** Wall time at which the cluster lost its majority in a mass crash. Undefined if most nodes shut down cleanly. */
+export function outageSince(running: Running | undefined, ownDiedMs: number): number | undefined {
+  const { core, transport } = running ?? {}
+  const voters = (core?.config.config.members ?? []).filter(({ role }) => role !== 'learner')
+  const died = voters.map(({ id }) => (id === running?.self.node ? ownDiedMs : (transport?.infoOf(id)?.diedMs ?? 0)))
+  // A peer that has not reported yet sorts as the oldest: it may have been down for long.
+  return died.sort((a, b) => b - a)[Math.floor(voters.length / 2)] || undefined
 }

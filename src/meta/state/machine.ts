@@ -13,8 +13,8 @@ import { fromUtf8, utf8 } from '../../base/bytes.ts'
 import { type Applied, applyEntry, applyNothing } from '../../core/meta/apply.ts'
 import { type Command, decodeCommand } from '../../core/meta/schema/commands.ts'
 import { type Change, dryRunCommit } from '../../core/meta/objects/commit.ts'
-import type { AppliedRecord, ClusterRecord } from '../../core/meta/schema/records.ts'
-import { HotRecords, nothingApplied, readApplied, StateView, Transaction } from '../../core/meta/view.ts'
+import { type AppliedRecord, type ClusterRecord, hexId } from '../../core/meta/schema/records.ts'
+import { HotRecords, keyName, nothingApplied, readApplied, StateView, Transaction } from '../../core/meta/view.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import { newestVersion } from '../../model/version.ts'
 import type { Clock } from '../../ports/clock.ts'
@@ -29,6 +29,10 @@ import { lostAdvice } from '../wal/format.ts'
 import { openingKeys } from '../../core/meta/keys/uses.ts'
 import { containsMark, currentMark } from '../../core/meta/history/read.ts'
 import { historyVersion } from '../../model/history/mark.ts'
+import { historyKeys } from '../../core/meta/history/schema.ts'
+
+const leadershipKey: Uint8Array = historyKeys.newest()
+const leadershipName: string = keyName(leadershipKey)
 
 /** Newest cluster version that this binary can apply. */
 export const commandVersion: number = newestVersion
@@ -114,7 +118,7 @@ class Machine implements MetaMachine {
   readonly points: MetaPoints
   readonly lists: ListImages
   readonly history: StateHistory = {
-    leadership: () => ((this.#cluster?.version ?? 0) < historyVersion ? undefined : this.points.leadership()),
+    leadership: () => ((this.#cluster?.version ?? 0) < historyVersion ? undefined : this.#leadership()),
     mark: () => {
       const mark = currentMark(this.points.records)
       return mark && { ...mark, timeMs: this.#applied.timeMs }
@@ -185,6 +189,13 @@ class Machine implements MetaMachine {
     const fail = (): void => this.#fail(error)
     if (isStoreError(error) && error.code === 'CORRUPT') markCorrupt(this.#stores, name, error).then(fail, fail)
     else fail()
+  }
+
+  /** Every Raft frame asks for it. The view adds it to the cache, which apply keeps current. */
+  #leadership(): string | undefined {
+    const { pending, hot } = this.#opened
+    const cached = hot.get(leadershipName) as string | undefined
+    return cached ?? new StateView(pending, this.#applied, hot).get(leadershipKey, leadershipName, hexId)
   }
 
   appliedIndex(): number {

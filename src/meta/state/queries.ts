@@ -18,7 +18,6 @@ import { findVersion, type RecordReader, type Version } from '../../core/meta/ob
 import {
   type AppliedRecord,
   appliedRecord,
-  hexId,
   type BucketRecord,
   bucketRecord,
   type ChunkRecord,
@@ -87,9 +86,6 @@ import {
   noDefaults,
 } from '../../core/meta/defaults/schema.ts'
 import { createUsageQueries, type UsageQueries } from '../usage/queries.ts'
-import { historyKeys } from '../../core/meta/history/schema.ts'
-
-const leadershipKey: Uint8Array = historyKeys.newest()
 
 /** The reads that queries need. `WriteBackBuffer` and `KvSnapshot` both provide them. */
 export interface KvReader {
@@ -107,8 +103,6 @@ export interface MetaPoints extends FeedPoints, AccessPoints {
   /** For the readers in core. */
   readonly records: RecordReader
   cluster(): ClusterRecord | undefined
-  /** The id of the newest leadership. */
-  leadership(): string | undefined
   time(): TimeRecord
   defaults(): DefaultsRecord
   /** The machines of `holdfast server`, in the order in which they joined. The same array until one changes. */
@@ -153,7 +147,6 @@ export function createPoints(
     records: { get: one },
     ...createFeedPoints({ get: one }),
     cluster: () => often(keys.cluster(), clusterRecord),
-    leadership: () => often(leadershipKey, hexId),
     machines: () => often(machineKeys.machines(), machinesRecord, []) ?? [],
     time: () => often(timeKey, timeRecord, noHold) ?? noHold,
     defaults: () => often(defaultsKey, defaultsRecord, noDefaults) ?? noDefaults,

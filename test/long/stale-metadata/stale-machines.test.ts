@@ -64,7 +64,9 @@ describe('long: a reverted majority that the operator leaves', () => {
     const { lost } = await revertMajority([a, b, c])
     await untilHeld(a, { kind: 'journal', machine: 'c' })
     await followAdvice(c, await a.ok('deletes status'), { only: '--restore' })
-    await until('the objects are back', () => expectStored(c, 'photos', lost).then(() => true))
+    await c.start()
+    for (const one of [c, a, b])
+      await until('the objects are back', () => expectStored(one, 'photos', lost).then(() => true))
   })
 })
 

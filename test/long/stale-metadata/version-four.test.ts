@@ -33,6 +33,7 @@ describe('long: an old copy of cluster version 4', () => {
     await a.start()
     await untilHeld(a, { kind: 'backup' }, 20)
     await followAdvice(a, await a.ok('deletes status'), { only: '--restore' })
+    await a.start()
     await expectStored(a, 'photos', keys)
     await a.stop()
   })

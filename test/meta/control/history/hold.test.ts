@@ -133,7 +133,7 @@ describe('stale metadata', () => {
     await attach(1, 2)
     await world.propose({ kind: 'raiseVersion', version: 5 })
     await world.advance(1000)
-    expect(world.node(1).mark?.leadership).to.equal(world.machine.points.leadership())
+    expect(world.node(1).mark?.leadership).to.equal(world.machine.history!.leadership())
     await elect()
     expect(named()).to.eql(['disk s1'])
   })

@@ -50,7 +50,7 @@ export function readAdminKey(path: string, user = 'admin'): AdminKey | undefined
     if (isMissingFile(error)) return undefined
     // The message of a syntax error quotes the file.
     const why = error instanceof SyntaxError ? 'it is not JSON' : (error as Error).message
-    const advice = 'use another key, or delete the file and restart "holdfast up"'
+    const advice = 'use another key, or delete the file and restart "holdfast up" or the server'
     throw new StoreError('UNAUTHENTICATED', `cannot read the ${user} key ${path} (${why}): ${advice}`)
   }
 }

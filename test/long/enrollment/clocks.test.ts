@@ -3,11 +3,11 @@
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect } from 'chai'
-import { cliPath, spawnCli } from '../../support/processes.ts'
+import { cliPath, spawnCli, until } from '../../support/processes.ts'
 import { release040 } from '../../support/released.ts'
 import { requires } from '../../support/requires.ts'
 import { needsFaketime, setClock, untilServing } from '../../support/server/clocks.ts'
-import { type TestMachine, testMachines } from '../../support/server/machines.ts'
+import { type TestMachine, testMachines, untilReady } from '../../support/server/machines.ts'
 
 const single = ['--init', '--single']
 
@@ -101,6 +101,16 @@ for (const isOld of [false, true]) {
         await Promise.all(all.map((one) => one.startAsUnit()))
       } else clock('+0')
       for (const one of all) await untilServing(one, keys)
+    })
+
+    it('take back a member that was restarted 5 years ahead', async () => {
+      const b = machine('b')
+      await b.stop()
+      const running = b.adopt(spawnCli(['server', '--data', b.dir], { env: setClock(machine.path('b-clock'), '+5y') }))
+      await until('it misses the others', () => running.output().includes('no leader answers'))
+      setClock(machine.path('b-clock'), '+0')
+      await untilReady(running)
+      await untilServing(b, keys)
     })
 
     it('admit a machine with the first token', async () => {

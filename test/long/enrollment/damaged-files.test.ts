@@ -1,9 +1,9 @@
 /** Damage to the files in DIR/security of a real server. test/server/enrollment flips more bits. */
 
-import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect } from 'chai'
-import { spawnCli } from '../../support/processes.ts'
+import { spawnCli, until } from '../../support/processes.ts'
 import { followAdvice } from '../../support/server/advice.ts'
 import { damageFile, damages, filesBelow, putMore } from '../../support/server/file-damage.ts'
 import { expectStored, type TestMachine, testMachines } from '../../support/server/machines.ts'
@@ -22,8 +22,10 @@ async function removeAll(machine: TestMachine, pattern: RegExp): Promise<void> {
   for (const name of filesBelow(dir)) if (pattern.test(name)) rmSync(join(dir, name))
 }
 
-async function refusalOf({ dir }: TestMachine): Promise<string> {
-  return (await spawnCli(['server', '--data', dir]).ended).stderr
+async function refusalOf(machine: TestMachine): Promise<string> {
+  const running = machine.adopt(spawnCli(['server', '--data', machine.dir]))
+  await until('the start is refused', () => running.child.exitCode !== null)
+  return (await running.ended).stderr
 }
 
 function repairsEachFile(machine: () => TestMachine, keys: string[]): void {
@@ -105,5 +107,37 @@ describe('long: one of three machines with damage in its security directory', ()
     const fill = { HOST: `${a.host}:${a.port}`, FILE: join(a.dir, 'join-token') }
     await followAdvice(c, await refusalOf(c), { only: '--join', fill })
     await expectWorking(c, keys)
+  })
+})
+
+describe('long: a server whose data directory is rolled back', () => {
+  const machine = testMachines()
+
+  /** Resolves to the message of the first start after the rollback. */
+  async function rollBack(one: TestMachine, keys: string[], change: () => Promise<unknown>): Promise<string> {
+    await one.stop()
+    cpSync(one.dir, `${one.dir}.old`, { recursive: true })
+    await change()
+    await putMore(one, keys, 11)
+    await one.stop()
+    rmSync(one.dir, { recursive: true })
+    cpSync(`${one.dir}.old`, one.dir, { recursive: true })
+    return refusalOf(one)
+  }
+
+  it('asks for the master key of a later rotation', async () => {
+    const [one, keys, file] = [machine('rotated'), [], machine.path('new.key')]
+    await one.start(['--init', '--single'], presets)
+    const message = await rollBack(one, keys, () => one.start().then(() => one.ok(`master-key rotate ${file}`)))
+    await followAdvice(one, message, { only: '--master-key-file', fill: { FILE: file } })
+    await expectWorking(one, keys)
+  })
+
+  it('returns to the address from before a move', async () => {
+    const [one, keys] = [machine('moved'), []]
+    await one.start(['--init'], presets)
+    const message = await rollBack(one, keys, () => one.start(['--listen', machine('elsewhere').host]))
+    await followAdvice(one, message, { only: 'server --data' })
+    await expectWorking(one, keys)
   })
 })

@@ -31,7 +31,7 @@ async function enroll(checked: CheckedStart, member: MetaMember, signal: AbortSi
   return (checked.action === 'init' ? initCluster : joinCluster)(checked, setupOf(checked, member, signal))
 }
 
-/** Resolves to true if the machine must start again, because it follows a restore. */
+/** Resolves to true if the machine must start again, to follow a restore or to record its address. */
 async function serve(
   checked: CheckedStart,
   context: MachineContext,
@@ -72,6 +72,7 @@ async function serve(
     })
     return await composeFollower(checked, context, enrollment, signal).run(machine, signal)
   } catch (error) {
+    if (enrollment.mustMove) return true
     const { code, details } = asStoreError(error, 'run the server')
     if (code === 'NOT_FOUND') await state.update({ refusal: 'unknown' })
     if (details.reason === 'key-revoked') await state.update({ refusal: 'revoked' })

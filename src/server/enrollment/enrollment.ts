@@ -73,6 +73,8 @@ function isEqual(a: unknown, b: unknown): boolean {
 }
 
 export class Enrollment {
+  /** `follow` has ended because the cluster has another address for this machine. The next start records this one. */
+  mustMove = false
   readonly #env: EnrollmentEnv
   readonly #files: MachineFiles
   readonly #key: MachineKey
@@ -258,6 +260,7 @@ export class Enrollment {
     if (host === own.host && port === own.port) return
     const saved = { ...this.#saved, recordedAddress: addressOf(host, port) }
     await this.#files.save(saved)
+    this.mustMove = true
     const problem = `the cluster has the address ${addressOf(host, port)} for machine ${own.name}, as after a restore`
     const advice = `run "holdfast server --data ${shellWord(this.#files.dataPath)}" again, which records this address`
     throw new StoreError('ALREADY_EXISTS', `${problem}, but it runs at ${addressOf(own.host, own.port)}: ${advice}`)

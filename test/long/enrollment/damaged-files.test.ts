@@ -4,9 +4,9 @@ import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:f
 import { join } from 'node:path'
 import { expect } from 'chai'
 import { spawnCli, until } from '../../support/processes.ts'
-import { followAdvice } from '../../support/server/advice.ts'
+import { adviceIn, followAdvice } from '../../support/server/advice.ts'
 import { damageFile, damages, filesBelow, putMore } from '../../support/server/file-damage.ts'
-import { expectStored, type TestMachine, testMachines } from '../../support/server/machines.ts'
+import { expectStored, type TestMachine, testMachines, untilReady } from '../../support/server/machines.ts'
 
 const presets = { HOLDFAST_BUCKETS: 'photos' }
 
@@ -113,8 +113,7 @@ describe('long: one of three machines with damage in its security directory', ()
 describe('long: a server whose data directory is rolled back', () => {
   const machine = testMachines()
 
-  /** Resolves to the message of the first start after the rollback. */
-  async function rollBack(one: TestMachine, keys: string[], change: () => Promise<unknown>): Promise<string> {
+  async function rollBack(one: TestMachine, keys: string[], change: () => Promise<unknown>): Promise<void> {
     await one.stop()
     cpSync(one.dir, `${one.dir}.old`, { recursive: true })
     await change()
@@ -122,22 +121,29 @@ describe('long: a server whose data directory is rolled back', () => {
     await one.stop()
     rmSync(one.dir, { recursive: true })
     cpSync(`${one.dir}.old`, one.dir, { recursive: true })
-    return refusalOf(one)
+    one.adopt(spawnCli(['server', '--data', one.dir]))
   }
 
   it('asks for the master key of a later rotation', async () => {
     const [one, keys, file] = [machine('rotated'), [], machine.path('new.key')]
     await one.start(['--init', '--single'], presets)
-    const message = await rollBack(one, keys, () => one.start().then(() => one.ok(`master-key rotate ${file}`)))
-    await followAdvice(one, message, { only: '--master-key-file', fill: { FILE: file } })
+    await rollBack(one, keys, () => one.start().then(() => one.ok(`master-key rotate ${file}`)))
+    await untilReady(one.running)
+    const advice = await until(
+      'status names the journal',
+      async () => adviceIn((await one.cli('status')).stdout, { only: '--restore' })[0],
+    )
+    expect(await followAdvice(one, `"${advice}"`).catch(String)).to.include('--master-key-file')
+    await followAdvice(one, `"${advice} --master-key-file ${file}"`)
+    await one.startAsUnit()
     await expectWorking(one, keys)
   })
 
   it('returns to the address from before a move', async () => {
     const [one, keys] = [machine('moved'), []]
     await one.start(['--init'], presets)
-    const message = await rollBack(one, keys, () => one.start(['--listen', machine('elsewhere').host]))
-    await followAdvice(one, message, { only: 'server --data' })
+    await rollBack(one, keys, () => one.start(['--listen', machine('elsewhere').host]))
+    await until('it has moved', () => one.running.output().includes('has moved') && one.file.s3 !== undefined)
     await expectWorking(one, keys)
   })
 })

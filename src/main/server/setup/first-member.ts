@@ -9,10 +9,11 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { writePrivate } from '../../../config/private-file.ts'
 import { syncDirectory } from '../../../drivers/fs/files.ts'
-import { type CertificateAndKey, issueCertificate } from '../../../drivers/tls/issue.ts'
+import { alwaysValid, type CertificateAndKey, issueCertificate, renewAuthority } from '../../../drivers/tls/issue.ts'
 import { addressOf } from '../../../model/address.ts'
 import { StoreError } from '../../../model/errors.ts'
 import type { Store } from '../../../sdk/api/types.ts'
+import { isValidAt } from '../../../server/enrollment/clock-skew.ts'
 import { Enrollment } from '../../../server/enrollment/enrollment.ts'
 import { httpOf, isReady } from '../../local/node-http.ts'
 import { securityFiles } from '../../local/security-files.ts'
@@ -22,6 +23,7 @@ import { localHost } from '../addresses.ts'
 import { certificateOf } from '../child-arguments.ts'
 import type { Setup } from './join.ts'
 import { enrollmentEnv } from '../../enrollment/compose.ts'
+import { nodePki } from '../../enrollment/pki.ts'
 
 const pollMs = 10
 
@@ -40,8 +42,12 @@ export async function joinOwnCluster(
   const { host, port, nodeListen } = layout.addresses
   const address = addressOf(host, port)
   const files = certificateOf(layout.settings, 'meta', metaId)
-  const issued = await issueCertificate(authority, { role: 'meta', node: metaId, hosts: [host] })
-  writePrivate(files.ca, authority.cert, renameSync)
+  const isValid = nodePki.parseCertificates(authority.cert).some((ca) => isValidAt(ca, Date.now()))
+  const issuer = isValid ? authority : { ...authority, cert: await renewAuthority(authority) }
+  // Restored cluster time may be far ahead of the clock. The join replaces this certificate and its key.
+  const { notAfterMs } = alwaysValid
+  const issued = await issueCertificate(issuer, { role: 'meta', node: metaId, hosts: [host], notAfterMs })
+  writePrivate(files.ca, issuer.cert, renameSync)
   writePrivate(files.key, issued.key, renameSync)
   writePrivate(files.cert, issued.cert, renameSync)
   const child = member.startFirst(metaId, request.name)

@@ -89,12 +89,10 @@ export const engine: readonly Mutant[] = [
     'this.#pin(record.location.extent, record.location.span);',
     'this.#add(record.location.extent, -record.location.span);',
   ]),
-  mutant(
-    'engine: a disk has its cluster before that is on the disk',
-    'storage/engine/recovery/identity-file.js',
-    crashes,
-    ['return await writeIdentity(files, adopted, sum)', 'return adopted'],
-  ),
+  mutant('engine: a disk has its cluster before that is on the disk', 'storage/engine/disk.js', crashes, [
+    'await this.#identity.adopt(',
+    'void this.#identity.adopt(',
+  ]),
   mutant('engine: compaction brings back what was deleted meanwhile', 'storage/engine/space/mover.js', crashes, [
     'const current = await this.#current(id, place)',
     'const current = seen',

@@ -61,7 +61,7 @@ function refuseRetired(reader: RecordReader, publicKey: Uint8Array): void {
     refuse('PERMISSION_DENIED', message, 'machine-removed')
   }
   if (retired === undefined) return
-  const message = `machine ${retired.name} has joined again from another data directory: stop using this one`
+  const message = `machine ${retired.name} has joined again from another data directory: stop using this one. If the other one is lost, ${joinAgain}`
   refuse('PERMISSION_DENIED', message, 'key-revoked')
 }
 

@@ -5,6 +5,7 @@
  * after a queue overflow.
  */
 
+import { restoreCommand } from '../../../model/history/restore-commands.ts'
 import type { HealthCodeName, HealthFinding } from '../../../model/health-codes.ts'
 import { lostAdvice, lostChunks, lostCountedMax } from '../../../model/lost.ts'
 import type { RepairClass } from '../../../model/states.ts'
@@ -90,7 +91,7 @@ export async function controlStatus(context: LeaderContext, sources: StatusSourc
   const total = applied?.chunks ?? 0
   const unchecked = total === 0 || sources.sawAll() ? [] : uncheckedCodes(sources.topology)
   const codes = [
-    ...outdatedCodes(sources, context.incarnation),
+    ...outdatedCodes(sources, context.incarnation, context.points.machines().length > 0),
     ...addressCodes(sources.topology),
     ...codesOf(context, sources, counts, open.size),
     ...(await replicaCodes(sources, counts)),
@@ -189,12 +190,19 @@ function summaryOf(verdict: string, counts: Counts, codes: readonly HealthFindin
 }
 
 /** These meta nodes predate a restore. This finding comes first, because it makes the others irrelevant. */
-function outdatedCodes({ topology, sessions }: StatusSources, own: number): HealthFinding[] {
+function outdatedCodes({ topology, sessions }: StatusSources, own: number, hasServers: boolean): HealthFinding[] {
   const gone = [...topology.nodes.keys()].filter((id) => sessions.laterOf(id) !== undefined).sort()
   if (gone.length === 0) return []
   const later = Math.max(...gone.map((id) => sessions.laterOf(id) ?? 0))
-  const summary = `these meta nodes belong to cluster incarnation ${own}, but storage ${gone.join(', ')} follows incarnation ${later} from a later recovery or restore: stop these meta nodes`
-  return [{ code: 'META_OUTDATED', severity: 'critical', summary }]
+  const problem = `these meta nodes belong to cluster incarnation ${own}, but storage ${gone.join(', ')} follows incarnation ${later} from a later recovery or restore`
+  const onServers = `start every machine, and only if none has the later metadata, run "${restoreCommand('DIR')}" on one machine`
+  return [
+    {
+      code: 'META_OUTDATED',
+      severity: 'critical',
+      summary: `${problem}: ${hasServers ? onServers : 'stop these meta nodes'}`,
+    },
+  ]
 }
 
 function chunkCodes(repair: Repair, { lost, lastCopy, atRisk, degraded, exposed, stripes }: Counts): HealthFinding[] {

@@ -89,11 +89,16 @@ async function copyOf(mutant: Mutant, directory: string): Promise<void> {
   } else {
     for (const part of ['src', 'test', 'tools']) await linkInto(directory, part)
   }
+  await patch(mutant, directory)
+}
+
+async function patch(mutant: Mutant, directory: string): Promise<void> {
   const path = join(directory, 'src', mutant.file)
   const text = mutate(mutant, await readFile(path, 'utf8'))
   // The file is a hard link into the original build until it is replaced.
   await rm(path)
   await writeFile(path, text)
+  if (mutant.also !== undefined) await patch(mutant.also, directory)
 }
 
 /** First failing seed of a run of the Raft simulator. */
@@ -112,11 +117,12 @@ async function raftFailure(directory: string, args: readonly string[]): Promise<
 
 async function clusterFailure(
   directory: string,
-  { faults, sites }: Extract<Mutant['finder'], { by: 'cluster' }>,
+  { faults, sites, recovery }: Extract<Mutant['finder'], { by: 'cluster' }>,
   args: readonly string[],
 ) {
   const only = faults === undefined ? [] : ['--faults', faults]
   if (sites === true) only.push('--sites')
+  if (recovery === true) only.push('--recovery')
   const sim = [join(directory, 'tools/sim.js'), '--level', 'cluster', '--limit', '120', ...only, ...args]
   const { output, code } = await run(sim)
   const failed = /seed (\d+) FAILED: (.*)/.exec(output)

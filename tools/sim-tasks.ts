@@ -41,6 +41,7 @@ export interface Task {
   readonly partitions?: boolean | undefined
   readonly members?: boolean | undefined
   readonly migration?: boolean | undefined
+  readonly recovery?: boolean | undefined
   readonly growth?: boolean | undefined
   /** A Raft scenario, as JSON, to run instead of the seed's plan. */
   readonly scenario?: string | undefined
@@ -121,6 +122,7 @@ async function runCluster(task: Task, trace: (line: string) => void): Promise<En
     partitions: task.partitions,
     growth: task.growth,
     members: task.members,
+    recovery: task.recovery === true ? { crypto: nodeCrypto } : undefined,
     migration: task.migration === true ? { crypto: nodeCrypto } : undefined,
   }
   const result = await simulate({ ...options, trace: tracer(task, trace) })

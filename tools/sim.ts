@@ -64,6 +64,7 @@ cluster level only:
   --growth          grow from one disk to three machines under load; even seeds have faults
   --members         grow to three meta members and replace each of them, with crashes and partitions
   --migration       migrate a bucket from an S3 store that changes and fails, with crashes
+  --recovery        one or three servers with rollbacks, damaged files and restores; the operator follows their advice
   --space           overwrite and fill small disks, with downloads and backups; adds the fault wrong-clock
   --sites           run two sites with all features drawn at random; its faults are ${faultsOfSites.join(', ')}`
 
@@ -103,6 +104,7 @@ function parseFlags(args: string[]) {
         erasure: { type: 'boolean' },
         sites: { type: 'boolean' },
         partitions: { type: 'boolean' },
+        recovery: { type: 'boolean' },
         growth: { type: 'boolean' },
         members: { type: 'boolean' },
         migration: { type: 'boolean' },
@@ -160,6 +162,7 @@ const clusterOptions = [
   'growth',
   'members',
   'migration',
+  'recovery',
   'space',
 ] as const
 
@@ -177,7 +180,7 @@ function checkTogether(flags: Flags, level: Level | 'all'): void {
   if (level === 'raft') refuse(clusterOptions, '--level raft')
   if (flags.storage === 'model') refuse(['volumes', 'erasure', 'space'], '--storage model')
   if (flags.erasure === true) refuse(['volumes'], '--erasure')
-  for (const scenario of ['partitions', 'growth', 'members', 'migration'] as const) {
+  for (const scenario of ['partitions', 'growth', 'members', 'migration', 'recovery'] as const) {
     const others = clusterOptions.filter((name) => name !== scenario)
     if (flags[scenario] === true) refuse(others, `--${scenario}`)
   }
@@ -220,6 +223,7 @@ function settingsOf(flags: Flags): Settings {
       space: flags.space,
       sites: flags.sites,
       partitions: flags.partitions,
+      recovery: flags.recovery,
       growth: flags.growth,
       members: flags.members,
       migration: flags.migration,
@@ -251,7 +255,7 @@ function repeatLine(task: Task, replay: string | undefined): string {
   if (replay !== undefined) return `npm run sim -- --replay ${replay} --trace`
   const parts = [`--level ${task.level} --seed ${task.seed}`]
   if (task.level === 'cluster') {
-    if (![task.partitions, task.growth, task.members, task.migration].includes(true))
+    if (![task.partitions, task.growth, task.members, task.migration, task.recovery].includes(true))
       parts.push(`--chaos ${task.chaosMs}`)
     if (task.faults !== undefined) parts.push(`--faults ${task.faults.join(',')}`)
     if (task.clients !== undefined && task.space !== true) parts.push(`--clients ${task.clients}`)
@@ -262,6 +266,7 @@ function repeatLine(task: Task, replay: string | undefined): string {
     if (task.growth === true) parts.push('--growth')
     if (task.members === true) parts.push('--members')
     if (task.migration === true) parts.push('--migration')
+    if (task.recovery === true) parts.push('--recovery')
     if (task.space === true) parts.push('--space')
     if (task.sites === true) parts.push('--sites')
   }

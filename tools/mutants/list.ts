@@ -4,6 +4,7 @@ import { access } from './access.ts'
 import { journal } from './journal.ts'
 import { recovery } from './recovery/list.ts'
 import { usage } from './usage.ts'
+import { simulatedRecovery } from './recovery/simulated.ts'
 import { uploads } from './uploads.ts'
 import { versioning } from './versions.ts'
 import { capabilities } from './capabilities.ts'
@@ -454,6 +455,7 @@ export const mutants: readonly Mutant[] = [
   ...volumes,
   ...login,
   ...migration,
+  ...simulatedRecovery,
   ...erasureCombine,
   ...erasureConvert,
   ...erasureGuard,

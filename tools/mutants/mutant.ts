@@ -4,8 +4,8 @@
 export type Finder =
   /** `scenario`: a file in test/sim/raft/seeds, for cases that random runs rarely reach. */
   | { readonly by: 'raft'; readonly scenario?: string }
-  /** `faults`: restricts the faults, where others would hide the bug. `sites`: the simulation of two sites. */
-  | { readonly by: 'cluster'; readonly faults?: string; readonly sites?: boolean }
+  /** `faults`: restricts the faults, where others would hide the bug. The others select that simulation. */
+  | { readonly by: 'cluster'; readonly faults?: string; readonly sites?: boolean; readonly recovery?: boolean }
   | { readonly by: 'test'; readonly file: string }
 
 export interface Mutant {
@@ -15,6 +15,8 @@ export interface Mutant {
   /** Pairs of text and replacement. Each text must occur exactly once. */
   readonly edits: readonly (readonly [from: string, to: string])[]
   readonly finder: Finder
+  /** A mutant of another file, for a fault that two mechanisms prevent. */
+  readonly also?: Mutant
 }
 
 export function mutant(name: string, file: string, finder: Finder, ...edits: (readonly [string, string])[]): Mutant {

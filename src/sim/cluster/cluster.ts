@@ -40,6 +40,7 @@ import { spaceDiskSizes, type SpacePlan } from '../space/plan.ts'
 import { SpaceScenario } from '../space/scenario.ts'
 import { MembersScenario } from '../members/scenario.ts'
 import { MigrationScenario } from '../migration/scenario.ts'
+import { RecoveryScenario } from '../recovery/scenario.ts'
 import { GrowthScenario } from '../growth/scenario.ts'
 
 const bucket = 'bucket'
@@ -402,6 +403,7 @@ class Simulation extends SimRun implements SimContext {
 /** Runs one seed. Rejects with a SimFailure on the first safety or liveness violation. */
 export async function simulate(options: SimOptions): Promise<SimResult> {
   if (options.migration !== undefined) return await new MigrationScenario(options, options.migration.crypto).run()
+  if (options.recovery !== undefined) return await new RecoveryScenario(options, options.recovery.crypto).run()
   if (options.members === true) return await new MembersScenario(options).run()
   if (options.growth === true) return await new GrowthScenario(options).run()
   if (options.partitions === true) return await new PartitionScenario(options).run()

@@ -23,6 +23,8 @@ export interface SimOptions extends SwarmOverrides {
   readonly members?: boolean | undefined
   /** Migrates a bucket from an S3 store that changes and fails. */
   readonly migration?: { readonly crypto: Crypto } | undefined
+  /** Runs `holdfast server` through rollbacks, damaged files and restores. */
+  readonly recovery?: { readonly crypto: Crypto } | undefined
   /** The faults to choose from. By default the seed selects a subset. */
   readonly faults?: readonly FaultKind[] | undefined
   /** Virtual time during which faults are injected. */

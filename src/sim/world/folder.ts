@@ -14,6 +14,10 @@ interface StoredFile {
   /** Never changed in place, so copies share it. */
   bytes: Uint8Array
   syncedBytes: number
+  /** Where each append began. */
+  readonly starts: number[]
+  /** The start of the first append that a power failure has cut or damaged. */
+  readonly tornAt?: number | undefined
   /** No later sync writes what a failed sync has dropped. */
   hasFailedSync?: boolean
 }
@@ -32,11 +36,17 @@ export class SimFolder {
   crash(): void {
     const random = this.#random
     const between = (low: number, high: number): number => low + random.below(high - low + 1)
-    for (const [name, { bytes, syncedBytes }] of this.#files) {
+    for (const [name, { bytes, syncedBytes, starts }] of this.#files) {
+      if (syncedBytes === bytes.length) continue
       const left = bytes.slice(0, between(syncedBytes, bytes.length))
       const holeStart = between(syncedBytes, left.length)
       if (random.chance(0.3)) left.fill(0, holeStart, between(holeStart, left.length))
-      this.replace(name, left)
+      const changedAt = bytes.findIndex((byte, at) => byte !== left[at])
+      this.replace(
+        name,
+        left,
+        starts.findLast((start) => start <= changedAt),
+      )
     }
   }
 
@@ -47,7 +57,7 @@ export class SimFolder {
   /** Replaces all files with what reads of `other` see. */
   copyFrom(other: SimFolder): void {
     this.wipe()
-    for (const [name, { bytes }] of other.#files) this.replace(name, bytes)
+    for (const [name, { bytes, tornAt }] of other.#files) this.replace(name, bytes, tornAt)
   }
 
   get names(): string[] {
@@ -59,10 +69,16 @@ export class SimFolder {
     return this.#files.get(name)?.bytes
   }
 
+  /** The bytes before the first torn append. */
+  peekWhole(name: string): Uint8Array {
+    const { bytes, tornAt } = this.#file(name)
+    return bytes.subarray(0, tornAt)
+  }
+
   /** Changes a file from outside. Undefined removes it. */
-  replace(name: string, bytes: Uint8Array | undefined): void {
+  replace(name: string, bytes: Uint8Array | undefined, tornAt?: number): void {
     if (bytes === undefined) this.#files.delete(name)
-    else this.#files.set(name, { bytes, syncedBytes: bytes.length })
+    else this.#files.set(name, { bytes, syncedBytes: bytes.length, starts: [], tornAt })
   }
 
   /** The port for one incarnation of a process. */
@@ -77,7 +93,7 @@ export class SimFolder {
       list: async () => this.names.map((name) => ({ name, bytes: this.#file(name).bytes.length })),
       open: async (name) => readerOf(this.#file(name)),
       create: async (name) => {
-        const file = { bytes: new Uint8Array(0), syncedBytes: 0 }
+        const file = { bytes: new Uint8Array(0), syncedBytes: 0, starts: [] }
         this.#device.checkRoom(`create ${name}`)
         await changeNames(`create ${name}`, () => this.#files.set(name, file))
         return this.#writer(name, file, host)
@@ -104,6 +120,7 @@ export class SimFolder {
       append: async (bytes) => {
         await device.work('write', host, `append ${name}`)
         const fitting = bytes.subarray(0, device.freeBytes())
+        file.starts.push(file.bytes.length)
         file.bytes = concatBytes([file.bytes, fitting.slice()])
         if (fitting.length < bytes.length) device.checkRoom(`append ${name}`)
       },

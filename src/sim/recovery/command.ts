@@ -1,0 +1,142 @@
+/** One run of `holdfast server`. Composes the code of src/server from simulated ports, as src/main/server does from drivers. */
+
+import { addressOf } from '../../model/address.ts'
+import { memberAddresses } from '../../model/enrollment/machines.ts'
+import { isStoreError, StoreError } from '../../model/errors.ts'
+import { createClient } from '../../sdk/client.ts'
+import { runKeeper } from '../../server/backups/keep-backups.ts'
+import { MemberBackups } from '../../server/backups/member-backups.ts'
+import { Enrollment } from '../../server/enrollment/enrollment.ts'
+import { Member } from '../../server/member/member.ts'
+import { checkNotOutdated, isOnlyMember, lostLine, metaIdentity, metaName } from '../../server/member/meta-directory.ts'
+import { RestoreFollower } from '../../server/restore/follow-restore.ts'
+import { type Action, actionOf } from '../../server/start/action.ts'
+import { assignDisks, type DiskPlan } from '../../server/start/assign-disks.ts'
+import { inspectDisks } from '../../server/start/inspect-disks.ts'
+import { Machine, type MachineParts } from '../../server/start/machine.ts'
+import { recallState, recordState } from '../../server/start/state-on-disks.ts'
+import { firstPort, type RecoveryContext } from './context.ts'
+import { openPorts, type ServerPorts } from './ports.ts'
+import { initCluster, joinCluster, restoreCluster } from './setup.ts'
+import { type ServerPlace, SimSupervisor } from './supervisor.ts'
+
+export interface ServerFlags {
+  readonly start?: Exclude<Action, 'restart'>
+  /** The address of `--join`. */
+  readonly join?: string | undefined
+  readonly backup?: string | undefined
+}
+
+export class ServerCommand {
+  readonly stopping: AbortController = new AbortController()
+  supervisor: SimSupervisor
+  isReady = false
+  readonly #context: RecoveryContext
+  readonly #place: ServerPlace
+  readonly #flags: ServerFlags
+
+  constructor(context: RecoveryContext, place: ServerPlace, flags: ServerFlags) {
+    this.#context = context
+    this.#place = place
+    this.#flags = flags
+    this.supervisor = new SimSupervisor(context, place)
+  }
+
+  /** Rejects with the error that the command would print. */
+  async run(): Promise<void> {
+    const { signal } = this.stopping
+    try {
+      while (await this.#runOnce()) {
+        await this.supervisor.stopAll()
+        if (!this.supervisor.host.alive) return
+        this.supervisor.killAll()
+        this.supervisor = new SimSupervisor(this.#context, this.#place)
+      }
+    } catch (error) {
+      if (!signal.aborted) throw error
+    } finally {
+      await this.supervisor.stopAll()
+    }
+  }
+
+  /** Resolves to true if the machine must start again, because it follows a restore. */
+  async #runOnce(): Promise<boolean> {
+    const { start, join = '', backup } = this.#flags
+    const { signal } = this.stopping
+    const ports = await openPorts({ context: this.#context, place: this.#place, supervisor: this.supervisor, signal })
+    const { env, data, state } = ports
+    const before = await Enrollment.open(ports.security)
+    if (before !== undefined)
+      await recallState(env, state, before.assignment, { dir: data.path, paths: ports.diskPaths })
+    const action = actionOf({ dir: data.path, start }, state, before !== undefined)
+    if (action === 'restore') return restoreCluster(ports, before, backup).then(() => false)
+    if (action === 'init') return this.#serve(ports, await initCluster(ports))
+    if (action === 'restart' && before !== undefined) return this.#serve(ports, before)
+    if (state.current.refusal === 'unknown') await checkNotOutdated(data, Number.POSITIVE_INFINITY)
+    const metaId = before === undefined ? (await metaIdentity(data))?.node : undefined
+    return this.#serve(ports, await joinCluster(ports, join, metaId))
+  }
+
+  async #serve(ports: ServerPorts, enrollment: Enrollment): Promise<boolean> {
+    const { env, data, state } = ports
+    const { host, say } = this.#place
+    const { join } = this.#flags
+    const { assignment } = enrollment
+    const settings = { dir: data.path, disks: ports.diskPaths, acceptsEmpty: false }
+    const plan = assignDisks(await inspectDisks(env, settings), assignment, state.current.disks, settings)
+    if (join === undefined && isOnlyMember(assignment) && (await data.isEmpty(metaName))) {
+      throw new StoreError('DATA_LOST', lostLine(data.path, assignment))
+    }
+    for (const warning of [...state.warnings, ...plan.warnings]) say(warning)
+    const options = { host, port: firstPort, listenHost: host, s3Names: [], join, storageIds: [...plan.nodes.keys()] }
+    const machine = new Machine(this.#partsOf(ports, enrollment, plan), { ...settings, ...options })
+    const rejoin = async ([address = '']: readonly string[]): Promise<void> => void (await joinCluster(ports, address))
+    try {
+      return await new RestoreFollower({ env: ports.security, data, state, enrollment, say, rejoin }).run(
+        machine,
+        ports.signal,
+      )
+    } catch (error) {
+      if (isStoreError(error) && error.code === 'NOT_FOUND') await state.update({ refusal: 'unknown' })
+      if (isStoreError(error) && error.details.reason === 'key-revoked') await state.update({ refusal: 'revoked' })
+      throw error
+    }
+  }
+
+  #partsOf(ports: ServerPorts, enrollment: Enrollment, plan: DiskPlan): MachineParts {
+    const { env, data, supervisor } = ports
+    const { say } = this.#place
+    const member = new Member(data, supervisor, say, async () => ports.backupDisks)
+    supervisor.beforeRestart = () => member.settled()
+    return {
+      env,
+      say,
+      enrollment,
+      member,
+      checkIncarnation: (incarnation) => checkNotOutdated(data, incarnation),
+      backups: memberBackups(ports),
+      processes: {
+        watch: ({ onDeath }) => void (supervisor.onDeath = onDeath),
+        checkCertificate: async () => {},
+        startStorage: (id, acceptsEmpty) =>
+          supervisor.startStorage(id, plan.nodes.get(id) ?? [], () => enrollment.assignment, acceptsEmpty),
+        stopClients: () => supervisor.stopClients(),
+        stopAll: () => supervisor.stopAll(),
+      },
+      reports: {
+        publish: ({ isReady, isStopping }) => void (this.isReady = isReady && !isStopping),
+        saveState: () => recordState(env, ports.state, enrollment.assignment, ports.diskPaths, { refusal: undefined }),
+        ready: async () => {},
+      },
+    }
+  }
+}
+
+function memberBackups({ env, data, disks, place, context }: ServerPorts): MemberBackups {
+  return new MemberBackups(async ({ assignment }, options, signal) => {
+    const store = createClient(env, { meta: memberAddresses(assignment), sessions: false })
+    const member = { net: env.net, address: addressOf(place.host, firstPort), clusterId: assignment.clusterId }
+    const own = { store, member, data, disks, intervalMs: context.backupMs }
+    await runKeeper(env, { ...options, ...own }, signal).finally(() => store.close())
+  })
+}

@@ -1,0 +1,94 @@
+/** A machine with a data directory and disks, on which `holdfast server` is started, stopped and killed. */
+
+import { addressOf } from '../../model/address.ts'
+import { isStoreError } from '../../model/errors.ts'
+import { SimDataDirectory, SimDirectory } from '../world/directories.ts'
+import { SimDevice } from '../world/disk.ts'
+import { ServerCommand, type ServerFlags } from './command.ts'
+import { capacityBytes, diskTimes, firstPort, type RecoveryContext } from './context.ts'
+import { ServerDisk } from './disk.ts'
+import type { ServerPlace } from './supervisor.ts'
+
+export const endings = ['stop', 'kill', 'power cut'] as const
+export type Ending = (typeof endings)[number]
+
+export class SimServer implements ServerPlace {
+  readonly name: string
+  readonly host: string
+  readonly address: string
+  readonly data: SimDataDirectory
+  readonly disks: readonly ServerDisk[]
+  /** What the last command has printed. */
+  lines: string[] = []
+  /** The error with which the last command has exited. */
+  failure: string | undefined
+  readonly #context: RecoveryContext
+  #command: ServerCommand | undefined
+
+  constructor(context: RecoveryContext, number: number, diskCount: number) {
+    this.#context = context
+    this.name = 'abc'.charAt(number)
+    this.host = `10.0.0.${number + 1}`
+    this.address = addressOf(this.host, firstPort)
+    const random = context.random.fork(this.name)
+    const device = (): SimDevice => new SimDevice(context.world, random.fork('device'), diskTimes, capacityBytes)
+    this.data = new SimDataDirectory(`/${this.name}/data`, random.fork('data'), device())
+    this.disks = Array.from(
+      { length: diskCount },
+      (_, i) => new ServerDisk(new SimDirectory(`/${this.name}/disk${i + 1}`, random.fork('disk'), device())),
+    )
+  }
+
+  get isRunning(): boolean {
+    return this.#command !== undefined
+  }
+
+  get isReady(): boolean {
+    return this.#command?.isReady === true
+  }
+
+  readonly say = (line: string): void => {
+    this.#context.world.note(this.name, `says: ${line}`)
+    this.lines.push(line)
+  }
+
+  start(flags: ServerFlags = {}): void {
+    const command = new ServerCommand(this.#context, this, flags)
+    this.#command = command
+    this.lines = []
+    this.failure = undefined
+    this.#run(command).catch((error: unknown) => this.#context.fail(error))
+  }
+
+  async #run(command: ServerCommand): Promise<void> {
+    try {
+      await command.run()
+    } catch (error) {
+      if (this.#command !== command) return
+      if (!isStoreError(error) || error.code === 'INTERNAL') throw error
+      this.failure = error.message
+      this.say(error.message)
+    }
+    if (this.#command === command) await this.end('kill')
+  }
+
+  async untilEnded(): Promise<void> {
+    while (this.isRunning) await this.#context.sleep(100)
+  }
+
+  async end(ending: Ending): Promise<void> {
+    if (ending === 'stop') {
+      this.#command?.stopping.abort()
+      return this.untilEnded()
+    }
+    this.#command?.supervisor.killAll()
+    this.#command = undefined
+    if (ending === 'power cut') {
+      for (const directory of [this.data, ...this.disks.map((disk) => disk.directory)]) directory.crash()
+      return
+    }
+    // The kernel writes out what a killed process has left in the page cache.
+    this.data.copyFrom(this.data.copy())
+    for (const disk of this.disks) disk.copyFrom(disk.copy())
+  }
+}

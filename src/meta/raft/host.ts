@@ -77,8 +77,6 @@ const housekeepingTicks = 20
 const idleSpaceRounds = 4
 /** Limit on the ticks that an idle node sleeps through, because housekeeping waits for them. */
 const sleepTicksMax = 10
-/** From this cluster version on, the names of log segments do not end in `.log`. */
-const segmentNamesVersion = 5
 
 class RaftHost implements RaftReplicator {
   readonly #env: Env
@@ -107,7 +105,6 @@ class RaftHost implements RaftReplicator {
   #quorumLacksSpace = false
   #fatalReason: Error | undefined
   #version = 1
-  #hasUpgradedNames = false
   #ticks = 0
   /** The last index at the last free-space check, and the rounds of housekeeping since. */
   #spaceCheck = { index: 0, skipped: 0 }
@@ -265,7 +262,7 @@ class RaftHost implements RaftReplicator {
     const { term, lastIndex: last, applied } = core.view
     this.#env.log.info('raft started', { term, last, applied })
     core.setVersion(this.#version)
-    this.#upgradeNames()
+    this.#serving()?.pipelines.setVersion(this.#version)
     if (core.config.config.members.length === 1) core.campaign()
     this.#ticker.start()
     running.transport.keep(running.others())
@@ -442,14 +439,7 @@ class RaftHost implements RaftReplicator {
   setVersion(version: number): void {
     this.#version = Math.max(this.#version, version)
     this.#core((raft) => raft.setVersion(this.#version))
-    this.#upgradeNames()
-  }
-
-  #upgradeNames(): void {
-    const running = this.#serving()
-    if (running === undefined || this.#version < segmentNamesVersion || this.#hasUpgradedNames) return
-    this.#hasUpgradedNames = true
-    running.pipelines.run(async () => running.store.upgradeNames?.())
+    this.#serving()?.pipelines.setVersion(this.#version)
   }
 
   lowSpace(): boolean {

@@ -21,6 +21,8 @@ import type { AppliedEntry, AppliedReply, StateMachine } from '../common/types.t
 
 /** Ticks without an append after which the closing watermark is written. */
 const idleTicks = 10
+/** From this cluster version on, the names of log segments do not end in `.log`. */
+const segmentNamesVersion = 5
 
 /**
  * Factors by which the log may exceed its compaction limits during a snapshot transfer: 4 million entries and 4 GiB.
@@ -65,6 +67,7 @@ export class Pipelines {
   #machineQueue: Promise<void> = Promise.resolve()
   #compacting = false
   #idleTicks = 0
+  #hasUpgradedNames = false
 
   constructor(host: PipelineHost) {
     this.#host = host
@@ -86,6 +89,13 @@ export class Pipelines {
       ended()
     })
     this.#tasks.add(run)
+  }
+
+  /** Renames the log's files once the cluster version allows it. */
+  setVersion(version: number): void {
+    if (version < segmentNamesVersion || this.#hasUpgradedNames) return
+    this.#hasUpgradedNames = true
+    this.run(async () => this.#host.store.upgradeNames?.())
   }
 
   /** Runs `task` with exclusive use of the state machine. */

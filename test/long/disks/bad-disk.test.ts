@@ -94,9 +94,19 @@ describe('real processes: damage to the files of a meta node', () => {
     })
   })
 
+  it('takes a lost tail of its log from the second copy', async () => {
+    await put(30, 'copied')
+    const id = await stopFollower()
+    await cutTail(join(cluster.node(id).directory, 'raft-segments'), 0.4)
+    await expectBack(id)
+  })
+
   it('refuses a log that lost its tail (scenario 76)', async () => {
     await put(30, 'tail')
-    await refusedWith(await stopFollower(), async (log) => await cutTail(log, 0.4))
+    await refusedWith(await stopFollower(), async (log) => {
+      await rm(join(log, '..', 'raft-tail'))
+      await cutTail(log, 0.4)
+    })
   })
 
   it('refuses a log with corruption at the start of an entry', async () => {

@@ -35,9 +35,8 @@ const serverRefusal = [
 /** Throws if one of the meta nodes is still present. */
 async function checkGone(clusterId: string, members: Assignment['members'], isServer: boolean): Promise<void> {
   const { net } = await createNodeEnv({ level: 'error' })
-  const found = await Promise.all(members.map(({ address }) => presenceAt(net, address, clusterId))).finally(() =>
-    net.close(),
-  )
+  const found = await Promise.all(members.map(({ address }) => presenceAt(net, address, clusterId)))
+  await net.close()
   for (const [at, { id, address }] of members.entries()) {
     const presence = found[at]
     if (presence === undefined) continue

@@ -108,7 +108,7 @@ export class OldDirectory {
   /** Without a state, `target` stays empty. A log that begins at the first entry can continue that. */
   async copyState(target: Kv): Promise<void> {
     if (this.state === undefined) return
-    await withStore(this.#stores, this.state.name, async (kv) => fillStore(target, imagePieces(await kv.snapshot())))
+    await withStore(this.#stores, this.state.name, (kv) => fillStore(target, imagePieces(kv.snapshot())))
   }
 
   async contains(mark: Mark): Promise<boolean> {

@@ -218,7 +218,7 @@ function checkNewest(state: ReachedState, answers: readonly MachineAnswer[], dir
   if (best !== undefined && newestFirst(best.newest, state) < 0 && best.newest.digest !== state.applied.digest) {
     const { name, newest } = best
     const here =
-      dir === undefined ? `give ${state.file} in place of --from-disk` : `run "${restoreCommand(dir, state.file)}" here`
+      dir === undefined ? `name ${state.file} as the source` : `run "${restoreCommand(dir, state.file)}" here`
     const lines = [
       `${doing}: the disks of machine ${name} have newer metadata, up to entry ${newest.index}, and these only up to ${state.index}`,
       `Run "${restoreCommand(newest.dataDirectory || 'DIR')}" on machine ${name}`,

@@ -27,7 +27,10 @@ async function rejoin(
     const store = await (certificate
       ? openStore({ meta, ca: certificate.ca, certificate }, { sessions: false })
       : openAsAdmin(dir, meta))
-    const { token } = await store.admin.tokens.create({ uses: 1, ttlMs: 600_000, signal }).finally(() => store.close())
+    const created = store.admin.tokens.create({ uses: 1, ttlMs: 600_000, signal })
+    await Promise.allSettled([created])
+    await store.close()
+    const { token } = await created
     const request = { name, host, port, zone, s3Names, storageIds, clusterId }
     await Enrollment.join(enrollmentEnv(dir), { address: meta[0] ?? '', token, request, listenHost, signal })
   } catch (cause) {

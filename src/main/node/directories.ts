@@ -1,10 +1,13 @@
 /** The drivers for the data directory and the disks of `holdfast server`. */
 
-import { readdir, rename, rm, stat } from 'node:fs/promises'
+import { lstat, readdir, rename, rm, stat, unlink } from 'node:fs/promises'
 import { join } from 'node:path'
+import { shellWord } from '../../base/shell-word.ts'
 import { changeNames, createFiles } from '../../drivers/fs/files.ts'
 import { filesystemSpace } from '../../drivers/fs/filesystem-space.ts'
 import { createFolder, ignoring, withFileError } from '../../drivers/fs/folder.ts'
+import { systemCode } from '../../model/disks/file-errors.ts'
+import { StoreError } from '../../model/errors.ts'
 import type { DataDirectory, DiskDirectory } from '../../server/directories.ts'
 import { backupFolderName } from '../../server/backups/names.ts'
 import { unlessHung } from './disks/hung-disks.ts'
@@ -14,9 +17,21 @@ async function namesIn(path: string): Promise<string[]> {
   return (await withFileError(`list ${path}`, ignoring('ENOENT', readdir(path)))) ?? []
 }
 
+/** `to` is missing or empty. Either may be a link to another filesystem, or a mount point. */
+async function replace(from: string, to: string): Promise<void> {
+  const isLink = (await ignoring('ENOENT', lstat(to)))?.isSymbolicLink() === true
+  if (isLink && (await namesIn(to)).length === 0) await unlink(to)
+  await rename(from, to).catch(async (error: unknown) => {
+    if (systemCode(error) !== 'EBUSY') throw error
+    const point = (await ignoring('ENOENT', stat(to))) === undefined ? from : to
+    const advice = `run "umount ${shellWord(point)}", take it out of /etc/fstab, and repeat this command`
+    throw new StoreError('CONDITION_FAILED', `${point} is a mount point, and cannot be replaced: ${advice}`)
+  })
+}
+
 export function dataDirectory(path: string): DataDirectory {
   const at = (name: string): string => join(path, name)
-  const move = (from: string, to: string): Promise<void> => changeNames(path, () => rename(at(from), at(to)))
+  const move = (from: string, to: string): Promise<void> => changeNames(path, () => replace(at(from), at(to)))
   return {
     path,
     list: () => namesIn(path),

@@ -7,7 +7,9 @@ import { createNodeClock } from '../../drivers/system/clock.ts'
 import { createJsonLog } from '../../drivers/telemetry/log-json.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import type { Enrollment } from '../../server/enrollment/enrollment.ts'
+import { isOnlyMember } from '../../server/member/meta-directory.ts'
 import { assignDisks } from '../../server/start/assign-disks.ts'
+import { awaitFirstDisk } from '../../server/start/await-disk.ts'
 import { recallState } from '../../server/start/state-on-disks.ts'
 import { reviveSignal } from '../local/cluster-file.ts'
 import { followLinks } from '../node/disks/disk-paths.ts'
@@ -48,6 +50,10 @@ async function serve(
   const plan = assignDisks(checked.disks, enrollment.assignment, state.current.disks, layout.settings)
   // With --join, the machine may find members that it does not know of.
   if (layout.settings.join === undefined) checkOnlyMember(dir, enrollment.assignment)
+  if (isOnlyMember(enrollment.assignment) && !layout.settings.acceptsEmpty) {
+    const known = checked.disks.filter(({ path }) => path in state.current.disks)
+    await awaitFirstDisk(disksEnv, known, say, signal)
+  }
   // The options of a restart are saved only when they have worked.
   const isNew = checked.action !== 'restart' || state.current.unfinished !== undefined || !state.hasFile
   if (isNew) await state.update({ options: saved, unfinished: undefined, refusal: undefined })

@@ -248,7 +248,13 @@ export const callRules: CallRules = {
   raiseVersion: { subject: ({ version }) => `version/${version}` },
   deletesStatus: byPermission,
   resumeDeletes: byPermission,
-  reportHistory: byPermission,
+  // A server that is no member has only the certificate of its gateway.
+  reportHistory: {
+    needs: (_request, _nowMs, rights) => [
+      rights?.allows(asGateway) === true ? asGateway : onCluster('holdfast:Backup'),
+    ],
+    readsOnly: true,
+  },
   clockStatus: byPermission,
   confirmClock: byPermission,
   correctClock: byPermission,

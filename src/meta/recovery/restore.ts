@@ -10,6 +10,8 @@
 
 import { toHex } from '../../base/bytes.ts'
 import { decode, encode } from '../../base/schema.ts'
+import { readHold } from '../../core/meta/history/read.ts'
+import { historyKeys, holdRecord } from '../../core/meta/history/schema.ts'
 import { restoreKey, restoreRecord } from '../../core/meta/machines/restore-record.ts'
 import { type AccessRecord, accessRecord } from '../../core/meta/schema/access-records.ts'
 import { type BackupHead, BackupReader } from '../../core/meta/schema/backup-format.ts'
@@ -203,6 +205,10 @@ async function prepareState(
     const before = points.records.get(restoreKey, restoreRecord)?.chosenIncarnation ?? 0
     const record = { chosenIncarnation: isChosen ? clusterIncarnation : before, sourceIncarnation, sourceIndex }
     writes.push({ type: 'put', key: restoreKey, value: encode(restoreRecord, record) })
+    // The advice about files was for the source. The machines report them again, but a disk has replaced its mark.
+    const hold = readHold(points.records)
+    const evidence = hold.evidence.filter(({ kind }) => kind === 'disk')
+    writes.push({ type: 'put', key: historyKeys.hold(), value: encode(holdRecord, { ...hold, evidence }) })
   }
   await kv.batch(writes, { sync: true })
   return { index, term }

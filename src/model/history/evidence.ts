@@ -5,7 +5,7 @@ import type { Mark } from './mark.ts'
 
 export const reportKinds = ['backup', 'journal', 'rollback'] as const
 /** Stored by position, so kinds may only be appended. */
-export const evidenceKinds = ['disk', 'member', ...reportKinds, 'clone'] as const
+export const evidenceKinds = ['disk', 'member', ...reportKinds, 'clone', 'abandoned'] as const
 
 export const standings = ['contained', 'later', 'given-up'] as const
 /** `later` is ahead of the leader's history, or has diverged from it. An operator has abandoned what is `given-up`. */
@@ -22,7 +22,7 @@ export interface HistoryEvidence {
   readonly timeMs: number
   /** The Raft index of that change, or 0. */
   readonly index: number
-  /** The command that makes the cluster continue from this file. It may be empty. */
+  /** The command that makes the cluster continue from this file, or that makes an abandoned one readable. It may be empty. */
   readonly command: string
 }
 
@@ -39,7 +39,8 @@ export interface HistoryReport {
   readonly mark?: Mark | undefined
   /** Without a mark: the committed time in the file. It can reveal a later history whose index the leader has passed. */
   readonly committedMs?: number | undefined
-  readonly command?: string | undefined
+  /** For the command that the status advises. */
+  readonly dataDirectory?: string | undefined
 }
 
 export interface HistoryVerdict {
@@ -58,7 +59,7 @@ function isFile({ kind }: HistoryEvidence): boolean {
 /** A clone comes first, because it explains the rest. Then comes what the cluster can continue from, newest first. */
 export function byUsefulness(a: HistoryEvidence, b: HistoryEvidence): number {
   const rank = (one: HistoryEvidence): number =>
-    one.kind === 'clone' ? -1 : isFile(one) ? 0 : one.kind === 'member' ? 1 : 2
+    one.kind === 'clone' ? -1 : isFile(one) ? 0 : ['member', 'abandoned'].includes(one.kind) ? 1 : 2
   return rank(a) - rank(b) || b.index - a.index
 }
 
@@ -69,6 +70,8 @@ export function showEvidence(
   const until = timeMs > 0 && timeMs < shownTimeEndMs ? ` up to ${showUtc(timeMs)} UTC` : ''
   if (kind === 'clone')
     return `meta node ${place} of machine ${machine} started from an old copy, and has led by itself`
+  if (kind === 'abandoned')
+    return `${place} of machine ${machine} has changes${until} of a history that the last restore did not choose`
   if (kind === 'rollback') {
     return `the metadata of machine ${machine} was rolled back, and has caught up from ${place}${until}, which may lack the last second`
   }
@@ -82,9 +85,13 @@ export function adviceOnEvidence(evidence: readonly HistoryEvidence[]): string {
   // The files of a clone lack everything since the copy was made.
   if (best.kind === 'clone')
     return 'this metadata lacks only what was written to that copy, so resume deletes unless you need that'
+  if (best.kind === 'abandoned') {
+    const reading = `To read its objects first, run "${best.command}" on machine ${best.machine}`
+    return `resume deletes unless you need that history. ${reading} (docs/operating/backup.md, Two histories)`
+  }
   if (isFile(best)) {
     const command = best.command || `holdfast server --restore --backup ${shellWord(best.place)}`
-    return `to continue from that ${best.kind}, and set aside what only the present metadata has, run "${command}" on machine ${best.machine}`
+    return `to continue from that ${best.kind}, and set aside what only the present metadata has, run "${command}" on machine ${best.machine}; if clients have written since, first see docs/operating/backup.md, Two histories`
   }
   if (best.kind === 'member') {
     return `keep the directory of meta node ${best.place}, and choose the history to continue (docs/operating/metadata.md, Stale metadata)`

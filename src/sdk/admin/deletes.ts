@@ -18,8 +18,8 @@ export function createDeletesAdmin({ clock }: Env, meta: MetaCaller): DeletesAdm
       ),
     report: (report, options = {}) =>
       within(clock, options, 'report a history', async (signal) => {
-        const { mark, committedMs = 0, command = '', ...file } = report
-        const request = { ...file, committedMs, command, ...(mark && { mark }) }
+        const { mark, committedMs = 0, dataDirectory = '', ...file } = report
+        const request = { ...file, committedMs, dataDirectory, ...(mark && { mark }) }
         const { standing, deletesHeld } = await meta.call('reportHistory', request, { signal })
         return { standing: nameOf(standing, standings, 'standing'), deletesHeld }
       }),

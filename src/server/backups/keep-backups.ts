@@ -11,7 +11,7 @@ import { historyVersion } from '../../model/history/mark.ts'
 import { backupAgeLimits, checkBackupSchedule } from '../../model/objects/backup-schedule.ts'
 import type { Env } from '../../ports/env.ts'
 import type { Admin, ClusterStatus } from '../../sdk/api/admin-types.ts'
-import { sleep } from '../../sdk/call/scope.ts'
+import { sleep, within } from '../../sdk/call/scope.ts'
 import type { DataDirectory, DiskDirectory } from '../directories.ts'
 import { BackupJournals } from '../journal/backup-journals.ts'
 import type { MemberLink } from '../journal/feed.ts'
@@ -30,6 +30,7 @@ const quietMs = 60_000
 const settleMs = 3000
 /** A disk that is too slow for its journal keeps asking for backups. They then take at most a fifth of the time. */
 const restFactor = 4
+const lastBackupMs = 2500
 
 export interface KeeperOptions {
   /** Needs the actions `holdfast:Backup` and `holdfast:Monitor`. */
@@ -56,12 +57,19 @@ export type KeeperEnv = DiskEnv & Pick<Env, 'entropy' | 'log'>
 export async function runKeeper(env: KeeperEnv, options: KeeperOptions, signal: AbortSignal): Promise<void> {
   const { machine, intervalMs = backupAgeLimits.intervalMsDefault } = options
   checkBackupSchedule({ machine, intervalMs })
-  await new Keeper(env, { ...options, intervalMs }, signal).run()
+  const keeper = new Keeper(env, { ...options, intervalMs }, signal)
+  await keeper.run()
+  if (!keeper.needsLastBackup) return
+  await within(env.clock, { timeoutMs: lastBackupMs }, 'take a last backup', (limit) =>
+    new Keeper(env, { ...options, intervalMs, member: undefined }, limit).backUpNow(),
+  ).catch(() => undefined)
 }
 
 type Settings = KeeperOptions & { readonly intervalMs: number }
 
 class Keeper {
+  /** Below cluster version 5, only a backup at the stop can reveal that the only member is rolled back afterwards. */
+  needsLastBackup = false
   readonly #env: KeeperEnv
   readonly #settings: Settings
   readonly #disks: readonly BackupDisk[]
@@ -116,6 +124,11 @@ class Keeper {
     await journaling
   }
 
+  async backUpNow(): Promise<void> {
+    this.#dueMs = Number.NEGATIVE_INFINITY
+    await this.#round()
+  }
+
   /** Resolves to the time until the next round. Never rejects. */
   async #round(): Promise<number> {
     const { clock, entropy, log } = this.#env
@@ -145,6 +158,7 @@ class Keeper {
   async #ensureBackup(): Promise<string | undefined> {
     const { store, machine, intervalMs } = this.#settings
     const status = await store.admin.status({ signal: this.#signal })
+    this.needsLastBackup = status.clusterVersion < historyVersion && status.meta.length === 1
     // A journal must begin before the backup that it continues.
     if (status.clusterVersion >= historyVersion) await this.#journals?.untilBegun()
     const backups = await MachineBackups.open(status.clusterId, this.#disks, this.#journals?.paths ?? [])

@@ -4,9 +4,9 @@ import type { Assignment } from '../../model/enrollment/machines.ts'
 import type { Backups } from '../start/ports.ts'
 import type { KeeperOptions } from './keep-backups.ts'
 
-/** Calls `runKeeper` with a client that has the rights of the meta node `memberId`. */
+/** Calls `runKeeper` with a client that has the rights of the meta node `memberId`. Without one, calls `reportOldFiles`. */
 export type KeepBackups = (
-  member: { readonly memberId: string; readonly assignment: Assignment },
+  member: { readonly memberId: string | undefined; readonly assignment: Assignment },
   options: Pick<KeeperOptions, 'machine' | 'changes' | 'onReady'>,
   signal: AbortSignal,
 ) => Promise<void>
@@ -30,19 +30,21 @@ export class MemberBackups implements Backups {
     const facts = JSON.stringify([assignment.members, sealedCaKey])
     if (facts !== this.#facts) this.#changes.dispatchEvent(new Event('change'))
     this.#facts = facts
-    const id = member?.state === 'member' ? member.id : undefined
+    const memberId = member?.state === 'member' ? member.id : undefined
+    // A restore changes the members, and any other machine must then report its files again.
+    const id = memberId ?? facts
     if (id === this.#running?.id) return
     const stopped = this.stop()
-    if (id === undefined) return
     const stop = new AbortController()
     this.#running = { id, stop }
     let onReady = (): void => {}
     this.#ready = new Promise((resolve) => {
       onReady = resolve
     })
+    if (memberId === undefined) onReady()
     // Two keepers must not write to one disk.
     const kept = stopped.then(() =>
-      this.#keep({ memberId: id, assignment }, { machine, changes: this.#changes, onReady }, stop.signal),
+      this.#keep({ memberId, assignment }, { machine, changes: this.#changes, onReady }, stop.signal),
     )
     this.#ended = kept.then(onReady, onReady)
     await kept

@@ -8,7 +8,6 @@ import { ImageReader } from '../../meta/state/image.ts'
 import { asStoreError } from '../../model/errors.ts'
 import type { HistoryReport, HistoryStanding, HistoryVerdict } from '../../model/history/evidence.ts'
 import type { Mark } from '../../model/history/mark.ts'
-import { restoreCommand } from '../../model/history/restore-commands.ts'
 import { findJournals, type StoredJournal } from '../journal/stored.ts'
 import { findBackups } from '../metadata/rebuild-state.ts'
 import type { BackupDisk, StoredBackup } from './disk.ts'
@@ -59,8 +58,7 @@ export async function askStandings(disks: readonly BackupDisk[], options: Standi
   const { clusterId, machine, dir } = options
   let deletesHeld = false
   const ask = async (report: Omit<HistoryReport, 'machine'>): Promise<HistoryStanding | undefined> => {
-    const command = dir === undefined ? undefined : restoreCommand(dir, report.path)
-    const verdict = await options.report({ ...report, machine, command }).catch((error: unknown) => {
+    const verdict = await options.report({ ...report, machine, dataDirectory: dir }).catch((error: unknown) => {
       if (asStoreError(error, 'report a backup').code !== 'INCOMPATIBLE_VERSION') throw error
     })
     deletesHeld ||= verdict?.deletesHeld === true

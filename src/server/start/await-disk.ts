@@ -15,6 +15,7 @@ export interface DiskOwner {
 }
 
 const pollMs = 1000
+const firstDiskMs = 10_000
 
 /** Why the node cannot use the disk, with advice. Undefined if it can. `accept` is how to start with a replacement. */
 export function absenceOf(disk: Disk, owner: DiskOwner, accept = '--empty-disk accept'): string | undefined {
@@ -47,5 +48,24 @@ export async function awaitDisk(
     signal.throwIfAborted()
     if (reason === undefined) return
     absent.reason = reason
+  }
+}
+
+/**
+ * Gives the disks of an only member some time to be mounted, if none is there. Its meta directory may be an older copy, and
+ * can catch up from their journal only before the node has started. The server could serve no object meanwhile anyway.
+ */
+export async function awaitFirstDisk(
+  env: DisksEnv,
+  known: readonly Disk[],
+  say: (line: string) => void,
+  signal: AbortSignal,
+): Promise<void> {
+  const areAbsent = (disks: readonly Disk[]): boolean => disks.length > 0 && disks.every(({ state }) => state === 'new')
+  if (areAbsent(known)) say(`no disk is mounted, so the start waits up to ${firstDiskMs / 1000} s for one`)
+  const endMs = env.clock.monotonicMs() + firstDiskMs
+  for (let disks = known; areAbsent(disks) && env.clock.monotonicMs() < endMs; ) {
+    await sleep(env.clock, pollMs, signal)
+    disks = await Promise.all(known.map(({ path }) => inspectDisk(env, path)))
   }
 }

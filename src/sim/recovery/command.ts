@@ -4,6 +4,7 @@ import { addressOf } from '../../model/address.ts'
 import { memberAddresses } from '../../model/enrollment/machines.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import { createClient } from '../../sdk/client.ts'
+import { reportOldFiles } from '../../server/backups/former-member.ts'
 import { runKeeper } from '../../server/backups/keep-backups.ts'
 import { MemberBackups } from '../../server/backups/member-backups.ts'
 import { Enrollment } from '../../server/enrollment/enrollment.ts'
@@ -133,10 +134,15 @@ export class ServerCommand {
 }
 
 function memberBackups({ env, data, disks, place, context }: ServerPorts): MemberBackups {
-  return new MemberBackups(async ({ assignment }, options, signal) => {
+  return new MemberBackups(async ({ memberId, assignment }, options, signal) => {
     const store = createClient(env, { meta: memberAddresses(assignment), sessions: false })
     const member = { net: env.net, address: addressOf(place.host, firstPort), clusterId: assignment.clusterId }
     const own = { store, member, data, disks, intervalMs: context.backupMs }
-    await runKeeper(env, { ...options, ...own }, signal).finally(() => store.close())
+    const former = { ...options, clusterId: assignment.clusterId, dir: data.path, disks }
+    const running =
+      memberId === undefined
+        ? reportOldFiles(env, { ...former, withClient: (use) => use(store) }, signal)
+        : runKeeper(env, { ...options, ...own }, signal)
+    await running.finally(() => store.close())
   })
 }

@@ -65,5 +65,6 @@ describe('the history of the metadata', () => {
     await apply(1, { kind: 'resumeDeletes' })
     expect(marks.filter((mark) => isGivenUp(records, mark))).to.eql(marks)
     expect(isGivenUp(records, { leadership: id(7), index: 1 })).to.equal(false)
+    expect(marks.filter((mark) => isGivenUp(records, { ...mark, index: mark.index + 1 }))).to.eql([])
   })
 })

@@ -5,7 +5,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, utimesSync, w
 import { dirname, join } from 'node:path'
 import { expect } from 'chai'
 import { createJsonLog } from '../../../src/drivers/telemetry/log-json.ts'
-import { keepBackups } from '../../../src/main/backups/keep-backups.ts'
+import { keepBackups } from '../../main/backups/real-keeper.ts'
 import { connect, type NewKey } from '../../../src/main/index.ts'
 import { damage, storedOn } from '../../main/backups/kit.ts'
 import { TestCluster } from '../../support/cluster.ts'
@@ -89,7 +89,7 @@ describe('long: backups of a secure cluster', () => {
       await store.close()
     }
     await until('the backup is stale', async () => (await cluster.ok(['status'])).includes('BACKUP_STALE'))
-    expect(await cluster.ok(['status'])).to.match(/^backup .* UTC \(stale\); .*is kept until/m)
+    expect(await cluster.ok(['status'])).to.match(/^backup .* UTC \(stale\); .*is kept at least until/m)
     expect(await cluster.ok(['doctor'])).to.include('BACKUP_STALE')
   })
 

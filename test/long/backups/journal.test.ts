@@ -1,6 +1,6 @@
 /** The journal of real `holdfast server` machines (docs/RULES.md, history rules 4, 7, 11 and 12). */
 
-import { readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readdirSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect } from 'chai'
 import { createNodeEnv } from '../../../src/main/compose.ts'
@@ -9,6 +9,7 @@ import { JournalFeed } from '../../../src/server/journal/feed.ts'
 import { raiseVersion, switchTo } from '../../compatibility/servers.ts'
 import { until } from '../../support/processes.ts'
 import { release040 } from '../../support/released.ts'
+import { followAdvice } from '../../support/server/advice.ts'
 import { untilJournaled } from '../../support/server/journal.ts'
 import { expectStored, testMachines } from '../../support/server/machines.ts'
 import { copyAside, putPhotos } from '../../support/server/stale-copies.ts'
@@ -87,6 +88,34 @@ describe('long: the journal of one server', () => {
     } finally {
       await net.close()
     }
+  })
+
+  it('lets a reverted server catch up from a disk that is mounted late', async () => {
+    const one = machine('one')
+    await one.stop()
+    const putBack = copyAside(one.dir)
+    await one.start()
+    const keys = await putPhotos(one, 'late', 5)
+    await one.stop()
+    putBack()
+    renameSync(one.disk, `${one.disk}.away`)
+    const starting = one.start()
+    await until('the start waits', () => one.running.output().includes('no disk is mounted'))
+    renameSync(`${one.disk}.away`, one.disk)
+    await starting
+    await expectStored(one, 'photos', keys)
+  })
+
+  it('is restored in place of a link to a filesystem that was lost', async () => {
+    const one = machine('one')
+    const keys = await putPhotos(one, 'linked', 2)
+    await one.stop()
+    rmSync(join(one.dir, 'meta'), { recursive: true })
+    mkdirSync(machine.path('empty'))
+    symlinkSync(machine.path('empty'), join(one.dir, 'meta'))
+    await followAdvice(one, (await one.launch().ended).stderr)
+    await one.start()
+    await expectStored(one, 'photos', keys)
   })
 
   it('is reported while it cannot be written, and puts go on (history rule 7)', async () => {

@@ -80,7 +80,24 @@ describe('long: restores while one machine is behind', () => {
     await succeeds(runCli(words))
     await Promise.all([a, b, c].filter((one) => one.name !== name).map((one) => one.start()))
     await machine(name).start()
+    await until('the first restore is named', async () =>
+      (await a.cli('deletes status')).stdout.includes('did not choose'),
+    )
     await expectWhole()
+  })
+
+  it('names the journal of a machine that does not become a member', async () => {
+    loseMeta(a, b, c)
+    await succeeds(c.spawn(['--restore']).ended)
+    await Promise.all([a.start(), c.start()])
+    const { name, words } = await newerHistory(c)
+    expect(name).to.equal('a')
+    await succeeds(runCli(words))
+    await untilStored(a, keys)
+    await until('the status advises no move back', async () => {
+      const { stdout } = await a.cli('status')
+      return stdout.includes('did not choose') && !stdout.includes('server --restore')
+    })
   })
 
   it('stops a machine whose meta directory is newer than the restore, and continues from that', async () => {

@@ -33,6 +33,7 @@ class Machine {
   recorded: { index: number; atMs: number } | undefined
   failure: StoreError | undefined
   records = true
+  members = ['m1', 'm2', 'm3']
   deletesHeld = false
   /** The backups that the leader's history lacks, by their index. */
   readonly standings = new Map<number, HistoryStanding>()
@@ -58,7 +59,13 @@ class Machine {
       if (this.failure !== undefined) throw this.failure
       const { index = 0, atMs = 0 } = this.recorded ?? {}
       const machines = this.recorded ? [{ machine: 'one', index, ageMs: this.clock.monotonicMs() - atMs }] : []
-      return { clusterId, codes: [], lastBackup: { machines } } as unknown as ClusterStatus
+      return {
+        clusterId,
+        clusterVersion: 4,
+        meta: this.members,
+        codes: [],
+        lastBackup: { machines },
+      } as unknown as ClusterStatus
     },
     backup: async (take) => {
       const index = ++this.index
@@ -231,9 +238,7 @@ describe('the automatic backups of a machine', () => {
     machine.bytes = (index) => backupBytes(index, { incarnation: 5 })
     machine.start([disk], { data: dataDirectory(path('data')), intervalMs: 1000 })
     await machine.asleep()
-    expect(machine.reports[0]).to.include({
-      command: `holdfast server --restore --backup ${later} --data ${path('data')}`,
-    })
+    expect(machine.reports[0]).to.include({ path: later, dataDirectory: path('data') })
     while (machine.index < 15) await machine.wake()
     expect(storedOn(disk)).to.deep.equal([1, 2, 900, 13, 14, 15])
     const { space } = machine
@@ -253,6 +258,14 @@ describe('the automatic backups of a machine', () => {
     await machine.run([disk])
     await machine.wake()
     expect([storedOn(disk), readFileSync(file)]).to.deep.equal([[1, 2], bytes])
+  })
+
+  it('takes one when the only member of a version 4 cluster stops', async () => {
+    const all = disks('a')
+    machine.members = ['m1']
+    await machine.run(all)
+    await machine.stop()
+    expect(all.map(storedOn)).to.deep.equal([[1, 2]])
   })
 
   it('leaves the reserve of a full disk alone, and makes room only by deleting older backups', async () => {

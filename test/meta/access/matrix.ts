@@ -95,7 +95,9 @@ export const matrix: Readonly<Record<string, readonly Entry[]>> = {
   'Meta/SeekManifest': [[[], { manifest: id }]],
   // Manifests that the caller may not read are ignored.
   'Meta/ClaimDownloads': [[clients, { reader: id }]],
-  'Meta/ReportHistory': [[admins, { kind: 'backup', machine: 'a', path: '/backup', incarnation: 1, index: 1 }]],
+  'Meta/ReportHistory': [
+    [[...admins, 'gateway'], { kind: 'backup', machine: 'a', path: '/backup', incarnation: 1, index: 1 }],
+  ],
   'Meta/ClaimBackup': [[admins, { id, step: 'abandon' }]],
   'Meta/GetPairing': [[readers, { name: 'missing' }]],
   'Meta/ChangePairing': [[owners, { bucket: 'missing', unpair: {} }]],

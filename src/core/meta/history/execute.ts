@@ -11,7 +11,7 @@ import { putCluster } from '../cluster.ts'
 import { hexId } from '../schema/records.ts'
 import { type StateView, Transaction } from '../view.ts'
 import { openLeadership, readHold, recordedStanding, withEvidence } from './read.ts'
-import { historyKeys, holdRecord } from './schema.ts'
+import { historyKeys, holdRecord, otherRecord } from './schema.ts'
 
 /** Call before each entry. It writes nothing below cluster version 5, where no leadership begins. */
 export function endLeadershipBefore(view: StateView, term: number): void {
@@ -34,9 +34,10 @@ export function beginLeadership(tx: Transaction, id: string): void {
 }
 
 export function noteOtherHistory(tx: Transaction, history: string, added: HistoryEvidence): void {
-  if (recordedStanding(tx, history) === 'given-up') return
+  if (recordedStanding(tx, history, added.index) === 'given-up') return
   const { number, evidence } = readHold(tx)
-  tx.put(historyKeys.other(history), uint, number)
+  const index = Math.max(added.index, tx.get(historyKeys.other(history), otherRecord)?.index ?? 0)
+  tx.put(historyKeys.other(history), otherRecord, { hold: number, index })
   tx.put(historyKeys.hold(), holdRecord, { number, evidence: withEvidence(evidence, added) })
   if (!tx.cluster().deletesHeld) putCluster(tx, { ...tx.cluster(), deletesHeld: true })
 }

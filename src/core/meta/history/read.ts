@@ -7,7 +7,7 @@ import type { RecordReader } from '../objects/versions.ts'
 import { keys } from '../schema/keys.ts'
 import { appliedRecord, hexId } from '../schema/records.ts'
 import { keyName, type StateReader } from '../view.ts'
-import { historyKeys, type HoldRecord, holdRecord } from './schema.ts'
+import { historyKeys, type HoldRecord, holdRecord, otherRecord } from './schema.ts'
 
 /** More evidence still holds deletes, and is given up with the rest. It is only not listed. */
 const evidenceMax = 32
@@ -49,16 +49,16 @@ export function readHold(records: RecordReader): HoldRecord {
   return records.get(historyKeys.hold(), holdRecord) ?? { number: 0, evidence: [] }
 }
 
-/** Undefined if that history was never reported. */
-export function recordedStanding(records: RecordReader, history: string): 'later' | 'given-up' | undefined {
-  const hold = records.get(historyKeys.other(history), uint)
-  if (hold === undefined) return undefined
-  return hold < readHold(records).number ? 'given-up' : 'later'
+/** Undefined if that history was never reported as far as `index`. */
+export function recordedStanding(records: RecordReader, history: string, index = 0): 'later' | 'given-up' | undefined {
+  const other = records.get(historyKeys.other(history), otherRecord)
+  if (other === undefined || index > other.index) return undefined
+  return other.hold < readHold(records).number ? 'given-up' : 'later'
 }
 
 /** True if the state lacks the mark, and an operator has abandoned its history. */
 export function isGivenUp(records: RecordReader, mark: Mark): boolean {
-  return !containsMark(records, mark) && recordedStanding(records, mark.leadership) === 'given-up'
+  return !containsMark(records, mark) && recordedStanding(records, mark.leadership, mark.index) === 'given-up'
 }
 
 /** Keeps the newest evidence of each place. Returns `listed` itself if nothing changes. */

@@ -11,7 +11,6 @@ export const historyKeys = {
   /** The last index of a leadership that has ended. */
   end: (leadership: string): Uint8Array => utf8(`Ce${leadership}`),
   hold: (): Uint8Array => utf8('Ch'),
-  /** The number of the hold in which another history was reported. It is given up once that hold has ended. */
   other: (history: string): Uint8Array => utf8(`Co${history}`),
 } as const
 
@@ -23,6 +22,9 @@ const evidence = struct({
   index: uint,
   command: text,
 })
+
+/** The hold in which another history was reported, and how far it reached. That much is given up once the hold has ended. */
+export const otherRecord = struct({ hold: uint, index: uint })
 
 export const holdRecord = struct({
   /** Rises when an operator ends a hold that had evidence. */

@@ -10,9 +10,9 @@ import { requireLeader } from '../../rpc/propose.ts'
 const machineLengthMax = 255
 const pathLengthMax = 4096
 
-/** An odd character in a path must not cost the evidence, and must not reach a terminal. */
+/** An odd character in a path must not cost the evidence, and must not reach a terminal or end a quoted command. */
 function displayed(text: string, field: string, lengthMin: number, lengthMax: number): string {
-  if (text.length >= lengthMin && text.length <= lengthMax) return text.replace(/\p{Cc}/gu, '?')
+  if (text.length >= lengthMin && text.length <= lengthMax) return text.replace(/[\p{Cc}"]/gu, '?')
   throw new StoreError('INVALID_ARGUMENT', `field ${field} must have ${lengthMin} to ${lengthMax} characters`)
 }
 
@@ -23,7 +23,7 @@ export function createHistoryCalls(deps: HandlerDeps): Pick<MetaCalls, 'reportHi
         kind: nameOf(request.kind, reportKinds, 'kind'),
         machine: displayed(request.machine, 'machine', 1, machineLengthMax),
         path: displayed(request.path, 'path', 1, pathLengthMax),
-        command: displayed(request.command, 'command', 0, 3 * pathLengthMax),
+        dataDirectory: displayed(request.dataDirectory, 'data_directory', 0, pathLengthMax),
         timeMs: safeCounter(request.timeMs, 'time_ms'),
         committedMs: safeCounter(request.committedMs, 'committed_ms'),
         incarnation: safeCounter(request.incarnation, 'incarnation'),

@@ -3,7 +3,10 @@
  * has no mark. Its index and time then reveal a later history only until the stale metadata has passed both.
  */
 
-import type { HistoryReport, HistoryStanding } from '../../../model/history/evidence.ts'
+import { containsMark } from '../../../core/meta/history/read.ts'
+import { restoreKey, restoreRecord } from '../../../core/meta/machines/restore-record.ts'
+import type { HistoryEvidence, HistoryReport, HistoryStanding } from '../../../model/history/evidence.ts'
+import { copyCommand, restoreCommand } from '../../../model/history/restore-commands.ts'
 import { indexGapUnit } from '../../recovery/id-gap.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
 import type { Hold } from './hold.ts'
@@ -36,14 +39,32 @@ export class FileCheck {
   }
 
   async judge(report: HistoryReport): Promise<HistoryStanding> {
-    const { kind, machine, path: place, timeMs, incarnation, index, mark, command = '' } = report
-    const evidence = { kind, machine, place, timeMs, index, command }
+    const { kind, machine, incarnation, index, mark } = report
+    const evidence = this.#evidenceOf(report)
     if (kind === 'rollback') return await this.#hold.raise(`rollback/${machine}/${incarnation}/${index}`, evidence)
     if (mark !== undefined) return await this.#hold.judge(mark, evidence)
     const history = `file/${incarnation}/${index}/${report.committedMs ?? 0}`
     await this.#context.barrier()
     const standing = this.#hold.standingOf(history) ?? this.#withoutMark(report)
     return standing === 'later' ? await this.#hold.raise(history, evidence) : standing
+  }
+
+  #evidenceOf(report: HistoryReport): HistoryEvidence {
+    const { kind, machine, path: place, timeMs, index, dataDirectory: dir } = report
+    const evidence = { kind, machine, place, timeMs, index, command: '' }
+    if (!dir) return evidence
+    // Advice to move back would undo the operator's choice.
+    if (this.#isAbandoned(report)) return { ...evidence, kind: 'abandoned', command: copyCommand(dir, place) }
+    return { ...evidence, command: restoreCommand(dir, place) }
+  }
+
+  /** True if the operator named another source at the last restore, and the file does not simply continue that source. */
+  #isAbandoned({ incarnation, mark }: HistoryReport): boolean {
+    const { records } = this.#context.points
+    const restore = records.get(restoreKey, restoreRecord)
+    if (restore?.chosenIncarnation !== this.#context.incarnation || incarnation >= restore.chosenIncarnation)
+      return false
+    return mark === undefined || !containsMark(records, { ...mark, index: restore.sourceIndex })
   }
 
   #withoutMark({ incarnation, index, committedMs = 0 }: HistoryReport): HistoryStanding {

@@ -126,7 +126,8 @@ export class HistoryControl {
   async #judgeMember({ id, mark, machine: reported, isOutgrown }: PeerMark): Promise<HistoryStanding> {
     const known = this.hold.standingOf(mark.leadership)
     // It may keep writing, which is no news.
-    if (known !== undefined && this.hold.evidence.some(({ place }) => place === id)) return known
+    if (known === 'given-up' || (known === 'later' && this.hold.evidence.some(({ place }) => place === id)))
+      return known
     const machine = this.#context.points.machines().find(({ member }) => member?.id === id)?.name ?? reported ?? id
     const { timeMs, index } = mark
     return await this.hold.judge(mark, {

@@ -44,10 +44,10 @@ export class Hold {
     return this.#context.version >= versionOf('reserveChunkIds', this.#context.appliedIncarnation > 1)
   }
 
-  /** Undefined if that history was never reported. */
-  standingOf(history: string): 'later' | 'given-up' | undefined {
+  /** Undefined if that history was never reported as far as `index`. */
+  standingOf(history: string, index = 0): 'later' | 'given-up' | undefined {
     const remembered = this.#remembered.get(history)
-    if (remembered === undefined) return recordedStanding(this.#context.points.records, history)
+    if (remembered === undefined) return recordedStanding(this.#context.points.records, history, index)
     return remembered === 'given-up' ? remembered : 'later'
   }
 
@@ -55,7 +55,7 @@ export class Hold {
   async judge(mark: Mark, evidence: HistoryEvidence): Promise<HistoryStanding> {
     const { records } = this.#context.points
     if (containsMark(records, mark)) return 'contained'
-    if (this.standingOf(mark.leadership) === 'given-up') return 'given-up'
+    if (this.standingOf(mark.leadership, mark.index) === 'given-up') return 'given-up'
     // The mark may come from this leader's successor, or from a follower that has applied more.
     await this.#context.barrier()
     return containsMark(records, mark) ? 'contained' : await this.raise(mark.leadership, evidence)
@@ -65,7 +65,7 @@ export class Hold {
   raise(history: string, evidence: HistoryEvidence, idsEnd: ChunkId = 0): Promise<HistoryStanding> {
     return this.#turns.run(async () => {
       const context = this.#context
-      const standing = this.standingOf(history)
+      const standing = this.standingOf(history, evidence.index)
       if (standing === 'given-up') return standing
       if (!context.deletesHeld) await this.#skipIds(idsEnd)
       else if (idsEnd > 0) await this.#propose({ kind: 'reserveChunkIds', above: idsEnd })

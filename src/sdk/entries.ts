@@ -142,7 +142,7 @@ export function versionsOf(reply: holdfast.v1.VersionStatusReply): VersionStatus
 export function deletesOf(reply: holdfast.v1.DeletesStatusReply): DeletesStatus {
   const evidence = reply.evidence.map((one) => ({
     kind: nameOf(one.kind, evidenceKinds, 'kind'),
-    ...pick(one, 'machine', 'place', 'timeMs', 'index', 'command'),
+    ...pick(one, 'machine', 'place', 'timeMs', 'index', 'dataDirectory'),
   }))
   return {
     ...pick(reply, 'held', 'incarnation', 'unknownReplicas'),
@@ -152,7 +152,7 @@ export function deletesOf(reply: holdfast.v1.DeletesStatusReply): DeletesStatus 
       highest: formatChunkId(disk.highest),
     })),
     awaited: reply.awaited.map((disk) => pick(disk, 'node', 'disk', 'attached')),
-    ...(evidence.length > 0 && { evidence }),
+    ...(evidence.length > 0 && { evidence, lastWriteMs: reply.lastWriteMs }),
   }
 }
 

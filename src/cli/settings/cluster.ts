@@ -166,13 +166,13 @@ function showDeletes({ held, incarnation, unknownReplicas, awaited, evidence }: 
   return `${known}, counted so far; waiting for reports from: ${named.join(', ')}${more}`
 }
 
-function adviceOf({ awaited, evidence = [] }: DeletesStatus, giveUp: boolean): string {
+function adviceOf({ awaited, evidence = [], lastWriteMs }: DeletesStatus, giveUp: boolean): string {
   if (awaited.length > 0 && !giveUp) {
     return 'start the nodes of those disks and wait until they have reported, or, if they will never return, give --give-up'
   }
   const [first] = evidence
   if (first !== undefined) {
-    return `${showEvidence(first, showTime)}: ${adviceOnEvidence(evidence)}; or give --yes, which ${resumeCost}`
+    return `${showEvidence(first, showTime)}: ${adviceOnEvidence(evidence, lastWriteMs)}; or give --yes, which ${resumeCost}`
   }
   return 'if you do not need these replicas, give --yes to delete them permanently'
 }
@@ -183,7 +183,7 @@ function listEvidence({ evidence = [] }: DeletesStatus): string {
 
 function explainDeletes(status: DeletesStatus): string {
   if (status.evidence === undefined) return showDeletes(status)
-  const advice = `Next: ${adviceOnEvidence(status.evidence)}.\nResuming deletes ${resumeCost}.`
+  const advice = `Next: ${adviceOnEvidence(status.evidence, status.lastWriteMs)}.\nResuming deletes ${resumeCost}.`
   return `${showDeletes(status)}\n${listEvidence(status)}\n\n${advice}`
 }
 

@@ -1,7 +1,7 @@
 /** Evidence that the metadata is stale (docs/RULES.md, history rule 1), and its wording in `status` and `deletes`. */
 
-import { shellWord } from '../../base/shell-word.ts'
 import type { Mark } from './mark.ts'
+import { copyCommand, restoreCommand } from './restore-commands.ts'
 
 export const reportKinds = ['backup', 'journal', 'rollback'] as const
 /** Stored by position, so kinds may only be appended. */
@@ -22,8 +22,8 @@ export interface HistoryEvidence {
   readonly timeMs: number
   /** The Raft index of that change, or 0. */
   readonly index: number
-  /** The command that makes the cluster continue from this file, or that makes an abandoned one readable. It may be empty. */
-  readonly command: string
+  /** For a file: the data directory of its machine. It may be empty. */
+  readonly dataDirectory: string
 }
 
 /** The point of history that a file of a machine has reached. */
@@ -78,21 +78,25 @@ export function showEvidence(
   return `${kind === 'member' ? 'meta node' : kind} ${place} of machine ${machine} shows changes${until} that the metadata lacks`
 }
 
+/** The first command never hides an object that clients can read now. */
+function adviceOnFile({ kind, machine, place, timeMs, dataDirectory }: HistoryEvidence, lastWriteMs: number): string {
+  const dir = dataDirectory || 'DIR'
+  const copy = `run "${copyCommand(dir, place)}" on machine ${machine} and copy them back (docs/operating/backup.md, Two histories)`
+  const move = `run "${restoreCommand(dir, place)}" on machine ${machine}`
+  if (kind === 'abandoned') return `if you need its objects, ${copy}. Then resume deletes`
+  if (lastWriteMs <= timeMs)
+    return `to continue from that ${kind}, and set aside what only the present metadata has, ${move}`
+  return `clients have written since. If older objects are missing, ${copy}. Then resume deletes. Only to set aside all that was written since, ${move}`
+}
+
 /** How to keep the changes that the evidence shows. It names no command that deletes. */
-export function adviceOnEvidence(evidence: readonly HistoryEvidence[]): string {
+export function adviceOnEvidence(evidence: readonly HistoryEvidence[], lastWriteMs = 0): string {
   const [best] = evidence.filter(({ kind }) => kind !== 'rollback').sort(byUsefulness)
   if (best === undefined) return 'check the objects that were written last'
   // The files of a clone lack everything since the copy was made.
   if (best.kind === 'clone')
     return 'this metadata lacks only what was written to that copy, so resume deletes unless you need that'
-  if (best.kind === 'abandoned') {
-    const reading = `To read its objects first, run "${best.command}" on machine ${best.machine}`
-    return `resume deletes unless you need that history. ${reading} (docs/operating/backup.md, Two histories)`
-  }
-  if (isFile(best)) {
-    const command = best.command || `holdfast server --restore --backup ${shellWord(best.place)}`
-    return `to continue from that ${best.kind}, and set aside what only the present metadata has, run "${command}" on machine ${best.machine}; if clients have written since, first see docs/operating/backup.md, Two histories`
-  }
+  if (isFile(best) || best.kind === 'abandoned') return adviceOnFile(best, lastWriteMs)
   if (best.kind === 'member') {
     return `keep the directory of meta node ${best.place}, and choose the history to continue (docs/operating/metadata.md, Stale metadata)`
   }

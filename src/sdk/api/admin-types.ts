@@ -320,6 +320,8 @@ export interface DeletesStatus {
   readonly awaited: readonly { readonly node: string; readonly disk: number; readonly attached: boolean }[]
   /** What proves the metadata stale, if anything does. Resuming gives up the changes that it shows. */
   readonly evidence?: readonly HistoryEvidence[]
+  /** With evidence: when the present metadata last committed a put or a delete, or 0. */
+  readonly lastWriteMs?: number
 }
 
 /** The source and size of a backup. */

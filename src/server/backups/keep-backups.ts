@@ -203,13 +203,16 @@ class Keeper {
     return { newest, isClaimed }
   }
 
-  async #askStandings({ clusterId, codes }: ClusterStatus, { disks }: MachineBackups): Promise<Standings> {
-    const { store, machine, data } = this.#settings
+  async #askStandings({ clusterId, codes, meta }: ClusterStatus, { disks }: MachineBackups): Promise<Standings> {
+    const { store, machine, data, member } = this.#settings
     const limits = { signal: this.#signal }
     if (data !== undefined) {
-      await reportRollback(data.metaStores(metaName).files, (note) =>
-        store.admin.deletes.report({ ...note, kind: 'rollback', machine }, limits),
-      )
+      // The leader has every change that any member still has, so only its own rollback can have lost one.
+      const isLeader = meta.some(({ role, address }) => role === 'leader' && address === member?.address)
+      await reportRollback(data.metaStores(metaName).files, async (note) => {
+        if (isLeader || meta.length === 1)
+          await store.admin.deletes.report({ ...note, kind: 'rollback', machine }, limits)
+      })
     }
     const found = await askStandings(disks, {
       clusterId,

@@ -55,11 +55,11 @@ export async function checkNotOutdated(data: DataDirectory, clusterIncarnation: 
   const identity = await metaIdentity(data).catch(() => undefined)
   if (identity === undefined || identity.clusterId === '' || identity.clusterIncarnation >= clusterIncarnation) return
   const path = `${data.path}/${metaName}`
-  const keep = `To continue with them instead, run "${restoreCommand(data.path, path)}"`
+  const keep = `Only to set aside all that the cluster has written since, and continue with them, run "${restoreCommand(data.path, path)}"`
   const move = `mv ${shellWord(path)} ${shellWord(`${data.path}/${await unusedName(data, 'before-restore')}`)}`
   const problem = 'is from before the cluster was restored or recovered, and may hold changes that the cluster has lost'
   throw new StoreError(
     'DATA_LOST',
-    `${path} ${problem}. ${keep}. To follow the cluster as it is, run "${move}" while this server is stopped`,
+    `${path} ${problem}. To keep it aside and follow the cluster, run "${move}" while this server is stopped. ${keep}`,
   )
 }

@@ -108,15 +108,16 @@ class CatchUp {
     if (step === undefined) return
     const { end, timeMs, source } = step
     const isComplete = this.#journals.some((journal) => journal.isComplete && journal.end.index === end.index)
-    // The last moment before a crash may be missing, and no other member has it.
-    if (!isComplete && end.config.config.members.length === 1) {
+    // The last moment before a crash may be missing.
+    if (!isComplete) {
       await noteRollback(stores.files, {
         path: source,
         timeMs,
         index: end.index,
         incarnation: identity.clusterIncarnation,
       })
-      await stores.files.write(lossFile, utf8(String(identity.clusterIncarnation)))
+      if (end.config.config.members.length === 1)
+        await stores.files.write(lossFile, utf8(String(identity.clusterIncarnation)))
     }
     // A forgotten vote of that term does no harm, because no candidate of a term has entries of it.
     const slots = await HardStateSlots.open(stores.files, identity)

@@ -55,7 +55,14 @@ describe('the history of the metadata', () => {
   it('lists the newest evidence, and gives up the unlisted too', async () => {
     const marks = Array.from({ length: 40 }, (_, at) => ({ leadership: id(100 + at), index: at }))
     for (const { leadership: history, index } of marks) {
-      const evidence = { kind: 'disk', machine: 'a', place: `/disk${index}`, timeMs: 1, index, command: '' } as const
+      const evidence = {
+        kind: 'disk',
+        machine: 'a',
+        place: `/disk${index}`,
+        timeMs: 1,
+        index,
+        dataDirectory: '',
+      } as const
       await apply(1, { kind: 'noteOtherHistory', history, evidence })
     }
     const records = recordsOf(kv)

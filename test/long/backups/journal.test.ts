@@ -12,7 +12,8 @@ import { release040 } from '../../support/released.ts'
 import { followAdvice } from '../../support/server/advice.ts'
 import { untilJournaled } from '../../support/server/journal.ts'
 import { expectStored, testMachines } from '../../support/server/machines.ts'
-import { copyAside, putPhotos } from '../../support/server/stale-copies.ts'
+import { untilStored } from '../../support/server/restore.ts'
+import { copyAside, putPhotos, untilHeld } from '../../support/server/stale-copies.ts'
 
 describe('long: three servers whose data directories are put back', () => {
   const machine = testMachines()
@@ -38,6 +39,20 @@ describe('long: three servers whose data directories are put back', () => {
       expect(a.running.output()).to.include('has caught up')
       await expectStored(a, 'photos', keys)
     }
+  })
+
+  it('hold deletes if all were killed, because every journal may lack its end', async () => {
+    const [a, all] = [machine('a'), ['a', 'b', 'c'].map(machine)]
+    await Promise.all(all.map((one) => one.stop()))
+    const putBack = copyAside(...all.map(({ dir }) => dir))
+    await Promise.all(all.map((one) => one.start()))
+    const keys = await putPhotos(a, 'killed', 5)
+    await Promise.all(all.map(untilJournaled))
+    await Promise.all(all.map((one) => one.kill()))
+    putBack()
+    await Promise.all(all.map((one) => one.start()))
+    await untilHeld(a, { kind: 'rollback' })
+    await untilStored(a, keys)
   })
 })
 

@@ -52,6 +52,10 @@ describe('a meta directory that was rolled back', () => {
         const { objects, codes } = await cluster.store.admin.status()
         assert.deepEqual([objects, machine.said, storedChunks(cluster)], [1, [], 6])
         assert.match(JSON.stringify(codes), /holdfast server --restore --backup \/disk0\S+ --data \/data/)
+        assert.doesNotMatch(JSON.stringify(codes), /--copy/)
+        // A move would now hide an object.
+        await machine.put(1)
+        assert.match(JSON.stringify((await cluster.store.admin.status()).codes), /--copy.*Only to set aside.*--restore/)
         assert.deepEqual(
           files.filter((name) => !machine.names('').includes(name)),
           [],

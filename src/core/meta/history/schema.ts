@@ -20,7 +20,7 @@ const evidence = struct({
   place: text,
   timeMs: uint,
   index: uint,
-  command: text,
+  dataDirectory: text,
 })
 
 /** The hold in which another history was reported, and how far it reached. That much is given up once the hold has ended. */

@@ -12,7 +12,9 @@ import { join } from 'node:path'
 import { writePrivate } from '../../../config/private-file.ts'
 import { alwaysValid, createAuthority } from '../../../drivers/tls/issue.ts'
 import type { Credentials } from '../../../model/access/security.ts'
+import { shellWord } from '../../../base/shell-word.ts'
 import { StoreError } from '../../../model/errors.ts'
+import { restoreCommand } from '../../../model/history/restore-commands.ts'
 import type { Store } from '../../../sdk/api/types.ts'
 import type { Enrollment } from '../../../server/enrollment/enrollment.ts'
 import { stateFileNames } from '../../../server/start/saved-state.ts'
@@ -76,7 +78,8 @@ export async function initCluster(
   const { dir } = settings
   const used = disks.find((disk) => disk.state === 'used')
   if (used !== undefined) {
-    const ways = 'use --join or --restore for that cluster, or give other disks'
+    const restore = `${restoreCommand(dir)} --disk ${settings.disks.map(shellWord).join(' ')} --master-key-file FILE`
+    const ways = `use --join if other machines still run it, or give other disks. If all its metadata is lost, run "${restore}" with your copy of its master key`
     throw new StoreError('WRONG_CLUSTER', `--init needs empty disks, but ${used.path} holds data of a cluster: ${ways}`)
   }
   const own = state.current.unfinished === 'init' ? [...leftovers, ...stateFileNames] : []

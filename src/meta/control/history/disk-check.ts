@@ -66,6 +66,6 @@ function evidenceOf(request: holdfast.v1.Register, disk: holdfast.v1.DiskReport,
     place: oneLine(disk.path || disk.id),
     timeMs: mark?.timeMs ?? 0,
     index: mark?.index ?? 0,
-    command: '',
+    dataDirectory: '',
   }
 }

@@ -6,7 +6,6 @@
 import { containsMark } from '../../../core/meta/history/read.ts'
 import { restoreKey, restoreRecord } from '../../../core/meta/machines/restore-record.ts'
 import type { HistoryEvidence, HistoryReport, HistoryStanding } from '../../../model/history/evidence.ts'
-import { copyCommand, restoreCommand } from '../../../model/history/restore-commands.ts'
 import { indexGapUnit } from '../../recovery/id-gap.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
 import type { Hold } from './hold.ts'
@@ -39,23 +38,16 @@ export class FileCheck {
   }
 
   async judge(report: HistoryReport): Promise<HistoryStanding> {
-    const { kind, machine, incarnation, index, mark } = report
-    const evidence = this.#evidenceOf(report)
+    const { kind, machine, path: place, timeMs, incarnation, index, mark, dataDirectory = '' } = report
+    // Advice to move back would undo the operator's choice.
+    const shown = this.#isAbandoned(report) ? 'abandoned' : kind
+    const evidence: HistoryEvidence = { kind: shown, machine, place, timeMs, index, dataDirectory }
     if (kind === 'rollback') return await this.#hold.raise(`rollback/${machine}/${incarnation}/${index}`, evidence)
     if (mark !== undefined) return await this.#hold.judge(mark, evidence)
     const history = `file/${incarnation}/${index}/${report.committedMs ?? 0}`
     await this.#context.barrier()
     const standing = this.#hold.standingOf(history) ?? this.#withoutMark(report)
     return standing === 'later' ? await this.#hold.raise(history, evidence) : standing
-  }
-
-  #evidenceOf(report: HistoryReport): HistoryEvidence {
-    const { kind, machine, path: place, timeMs, index, dataDirectory: dir } = report
-    const evidence = { kind, machine, place, timeMs, index, command: '' }
-    if (!dir) return evidence
-    // Advice to move back would undo the operator's choice.
-    if (this.#isAbandoned(report)) return { ...evidence, kind: 'abandoned', command: copyCommand(dir, place) }
-    return { ...evidence, command: restoreCommand(dir, place) }
   }
 
   /** True if the operator named another source at the last restore, and the file does not simply continue that source. */

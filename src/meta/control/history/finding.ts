@@ -8,9 +8,9 @@ export function describeEvidence(evidence: HistoryEvidence): string {
   return showEvidence(evidence, (timeMs) => formatDate(timeMs).slice(0, 19).replace('T', ' '))
 }
 
-export function staleFinding(evidence: readonly HistoryEvidence[]): HealthFinding {
+export function staleFinding(evidence: readonly HistoryEvidence[], lastWriteMs: number): HealthFinding {
   const first = evidence.slice(0, 1).map(describeEvidence).join('')
   const more = evidence.length > 1 ? ` (1 of ${evidence.length} findings)` : ''
-  const summary = `deletes are held because ${first}${more}: ${adviceOnEvidence(evidence)}; see "holdfast deletes status"`
+  const summary = `deletes are held because ${first}${more}: ${adviceOnEvidence(evidence, lastWriteMs)}; see "holdfast deletes status"`
   return { code: 'DELETES_HELD', severity: 'warning', summary }
 }

@@ -136,7 +136,7 @@ export class HistoryControl {
       place: id,
       timeMs,
       index,
-      command: '',
+      dataDirectory: '',
     })
   }
 }

@@ -9,6 +9,8 @@
 import { Mutex } from '../../../base/async/mutex.ts'
 import { containsMark, readHold, recordedStanding, withEvidence } from '../../../core/meta/history/read.ts'
 import { versionOf } from '../../../core/meta/schema/commands.ts'
+import { keys } from '../../../core/meta/schema/keys.ts'
+import { appliedRecord, outcomeOrderRecord } from '../../../core/meta/schema/records.ts'
 import { StoreError } from '../../../model/errors.ts'
 import type { HistoryEvidence, HistoryStanding } from '../../../model/history/evidence.ts'
 import { historyVersion, type Mark } from '../../../model/history/mark.ts'
@@ -37,6 +39,13 @@ export class Hold {
   /** The most useful comes first. */
   get evidence(): readonly HistoryEvidence[] {
     return this.#rememberedEvidence.reduce(withEvidence, readHold(this.#context.points.records).evidence)
+  }
+
+  /** The time of the last put or delete, or 0. Only a later commit removes the record of an outcome. */
+  get lastWriteMs(): number {
+    const { records } = this.#context.points
+    const next = records.get(keys.applied(), appliedRecord)?.outcomesTo ?? 0
+    return records.get(keys.outcomeOrder(Math.max(0, next - 1)), outcomeOrderRecord)?.timeMs ?? 0
   }
 
   /** False at cluster version 1, unless the metadata was recovered. */

@@ -196,6 +196,7 @@ function deletesStatus(deps: HandlerDeps): holdfast.v1.DeletesStatusReply.$Prope
     held,
     incarnation,
     evidence,
+    lastWriteMs: leader?.histories.hold.lastWriteMs ?? 0,
     disks,
     unknownReplicas: disks.reduce((sum, { replicas }) => sum + replicas, 0),
     awaited,

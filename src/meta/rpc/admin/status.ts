@@ -214,8 +214,8 @@ function clusterCodes({ machine, replicator, control }: StatusSources, raft: Rep
   const cluster = machine.cluster()
   if (cluster === undefined) return codes
   const incarnation = Math.max(cluster.incarnation, replicator.clusterIncarnation())
-  const evidence = control.current?.histories.hold.evidence ?? []
-  if (evidence.length > 0) codes.push(staleFinding(evidence))
+  const hold = control.current?.histories.hold
+  if (hold !== undefined && hold.evidence.length > 0) codes.push(staleFinding(hold.evidence, hold.lastWriteMs))
   else if (cluster.deletesHeld || incarnation > cluster.incarnation) {
     const why = incarnation > 1 ? 'after a metadata recovery' : 'because a disk is newer than the metadata'
     const summary = `deletes are held ${why}: check that no data is missing, then run "holdfast deletes resume"`

@@ -67,9 +67,14 @@ describe('stale metadata', () => {
       await world.advance(1000)
       expect(world.node(1).chunks.has(chunk)).to.equal(false)
       await elect()
-      if (version === 5) world.node(2).mark = { ...later, index: 900 }
+      if (version === 5) world.node(2).mark = later
       await attach(1, 2)
       expect([isHeld(), named()]).to.eql([false, []])
+      // The operator has not seen this much of it.
+      await elect()
+      world.node(2).mark = { ...later, index: later.index + 1 }
+      await attach(1, 2)
+      expect([isHeld(), named()]).to.eql([true, ['disk s2']])
     })
   }
 

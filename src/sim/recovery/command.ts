@@ -16,7 +16,7 @@ import { assignDisks, type DiskPlan } from '../../server/start/assign-disks.ts'
 import { inspectDisks } from '../../server/start/inspect-disks.ts'
 import { Machine, type MachineParts } from '../../server/start/machine.ts'
 import { recallState, recordState } from '../../server/start/state-on-disks.ts'
-import { firstPort, type RecoveryContext } from './context.ts'
+import { closeAfter, firstPort, type RecoveryContext } from './context.ts'
 import { openPorts, type ServerPorts } from './ports.ts'
 import { initCluster, joinCluster, restoreCluster } from './setup.ts'
 import { type ServerPlace, SimSupervisor } from './supervisor.ts'
@@ -143,6 +143,6 @@ function memberBackups({ env, data, disks, place, context }: ServerPorts): Membe
       memberId === undefined
         ? reportOldFiles(env, { ...former, withClient: (use) => use(store) }, signal)
         : runKeeper(env, { ...options, ...own }, signal)
-    await running.finally(() => store.close())
+    await closeAfter(store, running)
   })
 }

@@ -29,3 +29,12 @@ export interface RecoveryContext extends Pick<SimContext, 'world' | 'net' | 'ran
   connect(): Store
   sleep(delayMs: number): Promise<void>
 }
+
+/** Closes the client when `work` has settled. */
+export async function closeAfter<T>(store: Store, work: Promise<T>): Promise<T> {
+  try {
+    return await work
+  } finally {
+    await store.close()
+  }
+}

@@ -15,7 +15,7 @@ import { restoreMachine } from '../../server/restore/restore-machine.ts'
 import type { RestoreEnv } from '../../server/restore/restore-node.ts'
 import { ownersOf } from '../../server/start/assign-disks.ts'
 import { inspectDisks } from '../../server/start/inspect-disks.ts'
-import { firstPort } from './context.ts'
+import { closeAfter, firstPort } from './context.ts'
 import { authority } from './pki.ts'
 import type { ServerPorts } from './ports.ts'
 
@@ -24,7 +24,7 @@ export async function joinCluster(ports: ServerPorts, address: string, metaId?: 
   const { env, signal, data, state } = ports
   const { name, host } = ports.place
   const store = createClient(env, { meta: [address] })
-  const { token } = await store.admin.tokens.create({ signal }).finally(() => store.close())
+  const { token } = await closeAfter(store, store.admin.tokens.create({ signal }))
   const owners = ownersOf(await inspectDisks(env, { dir: data.path, disks: ports.diskPaths }), state.current.disks)
   const request = { name, host, port: firstPort, s3Names: [], metaId, ...owners }
   const enrollment = await Enrollment.join(ports.security, { address, token, request, listenHost: host, signal })
@@ -46,7 +46,7 @@ export async function initCluster(ports: ServerPorts): Promise<Enrollment> {
   const { env, place } = ports
   const address = await startOnlyMember(ports, place.name)
   const store = createClient(env, { meta: [address] })
-  await store.admin.defaults.set({ replicas: 'grow' }).finally(() => store.close())
+  await closeAfter(store, store.admin.defaults.set({ replicas: 'grow' }))
   // The call for this needs security, which is off here.
   await ports.supervisor.metaNode?.propose({
     kind: 'importAuthority',

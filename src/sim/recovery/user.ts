@@ -4,7 +4,7 @@ import { equalBytes } from '../../base/bytes.ts'
 import { isStoreError } from '../../model/errors.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import type { Seeded } from '../world/seed.ts'
-import { bucket, type RecoveryContext } from './context.ts'
+import { bucket, closeAfter, type RecoveryContext } from './context.ts'
 import type { Oracle, TrackedObject } from './oracle.ts'
 
 const readMs = 5000
@@ -75,6 +75,6 @@ export class User {
       if (bytes !== undefined && !equalBytes(bytes, object.body)) throw new Error(`${object.key} has other bytes`)
       return bytes === undefined ? [object] : []
     })
-    return (await Promise.all(failed).finally(() => store.close())).flat()
+    return (await closeAfter(store, Promise.all(failed))).flat()
   }
 }

@@ -24,6 +24,14 @@ describe('sim: recovery', () => {
     expect((await run(16)).plan).to.match(/--restore on a.*revert without backups.*--restore on a/)
   })
 
+  it('names the journal of a machine that kept running while the others were rolled back', async () => {
+    expect((await run(340)).plan).to.match(/clone.*--restore --backup \S+ on b/)
+  })
+
+  it('restores from a meta directory that predates a restore, if the disk is older still', async () => {
+    expect((await run(377)).plan).to.match(/meta of a back to copy 1, disk1 of a back to copy 0.*--restore on a/)
+  })
+
   it('has advice for the clone of a machine that has since joined again', async () => {
     expect((await run(117)).plan).to.match(/--join on a.*clone.*--join on a/)
   })

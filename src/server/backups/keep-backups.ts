@@ -110,7 +110,7 @@ class Keeper {
     }
     signal.addEventListener('abort', interrupt, { once: true })
     this.#settings.changes?.addEventListener('change', interrupt, { signal })
-    const journaling = this.#journals?.run()
+    const journaling = this.#journals && Promise.all([this.#journals.run(), this.#watchHold()])
     while (!signal.aborted) {
       // A change during the round has aborted `wake`, so it gets a backup of its own.
       await pause(await this.#round(), this.#wake.signal)
@@ -127,6 +127,17 @@ class Keeper {
   async backUpNow(): Promise<void> {
     this.#dueMs = Number.NEGATIVE_INFINITY
     await this.#round()
+  }
+
+  /** The others may be rolled back while this machine runs. `status` can advise its journal only after a round. */
+  async #watchHold(): Promise<void> {
+    const signal = this.#signal
+    while (!signal.aborted) {
+      await sleep(this.#env.clock, retryMaxMs, signal).catch(() => undefined)
+      if (signal.aborted || this.#isHeld) continue
+      const status = await this.#settings.store.admin.status({ signal }).catch(() => undefined)
+      if (status?.codes.some(({ code }) => code === 'DELETES_HELD')) this.#wake.abort()
+    }
   }
 
   /** Resolves to the time until the next round. Never rejects. */

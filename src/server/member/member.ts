@@ -83,7 +83,9 @@ export class Member {
     this.#damage = stored === member?.id ? damage : undefined
     const isLost = member !== undefined && (stored === member.id ? damage !== undefined : member.state === 'member')
     if (this.#process.id !== member?.id || isLost || damage !== undefined) await this.stop()
-    if (stored !== undefined && stored !== member?.id) await this.#moveAside(stored)
+    // Only a restore can replace the only member, and it needs whatever the directory holds.
+    const awaitsRestore = isLost && isOnlyMember(assignment)
+    if (stored !== undefined && stored !== member?.id && !awaitsRestore) await this.#moveAside(stored)
     const isFatal = this.#damage !== undefined && isOnlyMember(assignment)
     if (isLost && !isFatal && this.lostId !== member.id)
       this.#say(this.#damage ?? lostLine(this.#data.path, assignment))

@@ -5,7 +5,7 @@ import { type Finder, type Mutant, mutant } from '../mutant.ts'
 const recovery: Finder = { by: 'cluster', recovery: true }
 
 const noHold = mutant('recovery: a later history holds nothing', 'meta/control/history/hold.js', recovery, [
-  'const standing = this.standingOf(history);',
+  'const standing = this.standingOf(history, evidence.index);',
   "const standing = 'given-up';",
 ])
 const noCatchUp = mutant('recovery: a server never catches up', 'server/metadata/catch-up.js', recovery, [

@@ -14,7 +14,8 @@ const foreignFlags: Readonly<Record<string, string>> = {
   'src/drills/schedule.ts': '--now',
   'src/main/drill/fault-injectors.ts': '--quiet --file --detach',
   'src/main/node/node-settings.ts': '--max-semi-space-size',
-  'docs/TESTING.md': '--level --volumes --erasure --space --sites --partitions --growth --members --migration',
+  'docs/TESTING.md':
+    '--level --volumes --erasure --space --sites --partitions --growth --members --migration --recovery',
   'docs/operating/install.md': '--max-semi-space-size --import --require --enable-source-maps --volumes',
   'docs/operating/kubernetes.md': '--set --wait',
   'docs/operating/s3.md': '--endpoint-url',

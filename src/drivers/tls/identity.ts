@@ -37,7 +37,9 @@ export const uriPrefixes = { issued: 'urn:holdfast:issued:', renews: 'urn:holdfa
 
 export function uriValue(certificate: X509Certificate, kind: keyof typeof uriPrefixes): string | undefined {
   const prefix = uriPrefixes[kind]
-  return urisOf(certificate).find((uri) => uri.startsWith(prefix))?.slice(prefix.length)
+  return urisOf(certificate)
+    .find((uri) => uri.startsWith(prefix))
+    ?.slice(prefix.length)
 }
 
 /** The DNS names and IP addresses. */

@@ -98,7 +98,9 @@ export class Admission {
   async vacate(checkIn: CheckIn, caller: MachineRecord): Promise<void> {
     const deps = this.#deps
     const holderOf = (port: number): MachineRecord | undefined =>
-      deps.machine.points.machines().find((one) => one.host.toLowerCase() === checkIn.request.host.toLowerCase() && one.port === port)
+      deps.machine.points
+        .machines()
+        .find((one) => one.host.toLowerCase() === checkIn.request.host.toLowerCase() && one.port === port)
     const holder = holderOf(checkIn.request.port)
     if (holder === undefined || holder.name === caller.name || holder.isRevoked) return
     const address = addressOf(holder.host, holder.port + storagePortOffset)
@@ -115,13 +117,18 @@ export class Admission {
    * Whether the machine runs at its recorded address, and is not the caller. After an election its supervisor and its
    * storage node may both need longer than the wait to find the leader, so an open port counts until the node is down.
    */
-  async #presence(machine: MachineRecord, { request, challenge, signal }: CheckIn): Promise<'running' | 'port-open' | 'stopped'> {
+  async #presence(
+    machine: MachineRecord,
+    { request, challenge, signal }: CheckIn,
+  ): Promise<'running' | 'port-open' | 'stopped'> {
     const address = addressOf(machine.host, machine.port + storagePortOffset)
     const { sessions, topology } = await this.#deps.control.loadedLeader()
     const isNotDown = (id: string): boolean => (topology.nodes.get(id)?.health ?? 'down') !== 'down'
     const [answers, isTaken] = await Promise.all([
       this.#sessions.anotherAnswers(machine, request.instance, signal),
-      machine.port !== vacatedPort && machine.storageIds.some(isNotDown) && requireSecured(this.#deps).driver.isTaken(address, challenge),
+      machine.port !== vacatedPort &&
+        machine.storageIds.some(isNotDown) &&
+        requireSecured(this.#deps).driver.isTaken(address, challenge),
     ])
     if (answers || machine.storageIds.some((id) => sessions.of(id) !== undefined)) return 'running'
     return isTaken ? 'port-open' : 'stopped'

@@ -27,7 +27,8 @@ export function decodeHints(pki: Pki, trusted: readonly Certificate[], text: str
     const sent = JSON.parse(text) as { addresses: string[]; certificate: string; signature: string }
     const [sender] = pki.parseCertificates(sent.certificate)
     if (sender === undefined || !trusted.some((ca) => sender.isSignedBy(ca))) return undefined
-    if (!pki.verify(sender.publicKey, signedPart(sent.addresses), fromHex(sent.signature) ?? emptyBytes)) return undefined
+    if (!pki.verify(sender.publicKey, signedPart(sent.addresses), fromHex(sent.signature) ?? emptyBytes))
+      return undefined
     return sent.addresses.filter((one) => typeof one === 'string' && isAddress(one)).slice(0, hintsMax)
   } catch {
     return undefined

@@ -67,7 +67,11 @@ export interface EnrollmentNetwork {
   readonly hints?: {
     /** Undefined after any failure. */
     exchange(address: string, text: string, signal: AbortSignal): Promise<string | undefined>
-    listen(host: string, port: number, answer: (text: string) => string | undefined): Promise<{ close(): Promise<void> }>
+    listen(
+      host: string,
+      port: number,
+      answer: (text: string) => string | undefined,
+    ): Promise<{ close(): Promise<void> }>
   }
 }
 

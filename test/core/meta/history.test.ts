@@ -4,9 +4,12 @@ import { expect } from 'chai'
 import { applyEntry, applyNothing } from '../../../src/core/meta/apply.ts'
 import { containsMark, currentMark, isGivenUp, readHold, recordsOf } from '../../../src/core/meta/history/read.ts'
 import type { Command } from '../../../src/core/meta/schema/commands.ts'
+import { keys } from '../../../src/core/meta/schema/keys.ts'
+import { clusterRecord } from '../../../src/core/meta/schema/records.ts'
 import { readApplied, StateView } from '../../../src/core/meta/view.ts'
 import type { Proposal } from '../../../src/meta/control/runtime/leader-context.ts'
 import { applyIdGap, restoreIdGap } from '../../../src/meta/recovery/id-gap.ts'
+import { leaseSpan } from '../../../src/model/ids.ts'
 import type { Kv } from '../../../src/ports/kv.ts'
 import { MemoryKvFactory } from '../../support/fakes/memory-kv.ts'
 import { id } from './world.ts'
@@ -31,6 +34,15 @@ describe('the history of the metadata', () => {
   beforeEach(async () => {
     kv = await new MemoryKvFactory().open('state')
     await apply(1, { kind: 'found', clusterId: id(9), version: 5 }, begin(1), lease)
+  })
+
+  it('skips a number of leases that depends on the leadership, once, and only if it grants one (history rule 3)', async () => {
+    const leases = (): number => recordsOf(kv).get(keys.cluster(), clusterRecord)!.nextChunk / leaseSpan
+    const before = leases()
+    await apply(2, begin(900))
+    await apply(3, begin(500), { kind: 'grantOwnedLease', ttlMs: 1000, owner: 'ann' }, lease)
+    expect(leases()).to.equal(before + 502)
+    expect(kv.getSync(keys.leaseOwner((before + 500) * leaseSpan))).not.to.equal(undefined)
   })
 
   it('contains its own marks, and none that is ahead or of another leadership', async () => {

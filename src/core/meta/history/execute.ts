@@ -28,7 +28,10 @@ function endLeadership(tx: Transaction, lastIndex: number): void {
 }
 
 export function beginLeadership(tx: Transaction, id: string): void {
-  if (tx.get(historyKeys.newest(), hexId) === id) return
+  const before = tx.get(historyKeys.newest(), hexId)
+  if (before === id) return
+  // A copy of the state begins a leadership too, so it leases other ids than the original did (history rule 3).
+  if (before !== undefined) tx.put(historyKeys.skip(), uint, Number.parseInt(id.slice(-4), 16))
   endLeadership(tx, tx.index - 1)
   tx.put(historyKeys.newest(), hexId, id)
 }

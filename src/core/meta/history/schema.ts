@@ -10,6 +10,8 @@ export const historyKeys = {
   newest: (): Uint8Array => utf8('Cn'),
   /** The last index of a leadership that has ended. */
   end: (leadership: string): Uint8Array => utf8(`Ce${leadership}`),
+  /** The leases to skip before the next one is granted. */
+  skip: (): Uint8Array => utf8('Cs'),
   hold: (): Uint8Array => utf8('Ch'),
   other: (history: string): Uint8Array => utf8(`Co${history}`),
 } as const

@@ -5,8 +5,11 @@
  * clock comparison, so the log alone orders a commit and an expiry.
  */
 
-import { formatChunkId, type LeaseId, leaseSpan } from '../../../model/ids.ts'
+import { uint } from '../../../base/schema.ts'
+import { historyVersion } from '../../../model/history/mark.ts'
+import { chunkIdsEnd, formatChunkId, type LeaseId, leaseSpan } from '../../../model/ids.ts'
 import { securityVersion } from '../../../model/access/security.ts'
+import { historyKeys } from '../history/schema.ts'
 import { forgetSpentIds } from '../replicas/spent-ids.ts'
 import { leaseOwnerRecord } from '../schema/access-records.ts'
 import type { Reply } from '../schema/commands.ts'
@@ -23,7 +26,17 @@ export function grantedTtlMs(wantedMs: number): number {
   return Math.min(Math.max(wantedMs, leaseTtlMinMs), leaseTtlMaxMs)
 }
 
+/** Half of all ids stay for use, however many elections there are. */
+function skipDueLeases(tx: Transaction): void {
+  const cluster = tx.cluster()
+  const leases = cluster.version < historyVersion ? undefined : tx.get(historyKeys.skip(), uint)
+  if (leases === undefined || cluster.nextChunk > chunkIdsEnd / 2) return
+  tx.del(historyKeys.skip())
+  tx.put(keys.cluster(), clusterRecord, { ...cluster, nextChunk: cluster.nextChunk + leases * leaseSpan })
+}
+
 export function grantLease(tx: Transaction, ttlMs: number): Reply {
+  skipDueLeases(tx)
   const cluster = tx.cluster()
   const id = cluster.nextChunk
   const end = id + leaseSpan
@@ -37,6 +50,7 @@ export function grantLease(tx: Transaction, ttlMs: number): Reply {
 
 export function grantOwnedLease(tx: Transaction, ttlMs: number, owner: string): Reply {
   demand(owner !== '' && owner.length <= ownerLengthMax, `the owner of a lease has 1 to ${ownerLengthMax} characters`)
+  skipDueLeases(tx)
   tx.put(keys.leaseOwner(tx.cluster().nextChunk), leaseOwnerRecord, { owner })
   return grantLease(tx, ttlMs)
 }

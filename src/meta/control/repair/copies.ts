@@ -157,7 +157,9 @@ export class RepairCopies {
     if (session === undefined) return undefined
     const { length } = record
     this.#budget.charge(plan, length, expectedBytes)
-    const replace = stored === 'corrupt' || this.#replaceNext.has(`${plan.targetDisk}/${chunk}`)
+    // Other content under this id may be the last replica of another history, so replacing it counts as a delete.
+    const replacesOther = !this.#context.deletesHeld && this.#replaceNext.has(`${plan.targetDisk}/${chunk}`)
+    const replace = stored === 'corrupt' || replacesOther
     const deadlineMs = Math.min(copyDeadlineMaxMs, copyDeadlineMs * 2 ** attempts)
     topology.copying(plan.targetDisk, length)
     const sending = { chunk, record, replace, deadlineMs }

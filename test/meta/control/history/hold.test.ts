@@ -78,6 +78,22 @@ describe('stale metadata', () => {
     })
   }
 
+  it('lets repair replace the chunk of another history only after the hold', async () => {
+    await start()
+    const chunk = await world.chunk(await world.lease(), 1, 2, [1, 2])
+    world.node(2).kill()
+    await world.until('it is down', async () => (await world.copiesOf(chunk)).length === 1)
+    const other = Object.assign(new FakeNode(world, 3, 'z'), { versionMax: 5, mark: later })
+    other.chunks.set(chunk, 'other')
+    world.nodes = [...world.nodes, other]
+    await attach(3)
+    await world.until('repair has tried again', () => other.orders.filter((one) => one.startsWith('copy')).length > 1)
+    await world.advance(1000)
+    expect(other.chunks.get(chunk)).to.equal('other')
+    await world.propose({ kind: 'resumeDeletes' })
+    await world.until('it is replaced', () => other.chunks.get(chunk) === 'good')
+  })
+
   it('deletes nothing from one disk while another has yet to show its mark', async () => {
     await start()
     const chunk = await electWithStray()

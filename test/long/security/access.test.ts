@@ -26,6 +26,7 @@ import {
   type AnyMethod,
   type CallerKind,
   callerKinds,
+  isOfStorageNode,
   matrix,
   nodes,
   refusalOf,
@@ -133,7 +134,7 @@ describe('real processes: permissions', function () {
     let leader = await leaderAddress()
     const wrong: string[] = []
     for (const [rpc, method] of rpcs) {
-      const address = (): string => (rpc.startsWith('Storage/') ? cluster.node('s1').address : leader)
+      const address = (): string => (isOfStorageNode(rpc) ? cluster.node('s1').address : leader)
       const [body] = Object.entries(metaCalls).find(([, one]) => one === method) ?? []
       for (const [allowed, given] of matrix[rpc] ?? []) {
         const request = typeof given === 'function' ? (given(outsider) as object) : given

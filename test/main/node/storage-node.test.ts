@@ -106,7 +106,7 @@ describe('disks at the start', () => {
       await cp(one, other, { recursive: true })
       const refused = await openAll(one, other).then(undefined, (error: unknown) => error)
       expect(refused).to.include({ code: 'USAGE' })
-      for (const named of [one, other, 'remove the other']) expect(String(refused)).to.include(named)
+      for (const named of [one, other, 'keep the other']) expect(String(refused)).to.include(named)
       await openAll(one)
       await openAll(other)
     })

@@ -262,13 +262,16 @@ export const matrix: Readonly<Record<string, readonly Entry[]>> = {
   ],
   'Storage/PutChunk': [[[], { begin: { id: 1, disk: 1, length: 1 }, data: new Uint8Array(1) }]],
   'Storage/GetChunk': [[[], { id: 1, disk: 1 }]],
+  'Restore/NewestBackup': [[['meta'], {}]],
   'Storage/Ping': [[[...users, ...nodes, ...badKeys, 'revoked certificate', 'none'], {}]],
   'Storage/Identify': [[[...users, ...nodes, ...badKeys, 'revoked certificate', 'none'], {}]],
 }
 
+export const isOfStorageNode = (rpc: string): boolean => /^(Storage|Restore)\//.test(rpc)
+
 /** How a caller is refused: as one who is known but not allowed, or as one who is unknown to the service. */
 export function refusalOf(rpc: string, caller: CallerKind): 'PERMISSION_DENIED' | 'UNAUTHENTICATED' {
-  if (rpc.startsWith('Storage/')) return 'UNAUTHENTICATED'
+  if (isOfStorageNode(rpc)) return 'UNAUTHENTICATED'
   const known: readonly CallerKind[] = rpc.startsWith('Meta/') ? [...users, ...nodes] : nodes
   return known.includes(caller) ? 'PERMISSION_DENIED' : 'UNAUTHENTICATED'
 }

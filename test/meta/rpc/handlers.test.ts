@@ -51,8 +51,8 @@ describe('meta service', () => {
   it('offers every method of the proto', () => {
     expect(kit.methods).to.deep.equal(
       Object.values(meta)
-        // Served separately, by meta/recovery/backup.ts.
-        .filter((method) => method.path !== meta.backup.path)
+        // Served separately, by meta/recovery/backup.ts and meta/journal/serve.ts.
+        .filter((method) => ![meta.backup.path, meta.journal.path].includes(method.path))
         .map((method) => method.path)
         .sort(),
     )

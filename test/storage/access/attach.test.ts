@@ -32,7 +32,7 @@ describe('a storage node with a certificate', () => {
   it('reports its mode, and lets only an authenticated leader lower it', async () => {
     await world.readyNode()
     const tell = async (security: holdfast.v1.StorageSecurity.$Properties): Promise<void> => {
-      world.meta.stream?.send({ term: world.meta.term, beat: { security } })
+      world.meta.stream?.send({ term: world.meta.term, beat: { sequence: 1, security } })
       // The stream keeps its order, so the node has handled the reply when it answers this.
       await world.meta.order({ check: { disk: 1, ids: [1] } })
     }

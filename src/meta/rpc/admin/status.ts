@@ -67,6 +67,7 @@ export function composeStatus(
   const backups = sources.control.current?.claims.backups
   const backup = backups?.status()
   const backupAges = sources.control.current?.claims.backupAges
+  const journals = sources.control.current?.claims.journals
   const lastBackup = backupAges?.status()
   const clocks = sources.time === undefined ? { codes: [], notices: [] } : clockFindings(sources.time)
   const voters = whole.peers.filter(({ role }) => role !== 'learner')
@@ -95,7 +96,7 @@ export function composeStatus(
       ...(control.notices ?? []),
       ...(backups?.notices() ?? []),
       ...(backupAges?.notices() ?? []),
-      ...(sources.control.current?.claims.journals.notices() ?? []),
+      ...(journals?.notices() ?? []),
       ...(members?.notices() ?? []),
       ...security.notices,
       ...(sources.machine.points ? masterKeyNotices(sources.machine.points) : []),

@@ -6,6 +6,7 @@
  * history reaches at least as far. Otherwise the machine stops, and the operator decides.
  */
 
+import { onAbort } from '../../base/async/on-abort.ts'
 import type { Assignment } from '../../model/enrollment/machines.ts'
 import { isStoreError } from '../../model/errors.ts'
 import { sleep } from '../../sdk/call/scope.ts'
@@ -59,7 +60,10 @@ export class RestoreFollower {
     const { env, data, state } = this.#parts
     const link = new LeaderLink(env, this.#files.readCa(), env.log)
     const ended = new AbortController()
-    const running = AbortSignal.any([signal, ended.signal])
+    const running = ended.signal
+    // Node.js keeps a signal of `AbortSignal.any` until it aborts, which that of a simulated crash never does.
+    const stopListening = onAbort(signal, () => ended.abort())
+    if (signal.aborted) ended.abort()
     const before = state.current.incarnation ?? (await this.#ownIncarnation())
     const watching = this.#watch(link, before, running).finally(() => ended.abort())
     try {
@@ -71,6 +75,7 @@ export class RestoreFollower {
       await this.#follow(news, isOutdated ? await moveMetaAside(data, 'before-restore') : undefined)
       return true
     } finally {
+      stopListening()
       await link.close()
     }
   }

@@ -262,7 +262,8 @@ export const matrix: Readonly<Record<string, readonly Entry[]>> = {
   ],
   'Storage/PutChunk': [[[], { begin: { id: 1, disk: 1, length: 1 }, data: new Uint8Array(1) }]],
   'Storage/GetChunk': [[[], { id: 1, disk: 1 }]],
-  'Restore/NewestBackup': [[['meta'], {}]],
+  // It is answered while all metadata is lost, and with it the list of revocations.
+  'Restore/NewestBackup': [[['meta', 'revoked certificate'], {}]],
   'Storage/Ping': [[[...users, ...nodes, ...badKeys, 'revoked certificate', 'none'], {}]],
   'Storage/Identify': [[[...users, ...nodes, ...badKeys, 'revoked certificate', 'none'], {}]],
 }

@@ -148,7 +148,7 @@ function addUpgrade(program: Command, surroundings: Surroundings): void {
 
 /** Maximum number of disks named in one line. */
 const awaitedMax = 8
-const resumeCost = 'gives up those changes for good: their replicas are deleted, and their backups are pruned'
+const resumeCost = 'gives up those changes permanently: their replicas are deleted, and their backups are pruned'
 
 function showDeletes({ held, incarnation, unknownReplicas, awaited, evidence }: DeletesStatus): string {
   if (!held) return 'deletes are running normally'

@@ -1,3 +1,3 @@
-/** Advice about a failed disk. Whoever gives it cannot know whether the disk holds the only copy of a chunk. */
+/** Advice about a failed disk. The caller cannot know whether the disk holds the only copy of a chunk. */
 
 export const failedDiskAdvice = 'fix the cause and restart the node, and keep the disk until all chunks are healthy'

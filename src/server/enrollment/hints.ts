@@ -2,7 +2,7 @@
  * The message in which machines tell each other where meta nodes may be. A machine that is no member cannot get a
  * certificate for a new address without a leader, so the message is signed instead of sent over TLS.
  *
- * Invariant: a hint grants nothing. Whoever follows one verifies the node there as always.
+ * Invariant: a hint grants nothing. A machine that follows one verifies the node there as always.
  */
 
 import { emptyBytes, fromHex, toHex, utf8 } from '../../base/bytes.ts'

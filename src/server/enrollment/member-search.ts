@@ -198,7 +198,7 @@ export class MemberSearch {
     return certificate && encodeHints(this.#key, certificate, this.addresses)
   }
 
-  /** False for the message of a stranger. */
+  /** False for a message from outside the cluster. */
   #takeHints(text: string): boolean {
     const hints = decodeHints(this.#files.env.pki, this.#files.readTrusted(), text)
     for (const hint of hints ?? []) remember(this.#hints, hint)

@@ -39,7 +39,7 @@ async function validIssuer(files: MachineFiles, cert: string, open: () => Author
 
 /**
  * Makes a member's certificates valid by its own clock, and that of its meta node valid for `host`. A period only grows,
- * because nobody knows yet which clock is right. Each certificate keeps its time of issue, so a revoked one stays revoked.
+ * because it is not yet known which clock is right. Each certificate keeps its time of issue, so a revoked one stays revoked.
  * Resolves with the number of new certificates.
  */
 export async function renewOffline(

@@ -1,5 +1,5 @@
 /**
- * Keeps this process away from hung disks. A call to one blocks an I/O thread for good, and keeps Node.js from exiting.
+ * Keeps this process away from hung disks. A call to one blocks an I/O thread permanently, and keeps Node.js from exiting.
  * With `--single`, a few such calls would stop the meta node and the other disks too. So another process reads first.
  */
 

@@ -22,11 +22,11 @@ import type { RaftReplicator } from '../raft/host.ts'
 import { Caller } from '../rpc/callers.ts'
 import type { HandlerDeps } from '../rpc/deps.ts'
 import { linearizable } from '../rpc/handlers.ts'
+import { RecentEntries } from './recent-entries.ts'
 
 const doing = 'read the journal'
 /** A machine needs two. The rest is for streams whose end the node has not noticed yet. */
 const streamsMax = 16
-const pieceBytes = 1024 * 1024
 /** Entries that only advance the time wait for a change of the state, but not until the log is compacted. */
 const unchangedEntriesMax = 1000
 /** The other members may be stopping too, and then no barrier passes. */
@@ -39,9 +39,12 @@ interface JournalDeps extends Pick<HandlerDeps, 'env' | 'machine' | 'control'> {
   readonly replicator: RaftReplicator
 }
 
+type StreamDeps = JournalDeps & { readonly entries: RecentEntries }
+
 /** Call the returned function on shutdown to end the streams. */
 export function serveJournal(server: NetServer, deps: JournalDeps, guard?: Guard): () => void {
   const running = new Set<JournalStream>()
+  const streamDeps = { ...deps, entries: new RecentEntries(deps.replicator) }
   let isStopped = false
   const stopping = (): StoreError => new StoreError('SHUTTING_DOWN', `${doing}: this meta node is stopping`)
   const run = async (outlet: JournalStream, request: holdfast.v1.JournalRequest): Promise<void> => {
@@ -63,7 +66,7 @@ export function serveJournal(server: NetServer, deps: JournalDeps, guard?: Guard
       caller: new Caller(),
       trace: 0,
     }
-    const outlet = new JournalStream(deps, stream, () => connection?.refusal(call))
+    const outlet = new JournalStream(streamDeps, stream, () => connection?.refusal(call))
     const fail = (error: unknown): void => outlet.fail(asStoreError(error, doing))
     let isBegun = false
     stream.onMessage((request) => {
@@ -82,7 +85,7 @@ export function serveJournal(server: NetServer, deps: JournalDeps, guard?: Guard
 }
 
 class JournalStream {
-  readonly #deps: JournalDeps
+  readonly #deps: StreamDeps
   readonly #stream: Stream
   readonly #refusal: () => StoreError | undefined
   #isAsked = false
@@ -93,7 +96,7 @@ class JournalStream {
   #failure: StoreError | undefined
   #wake: () => void = () => {}
 
-  constructor(deps: JournalDeps, stream: Stream, refusal: () => StoreError | undefined) {
+  constructor(deps: StreamDeps, stream: Stream, refusal: () => StoreError | undefined) {
     this.#refusal = refusal
     this.#deps = deps
     this.#stream = stream
@@ -144,7 +147,7 @@ class JournalStream {
     if (end === undefined) return index
     for (let sent = index; sent < end.index; ) {
       await this.#until(() => this.#maySend)
-      const entries = await this.#deps.replicator.log().read(sent + 1, end.index, pieceBytes)
+      const entries = await this.#deps.entries.read(sent + 1, end.index)
       if (entries.length === 0) throw new StoreError('NOT_FOUND', `${doing}: entry ${sent + 1} has left the Raft log`)
       sent += entries.length
       const checkpoint = sent === end.index ? encode(checkpointRecord, end) : emptyBytes

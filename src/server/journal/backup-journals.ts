@@ -17,6 +17,8 @@ import type { JournalWriter } from './writer.ts'
 const replayBytesMin = 16 * 1024 * 1024
 /** A journal that begins later gets a backup of its own. */
 const beginMs = 1000
+/** Both disks sync at about the same time, and share one report. */
+const reportDelayMs = 100
 const reportRetryMs = 500
 
 interface Options extends Omit<JournalsOptions, 'onProgress'> {
@@ -118,6 +120,7 @@ export class BackupJournals {
     const { admin, machine } = this.#options
     const signal = this.#signal
     this.#isReporting = true
+    await sleep(this.#env.clock, reportDelayMs, signal)
     while (!signal.aborted) {
       const ends = this.#writers.filter((writer) => this.#continues(writer)).map(({ synced }) => synced)
       const [furthest] = ends.sort((a, b) => b.index - a.index)

@@ -20,8 +20,8 @@ import { listJournals } from './stored.ts'
 import { JournalWriter } from './writer.ts'
 
 /** Under lasting load, a batch is written this often. Up to `burstBatches` are written at once after a quiet time. */
-const batchMs = 200
-const burstBatches = 256
+const batchMs = 400
+const burstBatches = 128
 const feedRetry = { firstMs: 50, maxMs: 500 }
 const diskRetry = { firstMs: 50, maxMs: 10_000 }
 /** Until then a failure is routine: the disks may not have joined the cluster yet. */

@@ -4,12 +4,15 @@ import type { MachineRecord } from '../../core/meta/machines/schema.ts'
 import { addressOf } from '../../model/address.ts'
 import { storagePortOffset } from '../../model/enrollment/machines.ts'
 import { StoreError } from '../../model/errors.ts'
+import { restoreCommand } from '../../model/history/restore-commands.ts'
+import { shortList } from '../../model/short-list.ts'
 import type { Env } from '../../ports/env.ts'
 import type { NetClient, NetServer } from '../../ports/net.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { metaCalls, restoreMethods } from '../../wire/methods.ts'
 import type { BackupDisk } from '../backups/disk.ts'
-import { surveyDisks } from './survey.ts'
+import { type BackupPosition, newestFirst } from '../backups/names.ts'
+import { doing, surveyDisks } from './survey.ts'
 
 const answerMs = 10_000
 
@@ -74,4 +77,31 @@ export async function leaderLacks(
     return reply !== undefined && reply.standing !== 'contained'
   }
   return (await Promise.all([...new Set(members.map(({ address }) => address))].map(ask))).includes(true)
+}
+
+/** Throws CONDITION_FAILED if another machine has newer metadata. Returns a warning about those that may have. */
+export function checkNewest(
+  state: BackupPosition & { readonly file: string; readonly applied: { readonly digest: number } },
+  answers: readonly MachineAnswer[],
+  dir: string | undefined,
+): string[] {
+  const [best] = answers
+    .flatMap(({ name, newest }) => (newest ? [{ name, newest }] : []))
+    .sort((a, b) => newestFirst(a.newest, b.newest))
+  if (best !== undefined && newestFirst(best.newest, state) < 0 && best.newest.digest !== state.applied.digest) {
+    const { name, newest } = best
+    const here =
+      dir === undefined ? `name ${state.file} as the source` : `run "${restoreCommand(dir, state.file)}" here`
+    const lines = [
+      `${doing}: the disks of machine ${name} have newer metadata, up to entry ${newest.index}, and these only up to ${state.index}`,
+      `Run "${restoreCommand(newest.dataDirectory || 'DIR')}" on machine ${name}`,
+      `Only to give up the newer changes, ${here}`,
+    ]
+    throw new StoreError('CONDITION_FAILED', lines.join('. '))
+  }
+  const silent = answers.flatMap(({ name, newest }) => (newest === undefined ? [name] : []))
+  if (silent.length === 0) return []
+  const advice =
+    'Start them before any client writes: the status then names any newer backup, and the command that moves to it'
+  return [`these machines could not be asked, and may have newer metadata: ${shortList(silent)}. ${advice}`]
 }

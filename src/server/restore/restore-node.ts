@@ -26,18 +26,16 @@ import { hostOf, portOf, withoutBrackets } from '../../model/address.ts'
 import type { Assignment } from '../../model/enrollment/machines.ts'
 import { StoreError } from '../../model/errors.ts'
 import { restoreCommand } from '../../model/history/restore-commands.ts'
-import { shortList } from '../../model/short-list.ts'
 import type { Env } from '../../ports/env.ts'
 import type { Kv } from '../../ports/kv.ts'
 import type { NetClient } from '../../ports/net.ts'
 import type { Crypto } from '../../ports/security/crypto.ts'
 import type { Authority } from '../../ports/security/enrollment.ts'
 import type { BackupDisk } from '../backups/disk.ts'
-import { newestFirst } from '../backups/names.ts'
 import { FurthestState, type NamedSource, type ReachedState, type Sources } from './furthest-state.ts'
 import { OldDirectory } from './old-directory.ts'
-import { askMachines, leaderLacks, type MachineAnswer } from './other-machines.ts'
-import { checkOneCluster, doing, surveyDisks } from './survey.ts'
+import { askMachines, checkNewest, leaderLacks } from './other-machines.ts'
+import { checkOneCluster, surveyDisks } from './survey.ts'
 
 export interface RestoreEnv extends Pick<Env, 'clock' | 'hasher'> {
   readonly crypto: Crypto
@@ -208,29 +206,6 @@ async function connect(
 function authorityOf(crypto: Crypto, points: MetaPoints, masterKeys: readonly Uint8Array[]): Authority {
   const keys = masterKeys.flatMap((masterKey) => new KeyRing({ crypto, masterKey }, points).all())
   return unsealAuthority(keys, mustHaveAuthority(points.records))
-}
-
-/** Throws CONDITION_FAILED if another machine has newer metadata. Returns a warning about those that may have. */
-function checkNewest(state: ReachedState, answers: readonly MachineAnswer[], dir: string | undefined): string[] {
-  const [best] = answers
-    .flatMap(({ name, newest }) => (newest ? [{ name, newest }] : []))
-    .sort((a, b) => newestFirst(a.newest, b.newest))
-  if (best !== undefined && newestFirst(best.newest, state) < 0 && best.newest.digest !== state.applied.digest) {
-    const { name, newest } = best
-    const here =
-      dir === undefined ? `name ${state.file} as the source` : `run "${restoreCommand(dir, state.file)}" here`
-    const lines = [
-      `${doing}: the disks of machine ${name} have newer metadata, up to entry ${newest.index}, and these only up to ${state.index}`,
-      `Run "${restoreCommand(newest.dataDirectory || 'DIR')}" on machine ${name}`,
-      `Only to give up the newer changes, ${here}`,
-    ]
-    throw new StoreError('CONDITION_FAILED', lines.join('. '))
-  }
-  const silent = answers.flatMap(({ name, newest }) => (newest === undefined ? [name] : []))
-  if (silent.length === 0) return []
-  const advice =
-    'Start them before any client writes: the status then names any newer backup, and the command that moves to it'
-  return [`these machines could not be asked, and may have newer metadata: ${shortList(silent)}. ${advice}`]
 }
 
 /** Describes the damage that the replay met, and the changes on this machine that the state lacks. */

@@ -33,12 +33,13 @@ export class SimFolder {
     device.countsUse(() => [...this.#files.values()].reduce((sum, { bytes }) => sum + bytes.length, 0))
   }
 
-  crash(): void {
+  /** By default, a random part of what was not synced survives. */
+  crash(keepsUnsynced = true): void {
     const random = this.#random
     const between = (low: number, high: number): number => low + random.below(high - low + 1)
     for (const [name, { bytes, syncedBytes, starts }] of this.#files) {
       if (syncedBytes === bytes.length) continue
-      const left = bytes.slice(0, between(syncedBytes, bytes.length))
+      const left = bytes.slice(0, keepsUnsynced ? between(syncedBytes, bytes.length) : syncedBytes)
       const holeStart = between(syncedBytes, left.length)
       if (random.chance(0.3)) left.fill(0, holeStart, between(holeStart, left.length))
       const changedAt = bytes.findIndex((byte, at) => byte !== left[at])

@@ -26,7 +26,7 @@ describe('the journal of a member', () => {
         await machine.put(1)
         acknowledgedMs.push(cluster.world.nowMs)
       }
-      machine.disks[0]!.crash()
+      machine.disks[0]!.backups.crash(false)
       const due = acknowledgedMs.filter((atMs) => atMs < cluster.world.nowMs - 1500).length
       assert.ok(due > 100 && (await machine.replay()).applied.objects >= due)
     }),

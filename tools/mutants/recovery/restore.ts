@@ -3,14 +3,14 @@
 import { type Finder, type Mutant, mutant } from '../mutant.ts'
 
 const sources: Finder = { by: 'test', file: 'test/server/restore/restore.test.js' }
-const machines: Finder = { by: 'test', file: 'test/long/restore/histories.test.js' }
+const machines: Finder = { by: 'test', file: 'test/server/restore/other-machines.test.js' }
 
 export const restore: readonly Mutant[] = [
   mutant('history rule 4: a chosen history can lose to an earlier restore', 'meta/recovery/restore.js', sources, [
     'isChosen ? incarnationStepMax : 0',
     '0',
   ]),
-  mutant('history rule 9: a restore ignores newer metadata elsewhere', 'server/restore/restore-node.js', machines, [
+  mutant('history rule 9: a restore ignores newer metadata elsewhere', 'server/restore/other-machines.js', machines, [
     'newestFirst(best.newest, state) < 0',
     'false',
   ]),

@@ -172,6 +172,7 @@ class Node implements MetaNode {
         security: this.#security,
         handover: this.#handover,
         rotation: this.#rotation,
+        machineRequests: this.#enrollment.requests,
         meter: this.#meter,
       }),
     )
@@ -310,6 +311,7 @@ class Node implements MetaNode {
     this.#time.stepDown()
     if (term === undefined) {
       this.#control.stepDown()
+      this.#enrollment.requests.stepDown()
       this.#enrollment.sessions.changed()
       return
     }

@@ -207,6 +207,7 @@ export function composeMachine(start: MachineStart): Machine {
       processes: processesOf(start),
       services: servicesOf(start, (opened) => void (store = opened)),
       reports: reportsOf(start, () => store),
+      actions: {},
     },
     { dir, host, port, listenHost, s3Names, join, storageIds: [...start.disks.keys()], acceptsEmpty },
   )

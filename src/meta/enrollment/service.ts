@@ -16,6 +16,7 @@ import { asStoreError, StoreError } from '../../model/errors.ts'
 import { isHexId } from '../../model/ids.ts'
 import { quote } from '../../model/names.ts'
 import type { Timer } from '../../ports/clock.ts'
+import type { Env } from '../../ports/env.ts'
 import type { CallContext, Duplex, NetServer } from '../../ports/net.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { enrollmentMethods } from '../../wire/methods.ts'
@@ -24,6 +25,7 @@ import { proposeTo, requireLeader, withLeader } from '../rpc/propose.ts'
 import { Admission, type CheckIn, probeCaller } from './admission.ts'
 import { issueCertificates, type MachineState, stateOf } from './answers.ts'
 import { type EnrollmentDeps, ownClockMs, requireSecured } from './deps.ts'
+import { MachineRequests } from './requests.ts'
 import { checkNotSuperseded, restoreStatusOf } from './restore-status.ts'
 import { unsealAuthority } from './sealed-key.ts'
 import { MachineSessions, pollMs } from './sessions.ts'
@@ -39,16 +41,25 @@ const requestsMax = 2048
 
 export class EnrollmentService {
   readonly sessions: MachineSessions
+  readonly requests: MachineRequests
   readonly #deps: EnrollmentDeps
   readonly #admission: Admission
   #requests = 0
   #accessEpoch = 0
   #isStopped = false
 
-  constructor(deps: EnrollmentDeps) {
+  constructor(deps: EnrollmentDeps & { readonly env: Pick<Env, 'entropy'> }) {
     this.#deps = deps
     this.sessions = new MachineSessions(deps.env.clock, () => deps.machine.points.machines())
     this.#admission = new Admission(deps, this.sessions)
+    this.requests = new MachineRequests({
+      env: deps.env,
+      machineNames: () => {
+        this.#requireLeader()
+        return deps.machine.points.machines().map(({ name }) => name)
+      },
+      wake: () => this.sessions.changed(),
+    })
   }
 
   bind(server: NetServer): void {
@@ -67,6 +78,7 @@ export class EnrollmentService {
 
   stop(): void {
     this.#isStopped = true
+    this.requests.stepDown()
     this.sessions.changed()
   }
 
@@ -120,7 +132,7 @@ export class EnrollmentService {
       // A caller at another address holds nothing until its move is recorded, so the recorded address wins.
       if (!isMoved(checkIn.request, machine))
         await this.sessions.claim(machine, checkIn.request.instance, checkIn.signal)
-      return await this.#answer(checkIn, machine)
+      return await this.#answerWithRequests(checkIn, machine)
     } catch (cause) {
       const error = asStoreError(cause, 'answer a machine')
       const isRefusal = error.code === 'OVERLOADED' || (!error.retryable && error.outcome === 'definite')
@@ -178,6 +190,17 @@ export class EnrollmentService {
     return stateOf(this.#deps, known?.isRevoked === false ? known : admittedMachine(points.records, publicKey))
   }
 
+  async #answerWithRequests(checkIn: CheckIn, machine: MachineRecord): Promise<Reply> {
+    const { request } = checkIn
+    // A machine that joins or moves does not take requests yet.
+    if (request.host !== '') return this.#answer(checkIn, machine)
+    this.requests.receive(machine.name, request)
+    const reply = await this.#answer(checkIn, machine)
+    if (!this.requests.hasNews(machine.name, request)) return reply
+    await this.#deps.replicator.barrier()
+    return { ...reply, requests: this.requests.offer(machine.name, request) }
+  }
+
   async #answer(checkIn: CheckIn, { member, lostMember, publicKey }: MachineRecord): Promise<Reply> {
     const deps = this.#deps
     const { clock } = deps.env
@@ -195,6 +218,7 @@ export class EnrollmentService {
         if (confirmed.reply.certificatesTag === request.certificatesTag) return confirmed.reply
         continue
       }
+      if (this.requests.hasNews(state.machine.name, request)) return { stateTag: request.stateTag }
       const dueInMs = renewalMs(state.machine, state.authority.certificateMs) - clock.wallMs()
       const untilMs = Math.min(endMs, clock.monotonicMs() + dueInMs)
       if (!(await this.sessions.poll(state.machine, untilMs, signal))) return { stateTag: request.stateTag }

@@ -6,6 +6,7 @@ import type { metaCalls } from '../../wire/methods.ts'
 import type { ClusterSecurity } from '../security/cluster-security.ts'
 import type { Caller } from './callers.ts'
 import type { Control } from '../control/control.ts'
+import type { MachineRequests } from '../enrollment/requests.ts'
 import type { Handover } from '../handover/handover.ts'
 import type { MetaMachine } from '../state/machine.ts'
 import type { DiskLookup } from './data/reads.ts'
@@ -58,6 +59,8 @@ export interface HandlerDeps {
   readonly meter?: Pick<UsageMeter, 'add' | 'flush'> | undefined
   /** Absent where the handlers run without a node. */
   readonly rotation?: KeyRotation
+  /** Absent where the handlers run without a node. */
+  readonly machineRequests?: Pick<MachineRequests, 'ask'>
   /** The value of `--min-zones`. */
   readonly minZones: number
 }

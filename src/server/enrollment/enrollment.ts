@@ -4,11 +4,13 @@ import { onAbort } from '../../base/async/on-abort.ts'
 import { toHex } from '../../base/bytes.ts'
 import { shellWord } from '../../base/shell-word.ts'
 import { addressOf } from '../../model/address.ts'
+import type { ActionHandlers } from '../../model/enrollment/machine-actions.ts'
 import type { Assignment } from '../../model/enrollment/machines.ts'
 import { asStoreError, type ErrorCode, StoreError } from '../../model/errors.ts'
 import type { Log } from '../../ports/log.ts'
 import { sleep } from '../../sdk/call/scope.ts'
 import type { holdfast } from '../../wire/messages.ts'
+import { RequestRunner } from '../requests/runner.ts'
 import { isValidAt } from './clock-skew.ts'
 import { fileNames, MachineFiles, nodesOfAssignment } from './files.ts'
 import { assignmentOf, install } from './install.ts'
@@ -39,6 +41,8 @@ export interface FollowOptions {
   /** Addresses of other machines, to try besides the saved members. */
   readonly seeds: readonly string[]
   readonly listenHost?: string
+  /** What the leader may request from this machine. */
+  readonly actions?: ActionHandlers | undefined
   /** The id of the assigned meta node, if its directory is lost. */
   readonly lostMemberId: () => string | undefined
   /** Gets the leader's cluster incarnation before anything is saved. Rejecting with DATA_LOST ends `follow`. */
@@ -191,6 +195,7 @@ export class Enrollment {
     if (this.#hasMoved) search.moved()
     const stopListening = onAbort(signal, () => this.#wait.abort())
     const outage = new Outage(this.#env.clock, log)
+    const runner = new RequestRunner(options.actions ?? {}, () => this.refreshSoon())
     let stateTag = ''
     this.#readCertificates()
     try {
@@ -205,7 +210,7 @@ export class Enrollment {
             await link.close()
             link = new LeaderLink(this.#env, this.#ca, log)
           }
-          stateTag = await this.#poll({ link, search }, options, stateTag, { waiting, signal })
+          stateTag = await this.#poll({ link, search, runner }, options, stateTag, { waiting, signal })
           outage.ended()
         } catch (cause) {
           if (waiting.aborted) continue
@@ -224,16 +229,18 @@ export class Enrollment {
 
   /** Resolves with the tag of the state that is now on disk. */
   async #poll(
-    { link, search }: { readonly link: LeaderLink; readonly search: MemberSearch },
+    { link, search, runner }: Readonly<{ link: LeaderLink; search: MemberSearch; runner: RequestRunner }>,
     options: FollowOptions,
     stateTag: string,
     { waiting, signal }: Record<'waiting' | 'signal', AbortSignal>,
   ): Promise<string> {
+    const requests = runner.progress()
     const make = (): SignedRequest => ({
       key: this.#key,
-      request: { ...this.#request(options, stateTag), lostMemberId: options.lostMemberId() ?? '' },
+      request: { ...this.#request(options, stateTag), lostMemberId: options.lostMemberId() ?? '', requests },
     })
     const reply = await link.checkIn(search.addresses, make, waiting)
+    runner.answered(requests, reply.requests)
     await search.leaderAnswered(this.assignment)
     if (!reply.assignment) return stateTag
     await options.checkIncarnation?.(reply.assignment.clusterIncarnation)

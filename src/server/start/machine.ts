@@ -8,6 +8,7 @@
 import { withTimeout } from '../../base/async/timeout.ts'
 import { shellWord } from '../../base/shell-word.ts'
 import { addressOf } from '../../model/address.ts'
+import type { ActionHandlers } from '../../model/enrollment/machine-actions.ts'
 import { type Assignment, type MachineNode, memberAddresses } from '../../model/enrollment/machines.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import type { Env } from '../../ports/env.ts'
@@ -26,6 +27,8 @@ export interface MachineParts {
   /** Without them, the machine runs only its nodes. */
   readonly services?: Services
   readonly reports: Reports
+  /** What the leader may request from this machine. */
+  readonly actions?: ActionHandlers
 }
 
 export interface MachineOptions {
@@ -127,7 +130,7 @@ export class Machine {
 
   /** Tells the cluster a new address, and then follows it until the machine stops. */
   async #followCluster(): Promise<void> {
-    const { env, enrollment, member, checkIncarnation, say } = this.#parts
+    const { env, enrollment, member, checkIncarnation, actions, say } = this.#parts
     const { signal } = this.#stopping
     const { host, port, listenHost, s3Names, join } = this.#options
     const options = { log: env.log, s3Names, listenHost, seeds: join === undefined ? [] : [join] }
@@ -141,7 +144,7 @@ export class Machine {
     }
     const onChange = (): void => this.#spawn(() => this.#followAssignment())
     this.#spawn(() =>
-      enrollment.follow({ ...options, lostMemberId: () => member.lostId, checkIncarnation, onChange }, signal),
+      enrollment.follow({ ...options, actions, lostMemberId: () => member.lostId, checkIncarnation, onChange }, signal),
     )
   }
 

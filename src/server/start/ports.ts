@@ -1,5 +1,6 @@
 /** The ports through which a machine runs its nodes and services. */
 
+import type { ActionHandlers } from '../../model/enrollment/machine-actions.ts'
 import type { Assignment, MachineNode } from '../../model/enrollment/machines.ts'
 import type { Log } from '../../ports/log.ts'
 import type { MoveOptions } from '../enrollment/enrollment.ts'
@@ -62,6 +63,7 @@ export interface Membership {
   move(options: MoveOptions): Promise<void>
   follow(
     options: Contact & {
+      actions: ActionHandlers | undefined
       lostMemberId: () => string | undefined
       checkIncarnation: (incarnation: number) => Promise<void>
       onChange: () => void

@@ -1,0 +1,25 @@
+/**
+ * The actions that the leader may request from the supervisor of a machine. The set is fixed, and no action runs a command
+ * that the caller has chosen. Inputs and outputs travel as JSON, so a released action may only gain optional fields.
+ */
+
+export interface MachineActions {
+  /** Does nothing. It shows that the supervisor takes requests. */
+  readonly ping: { readonly input: null; readonly output: null }
+}
+
+export type MachineAction = keyof MachineActions
+export type ActionInput<Action extends MachineAction> = MachineActions[Action]['input']
+export type ActionOutput<Action extends MachineAction> = MachineActions[Action]['output']
+
+/** A machine refuses an action that has no handler. A handler's error reaches the caller with its code and message. */
+export type ActionHandlers = {
+  readonly [Action in MachineAction]?: (input: ActionInput<Action>) => Promise<ActionOutput<Action>>
+}
+
+export const requestLimits = {
+  /** Requests in progress on one machine. */
+  perMachineMax: 8,
+  /** Of an input, an output or an error message. */
+  charactersMax: 16_384,
+} as const

@@ -23,7 +23,15 @@ describe('sim: two sites', () => {
 describe('sim: the oracle of two sites', () => {
   const key = 'r/one'
   const plain = { tags: {}, legalHold: false, retention: undefined, localRetention: undefined, isEncrypted: false }
-  const first: Version = { ...plain, name: 'first', versionId: '1', revision: 1, size: 1, isMarker: false }
+  const first: Version = {
+    ...plain,
+    name: 'first',
+    versionId: '1',
+    revision: 1,
+    modifiedMs: 500,
+    size: 1,
+    isMarker: false,
+  }
   const second: Version = { ...first, name: 'second', versionId: '2' }
   const marker: Version = { ...first, name: 'marker', versionId: '3', isMarker: true }
   let nowMs: number
@@ -71,6 +79,21 @@ describe('sim: the oracle of two sites', () => {
     change('b', 'replication', first)
     expect(overdueVersions(ledger, nowMs)).to.have.length(2)
     change('a', 'lifecycle', marker)
+  })
+
+  it('counts a default retention from an earlier date only after a wrong clock, and within the limit', () => {
+    const put = (lagMaxMs: number, lagMs: number, shortMs: number): void => {
+      const config = { objectLock: { defaultRetention: { mode: 'GOVERNANCE', days: 1 } } } as const
+      ledger = new Ledger({ ...ledger.plan, a: { ...ledger.plan.a, config } }, ledger.nowMs, ledger.count)
+      ledger.dateLagMaxMs.a = lagMaxMs
+      ledger.requests.add({ kind: 'put', site: 'a', key, sentMs: nowMs, target: 'first' })
+      const retention = { mode: 'GOVERNANCE', untilMs: nowMs + 86_400_000 - shortMs } as const
+      change('a', 'user', { ...first, modifiedMs: nowMs - lagMs, retention })
+    }
+    put(100, 3, 3)
+    expect(() => put(0, 3, 3)).to.throw("the bucket's default")
+    expect(() => put(100, 3, 4)).to.throw("the bucket's default")
+    expect(() => put(100, 101, 101)).to.throw("the bucket's default")
   })
 
   it('finds an expiry that hides a newer write', () => {

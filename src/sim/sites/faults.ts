@@ -3,6 +3,7 @@
  * The loss takes no account of where the replicas are: surviving it is the cluster's job.
  */
 
+import { skewMaxMs } from '../../core/time/agreement.ts'
 import type { Victim } from '../cluster/context.ts'
 import type { ScheduleHeal } from '../cluster/disk-faults.ts'
 import type { SiteFaultKind } from '../cluster/nemesis.ts'
@@ -66,6 +67,7 @@ export class MachineFaults {
       for (const { host } of processesOf(machine)) host.wallOffsetMs = offsetMs
     }
     if (errorMs <= undetectedMaxMs) this.#ledger.toleranceMs = Math.max(this.#ledger.toleranceMs, errorMs)
+    this.#ledger.dateLagMaxMs[this.#site.name] = skewMaxMs
     this.#ledger.count('wrong clocks')
     setOffset(random.chance(0.7) ? errorMs : -errorMs)
     later(1000, 6000, () => setOffset(0))

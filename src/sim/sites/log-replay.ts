@@ -23,6 +23,7 @@ function versionOf(object: ObjectRecord, isMarker: boolean): Version {
     name: isMarker ? `marker-${sequenceOf(object).toString(16)}` : object.contentType,
     versionId: versionIdOf(object),
     revision: object.version,
+    modifiedMs: object.modifiedMs,
     size: plainSizeOf(object),
     isMarker,
     isEncrypted: encryption !== undefined,

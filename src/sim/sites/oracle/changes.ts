@@ -74,7 +74,8 @@ function judgeUser(ledger: Ledger, difference: Difference): Life[] {
   if (request.kind === 'update')
     for (const [life, next] of difference.rewritten) applyUpdate(ledger, life, next, request)
   return difference.added.map((version) => {
-    const life = newLife(difference, version, request.sentMs)
+    const lagMs = Math.min(Math.max(0, request.sentMs - version.modifiedMs), ledger.dateLagMaxMs[difference.site])
+    const life = newLife(difference, version, request.sentMs - lagMs)
     if (!version.isMarker) checkNewAttributes(ledger, life, [request.attributes ?? {}])
     ledger.count('versions written')
     return life

@@ -22,6 +22,7 @@ export interface Version extends Attributes {
   readonly versionId: string
   /** Rises whenever the site rewrites the version's record. */
   readonly revision: number
+  readonly modifiedMs: number
   readonly size: number
   readonly isMarker: boolean
   readonly isEncrypted: boolean
@@ -90,6 +91,11 @@ export class Ledger {
   readonly requests: Set<UserRequest> = new Set()
   /** How early something may end. It is above zero only after a clock error that is too small for a cluster to reject. */
   toleranceMs = 0
+  /**
+   * How far the date of a write may be behind true time. A leader with a wrong clock takes the time from the messages of
+   * other machines, so it is behind by their delay.
+   */
+  readonly dateLagMaxMs: Record<SiteName, number> = { a: 0, b: 0 }
   readonly #lives = new Map<string, Life>()
   readonly #present = new Map<string, readonly Life[]>()
 

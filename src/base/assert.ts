@@ -16,3 +16,13 @@ export function assert(condition: boolean, message: string): asserts condition {
 export function unreachable(value: never): never {
   throw new AssertionError(`unreachable value: ${String(value)}`)
 }
+
+const causesMax = 8
+
+/** The failed assertion that `error` is or wraps. */
+export function brokenAssertionIn(error: unknown): AssertionError | undefined {
+  for (let one = error, depth = 0; one instanceof Error && depth < causesMax; one = one.cause, depth++) {
+    if (one instanceof AssertionError) return one
+  }
+  return undefined
+}

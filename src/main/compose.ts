@@ -22,6 +22,7 @@ import { createTextMetrics, type NodeRole, type TextMetrics } from '../drivers/t
 import { processSamples } from '../drivers/telemetry/process-metrics.ts'
 import { adaptCompileMode, mayChangeFlags } from '../drivers/system/v8-compiler.ts'
 import type { ClientSecurity } from '../drivers/tls/types.ts'
+import { TaskRegistry } from '../telemetry/task-registry.ts'
 import { pieceMemory } from '../wire/byte-pool.ts'
 import { packageVersion } from './process/package-version.ts'
 
@@ -72,8 +73,10 @@ export async function createNodeEnv(options: NodeEnvOptions = {}): Promise<NodeE
   const log = createJsonLog({ level: options.level ?? 'info', ...(options.fields ? { fields: options.fields } : {}) })
   const dialing = { log, lane, security: options.clientSecurity }
   const by = options.fields?.['by']
+  const clock = createNodeClock()
   return {
-    clock: createNodeClock(),
+    clock,
+    tasks: options.role && new TaskRegistry(clock),
     entropy: createNodeEntropy(),
     crypto: nodeCrypto,
     hasher: await createXxHasher(),

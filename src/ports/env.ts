@@ -10,9 +10,10 @@ import type { Metrics } from './metrics.ts'
 import type { NetClient } from './net.ts'
 import type { Crypto } from './security/crypto.ts'
 import type { NodeSecurity } from './security/node-security.ts'
+import type { WithTasks } from './tasks.ts'
 import type { Tracer } from './tracer.ts'
 
-export interface Env {
+export interface Env extends WithTasks {
   readonly clock: Clock
   readonly entropy: Entropy
   readonly hasher: Hasher

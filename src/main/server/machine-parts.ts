@@ -36,7 +36,7 @@ import { createBuckets, openAsAdmin, type Presets } from './presets.ts'
 import type { SavedState } from '../../server/start/saved-state.ts'
 
 export interface MachineContext {
-  readonly env: Pick<Env, 'clock' | 'log'>
+  readonly env: Pick<Env, 'clock' | 'log' | 'tasks'>
   readonly layout: Layout
   readonly state: SavedState
   readonly supervisor: Supervisor

@@ -11,6 +11,7 @@ import { isOnlyMember } from '../../server/member/meta-directory.ts'
 import { assignDisks } from '../../server/start/assign-disks.ts'
 import { awaitFirstDisk } from '../../server/start/await-disk.ts'
 import { recallState } from '../../server/start/state-on-disks.ts'
+import { TaskRegistry } from '../../telemetry/task-registry.ts'
 import { reviveSignal } from '../local/cluster-file.ts'
 import { followLinks } from '../node/disks/disk-paths.ts'
 import { makeDirectory } from '../process/directories.ts'
@@ -95,7 +96,8 @@ async function runOnce(checked: CheckedStart, start: Start, stopping: AbortSigna
   const { layout, state } = checked
   const supervisor = new Supervisor({ dir: layout.settings.dir, single: layout.settings.single, say })
   const member = new MetaMember(layout, supervisor, say)
-  const env = { clock: createNodeClock(), log: createJsonLog({ level: 'warn', fields: { by: 'server' } }) }
+  const clock = createNodeClock()
+  const env = { clock, log: createJsonLog({ level: 'warn', fields: { by: 'server' } }), tasks: new TaskRegistry(clock) }
   const request = new RestoreRequest(layout.settings.dir)
   const signal = AbortSignal.any([stopping, request.signal])
   try {

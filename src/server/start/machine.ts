@@ -16,7 +16,7 @@ import { sleep } from '../../sdk/call/scope.ts'
 import type { Backups, Client, Death, Member, Membership, Processes, Reports, Services } from './ports.ts'
 
 export interface MachineParts {
-  readonly env: Pick<Env, 'clock' | 'log'>
+  readonly env: Pick<Env, 'clock' | 'log' | 'tasks'>
   readonly say: (line: string) => void
   readonly enrollment: Membership
   readonly member: Member

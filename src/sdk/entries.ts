@@ -1,5 +1,6 @@
 /** Converts decoded protobuf messages to the SDK's public types: validated, copied, and with ids in hex. */
 
+import { smartStateOf } from '../model/disks/drive.ts'
 import type { NodeImpact } from './api/maintenance-types.ts'
 import { toHex } from '../base/bytes.ts'
 import { combineTolerance, type FailureTolerance } from '../model/disks/tolerance.ts'
@@ -99,7 +100,8 @@ function nodeOf(node: holdfast.v1.NodeStatus): ClusterStatus['nodes'][number] {
       reason: disk.reason,
       capacityBytes: disk.capacityBytes,
       usedBytes: disk.usedBytes,
-      ...pick(disk, 'storedBytes', 'filesystem', 'sharedWith'),
+      ...pick(disk, 'storedBytes', 'filesystem', 'sharedWith', 'path', 'serial', 'smartReason', 'draining'),
+      smart: smartStateOf(disk.smart),
       freeForNewBytes: disk.freeForNewBytes,
       syncMs: disk.syncUs / 1000,
       readMs: disk.readUs / 1000,

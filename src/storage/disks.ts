@@ -10,6 +10,7 @@
  */
 
 import { Semaphore } from '../base/async/semaphore.ts'
+import type { DriveReport } from '../model/disks/drive.ts'
 import { asStoreError, isStoreError, StoreError } from '../model/errors.ts'
 import { type ChunkId, type DiskNumber, formatChunkId, type Generation } from '../model/ids.ts'
 import type { DiskState } from '../model/states.ts'
@@ -60,6 +61,8 @@ export interface Host {
   readonly name?: string
   /** Filesystem ids by disk path. A disk that opens late is added then. */
   readonly filesystems: ReadonlyMap<string, string>
+  /** Answers from memory. Undefined until the drive has been looked up. */
+  readonly driveOf?: (disk: Pick<DiskEngine, 'id' | 'path'>) => DriveReport | undefined
 }
 
 export interface OpenedDisks {

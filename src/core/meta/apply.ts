@@ -37,6 +37,7 @@ import { beginRecount, recountUpload } from './objects/losses.ts'
 import { abandon, abortUpload, dropPage, stagePage } from './objects/manifests.ts'
 import {
   diskState,
+  changeDisk,
   endMaintenance,
   forgetDisk,
   maintain,
@@ -331,6 +332,10 @@ function executeWithoutResult(tx: Transaction, command: CommandWithoutResult): v
       return trim(tx, command)
     case 'setMachines':
       return setMachines(tx, command)
+    case 'labelDisk':
+      return changeDisk(tx, command.disk, { path: command.path, serial: command.serial })
+    case 'drainDisk':
+      return changeDisk(tx, command.disk, { drain: command.drain[0] })
     case 'nodeDown':
       return nodeDown(tx, command.node, command.incarnation)
     case 'diskState':

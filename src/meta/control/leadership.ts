@@ -34,6 +34,7 @@ import { ReplicaVerifier } from './verify/replica-verifier.ts'
 import type { Erasure } from './erasure/erasure.ts'
 import { Garbage } from './gc/garbage.ts'
 import { Gateways } from './gateways/gateways.ts'
+import { DiskLabels } from './disks/labels.ts'
 import { DiskStates } from './nodes/disk-states.ts'
 import type { HeartbeatFacts } from './nodes/heartbeat.ts'
 import { HealthControl } from './nodes/health-control.ts'
@@ -128,6 +129,7 @@ export class Leadership {
   readonly #loss: LeaderLoss | undefined
   readonly #reclassifyAlarm: Alarm
   readonly #diskStates: DiskStates
+  readonly #diskLabels: DiskLabels
   readonly #clusterChanges: ClusterChanges
   /** Undefined until the first scan begins. */
   #domains: DomainWatch | undefined
@@ -178,6 +180,7 @@ export class Leadership {
     this.repair = repairOf(this, { ...own, copyEnded: () => this.#postRepair.copyEnded() })
     this.reconcile = reconcileOf(this, this.#changes, this.#deletes)
     this.#diskStates = new DiskStates(context, this.topology)
+    this.#diskLabels = new DiskLabels(context, topology)
     this.garbage = new Garbage(context)
     this.claims = addClaims(context, this.garbage, this.leases)
     this.space = new SpaceReport(context, topology, this.garbage.usage, this.claims)
@@ -329,6 +332,7 @@ export class Leadership {
     this.#growth.heard()
     for (const disk of facts.disks) {
       this.#diskStates.reported(disk)
+      this.#diskLabels.heard(disk.number)
       this.pressure.heard(disk.number)
       this.scrub.reported(disk.number, disk.scrub)
     }

@@ -7,6 +7,7 @@ import type { Incident, IncidentsAdmin } from './incident-types.ts'
 import type { JobLag, JobsAdmin, PairedBucket } from './replication/job-types.ts'
 import type { CallLimits } from './call-limits.ts'
 import type { ScrubStatus } from '../../model/disks/scrub.ts'
+import type { SmartState } from '../../model/disks/drive.ts'
 import type { FailureTolerance } from '../../model/disks/tolerance.ts'
 import type { DiskState, Health, Mode, RepairClass, RepairHold, RepairPreset } from '../../model/states.ts'
 import type { MachinesAdmin } from '../machines/types.ts'
@@ -20,6 +21,15 @@ import type { HistoryEvidence, HistoryReport, HistoryVerdict } from '../../model
 export interface StatusDisk {
   readonly id: string
   readonly number: number
+  /** Its directory. Empty when it is not known. */
+  readonly path: string
+  /** Serial number of its drive; those of several drives are joined with `+`. Empty when it is not known. */
+  readonly serial: string
+  readonly smart: SmartState
+  /** Why SMART is not ok, one line. */
+  readonly smartReason: string
+  /** Its replicas are being moved to other disks. It is removed afterwards. */
+  readonly draining: boolean
   readonly state: DiskState
   /** Reason for the state, one line. Empty when the disk is ok. */
   readonly reason: string

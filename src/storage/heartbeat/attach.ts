@@ -242,7 +242,7 @@ export class Attach implements SessionOwner {
       incarnation: this.#incarnation,
       disks: this.#disks.reported.map((slot) => {
         const mark = slot.engine.mark?.current
-        return { ...this.#report(slot), blank: this.#isBlank(slot), path: slot.engine.path, ...(mark && { mark }) }
+        return { ...this.#report(slot), blank: this.#isBlank(slot), ...(mark && { mark }) }
       }),
       termSeen: this.#termSeen,
       versionMax: newestVersion,
@@ -274,6 +274,8 @@ export class Attach implements SessionOwner {
       capacityBytes,
       usedBytes,
       liveBytes,
+      path: slot.engine.path,
+      ...this.#options.host?.driveOf?.(slot.engine),
       filesystem: this.#options.host?.filesystems.get(slot.engine.path) ?? '',
       freeForNewBytes,
       compactableBytes: status.compactableBytes,

@@ -95,6 +95,7 @@ function registerDisk(
   if (before !== undefined && before.node !== node) leaveNode(tx, before.node, number)
   if (before?.live === true && !unbroken) noteLoss(tx)
   putDisk(tx, number, {
+    ...before,
     id: disk.id,
     node,
     generation,
@@ -163,6 +164,16 @@ export function reconciled(tx: Transaction, number: DiskNumber, generation: numb
   const disk = getDisk(tx, number)
   if (disk === undefined || disk.generation !== generation || !disk.live || disk.reconciled) return
   putDisk(tx, number, { ...disk, reconciled: true })
+}
+
+/** Ignored for a disk that was removed meanwhile. */
+export function changeDisk(
+  tx: Transaction,
+  number: DiskNumber,
+  change: Pick<DiskRecord, 'path' | 'serial' | 'drain'>,
+): void {
+  const disk = getDisk(tx, number)
+  if (disk?.removed === false) putDisk(tx, number, { ...disk, ...change })
 }
 
 function getNode(tx: Transaction, node: NodeId): NodeRecord {
@@ -236,7 +247,7 @@ export function remove(tx: Transaction, body: Extract<Command, { kind: 'remove' 
 function removeDisk(tx: Transaction, number: DiskNumber): void {
   fenceDisk(tx, number)
   const disk = getDisk(tx, number)
-  if (disk !== undefined) putDisk(tx, number, { ...disk, removed: true })
+  if (disk !== undefined) putDisk(tx, number, { ...disk, removed: true, drain: undefined })
 }
 
 /** Deletes a removed disk's record; if it returns, it is a new disk. A removed node's record stays, to keep it out. */

@@ -26,6 +26,7 @@ import { diskStates, incidentKinds, modeStates, repairPresets, writeConcerns } f
 import type { ChunkId, DiskNumber, NodeId } from '../../../model/ids.ts'
 import { batchCommands } from '../batch/schema.ts'
 import { feedCommands, fromClients } from '../feed/schema.ts'
+import { diskCommands } from '../disks/schema.ts'
 import { historyCommands } from '../history/schema.ts'
 import { identityCommands } from '../identity/schema.ts'
 import { jobCommands } from '../jobs/schema.ts'
@@ -329,6 +330,7 @@ const commands = {
   ...accessCommands,
   ...batchCommands,
   ...timeCommands,
+  ...diskCommands,
   ...historyCommands,
   ...usageCommands,
   ...defaultsCommands,

@@ -309,7 +309,21 @@ const firstDisk = struct({
 })
 /** Since cluster version 2: permanently removed. The record is deleted once no chunk depends on the disk. */
 const laterDisk = struct({ removed: bool })
-export const diskRecord = extended(firstDisk, laterDisk, { removed: false })
+const plainDisk = extended(firstDisk, laterDisk, { removed: false })
+/** `partial`: the disk is removed even if some replicas fit nowhere else, unless one of them is a chunk's last. */
+export const diskDrain = oneOf(['full', 'partial'] as const)
+/** Since cluster version 5. */
+const diskFields = { path: text, serial: text, drain: diskDrain }
+const labelledDisk = trailing(plainDisk, diskFields)
+export const diskRecord: typeof labelledDisk = {
+  read: labelledDisk.read,
+  write: (writer, value) => {
+    if ((value.path ?? value.serial ?? value.drain) === undefined) return plainDisk.write(writer, value)
+    firstDisk.write(writer, value)
+    laterDisk.write(writer, value)
+    sparse(diskFields).write(writer, value)
+  },
+}
 export type DiskRecord = TypeOf<typeof diskRecord>
 
 const firstLease = struct({

@@ -2,6 +2,7 @@
 
 import type { SpeedFigures } from '../../../core/health/slow.ts'
 import type { ClientLoad } from '../../../core/repair/budget.ts'
+import { type DriveReport, smartStateOf } from '../../../model/disks/drive.ts'
 import type { DiskNumber } from '../../../model/ids.ts'
 import type { ScrubStatus } from '../../../model/disks/scrub.ts'
 import { type DiskState, diskStates, scrubStates } from '../../../model/states.ts'
@@ -37,6 +38,8 @@ export interface HeartbeatFacts {
     readonly liveBytes: number
     /** Empty when it is not known. */
     readonly filesystem: string
+    readonly path: string
+    readonly drive: DriveReport
   })[]
   readonly corrupt: readonly { readonly chunk: number; readonly disk: DiskNumber; readonly finding: string }[]
   /** Directories that the node could not open. */
@@ -87,6 +90,12 @@ export function heartbeatFacts(
       unnamedLosses: safeCounter(report.unnamedLosses, 'unnamed_losses'),
       liveBytes: liveBytes(report),
       filesystem: oneLine(report.filesystem),
+      path: oneLine(report.path),
+      drive: {
+        serial: oneLine(report.serial),
+        smart: smartStateOf(report.smart),
+        smartReason: oneLine(report.smartReason),
+      },
     })
   }
   const own = new Set(known.map((disk) => disk?.number))

@@ -206,6 +206,10 @@ export class Topology {
       disk.chunks = usage.chunks
       disk.liveBytes = usage.liveBytes
       this.filesystems.set(disk, usage.filesystem)
+      disk.path = usage.path || disk.path
+      disk.serial = usage.drive.serial || disk.serial
+      disk.smart = usage.drive.smart
+      disk.smartReason = usage.drive.smartReason
       disk.heard = true
       disk.reason = usage.reason
       disk.restartRepairs = usage.restartRepairs

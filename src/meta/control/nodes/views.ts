@@ -3,6 +3,7 @@
 import type { SpeedFigures } from '../../../core/health/slow.ts'
 import type { DiskRecord, NodeRecord, StoredReplicaState } from '../../../core/meta/schema/records.ts'
 import type { NodeLocation } from '../../../core/placement/spread.ts'
+import type { SmartState } from '../../../model/disks/drive.ts'
 import { unnamedMachine } from '../../../model/disks/machine.ts'
 import type { DiskNumber, MachineId, NodeId } from '../../../model/ids.ts'
 import type { Health, ReplicaState } from '../../../model/states.ts'
@@ -13,6 +14,11 @@ export interface DiskView {
   record: DiskRecord
   /** The machine of its node. */
   machine: MachineId
+  /** Its directory, as last reported. Empty if it is not known, like `serial`. */
+  path: string
+  serial: string
+  smart: SmartState
+  smartReason: string
   capacityBytes: number
   usedBytes: number
   /** Writable bytes as of the last heartbeat. Estimated from the record before the first. */
@@ -96,6 +102,10 @@ export function diskView(number: DiskNumber, record: DiskRecord): DiskView {
     number,
     record,
     machine: unnamedMachine(record.node),
+    path: record.path ?? '',
+    serial: record.serial ?? '',
+    smart: 'unknown',
+    smartReason: '',
     capacityBytes,
     usedBytes,
     freeForNewBytes,

@@ -326,7 +326,9 @@ function nodesStatus(context: LeaderContext, sources: StatusSources): holdfast.v
         const figures = { capacityBytes, usedBytes, freeForNewBytes, chunks, unheard: !heard, syncUs, readUs }
         const sharedWith = sources.topology.filesystems.groupOf(disk).length - 1
         const space = { storedBytes: disk.liveBytes, filesystem: disk.filesystem, sharedWith }
-        return [{ number, id, ...shownHealth(disk), generation, reconciled, ...figures, ...space }]
+        const { path, serial, smart, smartReason } = disk
+        const drive = { path, serial, smart, smartReason, draining: disk.record.drain !== undefined }
+        return [{ number, id, ...shownHealth(disk), ...drive, generation, reconciled, ...figures, ...space }]
       }),
     faults: node.faults.map(({ path, reason }) => ({ path, reason })),
     reason: reasonOf(context, node, sources.sessions.laterOf(node.id)),

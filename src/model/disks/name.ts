@@ -1,0 +1,19 @@
+/** How messages name a disk, so that a person finds the drive. */
+
+export interface NamedDisk {
+  /** 0 for a directory that the cluster knows no disk of. */
+  readonly number: number
+  readonly machine: string
+  /** Empty if it is not known, like `serial`. */
+  readonly path: string
+  readonly serial: string
+}
+
+/** Such as `disk 3 (alpha:/disks/a, serial WD-1234)`. The `disk` commands accept each of the three parts. */
+export function diskName({ number, machine, path, serial }: NamedDisk): string {
+  // A node that has named no machine stands for it.
+  const host = machine.replace(/^node:/, '')
+  if (path === '') return `disk ${number} of ${host}`
+  if (number === 0) return `disk ${host}:${path}`
+  return `disk ${number} (${host}:${path}${serial === '' ? '' : `, serial ${serial}`})`
+}

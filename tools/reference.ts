@@ -6,6 +6,7 @@ import { type Command, Help, type Option } from 'commander'
 import { createProgram } from '../src/cli/cli.ts'
 import { serverOptions } from '../src/config/options/server.ts'
 import { type ConfigOption, metaOptions, storageOptions } from '../src/config/options.ts'
+import { alertPolicies, type AlertPolicy } from '../src/model/alerts/code-policy.ts'
 import {
   consoleOptions,
   nbdOptions,
@@ -230,12 +231,20 @@ describes files, units and profiles. The default and the range are in parenthese
 /** The sentence that ends the meaning of a notice. The page says it once. */
 const noticeSentence = / This is a notice(?:: it does not change the verdict)?\.$/
 
+function alertLine(policy: AlertPolicy): string {
+  if (typeof policy === 'string') return `No alert. ${policy}`
+  const seconds = policy.delayMs / 1000
+  const delay = seconds < 120 ? `${seconds} s` : seconds < 3600 ? `${seconds / 60} min` : `${seconds / 3600} h`
+  return `Alert ${seconds === 0 ? 'at once' : `after ${delay}`}${policy.role === 'effect' ? ', unless a machine, node or disk is down' : ''}.`
+}
+
 function healthCodesPage(): string {
   const sections = Object.entries(healthCodes).map(([name, { meaning, check, act, page: runbook }]) => {
     const lines = [
       meaning.replace(noticeSentence, ' (Notice)'),
       `- ${check}`,
       `- ${act} [Runbook](../operating/${runbook})`,
+      `- ${alertLine(alertPolicies[name as keyof typeof healthCodes])}`,
     ]
     return [`## ${name}`, ...lines].join('\n')
   })

@@ -9,6 +9,7 @@ import { addSecurityCommands } from './access/security.ts'
 import { addTokenCommands } from './access/tokens.ts'
 import { addRoleCommands } from './access/roles.ts'
 import { addUserCommands } from './access/users.ts'
+import { addAlertCommands } from './alerts/alert-commands.ts'
 import { addApplyCommand } from './settings/apply.ts'
 import { addBenchCommands } from './bench/bench.ts'
 import { addBucketCommands } from './data/bucket-commands.ts'
@@ -70,6 +71,7 @@ export function addOtherCommands(program: Command, surroundings: Surroundings): 
   addReplicationCommands(program, surroundings)
   addMigrateCommands(program, surroundings)
   addWebhookCommands(program, surroundings)
+  addAlertCommands(program, surroundings)
   addBenchCommands(program, surroundings)
   addProfileCommands(program, surroundings)
   addCompletionCommand(program, surroundings)

@@ -87,7 +87,7 @@ export interface HistoryPage {
 export interface TaskView {
   readonly id: number
   /** The view that shows it. */
-  readonly view: 'machines' | 'migrations' | 'replication' | 'volumes'
+  readonly view: 'alerts' | 'machines' | 'migrations' | 'replication' | 'volumes'
   readonly title: string
   /** `warned`: it ran to its end and found a problem, which `output` describes. */
   readonly state: 'running' | 'done' | 'warned' | 'failed'

@@ -22,6 +22,8 @@ import { serveJournal } from './journal/serve.ts'
 import { serveBackups } from './recovery/backup.ts'
 import { createCalls, redirectWithoutState } from './rpc/handlers.ts'
 import { readIdentity } from './common/identity.ts'
+import { AlertExchange } from './alerts/exchange.ts'
+import { Caller } from './rpc/callers.ts'
 import { MasterKeyGuard } from './state/key-check.ts'
 import { type ClusterFacts, createMachine, type MetaMachine } from './state/machine.ts'
 import type { NodeStores } from './wal/backend.ts'
@@ -163,12 +165,14 @@ class Node implements MetaNode {
     const { clock, security } = this.#env
     const guard = security && new Guard({ clock, security, machine: this.#machine, replicator: this.#replicator })
     this.#guard = guard
+    const alerts = new AlertExchange(deps)
     const capabilities = capabilityHooks(this.#env, this.#machine)
     const calls = capabilities.calls(
       createCalls({
         ...deps,
         time: this.#time,
         minZones: this.#minZones,
+        alerts,
         security: this.#security,
         handover: this.#handover,
         rotation: this.#rotation,
@@ -191,6 +195,7 @@ class Node implements MetaNode {
     })
     this.#stopStreams = [serveBackups(server, deps, guard), serveJournal(server, deps, guard)]
     this.#enrollment.bind(server)
+    alerts.bind(server, () => calls.status({}, undefined, new Caller()))
     const nodes = this.#security.protect(server)
     this.#replicator.bind(nodes, (request, context) => this.#security.answer(request, context))
     this.#handover.bind(nodes)

@@ -4,6 +4,7 @@
  */
 
 import { securityCodes } from './access/security-codes.ts'
+import { alertCodes } from './alerts/codes.ts'
 import { machineCodes } from './disks/machine-codes.ts'
 import { spaceCodes } from './disks/space-codes.ts'
 
@@ -21,8 +22,9 @@ export const healthCodes = {
   NO_QUORUM: {
     meaning:
       'No leader answered. `no quorum`: some meta nodes answered but none is the leader, usually because fewer than a majority are running. Writes and new reads fail. `no answer`: the cluster state is unknown. The meta nodes may be down, slow, or unreachable from this machine.',
-    check: 'Check the addresses in `--meta`. On each meta node, check `/livez` (port + 1000) and the end of the log.',
-    act: 'Start the missing meta nodes with their original flags and directories. Never start one with an empty directory. If a majority is running, check that they can reach each other and that their disks accept writes.',
+    check:
+      'Check the power and the network of each machine, and `systemctl status holdfast-server` there. With separate meta nodes, check the addresses in `--meta`, `/livez` (port + 1000) and the end of each log.',
+    act: 'Start the missing machines or meta nodes with their original flags and directories. Never start one with an empty directory. If a majority is running, check that they can reach each other and that their disks accept writes.',
     verify: '`holdfast status` names a leader.',
     undo: 'Nothing to undo.',
     page: 'metadata.md#meta-nodes-down',
@@ -384,6 +386,7 @@ export const healthCodes = {
     page: 'install.md#upgrades',
   },
   ...securityCodes,
+  ...alertCodes,
   CLOCK_UNCONFIRMED: {
     meaning:
       'A clock has jumped, or a cluster on one machine was stopped for more than 5 minutes, and no second machine confirms the new time. Nothing expires and no lock ends by that time. It is only a notice while all clocks agree with cluster time.',

@@ -8,6 +8,7 @@ import { Incidents, IncidentView } from './incidents.tsx'
 import { type Live, useLive } from './live.ts'
 import { Objects } from './objects.tsx'
 import { toList, under, useMay } from './objects/rights.ts'
+import { Alerts } from './operations/alerts.tsx'
 import { Machines } from './operations/machines.tsx'
 import { Overview, verdictOf } from './overview/overview.tsx'
 import { Migrations } from './replication/migrations.tsx'
@@ -37,6 +38,7 @@ interface ViewEntry {
 const views: readonly ViewEntry[] = [
   { name: 'Overview', at: '', needs: ['Monitor'] },
   { name: 'Incidents', at: 'incidents', needs: ['Monitor'] },
+  { name: 'Alerts', at: 'alerts', needs: ['Monitor'], changes: true, needsLogin: true },
   { name: 'Objects', at: 'objects', needs: [] },
   { name: 'Volumes', at: 'volumes', needs: [] },
   { name: 'Replication', at: 'replication', needs: ['Monitor'] },
@@ -76,6 +78,7 @@ function View({ route, live, uploads }: ViewProps): VNode {
   if (view === 'group') return <Group key={id} name={id ?? ''} />
   if (view === 'volumes') return <Volumes name={id ?? ''} />
   if (view === 'keys') return <OwnKeys />
+  if (view === 'alerts') return <Alerts />
   if (view === 'quotas') return <Quotas />
   if (view === 'access') return <Access name={id} />
   return view === 'objects' || view === 'object' ? (

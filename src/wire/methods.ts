@@ -374,6 +374,12 @@ export const metaCalls = {
   createToken: other('CreateToken', 'leader', 'holdfast:ManageAccess', v1.CreateTokenRequest, v1.CreateTokenReply),
   listTokens: other('ListTokens', 'leader', 'holdfast:ReadAccess', v1.Empty, v1.ListTokensReply),
   revokeToken: other('RevokeToken', 'leader', 'holdfast:ManageAccess', v1.NameRequest, v1.Empty),
+  putAlertTarget: other('PutAlertTarget', 'once', 'holdfast:ManageJobs', v1.AlertTargetRequest, v1.Empty),
+  removeAlertTarget: other('RemoveAlertTarget', 'once', 'holdfast:ManageJobs', v1.NameRequest, v1.Empty),
+  listAlerts: other('ListAlerts', 'leader', 'holdfast:Monitor', v1.ListAlertsRequest, v1.ListAlertsReply),
+  testAlert: other('TestAlert', 'leader', 'holdfast:ManageJobs', v1.TestAlertRequest, v1.TestAlertReply),
+  muteAlert: other('MuteAlert', 'once', 'holdfast:Operate', v1.MuteAlertRequest, v1.Empty),
+  resumeAlerts: other('ResumeAlerts', 'once', 'holdfast:ManageJobs', v1.Empty, v1.Empty),
   putRole: other('PutRole', 'once', 'holdfast:ManageAccess', v1.Role, v1.Empty),
   deleteRole: other('DeleteRole', 'once', 'holdfast:ManageAccess', v1.NameRequest, v1.Empty),
   listRoles: other('ListRoles', 'leader', 'holdfast:ReadAccess', v1.NameRequest, v1.ListRolesReply),
@@ -447,6 +453,13 @@ export const nodeMethods = {
 
 export const enrollmentMethods = {
   checkIn: method('/holdfast.v1.Enrollment/CheckIn', 'stream', 'machine', v1.CheckInRequest, v1.CheckInReply),
+  syncAlerts: method(
+    '/holdfast.v1.Enrollment/SyncAlerts',
+    'unary',
+    'machine',
+    v1.SyncAlertsRequest,
+    v1.SyncAlertsReply,
+  ),
 }
 
 export const restoreMethods = {

@@ -23,6 +23,7 @@ const external = [
   // Few processes need these, and every process holds the bundle's text in memory.
   '@opentelemetry/api',
   'hash-wasm',
+  'nodemailer',
 ]
 
 /** Gives each module the `import.meta.url` of its compiled file, so that paths relative to it stay valid. */

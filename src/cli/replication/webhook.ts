@@ -3,13 +3,13 @@
 import { randomBytes, X509Certificate } from 'node:crypto'
 import type { Command } from 'commander'
 import { webhookSecretVariable } from '../../config/environment.ts'
-import { readSmallFile } from '../../config/small-file.ts'
 import { StoreError } from '../../model/errors.ts'
 import { checkBucketName, quote } from '../../model/names.ts'
 import { type EventType, eventTypes } from '../../model/replication/webhooks.ts'
 import type { NewWebhook, WebhookEntry } from '../../replication/webhook/manage.ts'
 import { collect, runChange } from '../access/users.ts'
 import { type CommonOptions, environmentOf, runWithStore, type Surroundings, withCommon } from '../context.ts'
+import { readFlagFile } from '../flag-file.ts'
 import { examples, plural, showName, showTime, table } from '../format.ts'
 import { showLag } from './lag-tables.ts'
 
@@ -25,18 +25,11 @@ interface AddFlags extends CommonOptions {
 
 const manage = () => import('../../replication/webhook/manage.ts')
 
-function readFile(flag: string, path: string): string {
-  try {
-    return readSmallFile(path)
-  } catch (error) {
-    const { code, message } = error as NodeJS.ErrnoException
-    throw new StoreError('USAGE', `${flag} ${quote(path)} cannot be read (${code ?? message})`, { cause: error })
-  }
-}
-
 /** Only the certificates, so that a private key in the same file is not stored. */
 function readCa(path: string): string {
-  const blocks = readFile('--url-ca', path).match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? ['']
+  const blocks = readFlagFile('--url-ca', path).match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [
+    '',
+  ]
   try {
     return blocks.map((block) => new X509Certificate(block).toString()).join('')
   } catch (error) {
@@ -47,7 +40,7 @@ function readCa(path: string): string {
 /** Undefined if none is given. */
 function givenSecret({ secretFile }: AddFlags, surroundings: Surroundings): string | undefined {
   const inherited = environmentOf(surroundings)[webhookSecretVariable] || undefined
-  const secret = secretFile === undefined ? inherited : readFile('--secret-file', secretFile).trim()
+  const secret = secretFile === undefined ? inherited : readFlagFile('--secret-file', secretFile).trim()
   if (secret === undefined || /^[!-~]{16,256}$/.test(secret)) return secret
   const source = secretFile === undefined ? webhookSecretVariable : quote(secretFile)
   throw new StoreError('USAGE', `the secret in ${source} is not valid: use 16 to 256 ASCII characters without spaces`)

@@ -1,8 +1,9 @@
-/** The routes for machines, replication rules, migrations and their tasks, with the permissions of the matching commands. */
+/** The routes for machines, alerts, replication rules, migrations and their tasks, with the permissions of the matching commands. */
 
 import type { ClusterAction } from '../../model/access/actions.ts'
 import { json } from '../answers.ts'
 import { type Call, calling, type Route } from '../routes/route.ts'
+import { addAlertTarget, muteAlert, testAlertTarget } from './alerts.ts'
 import {
   addRule,
   cancelMigration,
@@ -46,6 +47,20 @@ export const operationRoutes: readonly Route[] = [
   post('/api/token/revoke', 'holdfast:ManageAccess', ({ admin }, input, limits) =>
     admin.tokens.revoke(input.text('token'), limits),
   ),
+
+  {
+    method: 'GET',
+    path: '/api/alerts',
+    permission: 'holdfast:Monitor',
+    answer: calling(({ admin }, _input, limits) => admin.alerts.list(limits)),
+  },
+  post('/api/alert/add', 'holdfast:ManageJobs', addAlertTarget),
+  post('/api/alert/test', 'holdfast:ManageJobs', testAlertTarget),
+  post('/api/alert/remove', 'holdfast:ManageJobs', ({ admin }, input, limits) =>
+    admin.alerts.remove(input.text('name'), limits),
+  ),
+  post('/api/alert/resume', 'holdfast:ManageJobs', ({ admin }, _input, limits) => admin.alerts.resume(limits)),
+  post('/api/alert/mute', 'holdfast:Operate', muteAlert),
 
   // These make the console connect to an address. So it checks the right itself, also for a plan, which changes nothing.
   post('/api/rule/add', 'holdfast:ManageJobs', addRule),

@@ -63,6 +63,7 @@ import { updateObject } from './objects/update.ts'
 import { importChange } from './replica/import-change.ts'
 import { changePairing } from './replica/pairing.ts'
 import { executeRoleCommand, isRoleCommand, type RoleCommand } from './roles/execute.ts'
+import { type AlertCommand, executeAlertCommand, isAlertCommand } from './alerts/execute.ts'
 import { demand, refuse } from './refuse.ts'
 import { pauseRepair, resumeRepair, setBalance, setRepair } from './replicas/repair.ts'
 import { decodeReply, encodeReply, isSessionCommand, type SessionCommand } from './schema/replies.ts'
@@ -217,6 +218,7 @@ function execute(tx: Transaction, command: Command): Reply {
       else if (isUsageCommand(command)) executeUsageCommand(tx, command)
       else if (isMachineCommand(command)) executeMachineCommand(tx, command)
       else if (isRoleCommand(command)) executeRoleCommand(tx, command)
+      else if (isAlertCommand(command)) executeAlertCommand(tx, command)
       else if (isRingCommand(command)) executeRingCommand(tx, command)
       else if (isMemberCommand(command)) executeMemberCommand(tx, command)
       else if (isDefaultsCommand(command)) executeDefaultsCommand(tx, command)
@@ -254,6 +256,7 @@ type CommandWithoutResult = Exclude<
   | DefaultsCommand
   | MachineCommand
   | RoleCommand
+  | AlertCommand
   | MemberCommand
   | RingCommand
 >

@@ -6,6 +6,7 @@ import { type Assignment, memberAddresses } from '../../model/enrollment/machine
 import { isStoreError } from '../../model/errors.ts'
 import type { Env } from '../../ports/env.ts'
 import type { Store } from '../../sdk/api/types.ts'
+import type { Alerter } from '../../server/alerts/alerter.ts'
 import type { Enrollment } from '../../server/enrollment/enrollment.ts'
 import type { DisksEnv } from '../../server/start/inspect-disks.ts'
 import { Machine } from '../../server/start/machine.ts'
@@ -41,6 +42,7 @@ export interface MachineContext {
   readonly state: SavedState
   readonly supervisor: Supervisor
   readonly member: MetaMember
+  readonly alerter: Alerter
   readonly say: (line: string) => void
 }
 
@@ -207,7 +209,10 @@ export function composeMachine(start: MachineStart): Machine {
       processes: processesOf(start),
       services: servicesOf(start, (opened) => void (store = opened)),
       reports: reportsOf(start, () => store),
-      actions: {},
+      onAlerts: (json) => start.alerter.configure(json),
+      actions: {
+        testAlert: (input) => start.alerter.test(input),
+      },
     },
     { dir, host, port, listenHost, s3Names, join, storageIds: [...start.disks.keys()], acceptsEmpty },
   )

@@ -3,15 +3,19 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { switchOf } from '../../config/values.ts'
+import { openPoster } from '../../drivers/http/http-poster.ts'
+import { sendMail } from '../../drivers/mail/smtp.ts'
 import { createNodeClock } from '../../drivers/system/clock.ts'
 import { createJsonLog } from '../../drivers/telemetry/log-json.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
+import { Alerter } from '../../server/alerts/alerter.ts'
 import type { Enrollment } from '../../server/enrollment/enrollment.ts'
 import { isOnlyMember } from '../../server/member/meta-directory.ts'
 import { assignDisks } from '../../server/start/assign-disks.ts'
 import { awaitFirstDisk } from '../../server/start/await-disk.ts'
 import { recallState } from '../../server/start/state-on-disks.ts'
 import { TaskRegistry } from '../../telemetry/task-registry.ts'
+import { enrollmentEnv } from '../enrollment/compose.ts'
 import { reviveSignal } from '../local/cluster-file.ts'
 import { followLinks } from '../node/disks/disk-paths.ts'
 import { makeDirectory } from '../process/directories.ts'
@@ -43,7 +47,9 @@ async function serve(
 ): Promise<boolean> {
   const { layout, state, presets, startFile, disksEnv } = checked
   const { dir, saved } = layout.settings
+  const { alerter, say } = context
   const enrollment = await enroll(checked, context.member, signal)
+  alerter.follow(enrollment, context.env)
   if (checked.action === 'join') {
     state.assume({ options: saved })
     await recallState(disksEnv, state, enrollment.assignment, { dir, paths: layout.settings.disks })
@@ -87,12 +93,16 @@ async function serve(
   }
 }
 
-function say(line: string): void {
+function print(line: string): void {
   process.stderr.write(`holdfast: ${line}\n`)
 }
 
 /** Resolves to true if the machine must start again. */
-async function runOnce(checked: CheckedStart, start: Start, stopping: AbortSignal): Promise<boolean> {
+async function runOnce(checked: CheckedStart, start: Start, alerter: Alerter, stopping: AbortSignal): Promise<boolean> {
+  const say = (line: string): void => {
+    alerter.lastLine = line
+    print(line)
+  }
   const { layout, state } = checked
   const supervisor = new Supervisor({ dir: layout.settings.dir, single: layout.settings.single, say })
   const member = new MetaMember(layout, supervisor, say)
@@ -101,7 +111,7 @@ async function runOnce(checked: CheckedStart, start: Start, stopping: AbortSigna
   const request = new RestoreRequest(layout.settings.dir)
   const signal = AbortSignal.any([stopping, request.signal])
   try {
-    const follows = await serve(checked, { env, layout, state, supervisor, member, say }, start, signal)
+    const follows = await serve(checked, { env, layout, state, supervisor, member, alerter, say }, start, signal)
     if (!signal.aborted) return follows
   } catch (error) {
     if (!signal.aborted) throw error
@@ -131,18 +141,28 @@ export async function runServer(start: Start): Promise<void> {
   const misplaced = values.places['backup'] ?? values.places['replay']
   if (misplaced !== undefined) throw new StoreError('USAGE', `${misplaced} needs --restore`)
   await lockDirectory(followLinks(directoryOf(values)))
+  const alerter = new Alerter({ ...enrollmentEnv(directoryOf(values)), openPoster, sendMail })
+  // The members must hear of a planned stop while they still run.
+  start.stopped.then(() => alerter.stop()).catch(() => undefined)
   // Scripts expect one document.
   let wasReady = false
   const ready: Start['ready'] = (json, text) => {
-    if (wasReady) say('this machine is ready again')
+    alerter.ready()
+    if (wasReady) print('this machine is ready again')
     else start.ready(json, text)
     wasReady = true
   }
-  for (
-    let given = values;
-    await runOnce(await checkStart(given, environment), { ...start, ready }, stopping.signal);
-  ) {
-    // By now, an empty directory is an unmounted disk again.
-    if (wasReady) given = { ...values, byName: { ...values.byName, 'empty-disk': 'refuse' } }
+  try {
+    for (
+      let given = values;
+      await runOnce(await checkStart(given, environment), { ...start, ready }, alerter, stopping.signal);
+    ) {
+      // By now, an empty directory is an unmounted disk again.
+      if (wasReady) given = { ...values, byName: { ...values.byName, 'empty-disk': 'refuse' } }
+    }
+  } catch (error) {
+    await alerter.fail(asStoreError(error, 'run the server'), process.stderr.isTTY === true, stopping.signal)
+    throw error
   }
+  await alerter.stop()
 }

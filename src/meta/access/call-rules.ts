@@ -22,6 +22,7 @@ import { checkBucketName, checkBucketOrVolumes, keyBytesMax } from '../../model/
 import type { holdfast } from '../../wire/messages.ts'
 import type { metaCalls } from '../../wire/methods.ts'
 import { enrollmentRules } from '../enrollment/call-rules.ts'
+import { alertRules } from '../alerts/call-rules.ts'
 import { usageRules } from '../usage/call-rules.ts'
 import { identityRules, keySubject } from '../identity/call-rules.ts'
 import { jobRules } from '../jobs/call-rules.ts'
@@ -217,6 +218,7 @@ export const callRules: CallRules = {
   removeObjects: { needs: removeNeeds, request: withCommitId },
   ...uploadRules,
   ...jobRules,
+  ...alertRules,
   ...replicaRules,
   manifestParts: { needs: pageNeeds, request: withManifest },
   seekManifest: { needs: pageNeeds, request: withManifest },

@@ -8,6 +8,7 @@ import type { AuthorityRecord, KeyOwner, MachineRecord } from '../../core/meta/m
 import { skewMaxMs } from '../../core/time/agreement.ts'
 import { backdatedMs } from '../../model/enrollment/machines.ts'
 import type { holdfast } from '../../wire/messages.ts'
+import { assignedAlerts } from '../alerts/stored.ts'
 import { isPlainKey } from '../identity/identify.ts'
 import { revealSecret } from '../state/secrets.ts'
 import { type EnrollmentDeps, ownClockMs, requireSecured } from './deps.ts'
@@ -84,12 +85,14 @@ export function stateOf(deps: EnrollmentDeps, record: MachineRecord): MachineSta
     clusterIncarnation: deps.replicator.clusterIncarnation(),
   }
   const keys = role === 'server' ? sharedKeys(deps, authority) : []
+  const alerts = role === 'server' ? assignedAlerts(deps) : ''
   const certificatesTag = tagOf([toHex(machine.publicKey), machine.issuedMs, certificateMs, cert, nodes])
   const reply = {
-    stateTag: tagOf([assignment, certificatesTag, keys, toHex(sealedKey), check, next?.check]),
+    stateTag: tagOf([assignment, certificatesTag, keys, toHex(sealedKey), check, next?.check, alerts]),
     certificatesTag,
     assignment,
     keys,
+    alerts,
     ...(member && {
       member: {
         masterKey,

@@ -67,6 +67,7 @@ import { createFeedCalls } from '../feed/calls.ts'
 import { createReplicaCalls } from '../replica/calls.ts'
 import { createJobCalls } from '../jobs/calls.ts'
 import { createRoleCalls } from '../roles/calls.ts'
+import { createAlertCalls } from '../alerts/calls.ts'
 import { createUploadCalls } from '../uploads/calls.ts'
 import { OverlappedReads } from './overlapped-reads.ts'
 import { volumeSpace } from './volume-space.ts'
@@ -147,6 +148,7 @@ function storedFormCalls(deps: HandlerDeps): MetaCalls {
     ...createMachineCalls(deps),
     ...createJobCalls(deps),
     ...createRoleCalls(deps, barrier),
+    ...createAlertCalls(deps, barrier),
     ...createCallerCalls(deps),
     ...createObjectCalls(deps, (caller) => newestImage(deps, caller)),
     ...readCalls(deps),

@@ -4,13 +4,15 @@
 export const clusterActions = {
   'holdfast:Monitor':
     'Read the status of the cluster, its nodes, repair, scrub, incidents, erasure coding, replication rules and webhooks',
-  'holdfast:Operate': 'Maintain, drain and remove storage nodes; control repair, scrub, balancing and leadership',
+  'holdfast:Operate':
+    'Maintain, drain and remove storage nodes; control repair, scrub, balancing and leadership; mute alerts',
   'holdfast:Quotas': 'List and set quotas, which shows bucket names; turn erasure coding on and off',
   'holdfast:CheckObjects': 'List damaged objects, which shows their names',
   'holdfast:Membership': 'Add and remove meta nodes, raise the cluster version and resume deletes',
   'holdfast:Backup': 'Download the metadata, which holds every name and the encrypted secrets',
   'holdfast:Chunks': 'Put, read and remove chunks by id, which can read the bytes of any object',
-  'holdfast:ManageJobs': 'Add, change and remove replication rules and webhooks, and read their secrets and notes',
+  'holdfast:ManageJobs':
+    'Add, change and remove replication rules, webhooks and alert targets; read the secrets and notes of rules and webhooks',
   'holdfast:RunJobs': 'Run replication rules and webhooks as a replicator, which reads their secrets and notes',
   'holdfast:SubscribeWebhook': 'Subscribe a bucket to a webhook',
   'holdfast:ReadAccess': 'List users, keys, join tokens and policies, and check a policy',

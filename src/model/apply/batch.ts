@@ -31,5 +31,7 @@ export const batchCallNames = [
   'deleteGroup',
   'putRole',
   'deleteRole',
+  'putAlertTarget',
+  'removeAlertTarget',
 ] as const
 export type BatchCallName = (typeof batchCallNames)[number]

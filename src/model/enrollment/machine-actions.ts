@@ -3,7 +3,14 @@
  * that the caller has chosen. Inputs and outputs travel as JSON, so a released action may only gain optional fields.
  */
 
+import type { AlertTargetSettings } from '../alerts/targets.ts'
+
 export interface MachineActions {
+  /** Sends a test message, once for each `requestId`. The output is the error, or empty. */
+  readonly testAlert: {
+    readonly input: { readonly requestId: string; readonly name: string; readonly settings: AlertTargetSettings }
+    readonly output: string
+  }
   /** Does nothing. It shows that the supervisor takes requests. */
   readonly ping: { readonly input: null; readonly output: null }
 }

@@ -26,6 +26,7 @@ import type { Admin, MetaAdmin, QuotaAdmin, RepairAdmin, ScrubAdmin } from '../a
 import { createMachinesAdmin } from '../machines/admin.ts'
 import { createEnrollmentAdmin } from '../enrollment/admin.ts'
 import { createClockAdmin } from '../clock/admin.ts'
+import { createAlertsAdmin } from '../alerts/admin.ts'
 import { createDefaultsAdmin } from '../defaults/admin.ts'
 import { createMasterKeyAdmin } from '../master-key/admin.ts'
 
@@ -117,6 +118,7 @@ export function createAdmin(env: Env, caller: MetaCaller, addresses: readonly st
     ...createClockAdmin(env, meta),
     ...createEnrollmentAdmin(env, meta),
     masterKey: createMasterKeyAdmin(env, meta),
+    alerts: createAlertsAdmin(env, meta),
     defaults: createDefaultsAdmin(env, meta),
     scrub: createScrub(env, meta),
     repair: createRepair(env, meta),

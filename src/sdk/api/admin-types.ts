@@ -15,6 +15,7 @@ import type { ClockAdmin } from '../clock/types.ts'
 import type { EnrollmentAdmin } from '../enrollment/types.ts'
 import type { BackupClaim, BackupOptions, LastBackup, SpaceUsage } from './space-types.ts'
 import type { DefaultsAdmin } from '../defaults/types.ts'
+import type { AlertsAdmin } from '../alerts/types.ts'
 import type { MasterKeyAdmin } from '../master-key/types.ts'
 import type { HistoryEvidence, HistoryReport, HistoryVerdict } from '../../model/history/evidence.ts'
 
@@ -500,6 +501,8 @@ export interface DiskWriteTest {
 export interface Admin extends ClockAdmin, EnrollmentAdmin {
   /** Rotation of the master key. */
   readonly masterKey: MasterKeyAdmin
+  /** Who hears of a failure. */
+  readonly alerts: AlertsAdmin
   /** Asks the leader. NO_QUORUM or UNAVAILABLE when there is none. */
   status(options?: CallLimits): Promise<ClusterStatus>
   /** The load and the stored bytes over time. */

@@ -5,10 +5,12 @@ import { batchCallsMax } from '../../model/apply/batch.ts'
 import { isErrorCode, isStoreError, StoreError, withOutcome } from '../../model/errors.ts'
 import type { Env } from '../../ports/env.ts'
 import { withVersionErrors } from '../admin/admin.ts'
+import { proveTarget } from '../alerts/admin.ts'
 import { within } from '../call/scope.ts'
 import type { MetaCaller } from '../meta/calls.ts'
 import { observe, type Observed, type Readers } from './observe.ts'
 import { planAccess } from './plan/access.ts'
+import { planAlerts } from './plan/alerts.ts'
 import { planBucket, planQuota } from './plan/buckets.ts'
 import { Plan } from './plan/plan.ts'
 import { readWanted, type Wanted } from './read/file.ts'
@@ -23,6 +25,7 @@ const batchAttemptMs = 30_000
 function planOf(wanted: Wanted, observed: Observed, commitId: string): Plan {
   const plan = new Plan()
   planAccess(plan, wanted, observed)
+  planAlerts(plan, wanted.alerts, observed)
   for (const bucket of wanted.buckets) planBucket(plan, bucket, observed, commitId)
   planQuota(plan, plan.change('update', 'cluster', ''), { ...wanted, name: '' }, observed)
   plan.calls[batchCallsMax]?.field.fail(
@@ -44,6 +47,22 @@ async function send(
     throw new StoreError(code, `${plan.calls[refusal.at]?.field.place}: ${refusal.message}`, { outcome: 'definite' })
   }
   for (const { at, message } of warnings) plan.warnings.push(`${plan.calls[at]?.field.place}: ${message}`)
+}
+
+/** Sends a test to each new or changed alert target, as `alert add` does. */
+async function testTargets(asking: Parameters<typeof proveTarget>[0], plan: Plan): Promise<void> {
+  for (const { field, request } of plan.calls) {
+    const target = request.putAlertTarget
+    if (!target) continue
+    const { machines } = await asking.meta.call('listAlerts', {}, { signal: asking.signal })
+    await proveTarget(asking, { name: target.name ?? '', settings: target.settings ?? '' }, machines).catch(
+      (error: unknown) => {
+        if (isStoreError(error) && error.code === 'CONDITION_FAILED') field.fail(error.message, error.code)
+        throw error
+      },
+    )
+    target.isTested = true
+  }
 }
 
 /** `known` is newest first. */
@@ -75,6 +94,8 @@ export function applyFile(
           return { dryRun, changes, warnings, ...(unanswered === undefined && { skipped: true }) }
         }
         plan = planOf(wanted, await observe(store, meta, wanted, signal), toHex(entropy.bytes(16)))
+        // At a server's start, a mail server that is down must not hold back the buckets. The servers test it later.
+        if (!dryRun && once === undefined) await testTargets({ env: { entropy }, meta, signal }, plan)
         const startFile = once?.digest ?? ''
         if (plan.calls.length > 0 || startFile !== '') await send(meta, plan, { revision, dryRun, startFile }, signal)
         else plan = unanswered ?? plan

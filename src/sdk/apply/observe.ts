@@ -4,6 +4,7 @@ import type { Field } from '../../model/document-field.ts'
 import { batchCallsMax } from '../../model/apply/batch.ts'
 import { type ErrorCode, isStoreError } from '../../model/errors.ts'
 import type { Owner } from '../../model/objects/attributes.ts'
+import type { holdfast } from '../../wire/messages.ts'
 import type { GroupEntry } from '../access/identity-types.ts'
 import type { UserEntry } from '../api/access-types.ts'
 import type { BucketDetails } from '../api/bucket-types.ts'
@@ -38,7 +39,7 @@ interface ObservedAccess {
   readonly sameSecrets: ReadonlySet<string>
 }
 
-export type Observed = ObservedBuckets & ObservedAccess
+export type Observed = ObservedBuckets & ObservedAccess & { readonly alerts: ByName<holdfast.v1.AlertTargetEntry> }
 
 const readsAtOnce = 32
 
@@ -136,11 +137,24 @@ async function observeAccess(
   }
 }
 
+async function observeAlerts(meta: MetaCaller, { alerts }: Wanted, signal: AbortSignal): Promise<Observed['alerts']> {
+  const compare = alerts.flatMap(({ name, settings }) => (settings ? { name, settings: JSON.stringify(settings) } : []))
+  const stored = await listFor(
+    alerts[0]?.field,
+    async () => (await meta.call('listAlerts', { compare }, { signal })).targets,
+  )
+  return new Map(stored.map((target) => [target.name, target]))
+}
+
 export async function observe(
   store: Readers,
   meta: MetaCaller,
   wanted: Wanted,
   signal: AbortSignal,
 ): Promise<Observed> {
-  return { ...(await observeBuckets(store, wanted, signal)), ...(await observeAccess(store, meta, wanted, signal)) }
+  return {
+    ...(await observeBuckets(store, wanted, signal)),
+    ...(await observeAccess(store, meta, wanted, signal)),
+    alerts: await observeAlerts(meta, wanted, signal),
+  }
 }

@@ -17,7 +17,7 @@ export interface ApplyOptions extends CallLimits {
 
 export interface AppliedChange {
   readonly action: 'create' | 'update' | 'remove'
-  readonly kind: 'cluster' | 'bucket' | 'policy' | 'group' | 'user' | 'key' | 'role'
+  readonly kind: 'cluster' | 'bucket' | 'policy' | 'group' | 'user' | 'key' | 'role' | 'alert'
   /** Empty for the cluster. */
   readonly name: string
   /** The values that change. Null: not set. A secret is never shown. */

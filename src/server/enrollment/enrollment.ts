@@ -43,6 +43,8 @@ export interface FollowOptions {
   readonly listenHost?: string
   /** What the leader may request from this machine. */
   readonly actions?: ActionHandlers | undefined
+  /** Gets the alert settings of each new state, even if the files cannot be written. */
+  readonly onAlerts?: ((json: string) => void) | undefined
   /** The id of the assigned meta node, if its directory is lost. */
   readonly lostMemberId: () => string | undefined
   /** Gets the leader's cluster incarnation before anything is saved. Rejecting with DATA_LOST ends `follow`. */
@@ -138,6 +140,11 @@ export class Enrollment {
 
   get #ca(): string {
     return this.#saved.copies?.ca ?? this.#files.readCa()
+  }
+
+  /** With these, the machine calls the Enrollment service. */
+  get credentials(): { readonly ca: string; readonly key: MachineKey } {
+    return { ca: this.#ca, key: this.#key }
   }
 
   /** Only on a member. It changes with the CA and with the master key. */
@@ -244,6 +251,7 @@ export class Enrollment {
     await search.leaderAnswered(this.assignment)
     if (!reply.assignment) return stateTag
     await options.checkIncarnation?.(reply.assignment.clusterIncarnation)
+    options.onAlerts?.(reply.alerts)
     await this.#checkAddress(assignmentOf(reply))
     await sleep(this.#env.clock, this.#settleMs(reply), waiting)
     const keys = (): unknown => [this.#files.readAccessKeys(), this.sealedCaKey]

@@ -27,6 +27,8 @@ export interface MachineParts {
   /** Without them, the machine runs only its nodes. */
   readonly services?: Services
   readonly reports: Reports
+  /** Gets the alert settings of each check-in. */
+  readonly onAlerts?: (json: string) => void
   /** What the leader may request from this machine. */
   readonly actions?: ActionHandlers
 }
@@ -130,7 +132,7 @@ export class Machine {
 
   /** Tells the cluster a new address, and then follows it until the machine stops. */
   async #followCluster(): Promise<void> {
-    const { env, enrollment, member, checkIncarnation, actions, say } = this.#parts
+    const { env, enrollment, member, checkIncarnation, actions, onAlerts, say } = this.#parts
     const { signal } = this.#stopping
     const { host, port, listenHost, s3Names, join } = this.#options
     const options = { log: env.log, s3Names, listenHost, seeds: join === undefined ? [] : [join] }
@@ -144,7 +146,10 @@ export class Machine {
     }
     const onChange = (): void => this.#spawn(() => this.#followAssignment())
     this.#spawn(() =>
-      enrollment.follow({ ...options, actions, lostMemberId: () => member.lostId, checkIncarnation, onChange }, signal),
+      enrollment.follow(
+        { ...options, actions, onAlerts, lostMemberId: () => member.lostId, checkIncarnation, onChange },
+        signal,
+      ),
     )
   }
 

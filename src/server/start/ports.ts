@@ -64,6 +64,7 @@ export interface Membership {
   follow(
     options: Contact & {
       actions: ActionHandlers | undefined
+      onAlerts: ((json: string) => void) | undefined
       lostMemberId: () => string | undefined
       checkIncarnation: (incarnation: number) => Promise<void>
       onChange: () => void

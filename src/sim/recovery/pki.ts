@@ -70,7 +70,10 @@ export const enrollmentDriver: EnrollmentDriver = {
 export function withEnrollmentTls(server: NetServer): NetServer {
   const tls = { node: undefined, authenticated: () => {} }
   return {
-    unary: (method, handler) => server.unary(method, handler),
+    unary: (method, handler) =>
+      server.unary(method, (request, context) =>
+        handler(request, method.path === enrollmentMethods.syncAlerts.path ? { ...context, tls } : context),
+      ),
     stream: (method, handler) =>
       server.stream(method, (stream, context) =>
         handler(stream, method.path === enrollmentMethods.checkIn.path ? { ...context, tls } : context),

@@ -221,6 +221,15 @@ export const matrix: Readonly<Record<string, readonly Entry[]>> = {
   'Meta/PutRole': [[admins, {}]],
   'Meta/DeleteRole': [[admins, {}]],
   'Meta/ListRoles': [[admins, {}]],
+  'Meta/PutAlertTarget': [[admins, {}]],
+  'Meta/RemoveAlertTarget': [[admins, {}]],
+  'Meta/ListAlerts': [
+    [monitors, {}],
+    [admins, { compare: [{ name: 'missing' }] }],
+  ],
+  'Meta/TestAlert': [[admins, {}]],
+  'Meta/MuteAlert': [[operators, {}]],
+  'Meta/ResumeAlerts': [[admins, {}]],
   // The malformed role is refused before the token.
   'Meta/ExchangeToken': [[[...clients, 'none'], { role: '?' }]],
   'Meta/CreateJob': [[admins, {}]],
@@ -254,6 +263,7 @@ export const matrix: Readonly<Record<string, readonly Entry[]>> = {
   'NodeControl/Attach': [[['storage'], (node) => ({ register: { node } })]],
   // The first answer is a challenge. Any other needs a machine's key, which test/main/enrollment checks.
   'Enrollment/CheckIn': [[[...users, ...nodes, ...badKeys, 'revoked certificate', 'none'], {}]],
+  'Enrollment/SyncAlerts': [[[], {}]],
 
   // Only a capability opens a chunk, and no caller here has one.
   'Storage/Chunks': [
@@ -272,7 +282,7 @@ export const isOfStorageNode = (rpc: string): boolean => /^(Storage|Restore)\//.
 
 /** How a caller is refused: as one who is known but not allowed, or as one who is unknown to the service. */
 export function refusalOf(rpc: string, caller: CallerKind): 'PERMISSION_DENIED' | 'UNAUTHENTICATED' {
-  if (isOfStorageNode(rpc)) return 'UNAUTHENTICATED'
+  if (isOfStorageNode(rpc) || rpc.startsWith('Enrollment/')) return 'UNAUTHENTICATED'
   const known: readonly CallerKind[] = rpc.startsWith('Meta/') ? [...users, ...nodes] : nodes
   return known.includes(caller) ? 'PERMISSION_DENIED' : 'UNAUTHENTICATED'
 }

@@ -2,6 +2,7 @@
 
 import { equalBytes, fromUtf8, utf8 } from '../../../base/bytes.ts'
 import { decode, type Schema } from '../../../base/schema.ts'
+import { alertSecretRecord } from '../alerts/schema.ts'
 import { jobSettingsRecord } from '../jobs/schema.ts'
 import { authorityRecord } from '../machines/schema.ts'
 import type { RecordReader } from '../objects/versions.ts'
@@ -14,7 +15,7 @@ import type { Rewrap } from './schema.ts'
 import { checkOfWrapped } from './uses.ts'
 
 export interface Sealed {
-  readonly use: 'dataKey' | 'accessKey' | 'job' | 'authority'
+  readonly use: 'dataKey' | 'accessKey' | 'job' | 'authority' | 'alert'
   readonly bytes: Uint8Array
   /** Of its master key. The CA's record does not name that. */
   readonly check: string | undefined
@@ -78,6 +79,17 @@ export const sealedKinds: readonly SealedKind[] = [
     authorityRecord,
     ({ sealedKey, cert }) => ({ use: 'authority', bytes: sealedKey, check: undefined, boundTo: cert }),
     (record, sealedKey) => ({ ...record, sealedKey }),
+  ),
+  kind(
+    '1s',
+    alertSecretRecord,
+    ({ sealed, masterKeyCheck }, at) => ({
+      use: 'alert',
+      bytes: sealed,
+      check: masterKeyCheck,
+      boundTo: fromUtf8(at.subarray(2)) ?? '',
+    }),
+    (_record, sealed, masterKeyCheck) => ({ sealed, masterKeyCheck }),
   ),
   kind(
     'Jd',

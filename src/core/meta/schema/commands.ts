@@ -47,6 +47,7 @@ import { uploadCommands } from './upload-records.ts'
 import { usageCommands } from '../usage/schema.ts'
 import { timeCommands } from '../time/schema.ts'
 import { roleCommands } from '../roles/schema.ts'
+import { alertCommands } from '../alerts/schema.ts'
 import { backupCommands } from './backup-claims.ts'
 import { defaultsCommands } from '../defaults/schema.ts'
 import { ringCommands } from '../keys/schema.ts'
@@ -337,6 +338,7 @@ const commands = {
   ...machineCommands,
   ...ringCommands,
   ...roleCommands,
+  ...alertCommands,
   ...memberCommands,
   ...backupCommands,
   /** Like `grantLease`, and records the principal that may use the lease. */

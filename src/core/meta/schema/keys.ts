@@ -59,6 +59,7 @@
  * | `E`, `Z`, `Q` | see stripes/schema.ts | erasure coding policies and stripes |
  * | `1` | see machines/schema.ts | machines, join tokens and the CA |
  * | `5` | see roles/schema.ts | roles, and the users that logins created |
+ * | `1l`, `1s` | see alerts/schema.ts | alert targets and mutes |
  * | `M`, `T`, `N`, `D` | see upload-records.ts | multipart uploads and their parts |
  */
 

@@ -88,6 +88,10 @@ const sessionKinds = [
   'createGroup',
   'changeGroup',
   'deleteGroup',
+  'putAlertTarget',
+  'removeAlertTarget',
+  'muteAlert',
+  'resumeAlerts',
 ] as const
 export type SessionKind = (typeof sessionKinds)[number]
 export type SessionCommand = Extract<Command, { kind: SessionKind }>

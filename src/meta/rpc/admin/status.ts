@@ -6,6 +6,7 @@ import type { HealthCodeName, HealthFinding } from '../../../model/health-codes.
 import { shortList } from '../../../model/short-list.ts'
 import { newestVersion } from '../../../model/version.ts'
 import type { holdfast } from '../../../wire/messages.ts'
+import type { AlertExchange } from '../../alerts/exchange.ts'
 import { staleFinding } from '../../control/history/finding.ts'
 import type { Leadership } from '../../control/leadership.ts'
 import { coverByMachines } from '../../control/machines/down-findings.ts'
@@ -46,6 +47,7 @@ export interface StatusSources {
   readonly control: { readonly current: Leadership | undefined }
   readonly security?: Pick<ClusterSecurity, 'findings'>
   readonly time?: ClusterTime
+  readonly alerts?: Pick<AlertExchange, 'findings'>
   readonly rotation?: Pick<KeyRotation, 'notices'>
   readonly handover?: Pick<Handover, 'notices'>
 }
@@ -70,6 +72,7 @@ export function composeStatus(
   const journals = sources.control.current?.claims.journals
   const lastBackup = backupAges?.status()
   const clocks = sources.time === undefined ? { codes: [], notices: [] } : clockFindings(sources.time)
+  const alerts = sources.alerts?.findings()
   const voters = whole.peers.filter(({ role }) => role !== 'learner')
   const ofOtherHistories = sources.replicator.peersOfOtherHistories?.().map(({ id }) => id) ?? []
   const meta = [
@@ -78,6 +81,7 @@ export function composeStatus(
     ...clocks.codes,
     ...(gateways?.findings() ?? []),
     ...(jobs?.codes ?? []),
+    ...(alerts?.codes ?? []),
   ]
   const security = sources.security?.findings() ?? { codes: [], notices: [] }
   const codes = [...meta, ...(control.codes ?? []), ...security.codes]
@@ -101,6 +105,7 @@ export function composeStatus(
       ...security.notices,
       ...(sources.machine.points ? masterKeyNotices(sources.machine.points) : []),
       ...(sources.rotation?.notices() ?? []),
+      ...(alerts?.notices ?? []),
       ...(sources.handover?.notices() ?? []),
       ...clocks.notices.filter(({ code }) => !security.notices.some((one) => one.code === code)),
     ],

@@ -28,6 +28,7 @@ import {
   type PolicyText,
   type References,
   required,
+  secretOf,
   unlessOff,
 } from './values.ts'
 
@@ -117,18 +118,10 @@ export function readGroup(name: string, field: Field, context: AccessContext): W
   return { name: used('group', name, field, context), ...rightsOf(field, context) }
 }
 
-function readSecret(field: Field, { resolve }: References): string {
-  const [first, second] = field.isMapping ? field.entries() : []
-  const [kind, value] = first ?? []
-  if (value === undefined || second !== undefined || (kind !== 'env' && kind !== 'file')) {
-    return field.fail('a secret is given only by reference: write { env: VARIABLE } or { file: PATH }')
-  }
-  const name = value.text()
-  return field.check(() => {
-    const secret = resolve(kind, name).trim()
-    checkSecret(secret, true)
-    return secret
-  })
+function readSecret(field: Field, references: References): string {
+  const secret = secretOf(field, references)
+  field.check(() => checkSecret(secret, true))
+  return secret
 }
 
 /** A duration would give another time in each run. */

@@ -16,6 +16,7 @@ import {
   type WantedRole,
   type WantedUser,
 } from './access.ts'
+import { readAlert, type WantedAlert } from './alerts.ts'
 import { type Quota, readBucket, readQuota, type WantedBucket } from './buckets.ts'
 import { listOf, membersOf, unlessOff } from './values.ts'
 
@@ -28,12 +29,14 @@ export interface Wanted extends Pick<AccessContext, 'removed'> {
   readonly groups: readonly WantedRights[]
   readonly users: readonly WantedUser[]
   readonly roles: readonly WantedRole[]
+  readonly alerts: readonly WantedAlert[]
 }
 
-const sections = ['quota', 'buckets', 'policies', 'groups', 'users', 'roles', 'remove'] as const
+const sections = ['quota', 'buckets', 'policies', 'groups', 'users', 'roles', 'alerts', 'remove'] as const
 
 function readRemoved(field: Field | undefined): AccessContext['removed'] {
   field?.at('buckets')?.fail('apply never removes a bucket: use "holdfast rb"')
+  field?.at('alerts')?.fail('to remove an alert target, write NAME: none under alerts')
   const { users, keys, groups, roles, policies } = membersOf(field, ['users', 'keys', 'groups', 'roles', 'policies'])
   const read = (kind: AccessKind, list: Field | undefined): Map<string, Field> => {
     const items = list === undefined || list.value === null ? [] : listOf(list)
@@ -75,6 +78,7 @@ export function readWanted(file: ApplyFile): Wanted {
     groups: each(given.groups, readGroup),
     users: each(given.users, readUser),
     roles: each(given.roles, readRole),
+    alerts: each(given.alerts, readAlert),
   }
   const ids = new Set<string>()
   for (const key of wanted.users.flatMap(({ keys }) => keys)) {

@@ -83,6 +83,16 @@ export function documentText(field: Field, { resolve }: References): string | un
   return path === undefined ? undefined : field.check(() => resolve('file', path))
 }
 
+export function secretOf(field: Field, { resolve }: References): string {
+  const [first, second] = field.isMapping ? field.entries() : []
+  const [kind, value] = first ?? []
+  if (value === undefined || second !== undefined || (kind !== 'env' && kind !== 'file')) {
+    return field.fail('a secret is given only by reference: write { env: VARIABLE } or { file: PATH }')
+  }
+  const name = value.text()
+  return field.check(() => resolve(kind, name).trim())
+}
+
 export interface PolicyText {
   readonly text: string
   readonly warnings: readonly string[]

@@ -1,0 +1,71 @@
+/** Turns the cluster status into the conditions that alerts are made of. */
+
+import { timingOf, urgentMs } from '../../model/alerts/code-policy.ts'
+import { type Condition, type Observation, syncLimits } from '../../model/alerts/sync.ts'
+import type { HealthCodeName } from '../../model/health-codes.ts'
+import type { holdfast } from '../../wire/messages.ts'
+
+type Status = holdfast.v1.StatusReply.$Properties
+type Subject = Pick<Condition, 'subject' | 'machine'>
+
+function named({ id, machine }: { readonly id?: string | null; readonly machine?: string | null }): Subject {
+  return { subject: id ?? '', machine: machine ?? '' }
+}
+
+/** What the codes are about that have one finding for several things. */
+function subjectsOf(status: Status): Partial<Record<HealthCodeName, readonly Subject[]>> {
+  const nodes = (status.nodes ?? []).filter(({ mode }) => mode !== 'decommissioned')
+  const disks = (wanted: string): Subject[] =>
+    nodes.flatMap(({ id, machine, disks: own, faults }) => {
+      const listed = (own ?? []).filter(({ state }) => state === wanted).length
+      // After a restart, a failed disk is also a directory that cannot be opened.
+      const length = Math.max(listed, wanted === 'failed' ? (faults?.length ?? 0) : 0)
+      return Array.from({ length }, (_, at) => named({ id: `${id}/${at}`, machine: machine ?? '' }))
+    })
+  return {
+    NODE_DOWN: nodes.filter(({ health }) => health === 'down').map(named),
+    META_DOWN: (status.meta ?? []).filter(({ reachable }) => !reachable).map(named),
+    GATEWAY_DOWN: (status.gateways ?? []).filter(({ state }) => state === 'down').map(named),
+    DISK_FAILED: disks('failed'),
+    DISK_READ_ONLY: disks('read-only'),
+    DISK_SUSPECT: disks('suspect'),
+  }
+}
+
+/** `down` has the machines of the MACHINE_DOWN findings, in their order. */
+export function observationOf(status: Status, down: readonly string[]): Observation {
+  const findings = [...(status.codes ?? []), ...(status.notices ?? [])]
+  const hasDrill = findings.some(({ code }) => code === 'DRILL_RUNNING')
+  const known = subjectsOf(status)
+  const conditions = findings.flatMap((finding): Condition[] => {
+    const [code, severity] = [finding.code ?? '', finding.severity ?? '']
+    const position = findings.filter((other) => other.code === code).indexOf(finding)
+    const machine = (code === 'MACHINE_DOWN' && down[position]) || ''
+    const listed = (position === 0 && known[code as HealthCodeName]) || []
+    const subjects = listed.length > 0 ? listed : [{ subject: machine || String(position), machine }]
+    const shared = {
+      code,
+      severity,
+      summary: (finding.summary ?? '').slice(0, syncLimits.summaryMax),
+      ...(finding.coveredBy && { isCovered: true }),
+      ...(hasDrill &&
+        code !== 'CHUNKS_LOST' &&
+        timingOf({ code, severity })?.delayMs === urgentMs && { isDrill: true }),
+    }
+    return subjects.slice(0, Math.max(0, syncLimits.subjectsMax - position)).map((one) => ({ ...shared, ...one }))
+  })
+  // The limit must not drop a code, so further subjects come last.
+  const isFurther = (one: Condition): number => Number(conditions.find(({ code }) => code === one.code) !== one)
+  return {
+    summary: (status.summary ?? '').slice(0, syncLimits.summaryMax),
+    conditions: conditions.toSorted((a, b) => isFurther(a) - isFurther(b)).slice(0, syncLimits.conditionsMax),
+    maintained: (status.nodes ?? []).flatMap(({ mode, machine }) => (mode === 'maintenance' && machine) || []),
+    incidents: (status.incidents ?? []).map((one) => ({
+      id: one.id ?? 0,
+      title: `${one.kind} ${one.subject}`,
+      lastGoodMs: one.lastGoodMs ?? 0,
+      detectedMs: one.detectedMs ?? 0,
+      wholeMs: one.wholeMs ?? 0,
+    })),
+  }
+}

@@ -1,0 +1,29 @@
+/** The rows of the health code table about alerts. */
+
+export const alertCodes = {
+  ALERTS_MISSING: {
+    meaning:
+      'No alert target receives messages, so nobody hears of a failure. After a restore on other machines, the targets are suspended, because the cluster may be a rehearsal. This is a notice: it does not change the verdict.',
+    check: '`holdfast alert ls` lists the targets.',
+    act: 'Add a mail address or a chat with `holdfast alert add`. If a restored cluster replaces the original, run `holdfast alert resume`.',
+    verify: 'The message of `holdfast alert test` arrives.',
+    undo: '`holdfast alert rm NAME`.',
+    page: 'alerts.md',
+  },
+  ALERT_FAILING: {
+    meaning: 'An alert target did not accept its last message. The servers keep trying, and heartbeats stop meanwhile.',
+    check: '`holdfast alert test` sends a message from each machine, and shows each error.',
+    act: 'Repair the receiver or the route to it. For a new address or password, repeat `holdfast alert add` with `--replace`.',
+    verify: '`holdfast alert ls` shows the target as `ok`.',
+    undo: 'Nothing to undo.',
+    page: 'alerts.md#a-failing-target',
+  },
+  SERVER_FAILED: {
+    meaning: '`holdfast server` refused to start, or stopped with an error. Only alerts report this code.',
+    check: 'On that machine, read `journalctl -u holdfast-server`, or the log of the container.',
+    act: 'Do what the error says. Do not empty the data directory or a disk.',
+    verify: '`holdfast machine ls` shows the machine as up.',
+    undo: 'Nothing to undo.',
+    page: 'server.md',
+  },
+} as const

@@ -1,0 +1,96 @@
+/** A server's calls to the meta members about alerts. A silent member delays no other. */
+
+import { syncChallenge } from '../../meta/alerts/exchange.ts'
+import type { SyncReply, SyncRequest } from '../../model/alerts/sync.ts'
+import { asStoreError, StoreError } from '../../model/errors.ts'
+import type { NetClient } from '../../ports/net.ts'
+import { enrollmentMethods } from '../../wire/methods.ts'
+import type { AlertEnv, AlertMembership } from './ports.ts'
+
+/** A busy leader may need long for its status. */
+const pollTimeoutMs = 30_000
+const callTimeoutMs = 4000
+
+export class AlertMembers {
+  membership: AlertMembership | undefined
+  readonly #env: AlertEnv
+  readonly #request: () => SyncRequest
+  readonly #onReply: (reply: SyncReply) => void
+  readonly #polling = new Set<string>()
+  /** Why the last call to an address failed. */
+  readonly #errors = new Map<string, string>()
+  #client: { readonly ca: string; readonly net: NetClient } | undefined
+
+  constructor(env: AlertEnv, request: () => SyncRequest, onReply: (reply: SyncReply) => void) {
+    this.#env = env
+    this.#request = request
+    this.#onReply = onReply
+  }
+
+  /** In the same order on every machine. */
+  get #addresses(): string[] {
+    return (this.membership?.assignment.members ?? []).map(({ address }) => address).sort()
+  }
+
+  async #exchange(address: string, more: Partial<SyncRequest>, timeoutMs: number): Promise<SyncReply> {
+    if (this.membership === undefined) throw new StoreError('SHUTTING_DOWN', 'the server is stopping')
+    const { ca, key } = this.membership.credentials
+    if (this.#client?.ca !== ca) {
+      this.#client?.net.close().catch(() => undefined)
+      this.#client = { ca, net: this.#env.network.connect(ca, this.#env.log) }
+    }
+    const body = JSON.stringify({ ...this.#request(), ...more })
+    const signed = { body, publicKey: key.publicKey, signature: key.sign(syncChallenge(this.#env.crypto, body)) }
+    const reply = await this.#client.net.call(address, enrollmentMethods.syncAlerts, signed, { timeoutMs })
+    return JSON.parse(reply.body) as SyncReply
+  }
+
+  /** Undefined after a failure. */
+  async #call(address: string, more: Partial<SyncRequest>, timeoutMs: number): Promise<SyncReply | undefined> {
+    try {
+      const reply = await this.#exchange(address, more, timeoutMs)
+      this.#errors.delete(address)
+      this.#onReply(reply)
+      return reply
+    } catch (error) {
+      this.#errors.set(address, asStoreError(error, 'read the status').message.slice(0, 200))
+      return undefined
+    }
+  }
+
+  /** Asks each member that has answered its last poll. The leader's reply has an observation. */
+  poll(): void {
+    const addresses = this.#addresses
+    for (const address of this.#errors.keys()) if (!addresses.includes(address)) this.#errors.delete(address)
+    for (const address of addresses.filter((one) => !this.#polling.has(one))) {
+      const done = (): boolean => this.#polling.delete(address)
+      this.#polling.add(address)
+      this.#call(address, { wantsObservation: true }, pollTimeoutMs).then(done, done)
+    }
+  }
+
+  async tellAll(): Promise<void> {
+    await Promise.all(this.#addresses.map((address) => this.#call(address, {}, callTimeoutMs)))
+  }
+
+  /** The first member that answers decides. If none does, a duplicate is better than silence. */
+  async lease(target: string): Promise<boolean> {
+    for (const address of this.#addresses.filter((one) => !this.#errors.has(one))) {
+      const reply = await this.#call(address, { lease: target }, callTimeoutMs)
+      if (reply !== undefined) return reply.hasLease
+    }
+    return true
+  }
+
+  /** One phrase for each member that does not answer. */
+  problems(): string[] {
+    return (this.membership?.assignment.members ?? []).flatMap(({ id, address }) =>
+      this.#errors.has(address) ? `meta ${id} does not answer (${this.#errors.get(address)})` : [],
+    )
+  }
+
+  async close(): Promise<void> {
+    this.membership = undefined
+    await this.#client?.net.close()
+  }
+}

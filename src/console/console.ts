@@ -41,8 +41,9 @@ export interface ConsoleOptions {
   /** Host names that browsers may use, in addition to IP addresses and localhost. */
   readonly names: ReadonlySet<string>
   readonly transport: Transport
-  /** If undefined, the page offers no drills. */
+  /** If undefined, the page offers no drills on temporary clusters. */
   readonly drills?: DrillRunner | undefined
+  readonly liveDrills?: Shared['liveDrills']
   /** Asked at each use, because the gateway may start later. Without one, the page offers no links. */
   readonly gateway?: Shared['gateway'] | undefined
   /** The polling interval while a page is open. Default 1 s. */
@@ -77,13 +78,14 @@ export class Console {
 
   /** Without a login, it starts to poll the cluster. */
   constructor(options: ConsoleOptions) {
-    const { cluster, files, transport, drills, everyMs = everyMsDefault } = options
+    const { cluster, files, transport, drills, liveDrills, everyMs = everyMsDefault } = options
     const isOpen = 'store' in cluster
     this.#options = options
     this.#shared = {
       files,
       login: isOpen ? undefined : new Login(cluster, transport, everyMs),
-      drills: drills === undefined ? undefined : new DrillManager(drills),
+      drills: (drills ?? liveDrills) === undefined ? undefined : new DrillManager(drills),
+      liveDrills,
       gateway: options.gateway ?? (() => undefined),
       readOnly: isOpen && cluster.readOnly,
       open: { feeds: 0, transfers: [] },

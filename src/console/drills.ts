@@ -1,5 +1,5 @@
 /**
- * Runs drills started from the page, one at a time, each on a temporary cluster. It keeps their events, so that a page
+ * Runs drills started from the page, one at a time, on a temporary or the live cluster. It keeps their events, so that a page
  * opened later sees the whole drill. Memory is bounded: a very long drill drops its oldest steps and slices.
  */
 
@@ -12,9 +12,12 @@ const stepsMax = 500
 /** Twenty minutes. */
 const slicesMax = 12_000
 
+type Work = (watch: (event: DrillEvent) => void, signal: AbortSignal) => Promise<DrillReport>
+
 interface Drill {
   readonly number: number
   readonly scenario: string
+  readonly isLive: boolean
   readonly startedMs: number
   readonly stop: AbortController
   readonly steps: Ring<{ readonly atMs: number; readonly text: string }>
@@ -34,28 +37,44 @@ function push<T>(ring: Ring<T>, item: T): void {
 }
 
 export class DrillManager {
-  readonly #runner: DrillRunner
+  readonly #runner: DrillRunner | undefined
   #drill: Drill | undefined
   #ended: Promise<void> = Promise.resolve()
 
-  constructor(runner: DrillRunner) {
+  /** Without a runner, it starts no temporary cluster. */
+  constructor(runner: DrillRunner | undefined) {
     this.#runner = runner
   }
 
   /** Throws ALREADY_EXISTS while another drill runs, NOT_FOUND for an unknown scenario. */
   start(scenario: string): void {
+    const runner = this.#runner
+    if (runner === undefined)
+      throw new StoreError(
+        'NOT_FOUND',
+        'temporary clusters are available only when the console listens on a loopback address',
+      )
+    if (!runner.scenarios.some(({ name }) => name === scenario))
+      throw new StoreError('NOT_FOUND', 'there is no such drill')
+    this.#start(scenario, false, (watch, signal) => runner.run({ scenario }, watch, signal))
+  }
+
+  /** Throws ALREADY_EXISTS while another drill runs. */
+  startLive(scenario: string, work: Work): void {
+    this.#start(scenario, true, work)
+  }
+
+  #start(scenario: string, isLive: boolean, work: Work): void {
     if (this.#running !== undefined) {
       throw new StoreError(
         'ALREADY_EXISTS',
         `the drill ${this.#running.scenario} is still running: only one drill can run at a time`,
       )
     }
-    if (!this.#runner.scenarios.some(({ name }) => name === scenario)) {
-      throw new StoreError('NOT_FOUND', 'there is no such drill')
-    }
     const drill: Drill = {
       number: (this.#drill?.number ?? 0) + 1,
       scenario,
+      isLive,
       startedMs: Date.now(),
       stop: new AbortController(),
       steps: new Ring(stepsMax),
@@ -68,12 +87,16 @@ export class DrillManager {
       error: undefined,
     }
     this.#drill = drill
-    this.#ended = this.#run(drill)
+    this.#ended = this.#run(drill, work)
   }
 
-  /** Cancels the running drill, which removes its cluster. */
+  /** Cancels the running drill, which removes its cluster or undoes its fault. */
   stop(): void {
     this.#running?.stop.abort(new StoreError('CANCELLED', 'it was stopped from the console'))
+  }
+
+  stopLive(): void {
+    if (this.#running?.isLive === true) this.stop()
   }
 
   /** Resolves when the drill has been cleaned up. */
@@ -84,7 +107,10 @@ export class DrillManager {
 
   /** `from` is the number of slices that the client already has. */
   view(from: number): DrillView {
-    return { scenarios: this.#runner.scenarios, drill: this.#drill === undefined ? null : viewOf(this.#drill, from) }
+    return {
+      scenarios: this.#runner?.scenarios ?? [],
+      drill: this.#drill === undefined ? null : viewOf(this.#drill, from),
+    }
   }
 
   get report(): DrillReport | undefined {
@@ -96,10 +122,10 @@ export class DrillManager {
     return drill?.report === undefined && drill?.error === undefined ? drill : undefined
   }
 
-  async #run(drill: Drill): Promise<void> {
+  async #run(drill: Drill, work: Work): Promise<void> {
     const { scenario, stop } = drill
     try {
-      drill.report = await this.#runner.run({ scenario }, (event) => note(drill, event), stop.signal)
+      drill.report = await work((event) => note(drill, event), stop.signal)
     } catch (error) {
       drill.error = asStoreError(error, `the drill ${scenario}`).message
     }
@@ -124,6 +150,7 @@ function viewOf(drill: Drill, from: number): NonNullable<DrillView['drill']> {
   return {
     number,
     scenario,
+    isLive: drill.isLive,
     startedMs,
     phase,
     steps: steps.items(),

@@ -10,6 +10,7 @@ import type { ClusterStatus, ServiceStatus, StatusMeta } from '../sdk/api/admin-
 import type { VersionEntry } from '../sdk/api/object-types.ts'
 import type { BucketEntry, ChunkEntry, ListEntry, ObjectDetails } from '../sdk/api/types.ts'
 import type { VolumeEntry } from '../sdk/api/volume-types.ts'
+import type { DrillStatus } from '../sdk/drills/types.ts'
 import type { CreatedToken } from '../sdk/enrollment/types.ts'
 
 /** Where a provider sends the browser back. It only serves the page, which then posts the query from its own origin. */
@@ -189,6 +190,11 @@ export interface AccessPage {
 
 export type GroupPage = GroupEntry & { readonly members: readonly string[] }
 
+/** The live drills of the cluster, wherever they were started. */
+export interface LiveDrillView extends DrillStatus {
+  readonly scenarios: readonly ScenarioSummary[]
+}
+
 /** The available scenarios, and the running or most recent drill. */
 export interface DrillView {
   readonly scenarios: readonly ScenarioSummary[]
@@ -196,6 +202,8 @@ export interface DrillView {
     /** Increases with every drill. */
     readonly number: number
     readonly scenario: string
+    /** False: on a temporary cluster. */
+    readonly isLive: boolean
     readonly startedMs: number
     readonly phase: DrillPhase
     readonly steps: readonly { readonly atMs: number; readonly text: string }[]

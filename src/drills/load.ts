@@ -354,31 +354,8 @@ export class Load {
    * Deletes the bucket and its objects. Ignores the drill's signal, so that an interrupted drill also cleans up.
    * Operations in flight at the interrupt may still apply: a late delete is harmless, and a late put causes a retry.
    */
-  async remove(): Promise<void> {
-    for (let attempts = 1; ; attempts++) {
-      try {
-        await this.#removeListed()
-        return
-      } catch (error) {
-        if (!isStoreError(error)) throw error
-        // The drill was interrupted before it created the bucket.
-        if (error.code === 'NOT_FOUND') return
-        if (error.code !== 'CONDITION_FAILED' || attempts === removeAttemptsMax) throw error
-      }
-    }
-  }
-
-  async #removeListed(): Promise<void> {
-    const { store, bucket } = this.#parts
-    const limits = { timeoutMs: operationTimeoutMs }
-    const names: string[] = []
-    for await (const { key } of store.list(bucket, limits)) names.push(key)
-    await inParallel(names, async (name) => {
-      await store.delete(bucket, name, limits).catch((error: unknown) => {
-        if (!isStoreError(error) || error.code !== 'NOT_FOUND') throw error
-      })
-    })
-    await store.buckets.delete(bucket, limits)
+  remove(): Promise<void> {
+    return removeBucket(this.#parts.store, this.#parts.bucket)
   }
 
   /** Reads back and checks every key. */
@@ -419,4 +396,31 @@ export async function inParallel<T>(items: readonly T[], work: (item: T) => Prom
     while (next < items.length) await work(items[next++] as T)
   }
   await Promise.all(Array.from({ length: readersAtEnd }, reader))
+}
+
+/** Empties and deletes the bucket of a drill, if it exists. */
+export async function removeBucket(store: Store, bucket: string): Promise<void> {
+  for (let attempts = 1; ; attempts++) {
+    try {
+      await removeListed(store, bucket)
+      return
+    } catch (error) {
+      if (!isStoreError(error)) throw error
+      // The drill was interrupted before it created the bucket.
+      if (error.code === 'NOT_FOUND') return
+      if (error.code !== 'CONDITION_FAILED' || attempts === removeAttemptsMax) throw error
+    }
+  }
+}
+
+async function removeListed(store: Store, bucket: string): Promise<void> {
+  const limits = { timeoutMs: operationTimeoutMs }
+  const names: string[] = []
+  for await (const { key } of store.list(bucket, limits)) names.push(key)
+  await inParallel(names, async (name) => {
+    await store.delete(bucket, name, limits).catch((error: unknown) => {
+      if (!isStoreError(error) || error.code !== 'NOT_FOUND') throw error
+    })
+  })
+  await store.buckets.delete(bucket, limits)
 }

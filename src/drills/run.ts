@@ -21,7 +21,8 @@ import type { DiskBackups } from './metadata/disk-backups.ts'
 import { measureDefaultMs, Recorder, recoveryTimeoutDefaultMs, since } from './recorder.ts'
 import type { Scenario } from './scenario.ts'
 import { Stage } from './stage.ts'
-import { unsafeReason, type Targets, otherFailure, firstProblem } from './state.ts'
+import { unsafeReason, otherFailure, firstProblem } from '../core/drills/state.ts'
+import type { Targets } from '../model/drills/live.ts'
 import type { DrillCheck, DrillEvent, DrillReport, DrillRequest } from './types.ts'
 
 /** The cluster that a drill runs on. */
@@ -31,6 +32,8 @@ export interface DrillWorld {
   /** What the workload uses instead of `store`, such as S3 through gateways. */
   readonly client?: LoadClient | undefined
   readonly hands: FaultInjector
+  /** The bucket that the drill creates. Default: one that is named after the time. */
+  readonly bucket?: string
   /** Only a temporary cluster has them. */
   readonly backups?: DiskBackups | undefined
   /** For the report, for example "a local cluster made for the drill". */
@@ -107,7 +110,7 @@ class Drill {
     this.#signal = AbortSignal.any([signal, this.#otherFailure.signal])
     this.#record = new Recorder({ clock, request, emit, signal: this.#signal })
     this.#tolerances = { ...tolerancesDefault, ...request.tolerances }
-    this.#bucket = `holdfast-drill-${clock.wallMs()}`
+    this.#bucket = world.bucket ?? `holdfast-drill-${clock.wallMs()}`
     this.#cpu = new CpuWatch(clock, hands)
     this.#load = new Load({
       ...scenario.load,
@@ -366,12 +369,12 @@ class Drill {
  * injector lacks a required action, or if the drill could cause data loss or an outage.
  */
 export async function checkDrill(
-  { store, hands, about, disposable }: DrillWorld,
+  { store, client, hands, about, disposable }: DrillWorld,
   { name, needs, gateways, cluster, selectTargets: aim }: Scenario,
   { seed = 1 }: DrillRequest,
   signal: AbortSignal,
 ): Promise<Targets> {
-  if ((gateways ?? cluster) !== undefined && !disposable) {
+  if ((gateways ?? cluster) !== undefined && !disposable && client === undefined) {
     const why = gateways === undefined ? 'it destroys nodes' : 'it starts gateways of its own'
     const message = `${name} is refused: ${why}: omit --live and --compose to run it on a temporary cluster`
     throw new StoreError('CONDITION_FAILED', message)

@@ -3,7 +3,7 @@
 import type { ClusterStatus } from '../sdk/api/admin-types.ts'
 import type { LoadShape } from './load.ts'
 import type { Stage } from './stage.ts'
-import type { Targets } from './state.ts'
+import type { Targets } from '../model/drills/live.ts'
 import type { ScenarioSummary } from './types.ts'
 
 /** Numbers of nodes and zones. */

@@ -9,7 +9,7 @@ import { loseMetadata } from './metadata/lose-metadata.ts'
 import type { Scenario } from './scenario.ts'
 import { loseSite } from './site/summary.ts'
 import type { Stage } from './stage.ts'
-import type { Targets } from './state.ts'
+import type { Targets } from '../model/drills/live.ts'
 import { loseStripeNodes } from './lose-stripe-nodes.ts'
 import type { ScenarioSummary } from './types.ts'
 import { killVolumeGateway } from './volume/summary.ts'
@@ -97,13 +97,16 @@ async function loseZone(stage: Stage, { storage }: Targets): Promise<void> {
   await stage.healed(kind)
 }
 
-async function loseMachine(stage: Stage, { storage, meta }: Targets, action: 'kill' | 'pause'): Promise<void> {
+/** Takes nodes of one machine down until the cluster has declared them down, and brings them back. */
+export async function loseForAWhile(stage: Stage, hit: Targets, action: 'kill' | 'pause'): Promise<void> {
+  const { storage, meta, gateways = [] } = hit
+  const ids = [...new Set([...storage, ...meta, ...gateways])]
   const { admin } = stage.store
   const nodes = storageOf(await admin.status({ signal: stage.signal }))
   const zone = nodes.find(({ id }) => storage.includes(id))?.zone
   const inZone = nodes.filter((node) => node.zone === zone)
   const kind = inZone.length > 1 && inZone.every(({ id }) => storage.includes(id)) ? 'zone' : 'node'
-  await stage.act(action, [...storage, ...meta])
+  await stage.act(action, ids)
   await stage.noticed(kind)
   // The replicas of a silent node count until it is declared down.
   await stage.until('the nodes of the machine are down', (status) =>
@@ -114,7 +117,7 @@ async function loseMachine(stage: Stage, { storage, meta }: Targets, action: 'ki
   const { chunks } = await stage.until('a meta leader answers', () => true)
   if (chunks.lost > 0) stage.failures.push(`${chunks.lost} chunks had no replica on another machine`)
   else stage.step('every chunk is available without the machine')
-  await stage.act(action === 'kill' ? 'start' : 'resume', [...storage, ...meta])
+  await stage.act(action === 'kill' ? 'start' : 'resume', ids)
   await stage.healed(kind)
   await stage.untilHealthy()
 }
@@ -160,7 +163,8 @@ async function slow(stage: Stage, { storage }: Targets): Promise<void> {
 }
 
 async function restartAll(stage: Stage, { storage, meta }: Targets): Promise<void> {
-  for (const node of [...storage, ...meta]) {
+  // On `holdfast server`, the nodes of a machine share an id and restart together.
+  for (const node of [...storage.filter((id) => !meta.includes(id)), ...meta]) {
     await stage.act('stop', [node])
     await stage.act('start', [node])
     await stage.untilHealthy()
@@ -239,7 +243,7 @@ export const scenarios: readonly Scenario[] = [
     recorded: true,
     shape: { meta: 3, storage: 9, zones: 1, machines: 3 },
     selectTargets: oneMachine,
-    play: (stage, targets) => loseMachine(stage, targets, 'kill'),
+    play: (stage, targets) => loseForAWhile(stage, targets, 'kill'),
   },
   {
     name: 'lose-machine-silently',
@@ -250,7 +254,7 @@ export const scenarios: readonly Scenario[] = [
     recorded: true,
     shape: { meta: 3, storage: 9, zones: 1, machines: 3 },
     selectTargets: leaderMachine,
-    play: (stage, targets) => loseMachine(stage, targets, 'pause'),
+    play: (stage, targets) => loseForAWhile(stage, targets, 'pause'),
   },
   {
     name: 'lose-zone',

@@ -16,7 +16,7 @@ import type { Store } from '../sdk/api/types.ts'
 import type { Load } from './load.ts'
 import type { DiskBackups } from './metadata/disk-backups.ts'
 import type { Recorder } from './recorder.ts'
-import { firstProblem } from './state.ts'
+import { firstProblem } from '../core/drills/state.ts'
 import type { ConversionLoss, MetadataLoss, TimelineName } from './types.ts'
 
 const pollMs = 100
@@ -155,11 +155,16 @@ export class Stage {
 
   async act(action: Act, nodes: readonly string[]): Promise<void> {
     const text = `${words[action]} ${nodes.join(', ')}`
-    if (this.t0Ms === 0) this.#fail(text)
+    const { hands, record } = this.#parts
+    const askedMs = record.nowMs()
+    if (this.t0Ms === 0 && hands.injectedMs === undefined) this.#fail(text)
     for (const node of nodes) this.#hit.add(node)
     const remedy = undoActions[action]
     for (const node of nodes) if (remedy !== undefined) this.#left.set(node, remedy)
-    await this.#parts.hands.act(action, nodes)
+    await hands.act(action, nodes)
+    // The bounds limit the error from a wrong clock on that machine.
+    if (this.t0Ms === 0 && remedy !== undefined)
+      this.#fail(text, Math.min(Math.max(askedMs, hands.injectedMs ?? 0), record.nowMs()))
     for (const node of nodes) if (remedy === undefined) this.#left.delete(node)
     this.step(text)
   }

@@ -7,6 +7,7 @@
 
 import type { ServiceTolerances } from '../core/health/service.ts'
 import type { FaultAction } from '../ports/fault-injector.ts'
+import type { Credentials } from '../model/access/security.ts'
 import type { CheckVerdict, ServiceFigure } from '../model/states.ts'
 import type { Incident } from '../sdk/api/incident-types.ts'
 
@@ -229,3 +230,11 @@ export interface DrillRunner {
    */
   run(request: DrillRequest, watch: (event: DrillEvent) => void, signal?: AbortSignal): Promise<DrillReport>
 }
+
+/** Runs a drill on the console's own cluster with a user's key. Its client is its own, so that it can clean up after a logout. */
+export type LiveDrillRunner = (
+  credentials: Credentials,
+  request: DrillRequest,
+  watch: (event: DrillEvent) => void,
+  signal: AbortSignal,
+) => Promise<DrillReport>

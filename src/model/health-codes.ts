@@ -7,6 +7,7 @@ import { securityCodes } from './access/security-codes.ts'
 import { alertCodes } from './alerts/codes.ts'
 import { machineCodes } from './disks/machine-codes.ts'
 import { spaceCodes } from './disks/space-codes.ts'
+import { drillCodes } from './drills/drill-codes.ts'
 
 export interface HealthAdvice {
   readonly meaning: string
@@ -132,6 +133,7 @@ export const healthCodes = {
     page: 'nodes.md#addresses',
   },
   ...machineCodes,
+  ...drillCodes,
   ...spaceCodes,
   FILESYSTEM_SHARED: {
     meaning:

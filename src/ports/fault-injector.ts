@@ -33,6 +33,8 @@ export interface Damage {
 
 export interface FaultInjector {
   readonly abilities: ReadonlySet<FaultAction>
+  /** When the last fault began, on the clock of its machine. Only if `act` can take much longer than the fault itself. */
+  readonly injectedMs?: number
   /** Acts on all `nodes` as simultaneously as possible. */
   act(action: Exclude<FaultAction, 'corrupt'>, nodes: readonly string[]): Promise<void>
   /** Flips a bit of each piece of content that a disk of the node holds. */

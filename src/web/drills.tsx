@@ -8,6 +8,7 @@ import type { DrillView } from '../console/protocol.ts'
 import { getJson, postJson, useQuery } from './api.ts'
 import { Chart } from './chart.tsx'
 import { type Step, Timeline } from './incidents.tsx'
+import { LiveDrills, useLiveDrills } from './operations/live-drills.tsx'
 import { useRights } from './session.ts'
 import { Panel, StatusIcon, showSpan, Table, type Tone, ErrorNote } from './labels.tsx'
 
@@ -18,7 +19,7 @@ const runningMs = 500
 const idleMs = 3000
 
 const phases: readonly (readonly [DrillPhase, string])[] = [
-  ['start', 'Start a cluster'],
+  ['start', 'Prepare'],
   ['warm-up', 'Warm up'],
   ['baseline', 'Measure'],
   ['failure', 'Inject failure'],
@@ -79,7 +80,10 @@ function useDrill(): Followed & { readonly refresh: () => void } {
 }
 
 function Phases({ drill }: { readonly drill: Drill }): VNode {
-  const at = phases.findIndex(([phase]) => phase === drill.phase)
+  const at =
+    drill.phase === 'clean-up' && drill.state === 'running'
+      ? phases.length
+      : phases.findIndex(([phase]) => phase === drill.phase)
   return (
     <ol class="phases" aria-label="Phases">
       {phases.map(([phase, name], i) => {
@@ -244,6 +248,7 @@ function Current({ drill, title, slices, stop }: CurrentProps): VNode {
 export function Drills(): VNode {
   const { view, slices, error, refresh } = useDrill()
   const [refused, setRefused] = useState<string>()
+  const live = useLiveDrills()
   const mayStart = useRights().may('ManageAccess')
   const act = (path: string, body: unknown): void => {
     postJson(path, body).then(
@@ -260,24 +265,29 @@ export function Drills(): VNode {
   return (
     <>
       <h1 tabIndex={-1}>Drills</h1>
-      <p class="lead">
-        A drill starts a small temporary cluster on this machine, injects a failure while clients write and read, and
-        then verifies every byte. Your own cluster is not affected.
-      </p>
+      <p class="lead">A drill injects a failure while test clients write and read, and then verifies every byte.</p>
       {trouble !== undefined && <ErrorNote error={trouble} />}
       <div class="panels">
         {drill !== null && (
           <Current
             drill={drill}
-            title={scenarios.find(({ name }) => name === drill.scenario)?.title ?? drill.scenario}
+            title={
+              (drill.isLive ? live?.scenarios : scenarios)?.find(({ name }) => name === drill.scenario)?.title ??
+              drill.scenario
+            }
             slices={slices}
-            stop={() => act('/api/drill/stop', {})}
+            stop={() => act(drill.isLive ? '/api/drill/live/stop' : '/api/drill/stop', {})}
           />
         )}
+        {live !== undefined && <LiveDrills view={live} isBusy={drill?.state === 'running'} onChange={refresh} />}
         {scenarios.length > 0 && (
           <Panel
             title="Scenarios"
-            note={mayStart ? 'each takes about a minute' : 'only an administrator can start one'}
+            note={
+              mayStart
+                ? 'each takes about a minute on a temporary cluster, and does not affect yours'
+                : 'only an administrator can start one'
+            }
             wide
           >
             <ul class="scenarios">

@@ -291,6 +291,8 @@ export const metaCalls = {
   reportDownloads: other('ReportDownloads', 'leader', 'authenticated', v1.ReportDownloadsRequest, v1.Empty),
   setRequestLimit: other('SetRequestLimit', 'once', 'holdfast:ManageAccess', v1.RequestLimit, v1.Empty),
   listRequestLimits: other('ListRequestLimits', 'leader', 'holdfast:ReadAccess', v1.Empty, v1.RequestLimitList),
+  drillStatus: other('DrillStatus', 'leader', 'holdfast:Monitor', v1.Empty, v1.DrillStatusReply),
+  directDrill: other('DirectDrill', 'leader', 'holdfast:Operate', v1.DirectDrillRequest, v1.DirectDrillReply),
   scrubStatus: other('ScrubStatus', 'leader', 'holdfast:Monitor', v1.Empty, v1.ScrubStatusReply),
   directScrub: other('DirectScrub', 'leader', 'holdfast:Operate', v1.DirectScrubRequest, v1.DirectScrubReply),
   repairStatus: other('RepairStatus', 'leader', 'holdfast:Monitor', v1.Empty, v1.RepairStatusReply),

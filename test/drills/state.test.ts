@@ -1,7 +1,8 @@
 /** The safety check that refuses a drill on an unhealthy or too small cluster. */
 
 import { expect } from 'chai'
-import { unsafeReason, type Targets, otherFailure } from '../../src/drills/state.ts'
+import { unsafeReason, otherFailure } from '../../src/core/drills/state.ts'
+import type { Targets } from '../../src/model/drills/live.ts'
 import { scenarios } from '../../src/drills/scenarios.ts'
 import type { ClusterStatus, StatusNode } from '../../src/sdk/api/admin-types.ts'
 

@@ -28,6 +28,8 @@ export const expectedRoutes: ReadonlyMap<string, Expected> = new Map([
   ...rows(monitors, true, 'GET /api/state', 'GET /api/feed', 'GET /api/chunk', 'GET /api/erasure'),
   ...rows(monitors, true, 'GET /api/incidents', 'GET /api/incident'),
   ...rows(monitors, true, 'GET /api/drill', 'GET /api/drill/report', 'GET /api/drill/report.html'),
+  ...rows(monitors, true, 'GET /api/drill/live'),
+  ...rows(operators, false, 'GET /api/drill/live/targets', 'POST /api/drill/live', 'POST /api/drill/live/stop'),
   ...rows(admins, true, 'POST /api/drill', 'POST /api/drill/stop'),
   ...rows(builtInPolicyNames, true, 'GET /api/buckets'),
   ...rows(readers, true, 'GET /api/objects', 'GET /api/object', 'GET /api/volumes'),

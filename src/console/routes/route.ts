@@ -1,5 +1,6 @@
 /** The form of a row in the console's route table. */
 
+import type { LiveDrillRunner } from '../../drills/types.ts'
 import type { ClusterAction } from '../../model/access/actions.ts'
 import type { Credentials } from '../../model/access/security.ts'
 import { StoreError } from '../../model/errors.ts'
@@ -35,6 +36,8 @@ export interface Shared {
   readonly login: Login | undefined
   /** Undefined if the console offers no drills. */
   readonly drills: DrillManager | undefined
+  /** Undefined without a login. */
+  readonly liveDrills: LiveDrillRunner | undefined
   readonly gateway: () => Gateway | undefined
   /** True if the routes that are not `public` are refused. */
   readonly readOnly: boolean

@@ -17,7 +17,17 @@ import {
   switchOwnKey,
 } from './access.ts'
 import { activateNode, drainNode, feed, maintainNode, previewNode, setQuota, showHistory } from './cluster.ts'
-import { drillReport, drillReportPage, showDrill, startDrill, stopDrill } from './drills.ts'
+import {
+  drillReport,
+  drillReportPage,
+  previewLiveDrill,
+  showDrill,
+  showLiveDrills,
+  startDrill,
+  startLiveDrill,
+  stopDrill,
+  stopLiveDrill,
+} from './drills.ts'
 import { objectRoutes } from './object-table.ts'
 import { calling, type Route } from './route.ts'
 import { beginSingleSignOn, finishSingleSignOn, logIn, logOut, pageFile, showSession } from './session.ts'
@@ -185,6 +195,16 @@ export const routes: readonly Route[] = [
     public: true,
     answer: drillReportPage,
   },
+  {
+    method: 'GET',
+    path: '/api/drill/live',
+    permission: 'holdfast:Monitor',
+    public: true,
+    answer: calling(showLiveDrills),
+  },
+  { method: 'GET', path: '/api/drill/live/targets', permission: 'holdfast:Operate', answer: calling(previewLiveDrill) },
+  { method: 'POST', path: '/api/drill/live', permission: 'holdfast:Operate', answer: startLiveDrill },
+  { method: 'POST', path: '/api/drill/live/stop', permission: 'holdfast:Operate', answer: stopLiveDrill },
   // A drill starts processes on the console's machine, so it takes the right that only an administrator has.
   { method: 'POST', path: '/api/drill', permission: 'holdfast:ManageAccess', public: true, answer: startDrill },
   { method: 'POST', path: '/api/drill/stop', permission: 'holdfast:ManageAccess', public: true, answer: stopDrill },

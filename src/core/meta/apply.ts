@@ -75,6 +75,7 @@ import { abortMultipart, createUpload, sweepUploads } from './uploads/uploads.ts
 import { executeUsageCommand, isUsageCommand, type UsageCommand } from './usage/execute.ts'
 import { type StateView, Transaction } from './view.ts'
 import { setTime } from './time/set-time.ts'
+import { type DrillCommand, executeDrillCommand, isDrillCommand } from './drills/execute.ts'
 import { type DefaultsCommand, executeDefaultsCommand, isDefaultsCommand } from './defaults/execute.ts'
 import { executeRingCommand, isRingCommand, type RingCommand } from './keys/execute.ts'
 
@@ -217,6 +218,7 @@ function execute(tx: Transaction, command: Command): Reply {
       else if (isErasureCommand(command)) executeErasureCommand(tx, command)
       else if (isUsageCommand(command)) executeUsageCommand(tx, command)
       else if (isMachineCommand(command)) executeMachineCommand(tx, command)
+      else if (isDrillCommand(command)) executeDrillCommand(tx, command)
       else if (isRoleCommand(command)) executeRoleCommand(tx, command)
       else if (isAlertCommand(command)) executeAlertCommand(tx, command)
       else if (isRingCommand(command)) executeRingCommand(tx, command)
@@ -255,6 +257,7 @@ type CommandWithoutResult = Exclude<
   | UsageCommand
   | DefaultsCommand
   | MachineCommand
+  | DrillCommand
   | RoleCommand
   | AlertCommand
   | MemberCommand

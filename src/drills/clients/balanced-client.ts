@@ -57,6 +57,18 @@ export class BalancedClient implements LoadClient {
     return this.#call('DELETE', bucket, key, limits)
   }
 
+  /** A gateway that this client cannot connect to, with the reason. */
+  async firstUnreachable(): Promise<string | undefined> {
+    for (const endpoint of this.#access.endpoints) {
+      try {
+        await this.#send('GET', `${endpoint}/readyz`, AbortSignal.timeout(10 * checkMs))
+      } catch (error) {
+        return `${endpoint} (${error instanceof Error ? error.message : String(error)})`
+      }
+    }
+    return undefined
+  }
+
   close(): void {
     this.#agent.destroy()
   }

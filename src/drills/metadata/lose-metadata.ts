@@ -11,7 +11,7 @@ import { sleep } from '../../sdk/call/scope.ts'
 import { contentOf } from '../content.ts'
 import type { Scenario } from '../scenario.ts'
 import type { Stage } from '../stage.ts'
-import type { Targets } from '../state.ts'
+import type { Targets } from '../../model/drills/live.ts'
 import { VolumeLoad } from './volume-load.ts'
 
 const machines = 3

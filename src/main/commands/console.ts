@@ -15,7 +15,9 @@ import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import { MemberAddresses } from '../../sdk/meta/member-addresses.ts'
-import { temporaryClusterRunner } from '../drill/runner.ts'
+import type { LiveDrillRunner } from '../../drills/types.ts'
+import { drillOnLiveServers } from '../drill/live-servers.ts'
+import { drillRetryMs, temporaryClusterRunner } from '../drill/runner.ts'
 import { loadClientSecurity, openStore } from '../open-store.ts'
 import { surviveStdoutFailure } from '../process/standard-streams.ts'
 import { originOf } from '../service/admin-port.ts'
@@ -95,6 +97,17 @@ async function loginTo({ meta, ca, followed, oidc }: SecureCluster): Promise<Log
   }
 }
 
+function liveDrillsOn({ meta, ca }: SecureCluster): LiveDrillRunner {
+  return async (credentials, request, watch, signal) => {
+    const store = await openStore({ meta, ca, credentials }, { retryMs: drillRetryMs })
+    try {
+      return await drillOnLiveServers(store, { ca, credentials }, { request, watch, signal })
+    } finally {
+      await store.close()
+    }
+  }
+}
+
 /**
  * Serves the console until `close`: without a login for the `Store` of a cluster without TLS, and with one otherwise.
  * Throws PORT_IN_USE, USAGE, IO.
@@ -122,8 +135,9 @@ export async function serveConsole(cluster: Store | SecureCluster, address: Cons
     names: new Set(names.map((name) => name.toLowerCase())),
     transport,
     gateway: address.gateway,
-    // Loopback only: a drill loads this machine.
+    // Loopback only: a temporary cluster loads this machine.
     drills: isLoopback ? temporaryClusterRunner : undefined,
+    liveDrills: isOpen ? undefined : liveDrillsOn(cluster),
   })
   try {
     const server = await listenFirst(ports, (port) =>

@@ -24,6 +24,7 @@ import { errorTable, StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import { signalOfCommand } from '../process/command-signal.ts'
 import type { LiveFlags } from './runner.ts'
+import { addDrillStatusCommands } from './status-commands.ts'
 
 interface DrillFlags extends LiveFlags {
   readonly report?: readonly string[]
@@ -244,7 +245,7 @@ async function run(name: string, flags: DrillFlags): Promise<void> {
   finish(report, flags)
 }
 
-export function addDrillCommand(program: Command): void {
+export function addDrillCommand(program: Command, surroundings: Surroundings): void {
   const drill = program
     .command('drill [scenario]')
     .description('inject a failure under load and verify the data; uses a temporary cluster by default')
@@ -263,11 +264,14 @@ export function addDrillCommand(program: Command): void {
     .option('--error-rate <percent>', 'the error rate must stay below this (default: 1)')
     .option('--cpu <percent>', 'allowed increase in node CPU, in percent of one core (default: 20)')
     .option('--secure', 'run the temporary cluster with TLS and access keys')
-    .option('--live', 'use a running cluster: that of "holdfast up", or any other with --meta and --fault-command')
+    .option(
+      '--live',
+      'use a running cluster: one of "holdfast server" or "holdfast up", or any other with --fault-command',
+    )
     .option('--yes', 'with --live: run the drill (default: only show what it would do)')
-    .option('--dir <dir>', 'with --live: directory of "holdfast up" (default: ./.holdfast)')
-    .option('--meta <host:port,...>', 'with --live and --fault-command: meta nodes of the cluster')
-    .option('--profile <name>', 'with --live and --fault-command: profile of the cluster')
+    .option('--dir <dir>', 'with --live: directory of "holdfast up" or "holdfast server"')
+    .option('--meta <host:port,...>', 'with --live: meta nodes of the cluster')
+    .option('--profile <name>', 'with --live: profile of the cluster')
     .option('--fault-command <command>', 'with --live: called as COMMAND ACTION NODE to kill, pause or start a node')
     .option('--compose [file]', 'use the cluster of a Compose file (default: docker-compose.yml)')
   withSecurity(drill)
@@ -291,6 +295,7 @@ export function addDrillCommand(program: Command): void {
       await run(scenario, { ...flags, faultCommand: flags.faultCommand ?? flags.hands })
     })
   for (const old of ['--patience <time>', '--hands <command>']) drill.addOption(drill.createOption(old).hideHelp())
+  addDrillStatusCommands(drill, surroundings)
   drill
     .command('ls')
     .description('list the drill scenarios')

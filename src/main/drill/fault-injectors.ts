@@ -11,7 +11,7 @@ import { type FaultAction, type FaultInjector, faultActions } from '../../ports/
 import type { ClusterStatus } from '../../sdk/api/admin-types.ts'
 import { type ClusterFile, clusterFilePath, readClusterFile, reviveSignal } from '../local/cluster-file.ts'
 import { flipPieces } from './damage.ts'
-import { DrillPauses } from './pauses.ts'
+import { DrillPauses } from '../supervisor/pauses.ts'
 import { cpuOf, httpOf, untilReady } from '../local/node-http.ts'
 
 const run = promisify(execFile)

@@ -5,6 +5,8 @@ import { readFile } from 'node:fs/promises'
 import { createNodeClock } from '../../drivers/system/clock.ts'
 import { closest } from '../../base/suggest.ts'
 import { checkDrill, runDrill } from '../../drills/run.ts'
+import { planServerDrill } from '../../drills/live/server-drill.ts'
+import { runRegistered } from '../../drills/live/session.ts'
 import { loseMetadata, untilBackedUp } from '../../drills/metadata/lose-metadata.ts'
 import type { Scenario } from '../../drills/scenario.ts'
 import { allDrills, scenarios } from '../../drills/scenarios.ts'
@@ -13,15 +15,16 @@ import type { DrillEvent, DrillReport, DrillRequest, DrillRunner } from '../../d
 import type { VolumeWorld } from '../../drills/volume/run.ts'
 import { killVolumeGateway } from '../../drills/volume/summary.ts'
 import { warn } from '../../cli/context.ts'
-import { type SecurityFlags, securityOfFlags } from '../../config/client-security.ts'
+import { type SecurityFlags, securityOfFlags, usesTls } from '../../config/client-security.ts'
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import { withSignal } from '../../sdk/call/scope.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import { BalancedClient } from '../../drills/clients/balanced-client.ts'
 import { DrillCluster, type DrillClusterOptions } from './cluster.ts'
-import { clusterDirDefault } from '../local/cluster-file.ts'
+import { clusterDirDefault, readClusterFile } from '../local/cluster-file.ts'
 import { commandCluster, composeCluster, type LiveCluster, upCluster } from './fault-injectors.ts'
+import { drillOnLiveServers } from './live-servers.ts'
 import { NbdClient } from '../../drills/clients/nbd-client.ts'
 import { type Connection, findConnection } from '../find-cluster.ts'
 import { openStore } from '../open-store.ts'
@@ -202,7 +205,8 @@ export interface LiveFlags extends SecurityFlags {
   readonly profile?: string
 }
 
-async function openLive(flags: LiveFlags): Promise<readonly [LiveCluster, Connection]> {
+/** Without a `LiveCluster`, the cluster must inject the faults itself. */
+async function openLive(flags: LiveFlags): Promise<readonly [LiveCluster | undefined, Connection]> {
   const { compose, faultCommand, meta, dir, profile } = flags
   const security = securityOfFlags(flags)
   const reach = (cluster: LiveCluster, own: string | undefined): [LiveCluster, Connection] => [
@@ -210,20 +214,37 @@ async function openLive(flags: LiveFlags): Promise<readonly [LiveCluster, Connec
     findConnection({ meta: cluster.meta, dir: own, ...security }, process.env),
   ]
   if (compose !== undefined) return reach(await composeCluster(compose === true ? 'docker-compose.yml' : compose), dir)
+  const usesProfile = profile !== undefined || (dir === undefined && (process.env['HOLDFAST_PROFILE'] ?? '') !== '')
+  if (faultCommand === undefined && meta === undefined && !usesProfile) {
+    const own = dir ?? clusterDirDefault
+    const file = readClusterFile(own)
+    // HOLDFAST_META must not turn the faults to another cluster than that of the directory.
+    if (file?.machine !== undefined)
+      return [
+        undefined,
+        findConnection({ meta: file.meta.map(({ address }) => address), dir: own, ...security }, process.env),
+      ]
+    if (file !== undefined || dir !== undefined) return reach(upCluster(own), own)
+  }
+  if (meta === '') throw new StoreError('USAGE', '--meta is empty: give host:port, or leave it out')
+  const onWarning = (message: string): void => warn(process, message)
+  const connection = findConnection({ meta, dir, profile, ...security, onWarning }, process.env)
   if (faultCommand === undefined) {
-    const usesProfile = profile !== undefined || (dir === undefined && (process.env['HOLDFAST_PROFILE'] ?? '') !== '')
-    if (meta === undefined && !usesProfile) return reach(upCluster(dir ?? clusterDirDefault), dir ?? clusterDirDefault)
+    // Every cluster of `holdfast server` uses TLS.
+    if (usesTls(connection)) return [undefined, connection]
     const flag = meta === undefined ? 'with a profile' : '--meta'
     throw new StoreError('USAGE', `--live ${flag}: give --fault-command COMMAND, which kills and starts the nodes`)
   }
-  const onWarning = (message: string): void => warn(process, message)
-  const connection = findConnection({ meta, dir, profile, ...security, onWarning }, process.env)
   const store = await openStore(connection, { sessions: false })
   try {
     return [await commandCluster(faultCommand, connection.meta, await store.admin.status()), connection]
   } finally {
     await store.close()
   }
+}
+
+function unconfirmed({ name }: Scenario, targets: string): StoreError {
+  return new StoreError('CONDITION_FAILED', `nothing was done: ${name} would hit ${targets}: add --yes to run it`)
 }
 
 /** Rejects with CONDITION_FAILED, before any fault, if the drill could lose data or service or is not confirmed. */
@@ -234,19 +255,21 @@ export async function drillOnLiveCluster(
   signal: AbortSignal,
 ): Promise<DrillReport> {
   const scenario = findScenario(request.scenario)
-  const [{ about, settings = [], hands }, connection] = await openLive(flags)
+  const [cluster, connection] = await openLive(flags)
   const store = await openStore(connection, { retryMs: drillRetryMs })
   try {
+    if (cluster === undefined) {
+      if (flags.yes === true) return await drillOnLiveServers(store, connection, { request, watch, signal })
+      throw unconfirmed(scenario, (await planServerDrill(store, request, signal)).targets)
+    }
+    const { about, settings = [], hands } = cluster
     const world = { clock: createNodeClock(), store, hands, about, settings, disposable: false }
     const hit = await checkDrill(world, scenario, request, signal)
     if (flags.yes !== true && flags.compose === undefined) {
       const nodes = [...hit.storage, ...hit.meta].join(', ')
-      throw new StoreError(
-        'CONDITION_FAILED',
-        `nothing was done: ${scenario.name} would hit ${nodes} of ${about}: add --yes to run it`,
-      )
+      throw unconfirmed(scenario, `${nodes} of ${about}`)
     }
-    return await runDrill(world, scenario, request, watch, signal)
+    return await runRegistered(world, scenario, { request, watch, signal })
   } finally {
     await store.close()
   }

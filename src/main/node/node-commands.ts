@@ -160,5 +160,5 @@ export function addNodeCommands(program: Command, surroundings: Surroundings): v
     .description('run a witness: a tie-breaking voter for exactly two meta nodes that keeps no data and never leads')
   declareService(witness, witnessService, surroundings)
   addStorage(program, surroundings)
-  addDrillCommand(program)
+  addDrillCommand(program, surroundings)
 }

@@ -7,12 +7,14 @@ import { isStoreError } from '../../model/errors.ts'
 import type { Env } from '../../ports/env.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import type { Alerter } from '../../server/alerts/alerter.ts'
+import { MachineFaults } from '../../server/drills/machine-faults.ts'
 import type { Enrollment } from '../../server/enrollment/enrollment.ts'
 import type { DisksEnv } from '../../server/start/inspect-disks.ts'
 import { Machine } from '../../server/start/machine.ts'
 import type { Client, Processes, Reports, Services } from '../../server/start/ports.ts'
 import { recordState } from '../../server/start/state-on-disks.ts'
 import { noDiskReason } from '../../storage/disks.ts'
+import { serverTargets } from '../drill/server-targets.ts'
 import { type ClusterFile, writeClusterFile } from '../local/cluster-file.ts'
 import { httpOf, isReady } from '../local/node-http.ts'
 import { isHung } from '../node/disks/hung-disks.ts'
@@ -197,6 +199,7 @@ export function composeMachine(start: MachineStart): Machine {
   const { host, port, nodeListen: listenHost, webNames: s3Names } = layout.addresses
   if (enrollment.assignment.gatewayId === undefined && start.startFile !== undefined)
     say('--apply is ignored, because a storage machine has no admin key')
+  const targets = serverTargets(layout, start.supervisor, () => enrollment.assignment)
   let store: Store | undefined
   return new Machine(
     {
@@ -212,6 +215,7 @@ export function composeMachine(start: MachineStart): Machine {
       onAlerts: (json) => start.alerter.configure(json),
       actions: {
         testAlert: (input) => start.alerter.test(input),
+        ...new MachineFaults(env.clock, targets, say).actions,
       },
     },
     { dir, host, port, listenHost, s3Names, join, storageIds: [...start.disks.keys()], acceptsEmpty },

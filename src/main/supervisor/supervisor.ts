@@ -12,6 +12,7 @@ import type { NodeKind } from '../node/node-settings.ts'
 import { EmbeddedNode } from './embedded-node.ts'
 import { rotateLog } from './log-rotation.ts'
 import { NodeProcess, type ProcessOptions } from './node-process.ts'
+import { DrillPauses } from './pauses.ts'
 
 export type Child = NodeProcess | EmbeddedNode
 
@@ -40,6 +41,8 @@ interface Entry {
   readonly spec: ChildSpec
   readonly backoff: Backoff
   timer?: NodeJS.Timeout
+  /** Set while a drill holds the child. */
+  hold?: { readonly release: () => void; onRelease?: () => void } | undefined
 }
 
 const restartBackoff = { firstMs: 200, maxMs: 30_000 }
@@ -116,6 +119,10 @@ export class Supervisor {
       const entry = this.#entries.get(child)
       if (entry === undefined || this.#isStopping) return
       this.onChange()
+      if (entry.hold !== undefined) {
+        entry.hold.onRelease = ended
+        return
+      }
       if (entry.spec.restarts) {
         if (performance.now() - startMs >= steadyMs) entry.backoff.reset()
         this.#restartLater(child, entry, failureOf(child))
@@ -136,10 +143,34 @@ export class Supervisor {
     }, entry.backoff.next(1))
   }
 
+  /** Sends the signal, and neither resumes nor restarts the child until the returned function is called. */
+  hold(child: NodeProcess, signal: 'SIGKILL' | 'SIGTERM' | 'SIGSTOP'): () => void {
+    const entry = this.#entries.get(child)
+    if (entry === undefined) return () => undefined
+    const pauses = new DrillPauses()
+    // A paused child would not notice the death of this process, and would keep its ports and locks.
+    if (signal === 'SIGSTOP') pauses.begin(child.id, ['kill', '-CONT', String(child.pid)])
+    const hold: NonNullable<Entry['hold']> = {
+      release: () => {
+        if (entry.hold !== hold) return
+        entry.hold = undefined
+        // A graceful stop that has not ended by now hangs.
+        child.signal(signal === 'SIGSTOP' ? 'SIGCONT' : 'SIGKILL')
+        pauses.end(child.id)
+        hold.onRelease?.()
+      },
+    }
+    entry.hold = hold
+    child.signal(signal)
+    return hold.release
+  }
+
   /** Sends SIGTERM, and SIGKILL after ten seconds. The child is not restarted. */
   async stop(child: Child): Promise<void> {
-    clearTimeout(this.#entries.get(child)?.timer)
+    const entry = this.#entries.get(child)
+    clearTimeout(entry?.timer)
     this.#entries.delete(child)
+    entry?.hold?.release()
     child.signal('SIGTERM')
     const timer = setTimeout(() => child.signal('SIGKILL'), stopMs)
     await child.ended
@@ -159,6 +190,7 @@ export class Supervisor {
   async stopAll(last: NodeKind = 'meta'): Promise<void> {
     this.#isStopping = true
     clearInterval(this.#rotation)
+    for (const { hold } of this.#entries.values()) hold?.release()
     for (let rank = 0; rank <= stopRank(last); rank++) {
       await Promise.all(this.children.filter(({ kind }) => stopRank(kind) === rank).map((child) => this.stop(child)))
     }

@@ -277,6 +277,13 @@ export const callRules: CallRules = {
   whyChunk: { subject: chunkSubject },
   listMachines: byPermission,
   directMachine: { subject: ({ name, action }) => `machine/${name} ${action}` },
+  drillStatus: byPermission,
+  directDrill: {
+    subject: ({ id, action, scenario, fault, storage, meta, gateways }) =>
+      [`drill/${id}`, action, scenario, fault, ...new Set([...storage, ...meta, ...gateways])]
+        .filter(Boolean)
+        .join(' '),
+  },
   removeMachine: { subject: ({ name }) => `machine/${name}` },
   setMemberCount: { subject: ({ count }) => `meta/* ${count}` },
   directNode: {

@@ -61,6 +61,8 @@ import { createSecurityCalls } from './admin/security-calls.ts'
 import { createBucketCalls } from './data/bucket-calls.ts'
 import { createCallerCalls } from './data/caller-calls.ts'
 import { createGatewayCalls } from './data/gateway-calls.ts'
+import { createDrillCalls } from '../drills/calls.ts'
+import { DrillLease } from '../drills/lease.ts'
 import { createEnrollmentCalls } from '../enrollment/calls.ts'
 import { createBatchCalls } from '../batch/calls.ts'
 import { createFeedCalls } from '../feed/calls.ts'
@@ -131,6 +133,7 @@ function storedFormCalls(deps: HandlerDeps): MetaCalls {
     proposeTo(deps, command, ticket, caller)
   const barrier = (caller: Caller): Promise<void> => linearizable(deps, caller)
   const reports = new RateLimit(env.clock, reportRate)
+  const drills = new DrillLease(deps)
   return {
     ...createAdminCalls(deps),
     ...createMaintenanceCalls(deps),
@@ -146,6 +149,7 @@ function storedFormCalls(deps: HandlerDeps): MetaCalls {
     ...createHistoryCalls(deps),
     ...createUsageCalls(deps, barrier),
     ...createMachineCalls(deps),
+    ...createDrillCalls(deps, drills, barrier),
     ...createJobCalls(deps),
     ...createRoleCalls(deps, barrier),
     ...createAlertCalls(deps, barrier),
@@ -197,7 +201,7 @@ function storedFormCalls(deps: HandlerDeps): MetaCalls {
     status: async () => {
       requireLeader(deps)
       const leader = await control.loadedLeader()
-      const status = composeStatus(deps, await leader.status.run())
+      const status = composeStatus({ ...deps, drills }, await leader.status.run())
       const buckets = await deps.machine.queries.erasureBuckets()
       return buckets.length === 0 ? status : { ...status, erasure: erasureTotals(buckets.map(({ record }) => record)) }
     },

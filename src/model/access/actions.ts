@@ -5,7 +5,7 @@ export const clusterActions = {
   'holdfast:Monitor':
     'Read the status of the cluster, its nodes, repair, scrub, incidents, erasure coding, replication rules and webhooks',
   'holdfast:Operate':
-    'Maintain, drain and remove storage nodes; control repair, scrub, balancing and leadership; mute alerts',
+    'Maintain, drain and remove storage nodes; control repair, scrub, balancing and leadership; mute alerts; run live drills',
   'holdfast:Quotas': 'List and set quotas, which shows bucket names; turn erasure coding on and off',
   'holdfast:CheckObjects': 'List damaged objects, which shows their names',
   'holdfast:Membership': 'Add and remove meta nodes, raise the cluster version and resume deletes',

@@ -80,6 +80,8 @@ export const alertPolicies: Readonly<Record<HealthCodeName, AlertPolicy>> = {
   MASTER_KEY_ROTATING: effect(dayMs),
 
   CHUNKS_POORLY_SPREAD: reminder,
+  DRILL_OVERDUE: reminder,
+  DRILL_RUNNING: 'An operator has started it. Messages about its faults quote this notice.',
   MASTER_KEY_NOT_EXPORTED: reminder,
   SETTING_INACTIVE: reminder,
   VERSION_BEHIND: reminder,

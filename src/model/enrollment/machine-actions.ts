@@ -4,6 +4,8 @@
  */
 
 import type { AlertTargetSettings } from '../alerts/targets.ts'
+import type { DrillStep, LiveFault, MachineDrillState } from '../drills/live.ts'
+import type { MachineNode } from './machines.ts'
 
 export interface MachineActions {
   /** Sends a test message, once for each `requestId`. The output is the error, or empty. */
@@ -11,6 +13,14 @@ export interface MachineActions {
     readonly input: { readonly requestId: string; readonly name: string; readonly settings: AlertTargetSettings }
     readonly output: string
   }
+  readonly drillState: { readonly input: null; readonly output: MachineDrillState }
+  /** The output is the time of the fault on the machine's clock. */
+  readonly injectFault: {
+    readonly input: DrillStep & { readonly fault: LiveFault; readonly nodes: readonly MachineNode[] }
+    readonly output: number
+  }
+  readonly renewFault: { readonly input: { readonly id: string }; readonly output: null }
+  readonly undoFault: { readonly input: DrillStep; readonly output: null }
   /** Does nothing. It shows that the supervisor takes requests. */
   readonly ping: { readonly input: null; readonly output: null }
 }

@@ -27,6 +27,7 @@ import { createMachinesAdmin } from '../machines/admin.ts'
 import { createEnrollmentAdmin } from '../enrollment/admin.ts'
 import { createClockAdmin } from '../clock/admin.ts'
 import { createAlertsAdmin } from '../alerts/admin.ts'
+import { createDrillsAdmin } from '../drills/admin.ts'
 import { createDefaultsAdmin } from '../defaults/admin.ts'
 import { createMasterKeyAdmin } from '../master-key/admin.ts'
 
@@ -119,6 +120,7 @@ export function createAdmin(env: Env, caller: MetaCaller, addresses: readonly st
     ...createEnrollmentAdmin(env, meta),
     masterKey: createMasterKeyAdmin(env, meta),
     alerts: createAlertsAdmin(env, meta),
+    drills: createDrillsAdmin(env, meta),
     defaults: createDefaultsAdmin(env, meta),
     scrub: createScrub(env, meta),
     repair: createRepair(env, meta),

@@ -14,6 +14,7 @@ import type { MachinesAdmin } from '../machines/types.ts'
 import type { ClockAdmin } from '../clock/types.ts'
 import type { EnrollmentAdmin } from '../enrollment/types.ts'
 import type { BackupClaim, BackupOptions, LastBackup, SpaceUsage } from './space-types.ts'
+import type { DrillsAdmin } from '../drills/types.ts'
 import type { DefaultsAdmin } from '../defaults/types.ts'
 import type { AlertsAdmin } from '../alerts/types.ts'
 import type { MasterKeyAdmin } from '../master-key/types.ts'
@@ -518,6 +519,7 @@ export interface Admin extends ClockAdmin, EnrollmentAdmin {
   testWrites(options?: CallLimits): Promise<readonly DiskWriteTest[]>
   readonly meta: MetaAdmin
   readonly defaults: DefaultsAdmin
+  readonly drills: DrillsAdmin
   readonly quotas: QuotaAdmin
   readonly version: VersionAdmin
   readonly deletes: DeletesAdmin

@@ -6,7 +6,7 @@
 import { expect } from 'chai'
 import { createNodeClock } from '../../../src/drivers/system/clock.ts'
 import { runDrill } from '../../../src/drills/run.ts'
-import { firstProblem } from '../../../src/drills/state.ts'
+import { firstProblem } from '../../../src/core/drills/state.ts'
 import type { DrillReport, TimelineName } from '../../../src/drills/types.ts'
 import { DrillCluster } from '../../../src/main/drill/cluster.ts'
 import { findScenario } from '../../../src/main/drill/runner.ts'

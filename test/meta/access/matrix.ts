@@ -154,6 +154,8 @@ export const matrix: Readonly<Record<string, readonly Entry[]>> = {
   'Meta/WhyChunk': [[monitors, {}]],
   'Meta/ListMachines': [[monitors, {}]],
   'Meta/DirectMachine': [[operators, {}]],
+  'Meta/DrillStatus': [[monitors, {}]],
+  'Meta/DirectDrill': [[operators, {}]],
   'Meta/RemoveMachine': [[operators, {}]],
   'Meta/SetMemberCount': [[operators, {}]],
   'Meta/DirectNode': [

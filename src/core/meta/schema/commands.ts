@@ -49,6 +49,7 @@ import { timeCommands } from '../time/schema.ts'
 import { roleCommands } from '../roles/schema.ts'
 import { alertCommands } from '../alerts/schema.ts'
 import { backupCommands } from './backup-claims.ts'
+import { drillCommands } from '../drills/schema.ts'
 import { defaultsCommands } from '../defaults/schema.ts'
 import { ringCommands } from '../keys/schema.ts'
 
@@ -334,6 +335,7 @@ const commands = {
   ...diskCommands,
   ...historyCommands,
   ...usageCommands,
+  ...drillCommands,
   ...defaultsCommands,
   ...machineCommands,
   ...ringCommands,

@@ -382,6 +382,13 @@ export class NodeAdmin {
     return impactOf(this.#context, this.#topology, nodes, { action, disk: 0 }, this.#deleted)
   }
 
+  /** Why puts would be refused while these nodes are down, or empty. It reads no chunk. */
+  putsRefusedWithout(ids: readonly NodeId[]): string {
+    const nodes = ids.flatMap((id) => this.#topology.nodes.get(id) ?? [])
+    const isActive = ({ record }: NodeView): boolean => record.mode === 'active'
+    return refusedWithout(this.#topology, this.#context.config.placement, isActive, nodes, false)
+  }
+
   /** Does not check the impact. */
   async setMode(node: NodeId, action: Exclude<NodeAction, 'show'>, forMs = 0): Promise<void> {
     const reply = await this.#context.propose(commandOf(this.#context, { node, action, forMs, disk: 0 }))

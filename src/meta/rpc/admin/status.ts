@@ -48,6 +48,7 @@ export interface StatusSources {
   readonly security?: Pick<ClusterSecurity, 'findings'>
   readonly time?: ClusterTime
   readonly alerts?: Pick<AlertExchange, 'findings'>
+  readonly drills?: { notices(): HealthFinding[] }
   readonly rotation?: Pick<KeyRotation, 'notices'>
   readonly handover?: Pick<Handover, 'notices'>
 }
@@ -104,6 +105,7 @@ export function composeStatus(
       ...(members?.notices() ?? []),
       ...security.notices,
       ...(sources.machine.points ? masterKeyNotices(sources.machine.points) : []),
+      ...(sources.drills?.notices() ?? []),
       ...(sources.rotation?.notices() ?? []),
       ...(alerts?.notices ?? []),
       ...(sources.handover?.notices() ?? []),

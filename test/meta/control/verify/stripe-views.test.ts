@@ -1,7 +1,7 @@
 /** `chunk why`, `chunk stat`, `stat` and the safety check of drills, for erasure-coded objects. */
 
 import { expect } from 'chai'
-import { unsafeReason } from '../../../../src/drills/state.ts'
+import { unsafeReason } from '../../../../src/core/drills/state.ts'
 import { formatChunkId } from '../../../../src/model/ids.ts'
 import { bucket, onStripes } from '../../../support/stripes.ts'
 import { crash, holdfast, idAt, nodeAt, oneStripe } from './stripes-kit.ts'

@@ -1,5 +1,5 @@
 /**
- * Resumes paused nodes if the drill process dies, even by SIGKILL. For each pause, a watchdog shell reads a pipe from
+ * Resumes paused nodes if the process that paused them dies, even by SIGKILL. For each pause, a watchdog shell reads a pipe from
  * this process. A line means that the pause ended normally. On EOF without a line, the shell resumes the node.
  */
 

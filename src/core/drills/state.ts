@@ -3,23 +3,46 @@
  * blast-radius check is conservative, because refusing a drill costs nothing.
  */
 
-import type { ClusterStatus } from '../sdk/api/admin-types.ts'
-import { isAttached } from '../sdk/admin/attached.ts'
+import type { Targets } from '../../model/drills/live.ts'
 
-/** The ids of the nodes that a failure targets. */
-export interface Targets {
-  readonly storage: readonly string[]
-  readonly meta: readonly string[]
-  readonly gateways?: readonly string[]
-  /** True if only one target is down at a time. */
-  readonly oneByOne?: boolean
+type Rows<Row> = readonly Readonly<Row>[]
+type Maybe<Value> = Readonly<Value> | null | undefined
+
+/** What the SDK's status and the leader's reply have in common. */
+interface ClusterStatus {
+  readonly verdict: string
+  readonly summary: string
+  readonly codes: Rows<{ code: string; summary: string }>
+  readonly notices: ClusterStatus['codes']
+  readonly canLose: number
+  readonly tolerance?: Maybe<{ data?: Maybe<{ machines: number; zones: number }> }>
+  readonly chunks?: Maybe<{ total: number; full: number; lost: number }>
+  readonly meta: Rows<{ id: string; role: string; reachable: boolean }>
+  readonly gateways: Rows<{ id: string; state: string }>
+  readonly nodes: Rows<
+    Record<'id' | 'health' | 'mode' | 'machine' | 'zone', string> & {
+      disks: Rows<{
+        number: number
+        state: string
+        reason: string
+        /** The SDK has the first, and the protocol the second. */
+ heard?: boolean
+ unheard?: boolean
+        reconciled: boolean
+        freeForNewBytes: number
+      }>
+    }
+  >
 }
+
+type WithIncidents = { readonly incidents: Rows<{ id: number; open: boolean; kind: string; subject: string }> }
 
 /** A put needs a majority of the default three replicas. */
 const nodesForPuts = 2
 
 /** Describes the first problem found. Undefined if the cluster is healthy. */
 export function firstProblem({ chunks, meta, nodes }: ClusterStatus): string | undefined {
+  if (!chunks) return 'the chunks are not counted yet'
   if (chunks.lost > 0) return `${chunks.lost} chunks have no available replica`
   if (chunks.full < chunks.total) return `${chunks.total - chunks.full} chunks are under-replicated`
   for (const node of nodes) {
@@ -27,7 +50,7 @@ export function firstProblem({ chunks, meta, nodes }: ClusterStatus): string | u
     if (mode === 'decommissioned') continue
     if (health !== 'up') return `storage node ${id} is ${health}`
     if (mode !== 'active') return `storage node ${id} is in mode ${mode}`
-    if (!isAttached(node)) return `storage node ${id} has not connected to the leader yet`
+    if (!disks.some(({ heard, unheard }) => heard ?? unheard === false)) return `storage node ${id} has not connected to the leader yet`
     for (const { number, state, reason, reconciled, freeForNewBytes } of disks) {
       if (state !== 'ok') return `disk ${number} of ${id} is ${state}${reason === '' ? '' : `: ${reason}`}`
       if (!reconciled) return `disk ${number} of ${id} is not reconciled yet`
@@ -47,9 +70,26 @@ export function otherFailure({ nodes, meta }: ClusterStatus, hit: Targets): stri
 }
 
 /** Explains why targeting these nodes could cause data loss or an outage. Undefined if it is safe. */
-export function unsafeReason(status: ClusterStatus, hit: Targets): string | undefined {
+export function unsafeReason(status: ClusterStatus & WithIncidents, hit: Targets): string | undefined {
   const open = status.incidents.find((incident) => incident.open)
   if (open !== undefined) return `incident ${open.id} (${open.kind} ${open.subject}) is open`
+  return lossReason(status, hit)
+}
+
+/** The leader's check before each fault. It allows open incidents, because an earlier fault of the drill leaves one. */
+export function unaffordableReason(status: ClusterStatus, hit: Targets): string | undefined {
+  if (status.verdict !== 'healthy') return `the cluster is ${status.summary}`
+  const unchecked = [...status.codes, ...status.notices].find(
+    ({ code }) => code === 'SPREAD_UNCHECKED' || code === 'CHUNKS_CHECKING',
+  )
+  if (unchecked !== undefined) return unchecked.summary
+  const { gateways = [] } = hit
+  if (gateways.length > 0 && !status.gateways.some(({ id, state }) => state === 'up' && !gateways.includes(id)))
+    return 'no S3 gateway would be left'
+  return lossReason(status, hit)
+}
+
+function lossReason(status: ClusterStatus, hit: Targets): string | undefined {
   const trouble = firstProblem(status)
   if (trouble !== undefined) return trouble
   const { canLose, tolerance, nodes, meta } = status
@@ -60,7 +100,8 @@ export function unsafeReason(status: ClusterStatus, hit: Targets): string | unde
   const span = (some: typeof nodes, level: 'machine' | 'zone'): number => new Set(some.map((node) => node[level])).size
   const targets = nodes.filter(({ id }) => storageHit.includes(id))
   const isSpread =
-    tolerance && (span(targets, 'machine') <= tolerance.data.machines || span(targets, 'zone') <= tolerance.data.zones)
+    tolerance?.data &&
+    (span(targets, 'machine') <= tolerance.data.machines || span(targets, 'zone') <= tolerance.data.zones)
   if (storageHit.length > canLose && !isSpread) {
     return `it takes ${several(storageHit.length)} down, but only ${canLose} can fail without data loss`
   }

@@ -27,8 +27,6 @@ export interface ExtentFile {
    * enclosing item: all read errors with the same `spot` count as one bad location.
    */
   read(into: Uint8Array, offset: number, spot?: number): Promise<number>
-  /** True if `read` would probably find this range in the page cache. Reading it ahead then gains nothing. */
-  isCached?(offset: number, length: number): boolean
   /** `read` that bypasses the page cache, if possible. `into` is whole sectors from `arena` or `directScratch`. */
   readDirect?(into: Uint8Array, offset: number, spot?: number): Promise<number>
   /** False if the file was removed or replaced. Data written to it is then lost when it is closed. */

@@ -20,9 +20,9 @@ export interface Files {
 
 /** A small file whose content survives the end of the process. A power failure may leave any mix of its versions. */
 export interface NoteFile {
-  /** Overwrites the start of the file before it returns, without a sync. False if that failed or would be slow. */
-  write(bytes: Uint8Array): boolean
-  /** Writes at `offset`, without a sync, even if that is slow. The file grows as needed. Absent if unsupported. */
+  /** Overwrites the start of the file, without a sync. False if that failed. */
+  write(bytes: Uint8Array): Promise<boolean>
+  /** Writes at `offset`, without a sync. It may block the process, so it is not for a data disk. Absent if unsupported. */
   writeAt?(bytes: Uint8Array, offset: number): Promise<void>
   close(): Promise<void>
 }

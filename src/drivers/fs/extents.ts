@@ -11,7 +11,6 @@ import { StoreError } from '../../model/errors.ts'
 import type { ExtentFile, ExtentFiles, SyncedWrite } from '../../ports/extents.ts'
 import { pieceMemory } from '../../wire/byte-pool.ts'
 import { alignedMemory, hugeMemory } from './aligned-memory.ts'
-import { CachedReads, type FileReads } from './cached-reads.ts'
 import { ExtentNames, extentNumberOf } from './extent-names.ts'
 import { inodeBallast, preallocate, punch, resizeBallast } from './file-space.ts'
 import { changeNames, makeDirectory, syncDirectory } from './files.ts'
@@ -33,7 +32,6 @@ const openFd = promisify(open)
 const closeFd = promisify(close)
 const syncFd = promisify(fdatasync)
 const statFd = promisify(fstat)
-const cachedReads = new CachedReads()
 
 function arena(size: number): Uint8Array {
   const huge = hugeMemory(size)
@@ -125,7 +123,6 @@ class NodeExtentFile implements ExtentFile {
   readonly #names: ExtentNames
   readonly #writeFd: number
   readonly #readFd: number
-  readonly #reads: FileReads
   readonly #readOnly: Error | undefined
   /** Opened on first use, because most files are only read. */
   #syncedFd: Promise<number | undefined> | undefined
@@ -138,7 +135,6 @@ class NodeExtentFile implements ExtentFile {
     this.#names = names
     this.#writeFd = writeFd
     this.#readFd = readFd
-    this.#reads = cachedReads.open(readFd, (into, offset) => readAt(readFd, into, offset))
     this.#readOnly = readOnly
     if (direct) this.readDirect = (into, offset) => readAt(writeFd, into, offset)
   }
@@ -192,11 +188,7 @@ class NodeExtentFile implements ExtentFile {
   }
 
   read(into: Uint8Array, offset: number): Promise<number> {
-    return this.#reads.read(into, offset)
-  }
-
-  isCached(offset: number, length: number): boolean {
-    return this.#reads.isCached(offset, length)
+    return readAt(this.#readFd, into, offset)
   }
 
   async hasName(): Promise<boolean> {

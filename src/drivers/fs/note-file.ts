@@ -1,6 +1,6 @@
 /**
- * Overwrites a small file in the page cache from the main thread, because a trip to the thread pool costs far more than
- * the write. The filesystem's journal can still block such a write, so a slow one suspends them.
+ * Overwrites a small file in the page cache. `writeAt` does that from the main thread, because a trip to the thread pool
+ * costs far more than the write. The filesystem's journal can still block such a write, so a slow one suspends them.
  */
 
 import { writeSync } from 'node:fs'
@@ -15,13 +15,13 @@ const suspensionFactor = 50
 export async function openNoteFile(path: string, nowMs = (): number => performance.now()): Promise<NoteFile> {
   const handle = await open(path, 'r+')
   let suspendedUntilMs = 0
-  const write = (bytes: Uint8Array, offset = 0): boolean => {
+  const writeNow = (bytes: Uint8Array, offset: number): boolean => {
     const startMs = nowMs()
     if (startMs < suspendedUntilMs) return false
     try {
       return writeSync(handle.fd, bytes, 0, bytes.length, offset) === bytes.length
     } catch {
-      // The caller's other way of writing reports a bad or full disk.
+      // The write in the thread pool reports a bad or full disk.
       return false
     } finally {
       const tookMs = nowMs() - startMs
@@ -29,9 +29,13 @@ export async function openNoteFile(path: string, nowMs = (): number => performan
     }
   }
   return {
-    write,
+    write: (bytes) =>
+      handle.write(bytes, 0, bytes.length, 0).then(
+        ({ bytesWritten }) => bytesWritten === bytes.length,
+        () => false,
+      ),
     writeAt: async (bytes, offset) => {
-      let at = write(bytes, offset) ? bytes.length : 0
+      let at = writeNow(bytes, offset) ? bytes.length : 0
       while (at < bytes.length) at += (await handle.write(bytes, at, bytes.length - at, offset + at)).bytesWritten
     },
     close: () => {

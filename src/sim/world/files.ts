@@ -104,7 +104,7 @@ export class SimFilesDisk {
       overwrite: async (name, bytes) => await put(name, bytes, false),
       // A note survives every crash here, which is the outcome that claims the most.
       openNote: async (name) => ({
-        write: (bytes) => {
+        write: async (bytes) => {
           if (!this.#files.has(name)) return false
           this.#files.set(name, bytes.slice())
           return true

@@ -55,8 +55,6 @@ const wholeBytes = limits.chunkBytesDefault
 /** A disk is slow if `wholeBytes` takes longer. Others would queue behind such a read, and a client would hedge. */
 const wholeMsMax = 400
 
-/** Read at once from the page cache. One frame costs more socket writes, and more frames leave the CPU cache. */
-const cachedBytesMax = 2 * limits.frameBytes
 
 /** Distinguishes the first large read of a chunk from repeated ones. */
 export class RecentReads {
@@ -184,12 +182,11 @@ export class ExtentReader implements ChunkReader {
     const { file } = this.#held
     const firstEnd = Math.min(first + limits.frameBytes, this.#end)
     const isDirect = this.#parts.directScratch !== undefined && file.readDirect !== undefined
-    const isCached = !isDirect && file.isCached?.(this.#record.location.payload + first, firstEnd - first) === true
-    const bytes = Math.min(this.#end - first, Math.max(isCached ? Math.min(room, cachedBytesMax) : room, 1))
+    const bytes = Math.min(this.#end - first, Math.max(room, 1))
     const count = Math.ceil(bytes / limits.frameBytes)
     this.#pieces[0] = this.#read(first, firstEnd, false)
     for (let started = 1; started < count; started++) {
-      const piece = isDirect || isCached ? started : count - started
+      const piece = isDirect ? started : count - started
       const from = first + piece * limits.frameBytes
       const read = this.#read(from, Math.min(from + limits.frameBytes, this.#end), true)
       // Avoids an unhandled rejection. A later `await` still sees the failure.

@@ -1,4 +1,4 @@
-/** Notes are in the file at once, and stop while the filesystem is slow. */
+/** Notes overwrite their file in place. */
 
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -16,21 +16,24 @@ describe('a note file', () => {
 
   afterEach(() => rm(directory, { recursive: true, force: true }))
 
-  it('overwrites its start, except after a slow write or once it is closed', async () => {
+  it('overwrites its start until it is closed', async () => {
     const path = join(directory, 'note')
     await writeFile(path, '...')
-    let [nowMs, stepMs] = [0, 0]
-    const note = await openNoteFile(path, () => (nowMs += stepMs))
-    expect(note.write(utf8('a'))).to.equal(true)
-    stepMs = 10
-    expect(note.write(utf8('b'))).to.equal(true)
-    expect(note.write(utf8('c'))).to.equal(false)
-    expect(await readFile(path, 'utf8')).to.equal('b..')
-    nowMs += 1000
-    stepMs = 0
-    expect(note.write(utf8('d'))).to.equal(true)
+    const note = await openNoteFile(path)
+    expect(await note.write(utf8('a'))).to.equal(true)
     await note.close()
-    expect(note.write(utf8('e'))).to.equal(false)
-    expect(await readFile(path, 'utf8')).to.equal('d..')
+    expect(await note.write(utf8('b'))).to.equal(false)
+    expect(await readFile(path, 'utf8')).to.equal('a..')
+  })
+
+  it('writes at an offset, also after a slow write', async () => {
+    const path = join(directory, 'note')
+    await writeFile(path, '...')
+    let nowMs = 0
+    const note = await openNoteFile(path, () => (nowMs += 10))
+    await note.writeAt!(utf8('a'), 1)
+    await note.writeAt!(utf8('bc'), 2)
+    await note.close()
+    expect(await readFile(path, 'utf8')).to.equal('.abc')
   })
 })

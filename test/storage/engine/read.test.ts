@@ -24,7 +24,6 @@ class SlowReads {
   readonly asked: Asked[] = []
   holds = false
   fails = false
-  isCached = false
   /** Applies to a disk that is opened afterwards. */
   readsDirect = false
 
@@ -48,7 +47,6 @@ class SlowReads {
       return read(into, offset)
     }
     if (this.readsDirect) file.readDirect = file.read.bind(file)
-    file.isCached = () => this.isCached
     return file
   }
 }
@@ -106,23 +104,6 @@ describe('reads of a chunk', () => {
     expect(offsets).to.deep.equal(offsets.toSorted((a, b) => a - b))
     for (const { answer } of reads.asked) answer()
     await first
-    reader.close()
-    await disk.close()
-  })
-
-  it('take two frames at a time from the page cache', async () => {
-    const { disk, reads } = await slowDisk()
-    await stored(disk, 1, content(1, chunkBytes))
-    const reader = await disk.openRead(1, 0, 0)
-    reads.holds = true
-    reads.isCached = true
-    const first = reader.next(chunkBytes)
-    await turns(5)
-    expect(reads.asked).to.have.length(2)
-    reads.holds = false
-    for (const { answer } of reads.asked) answer()
-    const pieces = [(await first) ?? new Uint8Array(0), ...(await rest(reader, chunkBytes))]
-    expect(Buffer.concat(pieces).equals(content(1, chunkBytes))).to.equal(true)
     reader.close()
     await disk.close()
   })

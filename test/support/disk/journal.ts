@@ -458,7 +458,7 @@ export class DiskJournal {
       write: (name, bytes) => this.#change({ kind: 'file', name, bytes: bytes.slice() }),
       overwrite: () => Promise.reject(new Error('the disk engine overwrites no file')),
       openNote: async (name) => ({
-        write: (bytes) => {
+        write: async (bytes) => {
           this.#begin([{ kind: 'file', name, bytes: bytes.slice() }]).end(false)
           return true
         },

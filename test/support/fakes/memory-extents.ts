@@ -224,7 +224,7 @@ export class MemoryFiles implements Files {
 
   openNote(name: string): Promise<NoteFile> {
     const { faults } = this
-    const write = (bytes: Uint8Array): boolean => {
+    const write = async (bytes: Uint8Array): Promise<boolean> => {
       if (faults.stopped || !this.acceptsNotes) return false
       this.contents.set(name, bytes.slice())
       return true

@@ -36,6 +36,8 @@ export interface IoTask {
   readonly thresholdFactor?: number
   /** Its errors and latency do not affect disk health. */
   readonly quiet?: boolean
+  /** The driver batches such I/Os, and limits their threads itself. */
+  readonly needsNoSlot?: boolean
   /** Called when the I/O returns, even if it was abandoned. */
   readonly landed?: () => void
 }
@@ -64,8 +66,11 @@ export class IoMonitor {
   readonly #flights = new ChurnSet<PendingIo>()
   #running = 0
   #reading = 0
+  #slotless = 0
   #urgent: Waiting[] = []
   #reads: Waiting[] = []
+  /** At most one for each open file. */
+  readonly #closes: (() => Promise<void>)[] = []
   #runMs = 0
   #seenMs = 0
   #timer: Timer | undefined
@@ -97,7 +102,7 @@ export class IoMonitor {
     return new Promise((resolve, reject) => {
       const low = task.kind === 'read'
       const start = (): void => this.#start(task, io, resolve, reject)
-      if (this.#mayStart(low)) start()
+      if (task.needsNoSlot === true || this.#mayStart(low)) start()
       else (low ? this.#reads : this.#urgent).push({ start, reject })
     })
   }
@@ -131,8 +136,16 @@ export class IoMonitor {
     return new Promise((resolve, reject) => this.#start(task, () => work, resolve, reject))
   }
 
+  /** Closes a file, even on a failed disk. A close can hang too, so on a hung disk it is put off until the disk answers. */
+  async close(place: string, close: () => Promise<void>): Promise<void> {
+    if (this.hung) return void this.#closes.push(close)
+    await this.outlast({ kind: 'lookup', place, quiet: true }, close()).catch((error: unknown) => {
+      if (error !== this.#gate.failure) throw error
+    })
+  }
+
   #mayStart(low: boolean): boolean {
-    if (this.#running >= this.#atOnce) return false
+    if (this.#running - this.#slotless >= this.#atOnce) return false
     return !low || this.#reading < Math.max(1, this.#atOnce - 2)
   }
 
@@ -142,6 +155,7 @@ export class IoMonitor {
     this.#underWay?.add(flight)
     this.#running++
     if (task.kind === 'read') this.#reading++
+    if (task.needsNoSlot === true) this.#slotless++
     this.#arm()
     io().then(
       (value) => {
@@ -165,6 +179,8 @@ export class IoMonitor {
     this.#underWay?.delete(flight)
     this.#running--
     if (task.kind === 'read') this.#reading--
+    if (task.needsNoSlot === true) this.#slotless--
+    if (this.#running === 0) while (this.#closes.length > 0) this.#closes.pop()?.().catch(() => undefined)
     while (this.#urgent.length > 0 && this.#mayStart(false)) this.#urgent.shift()?.start()
     while (this.#reads.length > 0 && this.#mayStart(true)) this.#reads.shift()?.start()
   }
@@ -272,10 +288,6 @@ class MonitoredFile implements ExtentFile {
     })
   }
 
-  isCached(offset: number, length: number): boolean {
-    return this.#file.isCached?.(offset, length) ?? false
-  }
-
   write(bytes: Uint8Array, offset: number): Promise<void> {
     return this.#run('write', offset, () => this.#file.write(bytes, offset))
   }
@@ -311,7 +323,7 @@ class MonitoredFile implements ExtentFile {
       }
       await unused
     }
-    await this.#file.close()
+    await this.#watch.close(this.#place, () => this.#file.close())
   }
 }
 
@@ -392,13 +404,9 @@ export function monitorFiles(files: Files, watch: IoMonitor): Files {
   const run = <T>(name: string, io: () => Promise<T>): Promise<T> =>
     watch.run({ kind: 'lookup', place: name, quiet: true }, io)
   const openNote = files.openNote?.bind(files)
-  // Its writes are not monitored: they end before they return, and each follows a sync that has just succeeded.
   const wrap = (name: string, note: NoteFile): NoteFile => ({
-    write: (bytes) => note.write(bytes),
-    close: async () => {
-      const closing = note.close().catch(() => undefined)
-      if (!watch.hung) await watch.outlast({ kind: 'lookup', place: name, quiet: true }, closing).catch(() => undefined)
-    },
+    write: (bytes) => watch.run({ kind: 'write', place: name, quiet: true }, () => note.write(bytes)),
+    close: () => watch.close(name, () => note.close()).catch(() => undefined),
   })
   return {
     ...(openNote === undefined ? {} : { openNote: async (name) => wrap(name, await run(name, () => openNote(name))) }),
@@ -440,15 +448,19 @@ export function monitorKv(factory: KvFactory, watch: IoMonitor): KvFactory {
   }
 }
 
+function wouldBlock(): never {
+  throw new Error('the main thread must not wait for the index of a data disk')
+}
+
 function monitoredKv(kv: Kv, watch: IoMonitor): Kv {
-  const lookup = { kind: 'lookup', place: 'index' } as const
+  const lookup = { kind: 'lookup', place: 'index', needsNoSlot: true } as const
   return {
     get: (key) => watch.run(lookup, () => kv.get(key)),
-    getSync: (key) => kv.getSync(key),
+    getSync: wouldBlock,
     batch: (operations, options) =>
       watch.run({ kind: 'index', place: 'index' }, () => watch.retryOnShortage(() => kv.batch(operations, options))),
     iterate: (range) => monitoredIterate(kv, range, watch),
-    snapshot: () => kv.snapshot(),
+    snapshot: wouldBlock,
     flush: () =>
       watch.run({ kind: 'index', place: 'index', thresholdFactor: slowIoFactor }, () =>
         watch.retryOnShortage(() => kv.flush()),

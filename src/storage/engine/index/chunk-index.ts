@@ -238,8 +238,8 @@ export class ChunkIndex {
    * Adds the records of new chunks without a write. The next `apply` or checkpoint writes them. Does nothing and returns
    * false if `synced` cannot be noted: after a kill, damage to these chunks would then pass for a torn write.
    */
-  tryBuffer(changes: readonly IndexChange[], synced: Position): boolean {
-    if (this.#note?.write(synced) !== true) return false
+  async tryBuffer(changes: readonly IndexChange[], synced: Position): Promise<boolean> {
+    if ((await this.#note?.write(synced)) !== true) return false
     this.#changing(changes)
     for (const change of changes) this.#records.add(change)
     this.#cache.changed(changes)

@@ -23,8 +23,8 @@ export interface OpenMarker {
 
 /** Records the synced position so that it survives a kill. */
 export interface SyncedNote {
-  /** False if the position was not recorded. */
-  write(synced: Position): boolean
+  /** False if the position was not recorded. One call at a time. */
+  write(synced: Position): Promise<boolean>
   close(): Promise<void>
 }
 

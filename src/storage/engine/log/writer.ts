@@ -441,7 +441,7 @@ export class LogWriter {
       checkpointer.applying()
       try {
         if (gate.refusal !== undefined) throw gate.refusal
-        const isBuffered = this.#mayBuffer(batches, changes) && index.tryBuffer(changes, last.end)
+        const isBuffered = this.#mayBuffer(batches, changes) && (await index.tryBuffer(changes, last.end))
         if (!isBuffered && (changes.length > 0 || index.buffered.bytes > 0))
           await index.apply([...changes, indexedChange(last.end, sum)])
       } catch (error) {

@@ -201,8 +201,8 @@ export class Disks {
   }
 
   /**
-   * The error to exit with, if a hung disk may be blocking others. LevelDB has one background thread for all indexes,
-   * so a disk that hangs it makes the others fail one by one. A new process continues without that disk.
+   * The error to exit with, if a hung disk may be blocking others. If the indexes share LevelDB's background thread,
+   * a disk that hangs it makes the others fail one by one. A new process continues without that disk.
    */
   get blockedError(): StoreError | undefined {
     const hanging = this.#slots.filter(({ engine }) => engine.hungIn !== undefined)

@@ -55,6 +55,8 @@ export interface StorageNodeConfig {
   readonly acceptsEmpty?: boolean
   /** The operator's health command. */
   readonly check?: HealthCheckOptions | undefined
+  /** True if no index can stall another. Otherwise the node exits when that seems to have happened. */
+  readonly areIndexesIsolated?: () => boolean
   /** Processor time of this process so far, in microseconds. */
   readonly cpuUs?: () => number
 }
@@ -142,7 +144,7 @@ class StorageNodeService implements StorageNode {
   /** Something in the report to meta changed. */
   #changed(): void {
     if (this.#attach === undefined) return
-    const why = this.#disks.blockedError
+    const why = this.#config.areIndexesIsolated?.() === true ? undefined : this.#disks.blockedError
     if (why === undefined) {
       this.#attach.changed()
       return

@@ -85,6 +85,8 @@ export interface DiskStatus {
   readonly reason: string
   /** The index is damaged, and a restart rebuilds it from the log. */
   readonly restartMends: boolean
+  /** Time since a probe or a sync last succeeded. Absent if the disk never opened. */
+  readonly sinceSuccessMs?: number
   readonly speed: DiskSpeed
   /** Of the filesystem. */
   readonly capacityBytes: number

@@ -6,9 +6,11 @@
  * - any -> read-only: EROFS; a sync or index write hit a full filesystem, which cannot be rolled back; or the index ran
  *   out of file descriptors for too long.
  * - any -> failed: any other write or sync error, an I/O that exceeds `failMs`, or synced data that reads back wrong.
+ * - A probe that ends in an error makes the disk suspect, and `probeErrorsMax` in a row fail it. A lack of descriptors
+ *   or memory only makes it suspect.
  *
- * Only a restart leaves read-only or failed. Read errors never fail a disk: failed disks are not read, and a dying one
- * may hold a last replica. Its unreadable chunks are quarantined and repaired. One failed sync does fail a disk,
+ * Only a restart leaves read-only or failed. Unreadable chunks never fail a disk: failed disks are not read, and a dying one
+ * may hold a last replica. They are quarantined and repaired. One failed sync does fail a disk,
  * because the kernel reports it once and drops the pages. A full filesystem is not a state: it only refuses puts.
  */
 
@@ -30,6 +32,12 @@ export interface DiskHealthTimes {
 
 /** 30 s is also Linux's timeout for a disk command. */
 export const diskHealthTimes: DiskHealthTimes = { suspectMs: 5000, failMs: 30_000 }
+
+export const probeMsDefault = 5000
+/** A due probe may be silent for this share of `failMs`. With the defaults, an idle disk that hangs fails within 28 s. */
+export const probeShareOfTimeout = 0.75
+/** Two errors may come from one short outage, such as a multipath failover. */
+const probeErrorsMax = 3
 
 /** Read errors expire after this time. */
 export const errorWindowMs: number = 10 * 60_000
@@ -115,6 +123,11 @@ export class DiskHealth {
   #erring = false
   #slowUntilMs = Number.NEGATIVE_INFINITY
   #slowReason = ''
+  /** Probes since the last good one that the disk has failed, and that the process lacked the resources for. */
+  #probeErrors = 0
+  #probeShortages = 0
+  #probeReason = ''
+  #lastSuccessMs: number | undefined
   #final: { readonly state: 'read-only' | 'failed'; readonly reason: string } | undefined
 
   constructor(times: DiskHealthTimes = diskHealthTimes) {
@@ -132,12 +145,40 @@ export class DiskHealth {
       return { state: 'suspect', reason: `${this.#places.size} locations could not be read within ${minutes} minutes` }
     }
     if (nowMs < this.#slowUntilMs) return { state: 'suspect', reason: this.#slowReason }
+    if (this.#probeErrors > 0 || this.#probeShortages >= probeErrorsMax)
+      return { state: 'suspect', reason: this.#probeReason }
     return fine
+  }
+
+  /** When a probe or a sync last succeeded. It does not advance once probes fail. */
+  get lastSuccessMs(): number | undefined {
+    return this.#lastSuccessMs
+  }
+
+  /** Records the end of a probe. A full filesystem has answered correctly. */
+  probed(error: IoErrorClass | undefined, message: string, nowMs: number): void {
+    this.#probeReason = `probing: ${message}`
+    if (error === 'other') this.#probeShortages++
+    else if (error === 'read-only') this.refuseWrites(this.#probeReason)
+    else if (error === 'io') this.#probeErrors++
+    else {
+      this.#probeErrors = 0
+      this.#probeShortages = 0
+      this.#succeeded(nowMs)
+    }
+    if (this.#probeErrors >= probeErrorsMax) this.fail(this.#probeReason)
+  }
+
+  #succeeded(nowMs: number): void {
+    if (this.#probeErrors === 0 && this.#final?.state !== 'failed') this.#lastSuccessMs = nowMs
   }
 
   /** Records a completed I/O. */
   done(kind: IoKind, ms: number, nowMs: number): void {
-    if (kind === 'sync') this.#syncs.add(ms, nowMs)
+    if (kind === 'sync') {
+      this.#syncs.add(ms, nowMs)
+      this.#succeeded(nowMs)
+    }
     if (kind === 'read') this.#reads.add(ms, nowMs)
     if (ms > this.#times.suspectMs) this.#slow(kind, ms, nowMs)
   }

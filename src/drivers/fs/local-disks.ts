@@ -137,8 +137,15 @@ export class NodeLocalDisks implements LocalDisks {
     for (const [key, { file, readers, usedMs }] of this.#extents) {
       if (readers > 0 || nowMs - usedMs < forMs) continue
       this.#extents.delete(key)
-      file.then((handle) => handle.close()).catch(() => undefined)
+      this.#closeFile(file).catch(() => undefined)
     }
+  }
+
+  /** A close can hang like a read. */
+  async #closeFile(file: Promise<FileHandle>): Promise<void> {
+    const handle = await file
+    const release = await this.#threads.acquire()
+    await handle.close().finally(release)
   }
 
   close(): void {

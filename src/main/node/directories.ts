@@ -10,7 +10,7 @@ import { systemCode } from '../../model/disks/file-errors.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { DataDirectory, DiskDirectory } from '../../server/directories.ts'
 import { backupFolderName } from '../../server/backups/names.ts'
-import { unlessHung } from './disks/hung-disks.ts'
+import { onDisk, portOnDisk, unlessHung } from './disks/hung-disks.ts'
 import { metaStores } from './meta-stores.ts'
 
 async function namesIn(path: string): Promise<string[]> {
@@ -47,14 +47,19 @@ export function diskDirectory(path: string): DiskDirectory {
   // Each use of a disk begins with one of the guarded calls.
   return {
     path,
-    files: { ...files, read: (name) => unlessHung(path, () => files.read(name)) },
-    backups: { ...backups, list: () => unlessHung(path, () => backups.list()) },
+    files: { ...portOnDisk(path, files), read: (name) => unlessHung(path, () => files.read(name)) },
+    backups: {
+      ...portOnDisk(path, backups),
+      list: () => unlessHung(path, () => backups.list()),
+      open: async (name) => portOnDisk(path, await onDisk(path, () => backups.open(name))),
+      create: async (name) => portOnDisk(path, await onDisk(path, () => backups.create(name))),
+    },
     space: async () => {
       const { free, total } = await withFileError(
         `disk ${path}`,
         unlessHung(path, () => filesystemSpace(path)),
       )
-      const { dev } = await withFileError(`disk ${path}`, stat(path))
+      const { dev } = await withFileError(`disk ${path}`, onDisk(path, () => stat(path)))
       return { freeBytes: free, totalBytes: total, device: dev }
     },
   }

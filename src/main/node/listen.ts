@@ -1,5 +1,6 @@
 /** Binds a node's gRPC and HTTP ports, and shuts the node down cleanly. */
 
+import { withTimeout } from '../../base/async/timeout.ts'
 import { addressOf, adminPortOffset, isLoopbackHost, isLoopbackIp, parseListenAddress } from '../../model/address.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import { createGrpcServer, type GrpcServer } from '../../drivers/grpc/server.ts'
@@ -111,10 +112,13 @@ const serverGraceMs = 1_000
 /** Stops a node and then closes its ports and connections, within ten seconds whatever happens. */
 export async function stopNode(env: SecuredEnv, ports: NodePorts, stop: () => Promise<void>): Promise<void> {
   const stopAll = async (): Promise<void> => {
-    await stop()
+    const stopping = stop()
+    // A hung disk must not keep the ports, because a shared process may start this node again.
+    await withTimeout(env.clock, stopMs - serverGraceMs, stopping, () => undefined)
     await ports.server.close(serverGraceMs)
     await ports.admin.close()
     await env.net.close()
+    await stopping
   }
   const stopped = stopAll()
     .catch((error: unknown) => {

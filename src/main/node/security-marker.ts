@@ -13,6 +13,7 @@ import { createFiles, isThere } from '../../drivers/fs/files.ts'
 import { asStoreError } from '../../model/errors.ts'
 import { diskIdentityName, metaIdentityName } from '../../model/identity-names.ts'
 import type { Env } from '../../ports/env.ts'
+import { onDisk } from './disks/hung-disks.ts'
 
 export const securityMarkerName = 'security-required'
 const content = utf8('The cluster of this directory requires TLS. A node does not start here without a certificate.\n')
@@ -46,7 +47,7 @@ async function storeIn(directory: string, required: boolean): Promise<void> {
 export async function storeMarker(env: MarkerEnv, directories: readonly string[], required: boolean): Promise<void> {
   await Promise.all(
     directories.map((path) =>
-      withTimeout(env.clock, diskTimeoutMs, storeIn(path, required), timedOut).catch((error: unknown) => {
+      withTimeout(env.clock, diskTimeoutMs, onDisk(path, () => storeIn(path, required)), timedOut).catch((error: unknown) => {
         env.log.warn('the security mode was not stored', { path, reason: asStoreError(error, 'store it').message })
       }),
     ),

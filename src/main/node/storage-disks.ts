@@ -17,7 +17,8 @@ import { withFaults } from '../../drivers/fs/faulty-extents.ts'
 import { openExtentFiles } from '../../drivers/fs/extents.ts'
 import { createFiles } from '../../drivers/fs/files.ts'
 import { fileError, systemCode } from '../../model/disks/file-errors.ts'
-import { createLevelFactory } from '../../drivers/leveldb/kv.ts'
+import { ioThreads } from '../../drivers/fs/thread-pool.ts'
+import { areIndexesIsolated, createThreadedLevelFactory } from '../../drivers/leveldb/thread/factory.ts'
 import { filesystemId, hostName, machineId } from '../../drivers/system/machine-id.ts'
 import { headroomOf, reserveOf } from '../../model/disks/reserve.ts'
 import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
@@ -36,14 +37,11 @@ import type { DiskOptions } from '../../storage/engine/types.ts'
 import type { NodeEnv } from '../compose.ts'
 import { rejectForeignFiles, withOwner } from './disk-directory.ts'
 import { diskPaths } from './disks/disk-paths.ts'
+import { hasEnoughThreads, ioShare, threadsWanted } from './disks/io-threads.ts'
 
 /** Nothing on the disks shows which one is the copy. */
 const sameDisk =
   'are the same disk: give only the most recently used one, and keep the other until all chunks are healthy'
-/** libuv's default. */
-const threadsDefault = 4
-/** With fewer concurrent I/Os, writes would wait behind reads. */
-const shareMin = 3
 
 /** After this time, the node starts without the disks that are still opening. */
 const slowOpenMs = 5000
@@ -64,6 +62,8 @@ export interface OpenOptions {
   readonly drillFaults?: string | undefined
   /** The paths that have held data of this node. They are never formatted. */
   readonly known?: { readonly clusterId: string; readonly paths: readonly string[] } | undefined
+  /** True if other nodes run in this process. */
+  readonly sharesProcess?: boolean | undefined
   /** Ends the wait for known disks. */
   readonly signal?: AbortSignal
 }
@@ -103,19 +103,6 @@ export function diskSizesOf(
   }
 }
 
-/**
- * Concurrent I/Os per disk. A hung disk blocks its threads permanently, so it must not get those of the other disks.
- */
-export function ioShare(threads: number, disks: number): number {
-  return disks === 1 ? Number.POSITIVE_INFINITY : Math.max(shareMin, Math.floor(threads / disks))
-}
-
-/** The size of libuv's thread pool, which is fixed before any of our code runs. */
-function ioThreads(): number {
-  const set = Number(process.env['UV_THREADPOOL_SIZE'])
-  return Number.isSafeInteger(set) && set > 0 ? Math.min(set, 1024) : threadsDefault
-}
-
 /** Rejects with DISK_FAILED if `work` takes longer than `limitMs`. */
 function diskCall<T>(env: DisksEnv, limitMs: number, doing: string, work: Promise<T>): Promise<T> {
   const returned = (): void => void env.underWay.delete(work)
@@ -128,12 +115,13 @@ function diskCall<T>(env: DisksEnv, limitMs: number, doing: string, work: Promis
 
 /**
  * Throws USAGE if the directory is an alias of another disk, through a link or a second mount. Two engines would
- * destroy the data, and LevelDB's lock excludes only other processes.
+ * destroy the data, and LevelDB's lock excludes only other processes. Returns its device and inode.
  */
-async function claimDirectory({ claims, host }: StartEnv, path: string): Promise<void> {
+async function claimDirectory({ claims, host }: StartEnv, path: string): Promise<string> {
   const { dev, ino } = await stat(path, { bigint: true })
   claim(claims, `${dev}:${ino}`, path, 'are one directory: give each disk once')
   host.filesystems.set(path, filesystemId(host.id, dev))
+  return `${dev}:${ino}`
 }
 
 function claim(claims: Map<string, string>, what: string, path: string, finding: string): void {
@@ -158,13 +146,14 @@ async function openOne(
   const look = async () => {
     await rejectForeignFiles(path)
     const real = await openExtentFiles(path)
-    await claimDirectory(env, path)
+    const inode = await claimDirectory(env, path)
     const extents = drillFaults === undefined ? real : withFaults(real, drillFaults)
-    return { extents, space: await extents.space() }
+    return { extents, inode, space: await extents.space() }
   }
-  const { extents, space } = await diskCall(env, diskFailMs, `open disk ${path}`, look())
+  const { extents, inode, space } = await diskCall(env, diskFailMs, `open disk ${path}`, look())
+  const kv = createThreadedLevelFactory(path, inode)
   const engine = await openReopeningDisk(
-    { ...env, metrics: env.metrics.with({ path }), files: createFiles(path), extents, kv: createLevelFactory(path) },
+    { ...env, metrics: env.metrics.with({ path }), files: createFiles(path), extents, kv },
     {
       path,
       nodeId: config.id,
@@ -178,6 +167,8 @@ async function openOne(
   )
   try {
     claimId(env, engine.id, path)
+    // Open files would keep the operator from unmounting it.
+    engine.onFailed(() => env.clock.after(0, () => void engine.close().catch(() => undefined)))
     return engine
   } catch (error) {
     await engine.close()
@@ -312,6 +303,16 @@ export async function settleWithin<T>(
   return [...ends]
 }
 
+function shareOfThreads({ log }: DisksEnv, disks: number, sharesProcess: boolean): number {
+  const threads = ioThreads()
+  const share = ioShare(threads, disks, sharesProcess)
+  if (disks > 1 && (!hasEnoughThreads(threads) || share * disks > threads)) {
+    const advice = `start with UV_THREADPOOL_SIZE=${threadsWanted(disks, sharesProcess)}`
+    log.warn('few I/O threads', { threads, disks, advice })
+  }
+  return share
+}
+
 /**
  * Opens every disk. Rejects with USAGE, LOCKED, WRONG_CLUSTER or
  * INCOMPATIBLE_VERSION, or with the first disk's error if none opens.
@@ -325,13 +326,7 @@ export async function openDisks(
   const env = { ...world, claims: new Map<string, string>(), host }
   const all = config.disks.map((path) => resolvePath(path))
   if (new Set(all).size !== all.length) throw new StoreError('USAGE', 'disks: a directory is given twice')
-  const threads = ioThreads()
-  const share = ioShare(threads, all.length)
-  if (all.length > 1 && threads < (all.length + 1) * shareMin) {
-    const wanted = (all.length + 1) * 8
-    const advice = `start with UV_THREADPOOL_SIZE=${wanted}`
-    env.log.warn('few I/O threads', { threads, disks: all.length, advice })
-  }
+  const share = shareOfThreads(env, all.length, options.sharesProcess === true)
   const open = (path: string): Promise<DiskEngine> =>
     openOne(env, config, path, share, options.drillFaults).catch(async (error: unknown) => {
       throw await withOwner(path, error)
@@ -353,7 +348,8 @@ export async function openDisks(
     else if (end !== undefined) errors.set(path, faultOf(end.reason, path))
   }
   for (const [path, error] of errors) {
-    if (!known.has(path) || !isDiskFault(error) || !isWorthRetrying(error)) continue
+    // A killed process keeps the lock of a hung disk until that disk answers.
+    if (!known.has(path) || !(isDiskFault(error) || error.code === 'LOCKED') || !isWorthRetrying(error)) continue
     errors.delete(path)
     absent.push({ path, reason: error.message })
   }
@@ -374,6 +370,8 @@ export async function openDisks(
     await Promise.allSettled(engines.map((engine) => engine.close()))
     throw stop
   }
+  if (!areIndexesIsolated() && (all.length > 1 || options.sharesProcess === true))
+    env.log.warn('the indexes share one compaction thread')
   const [clusterId] = clusters
   const late = ends.flatMap((end, i) =>
     end === undefined ? [awaitSlowDisk(env, config, paths[i] ?? '', opening[i] as Promise<DiskEngine>, clusterId)] : [],

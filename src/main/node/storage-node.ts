@@ -5,8 +5,8 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { ChurnSet } from '../../base/churn-map.ts'
 import type { StorageConfig } from '../../config/types.ts'
+import { areIndexesIsolated } from '../../drivers/leveldb/thread/factory.ts'
 import { createCommand } from '../../drivers/system/command.ts'
 import { asStoreError, type StoreError } from '../../model/errors.ts'
 import { noDiskReason } from '../../storage/disks.ts'
@@ -14,6 +14,7 @@ import { BackupDisk } from '../../server/backups/disk.ts'
 import { serveNewestBackup } from '../../server/restore/other-machines.ts'
 import { createStorageNode } from '../../storage/storage.ts'
 import { dataDirectoryOf } from '../local/security-files.ts'
+import { killSelf, pendingDiskIo } from '../process/exit.ts'
 import { diskDirectory } from './directories.ts'
 import { listenNode, type NodePorts, stopNode } from './listen.ts'
 import { createSecuredEnv, type SecurityOptions } from './node-env.ts'
@@ -31,15 +32,17 @@ function advertised(config: StorageConfig, ports: NodePorts): readonly string[] 
 
 /**
  * Kills the process if an I/O is still outstanding `endMs` after `sinceMs`. Node.js waits for all file operations
- * before it exits, and one on a hung disk may never return.
+ * before it exits, and one on a hung disk may never return. A shared process must first stop its other nodes.
  */
-async function killIfHung({ clock, log, underWay }: DisksEnv, sinceMs: number, why: string): Promise<void> {
+async function killIfHung(env: DisksEnv & Pick<OpenOptions, 'sharesProcess'>, sinceMs: number, why: string): Promise<void> {
+  const { clock, log, underWay, sharesProcess } = env
+  if (sharesProcess === true) return
   const begun = [...underWay]
   const hangs = (): boolean => begun.some((io) => underWay.has(io))
   while (hangs()) {
     if (clock.monotonicMs() - sinceMs >= endMs) {
       log.warn('a hung I/O ends the process', { why })
-      process.kill(process.pid, 'SIGKILL')
+      killSelf()
     }
     await new Promise<void>((resolve) => clock.after(20, resolve))
   }
@@ -61,12 +64,13 @@ export async function runStorageNode(
   const directories = config.disks.filter((path) => !known?.paths.includes(path))
   const env = {
     ...(await createSecuredEnv({ kind: 'storage', id, directories, addresses: advertise, ...security })),
-    underWay: new ChurnSet<object>(),
+    underWay: pendingDiskIo,
+    sharesProcess: security.sharesProcess,
   }
   const stopping = new AbortController()
   const stop = (): void => stopping.abort()
   stopped.then(stop, stop)
-  const opening = openDisks(env, config, { ...options, signal: stopping.signal })
+  const opening = openDisks(env, config, { ...options, sharesProcess: env.sharesProcess, signal: stopping.signal })
   opening.catch(() => undefined)
   // A shared process may go on to start this node again, so disks that open soon must be closed.
   const interrupted = security.sharesProcess
@@ -97,7 +101,7 @@ export async function runStorageNode(
   const node = createStorageNode(
     env,
     engines,
-    { ...config, faults, late, host, check, cpuUs, clusterId: known?.clusterId },
+    { ...config, faults, late, host, check, cpuUs, areIndexesIsolated, clusterId: known?.clusterId },
     (error) => fail(error),
   )
   env.metrics.onScrape(() => node.samples())

@@ -10,6 +10,7 @@ import { fstatSync, readFileSync, statSync, type Stats } from 'node:fs'
 import { exitOfBrokenPipe, reportError } from '../../cli/context.ts'
 import { fileError } from '../../cli/data/local/files.ts'
 import { StoreError } from '../../model/errors.ts'
+import { exitProcess } from './exit.ts'
 
 /** True if fd 0 is Node's substitute for a closed stdin: /dev/null, opened read-write. */
 function isClosedStdin(stats: Stats): boolean {
@@ -82,8 +83,8 @@ export function watchStdout(): void {
 
 /** Exits with `code` when stdout has taken all output. If stdout fails in a client command, `watchStdout` sets the code. */
 export function exitAfterOutput(code: number): void {
-  if (isServer) setTimeout(() => process.exit(code), serverDrainMs)
+  if (isServer) setTimeout(() => exitProcess(code), serverDrainMs)
   process.stdout.write('', (error) => {
-    if (isServer || error === null || error === undefined) process.exit(code)
+    if (isServer || error === null || error === undefined) exitProcess(code)
   })
 }

@@ -18,6 +18,7 @@ import { serverTargets } from '../drill/server-targets.ts'
 import { type ClusterFile, writeClusterFile } from '../local/cluster-file.ts'
 import { httpOf, isReady } from '../local/node-http.ts'
 import { isHung } from '../node/disks/hung-disks.ts'
+import { threadsWanted } from '../node/disks/io-threads.ts'
 import { followJobs } from '../supervisor/jobs.ts'
 import { type ChildSpec, failureOf, type Supervisor } from '../supervisor/supervisor.ts'
 import { localHost, ownAddresses } from './addresses.ts'
@@ -100,7 +101,7 @@ function startStorage(start: MachineStart, id: string, acceptsEmpty: () => boole
     title: `storage node ${id}`,
     logName: start.disks.size === 1 ? 'storage' : `storage-${id}`,
     // A hung disk blocks its share of the threads.
-    defaults: { UV_THREADPOOL_SIZE: String(Math.min((disks.length + 1) * 8, 1024)) },
+    defaults: { UV_THREADPOOL_SIZE: String(Math.min(threadsWanted(disks.length, false), 1024)) },
     address: addressOf(localHost(layout.addresses.nodeListen), port),
   }
   const isKnown = (path: string): boolean =>

@@ -2,6 +2,7 @@
 
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
+import { tokenVariable } from '../../config/options/server.ts'
 import { switchOf } from '../../config/values.ts'
 import { openPoster } from '../../drivers/http/http-poster.ts'
 import { sendMail } from '../../drivers/mail/smtp.ts'
@@ -23,6 +24,7 @@ import type { Start } from '../service/command.ts'
 import { Supervisor } from '../supervisor/supervisor.ts'
 import { lockDirectory } from './checks/directory-lock.ts'
 import { type CheckedStart, checkStart, takeEnvironment } from './checks/start.ts'
+import { sizeThreadPool } from './checks/thread-pool.ts'
 import { composeMachine, type MachineContext, type MachineStart } from './machine-parts.ts'
 import { checkOnlyMember, MetaMember } from './meta-member.ts'
 import { presetWarnings } from './presets.ts'
@@ -134,13 +136,14 @@ export async function runServer(start: Start): Promise<void> {
   start.stopped.then(stop, stop)
   const { values } = start
   const environment = takeEnvironment()
+  await sizeThreadPool(values, Boolean(environment[tokenVariable]))
   if (switchOf(values, 'restore')) {
     const { restoreCluster } = await import('./setup/restore.ts')
     return restoreCluster(start, environment, stopping.signal)
   }
   const misplaced = values.places['backup'] ?? values.places['replay']
   if (misplaced !== undefined) throw new StoreError('USAGE', `${misplaced} needs --restore`)
-  await lockDirectory(followLinks(directoryOf(values)))
+  await lockDirectory(await followLinks(directoryOf(values)))
   const alerter = new Alerter({ ...enrollmentEnv(directoryOf(values)), openPoster, sendMail })
   // The members must hear of a planned stop while they still run.
   start.stopped.then(() => alerter.stop()).catch(() => undefined)

@@ -4,7 +4,7 @@
  */
 
 import { type ChildProcess, spawn } from 'node:child_process'
-import { closeSync, openSync } from 'node:fs'
+import { closeSync, openSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { accessKeyVariable, caVariable, secretKeyVariable, sessionTokenVariable } from '../../config/client-security.ts'
@@ -37,6 +37,17 @@ const hiddenFromClients = Object.fromEntries(
 export function withoutUnusedCertificates(environment: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   const mayUse = (name: string): boolean => /^(OTEL_|NODE_OPTIONS$|HOLDFAST_HEALTH_COMMAND$)/.test(name)
   return Object.keys(environment).some(mayUse) ? environment : { ...environment, NODE_EXTRA_CA_CERTS: undefined }
+}
+
+const zombieCheckMs = 1000
+
+/** True for a killed process with a thread that waits for a hung disk. Its exit is reported only when the disk answers. */
+function isStuckZombie(pid: number): boolean {
+  try {
+    return /^State:\s+Z.*^Threads:\s+(?!1$)\d/ms.test(readFileSync(`/proc/${pid}/status`, 'latin1'))
+  } catch {
+    return false
+  }
 }
 
 export interface ProcessOptions {
@@ -114,7 +125,16 @@ export class NodeProcess {
   #watch(): Promise<void> {
     this.#alive = true
     return new Promise((resolve) => {
+      let hasEnded = false
+      // The threads of any process need a moment to end, so one sighting is not enough.
+      let sightings = 0
+      const timer = setInterval(() => {
+        if (isStuckZombie(this.lastPid) && ++sightings > 1) end('SIGKILL')
+      }, zombieCheckMs).unref()
       const end = (how: string): void => {
+        if (hasEnded) return
+        hasEnded = true
+        clearInterval(timer)
         this.#alive = false
         this.exitReason = how
         resolve()

@@ -15,11 +15,11 @@ export interface DiskPaths {
   /** For a directory without an identity. Rejects if it holds foreign files or extents. */
   checkEmpty(path: string): Promise<void>
   /** The mount point above `path` that should be mounted and is not. */
-  missingMount(path: string): string | undefined
+  missingMount(path: string): Promise<string | undefined>
   /** Why this process cannot write there, with advice. It completes the sentence "The disk ...". */
-  writeProblem(path: string): string | undefined
+  writeProblem(path: string): Promise<string | undefined>
   /** Without symbolic links. */
-  realPath(path: string): string
+  realPath(path: string): Promise<string>
 }
 
 export interface DisksEnv extends Pick<Env, 'clock' | 'hasher'> {
@@ -56,8 +56,8 @@ export function askDisk<T>({ clock }: DisksEnv, path: string, work: Promise<T>):
 }
 
 /** Why `path` must not be given its first file. It completes a sentence whose subject is the directory. */
-export function firstWriteProblem(paths: DiskPaths, path: string): string | undefined {
-  const point = paths.missingMount(path)
+export async function firstWriteProblem(paths: DiskPaths, path: string): Promise<string | undefined> {
+  const point = await paths.missingMount(path)
   return point === undefined ? paths.writeProblem(path) : `is not mounted: /etc/fstab lists ${point}, so mount that`
 }
 
@@ -65,8 +65,8 @@ async function read({ hasher, paths }: DisksEnv, path: string): Promise<Disk> {
   const identity = await readIdentity(paths.files(path), path, (bytes, out, at) => hasher.sumInto(bytes, out, at))
   if (identity === undefined) await paths.checkEmpty(path)
   const { clusterId, nodeId } = identity ?? {}
-  if (clusterId && nodeId) return { path, state: 'used', clusterId, nodeId, problem: paths.writeProblem(path) }
-  return { path, state: 'new', problem: firstWriteProblem(paths, path) }
+  if (clusterId && nodeId) return { path, state: 'used', clusterId, nodeId, problem: await paths.writeProblem(path) }
+  return { path, state: 'new', problem: await firstWriteProblem(paths, path) }
 }
 
 /** Never rejects. */
@@ -82,13 +82,16 @@ export async function inspectDisks(
   { dir, disks }: { readonly dir: string; readonly disks: readonly string[] },
 ): Promise<Disk[]> {
   const found = await Promise.all(disks.map((path) => inspectDisk(env, path)))
-  const realOf = (path: string): string => `${env.paths.realPath(path)}/`
-  const paths = found.flatMap(({ path, state }) => (state === 'failed' ? [] : { path, real: realOf(path) }))
+  const realOf = async (path: string): Promise<string> =>
+    `${await askDisk(env, path, env.paths.realPath(path)).catch(() => path)}/`
+  const readable = found.filter(({ state }) => state !== 'failed')
+  const paths = await Promise.all(readable.map(async ({ path }) => ({ path, real: await realOf(path) })))
+  const realDir = await realOf(dir)
   for (const one of paths) {
     const outer = paths.find((other) => other !== one && one.real.startsWith(other.real))
     if (outer !== undefined)
       throw refusal(`the disks ${outer.path} and ${one.path} overlap: give each its own directory`)
-    if (realOf(dir).startsWith(one.real))
+    if (realDir.startsWith(one.real))
       throw refusal(`the data directory ${dir} is in the disk ${one.path}: give that disk as ${one.path}/disk`)
   }
   return found

@@ -33,9 +33,9 @@ export async function openPorts(
   const paths: DisksEnv['paths'] = {
     files: (path) => (disks.find((disk) => disk.path === path) as DiskDirectory).files,
     checkEmpty: async () => {},
-    missingMount: () => undefined,
-    writeProblem: () => undefined,
-    realPath: (path) => path,
+    missingMount: async () => undefined,
+    writeProblem: async () => undefined,
+    realPath: async (path) => path,
   }
   return {
     ...given,

@@ -12,7 +12,7 @@ import { equalBytes } from '../../base/bytes.ts'
 import { Semaphore } from '../../base/async/semaphore.ts'
 import { sectorBytes } from '../../core/chunk/position.ts'
 import type { Sum } from '../../core/chunk/sums.ts'
-import { type IoKind, ioErrorClass } from '../../core/health/disk.ts'
+import { type IoKind, ioErrorClass, probeMsDefault } from '../../core/health/disk.ts'
 import { freedBy } from '../../core/chunk/index-record.ts'
 import type { Freed } from '../../core/chunk/record.ts'
 import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
@@ -56,7 +56,6 @@ const arenaBytesDefault = 64 * 1024 * 1024
 const readsMax = 8
 /** How many of those may be bulk reads (all but the first piece of a chunk). */
 const bulkReadsMax = 6
-const probeMsDefault = 10_000
 /** A disk is busy for this long after a client operation. */
 const busyMs = 1000
 /** Ids deleted by one batch of log records. */
@@ -236,6 +235,7 @@ export class Disk implements DiskEngine {
       state: this.#gate.state,
       reason: this.#gate.reason || this.#budget.whyRefused,
       restartMends: this.#gate.repairableByRestart || this.#replicas.damaged.isIndexDamaged,
+      sinceSuccessMs: this.#gate.sinceSuccessMs,
       speed: this.#gate.figures,
       capacityBytes: space.totalBytes,
       usedBytes: Math.max(0, space.totalBytes - this.#budget.bytes),

@@ -90,7 +90,7 @@ export interface DiskOptions {
   readonly indexBufferBytes?: number
   /** Gets a view of those records when the disk opens. The simulator finds and damages new chunks with it. */
   readonly onIndexBuffer?: (peek: (id: number) => Uint8Array | undefined) => void
-  /** Time between two probes; 10 s by default. */
+  /** Time between two probes; 5 s by default. */
   readonly probeMs?: number
   /** Thresholds for slow and hung I/O; see diskHealthTimes. */
   readonly health?: DiskHealthTimes
@@ -120,7 +120,9 @@ export class DiskGate {
   readonly #world: GateDeps | undefined
   readonly #health: DiskHealth
   readonly #times: Readonly<Record<IoKind, Histogram>> | undefined
-  readonly #failMs: number
+  readonly failMs: number
+  /** Completed syncs. */
+  syncs = 0
   /** The kind of I/O whose hang failed the disk, if any. */
   hungIn: IoKind | undefined
   /** Only the index failed, so a restart recovers the disk from the log. */
@@ -138,7 +140,7 @@ export class DiskGate {
   constructor(path: string, world?: GateDeps) {
     this.#path = path
     this.#world = world
-    this.#failMs = (world?.times ?? diskHealthTimes).failMs
+    this.failMs = (world?.times ?? diskHealthTimes).failMs
     this.#health = new DiskHealth(world?.times)
     if (world === undefined) return
     const timesOf = (kind: IoKind): Histogram => world.metrics.histogram('holdfast_disk_io_seconds', { kind })
@@ -207,6 +209,7 @@ export class DiskGate {
   ioDone(kind: IoKind, ms: number, timeoutFactor = 1): void {
     const nowMs = this.#nowMs()
     this.#times?.[kind].observe(ms / 1000)
+    if (kind === 'sync') this.syncs++
     this.#health.done(kind, ms / timeoutFactor, nowMs)
     this.evaluate(undefined, nowMs)
   }
@@ -222,11 +225,30 @@ export class DiskGate {
 
   /** Records that an I/O has been pending for `ms`. Returns true if it must be abandoned. */
   ioWaiting(kind: IoKind, ms: number): boolean {
-    const over = ms >= this.#failMs
+    const over = ms >= this.failMs
     if (over && this.#failure === undefined) this.hungIn = kind
     this.#health.waiting(kind, ms, this.#nowMs())
     this.evaluate(over ? new Hang(kind) : undefined)
-    return over
+    return over || this.hungIn !== undefined
+  }
+
+  /** Time since a probe or a sync last succeeded. */
+  get sinceSuccessMs(): number {
+    const nowMs = this.#nowMs()
+    return nowMs - (this.#health.lastSuccessMs ?? nowMs)
+  }
+
+  /** Records the end of a probe, with its error if it had one. */
+  probed(error?: unknown): void {
+    this.#health.probed(error === undefined ? undefined : ioErrorClass(error), messageOf(error), this.#nowMs())
+    this.evaluate(error)
+  }
+
+  /** Fails a disk whose probe is overdue. */
+  failAsHung(): void {
+    this.hungIn = 'write'
+    this.#health.fail(`it hangs: no answer within ${Math.round(this.sinceSuccessMs / 1000)} s`)
+    this.evaluate(new Hang(this.hungIn))
   }
 
   /** Re-evaluates the health rules and notifies handlers of a state change. */

@@ -468,7 +468,8 @@ function healthOf({
   reason,
   restartMends,
   speed,
-}: DiskStatus): Pick<holdfast.v1.DiskReport, 'reason' | 'restartMends' | 'syncUs' | 'readUs' | 'errors'> {
+  sinceSuccessMs = 0,
+}: DiskStatus): Pick<holdfast.v1.DiskReport, 'reason' | 'restartMends' | 'syncUs' | 'readUs' | 'errors' | 'sinceSuccessMs'> {
   const { syncMs, readMs, errors } = speed
-  return { reason, restartMends, syncUs: Math.ceil(syncMs * 1000), readUs: Math.ceil(readMs * 1000), errors }
+  return { reason, restartMends, syncUs: Math.ceil(syncMs * 1000), readUs: Math.ceil(readMs * 1000), errors, sinceSuccessMs: Math.round(sinceSuccessMs) }
 }

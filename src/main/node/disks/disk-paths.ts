@@ -1,6 +1,6 @@
 /** The driver with which `holdfast server` and its storage nodes look at the path of a disk before they use it. */
 
-import { accessSync, constants, existsSync, realpathSync, statSync } from 'node:fs'
+import { access, constants, realpath, stat } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { shellWord } from '../../../base/shell-word.ts'
 import { extentNumberOf } from '../../../drivers/fs/extent-names.ts'
@@ -11,30 +11,31 @@ import { systemCode } from '../../../model/disks/file-errors.ts'
 import type { DiskPaths, DisksEnv } from '../../../server/start/inspect-disks.ts'
 import { identityGone } from '../../../storage/engine/recovery/identity-file.ts'
 import { rejectForeignFiles, withOwner } from '../disk-directory.ts'
-import { readGuarded } from './hung-disks.ts'
+import { onDisk, portOnDisk, readGuarded } from './hung-disks.ts'
 import { missingMount, readMountTables } from './mounts.ts'
 
 /** Resolves the symbolic links of the part that exists. */
-export function followLinks(path: string): string {
+export async function followLinks(path: string): Promise<string> {
   try {
-    return realpathSync(path)
+    return await realpath(path)
   } catch {
-    return dirname(path) === path ? path : join(followLinks(dirname(path)), basename(path))
+    return dirname(path) === path ? path : join(await followLinks(dirname(path)), basename(path))
   }
 }
 
-function writeProblem(path: string): string | undefined {
+async function writeProblem(path: string): Promise<string | undefined> {
   let nearest = path
-  while (!existsSync(nearest)) nearest = dirname(nearest)
-  if (!statSync(nearest).isDirectory()) return `cannot be used: ${nearest} is a file`
+  while (!(await stat(nearest).then(Boolean, () => false))) nearest = dirname(nearest)
+  const found = await stat(nearest)
+  if (!found.isDirectory()) return `cannot be used: ${nearest} is a file`
   try {
-    accessSync(nearest, constants.R_OK | constants.W_OK | constants.X_OK)
+    await access(nearest, constants.R_OK | constants.W_OK | constants.X_OK)
     return undefined
   } catch (error) {
     if (systemCode(error) === 'EROFS') return 'is on a read-only filesystem: check it, and mount it for writing'
     const user = process.geteuid?.() ?? 0
     const fix =
-      statSync(nearest).uid === user ? `chmod u+rwx ${shellWord(nearest)}` : `chown ${user} ${shellWord(path)}`
+      found.uid === user ? `chmod u+rwx ${shellWord(nearest)}` : `chown ${user} ${shellWord(path)}`
     return `is not writable for user ${user}: check that it exists and is mounted, and then run "${fix}"`
   }
 }
@@ -45,19 +46,19 @@ export const diskPaths: DiskPaths = {
     const explain = async (error: unknown): Promise<never> => {
       throw await withOwner(path, error)
     }
-    return { ...files, read: (name) => readGuarded(path, () => files.read(name).catch(explain)) }
+    return { ...portOnDisk(path, files), read: (name) => readGuarded(path, () => files.read(name).catch(explain)) }
   },
   checkEmpty: (path) =>
     readGuarded(path, async () => {
       await rejectForeignFiles(path, 'mount the right disk there, or give --disk another directory')
       if ((await createFiles(path).list()).some((name) => extentNumberOf(name) !== undefined)) throw identityGone(path)
     }),
-  missingMount: (path) => {
+  missingMount: async (path) => {
     const tables = readMountTables()
-    return tables && missingMount(path, tables.fstab, tables.mounts, followLinks)
+    return tables && (await onDisk(path, () => missingMount(path, tables.fstab, tables.mounts, followLinks)))
   },
-  writeProblem,
-  realPath: followLinks,
+  writeProblem: (path) => onDisk(path, () => writeProblem(path)),
+  realPath: (path) => onDisk(path, () => followLinks(path)),
 }
 
 export async function createDisksEnv(): Promise<DisksEnv> {

@@ -1,16 +1,23 @@
 /**
- * Keeps this process away from hung disks. A call to one blocks an I/O thread permanently, and keeps Node.js from exiting.
- * With `--single`, a few such calls would stop the meta node and the other disks too. So another process reads first.
+ * Limits what a hung disk costs outside its engine. A call to one blocks an I/O thread permanently, so each disk gets only a
+ * few threads. Such a call also keeps the process from exiting, so another process reads first.
  */
 
 import { spawn } from 'node:child_process'
 import { join } from 'node:path'
+import { Semaphore } from '../../../base/async/semaphore.ts'
 import { diskIdentityName } from '../../../model/identity-names.ts'
 import { diskAnswerMs, noAnswer } from '../../../server/start/inspect-disks.ts'
+import { pendingDiskIo } from '../../process/exit.ts'
 
 /** The exit code of timeout(1) when the time is over. BusyBox's ends with the signal instead. */
 const timedOut = 124
 
+/** Enough for a backup beside the journal's write and its sync. */
+const callsMax = 3
+const waitingMax = 64
+
+const threads = new Map<string, Semaphore>()
 const firstReads = new Map<string, Promise<void>>()
 const lateReads = new Set<{ readonly path: string }>()
 
@@ -18,9 +25,31 @@ export function isHung(path: string): boolean {
   return [...lateReads].some((read) => read.path === path)
 }
 
-/** Rejects with DISK_FAILED at once if the disk is known to hang. */
+/** Runs `call`, which does one I/O at a time, on one of the disk's threads. Rejects with DISK_FAILED if many others wait. */
+export async function onDisk<T>(path: string, call: () => Promise<T>): Promise<T> {
+  const own = threads.get(path) ?? new Semaphore(callsMax)
+  threads.set(path, own)
+  if (own.waiting >= waitingMax) throw noAnswer(path)
+  const release = own.tryAcquire() ?? (await own.acquire())
+  pendingDiskIo.add(release)
+  try {
+    return await call()
+  } finally {
+    pendingDiskIo.delete(release)
+    release()
+  }
+}
+
+/** Sends every method of a port through `onDisk`. All of them must be asynchronous. */
+export function portOnDisk<T extends object>(path: string, port: T): T {
+  const methods = Object.entries(port) as [string, (...args: unknown[]) => Promise<unknown>][]
+  const limited = methods.map(([name, call]) => [name, (...args: unknown[]) => onDisk(path, () => call(...args))])
+  return Object.fromEntries(limited) as T
+}
+
+/** Like `onDisk`, but rejects with DISK_FAILED at once if the disk is known to hang. */
 export function unlessHung<T>(path: string, call: () => Promise<T>): Promise<T> {
-  return isHung(path) ? Promise.reject(noAnswer(path)) : call()
+  return isHung(path) ? Promise.reject(noAnswer(path)) : onDisk(path, call)
 }
 
 /** Rejects if `work` is late. The disk then counts as hung until `work` ends. */
@@ -57,5 +86,5 @@ export async function readGuarded<T>(path: string, read: () => Promise<T>): Prom
     )
   }
   await firstReads.get(path)
-  return unlessHung(path, () => watch(path, read()))
+  return watch(path, unlessHung(path, read))
 }

@@ -16,18 +16,19 @@ function mountPoints(table: string): string[] {
  * The mount point of `fstab` that `path` is on, if nothing is mounted there or further down towards `path`. `follow`
  * resolves symbolic links, which the kernel's table does not have.
  */
-export function missingMount(
+export async function missingMount(
   path: string,
   fstab: string,
   mounts: string,
-  follow: (path: string) => string,
-): string | undefined {
-  const real = `${follow(path)}/`
+  follow: (path: string) => Promise<string>,
+): Promise<string | undefined> {
+  const real = `${await follow(path)}/`
   const above = (points: readonly string[]): string[] => points.filter((point) => real.startsWith(`${point}/`))
   const all = mountPoints(mounts)
   const mounted = above(all)
   // A mounted point has no links, and a look at it may hang.
-  const wanted = mountPoints(fstab).map((point) => (all.includes(point) ? point : follow(point)))
+  const wanted: string[] = []
+  for (const point of mountPoints(fstab)) wanted.push(all.includes(point) ? point : await follow(point))
   return above(wanted).find((point) => !mounted.some(({ length }) => length >= point.length))
 }
 

@@ -14,8 +14,8 @@ import type { ServerSettings } from '../settings.ts'
 const namedMax = 3
 
 /** Throws USAGE unless this user can make `path` a directory on a mounted filesystem, and write to it. */
-export function checkUsable(what: string, path: string): void {
-  const problem = firstWriteProblem(diskPaths, path)
+export async function checkUsable(what: string, path: string): Promise<void> {
+  const problem = await firstWriteProblem(diskPaths, path)
   if (problem !== undefined) throw refusal(`${what} ${path} ${problem}`)
 }
 

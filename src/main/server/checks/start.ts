@@ -110,8 +110,8 @@ async function checkSameCluster(
 /** The caller holds the lock of the directory. */
 export async function checkStart(values: ConfigValues, environment: NodeJS.ProcessEnv): Promise<CheckedStart> {
   const dir = directoryOf(values)
-  checkUsable('the data directory', dir)
-  checkUsable('the meta directory', metaDirectory(dir))
+  await checkUsable('the data directory', dir)
+  await checkUsable('the meta directory', metaDirectory(dir))
   const state = await openSavedState(dir)
   const hasToken = Boolean(environment[tokenVariable])
   const given = serverSettings(values, state.current.options, hasToken)

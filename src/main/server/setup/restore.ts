@@ -146,7 +146,7 @@ export async function restoreCluster(start: Start, environment: NodeJS.ProcessEn
   const named = values.byName['backup'] === undefined ? undefined : await namedSource(textOf(values, 'backup'))
   const isPaused = await pauseServer(dir, named !== undefined, signal)
   // A server that waits keeps its lock.
-  if (!isPaused) await lockDirectory(followLinks(dir))
+  if (!isPaused) await lockDirectory(await followLinks(dir))
   const checked = await checkStart(values, environment)
   becomeOwner(dir)
   ownersOf(checked.disks, checked.state.current.disks)

@@ -17,6 +17,7 @@ import type {
   NodeRecord,
   ReplicaRecord,
 } from '../../../core/meta/schema/records.ts'
+import { diskName } from '../../../model/disks/name.ts'
 import type { DiskNumber, MachineId, NodeId } from '../../../model/ids.ts'
 import type { Sample } from '../../../ports/metrics.ts'
 import { type IncidentKind, incidentKinds, isOfJob, type RepairClass } from '../../../model/states.ts'
@@ -166,7 +167,7 @@ export class Incidents {
     // Records have no failure time, so a failure that this term did not observe may already be recorded.
     if ((before === undefined || before.state === 'failed') && this.#wasClosed('disk', subject, 0)) return
     const nowMs = this.#context.nowMs()
-    const went = { lastGoodMs: nowMs, detectedMs: nowMs, reason: reason === '' ? 'the disk failed' : reason }
+    const went = { lastGoodMs: disk.lastSuccessMs ?? nowMs, detectedMs: nowMs, reason: `${diskName(disk)}: ${reason || 'it failed'}` }
     this.#opens(
       'disk',
       subject,

@@ -21,6 +21,8 @@ export interface DiskFacts {
   readonly reason: string
   /** The index is damaged, and a node restart rebuilds it. */
   readonly restartRepairs: boolean
+  /** 0 if unknown. */
+  readonly sinceSuccessMs: number
   readonly speed: SpeedFigures
 }
 
@@ -153,6 +155,7 @@ export function diskFacts(report: holdfast.v1.DiskReport): DiskFacts {
     chunks: safeCounter(report.chunks, 'chunks'),
     reason: oneLine(report.reason),
     restartRepairs: report.restartMends,
+    sinceSuccessMs: safeCounter(report.sinceSuccessMs, 'since_success_ms'),
     speed: {
       syncMs: safeCounter(report.syncUs, 'sync_us') / 1000,
       readMs: safeCounter(report.readUs, 'read_us') / 1000,

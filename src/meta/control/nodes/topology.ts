@@ -213,6 +213,7 @@ export class Topology {
       disk.heard = true
       disk.reason = usage.reason
       disk.restartRepairs = usage.restartRepairs
+      if (usage.sinceSuccessMs > 0) disk.lastSuccessMs = this.#context.nowMs() - usage.sinceSuccessMs
       disk.speed = usage.speed
       disk.placedBytes = 0
       disk.copiedBytes = 0

@@ -44,6 +44,8 @@ export interface DiskView {
   reason: string
   /** The node reports a damaged index, which a restart rebuilds. */
   restartRepairs: boolean
+  /** When it last did its work, in monotonic time. Absent if no report of this term has said so. */
+  lastSuccessMs?: number
   speed: SpeedFigures
   /** Set to the reason while the disk is slower than its peers. */
   slow: string | undefined

@@ -137,9 +137,9 @@ export class IoMonitor {
   }
 
   /** Closes a file, even on a failed disk. A close can hang too, so on a hung disk it is put off until the disk answers. */
-  async close(place: string, close: () => Promise<void>): Promise<void> {
+  async close(place: string, close: () => Promise<void>, thresholdFactor = 1): Promise<void> {
     if (this.hung) return void this.#closes.push(close)
-    await this.outlast({ kind: 'lookup', place, quiet: true }, close()).catch((error: unknown) => {
+    await this.outlast({ kind: 'lookup', place, quiet: true, thresholdFactor }, close()).catch((error: unknown) => {
       if (error !== this.#gate.failure) throw error
     })
   }
@@ -465,16 +465,8 @@ function monitoredKv(kv: Kv, watch: IoMonitor): Kv {
       watch.run({ kind: 'index', place: 'index', thresholdFactor: slowIoFactor }, () =>
         watch.retryOnShortage(() => kv.flush()),
       ),
-    close: async () => {
-      // Closing waits for pending work, including LevelDB's compaction, which may hang.
-      const closing = kv.close()
-      closing.catch(() => undefined)
-      if (watch.hung) return
-      const task = { kind: 'lookup', place: 'index', quiet: true, thresholdFactor: slowIoFactor } as const
-      await watch.outlast(task, closing).catch((error: unknown) => {
-        if (!watch.hung) throw error
-      })
-    },
+    // Closing waits for LevelDB's compaction. On a hung disk, the lock stays while an abandoned write may still land.
+    close: () => watch.close('index', () => kv.close(), slowIoFactor),
   }
 }
 

@@ -2,9 +2,9 @@
  * Periodically writes a sector with direct I/O, syncs it, reads it back and compares.
  *
  * The probe finds failures of idle disks and gives latencies that are comparable across disks. It also detects what
- * open descriptors hide: an unmounted, unplugged or replaced directory, and removed extents. I/O errors and hangs are
- * judged by the monitor as usual, and a full filesystem is not a failure. On a read-only disk only the identity is
- * checked; the scrub reads the rest.
+ * open descriptors hide: an unmounted, unplugged or replaced directory, and removed extents. An error at any step
+ * counts against the disk (src/core/health/disk.ts), and so does a probe that is overdue (watchdog.ts). On a read-only disk
+ * only the identity is checked; the scrub reads the rest.
  */
 
 import { equalBytes } from '../../../base/bytes.ts'
@@ -16,6 +16,7 @@ import type { Ballast } from '../space/ballast.ts'
 import type { ExtentTable } from '../log/extent-table.ts'
 import { readIdentity } from '../recovery/identity-file.ts'
 import type { OpenDisk } from '../parts.ts'
+import { Watchdog } from './watchdog.ts'
 
 export interface ProbeParts extends Pick<OpenDisk, 'path' | 'deps' | 'gate' | 'sum' | 'work'> {
   readonly diskId: string
@@ -30,6 +31,7 @@ export class Probe {
   readonly #parts: ProbeParts
   readonly #written: Uint8Array
   readonly #read: Uint8Array
+  readonly #watchdog: Watchdog
   #timer: Timer | undefined
   #stopped = false
 
@@ -37,11 +39,15 @@ export class Probe {
     this.#parts = parts
     this.#written = parts.deps.extents.arena(sectorBytes)
     this.#read = parts.deps.extents.arena(sectorBytes)
+    this.#watchdog = new Watchdog(parts.gate, parts.deps.clock)
+    // Opening the disk has just written and read it.
+    parts.gate.probed()
     this.#arm()
   }
 
   #arm(): void {
     if (this.#stopped || this.#parts.gate.failure !== undefined) return
+    this.#watchdog.expect(this.#parts.everyMs)
     this.#timer = this.#parts.deps.clock.after(this.#parts.everyMs, () => {
       this.#timer = undefined
       this.run()
@@ -53,9 +59,9 @@ export class Probe {
   stop(): void {
     this.#stopped = true
     this.#timer?.cancel()
+    this.#watchdog.stop()
   }
 
-  /** Only logs: the monitor has already judged the failed I/O. */
   #logFailure(error: unknown): void {
     const { deps, gate, path } = this.#parts
     if (gate.closing || (isStoreError(error) && error.code === 'NO_SPACE')) return
@@ -64,25 +70,37 @@ export class Probe {
 
   /** One probe; `close` waits for it. */
   async run(): Promise<void> {
-    const { deps, gate, work, ballast } = this.#parts
+    const { gate, work } = this.#parts
     if (gate.failure !== undefined || gate.closing) return
-    await work.run(async () => {
-      await this.#checkIdentity()
-      if (gate.refusal !== undefined) return
-      await this.#checkExtents()
-      if (gate.refusal !== undefined) return
-      // First, because the probe's write may need the space.
-      await ballast.maintain()
-      this.#parts.onRun()
-      const file = await deps.extents.openProbe?.()
-      if (file === undefined) return
-      try {
-        await this.#writeAndRead(file)
-      } finally {
-        await file.close()
-      }
-    })
-    gate.evaluate()
+    try {
+      await work.run(() => this.#runSteps())
+      gate.probed()
+    } catch (error) {
+      if (!gate.closing) gate.probed(error)
+      throw error
+    }
+  }
+
+  async #runSteps(): Promise<void> {
+    const { deps, gate, ballast } = this.#parts
+    await this.#step(this.#checkIdentity())
+    if (gate.refusal !== undefined) return
+    await this.#step(this.#checkExtents())
+    if (gate.refusal !== undefined) return
+    // First, because the probe's write may need the space.
+    await this.#step(ballast.maintain())
+    this.#parts.onRun()
+    if (deps.extents.openProbe === undefined) return
+    const file = await this.#step(deps.extents.openProbe())
+    try {
+      await this.#step(this.#writeAndRead(file))
+    } finally {
+      await file.close()
+    }
+  }
+
+  #step<T>(work: Promise<T>): Promise<T> {
+    return work.finally(() => this.#watchdog.progressed())
   }
 
   async #checkIdentity(): Promise<void> {
@@ -105,12 +123,14 @@ export class Probe {
    */
   async #checkExtents(): Promise<void> {
     const { gate, table } = this.#parts
-    const unlinked = await table.unlinked()
+    const unlinked = await table.unlinked(() => this.#watchdog.progressed())
     const [first, ...others] = unlinked
     if (first === undefined) return
     const what = others.length === 0 ? `extent ${first} was` : `extent ${first} and ${others.length} others were`
     const advice = 'a restart loses that data, so first drain the node or download the objects'
     gate.refuseWrites(`${what} removed or replaced while the node was running: ${advice}`)
+    // A copy takes long, and failing the disk would lose the data. The monitor still finds a hang.
+    this.#watchdog.stop()
     let written = 0
     for (const sequence of unlinked) if (await this.#writeBack(sequence)) written++
     if (written === unlinked.length) gate.updateReason(`${what} removed by another program, and written back`)
@@ -134,7 +154,7 @@ export class Probe {
     const { deps, gate } = this.#parts
     const words = deps.entropy.bytes(16)
     for (let at = 0; at < sectorBytes; at += words.length) this.#written.set(words, at)
-    await file.write(this.#written, 0)
+    await this.#step(file.write(this.#written, 0))
     await file.sync()
     this.#read.fill(0)
     const count = await (file.readDirect?.(this.#read, 0) ?? file.read(this.#read, 0))

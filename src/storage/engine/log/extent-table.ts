@@ -174,7 +174,7 @@ export class ExtentTable {
   }
 
   /** Open extents whose files were removed or replaced. Their data is lost when the process ends. */
-  async unlinked(): Promise<number[]> {
+  async unlinked(onChecked?: () => void): Promise<number[]> {
     const out: number[] = []
     // Iterate over a copy, because each use reorders the map.
     const open = [...this.#open]
@@ -184,6 +184,7 @@ export class ExtentTable {
       entry.holders++
       try {
         if ((await file.hasName?.()) === false) out.push(entry.sequence)
+        onChecked?.()
       } finally {
         this.#release(entry)
       }

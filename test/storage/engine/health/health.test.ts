@@ -89,7 +89,7 @@ describe('disk health', () => {
     }
 
     it('of reads: each chunk is quarantined and reported, and the third location makes the disk suspect, but it keeps serving', async () => {
-      const { device, disk, world } = await start()
+      const { device, disk, world } = await start({ probeMs: 60_000 })
       for (let id = 1; id <= 4; id++) await put(disk, id, large)
       // The next extent is being prepared, and its header would count as a location.
       await turns(10)
@@ -250,7 +250,8 @@ describe('disk health', () => {
   describe('an I/O that never returns', () => {
     for (const operation of ['sync', 'write', 'index'] as const) {
       it(`a ${operation}: suspect after 5 s, failed after 30 s, all waiters are answered, a late completion is ignored`, async () => {
-        const { device, disk, world } = await start()
+        // A probe would find the hang sooner.
+        const { device, disk, world } = await start({ probeMs: 60_000 })
         await put(disk, 1, large)
         device.hang(operation)
         const ends = [2, 3, 4].map((id) => ending(put(disk, id, id === 3 ? small : large)))

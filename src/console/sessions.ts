@@ -72,7 +72,11 @@ export class Sessions {
     let store: Store | undefined
     try {
       store = await this.#options.connect(key.credentials, browser)
-      const identity = await store.access.whoAmI({ signal: this.#closed.signal, timeoutMs: loginMs })
+      const identity = await store.access.whoAmI({
+        signal: this.#closed.signal,
+        timeoutMs: loginMs,
+        adaptiveTimeout: true,
+      })
       // A cluster that does not check keys would let any text log in.
       if (identity.kind !== 'user') throw new StoreError('UNAUTHENTICATED', 'the cluster did not accept the access key')
       this.#closed.signal.throwIfAborted()

@@ -113,13 +113,13 @@ export class Watcher {
     const startMs = performance.now()
     let reason: string
     try {
-      const status = await this.#admin.status({ signal, timeoutMs: statusMs })
+      const status = await this.#admin.status({ signal, timeoutMs: statusMs, adaptiveTimeout: true })
       return { contact: 'live', reason: '', survey: [], status }
     } catch (error) {
       reason = asStoreError(error, 'status').message
     }
     try {
-      const survey = await this.#admin.survey({ signal, timeoutMs: surveyMs })
+      const survey = await this.#admin.survey({ signal, timeoutMs: surveyMs, adaptiveTimeout: true })
       const { meta, status } = survey
       if (status !== undefined) return { contact: 'live', reason: '', survey: [], status }
       const { verdict, summary } = describeLeaderless(survey, performance.now() - startMs)

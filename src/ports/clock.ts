@@ -1,5 +1,7 @@
 /** Time. Monotonic time never goes back, and timers never fire early. They may fire late, as in a paused process. */
 
+import type { ObservedDelay } from '../base/delay/observed-delay.ts'
+
 export interface Timer {
   cancel(): void
 }
@@ -16,4 +18,6 @@ export interface Clock {
    * batched. If absent, callers use a microtask.
    */
   turn?(handler: () => void): void
+  /** How slow this process and its peers have been lately. The clock adds its own late timers. */
+  readonly observed?: ObservedDelay | undefined
 }

@@ -55,6 +55,7 @@ export interface Method<RequestIn, ReplyIn, RequestOut = RequestIn, ReplyOut = R
 }
 
 export interface CallOptions {
+  /** On a quiet host. The driver adds the allowance for observed delay. */
   readonly timeoutMs: number
   readonly signal?: AbortSignal | undefined
 }

@@ -9,6 +9,7 @@
  * - Read limits are per disk, so a hung disk cannot block the others.
  */
 
+import { allowanceMs } from '../base/delay/observed-delay.ts'
 import { Semaphore } from '../base/async/semaphore.ts'
 import type { DriveReport } from '../model/disks/drive.ts'
 import { asStoreError, isStoreError, StoreError } from '../model/errors.ts'
@@ -167,9 +168,10 @@ export class Disks {
     this.ids.stop()
   }
 
-  /** True if meta answered within `metaSilenceMs`. */
+  /** True if meta answered recently. This is no lease: the generation in each acknowledgement fences the disk. */
   hasRecentContact(): boolean {
-    return this.#contactMs !== undefined && this.#clock.monotonicMs() - this.#contactMs <= this.#metaSilenceMs
+    const limitMs = this.#metaSilenceMs + allowanceMs(this.#clock)
+    return this.#contactMs !== undefined && this.#clock.monotonicMs() - this.#contactMs <= limitMs
   }
 
   /** Throws unless new chunks may be stored now. */

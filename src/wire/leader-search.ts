@@ -7,6 +7,8 @@
  * Invariants: each address has one request at a time. Nothing is reported after `stop`.
  */
 
+import { afterAllowingDelay } from '../base/async/peer-timeout.ts'
+import { allowanceMs, observedDelayMs } from '../base/delay/observed-delay.ts'
 import { isAddress } from '../model/address.ts'
 import { StoreError } from '../model/errors.ts'
 import type { Clock, Timer } from '../ports/clock.ts'
@@ -38,7 +40,7 @@ export function askOnce<Request, Reply>(
     stream.destroy(error)
     return true
   }
-  const timer = clock.after(answerMs, () => {
+  const timer = afterAllowingDelay(clock, answerMs, () => {
     if (close(new StoreError('TIMEOUT', `find the leader: no answer within ${answerMs} ms`))) done(undefined)
   })
   stream.onMessage((reply) => {
@@ -70,6 +72,7 @@ export class LeaderSearch {
   readonly #clock: Clock
   readonly #searcher: Searcher
   readonly #polled = new Map<string, Polled>()
+  #startedMs = 0
 
   constructor(clock: Clock, searcher: Searcher) {
     this.#clock = clock
@@ -78,6 +81,7 @@ export class LeaderSearch {
 
   /** Starts the search, or adds the addresses to it. */
   start(addresses: readonly string[]): void {
+    if (this.#polled.size === 0) this.#startedMs = this.#clock.monotonicMs()
     for (const address of addresses) {
       if (this.#polled.has(address) || this.#polled.size >= addressesMax) continue
       const polled: Polled = { failures: 0, fence: 0, hints: 0 }
@@ -99,9 +103,11 @@ export class LeaderSearch {
 
   #ask(address: string, polled: Polled): void {
     const askedMs = this.#clock.monotonicMs()
-    polled.pending = this.#searcher.ask(address, polled.hints >= hintsMin ? polled.fence : 0, (answer) => {
+    // A slow leader may answer well after a quick follower.
+    const isUnreachable = polled.hints >= hintsMin && askedMs - this.#startedMs >= allowanceMs(this.#clock)
+    polled.pending = this.#searcher.ask(address, isUnreachable ? polled.fence : 0, (answer) => {
       const intervalMs = answer === undefined ? Math.min(retryMaxMs, leaderPollMs * ++polled.failures) : leaderPollMs
-      const delayMs = Math.max(0, askedMs + intervalMs - this.#clock.monotonicMs())
+      const delayMs = Math.max(0, askedMs + intervalMs - this.#clock.monotonicMs()) + observedDelayMs(this.#clock)
       polled.pending = this.#clock.after(delayMs, () => this.#ask(address, polled))
       if (answer !== undefined) this.#answered(address, polled, answer)
     })

@@ -30,7 +30,7 @@ describe('the probes of a gateway', () => {
   }
 
   it('counts a storage node that does not know the ping as reached', async () => {
-    const probe = new StorageProbe(env.net, 's1')
+    const probe = new StorageProbe(env, 's1')
     probe.ask([await listen()])
     await until('the node counts', () => probe.hasAnswered, 10_000)
   })
@@ -45,7 +45,7 @@ describe('the probes of a gateway', () => {
         }),
       )
     const addresses = [await start('s2'), await start('s1')]
-    const probe = new StorageProbe(env.net, 's1')
+    const probe = new StorageProbe(env, 's1')
     const round = (): boolean => {
       const { hasAnswered } = probe
       probe.ask(addresses)
@@ -62,7 +62,7 @@ describe('the probes of a gateway', () => {
         stream.onMessage(({ call }) => stream.send({ call, error: { code: 'INVALID_ARGUMENT' } }))
       }),
     )
-    const probe = new MetaProbe(env.net, [address])
+    const probe = new MetaProbe(env, [address])
     probe.ask({ id: 'g1' })
     expect(await until('the node answers', () => probe.answer, 10_000)).to.deep.equal({ isOlder: true })
   })

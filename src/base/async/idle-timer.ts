@@ -5,6 +5,7 @@
  * `isWaiting` returns false.
  */
 
+import { extensionMs } from './peer-timeout.ts'
 import { afterDetectingPause, type Timer, type TimerClock } from './pause-aware-clock.ts'
 
 export interface IdleTimerOptions {
@@ -19,6 +20,8 @@ export interface IdleTimerOptions {
   readonly poll?: () => boolean
   /** The longest time between two checks. */
   readonly pollMs?: number
+  /** Extends the timeout by the allowance for observed delay. */
+  readonly allowsDelay?: boolean
 }
 
 export class IdleTimer {
@@ -59,12 +62,14 @@ export class IdleTimer {
 
   #check(paused: boolean): void {
     this.#timer = undefined
-    const { isWaiting, poll, onIdle } = this.#options
+    const { isWaiting, poll, onIdle, allowsDelay } = this.#options
     if (isWaiting?.() === false) return
     const nowMs = this.#clock.monotonicMs()
     if (poll?.() === true || paused) this.#activeMs = nowMs
     const idleMs = nowMs - this.#activeMs
-    if (idleMs >= this.timeoutMs) onIdle(idleMs)
-    else this.checkAfter(this.timeoutMs - idleMs)
+    const overdueMs = idleMs - this.timeoutMs
+    const waitMs = overdueMs >= 0 && allowsDelay === true ? extensionMs(this.#clock, overdueMs) : -overdueMs
+    if (waitMs > 0) this.checkAfter(waitMs)
+    else onIdle(idleMs)
   }
 }

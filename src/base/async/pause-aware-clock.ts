@@ -5,9 +5,10 @@
  * indicates a pause. A timeout then either restarts (`afterDetectingPause`) or leaves the pause out (`PauseAwareClock`).
  */
 
+import type { DelayClock } from '../delay/observed-delay.ts'
+
 /** The part of the clock port that timers need; `base` may not import ports. */
-export interface TimerClock {
-  monotonicMs(): number
+export interface TimerClock extends DelayClock {
   after(delayMs: number, handler: () => void): Timer
   turn?(handler: () => void): void
 }

@@ -64,7 +64,7 @@ function conclusion(status: ClusterStatus, written: readonly DiskWriteTest[], fa
 export async function testWriting(run: Run, status: ClusterStatus): Promise<WriteReport> {
   let disks: readonly DiskWriteTest[]
   try {
-    disks = await run.store.admin.testWrites({ ...run.limits, timeoutMs: testMs })
+    disks = await run.store.admin.testWrites({ ...run.limits, timeoutMs: testMs, adaptiveTimeout: true })
   } catch (error) {
     if (run.limits.signal.aborted) throw error
     const { code, message } = asStoreError(error, 'write test')

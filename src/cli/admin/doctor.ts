@@ -96,7 +96,7 @@ async function impactOf(run: Run, status: ClusterStatus, writes: WriteReport): P
   }
   const { chunks, repair } = status
   const startedMs = performance.now()
-  const reading = await run.store.buckets.list({ ...run.limits, timeoutMs: readMs }).then(
+  const reading = await run.store.buckets.list({ ...run.limits, timeoutMs: readMs, adaptiveTimeout: true }).then(
     () => `the metadata answered a read in ${Math.round(performance.now() - startedMs)} ms`,
     (error: unknown) => {
       const outcome = isStoreError(error) && error.code === 'PERMISSION_DENIED' ? 'was not tested' : 'failed'
@@ -118,7 +118,11 @@ async function impactOf(run: Run, status: ClusterStatus, writes: WriteReport): P
 /** A review that fails must not hide the rest of the diagnosis. */
 async function reviewPolicies(run: Run): Promise<{ codes: ClusterStatus['codes']; scope: string[] }> {
   try {
-    const findings = await run.store.access.policies.review({ ...run.limits, timeoutMs: reviewMs })
+    const findings = await run.store.access.policies.review({
+      ...run.limits,
+      timeoutMs: reviewMs,
+      adaptiveTimeout: true,
+    })
     const codes = findings.map(({ kind, isOfKey, name, place, sid, reason }) => {
       const statement = sid === null ? place : `${place} (${showName(sid)})`
       const holder = isOfKey ? 'the policy of key' : kind === 'bucket' ? 'the policy of bucket' : 'policy'

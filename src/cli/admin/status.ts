@@ -30,7 +30,7 @@ import { showSpaceLines } from './space.ts'
 
 const watchMs = 1000
 const rowsDefault = 24
-/** `status` prints within this time, with or without a leader. */
+/** `status` prints within this time, with or without a leader, unless the hosts are slow. */
 export const screenMs = 5000
 const leaderShare = 0.6
 const surveyShare = 0.3
@@ -102,15 +102,15 @@ function showWithoutLeader(status: ClusterStatus): string {
 }
 
 /** Fetches the status within `allowedMs`. Falls back to probing the meta nodes if no leader answers. */
-export async function statusWithin(run: Run, allowedMs: number): Promise<ClusterStatus> {
+export async function statusWithin(run: Run, allowedMs: number, adaptiveTimeout = true): Promise<ClusterStatus> {
   const startMs = performance.now()
   try {
-    return await run.store.admin.status({ ...run.limits, timeoutMs: allowedMs * leaderShare })
+    return await run.store.admin.status({ ...run.limits, timeoutMs: allowedMs * leaderShare, adaptiveTimeout })
   } catch (error) {
     const failure = asStoreError(error, 'status')
     const leaderless = failure.code === 'NO_QUORUM' || failure.code === 'UNAVAILABLE' || failure.code === 'TIMEOUT'
     if (!leaderless || run.limits.signal.aborted) throw failure
-    const survey = await run.store.admin.survey({ ...run.limits, timeoutMs: allowedMs * surveyShare })
+    const survey = await run.store.admin.survey({ ...run.limits, timeoutMs: allowedMs * surveyShare, adaptiveTimeout })
     if (run.limits.signal.aborted) throw failure
     return survey.status ?? withoutLeader(survey, performance.now() - startMs)
   }
@@ -232,7 +232,11 @@ export function addStatusCommands(program: Command, surroundings: Surroundings):
           return watch(run)
         }
         const allowedMs = flags.timeout === undefined ? screenMs : parseTime(flags.timeout, '--timeout')
-        const status = await statusWithin(run, Math.min(screenMs, allowedMs))
+        const status = await statusWithin(
+          run,
+          Math.min(screenMs, allowedMs),
+          allowedMs > screenMs || flags.timeout === undefined,
+        )
         run.result(status, showStatus(status))
         if (isLeaderless(status)) throw new ExitWith(errorTable.NO_QUORUM.exit)
       }),

@@ -89,7 +89,9 @@ export function calling(call: Call): GuardedRoute['answer'] {
     }
     caller.calls++
     try {
-      return json(await call(caller.store, input, { signal: caller.signal, timeoutMs: callMs }, caller))
+      return json(
+        await call(caller.store, input, { signal: caller.signal, timeoutMs: callMs, adaptiveTimeout: true }, caller),
+      )
     } finally {
       caller.calls--
     }

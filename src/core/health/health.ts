@@ -90,9 +90,17 @@ export class HealthWatch {
   readonly #times: HealthTimes
   readonly #nodes = new Map<NodeId, Watched>()
   readonly #deadlines = new IndexedHeap<NodeId, number>((a, b) => a - b)
+  #allowanceMs = 0
 
   constructor(times: HealthTimes) {
     this.#times = times
+  }
+
+  /** Extends the limits on silence, because hosts are slow. Refused probes still count at once. */
+  allow(extraMs: number): void {
+    if (extraMs === this.#allowanceMs) return
+    this.#allowanceMs = extraMs
+    for (const watched of this.#nodes.values()) this.#schedule(watched)
   }
 
   /** `down` for a node that was never seen. */
@@ -269,10 +277,10 @@ export class HealthWatch {
       if (watched === undefined || watched.health === 'down') continue
       const silentMs = nowMs - watched.heardMs
       // Compared as `#schedule` computes it: `nowMs - heardMs >= downMs` can round the other way and never be reached.
-      if (nowMs >= watched.heardMs + this.#times.downMs) {
+      if (nowMs >= watched.heardMs + this.#times.downMs + this.#allowanceMs) {
         if (watched.health === 'up') verdicts.push({ kind: 'suspected', node: watched.id, reason: 'no heartbeat' })
         this.#down(watched, `no heartbeat for ${Math.round(silentMs)} ms`, verdicts)
-      } else if (watched.health === 'up' && nowMs >= this.#suspectAtMs(watched)) {
+      } else if (watched.health === 'up' && nowMs >= this.#suspectAtMs(watched) + this.#allowanceMs) {
         this.#suspect(watched, `no heartbeat for ${Math.round(silentMs)} ms`, nowMs, verdicts)
       } else this.#probeIfDue(watched, nowMs, verdicts)
       this.#schedule(watched)
@@ -291,7 +299,10 @@ export class HealthWatch {
       this.#deadlines.delete(watched.id)
       return
     }
-    const silenceMs = watched.health === 'up' ? this.#suspectAtMs(watched) : watched.heardMs + this.#times.downMs
+    const silenceMs =
+      watched.health === 'up'
+        ? this.#suspectAtMs(watched) + this.#allowanceMs
+        : watched.heardMs + this.#times.downMs + this.#allowanceMs
     // Ignore the due time of a running probe, or the timer would fire in an endless loop.
     const probeMs = watched.probing ? Number.POSITIVE_INFINITY : watched.probeMs
     this.#deadlines.set(watched.id, Math.min(silenceMs, probeMs))

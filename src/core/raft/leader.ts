@@ -161,6 +161,14 @@ export function handleAppendReply(state: RaftState, reply: AppendReply): void {
   if (state.transferee === reply.from) handOver(state)
 }
 
+/** The leader's part of an untimed tick. */
+export function tickHeartbeat(state: RaftState): void {
+  state.reads.forgetQuickest()
+  if (++state.heartbeatElapsed >= heartbeatInterval(state)) broadcastHeartbeat(state)
+  // This tick is missing from each member's silence, which therefore no longer shows who has answered.
+  state.sentOneWay = true
+}
+
 export function tickLeader(state: RaftState): void {
   state.reads.forgetQuickest()
   tickTransfer(state)

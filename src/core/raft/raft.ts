@@ -166,6 +166,18 @@ export class Raft {
     state.check()
   }
 
+  /** A tick that counts towards no timeout, for a host that observes delay. A leader keeps sending heartbeats. */
+  untimedTick(): void {
+    const state = this.#state
+    tickIdle(state)
+    if (state.role === 'leader') leading.tickHeartbeat(state)
+    else {
+      state.applyDue = true
+      state.sinceLeader++
+    }
+    state.check()
+  }
+
   /** The host may wait this many ticks and then deliver them together, unless a message or a call comes first. */
   get ticksUntilDue(): number {
     return ticksUntilDue(this.#state)

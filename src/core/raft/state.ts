@@ -67,7 +67,7 @@ export class RaftState {
   heartbeatElapsed = 0
   /** Ticks between the last two heartbeats that were sent or received. */
   heartbeatGap = 0
-  /** The leader's last heartbeat asked for no reply. */
+  /** The leader's last heartbeat asked for no reply, or an untimed tick followed it. The next one must ask. */
   sentOneWay = false
   /** The last index at the previous tick, and the ticks for which it has not changed. */
   idleIndex = 0

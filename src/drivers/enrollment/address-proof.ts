@@ -6,6 +6,7 @@
 import { createHash } from 'node:crypto'
 import { once } from 'node:events'
 import { connect, createServer } from 'node:net'
+import { peerTimeout } from '../system/clock.ts'
 import { addressOf, splitAddress } from '../../model/address.ts'
 import { StoreError } from '../../model/errors.ts'
 import { errorOfDial } from '../grpc/status.ts'
@@ -61,11 +62,11 @@ export function probeAddress(address: string, challenge: Uint8Array): Promise<st
   return new Promise((resolve) => {
     const socket = connect(splitAddress(address))
     const end = (problem: string | undefined): void => {
-      clearTimeout(timer)
+      timer.cancel()
       socket.destroy()
       resolve(problem)
     }
-    const timer = setTimeout(() => end(socket.connecting ? `${address}: connection timed out` : stranger), probeMs)
+    const timer = peerTimeout(probeMs, () => end(socket.connecting ? `${address}: connection timed out` : stranger))
     let received = ''
     socket.setEncoding('latin1')
     socket.on('data', (text: string) => {

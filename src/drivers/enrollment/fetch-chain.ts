@@ -3,6 +3,7 @@
 import { X509Certificate } from 'node:crypto'
 import { once } from 'node:events'
 import { connect, type DetailedPeerCertificate } from 'node:tls'
+import { peerTimeout } from '../system/clock.ts'
 import { splitAddress } from '../../model/address.ts'
 import { StoreError } from '../../model/errors.ts'
 import { errorOfDial } from '../grpc/status.ts'
@@ -14,7 +15,7 @@ const chainLengthMax = 8
 export async function fetchChain(address: string, signal: AbortSignal): Promise<X509Certificate[]> {
   const socket = connect({ ...splitAddress(address), minVersion: 'TLSv1.3', ca: [], rejectUnauthorized: false })
   socket.on('error', () => undefined)
-  const timer = setTimeout(() => socket.destroy(Object.assign(new Error('timeout'), { code: 'ETIMEDOUT' })), timeoutMs)
+  const timer = peerTimeout(timeoutMs, () => socket.destroy(Object.assign(new Error('timeout'), { code: 'ETIMEDOUT' })))
   try {
     await once(socket, 'secureConnect', { signal })
     const chain: X509Certificate[] = []
@@ -28,7 +29,7 @@ export async function fetchChain(address: string, signal: AbortSignal): Promise<
     if (!/SSL routines/.test(String(cause))) throw errorOfDial(cause as NodeJS.ErrnoException, address)
     throw new StoreError('TLS_FAILED', `${address} does not speak TLS: name a machine of a secure cluster`, { cause })
   } finally {
-    clearTimeout(timer)
+    timer.cancel()
     socket.destroy()
   }
 }

@@ -2,6 +2,7 @@
 
 import { once } from 'node:events'
 import { connect, createServer, type Socket } from 'node:net'
+import { peerTimeout } from '../system/clock.ts'
 import { onAbort } from '../../base/async/on-abort.ts'
 import { splitAddress } from '../../model/address.ts'
 
@@ -12,7 +13,7 @@ const connectionsMax = 64
 /** Undefined after any failure. */
 function readText(socket: Socket): Promise<string | undefined> {
   return new Promise((resolve) => {
-    const timer = setTimeout(() => socket.destroy(), timeoutMs)
+    const timer = peerTimeout(timeoutMs, () => socket.destroy())
     let text = ''
     socket.setEncoding('utf8').on('error', () => undefined)
     socket.on('data', (more: string) => {
@@ -22,7 +23,7 @@ function readText(socket: Socket): Promise<string | undefined> {
     })
     socket.on('end', () => resolve(text))
     socket.on('close', () => {
-      clearTimeout(timer)
+      timer.cancel()
       resolve(undefined)
     })
   })

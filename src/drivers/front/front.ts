@@ -8,6 +8,7 @@
 
 import type { Http2Server, Http2Session } from 'node:http2'
 import type { Socket } from 'node:net'
+import { peerTimeout } from '../system/clock.ts'
 import type { StoreError } from '../../model/errors.ts'
 import { answerToHttp1 } from '../grpc/compat.ts'
 import type { PartialBudget } from '../grpc/request-memory.ts'
@@ -80,15 +81,15 @@ export class Front {
   #accept(tcp: Socket): void {
     const connection = new Connection(tcp)
     // Not an idle timeout, which a trickle of bytes would extend.
-    const timer = setTimeout(() => connection.destroy(), this.#handshakeMs).unref()
+    const timer = peerTimeout(this.#handshakeMs, () => connection.destroy())
     this.#own.add(connection)
     tcp.on('error', () => tcp.destroy())
     tcp.once('close', () => {
-      clearTimeout(timer)
+      timer.cancel()
       this.#own.delete(connection)
     })
     const route = (protocol: Protocol, bytes: Buffer): void => {
-      if (this.#route(connection, protocol, bytes)) clearTimeout(timer)
+      if (this.#route(connection, protocol, bytes)) timer.cancel()
     }
     this.#tls?.accepted(connection)
     sniff(tcp, (protocol, bytes) => {

@@ -18,21 +18,21 @@ import {
 import type { Socket } from 'node:net'
 import { Status } from '@grpc/grpc-js/build/src/constants.js'
 import { Metadata } from '@grpc/grpc-js/build/src/metadata.js'
+import { peerTimeout } from '../system/clock.ts'
+import type { Timer } from '../../ports/clock.ts'
 import { StoreError } from '../../model/errors.ts'
 import { secretKeyHeader, sessionTokenHeader } from '../../model/access/security.ts'
 import type { DuplexEnd } from '../net/duplex.ts'
 import { type Dialer, type DialOutcome, roleFor } from '../tls/dialer.ts'
 import { alpn } from '../tls/peer.ts'
 import { MessageStream } from './bare.ts'
-import { reusableUntilMs } from '../net/connection-reuse.ts'
+import { isYoung, reusableUntilMs } from '../net/connection-reuse.ts'
 import { errorOfDial, errorOfStatus } from './status.ts'
 import { clientBulkBytes, lingerMs, type WindowPool } from './windows.ts'
 
 const idleMs = 60_000
 const keepaliveMs = 10_000
 const keepaliveTimeoutMs = 5_000
-/** A younger connection may still be in its handshakes on a slow link, so a caller's timeout does not replace it. */
-const replaceableMs = 3_500
 const sessionMebibytesMax = 64
 
 const requestHeaders = {
@@ -173,22 +173,22 @@ export class BareConnections {
 
   /** Sends keepalive pings until the connection closes. */
   #ping(connection: Connection, session: ClientHttp2Session): void {
-    let unanswered: NodeJS.Timeout | undefined
+    let unanswered: Timer | undefined
     const pings = setInterval(() => {
       if (session.destroyed || session.connecting) return
-      unanswered ??= setTimeout(() => {
+      unanswered ??= peerTimeout(keepaliveTimeoutMs, () => {
         connection.failure ??= 'the peer does not answer'
         this.#discard(connection)
-      }, keepaliveTimeoutMs)
+      })
       session.ping(() => {
-        clearTimeout(unanswered)
+        unanswered?.cancel()
         unanswered = undefined
       })
     }, keepaliveMs)
     pings.unref()
     session.once('close', () => {
       clearInterval(pings)
-      clearTimeout(unanswered)
+      unanswered?.cancel()
       this.#discard(connection)
     })
   }
@@ -266,7 +266,7 @@ export class BareConnections {
       abort: ({ code }) => {
         // The caller found the peer silent. When it returns, a new connection works long before TCP retransmits on this one.
         const isSilent = code === 'TIMEOUT' || code === 'UNAVAILABLE'
-        if (isSilent && performance.now() - connection.openedMs >= replaceableMs) this.#forget(connection)
+        if (isSilent && !isYoung(connection.openedMs)) this.#forget(connection)
         cancel()
       },
       receivedBytes: () => call.messages.arrivedBytes,

@@ -12,17 +12,22 @@ const idleMs = 60_000
 const keepaliveMs = 10_000
 const keepaliveTimeoutMs = 5000
 
-/** Lets the dialer secure the TCP connections of grpc-js. `report` gets the TLS_FAILED error of each attempt, if any. */
+interface HandshakeEvents {
+  began(): void
+  ended(failure?: NodeJS.ErrnoException): void
+}
+
+/** Lets the dialer secure the TCP connections of grpc-js. */
 class DialerCredentials extends ChannelCredentials {
   readonly #dialer: Dialer
   readonly #target: DialTarget
-  readonly #report: (failure: StoreError | undefined) => void
+  readonly #events: HandshakeEvents
 
-  constructor(dialer: Dialer, target: DialTarget, report: (failure: StoreError | undefined) => void) {
+  constructor(dialer: Dialer, target: DialTarget, events: HandshakeEvents) {
     super()
     this.#dialer = dialer
     this.#target = target
-    this.#report = report
+    this.#events = events
   }
 
   override _isSecure(): boolean {
@@ -37,15 +42,16 @@ class DialerCredentials extends ChannelCredentials {
     let cancel: (() => void) | undefined
     const connect = (connected: Socket): Promise<experimental.SecureConnectResult> =>
       new Promise((resolve, reject) => {
+        this.#events.began()
         cancel = this.#dialer.dial(
           this.#target,
           {
             connected: ({ socket, tcp }) => {
-              this.#report(undefined)
+              this.#events.ended()
               resolve({ socket, secure: socket !== tcp })
             },
             failed: (error) => {
-              this.#report(error instanceof StoreError ? error : undefined)
+              this.#events.ended(error)
               reject(new Error(error.code ?? error.message))
             },
           },
@@ -67,6 +73,8 @@ interface Channel {
   readonly reusableUntilMs: number
   /** Why the last connection was not trusted. grpc-js reports only UNAVAILABLE. */
   tlsFailure: StoreError | undefined
+  /** When the peer's host last accepted a connection for TLS. */
+  acceptedMs: number
   uses: number
   idleTimer: NodeJS.Timeout | undefined
 }
@@ -99,10 +107,17 @@ export class ChannelPool {
   }
 
   #create(key: string, target: DialTarget): Channel {
-    const report = (failure: StoreError | undefined): void => {
-      channel.tlsFailure = failure
+    const events: HandshakeEvents = {
+      began: () => {
+        channel.acceptedMs = performance.now()
+      },
+      ended: (failure) => {
+        channel.tlsFailure = failure instanceof StoreError ? failure : undefined
+        // During its backoff grpc-js fails calls at once, as if nothing listened at the address.
+        if (failure?.code === 'ETIMEDOUT') this.retire(channel)
+      },
     }
-    const security = this.#dialer ? new DialerCredentials(this.#dialer, target, report) : credentials.createInsecure()
+    const security = this.#dialer ? new DialerCredentials(this.#dialer, target, events) : credentials.createInsecure()
     const client = new Client(target.address, security, {
       'grpc.use_local_subchannel_pool': 1,
       'grpc.enable_retries': 0,
@@ -122,6 +137,7 @@ export class ChannelPool {
       client,
       reusableUntilMs: reusableUntilMs(target.address),
       tlsFailure: undefined,
+      acceptedMs: Number.NEGATIVE_INFINITY,
       uses: 0,
       idleTimer: undefined,
     }

@@ -12,6 +12,8 @@ import type { ServiceError } from '@grpc/grpc-js'
 import { ConnectivityState } from '@grpc/grpc-js/build/src/connectivity-state.js'
 import { Status } from '@grpc/grpc-js/build/src/constants.js'
 import { Metadata } from '@grpc/grpc-js/build/src/metadata.js'
+import { peerTimeout, processClock } from '../system/clock.ts'
+import { allowanceMs } from '../../base/delay/observed-delay.ts'
 import { AssertionError } from '../../base/assert.ts'
 import { onAbort } from '../../base/async/on-abort.ts'
 import { isAddress } from '../../model/address.ts'
@@ -21,6 +23,7 @@ import type { Log } from '../../ports/log.ts'
 import type { CallOptions, Duplex, Method, NetClient } from '../../ports/net.ts'
 import { BareConnections, type Flow } from './bare-client.ts'
 import { asBuffer, createDuplex, type DuplexCodec, failedDuplex } from '../net/duplex.ts'
+import { isYoung } from '../net/connection-reuse.ts'
 import { DeferredDuplex } from '../net/deferred-duplex.ts'
 import { Dialer } from '../tls/dialer.ts'
 import type { ClientSecurity } from '../tls/types.ts'
@@ -127,12 +130,13 @@ class GrpcClientDriver implements NetClient {
       const done = (error: ServiceError | null, reply?: Buffer): void => {
         unlisten?.()
         // When a silent peer returns, a new connection works long before TCP retransmits on this one.
-        if (error?.code === Status.DEADLINE_EXCEEDED) pool.retire(channel)
+        const isSilent = error?.code === Status.DEADLINE_EXCEEDED && !isYoung(channel.acceptedMs)
+        if (isSilent) pool.retire(channel)
         pool.release(channel)
         if (error !== null) {
           // Still connecting at the deadline: the host is down, and the attempt would continue for minutes.
           const stuck = channel.client.getChannel().getConnectivityState(false) === ConnectivityState.CONNECTING
-          if (error.code === Status.DEADLINE_EXCEEDED && stuck) pool.discard(channel)
+          if (isSilent && stuck) pool.discard(channel)
           const { tlsFailure } = channel
           const isUntrusted = tlsFailure !== undefined && error.code === Status.UNAVAILABLE
           // The next call dials again, where grpc-js would repeat this error until its backoff ends.
@@ -146,7 +150,7 @@ class GrpcClientDriver implements NetClient {
           reject(thrown)
         }
       }
-      const deadline = Date.now() + options.timeoutMs
+      const deadline = Date.now() + options.timeoutMs + allowanceMs(processClock)
       const call = channel.client.makeUnaryRequest(method.path, identity, identity, body, metadata, { deadline }, done)
     })
   }
@@ -182,21 +186,21 @@ class GrpcClientDriver implements NetClient {
   ): Duplex<QO, RI> {
     const bare = this.#bare.open(address, method.path, flow, doing, {
       accepted: () => {
-        clearTimeout(timer)
+        timer.cancel()
         accepted()
       },
       closed: (error) => {
-        clearTimeout(timer)
+        timer.cancel()
         this.#streams.delete(open.duplex as Duplex<never, never>)
         open.closed(error)
       },
     })
     const open = createDuplex<QO, RI>(bare.messages, clientCodec(method), bare)
     bare.messages.on('end', () => bare.drained())
-    const timer = setTimeout(() => {
+    const timer = peerTimeout(this.#openMs, () => {
       open.closed(new StoreError('UNAVAILABLE', `${doing}: no answer within ${this.#openMs} ms`))
       bare.abandon()
-    }, this.#openMs)
+    })
     if (this.#closed) open.duplex.destroy(new StoreError('CANCELLED', `${doing}: the client is closed`))
     this.#streams.add(open.duplex as Duplex<never, never>)
     return open.duplex
@@ -235,8 +239,9 @@ class GrpcClientDriver implements NetClient {
     const forget = (): void => {
       this.#streams.delete(known)
       // A gRPC connection outlives its stream, so a caller whose timeout is shorter than the handshakes gets through.
-      const isSlow = performance.now() - openedMs >= slowOpenMs && deferred.traffic().receivedBytes === 0
-      if (isSlow && !isBulk) this.#usePlain(address, slowPlainMs)
+      const isSlow =
+        performance.now() - openedMs >= slowOpenMs + allowanceMs(processClock) && deferred.traffic().receivedBytes === 0
+      if (isSlow && !isBulk && this.#dialer?.hasSpare(address) !== true) this.#usePlain(address, slowPlainMs)
     }
     this.#streams.add(known)
     const abandon = connectLane(address, target, doing, this.#dialer, {
@@ -251,8 +256,8 @@ class GrpcClientDriver implements NetClient {
       },
     })
     deferred.onAbandon(() => {
-      forget()
       abandon()
+      forget()
     })
     if (this.#closed) deferred.destroy(new StoreError('CANCELLED', `${doing}: the client is closed`))
     return deferred

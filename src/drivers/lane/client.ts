@@ -7,6 +7,7 @@
 
 import { connect } from 'node:net'
 import type { TLSSocket } from 'node:tls'
+import { peerTimeout, processClock } from '../system/clock.ts'
 import { splitAddress } from '../../model/address.ts'
 import type { StoreError } from '../../model/errors.ts'
 import type { DuplexEnd } from '../net/duplex.ts'
@@ -125,7 +126,8 @@ function greet(method: LaneTarget, doing: string, outcome: LaneOutcome, open: Op
       refuse()
       return
     }
-    clearTimeout(timer)
+    timer.cancel()
+    processClock.observed?.observe(performance.now() - helloMs)
     state = 'open'
     stream.attach(socket)
     outcome.welcomed({
@@ -158,19 +160,22 @@ function greet(method: LaneTarget, doing: string, outcome: LaneOutcome, open: Op
   const end = (): boolean => {
     if (state !== 'connecting' && state !== 'greeting') return false
     state = 'over'
-    clearTimeout(timer)
+    timer.cancel()
     socket.destroy()
     return true
   }
   const refuse = (): void => {
     if (end()) outcome.refused()
   }
-  let timer = setTimeout(() => {
+  let helloMs = 0
+  let timer = peerTimeout(connectMs, () => {
     if (end()) outcome.unreachable(lost('No connection established. Last error: ETIMEDOUT'))
-  }, connectMs)
+  })
   const hello = (): void => {
-    clearTimeout(timer)
-    timer = setTimeout(refuse, welcomeMs)
+    timer.cancel()
+    helloMs = performance.now()
+    // A peer that chose the lane in its TLS handshake is only slow, and a fallback would cost it another handshake.
+    timer = peerTimeout((socket as Partial<TLSSocket>).alpnProtocol === alpn.lane ? connectMs : welcomeMs, refuse)
     state = 'greeting'
     socket.write(encodeHello(method.path, method.metadata))
   }

@@ -9,6 +9,7 @@
 import type { X509Certificate } from 'node:crypto'
 import { connect as connectTcp, isIP, type Socket } from 'node:net'
 import { connect as connectTls, createSecureContext, type SecureContext, type TLSSocket } from 'node:tls'
+import { processClock } from '../system/clock.ts'
 import { splitAddress } from '../../model/address.ts'
 import { StoreError } from '../../model/errors.ts'
 import {
@@ -20,6 +21,7 @@ import {
   sessionTokenHeader,
 } from '../../model/access/security.ts'
 import { every } from '../system/shared-timer.ts'
+import { DialAttempts } from './dial-attempts.ts'
 import { dnsName, hostsOf, namesHost } from './identity.ts'
 import { Peer, printable, recheckMs } from './peer.ts'
 import type { ClientSecurity, TlsMaterial } from './types.ts'
@@ -134,10 +136,8 @@ const headerValue = /^[\x21-\x7e]{1,256}$/
 
 export class Dialer {
   readonly #security: ClientSecurity
-  readonly #timeoutMs: number
   #context: { readonly material: TlsMaterial; readonly context: SecureContext } | undefined
-  /** Cancels an attempt. */
-  readonly #attempts = new Set<() => void>()
+  readonly #attempts: DialAttempts<Dialed>
   /** The peer is undefined for plain text. */
   readonly #open = new Map<Socket, Peer | undefined>()
   #stopRechecks: (() => void) | undefined
@@ -145,7 +145,7 @@ export class Dialer {
   /** `timeoutMs` limits a whole attempt. */
   constructor(security: ClientSecurity, timeoutMs: number) {
     this.#security = security
-    this.#timeoutMs = timeoutMs
+    this.#attempts = new DialAttempts(timeoutMs)
   }
 
   /**
@@ -192,37 +192,23 @@ export class Dialer {
     return this.#context.context
   }
 
-  /** Connects to `target`, over `connected` if that is given. Returns a function that cancels the attempt. */
+  /** Connects to `target`, over `connected` if that is given. Returns a function that withdraws the caller. */
   dial(target: DialTarget, outcome: DialOutcome, connected?: Socket): () => void {
-    const attempt = new AbortController()
-    const timer = setTimeout(() => attempt.abort(systemError('ETIMEDOUT')), this.#timeoutMs)
-    let isCancelled = false
-    const cancel = (): void => {
-      isCancelled = true
-      attempt.abort()
-    }
-    const settle = (): void => {
-      clearTimeout(timer)
-      this.#attempts.delete(cancel)
-    }
-    this.#attempts.add(cancel)
-    this.#connect(target, attempt.signal, connected).then(
-      (dialed) => {
-        settle()
-        if (isCancelled) dialed.socket.destroy()
-        else outcome.connected(dialed)
-      },
-      (error: Error) => {
-        settle()
-        if (!isCancelled) outcome.failed(error)
-      },
+    const key = `${target.address} ${target.role} ${target.protocols.join()} ${this.certificateId}`
+    return this.#attempts.dial(connected === undefined ? key : undefined, outcome, (signal, accepted) =>
+      this.#connect(target, signal, accepted, connected),
     )
-    return cancel
   }
 
-  async #connect(target: DialTarget, signal: AbortSignal, connected: Socket | undefined): Promise<Dialed> {
+  /** True if a handshake with `address` continues without a caller. */
+  hasSpare(address: string): boolean {
+    return this.#attempts.spareKeys.some((key) => key.startsWith(`${address} `))
+  }
+
+  async #connect(target: DialTarget, signal: AbortSignal, accepted: () => void, connected?: Socket): Promise<Dialed> {
     const { host, port } = splitAddress(target.address)
     const tcp = connected ?? (await ready(connectTcp({ host, port, noDelay: true }), 'connect', signal))
+    accepted()
     const { remoteAddress = host } = tcp
     try {
       return await this.#secure(tcp, target, signal)
@@ -249,7 +235,9 @@ export class Dialer {
       rejectUnauthorized: false,
       checkServerIdentity: () => undefined,
     })
+    const sentMs = performance.now()
     await ready(socket, 'secureConnect', signal)
+    processClock.observed?.observe(performance.now() - sentMs)
     this.#watch(socket, verify(socket, target, material))
     return { socket, tcp }
   }
@@ -274,6 +262,6 @@ export class Dialer {
 
   /** Cancels all attempts. Open connections belong to their callers. */
   close(): void {
-    for (const cancel of this.#attempts) cancel()
+    this.#attempts.close()
   }
 }

@@ -1,5 +1,6 @@
 /** Checks that the cluster can serve a gateway, at the start and then with probes and heartbeats for /readyz. */
 
+import { allowanceMs, observedDelayMs } from '../../base/delay/observed-delay.ts'
 import { type Unready, unreadyReasons } from '../../core/health/gateway-readiness.ts'
 import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
 import { type GatewayIdentity, type GatewaySecurity, gatewayTimes } from '../../model/gateways/gateways.ts'
@@ -24,7 +25,7 @@ export function isPublicReason(reason: string): boolean {
 }
 
 async function checkCluster({ admin, access }: Store, signal: AbortSignal): Promise<void> {
-  const limits = { timeoutMs: checkMs, signal }
+  const limits = { timeoutMs: checkMs, adaptiveTimeout: true, signal }
   const { clusterVersion } = await admin.status(limits)
   if (clusterVersion < s3Version) {
     const message = `the cluster has version ${clusterVersion}, and the S3 gateway needs ${s3Version}`
@@ -82,7 +83,8 @@ export class ClusterWatch {
     // The probes may find a leader before the heartbeat does.
     const probedMs = this.#isRefused ? undefined : this.#monitor?.leaderSeenMs
     const reachedMs = Math.max(this.#reachedMs, probedMs ?? this.#reachedMs)
-    return this.#env.clock.monotonicMs() - reachedMs < gatewayTimes.heartbeatMs + outageMs ? undefined : this.#reason
+    const limitMs = gatewayTimes.heartbeatMs + outageMs + allowanceMs(this.#env.clock)
+    return this.#env.clock.monotonicMs() - reachedMs < limitMs ? undefined : this.#reason
   }
 
   /**
@@ -117,7 +119,7 @@ export class ClusterWatch {
         if (!isStoreError(error) || !error.retryable || clock.monotonicMs() >= endMs) throw error
         this.#reason = error.message
         if (attempt === 0) log.info('s3 gateway waits for the cluster', { reason: error.message })
-        await sleep(clock, retryMs, signal).catch(() => undefined)
+        await sleep(clock, retryMs + observedDelayMs(clock), signal).catch(() => undefined)
       }
     }
   }
@@ -136,7 +138,7 @@ export class ClusterWatch {
           }
         })
       }
-      if (this.#isHurried) await sleep(clock, reconnectMs, signal)
+      if (this.#isHurried) await sleep(clock, reconnectMs + observedDelayMs(clock), signal)
       if (!signal.aborted) await this.#beat(heartbeat)
     }
   }

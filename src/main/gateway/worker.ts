@@ -1,5 +1,6 @@
 /** The program of a worker of `holdfast s3 --workers N`. It obeys its parent (workers.ts). */
 
+import { allowanceMs } from '../../base/delay/observed-delay.ts'
 import { createNodeClock } from '../../drivers/system/clock.ts'
 import { RequestLimits } from '../../gateway/access/request-limits.ts'
 import { asStoreError } from '../../model/errors.ts'
@@ -9,12 +10,13 @@ import type { WorkerMessage, WorkerRequest } from './workers.ts'
 const stateMs = 500
 /** A parent without a request for this long hangs. */
 const parentSilenceMs = 2500
-const limits = new RequestLimits(createNodeClock(), (admitted) => send({ kind: 'admitted', admitted }))
+const clock = createNodeClock()
+const limits = new RequestLimits(clock, (admitted) => send({ kind: 'admitted', admitted }))
 let serving: Serving | undefined
 let parentHeardMs = performance.now()
 
 function isSupervised(): boolean {
-  return performance.now() - parentHeardMs < parentSilenceMs
+  return performance.now() - parentHeardMs < parentSilenceMs + allowanceMs(clock)
 }
 
 function send(message: WorkerMessage): void {

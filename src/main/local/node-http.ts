@@ -1,6 +1,8 @@
 /** Reads the readiness and CPU time of nodes from their HTTP ports. */
 
 import { get, type IncomingMessage } from 'node:http'
+import { processClock } from '../../drivers/system/clock.ts'
+import { allowanceMs } from '../../base/delay/observed-delay.ts'
 import { clusterHeader } from '../../drivers/http/http-admin.ts'
 import { adminPortOffset, portOf } from '../../model/address.ts'
 import { StoreError } from '../../model/errors.ts'
@@ -25,12 +27,10 @@ export function httpOf(address: string): string {
 
 /** `http`: `host:port` of the node's HTTP port. This avoids `fetch`, whose first use loads a large module. */
 async function ask(http: string, page: string, timeoutMs = answerMs): Promise<Answer | undefined> {
+  const limitMs = Math.ceil(timeoutMs + allowanceMs(processClock))
   try {
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
-      get(`http://${http}/${page}`, { agent: false, signal: AbortSignal.timeout(timeoutMs) }, resolve).on(
-        'error',
-        reject,
-      )
+      get(`http://${http}/${page}`, { agent: false, signal: AbortSignal.timeout(limitMs) }, resolve).on('error', reject)
     })
     let text = ''
     for await (const part of response.setEncoding('utf8')) {

@@ -79,7 +79,7 @@ export class Startup {
     let hasAnswered = false
     let limitMs = this.#readyMs
     for (;;) {
-      const status = await store.admin.status({ timeoutMs: 2000, signal }).catch(throwIfRefused)
+      const status = await store.admin.status({ timeoutMs: 2000, adaptiveTimeout: true, signal }).catch(throwIfRefused)
       if (signal.aborted) return
       if (status !== undefined) this.#checkVersion(status.clusterVersion)
       if (status !== undefined && !hasAnswered) {
@@ -184,10 +184,12 @@ export class Startup {
       if (listed === undefined ? this.#registered.has(id) : listed.mode === 'decommissioned') continue
       if (listed !== undefined) return false
       // The status omits both fully removed and unregistered nodes, but the cluster knows a removed node's id.
-      const isKnown = await store.admin.nodes.impact(id, { timeoutMs: 2000, signal: this.#signal }).then(
-        () => true,
-        () => false,
-      )
+      const isKnown = await store.admin.nodes
+        .impact(id, { timeoutMs: 2000, adaptiveTimeout: true, signal: this.#signal })
+        .then(
+          () => true,
+          () => false,
+        )
       // The node may have just registered; the next status will show that.
       if (isKnown) this.#registered.add(id)
       return false

@@ -187,7 +187,7 @@ function reportsOf(start: MachineStart, storeOf: () => Store | undefined): Repor
       return recordState(start.disksEnv, state, enrollment.assignment, layout.settings.disks, change)
     },
     ready: async (signal) => {
-      const asked = storeOf()?.admin.defaults.get({ timeoutMs: 2000, signal })
+      const asked = storeOf()?.admin.defaults.get({ timeoutMs: 2000, adaptiveTimeout: true, signal })
       const defaults = await asked?.catch(() => undefined)
       if (!signal.aborted) start.onReady(contentOf({ isReady: true, isStopping: false }), defaults?.currentReplicas)
     },

@@ -84,9 +84,11 @@ export async function createBuckets(
     const store = await openAsAdmin(dir, meta)
     try {
       for (const name of wanted) {
-        await store.buckets.create(name, { timeoutMs: 10_000, signal }).catch((error: unknown) => {
-          if (!isStoreError(error) || error.code !== 'ALREADY_EXISTS') throw error
-        })
+        await store.buckets
+          .create(name, { timeoutMs: 10_000, adaptiveTimeout: true, signal })
+          .catch((error: unknown) => {
+            if (!isStoreError(error) || error.code !== 'ALREADY_EXISTS') throw error
+          })
         created.push(name)
       }
     } finally {

@@ -37,6 +37,7 @@ export function clusterClock(clock: Clock, times: Times): Clock {
       ahead = { timeMs, foundMs: nowMs }
       return timeMs
     },
+    observed: clock.observed,
     after: (delayMs, handler) => clock.after(delayMs, handler),
     ...(turn === undefined ? {} : { turn: (handler) => turn.call(clock, handler) }),
   }

@@ -5,6 +5,7 @@
  * by a barrier, because a machine acts on both. Certificates are issued only after a Raft entry has allowed them.
  */
 
+import { afterAllowingDelay } from '../../base/async/peer-timeout.ts'
 import { isRenewalDue, renewalMs } from '../../core/meta/machines/certificates.ts'
 import { mustHaveAuthority } from '../../core/meta/machines/execute.ts'
 import { admittedMachine, checkRenewal } from '../../core/meta/machines/join.ts'
@@ -92,7 +93,8 @@ export class EnrollmentService {
     const { clock } = this.#deps.env
     const fail = (error: unknown): void =>
       stream.destroy(asStoreError(withLeader(this.#deps.replicator, error), 'answer a machine'))
-    const limit = (): Timer => clock.after(callerMs, () => fail(new StoreError('TIMEOUT', 'the machine is silent')))
+    const limit = (): Timer =>
+      afterAllowingDelay(clock, callerMs, () => fail(new StoreError('TIMEOUT', 'the machine is silent')))
     let timer = limit()
     stream.onClose(() => timer.cancel())
     try {

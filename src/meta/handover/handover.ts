@@ -10,6 +10,7 @@ import {
   type HandoverChoice,
   handoverMemoryMs,
 } from '../../core/health/handover.ts'
+import { allowanceMs } from '../../base/delay/observed-delay.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import type { HealthFinding } from '../../model/health-codes.ts'
 import { isNodeId, type NodeId } from '../../model/ids.ts'
@@ -104,7 +105,7 @@ export class Handover {
     const { commit, applied } = this.#parts.replicator.status()
     const nowMs = this.#env.clock.monotonicMs()
     if (applied >= this.#awaited.index) this.#awaited = { index: commit, sinceMs: nowMs }
-    return nowMs - this.#awaited.sinceMs >= stalledMs
+    return nowMs - this.#awaited.sinceMs >= stalledMs + allowanceMs(this.#env.clock)
   }
 
   #check(): void {
@@ -119,7 +120,7 @@ export class Handover {
     this.#nextMs = Number.POSITIVE_INFINITY
     this.#review(term, hasTrouble).then(
       () => {
-        this.#nextMs = clock.monotonicMs() + pauseMs
+        this.#nextMs = clock.monotonicMs() + pauseMs + allowanceMs(clock)
       },
       (error: unknown) => {
         this.#nextMs = clock.monotonicMs() + failedPauseMs

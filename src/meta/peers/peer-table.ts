@@ -3,6 +3,7 @@
  * `peersMax` peers and evicts the oldest, non-members first.
  */
 
+import { allowanceMs } from '../../base/delay/observed-delay.ts'
 import type { ReportedLocation } from '../../model/disks/machine.ts'
 import { isAddress } from '../../model/address.ts'
 import type { NodeId } from '../../model/ids.ts'
@@ -74,7 +75,7 @@ export class PeerTable {
   /** What the peer's wall clock shows now. Undefined unless it was heard from recently. */
   wallMsOf(id: NodeId): number | undefined {
     const epochMs = this.#entries.get(id)?.epochMs
-    return epochMs !== undefined && this.hears(id) ? epochMs + this.#clock.monotonicMs() : undefined
+    return epochMs !== undefined && this.lively(id) ? epochMs + this.#clock.monotonicMs() : undefined
   }
 
   heardVersion(id: NodeId, versionMax: number): void {
@@ -84,13 +85,13 @@ export class PeerTable {
 
   /** False for a peer that was heard from before but has gone silent. */
   lively(id: NodeId): boolean {
-    return this.#entries.get(id)?.heardMs === undefined || this.hears(id)
+    return this.#entries.get(id)?.heardMs === undefined || this.hears(id, allowanceMs(this.#clock))
   }
 
   /** True if the peer was heard from recently. */
-  hears(id: NodeId): boolean {
+  hears(id: NodeId, extraMs = 0): boolean {
     const heardMs = this.#entries.get(id)?.heardMs
-    return heardMs !== undefined && this.#clock.monotonicMs() - heardMs <= livelyMs
+    return heardMs !== undefined && this.#clock.monotonicMs() - heardMs <= livelyMs + extraMs
   }
 
   learned(id: NodeId, addresses: readonly string[]): void {

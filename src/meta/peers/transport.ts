@@ -7,6 +7,7 @@
  * overflows is emptied and its peer reported unreachable, so the leader resends from the match index.
  */
 
+import { allowanceMs, observedDelayMs } from '../../base/delay/observed-delay.ts'
 import { SchemaError } from '../../base/schema.ts'
 import { isMachineReport, type ReportedLocation } from '../../model/disks/machine.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
@@ -76,6 +77,10 @@ interface Link {
   blocked: boolean
   /** When the last frame was sent. */
   sentMs: number
+  /** When the oldest heartbeat since the peer's last frame was queued. */
+  askedMs?: number | undefined
+  /** When the stream was opened. */
+  openedMs: number
   attempts: number
   /** Calls of `keep` on this stream while the peer was silent. Unlike time, these do not pass while this process is paused. */
   silentRounds: number
@@ -156,6 +161,8 @@ export class Transport {
         this.#env.metrics.count('holdfast_raft_queue_overflows_total')
         this.#handlers.onUnreachable(link.id)
       }
+      const isPing = message.kind === 'heartbeat' && message.oneWay !== true && this.sharesHistory(link.id)
+      if (isPing) link.askedMs ??= this.#env.clock.monotonicMs()
       link.queue.push(encoded)
       link.queueBytes += encoded.length
     }
@@ -195,7 +202,19 @@ export class Transport {
     // Version 1 sends no keepalives.
     const isSilent = !this.#peers.lively(id) && this.infoOf(id)?.versionMax !== 1
     link.silentRounds = isSilent ? link.silentRounds + 1 : 0
-    if (link.silentRounds >= redialRounds) this.#dropStream(link)
+    if (link.silentRounds >= redialRounds && !this.#mayBeConnecting(link)) this.#dropStream(link)
+  }
+
+  /** True while slow hosts may still be busy with the stream's handshakes. */
+  #mayBeConnecting({ openedMs }: Link): boolean {
+    return this.#env.clock.monotonicMs() - openedMs < allowanceMs(this.#env.clock)
+  }
+
+  #observeAnswer(id: NodeId): void {
+    const link = this.#links.get(id)
+    if (link?.askedMs === undefined) return
+    this.#env.clock.observed?.observe(this.#env.clock.monotonicMs() - link.askedMs)
+    link.askedMs = undefined
   }
 
   /** The next message or keepalive opens a new stream, without a backoff. */
@@ -221,6 +240,7 @@ export class Transport {
       welcome: false,
       blocked: false,
       sentMs: Number.NEGATIVE_INFINITY,
+      openedMs: 0,
       attempts: 0,
       silentRounds: 0,
       refusalLogged: false,
@@ -317,6 +337,7 @@ export class Transport {
     const stream = this.#env.net.open(address, raftMethods.messages)
     link.blocked = false
     link.begun = false
+    link.openedMs = this.#env.clock.monotonicMs()
     link.silentRounds = 0
     link.sentCheckpoint = 0
     link.sentLeadership = undefined
@@ -354,7 +375,8 @@ export class Transport {
     // A peer that we cannot reach, but that has a stream to us, is not dead.
     const lost = error !== undefined && !refused && (link.welcome || !this.#senders.has(link.id))
     disconnect(link)
-    const backoffMs = Math.min(backoffMaxMs, backoffMinMs * 2 ** Math.min(link.attempts, 10))
+    const backoffMs =
+      Math.min(backoffMaxMs, backoffMinMs * 2 ** Math.min(link.attempts, 10)) + observedDelayMs(this.#env.clock)
     link.attempts++
     link.retry = this.#env.clock.after(backoffMs * (0.5 + this.#env.entropy.unit() / 2), () => {
       link.retry = undefined
@@ -391,7 +413,7 @@ export class Transport {
         location = locationOf(frame)
         const link = this.#links.get(sender)
         // The peer is back, and the stream to it dates from the outage.
-        if (link !== undefined && link.silentRounds > 0) this.#dropStream(link)
+        if (link !== undefined && link.silentRounds > 0 && !this.#mayBeConnecting(link)) this.#dropStream(link)
         this.#senders.set(sender, stream)
         this.#peers.learned(sender, frame.addresses)
       }
@@ -425,6 +447,7 @@ export class Transport {
 
   #heard(frame: holdfast.v1.RaftFrame, location: ReportedLocation, differs: boolean): void {
     const { lowSpace, diedMs, wallMs } = frame
+    this.#observeAnswer(frame.from)
     this.#peers.heard(frame.from, { versionMax: frame.versionMax || 1, lowSpace, diedMs, location }, wallMs)
     const { digestIndex: index, digest } = frame
     // The digests of a stale majority would make this node declare its own state corrupt.
@@ -465,6 +488,7 @@ export class Transport {
 }
 
 function disconnect(link: Link): void {
+  link.askedMs = undefined
   link.stream = undefined
   link.welcome = false
   link.blocked = false

@@ -26,6 +26,7 @@ import { launch, type Running } from './assemble.ts'
 import { bindRaft, type ReportSecurity } from './service.ts'
 import { quorumLacksSpace, SpaceWatch } from './free-space.ts'
 import { statusOf } from './status.ts'
+import { TimeoutPace } from '../peers/timeout-pace.ts'
 import { Ticker } from './ticker.ts'
 import { unknownOutcome, Waiters } from './waiters.ts'
 import type {
@@ -106,6 +107,8 @@ class RaftHost implements RaftReplicator {
   #fatalReason: Error | undefined
   #version = 1
   #ticks = 0
+  #housekeptAt = 0
+  readonly #pace: TimeoutPace
   /** The last index at the last free-space check, and the rounds of housekeeping since. */
   #spaceCheck = { index: 0, skipped: 0 }
   /** Wall time at which the previous process last ran; 0 after a clean shutdown. */
@@ -134,6 +137,7 @@ class RaftHost implements RaftReplicator {
       outageSince(this.#running, this.#diedMs),
     )
     this.#space = new SpaceWatch(stores.files, env.log, config.reserveBytes)
+    this.#pace = new TimeoutPace(env.clock, config.raft)
     this.#ticker = new Ticker(
       env.clock,
       config.raft.tickMs,
@@ -264,6 +268,7 @@ class RaftHost implements RaftReplicator {
     core.setVersion(this.#version)
     this.#serving()?.pipelines.setVersion(this.#version)
     if (core.config.config.members.length === 1) core.campaign()
+    this.#housekeptAt = this.#nowTicks()
     this.#ticker.start()
     running.transport.keep(running.others())
     this.#pump()
@@ -276,16 +281,25 @@ class RaftHost implements RaftReplicator {
   #tick(count: number): void {
     const running = this.#running
     if (running === undefined || (this.#phase !== 'running' && this.#phase !== 'stopping')) return
+    const timed = this.#pace.timed(count)
     this.#core((raft) => {
       raft.clock(this.#nowTicks())
-      if (this.#yieldedTo === undefined) for (let tick = 0; tick < count; tick++) raft.tick()
+      if (this.#yieldedTo !== undefined) return
+      for (let tick = timed; tick < count; tick++) raft.untimedTick()
+      for (let tick = 0; tick < timed; tick++) raft.tick()
     })
-    for (let tick = 0; tick < count; tick++) this.#waiters.tick(readExpired)
+    for (let tick = 0; tick < timed; tick++) this.#waiters.tick(readExpired)
     running.pipelines.tick()
     running.members.tick()
     running.contact.tick()
     this.#ticks += count
-    if (this.#ticks < housekeepingTicks) return
+    // A starved process misses most ticks, and its peers still expect keepalives.
+    const isOverdue = this.#nowTicks() - this.#housekeptAt >= 2 * housekeepingTicks
+    if (this.#ticks >= housekeepingTicks || isOverdue) this.#housekeep(running)
+  }
+
+  #housekeep(running: Running): void {
+    this.#housekeptAt = this.#nowTicks()
     this.#ticks %= housekeepingTicks
     const others = running.others()
     running.transport.keep(others)

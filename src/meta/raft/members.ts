@@ -7,6 +7,8 @@
  * settled, at the latest when this node steps down or stops.
  */
 
+import { afterAllowingDelay } from '../../base/async/peer-timeout.ts'
+import { allowanceMs } from '../../base/delay/observed-delay.ts'
 import { isAddress } from '../../model/address.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import { isHexId, type NodeId } from '../../model/ids.ts'
@@ -136,7 +138,7 @@ export class Members {
     const request = { from, incarnation, clusterId, clusterIncarnation, addresses: [...config.advertise], admits: true }
     // The operator may have only just started the node.
     const deadlineMs = env.clock.monotonicMs() + startingMs
-    const isLate = (): boolean => env.clock.monotonicMs() >= deadlineMs
+    const isLate = (): boolean => env.clock.monotonicMs() >= deadlineMs + allowanceMs(env.clock)
     for (;;) {
       const call = env.net.call(address, raftMethods.hello, request, { timeoutMs: callTimeoutMs })
       const hello = await call.catch((error: unknown) => {
@@ -377,7 +379,7 @@ export class Members {
         },
       }
       this.#watches.add(watch)
-      const timer = this.#host.env.clock.after(limitMs, () => settle(onTimeout))
+      const timer = afterAllowingDelay(this.#host.env.clock, limitMs, () => settle(onTimeout))
       watch.poll()
     })
   }
@@ -402,7 +404,7 @@ export class Members {
       const nowMs = env.clock.monotonicMs()
       const round = this.#rounds.get(id)
       if (round !== undefined && core.matchOf(id) < round.target) continue
-      const limitMs = config.raft.tickMs * config.raft.electionTicks
+      const limitMs = config.raft.tickMs * config.raft.electionTicks + allowanceMs(this.#host.env.clock)
       if (round !== undefined && nowMs - round.startedMs <= limitMs && this.#host.reachable(id)) {
         this.#rounds.delete(id)
         this.#host.use((raft) => {

@@ -38,7 +38,8 @@ export class Heartbeat {
 
   /** Rejects if no leader answers. Without `isAnnounced`, it only checks that. */
   send(isAnnounced: boolean, stopped: AbortSignal, security?: GatewaySecurity): Promise<void> {
-    return within(this.#env.clock, { timeoutMs: callMs, signal: stopped }, 'reach the cluster', async (signal) => {
+    const limits = { timeoutMs: callMs, adaptiveTimeout: true, signal: stopped }
+    return within(this.#env.clock, limits, 'reach the cluster', async (signal) => {
       const refusal = isAnnounced ? await this.#announce(signal, security) : undefined
       if (refusal === '') return
       // Any node may have refused. This is the cheapest call that only a leader answers, and an older one knows it.

@@ -45,8 +45,9 @@ async function ask(env: Env, address: string, signal: AbortSignal): Promise<Answ
   }
 }
 
-async function askAll(env: Env, addresses: readonly string[], { signal, timeoutMs }: CallLimits): Promise<Answer[]> {
-  const scope = new Scope(env.clock, { signal, timeoutMs: timeoutMs ?? probeTimeoutMs }, 'survey')
+async function askAll(env: Env, addresses: readonly string[], limits: CallLimits): Promise<Answer[]> {
+  const { signal, timeoutMs, adaptiveTimeout = timeoutMs === undefined } = limits
+  const scope = new Scope(env.clock, { signal, timeoutMs: timeoutMs ?? probeTimeoutMs, adaptiveTimeout }, 'survey')
   try {
     return await Promise.all([...new Set(addresses)].map((address) => ask(env, address, scope.signal)))
   } finally {

@@ -5,6 +5,7 @@
  * Invariant: `close` must be called; it removes the timer and the listener on the caller's signal.
  */
 
+import { afterAllowingDelay } from '../../base/async/peer-timeout.ts'
 import { onAbort } from '../../base/async/on-abort.ts'
 import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
 import type { Clock, Timer } from '../../ports/clock.ts'
@@ -30,24 +31,20 @@ export class Scope {
 
   constructor(clock: Clock, limits: CallLimits, doing: string, controller: Controller = new AbortController()) {
     this.#controller = controller
-    const { signal, timeoutMs } = limits
+    const { signal, timeoutMs, adaptiveTimeout = false } = limits
     const follow = (): void => this.#controller.abort(reasonOf(signal, doing))
     if (signal?.aborted === true) follow()
-    const ownMs = timeoutMs === undefined ? Number.POSITIVE_INFINITY : clock.monotonicMs() + timeoutMs
+    const ownMs =
+      timeoutMs === undefined || adaptiveTimeout ? Number.POSITIVE_INFINITY : clock.monotonicMs() + timeoutMs
     const dueMs = signal === undefined ? ownMs : Math.min(ownMs, deadlineOf(signal))
     if (dueMs < Number.POSITIVE_INFINITY) deadlines.set(this.#controller.signal, dueMs)
     this.#stopListening = signal === undefined ? () => undefined : onAbort(signal, follow)
-    this.#timer =
-      timeoutMs === undefined
-        ? undefined
-        : clock.after(timeoutMs, () => {
-            this.#controller.abort(
-              new StoreError(
-                'TIMEOUT',
-                `${doing}: not done within ${timeoutMs} ms: raise the timeout or check the cluster status`,
-              ),
-            )
-          })
+    if (timeoutMs === undefined) return
+    const expire = (): void => {
+      const message = `${doing}: not done within ${timeoutMs} ms: raise the timeout or check the cluster status`
+      this.#controller.abort(new StoreError('TIMEOUT', message))
+    }
+    this.#timer = adaptiveTimeout ? afterAllowingDelay(clock, timeoutMs, expire) : clock.after(timeoutMs, expire)
   }
 
   get signal(): AbortSignal {

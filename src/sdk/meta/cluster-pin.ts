@@ -4,9 +4,11 @@
  * The first cluster id in any reply is permanent. A reply with another id makes every call fail with WRONG_CLUSTER.
  * With several seeds, each is probed before the first call, so that a mixed list is found before anything changes.
  *
- * Invariants: at most one probe per seed, and none with a single seed. Every probe ends within `askMs`.
+ * Invariants: at most one probe per seed, and none with a single seed. Every probe ends within `askMs` and the
+ * allowance for observed delay.
  */
 
+import { afterAllowingDelay } from '../../base/async/peer-timeout.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { Env } from '../../ports/env.ts'
 import { metaMethods } from '../../wire/methods.ts'
@@ -89,7 +91,7 @@ export class ClusterPin {
         stream.destroy(new StoreError('CANCELLED', `meta node ${address} no longer needs to be probed`))
         resolve()
       }
-      const timer = this.#env.clock.after(askMs, finish)
+      const timer = afterAllowingDelay(this.#env.clock, askMs, finish)
       this.#giveUp.set(address, finish)
       stream.onMessage((reply) => {
         this.see(address, reply.clusterId)

@@ -1,5 +1,6 @@
 /** A client's search for the leader (wire/leader-search.ts). It runs beside the retries of the calls, and cuts their waits short. */
 
+import { allowanceMs } from '../../base/delay/observed-delay.ts'
 import { onAbort } from '../../base/async/on-abort.ts'
 import type { TimerClock } from '../../base/async/pause-aware-clock.ts'
 import type { Env } from '../../ports/env.ts'
@@ -38,7 +39,7 @@ export class Failover {
           env.net.open(address, { ...metaMethods.session, frequent: false }),
           { call: 1, findLeader: { unreachableFence } },
           (reply) => {
-            if (env.clock.monotonicMs() > this.#untilMs) this.stop()
+            if (env.clock.monotonicMs() > this.#untilMs + allowanceMs(env.clock)) this.stop()
             else done(members.isForeign(reply?.clusterId ?? '') ? undefined : answerOf(reply))
           },
         ),

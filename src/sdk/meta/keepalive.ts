@@ -4,11 +4,13 @@
  * a second instead of a full attempt timeout, and a busy node is kept.
  *
  * Partial messages and a draining send queue count as activity, so large messages on a slow link are safe. The timeout
- * scales with the round trip. Pauses of this process are not counted.
+ * scales with the round trip and the observed delay. Pauses of this process are not counted.
  *
  * Invariant: no callback runs while no call waits, or after `stop`.
  */
 
+import { extensionMs } from '../../base/async/peer-timeout.ts'
+import { observedDelayMs } from '../../base/delay/observed-delay.ts'
 import { IdleTimer } from '../../base/async/idle-timer.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { Traffic } from '../../ports/net.ts'
@@ -31,6 +33,8 @@ interface WatchedLink {
   /** Sends the ping. `onSilent` is called if it gets no answer. */
   readonly ask: () => void
   readonly onSilent: (silentMs: number) => void
+  /** Called repeatedly while only the allowance for observed delay keeps the node from counting as silent. */
+  readonly onOverdue?: () => void
   readonly traffic: () => Traffic
   /** How long the ping may wait behind other traffic on the network. */
   readonly queueMs?: number
@@ -105,7 +109,13 @@ export class Keepalive {
       this.#link.ask()
       this.#timer.checkAfter(timeoutMs)
     } else if (idleMs < limitMs) this.#timer.checkAfter(Math.min(timeoutMs, limitMs - idleMs))
-    else this.#link.onSilent(idleMs)
+    else this.#overdue(idleMs, extensionMs(this.#clock, idleMs - limitMs))
+  }
+
+  #overdue(idleMs: number, waitMs: number): void {
+    if (waitMs === 0) return this.#link.onSilent(idleMs)
+    this.#timer.checkAfter(waitMs)
+    if (idleMs >= 2 * observedDelayMs(this.#clock)) this.#link.onOverdue?.()
   }
 
   /** True if bytes moved since the last poll, which shows that the node is alive. */

@@ -5,6 +5,7 @@
  * Invariants: every call settles, by its reply, its signal or the end of the stream. At most `callsMax` are pending.
  */
 
+import { extensionMs } from '../../base/async/peer-timeout.ts'
 import { PauseAwareClock } from '../../base/async/pause-aware-clock.ts'
 import { ChurnMap } from '../../base/churn-map.ts'
 import { DeadlineTimer } from '../../base/async/deadline-timer.ts'
@@ -57,12 +58,17 @@ export class Link {
   #closed: StoreError | undefined
   /** Follows a slow first reply, and shows whether the link is slow or only that call was. */
   #timedPing: { readonly call: number; readonly sentMs: number } | undefined
+  /** The keepalive's last ping. */
+  #ping: { readonly call: number; readonly sentMs: number } | undefined
   #retired = false
   #hasAskedForMembers = false
   /** True once the peer has sent any reply. */
   answered = false
   /** True when the keepalive closed the link. */
   silent = false
+  /** True while the keepalive would have closed the link on a quiet host. */
+  isOverdue = false
+  onOverdue: (() => void) | undefined
   /** As in `MetaRequest`. Set it before the first call. */
   isGateway = false
   /** Called once, when the stream has ended for any reason. */
@@ -91,7 +97,14 @@ export class Link {
     // The ping is a request without a body, which any node rejects immediately.
     this.#keepalive = new Keepalive(env.clock, {
       isWaiting: () => this.#waiting.size > this.#quiet,
-      ask: () => this.#stream.send({ call: this.#nextCall++ }),
+      ask: () => {
+        this.#ping = { call: this.#nextCall++, sentMs: env.clock.monotonicMs() }
+        this.#stream.send({ call: this.#ping.call })
+      },
+      onOverdue: () => {
+        this.isOverdue = true
+        this.onOverdue?.()
+      },
       onSilent: (silentMs) => {
         this.silent = true
         this.destroy(silent(address, silentMs))
@@ -132,7 +145,10 @@ export class Link {
   }
 
   #onReply(reply: holdfast.v1.MetaReply): void {
+    const ping = reply.call === this.#ping?.call ? this.#ping : this.#timedPing
+    if (reply.call === ping?.call) this.#clock.observed?.observe(this.#clock.monotonicMs() - ping.sentMs)
     this.answered = true
+    this.isOverdue = false
     this.#keepalive.onReply()
     if (this.#keepalive.isExtended) this.#measureRoundTrip(reply.call)
     this.#onCluster(reply.clusterId)
@@ -176,8 +192,9 @@ export class Link {
   #expireCalls(nowMs: number): number {
     let nextMs = Number.POSITIVE_INFINITY
     for (const [call, { dueMs, timeoutMs }] of this.#waiting) {
-      if (dueMs <= nowMs) this.#abandon(call, timedOut(this.address, timeoutMs))
-      else nextMs = Math.min(nextMs, dueMs)
+      const checkMs = dueMs > nowMs ? dueMs : nowMs + extensionMs(this.#clock, nowMs - dueMs)
+      if (checkMs <= nowMs) this.#abandon(call, timedOut(this.address, timeoutMs))
+      else nextMs = Math.min(nextMs, checkMs)
     }
     return nextMs
   }

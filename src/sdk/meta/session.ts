@@ -12,6 +12,7 @@
  * Invariant: every call settles, by its reply, its signal or the retry timeout.
  */
 
+import { allowanceMs, observedDelayMs } from '../../base/delay/observed-delay.ts'
 import { PauseAwareClock } from '../../base/async/pause-aware-clock.ts'
 import { hostOf } from '../../model/address.ts'
 import { asStoreError, type ErrorCode, errorTable, StoreError, withOutcome } from '../../model/errors.ts'
@@ -214,12 +215,12 @@ export class MetaClient implements MetaCaller {
       if (blocking !== undefined) throw unknown ? asUnknown(blocking) : blocking
       if (isNewTlsFailure) continue
       if (link.silent || error.code === 'TIMEOUT') queuedMs = 2 * (this.#times.queueMs ?? 0)
-      const limitMs = queuedMs + (this.#everAnswered ? this.#times.retryMs : this.#times.connectMs)
+      const limitMs = queuedMs + allowanceMs(clock) + (this.#everAnswered ? this.#times.retryMs : this.#times.connectMs)
       const spentMs = this.#running.monotonicMs() - triedSinceMs
       if (spentMs >= limitMs) throw this.#exhausted(kind, last, unknown, spentMs)
       options.failing?.(this.#exhausted(kind, last, unknown, spentMs))
       if (isSuperseded || (hinted && redirects++ < redirectsFree)) continue
-      const delayMs = this.#retries.delayMs(attempt, error.details.retryAfterMs)
+      const delayMs = this.#retries.delayMs(attempt, error.details.retryAfterMs) + observedDelayMs(clock)
       await this.#failover.sleep(this.#running, delayMs, options.signal)
     }
   }
@@ -297,9 +298,12 @@ export class MetaClient implements MetaCaller {
     this.#link = undefined
     before?.retire()
     const link = this.openLink(this.#order[this.#at] as string)
-    const late = this.#env.clock.after(this.#pin.isSilent(link.address) ? 0 : searchAfterMs, () => {
+    const { clock } = this.#env
+    const lateMs = (this.#pin.isSilent(link.address) ? 0 : searchAfterMs) + 2 * observedDelayMs(clock)
+    const late = clock.after(lateMs, () => {
       if (!link.answered) this.#search(link)
     })
+    link.onOverdue = () => this.#search(link)
     link.onClosed = () => {
       late.cancel()
       if (this.#link === link) this.onLinkClosed?.()
@@ -320,7 +324,7 @@ export class MetaClient implements MetaCaller {
     const link = this.#link
     if (link?.closed === false && link.address === address && (link.answered || !hasFailed)) return
     this.#link = undefined
-    if (link?.answered === true) link.retire()
+    if (link?.answered === true && !link.isOverdue) link.retire()
     else link?.destroy(new StoreError('UNAVAILABLE', `meta node ${link.address} did not respond: trying ${address}`))
     this.#order = [address, ...this.#seeds.filter((seed) => seed !== address)]
     this.#at = 0

@@ -15,6 +15,7 @@
  * read at once, and none after the read ends.
  */
 
+import { allowanceMs } from '../../base/delay/observed-delay.ts'
 import { LightSignal } from '../../base/async/light-signal.ts'
 import { onAbort } from '../../base/async/on-abort.ts'
 import type { Release } from '../../base/async/semaphore.ts'
@@ -380,7 +381,7 @@ class ChunkRead implements WatchedRead, ReplicaOwner {
     const hedges = this.#deps.streams.pacedReads === undefined
     for (const replica of waiting) {
       if (hedges) this.#policy.choice.late(replica.target, replica.askedMs)
-      const timeoutMs = replica.timeoutMs(nowMs, this.#timeoutMs)
+      const timeoutMs = replica.timeoutMs(nowMs, this.#timeoutMs + allowanceMs(this.#deps.env.clock))
       if (nowMs - replica.unitMs >= timeoutMs) this.#leave(replica, timeoutMs)
     }
     const [replica] = this.#replicas

@@ -10,6 +10,7 @@ import {
   steadyRounds,
   type Unready,
 } from '../../core/health/gateway-readiness.ts'
+import { observedDelayMs } from '../../base/delay/observed-delay.ts'
 import { countReplicas } from '../../core/placement/write-concern.ts'
 import { hostOf } from '../../model/address.ts'
 import type { GatewayIdentity } from '../../model/gateways/gateways.ts'
@@ -55,7 +56,7 @@ export class ReadinessMonitor {
     this.#env = env
     this.#parts = parts
     this.#hosts = new Set(parts.meta.map(hostOf))
-    this.#seeds = [...new Set(parts.meta)].map((address) => new MetaProbe(env.net, [address]))
+    this.#seeds = [...new Set(parts.meta)].map((address) => new MetaProbe(env, [address]))
     this.#beginRound()
   }
 
@@ -75,12 +76,14 @@ export class ReadinessMonitor {
     const before = this.#nodes
     this.#nodes = new Map()
     for (const { node, addresses } of this.#storage?.nodes ?? []) {
-      const probe = before.get(node) ?? new StorageProbe(this.#env.net, node)
+      const probe = before.get(node) ?? new StorageProbe(this.#env, node)
       this.#nodes.set(node, probe)
       probe.ask(preferHosts(addresses, this.#hosts))
     }
     for (const [node, probe] of before) if (!this.#nodes.has(node)) probe.close()
-    this.#timer = this.#env.clock.after(roundMs, () => this.#endRound())
+    // The decision counts rounds, so longer rounds extend all of its limits.
+    const { clock } = this.#env
+    this.#timer = clock.after(Math.max(roundMs, 2 * observedDelayMs(clock)), () => this.#endRound())
   }
 
   #endRound(): void {
@@ -133,7 +136,7 @@ export class ReadinessMonitor {
       this.#learned.delete(address)
     }
     for (const address of wanted) {
-      if (!this.#learned.has(address)) this.#learned.set(address, new MetaProbe(this.#env.net, [address], members))
+      if (!this.#learned.has(address)) this.#learned.set(address, new MetaProbe(this.#env, [address], members))
     }
   }
 
@@ -143,6 +146,6 @@ export class ReadinessMonitor {
     if (key === '' || key === this.#leader?.key) return
     this.#leader?.probe.close()
     const unknown = preferHosts(addresses, this.#hosts).filter((address) => !this.#parts.meta.includes(address))
-    this.#leader = unknown.length === 0 ? undefined : { key, probe: new MetaProbe(this.#env.net, unknown) }
+    this.#leader = unknown.length === 0 ? undefined : { key, probe: new MetaProbe(this.#env, unknown) }
   }
 }

@@ -1,8 +1,11 @@
 /** Asks one node in each round. A probe that fails moves on to the node's next address. */
 
+import { allowanceMs } from '../../base/delay/observed-delay.ts'
 import { roundMs } from '../../core/health/gateway-readiness.ts'
 import { StoreError } from '../../model/errors.ts'
-import type { Duplex, NetClient } from '../../ports/net.ts'
+import type { Clock } from '../../ports/clock.ts'
+import type { Env } from '../../ports/env.ts'
+import type { Duplex } from '../../ports/net.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { metaMethods, storageMethods } from '../../wire/methods.ts'
 import type { MemberAddresses } from '../meta/member-addresses.ts'
@@ -14,22 +17,27 @@ const connectRounds = 6
 
 /** A stream to one node, which is reopened when it has closed or is silent. */
 class ProbeStream<Out, In> {
+  readonly #clock: Clock
   readonly #open: (address: string) => Duplex<Out, In>
   readonly #accept: (outcome: In | StoreError) => boolean
   #stream: Duplex<Out, In> | undefined
   #next = 0
   #roundsLeft = 0
+  /** When the oldest unanswered ping was sent. */
+  #pingedMs: number | undefined
 
   /** `accept` gets each message and each error, and tells whether it is an answer of the wanted node. */
-  constructor(open: (address: string) => Duplex<Out, In>, accept: (outcome: In | StoreError) => boolean) {
+  constructor(clock: Clock, open: (address: string) => Duplex<Out, In>, accept: (outcome: In | StoreError) => boolean) {
+    this.#clock = clock
     this.#open = open
     this.#accept = accept
   }
 
-  /** Call it once in each round. */
-  send(addresses: readonly string[], messages: readonly Out[]): void {
+  /** Call it once in each round. `hasPing`: a node answers one of the messages at once. */
+  send(addresses: readonly string[], messages: readonly Out[], hasPing: boolean): void {
     if (--this.#roundsLeft <= 0) this.close(new StoreError('TIMEOUT', 'the node does not answer probes'))
     if (this.#stream === undefined) this.#connect(addresses)
+    else if (hasPing) this.#pingedMs ??= this.#clock.monotonicMs()
     for (const message of messages) this.#stream?.send(message)
   }
 
@@ -38,10 +46,13 @@ class ProbeStream<Out, In> {
     const stream = this.#open(addresses[at % addresses.length] ?? '')
     this.#stream = stream
     this.#roundsLeft = connectRounds
+    this.#pingedMs = undefined
     const receive = (outcome: In | StoreError): void => {
       if (!this.#accept(outcome)) return
       this.#roundsLeft = silentRounds + 1
       this.#next = at
+      if (this.#pingedMs !== undefined) this.#clock.observed?.observe(this.#clock.monotonicMs() - this.#pingedMs)
+      this.#pingedMs = undefined
     }
     stream.onMessage(receive)
     stream.onEnd(() => stream.end())
@@ -69,14 +80,17 @@ interface MetaAnswer {
 export class MetaProbe {
   /** What has arrived since the last `ask`. */
   answer: MetaAnswer | undefined
+  readonly #clock: Clock
   readonly #addresses: readonly string[]
   readonly #stream: ProbeStream<holdfast.v1.MetaRequest.$Properties, holdfast.v1.MetaReply>
   /** Reports have even call ids, and pings have odd ones. */
   #call = 0
 
-  constructor(net: NetClient, addresses: readonly string[], members?: MemberAddresses) {
+  constructor({ clock, net }: Pick<Env, 'clock' | 'net'>, addresses: readonly string[], members?: MemberAddresses) {
+    this.#clock = clock
     this.#addresses = addresses
     this.#stream = new ProbeStream(
+      clock,
       (address) => net.open(address, metaMethods.session),
       (outcome) => {
         if (outcome instanceof StoreError || members?.isForeign(outcome.clusterId) === true) return false
@@ -92,11 +106,12 @@ export class MetaProbe {
 
   ask(compareGateway: holdfast.v1.CompareGatewayRequest.$Properties): void {
     this.#call += 2
-    const report = { call: this.#call, timeoutMs: silentRounds * roundMs, compareGateway }
+    const timeoutMs = Math.ceil(silentRounds * roundMs + allowanceMs(this.#clock))
+    const report = { call: this.#call, timeoutMs, compareGateway }
     // A secure node holds calls back during an election, but rejects a request without a body at once.
     const messages = this.answer?.reply === undefined ? [report, { call: this.#call + 1 }] : [report]
     this.answer = undefined
-    this.#stream.send(this.#addresses, messages)
+    this.#stream.send(this.#addresses, messages, messages.length > 1)
   }
 
   close(): void {
@@ -109,8 +124,9 @@ export class StorageProbe {
   hasAnswered = false
   readonly #stream: ProbeStream<holdfast.v1.IdentifyRequest.$Properties, holdfast.v1.IdentifyReply>
 
-  constructor(net: NetClient, node: string) {
+  constructor({ clock, net }: Pick<Env, 'clock' | 'net'>, node: string) {
     this.#stream = new ProbeStream(
+      clock,
       (address) => net.open(address, storageMethods.ping),
       (outcome) => {
         // An older node answers that it does not know the call.
@@ -123,7 +139,7 @@ export class StorageProbe {
 
   ask(addresses: readonly string[]): void {
     this.hasAnswered = false
-    this.#stream.send(addresses, [{}])
+    this.#stream.send(addresses, [{}], true)
   }
 
   close(): void {

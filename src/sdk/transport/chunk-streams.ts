@@ -10,6 +10,7 @@
  * on a slow link. Only the lane protocol reports received bytes; over gRPC a slow link is assumed.
  */
 
+import { allowanceMs } from '../../base/delay/observed-delay.ts'
 import { IdleTimer } from '../../base/async/idle-timer.ts'
 import { emptyBytes } from '../../base/bytes.ts'
 import { ChurnMap } from '../../base/churn-map.ts'
@@ -135,6 +136,7 @@ class NodeLink {
       timeoutMs: this.#limits.stallMs,
       pauseMs: 1_000,
       pollMs: 500,
+      allowsDelay: true,
       poll: () => this.#moves(),
       isWaiting: () => this.#operations.size > 0,
       onIdle: () => this.#silent(),
@@ -159,7 +161,7 @@ class NodeLink {
 
   closeIfStale(): void {
     if (this.#operations.size > 0 || this.#askedMs === undefined) return
-    if (this.#clock.monotonicMs() - this.#askedMs >= unansweredMs) this.#silent()
+    if (this.#clock.monotonicMs() - this.#askedMs >= unansweredMs + allowanceMs(this.#clock)) this.#silent()
   }
 
   /** Total bytes received, including partial messages if the transport reports them. */

@@ -7,6 +7,7 @@
  * slow disk.
  */
 
+import { allowanceMs } from '../../base/delay/observed-delay.ts'
 import { ChurnMap } from '../../base/churn-map.ts'
 import { LinkedQueue, type QueueNode } from '../../base/linked-queue.ts'
 import { limits } from '../../model/limits.ts'
@@ -60,7 +61,7 @@ export class SendQueue {
     if (pacer?.isLimited === true) this.#paced = new PacedFrames(clock, pacer, () => this.#flush())
     this.#send = send
     this.#sentBytes = sentBytes
-    this.#unanswered = new TimeoutQueue<number>(clock, () => answerMs, late)
+    this.#unanswered = new TimeoutQueue<number>(clock, () => answerMs + allowanceMs(clock), late)
   }
 
   push(request: number, begin: PutAnnounced, bytes: Uint8Array): void {

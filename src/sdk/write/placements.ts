@@ -7,6 +7,7 @@
  * Invariant: per replication factor, at most one batch is in flight and at most one is cached.
  */
 
+import { allowanceMs } from '../../base/delay/observed-delay.ts'
 import { type CountedReplicas, showCounted } from '../../model/disks/counted-replicas.ts'
 import { StoreError } from '../../model/errors.ts'
 import { limits } from '../../model/limits.ts'
@@ -236,7 +237,7 @@ export class Placements {
     this.#batches.set(copies, {
       chunks,
       fetchedMs,
-      freshMs: lacksZone || lacksRoom ? zonesFreshMs : freshMs,
+      freshMs: lacksZone || lacksRoom ? zonesFreshMs : freshMs + allowanceMs(this.#env.clock),
       ...offer,
       isLastResort,
     })

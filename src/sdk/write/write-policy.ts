@@ -9,6 +9,7 @@
  * Invariant: the state is a few numbers per disk ever written to.
  */
 
+import { allowanceMs, observedDelayMs } from '../../base/delay/observed-delay.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { Env } from '../../ports/env.ts'
 import { HedgeBudget, SlowThreshold } from '../transport/hedging.ts'
@@ -84,7 +85,7 @@ export class WritePolicy {
     this.#large = kind()
     this.#straggling = new TimeoutQueue<WatchedWrite>(
       clock,
-      () => stragglerMs,
+      () => stragglerMs + 2 * observedDelayMs(clock),
       (write) => write.abandonStragglers(),
     )
   }
@@ -203,7 +204,8 @@ export class WritePolicy {
   /** True when a write that met its concern should stop waiting for the replica that it asked of this disk at `askedMs`. */
   isUnresponsive(disk: number, askedMs: number): boolean {
     const seen = this.#seen(disk)
-    seen.isUnresponsive ||= this.#clock.monotonicMs() - Math.max(askedMs, seen.heardMs) >= unresponsiveMs
+    seen.isUnresponsive ||=
+      this.#clock.monotonicMs() - Math.max(askedMs, seen.heardMs) >= unresponsiveMs + allowanceMs(this.#clock)
     return seen.isUnresponsive
   }
 

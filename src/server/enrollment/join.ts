@@ -5,6 +5,7 @@
  * of it, and is deleted only if the cluster has certainly not recorded it.
  */
 
+import { allowanceMs, observedDelayMs } from '../../base/delay/observed-delay.ts'
 import { addressOf, isAddress, withoutBrackets } from '../../model/address.ts'
 import { storagePortOffset } from '../../model/enrollment/machines.ts'
 import { parseToken } from '../../model/enrollment/token.ts'
@@ -94,12 +95,12 @@ export async function askWithProbe(
       } catch (cause) {
         const error = asStoreError(cause, 'ask the leader')
         if (options.isOnce || !error.retryable || error.code === 'OVERLOADED') throw error
-        if (env.clock.monotonicMs() > untilMs) {
+        if (env.clock.monotonicMs() > untilMs + allowanceMs(env.clock)) {
           const message = `no leader of the cluster answers (${error.message}): check "holdfast status"`
           throw new StoreError('UNAVAILABLE', message, { cause })
         }
       }
-      await sleep(env.clock, retryMs, signal)
+      await sleep(env.clock, retryMs + observedDelayMs(env.clock), signal)
     }
   } finally {
     await Promise.all([listener.close(), link.close()])

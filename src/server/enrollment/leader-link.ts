@@ -1,5 +1,6 @@
 /** A machine's connection to the Enrollment service: finds the leader, answers its challenge and reads its answer. */
 
+import { afterAllowingDelay } from '../../base/async/peer-timeout.ts'
 import { onAbort } from '../../base/async/on-abort.ts'
 import { pollMs } from '../../meta/enrollment/sessions.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
@@ -86,7 +87,7 @@ export class LeaderLink {
       const openedMs = this.#clock.wallMs()
       const stream = this.#net.open(address, enrollmentMethods.checkIn)
       const limit = (ms: number): Timer =>
-        this.#clock.after(ms, () =>
+        afterAllowingDelay(this.#clock, ms, () =>
           stream.destroy(new StoreError('TIMEOUT', `${address}: no answer within ${ms / 1000} s`)),
         )
       let timer = limit(challengeMs)

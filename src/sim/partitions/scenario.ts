@@ -1,6 +1,7 @@
 /**
  * Checks liveness with the default timers. Each machine has a meta node, a storage node and a client. Faults come one at
  * a time, so each has a bound on the stall of the clients, and an exact number of leader changes.
+ * Odd seeds begin with slow hosts. The same bounds hold afterwards, because the timeouts shrink again.
  */
 
 import { equalBytes } from '../../base/bytes.ts'
@@ -20,6 +21,7 @@ import type { SimProcess } from '../world/clock.ts'
 import { SimNet } from '../world/net.ts'
 import type { LoggedEvent } from '../world/sinks.ts'
 import { handoverMs, type Machine, type PartitionFault, partitionFaults, processesOf } from './faults.ts'
+import { slowHosts } from './slow-hosts.ts'
 
 const timers: Timers = {
   raft: { tickMs: 25, heartbeatTicks: 2, electionTicks: 10, electionSpreadTicks: 6, leaseReads: false },
@@ -32,6 +34,11 @@ const chunkBytes = 64 * 1024
 const faultsPerRun = 3
 /** A machine that returns must be usable after this time, because the next fault then begins. */
 const rejoinMs = 3000
+/** Slow hosts may change the leader until the timeouts have grown, and not in the time after that. */
+const adaptMs = 20_000
+const slowMs = 60_000
+/** The estimate of the delay is forgotten by then. */
+const calmMs = 35_000
 
 export class PartitionScenario extends SimRun implements SimContext {
   readonly net: SimNet = new SimNet(this.world, this.random.fork('net'), netFaults)
@@ -88,13 +95,35 @@ export class PartitionScenario extends SimRun implements SimContext {
       meta.start()
       storage.start()
     }
-    await this.during('form the cluster', 20_000, () =>
+    const { seed } = this.options
+    const kinds = Object.entries(slowHosts)
+    const [name, slowness] = (seed % 2 === 1 ? kinds[(seed >>> 1) % kinds.length] : undefined) ?? []
+    const endSlowStart = this.random.fork('slow').chance(0.5) ? slowness?.(this.net, this.#machines) : undefined
+    if (name !== undefined) this.#plan.push(endSlowStart ? `${name} from the start` : name)
+    if (endSlowStart)
+      await this.during('elect a leader on slow hosts', 45_000, () => this.until(() => this.#changes > 0))
+    await this.during('form the cluster', endSlowStart ? 45_000 : 20_000, () =>
       this.#connect(this.env(bystander('admin'))).buckets.create(bucket),
     )
     await this.runFor(2000)
     for (const machine of this.#machines) this.#load(machine).catch((error: unknown) => this.fail(error))
     await this.runFor(1000)
+    const leaderFirst = this.#machines.toSorted((a, b) => Number(b === this.#leader) - Number(a === this.#leader))
+    if (slowness) await this.#runSlowly(endSlowStart ?? slowness(this.net, leaderFirst))
     for (let i = 0; i < faultsPerRun; i++) await this.#inject(...this.random.pick(Object.entries(partitionFaults)))
+  }
+
+  /** As at any other time, no call may fail and no node may be declared down. */
+  async #runSlowly(end: () => void): Promise<void> {
+    await this.runFor(adaptMs)
+    const [startMs, operations] = [this.world.nowMs, this.#operations]
+    this.#changes = 0
+    await this.runFor(slowMs)
+    if ([...this.#beganMs.values()].some((beganMs) => beganMs < startMs)) throw new Error('a slow client is not served')
+    this.#plan.push(`${this.#plan.pop()} serves ${this.#operations - operations} puts`)
+    end()
+    await this.runFor(calmMs)
+    this.#checkChanges({ changes: 0 })
   }
 
   async #inject(name: string, fault: PartitionFault): Promise<void> {
@@ -127,7 +156,7 @@ export class PartitionScenario extends SimRun implements SimContext {
     )
   }
 
-  #checkChanges({ changes }: PartitionFault): void {
+  #checkChanges({ changes }: Pick<PartitionFault, 'changes'>): void {
     if (this.#changes !== changes) throw new Error(`the leader changed ${this.#changes} times instead of ${changes}`)
   }
 

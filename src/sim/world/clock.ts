@@ -6,6 +6,7 @@
  * microtask queue is drained after each event, which makes asynchronous services deterministic.
  */
 
+import { ObservedDelay } from '../../base/delay/observed-delay.ts'
 import type { Clock, Timer } from '../../ports/clock.ts'
 import { fnv } from './seed.ts'
 
@@ -29,6 +30,8 @@ export class SimProcess {
   held: SimEvent[] = []
   /** The wall clock's offset from true time. */
   wallOffsetMs = 0
+  /** The estimate of the incarnation that last made a clock. */
+  delay: { readonly incarnation: number; readonly observed: ObservedDelay } | undefined
   /** The clock rate. 1 is accurate. */
   #rate = 1
   #rateSinceMs = 0
@@ -241,9 +244,20 @@ export const epochMs = 1_700_000_000_000
 
 /** The Clock port of one process. Timers never fire early by the process's own clock. */
 export function simClock(world: World, host: SimProcess): Clock {
+  const monotonicMs = (): number => host.clockMs(world.nowMs)
+  const { incarnation } = host
+  if (host.delay?.incarnation !== incarnation) host.delay = { incarnation, observed: new ObservedDelay(monotonicMs) }
+  const { observed } = host.delay
   return {
-    monotonicMs: () => host.clockMs(world.nowMs),
+    monotonicMs,
+    observed,
     wallMs: () => Math.floor(epochMs + host.clockMs(world.nowMs) + host.wallOffsetMs),
-    after: (delayMs, handler) => world.after(delayMs / host.rate, `${host.id} timer`, host, handler),
+    after: (delayMs, handler) => {
+      const dueMs = world.nowMs + Math.max(0, delayMs) / host.rate
+      return world.after(delayMs / host.rate, `${host.id} timer`, host, () => {
+        observed.observe(world.nowMs - dueMs)
+        handler()
+      })
+    },
   }
 }

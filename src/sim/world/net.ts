@@ -8,9 +8,10 @@
  * Faults use the network's own random fork. Partitions are set by sim/cluster/nemesis.ts.
  */
 
+import { allowanceMs } from '../../base/delay/observed-delay.ts'
 import { asStoreError, StoreError, withOutcome } from '../../model/errors.ts'
 import type { CallOptions, Duplex, Method, NetClient, NetServer } from '../../ports/net.ts'
-import type { SimProcess, World } from './clock.ts'
+import { simClock, type SimProcess, type World } from './clock.ts'
 import { decodeError, encodeError } from './net-errors.ts'
 import { SimStream, type StreamBinding, type StreamHandler } from './net-stream.ts'
 import type { Seeded } from './seed.ts'
@@ -200,8 +201,9 @@ export class SimNet {
         this.world.after(this.delayMs(), `abort ${method.path}`, undefined, () => call.abort.abort())
       }
       const cancelled = (): void => give(new StoreError('CANCELLED', `call ${method.path}: cancelled`))
-      const timer = this.world.after(options.timeoutMs / host.rate, `timeout ${method.path}`, host, () =>
-        give(new StoreError('TIMEOUT', `call ${method.path} at ${address}: no answer in ${options.timeoutMs} ms`)),
+      const timeoutMs = options.timeoutMs + allowanceMs(simClock(this.world, host))
+      const timer = this.world.after(timeoutMs / host.rate, `timeout ${method.path}`, host, () =>
+        give(new StoreError('TIMEOUT', `call ${method.path} at ${address}: no answer in ${timeoutMs} ms`)),
       )
       this.#calls.add(call)
       if (options.signal?.aborted === true) cancelled()

@@ -163,6 +163,7 @@ export class PulledPuts {
         else reject(error)
       }
       const silence = new IdleTimer(this.#env.clock, {
+        allowsDelay: true,
         timeoutMs: sourceTimeoutMs,
         poll: () => {
           const before = polledBytes

@@ -45,6 +45,7 @@ class SharedStream {
     this.#stream.onClose((error) => this.#fail(error ?? this.#error('UNAVAILABLE', 'the stream ended early')))
     let polledBytes = 0
     this.#silence = new IdleTimer(clock, {
+      allowsDelay: true,
       timeoutMs: sourceTimeoutMs,
       pollMs,
       poll: () => {

@@ -6,6 +6,8 @@
  * The owner learns of a late answer much sooner, and looks for a newer leader meanwhile.
  */
 
+import { afterAllowingDelay } from '../../base/async/peer-timeout.ts'
+import { allowanceMs, observedDelayMs } from '../../base/delay/observed-delay.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import { incarnationOf } from '../../model/fence.ts'
 import { isHexId } from '../../model/ids.ts'
@@ -110,7 +112,7 @@ export class Session {
       drained: () => (this.#over ? Promise.resolve() : new Promise((resolve) => this.#drained.push(resolve))),
       copied: ({ engine }, chunk, isLate) => owner.copied(engine.id, chunk, isLate),
     })
-    this.#timer = env.clock.after(registerMs, () =>
+    this.#timer = afterAllowingDelay(env.clock, registerMs, () =>
       this.#drop(new StoreError('TIMEOUT', `register at ${address}: no answer within ${registerMs} ms`)),
     )
     this.#stream.onMessage((message) => this.#receive(message))
@@ -121,7 +123,8 @@ export class Session {
   }
 
   #awaitAnswer(): void {
-    this.#late ??= this.#env.clock.after(lateMs, () => this.#owner.late(this))
+    const { clock } = this.#env
+    this.#late ??= clock.after(lateMs + 2 * observedDelayMs(clock), () => this.#owner.late(this))
   }
 
   get registered(): boolean {
@@ -215,6 +218,7 @@ export class Session {
     const sequence = safeCounter(beat.sequence, 'sequence')
     const sentMs = this.#sent.get(sequence)
     this.#lastBeatMs = this.#env.clock.monotonicMs()
+    if (sentMs !== undefined) this.#env.clock.observed?.observe(this.#lastBeatMs - sentMs)
     this.#pace.suspectAfterMs = beat.suspectAfterMs
     if (beat.security) this.#owner.secure(beat.security)
     if (sentMs !== undefined) this.#disks.contact(sentMs)
@@ -251,7 +255,7 @@ export class Session {
     if (this.#over || this.#replaced || !this.#registered) return
     this.#timer.cancel()
     const nowMs = this.#env.clock.monotonicMs()
-    if (nowMs - this.#lastBeatMs > this.#options.metaSilenceMs) {
+    if (nowMs - this.#lastBeatMs > this.#options.metaSilenceMs + allowanceMs(this.#env.clock)) {
       this.#drop(
         new StoreError('TIMEOUT', `meta leader: no answer to heartbeats for ${this.#options.metaSilenceMs} ms`),
       )
@@ -274,7 +278,7 @@ export class Session {
   replace(): void {
     this.#replaced = true
     this.#timer.cancel()
-    this.#timer = this.#env.clock.after(registerMs, () => this.#drop(replaced()))
+    this.#timer = afterAllowingDelay(this.#env.clock, registerMs, () => this.#drop(replaced()))
   }
 
   goodbye(): void {

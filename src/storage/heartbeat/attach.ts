@@ -9,6 +9,7 @@
  * Invariant: there is at most one current stream. Grants, findings and commands belong to their stream.
  */
 
+import { observedDelayMs } from '../../base/delay/observed-delay.ts'
 import { Backoff } from '../../base/backoff.ts'
 import { toHex } from '../../base/bytes.ts'
 import { isAddress } from '../../model/address.ts'
@@ -420,7 +421,8 @@ export class Attach implements SessionOwner {
     }
     this.#hintsInRow = 0
     if (isOutage) this.#search.start(this.#meta)
-    this.#retry = this.#env.clock.after(this.#backoff.next(this.#env.entropy.unit()), () => this.#connect())
+    const delayMs = this.#backoff.next(this.#env.entropy.unit()) + observedDelayMs(this.#env.clock)
+    this.#retry = this.#env.clock.after(delayMs, () => this.#connect())
   }
 
   /** Logs the first failure and each change of reason, not every attempt. */

@@ -6,6 +6,7 @@
  * the answer to a heartbeat sent after the put arrived. Older leaders report no ids; then all ids are accepted.
  */
 
+import { allowanceMs } from '../../base/delay/observed-delay.ts'
 import { DeadlineTimer } from '../../base/async/deadline-timer.ts'
 import { onAbort } from '../../base/async/on-abort.ts'
 import { StoreError } from '../../model/errors.ts'
@@ -87,9 +88,10 @@ export class LeasedIds {
   /** Rejects expired waiters and returns the next deadline. */
   #expire(nowMs: number): number {
     let nextMs = Number.POSITIVE_INFINITY
+    const limitMs = answerMs + allowanceMs(this.#clock)
     for (const { id, sinceMs, end } of this.#waiting) {
-      if (sinceMs + answerMs <= nowMs) end(unanswered(id))
-      else nextMs = Math.min(nextMs, sinceMs + answerMs)
+      if (sinceMs + limitMs <= nowMs) end(unanswered(id))
+      else nextMs = Math.min(nextMs, sinceMs + limitMs)
     }
     return nextMs
   }

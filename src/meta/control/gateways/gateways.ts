@@ -5,6 +5,8 @@
  * workers sends heartbeats on its own connection, so the death of one worker is no failure.
  */
 
+import { extensionMs } from '../../../base/async/peer-timeout.ts'
+import { allowanceMs } from '../../../base/delay/observed-delay.ts'
 import { Coalescer } from '../../../base/async/coalescer.ts'
 import type { MachineProcess } from '../../../core/machines/down.ts'
 import { isRemovedGateway } from '../../../core/meta/members/execute.ts'
@@ -114,7 +116,10 @@ export class Gateways {
   signs(): GatewaySign[] {
     const nowMs = this.#context.nowMs()
     const signs = [...this.#known].map(([id, { record, heardMs, report }]): GatewaySign => {
-      if (record.state === 'down' || nowMs - (heardMs ?? this.#loadedMs) > overdueMs)
+      if (
+        record.state === 'down' ||
+        nowMs - (heardMs ?? this.#loadedMs) > overdueMs + allowanceMs(this.#context.env.clock)
+      )
         return { id, report, state: 'silent' }
       return { id, report, state: heardMs === undefined ? 'unknown' : 'running' }
     })
@@ -238,6 +243,7 @@ export class Gateways {
   #expire(): void {
     const nowMs = this.#context.nowMs()
     for (const [id, known] of this.#known) {
+      const waitMs = extensionMs(this.#context.env.clock, nowMs - known.dueMs)
       if (known.dueMs > nowMs) this.#alarm.setEarlier(known.dueMs)
       else if (known.record.state === 'down') {
         this.#known.delete(id)
@@ -246,7 +252,8 @@ export class Gateways {
       } else if (known.closedMs === undefined && known.isSuspected !== true) {
         known.isSuspected = true
         this.#setDue(known, nowMs + confirmMs)
-      } else this.#markDown(known)
+      } else if (waitMs > 0) this.#alarm.setEarlier(nowMs + waitMs)
+      else this.#markDown(known)
     }
   }
 

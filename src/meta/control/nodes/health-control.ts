@@ -6,6 +6,7 @@
  * fenced and repaired only after the usual timeout.
  */
 
+import { allowanceMs } from '../../../base/delay/observed-delay.ts'
 import { FlapWatch } from '../../../core/health/flaps.ts'
 import { HealthWatch, type HealthEvent, type HealthVerdict, type ProbeOutcome } from '../../../core/health/health.ts'
 import { isStoreError } from '../../../model/errors.ts'
@@ -21,6 +22,8 @@ import type { NodeView } from './views.ts'
 const probeTimeoutMs = 500
 /** A timer this late means that the process was paused, not merely busy. */
 const pausedMs = 1000
+/** How often extended timeouts are compared with the observed delay. */
+const recheckMs = 250
 
 /** How a node went down. Times are monotonic. */
 export interface Absence {
@@ -36,6 +39,9 @@ export class HealthControl {
   readonly #sessions: Sessions
   readonly #watch: HealthWatch
   readonly #alarm: Alarm
+  readonly #recheck: Alarm
+  /** The allowance for observed delay that the detector has. */
+  #extraMs = 0
   readonly #flaps = new FlapWatch()
   /** Nodes that this leader saw go down. */
   readonly #absences = new Map<NodeId, Absence>()
@@ -50,6 +56,7 @@ export class HealthControl {
     this.#sessions = sessions
     this.#watch = new HealthWatch(context.config.health)
     this.#alarm = new Alarm(context, () => this.feed({ kind: 'time' }))
+    this.#recheck = new Alarm(context, () => this.feed({ kind: 'time' }))
   }
 
   /** Starts a fresh timeout for every known node. */
@@ -91,8 +98,20 @@ export class HealthControl {
       this.#context.log.info('this leader did not run for a while', { lateMs: Math.round(nowMs - dueMs) })
       this.#watch.feed({ kind: 'overslept' }, nowMs)
     }
+    if (event.kind === 'heard') this.#observeGap(event.node)
+    const extraMs = allowanceMs(this.#context.env.clock)
+    // Only a `time` event acts on the deadlines that a smaller allowance moves into the past.
+    this.#extraMs = event.kind === 'time' ? extraMs : Math.max(extraMs, this.#extraMs)
+    this.#watch.allow(this.#extraMs)
     for (const verdict of this.#watch.feed(event, this.#context.nowMs())) this.#applyVerdict(verdict)
     this.#alarm.set(this.#watch.nextMs())
+    if (this.#extraMs > 0) this.#recheck.setEarlier(nowMs + recheckMs)
+  }
+
+  /** An idle node sends a heartbeat at least twice in `suspectMs`. The rest of a longer gap is delay. */
+  #observeGap(node: NodeId): void {
+    const { heartbeatMs, suspectMs } = this.#context.config.health
+    this.#context.env.clock.observed?.observe(this.silentMs(node) - Math.max(heartbeatMs, suspectMs / 2))
   }
 
   silentMs(node: NodeId): number {
@@ -161,7 +180,8 @@ export class HealthControl {
 
   /** True while the node's heartbeats arrive, whether or not clients can reach it. */
   isHeartbeating(node: NodeId): boolean {
-    return this.#sessions.of(node) !== undefined && this.silentMs(node) < this.#context.config.health.suspectMs / 2
+    const limitMs = (this.#context.config.health.suspectMs + this.#extraMs) / 2
+    return this.#sessions.of(node) !== undefined && this.silentMs(node) < limitMs
   }
 
   /** A graceful shutdown or maintenance does not count as flapping. */

@@ -107,7 +107,9 @@ export class LeaderSearch {
     const isUnreachable = polled.hints >= hintsMin && askedMs - this.#startedMs >= allowanceMs(this.#clock)
     polled.pending = this.#searcher.ask(address, isUnreachable ? polled.fence : 0, (answer) => {
       const intervalMs = answer === undefined ? Math.min(retryMaxMs, leaderPollMs * ++polled.failures) : leaderPollMs
-      const delayMs = Math.max(0, askedMs + intervalMs - this.#clock.monotonicMs()) + observedDelayMs(this.#clock)
+      const leftMs = askedMs + intervalMs - this.#clock.monotonicMs()
+      // A slow node gets a pause as long as its answer was late.
+      const delayMs = leftMs > 0 ? leftMs : Math.min(-leftMs, observedDelayMs(this.#clock))
       polled.pending = this.#clock.after(delayMs, () => this.#ask(address, polled))
       if (answer !== undefined) this.#answered(address, polled, answer)
     })

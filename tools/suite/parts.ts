@@ -76,6 +76,7 @@ const alone = [
   'large',
   'server-container',
   'soak',
+  'starved-servers',
   'upgrade',
 ]
 /** Long tests that only compute. */

@@ -106,14 +106,19 @@ export class TcpProxy {
   /** Sees every piece that arrives, and returns a further delay for it in milliseconds. */
   onBytes: (source: string, way: 'there' | 'back', bytes: number) => number = () => 0
   readonly #server: Server
-  readonly #targetPort: number
+  readonly #target: { readonly host: string; readonly port: number }
   readonly #sourceOf: (fromPort: number, toPort: number) => string
   readonly #faults = new Map<string, LinkFaults>()
   readonly #connections = new Set<Connection>()
 
-  private constructor(server: Server, targetPort: number, sourceOf: (fromPort: number, toPort: number) => string) {
+  private constructor(
+    server: Server,
+    host: string,
+    port: number,
+    sourceOf: (fromPort: number, toPort: number) => string,
+  ) {
     this.#server = server
-    this.#targetPort = targetPort
+    this.#target = { host, port }
     this.#sourceOf = sourceOf
   }
 
@@ -122,13 +127,14 @@ export class TcpProxy {
     port: number,
     targetPort: number,
     sourceOf: (fromPort: number, toPort: number) => string,
+    hosts: { readonly own: string; readonly target: string } = { own: '127.0.0.1', target: '127.0.0.1' },
   ): Promise<TcpProxy> {
     const server = createServer({ allowHalfOpen: true, noDelay: true })
-    const proxy = new TcpProxy(server, targetPort, sourceOf)
+    const proxy = new TcpProxy(server, hosts.target, targetPort, sourceOf)
     server.on('connection', (socket) => proxy.#accept(socket))
     await new Promise<void>((done, reject) => {
       server.once('error', reject)
-      server.listen(port, '127.0.0.1', done)
+      server.listen(port, hosts.own, done)
     })
     return proxy
   }
@@ -149,7 +155,7 @@ export class TcpProxy {
       near.resetAndDestroy()
       return
     }
-    const far = connect({ port: this.#targetPort, host: '127.0.0.1', allowHalfOpen: true, noDelay: true })
+    const far = connect({ ...this.#target, allowHalfOpen: true, noDelay: true })
     far.on('error', () => {})
     const delayMs = (way: 'there' | 'back', bytes: number): number =>
       this.#faultsOf(source).delayMs + this.onBytes(source, way, bytes)

@@ -110,7 +110,7 @@ async function listen(
     metrics: settings.showsMetrics ? metrics : undefined,
     hasBucket: async (name) =>
       notReady() === undefined &&
-      store.buckets.get(name, { timeoutMs: probeMs }).then(
+      store.buckets.get(name, { timeoutMs: probeMs, adaptiveTimeout: true }).then(
         () => true,
         () => false,
       ),

@@ -10,7 +10,6 @@
  */
 
 import { extensionMs } from '../../base/async/peer-timeout.ts'
-import { observedDelayMs } from '../../base/delay/observed-delay.ts'
 import { IdleTimer } from '../../base/async/idle-timer.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { Traffic } from '../../ports/net.ts'
@@ -115,7 +114,7 @@ export class Keepalive {
   #overdue(idleMs: number, waitMs: number): void {
     if (waitMs === 0) return this.#link.onSilent(idleMs)
     this.#timer.checkAfter(waitMs)
-    if (idleMs >= 2 * observedDelayMs(this.#clock)) this.#link.onOverdue?.()
+    this.#link.onOverdue?.()
   }
 
   /** True if bytes moved since the last poll, which shows that the node is alive. */

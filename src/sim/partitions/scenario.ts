@@ -110,7 +110,10 @@ export class PartitionScenario extends SimRun implements SimContext {
     await this.runFor(1000)
     const leaderFirst = this.#machines.toSorted((a, b) => Number(b === this.#leader) - Number(a === this.#leader))
     if (slowness) await this.#runSlowly(endSlowStart ?? slowness(this.net, leaderFirst))
-    for (let i = 0; i < faultsPerRun; i++) await this.#inject(...this.random.pick(Object.entries(partitionFaults)))
+    const faults = Object.entries(partitionFaults)
+    const failovers = faults.filter(([fault]) => fault === 'silent-leader')
+    for (let i = 0; i < faultsPerRun; i++)
+      await this.#inject(...this.random.pick(slowness && i === 0 ? failovers : faults))
   }
 
   /** As at any other time, no call may fail and no node may be declared down. */

@@ -14,6 +14,16 @@ function attached(): HealthWatch {
 }
 
 describe('health', () => {
+  it('extends both limits by the allowance for slow hosts, and shortens them again', () => {
+    const watch = attached()
+    watch.allow(8000)
+    expect(watch.feed({ kind: 'time' }, 10_999)).to.deep.equal([])
+    watch.feed({ kind: 'time' }, 12_000)
+    expect(watch.health(node)).to.equal('suspected')
+    watch.allow(0)
+    expect(watch.feed({ kind: 'time' }, 12_001).map((verdict) => verdict.kind)).to.deep.equal(['down'])
+  })
+
   it('suspects a silent node after suspectMs and marks it down after downMs', () => {
     const watch = attached()
     expect(watch.nextMs()).to.equal(3000)

@@ -44,6 +44,22 @@ describe('raft lease', () => {
     expect(lease.net.node('a').reads).to.deep.equal([{ token: 1, index: 2 }])
   })
 
+  it('ends on time although a slow host stretches every timeout', () => {
+    const lease = new LeaseNetwork()
+    const leader = lease.net.node('a')
+    const wait = (ticks: number): void => {
+      for (let tick = 0; tick < ticks; tick++) {
+        leader.raft.clock(++lease.now)
+        leader.raft.untimedTick()
+      }
+    }
+    wait(5)
+    expect(leader.work().map(({ kind }) => kind)).to.include('heartbeat')
+    expect(lease.readsAlone()).to.equal(false)
+    wait(100)
+    expect(leader.raft.view.role).to.equal('leader')
+  })
+
   it('is disabled by default, and without a host clock', () => {
     const plain = TestNetwork.of(three)
     plain.elect('a')

@@ -2,6 +2,7 @@
 
 import { expect } from 'chai'
 import { checkBanned } from '../../tools/tidy/banned.ts'
+import { checkBlocking } from '../../tools/tidy/blocking.ts'
 import { checkFolders } from '../../tools/tidy/folders.ts'
 import { checkLayers } from '../../tools/tidy/layers.ts'
 import { codeOnly, importsOf } from '../../tools/tidy/source.ts'
@@ -13,6 +14,14 @@ function layerFindings(path: string, text: string): string[] {
 function bannedFindings(path: string, text: string): string[] {
   return checkBanned([{ path, text: `/** A file. */\n${text}\n` }]).map((finding) => finding.message)
 }
+
+describe('tidy: blocking calls', () => {
+  it('finds them only in the code of data disks', () => {
+    const text = '// readSync(fd)\nfs.statSync(path)\ncreateLevelFactory(path)\nawait handle.sync()'
+    expect(checkBlocking([{ path: 'src/main/node/a.ts', text }]).map(({ line }) => line)).to.eql([2, 3])
+    expect(checkBlocking([{ path: 'src/config/a.ts', text }])).to.eql([])
+  })
+})
 
 describe('tidy: source scanner', () => {
   it('blanks comments, strings and regular expressions but keeps code in template holes', () => {

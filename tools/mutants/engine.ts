@@ -11,8 +11,21 @@ const buffered: Finder = { by: 'test', file: 'test/storage/engine/index/buffered
 const killed: Finder = { by: 'test', file: 'test/storage/engine/recovery/killed.test.js' }
 const early: Finder = { by: 'test', file: 'test/storage/engine/log/early-writes.test.js' }
 const upgrade: Finder = { by: 'test', file: 'test/storage/engine/recovery/upgrade.test.js' }
+const probe: Finder = { by: 'test', file: 'test/storage/engine/health/probe.test.js' }
 
 export const engine: readonly Mutant[] = [
+  mutant('engine: an error of the probe is only logged', 'storage/engine/health/probe.js', probe, [
+    'gate.probed(error)',
+    'gate.probed()',
+  ]),
+  mutant('engine: an overdue probe fails no disk', 'storage/engine/health/watchdog.js', probe, [
+    'gate.failAsHung()',
+    'gate.evaluate()',
+  ]),
+  mutant('engine: a slow probe fails a disk that syncs', 'storage/engine/health/watchdog.js', probe, [
+    'gate.syncs !== this.#seenSyncs',
+    'false',
+  ]),
   mutant('engine: replay corrects no header', 'storage/engine/log/extent-walk.js', killed, [
     "mode === 'correcting'",
     'false',

@@ -1,6 +1,7 @@
 /** `npm run tidy`: project-specific lint checks. Prints one line per finding and exits with 1 if there are any. */
 
 import { checkBanned } from './banned.ts'
+import { checkBlocking } from './blocking.ts'
 import { checkCycles } from './cycles.ts'
 import { checkFolders } from './folders.ts'
 import { checkLayers } from './layers.ts'
@@ -12,6 +13,7 @@ const around = (await Promise.all(['test', 'tools', 'bench'].map((folder) => rea
 const findings: Finding[] = [
   ...checkLayers(source),
   ...checkCycles(source),
+  ...checkBlocking(source),
   ...checkFolders(source),
   ...checkBanned([...source, ...around]),
 ]

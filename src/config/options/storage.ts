@@ -120,6 +120,12 @@ export const storageOptions: readonly ConfigOption[] = [
   duration('health-interval', '30s', secondMs, dayMs, 'interval and timeout of the health command'),
   duration('disk-probe', '5s', 100, dayMs, 'interval between disk probes (a small write, sync and read)'),
   duration('disk-suspect-after', '5s', 50, dayMs, 'I/O latency that marks a disk suspect, so it gets no new chunks'),
-  duration('disk-fail-after', '30s', 100, dayMs, 'I/O timeout that marks a disk failed; a probe gets three quarters of it'),
+  duration(
+    'disk-fail-after',
+    '30s',
+    100,
+    dayMs,
+    'I/O timeout that marks a disk failed; a probe gets three quarters of it',
+  ),
   ...securityOptions,
 ]

@@ -59,7 +59,10 @@ export function diskDirectory(path: string): DiskDirectory {
         `disk ${path}`,
         unlessHung(path, () => filesystemSpace(path)),
       )
-      const { dev } = await withFileError(`disk ${path}`, onDisk(path, () => stat(path)))
+      const { dev } = await withFileError(
+        `disk ${path}`,
+        onDisk(path, () => stat(path)),
+      )
       return { freeBytes: free, totalBytes: total, device: dev }
     },
   }

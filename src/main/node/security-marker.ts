@@ -47,7 +47,12 @@ async function storeIn(directory: string, required: boolean): Promise<void> {
 export async function storeMarker(env: MarkerEnv, directories: readonly string[], required: boolean): Promise<void> {
   await Promise.all(
     directories.map((path) =>
-      withTimeout(env.clock, diskTimeoutMs, onDisk(path, () => storeIn(path, required)), timedOut).catch((error: unknown) => {
+      withTimeout(
+        env.clock,
+        diskTimeoutMs,
+        onDisk(path, () => storeIn(path, required)),
+        timedOut,
+      ).catch((error: unknown) => {
         env.log.warn('the security mode was not stored', { path, reason: asStoreError(error, 'store it').message })
       }),
     ),

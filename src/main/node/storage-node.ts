@@ -34,7 +34,11 @@ function advertised(config: StorageConfig, ports: NodePorts): readonly string[] 
  * Kills the process if an I/O is still outstanding `endMs` after `sinceMs`. Node.js waits for all file operations
  * before it exits, and one on a hung disk may never return. A shared process must first stop its other nodes.
  */
-async function killIfHung(env: DisksEnv & Pick<OpenOptions, 'sharesProcess'>, sinceMs: number, why: string): Promise<void> {
+async function killIfHung(
+  env: DisksEnv & Pick<OpenOptions, 'sharesProcess'>,
+  sinceMs: number,
+  why: string,
+): Promise<void> {
   const { clock, log, underWay, sharesProcess } = env
   if (sharesProcess === true) return
   const begun = [...underWay]

@@ -27,6 +27,7 @@ export type DiskFaultKind = (typeof diskFaultKinds)[number]
 
 /** Free space on a full disk: less than any reserve. */
 const leftBytes = 512 * 1024
+const hangMs = 35_000
 
 /** What the nemesis needs to know in a run with erasure coding. */
 export interface StripeTargets {
@@ -108,6 +109,17 @@ export class DiskFaults {
     this.#later(300, 3000, () => {
       for (const storage of storages) this.#heal(storage)
     })
+  }
+
+  /** Hangs one storage disk for longer than its timeout, unless one has a fault already. */
+  hang(): void {
+    const { random, storages } = this.#options
+    const storage = random.pick(storages)
+    if (storage.devices.length === 0 || storages.some(({ devices }) => devices.some(({ faulted }) => faulted))) return
+    const device = random.pick(storage.devices)
+    device.faulted = true
+    device.stall(hangMs)
+    this.#later(hangMs, hangMs + 5000, () => this.#heal(storage))
   }
 
   #servers(): Victim[] {

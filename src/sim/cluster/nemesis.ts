@@ -61,7 +61,10 @@ export const siteFaultKinds = ['wrong-clock', 'stop-machine', 'lose-machine', 'c
 export type SiteFaultKind = (typeof siteFaultKinds)[number]
 /** Added to runs with volumes. */
 const fillStorageKind = 'fill-storage'
+/** Only on request, because it needs a long run. */
+const hangDiskKind = 'hang-disk'
 export type FaultKind =
+  | typeof hangDiskKind
   | typeof fillStorageKind
   | ProcessFaultKind
   | DiskFaultKind
@@ -69,7 +72,7 @@ export type FaultKind =
   | StripeFaultKind
   | SiteFaultKind
 const drawnKinds: readonly FaultKind[] = [...processFaultKinds, ...diskFaultKinds, ...operatorKinds]
-export const faultKinds: readonly FaultKind[] = [...drawnKinds, nodeModeKind, fillStorageKind]
+export const faultKinds: readonly FaultKind[] = [...drawnKinds, nodeModeKind, fillStorageKind, hangDiskKind]
 
 function isDiskFault(kind: FaultKind): kind is DiskFaultKind {
   return (diskFaultKinds as readonly FaultKind[]).includes(kind)
@@ -164,6 +167,7 @@ export class Nemesis {
     this.#options.world.note('nemesis', kind)
     if (isDiskFault(kind)) this.#disks.strike(kind)
     else if (kind === fillStorageKind) this.#disks.fillStorage()
+    else if (kind === hangDiskKind) this.#disks.hang()
     else if (isOperatorWork(kind)) this.#options.operate(kind)
     else if (isStripeFault(kind)) this.#strikeStripes(kind)
     else if (isSiteFault(kind)) this.#options.sites?.strike(kind, (...heal) => this.#later(...heal))

@@ -55,7 +55,6 @@ const wholeBytes = limits.chunkBytesDefault
 /** A disk is slow if `wholeBytes` takes longer. Others would queue behind such a read, and a client would hedge. */
 const wholeMsMax = 400
 
-
 /** Distinguishes the first large read of a chunk from repeated ones. */
 export class RecentReads {
   #newer = new Set<ChunkId>()

@@ -471,7 +471,17 @@ function healthOf({
   restartMends,
   speed,
   sinceSuccessMs = 0,
-}: DiskStatus): Pick<holdfast.v1.DiskReport, 'reason' | 'restartMends' | 'syncUs' | 'readUs' | 'errors' | 'sinceSuccessMs'> {
+}: DiskStatus): Pick<
+  holdfast.v1.DiskReport,
+  'reason' | 'restartMends' | 'syncUs' | 'readUs' | 'errors' | 'sinceSuccessMs'
+> {
   const { syncMs, readMs, errors } = speed
-  return { reason, restartMends, syncUs: Math.ceil(syncMs * 1000), readUs: Math.ceil(readMs * 1000), errors, sinceSuccessMs: Math.round(sinceSuccessMs) }
+  return {
+    reason,
+    restartMends,
+    syncUs: Math.ceil(syncMs * 1000),
+    readUs: Math.ceil(readMs * 1000),
+    errors,
+    sinceSuccessMs: Math.round(sinceSuccessMs),
+  }
 }

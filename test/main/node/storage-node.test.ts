@@ -9,7 +9,7 @@ import { loadConfig } from '../../../src/config/load.ts'
 import { storageConfig } from '../../../src/config/node-config.ts'
 import { storageOptions } from '../../../src/config/options.ts'
 import { createNodeEnv } from '../../../src/main/compose.ts'
-import { ioShare } from '../../../src/main/node/disks/io-threads.ts'
+import { ioShare, threadsWanted } from '../../../src/main/node/disks/io-threads.ts'
 import { settleWithin, openDisks } from '../../../src/main/node/storage-disks.ts'
 import { reserveOf } from '../../../src/model/disks/reserve.ts'
 import { content, put } from '../../support/disk/world.ts'
@@ -31,6 +31,8 @@ describe('reserve of a disk', () => {
 describe('share of the I/O threads of a disk', () => {
   it('leaves a thread for other disks when one blocks; a single disk gets all', () => {
     expect(ioShare(4, 1)).to.equal(Number.POSITIVE_INFINITY)
+    expect(ioShare(16, 1)).to.equal(10)
+    for (const disks of [1, 2, 12]) expect(ioShare(threadsWanted(disks, true), disks, true)).to.equal(8)
     expect(ioShare(4, 2)).to.equal(3)
     expect(ioShare(16, 2)).to.equal(8)
     expect(ioShare(16, 12)).to.equal(3)

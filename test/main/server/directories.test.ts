@@ -23,7 +23,8 @@ describe('the directories of holdfast server', () => {
   it('finds a filesystem of fstab that is not mounted', async () => {
     const fstab = '# /disks/x\nUUID=1 / ext4\nUUID=2 /disks/a/ xfs\nUUID=3 /disks/my\\040b xfs\n/swap none swap\n'
     const mounts = '/dev/a / ext4\n/dev/b /disks/a xfs\n'
-    const missing = (at: string, mounted = mounts): Promise<unknown> => missingMount(at, fstab, mounted, async (same) => same)
+    const missing = (at: string, mounted = mounts): Promise<unknown> =>
+      missingMount(at, fstab, mounted, async (same) => same)
     expect(await missing('/disks/my b/holdfast')).to.equal('/disks/my b')
     expect(await missing('/disks/a', '/dev/a / ext4\n/dev/c /disks xfs\n')).to.equal('/disks/a')
     for (const at of ['/disks/a/holdfast', '/disks/my bb', '/disks/x']) expect(await missing(at)).to.equal(undefined)

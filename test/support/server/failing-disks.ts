@@ -15,7 +15,10 @@ export async function untilNamed(machine: TestMachine, code: string, path: strin
       const { codes, nodes } = await store.admin.status({ timeoutMs: 3000 })
       const number = nodes.flatMap(({ disks }) => disks).find((disk) => disk.path === path)?.number
       const names = (text: string): boolean => text.includes(path) || text.includes(`disk ${number} `)
-      expect(codes.some((one) => one.code === code && names(one.summary)), JSON.stringify(codes)).to.equal(true)
+      expect(
+        codes.some((one) => one.code === code && names(one.summary)),
+        JSON.stringify(codes),
+      ).to.equal(true)
       return true
     }
     return until(`${code} names ${path}`, isNamed, withinMs)

@@ -34,8 +34,7 @@ async function writeProblem(path: string): Promise<string | undefined> {
   } catch (error) {
     if (systemCode(error) === 'EROFS') return 'is on a read-only filesystem: check it, and mount it for writing'
     const user = process.geteuid?.() ?? 0
-    const fix =
-      found.uid === user ? `chmod u+rwx ${shellWord(nearest)}` : `chown ${user} ${shellWord(path)}`
+    const fix = found.uid === user ? `chmod u+rwx ${shellWord(nearest)}` : `chown ${user} ${shellWord(path)}`
     return `is not writable for user ${user}: check that it exists and is mounted, and then run "${fix}"`
   }
 }

@@ -167,7 +167,11 @@ export class Incidents {
     // Records have no failure time, so a failure that this term did not observe may already be recorded.
     if ((before === undefined || before.state === 'failed') && this.#wasClosed('disk', subject, 0)) return
     const nowMs = this.#context.nowMs()
-    const went = { lastGoodMs: disk.lastSuccessMs ?? nowMs, detectedMs: nowMs, reason: `${diskName(disk)}: ${reason || 'it failed'}` }
+    const went = {
+      lastGoodMs: disk.lastSuccessMs ?? nowMs,
+      detectedMs: nowMs,
+      reason: `${diskName(disk)}: ${reason || 'it failed'}`,
+    }
     this.#opens(
       'disk',
       subject,

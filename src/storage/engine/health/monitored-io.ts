@@ -180,7 +180,11 @@ export class IoMonitor {
     this.#running--
     if (task.kind === 'read') this.#reading--
     if (task.needsNoSlot === true) this.#slotless--
-    if (this.#running === 0) while (this.#closes.length > 0) this.#closes.pop()?.().catch(() => undefined)
+    if (this.#running === 0)
+      while (this.#closes.length > 0)
+        this.#closes
+          .pop()?.()
+          .catch(() => undefined)
     while (this.#urgent.length > 0 && this.#mayStart(false)) this.#urgent.shift()?.start()
     while (this.#reads.length > 0 && this.#mayStart(true)) this.#reads.shift()?.start()
   }

@@ -42,6 +42,7 @@ export interface Task {
   readonly members?: boolean | undefined
   readonly migration?: boolean | undefined
   readonly recovery?: boolean | undefined
+  readonly alerts?: boolean | undefined
   readonly growth?: boolean | undefined
   /** A Raft scenario, as JSON, to run instead of the seed's plan. */
   readonly scenario?: string | undefined
@@ -123,6 +124,7 @@ async function runCluster(task: Task, trace: (line: string) => void): Promise<En
     growth: task.growth,
     members: task.members,
     recovery: task.recovery === true ? { crypto: nodeCrypto } : undefined,
+    alerts: task.alerts === true ? { crypto: nodeCrypto } : undefined,
     migration: task.migration === true ? { crypto: nodeCrypto } : undefined,
   }
   const result = await simulate({ ...options, trace: tracer(task, trace) })

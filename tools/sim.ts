@@ -65,6 +65,7 @@ cluster level only:
   --members         grow to three meta members and replace each of them, with crashes and partitions
   --migration       migrate a bucket from an S3 store that changes and fails, with crashes
   --recovery        one or three servers with rollbacks, damaged files and restores; the operator follows their advice
+  --alerts          one to five servers; a failure must cause one alert within 90 s, and a planned restart none
   --space           overwrite and fill small disks, with downloads and backups; adds the fault wrong-clock
   --sites           run two sites with all features drawn at random; its faults are ${faultsOfSites.join(', ')}`
 
@@ -105,6 +106,7 @@ function parseFlags(args: string[]) {
         sites: { type: 'boolean' },
         partitions: { type: 'boolean' },
         recovery: { type: 'boolean' },
+        alerts: { type: 'boolean' },
         growth: { type: 'boolean' },
         members: { type: 'boolean' },
         migration: { type: 'boolean' },
@@ -163,6 +165,7 @@ const clusterOptions = [
   'members',
   'migration',
   'recovery',
+  'alerts',
   'space',
 ] as const
 
@@ -180,7 +183,7 @@ function checkTogether(flags: Flags, level: Level | 'all'): void {
   if (level === 'raft') refuse(clusterOptions, '--level raft')
   if (flags.storage === 'model') refuse(['volumes', 'erasure', 'space'], '--storage model')
   if (flags.erasure === true) refuse(['volumes'], '--erasure')
-  for (const scenario of ['partitions', 'growth', 'members', 'migration', 'recovery'] as const) {
+  for (const scenario of ['partitions', 'growth', 'members', 'migration', 'recovery', 'alerts'] as const) {
     const others = clusterOptions.filter((name) => name !== scenario)
     if (flags[scenario] === true) refuse(others, `--${scenario}`)
   }
@@ -224,6 +227,7 @@ function settingsOf(flags: Flags): Settings {
       sites: flags.sites,
       partitions: flags.partitions,
       recovery: flags.recovery,
+      alerts: flags.alerts,
       growth: flags.growth,
       members: flags.members,
       migration: flags.migration,
@@ -255,7 +259,7 @@ function repeatLine(task: Task, replay: string | undefined): string {
   if (replay !== undefined) return `npm run sim -- --replay ${replay} --trace`
   const parts = [`--level ${task.level} --seed ${task.seed}`]
   if (task.level === 'cluster') {
-    if (![task.partitions, task.growth, task.members, task.migration, task.recovery].includes(true))
+    if (![task.partitions, task.growth, task.members, task.migration, task.recovery, task.alerts].includes(true))
       parts.push(`--chaos ${task.chaosMs}`)
     if (task.faults !== undefined) parts.push(`--faults ${task.faults.join(',')}`)
     if (task.clients !== undefined && task.space !== true) parts.push(`--clients ${task.clients}`)
@@ -267,6 +271,7 @@ function repeatLine(task: Task, replay: string | undefined): string {
     if (task.members === true) parts.push('--members')
     if (task.migration === true) parts.push('--migration')
     if (task.recovery === true) parts.push('--recovery')
+    if (task.alerts === true) parts.push('--alerts')
     if (task.space === true) parts.push('--space')
     if (task.sites === true) parts.push('--sites')
   }

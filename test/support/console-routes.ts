@@ -64,6 +64,16 @@ export const expectedRoutes: ReadonlyMap<string, Expected> = new Map([
   ...rows(admins, false, 'POST /api/rule/pause', 'POST /api/rule/resume', 'POST /api/migration/cancel'),
   ...rows(admins, false, 'POST /api/migration/plan', 'POST /api/migration/start'),
   ...rows(admins, false, 'POST /api/migration/verify', 'POST /api/migration/finish'),
+  ...rows(monitors, false, 'GET /api/alerts'),
+  ...rows(operators, false, 'POST /api/alert/mute'),
+  ...rows(
+    admins,
+    false,
+    'POST /api/alert/add',
+    'POST /api/alert/test',
+    'POST /api/alert/remove',
+    'POST /api/alert/resume',
+  ),
   ...rows([...owners, 'writeonly'], false, 'POST /api/volume/create'),
   // These come before the creation, so a caller without the right finds the volume that the administrator has left.
   ...rows(owners, false, 'POST /api/volume/resize', 'POST /api/volume/delete'),

@@ -50,7 +50,16 @@ const seedsPerPart = 100
 /** The seeds of `npm run test:full`. */
 const sampleSeeds = 40
 /** The seeds of `npm run test:full` for each scenario. `npm test` runs the first. */
-const scenarioSeeds = { sites: 6, partitions: 2, growth: 4, members: 2, migration: 4, space: 3, recovery: 6 } as const
+const scenarioSeeds = {
+  sites: 6,
+  partitions: 2,
+  growth: 4,
+  members: 2,
+  migration: 4,
+  space: 3,
+  recovery: 6,
+  alerts: 6,
+} as const
 const mutantShards = 8
 /** As one part, each of these long tests would take longer than a whole slice. */
 const shardCounts: Readonly<Record<string, number>> = {
@@ -302,6 +311,7 @@ function longParts(inputs: Inputs): Part[] {
     ...swarmParts(50, 'migration'),
     ...swarmParts(14, 'space'),
     ...swarmParts(500, 'recovery'),
+    ...swarmParts(100, 'alerts'),
   ]
 }
 

@@ -119,7 +119,7 @@ export function createAlertCalls(deps: HandlerDeps, barrier: (caller: Caller) =>
           `${quote(code)} is not a health code: see docs/reference/health-codes.md`,
         )
       if (forMs > alertLimits.muteMsMax) throw new StoreError('INVALID_ARGUMENT', 'a mute lasts at most 365 days')
-      return finish(proposeTo(deps, { kind: 'muteAlert', nowMs: now(), code, forMs }, ticket, caller))
+      return finish(proposeTo(deps, { kind: 'muteAlert', nowMs: now(), code, fromMs: now(), forMs }, ticket, caller))
     },
     resumeAlerts: async (_request, ticket, caller) => {
       const incarnation = deps.replicator.clusterIncarnation()

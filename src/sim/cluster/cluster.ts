@@ -41,6 +41,7 @@ import { SpaceScenario } from '../space/scenario.ts'
 import { MembersScenario } from '../members/scenario.ts'
 import { MigrationScenario } from '../migration/scenario.ts'
 import { RecoveryScenario } from '../recovery/scenario.ts'
+import { simulateAlerts } from '../alerts/scenario.ts'
 import { GrowthScenario } from '../growth/scenario.ts'
 
 const bucket = 'bucket'
@@ -404,6 +405,7 @@ class Simulation extends SimRun implements SimContext {
 export async function simulate(options: SimOptions): Promise<SimResult> {
   if (options.migration !== undefined) return await new MigrationScenario(options, options.migration.crypto).run()
   if (options.recovery !== undefined) return await new RecoveryScenario(options, options.recovery.crypto).run()
+  if (options.alerts !== undefined) return await simulateAlerts(options, options.alerts.crypto)
   if (options.members === true) return await new MembersScenario(options).run()
   if (options.growth === true) return await new GrowthScenario(options).run()
   if (options.partitions === true) return await new PartitionScenario(options).run()

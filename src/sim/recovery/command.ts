@@ -4,6 +4,7 @@ import { addressOf } from '../../model/address.ts'
 import { memberAddresses } from '../../model/enrollment/machines.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import { createClient } from '../../sdk/client.ts'
+import { Alerter } from '../../server/alerts/alerter.ts'
 import { reportOldFiles } from '../../server/backups/former-member.ts'
 import { runKeeper } from '../../server/backups/keep-backups.ts'
 import { MemberBackups } from '../../server/backups/member-backups.ts'
@@ -35,6 +36,7 @@ export class ServerCommand {
   readonly #context: RecoveryContext
   readonly #place: ServerPlace
   readonly #flags: ServerFlags
+  #alerter: Alerter | undefined
 
   constructor(context: RecoveryContext, place: ServerPlace, flags: ServerFlags) {
     this.#context = context
@@ -54,9 +56,12 @@ export class ServerCommand {
         this.supervisor = new SimSupervisor(this.#context, this.#place)
       }
     } catch (error) {
-      if (!signal.aborted) throw error
+      if (signal.aborted) return
+      if (isStoreError(error)) await this.#alerter?.fail(error, false, signal)
+      throw error
     } finally {
       await this.supervisor.stopAll()
+      if (signal.aborted && this.#alerter !== undefined) await this.#alerter.stop()
     }
   }
 
@@ -66,6 +71,7 @@ export class ServerCommand {
     const { signal } = this.stopping
     const ports = await openPorts({ context: this.#context, place: this.#place, supervisor: this.supervisor, signal })
     const { env, data, state } = ports
+    if (start !== 'restore') this.#startAlerter(ports)
     const before = await Enrollment.open(ports.security)
     if (before !== undefined)
       await recallState(env, state, before.assignment, { dir: data.path, paths: ports.diskPaths })
@@ -78,11 +84,22 @@ export class ServerCommand {
     return this.#serve(ports, await joinCluster(ports, join, metaId))
   }
 
+  #startAlerter({ security, signal }: ServerPorts): void {
+    const openPoster = this.#context.posterOf?.(this.#place.name, security.clock)
+    if (openPoster === undefined) return
+    const sendMail = (): Promise<never> =>
+      Promise.reject(new StoreError('UNAVAILABLE', 'the simulator has no mail server'))
+    const alerter = new Alerter({ ...security, openPoster, sendMail })
+    signal.addEventListener('abort', () => void alerter.stop().catch((error: unknown) => this.#context.fail(error)))
+    this.#alerter = alerter
+  }
+
   async #serve(ports: ServerPorts, enrollment: Enrollment): Promise<boolean> {
     const { env, data, state } = ports
     const { host, say } = this.#place
     const { join } = this.#flags
     const { assignment } = enrollment
+    this.#alerter?.follow(enrollment, env)
     const settings = { dir: data.path, disks: ports.diskPaths, acceptsEmpty: false }
     const plan = assignDisks(await inspectDisks(env, settings), assignment, state.current.disks, settings)
     if (join === undefined && isOnlyMember(assignment) && (await data.isEmpty(metaName))) {
@@ -108,6 +125,7 @@ export class ServerCommand {
     const { env, data, supervisor } = ports
     const { say } = this.#place
     const member = new Member(data, supervisor, say, async () => ports.backupDisks)
+    const alerter = this.#alerter
     supervisor.beforeRestart = () => member.settled()
     return {
       env,
@@ -116,6 +134,8 @@ export class ServerCommand {
       member,
       checkIncarnation: (incarnation) => checkNotOutdated(data, incarnation),
       backups: memberBackups(ports),
+      onAlerts: (json) => alerter?.configure(json),
+      actions: { ...(alerter && { testAlert: (input) => alerter.test(input) }) },
       processes: {
         watch: ({ onDeath }) => void (supervisor.onDeath = onDeath),
         checkCertificate: async () => {},
@@ -127,7 +147,7 @@ export class ServerCommand {
       reports: {
         publish: ({ isReady, isStopping }) => void (this.isReady = isReady && !isStopping),
         saveState: () => recordState(env, ports.state, enrollment.assignment, ports.diskPaths, { refusal: undefined }),
-        ready: async () => {},
+        ready: async () => alerter?.ready(),
       },
     }
   }

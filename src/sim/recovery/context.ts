@@ -1,5 +1,7 @@
 /** What the parts of a recovery run share. */
 
+import type { Clock } from '../../ports/clock.ts'
+import type { OpenPoster } from '../../ports/http/poster.ts'
 import type { Crypto } from '../../ports/security/crypto.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import type { SimContext } from '../cluster/context.ts'
@@ -27,6 +29,8 @@ export interface RecoveryContext extends Pick<SimContext, 'world' | 'net' | 'ran
   tell(step: string): void
   /** A new client, which knows every machine. */
   connect(): Store
+  /** The way from a machine to its alert targets. Without it, the machines send no alerts. */
+  posterOf?(machine: string, clock: Clock): OpenPoster
   sleep(delayMs: number): Promise<void>
 }
 

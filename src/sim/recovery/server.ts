@@ -27,7 +27,7 @@ export class SimServer implements ServerPlace {
 
   constructor(context: RecoveryContext, number: number, diskCount: number) {
     this.#context = context
-    this.name = 'abc'.charAt(number)
+    this.name = 'abcde'.charAt(number)
     this.host = `10.0.0.${number + 1}`
     this.address = addressOf(this.host, firstPort)
     const random = context.random.fork(this.name)

@@ -6,6 +6,7 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { expect } from 'chai'
 import { connect, type Credentials, type Store } from '../../../src/main/index.ts'
+import { httpReceiver } from '../../support/alerts/receivers.ts'
 import { aBrowser, type BrowserPage, checkPage, type Opened, openBrowser } from '../../support/browser.ts'
 import { Keyboard } from '../../support/keyboard.ts'
 import { until } from '../../support/processes.ts'
@@ -14,6 +15,7 @@ import { testMachines } from '../../support/server/machines.ts'
 
 requires(aBrowser).describe('real processes: operations in the console', () => {
   const machine = testMachines()
+  const http = httpReceiver()
   let store: Store
   let opened: Opened
   let page: BrowserPage
@@ -82,6 +84,29 @@ requires(aBrowser).describe('real processes: operations in the console', () => {
     expect(oldestMs).to.be.below(loginMs - 9000)
     expect(await textOf('Capacity')).to.match(/less than a minute of history|in \d+ minutes? of history/)
     expect(await textOf('Can lose now')).to.include('no disk, no machine, no zone')
+  })
+
+  it('adds, tests and removes an alert target, and mutes a code', async () => {
+    await open('Alerts')
+    await see('nobody hears of a failure')
+    await keys.press('Add a URL')
+    await keys.fill({ Name: 'chat', URL: http.url('/missing') })
+    await keys.press('Test and save')
+    await see(/status 404/)
+    await keys.fill({ URL: http.url('/SECRET') })
+    await keys.press('Test and save')
+    await see('the test from machine a was accepted')
+    await keys.press('Test chat')
+    await keys.press('Test')
+    await see('Test alert target chat')
+    await until('both tests have arrived', () => http.bodies('/SECRET').length === 2)
+    await keys.press('Mute a code')
+    await keys.press('Mute')
+    await checkPage(page, 'Mutes')
+    expect(await page.evaluate('document.body.innerHTML')).not.to.include('SECRET')
+    await keys.press('Remove chat')
+    await keys.press('Remove')
+    await see('nobody hears of a failure')
   })
 
   it('adds machines with a token, and sees them arrive', async () => {

@@ -35,9 +35,9 @@ function changed(tx: Transaction, { targets, mutes }: AlertTable, command: Alert
       tx.del(alertKeys.secret(command.name))
       return { targets: targets.filter(({ name }) => name !== command.name), mutes }
     case 'muteAlert': {
-      const { code, nowMs, forMs } = command
-      const all = [...mutes.filter((mute) => mute.code !== code), { code, fromMs: nowMs, untilMs: nowMs + forMs }]
-      return { targets, mutes: all.filter(({ untilMs }) => untilMs > nowMs) }
+      const { code, fromMs, forMs } = command
+      const all = [...mutes.filter((mute) => mute.code !== code), { code, fromMs, untilMs: fromMs + forMs }]
+      return { targets, mutes: all.filter(({ untilMs }) => untilMs > fromMs) }
     }
     case 'resumeAlerts':
       return { targets: targets.map((target) => ({ ...target, incarnation: command.incarnation })), mutes }

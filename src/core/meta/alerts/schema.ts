@@ -26,6 +26,6 @@ export const alertCommands = {
   putAlertTarget: { tag: 520, body: struct({ nowMs: uint, target, secret: alertSecretRecord, replace: bool }) },
   removeAlertTarget: { tag: 521, body: struct({ nowMs: uint, name: text }) },
   /** A duration of 0 ends the mute. */
-  muteAlert: { tag: 522, body: struct({ nowMs: uint, code: text, forMs: uint }) },
+  muteAlert: { tag: 522, body: struct({ nowMs: uint, code: text, fromMs: uint, forMs: uint }) },
   resumeAlerts: { tag: 523, body: struct({ nowMs: uint, incarnation: uint }) },
 }

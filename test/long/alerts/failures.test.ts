@@ -8,8 +8,7 @@ import { until } from '../../support/processes.ts'
 import { requires } from '../../support/requires.ts'
 import { testMachines } from '../../support/server/machines.ts'
 
-requires(...mailRequirements(), ...loopFilesystems).describe('real processes: alerts of three servers', function () {
-  this.timeout(240_000)
+requires(...mailRequirements(), ...loopFilesystems).describe('real processes: alerts of three servers', () => {
   let disk: LoopFilesystem
   let smtp: Awaited<ReturnType<typeof startMailServer>>
   after(async () => {

@@ -22,6 +22,7 @@ import { addFsckCommand } from './admin/fsck.ts'
 import { addHelpCommand } from './help/help-command.ts'
 import { addGatewayCommands } from './admin/gateways.ts'
 import { addIncidentCommands } from './admin/incidents.ts'
+import { addDiskCommands } from './disks/commands.ts'
 import { addMachineCommands } from './admin/machines.ts'
 import { addMetaCommands } from './admin/meta.ts'
 import { addMigrateCommands } from './migrate/migrate-commands.ts'
@@ -48,6 +49,7 @@ export function addOtherCommands(program: Command, surroundings: Surroundings): 
   addStatusCommands(program, surroundings)
   addDoctorCommand(program, surroundings)
   addMachineCommands(program, surroundings)
+  addDiskCommands(program, surroundings)
   addNodeCommands(program, surroundings)
   addGatewayCommands(program, surroundings)
   addClockCommands(program, surroundings)

@@ -176,6 +176,7 @@ export function storageConfig(values: ConfigValues): StorageConfig {
     heartbeatMs: numberOf(values, 'heartbeat'),
     healthCommand: values.byName['health-command'] === undefined ? undefined : textOf(values, 'health-command'),
     healthIntervalMs: numberOf(values, 'health-interval'),
+    systemRoot: textOf(values, 'system-root'),
     diskProbeMs: numberOf(values, 'disk-probe'),
     diskSuspectMs,
     diskFailMs,

@@ -116,6 +116,8 @@ export interface StorageConfig {
   /** A node without meta contact for this long refuses writes. */
   readonly metaSilenceMs: number
   readonly heartbeatMs: number
+  /** Holds proc, sys and run. */
+  readonly systemRoot: string
   /** Shell command that runs every `healthIntervalMs`. */
   readonly healthCommand: string | undefined
   readonly healthIntervalMs: number

@@ -129,7 +129,11 @@ class Node implements MetaNode {
     })
     // Commands are stamped, and stamps are compared, with the same cluster clock.
     this.#env = { ...env, clock: this.#time.clock }
-    this.#control = new Control(this.#env, { ...parts, time: this.#time }, config)
+    this.#control = new Control(
+      this.#env,
+      { ...parts, time: this.#time, machineRequests: () => this.#enrollment.requests },
+      config,
+    )
     const usageDeps = { ...parts, env: this.#env, control: this.#control, time: this.#time }
     this.#meter = env.security && new UsageMeter(env, (report) => sendReport(usageDeps, report))
     this.#usage = new UsageSamples(usageDeps)

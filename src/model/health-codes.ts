@@ -5,6 +5,7 @@
 
 import { securityCodes } from './access/security-codes.ts'
 import { alertCodes } from './alerts/codes.ts'
+import { diskHealthCodes } from './disks/disk-codes.ts'
 import { machineCodes } from './disks/machine-codes.ts'
 import { spaceCodes } from './disks/space-codes.ts'
 import { drillCodes } from './drills/drill-codes.ts'
@@ -198,37 +199,12 @@ export const healthCodes = {
     undo: '`holdfast node activate ID` ends the maintenance.',
     page: 'nodes.md#planned-work',
   },
-  DISK_FAILED: {
-    meaning:
-      'A disk failed a write or a sync, hangs, or cannot be opened. Its replicas are treated as lost and rebuilt on other disks.',
-    check: 'The message gives the reason. Check `dmesg` and SMART on the machine.',
-    act: 'If the message says that a restart rebuilds the index, restart the node. Otherwise fix the cause and restart the node. Keep the disk until all chunks are healthy, because it may hold the only copy. Only then stop the node, create an empty directory on the new device, and start the node.',
-    verify: '`holdfast node ls` shows the new disk, and the code clears.',
-    undo: 'Reinstall the old disk and start the node. Its contents are reconciled with the metadata before they are used.',
-    page: 'disks.md#disk-failures',
-  },
-  DISK_READ_ONLY: {
-    meaning: 'The filesystem of a disk rejects writes. The disk still serves reads.',
-    check: 'Check `dmesg` on the machine, and whether the filesystem is full or was remounted read-only.',
-    act: 'Repair the filesystem, then restart the node. Until then, leave the node running.',
-    verify: '`holdfast node ls` shows no note for the disk.',
-    undo: 'Nothing to undo.',
-    page: 'disks.md#disk-failures',
-  },
-  DISK_SUSPECT: {
-    meaning:
-      'A disk has read errors or is much slower than the others. It gets no new chunks, and reads prefer other disks.',
-    check: 'The message gives the reason. Check what else is using the device.',
-    act: 'If it is slow, remove the other load. If that does not help, or it has read errors, add another disk. Keep this one until its chunks have other replicas.',
-    verify: 'The code clears automatically after some minutes without an error.',
-    undo: 'Nothing to undo.',
-    page: 'disks.md#disk-failures',
-  },
+  ...diskHealthCodes,
   CORRUPTION_FOUND: {
     meaning:
       'A replica does not match its checksum. No client received the corrupt data. The replica is rebuilt from an intact one.',
     check: '`holdfast scrub status` lists the findings. Check whether they are all on one disk.',
-    act: 'A single finding needs no action. For several on one disk, run `holdfast scrub start --node ID` and add another disk. Keep this one until its chunks have other replicas.',
+    act: 'A single finding needs no action. For several on one disk, run `holdfast scrub start --node ID`, mount a new drive beside it, and run `holdfast disk replace DISK --with NEW_PATH`.',
     verify: '`holdfast scrub status` shows no open finding.',
     undo: 'Nothing to undo.',
     page: 'disks.md#corruption',
@@ -253,12 +229,12 @@ export const healthCodes = {
   },
   DRAIN_STUCK: {
     meaning:
-      'A node is draining, but no other node is eligible or has space for some of its chunks. They keep all their replicas, but the drain cannot finish.',
+      'A node or disk is draining, but no other is eligible or has space for some of its chunks. They keep all their replicas, but the drain cannot finish.',
     check:
       '`holdfast repair status` shows which chunks are blocked and why. `holdfast node show ID` shows what the node still holds.',
     act: 'Add a node or a disk, unless `holdfast status` shows enough reclaimable space. The drain resumes automatically.',
     verify: '`holdfast node show ID` shows fewer chunks each time.',
-    undo: '`holdfast node activate ID` ends the drain.',
+    undo: '`holdfast node activate ID` or `holdfast disk activate DISK` ends the drain.',
     page: 'nodes.md#planned-work',
   },
   META_DOWN: {

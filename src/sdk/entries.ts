@@ -1,6 +1,6 @@
 /** Converts decoded protobuf messages to the SDK's public types: validated, copied, and with ids in hex. */
 
-import { smartStateOf } from '../model/disks/drive.ts'
+import { smartStateOf } from '../model/drives/drive.ts'
 import type { NodeImpact } from './api/maintenance-types.ts'
 import { toHex } from '../base/bytes.ts'
 import { combineTolerance, type FailureTolerance } from '../model/disks/tolerance.ts'
@@ -84,7 +84,7 @@ export function chunksOf(page: holdfast.v1.ManifestPageReply | null | undefined)
   return page.chunks.map((chunk) => chunkOf(chunk, targets))
 }
 
-function nodeOf(node: holdfast.v1.NodeStatus): ClusterStatus['nodes'][number] {
+export function nodeOf(node: holdfast.v1.NodeStatus): ClusterStatus['nodes'][number] {
   return {
     id: node.id,
     address: node.addresses[0] ?? '',

@@ -11,7 +11,7 @@
 
 import { allowanceMs } from '../base/delay/observed-delay.ts'
 import { Semaphore } from '../base/async/semaphore.ts'
-import type { DriveReport } from '../model/disks/drive.ts'
+import type { DriveReport } from '../model/drives/drive.ts'
 import { asStoreError, isStoreError, StoreError } from '../model/errors.ts'
 import { type ChunkId, type DiskNumber, formatChunkId, type Generation } from '../model/ids.ts'
 import type { DiskState } from '../model/states.ts'

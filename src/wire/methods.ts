@@ -301,6 +301,7 @@ export const metaCalls = {
   setRepair: other('SetRepair', 'leader', 'holdfast:Operate', v1.SetRepairRequest, v1.RepairStatusReply),
   whyChunk: other('WhyChunk', 'leader', 'holdfast:Monitor', v1.ChunkIdRequest, v1.WhyChunkReply),
   directNode: other('DirectNode', 'leader', 'holdfast:Operate', v1.DirectNodeRequest, v1.DirectNodeReply),
+  directDisk: other('DirectDisk', 'leader', 'holdfast:Operate', v1.DirectDiskRequest, v1.DirectDiskReply),
   listMachines: other('ListMachines', 'leader', 'holdfast:Monitor', v1.Empty, v1.MachineList),
   directMachine: other('DirectMachine', 'leader', 'holdfast:Operate', v1.DirectMachineRequest, v1.DirectMachineReply),
   removeMachine: other(

@@ -89,6 +89,7 @@ export const layers: Readonly<Record<string, Layer>> = {
       'sdk/access/identity-types.ts',
       'sdk/alerts/types.ts',
       'sdk/enrollment/types.ts',
+      'sdk/disks/types.ts',
       'sdk/machines/types.ts',
       'sdk/api/bucket-types.ts',
       'sdk/api/erasure-types.ts',

@@ -18,6 +18,8 @@ import {
 } from '../context.ts'
 import { testWriting, type WriteReport } from './doctor-writes.ts'
 import { plural, showName, showTime } from '../format.ts'
+import { listDisks } from '../../sdk/disks/list.ts'
+import { showDiskProblems, showSmartCoverage } from '../disks/text.ts'
 import { showEta } from './repair.ts'
 import { showSpaceLines } from './space.ts'
 import { showFailureTolerance } from '../can-lose.ts'
@@ -77,10 +79,8 @@ function scopeOf(status: ClusterStatus): string[] {
       scope.push(`all of machine ${machine} is unavailable: check its power and network`)
     }
   }
-  const disks = nodes.flatMap((node) =>
-    node.disks.filter(({ state }) => state !== 'ok').map((disk) => ({ node, disk })),
-  )
-  for (const { node, disk } of disks) scope.push(`disk ${disk.number} of ${node.id} is ${disk.state}: ${disk.reason}`)
+  const disks = listDisks(nodes)
+  scope.push(...showDiskProblems(disks), ...showSmartCoverage(disks))
   for (const { id, kind, subject, open, cause, lastGoodMs } of status.incidents) {
     if (open) scope.push(`incident ${id} has been open since ${showTime(lastGoodMs)} UTC: ${kind} ${subject}: ${cause}`)
   }

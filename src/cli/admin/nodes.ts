@@ -27,6 +27,7 @@ export const maintenanceDefaultMs = 30 * 60_000
 /** A short note on an unhealthy disk, or undefined. The health code carries the full reason. */
 function noteOf(disk: StatusDisk): string | undefined {
   if (disk.state !== 'ok') return `disk ${disk.number} ${disk.state}`
+  if (disk.draining) return `disk ${disk.number} draining`
   return isFull(disk) ? `disk ${disk.number} full` : undefined
 }
 
@@ -165,6 +166,9 @@ async function showNode(run: Run, id: string): Promise<void> {
     `${disk.heard ? showBytes(disk.usedBytes) : notKnown} of ${showBytes(disk.capacityBytes)}`,
     disk.heard ? showBytes(disk.freeForNewBytes) : notKnown,
     showFilesystem(disk),
+    disk.path || '-',
+    disk.serial || '-',
+    disk.smart,
     disk.reason,
   ])
   const columns = [
@@ -176,6 +180,9 @@ async function showNode(run: Run, id: string): Promise<void> {
     'FILESYSTEM USED',
     'FREE FOR NEW',
     'FILESYSTEM',
+    'PATH',
+    'SERIAL',
+    'SMART',
     'REASON',
   ]
   const problem = node.addressProblem === '' ? '' : `${node.addressProblem}\n`

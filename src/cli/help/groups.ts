@@ -11,6 +11,7 @@ const groups: Readonly<Record<string, readonly string[]>> = {
   'Check health:': ['status', 'doctor', 'alert', 'usage', 'console', 'incident', 'fsck', 'clock'],
   'Maintain a cluster:': [
     'machine',
+    'disk',
     'node',
     'gateway',
     'repair',

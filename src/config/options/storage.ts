@@ -118,6 +118,13 @@ export const storageOptions: readonly ConfigOption[] = [
     doc: 'shell command that checks the machine: exit code 0 means healthy, 1 suspect (the node gets no new chunks), any other unknown; status shows its last line of output',
   },
   duration('health-interval', '30s', secondMs, dayMs, 'interval and timeout of the health command'),
+  {
+    name: 'system-root',
+    type: 'text',
+    fallback: '/',
+    value: 'DIR',
+    doc: 'directory with proc, sys and run, in which drives, serial numbers and SMART results are looked up',
+  },
   duration('disk-probe', '5s', 100, dayMs, 'interval between disk probes (a small write, sync and read)'),
   duration('disk-suspect-after', '5s', 50, dayMs, 'I/O latency that marks a disk suspect, so it gets no new chunks'),
   duration(

@@ -1,6 +1,7 @@
 /** The routes for machines, alerts, replication rules, migrations and their tasks, with the permissions of the matching commands. */
 
 import type { ClusterAction } from '../../model/access/actions.ts'
+import { diskActions } from '../../model/disks/changes.ts'
 import { json } from '../answers.ts'
 import { type Call, calling, type Route } from '../routes/route.ts'
 import { addAlertTarget, muteAlert, testAlertTarget } from './alerts.ts'
@@ -17,6 +18,7 @@ import {
   verifyMigration,
   verifyRule,
 } from './copies.ts'
+import { directDisk } from './disks.ts'
 import { activateMachine, createToken, maintainMachine, removeMachine } from './machines.ts'
 
 function post(path: string, permission: ClusterAction | 'authenticated', call: Call): Route {
@@ -37,6 +39,14 @@ export const operationRoutes: readonly Route[] = [
   post('/api/machine/maintenance', 'holdfast:Operate', maintainMachine),
   post('/api/machine/activate', 'holdfast:Operate', activateMachine),
   post('/api/machine/remove', 'holdfast:Membership', removeMachine),
+  {
+    method: 'GET',
+    path: '/api/disks',
+    permission: 'holdfast:Monitor',
+    public: true,
+    answer: calling(({ admin }, _input, limits) => admin.disks.list(limits)),
+  },
+  ...diskActions.map((action) => post(`/api/disk/${action}`, 'holdfast:Operate', directDisk(action))),
   {
     method: 'GET',
     path: '/api/tokens',

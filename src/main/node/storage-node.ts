@@ -7,6 +7,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { StorageConfig } from '../../config/types.ts'
 import { areIndexesIsolated } from '../../drivers/leveldb/thread/factory.ts'
+import { watchDrives } from '../../drivers/drives/drive-watch.ts'
 import { createCommand } from '../../drivers/system/command.ts'
 import { asStoreError, type StoreError } from '../../model/errors.ts'
 import { noDiskReason } from '../../storage/disks.ts'
@@ -90,7 +91,8 @@ export async function runStorageNode(
     await killIfHung(env, env.clock.monotonicMs(), opened)
     return
   }
-  const { engines, faults, late, host } = opened
+  const { engines, faults, late } = opened
+  const host = { ...opened.host, driveOf: watchDrives(env, config.systemRoot) }
   for (const { path } of engines) if (known?.paths.includes(path)) directories.push(path)
   let fail: (error: StoreError) => void = () => undefined
   const fatal = new Promise<StoreError>((resolve) => {

@@ -10,9 +10,11 @@ import { type NodeFiles, nodeFiles } from '../certs/directory.ts'
 import { securityFiles } from '../local/security-files.ts'
 import { type Addresses, isWildcard } from './addresses.ts'
 import type { ServerSettings } from './settings.ts'
+import { noDisks } from '../../model/disks/changes.ts'
 
 export interface Layout {
-  readonly settings: ServerSettings
+  /** Its disks can change while the machine runs. */
+  settings: ServerSettings
   readonly addresses: Addresses
 }
 
@@ -94,7 +96,7 @@ export function storageArguments(
     ...nodeFlags(layout, 'storage', id, port),
     machine: assignment.name,
     zone: assignment.zone,
-    disk: disks.join(','),
+    disk: disks.join(',') || noDisks,
     'known-disk': known.join(',') || undefined,
     'known-cluster': assignment.clusterId,
     meta: memberAddresses(assignment).join(','),

@@ -1,5 +1,7 @@
 /** Composes a machine from real processes and files. */
 
+import { mountPointOf } from '../../drivers/drives/block-devices.ts'
+import { createNodeEntropy } from '../../drivers/system/entropy.ts'
 import { loadMaterial } from '../../drivers/tls/material.ts'
 import { addressOf } from '../../model/address.ts'
 import { type Assignment, memberAddresses } from '../../model/enrollment/machines.ts'
@@ -12,12 +14,12 @@ import type { Enrollment } from '../../server/enrollment/enrollment.ts'
 import type { DisksEnv } from '../../server/start/inspect-disks.ts'
 import { Machine } from '../../server/start/machine.ts'
 import type { Client, Processes, Reports, Services } from '../../server/start/ports.ts'
-import { recordState } from '../../server/start/state-on-disks.ts'
+import { MachineDisks } from '../../server/disks/machine-disks.ts'
 import { noDiskReason } from '../../storage/disks.ts'
 import { serverTargets } from '../drill/server-targets.ts'
 import { type ClusterFile, writeClusterFile } from '../local/cluster-file.ts'
 import { httpOf, isReady } from '../local/node-http.ts'
-import { isHung } from '../node/disks/hung-disks.ts'
+import { isHung, unlessHung } from '../node/disks/hung-disks.ts'
 import { threadsWanted } from '../node/disks/io-threads.ts'
 import { followJobs } from '../supervisor/jobs.ts'
 import { type ChildSpec, failureOf, type Supervisor } from '../supervisor/supervisor.ts'
@@ -52,7 +54,7 @@ export interface MachineContext {
 export interface MachineStart extends MachineContext {
   readonly enrollment: Enrollment
   /** The disks of each storage node. */
-  readonly disks: ReadonlyMap<string, readonly string[]>
+  readonly disks: Map<string, readonly string[]>
   /** The empty directories that this start makes into disks. */
   readonly fresh: readonly string[]
   readonly disksEnv: DisksEnv
@@ -74,9 +76,9 @@ function startClient(start: MachineStart, spec: ClientSpec, args: (assignment: A
     seeds: [] as string[],
     // The machine's meta node and gateway serve even if it has no disk.
     isReady: async () => spec.address === undefined || (await isReady(httpOf(spec.address), noDiskReason)),
-    replace: async () => {
+    replace: async (whileStopped?: () => Promise<void>) => {
       const child = supervisor.children.find(({ id, kind }) => id === spec.id && kind === spec.kind)
-      if (child !== undefined) await supervisor.replace(child)
+      if (child !== undefined) await supervisor.replace(child, whileStopped)
     },
   }
   supervisor.start({
@@ -93,7 +95,7 @@ function startClient(start: MachineStart, spec: ClientSpec, args: (assignment: A
 
 function startStorage(start: MachineStart, id: string, acceptsEmpty: () => boolean): Client {
   const { layout } = start
-  const disks = start.disks.get(id) ?? []
+  const disks = (): readonly string[] => start.disks.get(id) ?? []
   const port = storagePort(start.enrollment.assignment, id)
   const spec: ClientSpec = {
     id,
@@ -101,13 +103,23 @@ function startStorage(start: MachineStart, id: string, acceptsEmpty: () => boole
     title: `storage node ${id}`,
     logName: start.disks.size === 1 ? 'storage' : `storage-${id}`,
     // A hung disk blocks its share of the threads.
-    defaults: { UV_THREADPOOL_SIZE: String(Math.min(threadsWanted(disks.length, false), 1024)) },
+    defaults: {
+      get UV_THREADPOOL_SIZE() {
+        return String(Math.min(threadsWanted(disks().length, false), 1024))
+      },
+    },
     address: addressOf(localHost(layout.addresses.nodeListen), port),
   }
   const isKnown = (path: string): boolean =>
     !start.fresh.includes(path) || (start.state.current.disks[path] === id && !acceptsEmpty())
   return startClient(start, spec, (now) =>
-    storageArguments(layout, now, { id, port, disks, known: disks.filter(isKnown), acceptsEmpty: acceptsEmpty() }),
+    storageArguments(layout, now, {
+      id,
+      port,
+      disks: disks(),
+      known: disks().filter(isKnown),
+      acceptsEmpty: acceptsEmpty(),
+    }),
   )
 }
 
@@ -163,8 +175,27 @@ function servicesOf(start: MachineStart, onStore: (store: Store) => void): Servi
   }
 }
 
-function reportsOf(start: MachineStart, storeOf: () => Store | undefined): Reports {
-  const { layout, enrollment, supervisor, state, disks, say } = start
+function disksOf(start: MachineStart, restart: Machine['restartStorage']): MachineDisks {
+  const { layout, state, enrollment } = start
+  return new MachineDisks({
+    env: {
+      ...start.disksEnv,
+      entropy: createNodeEntropy(),
+      mountPointOf: (path) => unlessHung(path, () => mountPointOf(path)),
+    },
+    dir: layout.settings.dir,
+    state,
+    assignment: () => enrollment.assignment,
+    nodes: start.disks,
+    restart,
+    onChange: (disks) => {
+      layout.settings = { ...layout.settings, disks }
+    },
+  })
+}
+
+function reportsOf(start: MachineStart, machineDisks: MachineDisks, storeOf: () => Store | undefined): Reports {
+  const { layout, enrollment, supervisor, disks, say } = start
   const contentOf = (phase: Parameters<Reports['publish']>[0]): ClusterFile => {
     const { children } = supervisor
     const hasStopped = phase.isStopping && children.length === 0
@@ -184,7 +215,7 @@ function reportsOf(start: MachineStart, storeOf: () => Store | undefined): Repor
     },
     saveState: () => {
       const change = { options: layout.settings.saved, addresses: ownAddresses(), refusal: undefined }
-      return recordState(start.disksEnv, state, enrollment.assignment, layout.settings.disks, change)
+      return machineDisks.save(layout.settings.disks, change)
     },
     ready: async (signal) => {
       const asked = storeOf()?.admin.defaults.get({ timeoutMs: 2000, adaptiveTimeout: true, signal })
@@ -202,7 +233,8 @@ export function composeMachine(start: MachineStart): Machine {
     say('--apply is ignored, because a storage machine has no admin key')
   const targets = serverTargets(layout, start.supervisor, () => enrollment.assignment)
   let store: Store | undefined
-  return new Machine(
+  const disks = disksOf(start, (id, whileStopped) => machine.restartStorage(id, whileStopped))
+  const machine: Machine = new Machine(
     {
       env,
       say,
@@ -212,13 +244,15 @@ export function composeMachine(start: MachineStart): Machine {
       backups: memberBackups(env, layout),
       processes: processesOf(start),
       services: servicesOf(start, (opened) => void (store = opened)),
-      reports: reportsOf(start, () => store),
+      reports: reportsOf(start, disks, () => store),
       onAlerts: (json) => start.alerter.configure(json),
       actions: {
+        changeDisks: (change) => disks.change(change),
         testAlert: (input) => start.alerter.test(input),
         ...new MachineFaults(env.clock, targets, say).actions,
       },
     },
     { dir, host, port, listenHost, s3Names, join, storageIds: [...start.disks.keys()], acceptsEmpty },
   )
+  return machine
 }

@@ -12,14 +12,15 @@ import { dataDirectory, diskDirectory } from '../node/directories.ts'
 import { certificateOf, type Layout } from './child-arguments.ts'
 import { withOwnClient } from './own-client.ts'
 
-export function memberBackups(env: Pick<Env, 'clock' | 'log'>, { settings, addresses }: Layout): MemberBackups {
+export function memberBackups(env: Pick<Env, 'clock' | 'log'>, layout: Layout): MemberBackups {
+  const { settings, addresses } = layout
   const { dir, backupMs: intervalMs } = settings
   const address = addressOf(addresses.host, addresses.port)
   return new MemberBackups(async ({ memberId, assignment }, options, signal) => {
     const { clusterId, gatewayId } = assignment
     const meta = memberAddresses(assignment)
     const own = { ...env, hasher: await createXxHasher(), entropy: createNodeEntropy() }
-    const disks = settings.disks.map((path) => diskDirectory(path))
+    const disks = layout.settings.disks.map((path) => diskDirectory(path))
     if (memberId !== undefined) {
       await withOwnClient(env, meta, certificateOf(settings, 'meta', memberId), (store, net) => {
         const member = { net, address, clusterId }

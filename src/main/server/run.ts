@@ -10,6 +10,7 @@ import { createNodeClock } from '../../drivers/system/clock.ts'
 import { createJsonLog } from '../../drivers/telemetry/log-json.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import { Alerter } from '../../server/alerts/alerter.ts'
+import { withEmptyNodes } from '../../server/disks/disk-list.ts'
 import type { Enrollment } from '../../server/enrollment/enrollment.ts'
 import { isOnlyMember } from '../../server/member/meta-directory.ts'
 import { assignDisks } from '../../server/start/assign-disks.ts'
@@ -78,7 +79,7 @@ async function serve(
     const machine = composeMachine({
       ...context,
       enrollment,
-      disks: plan.nodes,
+      disks: withEmptyNodes(plan.nodes, state.current, enrollment.assignment),
       fresh: plan.fresh,
       disksEnv,
       presets,

@@ -10,6 +10,7 @@ import { listOf } from '../../config/values.ts'
 import { createJsonLog } from '../../drivers/telemetry/log-json.ts'
 import type { SecurityOptions } from '../node/node-env.ts'
 import type { Service, Start } from './command.ts'
+import { noDisks } from '../../model/disks/changes.ts'
 
 const drillFaults = { ...file('drill-faults', 'the disk faults that a drill injects'), flagOnly: true }
 /** `holdfast server` sets these two. */
@@ -62,7 +63,9 @@ export const storageService: Service = {
     const { values } = start
     const clusterId = values.byName[knownCluster.name]?.toString()
     const paths = values.byName[knownDisk.name] === undefined ? [] : listOf(values, knownDisk.name)
-    await runStorageNode(storageConfig(values), security, start.stopped, {
+    const config = storageConfig(values)
+    const disks = config.disks.filter((path) => clusterId === undefined || path !== noDisks)
+    await runStorageNode({ ...config, disks }, security, start.stopped, {
       drillFaults: values.byName[drillFaults.name]?.toString(),
       known: clusterId === undefined ? undefined : { clusterId, paths },
     })

@@ -179,11 +179,15 @@ export class Supervisor {
   }
 
   /** Stops a child, and starts another with its current arguments. */
-  async replace(child: Child): Promise<void> {
+  async replace(child: Child, whileStopped?: () => Promise<void>): Promise<void> {
     const spec = this.#entries.get(child)?.spec
     await this.stop(child)
-    if (spec !== undefined && !this.#isStopping) this.start(spec)
-    this.onChange()
+    try {
+      await whileStopped?.()
+    } finally {
+      if (spec !== undefined && !this.#isStopping) this.start(spec)
+      this.onChange()
+    }
   }
 
   /** Leaves the kinds running that stop after `last`. */

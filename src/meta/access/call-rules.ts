@@ -276,6 +276,7 @@ export const callRules: CallRules = {
   setRepair: byPermission,
   whyChunk: { subject: chunkSubject },
   listMachines: byPermission,
+  directDisk: { subject: ({ node, disk, path, action }) => `storage/${node} ${action} disk ${disk || path}` },
   directMachine: { subject: ({ name, action }) => `machine/${name} ${action}` },
   drillStatus: byPermission,
   directDrill: {

@@ -29,6 +29,11 @@ function subjectsOf(status: Status): Partial<Record<HealthCodeName, readonly Sub
     DISK_FAILED: disks('failed'),
     DISK_READ_ONLY: disks('read-only'),
     DISK_SUSPECT: disks('suspect'),
+    DISK_FAILING: nodes.flatMap(({ id, machine, disks: own }) =>
+      (own ?? []).flatMap(({ number, smart }) =>
+        smart === 'failing' ? named({ id: `${id}/${number}`, machine: machine ?? '' }) : [],
+      ),
+    ),
   }
 }
 

@@ -35,6 +35,7 @@ import type { Erasure } from './erasure/erasure.ts'
 import { Garbage } from './gc/garbage.ts'
 import { Gateways } from './gateways/gateways.ts'
 import { DiskLabels } from './disks/labels.ts'
+import { DiskRetirement } from './disks/retirement.ts'
 import { DiskStates } from './nodes/disk-states.ts'
 import type { HeartbeatFacts } from './nodes/heartbeat.ts'
 import { HealthControl } from './nodes/health-control.ts'
@@ -130,6 +131,7 @@ export class Leadership {
   readonly #reclassifyAlarm: Alarm
   readonly #diskStates: DiskStates
   readonly #diskLabels: DiskLabels
+  readonly #retirement: DiskRetirement
   readonly #clusterChanges: ClusterChanges
   /** Undefined until the first scan begins. */
   #domains: DomainWatch | undefined
@@ -181,6 +183,7 @@ export class Leadership {
     this.reconcile = reconcileOf(this, this.#changes, this.#deletes)
     this.#diskStates = new DiskStates(context, this.topology)
     this.#diskLabels = new DiskLabels(context, topology)
+    this.#retirement = new DiskRetirement(this)
     this.garbage = new Garbage(context)
     this.claims = addClaims(context, this.garbage, this.leases)
     this.space = new SpaceReport(context, topology, this.garbage.usage, this.claims)
@@ -330,6 +333,7 @@ export class Leadership {
     this.topology.heartbeat(session.node, facts.inflightBytes, facts.disks, facts)
     this.#addresses.heartbeat(session, facts.machine)
     this.#growth.heard()
+    this.#retirement.heard(session.node)
     for (const disk of facts.disks) {
       this.#diskStates.reported(disk)
       this.#diskLabels.heard(disk.number)
@@ -493,6 +497,7 @@ export class Leadership {
     if (counted && !counts)
       this.context.log.warn('disk does not count', { disk: after.number, node: after.record.node })
     if (counted !== counts) this.#scan.add(after.number, true)
+    if (before?.drain !== after.record.drain) this.#scan.add(after.number, false)
     if (!counts) this.#deletes.wake(after.number)
     if (after.record.removed) this.#modes.removed(after.number)
     else this.#modes.kept(after.number)

@@ -76,6 +76,7 @@ import { volumeSpace } from './volume-space.ts'
 import { createWriteCalls } from './data/write-calls.ts'
 import { createClockCalls } from '../time/calls.ts'
 import { mayReadObjectChunks } from '../security/raw-chunks.ts'
+import { createDiskCalls } from '../control/disks/calls.ts'
 import { createMachineCalls } from '../control/members/calls.ts'
 import { createClaimCalls } from '../control/claims/calls.ts'
 import { createUsageCalls } from '../usage/calls.ts'
@@ -150,6 +151,7 @@ function storedFormCalls(deps: HandlerDeps): MetaCalls {
     ...createUsageCalls(deps, barrier),
     ...createMachineCalls(deps),
     ...createDrillCalls(deps, drills, barrier),
+    ...createDiskCalls(deps),
     ...createJobCalls(deps),
     ...createRoleCalls(deps, barrier),
     ...createAlertCalls(deps, barrier),

@@ -48,6 +48,8 @@ export const alertPolicies: Readonly<Record<HealthCodeName, AlertPolicy>> = {
   ALERT_FAILING: after(5 * minute),
   NODE_ADDRESS: after(5 * minute),
   NODE_SUSPECT: after(5 * minute),
+  DISK_FAILING: after(minute),
+  SMART_STALE: after(60 * minute),
   DISK_SUSPECT: after(5 * minute),
   CORRUPTION_FOUND: after(5 * minute),
   LEADER_HANDED_OVER: effect(5 * minute),

@@ -1,5 +1,8 @@
 /** How messages name a disk, so that a person finds the drive. */
 
+import { shellWord } from '../../base/shell-word.ts'
+import type { DiskAction } from './changes.ts'
+
 export interface NamedDisk {
   /** 0 for a directory that the cluster knows no disk of. */
   readonly number: number
@@ -16,4 +19,14 @@ export function diskName({ number, machine, path, serial }: NamedDisk): string {
   if (path === '') return `disk ${number} of ${host}`
   if (number === 0) return `disk ${host}:${path}`
   return `disk ${number} (${host}:${path}${serial === '' ? '' : `, serial ${serial}`})`
+}
+
+/** A complete command in double quotes, such as `"holdfast disk replace alpha:/disks/a"`. */
+export function diskCommand(
+  action: DiskAction,
+  disk: number | Pick<NamedDisk, 'machine' | 'path'>,
+  flags = '',
+): string {
+  const word = typeof disk === 'number' ? disk : shellWord(`${disk.machine}:${disk.path}`)
+  return `"holdfast disk ${action} ${word}${flags && ` ${flags}`}"`
 }

@@ -6,6 +6,7 @@
 import type { AlertTargetSettings } from '../alerts/targets.ts'
 import type { DrillStep, LiveFault, MachineDrillState } from '../drills/live.ts'
 import type { MachineNode } from './machines.ts'
+import type { DiskChange, DiskChanged } from '../disks/changes.ts'
 
 export interface MachineActions {
   /** Sends a test message, once for each `requestId`. The output is the error, or empty. */
@@ -21,6 +22,7 @@ export interface MachineActions {
   }
   readonly renewFault: { readonly input: { readonly id: string }; readonly output: null }
   readonly undoFault: { readonly input: DrillStep; readonly output: null }
+  readonly changeDisks: { readonly input: DiskChange; readonly output: DiskChanged }
   /** Does nothing. It shows that the supervisor takes requests. */
   readonly ping: { readonly input: null; readonly output: null }
 }

@@ -23,6 +23,7 @@ import { checkAddress, checkWholeNumber, checkBucket, checkText } from '../call/
 import { within } from '../call/scope.ts'
 import { probeClusterId, probeMembers } from './probe-members.ts'
 import type { Admin, MetaAdmin, QuotaAdmin, RepairAdmin, ScrubAdmin } from '../api/admin-types.ts'
+import { createDisksAdmin } from '../disks/admin.ts'
 import { createMachinesAdmin } from '../machines/admin.ts'
 import { createEnrollmentAdmin } from '../enrollment/admin.ts'
 import { createClockAdmin } from '../clock/admin.ts'
@@ -125,6 +126,7 @@ export function createAdmin(env: Env, caller: MetaCaller, addresses: readonly st
     scrub: createScrub(env, meta),
     repair: createRepair(env, meta),
     nodes: createNodes(env, meta),
+    disks: createDisksAdmin(env, meta),
     machines: createMachinesAdmin(env, meta),
     balance: createBalance(env, meta),
     gateways: createGateways(env, meta),

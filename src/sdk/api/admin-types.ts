@@ -7,9 +7,10 @@ import type { Incident, IncidentsAdmin } from './incident-types.ts'
 import type { JobLag, JobsAdmin, PairedBucket } from './replication/job-types.ts'
 import type { CallLimits } from './call-limits.ts'
 import type { ScrubStatus } from '../../model/disks/scrub.ts'
-import type { SmartState } from '../../model/disks/drive.ts'
+import type { SmartState } from '../../model/drives/drive.ts'
 import type { FailureTolerance } from '../../model/disks/tolerance.ts'
 import type { DiskState, Health, Mode, RepairClass, RepairHold, RepairPreset } from '../../model/states.ts'
+import type { DisksAdmin } from '../disks/types.ts'
 import type { MachinesAdmin } from '../machines/types.ts'
 import type { ClockAdmin } from '../clock/types.ts'
 import type { EnrollmentAdmin } from '../enrollment/types.ts'
@@ -527,6 +528,7 @@ export interface Admin extends ClockAdmin, EnrollmentAdmin {
   readonly repair: RepairAdmin
   readonly nodes: NodesAdmin
   readonly machines: MachinesAdmin
+  readonly disks: DisksAdmin
   readonly balance: BalanceAdmin
   readonly gateways: GatewaysAdmin
   readonly incidents: IncidentsAdmin

@@ -18,7 +18,7 @@ const pollMs = 1000
 const firstDiskMs = 10_000
 
 /** Why the node cannot use the disk, with advice. Undefined if it can. `accept` is how to start with a replacement. */
-export function absenceOf(disk: Disk, owner: DiskOwner, accept = '--empty-disk accept'): string | undefined {
+export function absenceOf(disk: Disk, owner: DiskOwner, accept?: string): string | undefined {
   const returns = 'The disk is used again as soon as it is back'
   if (disk.state === 'failed') {
     // A disk without an identity does not know its owner, but the machine does.
@@ -31,8 +31,10 @@ export function absenceOf(disk: Disk, owner: DiskOwner, accept = '--empty-disk a
   }
   if (disk.problem !== undefined) return `it ${disk.problem}. ${returns}`
   if (disk.state === 'used') return undefined
-  const replaced = `Only if you have replaced it, restart the server once with ${accept}`
-  return `it is empty or missing, so it may not be mounted: mount it. ${returns}. ${replaced}`
+  const replaced = accept
+    ? `. Only if you have replaced it, use holdfast disk replace, or restart once with ${accept}`
+    : ''
+  return `it is empty or missing, so it may not be mounted: mount it. ${returns}${replaced}`
 }
 
 /** Resolves when the disk is back, and rejects when `signal` aborts. Until then, `absent.reason` is kept current. */

@@ -64,6 +64,7 @@ export class Machine {
   readonly #tasks = new Set<Promise<void>>()
   /** The machine is ready when these are. */
   readonly #clients: Client[] = []
+  readonly #storage = new Map<string, Client>()
   #console: Client | undefined
   #jobs: { readonly stop: AbortController; readonly seeds: readonly string[] } | undefined
   #failure: StoreError | undefined
@@ -98,6 +99,17 @@ export class Machine {
     await processes.stopAll()
     this.#publish()
     if (this.#failure !== undefined) throw this.#failure
+  }
+
+  /** Restarts a storage node and the backups, so that both close the old disks and open the new ones. */
+  async restartStorage(id: string, whileStopped: () => Promise<void>): Promise<void> {
+    // The start saves its own list of disks when it is ready.
+    for (let waitedMs = 0; !this.#isReady && waitedMs < slowMs; waitedMs += pollMs) await this.#sleep(pollMs)
+    if (!this.#isReady || this.#stopping.signal.aborted)
+      throw new StoreError('CONDITION_FAILED', `machine ${this.#assignment.name} is starting or stopping: try again`)
+    await this.#storage.get(id)?.replace(whileStopped)
+    await this.#atMost(backupsStopMs, this.#parts.backups.stop())
+    this.#followBackups()
   }
 
   #atMost(limitMs: number, work: Promise<unknown>): Promise<unknown> {
@@ -190,7 +202,8 @@ export class Machine {
     this.#stopping.signal.throwIfAborted()
     // After the first start, an empty directory is an unmounted disk again.
     const acceptsEmpty = (): boolean => this.#options.acceptsEmpty && !this.#isReady
-    for (const id of storageIds) this.#clients.push(this.#parts.processes.startStorage(id, acceptsEmpty))
+    for (const id of storageIds) this.#storage.set(id, this.#parts.processes.startStorage(id, acceptsEmpty))
+    this.#clients.push(...this.#storage.values())
     this.#hasStartedStorage = true
   }
 

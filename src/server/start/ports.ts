@@ -13,7 +13,7 @@ export interface Client {
   readonly seeds: readonly string[]
   isReady(): Promise<boolean>
   /** Starts it again with the current assignment. */
-  replace(): Promise<void>
+  replace(whileStopped?: () => Promise<void>): Promise<void>
 }
 
 /** A process has ended that was not told to stop. */

@@ -20,6 +20,12 @@ export interface ServerState {
   readonly revision?: number | undefined
   /** The `--disk` list that came back with an older data directory. It stands for the saved list while it is given. */
   readonly outdatedDisks?: readonly string[] | undefined
+  /** The paths from `holdfast disk` that `--disk` has not named yet. */
+  readonly addedDisks?: readonly string[] | undefined
+  /** The storage node of each path that `holdfast disk` has removed. `--disk` does not bring it back. */
+  readonly removedDisks?: Readonly<Record<string, string>> | undefined
+  /** Where the filesystem of each disk was mounted when it last worked. */
+  readonly mountPoints?: Readonly<Record<string, string>> | undefined
   /** Preset buckets that were created. One that is deleted later stays deleted. */
   readonly buckets: readonly string[]
   /** The machine's own addresses at its last start. They show which address is new. */

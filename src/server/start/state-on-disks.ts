@@ -77,6 +77,7 @@ export async function recallState(
   } else if (listed.some((path) => !before.includes(path))) {
     // The other options stay, because they may name files that were rolled back too.
     state.assume({ options: { ...options, disk: listed }, disks: copy.disks, outdatedDisks: before })
+    state.assume({ addedDisks: copy.addedDisks, removedDisks: copy.removedDisks })
     const advice = `If you start it with --disk, name them all: "${restartCommand(dir, listed)}"`
     state.warnings.push(`${dir} is older than its disks. This machine has the disks ${listed.join(', ')}. ${advice}`)
   }

@@ -11,6 +11,7 @@ import { Panel, Pending, StatusIcon, showCount, Table, type Tone } from '../labe
 import { Action, Choice, Field, type Step, useReload, type Values } from '../manage/forms.tsx'
 import { Nodes } from '../manage/nodes.tsx'
 import { SessionContext, useRights } from '../session.ts'
+import { Disks } from './disks.tsx'
 import { Check } from './fields.tsx'
 import { operate, Tasks, usePolled } from './tasks.tsx'
 
@@ -211,6 +212,7 @@ export function Machines({ state }: { readonly state: LiveState | undefined }): 
       <div class="panels">
         {canChange && <Tasks view="machines" />}
         {value !== undefined && <MachineTable {...value} />}
+        <Disks />
         {hasLogin && may('ReadAccess') && <Tokens version={`${version} ${value?.machines.length}`} reload={reload} />}
         {canChange && may('Operate') && <Nodes state={state} />}
       </div>

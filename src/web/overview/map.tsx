@@ -28,7 +28,7 @@ export function toneOf({ health, mode, reason, addressProblem, disks, faults }: 
   if (health === 'down') return mode === 'maintenance' ? 'busy' : 'bad'
   if (addressProblem !== '') return 'bad'
   if (health === 'suspected' || reason !== '' || faults.length > 0) return 'warn'
-  if (disks.some(({ state }) => state !== 'ok')) return 'warn'
+  if (disks.some(({ state, smart }) => state !== 'ok' || smart === 'failing')) return 'warn'
   return mode === 'active' && disks.every(({ reconciled }) => reconciled) ? 'good' : 'busy'
 }
 
@@ -46,8 +46,9 @@ function DiskLine({ disk, up }: { readonly disk: Disk; readonly up: boolean }): 
         ? ''
         : 'back online, reconciling replicas'
       : `${state}${reason === '' ? '' : `: ${reason}`}`
+  const place = [disk.path, disk.serial && `serial ${disk.serial}`].filter(Boolean).join(', ')
   return (
-    <li title={id}>
+    <li title={place || id}>
       <span class="disk">disk {number}</span>
       <span
         class={isFull ? 'fill full' : 'fill'}
@@ -61,6 +62,8 @@ function DiskLine({ disk, up }: { readonly disk: Disk; readonly up: boolean }): 
         <i style={{ width: `${share * 100}%` }} />
       </span>
       <span class="size">{text}</span>
+      {(state !== 'ok' || disk.smart === 'failing') && place !== '' && <span class="why">{place}</span>}
+      {disk.smart === 'failing' && <span class="why">failing: {disk.smartReason}</span>}
       {note !== '' && <span class="why">{note}</span>}
     </li>
   )

@@ -12,6 +12,7 @@ import { Keyboard } from '../../support/keyboard.ts'
 import { until } from '../../support/processes.ts'
 import { requires } from '../../support/requires.ts'
 import { testMachines } from '../../support/server/machines.ts'
+import { untilDisks } from '../../support/server/disks.ts'
 
 requires(aBrowser).describe('real processes: operations in the console', () => {
   const machine = testMachines()
@@ -298,6 +299,19 @@ requires(aBrowser).describe('real processes: operations in the console', () => {
     }
     await see('No bucket of this cluster has a rule')
     await store.put('docs-copy', 'writable', 'x')
+  })
+
+  it('replaces a disk', async () => {
+    const next = machine.path('b-next')
+    await open('Machines')
+    await keys.press(`Replace disk b:${machine('b').disk}`)
+    await page.getByLabel('Path of the new drive').fill(next)
+    await keys.tick(/Accept the filesystem/)
+    await checkPage(page, 'Path of the new drive')
+    await keys.confirm('Replace')
+    await see(/is being drained/)
+    await untilDisks(machine('b'), [next])
+    await machine('b').untilHealthy(3)
   })
 
   it('maintains and activates a machine, shows its failure in one statement, and removes it', async () => {

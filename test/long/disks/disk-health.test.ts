@@ -132,7 +132,7 @@ describe('real processes: one disk of two', () => {
       const now = await cluster.status()
       return failure(now).includes('cannot be opened') ? now : undefined
     })
-    expect(failure(status)).to.include(`${second} of two cannot be opened: `)
+    expect(failure(status)).to.match(new RegExp(`:${second}[^;]*\\) cannot be opened: `))
     await put(4)
   })
 

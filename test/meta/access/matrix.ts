@@ -153,6 +153,7 @@ export const matrix: Readonly<Record<string, readonly Entry[]>> = {
   'Meta/SetRepair': [[operators, { preset: 'unknown' }]],
   'Meta/WhyChunk': [[monitors, {}]],
   'Meta/ListMachines': [[monitors, {}]],
+  'Meta/DirectDisk': [[operators, {}]],
   'Meta/DirectMachine': [[operators, {}]],
   'Meta/DrillStatus': [[monitors, {}]],
   'Meta/DirectDrill': [[operators, {}]],

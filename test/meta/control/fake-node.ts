@@ -128,6 +128,7 @@ export class FakeNode {
   /** Its index is damaged. */
   restartRepairs = false
   syncUs = 1000
+  drive: Pick<holdfast.v1.DiskReport.$Properties, 'path' | 'serial' | 'smart' | 'smartReason'> = {}
   faults: { path: string; reason: string }[] = []
   /** False while some of its directories are still being opened. */
   complete = true
@@ -275,6 +276,7 @@ export class FakeNode {
 
   #report(): holdfast.v1.DiskReport.$Properties {
     return {
+      ...this.drive,
       id: this.diskId,
       state: this.state,
       reason: this.reason,

@@ -1,9 +1,10 @@
 /** The mutants of this folder. */
 
 import type { Mutant } from '../mutant.ts'
+import { diskChanges } from './disk-changes.ts'
 import { marks } from './marks.ts'
 import { metaDamage } from './meta-damage.ts'
 import { restore } from './restore.ts'
 import { start } from './start.ts'
 
-export const recovery: readonly Mutant[] = [...marks, ...metaDamage, ...restore, ...start]
+export const recovery: readonly Mutant[] = [...diskChanges, ...marks, ...metaDamage, ...restore, ...start]

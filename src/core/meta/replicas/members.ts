@@ -34,8 +34,9 @@ export interface MemberTrim {
 /** True when the proven replicas make the stripe whole, and as well spread. Only a drain may lose a zone. */
 export function mayTrimMember(reader: Reader, stripe: Stripe, { chunk, disk, proof }: MemberTrim): boolean {
   const position = stripe.members.findIndex(({ id }) => id === chunk)
-  const node = reader.get(keys.disk(disk), diskRecord)?.node
-  const mayLoseZone = node !== undefined && reader.get(keys.node(node), nodeRecord)?.mode === 'draining'
+  const { node, drain } = reader.get(keys.disk(disk), diskRecord) ?? {}
+  const mayLoseZone =
+    drain !== undefined || (node !== undefined && reader.get(keys.node(node), nodeRecord)?.mode === 'draining')
   const verified = new Set(proof.flatMap((one) => soundDisk(reader, one.disk, one.generation)?.disk ?? []))
   const proven = storedCopiesOf(reader, stripe).map((copies, i) =>
     copies.filter((copy) => verified.has(copy.disk) || (i === position && copy.disk === disk)),

@@ -1,6 +1,7 @@
 /** Finds the settings of a machine that has joined, also if its data directory is damaged or older than its disks. */
 
 import type { ConfigValues } from '../../../config/values.ts'
+import { currentDisks } from '../../../server/disks/disk-list.ts'
 import type { Owner } from '../../../server/start/assign-disks.ts'
 import type { DisksEnv } from '../../../server/start/inspect-disks.ts'
 import type { SavedState } from '../../../server/start/saved-state.ts'
@@ -23,7 +24,7 @@ export function disksOfLastRun(dir: string): Record<string, string> {
   return Object.fromEntries(nodes.flatMap(({ id, disks }) => disks.map((path) => [path, id])))
 }
 
-export async function recallSettings(
+async function recallOptions(
   env: DisksEnv,
   values: ConfigValues,
   state: SavedState,
@@ -38,4 +39,17 @@ export async function recallSettings(
   if (isSameList(disks, outdatedDisks)) return serverSettings({ ...values, places }, options, hasToken)
   if (given !== undefined && outdatedDisks !== undefined) state.assume({ outdatedDisks: undefined })
   return serverSettings(values, options, hasToken)
+}
+
+export async function recallSettings(
+  env: DisksEnv,
+  values: ConfigValues,
+  state: SavedState,
+  owner: Owner & { readonly name: string },
+  hasToken: boolean,
+): Promise<ServerSettings> {
+  const settings = await recallOptions(env, values, state, owner, hasToken)
+  const disks = currentDisks(state, owner.name, settings.disks, values.places['disk'] !== undefined)
+  if (isSameList(disks, settings.disks)) return settings
+  return { ...settings, disks, saved: disks.length === 0 ? settings.saved : { ...settings.saved, disk: disks } }
 }

@@ -90,7 +90,7 @@ export class PendingMembers {
     // Repair cannot put the member on a disk that lists it as `deleting`, and may have no other choice.
     const isTarget = topology.eligible(disk) && isOpenTo(stayingOf(topology, valid), positionOf(stripe, chunk), here)
     if (isTarget && hasNoTarget(chunk)) return stripeHealth(stripe.k, copies).spare >= 0
-    const mayLoseZone = isTarget || node.record.mode === 'draining'
+    const mayLoseZone = isTarget || topology.isDraining(disk)
     return canDropExtra(topology, stripe, copies, { chunk, disk, mayLoseZone })
   }
 

@@ -82,7 +82,7 @@ export class MemberTrims {
   }
 
   #isDraining(disk: DiskNumber): boolean {
-    return this.#topology.nodeOf(disk)?.record.mode === 'draining'
+    return this.#topology.isDraining(disk)
   }
 }
 

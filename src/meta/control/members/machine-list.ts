@@ -78,7 +78,7 @@ function entryOf(topology: Topology, view: MachineView, isLeaving: boolean): hol
   const disks = nodes
     .flatMap((node) => node.record.disks.flatMap((number) => topology.disks.get(number) ?? []))
     .filter((disk) => !disk.record.removed)
-  const working = disks.filter((disk) => disk.record.state !== 'failed')
+  const working = disks.filter((disk) => disk.record.state !== 'failed' && !disk.absent)
   const { capacityBytes, usedBytes } = sumSpace(working)
   const zones = new Set([...nodes.map((node) => node.record.zone), ...members.flatMap(({ zone }) => zone ?? [])])
   return {

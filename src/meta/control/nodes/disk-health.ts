@@ -6,26 +6,22 @@
  */
 
 import { type SpeedFigures, SlowWatch } from '../../../core/health/slow.ts'
-import { failedDiskAdvice } from '../../../model/disks/advice.ts'
-import type { HealthFinding } from '../../../model/health-codes.ts'
 import type { DiskNumber } from '../../../model/ids.ts'
 import type { DiskState } from '../../../model/states.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
 import type { Topology } from './topology.ts'
-import type { DiskView, NodeView } from './views.ts'
+import type { DiskView } from './views.ts'
 
 /** Interval between comparisons. The latencies cover the last 20 s. */
 const windowMs = 10_000
-/** Maximum number of disks named in one status line. */
-const namedMax = 3
-const runbook = 'docs/operating/disks.md'
-const restart = 'restart the node, which rebuilds the index from the log'
+export const indexAdvice = 'restart the node, which rebuilds the index from the log'
 
 /** The state of a disk in the status, and why. */
 export function shownHealth(disk: DiskView): { readonly state: DiskState; readonly reason: string } {
+  if (disk.absent && disk.record.removed) return { state: 'failed', reason: 'removed, but it may hold lost chunks' }
   if (disk.absent) return { state: 'failed', reason: 'missing from its node' }
   const { state } = disk.record
-  if (disk.restartRepairs) return { state, reason: `${disk.reason || 'its index is damaged'}; ${restart}` }
+  if (disk.restartRepairs) return { state, reason: `${disk.reason || 'its index is damaged'}; ${indexAdvice}` }
   if (state === 'ok' && disk.slow !== undefined) return { state: 'suspect', reason: disk.slow }
   return { state, reason: disk.reason }
 }
@@ -64,50 +60,4 @@ export class SlowDisks {
       this.#topology.setSlow(disk.number, reason)
     }
   }
-}
-
-function nameOf(disk: DiskView, reason: string = shownHealth(disk).reason): string {
-  return `disk ${disk.number} of ${disk.record.node}${reason === '' ? '' : `: ${reason}`}`
-}
-
-function placeOf({ id, machine, isMachineKnown }: NodeView, path: string): string {
-  if (!isMachineKnown) return `${path} of ${id}`
-  return machine === id ? `${path} of machine ${id}` : `on machine ${machine}, ${path} of ${id}`
-}
-
-function listed(lines: readonly string[]): string {
-  const more = lines.length > namedMax ? `; and ${lines.length - namedMax} more` : ''
-  return `${lines.slice(0, namedMax).join('; ')}${more}`
-}
-
-/** Health codes for disks. An absent disk was taken out on purpose, and its chunks are reported elsewhere. */
-export function diskCodes(disks: Iterable<DiskView>, nodes: Iterable<NodeView>): HealthFinding[] {
-  const here = [...disks].filter((disk) => !disk.absent).sort((a, b) => a.number - b.number)
-  const inState = (state: DiskState): string[] =>
-    here.filter((disk) => shownHealth(disk).state === state).map((disk) => nameOf(disk))
-  const isRepairable = (disk: DiskView): boolean => disk.restartRepairs && disk.record.state === 'failed'
-  const repairable = here.filter(isRepairable).map((disk) => nameOf(disk, disk.reason))
-  const faults = [...nodes].flatMap((node) =>
-    node.faults.map(({ path, reason }) => `${placeOf(node, path)} cannot be opened: ${reason}`),
-  )
-  const broken = here.filter((disk) => disk.record.state === 'failed' && !disk.restartRepairs)
-  const failed = broken.map((disk) => nameOf(disk))
-  const readOnly = inState('read-only')
-  const suspect = inState('suspect')
-  const codes: HealthFinding[] = []
-  const failures: string[] = []
-  if (failed.length > 0) failures.push(`failed: ${listed(failed)}; ${failedDiskAdvice}: ${runbook}`)
-  // Do not advise replacement: a healthy disk may have been configured twice. The reason says what to do.
-  if (faults.length > 0) failures.push(`${listed(faults)}; see ${runbook}`)
-  if (repairable.length > 0) failures.push(`failed: ${listed(repairable)}; ${restart}`)
-  if (failures.length > 0) codes.push({ code: 'DISK_FAILED', severity: 'warning', summary: failures.join('; ') })
-  if (readOnly.length > 0) {
-    const summary = `read-only: ${listed(readOnly)}; fix the cause, then restart the node: ${runbook}`
-    codes.push({ code: 'DISK_READ_ONLY', severity: 'warning', summary })
-  }
-  if (suspect.length > 0) {
-    const summary = `suspect, receives no new data: ${listed(suspect)}; see ${runbook}`
-    codes.push({ code: 'DISK_SUSPECT', severity: 'warning', summary })
-  }
-  return codes
 }

@@ -2,7 +2,7 @@
 
 import type { SpeedFigures } from '../../../core/health/slow.ts'
 import type { ClientLoad } from '../../../core/repair/budget.ts'
-import { type DriveReport, smartStateOf } from '../../../model/disks/drive.ts'
+import { type DriveReport, smartStateOf } from '../../../model/drives/drive.ts'
 import type { DiskNumber } from '../../../model/ids.ts'
 import type { ScrubStatus } from '../../../model/disks/scrub.ts'
 import { type DiskState, diskStates, scrubStates } from '../../../model/states.ts'

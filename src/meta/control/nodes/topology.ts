@@ -239,6 +239,11 @@ export class Topology {
     return view === undefined ? undefined : this.nodes.get(view.record.node)
   }
 
+  /** True if the disk or its node is being drained. */
+  isDraining(disk: DiskNumber): boolean {
+    return this.disks.get(disk)?.record.drain !== undefined || this.nodeOf(disk)?.record.mode === 'draining'
+  }
+
   /** The valid, available replicas. `moving`: the disk that the balancer is moving a replica off. */
   counted(replicas: readonly ReplicaRecord[], moving?: DiskNumber): CountedCopy[] {
     const out: CountedCopy[] = []
@@ -248,7 +253,7 @@ export class Topology {
       const node = disk === undefined ? undefined : this.nodes.get(disk.record.node)
       if (disk === undefined || node === undefined || !disk.record.reconciled || isUnavailable(disk.record, node))
         continue
-      const leaving = node.record.mode === 'draining'
+      const leaving = node.record.mode === 'draining' || disk.record.drain !== undefined
       const { disk: number } = replica
       out.push({
         disk: number,
@@ -410,6 +415,7 @@ export class Topology {
   /** The placement weight by free space, ignoring the disk's state. 0: the disk accepts nothing. */
   roomWeight(disk: DiskView, node: NodeView): number {
     if (node.health !== 'up' || node.record.mode !== 'active' || !disk.record.live || disk.unlisted) return 0
+    if (disk.record.drain !== undefined) return 0
     if (disk.refusedUntilMs > this.#context.nowMs()) return 0
     // The next chunk might not fit.
     if (disk.freeForNewBytes + disk.compactableBytes < limits.chunkBytesMax) return 0

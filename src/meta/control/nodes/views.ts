@@ -3,7 +3,7 @@
 import type { SpeedFigures } from '../../../core/health/slow.ts'
 import type { DiskRecord, NodeRecord, StoredReplicaState } from '../../../core/meta/schema/records.ts'
 import type { NodeLocation } from '../../../core/placement/spread.ts'
-import type { SmartState } from '../../../model/disks/drive.ts'
+import type { SmartState } from '../../../model/drives/drive.ts'
 import { unnamedMachine } from '../../../model/disks/machine.ts'
 import type { DiskNumber, MachineId, NodeId } from '../../../model/ids.ts'
 import type { Health, ReplicaState } from '../../../model/states.ts'
@@ -175,11 +175,13 @@ export function locationOfNode({ id, machine, record }: NodeView): NodeLocation 
 
 /** True for a disk that the cluster no longer counts on. */
 export function isLeaving(disk: DiskView, { record: { mode, resumesDrain } }: NodeView): boolean {
-  return disk.record.removed || mode === 'draining' || mode === 'decommissioned' || resumesDrain
+  const { removed, drain } = disk.record
+  return removed || drain !== undefined || mode === 'draining' || mode === 'decommissioned' || resumesDrain
 }
 
 /** True when only lack of space can keep the disk from accepting chunks. */
 export function isWritable(disk: DiskView, node: NodeView | undefined): boolean {
   if (node?.health !== 'up' || node.record.mode !== 'active' || !disk.record.live) return false
+  if (disk.record.drain !== undefined) return false
   return disk.heard && !disk.absent && !disk.unlisted && (disk.record.state === 'ok' || disk.record.state === 'suspect')
 }

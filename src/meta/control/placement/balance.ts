@@ -96,7 +96,7 @@ export class Balance {
 
   #disks(): DiskFill[] {
     return [...this.#topology.disks.values()]
-      .filter(({ number, record }) => record.live && this.#topology.nodeOf(number)?.record.mode !== 'draining')
+      .filter(({ number, record }) => record.live && !this.#topology.isDraining(number))
       .map(({ number, record, machine, capacityBytes, usedBytes, liveBytes }) => ({
         disk: number,
         node: record.node,

@@ -69,6 +69,10 @@ async function runNodeAction(
   if (node === undefined) {
     throw new StoreError('NOT_FOUND', `${action} node ${id}: it is not registered: "holdfast node ls" lists them`)
   }
+  // The leader removes a replaced disk by itself, perhaps just before the operator does.
+  if (action === 'remove' && disk !== 0 && (await context.queries.disk(disk)) === undefined) {
+    if (disk < ((await context.queries.cluster())?.nextDisk ?? 0)) return { done: true, impact: noImpact() }
+  }
   const impact = action === 'activate' ? noImpact() : await impactOf(context, topology, [node], request, deleted)
   // A running node must be drained before removal. A single removable disk is not in use, so it needs no drain.
   const unmoved = action === 'remove' && disk === 0 && node.health !== 'down' && impact.chunks > 0
@@ -126,6 +130,9 @@ async function impactOf(
   const floors = context.config.placement
   const disks = only === 0 ? nodes.flatMap(({ record }) => record.disks) : [only]
   const takers = nodesBeside(topology, modes, nodes)
+  // The other disks of its node can take the replicas of one disk.
+  for (const node of only === 0 ? [] : nodes)
+    takers.push({ ...node, record: { ...node.record, disks: node.record.disks.filter((disk) => disk !== only) } })
   const inputs = { topology, modes, floors, disks, drains: action === 'drain', ...roomBeside(topology, modes, disks) }
   const leaving = [...topology.nodes.values()].filter(
     (other) => !nodes.includes(other) && other.health !== 'down' && modes.get(other.id) === 'draining',
@@ -174,6 +181,7 @@ function roomBeside(
 ): Pick<ImpactInputs, 'targets' | 'open' | 'remaining'> {
   const staying = [...topology.disks.values()]
     .filter(({ number, record }) => !disks.includes(number) && !record.removed && modes.get(record.node) !== 'draining')
+    .filter(({ record }) => record.drain === undefined)
     .flatMap(({ number }) => topology.locationOf(number) ?? [])
   const targets = staying.filter(({ disk, node }) => modes.get(node) === 'active' && topology.eligible(disk))
   const domains = (level: Level): Set<string> => new Set(targets.map((target) => target[level]))
@@ -249,7 +257,9 @@ function impactOnChunk(
   const left = now.filter(({ goes }) => !goes)
   // A down node's replicas are already unavailable, so removing it cannot violate --min-copies.
   const isBelow = left.length < Math.max(majority(wanted), Math.min(floors.minCopies, wanted, now.length))
-  const kept = counted.filter(({ goes, mode }) => !goes && mode !== 'draining')
+  const kept = counted.filter(
+    (copy) => !copy.goes && copy.mode !== 'draining' && topology.disks.get(copy.disk)?.record.drain === undefined,
+  )
   // A full replica list has no slot for the new replica before the old one is gone.
   const isStuck = !canHold(inputs, kept, wanted) || wanted >= limits.replicasMax
   const narrows = (level: Level, floor: number): boolean => {
@@ -377,9 +387,9 @@ export class NodeAdmin {
     return this.#takingAway.run(work)
   }
 
-  /** The impact of one action on all these nodes together. */
-  impact(nodes: readonly NodeView[], action: NodeAction): Promise<Impact> {
-    return impactOf(this.#context, this.#topology, nodes, { action, disk: 0 }, this.#deleted)
+  /** The impact of one action on all these nodes together, or only on their disk `disk`. */
+  impact(nodes: readonly NodeView[], action: NodeAction, disk: DiskNumber = 0): Promise<Impact> {
+    return impactOf(this.#context, this.#topology, nodes, { action, disk }, this.#deleted)
   }
 
   /** Why puts would be refused while these nodes are down, or empty. It reads no chunk. */

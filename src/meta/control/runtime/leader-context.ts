@@ -20,6 +20,7 @@ import type { MetaPoints, MetaQueries } from '../../state/queries.ts'
 import type { Replicator } from '../../common/types.ts'
 import { underHold, isPostdated } from '../../../core/meta/time/hold.ts'
 import { noHold, type TimeRecord } from '../../../core/meta/time/schema.ts'
+import type { MachineRequests } from '../../enrollment/requests.ts'
 
 type WithoutNow<C> = C extends unknown ? Omit<C, 'nowMs'> : never
 /** A command without its timestamp, which `propose` adds. */
@@ -30,6 +31,7 @@ export interface ControlDeps {
   readonly machine: Pick<MetaMachine, 'queries' | 'points' | 'cluster' | 'applied'>
   /** Absent where the controllers run without a node. */
   readonly time?: { readonly record: TimeRecord }
+  readonly machineRequests?: () => Pick<MachineRequests, 'ask'>
 }
 
 const retryMs = 100
@@ -42,6 +44,7 @@ export class LeaderContext {
   readonly queries: MetaQueries
   readonly points: MetaPoints
   readonly replicator: Replicator
+  readonly machineRequests: ControlDeps['machineRequests']
   readonly #machine: ControlDeps['machine']
   readonly #time: ControlDeps['time']
   readonly #abort = new AbortController()
@@ -56,6 +59,7 @@ export class LeaderContext {
     this.queries = deps.machine.queries
     this.points = deps.machine.points
     this.replicator = deps.replicator
+    this.machineRequests = deps.machineRequests
     this.#machine = deps.machine
     this.#time = deps.time
   }

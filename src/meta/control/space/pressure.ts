@@ -148,7 +148,7 @@ export class SpacePressure {
       const fromMs = this.#dueBeforeMs()
       await this.#release('grace', rooms)
       if (!context.deletesHeld) await this.#countExpiring('grace', rooms, fromMs)
-      if (repairLacksSpace && [...topology.nodes.values()].some(({ record }) => record.mode === 'draining')) {
+      if (repairLacksSpace && [...topology.disks.keys()].some((disk) => topology.isDraining(disk))) {
         await this.#release('backup', roomsForMoves(rooms))
       }
       for (const claim of demanded) {

@@ -11,7 +11,9 @@ import { lostAdvice, lostChunks, lostCountedMax } from '../../../model/lost.ts'
 import type { RepairClass } from '../../../model/states.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import { addressCodes } from '../nodes/address-watch.ts'
-import { diskCodes, shownHealth } from '../nodes/disk-health.ts'
+import { diskName } from '../../../model/disks/name.ts'
+import { diskCodes, smartNotices } from '../disks/findings.ts'
+import { shownHealth } from '../nodes/disk-health.ts'
 import { withStates, openOf } from '../verify/findings.ts'
 import type { HealthControl } from '../nodes/health-control.ts'
 import type { Incidents } from '../incidents/incidents.ts'
@@ -106,7 +108,7 @@ export async function controlStatus(context: LeaderContext, sources: StatusSourc
     verdict,
     summary: summaryOf(verdict, counts, codes, repair.etaSeconds),
     codes,
-    notices: [...sources.topology.filesystems.notices(), ...notices],
+    notices: [...sources.topology.filesystems.notices(), ...smartNotices(sources.topology), ...notices],
     canLose,
     tolerance,
     ...(space && { space }),
@@ -267,9 +269,10 @@ function codesOf(context: LeaderContext, sources: StatusSources, counts: Counts,
       `marked suspect by the health command, receives no new data: ${lines.join('; ')}${more}`,
     )
   }
-  codes.push(...diskCodes(sources.topology.disks.values(), nodes))
+  codes.push(...diskCodes(context, sources.topology, nodes))
   for (const hold of sources.repair.holds.active) codes.push(...holdCode(hold, context.nowMs()))
   const drained = nodes.filter(({ record }) => record.mode === 'draining').map(({ id }) => id)
+  for (const disk of sources.topology.disks.values()) if (disk.record.drain !== undefined) drained.push(diskName(disk))
   const stuck = drained.length === 0 ? 0 : sources.repair.stuck(['misplaced'])
   if (stuck > 0) {
     add(
@@ -319,6 +322,8 @@ function nodesStatus(context: LeaderContext, sources: StatusSources): holdfast.v
       .flatMap((number) => {
         const disk = sources.topology.disks.get(number)
         if (disk === undefined) return []
+        // The record of a removed disk lasts until repair has ended, but only matters if chunks are lost.
+        if (disk.record.removed && node.record.mode !== 'decommissioned' && sources.repair.lost.size === 0) return []
         const { id, generation, reconciled } = disk.record
         const { capacityBytes, usedBytes, freeForNewBytes, chunks, heard, speed } = disk
         const syncUs = Math.ceil(speed.syncMs * 1000)

@@ -20,6 +20,7 @@ import { finish, requireLeader, proposeTo } from '../propose.ts'
 import { checkNode, toSetQuota } from '../requests.ts'
 import { revokeRemoved, revokesOnRemoval } from './security-calls.ts'
 import { membersStatus, storageVersions } from './status.ts'
+import { diskName } from '../../../model/disks/name.ts'
 
 /** Maximum number of disks named in an error. */
 const namedMax = 8
@@ -220,10 +221,14 @@ export function awaitedDisks({ topology, reconcile, sessions }: Leadership): Awa
 function checkReported(deps: HandlerDeps): void {
   const { awaited = [] } = deletesStatus(deps)
   if (awaited.length === 0) return
-  const named = awaited.slice(0, namedMax).map(({ disk, node }) => `disk ${disk} of ${node}`)
+  const views = [...(deps.control.current?.topology.disks.values() ?? [])]
+  const named = awaited.slice(0, namedMax).map(({ disk, node }) => {
+    const view = views.find(({ number }) => number === disk)
+    return view?.path ? diskName(view) : `disk ${disk} of ${node}`
+  })
   const more = awaited.length > namedMax ? ` and ${awaited.length - namedMax} more` : ''
   throw new StoreError(
     'CONDITION_FAILED',
-    `resume deletes: ${named.join(', ')}${more} did not report yet, and may hold the only replicas of chunks that this metadata does not know: start their nodes and wait, or pass --give-up if they will never return`,
+    `resume deletes: ${named.join(', ')}${more} did not report yet, and may hold the only replicas of chunks that this metadata does not know: start their nodes, mount them and wait, or pass --give-up if they will never return`,
   )
 }

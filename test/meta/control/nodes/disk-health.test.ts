@@ -153,7 +153,7 @@ describe('controllers: disk health', () => {
     world.node(2).faults = [{ path: '/disks/b', reason: 'its identity file is damaged' }]
     await world.advance(1000)
     expect((await codes())['DISK_FAILED']).to.equal(
-      'failed: disk 1 of s1: writing: EIO; fix the cause and restart the node, and keep the disk until all chunks are healthy: docs/operating/disks.md; /disks/b of s2 cannot be opened: its identity file is damaged; see docs/operating/disks.md',
+      'failed: disk 1 of s1: writing: EIO; fix the cause and restart the node, and keep the disk until all chunks are healthy: docs/operating/disks.md; disk s2:/disks/b cannot be opened: its identity file is damaged; see docs/operating/disks.md',
     )
     world.node(2).faults = []
     // An operator replaced the disk.

@@ -28,9 +28,9 @@ export function copiesOf(topology: Topology, { members, summary }: StripeFacts):
       ]
 }
 
-/** Leaves out the replicas on draining nodes. */
+/** Leaves out the replicas on draining nodes and disks. */
 export function stayingOf(topology: Topology, copies: StripeCopies): StripeCopies {
-  return copies.map((own) => own.filter(({ node }) => topology.nodes.get(node)?.record.mode !== 'draining'))
+  return copies.map((own) => own.filter(({ disk }) => !topology.isDraining(disk)))
 }
 
 /** The number of members that can each be given a node of their own. */

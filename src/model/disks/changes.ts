@@ -1,0 +1,34 @@
+/** The actions of `holdfast disk`, and what the leader asks of a machine for them. */
+
+export const diskActions = ['add', 'replace', 'remove', 'activate'] as const
+export type DiskAction = (typeof diskActions)[number]
+
+export interface PathToOpen {
+  readonly path: string
+  /** An empty directory becomes a new disk. */
+  readonly mayBeEmpty: boolean
+  /** A new disk may be on the filesystem of the system, of the data directory or of another disk. */
+  readonly mayShare: boolean
+  /** The id of the disk that is being replaced. */
+  readonly oldId?: string | undefined
+  /** The ids of the node's disks that need no opening. */
+  readonly openIds: readonly string[]
+}
+
+/** Repeating a change has no further effect. */
+export interface DiskChange {
+  readonly node: string
+  readonly open?: PathToOpen | undefined
+  /** A path that the machine stops using. Its files stay. */
+  readonly drop?: string | undefined
+  readonly checkOnly?: boolean
+}
+
+export interface DiskChanged {
+  /** The disk at the path to open. Absent for an empty directory that was only checked. */
+  readonly diskId?: string | undefined
+  readonly restartsNode: boolean
+}
+
+/** The `--disk` with which `holdfast server` starts a storage node whose last disk was removed. Its real paths are absolute. */
+export const noDisks = 'none'

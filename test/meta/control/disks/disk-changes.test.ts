@@ -1,0 +1,144 @@
+/** What the leader does with drained, replaced and dead disks (disk changes, rules 1, 2 and 5). */
+
+import { expect } from 'chai'
+import type { MachineRecord } from '../../../../src/core/meta/machines/schema.ts'
+import { directDisk } from '../../../../src/meta/control/disks/disk-actions.ts'
+import { awaitedDisks } from '../../../../src/meta/rpc/admin/cluster-calls.ts'
+import type { DiskAction, DiskChange } from '../../../../src/model/disks/changes.ts'
+import { ControlWorld } from '../world.ts'
+
+describe('controllers: disk changes', () => {
+  let world: ControlWorld
+  let changes: DiskChange[]
+
+  afterEach(() => world.stopWithoutErrors())
+
+  /** Node s1 runs under a server, which only records what it is asked to do. */
+  async function make(nodes: number, version = 5): Promise<void> {
+    world = await ControlWorld.make(['a', 'b', 'c', 'd'].slice(0, nodes), {}, version)
+    changes = []
+    const ask = async (_machine: string, _action: string, change: DiskChange): Promise<object> => {
+      if (change.checkOnly !== true) changes.push(change)
+      return { restartsNode: false }
+    }
+    const machines = (): Partial<MachineRecord>[] => [
+      { name: 'alpha', role: 'storage', storageIds: ['s1'], publicKey: new Uint8Array(1) },
+    ]
+    Object.assign(world.machine.points, { machines })
+    Object.assign(world.control.leader().context, { machineRequests: () => ({ ask }) })
+    world.node(1).drive = { path: '/disks/a', serial: 'OLD' }
+    await world.advance(1000)
+  }
+
+  /** Resolves to the refusal, or to `done`. */
+  async function direct(action: DiskAction, force = false): Promise<string> {
+    let outcome = ''
+    const request = {
+      action,
+      node: 's1',
+      disk: 1,
+      path: '/disks/a',
+      newPath: undefined,
+      force,
+      sharedFilesystem: false,
+    }
+    directDisk(world.control.leader(), request).then(
+      () => (outcome = 'done'),
+      (error: Error) => (outcome = error.message),
+    )
+    await world.until('the action has ended', () => outcome !== '')
+    return outcome
+  }
+
+  async function restartWithNewDisk(path: string): Promise<void> {
+    const node = world.node(1)
+    node.kill()
+    node.swapDisk()
+    node.drive = { path, serial: 'NEW' }
+    node.restart()
+    await world.advance(8000)
+  }
+
+  const isKept = async (): Promise<boolean> => (await world.machine.queries.disk(1))?.removed === false
+  const chunkOn = async (...nodes: number[]): Promise<number> =>
+    world.chunk(await world.lease(), 0, nodes.length, nodes)
+
+  it('gives up the only copy on a dead disk only with force, and a repeat changes nothing', async () => {
+    await make(3)
+    await chunkOn(1)
+    world.node(1).state = 'failed'
+    await world.advance(1000)
+    for (const action of ['replace', 'remove'] as const)
+      expect(await direct(action)).to.include('serial OLD) has the only available copy of 1 chunk')
+    expect(changes).to.eql([])
+    expect([await direct('remove', true), await direct('remove', true)]).to.eql(['done', 'done'])
+    expect(changes).to.eql([{ node: 's1', drop: '/disks/a' }])
+    expect(await isKept()).to.equal(false)
+  })
+
+  it('closes a working disk only when its last replicas have moved, even with force', async () => {
+    await make(3)
+    const only = await chunkOn(1)
+    await chunkOn(1, 2, 3)
+    expect(await direct('remove')).to.include('no other disk can take')
+    await world.propose({ kind: 'pauseRepair', forMs: 6000, all: true })
+    expect(await direct('remove', true)).to.equal('done')
+    await world.advance(4000)
+    expect(changes).to.eql([])
+    await world.until('the machine is told to close it', () => changes.length > 0)
+    expect(await world.copiesOf(only))
+      .to.have.length(1)
+      .and.not.include('s1')
+  })
+
+  it('ends a drain on request', async () => {
+    await make(4)
+    await chunkOn(1, 2, 3)
+    await world.propose({ kind: 'pauseRepair', forMs: 60_000, all: true })
+    await direct('remove')
+    expect(world.control.leader().topology.eligible(1)).to.equal(false)
+    await direct('activate')
+    expect(world.control.leader().topology.eligible(1)).to.equal(true)
+  })
+
+  it('keeps a replaced disk with the only copy, and does not close its successor with it', async () => {
+    await make(3)
+    await chunkOn(1)
+    await restartWithNewDisk('/disks/a')
+    expect(await isKept()).to.equal(true)
+    expect(await direct('remove', true)).to.equal('done')
+    expect(changes).to.eql([])
+  })
+
+  for (const [path, awaited] of [
+    ['/disks/a', []],
+    ['/disks/b', [1]],
+  ] as const) {
+    it(`while deletes are held, ${awaited.length === 0 ? 'removes a replaced disk' : 'waits for a disk that was left out'}`, async () => {
+      await make(3)
+      await chunkOn(1, 2, 3)
+      world.node(1).kill()
+      const evidence = { kind: 'disk', machine: 'b', place: '', timeMs: 0, index: 1, dataDirectory: '' } as const
+      await world.propose({ kind: 'noteOtherHistory', history: 'other', evidence })
+      await restartWithNewDisk(path)
+      expect(awaitedDisks(world.control.leader()).map(({ disk }) => disk)).to.eql(awaited)
+    })
+  }
+
+  it('stores no name below cluster version 5, but still removes a disk that is no longer needed', async () => {
+    await make(3, 4)
+    await chunkOn(1, 2, 3)
+    expect(await world.machine.queries.disk(1)).not.to.have.property('path')
+    await restartWithNewDisk('/disks/b')
+    expect(await isKept()).to.equal(false)
+  })
+
+  it('keeps placing chunks on a failing drive', async () => {
+    await make(3)
+    world.node(1).drive = { smart: 'failing', smartReason: 'worn out' }
+    await world.advance(1000)
+    const { codes } = await world.control.status()
+    expect(codes?.find(({ code }) => code === 'DISK_FAILING')?.summary).to.include('serial OLD): worn out')
+    expect(world.control.leader().topology.eligible(1)).to.equal(true)
+  })
+})

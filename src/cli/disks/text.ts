@@ -43,13 +43,18 @@ export function showDisks(disks: readonly ListedDisk[]): string {
     .trimEnd()
 }
 
-export function showDirected(action: DiskAction, { before, disk, draining, lostChunks }: DiskDirected): string {
+export function showDirected(action: DiskAction, done: DiskDirected): string {
+  const { before, disk, draining, lostChunks, dataDirectory } = done
   const lines = disk === null ? [] : [`${diskName(disk)} is in service`]
   if (before === null || action === 'activate' || before.number === disk?.number) return lines.join('\n')
   if (draining)
     lines.push(`${diskName(before)} is being drained: leave it mounted until "holdfast disk ls" no longer lists it`)
   else if (before.number !== 0 || disk === null)
     lines.push(`${diskName(before)} is removed: keep the drive until "holdfast status" says healthy`)
+  if (dataDirectory !== '') {
+    const advice = 'before you take the drive out, stop the server and copy that directory'
+    lines.push(`the keys and metadata in ${dataDirectory} are on the same drive, and do not move: ${advice}`)
+  }
   if (lostChunks > 0) {
     const rescue = `If the drive works again, mount it and run "holdfast disk add ${before.machine}:PATH"`
     lines.push(`${plural(lostChunks, 'chunk')} had no other copy: "holdfast fsck" names the objects. ${rescue}`)

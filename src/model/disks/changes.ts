@@ -21,6 +21,8 @@ export interface DiskChange {
   readonly open?: PathToOpen | undefined
   /** A path that the machine stops using. Its files stay. */
   readonly drop?: string | undefined
+  /** With `checkOnly`: the path of a disk whose drive the operator may take out. */
+  readonly leaving?: string
   readonly checkOnly?: boolean
 }
 
@@ -28,6 +30,8 @@ export interface DiskChanged {
   /** The disk at the path to open. Absent for an empty directory that was only checked. */
   readonly diskId?: string | undefined
   readonly restartsNode: boolean
+  /** The data directory, if it is on the filesystem of `leaving`. */
+  readonly dataDirectory?: string | undefined
 }
 
 /** The `--disk` with which `holdfast server` starts a storage node whose last disk was removed. Its real paths are absolute. */

@@ -38,9 +38,12 @@ export function createDisksAdmin({ clock }: Env, meta: MetaCaller): DisksAdmin {
           force,
           sharedFilesystem,
         }
-        const { disk, draining, lostChunks } = await meta.call('directDisk', request, { signal, attemptMs })
+        const { disk, draining, lostChunks, dataDirectory } = await meta.call('directDisk', request, {
+          signal,
+          attemptMs,
+        })
         const now = disk === 0 ? [] : listDisks(await readNodes(signal))
-        return { before, disk: now.find(({ number }) => number === disk) ?? null, draining, lostChunks }
+        return { before, disk: now.find(({ number }) => number === disk) ?? null, draining, lostChunks, dataDirectory }
       })
   return {
     list: (options = {}) => within(clock, options, 'list disks', async (signal) => listDisks(await readNodes(signal))),

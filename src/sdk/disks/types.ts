@@ -46,6 +46,8 @@ export interface DiskDirected {
   readonly draining: boolean
   /** Chunks that had no other available replica. Only `force` allows any. */
   readonly lostChunks: number
+  /** The machine's data directory, if it is on the filesystem of the draining disk. It does not move. Otherwise empty. */
+  readonly dataDirectory: string
 }
 
 /**

@@ -64,7 +64,8 @@ export class MachineDisks {
         throw changeRefused(`machine ${name} does not run node ${node}: restart its server with --disk`)
       let diskId = await this.#check(change)
       const restartsNode = open?.openIds.includes(diskId ?? '') === false || own.includes(drop ?? '')
-      if (!restartsNode || change.checkOnly === true) return { diskId, restartsNode }
+      if (!restartsNode || change.checkOnly === true)
+        return { diskId, restartsNode, dataDirectory: await this.#dataBeside(change.leaving) }
       await restart(node, async () => {
         // The mount may have changed while the node stopped.
         if (open !== undefined) diskId = (await this.#check(change)) ?? (await this.#create(node, open.path))
@@ -72,6 +73,11 @@ export class MachineDisks {
       })
       return { diskId, restartsNode }
     })
+  }
+
+  async #dataBeside(path: string | undefined): Promise<string | undefined> {
+    const { env, dir, state } = this.#parts
+    return path !== undefined && state.current.mountPoints?.[path] === (await env.mountPointOf(dir)) ? dir : undefined
   }
 
   async #check({ node: nodeId, open }: DiskChange): Promise<string | undefined> {

@@ -305,7 +305,7 @@ requires(aBrowser).describe('real processes: operations in the console', () => {
     const next = machine.path('b-next')
     await open('Machines')
     await keys.press(`Replace disk b:${machine('b').disk}`)
-    await page.getByLabel('Path of the new drive').fill(next)
+    await keys.fill({ 'Path of the new drive': next })
     await keys.tick(/Accept the filesystem/)
     await checkPage(page, 'Path of the new drive')
     await keys.confirm('Replace')

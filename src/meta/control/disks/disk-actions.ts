@@ -136,6 +136,11 @@ class DiskOperation {
     return { disk, lostChunks }
   }
 
+  async #dataBeside({ path }: DiskView): Promise<string> {
+    if (this.#disks.server === undefined) return ''
+    return (await this.#disks.ask({ leaving: path, checkOnly: true })).dataDirectory ?? ''
+  }
+
   /** Also true while its node restarts. */
   #mayWork({ absent, record }: DiskView): boolean {
     return !absent && record.state !== 'failed'
@@ -146,10 +151,11 @@ class DiskOperation {
     // Without a new disk, this is a removal, and the data may not fit.
     if (drain === undefined && this.#isTaken(change.open.path)) await this.#checkDrain(old)
     await this.#check(change)
+    const dataDirectory = await this.#dataBeside(old)
     // The drain begins first. Otherwise a small cluster would count both disks, and raise its number of replicas for good.
     await this.#disks.setDrain(old, drain ?? 'full')
     try {
-      return { disk: await this.#open(change), draining: true }
+      return { disk: await this.#open(change), draining: true, dataDirectory }
     } catch (error) {
       if (isStoreError(error) && error.code !== 'NOT_LEADER') await this.#disks.setDrain(old, drain)
       throw error
@@ -166,8 +172,9 @@ class DiskOperation {
         )
       const drain = this.#request.force ? 'partial' : (old.record.drain ?? 'full')
       if (drain !== old.record.drain) await this.#checkDrain(old)
+      const dataDirectory = await this.#dataBeside(old)
       await this.#disks.setDrain(old, drain)
-      return { draining: true }
+      return { draining: true, dataDirectory }
     }
     if (this.#request.disk === 0 && this.#isTaken(this.#path))
       throw refusal(`name the disk at ${this.#path} by its number`)

@@ -10,7 +10,7 @@
 
 import { stat } from 'node:fs/promises'
 import { resolve as resolvePath } from 'node:path'
-import { withTimeout } from '../../base/async/timeout.ts'
+import { withRunningTimeout } from '../../base/async/timeout.ts'
 import type { ChurnSet } from '../../base/churn-map.ts'
 import type { StorageConfig } from '../../config/types.ts'
 import { withFaults } from '../../drivers/fs/faulty-extents.ts'
@@ -108,7 +108,7 @@ function diskCall<T>(env: DisksEnv, limitMs: number, doing: string, work: Promis
   const returned = (): void => void env.underWay.delete(work)
   env.underWay.add(work)
   work.then(returned, returned)
-  return withTimeout(env.clock, limitMs, work, () => {
+  return withRunningTimeout(env.clock, limitMs, work, () => {
     throw new StoreError('DISK_FAILED', `${doing}: no answer within ${limitMs} ms; check the device and its cable`)
   })
 }

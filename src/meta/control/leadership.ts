@@ -295,6 +295,10 @@ export class Leadership {
     return checkMissing(this.context, this.topology, node, disks)
   }
 
+  registersFailed(disk: string, facts: { readonly reason: string; readonly sinceSuccessMs: number }): void {
+    this.topology.noteFailure(disk, facts.reason, facts.sinceSuccessMs)
+  }
+
   located(node: NodeId, machine: MachineReport): void {
     this.topology.nodeMachines.reported(node, machine)
   }

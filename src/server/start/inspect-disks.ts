@@ -4,7 +4,7 @@
  * Invariants: nothing here writes. A hung disk costs a bounded time, and does not hide the others.
  */
 
-import { withTimeout } from '../../base/async/timeout.ts'
+import { withRunningTimeout } from '../../base/async/timeout.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import type { Env } from '../../ports/env.ts'
 import type { Files } from '../../ports/files.ts'
@@ -50,7 +50,7 @@ export function noAnswer(path: string): StoreError {
 
 /** Rejects with DISK_FAILED if the disk is hung. */
 export function askDisk<T>({ clock }: DisksEnv, path: string, work: Promise<T>): Promise<T> {
-  return withTimeout(clock, diskAnswerMs, work, () => {
+  return withRunningTimeout(clock, diskAnswerMs, work, () => {
     throw noAnswer(path)
   })
 }

@@ -127,6 +127,7 @@ export class FakeNode {
   reason = ''
   /** Its index is damaged. */
   restartRepairs = false
+  sinceSuccessMs = 0
   syncUs = 1000
   drive: Pick<holdfast.v1.DiskReport.$Properties, 'path' | 'serial' | 'smart' | 'smartReason'> = {}
   faults: { path: string; reason: string }[] = []
@@ -280,6 +281,7 @@ export class FakeNode {
       id: this.diskId,
       state: this.state,
       reason: this.reason,
+      sinceSuccessMs: this.sinceSuccessMs,
       restartMends: this.restartRepairs,
       syncUs: this.syncUs,
       capacityBytes: this.capacityBytes,

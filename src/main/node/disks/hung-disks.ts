@@ -6,6 +6,8 @@
 import { spawn } from 'node:child_process'
 import { join } from 'node:path'
 import { Semaphore } from '../../../base/async/semaphore.ts'
+import { withRunningTimeout } from '../../../base/async/timeout.ts'
+import { processClock } from '../../../drivers/system/clock.ts'
 import { diskIdentityName } from '../../../model/identity-names.ts'
 import { diskAnswerMs, noAnswer } from '../../../server/start/inspect-disks.ts'
 import { pendingDiskIo } from '../../process/exit.ts'
@@ -54,18 +56,16 @@ export function unlessHung<T>(path: string, call: () => Promise<T>): Promise<T> 
 
 /** Rejects if `work` is late. The disk then counts as hung until `work` ends. */
 function watch<T>(path: string, work: Promise<T>): Promise<T> {
-  return new Promise((resolve, reject) => {
-    const read = { path }
-    const timer = setTimeout(() => {
+  const read = { path }
+  return withRunningTimeout(
+    processClock,
+    diskAnswerMs,
+    work.finally(() => lateReads.delete(read)),
+    () => {
       lateReads.add(read)
-      reject(noAnswer(path))
-    }, diskAnswerMs)
-    const end = (): void => {
-      clearTimeout(timer)
-      lateReads.delete(read)
-    }
-    work.finally(end).then(resolve, reject)
-  })
+      throw noAnswer(path)
+    },
+  )
 }
 
 /** Calls `done` after any answer, also an error, and at once on a system without these programs. */

@@ -16,7 +16,7 @@ import { quote } from '../../../model/names.ts'
 import type { DiskState } from '../../../model/states.ts'
 import { hexId } from '../../../wire/checks.ts'
 import type { holdfast } from '../../../wire/messages.ts'
-import { diskFacts, disksPerNodeMax } from './heartbeat.ts'
+import { type DiskFacts, diskFacts, disksPerNodeMax } from './heartbeat.ts'
 import type { NodeStream } from './orders.ts'
 import { notLeader, type LeaderContext } from '../runtime/leader-context.ts'
 
@@ -38,6 +38,8 @@ export interface RegistrationHost {
   }
   /** The disk is known, and was not removed. */
   keeps(disk: string): boolean
+  /** The disk is about to be registered as failed. Its incident opens before the first heartbeat. */
+  registersFailed(disk: string, facts: DiskFacts): void
   /** The node's attached process, if any. */
   of(node: NodeId): NodeProcess | undefined
   all(): readonly NodeProcess[]
@@ -130,6 +132,7 @@ export class Registrations {
     await this.#checkAlone(stream, request)
     // A node reports a failed disk until it restarts. Omit a removed one, which would otherwise return as new.
     const disks = told.disks.filter(({ id, state }) => state !== 'failed' || this.#host.keeps(id))
+    for (const disk of request.disks) if (disk.state === 'failed') this.#host.registersFailed(disk.id, diskFacts(disk))
     const proposal = { ...told, disks }
     const ids = disks.map((disk) => disk.id)
     const release = this.#host.coming(ids)

@@ -44,7 +44,8 @@ export interface Session {
   }
 }
 
-export interface SessionEvents extends Pick<RegistrationHost, 'keeps' | 'coming' | 'blank' | 'located'> {
+export interface SessionEvents
+  extends Pick<RegistrationHost, 'keeps' | 'registersFailed' | 'coming' | 'blank' | 'located'> {
   attached(session: Session): void
   heard(session: Session): void
   /** The answer to the heartbeat is sent when the promise resolves, and not at all when it rejects. */
@@ -82,6 +83,7 @@ export class Sessions {
       all: () => this.all(),
       isOpen: (stream) => this.#streams.has(stream),
       keeps: (disk) => events.keeps(disk),
+      registersFailed: (disk, facts) => events.registersFailed(disk, facts),
       coming: (disks) => events.coming(disks),
       located: (node, machine) => events.located(node, machine),
       blank: (node, disks) => events.blank(node, disks),

@@ -148,6 +148,14 @@ export class Topology {
     return [...this.disks.values()].some(({ record }) => record.id === id && !record.removed)
   }
 
+  /** Takes the facts about a failed disk from its node's registration. */
+  noteFailure(id: string, reason: string, sinceSuccessMs: number): void {
+    const disk = [...this.disks.values()].find(({ record }) => record.id === id && !record.removed)
+    if (disk === undefined) return
+    disk.reason = reason
+    if (sinceSuccessMs > 0) disk.lastSuccessMs = this.#context.nowMs() - sinceSuccessMs
+  }
+
   /** An empty `reason` keeps the previous one. */
   setHealth(node: NodeId, health: Health, reason = ''): void {
     const view = this.nodes.get(node)

@@ -25,7 +25,8 @@ async function unreadable(): Promise<{ world: DiskWorld; disk: DiskEngine }> {
   const world = new DiskWorld()
   const disk = await world.open()
   await put(disk, 1, content(1, largeBytes))
-  world.faults.failRead = () => true
+  // Extent 0 is the probe, whose errors would fail the disk.
+  world.faults.failRead = (extent) => extent > 0
   expect(await during(world, codeOf(get(disk, 1)))).to.equal('CORRUPT')
   expect(await codeOf(get(disk, 1))).to.equal('NOT_FOUND')
   return { world, disk }

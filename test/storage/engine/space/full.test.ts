@@ -35,8 +35,8 @@ describe('a full disk', () => {
       await world.until(() => !isFull(disk))
       const writes = world.faults.count('write')
       await world.pass(120_000)
-      // The probe writes every ten seconds.
-      expect(world.faults.count('write') - writes).to.be.lessThan(20)
+      // The probe writes every five seconds.
+      expect(world.faults.count('write') - writes).to.be.lessThan(32)
       for (let id = 1; id <= count; id++)
         if (!last.includes(id)) expect(await get(disk, id)).to.deep.equal(content(id, chunkBytes))
       await disk.close()

@@ -22,14 +22,15 @@ import { createTextMetrics, type NodeRole, type TextMetrics } from '../drivers/t
 import { processSamples } from '../drivers/telemetry/process-metrics.ts'
 import { adaptCompileMode, mayChangeFlags } from '../drivers/system/v8-compiler.ts'
 import type { ClientSecurity } from '../drivers/tls/types.ts'
-import { TaskRegistry } from '../telemetry/task-registry.ts'
+import type { WithTasks } from '../ports/tasks.ts'
+import { taskSamples } from '../telemetry/task-samples.ts'
 import { pieceMemory } from '../wire/byte-pool.ts'
 import { packageVersion } from './process/package-version.ts'
 
 /** False if `HOLDFAST_LANE=off`: this process then uses gRPC instead of the TCP lane. */
 export const lane: boolean = parseBoolean(process.env['HOLDFAST_LANE'] ?? '') !== false
 
-export interface NodeEnvOptions {
+export interface NodeEnvOptions extends WithTasks {
   /** Events below this level are dropped; default `info`. */
   readonly level?: LogLevel
   /** Fields of every log event, for example the node's id. */
@@ -68,6 +69,7 @@ export async function createNodeEnv(options: NodeEnvOptions = {}): Promise<NodeE
   if (options.role !== undefined) {
     const version = packageVersion()
     metrics.onScrape(() => processSamples(version))
+    metrics.onScrape(() => taskSamples(options.tasks?.list() ?? []))
     followActivity(metrics, options.role)
   }
   const log = createJsonLog({ level: options.level ?? 'info', ...(options.fields ? { fields: options.fields } : {}) })
@@ -76,7 +78,7 @@ export async function createNodeEnv(options: NodeEnvOptions = {}): Promise<NodeE
   const clock = createNodeClock()
   return {
     clock,
-    tasks: options.role && new TaskRegistry(clock),
+    tasks: options.tasks,
     entropy: createNodeEntropy(),
     crypto: nodeCrypto,
     hasher: await createXxHasher(),

@@ -117,7 +117,7 @@ class Node implements MetaNode {
   constructor(env: Env, stores: NodeStores, config: MetaConfig, limits: Partial<RaftLimits>) {
     this.#files = stores.files
     this.#id = config.id
-    this.#machine = createMachine(stores, env.clock)
+    this.#machine = createMachine(stores, env.clock, env.tasks)
     this.#witness = config.witness
     this.#minZones = config.placement.minZones
     this.#replicator = createReplicator(env, stores, config.witness ? undefined : this.#machine, config, limits)

@@ -138,7 +138,7 @@ class StorageNodeService implements StorageNode {
       this.#disks.opening++
       one.then((opened) => this.#join(opened)).catch((error: unknown) => onFatal(asStoreError(error, 'add a disk')))
     }
-    if (config.check !== undefined) this.#check = new HealthCheck(env.clock, env.log, config.check, changed)
+    if (config.check !== undefined) this.#check = new HealthCheck(env.clock, env.log, config.check, changed, env.tasks)
   }
 
   /** Something in the report to meta changed. */

@@ -20,6 +20,7 @@ import {
 } from '../model/usage/traffic.ts'
 import type { Timer } from '../ports/clock.ts'
 import type { Env } from '../ports/env.ts'
+import { taskOf } from '../ports/tasks.ts'
 
 /** As many as a cluster has buckets, or users. Further names count under none. */
 const namesMax = 10_000
@@ -57,7 +58,7 @@ function addTo(counters: Counters, traffic: Traffic): void {
 }
 
 export class UsageMeter {
-  readonly #env: Pick<Env, 'clock' | 'entropy' | 'log'>
+  readonly #env: Pick<Env, 'tasks' | 'clock' | 'entropy' | 'log'>
   readonly #send: (report: UsageReport) => Promise<unknown>
   readonly #source: string
   readonly #buckets = new Unreported()
@@ -120,7 +121,8 @@ export class UsageMeter {
       users: this.#users.take(),
     }
     try {
-      await this.#send(this.#unanswered)
+      const report = this.#unanswered
+      await taskOf(this.#env, 'report the usage').run(() => this.#send(report))
       this.#unanswered = undefined
     } catch (error) {
       const { code, message } = asStoreError(error, 'report the usage')

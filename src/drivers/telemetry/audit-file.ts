@@ -10,6 +10,7 @@ import { StoreError } from '../../model/errors.ts'
 import type { Clock, Timer } from '../../ports/clock.ts'
 import type { Log, LogFields } from '../../ports/log.ts'
 import { systemCode } from '../../model/disks/file-errors.ts'
+import { type Task, taskOf, type WithTasks } from '../../ports/tasks.ts'
 import type { AuditSink } from './audit-log.ts'
 
 export interface AuditFileLimits {
@@ -39,6 +40,7 @@ export async function checkAuditFile(path: string): Promise<void> {
 
 export class AuditFile implements AuditSink {
   readonly #clock: Clock
+  readonly #task: Task
   readonly #log: Log
   readonly #path: string
   readonly #limits: AuditFileLimits
@@ -52,9 +54,10 @@ export class AuditFile implements AuditSink {
   #timer: Timer | undefined
   #writing: Promise<void> = Promise.resolve()
 
-  constructor(env: { readonly clock: Clock; readonly log: Log }, path: string, limits = limitsDefault) {
+  constructor(env: WithTasks & { readonly clock: Clock; readonly log: Log }, path: string, limits = limitsDefault) {
     this.#clock = env.clock
     this.#log = env.log
+    this.#task = taskOf(env, 'write the audit log', { coveredBy: ['META_LOW_SPACE'] })
     this.#path = path
     this.#limits = limits
   }
@@ -96,7 +99,7 @@ export class AuditFile implements AuditSink {
     this.#queueLength = 0
     const notice = dropped === 0 ? '' : this.#line({ dropped })
     try {
-      await this.#append(lines.join('') + notice)
+      await this.#task.run(() => this.#append(lines.join('') + notice))
       this.#dropped -= dropped
       this.#hasFailed = false
     } catch (error) {

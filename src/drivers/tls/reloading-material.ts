@@ -8,6 +8,7 @@
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import type { Clock, Timer } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
+import { taskOf, type WithTasks } from '../../ports/tasks.ts'
 import { untilNextPeriod } from '../system/shared-timer.ts'
 import { stampOf } from './file-stamps.ts'
 import { formatTime } from './identity.ts'
@@ -30,7 +31,7 @@ export interface ReloadingMaterial {
 
 /** Rejects as `loadMaterial` does if the first set is faulty. Calls `onChange` after each replacement. */
 export async function watchMaterial(
-  { clock, log }: { readonly clock: Clock; readonly log: Log },
+  { clock, log, tasks }: WithTasks & { readonly clock: Clock; readonly log: Log },
   sources: MaterialSources,
   node: MaterialChecks['node'],
   onChange: () => void,
@@ -39,6 +40,7 @@ export async function watchMaterial(
   let current = await checkMaterial(first, { node, nowMs: clock.wallMs() })
   let loaded = JSON.stringify(first)
   let reported: string | undefined
+  const task = taskOf({ tasks }, 'reload the certificates')
 
   async function readAgain(): Promise<void> {
     let content: string | undefined
@@ -62,6 +64,7 @@ export async function watchMaterial(
       const reason = asStoreError(error, 'reload the certificates').message
       if (reported !== (content ?? reason)) log.warn('new certificates refused, the old ones stay in use', { reason })
       reported = content ?? reason
+      task.failed(reason)
     }
   }
 
@@ -74,7 +77,7 @@ export async function watchMaterial(
     stamp = now
     await readAgain()
   }
-  const poll = (): Promise<void> => (last = last.then(readIfChanged))
+  const poll = (): Promise<void> => (last = last.then(() => task.run(readIfChanged)))
   let isStopped = false
   let timer: Timer
   const schedule = (): void => {

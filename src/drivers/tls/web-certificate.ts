@@ -3,6 +3,7 @@
 import { createSecureContext } from 'node:tls'
 import type { CertificateValidity } from '../../model/access/certificate-expiry.ts'
 import { asStoreError } from '../../model/errors.ts'
+import { taskOf, type Tasks } from '../../ports/tasks.ts'
 import type { WebCertificate } from '../http/http-web.ts'
 import { untilNextPeriod } from '../system/shared-timer.ts'
 import { stampOf } from './file-stamps.ts'
@@ -43,9 +44,11 @@ export async function watchWebCertificate(
   files: WebCertificate,
   warn: (message: string) => void,
   reloadMs: number = reloadMsDefault,
+  tasks?: Tasks,
 ): Promise<WatchedCertificate> {
   let current = await load(files)
   let reported = ''
+  const task = taskOf({ tasks }, 'reload the HTTPS certificate')
   let isClosed = false
   let stamp: string | undefined
   const reload = async (): Promise<void> => {
@@ -59,13 +62,14 @@ export async function watchWebCertificate(
       const { message } = asStoreError(error, 'read the certificate')
       if (message !== reported && !isClosed) warn(`the previous certificate stays in use: ${message}`)
       reported = message
+      task.failed(message)
     }
   }
   let timer: NodeJS.Timeout
   const schedule = (): void => {
     if (isClosed) return
     timer = setTimeout(
-      () => void reload().then(schedule, schedule),
+      () => void task.run(reload).then(schedule, schedule),
       untilNextPeriod(performance.now(), reloadMs) + 1,
     ).unref()
   }

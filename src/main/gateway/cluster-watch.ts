@@ -6,6 +6,7 @@ import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
 import { type GatewayIdentity, type GatewaySecurity, gatewayTimes } from '../../model/gateways/gateways.ts'
 import { s3Version } from '../../model/objects/attributes.ts'
 import type { Env } from '../../ports/env.ts'
+import { taskOf } from '../../ports/tasks.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import { sleep } from '../../sdk/call/scope.ts'
 import { Heartbeat } from '../../sdk/admin/gateway-heartbeat.ts'
@@ -144,12 +145,18 @@ export class ClusterWatch {
   }
 
   async #beat(heartbeat: Heartbeat): Promise<void> {
+    const task = taskOf(this.#env, 'send heartbeats', {
+      everyMs: gatewayTimes.heartbeatMs,
+      coveredBy: ['GATEWAY_DOWN'],
+    })
     try {
       await heartbeat.send(this.#parts.isSupervised(), this.#stopped.signal, this.#parts.security())
       this.#reachedMs = this.#env.clock.monotonicMs()
       this.#isHurried = false
       this.#isRefused = false
+      task.succeeded()
     } catch (error) {
+      task.failed(error)
       const failure = asStoreError(error, 'reach the cluster')
       this.#reason = failure.message
       this.#isHurried = failure.retryable

@@ -44,7 +44,7 @@ export async function runMetaNode(
   const filesystem = filesystemId(host.id, await deviceOf(resolve(config.dataDir)))
   const node = createMetaNode(env, stores, { ...config, host, filesystem })
   const diedMs = await readLastAlive(stores.files)
-  const marker = new LastAliveMarker(stores.files, env.clock)
+  const marker = new LastAliveMarker(stores.files, env.clock, env.tasks)
   env.metrics.onScrape(() => node.samples())
   const ports = await listenNode(
     config.listen,

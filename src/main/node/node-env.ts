@@ -3,6 +3,7 @@
 import { createNodeClock } from '../../drivers/system/clock.ts'
 import { createJsonLog } from '../../drivers/telemetry/log-json.ts'
 import { countingDenials, securitySamples } from '../../telemetry/security-metrics.ts'
+import { TaskRegistry } from '../../telemetry/task-registry.ts'
 import { createNodeEnv, type NodeEnv } from '../compose.ts'
 import { type OpenSecurity, openSecurity, type SecuritySetup } from './node-security.ts'
 
@@ -22,11 +23,13 @@ export async function createSecuredEnv(setup: SecuritySetup & SecurityOptions): 
   const fields = { by: setup.id }
   const log = createJsonLog({ level: 'info', fields })
   for (const warning of setup.config.warnings) log.warn('configuration warning', { warning })
-  const security = await openSecurity({ clock: createNodeClock(), log }, setup)
+  const clock = createNodeClock()
+  const tasks = new TaskRegistry(clock)
+  const security = await openSecurity({ clock, log, tasks }, setup)
   // Without a certificate there is nothing to reload, and SIGHUP ends the process.
   if (security.server !== undefined && setup.sharesProcess !== true) process.on('SIGHUP', () => void security.reload())
   const role = setup.kind === 'storage' ? 'storage' : 'meta'
-  const env = await createNodeEnv({ role, fields, clientSecurity: security.client })
+  const env = await createNodeEnv({ role, fields, tasks, clientSecurity: security.client })
   env.metrics.onScrape(() => securitySamples(security.node))
   const audit = countingDenials(security.node.audit, env.metrics)
   return { ...env, security: { ...security.node, audit }, transport: security }

@@ -48,7 +48,7 @@ export interface OpenSecurity {
   close(): Promise<void>
 }
 
-type SecurityEnv = Pick<Env, 'clock' | 'log'>
+type SecurityEnv = Pick<Env, 'clock' | 'log' | 'tasks'>
 
 function masterKeyOf({ kind, config, environment }: SecuritySetup): Uint8Array | undefined {
   // A witness stores no secret and signs no capability.

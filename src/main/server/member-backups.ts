@@ -12,7 +12,7 @@ import { dataDirectory, diskDirectory } from '../node/directories.ts'
 import { certificateOf, type Layout } from './child-arguments.ts'
 import { withOwnClient } from './own-client.ts'
 
-export function memberBackups(env: Pick<Env, 'clock' | 'log'>, layout: Layout): MemberBackups {
+export function memberBackups(env: Pick<Env, 'clock' | 'log' | 'tasks'>, layout: Layout): MemberBackups {
   const { settings, addresses } = layout
   const { dir, backupMs: intervalMs } = settings
   const address = addressOf(addresses.host, addresses.port)

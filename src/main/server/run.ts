@@ -107,10 +107,10 @@ async function runOnce(checked: CheckedStart, start: Start, alerter: Alerter, st
     print(line)
   }
   const { layout, state } = checked
-  const supervisor = new Supervisor({ dir: layout.settings.dir, single: layout.settings.single, say })
-  const member = new MetaMember(layout, supervisor, say)
   const clock = createNodeClock()
   const env = { clock, log: createJsonLog({ level: 'warn', fields: { by: 'server' } }), tasks: new TaskRegistry(clock) }
+  const supervisor = new Supervisor({ dir: layout.settings.dir, single: layout.settings.single, say, tasks: env.tasks })
+  const member = new MetaMember(layout, supervisor, say)
   const request = new RestoreRequest(layout.settings.dir)
   const signal = AbortSignal.any([stopping, request.signal])
   try {

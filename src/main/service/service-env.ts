@@ -13,7 +13,9 @@ import { type WatchedCertificate, watchWebCertificate } from '../../drivers/tls/
 import type { CertificateValidity } from '../../model/access/certificate-expiry.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { Log, LogFields } from '../../ports/log.ts'
+import type { Tasks } from '../../ports/tasks.ts'
 import { certificateSamples } from '../../telemetry/security-metrics.ts'
+import { TaskRegistry } from '../../telemetry/task-registry.ts'
 import { createNodeEnv, type NodeEnv } from '../compose.ts'
 import type { ServiceSettings } from './settings.ts'
 
@@ -47,10 +49,14 @@ export async function watchCertificate(
   tls: ServiceSettings['tls'],
   log: Log,
   cleanups: Cleanups,
+  tasks?: Tasks,
 ): Promise<WatchedCertificate | undefined> {
   if (tls === undefined) return undefined
-  const certificate = await watchWebCertificate(tls, (reason) =>
-    log.warn('new certificates refused, the old ones stay in use', { reason }),
+  const certificate = await watchWebCertificate(
+    tls,
+    (reason) => log.warn('new certificates refused, the old ones stay in use', { reason }),
+    undefined,
+    tasks,
   )
   cleanups.add(() => certificate.close())
   return certificate
@@ -87,16 +93,18 @@ export async function openServiceEnv(
     )
   }
   const log = createJsonLog({ level: 'info', fields })
+  const clock = createNodeClock()
+  const tasks = new TaskRegistry(clock)
   const watch = async (sources: MaterialSources): Promise<ReloadingMaterial> => {
-    const watched = await watchMaterial({ clock: createNodeClock(), log }, sources, undefined, () => undefined)
+    const watched = await watchMaterial({ clock, log, tasks }, sources, undefined, () => undefined)
     cleanups.add(() => watched.stop())
     return watched
   }
   const material = usesTls(connection) ? await watch({ ca, ...connection.certificate }) : undefined
   const clients = clientCa === undefined ? undefined : await watch({ ca: clientCa })
   const clientSecurity = material && { material: () => material.current(), allowsPlainText: () => false, credentials }
-  const certificate = await watchCertificate(tls, log, cleanups)
-  const drivers = await createNodeEnv({ role, fields, clientSecurity })
+  const certificate = await watchCertificate(tls, log, cleanups, tasks)
+  const drivers = await createNodeEnv({ role, fields, tasks, clientSecurity })
   const env = { ...drivers, localDisks: openLocalDisks(localDisks, drivers, cleanups) }
   const certificates = (): CertificateValidity[] => [
     ...(material?.current().validities ?? []),

@@ -2,6 +2,7 @@
 
 import { Backoff } from '../../base/backoff.ts'
 import { createNodeClock } from '../../drivers/system/clock.ts'
+import { taskOf } from '../../ports/tasks.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import { sleep } from '../../sdk/call/scope.ts'
 import type { Child, Supervisor } from './supervisor.ts'
@@ -19,6 +20,7 @@ export async function followJobs(
 ): Promise<void> {
   const clock = createNodeClock()
   const backoff = new Backoff(listBackoff)
+  const task = taskOf(supervisor, 'start the replicator when needed')
   let child: Child | undefined
   const setRunning = async (isWanted: boolean): Promise<void> => {
     if (isWanted === (child !== undefined)) return
@@ -31,9 +33,10 @@ export async function followJobs(
   for (let after: number | undefined; !signal.aborted; ) {
     const startMs = performance.now()
     const wait = after === undefined ? {} : { after, waitMs: pollMs }
-    const list = await store.admin.jobs.list({ ...wait, signal }).catch(() => undefined)
+    const list = await store.admin.jobs.list({ ...wait, signal }).catch((error: unknown) => void task.failed(error))
     // A start fails if the log cannot be opened. The next poll tries again.
-    if (list !== undefined && !signal.aborted) await setRunning(list.jobs.length > 0).catch(() => undefined)
+    if (list !== undefined && !signal.aborted)
+      await task.run(() => setRunning(list.jobs.length > 0)).catch(() => undefined)
     const isNews = list !== undefined && list.revision !== after
     after = list?.revision ?? after
     if (isNews || performance.now() - startMs >= pollMs / 2) backoff.reset()

@@ -8,6 +8,7 @@
 import { join } from 'node:path'
 import { Backoff } from '../../base/backoff.ts'
 import { asStoreError } from '../../model/errors.ts'
+import { type Task, taskOf, type WithTasks } from '../../ports/tasks.ts'
 import type { NodeKind } from '../node/node-settings.ts'
 import { EmbeddedNode } from './embedded-node.ts'
 import { rotateLog } from './log-rotation.ts'
@@ -29,7 +30,7 @@ export interface ChildSpec extends ProcessOptions {
   readonly beforeRestart?: (() => Promise<void>) | undefined
 }
 
-export interface SupervisorOptions {
+export interface SupervisorOptions extends WithTasks {
   /** The logs are in its folder `logs`, which must exist. */
   readonly dir: string
   /** Run all children in this process. */
@@ -43,6 +44,7 @@ interface Entry {
   timer?: NodeJS.Timeout
   /** Set while a drill holds the child. */
   hold?: { readonly release: () => void; onRelease?: () => void } | undefined
+  startedMs?: number
 }
 
 const restartBackoff = { firstMs: 200, maxMs: 30_000 }
@@ -82,9 +84,20 @@ export class Supervisor {
 
   constructor(options: SupervisorOptions) {
     this.#options = options
+    const task = taskOf(options, 'rotate the logs')
     this.#rotation = setInterval(() => {
-      for (const path of new Set(this.children.map(({ logPath }) => logPath))) rotateLog(path)
+      const paths = new Set(this.children.map(({ logPath }) => logPath))
+      const failure = [...paths].map((path) => rotateLog(path)).find((error) => error !== undefined)
+      if (failure === undefined) task.succeeded()
+      else task.failed(failure)
+      for (const [child, { spec, startedMs = 0 }] of this.#entries) {
+        if (child.alive && performance.now() - startedMs >= steadyMs) this.#taskOf(spec).succeeded()
+      }
     }, rotateEveryMs).unref()
+  }
+
+  get tasks(): WithTasks['tasks'] {
+    return this.#options.tasks
   }
 
   /** The children that were started and not told to stop, including dead ones. */
@@ -113,8 +126,21 @@ export class Supervisor {
     this.onChange()
   }
 
+  /** A console or a replicator that keeps crashing has no other finding. */
+  #taskOf({ title, kind }: ChildSpec): Task {
+    const coveredBy =
+      kind === 'meta'
+        ? (['META_DOWN'] as const)
+        : kind === 'storage'
+          ? (['NODE_DOWN', 'DISK_FAILED'] as const)
+          : (['GATEWAY_DOWN'] as const)
+    return taskOf(this.#options, 'keep a process running', { instance: title, coveredBy })
+  }
+
   #watch(child: Child): void {
     const startMs = performance.now()
+    const started = this.#entries.get(child)
+    if (started !== undefined) started.startedMs = startMs
     const ended = (): void => {
       const entry = this.#entries.get(child)
       if (entry === undefined || this.#isStopping) return
@@ -133,6 +159,7 @@ export class Supervisor {
   }
 
   #restartLater(child: Child, entry: Entry, failure: string): void {
+    this.#taskOf(entry.spec).failed(`it ${failure}`)
     this.#options.say(`${entry.spec.title} is restarted, because it ${failure}`)
     entry.timer = setTimeout(() => {
       Promise.resolve(entry.spec.beforeRestart?.())
@@ -169,6 +196,7 @@ export class Supervisor {
   async stop(child: Child): Promise<void> {
     const entry = this.#entries.get(child)
     clearTimeout(entry?.timer)
+    if (entry !== undefined) this.#taskOf(entry.spec).close()
     this.#entries.delete(child)
     entry?.hold?.release()
     child.signal('SIGTERM')

@@ -6,6 +6,7 @@
 import { fromUtf8, utf8 } from '../../base/bytes.ts'
 import type { Clock, Timer } from '../../ports/clock.ts'
 import type { Files } from '../../ports/files.ts'
+import { type Task, taskOf, type Tasks } from '../../ports/tasks.ts'
 
 const name = 'last-sign'
 /** Sets the precision of an outage's start time when no client was writing. */
@@ -20,15 +21,17 @@ export async function readLastAlive(files: MarkerFiles): Promise<number> {
   return Number.isSafeInteger(atMs) && atMs > 0 ? atMs : 0
 }
 
-/** Writes the marker periodically. Only a report depends on it, so failures are ignored. */
+/** Writes the marker periodically. Only a report depends on it, so the node survives a failure. */
 export class LastAliveMarker {
   readonly #files: MarkerFiles
   readonly #clock: Clock
+  readonly #task: Task
   #timer: Timer | undefined
   #writing: Promise<void> = Promise.resolve()
   #stopped = false
 
-  constructor(files: MarkerFiles, clock: Clock) {
+  constructor(files: MarkerFiles, clock: Clock, tasks?: Tasks) {
+    this.#task = taskOf({ tasks }, 'record that the node runs', { coveredBy: ['META_LOW_SPACE'] })
     this.#files = files
     this.#clock = clock
   }
@@ -36,7 +39,7 @@ export class LastAliveMarker {
   start(): void {
     if (this.#stopped) return
     const bytes = utf8(String(Math.floor(this.#clock.wallMs())))
-    this.#writing = this.#files.overwrite(name, bytes).catch(() => undefined)
+    this.#writing = this.#task.run(() => this.#files.overwrite(name, bytes)).catch(() => undefined)
     this.#timer = this.#clock.after(everyMs, () => this.start())
   }
 

@@ -162,6 +162,8 @@ export interface Replicator {
    * then sent to `peer`. Without that, the same addresses would lead to two leaders.
    */
   yieldIfOutgrown?(peer: PeerMark): void
+  /** Steps down if this node still leads in `term`. It may be elected again. */
+  resign?(term: number): void
   /**
    * Called with the term once this node leads and has applied its first entry, and with undefined when it steps down.
    * `loss` is set after an unplanned period without a leader.

@@ -13,6 +13,7 @@ import type { holdfast } from '../../wire/messages.ts'
 import { nodeMethods } from '../../wire/methods.ts'
 import type { AppliedReply, LeaderLoss } from '../common/types.ts'
 import { Leadership } from './leadership.ts'
+import { BrokenAssertions } from './runtime/broken-assertions.ts'
 import { type ControlDeps, notLeader, LeaderContext } from './runtime/leader-context.ts'
 
 /** Nothing runs before `becomeLeader`. */
@@ -22,12 +23,14 @@ export class Control {
   readonly #config: MetaConfig
   #leadership: Leadership | undefined
   #stopped = false
+  readonly #assertions: BrokenAssertions
   readonly #loaded = new WeakSet<Leadership>()
 
   constructor(env: Env, deps: ControlDeps, config: MetaConfig) {
     this.#env = env
     this.#deps = deps
     this.#config = config
+    this.#assertions = new BrokenAssertions(env)
   }
 
   /** Registers the NodeControl service. */
@@ -47,7 +50,10 @@ export class Control {
     this.stepDown()
     if (this.#stopped) return
     this.#env.log.info('controllers take office', { term })
-    const leadership = new Leadership(new LeaderContext(term, this.#env, this.#deps, this.#config), loss)
+    const leadership = new Leadership(
+      new LeaderContext(term, this.#env, this.#deps, this.#config, this.#assertions),
+      loss,
+    )
     // Callers await `loaded` when they need it. A term that ends before then is not an error.
     leadership.loaded.then(() => this.#loaded.add(leadership)).catch(() => undefined)
     this.#leadership = leadership
@@ -62,7 +68,8 @@ export class Control {
 
   /** Called after every applied group, in order, on every node. */
   onApplied(_index: number, results: readonly AppliedReply[]): void {
-    this.#leadership?.onApplied(results)
+    const leadership = this.#leadership
+    leadership?.context.guard('follow the applied entries', () => leadership.onApplied(results))
   }
 
   stop(): Promise<void> {

@@ -223,7 +223,7 @@ export class Leadership {
     this.erasure = erasureOf(this, this.#changes, this.#deletes, () => this.#scanned)
     this.members = new MemberControl(context, this)
     this.#clusterChanges = new ClusterChanges(this, this.#deletes, [this.lifecycle, this.#feedTrimmer])
-    this.context.run('become leader', () => this.#start())
+    this.#start().catch((error: unknown) => context.report('become leader', error))
   }
 
   /** True when all under-replicated chunks are known. */
@@ -387,9 +387,12 @@ export class Leadership {
   }
 
   async #start(): Promise<void> {
+    const step = (work: () => Promise<unknown>): Promise<void> => this.context.insist('become leader', work)
     await this.loaded
-    await this.repair.holds.load()
-    for (const { disk } of await this.context.queries.findings()) this.topology.disksWithCorruption.add(disk)
+    await step(async () => {
+      await this.repair.holds.load()
+      for (const { disk } of await this.context.queries.findings()) this.topology.disksWithCorruption.add(disk)
+    })
     this.health.start()
     this.members.start()
     new SlowDisks(this.context, this.topology).start()
@@ -400,15 +403,15 @@ export class Leadership {
     this.#modes.start()
     this.#domains = new DomainWatch(this.topology)
     this.#scan.addAll(this.topology.disks.keys(), (disk) => this.topology.disks.get(disk)?.record.live === false)
-    await this.#clientSessions.load()
-    await this.incidents.load(this.#loss)
+    await step(() => this.#clientSessions.load())
+    await step(() => this.incidents.load(this.#loss))
     this.#postRepair.wake()
-    await this.repair.scanShort()
+    await step(() => this.repair.scanShort())
     this.balance.settingsChanged()
     this.erasure.start()
     this.#tolerance.start(this.processes, this.history)
     this.#growth.check()
-    await this.leases.expirePostdated()
+    await step(() => this.leases.expirePostdated())
   }
 
   async #readStatus(): Promise<LeaderStatus> {

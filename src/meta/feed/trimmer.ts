@@ -71,6 +71,7 @@ export class FeedTrimmer {
   async #trim(bucket: number): Promise<void> {
     const reply = await this.#context.propose({ kind: 'trimFeed', bucket })
     if (!reply.ok) throw new StoreError(reply.code, `trim a change feed: ${reply.message}`)
+    this.#worker.progressed()
     await this.#context.sleep(pauseMs)
   }
 }

@@ -156,6 +156,7 @@ export class JobControl {
       const isLast = notes.length < sweptNotesMax
       const reply = await this.#context.propose({ kind: 'sweepJobNotes', set, notes, isLast })
       if (!reply.ok) throw new StoreError(reply.code, reply.message)
+      this.#sweeper.progressed()
       await this.#context.sleep(sweepPauseMs)
     }
   }

@@ -12,6 +12,7 @@ import { type Sealed, sealedKinds } from '../../core/meta/keys/sealed-records.ts
 import { keyAfterPrefix } from '../../core/meta/schema/keys.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { Entropy } from '../../ports/entropy.ts'
+import { taskOf } from '../../ports/tasks.ts'
 import type { LeaderContext, Proposal } from '../control/runtime/leader-context.ts'
 import type { MetaMachine } from '../state/machine.ts'
 import { rewrapDataKey } from '../state/object-keys.ts'
@@ -92,6 +93,7 @@ export class RewrapScan {
           const cursor = start === undefined ? emptyBytes : next
           await mustApply(this.#context, { kind: 'rewrapRecords', check: this.#check, rewraps, cursor })
         }
+        taskOf(this.#context.env, 'rotate the master key').progressed()
         await this.#context.sleep(pauseMs)
       }
     }

@@ -9,6 +9,7 @@ import { asStoreError, StoreError } from '../../model/errors.ts'
 import type { HealthFinding } from '../../model/health-codes.ts'
 import type { Timer } from '../../ports/clock.ts'
 import type { Env } from '../../ports/env.ts'
+import { taskOf } from '../../ports/tasks.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { Control } from '../control/control.ts'
 import type { LeaderContext } from '../control/runtime/leader-context.ts'
@@ -111,7 +112,8 @@ export class KeyRotation {
     this.#timer = this.#env.clock.after(isActive ? delayMs : retirementCheckMs, () => {
       this.#timer = undefined
       this.#isBusy = true
-      this.#step()
+      taskOf(this.#env, 'rotate the master key')
+        .run(() => this.#step())
         .then(() => (this.#problem = ''))
         .catch((cause: unknown) => {
           const { code, message } = asStoreError(cause, 'rotate the master key')

@@ -166,6 +166,12 @@ class RaftHost implements RaftReplicator {
     this.#core((raft) => raft.resign())
   }
 
+  resign(term: number): void {
+    this.#core((raft) => {
+      if (raft.view.term === term) raft.resign()
+    })
+  }
+
   clusterIncarnation(): number {
     return this.#formation.identity?.clusterIncarnation ?? 1
   }

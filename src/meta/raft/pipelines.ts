@@ -13,6 +13,7 @@ import type { Env } from '../../ports/env.ts'
 import type { Raft } from '../../core/raft/raft.ts'
 import type { AppendTask, ApplyTask, FetchTask, Ready } from '../../core/raft/ready.ts'
 import type { Entry, RaftLimits } from '../../core/raft/types.ts'
+import { taskOf } from '../../ports/tasks.ts'
 import type { HardStateSlots } from '../wal/hard-state.ts'
 import type { RaftLog } from '../wal/types.ts'
 import { checkpointEnd, checkpointEntries } from './digests.ts'
@@ -220,7 +221,7 @@ export class Pipelines {
     // A flush needs space, and the compaction frees some.
     if (this.#host.lowSpace()) return true
     try {
-      await machine.flush?.()
+      await taskOf(env, 'compact the Raft log').run(async () => machine.flush?.())
       return true
     } catch (error) {
       env.log.warn('the raft log was not compacted', { reason: asStoreError(error, 'flush the state').message })

@@ -12,6 +12,7 @@ import type { Env } from '../../ports/env.ts'
 import type { SnapshotOffer } from '../../core/raft/messages.ts'
 import type { Raft } from '../../core/raft/raft.ts'
 import type { SnapshotMark } from '../../core/raft/types.ts'
+import { taskOf } from '../../ports/tasks.ts'
 import type { RaftLog } from '../wal/types.ts'
 import { sendSnapshot } from '../peers/snapshot-transfer.ts'
 import type { LinkIdentity } from '../peers/link-identity.ts'
@@ -146,12 +147,15 @@ export class Snapshots {
     }
     env.log.info('sending a snapshot', { to, index })
     let installed = false
+    const task = taskOf(env, 'send a snapshot', { coveredBy: ['META_DOWN', 'META_LOW_SPACE'] })
     try {
       const head = { ...self, configIndex: core.config.index }
       await sendSnapshot(env, head, this.#host.addressOf(to), offer, pieces, signal)
       installed = true
+      task.succeeded()
       env.log.info('snapshot sent', { to, index })
     } catch (error) {
+      task.failed(error)
       env.log.warn('snapshot was not installed', { to, index, reason: asStoreError(error, 'snapshot').message })
     }
     sent.inFlight = false

@@ -16,6 +16,7 @@ import type { Timer } from '../../ports/clock.ts'
 import type { Env } from '../../ports/env.ts'
 import type { CallContext, NetServer } from '../../ports/net.ts'
 import type { NodeSecurity } from '../../ports/security/node-security.ts'
+import { taskOf } from '../../ports/tasks.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { raftMethods } from '../../wire/methods.ts'
 import type { AnonymousCaller } from '../access/anonymous-callers.ts'
@@ -128,8 +129,11 @@ export class ClusterSecurity {
     this.#timer = this.#env.clock.after(tickMs, () => {
       // Certificates expire without any event.
       this.#guard?.recheck()
-      this.#recordIfConfigured(security)
-        .then(() => (this.#isPollDue() ? this.refresh() : this.#follow(security)))
+      taskOf(this.#env, 'follow the security mode')
+        .run(async () => {
+          await this.#recordIfConfigured(security)
+          await (this.#isPollDue() ? this.refresh() : this.#follow(security))
+        })
         .catch((error: unknown) => {
           this.#env.log.debug('security mode not refreshed', { reason: asStoreError(error, 'refresh').message })
         })

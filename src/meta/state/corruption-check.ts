@@ -11,6 +11,7 @@ import { fromUtf8, utf8 } from '../../base/bytes.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { Clock, Timer } from '../../ports/clock.ts'
 import type { KvFactory, KvRepairResult } from '../../ports/kv.ts'
+import { type Task, taskOf, type Tasks } from '../../ports/tasks.ts'
 import { lostAdvice, withoutLostAdvice } from '../wal/format.ts'
 import type { MetaStores } from '../common/types.ts'
 
@@ -75,11 +76,19 @@ export class StateScrubber {
   readonly #name: string
   readonly #clock: Pick<Clock, 'after'>
   readonly #found: (error: StoreError) => void
+  readonly #task: Task
   #pass: AsyncIterator<string | undefined> | undefined
   #timer: Timer | undefined
   #stopped = false
 
-  constructor(kv: KvFactory, name: string, clock: Pick<Clock, 'after'>, found: (error: StoreError) => void) {
+  constructor(
+    kv: KvFactory,
+    name: string,
+    clock: Pick<Clock, 'after'>,
+    found: (error: StoreError) => void,
+    tasks?: Tasks,
+  ) {
+    this.#task = taskOf({ tasks }, 'scrub the metadata', { everyMs: passIntervalMs })
     this.#kv = kv
     this.#name = name
     this.#clock = clock
@@ -89,6 +98,7 @@ export class StateScrubber {
 
   stop(): void {
     this.#stopped = true
+    this.#task.close()
     this.#timer?.cancel()
   }
 
@@ -96,11 +106,15 @@ export class StateScrubber {
     if (this.#stopped) return
     this.#timer = this.#clock.after(delayMs, () => {
       this.#pass ??= this.#kv.scanForCorruption?.(this.#name, true)[Symbol.asyncIterator]()
-      this.#pass?.next().then(
-        ({ done, value }) => this.#checked(done === true, value),
-        // After a read error, such as too many open files, retry in the next pass.
-        () => this.#checked(true, undefined),
-      )
+      const pass = this.#pass
+      if (pass === undefined) return
+      this.#task
+        .run(() => pass.next())
+        .then(
+          ({ done, value }) => this.#checked(done === true, value),
+          // After a read error, such as too many open files, retry in the next pass.
+          () => this.#checked(true, undefined),
+        )
     })
   }
 

@@ -11,6 +11,7 @@ import { asStoreError, StoreError } from '../../model/errors.ts'
 import { securityVersion } from '../../model/access/security.ts'
 import type { Timer } from '../../ports/clock.ts'
 import type { Env } from '../../ports/env.ts'
+import { taskOf } from '../../ports/tasks.ts'
 import type { Replicator } from '../common/types.ts'
 import type { MetaMachine } from './machine.ts'
 import { type KeyRing, keyRingOf } from '../keys/ring.ts'
@@ -107,7 +108,8 @@ export class MasterKeyGuard {
     if (this.#stopped || this.#timer !== undefined || version < securityVersion || this.#isSettled) return
     if (this.#recorded === '' && this.#env.security?.configured === 'off') return
     this.#timer = this.#env.clock.after(delayMs, () => {
-      this.#step()
+      taskOf(this.#env, 'check the master key')
+        .run(() => this.#step())
         .catch((error: unknown) => {
           this.#env.log.debug('master key not confirmed', {
             reason: asStoreError(error, 'check the master key').message,

@@ -19,6 +19,7 @@ import { isStoreError, StoreError } from '../../model/errors.ts'
 import { newestVersion } from '../../model/version.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { Kv } from '../../ports/kv.ts'
+import type { Tasks } from '../../ports/tasks.ts'
 import { damaged, fillStore, imagePieces } from './image.ts'
 import { ListImages } from './list-images.ts'
 import { WriteBackBuffer } from './write-back-buffer.ts'
@@ -83,8 +84,8 @@ export interface MetaMachine extends StateMachine {
 }
 
 /** Does no I/O before `open`. Without a clock, every apply group is written to the store at once. */
-export function createMachine(stores: MetaStores, clock?: Pick<Clock, 'after'>): MetaMachine {
-  return new Machine(stores, clock)
+export function createMachine(stores: MetaStores, clock?: Pick<Clock, 'after'>, tasks?: Tasks): MetaMachine {
+  return new Machine(stores, clock, tasks)
 }
 
 export function storeName(number: number): string {
@@ -126,6 +127,7 @@ class Machine implements MetaMachine {
     contains: (mark) => containsMark(this.points.records, mark),
   }
   readonly #stores: MetaStores
+  readonly #tasks: Tasks | undefined
   readonly #clock: Pick<Clock, 'after'> | undefined
   readonly #clusterHandlers: ((cluster: ClusterFacts) => void)[] = []
   readonly #accessHandlers: (() => void)[] = []
@@ -140,7 +142,8 @@ class Machine implements MetaMachine {
   /** Resolves when the store that an install replaced is gone. */
   #leaving: Promise<void> = Promise.resolve()
 
-  constructor(stores: MetaStores, clock: Pick<Clock, 'after'> | undefined) {
+  constructor(stores: MetaStores, clock: Pick<Clock, 'after'> | undefined, tasks: Tasks | undefined) {
+    this.#tasks = tasks
     this.#stores = stores
     this.#clock = clock
     this.queries = createQueries(() => this.#pending)
@@ -181,7 +184,13 @@ class Machine implements MetaMachine {
     this.#cluster = this.points.cluster()
     this.#watch?.stop()
     if (this.#clock === undefined) return
-    this.#watch = new StateScrubber(this.#stores.kv, name, this.#clock, (error) => this.#failIn(name, error))
+    this.#watch = new StateScrubber(
+      this.#stores.kv,
+      name,
+      this.#clock,
+      (error) => this.#failIn(name, error),
+      this.#tasks,
+    )
   }
 
   /** Records damage first, because a start checks only the newest files. */

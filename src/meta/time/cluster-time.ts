@@ -5,6 +5,7 @@ import { agrees, likeliestMs, type Reading } from '../../core/time/agreement.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import type { Clock, Timer } from '../../ports/clock.ts'
 import type { Env } from '../../ports/env.ts'
+import { type Task, taskOf } from '../../ports/tasks.ts'
 import { clusterClock } from '../common/cluster-clock.ts'
 import { TermTime, type TimeParts } from './term-time.ts'
 
@@ -21,6 +22,7 @@ export class ClusterTime {
   /** Set from the start of a term. `#decided` follows after the first check. */
   #leading: TermTime | undefined
   #decided: TermTime | undefined
+  #task: Task | undefined
   #timer: Timer | undefined
   #estimate = { timeMs: 0, atMs: Number.NEGATIVE_INFINITY }
   #waiting: { readonly done: Promise<void>; readonly wake: () => void } | undefined
@@ -58,6 +60,8 @@ export class ClusterTime {
     this.stepDown()
     const time = new TermTime(term, this.#env, this.#parts)
     this.#leading = time
+    const task = taskOf(this.#env, 'check the clocks')
+    this.#task = task
     const checked = (): void => {
       if (this.#leading !== time) return
       this.#timer = this.#env.clock.after(checkMs, check)
@@ -70,11 +74,12 @@ export class ClusterTime {
       this.#env.log.debug('proposal failed', { kind: 'setTime', reason: asStoreError(error, 'propose').message })
       if (this.#leading === time) this.#timer = this.#env.clock.after(retryMs, check)
     }
-    const check = (): void => void time.check().then(checked, failed)
+    const check = (): void => void task.run(() => time.check()).then(checked, failed)
     check()
   }
 
   stepDown(): void {
+    this.#task?.close()
     this.#timer?.cancel()
     this.#leading = undefined
     this.#decided = undefined

@@ -6,6 +6,7 @@
 
 import { Backoff } from '../../base/backoff.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
+import { taskOf } from '../../ports/tasks.ts'
 import type { Job, JobKind, JobList } from '../../sdk/api/replication/job-types.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import { Scope, sleep } from '../../sdk/call/scope.ts'
@@ -68,9 +69,12 @@ export class Supervisor {
   async run(signal: AbortSignal, waitMs: number = Number.POSITIVE_INFINITY): Promise<void> {
     const { clock, entropy } = this.#parts.env
     const backoff = new Backoff(listBackoff)
+    const task = taskOf(this.#parts.env, 'follow the list of jobs', { everyMs: pollMs })
     const endMs = clock.monotonicMs() + waitMs
     while (!signal.aborted) {
       const error = await this.#step(signal)
+      if (error === undefined) task.succeeded()
+      else task.failed(error)
       if (error === undefined) backoff.reset()
       else if (!this.#wasReady && (!error.retryable || clock.monotonicMs() >= endMs)) throw error
       else {

@@ -6,7 +6,7 @@ import type { Job, JobSave } from '../../sdk/api/replication/job-types.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import type { WanLink } from '../../sdk/wan/wan-link.ts'
 
-export type JobEnv = Pick<Env, 'clock' | 'entropy' | 'log' | 'metrics'>
+export type JobEnv = Pick<Env, 'clock' | 'entropy' | 'log' | 'metrics' | 'tasks'>
 
 export interface JobRun {
   readonly env: JobEnv

@@ -14,6 +14,7 @@ import { toHex } from '../../base/bytes.ts'
 import { asStoreError, type ErrorCode, StoreError, withOutcome } from '../../model/errors.ts'
 import type { Timer } from '../../ports/clock.ts'
 import type { Env } from '../../ports/env.ts'
+import { taskOf } from '../../ports/tasks.ts'
 import type { SessionCall } from '../../wire/methods.ts'
 import type { MetaCaller, MetaCallOptions, MetaReplyOf, MetaRequestOf } from './calls.ts'
 import { abortReason, Scope, withSignal } from '../call/scope.ts'
@@ -225,7 +226,9 @@ export class ClientSession implements MetaCaller {
     if (idleMs < held.ttlMs / 3) return this.#keepLater(held, held.ttlMs / 3 - idleMs)
     let delayMs = held.ttlMs / 3
     try {
-      await this.#leader.call('keepSession', { session: held.id }, { signal: this.#lifetime.signal })
+      await taskOf(this.#env, 'keep the client session').run(() =>
+        this.#leader.call('keepSession', { session: held.id }, { signal: this.#lifetime.signal }),
+      )
       held.heardMs = Math.max(held.heardMs, askedMs)
     } catch (error) {
       const failure = asStoreError(error, 'keep the client session')

@@ -6,6 +6,7 @@ import type { Entropy } from '../../ports/entropy.ts'
 import type { Hasher } from '../../ports/compute/hasher.ts'
 import type { Log } from '../../ports/log.ts'
 import type { PageCheck } from '../../core/volume/page-check.ts'
+import type { WithTasks } from '../../ports/tasks.ts'
 
 /** An empty object that carries a text. */
 export interface StoredRecord {
@@ -83,7 +84,7 @@ export interface ObjectPort {
   commit(changes: readonly ObjectChange[], options: CommitOptions): Promise<void>
 }
 
-export interface VolumeEnv {
+export interface VolumeEnv extends WithTasks {
   readonly clock: Clock
   readonly entropy: Entropy
   readonly hasher: Hasher

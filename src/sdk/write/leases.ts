@@ -14,6 +14,7 @@ import { asStoreError, StoreError } from '../../model/errors.ts'
 import { limits } from '../../model/limits.ts'
 import type { Timer } from '../../ports/clock.ts'
 import type { Env } from '../../ports/env.ts'
+import { taskOf } from '../../ports/tasks.ts'
 import type { MetaCaller } from '../meta/calls.ts'
 import { Capabilities, type NodeCapability } from '../transport/capabilities.ts'
 import type { SpaceWaits } from '../call/space-waits.ts'
@@ -235,7 +236,7 @@ export class Leases {
     if (this.#releaseIfDone(held)) return
     held.used = false
     try {
-      await held.capabilities.renew(held.capabilities.serial)
+      await taskOf(this.#env, 'renew writer leases').run(() => held.capabilities.renew(held.capabilities.serial))
       if (this.#held.has(held)) this.#renewLater(held, held.ttlMs / 3)
     } catch (error) {
       const failure = asStoreError(error, 'renew the writer lease')

@@ -17,7 +17,7 @@ const readBytes = 512 * 1024
 /** Shorter than the 30 s for which a meta node waits for its reader. */
 const timeoutMsDefault = 20_000
 
-export interface DiskEnv extends Pick<Env, 'clock' | 'hasher'> {
+export interface DiskEnv extends Pick<Env, 'clock' | 'hasher' | 'tasks'> {
   readonly signal?: AbortSignal | undefined
   readonly timeoutMs?: number | undefined
 }

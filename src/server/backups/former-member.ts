@@ -5,6 +5,7 @@
 
 import { asStoreError } from '../../model/errors.ts'
 import type { Env } from '../../ports/env.ts'
+import { taskOf } from '../../ports/tasks.ts'
 import type { Admin } from '../../sdk/api/admin-types.ts'
 import { sleep } from '../../sdk/call/scope.ts'
 import type { DiskDirectory } from '../directories.ts'
@@ -30,6 +31,7 @@ export async function reportOldFiles(
   signal: AbortSignal,
 ): Promise<void> {
   const disks = options.disks.map((directory) => new BackupDisk({ ...env, signal }, directory))
+  const task = taskOf(env, 'report old backups', { everyMs: repeatMs, coveredBy: ['DISK_FAILED'] })
   while (!signal.aborted) {
     let waitMs = repeatMs
     try {
@@ -38,10 +40,13 @@ export async function reportOldFiles(
           askStandings(disks, { ...options, report: (report) => admin.deletes.report(report, { signal }) }),
         )
       }
+      task.succeeded()
     } catch (error) {
+      task.failed(error)
       env.log.debug('backups not reported', { reason: asStoreError(error, 'report the backups').message })
       waitMs = retryMs
     }
     await sleep(env.clock, waitMs, signal).catch(() => undefined)
   }
+  task.close()
 }

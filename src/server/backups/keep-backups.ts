@@ -6,10 +6,11 @@
  */
 
 import { Backoff } from '../../base/backoff.ts'
-import { asStoreError } from '../../model/errors.ts'
+import { asStoreError, StoreError } from '../../model/errors.ts'
 import { historyVersion } from '../../model/history/mark.ts'
 import { backupAgeLimits, checkBackupSchedule } from '../../model/objects/backup-schedule.ts'
 import type { Env } from '../../ports/env.ts'
+import { type Task, taskOf } from '../../ports/tasks.ts'
 import type { Admin, ClusterStatus } from '../../sdk/api/admin-types.ts'
 import { sleep, within } from '../../sdk/call/scope.ts'
 import type { DataDirectory, DiskDirectory } from '../directories.ts'
@@ -50,6 +51,8 @@ export interface KeeperOptions {
   /** Called each time that the machine has a current backup. */
   readonly onReady?: (() => void) | undefined
 }
+
+const backupStallMs = 3 * 3_600_000
 
 export type KeeperEnv = DiskEnv & Pick<Env, 'entropy' | 'log'>
 
@@ -110,10 +113,15 @@ class Keeper {
     }
     signal.addEventListener('abort', interrupt, { once: true })
     this.#settings.changes?.addEventListener('change', interrupt, { signal })
+    // A large backup reports no progress. BACKUP_STALE tells when backups take too long.
+    const task = taskOf(this.#env, 'back up the metadata', {
+      stallMs: backupStallMs,
+      coveredBy: ['BACKUP_STALE', 'DISK_FAILED', 'DELETES_HELD'],
+    })
     const journaling = this.#journals && Promise.all([this.#journals.run(), this.#watchHold()])
     while (!signal.aborted) {
       // A change during the round has aborted `wake`, so it gets a backup of its own.
-      await pause(await this.#round(), this.#wake.signal)
+      await pause(await this.#round(task), this.#wake.signal)
       if (!this.#wake.signal.aborted) continue
       const settles = this.#isChanged && this.#journals?.needsBackup !== true
       await pause(Math.max(settles ? settleMs : 0, this.#restsUntilMs - clock.monotonicMs()), signal)
@@ -121,6 +129,7 @@ class Keeper {
       this.#wake = new AbortController()
       this.#isChanged = false
     }
+    task.close()
     await journaling
   }
 
@@ -141,10 +150,14 @@ class Keeper {
   }
 
   /** Resolves to the time until the next round. Never rejects. */
-  async #round(): Promise<number> {
+  async #round(task: Task): Promise<number> {
     const { clock, entropy, log } = this.#env
     try {
-      const flaw = await this.#ensureBackup()
+      const flaw = await task.run(async () => {
+        const found = await this.#ensureBackup()
+        if (found !== undefined) task.failed(new StoreError('UNAVAILABLE', `the backup is incomplete: ${found}`))
+        return found
+      })
       this.#afterFailure.reset()
       this.#settings.onReady?.()
       // Pruning resumes when the hold has ended.

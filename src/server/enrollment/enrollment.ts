@@ -1,5 +1,6 @@
 /** A machine's membership in a cluster: its assignment, and the certificates and keys that its nodes need. */
 
+import { brokenAssertionIn } from '../../base/assert.ts'
 import { onAbort } from '../../base/async/on-abort.ts'
 import { toHex } from '../../base/bytes.ts'
 import { shellWord } from '../../base/shell-word.ts'
@@ -8,6 +9,7 @@ import type { ActionHandlers } from '../../model/enrollment/machine-actions.ts'
 import type { Assignment } from '../../model/enrollment/machines.ts'
 import { asStoreError, type ErrorCode, StoreError } from '../../model/errors.ts'
 import type { Log } from '../../ports/log.ts'
+import { type Task, taskOf, type WithTasks } from '../../ports/tasks.ts'
 import { sleep } from '../../sdk/call/scope.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { RequestRunner } from '../requests/runner.ts'
@@ -35,7 +37,7 @@ const finalCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'DATA_LOST',
 ])
 
-export interface FollowOptions {
+export interface FollowOptions extends WithTasks {
   readonly log: Log
   readonly s3Names: readonly string[]
   /** Addresses of other machines, to try besides the saved members. */
@@ -204,6 +206,8 @@ export class Enrollment {
     const outage = new Outage(this.#env.clock, log)
     const runner = new RequestRunner(options.actions ?? {}, () => this.refreshSoon())
     let stateTag = ''
+    const task = taskOf(options, 'follow the assignment')
+    const renewal = taskOf(options, 'check the security files')
     this.#readCertificates()
     try {
       while (!signal.aborted) {
@@ -212,19 +216,21 @@ export class Enrollment {
         try {
           // Open connections outlive a change of the clock, so no failure shows it.
           const isCheckDue = !this.#isCertified || this.#env.clock.monotonicMs() - this.#checked.atMs > checkEveryMs
-          if (isCheckDue) await this.#maintain(outage)
+          if (isCheckDue) await this.#maintain(outage, undefined, renewal)
           if (link.ca !== this.#ca) {
             await link.close()
             link = new LeaderLink(this.#env, this.#ca, log)
           }
           stateTag = await this.#poll({ link, search, runner }, options, stateTag, { waiting, signal })
           outage.ended()
+          task.succeeded()
         } catch (cause) {
           if (waiting.aborted) continue
           const error = asStoreError(cause, 'follow the cluster')
-          if (finalCodes.has(error.code)) throw error
+          if (finalCodes.has(error.code) || brokenAssertionIn(error)) throw error
+          task.failed(error)
           if (isOutage(error)) search.leaderLost()
-          await this.#maintain(outage)
+          await this.#maintain(outage, undefined, renewal)
           await sleep(this.#env.clock, outage.failed(error), waiting).catch(() => undefined)
         }
       }
@@ -336,11 +342,13 @@ export class Enrollment {
     }
   }
 
-  async #maintain(outage: Outage, host?: string): Promise<void> {
+  async #maintain(outage: Outage, host?: string, task?: Task): Promise<void> {
     try {
       const count = await this.#checkFiles(host)
+      task?.succeeded()
       if (count > 0) outage.log.info('certificates renewed without a leader', { count })
     } catch (error) {
+      task?.failed(error)
       const { message: reason } = asStoreError(error, 'renew the certificates')
       if (outage.mayWarn('offline')) outage.log.warn('certificates not renewed without a leader', { reason })
     }

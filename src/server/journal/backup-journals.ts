@@ -5,6 +5,7 @@
 
 import { onAbort } from '../../base/async/on-abort.ts'
 import type { Env } from '../../ports/env.ts'
+import { taskOf } from '../../ports/tasks.ts'
 import type { Admin } from '../../sdk/api/admin-types.ts'
 import { sleep } from '../../sdk/call/scope.ts'
 import type { DiskEnv } from '../backups/disk-io.ts'
@@ -120,6 +121,7 @@ export class BackupJournals {
     const { admin, machine } = this.#options
     const signal = this.#signal
     this.#isReporting = true
+    const task = taskOf(this.#env, 'report the end of the journal', { coveredBy: ['JOURNAL_LAGGING', 'DELETES_HELD'] })
     await sleep(this.#env.clock, reportDelayMs, signal)
     while (!signal.aborted) {
       const ends = this.#writers.filter((writer) => this.#continues(writer)).map(({ synced }) => synced)
@@ -127,7 +129,7 @@ export class BackupJournals {
       if (furthest === undefined || furthest.index <= this.#reportedIndex) break
       const { index, timeMs, digest } = furthest
       try {
-        await admin.reportJournal({ machine, index, timeMs, digest }, { signal })
+        await task.run(() => admin.reportJournal({ machine, index, timeMs, digest }, { signal }))
         this.#reportedIndex = index
       } catch {
         await sleep(this.#env.clock, reportRetryMs, signal)

@@ -10,6 +10,7 @@ import { decode } from '../../base/schema.ts'
 import { batchBytesMax, checkpointRecord } from '../../core/backup/journal-format.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import type { Env } from '../../ports/env.ts'
+import { type Task, taskOf } from '../../ports/tasks.ts'
 import { sleep } from '../../sdk/call/scope.ts'
 import type { DiskEnv } from '../backups/disk-io.ts'
 import { BackupDisk } from '../backups/disk.ts'
@@ -52,6 +53,7 @@ export class Journals {
   readonly #options: JournalsOptions
   readonly #places: readonly Place[]
   readonly #stopping: AbortSignal
+  #task: Task | undefined
   readonly #stopped = new AbortController()
 
   constructor(env: JournalsEnv, options: JournalsOptions, stopping: AbortSignal) {
@@ -75,11 +77,13 @@ export class Journals {
 
   /** Resolves after a stop, when the last entries are synced. Never rejects. */
   async run(): Promise<void> {
+    this.#task = taskOf(this.#env, 'write the metadata journal', { coveredBy: ['JOURNAL_LAGGING', 'DISK_FAILED'] })
     const stop = (): void => this.#stopped.abort()
     const stopListening = onAbort(this.#stopping, () => {
       sleep(this.#env.clock, drainMs, this.#stopped.signal).then(stop, stop)
     })
     await Promise.all(Array.from({ length: this.wanted }, () => this.#keepOne()))
+    this.#task.close()
     stopListening()
     stop()
   }
@@ -101,6 +105,7 @@ export class Journals {
         warnMs = Number.POSITIVE_INFINITY
       }
       if (failure !== undefined) place.failedMs = nowMs
+      if (failure !== undefined) this.#task?.failed(failure)
       place.writer = undefined
       await this.#pause((failure === undefined ? backoffs.feed : backoffs.disk).next(entropy.unit()))
       place.isTaken = false
@@ -163,6 +168,7 @@ export class Journals {
       await writer.append(piece.entries, piece.checkpoint)
       if (writer.batchBytes > batchBytesMax) throw new StoreError('OVERLOADED', 'the journal is too far behind')
       if (writer.batchBytes > 0) continue
+      this.#task?.succeeded()
       const nowMs = this.#env.clock.monotonicMs()
       dueMs = Math.max(dueMs, nowMs - burstBatches * batchMs) + batchMs
       if (dueMs > nowMs) await this.#pause(dueMs - nowMs)

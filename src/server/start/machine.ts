@@ -147,7 +147,7 @@ export class Machine {
     const { env, enrollment, member, checkIncarnation, actions, onAlerts, say } = this.#parts
     const { signal } = this.#stopping
     const { host, port, listenHost, s3Names, join } = this.#options
-    const options = { log: env.log, s3Names, listenHost, seeds: join === undefined ? [] : [join] }
+    const options = { log: env.log, tasks: env.tasks, s3Names, listenHost, seeds: join === undefined ? [] : [join] }
     const [before, now] = [enrollment.recordedAddress, addressOf(host, port)]
     if (before !== now) {
       const command = `holdfast server --data ${shellWord(this.#options.dir)} --join ${shellWord(now)}`

@@ -17,6 +17,7 @@ import { diskHealthTimes } from '../../core/health/disk.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import { limits } from '../../model/limits.ts'
 import { fileError, systemCode } from '../../model/disks/file-errors.ts'
+import { taskOf } from '../../ports/tasks.ts'
 import { Checkpointer } from './log/checkpointer.ts'
 import { Disk } from './disk.ts'
 import { earlyBytesDefault } from './log/early-writes.ts'
@@ -154,7 +155,8 @@ async function assembleWithIndex(
   await space.refresh()
   const { extentBytes, extentStepBytes, hasLowPreallocation, reserveBytes } = options
   const sizes = { extentBytes, extentStepBytes, hasLowPreallocation, reserveBytes, diskId }
-  const table = new ExtentTable(deps.extents, sizes, space, deps.entropy, sum, deps.clock)
+  const recycling = taskOf(deps, 'recycle empty extents', { instance: options.path })
+  const table = new ExtentTable(deps.extents, sizes, space, deps.entropy, sum, deps.clock, recycling)
   const payloadMax = Math.min(limits.chunkBytesMax + sectorBytes + urgentTailBytes, extentBytes / 2 + extentBytes / 16)
   try {
     return await assembleOver(deps, options, gate, sum, { numbers, state, table, space, payloadMax, identity, diskId })
@@ -207,7 +209,12 @@ async function assembleOver(
   if (replayed.damage.length > 0 || lost.size > 0) ledger.recount(await index.recount())
   table.addLiveBytes(ledger.totalLiveBytes)
 
-  const checkpointer = new Checkpointer({ index, ledger, table, gate, clock: deps.clock }, replayed.end, replayed.chain)
+  const task = taskOf(deps, 'save the index', { instance: options.path })
+  const checkpointer = new Checkpointer(
+    { index, task, ledger, table, gate, clock: deps.clock },
+    replayed.end,
+    replayed.chain,
+  )
   const begun = { index, ledger, table, checkpointer }
   const { idMax, active } = await startAccounting(deps, begun, numbers, replayed.end.extent, rebuilt).catch(
     (error: unknown) => {

@@ -27,10 +27,11 @@ import type { Hasher } from '../../ports/compute/hasher.ts'
 import type { KvFactory } from '../../ports/kv.ts'
 import type { Log } from '../../ports/log.ts'
 import type { Metrics } from '../../ports/metrics.ts'
+import type { WithTasks } from '../../ports/tasks.ts'
 import type { ReplayResult } from './recovery/replay.ts'
 
 /** The ports of one disk, scoped to its directory. */
-export interface DiskDeps {
+export interface DiskDeps extends WithTasks {
   readonly files: Files
   readonly extents: ExtentFiles
   readonly kv: KvFactory

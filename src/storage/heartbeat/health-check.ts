@@ -4,9 +4,11 @@
  */
 
 import { CheckWatch, outcomeOf } from '../../core/health/check.ts'
+import { taskLimits } from '../../model/tasks/tasks.ts'
 import type { Clock, Timer } from '../../ports/clock.ts'
 import type { Command } from '../../ports/command.ts'
 import type { Log } from '../../ports/log.ts'
+import { type Task, taskOf, type Tasks } from '../../ports/tasks.ts'
 import type { holdfast } from '../../wire/messages.ts'
 
 /** Delay before rechecking a result that contradicts the current verdict. */
@@ -20,6 +22,7 @@ export interface HealthCheckOptions {
 
 export class HealthCheck {
   readonly #clock: Clock
+  readonly #task: Task
   readonly #log: Log
   readonly #options: HealthCheckOptions
   readonly #changed: () => void
@@ -27,7 +30,12 @@ export class HealthCheck {
   #timer: Timer | undefined
   #stopped = false
 
-  constructor(clock: Clock, log: Log, options: HealthCheckOptions, changed: () => void) {
+  constructor(clock: Clock, log: Log, options: HealthCheckOptions, changed: () => void, tasks?: Tasks) {
+    const { intervalMs } = options
+    this.#task = taskOf({ tasks }, 'run the health command', {
+      everyMs: intervalMs,
+      stallMs: intervalMs + taskLimits.stallMs,
+    })
     this.#clock = clock
     this.#log = log
     this.#options = options
@@ -35,9 +43,9 @@ export class HealthCheck {
   }
 
   start(): void {
-    this.#round().catch((error: unknown) =>
-      this.#log.error('health command stopped by a bug', { reason: String(error) }),
-    )
+    this.#task
+      .run(() => this.#round())
+      .catch((error: unknown) => this.#log.error('health command stopped by a bug', { reason: String(error) }))
   }
 
   async #round(): Promise<void> {

@@ -166,6 +166,7 @@ export class Conversion {
       !context.ended && this.buckets.get(work.number) === work && work.restsUntilMs <= context.nowMs()
     try {
       for (;;) {
+        this.#worker.progressed()
         if (!goesOn() || context.nowMs() >= endMs) return
         if (running.size >= this.#stripesMax) await Promise.race(running)
         else if (pass.next === undefined) {

@@ -196,6 +196,7 @@ export class StripeMaker {
     const nodes = [target, ...reads.map(({ node }) => node)]
     while (budget.capped || !nodes.every((node) => budget.isFree(node))) {
       const nowMs = this.#context.nowMs()
+      this.#context.task('convert to stripes').progressed()
       await this.#context.sleep(Math.min(1000, Math.max(budgetPollMs, (budget.nextMs ?? nowMs) - nowMs)))
     }
     for (const { node: source, bytes } of reads) budget.charge({ source, target, urgent: false }, bytes)
@@ -235,6 +236,7 @@ export class StripeMaker {
     // A failed read leaves the question open, so the error counts.
     if ((await this.#read(group).catch(() => [])) === undefined) return { kind: 'outdated' }
     this.#context.env.metrics.count('holdfast_erasure_failures_total')
+    this.#context.orderFailed('convert to stripes', error)
     // A node that goes down is logged elsewhere, and a refused seal is the normal end of a race.
     const fields = { manifest, code, reason }
     if (code === 'UNAVAILABLE' || code === 'CONDITION_FAILED') this.#context.log.info('conversion put off', fields)

@@ -103,6 +103,7 @@ export class Unsealing {
   async #returnBucket(bucket: number): Promise<boolean> {
     let isDone = true
     for (let from: StripeId = 0; this.#wanted(bucket) !== 'none'; await this.#context.sleep(1)) {
+      this.#worker.progressed()
       const page = await this.#context.queries.bucketStripes(bucket, from, pageStripes)
       for (let at = 0; at < page.length; at += batchMax) {
         if (!(await this.#returnBatch(bucket, page.slice(at, at + batchMax)))) isDone = false
@@ -145,6 +146,7 @@ export class Unsealing {
   async #awaitTurn(bucket: number): Promise<void> {
     const { budget } = this.#parts.repair
     for (let waitMs = pollMs; ; waitMs = Math.min(obstacleMs, waitMs * 2)) {
+      this.#worker.progressed()
       const obstacle = clusterObstacle(this.#context, this.#parts)
       if (obstacle === '' && budget.nextMs === undefined) return
       if (obstacle !== '' && waitMs === obstacleMs) this.#troubles.set(bucket, obstacle)
@@ -176,6 +178,7 @@ export class Unsealing {
     let isDropped = true
     let busyMs = context.nowMs()
     for (let waitMs = pollMs; ; waitMs = Math.min(obstacleMs, waitMs * 1.2)) {
+      this.#worker.progressed()
       const live = this.#live(bucket, waiting)
       const ready = live.filter(({ record, members }) =>
         record.data.every(({ copies }, i) => new Set(this.#nodesOf(members[i]?.chunk)).size >= copies),

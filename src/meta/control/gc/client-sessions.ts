@@ -53,6 +53,7 @@ export class ClientSessions {
 
   async #forget(): Promise<void> {
     for (;;) {
+      this.#worker.progressed()
       const over = await this.#due()
       if (over.length === 0) break
       await this.#context.propose({ kind: 'expireSessions', sessions: over })

@@ -138,6 +138,7 @@ export class Deletes {
         return
       }
       if (this.#context.deletesHeld) return
+      this.#context.task('delete replicas').progressed()
       await this.#batch(disk, queue, queue.chunks, true)
       await this.#batch(disk, queue, queue.orphans, false)
     }
@@ -215,8 +216,9 @@ export class Deletes {
     for (let at = 0; at < chunks.length; at += notedMax) {
       const noted = chunks.slice(at, at + notedMax)
       const reply = await this.#context.propose({ kind: 'deleted', disk, generation, chunks: noted })
-      if (!reply.ok)
-        this.#context.log.warn('deleted replicas not noted', { disk, code: reply.code, reason: reply.message })
+      if (reply.ok) continue
+      this.#context.task('delete replicas').failed(new StoreError(reply.code, reply.message))
+      this.#context.log.warn('deleted replicas not noted', { disk, code: reply.code, reason: reply.message })
     }
   }
 }

@@ -105,6 +105,9 @@ export class Garbage {
       context.version < spentIdsVersion && mayBeCommitted(context.points.records, chunk)
     let first: ChunkId | undefined
     for (;;) {
+      this.#worker.progressed()
+      // That task also runs this loop, or waits for it.
+      context.task('reclaim space').progressed()
       const due = await this.#cursor.take(graceMs, reclaimMax, ({ chunk }) => (isLeased(chunk) ? ['leased'] : 'take'))
       // `start` resumes this.
       if (context.deletesHeld) return
@@ -128,6 +131,7 @@ export class Garbage {
     for (;;) {
       // Trashed objects may have to be restored. `start` resumes this.
       if (context.deletesHeld) return
+      this.#trashWorker.progressed()
       const due = await this.#trashCursor.take(fullGraceMs(context.config), trash.batch, (entry) => {
         const claim = trash.claimOn(entry)
         if (claim === 'backup' || claim === 'download') return ['claimed']

@@ -158,6 +158,7 @@ export class Leases {
     for (;;) {
       const first = this.#expiry.peek()
       if (first === undefined || first.value > this.#context.env.clock.wallMs()) break
+      this.#expiryWorker.progressed()
       const id = first.key
       const record = await this.#context.queries.lease(id)
       if (record === undefined || !record.open) {
@@ -184,8 +185,9 @@ export class Leases {
       const ranges = await this.#ranges(ids)
       await this.#context.barrier()
       for (const range of ranges) {
+        this.#sweepWorker.progressed()
         const clean = await this.#sweep(range).catch((error: unknown) => {
-          this.#context.report('sweep an expired lease', error)
+          this.#context.report('sweep expired leases', error)
           return false
         })
         this.#context.check()
@@ -231,6 +233,7 @@ export class Leases {
     if (session === undefined) return 1
     let orphans = 0
     await session.orders.report(disk, range.from, range.to, reportDeadlineMs, async (page) => {
+      this.#sweepWorker.progressed()
       const unknown: ChunkId[] = []
       let at = 0
       let from = page.from

@@ -34,6 +34,7 @@ export class OrphanedUploads {
 
   async #sweepBucket(bucket: number): Promise<void> {
     for (;;) {
+      this.#worker.progressed()
       const uploads = await this.#context.queries.multipartUploads(bucket, emptyBytes, emptyBytes, sweptUploadsMax)
       if (uploads.length === 0) return
       const reply = await this.#context.propose({ kind: 'sweepUploads', bucket, uploads })

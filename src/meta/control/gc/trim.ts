@@ -133,6 +133,7 @@ export class Trim {
   async #pass(): Promise<void> {
     await this.#context.marksPending
     while (!this.#context.deletesHeld && (this.#chunks.size > 0 || (await this.#takeLeft()))) {
+      this.#worker.progressed()
       const decisions: Decision[] = []
       const members = new MemberTrims(this.#topology, this.#sessions)
       for (const chunk of this.#chunks) {

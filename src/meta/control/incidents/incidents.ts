@@ -337,6 +337,7 @@ export class Incidents {
   async #listedOn(disk: DiskNumber): Promise<number> {
     let listed = 0
     for (let from = 0, pages = 0; listed === pages * pageEntries; pages++) {
+      this.#context.task('open an incident').progressed()
       for await (const { chunk } of this.#context.queries.scanDisk(disk, from, pageEntries)) {
         listed++
         from = chunk + 1
@@ -457,6 +458,7 @@ export class Incidents {
   async #follow(): Promise<void> {
     await this.#machines.group([...this.#open.values()])
     for (const [id, record] of this.#open) {
+      this.#poll.progressed()
       const note = await (record.kind === 'machine' ? this.#machines.next(record) : this.#progress.next(id, record))
       if (note !== undefined) await this.#propose(id, note)
     }

@@ -137,6 +137,7 @@ export class Lifecycle {
       for (let at = 0; at < targets.length; at += size) {
         await this.#expire(bucket, document.index, targets.slice(at, at + size))
       }
+      this.#worker.progressed()
       await context.sleep(pauseMs)
       if (context.deletesHeld || (await queries.lifecycleRules(bucket))?.index !== document.index) break
     }

@@ -180,6 +180,7 @@ export class MemberControl {
     } catch (error) {
       const { code, message: reason } = asStoreError(error, 'change the meta members')
       if (code === 'INTERNAL') throw error
+      this.#context.orderFailed('choose the meta members', error)
       this.#context.log.debug('a change of the meta members is put off', { step: step.kind, reason })
       return retryMs
     }

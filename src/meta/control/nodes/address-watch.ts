@@ -94,6 +94,7 @@ export class AddressWatch {
       const failure = failures > 1 ? (failed?.failure ?? '') : ''
       if (failure !== watched.probeFailure) this.changed()
       watched.probeFailure = failure
+      this.#context.task('check the addresses of a node').succeeded()
       await this.#context.sleep(failed === undefined ? intervalMs : retryMs)
     }
   }

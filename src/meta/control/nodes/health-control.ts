@@ -164,7 +164,7 @@ export class HealthControl {
     if (verdict.kind === 'down') {
       this.#context.log.warn('node down', { node, reason: verdict.reason })
       this.#topology.setHealth(node, this.#watch.orderly(node) ? 'down' : 'suspected', verdict.reason)
-      this.#context.run('fence a node', () => this.#fence(node))
+      this.#context.run('fence a node', () => this.#fence(node), { isEssential: true })
       return
     }
     const { reason } = verdict

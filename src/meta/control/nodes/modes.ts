@@ -152,6 +152,7 @@ export class Modes {
   async #scan(disk: DiskNumber): Promise<void> {
     let from: ChunkId = 0
     for (;;) {
+      this.#removal.progressed()
       const page = await this.#context.queries.diskChunks(disk, from, pageEntries)
       const missed = page.filter((entry) => this.#isDispensable(disk, entry))
       await this.#forgetReplicas(
@@ -184,6 +185,7 @@ export class Modes {
 
   async #forgetReplicas(disk: DiskNumber, chunks: readonly ChunkId[]): Promise<void> {
     for (let at = 0; at < chunks.length; at += forgetMax) {
+      this.#removal.progressed()
       await this.#context.propose({ kind: 'forgetReplicas', disk, chunks: chunks.slice(at, at + forgetMax) })
     }
   }

@@ -5,6 +5,7 @@
  * heartbeat after that, because until then it may still be writing its identity. A new stream replaces the old.
  */
 
+import { brokenAssertionIn } from '../../../base/assert.ts'
 import { type CertificateValidity, reportedCertificates } from '../../../model/access/certificate-expiry.ts'
 import { asStoreError, StoreError } from '../../../model/errors.ts'
 import type { ChunkId, DiskNumber, NodeId } from '../../../model/ids.ts'
@@ -234,6 +235,7 @@ export class Sessions {
       else if (message.result) session.orders.onResult(message.result)
       else if (message.report) session.orders.onReport(message.report)
     } catch (error) {
+      if (brokenAssertionIn(error)) this.#context.report('handle the messages of storage nodes', error)
       session.orders.close(asStoreError(error, `message of node ${session.node}`))
     }
   }
@@ -279,6 +281,6 @@ export class Sessions {
       session.beat({ sequence: heartbeat.sequence, peers })
     }
     if (waits === undefined) answer()
-    else waits.then(answer).catch((error: unknown) => this.#context.report('findings of a heartbeat', error))
+    else void this.#context.attempt('record the findings of a heartbeat', () => waits.then(answer))
   }
 }

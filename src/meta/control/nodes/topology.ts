@@ -90,7 +90,7 @@ export class Topology {
     this.#events = events
     this.placement = new PlacementTable(context.config.placement.scatterWidth)
     this.nodeMachines = new NodeMachines(context, this.nodes, (nodes) => this.#machinesChanged(nodes))
-    this.#refresh = new Worker(context, 'refresh the view of nodes', () => this.#reload())
+    this.#refresh = new Worker(context, 'refresh the view of nodes', () => this.#reload(), { isEssential: true })
   }
 
   async load(): Promise<void> {

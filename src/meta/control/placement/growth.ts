@@ -66,6 +66,7 @@ export class Growth {
       const chunks = await this.#context.queries.limited(copies, from, pageChunks)
       const last = chunks.at(-1)
       if (last === undefined) return from > 0
+      this.#worker.progressed()
       await this.#context.propose({ kind: 'raiseTargets', chunks })
       from = last + 1
     }

@@ -41,6 +41,7 @@ export class QuarantinedStrays {
   async #clear(disk: DiskNumber): Promise<void> {
     if ((await this.#context.queries.erasureBuckets()).length === 0) return
     for (let waitMs = againFirstMs; ; waitMs = Math.min(againMaxMs, 2 * waitMs)) {
+      this.#context.task('look for quarantined strays').progressed()
       const latest = this.#clearing.get(disk)
       if (latest === undefined || this.#context.deletesHeld) return
       if (await this.#find(latest.session, disk)) await this.#context.sleep(waitMs)

@@ -90,7 +90,7 @@ export class Reconcile {
       awaited.set(disk.number, report)
       this.#reporting.set(disk.number, report)
     }
-    this.#context.run('reconcile the disks of a node', () => this.#untilDone(session, awaited))
+    this.#context.run('reconcile a disk', () => this.#untilDone(session, awaited), { isEssential: true })
   }
 
   /** Compares a reconciled disk again. Its replicas stay valid meanwhile. */
@@ -99,7 +99,7 @@ export class Reconcile {
     if (disk === undefined) return
     const underWay = this.#again.has(disk)
     this.#again.set(disk, underWay)
-    if (!underWay) this.#context.run('compare a disk again', () => this.#untilEqual(session, disk))
+    if (!underWay) this.#context.run('reconcile a disk', () => this.#untilEqual(session, disk))
   }
 
   async #untilEqual(session: Session, disk: SessionDisk): Promise<void> {
@@ -192,6 +192,7 @@ export class Reconcile {
     const findings: Findings = { absent: [], returned: [], unknown: [], missing: 0, orphans: 0 }
     const report = this.#reporting.get(disk.number)
     const progress = (): void => {
+      this.#context.task('reconcile a disk').progressed()
       lease.progress()
       if (report !== undefined) report.pageMs = this.#context.nowMs()
     }
@@ -219,6 +220,7 @@ export class Reconcile {
     }
     if (reply.ok) this.#context.log.info('disk reconciled', fields)
     else this.#context.log.warn('disk not reconciled', { ...fields, code: reply.code, reason: reply.message })
+    if (reply.ok) this.#context.task('reconcile a disk').succeeded()
     this.#quarantined.compared(session, disk.number)
   }
 

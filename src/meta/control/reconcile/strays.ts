@@ -230,6 +230,7 @@ export class Strays {
 
   async #checkDoubts(): Promise<void> {
     for (const disk of [...this.#doubts.keys()].sort((a, b) => a - b)) {
+      this.#doubtWorker.progressed()
       const chunks = [...(this.#doubts.get(disk) ?? [])].sort((a, b) => a - b)
       this.#doubts.delete(disk)
       this.#doubtsCount -= chunks.length

@@ -220,6 +220,7 @@ export class RepairCopies {
     const code = isStoreError(error) ? error.code : 'INTERNAL'
     const reason = error instanceof Error ? error.message : String(error)
     this.#context.env.metrics.count('holdfast_repair_failures_total')
+    this.#context.orderFailed('repair a chunk', error)
     this.#context.log.warn('repair copy failed', {
       chunk: formatChunkId(chunk),
       disk: plan.targetDisk,

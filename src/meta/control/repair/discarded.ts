@@ -131,6 +131,7 @@ export class Discards {
       this.#manifests.delete(id)
       const pages = (await queries.manifest(id))?.pages ?? 0
       for (let page = 0; page < pages; page++) {
+        this.#worker.progressed()
         for (const chunk of (await queries.page(id, page)) ?? []) this.#repair.changed(chunk.id)
       }
     }

@@ -165,6 +165,7 @@ export class DiskScan {
       this.#scanning = true
       if (!isRepeating && this.#takeRequest(disk, urgent, isRoutine)) repeatBelow = from
       const startedMs = this.#context.nowMs()
+      this.#worker.progressed()
       const next = await this.#page(disk, from, limit, isRoutine)
       if (isRepeating ? next === undefined || next >= repeatBelow : next === undefined && repeatBelow === 0) break
       if (this.#mustWait(disk, urgent || this.#hasAllWaited)) return this.#postpone(disk)

@@ -347,6 +347,7 @@ export class Repair {
         this.#dirty.delete(chunk)
         if (chunks.push(chunk) === dirtyPage) break
       }
+      this.#dirtyPump.progressed()
       await this.#checkChunks(chunks)
       if (this.#dirty.size === 0) this.schedule()
     }

@@ -95,6 +95,7 @@ export class Salvage {
         due.push(this.#try(first.key, first.value.attempts))
       }
       if (due.length === 0) break
+      this.#worker.progressed()
       await Promise.all(due)
     }
     this.#alarm.set(this.#waiting.peek()?.value.dueMs)

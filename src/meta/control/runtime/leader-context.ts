@@ -5,6 +5,7 @@
  * made here do not fire, and proposals and reads reject with NOT_LEADER, which ends their task.
  */
 
+import { AssertionError, brokenAssertionIn } from '../../../base/assert.ts'
 import { onAbort } from '../../../base/async/on-abort.ts'
 import { withTimeout } from '../../../base/async/timeout.ts'
 import { type Command, encodeCommand, type Reply } from '../../../core/meta/schema/commands.ts'
@@ -14,6 +15,7 @@ import type { Timer } from '../../../ports/clock.ts'
 import type { Env } from '../../../ports/env.ts'
 import type { Log } from '../../../ports/log.ts'
 import { fenceOf } from '../../../model/fence.ts'
+import { type Task, taskOf } from '../../../ports/tasks.ts'
 import type { MetaMachine } from '../../state/machine.ts'
 import { checkProposal } from '../../rpc/proposals.ts'
 import type { MetaPoints, MetaQueries } from '../../state/queries.ts'
@@ -21,6 +23,7 @@ import type { Replicator } from '../../common/types.ts'
 import { underHold, isPostdated } from '../../../core/meta/time/hold.ts'
 import { noHold, type TimeRecord } from '../../../core/meta/time/schema.ts'
 import type { MachineRequests } from '../../enrollment/requests.ts'
+import { BrokenAssertions } from './broken-assertions.ts'
 
 type WithoutNow<C> = C extends unknown ? Omit<C, 'nowMs'> : never
 /** A command without its timestamp, which `propose` adds. */
@@ -34,7 +37,13 @@ export interface ControlDeps {
   readonly machineRequests?: () => Pick<MachineRequests, 'ask'>
 }
 
+interface RunOptions {
+  /** The leader cannot serve without the task, so broken assertions never stop it. */
+  readonly isEssential?: boolean
+}
+
 const retryMs = 100
+const passRetryMs = 1000
 
 export class LeaderContext {
   readonly term: number
@@ -49,9 +58,20 @@ export class LeaderContext {
   readonly #time: ControlDeps['time']
   readonly #abort = new AbortController()
   readonly #timers = new Set<Timer>()
+  readonly #tasks = new Map<string, Task>()
+  readonly #assertions: BrokenAssertions
+  /** An assertion has failed in this term. */
+  #isDistrusted = false
   #marksPending: Promise<void> | undefined
 
-  constructor(number: number, env: Env, deps: ControlDeps, config: MetaConfig) {
+  constructor(
+    number: number,
+    env: Env,
+    deps: ControlDeps,
+    config: MetaConfig,
+    assertions: BrokenAssertions = new BrokenAssertions(env),
+  ) {
+    this.#assertions = assertions
     this.term = number
     this.env = env
     this.log = env.log.with({ term: number })
@@ -103,6 +123,7 @@ export class LeaderContext {
 
   /** While true, no replica is deleted or marked for deletion (docs/RULES.md, rule 2). */
   get deletesHeld(): boolean {
+    if (this.#isDistrusted) return true
     const cluster = this.#machine.cluster()
     return cluster === undefined || cluster.deletesHeld || this.incarnation > cluster.incarnation
   }
@@ -136,6 +157,7 @@ export class LeaderContext {
     this.#abort.abort()
     for (const timer of this.#timers) timer.cancel()
     this.#timers.clear()
+    for (const task of this.#tasks.values()) task.close()
   }
 
   /** Monotonic time, for deadlines and delays. */
@@ -207,14 +229,80 @@ export class LeaderContext {
     if (this.ended) throw notLeader(this.replicator)
   }
 
-  /** Runs a background task. Logs its failure, unless the cause is the end of the term. */
-  run(what: string, work: () => Promise<void>): void {
-    if (this.ended) return
-    work().catch((error: unknown) => this.report(what, error))
+  /** The record of a background task, which ends with the term. */
+  task(what: string): Task {
+    const task = this.#tasks.get(what) ?? taskOf(this.ended ? {} : this.env, what)
+    this.#tasks.set(what, task)
+    return task
   }
 
+  /** True if broken assertions have stopped the task on this node. */
+  isStopped(what: string, { isEssential = false }: RunOptions = {}): boolean {
+    return !isEssential && this.#assertions.isStopped(what)
+  }
+
+  /** Runs and records one pass of a task. Resolves to false if it failed. Never rejects. */
+  async attempt(what: string, pass: () => Promise<unknown>): Promise<boolean> {
+    try {
+      await this.task(what).run(pass)
+      return true
+    } catch (error) {
+      this.#failed(what, error)
+      return false
+    }
+  }
+
+  /** Repeats a step that the term cannot do without until it succeeds. Rejects only with NOT_LEADER. */
+  async insist(what: string, step: () => Promise<unknown>): Promise<void> {
+    while (!(await this.attempt(what, step))) await this.sleep(passRetryMs)
+  }
+
+  /** Runs a background task once. */
+  run(what: string, work: () => Promise<void>, options?: RunOptions): void {
+    if (!this.ended && !this.isStopped(what, options)) void this.attempt(what, work)
+  }
+
+  /** Runs synchronous work, whose error would otherwise end the process of each leader in turn. */
+  guard(what: string, work: () => void): void {
+    try {
+      work()
+      this.task(what).succeeded()
+    } catch (error) {
+      // Nothing retries the rest of the work, so any error leaves the state incomplete.
+      this.report(what, brokenAssertionIn(error) ?? new AssertionError(String(error), { cause: error }))
+    }
+  }
+
+  /** Records and logs an error that a task has caught. */
   report(what: string, error: unknown): void {
+    this.task(what).failed(error)
+    this.#failed(what, error)
+  }
+
+  /** For the failure of an order, which its task logs and retries. Only a bug counts against the task. */
+  orderFailed(what: string, error: unknown): void {
+    if (!isStoreError(error) || error.code === 'INTERNAL') this.report(what, error)
+    else this.task(what).failed(new StoreError('UNAVAILABLE', error.message))
+  }
+
+  #assertionBroke(what: string, error: Error): void {
+    const action = this.#assertions.record(what, error)
+    if (action === 'resign' || !this.#isDistrusted) {
+      this.log.error('an assertion failed on the leader', { what, action, reason: error.message, stack: error.stack })
+    }
+    this.#isDistrusted = true
+    this.task(what).close()
+    this.#tasks.delete(what)
+    if (action === 'hold-deletes') return
+    this.end()
+    // The caller may be inside a step of Raft.
+    this.env.clock.after(0, () => this.replicator.resign?.(this.term))
+  }
+
+  #failed(what: string, error: unknown): void {
     if (this.ended || (isStoreError(error) && error.code === 'NOT_LEADER')) return
+    const broken = brokenAssertionIn(error)
+    if (broken !== undefined) return this.#assertionBroke(what, broken)
     const reason = error instanceof Error ? error.message : String(error)
     if (!isStoreError(error)) this.log.error('control activity failed', { what, reason })
     // Nodes may go down at any time. That is logged elsewhere, and the task resumes when the node returns.
@@ -227,7 +315,7 @@ export class LeaderContext {
     if (this.ended) return { cancel: () => undefined }
     const inner = this.env.clock.after(Math.max(0, delayMs), () => {
       this.#timers.delete(timer)
-      if (!this.ended) handler()
+      if (!this.ended) this.guard('run the timers of the leader', handler)
     })
     const timer: Timer = {
       cancel: () => {
@@ -283,13 +371,23 @@ export class Worker {
   readonly #context: LeaderContext
   readonly #what: string
   readonly #pass: () => Promise<void>
+  readonly #options: RunOptions
+  #retry: Timer | undefined
   #running = false
   #again = false
 
-  constructor(context: LeaderContext, what: string, pass: () => Promise<void>) {
+  constructor(context: LeaderContext, what: string, pass: () => Promise<void>, options: RunOptions = {}) {
     this.#context = context
+    this.#options = options
     this.#what = what
     this.#pass = pass
+    // The task is listed before its first pass.
+    if (!context.isStopped(what, options)) context.task(what)
+  }
+
+  /** A long pass calls this after each step, so that it does not count as stalled. */
+  progressed(): void {
+    this.#context.task(this.#what).progressed()
   }
 
   kick(): void {
@@ -297,22 +395,21 @@ export class Worker {
       this.#again = true
       return
     }
+    if (this.#context.ended || this.#context.isStopped(this.#what, this.#options)) return
     this.#running = true
-    this.#context.run(this.#what, () => this.#loop())
+    void this.#loop()
   }
 
   async #loop(): Promise<void> {
-    try {
-      do {
-        this.#again = false
-        await this.#pass()
-      } while (this.#again && !this.#context.ended)
-    } catch (error) {
-      this.#context.report(this.#what, error)
-      this.#context.after(1000, () => this.kick())
-    } finally {
-      this.#running = false
-    }
+    let isDone: boolean
+    do {
+      this.#again = false
+      isDone = await this.#context.attempt(this.#what, this.#pass)
+    } while (isDone && this.#again && !this.#context.ended)
+    this.#running = false
+    if (isDone) return
+    this.#retry?.cancel()
+    this.#retry = this.#context.after(passRetryMs, () => this.kick())
   }
 }
 

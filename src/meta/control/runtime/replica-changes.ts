@@ -42,7 +42,7 @@ export class ReplicaChanges {
 
   constructor(context: LeaderContext) {
     this.#context = context
-    this.#worker = new Worker(context, 'propose replica changes', () => this.#pass())
+    this.#worker = new Worker(context, 'propose replica changes', () => this.#pass(), { isEssential: true })
     this.#alarm = new Alarm(context, () => this.flush())
   }
 
@@ -88,6 +88,7 @@ export class ReplicaChanges {
 
   async #pass(): Promise<void> {
     while (this.#due) {
+      this.#worker.progressed()
       const batch = this.#waiting.slice(0, batchMax)
       this.#waiting = this.#waiting.slice(batchMax)
       this.#due = this.#waiting.length > 0
@@ -97,6 +98,7 @@ export class ReplicaChanges {
         if (!reply.ok) throw new StoreError(reply.code, reply.message)
         for (const waiting of batch) waiting.done()
       } catch (error) {
+        this.#context.report('propose replica changes', error)
         for (const waiting of batch) waiting.failed(error)
       }
     }

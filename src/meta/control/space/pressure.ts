@@ -210,6 +210,7 @@ export class SpacePressure {
     }
     for (;;) {
       awaitsParts = false
+      this.#context.task('reclaim space').progressed()
       const entries = await cursor.take(leastGraceMs(config), trash.batch, judge)
       if (entries.length > 0) {
         if (last !== 'grace') {

@@ -22,6 +22,8 @@ const readMs = 1000
 
 const nothing = (): ClaimedBytes => ({ due: 0, grace: 0, backup: 0, download: 0, fixed: 0 })
 
+const taskName = 'sum the bytes of deleted data'
+
 export class GarbageUsage {
   readonly #context: LeaderContext
   readonly #trash: Trash
@@ -43,10 +45,8 @@ export class GarbageUsage {
 
   /** The last result. Starts a survey if that is stale. */
   latest(): Readonly<ClaimedBytes> {
-    if (this.#context.nowMs() < this.#staleMs) return this.#total
-    this.#running ??= this.#survey()
-      .catch((error: unknown) => this.#context.report('sum the bytes of deleted data', error))
-      .finally(() => (this.#running = undefined))
+    if (this.#context.nowMs() < this.#staleMs || this.#context.isStopped(taskName)) return this.#total
+    this.#running ??= this.#context.attempt(taskName, () => this.#survey()).then(() => (this.#running = undefined))
     return this.#total
   }
 

@@ -64,6 +64,7 @@ export class PostRepairVerification {
         return
       }
       this.#heldSinceMs = undefined
+      this.#worker.progressed()
       const page = await this.#context.queries.unverified(from.chunk, from.disk, pageCopies)
       const byDisk = new Map<DiskNumber, ChunkId[]>()
       for (const { chunk, disk } of page) byDisk.set(disk, [...(byDisk.get(disk) ?? []), chunk])

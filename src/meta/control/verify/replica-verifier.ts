@@ -254,6 +254,7 @@ export class ReplicaVerifier {
       const first = this.#reports.entries().next().value
       if (first === undefined) return
       const [key, { chunk, disk }] = first
+      this.#reportWorker.progressed()
       this.#reports.delete(key)
       const record = await this.#context.queries.chunk(chunk)
       const stored = record?.replicas.find((replica) => replica.disk === disk)
@@ -261,7 +262,7 @@ export class ReplicaVerifier {
       try {
         await this.examine(disk, [chunk])
       } catch (error) {
-        this.#context.report('verify a reported replica', error)
+        this.#context.report('verify reported replicas', error)
       }
     }
   }
@@ -299,6 +300,7 @@ export async function proveKept(
     disks.map(async ([disk, chunks]) => {
       try {
         proofs.set(disk, await verifier.examine(disk, chunks))
+        context.task('verify the remaining replicas').succeeded()
       } catch (error) {
         context.report('verify the remaining replicas', error)
       }

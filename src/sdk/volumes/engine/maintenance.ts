@@ -1,8 +1,10 @@
 /** The background work of a writable volume. It keeps the log short, and frees overwritten and trimmed space. */
 
 import { Coalescer } from '../../../base/async/coalescer.ts'
+import { onAbort } from '../../../base/async/on-abort.ts'
 import { wasteFactors } from '../../../core/volume/merge-policy.ts'
 import { asStoreError } from '../../../model/errors.ts'
+import { type Task, taskOf } from '../../../ports/tasks.ts'
 import { sleep } from '../../call/scope.ts'
 import { changesMax, type Fence, totalSize } from '../fence.ts'
 import { hasCode } from '../heads.ts'
@@ -16,6 +18,9 @@ import { settleAll, Writes } from './writes.ts'
 /** After a failure, background work pauses for this many idle periods. In a full cluster only the warnings do. */
 const pausePeriods = 3
 
+/** One step merges a whole region. */
+const mergeStallMs = 30 * 60_000
+
 export class Maintenance implements SpaceUser {
   readonly writes: Writes
   readonly #state: VolumeState
@@ -27,6 +32,7 @@ export class Maintenance implements SpaceUser {
   readonly #logWorker = new Coalescer(() => this.#shortenLog())
   readonly #recordDeletes = new Coalescer(() => this.#deleteRecords())
   readonly #mergeWorker = new Coalescer(() => this.#mergeChanged())
+  #task: Task | undefined
   #pausedUntilMs = 0
   #quietUntilMs = 0
   /** The volume was compacted since its last write. */
@@ -49,7 +55,9 @@ export class Maintenance implements SpaceUser {
 
   /** Runs until the volume fails or is closed, and then rejects. */
   async run(): Promise<never> {
-    const { env, signal } = this.#state
+    const { env, name, signal } = this.#state
+    this.#task = taskOf(env, 'merge the layers of a volume', { instance: name, stallMs: mergeStallMs })
+    onAbort(signal, () => this.#task?.close())
     for (;;) {
       await sleep(env.clock, env.tuning.idleMs / 2, signal)
       await this.#attempt(() => this.#tick())
@@ -100,7 +108,7 @@ export class Maintenance implements SpaceUser {
     const { env, name, signal } = this.#state
     const isPaused = (): boolean => signal.aborted || env.clock.monotonicMs() < this.#pausedUntilMs
     try {
-      if (!isPaused()) await work()
+      if (!isPaused()) await (this.#task?.run(work) ?? work())
     } catch (error) {
       // After a takeover, the new writer may have deleted an input.
       if (hasCode(error, 'NOT_FOUND')) await this.#fence.confirm().catch(() => undefined)
@@ -191,6 +199,7 @@ export class Maintenance implements SpaceUser {
     const failures: unknown[] = []
     for (const region of regions) {
       this.#state.signal.throwIfAborted()
+      this.#task?.progressed()
       await work(region).catch((error: unknown) => failures.push(error))
     }
     if (failures.length > 0) throw failures[0]

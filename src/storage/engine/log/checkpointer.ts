@@ -8,6 +8,7 @@
 
 import { comparePositions, type Position } from '../../../core/chunk/position.ts'
 import type { Clock, Timer } from '../../../ports/clock.ts'
+import type { Task } from '../../../ports/tasks.ts'
 import type { ChunkIndex } from '../index/chunk-index.ts'
 import type { ExtentTable } from './extent-table.ts'
 import type { SpaceAccounting } from '../index/space-accounting.ts'
@@ -21,6 +22,7 @@ const logBytesMax = 1024 * 1024 * 1024
 const reclaimMs = 1000
 
 export interface CheckpointerParts {
+  readonly task?: Task
   readonly index: ChunkIndex
   readonly ledger: SpaceAccounting
   readonly table: ExtentTable
@@ -122,7 +124,8 @@ export class Checkpointer {
   #start(): void {
     const { gate } = this.#parts
     if (this.#running !== undefined || this.#stopped || gate.refusal !== undefined || gate.closing) return
-    this.#follow(this.#save(false).catch((error: unknown) => void gate.stop('saving the index', error)))
+    const saving = this.#parts.task?.run(() => this.#save(false)) ?? this.#save(false)
+    this.#follow(saving.catch((error: unknown) => void gate.stop('saving the index', error)))
   }
 
   /** Blocks other checkpoints until `saving` ends. Each saves only changed figures, so they must not be reordered. */
@@ -193,6 +196,7 @@ export class Checkpointer {
 
   /** Stops automatic checkpoints, because the index may be closed or replaced. */
   stop(): void {
+    this.#parts.task?.close()
     this.#stopped = true
     this.#reclaim?.cancel()
     this.#reclaim = undefined

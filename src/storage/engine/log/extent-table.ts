@@ -18,6 +18,7 @@ import { limits } from '../../../model/limits.ts'
 import type { Clock, Timer } from '../../../ports/clock.ts'
 import type { Entropy } from '../../../ports/entropy.ts'
 import type { ExtentFile, ExtentFiles, FileRange } from '../../../ports/extents.ts'
+import type { Task } from '../../../ports/tasks.ts'
 import { type ExtentOptions, FreeExtents, type Purpose } from './free-extents.ts'
 import { readExtentHeader } from './read-header.ts'
 import { isUnreadable } from '../recovery/read-errors.ts'
@@ -59,6 +60,7 @@ export class ExtentTable {
   readonly #space: FilesystemSpace
   readonly #sum: Sum
   readonly #clock: Clock
+  readonly #task: Task | undefined
   readonly #entries = new Map<number, Entry>()
   /** Open files, most recently used last. A large disk has tens of thousands of closed ones. */
   readonly #open = new Map<Entry, Opened>()
@@ -80,6 +82,7 @@ export class ExtentTable {
     entropy: Entropy,
     sum: Sum,
     clock: Clock,
+    task?: Task,
   ) {
     this.#files = files
     this.#free = new FreeExtents(files, options, space, entropy, sum)
@@ -87,6 +90,7 @@ export class ExtentTable {
     this.#space = space
     this.#sum = sum
     this.#clock = clock
+    this.#task = task
   }
 
   /** Bytes of free files, which the filesystem counts as used. */
@@ -371,9 +375,11 @@ export class ExtentTable {
         entry.retired?.()
         await this.#free.trimInUse().catch(() => undefined)
         this.#onFreed?.()
+        this.#task?.succeeded()
       })
       // Retry after a resource shortage. After other errors, the next start finds the file free.
       .catch((error: unknown) => {
+        this.#task?.failed(error)
         if (ioErrorClass(error) === 'other' && !this.#closed) this.#recycleLater(entry)
       })
   }
@@ -399,6 +405,7 @@ export class ExtentTable {
   /** Closes all files. A retired file that a reader still holds is freed at the next start. */
   async close(): Promise<void> {
     this.#closed = true
+    this.#task?.close()
     this.#again?.cancel()
     await this.#making.run(async () => {
       for (const entry of this.#entries.values()) {

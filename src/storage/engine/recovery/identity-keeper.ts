@@ -9,6 +9,7 @@
 import { Mutex } from '../../../base/async/mutex.ts'
 import { diskFormat, type DiskIdentity } from '../../../core/chunk/identity.ts'
 import { asStoreError } from '../../../model/errors.ts'
+import { taskOf } from '../../../ports/tasks.ts'
 import type { OpenDisk } from '../parts.ts'
 import { adoptIdentity, type DiskOwner, readIdentity, repairIdentity, writeIdentity } from './identity-file.ts'
 
@@ -66,8 +67,12 @@ export class IdentityKeeper {
   async maintain(): Promise<void> {
     const { deps, gate, path, work } = this.#disk
     if (this.#current.clusterId === undefined) return
+    const task = taskOf(deps, 'maintain the identity files', {
+      instance: path,
+      coveredBy: ['DISK_FAILED', 'DISK_READ_ONLY', 'PUTS_REFUSED'],
+    })
     try {
-      await work.run(() => this.#changing.run(() => this.#maintain()))
+      await task.run(() => work.run(() => this.#changing.run(() => this.#maintain())))
     } catch (error) {
       const reason = asStoreError(error, 'write the identity').message
       if (gate.obstacle !== undefined || reason === this.#lastFailure) return

@@ -11,6 +11,7 @@ import { asStoreError } from '../../../model/errors.ts'
 import type { DatedMark } from '../../../model/history/mark.ts'
 import type { Env } from '../../../ports/env.ts'
 import type { Files } from '../../../ports/files.ts'
+import { taskOf } from '../../../ports/tasks.ts'
 import type { StoredMark } from '../../types.ts'
 
 const names = ['mark-a', 'mark-b'] as const
@@ -26,7 +27,7 @@ interface Slot {
   mark: DatedMark | undefined
 }
 
-interface MarkFileDeps extends Pick<Env, 'clock' | 'log'> {
+interface MarkFileDeps extends Pick<Env, 'clock' | 'log' | 'tasks'> {
   readonly files: Files
   readonly path: string
   /** False for a disk that has failed or is no longer mounted. */
@@ -91,6 +92,10 @@ export class MarkFile implements StoredMark {
 
   async #writeDue(): Promise<void> {
     const { files, log, path } = this.#deps
+    const task = taskOf(this.#deps, 'store the mark', {
+      instance: path,
+      coveredBy: ['DISK_FAILED', 'DISK_READ_ONLY', 'PUTS_REFUSED'],
+    })
     try {
       for (let slot = this.#dueSlot(); slot !== undefined && (await this.#deps.mayWrite()); slot = this.#dueSlot()) {
         const mark = this.#current
@@ -99,11 +104,13 @@ export class MarkFile implements StoredMark {
         Object.assign(slot, { sequence, mark })
         this.#slots.reverse()
         this.#hasFailed = false
+        task.succeeded()
       }
     } catch (error) {
       const reason = asStoreError(error, 'store the mark').message
       if (!this.#hasFailed) log.warn('the mark was not stored', { disk: path, reason })
       this.#hasFailed = true
+      task.failed(error)
     }
   }
 }

@@ -11,6 +11,7 @@
  * and decides whether the replica is wanted. A file that was missing at startup is seen only at the next start.
  */
 
+import { brokenAssertionIn } from '../../../base/assert.ts'
 import { IndexedHeap } from '../../../base/heap.ts'
 import { type ChunkRecord, freedBy } from '../../../core/chunk/index-record.ts'
 import { alignUp, sectorBytes } from '../../../core/chunk/position.ts'
@@ -19,6 +20,7 @@ import { isIntact, type Sum } from '../../../core/chunk/sums.ts'
 import { asStoreError, StoreError } from '../../../model/errors.ts'
 import { type ChunkId, formatChunkId } from '../../../model/ids.ts'
 import type { Timer } from '../../../ports/clock.ts'
+import { type Task, taskOf } from '../../../ports/tasks.ts'
 import type { HeldExtent } from '../log/extent-table.ts'
 import type { LogItem } from '../log/group-layout.ts'
 import { readExtentHeader } from '../log/read-header.ts'
@@ -42,6 +44,7 @@ interface Waiting {
 }
 
 export class QuarantineRecheck {
+  readonly #task: Task
   readonly #disk: OpenDisk
   /** A separate verifier, so that slow failing reads block no other checks. */
   readonly #verifier: Verifier
@@ -62,6 +65,7 @@ export class QuarantineRecheck {
 
   constructor(disk: OpenDisk) {
     this.#disk = disk
+    this.#task = taskOf(disk.deps, 'recheck quarantined chunks', { instance: disk.path })
     this.#verifier = new Verifier(disk.deps.extents.arena(recordBufferBytes), disk.sum)
   }
 
@@ -87,6 +91,7 @@ export class QuarantineRecheck {
   }
 
   stop(): void {
+    this.#task.close()
     this.#stopped.abort()
     this.#timer?.cancel()
   }
@@ -126,9 +131,10 @@ export class QuarantineRecheck {
     const startMs = this.#nowMs()
     this.#running = true
     try {
-      await work.run(() => this.#step())
+      await this.#task.run(() => work.run(() => this.#step()))
     } catch (error) {
       if (gate.refusal !== undefined || gate.closing) return
+      if (brokenAssertionIn(error)) throw error
       // A part of the index cannot be read: the next pass tries again.
       this.#from = undefined
       deps.log.warn('the scrub could not go on', { disk: path, reason: asStoreError(error, 'look again').message })

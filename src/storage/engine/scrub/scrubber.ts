@@ -9,6 +9,7 @@
  * replicas still count. Its findings are only reported.
  */
 
+import { brokenAssertionIn } from '../../../base/assert.ts'
 import {
   debtMs,
   neededRate,
@@ -22,6 +23,7 @@ import {
 import { asStoreError } from '../../../model/errors.ts'
 import type { ChunkId } from '../../../model/ids.ts'
 import type { Timer } from '../../../ports/clock.ts'
+import { type Task, taskOf } from '../../../ports/tasks.ts'
 import type { ScrubStatus } from '../../types.ts'
 import type { OpenDisk } from '../parts.ts'
 import type { Replicas } from '../replicas.ts'
@@ -59,6 +61,7 @@ interface Idle {
 const targetsDefault: ScrubTargets = { periodMs: 7 * 24 * 60 * 60 * 1000, rateMin: 1 << 20, rateMax: 128 << 20 }
 
 export class Scrubber {
+  readonly #task: Task
   readonly #disk: ScrubberParts
   readonly #targets: ScrubTargets
   readonly #on: boolean
@@ -80,6 +83,7 @@ export class Scrubber {
 
   constructor(disk: ScrubberParts) {
     this.#disk = disk
+    this.#task = taskOf(disk.deps, 'scrub a disk', { instance: disk.path })
     this.#targets = disk.options ?? targetsDefault
     this.#on = disk.options?.on === true
     const { table, index } = disk.parts
@@ -194,6 +198,7 @@ export class Scrubber {
   }
 
   stop(): void {
+    this.#task.close()
     this.#stopped = true
     this.#timer?.cancel()
     this.#timer = undefined
@@ -216,6 +221,7 @@ export class Scrubber {
     this.#timer = this.#disk.deps.clock.after(delayMs, () => {
       this.#timer = undefined
       this.#run().catch((error: unknown) => {
+        this.#task.failed(error)
         this.#disk.deps.log.error('the scrub stopped by a bug', { disk: this.#disk.path, reason: String(error) })
       })
     })
@@ -230,10 +236,11 @@ export class Scrubber {
       const startMs = clock.monotonicMs()
       // Compute the rate before the step, so that the last window is paced like the others.
       const neededMin = this.#needed()
-      const step = await this.#disk.work.run(() => this.#step())
+      const step = await this.#task.run(() => this.#disk.work.run(() => this.#step()))
       waitMs = 'bytes' in step ? this.#paceOf(step, startMs, neededMin) : step.waitMs
     } catch (error) {
       // Retry unless the disk has failed or is closing.
+      if (brokenAssertionIn(error)) throw error
       if (this.#disk.gate.failure === undefined && !this.#disk.gate.closing) {
         log.warn('the scrub could not go on', { disk: this.#disk.path, reason: asStoreError(error, 'scrub').message })
         waitMs = firstStepMs

@@ -11,6 +11,7 @@ import { ioErrorClass } from '../../../core/health/disk.ts'
 import { asStoreError } from '../../../model/errors.ts'
 import { type ChunkId, formatChunkId } from '../../../model/ids.ts'
 import { limits } from '../../../model/limits.ts'
+import { taskOf } from '../../../ports/tasks.ts'
 import type { OpenDisk } from '../parts.ts'
 import type { Replicas } from '../replicas.ts'
 import type { ExtentScrub } from './walk.ts'
@@ -172,6 +173,7 @@ export class Suspects {
     } catch (error) {
       if (this.#disk.gate.failure !== undefined || this.#disk.gate.closing || ioErrorClass(error) === 'other')
         throw error
+      taskOf(this.#disk.deps, 'scrub a disk', { instance: this.#disk.path }).failed(error)
       const reason = asStoreError(error, 'scrub').message
       this.#disk.deps.log.warn('a chunk could not be checked', {
         disk: this.#disk.path,

@@ -7,6 +7,7 @@
  * needed tombstones is scanned first. One extent is compacted at a time. Work stops at once on close or failure.
  */
 
+import { brokenAssertionIn } from '../../../base/assert.ts'
 import { gainPartMin, liveRatioWanted, movedBytes, pressureOf, type DiskSpace } from '../../../core/chunk/compaction.ts'
 import { BackgroundThrottle } from '../../../core/chunk/pace.ts'
 import { firstGroupOffset } from '../../../core/chunk/position.ts'
@@ -14,6 +15,7 @@ import { ioErrorClass } from '../../../core/health/disk.ts'
 import { asStoreError, isStoreError } from '../../../model/errors.ts'
 import { limits } from '../../../model/limits.ts'
 import type { Timer } from '../../../ports/clock.ts'
+import { type Task, taskOf } from '../../../ports/tasks.ts'
 import type { HeldExtent } from '../log/extent-table.ts'
 import { Mover, type MoverParts } from './mover.ts'
 import { HolePuncher } from './hole-puncher.ts'
@@ -48,6 +50,7 @@ export interface CompactorParts extends MoverParts {
 }
 
 export class Compactor {
+  readonly #task: Task
   readonly #disk: CompactorParts
   readonly #pace: BackgroundThrottle
   readonly #mover: Mover
@@ -62,6 +65,7 @@ export class Compactor {
 
   constructor(disk: CompactorParts) {
     this.#disk = disk
+    this.#task = taskOf(disk.deps, 'compact a disk', { instance: disk.path })
     this.#pace = new BackgroundThrottle(disk.options.bytesPerSecond, this.#nowMs())
     const pass = {
       signal: this.#stopped.signal,
@@ -89,6 +93,7 @@ export class Compactor {
   }
 
   stop(): void {
+    this.#task.close()
     this.#stopped.abort()
     this.#timer?.cancel()
     this.#timer = undefined
@@ -199,13 +204,13 @@ export class Compactor {
     if (this.#running || this.#over) return
     this.#running = true
     let again = settleMs
-    this.#disk.work
-      .run(() => this.#run())
+    this.#task
+      .run(() => this.#disk.work.run(() => this.#run()))
       .then(
         () => {
           again = this.#later.size === 0 ? 0 : this.#isPressed() ? pressedSettleMs : settleMs
         },
-        (error: unknown) => this.#failed(error),
+        (error: unknown) => this.#logFailure(error),
       )
       .finally(() => {
         this.#running = false
@@ -217,9 +222,16 @@ export class Compactor {
   }
 
   #failed(error: unknown): void {
+    if (brokenAssertionIn(error)) throw error
+    this.#task.failed(error)
+    this.#logFailure(error)
+  }
+
+  #logFailure(error: unknown): void {
     if (this.#over) return
     const { code, message } = asStoreError(error, 'compact')
     if (isTransient(error)) return
+    if (brokenAssertionIn(error)) this.#stopped.abort()
     this.#disk.deps.log.warn('compaction met a failure', {
       disk: this.#disk.path,
       code,
@@ -233,6 +245,7 @@ export class Compactor {
       ledger.ranking.update(extent, ledger.liveBytes(extent), ledger.pinnedBytes(extent))
     this.#later.clear()
     while (!this.#over) {
+      this.#task.progressed()
       if (this.#isPressed()) checkpointer.reclaimNow()
       const empty = checkpointer.unsettled
       if (empty !== undefined) {
@@ -320,6 +333,7 @@ export class Compactor {
 
   /** Waits for the rate limit. False if compaction has stopped. */
   async #allow(bytes: number): Promise<boolean> {
+    this.#task.progressed()
     const waitMs = this.#pace.take(bytes, this.#nowMs(), this.#isPressed())
     if (waitMs > 0 && !this.#over) {
       await new Promise<void>((resolve) => {

@@ -36,6 +36,7 @@ import { addStatusCommands } from './admin/status.ts'
 import { addReplicationCommands } from './replication/replication-commands.ts'
 import { addWebhookCommands } from './replication/webhook.ts'
 import { addUsageCommands } from './access/usage.ts'
+import { addTasksCommand } from './tasks/tasks-command.ts'
 import { addVolumeCommands } from './volumes/volume-commands.ts'
 import { addClockCommands } from './admin/clock.ts'
 import { addDefaultsCommands } from './settings/defaults.ts'
@@ -53,6 +54,7 @@ export function addOtherCommands(program: Command, surroundings: Surroundings): 
   addNodeCommands(program, surroundings)
   addGatewayCommands(program, surroundings)
   addClockCommands(program, surroundings)
+  addTasksCommand(program, surroundings)
   addDefaultsCommands(program, surroundings)
   addFsckCommand(program, surroundings)
   addBalanceCommands(program, surroundings)

@@ -9,6 +9,7 @@ import { diskHealthCodes } from './disks/disk-codes.ts'
 import { machineCodes } from './disks/machine-codes.ts'
 import { spaceCodes } from './disks/space-codes.ts'
 import { drillCodes } from './drills/drill-codes.ts'
+import { taskCodes } from './tasks/task-codes.ts'
 
 export interface HealthAdvice {
   readonly meaning: string
@@ -136,6 +137,7 @@ export const healthCodes = {
   ...machineCodes,
   ...drillCodes,
   ...spaceCodes,
+  ...taskCodes,
   FILESYSTEM_SHARED: {
     meaning:
       'Several disks are directories of one filesystem. Its space counts once, and its failure destroys every copy on it. This is a notice: it does not change the verdict, and it is expected with `holdfast up`.',

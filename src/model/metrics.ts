@@ -48,6 +48,17 @@ export const metricTable = {
   process_resident_memory_bytes: gauge('all', 'Resident memory of the process.'),
   process_start_time_seconds: gauge('all', 'Start time of the process, as Unix time.'),
 
+  // Background tasks.
+  holdfast_task_error_age_seconds: gauge('all', 'Time since the last error of a task. Absent without one.', 'task'),
+  holdfast_task_failures_total: counter('all', 'Errors of a task.', 'task'),
+  holdfast_task_success_age_seconds: gauge('all', 'Time since the last success of a task. Absent without one.', 'task'),
+  holdfast_task_unhealthy: gauge('all', 'Instances of a task that fail, stall or have stopped, for any cause.', 'task'),
+  holdfast_tasks_needing_attention: gauge(
+    'leader',
+    'Tasks of all processes that are `failing`, `stalled` or `stopped`, and that no other finding explains.',
+    'state',
+  ),
+
   // Security.
   holdfast_access_denied_total: counter(
     'all',

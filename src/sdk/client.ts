@@ -10,11 +10,13 @@ import { hostOf } from '../model/address.ts'
 import { StoreError } from '../model/errors.ts'
 import { limits } from '../model/limits.ts'
 import type { WriteConcern } from '../model/states.ts'
+import type { ProcessName } from '../model/tasks/tasks.ts'
 import type { Env } from '../ports/env.ts'
 import { createAccess } from './access/access.ts'
 import { createAdmin } from './admin/admin.ts'
 import { createErasure } from './admin/erasure.ts'
 import { FollowerReadClient } from './meta/follower-reads.ts'
+import { reportOwnTasks } from './tasks/admin.ts'
 import { BufferPool } from './write/body.ts'
 import { ByteBudget } from './call/byte-budget.ts'
 import { ChunkStreams } from './transport/chunk-streams.ts'
@@ -103,6 +105,8 @@ export interface ClientOptions {
    * meta nodes do not count its calls. Default: nothing.
    */
   readonly reports?: 'downloads' | 'gateway' | undefined
+  /** Set by a service, whose background tasks the client then reports to the leader. */
+  readonly process?: (() => ProcessName) | undefined
 }
 
 /** Few programs make these calls, so their code is loaded on first use. */
@@ -156,9 +160,11 @@ export function createClient(ports: Env, options: ClientOptions, tuning?: Partia
   const freeing = new FreeingCommits(upload)
   const volumeDeps = { ...env, objects: storeObjects(deps, objects, freeing) }
   const volumes = createVolumes(volumeDeps, { write: options.write, tuning })
+  const taskReports = options.process && reportOwnTasks(env, meta, options.process)
   let closing: Promise<void> | undefined
 
   async function closeAll(): Promise<void> {
+    taskReports?.cancel()
     await volumes.close(retryMs)
     const scope = new Scope(env.clock, {}, 'close')
     const over = sleep(env.clock, stragglerMs, scope.signal).catch(() => undefined)

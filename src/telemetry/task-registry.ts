@@ -155,7 +155,7 @@ class RecordedTask implements Task {
       ...(this.#successMs !== undefined && { successAgeMs: age(this.#successMs) }),
       ...(this.#error && { errorAgeMs: age(this.#error.atMs) }),
       error: this.#error?.text ?? '',
-      coveredBy: this.#options.coveredBy ?? [],
+      coveredBy: [...(this.#options.coveredBy ?? [])],
     }
   }
 }

@@ -9,6 +9,7 @@ import { type Live, useLive } from './live.ts'
 import { Objects } from './objects.tsx'
 import { toList, under, useMay } from './objects/rights.ts'
 import { Alerts } from './operations/alerts.tsx'
+import { BackgroundTasks } from './operations/background-tasks.tsx'
 import { Machines } from './operations/machines.tsx'
 import { Overview, verdictOf } from './overview/overview.tsx'
 import { Migrations } from './replication/migrations.tsx'
@@ -55,6 +56,7 @@ const parents: ReadonlyMap<string, string> = new Map([
   ['object', 'objects'],
   ['group', 'access'],
   ['nodes', 'machines'],
+  ['tasks', 'machines'],
 ])
 
 /** Volumes are objects in a reserved bucket. A grant on one volume gives only the second right. */
@@ -71,6 +73,7 @@ function View({ route, live, uploads }: ViewProps): VNode {
   if (view === 'incidents') {
     return id === undefined ? <Incidents state={live.state} /> : <IncidentView id={id} state={live.state} />
   }
+  if (view === 'tasks') return <BackgroundTasks />
   if (view === 'drills') return <Drills />
   if (view === 'machines' || view === 'nodes') return <Machines state={live.state} />
   if (view === 'replication') return <Replication state={live.state} />

@@ -271,6 +271,8 @@ export const metaCalls = {
     v1.ResumeDeletesRequest,
     v1.DeletesStatusReply,
   ),
+  listTasks: other('ListTasks', 'leader', 'holdfast:Monitor', v1.ListTasksRequest, v1.ListTasksReply),
+  reportTasks: other('ReportTasks', 'leader', 'authenticated', v1.ProcessTasks, v1.Empty),
   clockStatus: other('ClockStatus', 'leader', 'holdfast:Monitor', v1.Empty, v1.ClockStatusReply),
   confirmClock: other('ConfirmClock', 'leader', 'holdfast:Membership', v1.Empty, v1.ClockStatusReply),
   correctClock: other('CorrectClock', 'leader', 'holdfast:Membership', v1.Empty, v1.ClockStatusReply),

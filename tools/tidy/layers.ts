@@ -80,6 +80,8 @@ export const layers: Readonly<Record<string, Layer>> = {
       'console/trend.ts',
       'cli/can-lose.ts',
       'cli/format.ts',
+      'cli/tasks/task-rows.ts',
+      'sdk/tasks/types.ts',
       'cli/bucket-settings.ts',
       'cli/erasure/text.ts',
       'cli/replication/lag-tables.ts',

@@ -8,7 +8,7 @@ const groups: Readonly<Record<string, readonly string[]>> = {
   'Store and read data:': 'mb rb bucket put get cat ls find du stat cp mv rm revert sync watch share chunk'.split(' '),
   'Use block volumes:': ['volume'],
   'Run a cluster:': ['server', 'up', 'meta', 'witness', 'storage', 's3', 'nbd', 'replicator'],
-  'Check health:': ['status', 'doctor', 'alert', 'usage', 'console', 'incident', 'fsck', 'clock'],
+  'Check health:': ['status', 'doctor', 'alert', 'usage', 'console', 'incident', 'fsck', 'tasks', 'clock'],
   'Maintain a cluster:': [
     'machine',
     'disk',

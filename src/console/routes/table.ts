@@ -96,6 +96,12 @@ export const routes: readonly Route[] = [
     permission: 'holdfast:Quotas',
     answer: calling(({ admin }, _input, limits) => admin.quotas.list(limits)),
   },
+  {
+    method: 'GET',
+    path: '/api/background-tasks',
+    permission: 'holdfast:Monitor',
+    answer: calling(({ admin }, _input, limits) => admin.tasks(limits)),
+  },
   { method: 'POST', path: '/api/quota', permission: 'holdfast:Quotas', answer: calling(setQuota) },
   { method: 'GET', path: '/api/node/impact', permission: 'holdfast:Operate', answer: calling(previewNode) },
   { method: 'POST', path: '/api/node/maintenance', permission: 'holdfast:Operate', answer: calling(maintainNode) },

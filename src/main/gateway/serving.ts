@@ -15,6 +15,7 @@ import { s3Cors, s3Operations } from '../../gateway/s3/operations.ts'
 import { S3Server, type S3ServerParts } from '../../gateway/s3/server.ts'
 import { RequestLimits } from '../../gateway/access/request-limits.ts'
 import { copiesDefault } from '../../model/limits.ts'
+import type { ProcessName } from '../../model/tasks/tasks.ts'
 import type { LogFields } from '../../ports/log.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import { createClient } from '../../sdk/client.ts'
@@ -59,6 +60,11 @@ function siteOf({ domains, trustedProxies }: ServingSettings): Site {
   return { domains, isTrustedProxy: (address) => ranges.some((contains) => contains(address)) }
 }
 
+function processOf(settings: ServingSettings, port: number, { worker }: LogFields): ProcessName {
+  const { id, machine } = identityOf(settings, port)
+  return { kind: 'gateway', id: worker === undefined ? id : `${id}/${worker}`, machine: machine?.name ?? '' }
+}
+
 async function listen(
   settings: ServingSettings,
   fields: LogFields,
@@ -70,7 +76,15 @@ async function listen(
   const members = new MemberAddresses(connection.meta)
   const store: Store = createClient(
     { ...env, log: overrides.log ?? env.log },
-    { meta: connection.meta, members, zone, write, gatherBytes, reports: 'gateway' },
+    {
+      meta: connection.meta,
+      members,
+      zone,
+      write,
+      gatherBytes,
+      reports: 'gateway',
+      process: () => processOf(settings, server.port, fields),
+    },
   )
   cleanups.add(() => store.close())
   const meter = new UsageMeter(env, (report) => store.usage.report(report))

@@ -101,7 +101,11 @@ export async function runNbd(
   await runService('nbd', { ...settings, clientCa: flags.tlsClientCa }, stopped, async (running) => {
     const { env, admin, signal } = running
     const { log, metrics } = env
-    const store = createClient(env, { meta: settings.connection.meta, reports: 'downloads' })
+    const store = createClient(env, {
+      meta: settings.connection.meta,
+      reports: 'downloads',
+      process: () => ({ kind: 'nbd', id: `${hostname()}-${process.pid}`, machine: hostname() }),
+    })
     running.cleanups.add(() => store.close())
     const tls = tlsOf(running)
     const client = `${hostname().slice(0, 150)} pid ${process.pid}`

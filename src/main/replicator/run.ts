@@ -52,7 +52,7 @@ export async function runReplicator(
   const { meta } = settings.connection
   await runService('replicator', settings, stopped, async ({ env, admin, cleanups, signal, readyWhen }) => {
     const members = new MemberAddresses(meta)
-    const store = createClient(env, { meta, members })
+    const store = createClient(env, { meta, members, process: () => ({ kind: 'replicator', id, machine: hostname() }) })
     cleanups.add(() => store.close())
     const hashing = new HashThreads(env.clock)
     cleanups.add(() => hashing.close())

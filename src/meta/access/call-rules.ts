@@ -6,6 +6,7 @@
 
 import type { ClusterAction, S3Action } from '../../model/access/actions.ts'
 import { formatChunkId } from '../../model/ids.ts'
+import { taskRules } from '../tasks/call-rules.ts'
 import {
   commitNeeds,
   hideDeleted,
@@ -268,6 +269,7 @@ export const callRules: CallRules = {
   getDefaults: byPermission,
   setDefaults: byPermission,
   ...usageRules,
+  ...taskRules,
   scrubStatus: byPermission,
   directScrub: { subject: ({ action, node }) => `storage/${node || '*'} ${action}` },
   repairStatus: byPermission,

@@ -15,6 +15,7 @@ import { type ChunkId, type DiskNumber, formatChunkId, type NodeId } from '../..
 import type { Sample } from '../../ports/metrics.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { AppliedReply, LeaderLoss } from '../common/types.ts'
+import type { TaskHealth } from '../tasks/task-health.ts'
 import { AddressWatch } from './nodes/address-watch.ts'
 import { Balance } from './placement/balance.ts'
 import { ClusterChanges } from './runtime/cluster-changes.ts'
@@ -66,7 +67,16 @@ import { RepairReport } from './status/repair-status.ts'
 import { corruptReplicas, isOutdated } from './nodes/generations.ts'
 import { type Session, Sessions } from './nodes/sessions.ts'
 import { Alarm, type LeaderContext } from './runtime/leader-context.ts'
-import { deletesOf, diskScanOf, erasureOf, growthOf, pressureOf, reconcileOf, repairOf } from './runtime/wiring.ts'
+import {
+  deletesOf,
+  diskScanOf,
+  erasureOf,
+  growthOf,
+  pressureOf,
+  reconcileOf,
+  repairOf,
+  taskHealthOf,
+} from './runtime/wiring.ts'
 import type { SpacePressure } from './space/pressure.ts'
 import { Topology } from './nodes/topology.ts'
 import { Trim } from './gc/trim.ts'
@@ -107,6 +117,7 @@ export class Leadership {
   readonly jobs: JobControl
   readonly erasure: Erasure
   readonly members: MemberControl
+  readonly tasks: TaskHealth
   /** Concurrent callers share a run: the status may read many chunks, and callers that time out ask again. */
   readonly status = new Coalescer(() => this.#readStatus())
   /** Resolves when the topology is loaded. Rejects with NOT_LEADER if the term ends first. */
@@ -162,6 +173,7 @@ export class Leadership {
       down: (record) => this.incidents.gatewayDown(record),
       located: () => this.processes.save(),
     })
+    this.tasks = taskHealthOf(context, this.processes)
     this.loaded = this.#load()
     this.histories = new HistoryControl(context, this)
     this.sessions = new Sessions(context, this, this.loaded)
@@ -278,6 +290,7 @@ export class Leadership {
       ...this.processes.samples(),
       ...this.space.samples(),
       ...this.jobs.samples(),
+      ...this.tasks.samples(),
       ...this.erasure.samples(),
     ]
   }
@@ -324,6 +337,10 @@ export class Leadership {
     this.repair.holds.update()
     this.repair.unpark()
     this.#postRepair.wake()
+  }
+
+  tasksReported(id: NodeId, tasks: readonly holdfast.v1.TaskReport[]): void {
+    this.tasks.table.reported({ kind: 'storage', id }, tasks)
   }
 
   heard(session: Session): void {

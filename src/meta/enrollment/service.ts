@@ -134,6 +134,11 @@ export class EnrollmentService {
       // A caller at another address holds nothing until its move is recorded, so the recorded address wins.
       if (!isMoved(checkIn.request, machine))
         await this.sessions.claim(machine, checkIn.request.instance, checkIn.signal)
+      const { name } = machine
+      this.#deps.control.current?.tasks.table.reported(
+        { kind: 'server', id: name, machine: name },
+        checkIn.request.tasks,
+      )
       return await this.#answerWithRequests(checkIn, machine)
     } catch (cause) {
       const error = asStoreError(cause, 'answer a machine')

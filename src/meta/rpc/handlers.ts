@@ -18,6 +18,7 @@ import { securityVersion } from '../../model/access/security.ts'
 import { safeCounter } from '../../wire/checks.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { accountOf, ownerOf } from '../access/principal.ts'
+import { createTaskCalls } from '../tasks/calls.ts'
 import { createAdminCalls } from './admin/cluster-calls.ts'
 import type { Caller } from './callers.ts'
 import { erasureTotals } from '../control/status/erasure-totals.ts'
@@ -145,6 +146,7 @@ function storedFormCalls(deps: HandlerDeps): MetaCalls {
     ...createEnrollmentCalls(deps, barrier),
     ...createMasterKeyCalls(deps, barrier),
     ...createClockCalls(deps),
+    ...createTaskCalls(deps),
     ...createDefaultsCalls(deps, barrier),
     ...createClaimCalls(deps),
     ...createHistoryCalls(deps),

@@ -28,12 +28,22 @@ export interface TaskReport {
   readonly errorAgeMs?: number
   readonly error: string
   /** Health codes that describe a failure of this task better. */
-  readonly coveredBy: readonly string[]
+  readonly coveredBy: string[]
+}
+
+export interface ProcessName {
+  readonly kind: 'meta' | 'storage' | 'gateway' | 'nbd' | 'replicator' | 'server'
+  readonly id: string
+  /** The leader knows the machines of nodes and S3 gateways. */
+  readonly machine?: string
 }
 
 export const taskLimits = {
   tasksMax: 512,
   textLengthMax: 300,
+  /** A process reports this often while a task needs attention, and otherwise every `quietReportMs`. */
+  reportMs: 10_000,
+  quietReportMs: 30_000,
   /** The default for how long a pass may go without progress. */
   stallMs: 5 * 60_000,
 } as const
@@ -52,3 +62,11 @@ export const dependencyErrors: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'NO_SPACE',
   'DISK_FAILED',
 ])
+
+/** Rounded down to a unit that suits the size. */
+export function showAge(ms: number): string {
+  const seconds = Math.floor(ms / 1000)
+  if (seconds < 120) return `${seconds} s`
+  if (seconds < 2 * 3600) return `${Math.floor(seconds / 60)} min`
+  return seconds < 2 * 86_400 ? `${Math.floor(seconds / 3600)} h` : `${Math.floor(seconds / 86_400)} days`
+}

@@ -27,6 +27,7 @@ export class HeldLease {
   #renewal: Timer | undefined
   /** Called when a reply shows that the job has another revision. */
   onChanged: () => void = () => undefined
+  onSaved: (job: Job) => void = () => undefined
 
   /** `askedMs` is the monotonic time at which the grant was asked for. */
   constructor(clock: Clock, jobs: Pick<JobsAdmin, 'save'>, grant: JobLease, askedMs: number) {
@@ -52,6 +53,7 @@ export class HeldLease {
         throw error
       })
       this.#extend(askedMs)
+      this.onSaved(job)
       if (job.revision !== this.grant.job.revision) this.onChanged()
       return job
     })

@@ -4,6 +4,7 @@ import { onAbort } from '../../base/async/on-abort.ts'
 import { Backoff } from '../../base/backoff.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import type { Clock } from '../../ports/clock.ts'
+import { type Task, taskOf } from '../../ports/tasks.ts'
 import type { FlowProgress, Job, JobLease } from '../../sdk/api/replication/job-types.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import { abortReason, Scope, sleep, withSignal } from '../../sdk/call/scope.ts'
@@ -52,6 +53,7 @@ async function withGrace(clock: Clock, work: Promise<void>, signal: AbortSignal)
 export class JobWorker {
   readonly listed: Job
   readonly #parts: WorkerParts
+  readonly #task: Task
   readonly #stopped = new AbortController()
   /** The last grant that may still be in force. */
   #grant: JobLease | undefined
@@ -61,6 +63,10 @@ export class JobWorker {
     const log = parts.env.log.with({ kind: listed.kind, job: listed.name })
     this.#parts = { ...parts, env: { ...parts.env, log } }
     this.listed = listed
+    this.#task = taskOf(parts.env, 'run a job', {
+      instance: `${listed.kind} ${listed.name}`,
+      coveredBy: ['REPLICATION_BROKEN'],
+    })
   }
 
   get hasLease(): boolean {
@@ -88,6 +94,7 @@ export class JobWorker {
       const delayMs = outcome === 'returned' ? spacingMs - ranMs : backoff.next(env.entropy.unit())
       if (delayMs > 0) await sleep(env.clock, delayMs, signal).catch(() => undefined)
     }
+    this.#task.close()
     if (this.#grant === undefined) return
     // A lease that cannot be released expires.
     await store.admin.jobs.release(this.#grant, { timeoutMs: releaseMs }).catch(() => undefined)
@@ -111,6 +118,11 @@ export class JobWorker {
     if (grant?.job.number !== number || grant.job.revision !== revision || this.#stopped.signal.aborted) return 'gone'
     const lease = new HeldLease(env.clock, store.admin.jobs, grant, askedMs)
     // The supervisor's long poll may be waiting on a former leader.
+    lease.onSaved = ({ flows }) => {
+      const error = flows.find((flow) => flow.error !== '')?.error
+      if (error === undefined) this.#task.succeeded()
+      else this.#task.failed(new StoreError('UNAVAILABLE', error))
+    }
     lease.onChanged = () => this.stop(new StoreError('CANCELLED', 'the job was changed'))
     try {
       await this.#runUnder(lease)
@@ -161,6 +173,8 @@ export class JobWorker {
     if (this.#stopped.signal.aborted) return 'failed'
     const { clock, log, metrics } = this.#parts.env
     const { code, message } = asStoreError(thrown, 'run the job')
+    // Each run starts with new state, so even a broken assertion does not stop the task.
+    this.#task.failed(code === 'INTERNAL' ? message : new StoreError('UNAVAILABLE', message))
     metrics.count('holdfast_replicator_failed_runs_total', 1, { kind: this.listed.kind })
     if (code !== this.#logged?.code || clock.monotonicMs() - this.#logged.atMs >= repeatLogMs) {
       log.warn('job failed and is restarted', { code, reason: message })

@@ -9,6 +9,7 @@ import { repairPresets } from '../../model/states.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import type { Env } from '../../ports/env.ts'
 import { v1 } from '../../wire/messages.ts'
+import { createTaskAdmin } from '../tasks/admin.ts'
 import { backup } from './backup.ts'
 import { withBackupClaim } from './backup-claim.ts'
 import { historyOf, impactOf, membersOf, quotaOf, repairOf, scrubOf, statusOf, versionsOf } from '../entries.ts'
@@ -118,6 +119,7 @@ export function createAdmin(env: Env, caller: MetaCaller, addresses: readonly st
     },
     deletes: createDeletesAdmin(env, meta),
     ...createClockAdmin(env, meta),
+    ...createTaskAdmin(env, meta),
     ...createEnrollmentAdmin(env, meta),
     masterKey: createMasterKeyAdmin(env, meta),
     alerts: createAlertsAdmin(env, meta),

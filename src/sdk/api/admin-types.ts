@@ -1,5 +1,6 @@
 /** Public types of `store.admin`: cluster status and the settings that operators can change. */
 
+import type { TaskAdmin } from '../tasks/types.ts'
 import type { BalanceAdmin, Fsck, FsckOptions, NodesAdmin } from './maintenance-types.ts'
 import type { ErasureTotals } from './erasure-types.ts'
 import type { GatewaysAdmin, GatewayStatus } from './gateway-types.ts'
@@ -500,7 +501,7 @@ export interface DiskWriteTest {
   readonly error: string | null
 }
 
-export interface Admin extends ClockAdmin, EnrollmentAdmin {
+export interface Admin extends ClockAdmin, TaskAdmin, EnrollmentAdmin {
   /** Rotation of the master key. */
   readonly masterKey: MasterKeyAdmin
   /** Who hears of a failure. */

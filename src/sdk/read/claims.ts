@@ -9,6 +9,7 @@ import { asStoreError } from '../../model/errors.ts'
 import { downloadClaimLimits } from '../../model/objects/claim-limits.ts'
 import type { Timer } from '../../ports/clock.ts'
 import type { Env } from '../../ports/env.ts'
+import { taskOf } from '../../ports/tasks.ts'
 import { within } from '../call/scope.ts'
 import type { MetaCaller } from '../meta/calls.ts'
 
@@ -123,7 +124,7 @@ export class ReadClaims {
     await within(clock, { timeoutMs }, 'claim downloads', async (signal) => {
       while (keep.length + release.length > 0) {
         const request = { reader, keep: keep.splice(0, batchMax), release: release.splice(0, batchMax) }
-        await this.#meta.call('claimDownloads', request, { signal })
+        await taskOf(this.#env, 'claim downloads').run(() => this.#meta.call('claimDownloads', request, { signal }))
       }
     }).catch((error: unknown) => {
       log.debug('downloads not claimed', { reason: asStoreError(error, 'claim downloads').message })

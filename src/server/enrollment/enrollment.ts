@@ -12,6 +12,7 @@ import type { Log } from '../../ports/log.ts'
 import { type Task, taskOf, type WithTasks } from '../../ports/tasks.ts'
 import { sleep } from '../../sdk/call/scope.ts'
 import type { holdfast } from '../../wire/messages.ts'
+import { TaskReportPace } from '../../wire/task-reports.ts'
 import { RequestRunner } from '../requests/runner.ts'
 import { isValidAt } from './clock-skew.ts'
 import { fileNames, MachineFiles, nodesOfAssignment } from './files.ts'
@@ -36,6 +37,13 @@ const finalCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'ALREADY_EXISTS',
   'DATA_LOST',
 ])
+
+interface PollParts {
+  readonly link: LeaderLink
+  readonly search: MemberSearch
+  readonly runner: RequestRunner
+  readonly reports: TaskReportPace
+}
 
 export interface FollowOptions extends WithTasks {
   readonly log: Log
@@ -205,6 +213,7 @@ export class Enrollment {
     const stopListening = onAbort(signal, () => this.#wait.abort())
     const outage = new Outage(this.#env.clock, log)
     const runner = new RequestRunner(options.actions ?? {}, () => this.refreshSoon())
+    const reports = new TaskReportPace({ clock: this.#env.clock, tasks: options.tasks })
     let stateTag = ''
     const task = taskOf(options, 'follow the assignment')
     const renewal = taskOf(options, 'check the security files')
@@ -221,7 +230,7 @@ export class Enrollment {
             await link.close()
             link = new LeaderLink(this.#env, this.#ca, log)
           }
-          stateTag = await this.#poll({ link, search, runner }, options, stateTag, { waiting, signal })
+          stateTag = await this.#poll({ link, search, runner, reports }, options, stateTag, { waiting, signal })
           outage.ended()
           task.succeeded()
         } catch (cause) {
@@ -229,6 +238,7 @@ export class Enrollment {
           const error = asStoreError(cause, 'follow the cluster')
           if (finalCodes.has(error.code) || brokenAssertionIn(error)) throw error
           task.failed(error)
+          reports.reset()
           if (isOutage(error)) search.leaderLost()
           await this.#maintain(outage, undefined, renewal)
           await sleep(this.#env.clock, outage.failed(error), waiting).catch(() => undefined)
@@ -242,15 +252,16 @@ export class Enrollment {
 
   /** Resolves with the tag of the state that is now on disk. */
   async #poll(
-    { link, search, runner }: Readonly<{ link: LeaderLink; search: MemberSearch; runner: RequestRunner }>,
+    { link, search, runner, reports }: PollParts,
     options: FollowOptions,
     stateTag: string,
     { waiting, signal }: Record<'waiting' | 'signal', AbortSignal>,
   ): Promise<string> {
     const requests = runner.progress()
+    const tasks = reports.take()
     const make = (): SignedRequest => ({
       key: this.#key,
-      request: { ...this.#request(options, stateTag), lostMemberId: options.lostMemberId() ?? '', requests },
+      request: { ...this.#request(options, stateTag), lostMemberId: options.lostMemberId() ?? '', requests, tasks },
     })
     const reply = await link.checkIn(search.addresses, make, waiting)
     runner.answered(requests, reply.requests)

@@ -18,6 +18,7 @@ import { safeCounter } from '../../wire/checks.ts'
 import { markOf } from '../../wire/marks.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { nodeMethods } from '../../wire/methods.ts'
+import { TaskReportPace } from '../../wire/task-reports.ts'
 import type { Disks } from '../disks.ts'
 import { HeartbeatPace } from './heartbeat-pace.ts'
 import { Orders } from './orders.ts'
@@ -82,6 +83,7 @@ export class Session {
   readonly #orders: Orders
   readonly #sent = new Map<number, number>()
   readonly #openedMs: number
+  readonly #taskReports: TaskReportPace
   readonly #pace: HeartbeatPace
   #lastBeatMs: number
   #timer: Timer
@@ -102,6 +104,7 @@ export class Session {
     this.#disks = disks
     this.#options = options
     this.#owner = owner
+    this.#taskReports = new TaskReportPace(env)
     this.#pace = new HeartbeatPace(options.heartbeatMs, options.metaSilenceMs)
     this.#openedMs = env.clock.monotonicMs()
     this.#lastBeatMs = this.#openedMs
@@ -263,7 +266,7 @@ export class Session {
     }
     const heartbeat = this.#owner.nextHeartbeat()
     if (this.#sent.size < beatsKept) this.#sent.set(heartbeat.sequence, nowMs)
-    this.#send({ heartbeat: heartbeat.message })
+    this.#send({ heartbeat: { ...heartbeat.message, tasks: this.#taskReports.take() } })
     this.#awaitAnswer()
     this.#timer = this.#env.clock.after(this.#pace.delayAfter(heartbeat.message), () => this.heartbeat())
   }

@@ -141,6 +141,13 @@ export const matrix: Readonly<Record<string, readonly Entry[]>> = {
     [clients, {}],
     [admins, { name: 'missing' }],
   ],
+  'Meta/ListTasks': [[monitors, {}]],
+  'Meta/ReportTasks': [
+    [[...admins, 'gateway'], { kind: 'replicator' }],
+    [writers, { kind: 'nbd' }],
+    [['gateway'], { kind: 'gateway' }],
+    [[], { kind: 'meta', id: 'another' }],
+  ],
   'Meta/ReportUsage': [[[...admins, 'gateway'], {}]],
   'Meta/ReportDownloads': [[clients, {}]],
   'Meta/SetRequestLimit': [[admins, { user: 'missing' }]],

@@ -49,6 +49,7 @@ export interface SessionEvents
   extends Pick<RegistrationHost, 'keeps' | 'registersFailed' | 'coming' | 'blank' | 'located'> {
   attached(session: Session): void
   heard(session: Session): void
+  tasksReported(node: NodeId, tasks: readonly holdfast.v1.TaskReport[]): void
   /** The answer to the heartbeat is sent when the promise resolves, and not at all when it rejects. */
   heartbeat(session: Session, facts: HeartbeatFacts): Promise<void> | undefined
   lost(session: Session, orderly: boolean): void
@@ -274,6 +275,7 @@ export class Sessions {
       wallMs: heartbeat.wallMs,
       heardMs: session.heardMs,
     }
+    this.#events.tasksReported(session.node, heartbeat.tasks)
     const waits = this.#events.heartbeat(session, heartbeatFacts(session.told, heartbeat))
     const answer = (): void => {
       if (this.#byNode.get(session.node) !== session) return

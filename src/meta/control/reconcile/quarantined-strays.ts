@@ -15,7 +15,7 @@ import type { Strays } from './strays.ts'
 const deadlineMs = 30_000
 /** A stray in an open lease cannot be deleted yet, so the disk is asked again at growing intervals. */
 const againFirstMs = 2000
-const againMaxMs = 600_000
+const againMaxMs = 240_000
 
 export class QuarantinedStrays {
   readonly #context: LeaderContext

@@ -3,12 +3,15 @@
 import type { ChunkId, DiskNumber } from '../../../model/ids.ts'
 import type { RepairClass } from '../../../model/states.ts'
 import { allDisks } from '../../state/queries.ts'
+import { TaskHealth } from '../../tasks/task-health.ts'
+import { TaskTable } from '../../tasks/task-table.ts'
 import { Erasure } from '../erasure/erasure.ts'
 import type { ErasureParts } from '../erasure/parts.ts'
 import { Deletes } from '../gc/deletes.ts'
 import { deletionCheck } from '../gc/pending-deletion.ts'
 import type { Garbage } from '../gc/garbage.ts'
 import type { Leases } from '../gc/leases.ts'
+import type { MachineProcesses } from '../machines/processes.ts'
 import { SpacePressure } from '../space/pressure.ts'
 import { Reconcile } from '../reconcile/reconcile.ts'
 import { DiskScan } from '../repair/disk-scan.ts'
@@ -156,6 +159,13 @@ export function erasureOf(
     beingDeleted: (disk, chunk) => deletes.pending(disk, chunk),
     doubt: (disk, chunk) => reconcile.strays.doubt(disk, chunk),
   })
+}
+
+export function taskHealthOf({ env, config }: LeaderContext, processes: MachineProcesses): TaskHealth {
+  const table = new TaskTable(env, config.id, ({ kind, id }) =>
+    kind === 'meta' || kind === 'storage' || kind === 'gateway' ? processes.machinesOf(kind).get(id) : undefined,
+  )
+  return new TaskHealth(env.clock, table)
 }
 
 export function growthOf(term: Controllers, scan: DiskScan): Growth {

@@ -57,7 +57,20 @@ const verdicts = ['healthy', 'degraded', 'at-risk', 'data-lost'] as const
 /** Codes that are reported but do not degrade the verdict. */
 const notices: ReadonlySet<string> = new Set<HealthCodeName>(['VERSION_BEHIND', 'META_LEARNER', 'CERT_EXPIRING'])
 
+/** Background tasks are judged last, because any other finding can explain their failures. */
 export function composeStatus(
+  sources: StatusSources,
+  control: ControlPart & { readonly jobs?: JobsStatus },
+): holdfast.v1.StatusReply.$Properties {
+  const status = composeParts(sources, control)
+  const codes = status.codes ?? []
+  const found = sources.control.current?.tasks.findings([...codes, ...(status.notices ?? [])]) ?? []
+  if (found[0] === undefined) return status
+  const degraded = status.verdict === 'healthy' && { verdict: 'degraded', summary: `degraded: ${found[0].summary}` }
+  return { ...status, ...degraded, codes: [...codes, ...found] }
+}
+
+function composeParts(
   sources: StatusSources,
   { jobs, ...control }: ControlPart & { readonly jobs?: JobsStatus },
 ): holdfast.v1.StatusReply.$Properties {

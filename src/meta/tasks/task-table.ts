@@ -1,0 +1,116 @@
+/** The leader's table of the tasks of all processes. It is derived from their reports, and ends with the term. */
+
+import { needsAttention, type ProcessName, taskLimits } from '../../model/tasks/tasks.ts'
+import type { Env } from '../../ports/env.ts'
+import type { holdfast } from '../../wire/messages.ts'
+
+type Sent = holdfast.v1.TaskReport.$Properties
+export type ListedTask = { readonly [Field in Exclude<keyof Sent, `$${string}`>]-?: NonNullable<Sent[Field]> }
+
+export interface ListedProcess extends Required<ProcessName> {
+  /** Unique, and in the order of the list. */
+  readonly key: string
+  readonly reportAgeMs: number
+  readonly tasks: ListedTask[]
+}
+
+interface Entry {
+  readonly process: ProcessName
+  readonly account: string
+  readonly atMs: number
+  readonly tasks: readonly ListedTask[]
+}
+
+/** A process that has ended leaves the table after this long. */
+const keptMs = 3 * taskLimits.quietReportMs
+const keptTroubledMs = 4 * taskLimits.reportMs
+/** Nodes and machines have a share of their own, so that clients cannot displace them. */
+const tasksMax = { ofMembers: 100_000, ofClients: 20_000, ofAccount: 2048 }
+const nameLengthMax = 100
+const codesMax = 8
+
+/** The text reaches terminals and mail. */
+function oneLine(text: string | null | undefined, lengthMax: number = nameLengthMax): string {
+  return (text ?? '').slice(0, lengthMax).replaceAll(/[\p{Cc}\p{Cs}\p{Zl}\p{Zp}]+/gu, ' ')
+}
+
+function bounded(task: Sent): ListedTask {
+  const count = (value: number | null | undefined): number => Math.min(value ?? 0, 2 ** 50)
+  return {
+    name: oneLine(task.name),
+    instance: oneLine(task.instance, taskLimits.textLengthMax),
+    state: oneLine(task.state),
+    stateMs: count(task.stateMs),
+    successes: count(task.successes),
+    failures: count(task.failures),
+    successAgeMs: count(task.successAgeMs),
+    errorAgeMs: count(task.errorAgeMs),
+    error: oneLine(task.error, taskLimits.textLengthMax),
+    coveredBy: (task.coveredBy ?? []).slice(0, codesMax).map((code) => oneLine(code)),
+  }
+}
+
+export class TaskTable {
+  readonly #env: Pick<Env, 'clock' | 'tasks'>
+  readonly #ownId: string
+  readonly #machineOf: (process: ProcessName) => string | undefined
+  readonly #entries = new Map<string, Entry>()
+
+  constructor(
+    env: Pick<Env, 'clock' | 'tasks'>,
+    ownId: string,
+    machineOf: (process: ProcessName) => string | undefined,
+  ) {
+    this.#env = env
+    this.#ownId = ownId
+    this.#machineOf = machineOf
+  }
+
+  /** Replaces the report of a process. A client gives its `account`, and can replace only reports of that account. */
+  reported({ kind, id, machine }: ProcessName, sent: readonly Sent[], account: string = ''): void {
+    if (sent.length === 0) return
+    const process = { kind, id: oneLine(id), machine: oneLine(machine) }
+    const key = `${kind} ${process.id} ${account}`
+    const tasks = sent.slice(0, taskLimits.tasksMax).map(bounded)
+    if (tasks.length > (this.#entries.get(key)?.tasks.length ?? 0) && !this.#hasRoom(account)) return
+    this.#entries.set(key, { process, account, atMs: this.#env.clock.monotonicMs(), tasks })
+  }
+
+  #hasRoom(account: string): boolean {
+    this.#expire()
+    const count = (counts: (other: string) => boolean): number =>
+      [...this.#entries.values()].reduce((sum, one) => sum + (counts(one.account) ? one.tasks.length : 0), 0)
+    const own = count((other) => other === account)
+    if (account === '') return own < tasksMax.ofMembers
+    return own < tasksMax.ofAccount && count((other) => other !== '') < tasksMax.ofClients
+  }
+
+  #expire(): void {
+    const nowMs = this.#env.clock.monotonicMs()
+    for (const [key, { atMs, tasks }] of this.#entries) {
+      if (nowMs - atMs <= keptTroubledMs) continue
+      if (nowMs - atMs > keptMs || tasks.some(({ state }) => needsAttention(state))) this.#entries.delete(key)
+    }
+  }
+
+  /** The processes with a task in a wanted state, and only those tasks. The leader's own are current. */
+  list(isWanted: (state: string) => boolean = () => true): ListedProcess[] {
+    this.#expire()
+    this.reported({ kind: 'meta', id: this.#ownId }, this.#env.tasks?.list() ?? [])
+    const nowMs = this.#env.clock.monotonicMs()
+    const listed = [...this.#entries].flatMap(([key, { process, atMs, tasks: all }]) => {
+      const reportAgeMs = Math.round(nowMs - atMs)
+      const tasks = all
+        .filter(({ state }) => isWanted(state))
+        .map((task) => ({
+          ...task,
+          stateMs: task.stateMs + reportAgeMs,
+          successAgeMs: task.successAgeMs + reportAgeMs,
+          errorAgeMs: task.errorAgeMs + reportAgeMs,
+        }))
+      if (tasks.length === 0) return []
+      return { ...process, machine: this.#machineOf(process) ?? process.machine ?? '', key, reportAgeMs, tasks }
+    })
+    return listed.sort((a, b) => (a.key < b.key ? -1 : 1))
+  }
+}

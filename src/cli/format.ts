@@ -1,17 +1,6 @@
 /** Human-readable numbers and tables. */
 
-const byteUnits = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'] as const
-
-/** `1536` as `1.5 KiB`. */
-export function showBytes(bytes: number): string {
-  let value = bytes
-  let unit = 0
-  while (value >= 1024 && unit < byteUnits.length - 1) {
-    value /= 1024
-    unit++
-  }
-  return unit === 0 ? `${value} B` : `${value.toFixed(value < 10 ? 1 : 0)} ${byteUnits[unit] ?? ''}`
-}
+export { showBytes } from '../model/disks/space.ts'
 
 /** Seconds as `45s`, `3m 05s` or `2h 10m`. */
 export function showSeconds(seconds: number): string {

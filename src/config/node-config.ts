@@ -132,6 +132,7 @@ export function metaConfig(values: ConfigValues, witness = false): MetaConfig {
       downMs,
       refusalsDown: numberOf(values, 'down-after-refusals'),
     },
+    spaceWarningBytes: numberOf(values, 'space-warning'),
     gcGraceMs: numberOf(values, 'gc-grace'),
     gcGraceYields: values.places['gc-grace'] === undefined,
     lifecycleDayMs: numberOf(values, 'lifecycle-day'),

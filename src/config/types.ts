@@ -66,6 +66,8 @@ export interface MetaConfig {
   readonly witness: boolean
   /** Operations that add metadata are rejected when free space is below this. */
   readonly reserveBytes: number
+  /** Free space below this is low, unless it is a tenth of the capacity. Absent or 0: no warnings and no forecast. */
+  readonly spaceWarningBytes?: number
   readonly raft: RaftTimes
   readonly repair: RepairConfig
   readonly placement: PlacementConfig

@@ -9,12 +9,10 @@ import { type Command, encodeCommand, type Reply } from '../core/meta/schema/com
 import type { RaftLimits } from '../core/raft/types.ts'
 import { asStoreError } from '../model/errors.ts'
 import { newestVersion } from '../model/version.ts'
-import type { Timer } from '../ports/clock.ts'
 import type { Env } from '../ports/env.ts'
 import type { Sample } from '../ports/metrics.ts'
 import type { NetServer } from '../ports/net.ts'
 import { UsageMeter } from '../telemetry/usage-meter.ts'
-import { reportTasks } from '../wire/task-reports.ts'
 import { Guard } from './access/guard.ts'
 import { capabilityHooks } from './capability/hooks.ts'
 import { Control } from './control/control.ts'
@@ -28,7 +26,7 @@ import { AlertExchange } from './alerts/exchange.ts'
 import { Caller } from './rpc/callers.ts'
 import { MasterKeyGuard } from './state/key-check.ts'
 import { type ClusterFacts, createMachine, type MetaMachine } from './state/machine.ts'
-import { sendOwnReport } from './tasks/own-report.ts'
+import { OwnReports } from './tasks/own-report.ts'
 import type { NodeStores } from './wal/backend.ts'
 import { createReplicator, type RaftReplicator } from './raft/host.ts'
 import { raftSamples } from './raft/status.ts'
@@ -111,7 +109,7 @@ class Node implements MetaNode {
   #stopStreams: readonly (() => void)[] = []
   #starting = Promise.resolve()
   #started = false
-  #taskReports: Timer | undefined
+  readonly #reports: OwnReports
   #stopping = false
   #fatal = false
   readonly #fatalHandlers: ((reason: Error) => void)[] = []
@@ -140,6 +138,7 @@ class Node implements MetaNode {
     )
     const usageDeps = { ...parts, env: this.#env, control: this.#control, time: this.#time }
     this.#meter = env.security && new UsageMeter(env, (report) => sendReport(usageDeps, report))
+    this.#reports = new OwnReports({ ...usageDeps, files: stores.files, config })
     this.#usage = new UsageSamples(usageDeps)
     this.#handover = new Handover(env, { replicator: this.#replicator, control: this.#control })
     this.#enrollment = new EnrollmentService({ ...parts, env: this.#env, control: this.#control, time: this.#time })
@@ -224,8 +223,7 @@ class Node implements MetaNode {
     await this.#security.start()
     await this.#replicator.start(diedMs)
     this.#started = true
-    const parts = { env: this.#env, machine: this.#machine, replicator: this.#replicator, control: this.#control }
-    if (!this.#stopping) this.#taskReports = reportTasks(this.#env, (tasks) => sendOwnReport(parts, tasks))
+    if (!this.#stopping) this.#reports.start()
   }
 
   async #openState(joinIndex: number): Promise<void> {
@@ -239,7 +237,7 @@ class Node implements MetaNode {
   async stop(): Promise<void> {
     this.#stopping = true
     this.#handover.stop()
-    this.#taskReports?.cancel()
+    this.#reports.stop()
     this.#enrollment.stop()
     this.#security.stop()
     this.#masterKey.stop()

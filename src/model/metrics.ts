@@ -134,6 +134,16 @@ export const metricTable = {
   holdfast_backup_given_up_timestamp_seconds: gauge('leader', 'When data of the newest backup was given up, or 0.'),
   holdfast_download_claims: gauge('leader', 'Claims of running downloads, one for each client and version.'),
   holdfast_live_bytes: gauge('leader', 'Replicas of objects, old versions, volumes and unfinished uploads.'),
+  holdfast_space_left_seconds: gauge(
+    'leader',
+    'How long the space for `data` or `metadata` lasts. Absent without steady growth.',
+    'part',
+  ),
+  holdfast_space_warning: gauge(
+    'leader',
+    '1 while the space for `data` or `metadata` is low, or lasts less than 30 days.',
+    'part',
+  ),
   holdfast_reclaimable_bytes: gauge(
     'leader',
     'Replicas of deleted data: pending, grace, backup, download or held.',

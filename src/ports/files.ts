@@ -16,6 +16,8 @@ export interface Files {
   list(): Promise<string[]>
   /** Bytes that may still be written to the filesystem of this directory. */
   freeBytes(): Promise<number>
+  /** The size of that filesystem. */
+  capacityBytes?(): Promise<number>
 }
 
 /** A small file whose content survives the end of the process. A power failure may leave any mix of its versions. */

@@ -330,6 +330,8 @@ function spaceOf(space: holdfast.v1.SpaceUsage): SpaceUsage {
     liveBytes: space.liveBytes,
     reclaimableBytes: pending + grace + backup + download + held,
     freeBytes: space.freeBytes,
+    ...(typeof space.daysLeft === 'number' && { daysLeft: space.daysLeft }),
+    ...(typeof space.metadataDaysLeft === 'number' && { metadataDaysLeft: space.metadataDaysLeft }),
     reclaimable: { pending, grace, backup, download, held },
   }
 }

@@ -105,6 +105,7 @@ class FakeControl {
       histories: { hold: { evidence: [] } },
       reconcile: { strays: { heldBack: this.heldBack() }, isCompared: () => false },
       claims: {},
+      tasks: { findings: () => [] },
       processes: { machinesOf: () => new Map(), down: () => [] },
       space: { advise: (placing: unknown) => placing },
       leases: { openCount: this.leases },

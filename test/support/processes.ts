@@ -41,12 +41,12 @@ export interface SpawnOptions {
   readonly env?: Readonly<Record<string, string>> | undefined
 }
 
-/** The environment of every child: no colours, no settings of the machine. Extra CA certificates would slow every start. */
+/** The environment of every child: no colours, no settings of the machine, no warning about its disk. Extra CA certificates would slow every start. */
 function environment(further: Readonly<Record<string, string>> = {}): NodeJS.ProcessEnv {
   const kept = Object.entries(process.env).filter(
     ([name]) => !name.startsWith('HOLDFAST_') && name !== 'NODE_EXTRA_CA_CERTS',
   )
-  return { ...Object.fromEntries(kept), NO_COLOR: '1', ...further }
+  return { ...Object.fromEntries(kept), NO_COLOR: '1', HOLDFAST_SPACE_WARNING: '0', ...further }
 }
 
 /** Children that run; none outlives this process, however it ends. */

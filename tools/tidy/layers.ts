@@ -80,6 +80,7 @@ export const layers: Readonly<Record<string, Layer>> = {
       'console/trend.ts',
       'cli/can-lose.ts',
       'cli/format.ts',
+      'model/disks/space.ts',
       'cli/tasks/task-rows.ts',
       'sdk/tasks/types.ts',
       'cli/bucket-settings.ts',

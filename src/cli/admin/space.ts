@@ -1,6 +1,6 @@
 /** The cluster's space and the claims on it, for `status`, `doctor` and the console. */
 
-import { sumSpace } from '../../model/disks/space.ts'
+import { sumSpace, showForecast } from '../../model/disks/space.ts'
 import { shortList } from '../../model/short-list.ts'
 import type { ClusterStatus, StatusNode } from '../../sdk/api/admin-types.ts'
 import type { BackupClaim } from '../../sdk/api/space-types.ts'
@@ -43,6 +43,8 @@ export function showSpaceLines(status: ClusterStatus): string[][] {
       parts.flatMap(([bytes, why]) => (bytes > 0 ? [`${showBytes(bytes)} ${why}`] : [])).join(', '),
     ])
   }
+  const forecast = showForecast(space ?? {})
+  if (forecast !== '') lines.push(['  lasts', forecast])
   const backup = showLastBackup(status)
   return backup === undefined ? lines : [...lines, ['backup', backup]]
 }

@@ -120,6 +120,15 @@ export const metaOptions: readonly ConfigOption[] = [
     value: 'SIZE',
     doc: 'reject operations that add metadata when free space falls below this',
   },
+  {
+    name: 'space-warning',
+    type: 'bytes',
+    fallback: '5GiB',
+    min: 0,
+    max: 1024 * TiB,
+    value: 'SIZE',
+    doc: 'also warn when less than this and less than a tenth of the space is free; 0 turns all warnings and forecasts of space off',
+  },
   ...securityOptions,
   {
     ...file(

@@ -73,6 +73,7 @@ import { type ErasureCommand, executeErasureCommand, isErasureCommand } from './
 import { completeUpload } from './uploads/complete.ts'
 import { abortMultipart, createUpload, sweepUploads } from './uploads/uploads.ts'
 import { executeUsageCommand, isUsageCommand, type UsageCommand } from './usage/execute.ts'
+import { spaceHistoryRecord } from './usage/space-history.ts'
 import { type StateView, Transaction } from './view.ts'
 import { setTime } from './time/set-time.ts'
 import { type DrillCommand, executeDrillCommand, isDrillCommand } from './drills/execute.ts'
@@ -281,6 +282,7 @@ type ClusterKind =
   | 'setBalance'
   | 'setGateways'
   | 'setProcessMachines'
+  | 'setSpaceHistory'
   | 'setBackupClaims'
   | 'setLastBackups'
   | 'inSession'
@@ -393,6 +395,8 @@ function executeClusterCommand(tx: Transaction, command: Extract<CommandWithoutR
       return tx.put(keys.gateways(), gatewaysRecord, { gateways: command.gateways })
     case 'setLastBackups':
       return tx.put(keys.lastBackups(), lastBackupsRecord, command.record)
+    case 'setSpaceHistory':
+      return tx.put(keys.spaceHistory(), spaceHistoryRecord, { pools: command.pools })
     case 'setProcessMachines':
       return tx.put(keys.processMachines(), processMachinesRecord, { processes: command.processes })
     case 'setBackupClaims':

@@ -152,6 +152,7 @@ export function createFiles(directory: string): Files {
           throw error
         }
       }),
+    capacityBytes: () => guard(`read the size of ${directory}`, async () => (await filesystemSpace(directory)).total),
     freeBytes: () =>
       guard(`read the free space of ${directory}`, async () => {
         await makeDirectory(directory)

@@ -21,6 +21,8 @@ import { Balance } from './placement/balance.ts'
 import { ClusterChanges } from './runtime/cluster-changes.ts'
 import { ReplicaChanges } from './runtime/replica-changes.ts'
 import { addClaims, type Claims } from './claims/claims.ts'
+import { SpaceWarnings } from './space/space-warnings.ts'
+import { OverdueWork } from './status/overdue-work.ts'
 import { SpaceReport } from './status/space-report.ts'
 import { ClientSessions } from './gc/client-sessions.ts'
 import { ClientTraffic } from './incidents/client-traffic.ts'
@@ -123,6 +125,7 @@ export class Leadership {
   /** Resolves when the topology is loaded. Rejects with NOT_LEADER if the term ends first. */
   readonly loaded: Promise<void>
   readonly #olderWriters: OlderWriters
+  readonly #overdue: OverdueWork
   readonly #growth: Growth
   readonly #addresses: AddressWatch
   readonly #changes: ReplicaChanges
@@ -198,7 +201,7 @@ export class Leadership {
     this.#retirement = new DiskRetirement(this)
     this.garbage = new Garbage(context)
     this.claims = addClaims(context, this.garbage, this.leases)
-    this.space = new SpaceReport(context, topology, this.garbage.usage, this.claims)
+    this.space = new SpaceReport(context, topology, this.garbage.usage, this.claims, new SpaceWarnings(context, this))
     this.pressure = pressureOf(this, this.garbage, this.#deletes)
     this.lifecycle = new Lifecycle(context)
     this.#feedTrimmer = new FeedTrimmer(context)
@@ -229,6 +232,7 @@ export class Leadership {
     this.#postRepair = new PostRepairVerification(context, { topology, verifier: this.verifier, attached, repairing })
     this.repairReport = new RepairReport(context, topology, this.repair, this.trim)
     this.#olderWriters = new OlderWriters(context.nowMs())
+    this.#overdue = new OverdueWork(context, this)
     this.#growth = growthOf(this, this.#scan)
     this.#tolerance = new ToleranceReport(context, topology, this.repair, () => this.#scanned)
     this.nodeAdmin = new NodeAdmin(context, topology, this.garbage.usage)
@@ -412,6 +416,7 @@ export class Leadership {
     })
     this.health.start()
     this.members.start()
+    this.space.warnings.start()
     new SlowDisks(this.context, this.topology).start()
     this.garbage.start()
     this.lifecycle.start()
@@ -426,6 +431,7 @@ export class Leadership {
     await step(() => this.repair.scanShort())
     this.balance.settingsChanged()
     this.erasure.start()
+    this.#overdue.start()
     this.#tolerance.start(this.processes, this.history)
     this.#growth.check()
     await step(() => this.leases.expirePostdated())
@@ -434,7 +440,12 @@ export class Leadership {
   async #readStatus(): Promise<LeaderStatus> {
     const { context, topology, health, incidents, repair, scrub, sessions, trim } = this
     const sources = { topology, health, incidents, repair, scrub, sessions, trim, tolerance: this.#tolerance }
-    const status = await controlStatus(context, { ...sources, space: this.space, sawAll: () => this.#scan.sawAll })
+    const status = await controlStatus(context, {
+      ...sources,
+      space: this.space,
+      overdue: this.#overdue,
+      sawAll: () => this.#scan.sawAll,
+    })
     const jobs = await this.jobs.status()
     return { ...status, jobs, incidents: await latestIncidents(context), service: this.#traffic.status() }
   }

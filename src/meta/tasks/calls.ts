@@ -44,6 +44,7 @@ export function createTaskCalls(deps: HandlerDeps): Pick<MetaCalls, 'listTasks' 
       if (kind === 'meta') {
         if (!deps.replicator.status().peers.some((peer) => peer.id === id)) return {}
         leader.tasks.table.reported({ kind, id }, tasks)
+        if (request.space) leader.space.warnings.metaReported(id, request.space)
         return {}
       }
       // On a server, the replicator has the certificate of the gateway.

@@ -1,6 +1,25 @@
 /** The health codes about space and the claims on it (../health-codes.ts). */
 
 export const spaceCodes = {
+  SPACE_LOW: {
+    meaning:
+      'Too few machines will soon have room for all replicas of new data: less than a tenth of their space is free, or it lasts less than 30 days. Deleted data that can be reclaimed counts as free.',
+    check:
+      '`holdfast node ls` shows the space of each disk, and `holdfast usage` that of each bucket. Other programs may use the same filesystem.',
+    act: 'Add a disk to each machine that the message names, enlarge its filesystem, or add a machine. Or remove objects, old versions, or the files of other programs. Never remove a file inside a disk directory or a data directory.',
+    verify: 'The finding clears. The `space` lines of `holdfast status` show how long the space lasts.',
+    undo: 'Removed objects cannot be brought back.',
+    page: 'space.md#warnings',
+  },
+  META_FILLING_UP: {
+    meaning:
+      'The filesystem of a meta node has little space left, or its space lasts less than 30 days. With `holdfast server`, that is the filesystem of the data directory. When it is full, new objects are refused and the node can stop.',
+    check: 'On that machine, `df` and `du` show what takes the space.',
+    act: 'Enlarge the filesystem, or remove the files of other programs from it. Never remove a file of the meta node.',
+    verify: 'The finding clears within a minute.',
+    undo: 'Nothing to undo.',
+    page: 'space.md#warnings',
+  },
   JOURNAL_LAGGING: {
     meaning:
       'A meta member of `holdfast server` has not synced a change to its metadata journal within 10 s. A restore from its disks would lack the later changes, and the cluster keeps the data that was deleted since. This is a notice: it does not change the verdict.',

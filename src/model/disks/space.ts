@@ -1,4 +1,4 @@
-/** Sums of disk space. Every disk reports the figures of its whole filesystem, so a sum must count a shared filesystem once. */
+/** Sums and shows disk space. Every disk reports the figures of its whole filesystem, so a sum must count a shared filesystem once. */
 
 interface DiskSpace {
   /** Empty when it is not known: the disk then counts as a filesystem of its own. */
@@ -30,4 +30,29 @@ export function sumSpace(disks: readonly DiskSpace[]): Space {
     sum.freeForNewBytes += disk.freeForNewBytes
   }
   return sum
+}
+
+const byteUnits = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'] as const
+
+/** `1536` as `1.5 KiB`. */
+export function showBytes(bytes: number): string {
+  let value = bytes
+  let unit = 0
+  while (value >= 1024 && unit < byteUnits.length - 1) {
+    value /= 1024
+    unit++
+  }
+  return unit === 0 ? `${value} B` : `${value.toFixed(value < 10 ? 1 : 0)} ${byteUnits[unit] ?? ''}`
+}
+
+export function showDaysLeft(days: number): string {
+  if (days < 1) return 'less than a day'
+  return days > 365 ? 'more than a year' : `about ${Math.round(days)} ${days < 1.5 ? 'day' : 'days'}`
+}
+
+/** Empty without a forecast. */
+export function showForecast({ daysLeft, metadataDaysLeft }: { daysLeft?: number; metadataDaysLeft?: number }): string {
+  return Object.entries({ data: daysLeft, metadata: metadataDaysLeft })
+    .flatMap(([part, days]) => (days === undefined ? [] : `${showDaysLeft(days)} for ${part}`))
+    .join(', ')
 }

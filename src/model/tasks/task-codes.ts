@@ -39,7 +39,7 @@ export const taskCodes = {
   },
   SCRUB_LATE: {
     meaning:
-      'For an hour, the scrub of a disk has been more than a day behind its schedule, so corruption is found late. This is a notice: it does not change the verdict.',
+      'For 6 hours, the scrub of a disk has been more than a day behind its schedule, so corruption is found late. This is a notice: it does not change the verdict.',
     check: '`holdfast scrub status` shows the state and the rate of each disk.',
     act: 'If it is paused, run `holdfast scrub resume`. Otherwise the disk is too busy or too large for the rate limit: raise `HOLDFAST_SCRUB_RATE_MAX` for `holdfast server`, or `--scrub-rate-max` for a separate node.',
     verify: 'The notice clears.',

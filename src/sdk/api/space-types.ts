@@ -59,6 +59,10 @@ export interface SpaceUsage {
   readonly reclaimableBytes: number
   /** Available for new chunks now. */
   readonly freeBytes: number
+  /** Until too few machines have room for all replicas, at the recent growth. Absent without steady growth. */
+  readonly daysLeft?: number
+  /** The same for the first meta node to run out of space. */
+  readonly metadataDaysLeft?: number
   /** By what keeps it. All but `held` yields when space is needed. */
   readonly reclaimable: {
     /** Being deleted or compacted. */

@@ -10,6 +10,7 @@ import { change, postJson, type QueryResult, useQuery } from '../api.ts'
 import { Panel, Pending, StatusIcon, showCount, Table, type Tone } from '../labels.tsx'
 import { Action, Choice, Field, type Step, useReload, type Values } from '../manage/forms.tsx'
 import { Nodes } from '../manage/nodes.tsx'
+import { linkTo } from '../route.ts'
 import { SessionContext, useRights } from '../session.ts'
 import { Disks } from './disks.tsx'
 import { Check } from './fields.tsx'
@@ -198,6 +199,9 @@ export function Machines({ state }: { readonly state: LiveState | undefined }): 
   return (
     <>
       <h1 tabIndex={-1}>Machines</h1>
+      <p>
+        <a href={linkTo('tasks')}>Background tasks</a>
+      </p>
       {hasLogin && may('ManageAccess') && (
         <div class="toolbar">
           <Action label="Add a machine" submit="Create token" run={createToken} onClose={reload}>

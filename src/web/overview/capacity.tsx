@@ -4,6 +4,7 @@ import type { VNode } from 'preact'
 import { showBytes } from '../../cli/format.ts'
 import type { GrowthPoint, LiveState } from '../../console/protocol.ts'
 import { showTrend } from '../../console/trend.ts'
+import { showForecast } from '../../model/disks/space.ts'
 import type { ClusterStatus } from '../../sdk/api/admin-types.ts'
 import { Chart } from '../chart.tsx'
 import { Panel, showCount } from '../labels.tsx'
@@ -59,6 +60,7 @@ export function Capacity({ state: { capacity, statusMs }, status, growth }: Capa
   const { objects, bytes, space, erasure } = status
   const points = [...growth.filter(({ atMs }) => atMs < statusMs), { atMs: statusMs, bytes }]
   const room = roomOf(status)
+  const forecast = showForecast(space ?? {})
   const saved = erasure === null ? '' : `; erasure coding saves ${showBytes(erasure.savedBytes)}`
   return (
     <Panel title="Capacity" note={`${showCount(objects)} ${objects === 1 ? 'object' : 'objects'}${saved}`}>
@@ -84,7 +86,8 @@ export function Capacity({ state: { capacity, statusMs }, status, growth }: Capa
         timesMs={points.map(({ atMs }) => atMs)}
         lines={[{ name: 'before replication', colour: 'one', filled: true, values: points.map((one) => one.bytes) }]}
       />
-      <p class="trend">{showTrend(points, room)}</p>
+      <p class="trend">{showTrend(points, space?.daysLeft === undefined ? room : undefined)}</p>
+      {forecast !== '' && <p class="note">The free space lasts {forecast}.</p>}
     </Panel>
   )
 }

@@ -33,6 +33,7 @@ import { jobCommands } from '../jobs/schema.ts'
 import { machineCommands } from '../machines/schema.ts'
 import { memberCommands } from '../members/schema.ts'
 import { erasureCommands } from '../stripes/schema.ts'
+import { spaceHistoryCommands } from '../usage/space-history.ts'
 import { bucketCommands } from './bucket-settings.ts'
 import { grantLevels } from '../../../model/access/rules.ts'
 import { nodeRoles, securityVersion } from '../../../model/access/security.ts'
@@ -333,6 +334,7 @@ const commands = {
   ...batchCommands,
   ...timeCommands,
   ...diskCommands,
+  ...spaceHistoryCommands,
   ...historyCommands,
   ...usageCommands,
   ...drillCommands,

@@ -41,6 +41,7 @@
  * | `j` | - | the claims of backups |
  * | `0` | - | the last verified backups |
  * | `S` | - | latest service level |
+ * | `S` | `f` | the changes of free space |
  * | `S` | `g` | the stored bytes over time |
  * | `X` | - | access epoch, recorded security mode, master key check value |
  * | `U` | user name | user |
@@ -204,6 +205,7 @@ export const keys = {
   processMachines: (): Uint8Array => ofText('G', 'm'),
   backupClaims: (): Uint8Array => start('j', 0),
   service: (): Uint8Array => start('S', 0),
+  spaceHistory: (): Uint8Array => ofText('S', 'f'),
   growth: (): Uint8Array => ofText('S', 'g'),
   access: (): Uint8Array => start('X', 0),
   user: (name: string): Uint8Array => ofText('U', name),

@@ -18,6 +18,7 @@ import { withStates, openOf } from '../verify/findings.ts'
 import type { HealthControl } from '../nodes/health-control.ts'
 import type { Incidents } from '../incidents/incidents.ts'
 import type { ToleranceReport } from '../machines/tolerance.ts'
+import type { OverdueWork } from './overdue-work.ts'
 import type { SpaceReport } from './space-report.ts'
 import type { Repair } from '../repair/repair.ts'
 import type { ActiveHold } from '../repair/holds.ts'
@@ -61,6 +62,7 @@ export interface StatusSources {
   readonly trim: Pick<Trim, 'size'>
   readonly tolerance: ToleranceReport
   readonly space: SpaceReport
+  readonly overdue: OverdueWork
   /** True when every chunk's spread was checked since the term began and since the failure domains last changed. */
   readonly sawAll: () => boolean
 }
@@ -92,12 +94,14 @@ export async function controlStatus(context: LeaderContext, sources: StatusSourc
   const counts = countsOf(sources.repair, sources.topology)
   const total = applied?.chunks ?? 0
   const unchecked = total === 0 || sources.sawAll() ? [] : uncheckedCodes(sources.topology)
+  const overdue = sources.overdue.findings()
   const codes = [
     ...outdatedCodes(sources, context.incarnation, context.points.machines().length > 0),
     ...addressCodes(sources.topology),
     ...codesOf(context, sources, counts, open.size),
     ...(await replicaCodes(sources, counts)),
     ...putCodes,
+    ...overdue.codes,
     ...unchecked,
   ]
   const { canLose, tolerance, notices } = await sources.tolerance.status()
@@ -108,7 +112,7 @@ export async function controlStatus(context: LeaderContext, sources: StatusSourc
     verdict,
     summary: summaryOf(verdict, counts, codes, repair.etaSeconds),
     codes,
-    notices: [...sources.topology.filesystems.notices(), ...smartNotices(sources.topology), ...notices],
+    notices: [...sources.topology.filesystems.notices(), ...smartNotices(sources.topology), ...overdue.notices, ...notices],
     canLose,
     tolerance,
     ...(space && { space }),

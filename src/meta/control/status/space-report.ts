@@ -13,6 +13,7 @@ import type { Topology } from '../nodes/topology.ts'
 import type { DiskView } from '../nodes/views.ts'
 import { fullAdvice, putCodes } from '../placement/write-capacity.ts'
 import { Alarm, type LeaderContext } from '../runtime/leader-context.ts'
+import type { SpaceWarnings } from '../space/space-warnings.ts'
 import type { GarbageUsage } from '../space/usage.ts'
 
 type Placed = holdfast.v1.PlaceReply.$Properties
@@ -24,6 +25,7 @@ const scrapedForMs = 120_000
 const versionedBucketsMax = 64
 
 export class SpaceReport {
+  readonly warnings: SpaceWarnings
   readonly #context: LeaderContext
   readonly #topology: Topology
   readonly #usage: GarbageUsage
@@ -31,7 +33,14 @@ export class SpaceReport {
   readonly #survey: Alarm
   #scrapedMs = 0
 
-  constructor(context: LeaderContext, topology: Topology, usage: GarbageUsage, claims: Claims) {
+  constructor(
+    context: LeaderContext,
+    topology: Topology,
+    usage: GarbageUsage,
+    claims: Claims,
+    warnings: SpaceWarnings,
+  ) {
+    this.warnings = warnings
     this.#context = context
     this.#topology = topology
     this.#usage = usage
@@ -45,6 +54,11 @@ export class SpaceReport {
   async status(): Promise<{ space?: holdfast.v1.SpaceUsage.$Properties; codes: HealthFinding[] }> {
     await this.#usage.read()
     const codes = this.putCodes()
+    const warnings = this.warnings.status(
+      fullAdvice,
+      codes.some(({ summary }) => summary.includes(fullAdvice)),
+    )
+    codes.push(...warnings.codes)
     for (const [at, code] of codes.entries()) {
       if (!code.summary.includes(fullAdvice)) continue
       const advice = this.#heldAdvice() ?? (await this.#liveAdvice())
@@ -54,7 +68,7 @@ export class SpaceReport {
     if (filesystems === 0) return { codes }
     const { live, pending, grace, backup, download, held } = this.#figures()
     const kept = { graceBytes: grace, backupBytes: backup, downloadBytes: download, heldBytes: held }
-    return { codes, space: { liveBytes: live, freeBytes, pendingBytes: pending, ...kept } }
+    return { codes, space: { liveBytes: live, freeBytes, pendingBytes: pending, ...kept, ...warnings.daysLeft } }
   }
 
   /** A full disk refuses no put if a claim would yield to that put. */
@@ -94,6 +108,7 @@ export class SpaceReport {
         labels: { claim },
       })),
       { name: 'holdfast_download_claims', value: this.#claims.downloads.count },
+      ...this.warnings.samples(),
       ...this.#claims.backups.samples(),
       ...this.#claims.backupAges.samples(),
       ...this.#claims.journals.samples(),

@@ -851,3 +851,25 @@ tests:
             value: 1
           - labels: 'ALERTS{alertname="HoldfastBackupGivenUp", alertstate="firing", job="holdfast", severity="warning"}'
             value: 1
+
+  - name: a failing task, and little space for the metadata
+    interval: 1m
+    input_series:
+      - series: 'holdfast_raft_is_leader{job="holdfast",instance="m1"}'
+        values: '1+0x60'
+      - series: 'holdfast_tasks_needing_attention{job="holdfast",instance="m1",state="failing"}'
+        values: '0+0x19 1+0x40'
+      - series: 'holdfast_space_warning{job="holdfast",instance="m1",part="data"}'
+        values: '0+0x60'
+      - series: 'holdfast_space_warning{job="holdfast",instance="m1",part="metadata"}'
+        values: '0+0x19 1+0x40'
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 23m
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 40m
+        exp_samples:
+          - labels: 'ALERTS{alertname="HoldfastTaskFailing", alertstate="firing", job="holdfast", severity="warning"}'
+            value: 1
+          - labels: 'ALERTS{alertname="HoldfastSpaceLow", alertstate="firing", job="holdfast", part="metadata", severity="warning"}'
+            value: 1

@@ -194,8 +194,28 @@ groups:
           description: 'Data is safe. Lifecycle expiry and the end of locks may be late.'
           runbook: docs/operating/clocks.md#an-unconfirmed-time
 
+      - alert: HoldfastTaskFailing
+        expr: sum by (job) (max by (job, state) (holdfast_tasks_needing_attention)) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $value }} background tasks keep failing, are stalled or have stopped'
+          description: '"holdfast tasks --problems" names their machines and their last errors.'
+          runbook: docs/operating/tasks.md#a-task-needs-attention
+
   - name: holdfast-disks
     rules:
+      - alert: HoldfastSpaceLow
+        expr: max by (job, part) (holdfast_space_warning) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The space for {{ $labels.part }} is low, or lasts less than 30 days'
+          description: '"holdfast status" names the machines and the days left.'
+          runbook: docs/operating/space.md#warnings
+
       - alert: HoldfastDisksFailing
         expr: count by (job) (holdfast_disk_state{state!="ok"} > 0) > 0
         for: 5m

@@ -41,12 +41,12 @@ export interface SpawnOptions {
   readonly env?: Readonly<Record<string, string>> | undefined
 }
 
-/** The environment of every child: no colours, no settings of the machine, no warning about its disk. Extra CA certificates would slow every start. */
+/** The environment of every child: no colours, no settings of the machine. Extra CA certificates would slow every start. */
 function environment(further: Readonly<Record<string, string>> = {}): NodeJS.ProcessEnv {
   const kept = Object.entries(process.env).filter(
     ([name]) => !name.startsWith('HOLDFAST_') && name !== 'NODE_EXTRA_CA_CERTS',
   )
-  return { ...Object.fromEntries(kept), NO_COLOR: '1', HOLDFAST_SPACE_WARNING: '0', ...further }
+  return { ...Object.fromEntries(kept), NO_COLOR: '1', ...further }
 }
 
 /** Children that run; none outlives this process, however it ends. */
@@ -70,7 +70,8 @@ export function spawnProgram(program: string, args: readonly string[], options: 
   const { cwd } = options
   const child = spawn(program, args, {
     stdio: ['pipe', 'pipe', 'pipe'],
-    env: environment(options.env),
+    // No result may depend on how full this machine's disk is. A release would warn of the unknown variable.
+    env: environment({ ...(args.includes(cliPath) && { HOLDFAST_SPACE_WARNING: '0' }), ...options.env }),
     ...(cwd === undefined ? {} : { cwd }),
   })
   children.add(child)

@@ -37,6 +37,8 @@ export const runbooks: readonly Runbook[] = [
   ['status', { args: 'status' }],
   ['status --watch', { args: 'status --watch --timeout 1500ms' }],
   ['status --json', { args: 'status --json' }],
+  ['tasks', { args: 'tasks' }],
+  ['tasks --problems', { args: 'tasks --problems' }],
   ['doctor', { args: 'doctor' }],
   ['node ls', { args: 'node ls' }],
   ['node show *', { args: 'node show s1' }],

@@ -48,7 +48,7 @@ function rateOf(periods: readonly Period[]): number {
  */
 export function growthPerDay(periods: readonly Period[]): number | undefined {
   if (sum(periods, ({ spanMs }) => spanMs) < historyMinMs) return undefined
-  return Math.max(0, rateOf(periods), rateOf(periods.slice(-1 - dayMs / periodMs)))
+  return Math.max(0, rateOf(periods), rateOf(periods.slice(-dayMs / periodMs)))
 }
 
 export interface Filling {

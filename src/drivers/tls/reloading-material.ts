@@ -77,7 +77,7 @@ export async function watchMaterial(
     stamp = now
     await readAgain()
   }
-  const poll = (): Promise<void> => (last = last.then(() => task.run(readIfChanged)))
+  const poll = (): Promise<void> => (last = last.then(() => task.run(readIfChanged)).catch(() => undefined))
   let isStopped = false
   let timer: Timer
   const schedule = (): void => {

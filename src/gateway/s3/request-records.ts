@@ -13,6 +13,7 @@ import type { Log } from '../../ports/log.ts'
 import type { Metrics } from '../../ports/metrics.ts'
 import type { UsageMeter } from '../../telemetry/usage-meter.ts'
 import type { GatewayAccess } from '../access/gateway-access.ts'
+import type { ErrorShare } from './error-share.ts'
 
 /** What is known of a request, or of a call of the Objects service, at its end. */
 export interface Recorded {
@@ -45,9 +46,11 @@ export class RequestRecords {
   readonly #accessLog: Log | undefined
   readonly #meter: RecordParts['meter']
   readonly #access: RecordParts['access']
+  readonly #errors: ErrorShare | undefined
   readonly #series = new Map<string, { readonly latency: Histogram; readonly statuses: Map<number, Metrics> }>()
 
-  constructor({ metrics, accessLog, meter, access }: RecordParts) {
+  constructor({ metrics, accessLog, meter, access }: RecordParts, errors?: ErrorShare) {
+    this.#errors = errors
     this.#meter = meter
     this.#access = access
     this.#metrics = metrics
@@ -60,6 +63,7 @@ export class RequestRecords {
     const operation = progress.operation?.name ?? 'Unknown'
     const receivedBytes = progress.payload?.receivedBytes ?? 0
     this.#count(operation, status, ms)
+    this.#errors?.count(status)
     if (receivedBytes > 0) metrics.count('holdfast_s3_received_bytes_total', receivedBytes)
     if (sentBytes > 0) metrics.count('holdfast_s3_sent_bytes_total', sentBytes)
     if (code !== undefined) metrics.count('holdfast_s3_errors_total', 1, { code })

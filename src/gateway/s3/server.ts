@@ -20,6 +20,7 @@ import { Throttled } from '../access/request-limits.ts'
 import { addHeaders, answerOf, errorXml, xmlType } from './answers.ts'
 import type { CorsHook, Operation, S3Call, S3Response } from './call.ts'
 import { type CallParts, Calls, type Progress } from './calls.ts'
+import { ErrorShare } from './error-share.ts'
 import { type Outcome, type RecordParts, RequestRecords } from './request-records.ts'
 import { Router } from './router.ts'
 import { spacesUntil } from './slow-answer.ts'
@@ -27,7 +28,7 @@ import { asS3Error } from './store-errors.ts'
 
 type Answer = WebPage | WebDownload | WebStream
 
-export interface S3ServerParts extends CallParts, Pick<Env, 'entropy' | 'log' | 'metrics'> {
+export interface S3ServerParts extends CallParts, Pick<Env, 'entropy' | 'log' | 'metrics' | 'tasks'> {
   readonly site: Site
   readonly operations: readonly Operation[]
   readonly cors: CorsHook
@@ -62,7 +63,7 @@ export class S3Server {
     this.#calls = new Calls(parts)
     this.#sts = new StsService(parts, this.#calls)
     this.#router = new Router(parts.operations)
-    this.#records = new RequestRecords(parts)
+    this.#records = new RequestRecords(parts, new ErrorShare(parts))
     this.#idPrefix = toHex(parts.entropy.bytes(4)).toUpperCase()
   }
 

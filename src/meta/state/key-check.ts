@@ -45,7 +45,7 @@ export function replaceAdvice(recorded: string): string {
 }
 
 export class MasterKeyGuard {
-  readonly #env: Pick<Env, 'clock' | 'log' | 'security'>
+  readonly #env: Pick<Env, 'clock' | 'log' | 'security' | 'tasks'>
   readonly #parts: Parts
   readonly #ring: KeyRing
   /** The check value of the first key in the node's files. Undefined if it has no master key. */
@@ -54,7 +54,7 @@ export class MasterKeyGuard {
   #timer: Timer | undefined
   #stopped = false
 
-  constructor(env: Pick<Env, 'clock' | 'log' | 'security'>, parts: Parts) {
+  constructor(env: Pick<Env, 'clock' | 'log' | 'security' | 'tasks'>, parts: Parts) {
     this.#env = env
     this.#parts = parts
     this.#ring = keyRingOf(env.security, parts.machine.points)

@@ -58,7 +58,7 @@ export class OwnReports {
     const space = await withTimeout(env.clock, spaceMs, this.#readSpace(), () => null)
     const { id, leader = id } = replicator.status()
     if (leader !== id) {
-      const report = { kind: 'meta', id, tasks, space }
+      const report = { kind: 'meta', id, tasks, ...(space && { space }) }
       await env.net.call(replicator.addressOf(leader), metaCalls.reportTasks, report, {
         timeoutMs: taskLimits.reportMs,
       })

@@ -1,7 +1,6 @@
 /** Decides which tasks are findings, and which only follow from another finding (docs/RULES.md, task rules 2 and 3). */
 
 import type { HealthCodeName, HealthFinding } from '../../model/health-codes.ts'
-import { shortList } from '../../model/short-list.ts'
 import { needsAttention, showAge } from '../../model/tasks/tasks.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { Sample } from '../../ports/metrics.ts'
@@ -93,7 +92,8 @@ export class TaskHealth {
     const found = this.unexplained()
     return kinds.flatMap(({ state, code, severity, phrase }) => {
       const lines = found.flatMap(({ process, task }) => (task.state === state ? describe(process, task, phrase) : []))
-      return lines.length === 0 ? [] : { code, severity, summary: shortList(lines, '; ', namedMax) }
+      const more = lines.length > namedMax ? [`${lines.length - namedMax} more: see "holdfast tasks --problems"`] : []
+      return [...lines.slice(0, namedMax), ...more].map((summary) => ({ code, severity, summary }))
     })
   }
 

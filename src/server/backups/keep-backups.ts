@@ -135,7 +135,7 @@ class Keeper {
 
   async backUpNow(): Promise<void> {
     this.#dueMs = Number.NEGATIVE_INFINITY
-    await this.#round()
+    await this.#round(taskOf(this.#env, 'back up the metadata at a stop'))
   }
 
   /** The others may be rolled back while this machine runs. `status` can advise its journal only after a round. */

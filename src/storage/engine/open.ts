@@ -179,7 +179,7 @@ interface Begun {
 
 async function assembleOver(
   deps: DiskDeps,
-  { extentBytes, idleMs, earlyBytes, syncedWriteBytes, indexBufferBytes, reserveBytes }: DiskOptions,
+  { path, extentBytes, idleMs, earlyBytes, syncedWriteBytes, indexBufferBytes, reserveBytes }: DiskOptions,
   gate: DiskGate,
   sum: Sum,
   { numbers, state, table, space, payloadMax, identity, diskId }: Begun,
@@ -209,7 +209,7 @@ async function assembleOver(
   if (replayed.damage.length > 0 || lost.size > 0) ledger.recount(await index.recount())
   table.addLiveBytes(ledger.totalLiveBytes)
 
-  const task = taskOf(deps, 'save the index', { instance: options.path })
+  const task = taskOf(deps, 'save the index', { instance: path })
   const checkpointer = new Checkpointer(
     { index, task, ledger, table, gate, clock: deps.clock },
     replayed.end,

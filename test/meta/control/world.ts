@@ -20,6 +20,7 @@ import type { NodeStream } from '../../../src/meta/control/nodes/orders.ts'
 import type { MetaMachine } from '../../../src/meta/state/machine.ts'
 import type { AppliedReply, LeaderLoss, Replicator, ReplicatorStatus } from '../../../src/meta/common/types.ts'
 import { simMetrics } from '../../../src/sim/world/sinks.ts'
+import { TaskRegistry } from '../../../src/telemetry/task-registry.ts'
 import { storageMethods } from '../../../src/wire/methods.ts'
 import { ManualClock } from '../../support/fakes/manual-clock.ts'
 import { MemoryKvFactory } from '../../support/fakes/memory-kv.ts'
@@ -300,6 +301,7 @@ export class ControlWorld {
       addMember: async () => true,
       removeMember: async () => undefined,
       transfer: async () => 'm1',
+      resign: () => this.resign(),
       clusterIncarnation: () => this.incarnation,
       setVersion: () => undefined,
       lowSpace: () => false,
@@ -336,6 +338,7 @@ export class ControlWorld {
       entropy: { bytes: (length) => new Uint8Array(length).fill(this.term - 1), unit },
       hasher: { sumInto: () => undefined },
       metrics: simMetrics,
+      tasks: new TaskRegistry(clock),
       // The controllers ask only for the mode.
       security: { mode: () => this.securityMode } as NodeSecurity,
       log: log({}),

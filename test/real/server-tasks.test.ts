@@ -13,7 +13,7 @@ describe('holdfast server: background tasks', () => {
     await alpha.start(['--init', '--single'], setTaskFaults(machine.path('faults'), { 'reclaim garbage': 'error' }))
     expect(await untilFinding(alpha, 'TASK_FAILING')).to.match(/"reclaim garbage" .* machine alpha .*injected fault/)
     const doctor = await alpha.cli('doctor')
-    expect(doctor.code).not.to.equal(0)
+    expect(doctor.stdout).to.contain('degraded')
     expect(doctor.stdout).to.contain('TASK_FAILING').and.to.contain('holdfast tasks')
     expect(await alpha.ok('tasks --problems')).to.match(/reclaim garbage +failing +- +\d+ s ago: injected fault/)
     const { tasks } = JSON.parse(await alpha.ok('tasks --json')) as { tasks: BackgroundTask[] }

@@ -28,11 +28,11 @@ export function createTaskCalls(deps: HandlerDeps): Pick<MetaCalls, 'listTasks' 
       requireLeader(deps)
       const processes: ListedProcess[] = []
       let count = 0
-      for (const process of (await deps.control.loadedLeader()).tasks.list()) {
-        if (process.key <= after) continue
+      for (const owner of (await deps.control.loadedLeader()).tasks.list()) {
+        if (owner.key <= after) continue
         if (count >= pageTasks) return { processes, next: processes.at(-1)?.key ?? '' }
-        processes.push(process)
-        count += process.tasks.length
+        processes.push(owner)
+        count += owner.tasks.length
       }
       return { processes }
     },

@@ -65,24 +65,24 @@ export class TaskHealth {
     this.#seenMs.set('NO_QUORUM', clock.monotonicMs())
   }
 
-  #judged(process: ListedProcess): ListedProcess {
+  #judged(owner: ListedProcess): ListedProcess {
     const sinceMs = this.#clock.monotonicMs() - recoveryMs
-    const tasks = process.tasks.map((task) => {
-      const coveredBy = causesOf(process, task).filter((code) => (this.#seenMs.get(code) ?? sinceMs) > sinceMs)
+    const tasks = owner.tasks.map((task) => {
+      const coveredBy = causesOf(owner, task).filter((code) => (this.#seenMs.get(code) ?? sinceMs) > sinceMs)
       return { ...task, coveredBy, state: coveredBy.length === 0 && waitsTooLong(task) ? 'failing' : task.state }
     })
-    return { ...process, tasks }
+    return { ...owner, tasks }
   }
 
   list(): ListedProcess[] {
-    return this.table.list().map((process) => this.#judged(process))
+    return this.table.list().map((owner) => this.#judged(owner))
   }
 
   /** By the codes that `findings` has last got. */
-  unexplained(): { readonly process: ListedProcess; readonly task: ListedTask }[] {
+  unexplained(): { readonly owner: ListedProcess; readonly task: ListedTask }[] {
     return this.table
       .list((state) => needsAttention(state) || state === 'waiting')
-      .flatMap((process) => this.#judged(process).tasks.map((task) => ({ process, task })))
+      .flatMap((owner) => this.#judged(owner).tasks.map((task) => ({ owner, task })))
       .filter(({ task }) => needsAttention(task.state) && task.coveredBy.length === 0)
   }
 
@@ -91,7 +91,7 @@ export class TaskHealth {
     for (const { code } of others) this.#seenMs.set(code ?? '', this.#clock.monotonicMs())
     const found = this.unexplained()
     return kinds.flatMap(({ state, code, severity, phrase }) => {
-      const lines = found.flatMap(({ process, task }) => (task.state === state ? describe(process, task, phrase) : []))
+      const lines = found.flatMap(({ owner, task }) => (task.state === state ? describe(owner, task, phrase) : []))
       const more = lines.length > namedMax ? [`${lines.length - namedMax} more: see "holdfast tasks --problems"`] : []
       return [...lines.slice(0, namedMax), ...more].map((summary) => ({ code, severity, summary }))
     })

@@ -15,7 +15,7 @@ export interface ListedProcess extends Required<ProcessName> {
 }
 
 interface Entry {
-  readonly process: ProcessName
+  readonly owner: ProcessName
   readonly account: string
   readonly atMs: number
   readonly tasks: readonly ListedTask[]
@@ -53,14 +53,10 @@ function bounded(task: Sent): ListedTask {
 export class TaskTable {
   readonly #env: Pick<Env, 'clock' | 'tasks'>
   readonly #ownId: string
-  readonly #machineOf: (process: ProcessName) => string | undefined
+  readonly #machineOf: (owner: ProcessName) => string | undefined
   readonly #entries = new Map<string, Entry>()
 
-  constructor(
-    env: Pick<Env, 'clock' | 'tasks'>,
-    ownId: string,
-    machineOf: (process: ProcessName) => string | undefined,
-  ) {
+  constructor(env: Pick<Env, 'clock' | 'tasks'>, ownId: string, machineOf: (owner: ProcessName) => string | undefined) {
     this.#env = env
     this.#ownId = ownId
     this.#machineOf = machineOf
@@ -69,11 +65,11 @@ export class TaskTable {
   /** Replaces the report of a process. A client gives its `account`, and can replace only reports of that account. */
   reported({ kind, id, machine }: ProcessName, sent: readonly Sent[], account: string = ''): void {
     if (sent.length === 0) return
-    const process = { kind, id: oneLine(id), machine: oneLine(machine) }
-    const key = `${kind} ${process.id} ${account}`
+    const owner = { kind, id: oneLine(id), machine: oneLine(machine) }
+    const key = `${kind} ${owner.id} ${account}`
     const tasks = sent.slice(0, taskLimits.tasksMax).map(bounded)
     if (tasks.length > (this.#entries.get(key)?.tasks.length ?? 0) && !this.#hasRoom(account)) return
-    this.#entries.set(key, { process, account, atMs: this.#env.clock.monotonicMs(), tasks })
+    this.#entries.set(key, { owner, account, atMs: this.#env.clock.monotonicMs(), tasks })
   }
 
   #hasRoom(account: string): boolean {
@@ -98,7 +94,7 @@ export class TaskTable {
     this.#expire()
     this.reported({ kind: 'meta', id: this.#ownId }, this.#env.tasks?.list() ?? [])
     const nowMs = this.#env.clock.monotonicMs()
-    const listed = [...this.#entries].flatMap(([key, { process, atMs, tasks: all }]) => {
+    const listed = [...this.#entries].flatMap(([key, { owner, atMs, tasks: all }]) => {
       const reportAgeMs = Math.round(nowMs - atMs)
       const tasks = all
         .filter(({ state }) => isWanted(state))
@@ -109,7 +105,7 @@ export class TaskTable {
           errorAgeMs: task.errorAgeMs + reportAgeMs,
         }))
       if (tasks.length === 0) return []
-      return { ...process, machine: this.#machineOf(process) ?? process.machine ?? '', key, reportAgeMs, tasks }
+      return { ...owner, machine: this.#machineOf(owner) ?? owner.machine ?? '', key, reportAgeMs, tasks }
     })
     return listed.sort((a, b) => (a.key < b.key ? -1 : 1))
   }

@@ -20,6 +20,7 @@ export async function slowWorld(
   for (const [at, node] of world.nodes.entries()) {
     node.machine = machines.charAt(at)
     node.machineReport = { name: node.machine, declared: true, boot: node.machine }
+    node.versionMax = version
     node.cut()
     node.attach()
   }

@@ -11,9 +11,9 @@ const failingMs = 20_000
 const failuresInRowMin = 3
 /** With successes between the errors, as when one item always fails and the passes without it succeed. */
 const failuresMixedMin = 10
-/** After a success, a series ends when it has had no error for this long. */
+/** After two successes, a series ends when it has had no error for this long. */
 const quietMs = 2 * 60_000
-/** Without a success it ends after this long, because work that is not tried again has become unnecessary. */
+/** Otherwise it ends after this long, because work that is not tried again has become unnecessary. */
 const abandonedMs = 2 * 3_600_000
 
 type Monotonic = Pick<Clock, 'monotonicMs'>
@@ -27,6 +27,10 @@ interface ErrorSeries {
   rowMs: number
   /** How often an error followed a success. */
   relapses: number
+  /** The same since the last two successes in a row. A retry can succeed only because the failed pass dropped its work. */
+  alternations: number
+  /** Since the last error. */
+  successes: number
 }
 
 class RecordedTask implements Task {
@@ -85,7 +89,9 @@ class RecordedTask implements Task {
     this.#successes++
     this.#successMs = this.#activeMs
     this.#waitingSinceMs = undefined
-    if (this.#series !== undefined) this.#series.inRow = 0
+    if (this.#series === undefined) return
+    this.#series.inRow = 0
+    if (++this.#series.successes > 1) this.#series.alternations = 0
   }
 
   failed(error: unknown): void {
@@ -102,12 +108,23 @@ class RecordedTask implements Task {
       return
     }
     this.#waitingSinceMs = undefined
-    const fresh = { firstMs: nowMs, lastMs: nowMs, count: 0, inRow: 0, rowMs: nowMs, relapses: 0 }
+    const fresh = {
+      firstMs: nowMs,
+      lastMs: nowMs,
+      count: 0,
+      inRow: 0,
+      rowMs: nowMs,
+      relapses: 0,
+      alternations: 0,
+      successes: 0,
+    }
     const series = this.#openSeries(nowMs) ?? fresh
     if (series.inRow++ === 0) {
       series.rowMs = nowMs
       if (series.count > 0) series.relapses++
     }
+    if (series.successes === 1) series.alternations++
+    series.successes = 0
     series.count++
     series.lastMs = nowMs
     this.#series = series
@@ -119,7 +136,7 @@ class RecordedTask implements Task {
 
   #openSeries(nowMs: number): ErrorSeries | undefined {
     const series = this.#series
-    return series && nowMs - series.lastMs <= (series.inRow > 0 ? this.#abandonedMs : quietMs) ? series : undefined
+    return series && nowMs - series.lastMs <= (series.successes < 2 ? this.#abandonedMs : quietMs) ? series : undefined
   }
 
   /** The state, and when it began. */
@@ -130,8 +147,10 @@ class RecordedTask implements Task {
     if (nowMs - this.#activeMs > stallMs + (this.#running > 0 ? 0 : everyMs)) return ['stalled', this.#activeMs]
     const series = this.#openSeries(nowMs)
     if (series !== undefined) {
-      const { inRow, relapses, rowMs, firstMs, lastMs } = series
-      if (relapses >= failuresMixedMin && lastMs - firstMs >= failingMs) return ['failing', firstMs]
+      const { inRow, relapses, alternations, rowMs, firstMs, lastMs } = series
+      const isRecurring =
+        alternations >= failuresInRowMin || (relapses >= failuresMixedMin && nowMs - lastMs <= quietMs)
+      if (isRecurring && lastMs - firstMs >= failingMs) return ['failing', firstMs]
       if (inRow >= failuresInRowMin && lastMs - rowMs >= failingMs) return ['failing', rowMs]
     }
     if (this.#waitingSinceMs !== undefined && nowMs - errorMs <= this.#abandonedMs) {

@@ -6,6 +6,31 @@ import { codeOnly, readSources } from '../../tools/tidy/source.ts'
 /** Files and folders of `src`, by the reason why their loops are no tasks. */
 const exempt: Readonly<Record<string, string>> = {
   'It runs in a command, a page or the simulator, whose user sees the result.': `cli/ drills/ sim/ web/ main/drill/ main/local/`,
+  'It is a timer for other code.': `
+    base/async/ drivers/system/clock.ts drivers/system/shared-timer.ts sdk/call/`,
+  'It belongs to one call or connection, whose caller gets the error.': `
+    console/sessions.ts console/watcher.ts drivers/front/ drivers/grpc/ drivers/http/ drivers/net/
+    gateway/grpc/call-stream.ts gateway/nbd/server.ts meta/access/guard.ts meta/control/erasure/surveys.ts
+    meta/control/nodes/registrations.ts meta/raft/members.ts replication/admin/ sdk/admin/ sdk/body/ sdk/changes.ts
+    sdk/machines/ sdk/master-key/ sdk/meta/session.ts sdk/read/chunk-read.ts sdk/volumes/attach.ts
+    sdk/volumes/engine/shortage.ts sdk/volumes/engine/writes.ts sdk/volumes/open-volume.ts sdk/volumes/outages.ts
+    sdk/wan/ sdk/write/ storage/combine/ storage/copy/ storage/engine/space/write-budget.ts
+    storage/heartbeat/orders.ts storage/rpc/`,
+  'It is a step of a task that another file records.': `
+    replication/flow/ replication/jobs/lease.ts replication/migration/ replication/offsite/ replication/s3/
+    replication/webhook/ server/journal/writer.ts storage/engine/space/hole-puncher.ts
+    main/supervisor/node-process.ts`,
+  'It ends with a start, a stop or a restore, which reports its own result.': `
+    main/node/storage-node.ts main/process/exit.ts main/server/apply-file.ts main/server/checks/ main/server/setup/
+    meta/meta.ts meta/peers/formation.ts server/enrollment/clock-skew.ts server/enrollment/join.ts
+    server/restore/follow-restore.ts server/start/await-disk.ts server/start/machine.ts`,
+  'Its failure shows as a process or a disk that is down.': `
+    main/gateway/worker.ts main/gateway/workers.ts meta/peers/transport.ts meta/raft/ticker.ts
+    meta/state/write-back-buffer.ts server/enrollment/member-search.ts storage/engine/health/monitored-io.ts
+    storage/engine/health/watchdog.ts storage/engine/log/writer.ts storage/engine/recovery/reopening-disk.ts
+    wire/leader-search.ts`,
+  'It only releases idle resources.': `
+    drivers/digests/hash-threads.ts drivers/fs/local-disks.ts drivers/system/activity.ts meta/state/list-images.ts`,
 }
 
 const timer = /(\.after|\bsleep|#sleep|#pause|#delay|\bsetTimeout|\bafter[A-Z]\w+)\(/

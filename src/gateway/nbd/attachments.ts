@@ -11,10 +11,11 @@ import { asStoreError, StoreError } from '../../model/errors.ts'
 import type { AttachMode } from '../../model/volumes.ts'
 import type { Log } from '../../ports/log.ts'
 import type { Sample } from '../../ports/metrics.ts'
+import { taskOf, type WithTasks } from '../../ports/tasks.ts'
 import type { Volume, VolumeEntry, Volumes } from '../../sdk/api/volume-types.ts'
 import type { NbdLimits } from './limits.ts'
 
-export interface AttachSettings {
+export interface AttachSettings extends WithTasks {
   readonly volumes: Volumes
   readonly log: Log
   /** Shown as the volume's attachment. */
@@ -229,8 +230,10 @@ export class Attachments {
     const { volume } = shared
     if (!this.#open.has(shared)) return undefined
     clearTimeout(shared.retry)
+    const task = taskOf(this.#settings, 'detach volumes')
     try {
       await volume.detach({ signal: this.#givingUp.signal })
+      task.succeeded()
     } catch (error) {
       const failure = asStoreError(error, `detach volume ${volume.name}`)
       if (!this.#open.has(shared)) return failure
@@ -238,6 +241,7 @@ export class Attachments {
         log.warn('volume could not be detached', { volume: volume.name, reason: failure.message })
       }
       shared.reported = failure.code
+      task.failed(failure)
       shared.retry = setTimeout(() => void this.#detachIfUnused(shared), this.#limits.detachRetryMs)
       return failure
     }

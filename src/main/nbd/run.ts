@@ -109,7 +109,16 @@ export async function runNbd(
     running.cleanups.add(() => store.close())
     const tls = tlsOf(running)
     const client = `${hostname().slice(0, 150)} pid ${process.pid}`
-    const server = new NbdServer({ volumes: store.volumes, log, client, mode, takeOver, tls, metrics })
+    const server = new NbdServer({
+      volumes: store.volumes,
+      log,
+      client,
+      mode,
+      takeOver,
+      tls,
+      metrics,
+      tasks: env.tasks,
+    })
     metrics.onScrape(() => server.samples())
     const listener = await listenNbd(address, tls ? 'nbds' : 'nbd', (socket, peer) => server.accept(socket, peer))
     let lost: readonly string[]

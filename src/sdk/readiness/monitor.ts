@@ -16,6 +16,7 @@ import { hostOf } from '../../model/address.ts'
 import type { GatewayIdentity } from '../../model/gateways/gateways.ts'
 import type { Timer } from '../../ports/clock.ts'
 import type { Env } from '../../ports/env.ts'
+import { taskOf } from '../../ports/tasks.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { MemberAddresses } from '../meta/member-addresses.ts'
 import { preferHosts } from '../transport/addresses.ts'
@@ -38,7 +39,7 @@ export class ReadinessMonitor {
   unready: Unready | undefined
   /** When a leader last answered, by the monotonic clock. */
   leaderSeenMs: number = Number.NEGATIVE_INFINITY
-  readonly #env: Pick<Env, 'clock' | 'net'>
+  readonly #env: Pick<Env, 'clock' | 'net' | 'tasks'>
   readonly #parts: MonitorParts
   readonly #hosts: ReadonlySet<string>
   readonly #seeds: readonly MetaProbe[]
@@ -52,7 +53,7 @@ export class ReadinessMonitor {
   #nodes = new Map<string, StorageProbe>()
   #timer: Timer | undefined
 
-  constructor(env: Pick<Env, 'clock' | 'net'>, parts: MonitorParts) {
+  constructor(env: Pick<Env, 'clock' | 'net' | 'tasks'>, parts: MonitorParts) {
     this.#env = env
     this.#parts = parts
     this.#hosts = new Set(parts.meta.map(hostOf))
@@ -109,6 +110,7 @@ export class ReadinessMonitor {
   }
 
   #judge(round: Round): void {
+    taskOf(this.#env, 'probe the cluster', { everyMs: aloneMs }).succeeded()
     if (this.#rounds.push(round) > roundsKept) this.#rounds.shift()
     const before = this.unready
     this.unready = judgeReadiness(this.#rounds, this.#parts.needed, before !== undefined)

@@ -47,7 +47,7 @@ export function createTaskAdmin(env: Env, meta: MetaCaller): TaskAdmin {
 
 export function reportOwnTasks(env: Env, meta: MetaCaller, process: () => ProcessName): Timer {
   return reportTasks(env, (tasks) =>
-    within(env.clock, { timeoutMs: taskLimits.reportMs }, 'report the tasks', (signal) =>
+    within(env.clock, { timeoutMs: taskLimits.reportMs, adaptiveTimeout: true }, 'report the tasks', (signal) =>
       meta.call('reportTasks', { ...process(), tasks }, { signal }),
     ),
   )

@@ -14,6 +14,7 @@ import { isHexId } from '../../model/ids.ts'
 import type { Timer } from '../../ports/clock.ts'
 import type { Env } from '../../ports/env.ts'
 import type { Duplex } from '../../ports/net.ts'
+import { taskOf } from '../../ports/tasks.ts'
 import { safeCounter } from '../../wire/checks.ts'
 import { markOf } from '../../wire/marks.ts'
 import type { holdfast } from '../../wire/messages.ts'
@@ -151,6 +152,8 @@ export class Session {
 
   #ended(error: StoreError | undefined): void {
     if (this.#over) return
+    // The leader reports a node that it does not hear.
+    if (error) taskOf(this.#env, 'send heartbeats').failed(new StoreError('UNAVAILABLE', error.message))
     this.#over = true
     this.#timer.cancel()
     this.#late?.cancel()
@@ -221,6 +224,7 @@ export class Session {
     const sequence = safeCounter(beat.sequence, 'sequence')
     const sentMs = this.#sent.get(sequence)
     this.#lastBeatMs = this.#env.clock.monotonicMs()
+    taskOf(this.#env, 'send heartbeats').succeeded()
     if (sentMs !== undefined) this.#env.clock.observed?.observe(this.#lastBeatMs - sentMs)
     this.#pace.suspectAfterMs = beat.suspectAfterMs
     if (beat.security) this.#owner.secure(beat.security)

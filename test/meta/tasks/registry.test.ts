@@ -47,9 +47,17 @@ describe('background tasks', () => {
 
   it('fail although passes without work succeed in between', async () => {
     const task = tasks.register('sweep')
-    await repeat(12, 5000, () => [task.failed('bad item'), task.succeeded()])
+    await repeat(12, 5000, () => [task.failed('bad item'), task.succeeded(), task.succeeded()])
     expect(codes()).to.eql(['TASK_FAILING'])
     clock.advance(2 * minute)
+    expect(codes()).to.eql([])
+  })
+
+  it('fail when each rare piece of work fails, and only the empty retry succeeds', async () => {
+    const task = tasks.register('delete')
+    await repeat(4, 30 * minute, () => [task.failed('bad item'), task.succeeded()])
+    expect(codes()).to.eql(['TASK_FAILING'])
+    task.succeeded()
     expect(codes()).to.eql([])
   })
 

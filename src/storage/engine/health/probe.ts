@@ -12,6 +12,7 @@ import { sectorBytes } from '../../../core/chunk/position.ts'
 import { isStoreError } from '../../../model/errors.ts'
 import type { Timer } from '../../../ports/clock.ts'
 import type { ExtentFile } from '../../../ports/extents.ts'
+import { type Task, taskOf } from '../../../ports/tasks.ts'
 import type { Ballast } from '../space/ballast.ts'
 import type { ExtentTable } from '../log/extent-table.ts'
 import { readIdentity } from '../recovery/identity-file.ts'
@@ -31,12 +32,17 @@ export class Probe {
   readonly #parts: ProbeParts
   readonly #written: Uint8Array
   readonly #read: Uint8Array
+  readonly #task: Task
   readonly #watchdog: Watchdog
   #timer: Timer | undefined
   #stopped = false
 
   constructor(parts: ProbeParts) {
     this.#parts = parts
+    this.#task = taskOf(parts.deps, 'probe a disk', {
+      instance: parts.path,
+      coveredBy: ['DISK_FAILED', 'DISK_SUSPECT', 'DISK_READ_ONLY'],
+    })
     this.#written = parts.deps.extents.arena(sectorBytes)
     this.#read = parts.deps.extents.arena(sectorBytes)
     this.#watchdog = new Watchdog(parts.gate, parts.deps.clock)
@@ -60,6 +66,7 @@ export class Probe {
     this.#stopped = true
     this.#timer?.cancel()
     this.#watchdog.stop()
+    this.#task.close()
   }
 
   #logFailure(error: unknown): void {
@@ -75,7 +82,9 @@ export class Probe {
     try {
       await work.run(() => this.#runSteps())
       gate.probed()
+      this.#task.succeeded()
     } catch (error) {
+      this.#task.failed(error)
       if (!gate.closing) gate.probed(error)
       throw error
     }

@@ -62,7 +62,7 @@ describe('controllers: warnings of space', () => {
 
   it('name the fullest of three machines, and clear only well above the threshold (space warning rule 1)', async () => {
     await start('abc')
-    expect(await warningWith(2, 60, 493 / 1024)).to.match(/disk 2 \(.*b.*\) has 493 MiB free of 60 GiB/)
+    expect(await warningWith(2, 60, 493 / 1024)).to.match(/disk 2 of b has 493 MiB free of 60 GiB/)
     expect((await world.control.status()).verdict).to.equal('degraded')
     expect(await warningWith(2, 60, 5.5)).to.be.a('string')
     expect(await warningWith(2, 60, 7)).to.equal(undefined)

@@ -3,7 +3,7 @@
  */
 
 import type { Command } from 'commander'
-import { isStoreError, StoreError } from '../../model/errors.ts'
+import { StoreError } from '../../model/errors.ts'
 import type { ObjectEntry } from '../../sdk/api/types.ts'
 import {
   type CommonOptions,
@@ -15,11 +15,13 @@ import {
   withCommon,
   warn,
 } from '../context.ts'
-import { examples, plural, showBytes, showName } from '../format.ts'
+import { examples, showName } from '../format.ts'
 import { parseSize } from '../settings/cluster.ts'
 import { checkedRange } from '../ranges.ts'
-import { ignoreNotFound } from './transfer/copy.ts'
-import { isSelectedObject, listObjects, nothingBelow } from './transfer/entries.ts'
+import { bucketUsage, type Usage, usageBelow } from './du/measure.ts'
+import { isEmpty, showUsage } from './du/text.ts'
+import { type Found, objectsAt } from './objects-at.ts'
+import { nothingBelow } from './transfer/entries.ts'
 import { compileGlob, Filter, type FilterFlags, withFilter } from './filter.ts'
 import { quotePath } from './local/names.ts'
 import { objectAt, type RemotePlace, remotePlace, runAt } from './places.ts'
@@ -35,78 +37,6 @@ export async function printJsonList(run: Run, values: AsyncIterable<unknown>): P
   run.print(separator === '[' ? '[]' : ']')
 }
 
-interface Found {
-  /** Relative to the place that was searched. */
-  readonly name: string
-  readonly object: ObjectEntry
-}
-
-const isDenied = (error: unknown): boolean => isStoreError(error) && error.code === 'PERMISSION_DENIED'
-
-/** Undefined if the object does not exist, or the user may neither get nor list it, as with a grant on `key/`. */
-async function visibleObject(run: Run, bucket: string, key: string): Promise<ObjectEntry | undefined> {
-  try {
-    return await run.store.get(bucket, key, run.limits).catch(ignoreNotFound)
-  } catch (error) {
-    if (!isDenied(error)) throw error
-  }
-  try {
-    for await (const first of run.store.list(bucket, { ...run.limits, prefix: key })) {
-      return first.key === key ? first : undefined
-    }
-  } catch (error) {
-    if (!isDenied(error)) throw error
-  }
-  return undefined
-}
-
-/** The object that `place` names, if there is one, and the objects below it. */
-async function* objectsAt(run: Run, place: RemotePlace, filter: Filter): AsyncGenerator<Found, void, void> {
-  const { bucket, key, prefix } = place
-  const name = key.slice(key.lastIndexOf('/') + 1)
-  if (key !== prefix && name !== '' && filter.selects(name)) {
-    const found = await visibleObject(run, bucket, key)
-    if (found !== undefined) {
-      const { size, etag, version, modifiedMs, contentType, chunks } = found
-      yield { name, object: { bucket, key, size, etag, version, modifiedMs, contentType, chunks } }
-    }
-  }
-  for await (const entry of listObjects(run.store, place, filter, run.limits.signal)) {
-    if (isSelectedObject(entry)) yield entry
-  }
-}
-
-interface Usage {
-  readonly bucket: string
-  readonly prefix: string
-  objects: number
-  bytes: number
-}
-
-/** Yields each directory down to `depth` when the listing leaves it, and the total last. */
-async function* usageOf(
-  run: Run,
-  place: RemotePlace,
-  filter: Filter,
-  depth: number,
-): AsyncGenerator<Usage, void, void> {
-  const { bucket } = place
-  const total = { bucket, prefix: place.key, objects: 0, bytes: 0 }
-  const open: Usage[] = []
-  for await (const { name, object } of objectsAt(run, place, filter)) {
-    const left = open.findIndex(({ prefix }) => !object.key.startsWith(prefix))
-    if (left >= 0) yield* open.splice(left).reverse()
-    for (const part of name.split('/').slice(0, -1).slice(open.length, depth)) {
-      open.push({ bucket, prefix: `${open.at(-1)?.prefix ?? place.prefix}${part}/`, objects: 0, bytes: 0 })
-    }
-    for (const usage of [total, ...open]) {
-      usage.objects++
-      usage.bytes += object.size
-    }
-  }
-  yield* [...open.reverse(), total]
-}
-
 interface DuFlags extends CommonOptions, FilterFlags {
   readonly depth?: string
 }
@@ -116,26 +46,23 @@ async function du(run: Run, place: RemotePlace | undefined, flags: DuFlags): Pro
   if (!/^\d{1,4}$/.test(depth)) throw new StoreError('USAGE', `--depth ${quotePath(depth)} is not a number of levels`)
   const filter = new Filter(flags)
   async function* rows(): AsyncGenerator<Usage, void, void> {
-    if (place !== undefined) return yield* usageOf(run, place, filter, Number(depth))
-    for (const { name, objects, bytes, totalsHidden } of await run.store.buckets.list(run.limits)) {
+    if (place !== undefined) return yield* usageBelow(run, place, filter, Number(depth))
+    for (const bucket of await run.store.buckets.list(run.limits)) {
+      const { name, totalsHidden } = bucket
       if (totalsHidden === true) {
         warn(run.surroundings, `${name} is left out, because you may not list all of it: name a prefix in it`)
         continue
       }
-      // The cluster keeps the totals of whole buckets.
-      if (Number(depth) === 0 && flags.rules === undefined) yield { bucket: name, prefix: '', objects, bytes }
-      else yield* usageOf(run, remotePlace(name), filter, Number(depth))
+      if (Number(depth) === 0 && flags.rules === undefined) yield await bucketUsage(run, bucket)
+      else yield* usageBelow(run, remotePlace(name), filter, Number(depth))
     }
   }
   const isList = place === undefined || flags.depth !== undefined
   if (run.json && isList) return printJsonList(run, rows())
   for await (const row of rows()) {
-    const { bucket, prefix, objects, bytes } = row
-    if (objects === 0 && prefix !== '' && flags.rules === undefined) throw nothingBelow(bucket, prefix, false)
-    run.result(
-      row,
-      `${showBytes(bytes).padStart(10)}  ${plural(objects, 'object').padStart(16)}  ${bucket}/${showName(prefix)}`,
-    )
+    const { bucket, prefix } = row
+    if (isEmpty(row) && prefix !== '' && flags.rules === undefined) throw nothingBelow(bucket, prefix, false)
+    run.result(row, showUsage(row))
   }
 }
 
@@ -199,7 +126,9 @@ export function addQueryCommands(program: Command, surroundings: Surroundings): 
       })
     })
   withFilter(withCommon(program.command('du [target]')))
-    .description('show the size and the number of objects of each bucket, or below bucket/prefix')
+    .description(
+      'show the size of the current objects, old versions and open uploads of each bucket, or below bucket/prefix',
+    )
     .option('-d, --depth <n>', 'also show the directories down to this depth')
     .action((target: string | undefined, flags: DuFlags) => {
       const place = target === undefined ? undefined : remotePlace(target)

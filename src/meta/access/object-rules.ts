@@ -221,7 +221,12 @@ export function removeNeeds(
 }
 
 /** The handler refuses longer values. Cutting them here bounds the work of matching. */
-export function versionListNeeds({ bucket, prefix, delimiter, limit }: holdfast.v1.ListVersionsRequest): Need[] {
+export function versionListNeeds({
+  bucket,
+  prefix,
+  delimiter,
+  limit,
+}: Omit<holdfast.v1.ListVersionsRequest, 'skipsCurrent'>): Need[] {
   checkBucketName(bucket)
   const listing = onListing(bucket, prefix.slice(0, keyBytesMax + 1), delimiter.slice(0, keyBytesMax), limit)
   return [{ ...listing, action: 's3:ListBucketVersions', effect: { listsKeys: true } }]

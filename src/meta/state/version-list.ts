@@ -28,6 +28,8 @@ export interface VersionRange {
   readonly afterVersionId?: string | undefined
   /** Like `afterVersionId`, by position. 0: none. */
   readonly afterSequence?: number | undefined
+  /** Only old versions and delete markers. */
+  readonly skipsCurrent?: boolean | undefined
   readonly limit: number
 }
 
@@ -103,7 +105,7 @@ async function openCursors(
     from !== undefined && compareBytes(from, prefix) < 0 ? prefix : from,
   )
   const batch = delimiter === '' ? Math.min(range.limit, batchMax) : 1
-  const current = new Cursor(currentFrom, batch, async (from, limit) =>
+  const current = new Cursor(range.skipsCurrent === true ? undefined : currentFrom, batch, async (from, limit) =>
     (await queries.objects(bucket, prefix, from, limit)).map(({ key, record }) =>
       listed(key, { object: record, isMarker: false, replacedMs: 0 }),
     ),

@@ -42,8 +42,22 @@ export function uploadEntry({ key, id, record }: ListedUpload, withKey = false):
   return { key, uploadId: id, createdMs: record.createdMs, attributes, importEpoch: record.importEpoch ?? 0 }
 }
 
-function partEntry({ number, size, s3Etag, modifiedMs, more }: PartRecord): holdfast.v1.PartEntry.$Properties {
-  return { number, size, s3Etag, modifiedMs, ...(more.checksum && { checksum: more.checksum }) }
+function partEntry({
+  number,
+  size,
+  storedSize,
+  s3Etag,
+  modifiedMs,
+  more,
+}: PartRecord): holdfast.v1.PartEntry.$Properties {
+  return {
+    number,
+    size,
+    overheadBytes: storedSize - size,
+    s3Etag,
+    modifiedMs,
+    ...(more.checksum && { checksum: more.checksum }),
+  }
 }
 
 function pageOf(request: { readonly after: number; readonly limit: number }): { after: number; limit: number } {

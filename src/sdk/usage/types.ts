@@ -29,7 +29,25 @@ export interface UsageOptions extends CallLimits {
   readonly name?: string | undefined
 }
 
+/** An old version, a delete marker or an open multipart upload. */
+export interface StoredEntry {
+  readonly kind: 'version' | 'marker' | 'upload'
+  readonly key: string
+  readonly size: number
+  /** With the overhead of encryption, as totals and quotas count it. */
+  readonly storedSize: number
+}
+
+/** `timeoutMs` applies to each page. */
+export interface StoredOptions extends CallLimits {
+  readonly prefix?: string | undefined
+}
+
 export interface UsageCalls {
+  /** The versions that are not current, and all delete markers, in the byte order of their keys. */
+  oldVersions(bucket: string, options?: StoredOptions): AsyncGenerator<StoredEntry, void, void>
+  /** The open uploads with the size of their parts, in the byte order of their keys. */
+  openUploads(bucket: string, options?: StoredOptions): AsyncGenerator<StoredEntry, void, void>
   /** The buckets that the caller may list, sorted by name. Needs cluster version 4. */
   buckets(options?: UsageOptions): Promise<UsageEntry[]>
   /** All users, sorted by name, or without `holdfast:ReadAccess` only the caller. Needs cluster version 4. */

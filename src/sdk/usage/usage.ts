@@ -10,6 +10,7 @@ import { within } from '../call/scope.ts'
 import { checkFilledText, checkText } from '../call/validate.ts'
 import type { MetaCaller } from '../meta/calls.ts'
 import { listMs } from '../objects.ts'
+import { createStoredLists } from './stored.ts'
 import type { UsageCalls, UsageEntry } from './types.ts'
 
 function entryOf({ name, objects, bytes, traffic }: holdfast.v1.UsageEntry): UsageEntry {
@@ -20,6 +21,7 @@ function entryOf({ name, objects, bytes, traffic }: holdfast.v1.UsageEntry): Usa
 export function createUsage({ clock }: Env, caller: MetaCaller): UsageCalls {
   const meta = withVersionErrors(caller)
   return {
+    ...createStoredLists(clock, meta),
     buckets: (options = {}) =>
       within(clock, options, 'read the usage', async (signal) => {
         checkFilledText(options.name, 'the bucket name')

@@ -131,7 +131,7 @@ describe('data commands', () => {
 
   it('adds up sizes below a prefix, by directory on request', async () => {
     await kit.objects('x/a', 'x/b/1', 'x/b/c/2', 'x/d/3', 'xy')
-    expect(await kit.json('du photos/x')).to.deep.equal({ bucket: 'photos', prefix: 'x', objects: 4, bytes: 20 })
+    expect(await kit.json('du photos/x')).to.include({ bucket: 'photos', prefix: 'x', objects: 4, bytes: 20 })
     expect(await kit.json('du photos/xy')).to.include({ objects: 1, bytes: 2 })
     const rows = (await kit.ok('du photos -d 2 --exclude 3')).trim().split('\n')
     expect(rows.map((row) => row.trim().replace(/ +/g, ' '))).to.deep.equal([

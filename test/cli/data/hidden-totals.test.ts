@@ -9,7 +9,8 @@ describe('buckets whose totals are hidden', () => {
     { name: 'mine', createdMs: 0, objects: 2, bytes: 7 },
     { name: 'shared', createdMs: 0, objects: 0, bytes: 0, totalsHidden: true },
   ]
-  const store = { buckets: { list: async () => buckets }, close: async () => undefined } as unknown as Store
+  const usage = { oldVersions: () => [], openUploads: () => [] }
+  const store = { usage, buckets: { list: async () => buckets }, close: async () => undefined } as unknown as Store
   const run = (...args: string[]): Promise<Said> => runHoldfast(args, { connect: async () => store })
 
   it('have no numbers in ls', async () => {

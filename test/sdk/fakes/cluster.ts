@@ -255,6 +255,8 @@ export class FakeMeta {
         openObject: { object: entry, manifest, pages, first, chunkBytes: this.knowsLengths && isEven ? length : 0 },
       }
     }
+    if (request.listVersions) return { listVersions: {} }
+    if (request.listUploads) return { listUploads: {} }
     if (request.listObjects) {
       const { bucket, prefix, after } = request.listObjects
       const keys = [...this.objects.keys()].filter(

@@ -73,15 +73,17 @@ async function versionPage(
   request: holdfast.v1.ListVersionsRequest,
   caller: Caller,
 ): Promise<holdfast.v1.ListVersionsReply.$Properties> {
-  const { prefix, after, afterVersionId, delimiter } = request
+  const { prefix, after, afterVersionId, delimiter, skipsCurrent } = request
   const { bucket, limit } = await checkListing(queries, request)
   checkVersionId(afterVersionId, (await queries.cluster())?.version)
-  const range = { prefix, after, afterVersionId, limit: limit + 1 }
+  const range = { prefix, after, afterVersionId, skipsCurrent, limit: limit + 1 }
   const listed = await listFoldedVersions(queries, bucket, range, delimiter, () => caller.check())
   const entries = listed.slice(0, limit).map((one): holdfast.v1.ObjectEntry.$Properties => {
     if ('isPrefix' in one) return one
     const { versionId, isMarker: isDeleteMarker, replacedMs } = one
-    return Object.assign(s3Entry(one.key, one.object), { versionId, isDeleteMarker, replacedMs })
+    const entry = Object.assign(s3Entry(one.key, one.object), { versionId, isDeleteMarker, replacedMs })
+    if (skipsCurrent) entry.overheadBytes = one.object.size - (entry.size ?? 0)
+    return entry
   })
   const last = listed.length > limit ? entries.at(-1) : undefined
   return { entries, next: last?.key ?? '', nextVersionId: last?.versionId ?? '' }

@@ -157,14 +157,14 @@ export function parseObject(text: string): { bucket: string; key: string } {
 }
 
 /**
- * Runs a command's body with a connected store. Client sessions are off by default: they cost two extra calls, and most
- * commands make only a few. Long-running commands set `sessions`.
+ * Runs a command's body with a connected store. The store opens a client session at its first change, so that a call
+ * whose reply is lost is not applied twice. A command that only reads opens none.
  */
 export async function runWithStore(
   surroundings: Surroundings,
   options: CommonOptions & { readonly replicas?: string | undefined },
   body: (run: Run) => Promise<void>,
-  { sessions }: { readonly sessions: boolean } = { sessions: false },
+  { sessions }: { readonly sessions: boolean } = { sessions: true },
 ): Promise<void> {
   const timeoutMs = options.timeout === undefined ? undefined : parseTime(options.timeout, '--timeout')
   const { meta, dir, profile } = options
@@ -247,6 +247,21 @@ function createRun(surroundings: Surroundings, store: Store, json: boolean, sign
     print,
     result: (value, text) => print(json ? JSON.stringify(value) : text),
     progress: (label, totalBytes) => new Progress(surroundings.stderr, label, totalBytes),
+  }
+}
+
+/**
+ * For the last call of a command. If the change has ended the caller's right to see its result, this prints what is known
+ * and ends the command with success.
+ */
+export async function orApplied<T>(run: Run, change: Promise<T>, value: unknown, text: string): Promise<T> {
+  try {
+    return await change
+  } catch (error) {
+    if (!isStoreError(error) || error.details.reason !== 'already-applied') throw error
+    warn(run.surroundings, error.message)
+    run.result(value, text)
+    throw new ExitWith(0)
   }
 }
 

@@ -107,6 +107,7 @@ export const errorReasons = [
   'policy-too-large',
   'machine-removed',
   'key-revoked',
+  'already-applied',
 ] as const
 export type ErrorReason = (typeof errorReasons)[number]
 

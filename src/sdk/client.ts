@@ -82,7 +82,7 @@ export interface ClientOptions {
   readonly chunkBytes?: number | undefined
   /**
    * Makes mutating calls execute exactly once, despite lost replies and leader changes. The cluster keeps a session for
-   * the client. Default true; false suits a client that makes a few calls and exits.
+   * the client. Default true. Without a session, a change whose reply is lost may be applied and still fail.
    */
   readonly sessions?: boolean | undefined
   /**

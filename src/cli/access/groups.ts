@@ -4,7 +4,7 @@ import type { Command } from 'commander'
 import type { GroupEntry } from '../../sdk/access/identity-types.ts'
 import { type CommonOptions, runWithStore, type Surroundings, withCommon } from '../context.ts'
 import { examples, table } from '../format.ts'
-import { collect, grant, runChange, showRights } from './users.ts'
+import { collect, grant, showRights } from './users.ts'
 
 /** Each command with its field of the change, its description and its result. */
 const changes = [
@@ -25,7 +25,7 @@ function addChanges(group: Command, surroundings: Surroundings): void {
     withCommon(group.command(usage))
       .description(description)
       .action((name: string, names: string[], flags: CommonOptions) =>
-        runChange(surroundings, flags, async (run) => {
+        runWithStore(surroundings, flags, async (run) => {
           await run.store.access.groups.change(name, { [field]: names }, run.limits)
           run.result({ group: name, [done]: names }, `${done} ${names.join(', ')} ${to} group ${name}`)
         }),
@@ -35,7 +35,7 @@ function addChanges(group: Command, surroundings: Surroundings): void {
     .description('give a group rights on a bucket or a prefix: read, write, full or none')
     .addHelpText('after', examples('holdfast group grant dev write builds'))
     .action((name: string, level: string, place: string, flags: CommonOptions) =>
-      runChange(surroundings, flags, (run) => grant(run, 'group', name, level, place)),
+      runWithStore(surroundings, flags, (run) => grant(run, 'group', name, level, place)),
     )
 }
 
@@ -46,7 +46,7 @@ export function addGroupCommands(program: Command, surroundings: Surroundings): 
     .option('--policy <name>', 'attach this policy, for example readonly; may be repeated', collect)
     .addHelpText('after', examples('holdfast group add dev alice bob --policy readonly'))
     .action((name: string, users: string[], flags: CommonOptions & { readonly policy?: string[] }) =>
-      runChange(surroundings, flags, async (run) => {
+      runWithStore(surroundings, flags, async (run) => {
         await run.store.access.groups.add(name, { ...run.limits, policies: flags.policy, users })
         run.result({ name, added: true }, `added group ${name}`)
       }),
@@ -70,7 +70,7 @@ export function addGroupCommands(program: Command, surroundings: Surroundings): 
   withCommon(group.command('rm <name>'))
     .description('remove a group that has no members')
     .action((name: string, flags: CommonOptions) =>
-      runChange(surroundings, flags, async (run) => {
+      runWithStore(surroundings, flags, async (run) => {
         await run.store.access.groups.remove(name, run.limits)
         run.result({ name, removed: true }, `removed group ${name}`)
       }),

@@ -16,7 +16,7 @@ import {
 } from '../context.ts'
 import { examples, showTime, table } from '../format.ts'
 import { readDocument } from './policies.ts'
-import { type KeyFlags, keyOptionsOf, runChange, showNewKey, withKeyOptions } from './users.ts'
+import { type KeyFlags, keyOptionsOf, showNewKey, withKeyOptions } from './users.ts'
 
 interface AddFlags extends KeyFlags {
   readonly label?: string
@@ -62,7 +62,7 @@ async function add(surroundings: Surroundings, user: string | undefined, flags: 
   }
   const policy = flags.policy === undefined ? undefined : await readDocument(flags.policy, surroundings)
   const key = await keyOptionsOf(flags, surroundings)
-  await runChange(surroundings, flags, async (run) => {
+  await runWithStore(surroundings, flags, async (run) => {
     const { keys } = run.store.access
     const options = { ...run.limits, ...key, label: flags.label, policy }
     await warnAbout(run, policy)
@@ -83,7 +83,7 @@ async function childrenOf(run: Run, id: string): Promise<string[]> {
 function addChange(key: Command, surroundings: Surroundings, verb: 'revoke' | 'disable' | 'enable'): Command {
   return withCommon(key.command(`${verb} <id>`)).action(
     (accessKeyId: string, flags: CommonOptions & { readonly keepChildren?: boolean }) =>
-      runChange(surroundings, flags, async (run) => {
+      runWithStore(surroundings, flags, async (run) => {
         const options = { ...run.limits, keepChildren: flags.keepChildren }
         const children = verb === 'enable' || flags.keepChildren ? [] : await childrenOf(run, accessKeyId)
         await run.store.access.keys[verb](accessKeyId, options)

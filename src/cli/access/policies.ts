@@ -10,7 +10,7 @@ import type { PolicyDecision } from '../../sdk/api/access-types.ts'
 import { type CommonOptions, runWithStore, type Surroundings, warn, withCommon } from '../context.ts'
 import { fileError } from '../data/local/files.ts'
 import { examples, showName, table } from '../format.ts'
-import { collect, runChange } from './users.ts'
+import { collect } from './users.ts'
 
 /** Stops at the limit, because the input may be endless. */
 export async function readDocument(file: string, { stdin }: Surroundings): Promise<string> {
@@ -80,7 +80,7 @@ function addStoring(policy: Command, surroundings: Surroundings): void {
     .description('create or replace a policy from a JSON file, or from standard input with "-"')
     .action(async (name: string, file: string, flags: CommonOptions) => {
       const document = await readDocument(file, surroundings)
-      await runChange(surroundings, flags, async (run) => {
+      await runWithStore(surroundings, flags, async (run) => {
         const warnings: string[] = []
         await run.store.access.policies.put(name, document, { ...run.limits, onWarning: (line) => warnings.push(line) })
         for (const line of warnings) warn(surroundings, line)
@@ -106,7 +106,7 @@ function addStoring(policy: Command, surroundings: Surroundings): void {
   withCommon(policy.command('rm <name>'))
     .description('remove a policy that is attached to no user or group')
     .action((name: string, flags: CommonOptions) =>
-      runChange(surroundings, flags, async (run) => {
+      runWithStore(surroundings, flags, async (run) => {
         await run.store.access.policies.remove(name, run.limits)
         run.result({ name, removed: true }, `removed policy ${name}`)
       }),
@@ -122,7 +122,7 @@ export function addPolicyCommands(program: Command, surroundings: Surroundings):
       .description(`${verb} a policy ${to} a user`)
       .addHelpText('after', examples(`holdfast policy ${verb} readonly alice`))
       .action((name: string, user: string, flags: CommonOptions) =>
-        runChange(surroundings, flags, async (run) => {
+        runWithStore(surroundings, flags, async (run) => {
           await run.store.access.policies[verb](name, user, run.limits)
           run.result({ policy: name, user, attached: verb === 'attach' }, `${verb}ed policy ${name} ${to} user ${user}`)
         }),

@@ -9,7 +9,7 @@ import type { RoleEntry, RoleSettings } from '../../sdk/roles/types.ts'
 import { type CommonOptions, parseTime, type Run, runWithStore, type Surroundings, withCommon } from '../context.ts'
 import { readText } from '../data/local/text.ts'
 import { examples, showName, table } from '../format.ts'
-import { collect, runChange } from './users.ts'
+import { collect } from './users.ts'
 
 interface PutFlags extends CommonOptions {
   readonly issuer: string
@@ -141,7 +141,7 @@ export function addRoleCommands(program: Command, surroundings: Surroundings): v
     )
     .action(async (name: string, flags: PutFlags) => {
       const settings = await settingsOf(flags, surroundings)
-      await runChange(surroundings, flags, (run) => put(run, name, settings))
+      await runWithStore(surroundings, flags, (run) => put(run, name, settings))
     })
   withCommon(role.command('get <name>'))
     .description('show a role')
@@ -157,7 +157,7 @@ export function addRoleCommands(program: Command, surroundings: Surroundings): v
   withCommon(role.command('rm <name>'))
     .description('remove a role, and end the keys that came from it')
     .action((name: string, flags: CommonOptions) =>
-      runChange(surroundings, flags, async (run) => {
+      runWithStore(surroundings, flags, async (run) => {
         await run.store.access.roles.remove(name, run.limits)
         run.result({ name, removed: true }, `removed role ${name}`)
       }),

@@ -2,10 +2,10 @@
 
 import { Argument, type Command } from 'commander'
 import type { SecurityStatus } from '../../sdk/api/access-types.ts'
-import { type CommonOptions, runWithStore, type Surroundings, withCommon } from '../context.ts'
+import { type CommonOptions, orApplied, runWithStore, type Surroundings, withCommon } from '../context.ts'
 import { examples, showTime, table } from '../format.ts'
 
-function headline({ mode, recorded }: SecurityStatus): string {
+function headline({ mode, recorded }: Pick<SecurityStatus, 'mode' | 'recorded'>): string {
   if (recorded) return 'mode required, recorded: every node enforces it, and none starts without a certificate'
   if (mode === 'required') return 'mode required, not recorded: that needs cluster version 3 ("holdfast upgrade")'
   if (mode === 'permissive') {
@@ -50,7 +50,9 @@ export function addSecurityCommands(program: Command, surroundings: Surroundings
     .addHelpText('after', examples('holdfast security set required', 'holdfast security set permissive'))
     .action((mode: 'required' | 'permissive', flags: CommonOptions & { force?: boolean }) =>
       runWithStore(surroundings, flags, async (run) => {
-        const status = await run.store.access.security.setMode(mode, { ...run.limits, force: flags.force === true })
+        const setting = run.store.access.security.setMode(mode, { ...run.limits, force: flags.force === true })
+        const known = { mode, recorded: mode === 'required' }
+        const status = await orApplied(run, setting, known, headline(known))
         // The table of nodes is left out: they apply the change with their next heartbeat.
         run.result(status, headline(status))
       }),

@@ -4,7 +4,6 @@ import type { Command } from 'commander'
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import type { UsageEntry, UserUsageEntry } from '../../sdk/usage/types.ts'
-import { runChange } from './users.ts'
 import { type CommonOptions, type Run, runWithStore, type Surroundings, withCommon } from '../context.ts'
 import { examples, plural, showBytes, table } from '../format.ts'
 
@@ -83,7 +82,7 @@ export function addUsageCommands(program: Command, surroundings: Surroundings): 
           showLimit(run, name, user?.requestsPerSecond ?? null)
         })
       }
-      return runChange(surroundings, flags, async (run) => {
+      return runWithStore(surroundings, flags, async (run) => {
         const limit = parseLimit(rate)
         await run.store.usage.setLimit(name, limit, run.limits)
         showLimit(run, name, limit)

@@ -36,15 +36,6 @@ interface UserFlags extends KeyFlags {
   readonly key: boolean
 }
 
-/** A repeated change could undo a later one, such as a revocation, so each runs exactly once. */
-export function runChange(
-  surroundings: Surroundings,
-  flags: CommonOptions,
-  body: (run: Run) => Promise<void>,
-): Promise<void> {
-  return runWithStore(surroundings, flags, body, { sessions: true })
-}
-
 /** For an option that may be given several times. */
 export function collect(value: string, earlier: readonly string[] = []): string[] {
   return [...earlier, value]
@@ -144,7 +135,7 @@ async function createUser(surroundings: Surroundings, name: string, flags: UserF
   const key = await keyOptionsOf(flags, surroundings)
   const advice =
     (policies ?? groups) ? '' : `\n${name} has no rights yet: run "holdfast grant ${name} read|write|full BUCKET".`
-  await runChange(surroundings, flags, async (run) => {
+  await runWithStore(surroundings, flags, async (run) => {
     const options = { ...run.limits, ...key, policies, groups }
     if (flags.key) return showNewKey(run, await run.store.access.users.add(name, options), key, advice)
     await run.store.access.users.addWithoutKey(name, options)
@@ -171,7 +162,7 @@ function addUser(program: Command, surroundings: Surroundings): void {
         disabled ? 'stop all keys of a user within 5 s, and keep its rights' : 'let a disabled user work again',
       )
       .action((name: string, flags: CommonOptions) =>
-        runChange(surroundings, flags, async (run) => {
+        runWithStore(surroundings, flags, async (run) => {
           await run.store.access.users[verb](name, run.limits)
           run.result({ name, disabled }, `${verb}d user ${name}`)
         }),
@@ -188,7 +179,7 @@ function addUser(program: Command, surroundings: Surroundings): void {
   withCommon(user.command('rm <name>'))
     .description('remove a user and revoke its keys; its objects stay')
     .action((name: string, flags: CommonOptions) =>
-      runChange(surroundings, flags, async (run) => {
+      runWithStore(surroundings, flags, async (run) => {
         await run.store.access.users.remove(name, run.limits)
         run.result({ name, removed: true }, `removed user ${name} and its keys`)
       }),
@@ -232,7 +223,7 @@ export function addUserCommands(program: Command, surroundings: Surroundings): v
       ),
     )
     .action((user: string, level: string, place: string, flags: CommonOptions) =>
-      runChange(surroundings, flags, (run) => grant(run, 'user', user, level, place)),
+      runWithStore(surroundings, flags, (run) => grant(run, 'user', user, level, place)),
     )
   withCommon(program.command('whoami'))
     .description('show who the cluster takes you for')

@@ -5,7 +5,7 @@ import { memberCounts } from '../../model/enrollment/machine-states.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import type { Machine, MachineList, MachineRemoved } from '../../sdk/machines/types.ts'
-import { maintenanceDefaultMs, maintenanceMaxMs } from './nodes.ts'
+import { maintenanceDefaultMs, maintenanceMaxMs, unknownLoss } from './nodes.ts'
 import { type CommonOptions, parseTime, type Run, runWithStore, type Surroundings, withCommon } from '../context.ts'
 import { examples, plural, showBytes, showSeconds, table } from '../format.ts'
 
@@ -49,11 +49,12 @@ async function maintain(run: Run, name: string, flags: MachineFlags): Promise<vo
   run.result({ machine: name, ...done }, done.nodes.length === 0 ? `${text}${moved}` : `${text}${moved}\n${ends}`)
 }
 
-export function showRemoved(name: string, { role, lostChunks }: MachineRemoved): string {
+export function showRemoved(name: string, { role, lostChunks, isLossUnknown }: MachineRemoved): string {
   return [
     role === null
       ? `the nodes of machine ${name} are removed; in a secure cluster, revoke the certificate of its gateway with "holdfast cert revoke"`
       : `machine ${name} is removed, and its certificates are revoked; its name and address are free for a new machine`,
+    isLossUnknown === true && unknownLoss,
     lostChunks > 0 && `${plural(lostChunks, 'chunk')} had no other replica: "holdfast fsck" names the objects`,
     role === 'server' &&
       'it knew the admin key and perhaps the master key: wipe its data directory, or else see "holdfast help machines/secrets"',

@@ -212,9 +212,13 @@ const outcomes: Readonly<Record<Exclude<NodeAction, 'remove'>, string>> = {
 }
 
 /** Describes what happens to the chunks of a removed node or disk. */
-function removed(id: string, disk: number | undefined, { lost }: NodeImpact): string {
+export const unknownLoss =
+  'the reply with the number of lost chunks did not arrive: "holdfast fsck" names any lost object'
+
+function removed(id: string, disk: number | undefined, { impact: { lost }, isLossUnknown }: NodeDirected): string {
   const what =
     disk === undefined ? `node ${id} is removed, and can no longer register` : `disk ${disk} of node ${id} is removed`
+  if (isLossUnknown) return `${what}; ${unknownLoss}`
   if (lost === 0) return `${what}: its chunks are re-replicated from the other nodes`
   const back = disk === undefined ? `"holdfast node activate ${id}" restores the node` : 'the disk is reinstalled'
   const given = `${plural(lost, 'chunk')} that had no other replica cannot be read unless ${back}`
@@ -246,7 +250,7 @@ async function runAction(run: Run, action: NodeAction, id: string, flags: NodeFl
     throw refusal(action, id, directed.impact, all)
   }
   const ends = forMs === undefined ? '' : ` ${showSeconds(Math.ceil(forMs / 1000))}`
-  const text = action === 'remove' ? removed(id, disk, directed.impact) : `node ${id} ${outcomes[action]}${ends}`
+  const text = action === 'remove' ? removed(id, disk, directed) : `node ${id} ${outcomes[action]}${ends}`
   run.result({ node: id, ...directed }, text)
   if (action === 'activate') await warnIfRevoked(run, id)
 }

@@ -311,7 +311,7 @@ export function addBenchCommands(program: Command, surroundings: Surroundings): 
   const measure =
     (works: readonly Work[]) =>
     (flags: BenchFlags): Promise<void> =>
-      runWithStore(surroundings, flags, (run) => bench(run, flags, works), { sessions: true })
+      runWithStore(surroundings, flags, (run) => bench(run, flags, works))
   withBench(group.command('put'), '4MiB', '16')
     .description('measure write throughput and latency')
     .addHelpText(

@@ -108,5 +108,5 @@ export function addBenchMeta(group: Command, surroundings: Surroundings): void {
     .option('--parallel <n>', 'operations in flight', '64')
     .option('--time <time>', 'duration of each measurement, after a warm-up of up to 3s', '5s')
     .addHelpText('after', examples('holdfast bench meta', 'holdfast bench meta --parallel 1'))
-    .action((flags: MetaFlags) => runWithStore(surroundings, flags, (run) => benchMeta(run, flags), { sessions: true }))
+    .action((flags: MetaFlags) => runWithStore(surroundings, flags, (run) => benchMeta(run, flags)))
 }

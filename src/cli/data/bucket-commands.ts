@@ -12,6 +12,7 @@ import { describeSettings } from '../bucket-settings.ts'
 import {
   type CommonOptions,
   parseTime,
+  orApplied,
   type Run,
   runWithStore,
   suggestBucket,
@@ -53,7 +54,8 @@ function read(run: Run, bucket: string): Promise<BucketDetails> {
 function configure(surroundings: Surroundings, flags: CommonOptions, bucket: string, change: unknown): Promise<void> {
   checkBucketChange(change)
   return runWithStore(surroundings, flags, async (run) => {
-    show(run, await suggestBucket(run, bucket, () => run.store.buckets.configure(bucket, change, run.limits)))
+    const changing = suggestBucket(run, bucket, () => run.store.buckets.configure(bucket, change, run.limits))
+    show(run, await orApplied(run, changing, { name: bucket }, `changed bucket ${bucket}`))
     if (typeof change.policy !== 'string') return
     // The policy is stored, even if only a newer cluster than this client can parse it.
     const warnings = await run.store.access.policies.validate(change.policy, { bucket }).catch(() => [])

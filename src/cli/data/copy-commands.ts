@@ -245,7 +245,9 @@ async function copy(surroundings: Surroundings, request: Request): Promise<void>
     const advice = `write ${target.text}/NAME, or ${target.text}/ to keep the name`
     throw usage(`${quotePath(target.text)} names no object: ${advice}`)
   }
-  await runWithPlaces(surroundings, flags, [source, target], false, (run, stores) => {
+  // The commit id already protects an upload, so a script that runs thousands of them uses no session.
+  const sessions = source.kind === 'remote'
+  await runWithPlaces(surroundings, flags, [source, target], sessions, (run, stores) => {
     if (stores.isWithin && (flags.replicas ?? flags.write) !== undefined) {
       throw usage('--replicas and --write do not apply within a cluster: the copy shares the chunks of its source')
     }

@@ -23,9 +23,7 @@ export function addMigrateCommands(program: Command, surroundings: Surroundings)
       .description(description)
       .action(async (bucket: string | undefined, flags: CommonOptions) => {
         const action: Action = (await import('./actions.ts'))[name]
-        await runWithStore(surroundings, flags, (run) => action(run, bucket, flags as never), {
-          sessions: name === 'verify',
-        })
+        await runWithStore(surroundings, flags, (run) => action(run, bucket, flags as never))
       })
   const fromSource = (name: keyof Actions, description: string): Command =>
     withSource(

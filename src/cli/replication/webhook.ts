@@ -7,7 +7,7 @@ import { StoreError } from '../../model/errors.ts'
 import { checkBucketName, quote } from '../../model/names.ts'
 import { type EventType, eventTypes } from '../../model/replication/webhooks.ts'
 import type { NewWebhook, WebhookEntry } from '../../replication/webhook/manage.ts'
-import { collect, runChange } from '../access/users.ts'
+import { collect } from '../access/users.ts'
 import { type CommonOptions, environmentOf, runWithStore, type Surroundings, withCommon } from '../context.ts'
 import { readFlagFile } from '../flag-file.ts'
 import { examples, plural, showName, showTime, table } from '../format.ts'
@@ -68,7 +68,7 @@ function add(surroundings: Surroundings, name: string, flags: AddFlags): Promise
   const ca = flags.urlCa === undefined ? undefined : readCa(flags.urlCa)
   const given = givenSecret(flags, surroundings)
   const signingSecret = given ?? randomBytes(32).toString('hex')
-  return runChange(surroundings, flags, async (run) => {
+  return runWithStore(surroundings, flags, async (run) => {
     const { addWebhook } = await manage()
     const added = await addWebhook(run.store, { name, url: flags.url, ca, signingSecret, subscription }, run.limits)
     const rows = [
@@ -136,7 +136,7 @@ export function addWebhookCommands(program: Command, surroundings: Surroundings)
   withCommon(webhook.command('rm <name>'))
     .description("remove a webhook, its buckets' rules for it, and its undelivered events")
     .action((name: string, flags: CommonOptions) =>
-      runChange(surroundings, flags, async (run) => {
+      runWithStore(surroundings, flags, async (run) => {
         const buckets = await (await manage()).removeWebhook(run.store, name, run.limits)
         run.result({ name, buckets }, `removed webhook ${name} and its rules in ${plural(buckets.length, 'bucket')}`)
       }),
@@ -149,7 +149,7 @@ export function addWebhookCommands(program: Command, surroundings: Surroundings)
     withCommon(webhook.command(`${verb} <name>`))
       .description(description)
       .action((name: string, flags: CommonOptions) =>
-        runChange(surroundings, flags, async (run) => {
+        runWithStore(surroundings, flags, async (run) => {
           await run.store.admin.jobs.change({ kind: 'webhook', name }, { paused }, run.limits)
           run.result({ name, paused }, `webhook ${name} is ${verb}d`)
         }),

@@ -179,7 +179,7 @@ function addTransfers(parent: Command, surroundings: Surroundings): void {
         const volume = await importImage(run, path, name, { size, replicas, write })
         report(run, 'imported', volume, `, ${showBytes(volume.storedBytes)} stored`)
       }
-      return runWithStore(surroundings, flags, body, { sessions: true })
+      return runWithStore(surroundings, flags, body)
     })
   withCommon(parent.command('export <name> <file>'))
     .description('write a snapshot or a detached volume to a sparse raw image, a block device or stdout (-)')
@@ -193,7 +193,7 @@ function addTransfers(parent: Command, surroundings: Surroundings): void {
       if (flags.json === true && path === '-') {
         throw new StoreError('USAGE', '--json and "-" both want stdout: name a file')
       }
-      return runWithStore(surroundings, flags, (run) => exportVolume(run, name, path), { sessions: true })
+      return runWithStore(surroundings, flags, (run) => exportVolume(run, name, path))
     })
 }
 

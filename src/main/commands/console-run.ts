@@ -50,7 +50,7 @@ export async function runConsole(
     const log = createJsonLog({ level: 'error', fields: { by: 'console' } })
     const store = usesTls(found.connection)
       ? undefined
-      : createClient({ ...env, log }, { meta, retryMs: waitMs, sessions: false, reports: 'downloads' })
+      : createClient({ ...env, log }, { meta, retryMs: waitMs, reports: 'downloads' })
     cleanups.add(() => store?.close())
     const page = await serveConsole(store ?? { meta, ca, oidc, followed: running.clientSecurity }, {
       host,

@@ -82,7 +82,7 @@ const remotes: Remotes = {
 
 async function loginTo({ meta, ca, followed, oidc }: SecureCluster): Promise<LoginOptions> {
   const members = new MemberAddresses(meta)
-  const shared = { sessions: false, members, ...(followed && { material: followed.material }) }
+  const shared = { members, ...(followed && { material: followed.material }) }
   return {
     remotes,
     singleSignOn: oidc && {

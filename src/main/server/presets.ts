@@ -65,7 +65,7 @@ export function readPresets(environment: Environment): Presets {
 /** The administrator owns the buckets that this client creates. A bucket that a node creates has no owner. */
 export function openAsAdmin(dir: string, meta: readonly string[]): Promise<Store> {
   const credentials = readAdminKey(securityFiles(dir).adminKey)
-  return openStore({ meta, ca: securityEntry(dir).ca, credentials }, { sessions: false })
+  return openStore({ meta, ca: securityEntry(dir).ca, credentials })
 }
 
 /** Creates the preset buckets that no earlier start has created. A failure is reported, and the next start tries again. */

@@ -34,6 +34,7 @@ import { CallerScope, Scopes } from './caller-scope.ts'
 import { Freshness } from './freshness.ts'
 import { anonymous, ownerOf, type Principal } from './principal.ts'
 import { asGateway, denial, type Need, onCluster, type Rights, type SharedRights } from './rights.ts'
+import { isStoredSuccess } from '../../core/meta/schema/replies.ts'
 
 /** Calls that may wait for a barrier. Callers without a valid credential have their own, smaller share. */
 const waitingMax = { identified: 4_096, unknown: 256 }
@@ -250,7 +251,19 @@ export class ConnectionGuard {
     const needs = need === undefined ? described.needs.slice(0, 1) : [need]
     const rejectedKey = this.#authenticator.rejectedKey
     recordCall(this.#guard.deps.security.audit, { ...described, needs, rejectedKey }, error.code)
-    return error
+    if (!this.#isReceiptOfSuccess(call.ticket)) return error
+    return new StoreError(error.code, error.message, { details: { reason: 'already-applied' } })
+  }
+
+  /**
+   * A change can end its caller's own rights, and its retry is then refused. The receipt is the stored id of the session,
+   * which only its client has seen. It gives no right, and shows only that one of that client's calls has succeeded.
+   */
+  #isReceiptOfSuccess(ticket: Ticket | undefined): boolean {
+    const { machine } = this.#guard.deps
+    if (ticket === undefined || machine.cluster() === undefined) return false
+    const stored = machine.peek(keys.keptReply(ticket.session, ticket.sequence))
+    return stored !== undefined && isStoredSuccess(stored)
   }
 
   #describe<Request, Reply>(

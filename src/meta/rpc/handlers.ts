@@ -212,7 +212,7 @@ function storedFormCalls(deps: HandlerDeps): MetaCalls {
     openSession: async (request) => {
       const reply = await write(toOpenSession(request, now()))
       if (reply.kind !== 'session') throw unexpected(reply)
-      return { ttlMs: reply.ttlMs, callsMax: reply.callsMax }
+      return { ttlMs: reply.ttlMs, callsMax: reply.callsMax, receipt: request.session }
     },
     keepSession: (request) => finish(write(toKeepSession(request, now()))),
     closeSession: (request) => finish(write(toCloseSession(request, now()))),

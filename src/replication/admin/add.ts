@@ -10,6 +10,7 @@ import type { Remote } from '../jobs/types.ts'
 import { feedEnd, isEmpty } from '../rule/cursors.ts'
 import { newFlow, newState, noRequests, ruleName, type RuleSpec, specOf } from '../rule/rule.ts'
 import { alignVersioning } from '../rule/versioning.ts'
+import { createPairedJob, UnconfirmedJob } from '../jobs/create.ts'
 
 export interface NewRule extends Pick<RuleSpec, 'prefix' | 'twoWay' | 'deletes' | 'bytesPerSecond'> {
   readonly source: Site
@@ -104,10 +105,13 @@ async function createJob(rule: NewRule, pairId: string, signal: AbortSignal): Pr
     state: JSON.stringify(state),
     secret: credentials && JSON.stringify(credentials),
   }
-  return source.store.admin.jobs.create(
-    { ...ruleName(source.bucket), bucket: source.bucket, target, flows, ...texts },
-    { signal },
-  )
+  const job = { ...ruleName(source.bucket), bucket: source.bucket, target, flows, ...texts }
+  const advice = `${unconfirmedRule(source.bucket)}, and "holdfast replication rm ${destination.bucket}" at the other site`
+  return createPairedJob(source.store, job, signal, advice)
+}
+
+export function unconfirmedRule(bucket: string): string {
+  return `the rule may have been added: if "holdfast replication ls" does not show it, run "holdfast replication rm ${bucket}"`
 }
 
 /** Runs without the caller's signal, so that it also cleans up after Ctrl-C. */
@@ -134,7 +138,7 @@ export async function addRule(rule: NewRule, entropy: Pick<Entropy, 'bytes'>, si
     })
     return await createJob(rule, id, signal)
   } catch (error) {
-    // The job may exist after an error with an unknown outcome. Its replicator then reports the missing pairing.
+    if (error instanceof UnconfirmedJob) throw error
     await Promise.allSettled([undoPairing(source, id, here), undoPairing(destination, id, there)])
     if (!isStoreError(error) || error.code !== 'ALREADY_EXISTS') throw error
     throw new StoreError(error.code, `${error.message} (a bucket has at most one rule)`, { cause: error })

@@ -5,12 +5,13 @@ import type { Credentials } from '../../model/access/security.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import type { Job } from '../../model/replication/jobs.ts'
-import { undoPairing } from '../admin/add.ts'
+import { unconfirmedRule, undoPairing } from '../admin/add.ts'
 import type { Site } from '../copy/types.ts'
 import { feedEnd } from '../rule/cursors.ts'
 import { newFlow, newState, noRequests, ruleName, type RuleSpec, type S3Destination, specOf } from '../rule/rule.ts'
 import type { S3Env } from '../s3/connection.ts'
 import { Destination, secretOf } from './destination.ts'
+import { createPairedJob, UnconfirmedJob } from '../jobs/create.ts'
 
 /** The cluster version that a rule to an S3 store needs. */
 const offsiteVersion = 4
@@ -123,8 +124,9 @@ export async function addOffsiteRule(rule: NewOffsiteRule, env: S3Env, signal: A
     await store.replica.pair(bucket, { id, prefix, twoWay: false, side: 0, role: 'primary', peer }, { signal })
     const flows = [newFlow('out', await feedEnd(source, signal), 0)]
     const job = { ...ruleName(bucket), bucket, target, flows, ...texts, secret: secretOf(rule.credentials) }
-    return await store.admin.jobs.create(job, { signal })
+    return await createPairedJob(store, job, signal, unconfirmedRule(bucket))
   } catch (error) {
+    if (error instanceof UnconfirmedJob) throw error
     await undoPairing(source, id, config).catch(() => undefined)
     throw error
   }

@@ -8,7 +8,7 @@ import { quote } from '../../model/names.ts'
 import { repairPresets } from '../../model/states.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import type { Env } from '../../ports/env.ts'
-import { v1 } from '../../wire/messages.ts'
+import { type holdfast, v1 } from '../../wire/messages.ts'
 import { createTaskAdmin } from '../tasks/admin.ts'
 import { backup } from './backup.ts'
 import { withBackupClaim } from './backup-claim.ts'
@@ -32,6 +32,7 @@ import { createAlertsAdmin } from '../alerts/admin.ts'
 import { createDrillsAdmin } from '../drills/admin.ts'
 import { createDefaultsAdmin } from '../defaults/admin.ts'
 import { createMasterKeyAdmin } from '../master-key/admin.ts'
+import { isInStatus } from '../call/existence.ts'
 
 /** The cluster answers a membership change within this time, even if the node has not caught up. */
 const changeMs = 80_000
@@ -165,8 +166,25 @@ function createNodes(env: Env, meta: MetaCaller): NodesAdmin {
       const { forMs = 0, disk = 0, force = false } = options
       checkWholeNumber(forMs, 'forMs')
       checkWholeNumber(disk, 'disk')
-      const reply = await meta.call('directNode', { node, action, forMs, disk, force }, { signal, attemptMs: impactMs })
-      return { done: reply.done, impact: impactOf(reply.impact) }
+      let isRepeated = false
+      const failing = ({ outcome }: StoreError): void => void (isRepeated ||= outcome === 'unknown')
+      // The record of a removed disk is deleted, but that of a removed node stays.
+      const hadDisk =
+        disk !== 0 &&
+        (await isInStatus(meta, signal, ({ nodes }) =>
+          nodes.some((one) => one.id === node && one.disks.some((own) => own.number === disk)),
+        ))
+      const afterUnknown = ({ code }: StoreError): holdfast.v1.DirectNodeReply | undefined =>
+        code === 'NOT_FOUND' && hadDisk
+          ? Object.assign(new v1.DirectNodeReply(), { done: true, impact: new v1.NodeImpact() })
+          : undefined
+      const reply = await meta.call(
+        'directNode',
+        { node, action, forMs, disk, force },
+        { signal, attemptMs: impactMs, afterUnknown, failing },
+      )
+      const isLossUnknown = isRepeated && force && action === 'remove'
+      return { done: reply.done, impact: impactOf(reply.impact), ...(isLossUnknown ? { isLossUnknown } : {}) }
     })
   return {
     impact: async (node, options = {}) => (await runAction('show', node, options)).impact,
@@ -280,7 +298,7 @@ function createMetaAdmin(env: Env, meta: MetaCaller): MetaAdmin {
     remove: (id, options = {}) =>
       within(env.clock, options, `remove meta node ${id}`, async (signal) => {
         checkNode(id)
-        await members(signal)
+        const wasMember = (await members(signal)).some((member) => member.id === id)
         const reply = await meta.call(
           'removeMetaMember',
           { id, force: options.force === true },
@@ -288,7 +306,7 @@ function createMetaAdmin(env: Env, meta: MetaCaller): MetaAdmin {
             signal,
             attemptMs: changeMs,
             // An earlier attempt or another client already removed the node.
-            afterUnknown: (error) => (error.code === 'NOT_FOUND' ? new v1.MetaMembersReply() : undefined),
+            afterUnknown: (error) => (error.code === 'NOT_FOUND' && wasMember ? new v1.MetaMembersReply() : undefined),
           },
         )
         return reply.members.length > 0 ? membersOf(reply.members) : members(signal)
@@ -296,8 +314,8 @@ function createMetaAdmin(env: Env, meta: MetaCaller): MetaAdmin {
     transfer: (to, options = {}) =>
       within(env.clock, options, 'transfer leadership', async (signal) => {
         if (to !== undefined) checkNode(to)
-        await members(signal)
-        const reply = await meta.call('transferLeadership', { to: to ?? '' }, { signal, attemptMs: transferMs })
+        const from = (await members(signal)).find(({ role }) => role === 'leader')?.id ?? ''
+        const reply = await meta.call('transferLeadership', { to: to ?? '', from }, { signal, attemptMs: transferMs })
         return { leader: reply.leader, tookMs: reply.tookMs }
       }),
   }

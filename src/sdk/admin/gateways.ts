@@ -9,6 +9,7 @@ import { pick } from '../call/required-fields.ts'
 import { within } from '../call/scope.ts'
 import { checkText } from '../call/validate.ts'
 import type { MetaCaller } from '../meta/calls.ts'
+import { isInStatus } from '../call/existence.ts'
 
 export function gatewayOf(gateway: holdfast.v1.GatewayStatus): GatewayStatus {
   return {
@@ -36,11 +37,12 @@ export function createGateways({ clock }: Env, meta: MetaCaller): GatewaysAdmin 
       within(clock, options, 'forget a gateway', async (signal) => {
         checkText(id, 'the gateway id')
         checkGatewayId(id)
+        const existed = await isInStatus(meta, signal, ({ gateways }) => gateways.some((one) => one.id === id))
         await meta.call(
           'forgetGateway',
           { name: id },
           // An earlier attempt has removed it.
-          { signal, afterUnknown: (error) => (error.code === 'NOT_FOUND' ? new v1.Empty() : undefined) },
+          { signal, afterUnknown: (error) => (error.code === 'NOT_FOUND' && existed ? new v1.Empty() : undefined) },
         )
       }),
   }

@@ -35,6 +35,8 @@ export interface NodeDirected {
   /** False when the admin action was refused because of `impact`. `force` overrides the refusal. */
   readonly done: boolean
   readonly impact: NodeImpact
+  /** The reply to a forced removal was lost, so more chunks may be lost than are counted here. */
+  readonly isLossUnknown?: true
 }
 
 export interface ForceOptions extends CallLimits {

@@ -67,6 +67,13 @@ async function send(
   throw new StoreError(code, `${step?.kind} ${step?.name}: ${refusal.message}`, { outcome: 'definite' })
 }
 
+function isPresent(batch: readonly Step[], replanned: readonly Step[]): boolean {
+  const present = new Set(
+    replanned.flatMap(({ kind, name, outcome }) => (outcome === 'present' ? `${kind} ${name}` : [])),
+  )
+  return batch.every(({ kind, name }) => present.has(`${kind} ${name}`))
+}
+
 export function importUsers(
   { clock }: Env,
   caller: MetaCaller,
@@ -80,13 +87,18 @@ export function importUsers(
     const revisionNow = async (): Promise<number> => (await meta.call('batch', {}, { signal })).revision
     // A batch is refused if another one came after its revision, so this precedes the reads.
     const first = await revisionNow()
-    const steps = planImport(archive, await observe(access, meta, archive, signal), options, clock.wallMs())
+    const plan = async (): Promise<Step[]> =>
+      planImport(archive, await observe(access, meta, archive, signal), options, clock.wallMs())
+    const steps = await plan()
     const batches = [...pages(steps.filter(({ calls }) => calls.length > 0))]
     // Later batches need the names that earlier ones create, so a dry run can try only the first.
     for (const [at, batch] of (dryRun ? batches.slice(0, 1) : batches).entries()) {
       try {
         await send(meta, batch, { revision: at === 0 ? first : await revisionNow(), dryRun }, signal)
       } catch (error) {
+        // The repeat of a batch whose reply was lost conflicts with that batch.
+        const mayBeApplied = !dryRun && isStoreError(error) && error.code === 'CONFLICT' && error.outcome === 'unknown'
+        if (mayBeApplied && isPresent(batch, await plan())) continue
         throw at > 0 && isStoreError(error) ? withOutcome(error, 'unknown') : error
       }
     }

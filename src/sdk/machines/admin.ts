@@ -99,7 +99,12 @@ async function remove(
         afterUnknown: ({ code }) => (code === 'NOT_FOUND' && listed !== undefined ? gone : undefined),
       },
     )
-    if (reply.waitsFor === '') return { role: roleOf(reply.role), lostChunks: reply.lostChunks }
+    if (reply.waitsFor === '')
+      return {
+        role: roleOf(reply.role),
+        lostChunks: reply.lostChunks,
+        ...(reply === gone && acceptLoss && { isLossUnknown: true }),
+      }
     if (reply.waitsFor !== last.waitsFor) onWait?.(reply.waitsFor)
     last = reply
     // The machine may have returned, and may stop again with new data.

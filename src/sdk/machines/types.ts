@@ -55,6 +55,8 @@ export interface MachineRemoved {
   readonly role: Machine['role']
   /** Chunks that had no other replica. Only `force` allows any. */
   readonly lostChunks: number
+  /** The reply to a forced removal was lost, so more chunks may be lost than are counted here. */
+  readonly isLossUnknown?: true
 }
 
 /** A call rejects with NOT_FOUND for an unknown name. A refusal is CONDITION_FAILED, with the reason and the way out. */

@@ -4,7 +4,7 @@
  * It is opened on first use and kept alive while idle. Each call gets a sequence number, and any leader answers a retry
  * with the original reply. An expired session executes nothing. A call that definitely did not execute moves to a new
  * session; any other fails with SESSION_EXPIRED and an unknown outcome. If the cluster has no sessions (version 1) or
- * its session table is full, calls go without one and may execute twice, which all of them tolerate.
+ * its session table is full, calls go without one and may execute twice. That harms no data, but a repeat may be refused.
  *
  * Invariants: a sequence number is used once. The window of unanswered calls stays within the cluster's limit.
  */
@@ -16,7 +16,8 @@ import type { Timer } from '../../ports/clock.ts'
 import type { Env } from '../../ports/env.ts'
 import { taskOf } from '../../ports/tasks.ts'
 import type { SessionCall } from '../../wire/methods.ts'
-import type { MetaCaller, MetaCallOptions, MetaReplyOf, MetaRequestOf } from './calls.ts'
+import type { MetaCaller, MetaCallOptions, MetaReplyOf, MetaRequestOf, Ticket } from './calls.ts'
+import { afterDenial, denials, isAlreadyApplied } from './denied-retries.ts'
 import { abortReason, Scope, withSignal } from '../call/scope.ts'
 
 /** Retry interval for a cluster without sessions, whose version may be raised meanwhile. */
@@ -94,6 +95,8 @@ export class CallWindow {
 
 interface SessionState {
   readonly id: string
+  /** Empty if the leader gave none. */
+  readonly receipt: string
   readonly ttlMs: number
   readonly calls: CallWindow
   /** When the last answered call was sent. The cluster renewed the session no earlier than that. */
@@ -142,6 +145,11 @@ export class ClientSession implements MetaCaller {
         return reply
       } catch (error) {
         const failure = asStoreError(error, kind)
+        if (failure.outcome === 'unknown' && denials.has(failure.code)) {
+          const ticket = (): Ticket => ({ session: held.receipt, sequence, lowest: held.calls.lowest })
+          const isApplied = held.receipt !== '' && (await this.#isApplied(kind, request, { ...options, ticket }))
+          return afterDenial(kind, failure, isApplied)
+        }
         if (failure.code !== 'SESSION_EXPIRED') throw failure
         this.#drop(held, failure)
         if (failure.outcome === 'unknown' || tries >= triesMax) throw failure
@@ -149,6 +157,15 @@ export class ClientSession implements MetaCaller {
         held.calls.settle(sequence)
       }
     }
+  }
+
+  /** Repeats a denied call with the session's receipt. */
+  #isApplied<K extends SessionCall>(
+    kind: K,
+    request: MetaRequestOf<K>,
+    { signal, ticket }: MetaCallOptions<K> & { ticket: () => Ticket },
+  ): Promise<boolean> {
+    return this.#leader.call(kind, request, { signal, ticket }).then(() => true, isAlreadyApplied)
   }
 
   /** Returns undefined when the cluster offers no session. */
@@ -180,9 +197,13 @@ export class ClientSession implements MetaCaller {
     const askedMs = this.#env.clock.monotonicMs()
     try {
       const final = (error: StoreError): boolean => error.code === 'OVERLOADED'
-      const { ttlMs, callsMax } = await this.#leader.call('openSession', { session: id }, { ...waiting, final })
+      const { ttlMs, callsMax, receipt } = await this.#leader.call(
+        'openSession',
+        { session: id },
+        { ...waiting, final },
+      )
       this.#nextId = undefined
-      const held: SessionState = { id, ttlMs, calls: new CallWindow(callsMax), heardMs: askedMs }
+      const held: SessionState = { id, receipt, ttlMs, calls: new CallWindow(callsMax), heardMs: askedMs }
       this.#state = held
       this.#keepLater(held, ttlMs / 3)
       return held

@@ -169,6 +169,7 @@ export class MetaClient implements MetaCaller {
     let unknown = false
     let redirects = 0
     let queuedMs = 0
+    let slowMs = 0
     let isRenewed = false
     /** The last failure other than cancellation. A local resource error takes precedence over later remote errors. */
     let last: StoreError | undefined
@@ -215,7 +216,11 @@ export class MetaClient implements MetaCaller {
       if (blocking !== undefined) throw unknown ? asUnknown(blocking) : blocking
       if (isNewTlsFailure) continue
       if (link.silent || error.code === 'TIMEOUT') queuedMs = 2 * (this.#times.queueMs ?? 0)
-      const limitMs = queuedMs + allowanceMs(clock) + (this.#everAnswered ? this.#times.retryMs : this.#times.connectMs)
+      // One attempt of a slow call can outlast the time for retries, and a lost reply must not end the call.
+      if (unknown && link.answered && !options.isLongPoll)
+        slowMs ||= Math.min(options.attemptMs ?? 0, clock.monotonicMs() - startMs)
+      const limitMs =
+        slowMs + queuedMs + allowanceMs(clock) + (this.#everAnswered ? this.#times.retryMs : this.#times.connectMs)
       const spentMs = this.#running.monotonicMs() - triedSinceMs
       if (spentMs >= limitMs) throw this.#exhausted(kind, last, unknown, spentMs)
       options.failing?.(this.#exhausted(kind, last, unknown, spentMs))

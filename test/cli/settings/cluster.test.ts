@@ -23,12 +23,6 @@ describe('admin commands', () => {
   const run = (...args: string[]): Promise<Said> => runOnFake(cluster, args, { recentLogs: () => logs })
   const json = (...args: string[]): Promise<Record<string, unknown>> => jsonOf(run(...args, '--json'))
 
-  it('need no session', async () => {
-    await run('mb', 'pets')
-    await run('quota', 'set', 'photos', '--bytes', '1GiB')
-    expect(cluster.meta.calls).not.to.include('openSession')
-  })
-
   it('have help with examples, and exit with 2 and a one-line error on misuse', async () => {
     for (const command of [
       'meta add',

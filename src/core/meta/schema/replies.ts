@@ -117,6 +117,10 @@ function kept(reply: Reply, version: number): TypeOf<typeof answer> {
   return reply
 }
 
+export function isStoredSuccess(stored: Uint8Array): boolean {
+  return !('code' in decode(keptReply, stored).answer)
+}
+
 /** Rebuilds the stored reply, with a generic message for a refusal. CONFLICT if another call used this number. */
 export function decodeReply(stored: Uint8Array, asked: SessionCommand): Reply {
   const known = decode(keptReply, stored)

@@ -11,6 +11,7 @@ import { maintenanceMaxMs } from '../placement/node-actions.ts'
 import { listMachines } from './machine-list.ts'
 import { activateMachine, maintainMachine } from './machine-maintenance.ts'
 import { removeMachine } from './machine-removal.ts'
+import { withNodesAttached } from './first-attach.ts'
 
 export function createMachineCalls(
   deps: HandlerDeps,
@@ -25,12 +26,12 @@ export function createMachineCalls(
       const { name, force } = request
       const action = nameOf(request.action, ['maintain', 'activate'] as const, 'action')
       const forMs = request.forMs === 0 ? 0 : chosenTime(request.forMs, 'maintenance', maintenanceMaxMs)
-      const parts = await leader()
+      const parts = await withNodesAttached(await leader())
       return action === 'maintain' ? maintainMachine(parts, name, forMs, force) : activateMachine(parts, name)
     },
     removeMachine: async ({ name, force, acceptLoss, joinedMs }) => {
       const request = { name, force, acceptLoss, joinedMs: safeCounter(joinedMs, 'joined_ms') }
-      return removeMachine(await leader(), request)
+      return removeMachine(await withNodesAttached(await leader()), request)
     },
     setMemberCount: async ({ count }) => {
       if (!memberCounts.includes(count)) {

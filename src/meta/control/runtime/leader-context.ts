@@ -47,6 +47,8 @@ const passRetryMs = 1000
 
 export class LeaderContext {
   readonly term: number
+  /** Monotonic. */
+  readonly startedMs: number
   readonly env: Env
   readonly log: Log
   readonly config: MetaConfig
@@ -73,6 +75,7 @@ export class LeaderContext {
   ) {
     this.#assertions = assertions
     this.term = number
+    this.startedMs = env.clock.monotonicMs()
     this.env = env
     this.log = env.log.with({ term: number })
     this.config = config

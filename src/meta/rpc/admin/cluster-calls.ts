@@ -134,11 +134,12 @@ async function transfer(
   deps: HandlerDeps,
   request: holdfast.v1.TransferLeadershipRequest,
 ): Promise<holdfast.v1.TransferLeadershipReply.$Properties> {
-  const { to } = request
+  const { to, from } = request
   if (to !== '') checkNode(to, 'to')
   requireLeader(deps)
   const startedMs = deps.env.clock.monotonicMs()
   const { id } = deps.replicator.status()
+  if (to === '' && from !== '' && from !== id) return { leader: id, tookMs: 0 }
   const leader = await deps.replicator.transfer(to === '' ? undefined : to)
   // A transfer to the current leader takes no time.
   return { leader, tookMs: leader === id ? 0 : Math.round(deps.env.clock.monotonicMs() - startedMs) }

@@ -13,6 +13,7 @@ import { scrubActions } from '../../control/verify/scrub-control.ts'
 import type { HandlerDeps, MetaCalls } from '../deps.ts'
 import { requireLeader, proposeTo } from '../propose.ts'
 import { boundedCount, checkNode, chosenTime, toPauseRepair, toSetRepair } from '../requests.ts'
+import { withNodesAttached } from '../../control/members/first-attach.ts'
 
 type RepairStatus = holdfast.v1.RepairStatusReply.$Properties
 
@@ -33,7 +34,7 @@ export function createMaintenanceCalls(deps: HandlerDeps) {
       if (request.node !== '') checkNode(request.node, 'node')
       requireLeader(deps)
       const action = nameOf(request.action, scrubActions, 'action')
-      return control.leader().scrub.run(action, request.node)
+      return (await withNodesAttached(await control.loadedLeader())).scrub.run(action, request.node)
     },
     repairStatus: async () => {
       requireLeader(deps)
@@ -60,7 +61,7 @@ export function createMaintenanceCalls(deps: HandlerDeps) {
         force: request.force,
       }
       requireLeader(deps)
-      return (await control.loadedLeader()).nodeAdmin.run(direction)
+      return (await withNodesAttached(await control.loadedLeader())).nodeAdmin.run(direction)
     },
     balance: async ({ change, tolerance }) => {
       const wanted = safeCounter(tolerance, 'tolerance', 50)

@@ -13,7 +13,7 @@ import { checkQuorumSurvives } from '../../enrollment/revocation.ts'
 import { isPlainKey } from '../../identity/identify.ts'
 import { activeCallers, namesOf, type Overview } from '../../security/overview.ts'
 import type { Caller } from '../callers.ts'
-import type { HandlerDeps, MetaCalls } from '../deps.ts'
+import type { HandlerDeps, MetaCalls, Ticket } from '../deps.ts'
 import { finish, proposeTo, requireLeader } from '../propose.ts'
 import { checkNode } from '../requests.ts'
 
@@ -24,7 +24,7 @@ export function createSecurityCalls(
 ): Pick<MetaCalls, 'securityStatus' | 'setSecurityMode' | 'revokeCertificate'> {
   return {
     securityStatus: () => securityStatus(deps),
-    setSecurityMode: (request, _ticket, caller) => setMode(deps, request, caller),
+    setSecurityMode: (request, ticket, caller) => setMode(deps, request, ticket, caller),
     revokeCertificate: async (request, ticket, caller) => {
       const role = nameOf(request.role, nodeRoles, 'role')
       const { node } = request
@@ -97,6 +97,7 @@ async function securityStatus(deps: HandlerDeps): Promise<Status> {
 async function setMode(
   deps: HandlerDeps,
   request: holdfast.v1.SetSecurityModeRequest,
+  ticket: Ticket | undefined,
   caller: Caller,
 ): Promise<Status> {
   const mode = nameOf(request.mode, ['permissive', 'required'] as const, 'mode')
@@ -107,7 +108,7 @@ async function setMode(
   const refusal = required ? await whyNotRequired(deps, overview, request.force, caller) : whyNotPermissive(overview)
   if (refusal !== undefined) throw new StoreError('CONDITION_FAILED', `${doing}: ${refusal}`)
   if (required !== overview.recorded) {
-    await proposeTo(deps, { kind: 'setSecurityMode', nowMs: deps.env.clock.wallMs(), required })
+    await proposeTo(deps, { kind: 'setSecurityMode', nowMs: deps.env.clock.wallMs(), required }, ticket)
   }
   return securityStatus(deps)
 }

@@ -15,6 +15,7 @@ import { withReader } from '../connect.ts'
 import { flowOf, migrationName, sourceName, specOf } from '../job.ts'
 import { applyFirst, sourceSettings } from '../settings.ts'
 import { changeSpec, findMigration, isPaired, type Operator, orUndefined, type Route, withSource } from './operator.ts'
+import { createPairedJob, UnconfirmedJob } from '../../jobs/create.ts'
 
 export interface NewMigration extends Route {
   readonly concurrency?: number | undefined
@@ -102,9 +103,10 @@ async function create(operator: Operator, wanted: NewMigration, hadFeed: boolean
     if (!(await isEmpty(operator, bucket))) throw notEmpty(bucket)
     const texts = { spec: JSON.stringify(spec), state: JSON.stringify(state), secret: JSON.stringify(credentials) }
     const job = { ...migrationName(bucket), bucket, target, flows: [flowOf(state)], ...texts }
-    return await store.admin.jobs.create(job, { signal })
+    return await createPairedJob(store, job, signal, 'the migration may have started: run the command again')
   } catch (error) {
-    // The caller's signal may be what has failed. A job that exists all the same reports the missing pairing.
+    if (error instanceof UnconfirmedJob) throw error
+    // The caller's signal may be what has failed.
     await store.replica.unpair(bucket, { id, timeoutMs: 5000 }).catch(() => undefined)
     throw error
   }

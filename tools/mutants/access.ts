@@ -16,6 +16,12 @@ const rules = 'meta/access/call-rules.js'
 export const access: readonly Mutant[] = [
   ...webIdentity,
   ...limitedKeys,
+  mutant(
+    'guard: a receipt reports a refused call as applied',
+    guard,
+    { by: 'test', file: 'test/cli/lost-replies/sessions.test.js' },
+    [' && isStoredSuccess(stored)', ''],
+  ),
   mutant('guard: a node that is cut off keeps allowing calls', guard, identity, [
     '!this.#guard.freshness.isFresh() || ',
     '',

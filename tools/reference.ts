@@ -219,6 +219,10 @@ describes files, units and profiles. The default and the range are in parenthese
       ['Variable', 'Meaning'],
       [
         ['`HOLDFAST_META`', 'in a client: addresses of meta nodes, as with `--meta`'],
+        [
+          '`HOLDFAST_SERVER_SEARCH`',
+          "in a command that names no cluster: use this machine's server only if its data is below this directory; `off`: never",
+        ],
         ['`HOLDFAST_PROFILE`', 'in a client: the profile to use, as with `--profile`'],
         ['`HOLDFAST_S3_ENDPOINT`', 'in `share` and the console: the URL of the S3 gateway, for presigned links'],
         ['`HOLDFAST_WEBHOOK_SECRET`', 'in `webhook add`: the signing secret'],

@@ -47,6 +47,11 @@ export interface Surroundings {
   readonly surviveStdoutFailure?: () => void
   /** Recent warnings and errors of the nodes whose logs are on this machine, oldest first. */
   recentLogs(dir: string | undefined): readonly LogLine[]
+  /** Checks the path of a bug report. The returned function adds this machine's part, and writes it without secrets. */
+  readonly openReport?: (
+    file: string,
+    options: CommonOptions,
+  ) => Promise<(cluster: Record<string, unknown>) => Promise<void>>
   /** Calls `handler` on SIGINT and SIGTERM with the matching exit code. Returns a function that unsubscribes. */
   onInterrupt(handler: (exitCode: number) => void): () => void
 }
@@ -114,7 +119,10 @@ export function withCommon(command: Command): Command {
     .option('--timeout <time>', 'overall timeout, for example 500ms, 30s or 5m')
     .option('--meta <host:port,...>', 'meta nodes (default: HOLDFAST_META, then cluster.json under --dir)')
     .option('--profile <name>', 'cluster saved with "holdfast profile add" (default: HOLDFAST_PROFILE)')
-    .option('--dir <dir>', 'directory of "holdfast up" or "holdfast server" (default: ./.holdfast)')
+    .option(
+      '--dir <dir>',
+      'directory of "holdfast up" or "holdfast server" (default: ./.holdfast, then the local server)',
+    )
   return withSecurity(command).option('--verbose', 'show the causes of an error')
 }
 

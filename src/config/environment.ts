@@ -13,12 +13,14 @@ export type Environment = Readonly<Record<string, string | undefined>>
 const prefix = 'HOLDFAST_'
 /** The URL of the S3 gateway, for presigned links. */
 export const s3EndpointVariable = 'HOLDFAST_S3_ENDPOINT'
+export const serverSearchVariable = 'HOLDFAST_SERVER_SEARCH'
 /** The signing secret for `holdfast webhook add`. */
 export const webhookSecretVariable = 'HOLDFAST_WEBHOOK_SECRET'
 /** Variables that are not node options. */
 const otherVariables = [
   'HOLDFAST_LANE',
   'HOLDFAST_PROFILE',
+  serverSearchVariable,
   caVariable,
   accessKeyVariable,
   secretKeyVariable,

@@ -25,6 +25,7 @@ import {
 const spansMs = 2_000
 
 function processSurroundings(): Surroundings {
+  let serverDir: string | undefined
   return {
     connect: async (options) => {
       const { connect, findMeta } = await import('./index.ts')
@@ -33,8 +34,11 @@ function processSurroundings(): Surroundings {
       if (meta === '') throw new StoreError('USAGE', '--meta is empty: give host:port, or leave it out')
       const warning = meta === undefined && dir !== undefined ? otherClusterWarning(findMeta({ dir }), dir) : undefined
       if (warning !== undefined) process.stderr.write(`holdfast: ${warning}\n`)
-      return connect(options)
+      if ((meta ?? dir ?? options.profile) !== undefined) return connect(options)
+      serverDir ??= (await import('./discovery/machine-server.ts')).clientDirectory(options, process.env)
+      return connect({ ...options, dir: serverDir })
     },
+    openReport: async (file, options) => (await import('./report/write.ts')).openReport(file, options),
     s3Env: async () => (await import('./replicator/s3-env.ts')).s3Env(),
     stdout: process.stdout,
     stderr: process.stderr,
@@ -44,7 +48,9 @@ function processSurroundings(): Surroundings {
     surviveStdoutFailure,
     recentLogs: (dir) =>
       // HOLDFAST_META names a cluster that need not be the one of the directory.
-      dir === undefined && process.env['HOLDFAST_META'] !== undefined ? [] : readRecentLogs(dir ?? clusterDirDefault),
+      dir === undefined && process.env['HOLDFAST_META'] !== undefined
+        ? []
+        : readRecentLogs(dir ?? serverDir ?? clusterDirDefault),
     onInterrupt: (handler) => {
       let times = 0
       const on = (exitCode: number) => (): void => {

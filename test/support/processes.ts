@@ -46,7 +46,8 @@ function environment(further: Readonly<Record<string, string>> = {}): NodeJS.Pro
   const kept = Object.entries(process.env).filter(
     ([name]) => !name.startsWith('HOLDFAST_') && name !== 'NODE_EXTRA_CA_CERTS',
   )
-  return { ...Object.fromEntries(kept), NO_COLOR: '1', ...further }
+  // A command without a cluster must not find the server of another test, or of the developer.
+  return { ...Object.fromEntries(kept), NO_COLOR: '1', HOLDFAST_SERVER_SEARCH: 'off', ...further }
 }
 
 /** Children that run; none outlives this process, however it ends. */

@@ -9,6 +9,7 @@ import { simulatedRecovery } from './recovery/simulated.ts'
 import { uploads } from './uploads.ts'
 import { versioning } from './versions.ts'
 import { capabilities } from './capabilities.ts'
+import { drills } from './identity/drills.ts'
 import { engine } from './engine.ts'
 import { erasureCombine } from './erasure/combine.ts'
 import { erasureFsck } from './erasure/fsck.ts'
@@ -448,6 +449,7 @@ export const mutants: readonly Mutant[] = [
   ...capabilities,
   ...keyRing,
   ...enrollment,
+  ...drills,
   ...versioning,
   ...uploads,
   ...usage,

@@ -4,7 +4,7 @@
  */
 
 import type { Command } from 'commander'
-import { errorTable, isStoreError, type StoreError } from '../../model/errors.ts'
+import { asStoreError, errorTable, isStoreError, StoreError } from '../../model/errors.ts'
 import { adviceOf, type HealthAdvice } from '../../model/health-codes.ts'
 import type { ClusterStatus, DiskWriteTest } from '../../sdk/api/admin-types.ts'
 import {
@@ -24,6 +24,7 @@ import { showEta } from './repair.ts'
 import { showSpaceLines } from './space.ts'
 import { showFailureTolerance } from '../can-lose.ts'
 import { isLeaderless, screenMs, statusWithin } from './status.ts'
+import { clusterSections } from '../help/bug-report.ts'
 
 interface Finding {
   readonly code: string
@@ -226,15 +227,43 @@ function show({ verdict, scope, logs, impact, advice, notices }: Diagnosis): str
   return lines.join('\n')
 }
 
+/** `sections` receives the cluster's part of a bug report. */
+function doctor(surroundings: Surroundings, flags: CommonOptions, sections?: Record<string, unknown>): Promise<void> {
+  return runWithStore(surroundings, flags, async (run) => {
+    const diagnosis = await diagnose(run, flags.meta === undefined ? flags.dir : null)
+    run.result(diagnosis, show(diagnosis))
+    const [isRefused, hasNoLeader] = [diagnosis.verdict === 'refused', isLeaderless({ codes: diagnosis.advice })]
+    if (sections !== undefined)
+      Object.assign(sections, { diagnosis }, isRefused ? {} : await clusterSections(run, !hasNoLeader))
+    if (isRefused) throw new ExitWith(errorTable.UNAUTHENTICATED.exit)
+    if (hasNoLeader) throw new ExitWith(errorTable.NO_QUORUM.exit)
+  })
+}
+
+/** Writes the report also if the diagnosis fails, because it is needed most then. */
+async function doctorWithReport(surroundings: Surroundings, flags: CommonOptions, file: string): Promise<void> {
+  const write = await surroundings.openReport?.(file, flags)
+  if (write === undefined) throw new StoreError('USAGE', '--report is available only on the command line')
+  const sections: Record<string, unknown> = {}
+  try {
+    await doctor(surroundings, flags, sections)
+  } catch (error) {
+    if (!(error instanceof ExitWith)) sections['diagnosis'] = { error: asStoreError(error, 'diagnose').message }
+    throw error
+  } finally {
+    await write(sections)
+    surroundings.stderr.write(
+      `holdfast: wrote ${showName(file)}. It has names and addresses, so read it before you share it\n`,
+    )
+  }
+}
+
 export function addDoctorCommand(program: Command, surroundings: Surroundings): void {
-  withCommon(program.command('doctor'))
+  withCommon(
+    program.command('doctor').option('--report <file>', 'also write what a bug report needs, as JSON without secrets'),
+  )
     .description('diagnose problems: affected nodes, recent log errors, client impact and next steps')
-    .action((flags: CommonOptions) =>
-      runWithStore(surroundings, flags, async (run) => {
-        const diagnosis = await diagnose(run, flags.meta === undefined ? flags.dir : null)
-        run.result(diagnosis, show(diagnosis))
-        if (diagnosis.verdict === 'refused') throw new ExitWith(errorTable.UNAUTHENTICATED.exit)
-        if (isLeaderless({ codes: diagnosis.advice })) throw new ExitWith(errorTable.NO_QUORUM.exit)
-      }),
+    .action(({ report, ...flags }: CommonOptions & { readonly report?: string }) =>
+      report === undefined ? doctor(surroundings, flags) : doctorWithReport(surroundings, flags, report),
     )
 }

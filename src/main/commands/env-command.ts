@@ -7,6 +7,7 @@ import { quoted } from '../../drills/schedule.ts'
 import { StoreError } from '../../model/errors.ts'
 import { clusterDirDefault, clusterFilePath, readClusterFile } from '../local/cluster-file.ts'
 import { directorySecurity } from '../local/security-files.ts'
+import { clientDirectory } from '../discovery/machine-server.ts'
 
 interface EnvFlags {
   readonly dir?: string
@@ -49,11 +50,14 @@ export function addEnvCommand(program: Command, { stdout }: Surroundings): void 
   program
     .command('env')
     .description('print the S3 endpoint, the key for all buckets and the CA of the cluster in --dir, as shell exports')
-    .option('--dir <dir>', `directory of "holdfast up" or "holdfast server" (default: ${clusterDirDefault})`)
+    .option(
+      '--dir <dir>',
+      `directory of "holdfast up" or "holdfast server" (default: ${clusterDirDefault}, then the local server)`,
+    )
     .option('--json', 'print one JSON document on stdout')
     .addHelpText('after', examples('holdfast env', 'holdfast env --dir /var/lib/holdfast --json'))
     .action(async (flags: EnvFlags) => {
-      const variables = await clientVariables(flags.dir ?? clusterDirDefault)
+      const variables = await clientVariables(clientDirectory(flags, process.env) ?? clusterDirDefault)
       stdout.write(`${flags.json === true ? JSON.stringify(variables) : shellLines(variables)}\n`)
     })
 }

@@ -22,6 +22,7 @@ import type { Gateway } from '../../console/routes/route.ts'
 import { StoreError } from '../../model/errors.ts'
 import { checkKey } from '../../model/names.ts'
 import { clusterDirDefault, readClusterFile } from '../local/cluster-file.ts'
+import { clientDirectory } from '../discovery/machine-server.ts'
 
 interface ShareFlags extends CommonOptions {
   readonly expires: string
@@ -55,7 +56,7 @@ export function findGateway(
 }
 
 async function share(surroundings: Surroundings, target: string, flags: ShareFlags): Promise<void> {
-  const { meta, dir, profile, versionId } = flags
+  const { meta, profile, versionId } = flags
   const name = parseObject(checkedUtf8(target))
   checkKey(name.key)
   const expiresSeconds = Math.ceil(parseTime(flags.expires, '--expires', weekMs) / 1000)
@@ -64,8 +65,9 @@ async function share(surroundings: Surroundings, target: string, flags: ShareFla
     import('../../core/s3/signature/presign.ts'),
   ])
   const environment = environmentOf(surroundings)
+  const dir = clientDirectory(flags, environment)
   const connection = findConnection({ meta, dir, profile, ...securityOfFlags(flags) }, environment)
-  const gateway = findGateway(connection.meta, flags, environment)
+  const gateway = findGateway(connection.meta, { ...flags, dir }, environment)
   if (gateway === undefined) {
     throw new StoreError('USAGE', `no S3 gateway is known: give --endpoint URL, or set ${s3EndpointVariable}`)
   }

@@ -28,6 +28,7 @@ import { drillOnLiveServers } from './live-servers.ts'
 import { NbdClient } from '../../drills/clients/nbd-client.ts'
 import { type Connection, findConnection } from '../find-cluster.ts'
 import { openStore } from '../open-store.ts'
+import { clientDirectory } from '../discovery/machine-server.ts'
 
 /** Long enough for calls to outlast any injected fault. */
 export const drillRetryMs = 60_000
@@ -207,7 +208,8 @@ export interface LiveFlags extends SecurityFlags {
 
 /** Without a `LiveCluster`, the cluster must inject the faults itself. */
 async function openLive(flags: LiveFlags): Promise<readonly [LiveCluster | undefined, Connection]> {
-  const { compose, faultCommand, meta, dir, profile } = flags
+  const { compose, faultCommand, meta, profile } = flags
+  const dir = compose === undefined ? clientDirectory(flags, process.env) : flags.dir
   const security = securityOfFlags(flags)
   const reach = (cluster: LiveCluster, own: string | undefined): [LiveCluster, Connection] => [
     cluster,

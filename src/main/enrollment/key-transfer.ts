@@ -15,6 +15,7 @@ import { masterKeyCheck } from '../../model/access/key-ring.ts'
 import { fileNames, MachineFiles } from '../../server/enrollment/files.ts'
 import { provenMasterKey } from '../../server/enrollment/repair.ts'
 import { enrollmentEnv } from './compose.ts'
+import { clientDirectory } from '../discovery/machine-server.ts'
 
 export async function runImport(
   dir: string,
@@ -51,8 +52,9 @@ export async function runExport(
   flags: CommonOptions,
   surroundings: Surroundings,
 ): Promise<void> {
-  const source = securityFiles(flags.dir ?? clusterDirDefault).masterKey
-  const key = keyToExport(flags.dir ?? clusterDirDefault)
+  const dir = clientDirectory(flags, process.env) ?? clusterDirDefault
+  const source = securityFiles(dir).masterKey
+  const key = keyToExport(dir)
   if (key === undefined) {
     const advice = 'give --dir the data directory of a machine that runs a meta node'
     throw new StoreError('NOT_FOUND', `there is no master key in ${JSON.stringify(source)}: ${advice}`)

@@ -69,6 +69,8 @@ export interface ClusterSecurity {
 
 export const clusterDirDefault = './.holdfast'
 
+export const useSudo = 'run the command with sudo, or save a key of your own with "holdfast profile add"'
+
 const rewrite = 'remove it, and the next start of "holdfast up" or "holdfast server" writes it again'
 
 export function clusterFilePath(dir: string): string {
@@ -104,8 +106,11 @@ export function readClusterFile(dir: string): ClusterFile | undefined {
     parsed = JSON.parse(readSmallFile(path))
   } catch (error) {
     if (isMissingFile(error)) return undefined
-    const advice = error instanceof SyntaxError || error instanceof UnsuitableFile ? `: ${rewrite}` : ''
-    throw new StoreError('IO', `read ${path}: ${(error as Error).message}${advice}`, {
+    const ofAccess = (error as NodeJS.ErrnoException).code === 'EACCES' ? `: ${useSudo}` : ''
+    const advice = error instanceof SyntaxError || error instanceof UnsuitableFile ? `: ${rewrite}` : ofAccess
+    // The message of a syntax error quotes the file, which holds a key.
+    const why = error instanceof SyntaxError ? 'it is not valid JSON' : (error as Error).message
+    throw new StoreError('IO', `read ${path}: ${why}${advice}`, {
       cause: error,
       outcome: 'definite',
     })

@@ -10,11 +10,11 @@ const linesMax = 12
 const known = new Set(['time', 'level', 'event', 'by', 'term'])
 
 /** Last bytes of a file, from the first whole line on. */
-export function tailOf(path: string): string {
+export function tailOf(path: string, bytesMax: number = tailBytes): string {
   const file = openSync(path, 'r')
   try {
     const { size } = fstatSync(file)
-    const from = Math.max(0, size - tailBytes)
+    const from = Math.max(0, size - bytesMax)
     const bytes = Buffer.alloc(size - from)
     const length = readSync(file, bytes, 0, bytes.length, from)
     const text = bytes.toString('utf8', 0, length)

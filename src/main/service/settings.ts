@@ -9,6 +9,7 @@ import { type HostAndPort, parseListenAddress } from '../../model/address.ts'
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import { type Connection, findConnection } from '../find-cluster.ts'
+import { clientDirectory } from '../discovery/machine-server.ts'
 
 export interface ServiceFlags extends CommonOptions {
   readonly tlsCert?: string
@@ -74,6 +75,15 @@ export function serviceSettings(
     admin: adminAddress(flags.adminPort ?? 'off', host),
     metricsToken: metricsTokenFile === undefined ? undefined : readMetricsToken(metricsTokenFile),
     waitMs: flags.timeout === undefined ? undefined : parseTime(flags.timeout, '--timeout'),
-    connection: findConnection({ meta, dir, profile, onWarning, ...securityOfFlags(flags) }, environment),
+    connection: findConnection(
+      {
+        meta,
+        dir: clientDirectory({ meta, dir, profile }, environment),
+        profile,
+        onWarning,
+        ...securityOfFlags(flags),
+      },
+      environment,
+    ),
   }
 }

@@ -152,6 +152,10 @@ export const runbooks: readonly Runbook[] = [
   ['restore **', { by: 'test/real/backup.test.ts' }],
   ['sync', { by: 'test/cli/data/sync.test.ts' }],
   ['sync **', { by: 'test/cli/data/sync.test.ts' }],
+  ['doctor --report *', { by: 'test/real/server-day-two.test.ts' }],
+  ...['drill status', 'drill stop'].map(
+    (pattern): Runbook => [pattern, { by: 'test/long/drills/live-servers.test.ts' }],
+  ),
   ['drill', { by: 'test/long/drills/drill-times.test.ts' }],
   ['drill **', { by: 'test/long/drills/drill-times.test.ts' }],
   ['replication **', { by: 'test/long/replication/replication.test.ts' }],

@@ -5,7 +5,9 @@ import type { Program } from '../../support/endpoint/network.ts'
 import { type Block, Guide } from '../../support/guides/guide.ts'
 import type { Host } from '../../support/guides/host.ts'
 import { Site, siteRequirements } from '../../support/guides/site.ts'
+import { until } from '../../support/processes.ts'
 import { requires } from '../../support/requires.ts'
+import { quickDrill } from '../../support/server/drills.ts'
 
 const notRun = {
   'docker compose': 'needs Docker; server-container.test.ts runs the file',
@@ -70,6 +72,15 @@ requires(...siteRequirements()).describe('the guide to holdfast server, on three
     await site.run({ machines: [1], ...guide.next('s3 mb') })
     await Promise.all([1, 2, 3].map(expectObject))
     for (const number of [2, 3]) expect(await site.machine(number).run(holdfast('machine ls'))).to.include('machine1')
+  })
+
+  it('runs a live drill under the unit, and tells a user without sudo what to do', async () => {
+    const host = site.machine(1)
+    expect(await host.run('! holdfast status 2>&1')).to.include('run the command with sudo')
+    const check = '! sudo holdfast drill lose-machine-silently --live 2>&1'
+    await until('the cluster allows a drill', async () => (await host.run(check)).includes('add --yes'))
+    expect(await host.run(`sudo holdfast drill lose-machine-silently ${quickDrill}`)).to.include('passed')
+    await untilHealthy()
   })
 
   it('replaces a dead machine with one remove and one join', async () => {

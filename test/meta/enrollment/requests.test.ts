@@ -43,7 +43,7 @@ describe('requests to a machine', () => {
   beforeEach(() => {
     clock = new ManualClock()
     leader = new MachineRequests({
-      env: { clock, entropy: { bytes: randomBytes } },
+      env: { clock, entropy: { bytes: randomBytes, unit: () => 0 } },
       machineNames: () => ['a', 'b'],
       wake: () => undefined,
     })

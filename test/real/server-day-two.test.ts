@@ -97,6 +97,7 @@ describe('real processes: operating a server', () => {
     const found = await report(0)
     expect(Object.entries(found).filter(([, section]) => Object.hasOwn(section, 'error'))).to.eql([])
     expect(found['status']).to.include({ clusterId: a.file.clusterId })
+    expect(found['tasks']).to.have.length.above(0)
     expect(JSON.stringify(found['incidents'])).to.include('meta-leader')
   })
 

@@ -13,6 +13,7 @@ import { separateOnly } from '../support/hints/server-advice.ts'
 const foreignFlags: Readonly<Record<string, string>> = {
   'src/drills/schedule.ts': '--now',
   'src/main/drill/fault-injectors.ts': '--quiet --file --detach',
+  'src/main/report/host.ts': '--unit --lines --output --no-pager --quiet',
   'src/main/node/node-settings.ts': '--max-semi-space-size',
   'docs/TESTING.md':
     '--level --volumes --erasure --space --sites --partitions --growth --members --migration --recovery',

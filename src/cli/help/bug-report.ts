@@ -16,6 +16,7 @@ export async function clusterSections(
     status: () => admin.status(options),
     nodeVersions: () => admin.version.status(options),
     machines: () => admin.machines.list(options),
+    tasks: () => admin.tasks(options),
     incidents: async () => {
       const { incidents } = await admin.incidents.list(options)
       return Promise.all(

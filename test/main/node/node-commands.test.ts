@@ -65,8 +65,8 @@ describe('commands that run nodes', () => {
   })
 
   it('drill does not use the local cluster when a profile is given', async () => {
-    const { code, err } = await run('drill', 'power-cut', '--live', '--profile', 'prod')
-    expect([code, err.includes('--live with a profile: give --fault-command')]).to.deep.equal([2, true])
+    const { code, err } = await run('drill', 'power-cut', '--live', '--profile', 'never-added')
+    expect([code, err.includes('profile "never-added"')], err).to.deep.equal([2, true])
   })
 
   it('meta without a subcommand runs a node, and names missing options', async () => {

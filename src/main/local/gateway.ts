@@ -4,6 +4,8 @@
  * Invariant: only a port that the user named can stop `up`. Any other failure is reported, and the cluster runs.
  */
 
+import { processClock } from '../../drivers/system/clock.ts'
+import { StartTime } from './start-time.ts'
 import { adminPortOffset } from '../../model/address.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
@@ -127,9 +129,10 @@ export class LocalGateway {
 }
 
 async function becomesReady(child: Child, port: number, signal: AbortSignal): Promise<boolean> {
-  for (const endMs = performance.now() + readyMs; child.alive && !signal.aborted && performance.now() < endMs; ) {
+  const time = new StartTime()
+  while (child.alive && !signal.aborted && time.spentMs() < readyMs) {
     if (await isReady(httpOf(`${upHost}:${port}`))) return child.alive
-    await new Promise((resolve) => setTimeout(resolve, pollMs))
+    await new Promise<void>((resolve) => processClock.after(pollMs, resolve))
   }
   return false
 }

@@ -17,6 +17,7 @@ import { startFailureOf } from '../supervisor/supervisor.ts'
 import { type LocalCluster, verdictMs } from './local-cluster.ts'
 import { httpOf, isLive, isReady } from './node-http.ts'
 import { adminUser, ensureUser, renewRevoked, securityEntry } from './secure.ts'
+import { StartTime } from './start-time.ts'
 import type { UpPlan } from './up-plan.ts'
 
 /** More frequent polls would slow the nodes that they wait for. */
@@ -65,7 +66,8 @@ export class Startup {
   /**
    * Call it when the meta nodes were started. Starts the storage nodes, and waits until a leader answers, all meta nodes
    * are members, and all storage nodes except removed ones are registered with it. Calls `onLeader` once, when the
-   * cluster can serve a gateway. Throws if a node exits first. `allowsReports` extends the timeout by the stored chunks.
+   * cluster can serve a gateway. Throws if a node exits first. `allowsReports` extends the timeout by the stored chunks,
+   * and on a slow host.
    */
   async run(store: Store, allowsReports: boolean, onLeader: (status: ClusterStatus) => void): Promise<void> {
     const signal = this.#signal
@@ -78,6 +80,7 @@ export class Startup {
     if (first !== undefined) await this.#until(() => isReady(first))
     let hasAnswered = false
     let limitMs = this.#readyMs
+    const time = new StartTime()
     for (;;) {
       const status = await store.admin.status({ timeoutMs: 2000, adaptiveTimeout: true, signal }).catch(throwIfRefused)
       if (signal.aborted) return
@@ -91,7 +94,7 @@ export class Startup {
       this.#checkDead(status)
       if (complete && (await this.#hasStorage(store, status.nodes))) return this.#admitAdmin(store)
       if (allowsReports) limitMs = Math.max(limitMs, this.#readyMs + reportAllowanceMs(status?.nodes ?? []))
-      if (this.#sinceMs > limitMs) {
+      if ((allowsReports ? time.spentMs() : this.#sinceMs) > limitMs) {
         throw new StoreError(
           'TIMEOUT',
           `the cluster was not ready within ${limitMs / 1000} s: allow more with --timeout, or see the logs in ${join(this.#plan.dir, 'logs')}`,

@@ -2,6 +2,8 @@
 
 import { connect, createServer, type Server } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { peerTimeout } from '../../../drivers/system/clock.ts'
+import type { Timer } from '../../../ports/clock.ts'
 import { addressOf, adminPortOffset } from '../../../model/address.ts'
 import { storagePortOffset } from '../../../model/enrollment/machines.ts'
 import { StoreError } from '../../../model/errors.ts'
@@ -58,11 +60,13 @@ export async function checkPorts(
 export async function checkReachable({ host, port, nodeListen }: Addresses): Promise<void> {
   const server = await listenBy(0, nodeListen, port)
   const socket = connect({ host, port })
+  let timer: Timer | undefined
   const failure = await new Promise<string | undefined>((resolve) => {
     server.once('connection', () => resolve(undefined))
     socket.on('error', (error: NodeJS.ErrnoException) => resolve(error.code))
-    setTimeout(() => resolve(`no connection within ${reachMs / 1000} s`), reachMs).unref()
+    timer = peerTimeout(reachMs, () => resolve(`no connection within ${reachMs / 1000} s`))
   })
+  timer?.cancel()
   socket.destroy()
   await close(server)
   if (failure === undefined) return

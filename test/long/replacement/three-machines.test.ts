@@ -14,10 +14,10 @@ describe('long: replacing disks on three machines', () => {
   let [a, b, c] = [] as unknown as [TestMachine, TestMachine, TestMachine]
   const keys: string[] = []
 
-  async function expectWhole(on: TestMachine, paths: readonly string[]): Promise<void> {
+  async function expectWhole(on: TestMachine, paths: readonly string[], nodes = 3): Promise<void> {
     await untilDisks(on, paths)
     keys.push(...(await s3Load(on, 'photos').stop()))
-    await a.untilHealthy(3)
+    await a.untilHealthy(3, nodes)
     await expectStored(on, 'photos', keys.slice(0, 20))
     await a.ok('fsck --deep')
   }
@@ -86,5 +86,18 @@ describe('long: replacing disks on three machines', () => {
     expect((await a.cli('status')).stdout).not.to.match(/DISK_FAILED|NODE_DOWN/)
     await a.ok(`disk add c:${c.disk}`)
     await expectWhole(c, [c.disk])
+  })
+
+  it('moves the members of stripes to the successor on the same machine', async () => {
+    await machine('d').start(a.joinFlags())
+    await a.untilHealthy(3, 4)
+    await a.ok('mb coded')
+    await a.ok('erasure set coded 2+2 --after 0s')
+    await a.withStore(async (store) => {
+      await store.put('coded', 'large', Buffer.alloc(16 * 2 ** 20, 'abc'))
+      await until('it is coded', async () => (await store.erasure.status()).stripes === 2)
+    })
+    await a.ok(`disk replace c:${c.disk} --with ${machine.path('c-next')} --shared-filesystem`)
+    await expectWhole(c, [machine.path('c-next')], 4)
   })
 })

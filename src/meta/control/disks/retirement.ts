@@ -5,9 +5,9 @@
  * disk that was merely left out stays too, because it may hold chunks that the metadata does not know.
  */
 
-import type { DiskView } from '../nodes/views.ts'
+import type { DiskView, NodeView } from '../nodes/views.ts'
 import { Alarm, Worker } from '../runtime/leader-context.ts'
-import { type DiskParts, isInUse, NodeDisks, serverOf } from './node-disks.ts'
+import { type DiskParts, NodeDisks, serverOf } from './node-disks.ts'
 
 const pollMs = 1000
 /** A pass scans the chunks of each such disk, so the pause after it is this many times as long. */
@@ -59,29 +59,36 @@ export class DiskRetirement {
   }
 
   async #isDone(disks: NodeDisks, disk: DiskView): Promise<boolean> {
-    const { context, topology } = this.#parts
+    const { context } = this.#parts
     const { drain } = disk.record
     if (disks.node.health !== 'up' || !this.#mayLeave(disk) || !(disk.heard || disk.absent)) return false
     const isLeftOut = drain === undefined && !disks.isReplaced(disk)
     if (isLeftOut && (!disk.gone || (await context.queries.cluster())?.deletesHeld !== false)) return false
-    if (isInUse(disk) && (disks.server === undefined || !disk.record.reconciled)) return false
+    const works = !disk.absent && disk.record.state !== 'failed'
+    if (works && (disks.server === undefined || !disk.record.reconciled)) return false
     const { lost, chunks, stuck, examples } = await disks.impact(disk)
     if (lost > 0) return false
-    if (!isInUse(disk)) return !isLeftOut || examples.length === 0
-    const areAllUp = [...topology.nodes.values()].every(
-      ({ health, record }) => health === 'up' || record.mode === 'decommissioned',
-    )
-    return chunks === 0 || (drain === 'partial' && areAllUp && chunks <= stuck)
+    if (!works) return !isLeftOut || examples.length === 0
+    return chunks === 0 || (drain === 'partial' && chunks <= stuck)
+  }
+
+  /** Nobody watches this restart, so it waits until every other node serves. */
+  #maySpare(node: NodeView): boolean {
+    const isAway = ({ health, record: { mode } }: NodeView): boolean =>
+      mode !== 'decommissioned' && (health !== 'up' || mode === 'maintenance')
+    return ![...this.#parts.topology.nodes.values()].some((other) => other !== node && isAway(other))
   }
 
   async #retire(disks: NodeDisks, disk: DiskView): Promise<void> {
-    const path = disk.record.drain === undefined || disks.server === undefined ? undefined : disks.ownPath(disk)
-    if (path !== undefined && (!disk.absent || disks.node.faults.some((fault) => fault.path === path))) {
-      await disks.checkRestart(disk)
-      await disks.drop(path)
-      // A put that was placed before the drain may have arrived meanwhile, so the next pass checks again.
-      return
-    }
-    await disks.remove(disk)
+    const { node, server } = disks
+    const path = disk.record.drain === undefined || server === undefined ? undefined : disks.ownPath(disk)
+    const isClosed = async (): Promise<boolean> => !(await disks.ask({ drop: path, checkOnly: true })).restartsNode
+    const isOpening = disk.absent && !disk.gone && !node.faults.some((fault) => fault.path === disk.path)
+    if (server === undefined && isOpening) return
+    if (path === undefined || (disk.absent && (await isClosed()))) return disks.remove(disk)
+    if (isOpening || !this.#maySpare(node)) return
+    await disks.checkRestart(disk)
+    // A put that was placed before the drain may still arrive, so the next pass checks again before it removes the disk.
+    await disks.drop(path)
   }
 }

@@ -5,6 +5,7 @@ import type { MachineRecord } from '../../../../src/core/meta/machines/schema.ts
 import { directDisk } from '../../../../src/meta/control/disks/disk-actions.ts'
 import { awaitedDisks } from '../../../../src/meta/rpc/admin/cluster-calls.ts'
 import type { DiskAction, DiskChange } from '../../../../src/model/disks/changes.ts'
+import { FakeNode } from '../fake-node.ts'
 import { ControlWorld } from '../world.ts'
 
 describe('controllers: disk changes', () => {
@@ -15,7 +16,12 @@ describe('controllers: disk changes', () => {
 
   /** Node s1 runs under a server, which only records what it is asked to do. */
   async function make(nodes: number, version = 5): Promise<void> {
-    world = await ControlWorld.make(['a', 'b', 'c', 'd'].slice(0, nodes), {}, version)
+    world = await ControlWorld.make([], {}, version)
+    world.nodes = ['a', 'b', 'c', 'd'].slice(0, nodes).map((zone, at) => new FakeNode(world, at + 1, zone))
+    for (const node of world.nodes) {
+      node.versionMax = version
+      node.attach()
+    }
     changes = []
     const ask = async (_machine: string, _action: string, change: DiskChange): Promise<object> => {
       if (change.checkOnly !== true) changes.push(change)
@@ -89,6 +95,15 @@ describe('controllers: disk changes', () => {
     expect(await world.copiesOf(only))
       .to.have.length(1)
       .and.not.include('s1')
+  })
+
+  it('does not restart the node of a drained disk while another node is in maintenance', async () => {
+    await make(4)
+    await world.propose({ kind: 'maintain', node: 's2', untilMs: world.clock.wallMs() + 6000, stopped: false })
+    expect(await direct('remove')).to.equal('done')
+    await world.advance(4000)
+    expect(changes).to.eql([])
+    await world.until('the machine is told to close it', () => changes.length > 0)
   })
 
   it('ends a drain on request', async () => {

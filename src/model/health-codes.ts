@@ -51,6 +51,15 @@ export const healthCodes = {
     undo: 'Nothing to undo.',
     page: 'nodes.md#node-down',
   },
+  CHUNKS_CHECKING: {
+    meaning:
+      'After a restart or an election, the leader has not checked all replicas yet. Those on running nodes can be read, and repair does not replace them. Other findings may be incomplete until the check ends.',
+    check: 'The message names the nodes that the leader waits for. The time grows with the number of chunks.',
+    act: 'Start the machines that are stopped, and wait. Do not stop another machine now. A restart of a node begins its check again.',
+    verify: 'The code clears.',
+    undo: 'Nothing to undo.',
+    page: 'repair.md#after-a-restart',
+  },
   CHUNKS_LAST_COPY: {
     meaning:
       'Some chunks have only one replica left, or some erasure-coded stripes have no spare member. One more failure may lose them, so they are repaired first.',

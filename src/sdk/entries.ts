@@ -283,6 +283,7 @@ export function statusOf(reply: holdfast.v1.StatusReply): ClusterStatus {
       'singleZone',
       'singleMachine',
       'poorlySpread',
+      'checking',
     ),
     repair: repairSummaryOf(present(reply.repair, 'repair')),
     corruptions: reply.corruptions.map((found) => ({

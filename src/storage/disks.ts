@@ -38,6 +38,8 @@ export interface DiskSlot {
   number: DiskNumber | undefined
   generation: Generation
   failed: boolean
+  /** How far a leader has compared the disk with the metadata. The next one continues there. */
+  checked?: { readonly checkedGeneration: Generation; readonly checkedUntil: ChunkId }
   /** Why meta refused it as a new disk. A refused disk is not reported as one of the node's disks. */
   refused: string | undefined
   readonly reads: Semaphore
@@ -87,6 +89,8 @@ export interface DiskGrant {
 export class Disks {
   /** Number of directories still being opened. Their content is unknown. */
   opening = 0
+  /** Those of them that hold a disk. The others wait for one to be mounted. */
+  slowOpening = 0
   readonly #slots: DiskSlot[] = []
   readonly #clock: Clock
   readonly #log: Log

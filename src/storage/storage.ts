@@ -46,6 +46,8 @@ export interface StorageNodeConfig {
   readonly faults?: readonly DiskFault[]
   /** Directories still being opened. The result replaces a fault of the same path. The promises never reject. */
   readonly late?: readonly Promise<OpenedDisks>[]
+  /** Those of `late` that are being opened, as opposed to awaited. */
+  readonly slow?: readonly Promise<unknown>[]
   /** The node's cluster, for the time in which it has no disk that names it. */
   readonly clusterId?: string | undefined
   /** The declared machine, which overrides what `host` shows. */
@@ -134,6 +136,11 @@ class StorageNodeService implements StorageNode {
     this.#disks = new Disks(engines, env.clock, env.log, config.metaSilenceMs, changed)
     this.#pulledPuts = new PulledPuts(env, this.#disks, this.#clients)
     this.#faults = [...(config.faults ?? [])]
+    const ended = (): void => void this.#disks.slowOpening--
+    for (const one of config.slow ?? []) {
+      this.#disks.slowOpening++
+      one.then(ended, ended)
+    }
     for (const one of config.late ?? []) {
       this.#disks.opening++
       one.then((opened) => this.#join(opened)).catch((error: unknown) => onFatal(asStoreError(error, 'add a disk')))
@@ -338,6 +345,7 @@ class StorageNodeService implements StorageNode {
   notReady(): string | undefined {
     if (this.#stopped) return 'stopping'
     if (this.#attach === undefined) return 'starting'
+    if (this.#disks.allFailed && this.#disks.slowOpening > 0) return 'starting: its disks are being opened'
     if (this.#disks.allFailed && (this.#attach.attached || this.#disks.slots.length > 0)) return noDiskReason
     if (this.#attach.attached) return undefined
     return this.#attach.isRejected ? 'no trusted connection to meta: see the log' : 'no contact with meta'

@@ -108,7 +108,9 @@ async function impactOf(run: Run, status: ClusterStatus, writes: WriteReport): P
   if (chunks.lost > 0)
     impact.push(`${plural(chunks.lost, 'chunk')} cannot be read now: "holdfast fsck" lists the affected objects`)
   const eta = showEta(repair.etaSeconds, chunks.degraded).map((text) => `, about ${text}`)
-  const short = chunks.degraded - chunks.lost
+  const { checking = 0 } = chunks
+  if (checking > 0) impact.push(`up to ${plural(checking, 'chunk')} being checked after a restart`)
+  const short = chunks.degraded - chunks.lost - checking
   if (chunks.degraded === 0) impact.push('every chunk is fully replicated')
   else if (short > 0) impact.push(`${plural(short, 'chunk')} under-replicated${eta.join('')}`)
   impact.push(...showSpaceLines(status).map((line) => line.join(': ')))

@@ -34,7 +34,9 @@ function showObjects([first, ...others]: BadCopy['objects']): string {
   return others.length === 0 ? name : `${name} and ${others.length} more`
 }
 
-function showVerdict({ verdict, lost, ruined, stripes, badStripes }: Fsck): string {
+function showVerdict({ verdict, lost, ruined, stripes, badStripes, short, checking }: Fsck): string {
+  if (verdict === 'degraded' && checking === short)
+    return 'degraded: some disks are still being checked after a restart; run it again when "holdfast status" is healthy'
   if (verdict === 'lost') {
     const undecodable = stripes === 0 ? '' : ' and cannot be decoded'
     return `${verdicts.lost}${undecodable}: ${lostAdvice(lost, ruined)}`
@@ -50,11 +52,11 @@ function showReturn({ chunkCount, ruined }: LostRange): string {
 }
 
 export function showFsck(found: Fsck): string {
-  const { objects, chunks, bytes, stripes, parityChunks, short, lost, copiesRead, copiesUnread } = found
+  const { objects, chunks, bytes, stripes, parityChunks, short, lost, copiesRead, copiesUnread, checking = 0 } = found
   const lines = [
     showVerdict(found),
     '',
-    `${plural(objects, 'object')}, ${plural(chunks, 'chunk')} (${showBytes(bytes)}): ${short} under-replicated, ${lost} lost`,
+    `${plural(objects, 'object')}, ${plural(chunks, 'chunk')} (${showBytes(bytes)}): ${checking > 0 ? `${checking} being checked, ` : ''}${short - checking} under-replicated, ${lost} lost`,
   ]
   if (stripes > 0) lines.push(`${plural(stripes, 'stripe')}; ${parityChunks} of the chunks are parity`)
   if (copiesRead + copiesUnread > 0) {

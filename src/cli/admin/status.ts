@@ -119,6 +119,7 @@ export async function statusWithin(run: Run, allowedMs: number, adaptiveTimeout 
 export function showStatus(status: ClusterStatus): string {
   if (isLeaderless(status)) return showWithoutLeader(status)
   const { chunks, repair } = status
+  const { checking = 0 } = chunks
   const parts: string[] = [
     status.summary === ''
       ? status.verdict
@@ -147,7 +148,7 @@ export function showStatus(status: ClusterStatus): string {
         ...(status.erasure === null ? [] : [['erasure', showSaving(status.erasure)]]),
         [
           'chunks',
-          `${chunks.total}: ${chunks.full} healthy, ${chunks.degraded - chunks.lost} under-replicated${chunks.lastCopy > 0 ? ` (${lastCopies})` : ''}, ${chunks.lost} lost${chunks.lost >= lostCountedMax ? ', possibly more: "holdfast fsck" counts them' : ''}`,
+          `${chunks.total}: ${chunks.full} healthy, ${checking > 0 ? `${checking} being checked, ` : ''}${chunks.degraded - chunks.lost - checking} under-replicated${chunks.lastCopy > 0 ? ` (${lastCopies})` : ''}, ${chunks.lost} lost${chunks.lost >= lostCountedMax ? ', possibly more: "holdfast fsck" counts them' : ''}`,
         ],
         ...showFailureTolerance(status),
         ['scrub', status.scrub === null ? 'unknown' : showScrubLine(status.scrub)],

@@ -44,6 +44,7 @@ const nodesForPuts = 2
 export function firstProblem({ chunks, meta, nodes }: ClusterStatus): string | undefined {
   if (!chunks) return 'the chunks are not counted yet'
   if (chunks.lost > 0) return `${chunks.lost} chunks have no available replica`
+  if (chunks.checking) return `${chunks.checking} chunks are being checked`
   if (chunks.full < chunks.total) return `${chunks.total - chunks.full} chunks are under-replicated`
   for (const node of nodes) {
     const { id, health, mode, disks } = node

@@ -266,6 +266,11 @@ export class RepairQueue<P extends CopyPlan, F> {
     }
   }
 
+  /** Drops the groups that match. Running copies go on. */
+  dropGroups(matches: (facts: F) => boolean): void {
+    for (const group of this.#allGroups()) if (matches(group.facts)) this.#dropGroup(group)
+  }
+
   /** Sets the expected chunk size. More small copies can run at once. */
   expect(bytes: number): void {
     this.#slots.expect(bytes)

@@ -77,6 +77,8 @@ interface Absent {
 export interface FirstDisks extends OpenedDisks {
   /** Disks that are still opening. These promises never reject. */
   readonly late: readonly Promise<OpenedDisks>[]
+  /** Those of `late` that are being opened, as opposed to awaited. */
+  readonly slow: readonly Promise<OpenedDisks>[]
   readonly host: Host
 }
 
@@ -274,11 +276,12 @@ function knownDisks(
   }
 }
 
-/** Waits until all promises settle, or until one is fulfilled and `forMs` has passed. Pending ones yield undefined. */
+/** Waits until all promises settle, or until `forMs` has passed and, if it `needsOne`, one is fulfilled. Pending ones yield undefined. */
 export async function settleWithin<T>(
   clock: Clock,
   opening: readonly Promise<T>[],
   forMs: number,
+  needsOne = true,
 ): Promise<(PromiseSettledResult<T> | undefined)[]> {
   const ends = opening.map((): PromiseSettledResult<T> | undefined => undefined)
   const all = Promise.allSettled(
@@ -298,7 +301,7 @@ export async function settleWithin<T>(
     () => timeout,
     () => undefined,
   )
-  await Promise.race([all, served])
+  await Promise.race([all, needsOne ? served : timeout])
   timer.cancel()
   return [...ends]
 }
@@ -335,7 +338,8 @@ export async function openDisks(
   const absent = await known.findAbsent()
   const paths = all.filter((path) => !absent.some((one) => one.path === path))
   const opening = paths.map(open)
-  let ends = await settleWithin(env.clock, opening, slowOpenMs)
+  // A known node registers even without a disk, so that the leader can tell a slow start from a loss.
+  let ends = await settleWithin(env.clock, opening, slowOpenMs, !paths.every(known.has))
   const isNew = (end: (typeof ends)[number]): boolean =>
     end?.status === 'fulfilled' && end.value.clusterId === undefined
   // Meta refuses an empty disk while another one of the node is missing.
@@ -372,10 +376,10 @@ export async function openDisks(
   }
   if (!areIndexesIsolated() && (all.length > 1 || options.sharesProcess === true))
     env.log.warn('the indexes share one compaction thread')
-  const [clusterId] = clusters
-  const late = ends.flatMap((end, i) =>
+  const [clusterId = options.known?.clusterId] = clusters
+  const slow = ends.flatMap((end, i) =>
     end === undefined ? [awaitSlowDisk(env, config, paths[i] ?? '', opening[i] as Promise<DiskEngine>, clusterId)] : [],
   )
-  late.push(...absent.map((one) => known.openWhenBack(one, open)))
-  return { engines, faults, late, host }
+  const late = [...slow, ...absent.map((one) => known.openWhenBack(one, open))]
+  return { engines, faults, late, slow, host }
 }

@@ -91,7 +91,7 @@ export async function runStorageNode(
     await killIfHung(env, env.clock.monotonicMs(), opened)
     return
   }
-  const { engines, faults, late } = opened
+  const { engines, faults, late, slow } = opened
   const host = { ...opened.host, driveOf: watchDrives(env, config.systemRoot) }
   for (const { path } of engines) if (known?.paths.includes(path)) directories.push(path)
   let fail: (error: StoreError) => void = () => undefined
@@ -107,7 +107,7 @@ export async function runStorageNode(
   const node = createStorageNode(
     env,
     engines,
-    { ...config, faults, late, host, check, cpuUs, areIndexesIsolated, clusterId: known?.clusterId },
+    { ...config, faults, late, slow, host, check, cpuUs, areIndexesIsolated, clusterId: known?.clusterId },
     (error) => fail(error),
   )
   env.metrics.onScrape(() => node.samples())

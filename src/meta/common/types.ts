@@ -155,6 +155,8 @@ export interface Replicator {
   /** True while the metadata must not grow, because this node or too many others are low on space. */
   refusesGrowth(): boolean
   status(): ReplicatorStatus
+  /** Monotonic time at which this process first knew a leader. Undefined in the first process of a member. */
+  restartedMs?(): number | undefined
   /** The meta nodes that have committed entries which this one cannot get. They exchange no Raft messages with it. */
   peersOfOtherHistories?(): readonly PeerMark[]
   /**

@@ -54,6 +54,7 @@ import { MachineProcesses } from './machines/processes.ts'
 import { ToleranceReport } from './machines/tolerance.ts'
 import { MemberControl } from './members/member-control.ts'
 import { Modes } from './nodes/modes.ts'
+import type { DiskChecks } from './reconcile/disk-checks.ts'
 import type { Reconcile } from './reconcile/reconcile.ts'
 import { Recompare } from './reconcile/recompare.ts'
 import type { Repair } from './repair/repair.ts'
@@ -70,6 +71,7 @@ import { corruptReplicas, isOutdated } from './nodes/generations.ts'
 import { type Session, Sessions } from './nodes/sessions.ts'
 import { Alarm, type LeaderContext } from './runtime/leader-context.ts'
 import {
+  checksOf,
   deletesOf,
   diskScanOf,
   erasureOf,
@@ -99,6 +101,7 @@ export class Leadership {
   readonly repair: Repair
   readonly trim: Trim
   readonly reconcile: Reconcile
+  readonly checks: DiskChecks
   readonly leases: Leases
   readonly garbage: Garbage
   readonly claims: Claims
@@ -195,6 +198,7 @@ export class Leadership {
     this.trim = new Trim(context, this.topology, this.sessions, this.verifier, moving)
     const own = { changes: this.#changes, deletes: this.#deletes, restart: this.#restart, scan: () => this.#scan }
     this.repair = repairOf(this, { ...own, copyEnded: () => this.#postRepair.copyEnded() })
+    this.checks = checksOf(this, own)
     this.reconcile = reconcileOf(this, this.#changes, this.#deletes)
     this.#diskStates = new DiskStates(context, this.topology)
     this.#diskLabels = new DiskLabels(context, topology)
@@ -244,7 +248,7 @@ export class Leadership {
 
   /** True when all under-replicated chunks are known. */
   get #scanned(): boolean {
-    return this.#scan.complete && this.repair.isClear
+    return this.#scan.complete && this.repair.isClear && this.checks.disks.length === 0
   }
 
   /** Ends the term: streams end with NOT_LEADER, timers and activities stop. */
@@ -286,7 +290,7 @@ export class Leadership {
   /** Gauges from memory and from the given metadata totals. */
   samples(totals: Totals): readonly Sample[] {
     return [
-      ...clusterSamples(this.topology, this.repair, totals),
+      ...clusterSamples(this.topology, this.repair, this.checks, totals),
       ...repairSamples(this.repair, this.trim.size, totals),
       ...this.#tolerance.samples(),
       ...this.incidents.samples(),
@@ -332,6 +336,7 @@ export class Leadership {
     this.members.changed()
     // Closing the node's older stream, if any, aborts the comparisons that run on it.
     this.#recompare.lost(session)
+    this.checks.update(disks)
     this.reconcile.attached(session)
     for (const disk of disks) {
       this.#deletes.wake(disk)
@@ -356,6 +361,7 @@ export class Leadership {
     this.#traffic.heard(session.node, facts.clients)
     this.topology.nodeMachines.heard(session.node, facts.machine)
     this.topology.heartbeat(session.node, facts.inflightBytes, facts.disks, facts)
+    this.checks.heartbeat(session.node, facts.opening)
     this.#addresses.heartbeat(session, facts.machine)
     this.#growth.heard()
     this.#retirement.heard(session.node)
@@ -383,6 +389,7 @@ export class Leadership {
     this.#recompare.lost(session)
     this.repair.budget.lost(session.node)
     this.health.feed({ kind: 'lost', node: session.node, orderly })
+    this.checks.updateNode(session.node)
     if (!orderly) return
     // Its disks are not fenced yet, so no record change would trigger this scan.
     for (const { number } of session.disks) this.#scan.add(number, true)
@@ -401,6 +408,7 @@ export class Leadership {
   async #load(): Promise<void> {
     await this.topology.load()
     this.#restart.expect(this.topology.nodes.values())
+    this.checks.update()
     await this.leases.load()
     await this.gateways.load()
     await this.processes.load()
@@ -425,6 +433,7 @@ export class Leadership {
     this.#modes.start()
     this.#domains = new DomainWatch(this.topology)
     this.#scan.addAll(this.topology.disks.keys(), (disk) => this.topology.disks.get(disk)?.record.live === false)
+    this.checks.start()
     await step(() => this.#clientSessions.load())
     await step(() => this.incidents.load(this.#loss))
     this.#postRepair.wake()
@@ -442,6 +451,7 @@ export class Leadership {
     const sources = { topology, health, incidents, repair, scrub, sessions, trim, tolerance: this.#tolerance }
     const status = await controlStatus(context, {
       ...sources,
+      checks: this.checks,
       space: this.space,
       overdue: this.#overdue,
       sawAll: () => this.#scan.sawAll,
@@ -516,6 +526,7 @@ export class Leadership {
     this.health.recordChanged(after)
     this.#addresses.changed()
     if (before !== undefined && before.incarnation !== after.record.incarnation) this.#restart.started()
+    this.checks.update()
     this.repair.holds.update()
     this.#modes.changed(after, before)
     this.incidents.nodeChanged(after, before)
@@ -527,6 +538,7 @@ export class Leadership {
 
   #diskChanged(before: DiskRecord | undefined, after: DiskView): void {
     if (before === undefined) this.#recompare.isNew(after.number)
+    this.checks.update([after.number])
     const counted = before?.live === true && before.reconciled
     const counts = after.record.live && after.record.reconciled
     if (counted && !counts)

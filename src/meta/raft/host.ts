@@ -113,6 +113,8 @@ class RaftHost implements RaftReplicator {
   #spaceCheck = { index: 0, skipped: 0 }
   /** Wall time at which the previous process last ran; 0 after a clean shutdown. */
   #diedMs = 0
+  #isRestart = false
+  #firstLeaderMs: number | undefined
   readonly #onTurn = (): void => {
     this.#pumpQueued = false
     this.#pump()
@@ -230,6 +232,7 @@ class RaftHost implements RaftReplicator {
   async start(diedMs = 0): Promise<void> {
     this.#diedMs = diedMs
     const loaded = await this.#formation.load()
+    this.#isRestart = loaded.ready
     if (loaded.clusterId === '') await this.#formation.form()
     await this.#space.check()
     if (this.#phase !== 'new') throw new StoreError('SHUTTING_DOWN', 'start raft: the node is stopping')
@@ -363,6 +366,7 @@ class RaftHost implements RaftReplicator {
       for (let ready = running.core.ready(); ready !== undefined; ready = running.core.ready()) {
         this.#carryOut(running, ready)
       }
+      if (this.#firstLeaderMs === undefined && running.core.view.leader !== '') this.#firstLeaderMs = this.#env.clock.monotonicMs()
       running.members.notice()
       running.snapshots.notice()
       // On losing leadership, fail the waiters before the handlers are called.
@@ -460,6 +464,10 @@ class RaftHost implements RaftReplicator {
     this.#version = Math.max(this.#version, version)
     this.#core((raft) => raft.setVersion(this.#version))
     this.#serving()?.pipelines.setVersion(this.#version)
+  }
+
+  restartedMs(): number | undefined {
+    return this.#isRestart ? this.#firstLeaderMs : undefined
   }
 
   lowSpace(): boolean {

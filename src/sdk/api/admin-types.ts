@@ -205,6 +205,8 @@ export interface ClusterStatus {
     readonly singleMachine: number
     /** Other chunks that repair has yet to spread better. A stripe counts once. */
     readonly poorlySpread: number
+    /** The part of `degraded` that only waits for disks to start or report. An upper bound. */
+    readonly checking?: number
   }
   readonly repair: RepairSummary
   readonly corruptions: readonly {

@@ -157,6 +157,8 @@ export interface Fsck {
   readonly parityChunks: number
   /** Under-replicated chunks that have a replica or can be decoded, and missing parity chunks. */
   readonly short: number
+  /** The part of `short` that only waits for disks to start or report. Absent if there is none. */
+  readonly checking?: number
   /** Data chunks that can be neither read nor decoded, including those lost during the check. */
   readonly lost: number
   /** Unrecoverable chunks: the `lost` chunks that no returning disk would restore. */

@@ -243,7 +243,7 @@ export class Attach implements SessionOwner {
       incarnation: this.#incarnation,
       disks: this.#disks.reported.map((slot) => {
         const mark = slot.engine.mark?.current
-        return { ...this.#report(slot), blank: this.#isBlank(slot), ...(mark && { mark }) }
+        return { ...this.#report(slot), ...slot.checked, blank: this.#isBlank(slot), ...(mark && { mark }) }
       }),
       termSeen: this.#termSeen,
       versionMax: newestVersion,
@@ -324,6 +324,7 @@ export class Attach implements SessionOwner {
       certificateExpiresMs: this.#env.security?.expiresMs() ?? 0,
       certificates: [...(this.#env.security?.certificates?.() ?? [])],
       wallMs: Math.floor(this.#env.clock.wallMs()),
+      opening: this.#disks.slowOpening > 0,
       complete: faults.length === 0 && this.#disks.opening === 0,
       ...(check === undefined ? {} : { check }),
     }

@@ -48,6 +48,8 @@ const othersAtOnce = 4
 const deadlineMsDefault = 60_000
 /** Ids per digest reply: few enough to read in time on a slow disk, even with small chunks inline in the index. */
 const digestedMax = 2 * leaseSpan
+/** A slower disk replies with what it has read by then, so that the leader sees progress. */
+const digestMs = 5000
 
 interface Outcome {
   readonly ids?: readonly ChunkId[]
@@ -214,7 +216,7 @@ export class Orders {
     signal: AbortSignal,
   ): Promise<Outcome | undefined> {
     if (message.reportRange) return this.#reportRange(order, slot, message.reportRange, signal)
-    if (message.digestIds) return digestIds(slot, message.digestIds, signal)
+    if (message.digestIds) return digestIds(slot, message.digestIds, this.#env.clock, signal)
     if (message.check?.listQuarantined === true) return { ids: [], quarantined: await slot.engine.quarantined() }
     if (message.check) {
       const ids = await slot.engine.missing(chunkIds(message.check.ids), chunkRoots(message.check))
@@ -320,11 +322,15 @@ function bodyOf(message: MetaOrder): { readonly disk: DiskNumber } | null | unde
 }
 
 /** Digests of the non-empty spans from `order.from` on, as many as fit one reply. */
-async function digestIds({ engine }: DiskSlot, order: holdfast.v1.DigestIds, signal: AbortSignal): Promise<Outcome> {
+async function digestIds(slot: DiskSlot, order: holdfast.v1.DigestIds, clock: Clock, signal: AbortSignal): Promise<Outcome> {
   const digester = new SpanDigester()
   const digests: SpanDigest[] = []
   let from = safeCounter(order.from, 'from')
   let ids = 0
+  const { engine } = slot
+  const { checkedGeneration } = order
+  if (checkedGeneration > 0) slot.checked = { checkedGeneration, checkedUntil: from }
+  const dueMs = clock.monotonicMs() + digestMs
   while (from < Number.MAX_SAFE_INTEGER) {
     const page = await engine.list(from, Number.MAX_SAFE_INTEGER, limits.reportPageMax)
     checkTime(signal)
@@ -336,6 +342,11 @@ async function digestIds({ engine }: DiskSlot, order: holdfast.v1.DigestIds, sig
         return { digests, digestsUntil: id - (id % leaseSpan) }
     }
     from = page.until
+    const open = from < Number.MAX_SAFE_INTEGER && clock.monotonicMs() >= dueMs ? digester.end() : undefined
+    if (open === undefined) continue
+    if (digests.length > 0) return { digests, digestsUntil: open.from }
+    // Even one span takes too long. A digest that matches nothing makes the leader list it page by page.
+    return { digests: [{ from: open.from, ids: 0, crc: 0 }], digestsUntil: open.from + leaseSpan }
   }
   const last = digester.end()
   return { digests: last === undefined ? digests : [...digests, last] }

@@ -28,7 +28,8 @@ describe('controllers: disks of one node', () => {
     }
     const machine = { queries, cluster: () => ({ version: 1, incarnation: 1, deletesHeld: false }) }
     const term = new LeaderContext(1, { log, clock } as never, { machine, replicator } as never, {} as never)
-    const parts = { topology: { disks: new Map() } }
+    const checks = { progressed: nothing, whileQueued: (_disk: unknown, turn: unknown) => turn }
+    const parts = { topology: { disks: new Map() }, checks }
     const reconcile = new Reconcile(term, parts as never)
     const send = async ({ digestIds }: { digestIds: { disk: number } }): Promise<object> => {
       if (digestIds.disk === 1) throw new StoreError('INTERNAL', 'the index cannot be read')

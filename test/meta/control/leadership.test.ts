@@ -204,6 +204,7 @@ describe('controllers: leadership and placement', () => {
       'holdfast_node_up s2,b,active': 1,
       'holdfast_node_up s3,a,active': 1,
       'holdfast_chunks full': 2,
+      'holdfast_chunks checking': 0,
       'holdfast_chunks degraded': 0,
       'holdfast_chunks at-risk': 0,
       'holdfast_chunks last-copy': 0,

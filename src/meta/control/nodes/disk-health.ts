@@ -19,6 +19,7 @@ export const indexAdvice = 'restart the node, which rebuilds the index from the 
 /** The state of a disk in the status, and why. */
 export function shownHealth(disk: DiskView): { readonly state: DiskState; readonly reason: string } {
   if (disk.absent && disk.record.removed) return { state: 'failed', reason: 'removed, but it may hold lost chunks' }
+  if (disk.absent && disk.check !== undefined) return { state: 'ok', reason: 'its node is opening it' }
   if (disk.absent) return { state: 'failed', reason: 'missing from its node' }
   const { state } = disk.record
   if (disk.restartRepairs) return { state, reason: `${disk.reason || 'its index is damaged'}; ${indexAdvice}` }

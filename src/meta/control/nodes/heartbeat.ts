@@ -48,6 +48,8 @@ export interface HeartbeatFacts {
   readonly faults: readonly { readonly path: string; readonly reason: string }[]
   /** The disk list is final: no disk is still opening. */
   readonly complete: boolean
+  /** A disk is present, but is still being opened. */
+  readonly opening: boolean
   /** Id of the node's machine. Empty from an older node. */
   readonly machine: string
   /** The result of the operator's health command, if one is configured. */
@@ -110,9 +112,9 @@ export function heartbeatFacts(
   const inflightBytes = safeCounter(heartbeat.inflightBytes, 'inflight_bytes')
   const { check: reported } = heartbeat
   const check = reported ? { suspect: reported.suspect, reason: oneLine(reported.reason) } : undefined
-  const { complete } = heartbeat
+  const { complete, opening } = heartbeat
   const machine = oneLine(heartbeat.machine)
-  return { inflightBytes, disks, corrupt, faults, complete, machine, check, clients: clientLoad(heartbeat.clients) }
+  return { inflightBytes, disks, corrupt, faults, complete, opening, machine, check, clients: clientLoad(heartbeat.clients) }
 }
 
 /** If a node does not report live bytes, all its used bytes count as chunk data. */

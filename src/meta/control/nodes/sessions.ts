@@ -10,6 +10,7 @@ import { type CertificateValidity, reportedCertificates } from '../../../model/a
 import { asStoreError, StoreError } from '../../../model/errors.ts'
 import type { ChunkId, DiskNumber, NodeId } from '../../../model/ids.ts'
 import { limits } from '../../../model/limits.ts'
+import { safeCounter } from '../../../wire/checks.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import { type HeartbeatFacts, heartbeatFacts } from './heartbeat.ts'
 import { type NodeStream, Orders } from './orders.ts'
@@ -21,6 +22,8 @@ export interface SessionDisk {
   readonly id: string
   readonly number: DiskNumber
   readonly generation: number
+  /** An earlier session has compared the ids below this one in this generation. */
+  readonly checkedUntil?: ChunkId
 }
 
 export interface Session {
@@ -61,6 +64,11 @@ export interface SessionEvents
     registered(request: holdfast.v1.Register): void
   }
   readonly topology: { readonly nodes: ReadonlyMap<NodeId, NodeView> }
+}
+
+function checkedUntilOf({ disks }: holdfast.v1.Register, { id, generation }: SessionDisk): ChunkId {
+  const report = disks.find((disk) => disk.id === id)
+  return report?.checkedGeneration === generation ? safeCounter(report.checkedUntil, 'checked_until') : 0
 }
 
 export class Sessions {
@@ -188,7 +196,8 @@ export class Sessions {
     const told = request.disks.map(({ id }) => disks.find((disk) => disk.id === id))
     const heardMs = this.#context.nowMs()
     const beat: Session['beat'] = (fields) => this.#beat(stream, fields)
-    const session: Session = { node, incarnation, disks: [...disks], told, orders, address, heardMs, beat }
+    const resumed = disks.map((disk) => ({ ...disk, checkedUntil: checkedUntilOf(request, disk) }))
+    const session: Session = { node, incarnation, disks: resumed, told, orders, address, heardMs, beat }
     this.#versions.set(node, request.versionMax)
     stream.send({
       term: this.#context.fence,

@@ -9,6 +9,14 @@ import type { DiskNumber, MachineId, NodeId } from '../../../model/ids.ts'
 import type { Health, ReplicaState } from '../../../model/states.ts'
 import type { NodeCheck } from './heartbeat.ts'
 
+/** Why the replicas of a disk are neither valid nor lost (../reconcile/disk-checks.ts). */
+export interface DiskCheck {
+  readonly phase: 'stopped' | 'starting' | 'opening' | 'reporting'
+  /** If false, repair replaces the replicas as usual. */
+  readonly holdsRepair: boolean
+  readonly sinceMs: number
+}
+
 export interface DiskView {
   readonly number: DiskNumber
   record: DiskRecord
@@ -55,6 +63,7 @@ export interface DiskView {
   gone: boolean
   /** The disk has repeatedly failed to list its chunks. */
   unlisted: boolean
+  check: DiskCheck | undefined
   /** Bytes placed here since its last heartbeat. */
   placedBytes: number
   /** Bytes of in-flight repair copies to this disk, which heartbeats may not include yet. */
@@ -127,6 +136,7 @@ export function diskView(number: DiskNumber, record: DiskRecord): DiskView {
     absent: false,
     gone: false,
     unlisted: false,
+    check: undefined,
     placedBytes: 0,
     copyingBytes: 0,
     copiedBytes: 0,

@@ -143,7 +143,8 @@ export class Balance {
       this.#left.clear()
       return
     }
-    if (this.#repair().queue.short === 0) await this.#mark()
+    const isChecking = [...this.#topology.disks.values()].some(({ check }) => check?.holdsRepair)
+    if (this.#repair().queue.short === 0 && !isChecking) await this.#mark()
     this.#alarm.setEarlier(this.#context.nowMs() + pollMs)
   }
 

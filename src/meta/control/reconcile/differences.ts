@@ -3,6 +3,7 @@
  *
  * An unchanged disk costs a few kilobytes, whatever it holds. A span with an entry that is not `current` always
  * differs, because its outcome depends on what the disk has. An older node without digests is listed in full.
+ * The disk is compared one reply of digests at a time, so an interrupted comparison loses little.
  */
 
 import { type SpanDigest, SpanDigester } from '../../../core/chunk/span-digest.ts'
@@ -10,6 +11,7 @@ import { isStoreError } from '../../../model/errors.ts'
 import { type ChunkId, type DiskNumber, leaseSpan } from '../../../model/ids.ts'
 import type { Orders } from '../nodes/orders.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
+import type { ReportStep } from './disk-checks.ts'
 
 export interface IdRange {
   readonly from: ChunkId
@@ -22,28 +24,51 @@ interface KnownSpan extends SpanDigest {
 }
 
 const entriesPage = 1024
-const everything: IdRange = { from: 0, to: Number.MAX_SAFE_INTEGER }
+const idsEnd = Number.MAX_SAFE_INTEGER
 
-/** `deadlineMs` applies to each command. `progress` is called after each step. */
+/** A comparison of one disk, which may take several attempts. */
+export interface Comparison {
+  readonly disk: DiskNumber
+  /** Set if the node is to remember the cursor for the next leader. */
+  readonly checkedGeneration?: number
+  /** All ids below it are compared, and the findings are committed. */
+  cursor: ChunkId
+  progressed(step: ReportStep, until: ChunkId): void
+}
+
+/** Continues at the cursor. The caller settles each range before it takes the next. `deadlineMs` applies to each command. */
 export async function* differences(
   context: LeaderContext,
   orders: Pick<Orders, 'send'>,
-  disk: DiskNumber,
+  comparison: Comparison,
   deadlineMs: number,
-  progress: () => void,
 ): AsyncGenerator<IdRange> {
-  let digests: readonly SpanDigest[]
-  try {
-    digests = await heldSpans(orders, disk, deadlineMs, progress)
-  } catch (error) {
-    if (!isStoreError(error) || error.code !== 'INCOMPATIBLE_VERSION') throw error
-    yield everything
-    return
+  const { disk, cursor, checkedGeneration = 0 } = comparison
+  let from = Math.min(idsEnd, Math.ceil(cursor / leaseSpan) * leaseSpan)
+  if (cursor < from) yield { from: cursor, to: from }
+  while (from < idsEnd) {
+    const reply = await orders.send({ digestIds: { disk, from, checkedGeneration } }, deadlineMs).catch(unlessOlderNode)
+    const range = { from, to: reply !== undefined && reply.digestsUntil > from ? reply.digestsUntil : idsEnd }
+    if (reply === undefined) yield range
+    else {
+      comparison.progressed('digested', range.to)
+      const digests = reply.digests.filter((digest) => digest.from >= range.from)
+      yield* differingSpans(digests, knownSpans(context, comparison, range))
+    }
+    from = range.to
+    comparison.cursor = from
   }
+}
+
+function unlessOlderNode(error: unknown): undefined {
+  if (!isStoreError(error) || error.code !== 'INCOMPATIBLE_VERSION') throw error
+}
+
+async function* differingSpans(digests: readonly SpanDigest[], spans: AsyncIterable<KnownSpan>): AsyncGenerator<IdRange> {
   let at = 0
   /** Adjacent differing spans are merged. The gaps between them are empty. */
   let open: IdRange | undefined
-  for await (const known of knownSpans(context, disk, progress)) {
+  for await (const known of spans) {
     for (let held = digests[at]; held !== undefined && held.from < known.from; held = digests[++at]) {
       open = joined(open, held)
     }
@@ -61,30 +86,14 @@ function joined(open: IdRange | undefined, { from }: SpanDigest): IdRange {
   return { from: open?.from ?? from, to: from + leaseSpan }
 }
 
-/** The disk's digests. At 16 bytes per 65,536 leased ids, a few thousand spans fit in memory easily. */
-async function heldSpans(
-  orders: Pick<Orders, 'send'>,
-  disk: DiskNumber,
-  deadlineMs: number,
-  progress: () => void,
-): Promise<SpanDigest[]> {
-  const spans: SpanDigest[] = []
-  for (let from = 0; ; ) {
-    const { digests, digestsUntil } = await orders.send({ digestIds: { disk, from } }, deadlineMs)
-    progress()
-    for (const digest of digests) if (digest.from >= from) spans.push(digest)
-    if (!(digestsUntil > from)) return spans
-    from = digestsUntil
-  }
-}
-
-async function* knownSpans(context: LeaderContext, disk: DiskNumber, progress: () => void): AsyncGenerator<KnownSpan> {
+async function* knownSpans(context: LeaderContext, comparison: Comparison, range: IdRange): AsyncGenerator<KnownSpan> {
+  const { disk } = comparison
   const digester = new SpanDigester()
   let allCurrent = true
-  let from = 0
+  let { from } = range
   for (;;) {
-    const page = await context.queries.diskChunks(disk, from, entriesPage)
-    progress()
+    const page = await context.queries.diskChunks(disk, from, entriesPage, range.to)
+    comparison.progressed('read', page.at(-1)?.chunk ?? 0)
     for (const { chunk, record } of page) {
       const ended = digester.add(chunk)
       if (ended !== undefined) {

@@ -1,5 +1,6 @@
 /**
- * Reconciliation: compares a disk's chunks with the metadata. Until it ends, the disk's replicas are not valid or read.
+ * Reconciliation: compares a disk's chunks with the metadata. Until it ends, the disk's replicas are not valid.
+ * It resumes after a timeout. The node remembers the cursor, so it also resumes on a new stream or under a new leader.
  *
  * An absent replica is confirmed by a lookup before it is marked missing. strays.ts handles unlisted replicas.
  */
@@ -7,16 +8,17 @@
 import type { ReplicaRecord } from '../../../core/meta/schema/records.ts'
 import { isStoreError } from '../../../model/errors.ts'
 import type { ChunkId, DiskNumber, NodeId } from '../../../model/ids.ts'
-import type { RepairClass } from '../../../model/states.ts'
-import { differences } from './differences.ts'
+import { type Comparison, differences } from './differences.ts'
+import type { DiskChecks } from './disk-checks.ts'
 import type { ReportPage } from '../nodes/orders.ts'
 import type { Session, SessionDisk } from '../nodes/sessions.ts'
 import { QuarantinedStrays } from './quarantined-strays.ts'
-import { ReportLeases } from './report-leases.ts'
+import { type ReportLease, ReportLeases } from './report-leases.ts'
 import { type StrayParts, Strays } from './strays.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
 
 export interface ReconcileParts extends StrayParts {
+  readonly checks: DiskChecks
   /** Asks repair to recheck the chunk. */
   changed(chunk: ChunkId): void
 }
@@ -25,11 +27,10 @@ export interface ReconcileParts extends StrayParts {
 const deadlineFirstMs = 15_000
 const deadlineMaxMs = 300_000
 const retryMs = 2000
-/** After this many consecutive failures, repair stops waiting for the disk and placement avoids it. */
+/** After this many failures without progress, repair stops waiting for the disk and placement avoids it. */
 const triesMax = 3
-const settleMs = 10_000
-/** The longest that last-replica repair waits for a disk's report after it attached. */
-const lastCopyMs = 30_000
+/** Adoption reads each replica, so a whole page of them could pass for a stalled report. */
+const adoptedMax = 128
 const entriesPage = 1024
 
 /** A known disk that has not sent a full report since deletes were held. */
@@ -44,21 +45,22 @@ interface Findings {
   readonly absent: ChunkId[]
   readonly returned: ChunkId[]
   readonly unknown: ChunkId[]
-  missing: number
-  orphans: number
 }
 
-interface Reporting {
-  readonly attachedMs: number
-  pageMs: number | undefined
+interface Run extends Comparison {
+  /** The disks compared since deletes were held, as of the start. A later hold needs a comparison of its own. */
+  readonly compared: Set<DiskNumber>
+  readonly mayClear: boolean
+  readonly startedMs: number
+  lease?: ReportLease
+  missing: number
+  orphans: number
 }
 
 export class Reconcile {
   readonly strays: Strays
   readonly #context: LeaderContext
   readonly #parts: ReconcileParts
-  /** Attached disks with a pending or running report: when they attached, and when the last page arrived. */
-  readonly #reporting = new Map<DiskNumber, Reporting>()
   readonly #leases: ReportLeases
   readonly #quarantined: QuarantinedStrays
   /** Reconciled disks that are being compared again. True: another run is queued. */
@@ -76,21 +78,15 @@ export class Reconcile {
     this.#quarantined = new QuarantinedStrays(context, this.strays)
   }
 
-  /** Reconciles the disks of a newly attached node, one at a time. */
+  /** Reconciles the disks of a newly attached node. A failing one does not delay the others. */
   attached(session: Session): void {
-    const awaited = new Map<DiskNumber, Reporting>()
     for (const disk of session.disks) {
       const record = this.#parts.topology.disks.get(disk.number)?.record
       // A reconciled disk is compared again only if a hold of deletes may have left orphans on it.
-      if (record?.reconciled === true && record.generation === disk.generation) {
-        if (this.#toClear.has(disk.number)) this.again(session, disk.number)
-        continue
-      }
-      const report = { attachedMs: this.#context.nowMs(), pageMs: undefined }
-      awaited.set(disk.number, report)
-      this.#reporting.set(disk.number, report)
+      const isReconciled = record?.reconciled === true && record.generation === disk.generation
+      if (isReconciled && this.#toClear.has(disk.number)) this.again(session, disk.number)
+      this.#context.run('reconcile a disk', () => this.#untilDone(session, disk, false), { isEssential: true })
     }
-    this.#context.run('reconcile a disk', () => this.#untilDone(session, awaited), { isEssential: true })
   }
 
   /** Compares a reconciled disk again. Its replicas stay valid meanwhile. */
@@ -106,9 +102,7 @@ export class Reconcile {
     try {
       do {
         this.#again.set(disk, false)
-        for (let tries = 1; !(await this.#reconcile(session, disk, tries, true)); tries++) {
-          await this.#context.sleep(retryMs)
-        }
+        await this.#untilDone(session, disk, true)
       } while (this.#again.get(disk) === true)
     } finally {
       this.#again.delete(disk)
@@ -133,90 +127,77 @@ export class Reconcile {
     for (const session of sessions) for (const { number } of session.disks) this.again(session, number)
   }
 
-  /**
-   * Until when repair waits for the disk's report, or 0. It waits while the report is queued or progressing. A last
-   * replica waits only for progress, and at most `lastCopyMs`. A repeatedly failing report is not awaited.
-   */
-  settledMs(disk: DiskNumber, need: RepairClass): number {
-    const report = this.#reporting.get(disk)
-    if (report === undefined) return 0
-    const { attachedMs, pageMs } = report
-    if (need !== 'last-copy') return attachedMs + quietFor((pageMs ?? this.#context.nowMs()) - attachedMs, settleMs)
-    // Reporting takes seconds where copying takes minutes, and urgent copies would slow both it and the clients.
-    const untilMs = pageMs === undefined ? 0 : quietFor(pageMs - attachedMs, settleMs / 2)
-    return attachedMs + Math.min(lastCopyMs, Math.max(settleMs, untilMs))
-  }
-
-  /** Tries the disks round-robin, so that a failing one does not block the others. */
-  async #untilDone(session: Session, awaited: ReadonlyMap<DiskNumber, Reporting>): Promise<void> {
-    let left = session.disks
-    for (let tries = 1; left.length > 0; tries++) {
-      const again: SessionDisk[] = []
-      for (const disk of left) {
-        const done = await this.#reconcile(session, disk, tries)
-        if (!done) again.push(disk)
-        if (!done && tries >= triesMax) this.#parts.topology.setUnlisted(disk.number)
-        // Repair must not keep waiting for a disk that cannot report.
-        const over = done || tries >= triesMax
-        // A newer entry belongs to a later session.
-        if (over && this.#reporting.get(disk.number) === awaited.get(disk.number)) this.#reporting.delete(disk.number)
+  async #untilDone(session: Session, disk: SessionDisk, again: boolean): Promise<void> {
+    let run: Run | undefined
+    for (let tries = 1; ; tries++) {
+      this.#context.check()
+      const record = await this.#context.queries.disk(disk.number)
+      if (record === undefined || record.generation !== disk.generation || !record.live) return
+      if (!again && record.reconciled && !this.#context.deletesHeld) return
+      run ??= this.#begin(disk, again)
+      const { cursor } = run
+      try {
+        return await this.#compare(session, disk, run, deadlineOf(tries))
+      } catch (error) {
+        // A detached node reconciles when it attaches again. Other errors are retried.
+        if (isStoreError(error) && error.code === 'UNAVAILABLE') return
+        this.#context.report('reconcile a disk', error)
       }
-      left = again
-      if (left.length > 0) await this.#context.sleep(retryMs)
+      if (run.cursor > cursor) tries = 0
+      else if (tries >= triesMax && !again) {
+        this.#parts.topology.setUnlisted(disk.number)
+        this.#parts.checks.failed(disk)
+      }
+      await this.#context.sleep(retryMs)
     }
   }
 
-  /** Returns false if it must be retried. */
-  async #reconcile(session: Session, disk: SessionDisk, tries: number, again = false): Promise<boolean> {
-    this.#context.check()
-    const record = await this.#context.queries.disk(disk.number)
-    if (record === undefined || record.generation !== disk.generation || !record.live) return true
-    try {
-      if (again || !record.reconciled || this.#context.deletesHeld)
-        await this.#compare(session, disk, deadlineOf(tries))
-    } catch (error) {
-      // A detached node reconciles when it attaches again. Other errors are retried.
-      if (isStoreError(error) && error.code === 'UNAVAILABLE') return true
-      this.#context.report('reconcile a disk', error)
-      return false
-    }
-    return true
-  }
-
-  async #compare(session: Session, disk: SessionDisk, deadlineMs: number): Promise<void> {
-    const lease = await this.#leases.take()
-    const startedMs = this.#context.nowMs()
-    const compared = this.#compared
+  #begin(disk: SessionDisk, again: boolean): Run {
+    const { number, generation, checkedUntil = 0 } = disk
     const mayClear = !this.#context.deletesHeld
-    this.strays.recount(disk.number)
-    const findings: Findings = { absent: [], returned: [], unknown: [], missing: 0, orphans: 0 }
-    const report = this.#reporting.get(disk.number)
-    const progress = (): void => {
-      this.#context.task('reconcile a disk').progressed()
-      lease.progress()
-      if (report !== undefined) report.pageMs = this.#context.nowMs()
+    // Only this leader's memory has the orphans that a hold keeps, so it must see them all.
+    const resumes = !again && mayClear && !this.#toClear.has(number)
+    this.strays.recount(number)
+    const run: Run = {
+      disk: number,
+      checkedGeneration: resumes ? generation : 0,
+      cursor: resumes ? checkedUntil : 0,
+      compared: this.#compared,
+      mayClear,
+      startedMs: this.#context.nowMs(),
+      missing: 0,
+      orphans: 0,
+      progressed: (step, until) => {
+        this.#context.task('reconcile a disk').progressed()
+        run.lease?.progress()
+        this.#parts.checks.progressed(disk, step, until)
+      },
     }
-    if (report !== undefined) report.pageMs = startedMs
+    return run
+  }
+
+  async #compare(session: Session, disk: SessionDisk, run: Run, deadlineMs: number): Promise<void> {
+    run.lease = await this.#parts.checks.whileQueued(disk, this.#leases.take())
     try {
-      for await (const { from, to } of differences(this.#context, session.orders, disk.number, deadlineMs, progress)) {
+      for await (const { from, to } of differences(this.#context, session.orders, run, deadlineMs)) {
         await session.orders.report(disk.number, from, to, deadlineMs, async (page) => {
-          await this.#comparePage(disk.number, page, findings)
-          await this.#settle(disk, findings)
-          progress()
+          await this.#settle(run, await this.#comparePage(disk.number, page))
+          run.cursor = Math.max(run.cursor, page.until)
+          run.progressed('listed', page.until)
         })
       }
     } finally {
-      lease.end()
+      run.lease.end()
     }
-    compared.add(disk.number)
-    if (mayClear) this.#toClear.delete(disk.number)
+    run.compared.add(disk.number)
+    if (run.mayClear) this.#toClear.delete(disk.number)
     const reply = await this.#context.propose({ kind: 'reconciled', disk: disk.number, generation: disk.generation })
     const fields = {
       disk: disk.number,
       node: session.node,
-      missing: findings.missing,
-      orphans: findings.orphans,
-      tookMs: Math.round(this.#context.nowMs() - startedMs),
+      missing: run.missing,
+      orphans: run.orphans,
+      tookMs: Math.round(this.#context.nowMs() - run.startedMs),
     }
     if (reply.ok) this.#context.log.info('disk reconciled', fields)
     else this.#context.log.warn('disk not reconciled', { ...fields, code: reply.code, reason: reply.message })
@@ -225,7 +206,8 @@ export class Reconcile {
   }
 
   /** Merges the sorted ids of the page with the sorted entries of the same range. */
-  async #comparePage(disk: DiskNumber, page: ReportPage, findings: Findings): Promise<void> {
+  async #comparePage(disk: DiskNumber, page: ReportPage): Promise<Findings> {
+    const findings: Findings = { absent: [], returned: [], unknown: [] }
     let at = 0
     let from = page.from
     for (;;) {
@@ -245,6 +227,7 @@ export class Reconcile {
       from = last.chunk + 1
     }
     findings.unknown.push(...page.ids.slice(at))
+    return findings
   }
 
   #compareEntry(
@@ -262,21 +245,20 @@ export class Reconcile {
     else if (own.state === 'copying') this.#parts.changed(chunk)
   }
 
-  /** Acts on the findings and clears their lists. */
-  async #settle(disk: SessionDisk, findings: Findings): Promise<void> {
-    const absent = findings.absent.splice(0)
-    if (absent.length > 0) findings.missing += await this.#parts.verifier.confirmMissing(disk.number, absent)
-    await this.strays.adopt(disk.number, findings.returned.splice(0))
-    findings.orphans += await this.strays.unknown(disk.number, findings.unknown.splice(0))
+  async #settle(run: Run, { absent, returned, unknown }: Findings): Promise<void> {
+    const { disk } = run
+    if (absent.length > 0) run.missing += await this.#parts.verifier.confirmMissing(disk, absent)
+    for (let at = 0; at < Math.max(returned.length, unknown.length); at += adoptedMax) {
+      const [listed, unlisted] = [returned.slice(at, at + adoptedMax), unknown.slice(at, at + adoptedMax)]
+      await this.strays.adopt(disk, listed)
+      run.progressed('returned', listed.at(-1) ?? 0)
+      run.orphans += await this.strays.unknown(disk, unlisted)
+      run.progressed('unknown', unlisted.at(-1) ?? 0)
+    }
   }
 }
 
 /** Starts short, to retry a lost command soon, and doubles, so that a slow disk gets enough time. */
 function deadlineOf(tries: number): number {
   return Math.min(deadlineMaxMs, deadlineFirstMs * 2 ** (tries - 1))
-}
-
-/** At least `stepMs` after `pageMs`, rounded up to a step so that the waiting chunks share a repair group. */
-function quietFor(pageMs: number, stepMs: number): number {
-  return Math.ceil((pageMs + stepMs) / stepMs) * stepMs
 }

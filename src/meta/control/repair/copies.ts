@@ -149,7 +149,7 @@ export class RepairCopies {
     // The chunk may have become healthy meanwhile.
     const facts = { moving: this.#parts.moving(chunk), ...factsOf(this.#context.points, chunk, record) }
     const { need, counted } = redundancyOf(topology, facts)
-    if (need === 'none' || need === 'surplus') return undefined
+    if (need === 'none' || need === 'surplus' || need === 'checking') return undefined
     if (plan.rebuild !== undefined && (facts.stripe === undefined || counted.length > 0)) return undefined
     // Other copies of the same round may have been larger than estimated.
     if (item.class === 'misplaced' && topology.disks.get(plan.targetDisk)?.takesMoves === false) return undefined

@@ -72,6 +72,8 @@ export class DiskScan {
   /** The scan of all disks starts again after a wait, so it waits only once. A flapping node would otherwise starve it. */
   #hasAllWaited = false
   #done = false
+  /** How often no requested scan was left, apart from those for an overflow. */
+  #rounds = 0
   #scanning = false
   #fullScan: 'due' | 'running' | 'done' = 'due'
 
@@ -91,6 +93,13 @@ export class DiskScan {
   /** True once the latest scan of all disks has finished. */
   get sawAll(): boolean {
     return this.#fullScan === 'done'
+  }
+
+  /** Returns a test for whether the scans requested so far have finished. */
+  watch(): () => boolean {
+    const rounds = this.#rounds
+    this.#worker.kick()
+    return () => this.#rounds > rounds
   }
 
   addAll(disks: Iterable<DiskNumber>, isUrgent: (disk: DiskNumber) => boolean = () => false): void {
@@ -132,6 +141,7 @@ export class DiskScan {
     }
     this.#scanning = false
     this.#done = true
+    if (this.#postponed.size === 0) this.#rounds++
     if (this.#fullScan === 'running' && this.#postponed.size === 0) this.#fullScan = 'done'
     if (this.#again.size > 0) this.#alarm.setEarlier(this.#context.nowMs() + retryMs)
   }

@@ -57,6 +57,11 @@ export class LostChunks {
     return this.#chunks.size >= this.#max
   }
 
+  /** The chunks that a returning disk may have. */
+  recoverable(): ChunkId[] {
+    return [...this.#chunks].filter((chunk) => !this.#unrecoverable.has(chunk))
+  }
+
   has(chunk: ChunkId): boolean {
     return this.#chunks.has(chunk)
   }

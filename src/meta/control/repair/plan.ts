@@ -2,7 +2,6 @@
 
 import type { CopyPlan } from '../../../core/repair/slots.ts'
 import type { ChunkId, DiskNumber, NodeId } from '../../../model/ids.ts'
-import type { RepairClass } from '../../../model/states.ts'
 import type { Sessions } from '../nodes/sessions.ts'
 import type { Topology } from '../nodes/topology.ts'
 
@@ -21,8 +20,6 @@ export interface PlannerParts {
   readonly sessions: Sessions
   /** True while the chunk is being deleted from the disk, which rules it out as a target. */
   beingDeleted(disk: DiskNumber, chunk: ChunkId): boolean
-  /** Until when to wait for the report of a newly attached disk. 0: do not wait. */
-  settledMs(disk: DiskNumber, need: RepairClass): number
   /** Until when to wait for the node after a full cluster restart. 0: do not wait. */
   awaitedMs(node: NodeId): number
   /** The disk that the balancer is moving the chunk off. */

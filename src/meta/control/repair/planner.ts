@@ -27,6 +27,7 @@ import { type Redundancy, redundancyOf } from './redundancy.ts'
 import { confinesToMachine, isExposed } from './spread/exposure.ts'
 import type { CopyHistory, MemberPlanner } from './stripes/member-planner.ts'
 import { replicasKindOf, stripeKindOf, summarize } from './stripes/summary.ts'
+import { checkingOf, isAwaited } from './checking.ts'
 
 interface Classification extends Redundancy {
   readonly class: RepairClass
@@ -38,6 +39,10 @@ type Target = DiskNumber | { readonly reason: ParkReason; readonly alone?: boole
 
 /** Ages are rounded to this, so that chunks that lost a replica together share a repair group. */
 const ageMs = 1000
+/** How often a group that waits for a disk's report is looked at. */
+const recheckMs = 10_000
+/** After a real loss, the only valid replica waits no longer for the check of another. */
+const lastValidMs = 30_000
 
 /** A key that is equal for chunks with the same facts. */
 export function kindOf({ wanted, replicas, moving = 0, stripe }: ChunkFacts): string {
@@ -110,7 +115,7 @@ export class Planner {
   }
 
   readyMs(need: RepairClass, facts: ChunkFacts, counted: readonly CountedCopy[], sinceMs: number): number {
-    const { topology, settledMs, awaitedMs } = this.#parts
+    const { topology, awaitedMs } = this.#parts
     const returnable = topology.returnable(facts.replicas)
     const { repair } = this.#context.config
     const exposed = isExposed(topology, facts, counted)
@@ -131,16 +136,27 @@ export class Planner {
       // Rounded, so that clock jitter does not split up the chunks that wait for the same node.
       readyMs = Math.max(readyMs, coarse(this.#context.fromWallMs(expected.untilMs)) + ageMs)
     }
-    for (const replica of facts.replicas) {
-      if (replica.state === 'current') readyMs = Math.max(readyMs, settledMs(replica.disk, need))
+    return need === 'last-copy' ? readyMs : this.#duringChecks(facts, counted, readyMs)
+  }
+
+  /** Adjusts the start for a chunk that lacks a replica besides those that are being checked. */
+  #duringChecks({ wanted, replicas }: ChunkFacts, counted: readonly CountedCopy[], readyMs: number): number {
+    const { topology } = this.#parts
+    const checking = checkingOf(topology, replicas)
+    if (checking.length === 0) return readyMs
+    const awaited = replicas.filter((replica) => isAwaited(topology, [replica]))
+    if (counted.length === 1 && 1 + awaited.length < wanted) {
+      const sinceMs = Math.min(...checking.map(({ disk }) => topology.disks.get(disk)?.check?.sinceMs ?? 0))
+      return Math.min(readyMs, sinceMs + lastValidMs)
     }
-    return readyMs
+    // Placement sees only valid replicas, so a copy made now might have to move again.
+    return Math.max(readyMs, (Math.floor(this.#context.nowMs() / recheckMs) + 1) * recheckMs)
   }
 
   /** The group's current class and start time. Undefined if no copy is needed. */
   classify({ facts, sinceMs }: Pick<RepairItem<ChunkFacts>, 'facts' | 'sinceMs'>): Classification | undefined {
     const { need, counted, spared } = redundancyOf(this.#parts.topology, facts)
-    if (need === 'none' || need === 'lost' || need === 'surplus') return undefined
+    if (need === 'none' || need === 'lost' || need === 'checking' || need === 'surplus') return undefined
     return { need, counted, spared, class: need, readyMs: this.readyMs(need, facts, counted, sinceMs) }
   }
 

@@ -17,15 +17,43 @@ import { copiesOf, crowdingOf } from './stripes/spread.ts'
 import { isExposed } from './spread/exposure.ts'
 import type { Topology } from '../nodes/topology.ts'
 import { isUnavailable } from '../nodes/views.ts'
+import { checkingOf, isAwaited } from './checking.ts'
 
 export interface Redundancy {
-  readonly need: RepairNeed
+  /** `checking`: what the chunk needs is known only once its disks have reported. */
+  readonly need: RepairNeed | 'checking'
   readonly counted: readonly CountedCopy[]
   /** Disks with replicas pending deletion. Empty unless the chunk has no valid replica. */
   readonly spared: readonly DiskNumber[]
 }
 
 export function redundancyOf(topology: Topology, facts: ChunkFacts): Redundancy {
+  const valid = byValidReplicas(topology, facts)
+  if (valid.need === 'none' || valid.need === 'surplus') return valid
+  const need = needDuringChecks(topology, facts, valid)
+  return need === valid.need ? valid : { ...valid, need }
+}
+
+/** A chunk that would lack a replica even after the checks gets the class that it would have then. */
+function needDuringChecks(topology: Topology, facts: ChunkFacts, { need, counted }: Redundancy): Redundancy['need'] {
+  const { wanted, replicas, stripe } = facts
+  if (need === 'lost') {
+    const mayDecode = stripe !== undefined && canDecode(topology, stripe, (own) => isAwaited(topology, own))
+    return mayDecode || isAwaited(topology, replicas) ? 'checking' : need
+  }
+  const checking = checkingOf(topology, replicas)
+  if (checking.length > 0) {
+    const isShort = stripe === undefined && counted.length > 0 && counted.length + checking.length < wanted
+    return isShort ? classify(wanted, [...counted, ...checking], topology.live) : 'checking'
+  }
+  if (stripe === undefined || counted.length > 0) return need
+  const ofMembers = stripe.members.map((own) => checkingOf(topology, own))
+  if (ofMembers.every((own) => own.length === 0)) return need
+  const copies = copiesOf(topology, stripe).map((own, i) => [...own, ...(ofMembers[i] ?? [])])
+  return riskOf(topology, stripeHealth(stripe.k, copies))
+}
+
+function byValidReplicas(topology: Topology, facts: ChunkFacts): Redundancy {
   const { wanted, replicas, moving, stripe } = facts
   const counted = topology.counted(replicas, moving)
   const spared = counted.length > 0 ? [] : pendingDeletionOn(topology, replicas)
@@ -43,9 +71,9 @@ export function healthOf(topology: Topology, stripe: StripeFacts): StripeHealth 
   return stripeHealth(stripe.k, copiesOf(topology, stripe))
 }
 
-/** True when k members have a valid replica or one that is pending deletion. */
-export function canDecode(topology: Topology, { k, members, summary }: StripeFacts): boolean {
-  const readable = members.filter((own) => topology.counted(own).length + pendingDeletionOn(topology, own).length > 0)
+/** True when k members have a valid replica or one that is pending deletion, or pass `alsoCounts`. */
+export function canDecode(topology: Topology, { k, members, summary }: StripeFacts, alsoCounts?: (replicas: readonly ReplicaRecord[]) => boolean): boolean {
+  const readable = members.filter((own) => topology.counted(own).length + pendingDeletionOn(topology, own).length > 0 || alsoCounts?.(own))
   return readable.length + (summary?.settled.length ?? 0) >= k
 }
 

@@ -39,6 +39,8 @@ export interface RepairParts extends PlannerParts, CopyParts {
   unsafeStripe(): void
   /** A chunk has no valid replica left. */
   lost(chunk: ChunkId): void
+  /** A chunk waits for the check of some of these replicas. */
+  awaited(replicas: readonly ReplicaRecord[]): void
   /** Requests a rescan of all disks, because the set of lost chunks overflowed. */
   rescanAll(): void
   /** An under-replicated chunk did not fit the queue. */
@@ -231,6 +233,21 @@ export class Repair {
     this.unpark()
   }
 
+  /** The check of a disk has begun. Forgets the chunks that now only wait for it. */
+  checkBegan(): void {
+    this.queue.dropGroups((facts) => {
+      const waits = redundancyOf(this.#parts.topology, facts).need === 'checking'
+      if (waits) this.#await(facts)
+      return waits
+    })
+    for (const chunk of this.lost.recoverable()) this.#recheck(chunk)
+    this.reconsider()
+  }
+
+  #await({ replicas, stripe }: ChunkFacts): void {
+    this.#parts.awaited(stripe?.members.flat() ?? replicas)
+  }
+
   /** Scans the stored index of under-replicated chunks, most urgent class first. */
   async scanShort(): Promise<void> {
     for (const index of repairClasses.keys()) {
@@ -271,7 +288,7 @@ export class Repair {
     // Computed only once: a new leader does this for every replica in the cluster.
     const redundancy = redundancyOf(this.#parts.topology, facts)
     const copying = facts.replicas.some((replica) => replica.state === 'copying')
-    const none = facts.wanted > 0 && redundancy.counted.length === 0
+    const none = facts.wanted > 0 && redundancy.counted.length === 0 && redundancy.need !== 'checking'
     if (redundancy.need === 'lost' && this.lost.isFull) this.lost.leaveOut()
     // Forces a rescan of the disk, since no other index lists chunks whose disks are down.
     else if (none && this.#dirty.size >= dirtyMax) this.queue.addOverflow('last-copy')
@@ -455,7 +472,8 @@ export class Repair {
     // A surplus replica may occupy the list slot that a better placed one needs.
     const inTheWay = need !== 'none' && counted.length > facts.wanted && !topology.hasRoom(facts.replicas)
     if (need === 'surplus' || quarantined || inTheWay) this.#parts.surplus(chunk)
-    if (need === 'none' || need === 'lost' || need === 'surplus') {
+    if (need === 'checking') this.#await(facts)
+    if (need === 'none' || need === 'lost' || need === 'checking' || need === 'surplus') {
       this.queue.drop(chunk)
       return
     }

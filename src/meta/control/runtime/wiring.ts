@@ -1,7 +1,6 @@
 /** Connects the controllers of a term that depend on many others, such as repair, deletes and reconciliation. */
 
 import type { ChunkId, DiskNumber } from '../../../model/ids.ts'
-import type { RepairClass } from '../../../model/states.ts'
 import { allDisks } from '../../state/queries.ts'
 import { TaskHealth } from '../../tasks/task-health.ts'
 import { TaskTable } from '../../tasks/task-table.ts'
@@ -13,6 +12,7 @@ import type { Garbage } from '../gc/garbage.ts'
 import type { Leases } from '../gc/leases.ts'
 import type { MachineProcesses } from '../machines/processes.ts'
 import { SpacePressure } from '../space/pressure.ts'
+import { DiskChecks } from '../reconcile/disk-checks.ts'
 import { Reconcile } from '../reconcile/reconcile.ts'
 import { DiskScan } from '../repair/disk-scan.ts'
 import { Repair } from '../repair/repair.ts'
@@ -32,6 +32,7 @@ const refilledFill = 0.9
 interface Controllers extends Pick<ErasureParts, 'topology' | 'sessions' | 'verifier' | 'repair' | 'trim'> {
   readonly context: LeaderContext
   readonly reconcile: Reconcile
+  readonly checks: DiskChecks
   readonly leases: Leases
   readonly balance: Balance
   readonly erasure: Erasure
@@ -70,7 +71,7 @@ export function repairOf(term: Controllers, own: PrivateControllers): Repair {
       ),
     doubt: (disk, chunk) => term.reconcile.strays.doubt(disk, chunk),
     beingDeleted: (disk, chunk) => own.deletes.pending(disk, chunk),
-    settledMs: (disk, need) => term.reconcile.settledMs(disk, need),
+    awaited: (replicas) => term.checks.awaited(replicas),
     awaitedMs: (node) => own.restart.awaitedMs(node),
     moving: (chunk) => term.balance.leaving(chunk),
     takesMoved: (disk) => term.balance.takes(disk),
@@ -99,8 +100,23 @@ export function deletesOf(term: Controllers, rescan: (disk: DiskNumber) => void)
   })
 }
 
+export function checksOf({ context, topology, sessions, repair }: Controllers, { restart, scan }: Pick<PrivateControllers, 'restart' | 'scan'>): DiskChecks {
+  return new DiskChecks(context, {
+    topology,
+    sessions,
+    restart,
+    began: () => repair.checkBegan(),
+    rescan: (disk) => scan().add(disk, true),
+    watchScans: () => {
+      const isDone = scan().watch()
+      return () => isDone() && repair.isClear
+    },
+  })
+}
+
 export function reconcileOf(term: Controllers, changes: ReplicaChanges, deletes: Deletes): Reconcile {
   return new Reconcile(term.context, {
+    checks: term.checks,
     topology: term.topology,
     changes,
     verifier: term.verifier,
@@ -113,7 +129,7 @@ export function reconcileOf(term: Controllers, changes: ReplicaChanges, deletes:
 
 /** `deleting` is called for each replica that is pending deletion. */
 export function diskScanOf(
-  { context, topology, repair, reconcile }: Controllers,
+  { context, topology, repair }: Controllers,
   deleting: (disk: DiskNumber, chunk: ChunkId) => void,
 ): DiskScan {
   const { queue } = repair
@@ -132,13 +148,7 @@ export function diskScanOf(
     isFullFor: (need) => queue.fill >= refilledFill && !queue.hasLessUrgent(need),
     room: () => queue.fill < rescanFill,
     disks: () => [...topology.disks.keys()],
-    isReporting: (disk) => {
-      const waits = (need: RepairClass): boolean => reconcile.settledMs(disk, need) > context.nowMs()
-      // After a restart of the cluster no disk counts, so not even a last replica could be copied.
-      const hasSource = (): boolean =>
-        [...topology.disks.values()].some(({ record }) => record.live && record.reconciled)
-      return waits('last-copy') || (waits('degraded') && !hasSource())
-    },
+    isReporting: (disk) => topology.disks.get(disk)?.check?.holdsRepair === true,
   })
 }
 

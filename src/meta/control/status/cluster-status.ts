@@ -33,6 +33,8 @@ import type { LeaderContext } from '../runtime/leader-context.ts'
 import type { Topology } from '../nodes/topology.ts'
 import type { Trim } from '../gc/trim.ts'
 import type { NodeView } from '../nodes/views.ts'
+import type { DiskChecks } from '../reconcile/disk-checks.ts'
+import { checkingChunks, checkingCodes } from './checking-status.ts'
 
 export type ControlStatus = Required<
   Pick<
@@ -57,6 +59,7 @@ export interface StatusSources {
   readonly health: HealthControl
   readonly incidents: Pick<Incidents, 'lastSignMs'>
   readonly repair: Repair
+  readonly checks: DiskChecks
   readonly scrub: ScrubControl
   readonly sessions: Pick<Sessions, 'laterOf'>
   readonly trim: Pick<Trim, 'size'>
@@ -93,6 +96,8 @@ export async function controlStatus(context: LeaderContext, sources: StatusSourc
   const lastCopies = await sources.repair.lastCopyBytes.measure()
   const counts = countsOf(sources.repair, sources.topology)
   const total = applied?.chunks ?? 0
+  const checking = checkingChunks(sources.checks, total - counts.short)
+  const unfinished = checkingCodes(sources.checks, checking, total)
   const unchecked = total === 0 || sources.sawAll() ? [] : uncheckedCodes(sources.topology)
   const overdue = sources.overdue.findings()
   const codes = [
@@ -102,7 +107,8 @@ export async function controlStatus(context: LeaderContext, sources: StatusSourc
     ...(await replicaCodes(sources, counts)),
     ...putCodes,
     ...overdue.codes,
-    ...unchecked,
+    ...unfinished,
+    ...unchecked.map((code) => (unfinished.length > 0 ? { ...code, coveredBy: 'CHUNKS_CHECKING' } : code)),
   ]
   const { canLose, tolerance, notices } = await sources.tolerance.status()
   const verdict = verdictOf(counts, codes)
@@ -120,8 +126,10 @@ export async function controlStatus(context: LeaderContext, sources: StatusSourc
     chunks: {
       total,
       // The lost count is capped, so any other chunk may be lost too.
-      full: counts.lost >= lostCountedMax ? 0 : Math.max(0, total - counts.short),
-      degraded: counts.short,
+      full: counts.lost >= lostCountedMax ? 0 : Math.max(0, total - counts.short - checking),
+      // Scripts wait for 0 here before they stop the next node.
+      degraded: counts.short + checking,
+      checking,
       lastCopy: counts.lastCopy,
       lastCopyBytes: lastCopies.bytes,
       lastCopyBytesExact: lastCopies.exact,
@@ -189,7 +197,7 @@ function summaryOf(verdict: string, counts: Counts, codes: readonly HealthFindin
   if (sharing > 0) parts.push(`${plural(sharing, 'stripe member')} on a node with another member`)
   if (withoutSpare > 0) parts.push(`${withoutSpare} of them in stripes with no spare member`)
   if (missing + sharing > 0 && withoutNode > 0) parts.push('another storage node is needed')
-  if (parts.length === 0) parts.push(...codes.slice(0, 2).map((code) => code.summary))
+  if (parts.length === 0) parts.push(...codes.filter((code) => !('coveredBy' in code)).slice(0, 2).map((code) => code.summary))
   else if (codes.some(({ code }) => code === 'PUTS_REFUSED')) parts.push('new objects are refused')
   if (counts.short > 0 && etaSeconds > 0) parts.push(`${duration(etaSeconds)} to full redundancy`)
   return `${verdict}: ${parts.join(', ')}`

@@ -31,6 +31,7 @@ import { isUnavailable } from '../nodes/views.ts'
 import { redundancyOf } from '../repair/redundancy.ts'
 import { spreadProblem } from './spread-status.ts'
 import { memberSummary, roleOf } from './why-member.ts'
+import { checkingSummary } from './checking-status.ts'
 
 type Status = Required<holdfast.v1.RepairStatus.$Properties>
 /** The controllers' part of the reply. The rest comes from StatChunk. */
@@ -150,7 +151,7 @@ async function whyChunk(
   const held = need === 'lost' ? holdOfLost(repair, replicas) : queued.held
   const members = stripe === undefined ? [] : memberSummaries(context, topology, repair, stripe)
   let summary = need === 'lost' ? lostSummary(replicas, topology, held) : summaryOf(need, queued)
-  const problem = stripe === undefined ? spreadProblem(topology, facts) : ''
+  const problem = stripe === undefined && need !== 'checking' ? spreadProblem(topology, facts) : ''
   if (problem !== '') summary = `${problem}; ${summary}`
   const isSalvageHeld = need === 'lost' && held !== undefined
   if (stripe !== undefined && position >= 0) {
@@ -162,7 +163,8 @@ async function whyChunk(
       counts: counted.some(({ disk }) => disk === replica.disk),
       reason: reasonOf(topology, replica, isNeeded && counted.length === 0),
     })),
-    need,
+    // Released clients reject any other name.
+    need: need === 'checking' ? 'degraded' : need,
     ...stateOf(place),
     summary: isNeeded ? summary : unneeded,
     memberSummaries: members,
@@ -229,6 +231,7 @@ function holdOf({ holds }: Repair, place: Place): ActiveHold | undefined {
 }
 
 function summaryOf(need: string, { place, held, ahead, readyInMs }: Queued): string {
+  if (need === 'checking') return checkingSummary
   if (place === undefined) {
     if (need === 'none') return 'fully replicated'
     return need === 'surplus'
@@ -270,6 +273,7 @@ function reasonOf(topology: Topology, { disk, state }: ReplicaRecord, needed: bo
       : 'removed with its disk: valid again only if the disk is put back'
   }
   if (view.record.state === 'failed') return 'its disk failed'
+  if (view.check?.phase === 'opening') return `${node.id} is back and is still opening its disks`
   if (view.gone) return `${node.id} runs without this disk: valid again only if the disk is put back`
   if (isUnavailable(view.record, node)) return `${node.id} is down: available again when the node returns`
   if (!view.record.reconciled) return `${node.id} is back and is still reporting its replicas`

@@ -29,6 +29,7 @@ export function memberSummary(
 ): string {
   const facts = memberFactsOf(stripe, position)
   const { need, counted, spared } = redundancyOf(topology, facts)
+  if (need === 'checking') return repairOf(need)
   if (counted.length === 0 && spared.length > 0) return `only a replica pending deletion is left; ${repairOf(need)}`
   if (counted.length === 0) {
     if (canDecode(topology, facts.stripe)) return `missing, but the other members decode it; ${repairOf(need)}`

@@ -17,6 +17,7 @@ import {
 import type { ChunkId, DiskNumber } from '../../../model/ids.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import type { Topology } from '../nodes/topology.ts'
+import { isAwaited } from '../repair/checking.ts'
 import { mayReturn } from '../repair/lost-chunks.ts'
 import { redundancyOf } from '../repair/redundancy.ts'
 import { exposureOf } from '../repair/spread/exposure.ts'
@@ -36,6 +37,8 @@ export interface Loss {
   readonly away: readonly ChunkRecord[]
   /** The data stays lost even if every disk returns. */
   readonly isRuined: boolean
+  /** It is no loss yet: the disks that are starting or reporting should have the data. */
+  readonly isChecking: boolean
 }
 
 type Mismatch = Required<Pick<holdfast.v1.StripeMismatch, 'stripe' | 'chunk' | 'problem'>>
@@ -103,13 +106,15 @@ export class PageStripes {
   lossOf(listed: ListedChunk): Loss | undefined {
     if (this.#isAvailable(listed) || this.isParity(listed)) return undefined
     const stripe = this.of(listed)
-    if (stripe === undefined) return { away: [listed.record], isRuined: !this.#mayReturn(listed) }
+    const isChecking = this.#isChecking(listed)
+    if (stripe === undefined) return { away: [listed.record], isChecking, isRuined: !this.#mayReturn(listed) }
     const members = stripe.members.flatMap(({ id, chunk }) => (chunk ? [{ chunk: id, record: chunk }] : []))
     const away = members.filter((member) => !this.#isAvailable(member))
     if (members.length - away.length >= stripe.k) return undefined
     const gone = away.filter((member) => !this.#mayReturn(member))
     return {
       away: away.map(({ record }) => record),
+      isChecking: isChecking || members.length - away.filter((member) => !this.#isChecking(member)).length >= stripe.k,
       isRuined: !this.#mayReturn(listed) && members.length - gone.length < stripe.k,
     }
   }
@@ -142,6 +147,12 @@ export class PageStripes {
   #isAvailable({ chunk, record: { copies, replicas } }: ListedChunk): boolean {
     const { counted, spared } = redundancyOf(this.#topology, { wanted: copies, replicas })
     return [...counted.map(({ disk }) => disk), ...spared].some((disk) => !this.#isBad(chunk, disk))
+  }
+
+  /** A stopped node is not being checked, and its operator needs the list of what cannot be read without it. */
+  #isChecking({ record }: ListedChunk): boolean {
+    const { disks } = this.#topology
+    return isAwaited(this.#topology, record.replicas.filter(({ disk }) => disks.get(disk)?.check?.phase !== 'stopped'))
   }
 
   #mayReturn({ chunk, record }: ListedChunk): boolean {

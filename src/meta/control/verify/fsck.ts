@@ -21,8 +21,7 @@ import { checkStripes, type IsBad, type ListedChunk, PageStripes, parityByData, 
 import { firstUploadKey, isUploadPlace, partsFrom, uploadsFrom } from './fsck-uploads.ts'
 import type { ReplicaVerifier } from './replica-verifier.ts'
 import type { HealthControl } from '../nodes/health-control.ts'
-import type { Reconcile } from '../reconcile/reconcile.ts'
-import type { Sessions } from '../nodes/sessions.ts'
+import { checkingOf } from '../repair/checking.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
 import type { Topology } from '../nodes/topology.ts'
 import type { NodeView } from '../nodes/views.ts'
@@ -37,6 +36,7 @@ const uploadsMax = 64
 const togetherChunks = 256
 const bucketsAtOnce = 1
 const unheardRetryMs = 200
+const reportWaitMs = 5000
 /** Maximum number of nodes named in an error. */
 const namedMax = 8
 
@@ -47,8 +47,6 @@ export interface FsckParts {
   readonly topology: Topology
   readonly verifier: ReplicaVerifier
   readonly health: Pick<HealthControl, 'unheard'>
-  readonly sessions: Pick<Sessions, 'ofDisk'>
-  readonly reconcile: Pick<Reconcile, 'settledMs'>
   /** Work stops when the caller cancels. */
   readonly caller?: Caller | undefined
 }
@@ -66,18 +64,11 @@ function checkHeard({ health }: FsckParts): void {
   )
 }
 
-/**
- * Likewise for a chunk that seems lost while its disk is reconciling, as all are after a cluster restart. Waits as long
- * as last-replica repair does.
- */
-function checkReported({ context, topology, sessions, reconcile }: FsckParts, { replicas }: ChunkRecord): void {
-  for (const { disk, state } of replicas) {
+/** Likewise for a chunk without a valid replica, during the first seconds of a report. Most reports end by then. */
+function checkReported({ context, topology }: FsckParts, { replicas }: ChunkRecord): void {
+  for (const { disk } of replicas) {
     const view = topology.disks.get(disk)
-    if ((state !== 'current' && state !== 'deleting') || view?.record.live !== true) continue
-    if (view.record.reconciled || view.unlisted || sessions.ofDisk(disk) === undefined) continue
-    const untilMs = reconcile.settledMs(disk, 'last-copy')
-    // 0: the report just finished, and the topology lags behind.
-    if (untilMs === 0 || untilMs > context.nowMs())
+    if (view?.check?.phase === 'reporting' && context.nowMs() < view.check.sinceMs + reportWaitMs)
       throw notYet(`storage ${view.record.node} is back and is still reporting its replicas`)
   }
 }
@@ -127,7 +118,8 @@ export async function checkChunks(
   const problems = badCopies
     .filter(({ chunk }) => !discarded.has(chunk))
     .map((problem) => (parity.has(problem.chunk) ? { ...problem, parity: true } : problem))
-  const reply = { chunks: held.length, parityChunks: parity.size, short: 0, lost: 0, ruined: 0, bytes: 0 }
+  const reply = { chunks: held.length, parityChunks: parity.size, short: 0, checking: 0, lost: 0, ruined: 0, bytes: 0 }
+  let { unread } = read
   for (const listed of checked) {
     const { chunk, record, counted, isParity } = listed
     const { length, copies } = record
@@ -135,16 +127,23 @@ export async function checkChunks(
     const isSafe = counted >= copies && !stripes.sharesNode(listed) && !stripes.dependsOnMachine(listed)
     if (isSafe || discarded.has(chunk)) continue
     const loss = stripes.lossOf(listed)
+    const checking = checkingOf(topology, record.replicas).length
+    if (loss?.isChecking ?? (checking > 0 && counted + checking >= copies)) {
+      for (const away of loss?.away ?? []) checkReported(parts, away)
+      reply.short++
+      reply.checking++
+      if (deep && counted === 0) unread += Math.max(1, checking)
+      continue
+    }
     if (loss === undefined) reply.short++
     else {
-      for (const away of loss.away) checkReported(parts, away)
       reply.lost++
       if (loss.isRuined) reply.ruined++
     }
     const sinceMs = awaySince(context, topology, loss?.away ?? [record], failures)
     problems.push({ chunk, length, copies, counted, kind: loss === undefined ? 'short' : 'lost', sinceMs })
   }
-  return { ...reply, ...compared, copiesRead: read.copies, copiesUnread: read.unread, problems, next }
+  return { ...reply, ...compared, copiesRead: read.copies, copiesUnread: unread, problems, next }
 }
 
 /** The chunks that only deleted objects refer to. Parity is deleted with the data of its stripe. */
@@ -446,9 +445,9 @@ async function checkPage(walk: Walk, object: Content, page: number, from: number
     const length = object.attributes?.encryption === undefined ? stored : plainLength(stored)
     const record = records[i]
     const loss = record && stripes.lossOf({ chunk: id, record })
+    if (loss?.isChecking === true) for (const away of loss.away) checkReported(walk, away)
     // The record is outdated if its stripe has ended since it was read.
-    if (loss !== undefined && (record?.stripe === undefined || context.points.chunk(id)?.stripe !== undefined)) {
-      for (const away of loss.away) checkReported(walk, away)
+    if (loss?.isChecking === false && (record?.stripe === undefined || context.points.chunk(id)?.stripe !== undefined)) {
       const sinceMs = awaySince(context, topology, loss.away, failures)
       damage.push({ offset, length, sinceMs, chunk: id, ruined: loss.isRuined })
     }

@@ -95,8 +95,8 @@ export function createMaintenanceCalls(deps: HandlerDeps) {
 }
 
 export function fsckParts(
-  { context, topology, verifier, health, sessions, reconcile }: Leadership,
+  { context, topology, verifier, health }: Leadership,
   caller?: Caller,
 ): FsckParts {
-  return { context, topology, verifier, health, sessions, reconcile, caller }
+  return { context, topology, verifier, health, caller }
 }

@@ -155,7 +155,7 @@ function withDownMachines(
   const { findings, codes } = coverByMachines(down, failed, status.codes ?? [])
   const names = shortList(down.map(({ name }) => name))
   // With such a code, the controllers' summary is about the data and not about nodes.
-  const ofData = codes.some(({ code }) => code?.startsWith('CHUNKS_') === true)
+  const ofData = codes.some(({ code }) => code?.startsWith('CHUNKS_') === true && code !== 'CHUNKS_CHECKING')
     ? status.summary?.replace(/^[a-z-]+: /, '')
     : codes.find(({ code, coveredBy }) => coveredBy === undefined && !notices.has(code ?? ''))?.summary
   const cause = down.length === 1 ? `machine ${names} is down` : `machines ${names} are down`

@@ -17,8 +17,8 @@ async function ranges(held: readonly number[], known: ReadonlyMap<number, State>
     .sort(([a], [b]) => a - b)
     .map(([chunk, state]) => ({ chunk, record: { copies: 3, replicas: [{ disk, generation: 1, state }] } }))
   const queries = {
-    diskChunks: async (_disk: number, from: number, limit: number) =>
-      entries.filter(({ chunk }) => chunk >= from).slice(0, limit),
+    diskChunks: async (_disk: number, from: number, limit: number, until: number) =>
+      entries.filter(({ chunk }) => chunk >= from && chunk < until).slice(0, limit),
   }
   // A node that reports one span at a time.
   const give = async ({ digestIds }: Parameters<Orders['send']>[0]) => {
@@ -36,8 +36,8 @@ async function ranges(held: readonly number[], known: ReadonlyMap<number, State>
     }
   }
   const found = []
-  const nothing = (): void => undefined
-  for await (const range of differences({ queries } as unknown as LeaderContext, { send: give }, disk, 1000, nothing))
+  const comparison = { disk, cursor: 0, progressed: (): void => undefined }
+  for await (const range of differences({ queries } as unknown as LeaderContext, { send: give }, comparison, 1000))
     found.push(range)
   return found
 }

@@ -13,6 +13,7 @@ import type { RepairClass } from '../../../../model/states.ts'
 import type { Topology } from '../../nodes/topology.ts'
 import type { ChunkFacts } from '../chunk-facts.ts'
 import { copiesOf, crowdingOf, dependsOnMachine } from '../stripes/spread.ts'
+import { checkingOf } from '../checking.ts'
 
 export interface Exposure {
   /** All available replicas are in one of several zones. */
@@ -79,7 +80,7 @@ export function countExposed(topology: Topology, queue: RepairQueue<CopyPlan, Ch
   const counts = { singleZone: 0, singleMachine: 0, poorlySpread: 0, complete: 0 }
   for (const { class: need, facts, size } of queuedIn(queue)) {
     if (need === 'surplus') continue
-    const counted = topology.counted(facts.replicas)
+    const counted = [...topology.counted(facts.replicas), ...checkingOf(topology, facts.replicas)]
     const exposure = exposureOf(topology, facts, counted)
     if (exposure.singleZone) counts.singleZone += size
     if (exposure.singleMachine) counts.singleMachine += size

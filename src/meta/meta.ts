@@ -41,6 +41,7 @@ import { NativeCalls } from './usage/native-calls.ts'
 import { sendReport } from './usage/reports.ts'
 import { UsageSamples } from './usage/samples.ts'
 import { KeyRotation } from './keys/rotation.ts'
+import { logFaults } from '../model/members/log-faults.ts'
 
 /** How long a stop waits for calls in flight. */
 const drainMs = 2_000
@@ -279,7 +280,10 @@ class Node implements MetaNode {
     if (this.#fatal) return 'the node has failed and is stopping: see its log'
     if (this.#stopping) return 'stopping'
     if (!this.#started) return 'starting: its state is not open or the cluster is not formed yet'
-    return this.status().leader === undefined ? 'no leader is known: a majority of the meta nodes must run' : undefined
+    const { leader, peers } = this.status()
+    const fault = peers.find(({ id }) => id === this.#id)?.logFault
+    if (fault !== undefined) return `it cannot append to its log: ${logFaults[fault]}`
+    return leader === undefined ? 'no leader is known: a majority of the meta nodes must run' : undefined
   }
 
   samples(): readonly Sample[] {

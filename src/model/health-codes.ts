@@ -251,11 +251,20 @@ export const healthCodes = {
   META_DOWN: {
     meaning:
       'A meta node does not respond. The cluster works normally while a majority is up. The message says how many more failures it tolerates.',
-    check: 'Check whether its process is running, and read the end of its log.',
+    check: 'Check whether its process is running, and read the end of its log. A drive that fails or is full stops it.',
     act: 'Restart it with the same flags and directory, or replace it.',
     verify: '`holdfast meta ls` shows all as reachable.',
     undo: 'Nothing to undo.',
     page: 'metadata.md#meta-nodes-down',
+  },
+  META_CANNOT_WRITE: {
+    meaning:
+      'A meta node cannot append to its log, because the drive of its data directory hangs, fails or is full. It counts as down, although it may answer.',
+    check: 'On the machine named, check `dmesg`, and `df` for the directory given as `--data`.',
+    act: 'Do not stop any other machine. Repair the drive or free space on it, and keep the data directory. The node counts again by itself, but needs a restart if its filesystem was mounted again. If the drive is lost, follow the page below.',
+    verify: 'The code clears.',
+    undo: 'Nothing to undo.',
+    page: 'metadata.md#a-drive-that-hangs-or-fails',
   },
   META_ONE_COPY: {
     meaning:

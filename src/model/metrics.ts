@@ -83,6 +83,7 @@ export const metricTable = {
   holdfast_meta_state_digest: gauge('meta', 'Digest of the state at holdfast_meta_state_index.'),
   holdfast_meta_state_index: gauge('meta', 'Raft index of the state digest; all nodes must agree at an index.'),
   holdfast_raft_append_seconds: latency('meta', 'Time to write and fsync one batch of the Raft log.'),
+  holdfast_raft_log_writable: gauge('meta', '0 while the drive of the Raft log hangs, fails or is full.'),
   holdfast_raft_applied_index: gauge('meta', 'Raft index of the last applied entry.'),
   holdfast_raft_commit_index: gauge('meta', 'Highest Raft index known to be committed.'),
   holdfast_raft_frames_refused_total: counter('meta', 'Raft frames rejected as foreign or malformed.'),

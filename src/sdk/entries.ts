@@ -43,6 +43,7 @@ import { lagOf, pairedBucketOf } from './admin/job-entries.ts'
 import type { BucketEntry, ChunkEntry, ChunkExplained, ObjectEntry } from './api/types.ts'
 import type { BackupClaim, LastBackup, SpaceUsage } from './api/space-types.ts'
 import { evidenceKinds } from '../model/history/evidence.ts'
+import { logFaultOf } from '../model/members/log-faults.ts'
 
 const metaRoles = ['leader', 'follower', 'learner', 'witness'] as const
 
@@ -116,7 +117,7 @@ export function nodeOf(node: holdfast.v1.NodeStatus): ClusterStatus['nodes'][num
 }
 
 export function membersOf(members: readonly holdfast.v1.MetaStatus[]): StatusMeta[] {
-  return members.map(({ id, addresses, role, reachable, term, applied, versionMax, lowSpace, machine, zone }) => ({
+  return members.map(({ id, addresses, role, reachable, term, applied, versionMax, lowSpace, logFault, machine, zone }) => ({
     id,
     address: addresses[0] ?? '',
     role: nameOf(role, metaRoles, 'role'),
@@ -125,6 +126,7 @@ export function membersOf(members: readonly holdfast.v1.MetaStatus[]): StatusMet
     applied,
     versionMax,
     lowSpace,
+    ...(logFault && { logFault: logFaultOf(logFault) }),
     ...(machine !== '' && { machine }),
     ...(zone !== '' && { zone }),
   }))

@@ -62,6 +62,7 @@ function scopeOf(status: ClusterStatus): string[] {
   const missing = silent.length === 0 ? '' : `; no answer from ${silent.join(', ')}`
   const scope = [`meta nodes: ${meta.length - silent.length} of ${meta.length} reachable, ${leads}${missing}`]
   if (isLeaderless(status)) return [...scope, 'storage nodes: unknown until a leader answers']
+  for (const { id, logFault } of meta) if (logFault) scope.push(`meta node ${id} cannot append to its log: ${logFault}`)
   const away = nodes.filter(({ health }) => health !== 'up')
   const named = away.map(({ id, zone, health }) => `${id} in zone ${zone} is ${health}`).join(', ')
   scope.push(`storage nodes: ${nodes.length - away.length} of ${nodes.length} up${named === '' ? '' : `; ${named}`}`)

@@ -11,6 +11,7 @@ import { quote } from '../../model/names.ts'
 import type { StatusMeta } from '../../sdk/api/admin-types.ts'
 import { type CommonOptions, type Run, runWithStore, type Surroundings, withCommon } from '../context.ts'
 import { examples, plural, table } from '../format.ts'
+import { canAppend } from '../../model/members/log-faults.ts'
 
 export function showMeta(nodes: readonly StatusMeta[]): string {
   const rows = nodes.map((node) => [
@@ -23,7 +24,7 @@ export function showMeta(nodes: readonly StatusMeta[]): string {
     node.versionMax === 0 ? '?' : String(node.versionMax),
     node.machine ?? '',
     node.zone ?? '',
-    node.lowSpace ? 'low space' : '',
+    node.logFault ? `cannot write: ${node.logFault}` : node.lowSpace ? 'low space' : '',
   ])
   const header = ['META', 'ROLE', 'REACHABLE', 'ADDRESS', 'TERM', 'APPLIED', 'SUPPORTS', 'MACHINE', 'ZONE', 'NOTES']
   return table(header, rows, ['TERM', 'APPLIED', 'SUPPORTS'])
@@ -93,7 +94,7 @@ export function planRemove(members: readonly StatusMeta[], id: string): RemovePl
     throw new StoreError('NOT_FOUND', `${quote(id)} is not a meta node of this cluster: it has ${ids}`)
   }
   const voters = members.filter((one) => one.id !== id && one.role !== 'learner')
-  const silent = voters.filter((one) => !one.reachable)
+  const silent = voters.filter((one) => !canAppend(one))
   const needed = majority(voters.length)
   return {
     member,

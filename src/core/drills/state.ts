@@ -4,6 +4,7 @@
  */
 
 import type { Targets } from '../../model/drills/live.ts'
+import { canAppend } from '../../model/members/log-faults.ts'
 
 type Rows<Row> = readonly Readonly<Row>[]
 type Maybe<Value> = Readonly<Value> | null | undefined
@@ -16,8 +17,8 @@ interface ClusterStatus {
   readonly notices: ClusterStatus['codes']
   readonly canLose: number
   readonly tolerance?: Maybe<{ data?: Maybe<{ machines: number; zones: number }> }>
-  readonly chunks?: Maybe<{ total: number; full: number; lost: number }>
-  readonly meta: Rows<{ id: string; role: string; reachable: boolean }>
+  readonly chunks?: Maybe<{ total: number; full: number; lost: number; checking?: number }>
+  readonly meta: Rows<{ id: string; role: string; reachable: boolean; logFault?: string | undefined }>
   readonly gateways: Rows<{ id: string; state: string }>
   readonly nodes: Rows<
     Record<'id' | 'health' | 'mode' | 'machine' | 'zone', string> & {
@@ -58,6 +59,8 @@ export function firstProblem({ chunks, meta, nodes }: ClusterStatus): string | u
       if (freeForNewBytes === 0) return `disk ${number} of ${id} is full`
     }
   }
+  const stalled = meta.find(({ logFault }) => logFault)
+  if (stalled !== undefined) return `meta node ${stalled.id} cannot append to its log`
   const away = meta.find(({ reachable }) => !reachable)
   return away === undefined ? undefined : `meta node ${away.id} is not reachable`
 }
@@ -66,8 +69,8 @@ export function firstProblem({ chunks, meta, nodes }: ClusterStatus): string | u
 export function otherFailure({ nodes, meta }: ClusterStatus, hit: Targets): string | undefined {
   const node = nodes.find(({ id, health, mode }) => health === 'down' && mode === 'active' && !hit.storage.includes(id))
   if (node !== undefined) return `storage node ${node.id} went down`
-  const away = meta.find(({ id, reachable }) => !reachable && !hit.meta.includes(id))
-  return away === undefined ? undefined : `meta node ${away.id} became unreachable`
+  const away = meta.find((one) => !canAppend(one) && !hit.meta.includes(one.id))
+  return away === undefined ? undefined : `meta node ${away.id} ${away.reachable ? 'cannot append to its log' : 'became unreachable'}`
 }
 
 /** Explains why targeting these nodes could cause data loss or an outage. Undefined if it is safe. */

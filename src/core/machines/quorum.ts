@@ -3,22 +3,22 @@
 import type { DomainCounts } from '../../model/disks/tolerance.ts'
 import type { MachineId, ZoneId } from '../../model/ids.ts'
 import { majority } from '../../model/limits.ts'
+import { canAppend, type MemberHealth } from '../../model/members/log-faults.ts'
 
 /** A full member or a witness. Every majority includes a full member, so they count alike. */
-export interface Voter {
-  readonly reachable: boolean
+export interface Voter extends MemberHealth {
   readonly machine: MachineId
   /** Undefined: it may be in any zone. */
   readonly zone: ZoneId | undefined
 }
 
 /** How many more voters may fail. `isSolo`: only the leader has the newest entries (docs/RULES.md, rule 8). */
-export function spareVoters(voters: readonly Pick<Voter, 'reachable'>[], isSolo: boolean): number {
-  return isSolo ? 0 : Math.max(0, voters.filter(({ reachable }) => reachable).length - majority(voters.length))
+export function spareVoters(voters: readonly MemberHealth[], isSolo: boolean): number {
+  return isSolo ? 0 : Math.max(0, voters.filter(canAppend).length - majority(voters.length))
 }
 
 export function quorumTolerance(voters: readonly Voter[], isSolo: boolean): DomainCounts {
-  const up = voters.filter(({ reachable }) => reachable)
+  const up = voters.filter(canAppend)
   const spare = spareVoters(voters, isSolo)
   const zones = up.flatMap(({ zone }) => zone ?? [])
   const machines = up.map(({ machine }) => machine)

@@ -3,7 +3,9 @@
  * Each line is one write, so lines of several processes do not mix. Unwritable lines are dropped (log-output.ts).
  */
 
+import { fstatSync } from 'node:fs'
 import type { Log, LogFields } from '../../ports/log.ts'
+import { BackgroundFile } from './background-file.ts'
 import { LogOutput } from './log-output.ts'
 
 export const logLevels = ['debug', 'info', 'warn', 'error'] as const
@@ -20,6 +22,7 @@ export interface JsonLogOptions {
 
 /** Shared by all logs of the process, as stderr is. */
 let stderr: LogOutput | undefined
+let background: BackgroundFile | undefined
 /** Other destinations, by the field `by`. */
 const redirected = new Map<unknown, (text: string) => void>()
 let droppedRedirected = 0
@@ -27,6 +30,20 @@ let droppedRedirected = 0
 /** For nodes that share a process: the lines of the node `by` go to `write` instead of stderr. A line is dropped if it throws. */
 export function redirectLog(by: string, write: (text: string) => void): void {
   redirected.set(by, write)
+}
+
+/** Keeps a log file on a hung drive from blocking the process. The returned function flushes the log and ends that. */
+export function logInBackground(): (() => Promise<void>) | undefined {
+  if (!fstatSync(process.stderr.fd).isFile()) return undefined
+  const file = new BackgroundFile(process.stderr.fd)
+  const use = (stream: BackgroundFile | undefined): void => {
+    droppedRedirected += stderr?.dropped ?? 0
+    stderr = undefined
+    background = stream
+  }
+  use(file)
+  process.once('exit', () => file.flushNow())
+  return () => file.flush().then(() => use(undefined))
 }
 
 function droppedNotice(fields: LogFields, lines: number): string {
@@ -62,7 +79,7 @@ function create(threshold: number, fields: LogFields, write: (line: string) => v
 function output(fields: LogFields, text: string, lines = 1): void {
   const write = redirected.get(fields['by'])
   if (write === undefined) {
-    stderr ??= new LogOutput(process.stderr, (dropped) => droppedNotice(fields, dropped))
+    stderr ??= new LogOutput(background ?? process.stderr, (dropped) => droppedNotice(fields, dropped))
     stderr.write(text, lines)
     return
   }

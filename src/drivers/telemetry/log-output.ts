@@ -9,8 +9,13 @@ import type { Writable } from 'node:stream'
 
 export const backlogMax: number = 1024 * 1024
 
+export interface LogStream extends Partial<Pick<Writable, 'listenerCount' | 'once'>> {
+  readonly writableLength: number
+  write(text: string, done: (error?: Error | null) => void): unknown
+}
+
 export class LogOutput {
-  readonly #stream: Writable
+  readonly #stream: LogStream
   readonly #notice: (lines: number) => string
   #dropped = 0
   /** Dropped lines that a notice has mentioned. */
@@ -19,7 +24,7 @@ export class LogOutput {
   #mayBeMidLine = false
 
   /** `notice` makes the line that reports dropped lines when the stream works again. */
-  constructor(stream: Writable, notice: (lines: number) => string) {
+  constructor(stream: LogStream, notice: (lines: number) => string) {
     this.#stream = stream
     this.#notice = notice
   }
@@ -43,7 +48,7 @@ export class LogOutput {
         return
       }
       // The 'error' event follows this callback, and would end a process that does not listen for it.
-      if (this.#stream.listenerCount('error') === 0) this.#stream.once('error', () => undefined)
+      if (this.#stream.listenerCount?.('error') === 0) this.#stream.once?.('error', () => undefined)
       this.#mayBeMidLine = true
       onFailure()
     })

@@ -8,8 +8,9 @@ import { stat } from 'node:fs/promises'
 import { dirname, resolve } from 'node:path'
 import type { MetaConfig } from '../../config/types.ts'
 import { filesystemId, hostName, machineId } from '../../drivers/system/machine-id.ts'
+import { logInBackground } from '../../drivers/telemetry/log-json.ts'
 import { asStoreError, type StoreError } from '../../model/errors.ts'
-import { LastAliveMarker, readLastAlive } from '../../meta/common/last-alive.ts'
+import { readLastAlive, removeLastAlive } from '../../meta/common/last-alive.ts'
 import { createMetaNode, type MetaNode } from '../../meta/meta.ts'
 import { metaStores } from './meta-stores.ts'
 import type { NodeEnv } from '../compose.ts'
@@ -44,7 +45,6 @@ export async function runMetaNode(
   const filesystem = filesystemId(host.id, await deviceOf(resolve(config.dataDir)))
   const node = createMetaNode(env, stores, { ...config, host, filesystem })
   const diedMs = await readLastAlive(stores.files)
-  const marker = new LastAliveMarker(stores.files, env.clock, env.tasks)
   env.metrics.onScrape(() => node.samples())
   const ports = await listenNode(
     config.listen,
@@ -54,10 +54,13 @@ export async function runMetaNode(
     { beforeScrape: () => node.readUsage() },
   )
   env.log.info('meta node listens', { address: ports.address, http: ports.admin.port, directory: config.dataDir })
-  const end = await untilEnd(env, node, stopped, { diedMs, started: () => marker.start() })
+  // The log file is often on the drive of the metadata, and the node must be able to report that it hangs.
+  const endBackgroundLog = security.sharesProcess ? undefined : logInBackground()
+  const end = await untilEnd(env, node, stopped, diedMs)
+  await endBackgroundLog?.()
   env.log.info('meta node stops', { why: end.why === 'signal' ? end.signal : end.reason.message })
   await stopNode(env, ports, () => node.stop())
-  if (end.why === 'signal') await marker.stop()
+  if (end.why === 'signal') await removeLastAlive(stores.files)
   if (end.why === 'failure') throw end.reason
   env.log.info('meta node stopped')
 }
@@ -67,7 +70,7 @@ function untilEnd(
   env: NodeEnv,
   node: MetaNode,
   stopped: Promise<NodeJS.Signals>,
-  { diedMs, started }: { readonly diedMs: number; readonly started: () => void },
+  diedMs: number,
 ): Promise<End> {
   return new Promise((resolve) => {
     const fail = (error: unknown, doing: string): void =>
@@ -78,10 +81,7 @@ function untilEnd(
     )
     node.onFatal((reason) => fail(reason, 'run the meta node'))
     node.start(diedMs).then(
-      () => {
-        started()
-        env.log.info('meta node started')
-      },
+      () => env.log.info('meta node started'),
       (error: unknown) => fail(error, 'start the meta node'),
     )
   })

@@ -7,6 +7,7 @@ import type { NodeId } from '../../model/ids.ts'
 import type { Files } from '../../ports/files.ts'
 import type { KvFactory } from '../../ports/kv.ts'
 import type { Caller } from '../rpc/callers.ts'
+import type { LogFault } from '../../model/members/log-faults.ts'
 
 /** A meta node's durable storage: small files and key-value stores. */
 export interface MetaStores {
@@ -79,6 +80,8 @@ export interface PeerStatus extends ReportedLocation {
   readonly addresses: readonly string[]
   readonly role: 'leader' | 'follower' | 'learner' | 'witness'
   readonly reachable: boolean
+  /** Why it cannot append to its log. Of an unreachable peer, the last that was known. */
+  readonly logFault?: LogFault | undefined
   /** Highest index known to be replicated there. */
   readonly match: number
   /** Highest cluster version that the peer supports; 0 if unknown. */
@@ -144,6 +147,8 @@ export interface Replicator {
    */
   addMember(id: NodeId, address: string, waitMs?: number): Promise<boolean>
   removeMember(id: NodeId): Promise<void>
+  /** Appends an entry and waits a few seconds for the voters to store it. Those that do not then have a `logFault`. */
+  proveLogs?(): Promise<void>
   /** Transfers leadership to `to`, or to the most up-to-date voter. Resolves with the new leader, or TIMEOUT. */
   transfer(to: NodeId | undefined): Promise<NodeId>
   /** Incarnation of the cluster this node belongs to; 1 unless the metadata was recovered. */

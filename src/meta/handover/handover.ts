@@ -102,7 +102,9 @@ export class Handover {
   }
 
   #isStalled(): boolean {
-    const { commit, applied } = this.#parts.replicator.status()
+    const { id, commit, applied, peers } = this.#parts.replicator.status()
+    // A full disk is a cause of its own.
+    if (peers.some((peer) => peer.id === id && peer.logFault !== undefined && peer.logFault !== 'full')) return true
     const nowMs = this.#env.clock.monotonicMs()
     if (applied >= this.#awaited.index) this.#awaited = { index: commit, sinceMs: nowMs }
     return nowMs - this.#awaited.sinceMs >= stalledMs + allowanceMs(this.#env.clock)

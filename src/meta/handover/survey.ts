@@ -8,6 +8,7 @@ import type { Env } from '../../ports/env.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { raftMethods, storageMethods } from '../../wire/methods.ts'
 import type { LeaderParts, Searches } from './searches.ts'
+import { canAppend } from '../../model/members/log-faults.ts'
 
 const surveyMs = 500
 const addressesMax = 8
@@ -50,7 +51,7 @@ export async function answerSurvey(
   await waited
   const { applied, peers } = replicator.status()
   const voters = peers.filter(({ role }) => role !== 'learner')
-  const hasQuorum = voters.filter(({ reachable }) => reachable).length >= majority(voters.length)
+  const hasQuorum = voters.filter(canAppend).length >= majority(voters.length)
   return { ...searches.summary(), reached, applied, hasQuorum, lacksSpace: replicator.refusesGrowth() }
 }
 
@@ -72,7 +73,7 @@ export async function surveyMembers(
     const isStalled = reply.applied < commit
     return [{ id, heard, reached, cutOff, trustedHosts, userHosts, isStalled, lacksSpace, hasQuorum, handoverAgesMs }]
   }
-  const voters = peers.filter(({ id, role, reachable }) => role === 'follower' && reachable && !diverged.includes(id))
+  const voters = peers.filter((peer) => peer.role === 'follower' && canAppend(peer) && !diverged.includes(peer.id))
   if (voters.length > 0) control.current?.sessions.announceSurvey()
   return (await Promise.all(voters.map(({ id }) => ask(id)))).flat()
 }

@@ -8,6 +8,7 @@ import type { ReportedLocation } from '../../model/disks/machine.ts'
 import { isAddress } from '../../model/address.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { Clock } from '../../ports/clock.ts'
+import type { LogFault } from '../../model/members/log-faults.ts'
 
 const peersMax = 64
 const addressesMax = 8
@@ -19,6 +20,7 @@ export interface PeerInfo {
   /** Highest cluster version that the peer supports. */
   readonly versionMax: number
   readonly lowSpace: boolean
+  readonly logFault?: LogFault | undefined
   /** Wall time at which its previous process last ran; 0 after a clean shutdown or once a leader has settled. */
   readonly diedMs: number
 }

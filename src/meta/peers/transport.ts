@@ -23,6 +23,7 @@ import type { PeerHistories } from './peer-histories.ts'
 import { PeerTable, type PeerInfo } from './peer-table.ts'
 import { isDenial } from '../security/node-guard.ts'
 import type { Checkpoint } from '../raft/digests.ts'
+import { type LogFault, logFaultOf } from '../../model/members/log-faults.ts'
 
 const queueMessagesMax = 4096
 const queueBytesMax = 8 * 1024 * 1024
@@ -38,6 +39,7 @@ const backoffMaxMs = 1000
 export interface OwnInfo {
   readonly versionMax: number
   readonly lowSpace: boolean
+  readonly logFault?: LogFault | undefined
   readonly diedMs: number
   readonly checkpoint: Checkpoint | undefined
 }
@@ -275,7 +277,7 @@ export class Transport {
 
   #sendFrame(link: Link, stream: OutStream, messages: Uint8Array[]): void {
     const { node: from, incarnation, clusterId } = this.#self
-    const { versionMax, lowSpace, diedMs, checkpoint } = this.#handlers.news()
+    const { versionMax, lowSpace, logFault = '', diedMs, checkpoint } = this.#handlers.news()
     const news = checkpoint?.index === link.sentCheckpoint ? undefined : checkpoint
     const location = link.begun ? undefined : this.#handlers.location
     const mark = this.#handlers.histories?.markAfter(link.sentLeadership)
@@ -292,6 +294,7 @@ export class Transport {
       digestIndex: news?.index ?? 0,
       digest: news?.digest ?? 0,
       lowSpace,
+      logFault,
       addresses: link.begun ? [] : [...this.#advertise],
       configIndex: this.#handlers.configIndex(),
       diedMs,
@@ -448,7 +451,8 @@ export class Transport {
   #heard(frame: holdfast.v1.RaftFrame, location: ReportedLocation, differs: boolean): void {
     const { lowSpace, diedMs, wallMs } = frame
     this.#observeAnswer(frame.from)
-    this.#peers.heard(frame.from, { versionMax: frame.versionMax || 1, lowSpace, diedMs, location }, wallMs)
+    const logFault = logFaultOf(frame.logFault)
+    this.#peers.heard(frame.from, { versionMax: frame.versionMax || 1, lowSpace, logFault, diedMs, location }, wallMs)
     const { digestIndex: index, digest } = frame
     // The digests of a stale majority would make this node declare its own state corrupt.
     if (index > 0 && !differs) this.#handlers.onCheckpoint(frame.from, { index, digest })

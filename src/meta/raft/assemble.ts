@@ -154,8 +154,8 @@ function join(host: LaunchHost, identity: Identity, opened: Opened): Running {
     configIndex: () => core.config.index,
     version: host.version,
     news: () => {
-      const { versionMax, lowSpace, diedMs } = host.news()
-      return { versionMax, lowSpace, diedMs, checkpoint: digests.newest }
+      const { versionMax, lowSpace, logFault, diedMs } = host.news()
+      return { versionMax, lowSpace, logFault, diedMs, checkpoint: digests.newest }
     },
     onMessages: (messages) => host.receive(messages),
     onUnreachable: (id) => host.use((raft) => raft.unreachable(id)),
@@ -199,6 +199,7 @@ function join(host: LaunchHost, identity: Identity, opened: Opened): Running {
   const heard = {
     reachable: (id: NodeId) => transport.reachable(id),
     lowSpace: (id: NodeId) => transport.infoOf(id)?.lowSpace === true,
+    reportedFault: (id: NodeId) => (id === node ? host.news() : transport.infoOf(id))?.logFault,
     heardVersion: (id: NodeId, versionMax: number) => transport.heardVersion(id, versionMax),
   }
   const { use, notLeader, version } = host

@@ -11,6 +11,8 @@ import type { PeerStatus } from '../common/types.ts'
 
 /** Hysteresis: low space ends once the reserve plus this share of it is free. */
 const recoveredShare = 1 / 8
+/** Below this, the next flush of the state or the next log segment fails. */
+const fullBytes = 1024 * 1024
 
 /**
  * True if the voters with enough space are no majority. A node with a full disk stops, and without a quorum not even a
@@ -28,6 +30,7 @@ export class SpaceWatch {
   readonly #reserveBytes: number
   #asking = false
   #low = false
+  #full = false
 
   constructor(files: Files, log: Log, reserveBytes: number) {
     this.#files = files
@@ -38,6 +41,10 @@ export class SpaceWatch {
   /** Free space is below the reserve. */
   get low(): boolean {
     return this.#low
+  }
+
+  get full(): boolean {
+    return this.#full
   }
 
   /** Updates `low`. Never rejects. */
@@ -51,6 +58,7 @@ export class SpaceWatch {
       if (low && !this.#low) this.#log.warn('the metadata has little space left', fields)
       else if (this.#low && !low) this.#log.info('the metadata has space again', fields)
       this.#low = low
+      this.#full = low && free < fullBytes
     } catch (error) {
       this.#log.warn('free space is not known', { reason: asStoreError(error, 'read the free space').message })
     } finally {

@@ -25,6 +25,7 @@ import { LeaderWatch, outageSince } from './leader-watch.ts'
 import { launch, type Running } from './assemble.ts'
 import { bindRaft, type ReportSecurity } from './service.ts'
 import { quorumLacksSpace, SpaceWatch } from './free-space.ts'
+import { LogProbe } from '../wal/log-probe.ts'
 import { statusOf } from './status.ts'
 import { TimeoutPace } from '../peers/timeout-pace.ts'
 import { Ticker } from './ticker.ts'
@@ -91,6 +92,7 @@ class RaftHost implements RaftReplicator {
   readonly #abort = new AbortController()
   readonly #ticker: Ticker
   readonly #space: SpaceWatch
+  readonly #probe: LogProbe
   readonly #leaderWatch: LeaderWatch
   readonly #appliedHandlers: ((index: number, results: readonly AppliedReply[]) => void)[] = []
   readonly #fatalHandlers: ((reason: Error) => void)[] = []
@@ -140,6 +142,7 @@ class RaftHost implements RaftReplicator {
     )
     this.#space = new SpaceWatch(stores.files, env.log, config.reserveBytes)
     this.#pace = new TimeoutPace(env.clock, config.raft)
+    this.#probe = new LogProbe(env, stores.files)
     this.#ticker = new Ticker(
       env.clock,
       config.raft.tickMs,
@@ -248,6 +251,7 @@ class RaftHost implements RaftReplicator {
       news: () => ({
         versionMax: this.#versionMax,
         lowSpace: this.#space.low,
+        logFault: this.#probe.fault,
         diedMs: this.#leaderWatch.settled ? 0 : this.#diedMs,
       }),
       notLeader: () => this.#notLeader(),
@@ -299,6 +303,7 @@ class RaftHost implements RaftReplicator {
     })
     for (let tick = 0; tick < timed; tick++) this.#waiters.tick(readExpired)
     running.pipelines.tick()
+    this.#probe.tick(count * this.#config.raft.tickMs, running.pipelines.appending, this.#space.full)
     running.members.tick()
     running.contact.tick()
     this.#ticks += count
@@ -450,6 +455,10 @@ class RaftHost implements RaftReplicator {
     await this.#mustServe().members.remove(id)
   }
 
+  async proveLogs(): Promise<void> {
+    await this.#mustServe().members.proveLogs()
+  }
+
   async transfer(to: NodeId | undefined): Promise<NodeId> {
     return await this.#mustServe().members.transfer(to)
   }
@@ -504,6 +513,7 @@ class RaftHost implements RaftReplicator {
       config: this.#config,
       own: { versionMax: this.#versionMax, lowSpace: this.#space.low, diedMs: this.#diedMs },
       reachable: (peer) => transport.reachable(peer),
+      logFaultOf: (peer) => running.members.logFaultOf(peer),
       infoOf: (peer) => transport.infoOf(peer),
       diverged: digests.diverged(running.fullMembers()),
     })
@@ -546,6 +556,7 @@ class RaftHost implements RaftReplicator {
     this.#leaderWatch.withdraw()
     this.#waiters.failAll(unknownOutcome, () => this.#notServing())
     await running.pipelines.drain()
+    await this.#probe.drain()
     await running.store.close()
   }
 }

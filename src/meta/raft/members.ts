@@ -9,6 +9,7 @@
 
 import { afterAllowingDelay } from '../../base/async/peer-timeout.ts'
 import { allowanceMs } from '../../base/delay/observed-delay.ts'
+import { emptyBytes } from '../../base/bytes.ts'
 import { isAddress } from '../../model/address.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import { isHexId, type NodeId } from '../../model/ids.ts'
@@ -23,8 +24,10 @@ import { isDenial } from '../security/node-guard.ts'
 import { toWire } from '../peers/formation.ts'
 import type { LinkIdentity } from '../peers/link-identity.ts'
 import { admissionProblem, refusedHello } from '../peers/admission.ts'
+import { hungMs } from '../wal/log-probe.ts'
 import { unknownOutcome } from './waiters.ts'
 import type { StateMachine } from '../common/types.ts'
+import { type LogFault, logFaults } from '../../model/members/log-faults.ts'
 
 const callTimeoutMs = 2000
 /** How long Hello is retried on a node that is being added. */
@@ -50,6 +53,8 @@ export interface MemberHost {
   /** Runs `step` on the core and schedules the resulting work. */
   use(step: (core: Raft) => void): void
   reachable(id: NodeId): boolean
+  /** What the member says about its own log. */
+  reportedFault(id: NodeId): LogFault | undefined
   /** The member's free space is below its reserve. */
   lowSpace(id: NodeId): boolean
   /** Active cluster version. */
@@ -78,6 +83,8 @@ export class Members {
   readonly #host: MemberHost
   readonly #watches = new Set<Watch>()
   readonly #rounds = new Map<NodeId, Round>()
+  /** The voters that missed a proof, with the index of its entry. */
+  readonly #unproven = new Map<NodeId, number>()
   #claiming = false
 
   constructor(host: MemberHost) {
@@ -108,6 +115,31 @@ export class Members {
   #mustLead(): void {
     const { role, transferring } = this.#host.core.view
     if (role !== 'leader' || transferring) throw this.#host.notLeader()
+  }
+
+  logFaultOf(id: NodeId): LogFault | undefined {
+    const isBehind = this.#host.core.matchOf(id) < (this.#unproven.get(id) ?? 0)
+    return this.#host.reportedFault(id) ?? (isBehind ? 'behind' : undefined)
+  }
+
+  #canAppend(id: NodeId): boolean {
+    return (id === this.#host.self.node || this.#host.reachable(id)) && this.logFaultOf(id) === undefined
+  }
+
+  /** See `Replicator.proveLogs`. Every release applies an empty command as a no-op, so this also tests older members. */
+  async proveLogs(): Promise<void> {
+    this.#mustLead()
+    const { core } = this.#host
+    // If the log is too full for another entry, its last one is uncommitted and serves as well.
+    this.#host.use((raft) => raft.propose(emptyBytes))
+    const { lastIndex } = core.view
+    const awaited = (): Member[] =>
+      this.#config.members.filter(({ id, role }) => role !== 'learner' && this.#canAppend(id) && core.matchOf(id) < lastIndex)
+    await this.#until(() => (awaited().length === 0 ? true : undefined), hungMs, () => false).catch(() => {
+      // The caller has changed nothing yet, so it can ask the next leader.
+      throw this.#host.notLeader()
+    })
+    for (const { id } of awaited()) this.#unproven.set(id, lastIndex)
   }
 
   /** See `Replicator.addMember`. */
@@ -225,18 +257,18 @@ export class Members {
   async remove(id: NodeId): Promise<void> {
     this.#mustLead()
     const doing = `remove meta node ${id}`
-    const { self } = this.#host
     if (this.#host.version() < membershipVersion) throw needsVersion(doing)
+    await this.proveLogs()
     this.#mustHave(id, doing)
     const rest = this.#config.members.filter((one) => one.id !== id && (one.role === 'voter' || one.role === 'witness'))
     if (rest.length === 0) {
       throw new StoreError('CONDITION_FAILED', `${doing}: there is no other voting meta node: add one first`)
     }
-    const answering = rest.filter((one) => one.id === self.node || this.#host.reachable(one.id))
+    const answering = rest.filter((one) => this.#canAppend(one.id))
     if (answering.length < Math.floor(rest.length / 2) + 1) {
       throw new StoreError(
         'CONDITION_FAILED',
-        `${doing}: only ${answering.length} of the ${rest.length} that remain would answer, and the cluster would stop: start the others first`,
+        `${doing}: only ${answering.length} of the ${rest.length} that remain would answer, and the cluster would stop: start the others first, or repair their drives`,
       )
     }
     await this.#change(doing, { kind: 'remove', id })
@@ -298,10 +330,12 @@ export class Members {
     const target = to ?? this.#best()
     if (target === self.node) return target
     const refuse = (why: string): StoreError => new StoreError('CONDITION_FAILED', `hand leadership over: ${why}`)
-    if (target === undefined) throw refuse('no other voter is reachable')
+    if (target === undefined) throw refuse('no other voter is reachable and can append to its log')
     if (this.#mustHave(target, 'hand leadership over').role !== 'voter')
       throw refuse(`${target} is not a voting member: "holdfast meta ls" lists them`)
     if (!this.#host.reachable(target)) throw refuse(`${target} does not answer`)
+    const fault = this.logFaultOf(target)
+    if (fault !== undefined) throw refuse(`${target} cannot append to its log: ${logFaults[fault]}`)
     const behind = core.view.commit - core.matchOf(target)
     if (behind > transferLagMax) throw refuse(`${target} is ${behind} entries behind: wait until it has caught up`)
     const { term } = core.view
@@ -328,7 +362,7 @@ export class Members {
   #best(): NodeId | undefined {
     const { core, self } = this.#host
     const able = this.#config.members.filter((one) => one.role === 'voter' && one.id !== self.node)
-    const answering = able.filter((one) => this.#host.reachable(one.id))
+    const answering = able.filter((one) => this.#canAppend(one.id))
     return answering.toSorted((a, b) => core.matchOf(b.id) - core.matchOf(a.id))[0]?.id
   }
 
@@ -392,6 +426,7 @@ export class Members {
   /** This node stepped down or is stopping. Fails the waiters, except those for a transfer. */
   lost(): void {
     this.#rounds.clear()
+    this.#unproven.clear()
     for (const watch of Array.from(this.#watches)) watch.lost()
   }
 
@@ -405,7 +440,7 @@ export class Members {
       const round = this.#rounds.get(id)
       if (round !== undefined && core.matchOf(id) < round.target) continue
       const limitMs = config.raft.tickMs * config.raft.electionTicks + allowanceMs(this.#host.env.clock)
-      if (round !== undefined && nowMs - round.startedMs <= limitMs && this.#host.reachable(id)) {
+      if (round !== undefined && nowMs - round.startedMs <= limitMs && this.#canAppend(id)) {
         this.#rounds.delete(id)
         this.#host.use((raft) => {
           if (raft.change({ kind: 'promote', id }).ok)

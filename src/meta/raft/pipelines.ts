@@ -61,6 +61,8 @@ export interface PipelineHost {
 }
 
 export class Pipelines {
+  /** The sequence number of the append that is being written. */
+  appending: number | undefined
   readonly #host: PipelineHost
   readonly #appendSeconds: Histogram
   /** Tasks in flight. A stop waits for them. */
@@ -127,6 +129,7 @@ export class Pipelines {
       this.#appended(task)
       return
     }
+    this.appending = task.seq
     this.run(async () => {
       const { slots, store, env } = this.#host
       const startMs = env.clock.monotonicMs()
@@ -149,6 +152,7 @@ export class Pipelines {
   }
 
   #appended(task: AppendTask): void {
+    this.appending = undefined
     this.#host.core.appendDone(task.seq)
     this.#host.transport.queue(task.sendAfter)
   }

@@ -8,6 +8,7 @@ import type { Member, MemberRole } from '../../core/raft/types.ts'
 import type { Sample } from '../../ports/metrics.ts'
 import type { PeerInfo } from '../peers/peer-table.ts'
 import type { PeerStatus, ReplicatorStatus } from '../common/types.ts'
+import type { LogFault } from '../../model/members/log-faults.ts'
 
 export interface StatusSource {
   readonly core: Raft
@@ -16,6 +17,7 @@ export interface StatusSource {
   readonly own: PeerInfo
   /** True if the peer accepted our current stream and was heard from recently. */
   reachable(id: NodeId): boolean
+  logFaultOf(id: NodeId): LogFault | undefined
   infoOf(id: NodeId): PeerInfo | undefined
   readonly diverged: readonly NodeId[]
   /** Where callers are sent while no leader is known. */
@@ -40,6 +42,7 @@ export function statusOf(source: StatusSource): ReplicatorStatus {
       addresses: addressesOf(member),
       role: member.id === leader ? 'leader' : shownRole(member.role),
       reachable: member.id === id || source.reachable(member.id),
+      logFault: source.logFaultOf(member.id),
       match: core.matchOf(member.id),
       versionMax: news?.versionMax ?? 0,
       lowSpace: news?.lowSpace ?? false,
@@ -76,6 +79,7 @@ export function raftSamples({ id, role, term, commit, applied, peers, solo, dive
     { name: 'holdfast_raft_is_leader', value: role === 'leader' ? 1 : 0 },
     { name: 'holdfast_raft_commit_index', value: commit },
     { name: 'holdfast_raft_applied_index', value: applied },
+    { name: 'holdfast_raft_log_writable', value: peers.some((peer) => peer.id === id && peer.logFault) ? 0 : 1 },
   ]
   if (role !== 'leader') return own
   const others = peers.filter((peer) => peer.id !== id)

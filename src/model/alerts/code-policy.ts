@@ -34,6 +34,7 @@ export const alertPolicies: Readonly<Record<HealthCodeName, AlertPolicy>> = {
   MACHINE_DOWN: cause,
   NODE_DOWN: cause,
   META_DOWN: cause,
+  META_CANNOT_WRITE: cause,
   DISK_FAILED: cause,
   DISK_READ_ONLY: cause,
 
@@ -85,6 +86,7 @@ export const alertPolicies: Readonly<Record<HealthCodeName, AlertPolicy>> = {
   SCRUB_LATE: effect(hour),
   META_LEARNER: effect(6 * hour),
   CHUNKS_DEGRADED: effect(6 * hour),
+  CHUNKS_CHECKING: 'It follows every restart. A check that stalls ends, and its chunks get other codes.',
   SPREAD_UNCHECKED: effect(dayMs),
   MASTER_KEY_ROTATING: effect(dayMs),
 

@@ -19,6 +19,7 @@ import { preferHosts } from '../transport/addresses.ts'
 import type { BackupSummary } from '../api/admin-types.ts'
 import type { MetaCaller } from '../meta/calls.ts'
 import { abortReason, sleep } from '../call/scope.ts'
+import { canAppend } from '../../model/members/log-faults.ts'
 
 const silenceMs = 30_000
 /** Messages buffered before the stream is paused. */
@@ -75,7 +76,7 @@ function inOrder(
   members: readonly holdfast.v1.MetaStatus[],
   near: ReadonlySet<string>,
 ): { readonly id: string; readonly address: string }[] {
-  const able = ['follower', 'leader'].flatMap((role) => members.filter((one) => one.reachable && one.role === role))
+  const able = ['follower', 'leader'].flatMap((role) => members.filter((one) => (canAppend(one) || role === 'leader') && one.role === role))
   return able.flatMap(({ id, addresses }) => preferHosts(addresses, near).map((address) => ({ id, address })))
 }
 

@@ -21,6 +21,7 @@ import type { DefaultsAdmin } from '../defaults/types.ts'
 import type { AlertsAdmin } from '../alerts/types.ts'
 import type { MasterKeyAdmin } from '../master-key/types.ts'
 import type { HistoryEvidence, HistoryReport, HistoryVerdict } from '../../model/history/evidence.ts'
+import type { LogFault } from '../../model/members/log-faults.ts'
 
 export interface StatusDisk {
   readonly id: string
@@ -85,6 +86,8 @@ export interface StatusMeta {
   readonly address: string
   readonly role: 'leader' | 'follower' | 'learner' | 'witness'
   readonly reachable: boolean
+  /** Set while it cannot append to its log. It then counts towards no quorum. */
+  readonly logFault?: LogFault | undefined
   readonly term: number
   readonly applied: number
   /** Highest cluster version that the node supports; 0 when it has not reported. */

@@ -99,8 +99,8 @@ function StorageNode({ node, showsZone }: { readonly node: Node; readonly showsZ
 
 const order: readonly Tone[] = ['bad', 'warn', 'busy', 'good', 'none']
 
-function metaTone({ reachable, lowSpace }: Pick<Meta, 'reachable' | 'lowSpace'>): Tone {
-  return !reachable ? 'bad' : lowSpace ? 'warn' : 'good'
+function metaTone({ reachable, logFault, lowSpace }: Pick<Meta, 'reachable' | 'logFault' | 'lowSpace'>): Tone {
+  return !reachable || logFault ? 'bad' : lowSpace ? 'warn' : 'good'
 }
 
 function gatewayTone({ state }: Gateway): Tone {
@@ -188,7 +188,7 @@ function MachineCard({ machine: { name, meta, nodes, gateways, tone }, most, now
             tone={metaTone(one)}
             kind="meta"
             id={one.id}
-            state={one.reachable ? one.role : 'unreachable'}
+            state={one.logFault ? 'cannot write' : one.reachable ? one.role : 'unreachable'}
             address={one.address}
             why={one.lowSpace ? 'its disk is almost full' : ''}
           />
@@ -216,10 +216,10 @@ function MachineCard({ machine: { name, meta, nodes, gateways, tone }, most, now
 export function MetaNodes({ meta }: { readonly meta: readonly Meta[] }): VNode {
   return (
     <ul class="metas">
-      {meta.map(({ id, address, role, reachable, lowSpace, machine }) => (
+      {meta.map(({ id, address, role, reachable, logFault, lowSpace, machine }) => (
         <li key={address}>
-          <StatusIcon tone={metaTone({ reachable, lowSpace })} />
-          <strong>{id}</strong> <span>{reachable ? role : 'unreachable'}</span>
+          <StatusIcon tone={metaTone({ reachable, logFault, lowSpace })} />
+          <strong>{id}</strong> <span>{logFault ? 'cannot write' : reachable ? role : 'unreachable'}</span>
           {lowSpace && <span class="why">its disk is almost full</span>}
           {id !== address && <span class="address">{showPlace(address, machine)}</span>}
         </li>

@@ -15,6 +15,7 @@ import type { MachineProcesses } from '../machines/processes.ts'
 import type { Topology } from '../nodes/topology.ts'
 import type { NodeView } from '../nodes/views.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
+import { canAppend } from '../../../model/members/log-faults.ts'
 
 export interface MachineView {
   readonly name: string
@@ -113,7 +114,7 @@ function stateOf(view: MachineView): MachineState {
     ...view.gateways.map(({ state }) => state !== 'silent'),
   ]
   if (up.length === 0) return 'starting'
-  return up.every(Boolean) ? 'up' : up.some(Boolean) ? 'degraded' : 'down'
+  return up.every(Boolean) && voters.every(canAppend) ? 'up' : up.some(Boolean) ? 'degraded' : 'down'
 }
 
 function membersOf({ record, members }: MachineView): { id: string; state: MachineMemberState }[] {

@@ -8,6 +8,7 @@ import type { holdfast } from '../../../wire/messages.ts'
 import type { PeerStatus } from '../../common/types.ts'
 import { chunksText, type MachineParts } from './machine-checks.ts'
 import { findMachine, isInMaintenance, type MachineView, machineViews } from './machine-list.ts'
+import { canAppend, logFaults } from '../../../model/members/log-faults.ts'
 
 type Reply = holdfast.v1.DirectMachineReply.$Properties
 
@@ -20,21 +21,32 @@ export async function maintainMachine(
 ): Promise<Reply> {
   const { nodeAdmin, context } = parts
   const { nodes, successors } = await nodeAdmin.exclusively(async () => {
+    const target = findMachine(machineViews(parts), name)
+    const ofData = force ? [] : await dataHarms(parts, target)
+    // The proof comes last, because the check of the data can take minutes.
+    if (target.members.length > 0) await context.replicator.proveLogs?.()
     const views = machineViews(parts)
     const view = findMachine(views, name)
     const others = views.filter((one) => one !== view && !isInMaintenance(one)).flatMap(({ members }) => members)
-    const harms = force ? [] : [...(await dataHarms(parts, view)), ...quorumHarms(parts, view, others)]
+    const harms = force ? [] : [...ofData, ...quorumHarms(parts, view, others)]
     if (harms.length > 0) {
-      const advice = 'wait for repair or for other machines, add a machine, or give --yes'
+      const advice = faultAdvice(views.filter((one) => one !== view)) ?? 'wait for repair or for other machines, add a machine, or give --yes'
       throw new StoreError('CONDITION_FAILED', `not done: maintain ${name}: without it, ${harms.join('; ')}: ${advice}`)
     }
     for (const { id } of view.nodes) await nodeAdmin.setMode(id, 'maintenance', forMs)
     const leads = view.members.some(({ role }) => role === 'leader')
-    const able = others.filter(({ role, reachable }) => leads && role === 'follower' && reachable)
+    const able = others.filter((peer) => leads && peer.role === 'follower' && canAppend(peer))
     return { nodes: view.nodes.map(({ id }) => id), successors: able.sort((a, b) => b.match - a.match) }
   })
   const [successor] = successors
   return { nodes, leader: successor === undefined ? '' : await context.replicator.transfer(successor.id) }
+}
+
+function faultAdvice(others: readonly MachineView[]): string | undefined {
+  const faults = others.flatMap(({ name, members }) =>
+    members.flatMap(({ id, logFault }) => (logFault ? `meta ${id} on machine ${name} does not count, because ${logFaults[logFault]}` : [])),
+  )
+  return faults.length === 0 ? undefined : `${faults.join('; ')}: repair that first`
 }
 
 async function dataHarms({ nodeAdmin }: MachineParts, { nodes }: MachineView): Promise<string[]> {
@@ -53,7 +65,7 @@ async function dataHarms({ nodeAdmin }: MachineParts, { nodes }: MachineView): P
 function quorumHarms({ context }: MachineParts, { members }: MachineView, others: readonly PeerStatus[]): string[] {
   const votes = ({ role }: PeerStatus): boolean => role !== 'learner'
   const needed = majority(context.replicator.status().peers.filter(votes).length)
-  const left = others.filter((peer) => votes(peer) && peer.reachable).length
+  const left = others.filter((peer) => votes(peer) && canAppend(peer)).length
   if (left >= needed || !members.some(votes)) return []
   return [`the cluster would stop, because ${left} of the ${needed} meta nodes that it needs would run`]
 }

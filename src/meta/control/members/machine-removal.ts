@@ -81,6 +81,7 @@ class Removal {
     const impact = await nodeAdmin.impact(this.#nodes, isRunning ? 'drain' : 'remove')
     const data: Verdict = isRunning ? this.#judgeDrain(impact) : { harms: [] }
     return members.changing.run(async () => {
+      if (this.#current.member !== undefined) await this.#parts.context.replicator.proveLogs?.()
       const member = this.#judgeMember(isRunning)
       const harms = [...data.harms, ...member.harms]
       if (!isRunning) checkLoss(name, impact.lost, this.#consent)

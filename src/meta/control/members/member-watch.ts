@@ -5,6 +5,7 @@
 
 import type { NodeId } from '../../../model/ids.ts'
 import type { PeerStatus } from '../../common/types.ts'
+import { canAppend } from '../../../model/members/log-faults.ts'
 
 /** A new member has this long to answer. */
 const answerMs = 2 * 60_000
@@ -35,7 +36,7 @@ export class MemberWatch {
 
   /** `joining`: the members that are chosen and do not vote yet. */
   observe(peers: readonly PeerStatus[], joining: readonly NodeId[], nowMs: number): void {
-    const down = peers.filter(({ reachable }) => !reachable)
+    const down = peers.filter((peer) => !canAppend(peer))
     this.#downSinceMs = new Map(down.map(({ id }) => [id, this.#downSinceMs.get(id) ?? nowMs]))
     const fresh: Joiner = { sinceMs: nowMs, answeredMs: nowMs, advancedMs: nowMs, match: 0 }
     this.#joiners = new Map(joining.map((id) => [id, this.#joiners.get(id) ?? { ...fresh }]))
@@ -49,7 +50,7 @@ export class MemberWatch {
     }
   }
 
-  /** Undefined while it is reachable. */
+  /** Undefined while it is reachable and can append to its log. */
   downMs(id: NodeId, nowMs: number): number | undefined {
     const sinceMs = this.#downSinceMs.get(id)
     return sinceMs === undefined ? undefined : nowMs - sinceMs

@@ -8,6 +8,7 @@ import { majority } from '../../../model/limits.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import type { MachineView } from './machine-list.ts'
 import { checkLoss, type Consent, isUndecided, type MachineParts, refusal, undecided } from './machine-checks.ts'
+import { canAppend } from '../../../model/members/log-faults.ts'
 
 export async function removeSeparateNodes(
   parts: MachineParts,
@@ -29,10 +30,11 @@ export async function removeSeparateNodes(
   }
   const { lost } = await nodeAdmin.impact(nodes, 'remove')
   checkLoss(name, lost, consent)
+  if (members.length > 0) await replicator.proveLogs?.()
   const rest = replicator
     .status()
     .peers.filter(({ id, role }) => role !== 'learner' && !members.some((one) => one.id === id))
-  if (rest.filter(({ reachable }) => reachable).length < majority(rest.length)) {
+  if (rest.filter(canAppend).length < majority(rest.length)) {
     throw refusal(name, 'the meta nodes would lose their quorum: bring the others back first')
   }
   const revokes = (context.env.security?.mode() ?? 'off') !== 'off' && context.version >= securityVersion

@@ -11,6 +11,7 @@ import { staleFinding } from '../../control/history/finding.ts'
 import type { Leadership } from '../../control/leadership.ts'
 import { coverByMachines } from '../../control/machines/down-findings.ts'
 import { locateMetaNodes } from '../../control/machines/meta-locations.ts'
+import { logFindings } from '../../control/members/log-findings.ts'
 import { masterKeyNotices } from '../../enrollment/calls.ts'
 import type { Handover } from '../../handover/handover.ts'
 import type { JobsStatus } from '../../jobs/control.ts'
@@ -89,8 +90,12 @@ function composeParts(
   const alerts = sources.alerts?.findings()
   const voters = whole.peers.filter(({ role }) => role !== 'learner')
   const ofOtherHistories = sources.replicator.peersOfOtherHistories?.().map(({ id }) => id) ?? []
+  const listed = membersStatus(whole, sources.control.current)
+  const machineOf = (id: string): string | undefined => listed.find((one) => one.id === id)?.machine
+  const spare = spareVoters(voters, whole.solo)
   const meta = [
-    ...metaCodes(raft, cluster?.version ?? 1, spareVoters(voters, whole.solo), ofOtherHistories),
+    ...logFindings(raft.peers, machineOf, spare),
+    ...metaCodes(raft, cluster?.version ?? 1, spare, ofOtherHistories, machineOf),
     ...clusterCodes(sources, raft),
     ...clocks.codes,
     ...(gateways?.findings() ?? []),
@@ -109,7 +114,7 @@ function composeParts(
       summary: summaryOf(control, raft, meta, verdict),
       codes,
     }),
-    meta: membersStatus(whole, sources.control.current),
+    meta: listed,
     notices: [
       ...(control.notices ?? []),
       ...(backups?.notices() ?? []),
@@ -181,6 +186,7 @@ function metaCodes(
   version: number,
   spare: number,
   ofOtherHistories: readonly string[],
+  machineOf: (id: string) => string | undefined,
 ): HealthFinding[] {
   const codes: HealthFinding[] = []
   const add = (code: HealthCodeName, severity: 'warning' | 'critical', summary: string): void => {
@@ -190,9 +196,10 @@ function metaCodes(
   if (silent.length > 0) {
     const old = namesOf(raft, ({ id, versionMax }) => silent.includes(id) && versionMax > 0 && versionMax < version)
     const apart = silent.filter((id) => ofOtherHistories.includes(id)).join(', ')
+    const machines = shortList([...new Set(silent.flatMap((id) => machineOf(id) || []))])
     const usual =
       apart === ''
-        ? 'restart it'
+        ? `restart it${machines && `, or check on machine ${machines} that the drive of its data directory works and has space`}`
         : `${apart} has another history: keep its directory, and see docs/operating/metadata.md, Stale metadata`
     const remedy =
       old.length > 0 ? `the binary on ${old.join(', ')} is too old for version ${version}: upgrade it` : usual
@@ -283,6 +290,7 @@ export function membersStatus(
     applied: peer.id === raft.id ? raft.applied : peer.match,
     versionMax: peer.versionMax,
     lowSpace: peer.lowSpace,
+    logFault: peer.logFault ?? '',
     machine: machines?.get(peer.id) ?? locations[at]?.machine ?? '',
     zone: locations[at]?.zone ?? '',
   }))

@@ -117,19 +117,21 @@ export function nodeOf(node: holdfast.v1.NodeStatus): ClusterStatus['nodes'][num
 }
 
 export function membersOf(members: readonly holdfast.v1.MetaStatus[]): StatusMeta[] {
-  return members.map(({ id, addresses, role, reachable, term, applied, versionMax, lowSpace, logFault, machine, zone }) => ({
-    id,
-    address: addresses[0] ?? '',
-    role: nameOf(role, metaRoles, 'role'),
-    reachable,
-    term,
-    applied,
-    versionMax,
-    lowSpace,
-    ...(logFault && { logFault: logFaultOf(logFault) }),
-    ...(machine !== '' && { machine }),
-    ...(zone !== '' && { zone }),
-  }))
+  return members.map(
+    ({ id, addresses, role, reachable, term, applied, versionMax, lowSpace, logFault, machine, zone }) => ({
+      id,
+      address: addresses[0] ?? '',
+      role: nameOf(role, metaRoles, 'role'),
+      reachable,
+      term,
+      applied,
+      versionMax,
+      lowSpace,
+      ...(logFault && { logFault: logFaultOf(logFault) }),
+      ...(machine !== '' && { machine }),
+      ...(zone !== '' && { zone }),
+    }),
+  )
 }
 
 export function quotaOf(quota: holdfast.v1.Quota): QuotaEntry {

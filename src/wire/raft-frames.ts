@@ -65,6 +65,7 @@ function isSameHead(a: FrameOut, b: FrameOut): boolean {
     a.digestIndex === b.digestIndex &&
     a.digest === b.digest &&
     a.lowSpace === b.lowSpace &&
+    a.logFault === b.logFault &&
     a.configIndex === b.configIndex &&
     a.diedMs === b.diedMs
   )
@@ -136,6 +137,7 @@ export function readRaftFrame(bytes: Uint8Array): Frame | undefined {
     digestIndex: fields.digestIndex,
     digest: fields.digest,
     lowSpace: fields.lowSpace,
+    logFault: fields.logFault,
     addresses: fields.addresses,
     machine: fields.machine,
     zone: fields.zone,

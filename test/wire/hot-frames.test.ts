@@ -160,7 +160,13 @@ describe('wire/raft-frames', () => {
   it('keep every field when frames with different heads alternate', () => {
     const texts = ['clusterId', 'from', 'incarnation', 'to', 'zone', 'filesystem'].map((name) => ({ [name]: 'x' }))
     const numbers = ['clusterIncarnation', 'versionMax', 'digestIndex', 'digest', 'configIndex', 'diedMs', 'wallMs']
-    const changes = [...texts, ...numbers.map((name) => ({ [name]: 128 })), { lowSpace: true }, { addresses: ['a:1'] }]
+    const changes = [
+      ...texts,
+      ...numbers.map((name) => ({ [name]: 128 })),
+      { lowSpace: true },
+      { logFault: 'hung' },
+      { addresses: ['a:1'] },
+    ]
     for (const change of changes.flatMap((one) => [{}, one, one])) {
       const frame = { ...head, wallMs: 1_800_000_000_123, messages: [Buffer.from('ab'), Buffer.alloc(200)], ...change }
       const wanted = v1.RaftFrame.encode(frame).finish()

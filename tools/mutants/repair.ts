@@ -7,9 +7,23 @@ const budgetTest: Finder = { by: 'test', file: 'test/core/repair/budget.test.js'
 const seedsTest: Finder = { by: 'test', file: 'test/meta/control/repair/seeds.test.js' }
 const holdsTest: Finder = { by: 'test', file: 'test/meta/control/repair/holds.test.js' }
 const growthTest: Finder = { by: 'test', file: 'test/meta/control/placement/growth.slow.test.js' }
+const checkingTest: Finder = { by: 'test', file: 'test/meta/control/reconcile/checking.test.js' }
+const logFaultsTest: Finder = { by: 'test', file: 'test/meta/raft/log-faults.test.js' }
 const spreadTest = (name: string): Finder => ({ by: 'test', file: `test/meta/control/repair/spread/${name}.test.js` })
 
 export const repair: readonly Mutant[] = [
+  mutant('rule 29: a stalled report holds repair', 'meta/control/reconcile/disk-checks.js', checkingTest, [
+    'queued > 0 ?',
+    'true ?',
+  ]),
+  mutant('rule 29: the end of a check finds no loss', 'meta/control/reconcile/disk-checks.js', checkingTest, [
+    'this.#parts.rescan(disk)',
+    '',
+  ]),
+  mutant('rule 30: a member that misses the proof counts', 'meta/raft/members.js', logFaultsTest, [
+    'this.#unproven.set(id, lastIndex)',
+    'void id',
+  ]),
   mutant('rule 25: replicas may share a machine', 'core/placement/spread.js', spreadTest('replicas'), [
     'pairs += pairOnMachine',
     'pairs += 0',

@@ -27,8 +27,8 @@ interface ClusterStatus {
         state: string
         reason: string
         /** The SDK has the first, and the protocol the second. */
- heard?: boolean
- unheard?: boolean
+        heard?: boolean
+        unheard?: boolean
         reconciled: boolean
         freeForNewBytes: number
       }>
@@ -52,7 +52,8 @@ export function firstProblem({ chunks, meta, nodes }: ClusterStatus): string | u
     if (mode === 'decommissioned') continue
     if (health !== 'up') return `storage node ${id} is ${health}`
     if (mode !== 'active') return `storage node ${id} is in mode ${mode}`
-    if (!disks.some(({ heard, unheard }) => heard ?? unheard === false)) return `storage node ${id} has not connected to the leader yet`
+    if (!disks.some(({ heard, unheard }) => heard ?? unheard === false))
+      return `storage node ${id} has not connected to the leader yet`
     for (const { number, state, reason, reconciled, freeForNewBytes } of disks) {
       if (state !== 'ok') return `disk ${number} of ${id} is ${state}${reason === '' ? '' : `: ${reason}`}`
       if (!reconciled) return `disk ${number} of ${id} is not reconciled yet`
@@ -70,7 +71,9 @@ export function otherFailure({ nodes, meta }: ClusterStatus, hit: Targets): stri
   const node = nodes.find(({ id, health, mode }) => health === 'down' && mode === 'active' && !hit.storage.includes(id))
   if (node !== undefined) return `storage node ${node.id} went down`
   const away = meta.find((one) => !canAppend(one) && !hit.meta.includes(one.id))
-  return away === undefined ? undefined : `meta node ${away.id} ${away.reachable ? 'cannot append to its log' : 'became unreachable'}`
+  return away === undefined
+    ? undefined
+    : `meta node ${away.id} ${away.reachable ? 'cannot append to its log' : 'became unreachable'}`
 }
 
 /** Explains why targeting these nodes could cause data loss or an outage. Undefined if it is safe. */

@@ -5,6 +5,12 @@ import type { LogStream } from './log-output.ts'
 
 type Done = (error?: Error | null) => void
 
+const busy = new Set<BackgroundFile>()
+
+function flushAtExit(): void {
+  for (const file of busy) file.flushNow()
+}
+
 export class BackgroundFile implements LogStream {
   writableLength = 0
   readonly #fd: number
@@ -22,6 +28,8 @@ export class BackgroundFile implements LogStream {
   }
 
   async #drain(): Promise<void> {
+    if (busy.size === 0) process.on('exit', flushAtExit)
+    busy.add(this)
     while (this.#waiting.length > 0) {
       const lines = this.#waiting.splice(0)
       const text = lines.map((line) => line.text).join('')
@@ -30,13 +38,14 @@ export class BackgroundFile implements LogStream {
       for (const { done } of lines) done(error)
     }
     this.#writing = undefined
+    busy.delete(this)
+    if (busy.size === 0) process.off('exit', flushAtExit)
   }
 
   async flush(): Promise<void> {
     await this.#writing
   }
 
-  /** For a process that is exiting. */
   flushNow(): void {
     try {
       for (const { text } of this.#waiting.splice(0)) writeFileSync(this.#fd, text)

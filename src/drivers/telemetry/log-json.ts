@@ -6,7 +6,7 @@
 import { fstatSync } from 'node:fs'
 import type { Log, LogFields } from '../../ports/log.ts'
 import { BackgroundFile } from './background-file.ts'
-import { LogOutput } from './log-output.ts'
+import { backlogMax, LogOutput } from './log-output.ts'
 
 export const logLevels = ['debug', 'info', 'warn', 'error'] as const
 export type LogLevel = (typeof logLevels)[number]
@@ -32,6 +32,16 @@ export function redirectLog(by: string, write: (text: string) => void): void {
   redirected.set(by, write)
 }
 
+/** Like `redirectLog`. A hung drive blocks only the log. */
+export function redirectLogToFile(by: string, fd: number): void {
+  const file = new BackgroundFile(fd)
+  redirectLog(by, (text) => {
+    const drop = (): void => void (droppedRedirected += text.split('\n').length - 1)
+    if (file.writableLength >= backlogMax) drop()
+    else file.write(text, (error) => error && drop())
+  })
+}
+
 /** Keeps a log file on a hung drive from blocking the process. The returned function flushes the log and ends that. */
 export function logInBackground(): (() => Promise<void>) | undefined {
   if (!fstatSync(process.stderr.fd).isFile()) return undefined
@@ -42,7 +52,6 @@ export function logInBackground(): (() => Promise<void>) | undefined {
     background = stream
   }
   use(file)
-  process.once('exit', () => file.flushNow())
   return () => file.flush().then(() => use(undefined))
 }
 

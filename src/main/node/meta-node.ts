@@ -66,12 +66,7 @@ export async function runMetaNode(
 }
 
 /** Starts the node and waits for a signal or a fatal error. */
-function untilEnd(
-  env: NodeEnv,
-  node: MetaNode,
-  stopped: Promise<NodeJS.Signals>,
-  diedMs: number,
-): Promise<End> {
+function untilEnd(env: NodeEnv, node: MetaNode, stopped: Promise<NodeJS.Signals>, diedMs: number): Promise<End> {
   return new Promise((resolve) => {
     const fail = (error: unknown, doing: string): void =>
       resolve({ why: 'failure', reason: asStoreError(error, doing) })

@@ -3,9 +3,9 @@
  * and log file that it would have as a child process (node-process.ts), so a cluster can change between the two.
  */
 
-import { openSync, writeSync } from 'node:fs'
+import { openSync } from 'node:fs'
 import { join } from 'node:path'
-import { redirectLog } from '../../drivers/telemetry/log-json.ts'
+import { redirectLogToFile } from '../../drivers/telemetry/log-json.ts'
 import { asStoreError } from '../../model/errors.ts'
 import type { NodeKind } from '../node/node-settings.ts'
 import { makeDirectory } from '../process/directories.ts'
@@ -31,8 +31,7 @@ export class EmbeddedNode {
     this.#args = args
     this.logPath = join(logs, `${id}.log`)
     makeDirectory(logs)
-    const log = openSync(this.logPath, 'a')
-    redirectLog(id, (text) => writeSync(log, text))
+    redirectLogToFile(id, openSync(this.logPath, 'a'))
     this.ended = this.#run()
   }
 

@@ -17,6 +17,7 @@ const actions = ['check', 'begin', 'renew', 'inject', 'undo', 'end', 'stop'] as 
 
 async function danger(deps: HandlerDeps, targets: Targets): Promise<string | undefined> {
   const leader = await deps.control.loadedLeader()
+  if (targets.meta.length > 0) await deps.replicator.proveLogs?.()
   // Decoding fills in the absent fields.
   const status: holdfast.v1.StatusReply = v1.StatusReply.decode(
     v1.StatusReply.encode(composeStatus(deps, await leader.status.run())).finish(),

@@ -371,7 +371,8 @@ class RaftHost implements RaftReplicator {
       for (let ready = running.core.ready(); ready !== undefined; ready = running.core.ready()) {
         this.#carryOut(running, ready)
       }
-      if (this.#firstLeaderMs === undefined && running.core.view.leader !== '') this.#firstLeaderMs = this.#env.clock.monotonicMs()
+      if (this.#firstLeaderMs === undefined && running.core.view.leader !== '')
+        this.#firstLeaderMs = this.#env.clock.monotonicMs()
       running.members.notice()
       running.snapshots.notice()
       // On losing leadership, fail the waiters before the handlers are called.

@@ -134,8 +134,14 @@ export class Members {
     this.#host.use((raft) => raft.propose(emptyBytes))
     const { lastIndex } = core.view
     const awaited = (): Member[] =>
-      this.#config.members.filter(({ id, role }) => role !== 'learner' && this.#canAppend(id) && core.matchOf(id) < lastIndex)
-    await this.#until(() => (awaited().length === 0 ? true : undefined), hungMs, () => false).catch(() => {
+      this.#config.members.filter(
+        ({ id, role }) => role !== 'learner' && this.#canAppend(id) && core.matchOf(id) < lastIndex,
+      )
+    await this.#until(
+      () => (awaited().length === 0 ? true : undefined),
+      hungMs,
+      () => false,
+    ).catch(() => {
       // The caller has changed nothing yet, so it can ask the next leader.
       throw this.#host.notLeader()
     })

@@ -45,7 +45,7 @@ export interface HandlerDeps {
     | 'status'
     | 'refusesGrowth'
     | 'addMember'
-    | 'removeMember'
+    | 'removeMember' | 'proveLogs'
     | 'transfer'
     | 'clusterIncarnation'
   >

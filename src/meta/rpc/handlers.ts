@@ -21,7 +21,6 @@ import { accountOf, ownerOf } from '../access/principal.ts'
 import { createTaskCalls } from '../tasks/calls.ts'
 import { createAdminCalls } from './admin/cluster-calls.ts'
 import type { Caller } from './callers.ts'
-import { erasureTotals } from '../control/status/erasure-totals.ts'
 import type { HandlerDeps, MetaCalls, Ticket } from './deps.ts'
 import type { ListImage } from '../state/list-images.ts'
 import { type Accepted, finish, requireLeader, proposeTo, suggestBucket, unexpected, withLeader } from './propose.ts'
@@ -53,7 +52,7 @@ import {
   toRenewLease,
   toUnpinChunk,
 } from './requests.ts'
-import { composeStatus } from './admin/status.ts'
+import { StatusReader } from './admin/status-reader.ts'
 import { createMaintenanceCalls } from './admin/maintenance-calls.ts'
 import { createErasureCalls } from './admin/erasure-calls.ts'
 import { createGatewayTableCalls } from './admin/gateway-table-calls.ts'
@@ -136,6 +135,7 @@ function storedFormCalls(deps: HandlerDeps): MetaCalls {
   const barrier = (caller: Caller): Promise<void> => linearizable(deps, caller)
   const reports = new RateLimit(env.clock, reportRate)
   const drills = new DrillLease(deps)
+  const statusReader = new StatusReader({ ...deps, drills })
   return {
     ...createAdminCalls(deps),
     ...createMaintenanceCalls(deps),
@@ -204,10 +204,7 @@ function storedFormCalls(deps: HandlerDeps): MetaCalls {
     },
     status: async () => {
       requireLeader(deps)
-      const leader = await control.loadedLeader()
-      const status = composeStatus({ ...deps, drills }, await leader.status.run())
-      const buckets = await deps.machine.queries.erasureBuckets()
-      return buckets.length === 0 ? status : { ...status, erasure: erasureTotals(buckets.map(({ record }) => record)) }
+      return statusReader.read(await control.loadedLeader())
     },
     openSession: async (request) => {
       const reply = await write(toOpenSession(request, now()))

@@ -60,10 +60,12 @@ export class LogProbe {
 
   async #probe(): Promise<void> {
     this.#sinceProbeMs = 0
-    this.#error = await this.#task.run(() => writeLastAlive(this.#files, this.#env.clock.wallMs())).then(
-      () => undefined,
-      (error: unknown) => asStoreError(error, 'test the drive').message,
-    )
+    this.#error = await this.#task
+      .run(() => writeLastAlive(this.#files, this.#env.clock.wallMs()))
+      .then(
+        () => undefined,
+        (error: unknown) => asStoreError(error, 'test the drive').message,
+      )
     this.#writing = undefined
   }
 

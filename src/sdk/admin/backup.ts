@@ -19,7 +19,6 @@ import { preferHosts } from '../transport/addresses.ts'
 import type { BackupSummary } from '../api/admin-types.ts'
 import type { MetaCaller } from '../meta/calls.ts'
 import { abortReason, sleep } from '../call/scope.ts'
-import { canAppend } from '../../model/members/log-faults.ts'
 
 const silenceMs = 30_000
 /** Messages buffered before the stream is paused. */
@@ -76,7 +75,9 @@ function inOrder(
   members: readonly holdfast.v1.MetaStatus[],
   near: ReadonlySet<string>,
 ): { readonly id: string; readonly address: string }[] {
-  const able = ['follower', 'leader'].flatMap((role) => members.filter((one) => (canAppend(one) || role === 'leader') && one.role === role))
+  const able = ['follower', 'leader'].flatMap((role) =>
+    members.filter((one) => one.reachable && (!one.logFault || role === 'leader') && one.role === role),
+  )
   return able.flatMap(({ id, addresses }) => preferHosts(addresses, near).map((address) => ({ id, address })))
 }
 

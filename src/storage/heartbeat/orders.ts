@@ -322,7 +322,12 @@ function bodyOf(message: MetaOrder): { readonly disk: DiskNumber } | null | unde
 }
 
 /** Digests of the non-empty spans from `order.from` on, as many as fit one reply. */
-async function digestIds(slot: DiskSlot, order: holdfast.v1.DigestIds, clock: Clock, signal: AbortSignal): Promise<Outcome> {
+async function digestIds(
+  slot: DiskSlot,
+  order: holdfast.v1.DigestIds,
+  clock: Clock,
+  signal: AbortSignal,
+): Promise<Outcome> {
   const digester = new SpanDigester()
   const digests: SpanDigest[] = []
   let from = safeCounter(order.from, 'from')

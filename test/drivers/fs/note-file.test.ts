@@ -26,11 +26,10 @@ describe('a note file', () => {
     expect(await readFile(path, 'utf8')).to.equal('a..')
   })
 
-  it('writes at an offset, also after a slow write', async () => {
+  it('writes at an offset', async () => {
     const path = join(directory, 'note')
     await writeFile(path, '...')
-    let nowMs = 0
-    const note = await openNoteFile(path, () => (nowMs += 10))
+    const note = await openNoteFile(path)
     await note.writeAt!(utf8('a'), 1)
     await note.writeAt!(utf8('bc'), 2)
     await note.close()

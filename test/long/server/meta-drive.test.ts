@@ -42,7 +42,7 @@ describe('holdfast server: the drive of a meta member', () => {
   it('reports the only member while its drive hangs under a write', async () => {
     const a = machine('a')
     drive = mountLoopFilesystem(a.dir, 'xfs', '2G')
-    await a.start([])
+    await a.start(['--init'])
     await a.s3('PUT', '/pets')
     await put(a)
     drive.freeze()
@@ -86,7 +86,12 @@ describe('holdfast server: the drive of a meta member', () => {
   it('does not count a member until its full drive has space again', async () => {
     const b = machine('b')
     const filler = join(drive.path, 'filler')
-    spawnSync('sh', ['-c', 'fallocate -l $(($(df -B1 --output=avail "$1" | tail -1) - 500000)) "$0"', filler, drive.path])
+    spawnSync('sh', [
+      '-c',
+      'fallocate -l $(($(df -B1 --output=avail "$1" | tail -1) - 500000)) "$0"',
+      filler,
+      drive.path,
+    ])
     await untilNamed(b, /on machine a .*(is full|has space)/)
     expect((await b.cli('machine maintain c')).stderr).to.include('the cluster would stop')
     rmSync(filler)

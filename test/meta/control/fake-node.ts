@@ -133,6 +133,8 @@ export class FakeNode {
   faults: { path: string; reason: string }[] = []
   /** False while some of its directories are still being opened. */
   complete = true
+  /** It says that a disk which it has not registered is being opened. */
+  opening = false
   /** Client load since the last heartbeat. Undefined simulates an older version. */
   clients: holdfast.v1.ClientLoad.$Properties | undefined
   /** The next registration names a second disk, made of an empty directory. */
@@ -302,7 +304,14 @@ export class FakeNode {
   #beat(end: ServerEnd): void {
     if (this.#end !== end || end.closed || this.silent) return
     const { corrupt, faults, complete, clients } = this
-    const heartbeat = { sequence: ++this.#sequence, disks: [this.#report()], corrupt, faults, complete }
+    const heartbeat = {
+      sequence: ++this.#sequence,
+      disks: [this.#report()],
+      corrupt,
+      faults,
+      complete,
+      opening: this.opening,
+    }
     const more = { ...(clients === undefined ? {} : { clients }), ...(this.check ? { check: this.check } : {}) }
     end.receive({ heartbeat: { ...heartbeat, ...more, machine: this.machine } })
     this.#around.clock.after(500, () => this.#beat(end))

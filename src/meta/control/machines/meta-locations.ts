@@ -33,6 +33,13 @@ export function locateMetaNodes(topology: Topology, peers: readonly PeerStatus[]
     const machine = declared.has(resolved) ? resolved : (beside[0]?.machine ?? resolved)
     const zones = [...new Set(beside.map(({ record }) => record.zone))]
     const zone = peer.zone ?? (zones.length === 1 ? zones[0] : undefined)
-    return { id: peer.id, votes: peer.role !== 'learner', reachable: peer.reachable, logFault: peer.logFault, machine, zone }
+    return {
+      id: peer.id,
+      votes: peer.role !== 'learner',
+      reachable: peer.reachable,
+      logFault: peer.logFault,
+      machine,
+      zone,
+    }
   })
 }

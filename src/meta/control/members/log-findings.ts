@@ -14,7 +14,11 @@ const remedies: Readonly<Record<LogFault, string>> = {
 }
 
 /** One finding for each member. A failed write stops a member, so its last report also explains its silence. */
-export function logFindings(peers: readonly PeerStatus[], machineOf: (id: string) => string | undefined, spare: number): HealthFinding[] {
+export function logFindings(
+  peers: readonly PeerStatus[],
+  machineOf: (id: string) => string | undefined,
+  spare: number,
+): HealthFinding[] {
   const voters = peers.filter(({ role }) => role !== 'learner')
   const hasQuorum = voters.filter(canAppend).length >= majority(voters.length)
   const effect = hasQuorum ? showMetaMargin(spare) : 'writes fail'

@@ -30,7 +30,9 @@ export async function maintainMachine(
     const others = views.filter((one) => one !== view && !isInMaintenance(one)).flatMap(({ members }) => members)
     const harms = force ? [] : [...ofData, ...quorumHarms(parts, view, others)]
     if (harms.length > 0) {
-      const advice = faultAdvice(views.filter((one) => one !== view)) ?? 'wait for repair or for other machines, add a machine, or give --yes'
+      const advice =
+        faultAdvice(views.filter((one) => one !== view)) ??
+        'wait for repair or for other machines, add a machine, or give --yes'
       throw new StoreError('CONDITION_FAILED', `not done: maintain ${name}: without it, ${harms.join('; ')}: ${advice}`)
     }
     for (const { id } of view.nodes) await nodeAdmin.setMode(id, 'maintenance', forMs)
@@ -44,7 +46,9 @@ export async function maintainMachine(
 
 function faultAdvice(others: readonly MachineView[]): string | undefined {
   const faults = others.flatMap(({ name, members }) =>
-    members.flatMap(({ id, logFault }) => (logFault ? `meta ${id} on machine ${name} does not count, because ${logFaults[logFault]}` : [])),
+    members.flatMap(({ id, logFault }) =>
+      logFault ? `meta ${id} on machine ${name} does not count, because ${logFaults[logFault]}` : [],
+    ),
   )
   return faults.length === 0 ? undefined : `${faults.join('; ')}: repair that first`
 }

@@ -114,7 +114,17 @@ export function heartbeatFacts(
   const check = reported ? { suspect: reported.suspect, reason: oneLine(reported.reason) } : undefined
   const { complete, opening } = heartbeat
   const machine = oneLine(heartbeat.machine)
-  return { inflightBytes, disks, corrupt, faults, complete, opening, machine, check, clients: clientLoad(heartbeat.clients) }
+  return {
+    inflightBytes,
+    disks,
+    corrupt,
+    faults,
+    complete,
+    opening,
+    machine,
+    check,
+    clients: clientLoad(heartbeat.clients),
+  }
 }
 
 /** If a node does not report live bytes, all its used bytes count as chunk data. */

@@ -64,7 +64,10 @@ function unlessOlderNode(error: unknown): undefined {
   if (!isStoreError(error) || error.code !== 'INCOMPATIBLE_VERSION') throw error
 }
 
-async function* differingSpans(digests: readonly SpanDigest[], spans: AsyncIterable<KnownSpan>): AsyncGenerator<IdRange> {
+async function* differingSpans(
+  digests: readonly SpanDigest[],
+  spans: AsyncIterable<KnownSpan>,
+): AsyncGenerator<IdRange> {
   let at = 0
   /** Adjacent differing spans are merged. The gaps between them are empty. */
   let open: IdRange | undefined

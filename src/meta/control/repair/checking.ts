@@ -6,7 +6,9 @@ import type { Topology } from '../nodes/topology.ts'
 
 /** True if a replica is on a disk that is expected back. One that is pending deletion can serve as the last. */
 export function isAwaited({ disks }: Topology, replicas: readonly ReplicaRecord[]): boolean {
-  return replicas.some(({ disk, state }) => (state === 'current' || state === 'deleting') && disks.get(disk)?.check !== undefined)
+  return replicas.some(
+    ({ disk, state }) => (state === 'current' || state === 'deleting') && disks.get(disk)?.check !== undefined,
+  )
 }
 
 /** The replicas that repair does not replace until their check ends. */

@@ -72,8 +72,14 @@ export function healthOf(topology: Topology, stripe: StripeFacts): StripeHealth 
 }
 
 /** True when k members have a valid replica or one that is pending deletion, or pass `alsoCounts`. */
-export function canDecode(topology: Topology, { k, members, summary }: StripeFacts, alsoCounts?: (replicas: readonly ReplicaRecord[]) => boolean): boolean {
-  const readable = members.filter((own) => topology.counted(own).length + pendingDeletionOn(topology, own).length > 0 || alsoCounts?.(own))
+export function canDecode(
+  topology: Topology,
+  { k, members, summary }: StripeFacts,
+  alsoCounts?: (replicas: readonly ReplicaRecord[]) => boolean,
+): boolean {
+  const readable = members.filter(
+    (own) => topology.counted(own).length + pendingDeletionOn(topology, own).length > 0 || alsoCounts?.(own),
+  )
   return readable.length + (summary?.settled.length ?? 0) >= k
 }
 

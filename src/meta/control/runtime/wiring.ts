@@ -100,7 +100,10 @@ export function deletesOf(term: Controllers, rescan: (disk: DiskNumber) => void)
   })
 }
 
-export function checksOf({ context, topology, sessions, repair }: Controllers, { restart, scan }: Pick<PrivateControllers, 'restart' | 'scan'>): DiskChecks {
+export function checksOf(
+  { context, topology, sessions, repair }: Controllers,
+  { restart, scan }: Pick<PrivateControllers, 'restart' | 'scan'>,
+): DiskChecks {
   return new DiskChecks(context, {
     topology,
     sessions,

@@ -21,7 +21,11 @@ export function checkingChunks({ disks }: DiskChecks, others: number): number {
 }
 
 /** The finding stands for as long as the other findings may be incomplete. */
-export function checkingCodes({ disks, unheard, isCounting }: DiskChecks, checking: number, total: number): HealthFinding[] {
+export function checkingCodes(
+  { disks, unheard, isCounting }: DiskChecks,
+  checking: number,
+  total: number,
+): HealthFinding[] {
   const waits = Object.entries(activities).flatMap(([phase, activity]) => {
     const nodes = new Set(disks.flatMap(({ check, record }) => (check?.phase === phase ? record.node : [])))
     return nodes.size === 0 ? [] : `storage ${shortList([...nodes].sort())} ${activity}`

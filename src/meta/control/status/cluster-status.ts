@@ -118,7 +118,12 @@ export async function controlStatus(context: LeaderContext, sources: StatusSourc
     verdict,
     summary: summaryOf(verdict, counts, codes, repair.etaSeconds),
     codes,
-    notices: [...sources.topology.filesystems.notices(), ...smartNotices(sources.topology), ...overdue.notices, ...notices],
+    notices: [
+      ...sources.topology.filesystems.notices(),
+      ...smartNotices(sources.topology),
+      ...overdue.notices,
+      ...notices,
+    ],
     canLose,
     tolerance,
     ...(space && { space }),
@@ -197,7 +202,13 @@ function summaryOf(verdict: string, counts: Counts, codes: readonly HealthFindin
   if (sharing > 0) parts.push(`${plural(sharing, 'stripe member')} on a node with another member`)
   if (withoutSpare > 0) parts.push(`${withoutSpare} of them in stripes with no spare member`)
   if (missing + sharing > 0 && withoutNode > 0) parts.push('another storage node is needed')
-  if (parts.length === 0) parts.push(...codes.filter((code) => !('coveredBy' in code)).slice(0, 2).map((code) => code.summary))
+  if (parts.length === 0)
+    parts.push(
+      ...codes
+        .filter((code) => !('coveredBy' in code))
+        .slice(0, 2)
+        .map((code) => code.summary),
+    )
   else if (codes.some(({ code }) => code === 'PUTS_REFUSED')) parts.push('new objects are refused')
   if (counts.short > 0 && etaSeconds > 0) parts.push(`${duration(etaSeconds)} to full redundancy`)
   return `${verdict}: ${parts.join(', ')}`

@@ -13,10 +13,22 @@ import { checkingChunks } from './checking-status.ts'
 export type Totals = Pick<AppliedRecord, 'chunks' | 'objects' | 'bytes'>
 
 /** Nodes, capacity, and chunks by redundancy as known to the repair queue. */
-export function clusterSamples(topology: Topology, repair: Repair, checks: DiskChecks, { chunks, objects, bytes }: Totals): Sample[] {
+export function clusterSamples(
+  topology: Topology,
+  repair: Repair,
+  checks: DiskChecks,
+  { chunks, objects, bytes }: Totals,
+): Sample[] {
   const { lost, lastCopy, atRisk, degraded, short, exposed } = countsOf(repair, topology)
   const checking = checkingChunks(checks, chunks - short)
-  const states = { full: Math.max(0, chunks - short - checking), checking, lost, 'last-copy': lastCopy, 'at-risk': atRisk, degraded }
+  const states = {
+    full: Math.max(0, chunks - short - checking),
+    checking,
+    lost,
+    'last-copy': lastCopy,
+    'at-risk': atRisk,
+    degraded,
+  }
   const nodes = [...topology.nodes.values()].filter(({ record }) => record.mode !== 'decommissioned')
   const space = topology.space()
   return [

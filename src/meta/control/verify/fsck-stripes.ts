@@ -152,7 +152,10 @@ export class PageStripes {
   /** A stopped node is not being checked, and its operator needs the list of what cannot be read without it. */
   #isChecking({ record }: ListedChunk): boolean {
     const { disks } = this.#topology
-    return isAwaited(this.#topology, record.replicas.filter(({ disk }) => disks.get(disk)?.check?.phase !== 'stopped'))
+    return isAwaited(
+      this.#topology,
+      record.replicas.filter(({ disk }) => disks.get(disk)?.check?.phase !== 'stopped'),
+    )
   }
 
   #mayReturn({ chunk, record }: ListedChunk): boolean {

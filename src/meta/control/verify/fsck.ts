@@ -447,7 +447,10 @@ async function checkPage(walk: Walk, object: Content, page: number, from: number
     const loss = record && stripes.lossOf({ chunk: id, record })
     if (loss?.isChecking === true) for (const away of loss.away) checkReported(walk, away)
     // The record is outdated if its stripe has ended since it was read.
-    if (loss?.isChecking === false && (record?.stripe === undefined || context.points.chunk(id)?.stripe !== undefined)) {
+    if (
+      loss?.isChecking === false &&
+      (record?.stripe === undefined || context.points.chunk(id)?.stripe !== undefined)
+    ) {
       const sinceMs = awaySince(context, topology, loss.away, failures)
       damage.push({ offset, length, sinceMs, chunk: id, ruined: loss.isRuined })
     }

@@ -94,9 +94,6 @@ export function createMaintenanceCalls(deps: HandlerDeps) {
   } satisfies Partial<MetaCalls>
 }
 
-export function fsckParts(
-  { context, topology, verifier, health }: Leadership,
-  caller?: Caller,
-): FsckParts {
+export function fsckParts({ context, topology, verifier, health }: Leadership, caller?: Caller): FsckParts {
   return { context, topology, verifier, health, caller }
 }

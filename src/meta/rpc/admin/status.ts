@@ -91,7 +91,9 @@ function composeParts(
   const voters = whole.peers.filter(({ role }) => role !== 'learner')
   const ofOtherHistories = sources.replicator.peersOfOtherHistories?.().map(({ id }) => id) ?? []
   const listed = membersStatus(whole, sources.control.current)
-  const machineOf = (id: string): string | undefined => listed.find((one) => one.id === id)?.machine
+  // A name that was made from an address says no more than the id.
+  const machineOf = (id: string): string | undefined =>
+    listed.find((one) => one.id === id && !one.machine?.startsWith('host:'))?.machine
   const spare = spareVoters(voters, whole.solo)
   const meta = [
     ...logFindings(raft.peers, machineOf, spare),

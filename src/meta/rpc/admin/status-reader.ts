@@ -1,0 +1,50 @@
+/**
+ * Reads the status on the leader. Scans of the state wait for its drive. While that hangs, their last results stand in,
+ * so that a leader without a successor can still say what is wrong.
+ */
+
+import { StoreError } from '../../../model/errors.ts'
+import { logFaults } from '../../../model/members/log-faults.ts'
+import type { holdfast } from '../../../wire/messages.ts'
+import type { Leadership } from '../../control/leadership.ts'
+import { erasureTotals } from '../../control/status/erasure-totals.ts'
+import type { MetaMachine } from '../../state/machine.ts'
+import { composeStatus, type StatusSources } from './status.ts'
+
+const hungWaitMs = 500
+
+type Sources = StatusSources & { readonly machine: Pick<MetaMachine, 'queries'> }
+
+interface Scanned {
+  readonly control: Parameters<typeof composeStatus>[1]
+  readonly totals: Pick<holdfast.v1.StatusReply.$Properties, 'erasure'>
+}
+
+export class StatusReader {
+  readonly #sources: Sources
+  #last: Scanned | undefined
+
+  constructor(sources: Sources) {
+    this.#sources = sources
+  }
+
+  async read(leader: Leadership): Promise<holdfast.v1.StatusReply.$Properties> {
+    const { id, peers } = this.#sources.replicator.status()
+    const fault = peers.find((peer) => peer.id === id)?.logFault
+    const scan = this.#scan(leader)
+    await (fault === undefined ? scan : leader.context.within(hungWaitMs, scan).catch(() => leader.context.check()))
+    if (this.#last === undefined) {
+      throw new StoreError('IO', `meta ${id} cannot append to its log, because ${logFaults[fault ?? 'failing']}`)
+    }
+    return { ...composeStatus(this.#sources, this.#last.control), ...this.#last.totals }
+  }
+
+  async #scan(leader: Leadership): Promise<void> {
+    const control = await leader.status.run()
+    const buckets = await this.#sources.machine.queries.erasureBuckets()
+    this.#last = {
+      control,
+      totals: buckets.length === 0 ? {} : { erasure: erasureTotals(buckets.map(({ record }) => record)) },
+    }
+  }
+}

@@ -65,6 +65,7 @@ export const readingCalls: ReadonlySet<string> = new Set<SessionCall>([
   'jobLags',
   'listJobNotes',
   'listAlerts',
+  'listTasks',
   'drillStatus',
 ])
 
@@ -75,6 +76,7 @@ const backgroundCalls: Partial<Record<SessionCall, string>> = {
   claimDownloads: 'it renews a claim',
   announceGateway: 'it is a heartbeat',
   reportJournal: 'it is a heartbeat',
+  reportTasks: 'it is a heartbeat',
   reportHistory: 'the same files get the same verdict',
   reportReplica: 'it only makes a storage node verify a replica',
   reportUsage: 'reports are numbered',

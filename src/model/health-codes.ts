@@ -421,6 +421,8 @@ export interface HealthFinding {
   readonly code: HealthCodeName
   readonly severity: 'notice' | 'warning' | 'critical'
   readonly summary: string
+  /** What it is about, so that an alert is sent for each further one. It stays on the leader. */
+  readonly subjects?: readonly string[]
 }
 
 /** Undefined for an unknown code from a newer leader. */

@@ -40,11 +40,12 @@ function distinct(alerts: readonly Alert[]): Alert[] {
   return [...new Map(alerts.map((alert) => [`${alert.code} ${alert.summary}`, alert])).values()]
 }
 
-function titleOf({ firing, resolved, reason }: News, { clusterId, target }: MessageContext): string {
+function titleOf({ firing, resolved, effects = [], reason }: News, { clusterId, target }: MessageContext): string {
   const [first, ...others] = distinct(reason === 'resolved' ? resolved : firing)
   const prefix = `[holdfast ${clusterId.slice(0, 8)}]`
   if (first === undefined) return `${prefix} test of alert target ${target}`
-  const state = reason === 'firing' ? first.severity : reason === 'reminder' ? 'still open' : reason
+  const worst = ['critical', 'warning'].find((one) => [...firing, ...effects].some(({ severity }) => severity === one))
+  const state = reason === 'firing' ? (worst ?? first.severity) : reason === 'reminder' ? 'still open' : reason
   const where = first.machine && ` on ${first.machine}`
   const more = others.length === 0 ? '' : `, and ${others.length} more`
   return oneLine(`${prefix} ${first.isDrill === true ? 'drill, ' : ''}${state}: ${first.code}${where}${more}`)
@@ -84,6 +85,9 @@ export function composeMessage(news: News, context: MessageContext): Message {
     news.reason === 'test' ? [`This is a test. Alerts of this cluster reach the target ${target}.`] : [],
     ...findings.slice(0, detailedMax),
     findings.slice(detailedMax).map(([head = '']) => head),
+    (news.effects ?? [])
+      .slice(0, detailedMax)
+      .map(({ code, severity, summary }) => `Also ${code} (${severity}): ${summary}`),
     incidents.map(incidentLine),
     [
       ...(observation === undefined ? [] : [`Status: ${observation.summary}`]),

@@ -1,13 +1,14 @@
 /** Decides from a target's delivery record what it must be told, and updates the record. */
 
 import { dayMs, timingOf } from '../../model/alerts/code-policy.ts'
-import { type Alert, type DeliveryRecord, syncLimits } from '../../model/alerts/sync.ts'
+import { type Alert, type Condition, type DeliveryRecord, syncLimits } from '../../model/alerts/sync.ts'
 import { type Assessment, keyOf } from './tracker.ts'
 
 export interface News {
   /** The most important first. */
   readonly firing: readonly Alert[]
   readonly resolved: readonly Alert[]
+  readonly effects?: readonly Condition[]
   /** What the message is sent for. */
   readonly reason: 'firing' | 'reminder' | 'resolved' | 'test'
 }
@@ -48,10 +49,11 @@ export function newsOf(record: DeliveryRecord, assessment: Assessment, ageMs: nu
   const firing = [...assessment.due, ...(hasNew ? assessment.pending : [])]
     .map((alert) => ({ ...alert, sinceMs: (find(record.open, alert) ?? alert).sinceMs }))
     .sort((a, b) => weightOf(b) - weightOf(a))
-  if (hasNew) return { firing, resolved, reason: 'firing' }
-  if (resolved.length > 0) return { firing, resolved, reason: 'resolved' }
+  const news = { firing, resolved, effects: assessment.effects }
+  if (hasNew) return { ...news, reason: 'firing' }
+  if (resolved.length > 0) return { ...news, reason: 'resolved' }
   const isRepeated = firing.some((alert) => ageMs >= (timingOf(alert)?.repeatMs ?? dayMs))
-  return isRepeated ? { firing, resolved, reason: 'reminder' } : undefined
+  return isRepeated ? { ...news, reason: 'reminder' } : undefined
 }
 
 function without(alerts: readonly Alert[], others: readonly Alert[]): Alert[] {

@@ -21,8 +21,8 @@ export interface Step {
   readonly wallMs: number
   /** The alerts that a target has been told of. */
   readonly reported: readonly Alert[]
-  /** True for a condition that is muted, or explained by planned work. */
-  readonly isExcused: (condition: Condition) => boolean
+  readonly isMuted: (condition: Condition) => boolean
+  readonly isPlanned: (condition: Condition) => boolean
   readonly hasPlannedWork: boolean
 }
 
@@ -32,6 +32,8 @@ export interface Assessment {
   readonly due: readonly Alert[]
   /** Urgent, and not due yet. They join a message that is sent anyway. */
   readonly pending: readonly Alert[]
+  /** They follow from a failure that is reported. A message lists them, but they cause none. */
+  readonly effects: readonly Condition[]
   /** The keys of the conditions that are gone, each with the time of that, if it is known. */
   readonly resolved: ReadonlyMap<string, number | undefined>
 }
@@ -58,26 +60,35 @@ export class AlertTracker {
   /** For a condition of the machine itself, such as a lost leader. It resolves nothing. */
   raise(condition: Condition, sinceMs: number): Assessment {
     const history = Object.assign(this.#of(condition, sinceMs), { isPresent: true, absentMs: 0 })
-    return { due: [{ ...condition, sinceMs: history.sinceMs }], pending: [], resolved: new Map() }
+    return { due: [{ ...condition, sinceMs: history.sinceMs }], pending: [], effects: [], resolved: new Map() }
   }
 
   step(step: Step): Assessment {
     const causes = step.conditions.filter((condition) => timingOf(condition)?.role === 'cause')
     const [due, pending]: [Alert[], Alert[]] = [[], []]
+    const effects: Condition[] = []
+    const isReported = causes.some(
+      (cause) => cause.isCovered !== true && !step.isPlanned(cause) && !step.isMuted(cause),
+    )
+    const isPlanned = step.hasPlannedWork || causes.some(step.isPlanned)
     for (const condition of step.conditions) {
       const timing = timingOf(condition)
       if (timing === undefined) continue
       const history = this.#of(condition, step.wallMs)
       const elapsedMs = history.isPresent || history.absentMs > 0 ? step.elapsedMs : 0
       Object.assign(history, { condition, isPresent: true, absentMs: 0 })
-      const isExplained = timing.role === 'effect' && (causes.length > 0 || step.hasPlannedWork)
-      if (condition.isCovered === true || isExplained || step.isExcused(condition)) continue
+      if (condition.isCovered === true || step.isMuted(condition) || step.isPlanned(condition)) continue
+      // A muted cause explains nothing, because the mute is for its own code.
+      if (timing.role === 'effect' && (isReported || isPlanned)) {
+        if (isReported) effects.push(condition)
+        continue
+      }
       history.presentMs = Math.min(history.presentMs + elapsedMs, timing.delayMs)
       const alert = { ...condition, sinceMs: history.sinceMs }
       if (history.presentMs >= timing.delayMs || condition.isDrill === true) due.push(alert)
       else if (timing.delayMs <= urgentMs) pending.push(alert)
     }
-    return { due, pending, resolved: this.#resolve(step) }
+    return { due, pending, effects, resolved: this.#resolve(step) }
   }
 
   #resolve({ conditions, reported, elapsedMs, wallMs }: Step): Assessment['resolved'] {

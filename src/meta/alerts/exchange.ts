@@ -124,7 +124,7 @@ export class AlertExchange {
     const codes = targets.flatMap(({ id, name }): HealthFinding[] => {
       const { error, failures, machine: sender } = this.recordOf(id)
       const summary = `machine ${sender} cannot deliver to alert target ${name}: ${error}; "holdfast alert test ${name}" tries again`
-      return failures < 2 ? [] : [{ code: 'ALERT_FAILING', severity: 'warning', summary }]
+      return failures < 2 ? [] : [{ code: 'ALERT_FAILING', severity: 'warning', summary, subjects: [name] }]
     })
     const hasSuspended = targets.some((target) => isSuspended(this.#deps, target))
     if (!hasSuspended && targets.some(({ kind }) => kind !== 'heartbeat')) return { codes, notices: [] }

@@ -2,7 +2,7 @@
 
 import { timingOf, urgentMs } from '../../model/alerts/code-policy.ts'
 import { type Condition, type Observation, syncLimits } from '../../model/alerts/sync.ts'
-import type { HealthCodeName } from '../../model/health-codes.ts'
+import type { HealthCodeName, HealthFinding } from '../../model/health-codes.ts'
 import type { holdfast } from '../../wire/messages.ts'
 
 type Status = holdfast.v1.StatusReply.$Properties
@@ -15,25 +15,26 @@ function named({ id, machine }: { readonly id?: string | null; readonly machine?
 /** What the codes are about that have one finding for several things. */
 function subjectsOf(status: Status): Partial<Record<HealthCodeName, readonly Subject[]>> {
   const nodes = (status.nodes ?? []).filter(({ mode }) => mode !== 'decommissioned')
-  const disks = (wanted: string): Subject[] =>
+  const disks = (isMeant: (disk: holdfast.v1.DiskStatus.$Properties) => boolean, withFaults = false): Subject[] =>
     nodes.flatMap(({ id, machine, disks: own, faults }) => {
-      const listed = (own ?? []).filter(({ state }) => state === wanted).length
+      const numbers = (own ?? []).filter(isMeant).map(({ number }) => number)
       // After a restart, a failed disk is also a directory that cannot be opened.
-      const length = Math.max(listed, wanted === 'failed' ? (faults?.length ?? 0) : 0)
-      return Array.from({ length }, (_, at) => named({ id: `${id}/${at}`, machine: machine ?? '' }))
+      const closed = (faults ?? []).map(
+        ({ path }) => own?.findLast((disk) => disk.path === path)?.number ?? path?.slice(-64),
+      )
+      return [...new Set(withFaults ? [...numbers, ...closed] : numbers)].map((disk) => ({
+        subject: `${id}/${disk}`,
+        machine: machine ?? '',
+      }))
     })
   return {
     NODE_DOWN: nodes.filter(({ health }) => health === 'down').map(named),
     META_DOWN: (status.meta ?? []).filter(({ reachable }) => !reachable).map(named),
     GATEWAY_DOWN: (status.gateways ?? []).filter(({ state }) => state === 'down').map(named),
-    DISK_FAILED: disks('failed'),
-    DISK_READ_ONLY: disks('read-only'),
-    DISK_SUSPECT: disks('suspect'),
-    DISK_FAILING: nodes.flatMap(({ id, machine, disks: own }) =>
-      (own ?? []).flatMap(({ number, smart }) =>
-        smart === 'failing' ? named({ id: `${id}/${number}`, machine: machine ?? '' }) : [],
-      ),
-    ),
+    DISK_FAILED: disks(({ state }) => state === 'failed', true),
+    DISK_READ_ONLY: disks(({ state }) => state === 'read-only'),
+    DISK_SUSPECT: disks(({ state }) => state === 'suspect'),
+    DISK_FAILING: disks(({ smart }) => smart === 'failing'),
   }
 }
 
@@ -46,7 +47,8 @@ export function observationOf(status: Status, down: readonly string[]): Observat
     const [code, severity] = [finding.code ?? '', finding.severity ?? '']
     const position = findings.filter((other) => other.code === code).indexOf(finding)
     const machine = (code === 'MACHINE_DOWN' && down[position]) || ''
-    const listed = (position === 0 && known[code as HealthCodeName]) || []
+    const own = (finding as HealthFinding).subjects?.map((id) => named({ id: id.slice(0, 128) }))
+    const listed = own ?? ((position === 0 && known[code as HealthCodeName]) || [])
     const subjects = listed.length > 0 ? listed : [{ subject: machine || String(position), machine }]
     const shared = {
       code,
@@ -65,6 +67,9 @@ export function observationOf(status: Status, down: readonly string[]): Observat
     summary: (status.summary ?? '').slice(0, syncLimits.summaryMax),
     conditions: conditions.toSorted((a, b) => isFurther(a) - isFurther(b)).slice(0, syncLimits.conditionsMax),
     maintained: (status.nodes ?? []).flatMap(({ mode, machine }) => (mode === 'maintenance' && machine) || []),
+    reporting: (status.nodes ?? []).flatMap(
+      ({ health, disks, machine }) => (health === 'up' && disks?.some(({ unheard }) => !unheard) && machine) || [],
+    ),
     incidents: (status.incidents ?? []).map((one) => ({
       id: one.id ?? 0,
       title: `${one.kind} ${one.subject}`,

@@ -30,7 +30,7 @@ export function jobFindings(lags: readonly JobLag[], overdue: ReadonlySet<JobLag
     what: (lag: JobLag) => string,
   ): HealthFinding[] => {
     const lines = active.filter(applies).map((lag) => `${describeJob(lag)} ${what(lag)}`)
-    return warningOf(code, lines)
+    return warningOf(code, lines).map((one) => ({ ...one, subjects: active.filter(applies).map(describeJob) }))
   }
   return [
     ...finding(

@@ -62,6 +62,8 @@ export interface Observation {
   readonly conditions: readonly Condition[]
   /** The machines in maintenance. */
   readonly maintained: readonly string[]
+  /** The machines with a storage node that has reported to this leader. */
+  readonly reporting: readonly string[]
   readonly incidents: readonly IncidentTimes[]
 }
 

@@ -36,6 +36,8 @@ const stopMs = 2000
 const hourMs = 3_600_000
 /** Longer than the pause of systemd or Docker between two starts. */
 const windowMs = 90_000
+/** A server that has run for this long is in no restart loop. */
+const steadyMs = 5 * 60_000
 const testsKeptMax = 32
 
 export class Alerter {
@@ -45,6 +47,7 @@ export class Alerter {
   readonly #cache: AlertCache
   readonly #members: AlertMembers
   readonly #restarts: PlannedRestarts
+  readonly #startMs: number
   readonly #tracker = new AlertTracker()
   /** By request id. */
   readonly #tests = new Map<string, Promise<Sent>>()
@@ -59,6 +62,7 @@ export class Alerter {
 
   constructor(env: AlertEnv) {
     this.#env = env
+    this.#startMs = env.clock.monotonicMs()
     this.#cache = new AlertCache(env, () => ({
       ...this.#saved,
       records: this.#targets.flatMap(({ isHeartbeat, record }) => (isHeartbeat ? [] : record)),
@@ -155,6 +159,7 @@ export class Alerter {
     if (adopted.length > 0) this.#cache.saveSoon()
     if (observation === undefined || this.#stopped !== undefined) return
     const { conditions, maintained } = observation
+    this.#restarts.seen(observation.reporting)
     const isStarting = this.#restarts.ownMs > 0
     const isPlanned = ({ code, machine }: Condition): boolean => {
       if (machine === '') return isStarting && code !== 'CHUNKS_LOST'
@@ -166,7 +171,8 @@ export class Alerter {
       elapsedMs: Math.min(this.#unobservedMs, 2 * pollMs),
       wallMs: this.#env.clock.wallMs(),
       reported: this.#targets.flatMap(({ record }) => [...record.open, ...record.missed]),
-      isExcused: (condition) => this.#isMuted(condition.code) || isPlanned(condition),
+      isMuted: ({ code }) => this.#isMuted(code),
+      isPlanned,
       hasPlannedWork: maintained.length > 0,
     })
     this.#observation = observation
@@ -176,7 +182,7 @@ export class Alerter {
   }
 
   #act(assessment: Assessment): void {
-    const isCritical = [...assessment.due, ...assessment.pending].some(
+    const isCritical = [...assessment.due, ...assessment.pending, ...assessment.effects].some(
       ({ severity, isDrill }) => severity === 'critical' && isDrill !== true,
     )
     const isFailing = this.#targets.some(({ isHeartbeat, record }) => !isHeartbeat && record.error !== '')
@@ -223,6 +229,11 @@ export class Alerter {
     return error
   }
 
+  /** The next start may then be unable to read the targets, so this run must send. */
+  get #mayHaveLostDrive(): boolean {
+    return this.#cache.hasWritten || this.#env.clock.monotonicMs() - this.#startMs > steadyMs
+  }
+
   #save(): Promise<boolean> {
     return withTimeout(this.#env.clock, stopMs, this.#cache.save(), () => false)
   }
@@ -253,7 +264,7 @@ export class Alerter {
       return
     this.#saved = { ...this.#saved, failureReportedMs: sinceMs }
     // If the time cannot be saved, only a start at the beginning of an hour sends, and it outlasts that window.
-    const leftMs = (await this.#save()) ? 0 : windowMs - (sinceMs % hourMs)
+    const leftMs = (await this.#save()) || this.#mayHaveLostDrive ? 0 : windowMs - (sinceMs % hourMs)
     if (leftMs < 0) return
     const summary = `the server of machine ${machine} cannot run: ${error.message}`.slice(0, syncLimits.summaryMax)
     const firing = [{ code, severity: 'critical', subject: machine, machine, summary, sinceMs }]

@@ -29,6 +29,7 @@ export const nothingSaved: SavedAlerts = {
 }
 
 export class AlertCache {
+  hasWritten = false
   readonly #env: AlertEnv
   readonly #writer: Coalescer<boolean>
   /** Undefined while there is no file. */
@@ -72,6 +73,7 @@ export class AlertCache {
     try {
       await this.#env.directory.write(fileName, text)
       this.#written = text
+      this.hasWritten = true
       return true
     } catch (error) {
       this.#env.log.warn('alert settings not saved', { reason: asStoreError(error, 'save the alerts').message })

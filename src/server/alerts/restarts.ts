@@ -45,6 +45,12 @@ export class PlannedRestarts {
     }
   }
 
+  /** A storage machine makes no report. Once it is seen to run, it is no longer starting. */
+  seen(machines: readonly string[]): void {
+    for (const machine of machines)
+      if (!this.#reports.has(machine)) this.#reports.set(machine, { atMs: Number.NEGATIVE_INFINITY, untilMs: 0 })
+  }
+
   has(machine: string): boolean {
     return this.#clock.monotonicMs() < (this.#reports.get(machine)?.untilMs ?? this.#startEndMs)
   }

@@ -15,7 +15,7 @@ function condition(code: string, more: Partial<Condition> = {}): Condition {
 }
 
 /** Returns a function that shows conditions for some seconds, and returns the reasons of the messages meanwhile. */
-function watcher() {
+function watcher(muted = '') {
   const tracker = new AlertTracker()
   let [record, wallMs] = [emptyRecord('t'), 0]
   return (seconds: number, ...conditions: Condition[]): string[] => {
@@ -26,7 +26,8 @@ function watcher() {
         elapsedMs: 10_000,
         wallMs,
         reported: record.open,
-        isExcused: () => false,
+        isMuted: ({ code }: Condition) => code === muted,
+        isPlanned: () => false,
         hasPlannedWork: false,
       }
       const news = newsOf(record, tracker.step(step), wallMs - record.deliveredMs)
@@ -70,7 +71,9 @@ describe('alerts', () => {
   it('report a second failed disk, and a higher severity once', () => {
     const show = watcher()
     const failed = (count: number, severity: string): readonly Condition[] => {
-      const nodes = [{ id: 'b', machine: 'b', disks: Array.from({ length: count }, () => ({ state: 'failed' })) }]
+      const nodes = [
+        { id: 'b', machine: 'b', disks: Array.from({ length: count }, (_, number) => ({ number, state: 'failed' })) },
+      ]
       return observationOf({ codes: [{ code: 'DISK_FAILED', severity }], nodes }, []).conditions
     }
     const steps = [
@@ -81,6 +84,19 @@ describe('alerts', () => {
       failed(2, 'critical'),
     ]
     expect(steps.map((conditions) => show(60, ...conditions).length)).to.eql([1, 1, 1, 0, 0])
+  })
+
+  it('report the effect of a muted cause', () => {
+    expect(watcher('DISK_FAILED')(400, disk, condition('CHUNKS_LAST_COPY'))).to.eql(['firing'])
+  })
+
+  it('report a disk that fails just after another was replaced, and not the same one after a restart', () => {
+    const show = watcher()
+    const failed = (number: number, faults: { path: string }[] = []): readonly Condition[] => {
+      const nodes = [{ id: 'b', faults, disks: [{ number, path: '/a', state: 'failed' }] }]
+      return observationOf({ codes: [{ code: 'DISK_FAILED' }], nodes }, []).conditions
+    }
+    expect([failed(2), failed(2, [{ path: '/a' }]), failed(5)].map((one) => show(60, ...one).length)).to.eql([1, 0, 1])
   })
 
   it('resolve nothing while the leader cannot know', () => {

@@ -62,9 +62,14 @@ async function checkEmpty(env: PathEnv, facts: PathFacts, { path, mayBeEmpty, ma
 function checkId({ machine, paths }: PathFacts, { path, oldId, openIds }: PathToOpen, diskId: string): void {
   const place = { machine, path }
   if (diskId === oldId && paths.includes(path)) {
-    const advice = openIds.includes(diskId)
-      ? `mount the new drive at another path and add --with PATH, which keeps every replica. Without a free bay, run ${diskCommand('remove', place)} first`
-      : `unmount it, mount the new drive there, and repeat the command. If the old one works again, run ${diskCommand('activate', place)}`
+    if (openIds.includes(diskId)) {
+      const advice =
+        'To replace a working disk, mount the new drive at another path and add --with PATH, or see "holdfast help disks/replacing"'
+      throw changeRefused(
+        `the disk at ${machine}:${path} is in service. If you have just replaced it, nothing is left to do. ${advice}`,
+      )
+    }
+    const advice = `unmount it, mount the new drive there, and repeat the command. If the old one works again, run ${diskCommand('activate', place)}`
     throw changeRefused(`${machine}:${path} still holds the old disk: ${advice}`)
   }
   if (openIds.includes(diskId) && !paths.includes(path))

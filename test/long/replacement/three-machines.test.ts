@@ -39,7 +39,7 @@ describe('long: replacing disks on three machines', () => {
     expect(JSON.parse(await a.ok('disk ls --json'))).to.have.length(3)
     await expectWhole(b, [b.disk])
     expect(await a.ok('machine ls')).not.to.include('failed')
-    expect(await refusalOf(a, `disk replace b:${b.disk} --yes`)).to.include('still holds the old disk')
+    expect(await refusalOf(a, `disk replace b:${b.disk} --yes`)).to.include('nothing is left to do')
   })
 
   it('takes the old disk back, and drains it again', async () => {

@@ -125,7 +125,7 @@ class DiskOperation {
     const old = this.#old
     const open = { ...this.#toOpen(this.#request.newPath ?? this.#path), oldId: old?.record.id }
     const isElsewhere = open.path !== this.#path
-    if (old !== undefined && isElsewhere && this.#mayWork(old)) return this.#replaceWorking(old, { open })
+    if (old !== undefined && isElsewhere && this.#disks.mayWork(old)) return this.#replaceWorking(old, { open })
     const change = { open, drop: isElsewhere ? this.#ownPath : undefined }
     await this.#check(change, old)
     const lostChunks = await this.#lostWith(old)
@@ -139,11 +139,6 @@ class DiskOperation {
   async #dataBeside({ path }: DiskView): Promise<string> {
     if (this.#disks.server === undefined) return ''
     return (await this.#disks.ask({ leaving: path, checkOnly: true })).dataDirectory ?? ''
-  }
-
-  /** Also true while its node restarts. */
-  #mayWork({ absent, record }: DiskView): boolean {
-    return !absent && record.state !== 'failed'
   }
 
   async #replaceWorking(old: DiskView, change: Opening): Promise<Reply> {
@@ -165,7 +160,7 @@ class DiskOperation {
   async remove(): Promise<Reply> {
     const old = this.#old
     const { server, node } = this.#disks
-    if (old !== undefined && this.#mayWork(old) && (server !== undefined || isInUse(old))) {
+    if (old !== undefined && this.#disks.mayWork(old) && (server !== undefined || isInUse(old))) {
       if (node.health === 'down')
         throw refusal(
           `node ${node.id} is down: start it. If its machine is lost, run "holdfast machine remove ${node.machine}"`,
@@ -178,12 +173,11 @@ class DiskOperation {
     }
     if (this.#request.disk === 0 && this.#isTaken(this.#path))
       throw refusal(`name the disk at ${this.#path} by its number`)
-    const lostChunks = await this.#lostWith(old)
     const drop = server === undefined && old !== undefined ? undefined : this.#ownPath
-    if (drop !== undefined) {
-      await this.#check({ drop })
-      await this.#disks.drop(drop)
-    }
+    // This refusal comes first, because the next one advises --yes, which skips both.
+    if (drop !== undefined) await this.#check({ drop })
+    const lostChunks = await this.#lostWith(old)
+    if (drop !== undefined) await this.#disks.drop(drop)
     if (old !== undefined) await this.#disks.remove(old)
     return { lostChunks }
   }

@@ -60,6 +60,12 @@ export class NodeDisks {
     return disk.absent && disk.path !== '' && this.all.some((other) => other.path === disk.path && isLater(other))
   }
 
+  /** Also true while its node restarts, or is still opening it. */
+  mayWork(disk: DiskView): boolean {
+    const isFault = this.node.faults.some(({ path }) => path === disk.path || disk.path === '')
+    return disk.record.state !== 'failed' && !(disk.absent && (disk.gone || isFault || this.isReplaced(disk)))
+  }
+
   /** The path that the machine gives up together with the disk. */
   ownPath(disk: DiskView): string | undefined {
     return this.isReplaced(disk) || disk.path === '' ? undefined : disk.path

@@ -83,7 +83,7 @@ export class DiskRetirement {
     const { node, server } = disks
     const path = disk.record.drain === undefined || server === undefined ? undefined : disks.ownPath(disk)
     const isClosed = async (): Promise<boolean> => !(await disks.ask({ drop: path, checkOnly: true })).restartsNode
-    const isOpening = disk.absent && !disk.gone && !node.faults.some((fault) => fault.path === disk.path)
+    const isOpening = disk.absent && disks.mayWork(disk)
     if (server === undefined && isOpening) return
     if (path === undefined || (disk.absent && (await isClosed()))) return disks.remove(disk)
     if (isOpening || !this.#maySpare(node)) return

@@ -25,7 +25,7 @@ describe('controllers: disk changes', () => {
     changes = []
     const ask = async (_machine: string, _action: string, change: DiskChange): Promise<object> => {
       if (change.checkOnly !== true) changes.push(change)
-      return { restartsNode: false }
+      return { restartsNode: change.checkOnly === true }
     }
     const machines = (): Partial<MachineRecord>[] => [
       { name: 'alpha', role: 'storage', storageIds: ['s1'], publicKey: new Uint8Array(1) },
@@ -104,6 +104,17 @@ describe('controllers: disk changes', () => {
     await world.advance(4000)
     expect(changes).to.eql([])
     await world.until('the machine is told to close it', () => changes.length > 0)
+  })
+
+  it('does not take a disk for dead that its node is still opening', async () => {
+    await make(3)
+    await chunkOn(1, 2, 3)
+    world.node(1).complete = false
+    await restartWithNewDisk('/disks/b')
+    expect(await direct('remove', true)).to.equal('done')
+    await world.advance(5000)
+    expect(changes).to.eql([])
+    expect(await isKept()).to.equal(true)
   })
 
   it('ends a drain on request', async () => {

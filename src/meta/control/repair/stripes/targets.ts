@@ -79,7 +79,8 @@ function rankingFor(
     const beside = onMachine.get(machine) ?? 0
     if (crowding === 'machine' && !relieves(target)) return undefined
     if (beside > besideNow && (isBalanced || (keepsMachineLimit && beside >= stripe.m))) return undefined
-    if (own.some((copy) => copy.node === node && copy.disk !== moving)) return undefined
+    if (own.some((copy) => copy.node === node && copy.disk !== moving && !topology.isDraining(copy.disk)))
+      return undefined
     const isFull = (inZone.get(zone) ?? 0) >= stripe.m
     if (isFull && (leavesZone || (isBalanced && own.every((copy) => copy.zone !== zone)))) return undefined
     const rank = (isFull ? inFullZone : 0) + beside * perMemberOnMachine

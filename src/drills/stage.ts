@@ -142,7 +142,7 @@ export class Stage {
   /** Returns undefined if no meta node answers in time. */
   async #pollStatus(): Promise<ClusterStatus | undefined> {
     const { store, signal } = this.#parts
-    return store.admin.status({ signal, timeoutMs: statusTimeoutMs }).catch((error: unknown) => {
+    return store.admin.status({ signal, timeoutMs: statusTimeoutMs, adaptiveTimeout: true }).catch((error: unknown) => {
       if (!isStoreError(error) || signal.aborted) throw error
       return undefined
     })

@@ -11,7 +11,7 @@ export async function clusterSections(
   { store: { admin }, limits }: Run,
   hasLeader: boolean,
 ): Promise<Record<string, unknown>> {
-  const options = { ...limits, timeoutMs: callMs }
+  const options = { ...limits, timeoutMs: callMs, adaptiveTimeout: true }
   const ofLeader = {
     status: () => admin.status(options),
     nodeVersions: () => admin.version.status(options),

@@ -42,7 +42,7 @@ function Start({ scenario, onChange }: { readonly scenario: ScenarioSummary; rea
     }
   }
   return (
-    <Action label="Run live" title={`Run live: ${scenario.title}`} submit="Check" run={preview} onClose={onChange}>
+    <Action label="Run" title={`Run live: ${scenario.title}`} submit="Check" run={preview} onClose={onChange}>
       <p>The cluster first checks that it can afford this failure. The check changes nothing.</p>
     </Action>
   )

@@ -83,6 +83,15 @@ requires(...siteRequirements()).describe('the guide to holdfast server, on three
     await untilHealthy()
   })
 
+  it('offers live drills in a console that other machines reach', async () => {
+    const origin = 'https://10.0.0.2:7490'
+    const curl = `curl -sS --fail-with-body --cacert ca.pem -b jar -c jar -H 'origin: ${origin}' -H 'content-type: application/json'`
+    const host = site.machine(1)
+    await host.run(`sudo cat ${data}/security/admin-key.json | ${curl} -d @- ${origin}/api/login`)
+    expect(await host.run(`${curl} ${origin}/api/drill`)).to.include('"scenarios":[]')
+    expect(await host.run(`${curl} ${origin}/api/drill/live`)).to.include('"name":"lose-machine"')
+  })
+
   it('replaces a dead machine with one remove and one join', async () => {
     await site.run({ machines: [1], ...guide.next('token create') })
     await site.powerOff(3)

@@ -176,13 +176,7 @@ export function createClient(ports: Env, options: ClientOptions, tuning?: Partia
       [leases, freeing, download.claims, download.reports].flatMap((part) => part?.close(releaseMs) ?? []),
     )
     await once?.close(Math.max(releaseMs / 2, releaseMs - (env.clock.monotonicMs() - closedMs)))
-    placements.close()
-    writes.close()
-    upload.turns.close()
-    streams.close()
-    relay?.uploads.close()
-    reads?.close()
-    leader.close()
+    for (const part of [placements, writes, upload.turns, streams, relay?.uploads, reads, leader]) part?.close()
     await env.net.close()
   }
 

@@ -2,7 +2,6 @@
 
 import { access } from './access.ts'
 import { journal } from './journal.ts'
-import { assertions } from './recovery/assertions.ts'
 import { recovery } from './recovery/list.ts'
 import { usage } from './usage.ts'
 import { simulatedRecovery } from './recovery/simulated.ts'
@@ -453,7 +452,6 @@ export const mutants: readonly Mutant[] = [
   ...versioning,
   ...uploads,
   ...usage,
-  ...assertions,
   ...recovery,
   ...journal,
   ...volumes,

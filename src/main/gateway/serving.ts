@@ -34,6 +34,7 @@ const gatherBytes = 96 * 1024 * 1024
 /** Of one process. */
 const connectionsMax = 4096
 const probeMs = 500
+const notHttp = new S3Error('BadRequest', 'An error occurred when parsing the HTTP request.')
 
 /** The S3 port of this process, or of its workers. */
 export interface Serving {
@@ -129,7 +130,6 @@ async function listen(
         () => false,
       ),
   })
-  const notHttp = new S3Error('BadRequest', 'An error occurred when parsing the HTTP request.')
   const server = await listenRawWeb(settings.host, settings.port, handler, {
     purpose: 'S3',
     connectionsMax,

@@ -33,7 +33,7 @@ export async function followJobs(
   for (let after: number | undefined; !signal.aborted; ) {
     const startMs = performance.now()
     const wait = after === undefined ? {} : { after, waitMs: pollMs }
-    const list = await store.admin.jobs.list({ ...wait, signal }).catch((error: unknown) => void task.failed(error))
+    const list = await store.admin.jobs.list({ ...wait, signal }).catch((error: unknown) => task.failed(error))
     // A start fails if the log cannot be opened. The next poll tries again.
     if (list !== undefined && !signal.aborted)
       await task.run(() => setRunning(list.jobs.length > 0)).catch(() => undefined)

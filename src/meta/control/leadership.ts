@@ -179,7 +179,7 @@ export class Leadership {
       down: (record) => this.incidents.gatewayDown(record),
       located: () => this.processes.save(),
     })
-    this.tasks = taskHealthOf(context, this.processes)
+    this.tasks = taskHealthOf(this, this.processes)
     this.loaded = this.#load()
     this.histories = new HistoryControl(context, this)
     this.sessions = new Sessions(context, this, this.loaded)

@@ -49,7 +49,12 @@ export function createTaskCalls(deps: HandlerDeps): Pick<MetaCalls, 'listTasks' 
       }
       // On a server, the replicator has the certificate of the gateway.
       const known = principal.kind === 'node' ? leader.processes.machinesOf('gateway').get(principal.node) : undefined
-      const account = principal.kind === 'anonymous' ? 'anonymous' : accountOf(principal)
+      const account =
+        principal.kind === 'anonymous'
+          ? 'anonymous'
+          : principal.kind === 'user'
+            ? `user:${principal.name}`
+            : accountOf(principal)
       leader.tasks.table.reported({ kind, id, machine: known ?? request.machine }, tasks, account)
       return {}
     },

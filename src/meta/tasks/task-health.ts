@@ -25,9 +25,9 @@ const waitingMax = { ms: 10 * 60_000, failures: 10 }
 const namedMax = 3
 
 const kinds = [
-  { state: 'stopped', code: 'TASK_STOPPED', severity: 'critical', phrase: 'has been stopped by a bug' },
-  { state: 'failing', code: 'TASK_FAILING', severity: 'warning', phrase: 'has been failing' },
-  { state: 'stalled', code: 'TASK_STALLED', severity: 'warning', phrase: 'has made no progress' },
+  { state: 'stopped', code: 'TASK_STOPPED', phrase: 'has been stopped by a bug' },
+  { state: 'failing', code: 'TASK_FAILING', phrase: 'has been failing' },
+  { state: 'stalled', code: 'TASK_STALLED', phrase: 'has made no progress' },
 ] as const
 
 function waitsTooLong({ state, stateMs, failures, errorAgeMs }: ListedTask): boolean {
@@ -46,7 +46,10 @@ function causesOf({ kind }: ListedProcess, { state, coveredBy }: ListedTask): re
   return state === 'failing' ? coveredBy : []
 }
 
-function describe({ kind, id, machine }: ListedProcess, task: ListedTask, phrase: string): string {
+function describe({ kind, id, machine, user }: ListedProcess, task: ListedTask, phrase: string): string {
+  // A user must not write the operator's mail.
+  if (user !== undefined)
+    return `a task of the ${kind} process of user ${user} ${phrase} for ${showAge(task.stateMs)}: see "holdfast tasks --problems"`
   const what = `task "${task.name}"${task.instance && ` (${task.instance})`}`
   const who = `${kind === 'server' ? 'the server' : `${kind} ${id}`}${machine && ` on machine ${machine}`}`
   return `${what} of ${who} ${phrase} for ${showAge(task.stateMs)}${task.state === 'stalled' ? '' : `: ${task.error}`}`
@@ -89,8 +92,12 @@ export class TaskHealth {
   /** `others`: the other codes and notices of the status. */
   findings(others: readonly { readonly code?: string | null }[]): HealthFinding[] {
     for (const { code } of others) this.#seenMs.set(code ?? '', this.#clock.monotonicMs())
-    const found = this.unexplained()
-    return kinds.flatMap(({ state, code, severity, phrase }) => {
+    const all = this.unexplained()
+    const ofCluster = all.filter(({ owner }) => owner.user === undefined)
+    const found = [...ofCluster, ...all.filter(({ owner }) => owner.user !== undefined)]
+    return kinds.flatMap(({ state, code, phrase }) => {
+      const severity: HealthFinding['severity'] =
+        state === 'stopped' && ofCluster.some(({ task }) => task.state === state) ? 'critical' : 'warning'
       const lines = found.flatMap(({ owner, task }) => (task.state === state ? describe(owner, task, phrase) : []))
       const more = lines.length > namedMax ? [`${lines.length - namedMax} more: see "holdfast tasks --problems"`] : []
       return [...lines.slice(0, namedMax), ...more].map((summary) => ({ code, severity, summary }))

@@ -11,7 +11,17 @@ export interface ListedProcess extends Required<ProcessName> {
   /** Unique, and in the order of the list. */
   readonly key: string
   readonly reportAgeMs: number
+  /** Set if the report came with the access key of this user, who may have made it up. */
+  readonly user: string | undefined
   readonly tasks: ListedTask[]
+}
+
+/** A `server` machine with a storage node that is up. */
+export interface RunningMachine {
+  readonly name: string
+  readonly upSinceMs: number
+  /** False if it may run a release that reports no tasks. */
+  readonly mustReport: boolean
 }
 
 interface Entry {
@@ -54,9 +64,17 @@ export class TaskTable {
   readonly #env: Pick<Env, 'clock' | 'tasks'>
   readonly #ownId: string
   readonly #machineOf: (owner: ProcessName) => string | undefined
+  readonly #machines: () => readonly RunningMachine[]
+  readonly #serverHeardMs = new Map<string, number>()
   readonly #entries = new Map<string, Entry>()
 
-  constructor(env: Pick<Env, 'clock' | 'tasks'>, ownId: string, machineOf: (owner: ProcessName) => string | undefined) {
+  constructor(
+    env: Pick<Env, 'clock' | 'tasks'>,
+    ownId: string,
+    machineOf: (owner: ProcessName) => string | undefined,
+    machines: () => readonly RunningMachine[] = () => [],
+  ) {
+    this.#machines = machines
     this.#env = env
     this.#ownId = ownId
     this.#machineOf = machineOf
@@ -65,6 +83,7 @@ export class TaskTable {
   /** Replaces the report of a process. A client gives its `account`, and can replace only reports of that account. */
   reported({ kind, id, machine }: ProcessName, sent: readonly Sent[], account: string = ''): void {
     if (sent.length === 0) return
+    if (kind === 'server') this.#serverHeardMs.set(id, this.#env.clock.monotonicMs())
     const owner = { kind, id: oneLine(id), machine: oneLine(machine) }
     const key = `${kind} ${owner.id} ${account}`
     const tasks = sent.slice(0, taskLimits.tasksMax).map(bounded)
@@ -89,24 +108,44 @@ export class TaskTable {
     }
   }
 
+  /** The nodes of a hung server keep running, so nothing else shows that its backups and renewals have stopped. */
+  #silentServers(nowMs: number): [string, Entry][] {
+    return this.#machines().flatMap(({ name, upSinceMs, mustReport }): [string, Entry][] => {
+      const heardMs = this.#serverHeardMs.get(name) ?? (mustReport ? upSinceMs : nowMs)
+      const atMs = Math.max(heardMs, upSinceMs)
+      if (nowMs - atMs <= taskLimits.stallMs) return []
+      const tasks = [bounded({ name: 'report the tasks', state: 'stalled' })]
+      return [[`server ${name} `, { owner: { kind: 'server', id: name, machine: name }, account: '', atMs, tasks }]]
+    })
+  }
+
   /** The processes with a task in a wanted state, and only those tasks. The leader's own are current. */
   list(isWanted: (state: string) => boolean = () => true): ListedProcess[] {
     this.#expire()
     this.reported({ kind: 'meta', id: this.#ownId }, this.#env.tasks?.list() ?? [])
     const nowMs = this.#env.clock.monotonicMs()
-    const listed = [...this.#entries].flatMap(([key, { owner, atMs, tasks: all }]) => {
-      const reportAgeMs = Math.round(nowMs - atMs)
-      const tasks = all
-        .filter(({ state }) => isWanted(state))
-        .map((task) => ({
-          ...task,
-          stateMs: task.stateMs + reportAgeMs,
-          successAgeMs: task.successAgeMs + reportAgeMs,
-          errorAgeMs: task.errorAgeMs + reportAgeMs,
-        }))
-      if (tasks.length === 0) return []
-      return { ...owner, machine: this.#machineOf(owner) ?? owner.machine ?? '', key, reportAgeMs, tasks }
-    })
+    const listed = [...this.#entries, ...this.#silentServers(nowMs)].flatMap(
+      ([key, { owner, account, atMs, tasks: all }]) => {
+        const reportAgeMs = Math.round(nowMs - atMs)
+        const tasks = all
+          .filter(({ state }) => isWanted(state))
+          .map((task) => ({
+            ...task,
+            stateMs: task.stateMs + reportAgeMs,
+            successAgeMs: task.successAgeMs + reportAgeMs,
+            errorAgeMs: task.errorAgeMs + reportAgeMs,
+          }))
+        if (tasks.length === 0) return []
+        return {
+          ...owner,
+          machine: this.#machineOf(owner) ?? owner.machine ?? '',
+          key,
+          user: /^user:(.*)/.exec(account)?.[1],
+          reportAgeMs,
+          tasks,
+        }
+      },
+    )
     return listed.sort((a, b) => (a.key < b.key ? -1 : 1))
   }
 }

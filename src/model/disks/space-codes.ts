@@ -5,8 +5,8 @@ export const spaceCodes = {
     meaning:
       'Too few machines will soon have room for all replicas of new data: less than a tenth of their space is free, or it lasts less than 30 days. Deleted data that can be reclaimed counts as free.',
     check:
-      '`holdfast node ls` shows the space of each disk, and `holdfast usage` that of each bucket. Other programs may use the same filesystem.',
-    act: 'Add a disk to each machine that the message names, enlarge its filesystem, or add a machine. Or remove objects, old versions, or the files of other programs. Never remove a file inside a disk directory or a data directory.',
+      '`holdfast disk ls` shows the space of each disk, and `holdfast usage` that of each bucket. Other programs may use the same filesystem.',
+    act: 'Add a disk to each machine that the message names with `holdfast disk add MACHINE:PATH`, enlarge its filesystem, or add a machine. Or remove objects, old versions, or the files of other programs. Never remove a file inside a disk directory or a data directory.',
     verify: 'The finding clears. The `space` lines of `holdfast status` show how long the space lasts.',
     undo: 'Removed objects cannot be brought back.',
     page: 'space.md#warnings',

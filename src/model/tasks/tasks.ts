@@ -38,6 +38,9 @@ export interface ProcessName {
   readonly machine?: string
 }
 
+/** Every release that supports this cluster version reports its tasks. */
+export const taskReportsVersion = 5
+
 export const taskLimits = {
   tasksMax: 512,
   textLengthMax: 300,

@@ -35,7 +35,7 @@ describe('holdfast server: low space', () => {
       await expectStored(alpha, 'photos', ['a0'])
     } finally {
       await alpha.stop()
-      for (const filesystem of mounted) filesystem.remove()
+      for (const filesystem of mounted) await filesystem.remove()
     }
   })
 })

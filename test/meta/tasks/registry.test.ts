@@ -64,7 +64,7 @@ describe('background tasks', () => {
   it('stall only without progress, or when they miss their schedule (task rule 2)', async () => {
     tasks.register('rest')
     const task = tasks.register('scan')
-    void task.run(() => new Promise(() => undefined))
+    task.run(() => new Promise(() => undefined)).catch(() => undefined)
     await repeat(100, 4 * minute, () => task.progressed())
     expect(codes()).to.eql([])
     clock.advance(2 * minute)
@@ -108,6 +108,40 @@ describe('background tasks', () => {
     expect(codes()).to.eql([])
     await repeat(300, 1000, () => [200, 200, 500].map((status) => share.count(status)))
     expect(codes()).to.eql(['TASK_FAILING'])
+  })
+
+  it('stall for a server that stops reporting while its nodes run', () => {
+    const table = new TaskTable(
+      { clock, tasks },
+      'm1',
+      () => undefined,
+      () => [
+        { name: 'beta', upSinceMs: 0, mustReport: false },
+        { name: 'old', upSinceMs: 0, mustReport: false },
+      ],
+    )
+    health = new TaskHealth(clock, table)
+    const report = (): void => table.reported({ kind: 'server', id: 'beta' }, [{ name: 'x', state: 'ok' }])
+    report()
+    clock.advance(4 * minute)
+    expect(codes()).to.eql([])
+    clock.advance(2 * minute)
+    expect(health.findings([]).map(({ summary }) => summary)).to.eql([
+      'task "report the tasks" of the server on machine beta has made no progress for 6 min',
+    ])
+    report()
+    expect(codes()).to.eql([])
+  })
+
+  it('of a user put none of its text into a finding, and are never critical', () => {
+    health.table.reported(
+      { kind: 'nbd', id: 'forged', machine: 'forged' },
+      [{ name: 'forged', state: 'stopped', error: 'forged' }],
+      'user:alice',
+    )
+    const [found] = health.findings([])
+    expect(found?.severity).to.equal('warning')
+    expect(found?.summary).to.contain('user alice').and.not.to.contain('forged')
   })
 
   it('are reported twice a minute while all is well', async () => {

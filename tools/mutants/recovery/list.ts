@@ -1,10 +1,18 @@
 /** The mutants of this folder. */
 
 import type { Mutant } from '../mutant.ts'
+import { assertions } from './assertions.ts'
 import { diskChanges } from './disk-changes.ts'
 import { marks } from './marks.ts'
 import { metaDamage } from './meta-damage.ts'
 import { restore } from './restore.ts'
 import { start } from './start.ts'
 
-export const recovery: readonly Mutant[] = [...diskChanges, ...marks, ...metaDamage, ...restore, ...start]
+export const recovery: readonly Mutant[] = [
+  ...assertions,
+  ...diskChanges,
+  ...marks,
+  ...metaDamage,
+  ...restore,
+  ...start,
+]

@@ -292,6 +292,6 @@ export class Sessions {
       session.beat({ sequence: heartbeat.sequence, peers })
     }
     if (waits === undefined) answer()
-    else void this.#context.attempt('record the findings of a heartbeat', () => waits.then(answer))
+    else this.#context.attempt('record the findings of a heartbeat', () => waits.then(answer)).catch(() => undefined)
   }
 }

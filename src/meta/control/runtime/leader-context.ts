@@ -262,7 +262,7 @@ export class LeaderContext {
 
   /** Runs a background task once. */
   run(what: string, work: () => Promise<void>, options?: RunOptions): void {
-    if (!this.ended && !this.isStopped(what, options)) void this.attempt(what, work)
+    if (!this.ended && !this.isStopped(what, options)) this.attempt(what, work).catch(() => undefined)
   }
 
   /** Runs synchronous work, whose error would otherwise end the process of each leader in turn. */
@@ -400,7 +400,7 @@ export class Worker {
     }
     if (this.#context.ended || this.#context.isStopped(this.#what, this.#options)) return
     this.#running = true
-    void this.#loop()
+    this.#loop().catch((error: unknown) => this.#context.report(this.#what, error))
   }
 
   async #loop(): Promise<void> {

@@ -1,9 +1,11 @@
 /** Connects the controllers of a term that depend on many others, such as repair, deletes and reconciliation. */
 
 import type { ChunkId, DiskNumber } from '../../../model/ids.ts'
+import type { RepairClass } from '../../../model/states.ts'
+import { type ProcessName, taskReportsVersion } from '../../../model/tasks/tasks.ts'
 import { allDisks } from '../../state/queries.ts'
 import { TaskHealth } from '../../tasks/task-health.ts'
-import { TaskTable } from '../../tasks/task-table.ts'
+import { TaskTable, type RunningMachine } from '../../tasks/task-table.ts'
 import { Erasure } from '../erasure/erasure.ts'
 import type { ErasureParts } from '../erasure/parts.ts'
 import { Deletes } from '../gc/deletes.ts'
@@ -174,11 +176,19 @@ export function erasureOf(
   })
 }
 
-export function taskHealthOf({ env, config }: LeaderContext, processes: MachineProcesses): TaskHealth {
-  const table = new TaskTable(env, config.id, ({ kind, id }) =>
-    kind === 'meta' || kind === 'storage' || kind === 'gateway' ? processes.machinesOf(kind).get(id) : undefined,
-  )
-  return new TaskHealth(env.clock, table)
+export function taskHealthOf({ context, topology }: Controllers, processes: MachineProcesses): TaskHealth {
+  const { env, config, points } = context
+  const machineOf = ({ kind, id }: ProcessName): string | undefined =>
+    kind === 'meta' || kind === 'storage' || kind === 'gateway' ? processes.machinesOf(kind).get(id) : undefined
+  const running = (): RunningMachine[] =>
+    points.machines().flatMap(({ name, isRevoked }) => {
+      const node = [...topology.nodes.values()].find(
+        (one) => one.machine === name && one.health === 'up' && one.record.mode === 'active',
+      )
+      const mustReport = env.tasks !== undefined && context.version >= taskReportsVersion
+      return node === undefined || isRevoked ? [] : { name, upSinceMs: node.turnedMs, mustReport }
+    })
+  return new TaskHealth(env.clock, new TaskTable(env, config.id, machineOf, running))
 }
 
 export function growthOf(term: Controllers, scan: DiskScan): Growth {

@@ -100,6 +100,7 @@ export const routes: readonly Route[] = [
     method: 'GET',
     path: '/api/background-tasks',
     permission: 'holdfast:Monitor',
+    public: true,
     answer: calling(({ admin }, _input, limits) => admin.tasks(limits)),
   },
   { method: 'POST', path: '/api/quota', permission: 'holdfast:Quotas', answer: calling(setQuota) },

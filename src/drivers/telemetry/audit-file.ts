@@ -57,7 +57,7 @@ export class AuditFile implements AuditSink {
   constructor(env: WithTasks & { readonly clock: Clock; readonly log: Log }, path: string, limits = limitsDefault) {
     this.#clock = env.clock
     this.#log = env.log
-    this.#task = taskOf(env, 'write the audit log', { coveredBy: ['META_LOW_SPACE'] })
+    this.#task = taskOf(env, 'write the audit log', { coveredBy: ['META_LOW_SPACE', 'META_CANNOT_WRITE'] })
     this.#path = path
     this.#limits = limits
   }

@@ -8,10 +8,9 @@
  */
 
 import { Coalescer } from '../../base/async/coalescer.ts'
-import type { Effect } from '../../core/meta/schema/commands.ts'
 import type { DiskRecord, NodeRecord } from '../../core/meta/schema/records.ts'
 import type { MachineReport } from '../../model/disks/machine.ts'
-import { type ChunkId, type DiskNumber, formatChunkId, type NodeId } from '../../model/ids.ts'
+import { type ChunkId, type DiskNumber, type NodeId } from '../../model/ids.ts'
 import type { Sample } from '../../ports/metrics.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { AppliedReply, LeaderLoss } from '../common/types.ts'
@@ -19,6 +18,7 @@ import type { TaskHealth } from '../tasks/task-health.ts'
 import { AddressWatch } from './nodes/address-watch.ts'
 import { Balance } from './placement/balance.ts'
 import { ClusterChanges } from './runtime/cluster-changes.ts'
+import { type EffectTargets, routeEffect } from './runtime/effects.ts'
 import { ReplicaChanges } from './runtime/replica-changes.ts'
 import { addClaims, type Claims } from './claims/claims.ts'
 import { SpaceWarnings } from './space/space-warnings.ts'
@@ -137,7 +137,6 @@ export class Leadership {
   readonly #restart: ClusterRestart
   readonly lifecycle: Lifecycle
   readonly #feedTrimmer: FeedTrimmer
-  readonly #discards: Discards
   readonly #scan: DiskScan
   readonly #clientSessions: ClientSessions
   readonly #modes: Modes
@@ -149,7 +148,7 @@ export class Leadership {
   readonly #diskStates: DiskStates
   readonly #diskLabels: DiskLabels
   readonly #retirement: DiskRetirement
-  readonly #clusterChanges: ClusterChanges
+  readonly #targets: EffectTargets
   /** Undefined until the first scan begins. */
   #domains: DomainWatch | undefined
 
@@ -211,7 +210,6 @@ export class Leadership {
     this.#feedTrimmer = new FeedTrimmer(context)
     this.feedWaiters = new FeedWaiters(context.env.clock)
     this.jobs = new JobControl(context, this.lifecycle.owed, (failure) => this.incidents.jobFailed(failure))
-    this.#discards = new Discards(context, this.repair)
     this.#modes = new Modes(context, this.topology, hasNoTarget)
     this.#scan = diskScanOf(this, (disk, chunk) => this.#deleting(disk, chunk))
     this.#clientSessions = new ClientSessions(context)
@@ -242,7 +240,15 @@ export class Leadership {
     this.nodeAdmin = new NodeAdmin(context, topology, this.garbage.usage)
     this.erasure = erasureOf(this, this.#changes, this.#deletes, () => this.#scanned)
     this.members = new MemberControl(context, this)
-    this.#clusterChanges = new ClusterChanges(this, this.#deletes, [this.lifecycle, this.#feedTrimmer])
+    this.#targets = {
+      discards: new Discards(context, this.repair),
+      clusterChanges: new ClusterChanges(this, this.#deletes, [this.lifecycle, this.#feedTrimmer]),
+      postRepair: this.#postRepair,
+      clientSessions: this.#clientSessions,
+      growth: this.#growth,
+      feedTrimmer: this.#feedTrimmer,
+      deleting: (disk, chunk) => this.#deleting(disk, chunk),
+    }
     this.#start().catch((error: unknown) => context.report('become leader', error))
   }
 
@@ -262,7 +268,7 @@ export class Leadership {
   onApplied(results: readonly AppliedReply[]): void {
     this.histories.applied(results)
     for (const { reply, effects } of results) {
-      for (const effect of effects) this.#effect(effect)
+      for (const effect of effects) routeEffect(this, this.#targets, effect)
       this.erasure.applied(reply)
     }
     this.claims.journals.applied()
@@ -449,73 +455,10 @@ export class Leadership {
   async #readStatus(): Promise<LeaderStatus> {
     const { context, topology, health, incidents, repair, scrub, sessions, trim } = this
     const sources = { topology, health, incidents, repair, scrub, sessions, trim, tolerance: this.#tolerance }
-    const status = await controlStatus(context, {
-      ...sources,
-      checks: this.checks,
-      space: this.space,
-      overdue: this.#overdue,
-      sawAll: () => this.#scan.sawAll,
-    })
+    const reports = { checks: this.checks, space: this.space, overdue: this.#overdue }
+    const status = await controlStatus(context, { ...sources, ...reports, sawAll: () => this.#scan.sawAll })
     const jobs = await this.jobs.status()
     return { ...status, jobs, incidents: await latestIncidents(context), service: this.#traffic.status() }
-  }
-
-  #effect(effect: Effect): void {
-    switch (effect.kind) {
-      case 'chunk':
-        return this.repair.changed(effect.chunk)
-      case 'garbage':
-        return this.garbage.garbage(effect.sinceMs)
-      case 'trash':
-        this.garbage.trash(effect.sinceMs)
-        return this.#discards.add(effect.manifest)
-      case 'orphanedUploads':
-        return this.garbage.orphanedUploads.wake()
-      case 'lease':
-        if (!effect.open) this.garbage.retryLeased()
-        return this.leases.changed(effect.lease, effect.open, effect.expiresMs)
-      case 'deleting':
-        return this.#deleting(effect.disk, effect.chunk)
-      case 'node':
-        return this.topology.nodeChanged(effect.node)
-      case 'disk':
-        return this.topology.diskChanged(effect.disk)
-      case 'incident':
-        this.incidents.changed(effect.incident)
-        return this.#postRepair.wake()
-      case 'session':
-        return this.#clientSessions.changed(effect.session, effect.open, effect.expiresMs)
-      case 'cluster':
-        this.claims.journals.followMembers()
-        return this.#clusterChanges.applied()
-      case 'defaults':
-        return this.#growth.check()
-      case 'repair':
-        this.repair.holds.settingsChanged()
-        return this.balance.settingsChanged()
-      case 'feed':
-        this.feedWaiters.changed(effect.bucket)
-        return this.#feedTrimmer.changed(effect.bucket)
-      case 'machines':
-        this.claims.journals.followMembers()
-        this.gateways.dropRemoved()
-        return this.members.changed()
-      case 'jobs':
-        return this.jobs.changed()
-      case 'erasure':
-        return this.erasure.policiesChanged()
-      case 'lifecycle':
-        return this.lifecycle.rulesSet(effect.bucket)
-      case 'corrupt':
-        return this.#corrupt(effect)
-    }
-  }
-
-  #corrupt({ chunk, disk, finding }: Extract<Effect, { kind: 'corrupt' }>): void {
-    const node = this.topology.nodeOf(disk)?.id
-    this.topology.disksWithCorruption.add(disk)
-    this.incidents.corrupt(disk, finding)
-    this.context.log.warn('corrupt replica found', { chunk: formatChunkId(chunk), disk, node, finding })
   }
 
   #deleting(disk: DiskNumber, chunk: ChunkId): void {

@@ -45,7 +45,7 @@ export class OwnReports {
     const { env, files, config } = this.#parts
     if (this.#isReading) return null
     this.#isReading = true
-    const [free, capacityBytes] = await taskOf(env, 'read the free space')
+    const [free, capacityBytes] = await taskOf(env, 'read the free space', { coveredBy: ['META_CANNOT_WRITE'] })
       .run(() => Promise.all([files.freeBytes(), files.capacityBytes?.()]))
       .catch(() => [])
     this.#isReading = false

@@ -6,7 +6,14 @@ import type { Clock } from '../../ports/clock.ts'
 import type { Sample } from '../../ports/metrics.ts'
 import type { ListedProcess, ListedTask, TaskTable } from './task-table.ts'
 
-const outages: readonly HealthCodeName[] = ['NO_QUORUM', 'MACHINE_DOWN', 'META_DOWN', 'NODE_DOWN', 'NODE_MAINTENANCE']
+const outages: readonly HealthCodeName[] = [
+  'NO_QUORUM',
+  'MACHINE_DOWN',
+  'META_DOWN',
+  'NODE_DOWN',
+  'NODE_MAINTENANCE',
+  'META_CANNOT_WRITE',
+]
 const diskFaults: readonly HealthCodeName[] = ['DISK_FAILED', 'DISK_SUSPECT', 'DISK_READ_ONLY']
 const otherObstacles: readonly HealthCodeName[] = [
   'PUTS_REFUSED',
@@ -15,6 +22,7 @@ const otherObstacles: readonly HealthCodeName[] = [
   'NODE_ADDRESS',
   'CHUNKS_LOST',
   'REPAIR_STUCK',
+  'CHUNKS_CHECKING',
   'DELETES_HELD',
 ]
 

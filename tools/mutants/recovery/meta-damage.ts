@@ -17,7 +17,7 @@ export const metaDamage: readonly Mutant[] = [
     'true',
   ]),
   mutant('meta damage: the log is compacted without a flush of the state', 'meta/raft/pipelines.js', host, [
-    'await machine.flush?.()',
-    '',
+    'machine.flush?.()',
+    'undefined',
   ]),
 ]

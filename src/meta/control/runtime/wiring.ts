@@ -1,7 +1,6 @@
 /** Connects the controllers of a term that depend on many others, such as repair, deletes and reconciliation. */
 
 import type { ChunkId, DiskNumber } from '../../../model/ids.ts'
-import type { RepairClass } from '../../../model/states.ts'
 import { type ProcessName, taskReportsVersion } from '../../../model/tasks/tasks.ts'
 import { allDisks } from '../../state/queries.ts'
 import { TaskHealth } from '../../tasks/task-health.ts'

@@ -240,7 +240,12 @@ export class Leadership {
     this.nodeAdmin = new NodeAdmin(context, topology, this.garbage.usage)
     this.erasure = erasureOf(this, this.#changes, this.#deletes, () => this.#scanned)
     this.members = new MemberControl(context, this)
-    this.#targets = {
+    this.#targets = this.#effectTargets(context)
+    this.#start().catch((error: unknown) => context.report('become leader', error))
+  }
+
+  #effectTargets(context: LeaderContext): EffectTargets {
+    return {
       discards: new Discards(context, this.repair),
       clusterChanges: new ClusterChanges(this, this.#deletes, [this.lifecycle, this.#feedTrimmer]),
       postRepair: this.#postRepair,
@@ -249,7 +254,6 @@ export class Leadership {
       feedTrimmer: this.#feedTrimmer,
       deleting: (disk, chunk) => this.#deleting(disk, chunk),
     }
-    this.#start().catch((error: unknown) => context.report('become leader', error))
   }
 
   /** True when all under-replicated chunks are known. */

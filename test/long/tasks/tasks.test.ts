@@ -2,7 +2,7 @@
 
 import { expect } from 'chai'
 import type { BackgroundTask } from '../../../src/main/index.ts'
-import { until } from '../../support/processes.ts'
+import { until, spawnCli } from '../../support/processes.ts'
 import { setTaskFaults, untilFinding } from '../../support/server/findings.ts'
 import { childrenOf, expectStored, s3Load, type TestMachine, testMachines } from '../../support/server/machines.ts'
 
@@ -35,6 +35,19 @@ describe('three servers: background tasks', () => {
     expect(await untilFinding(gamma, 'TASK_FAILING')).to.contain('machine gamma')
     setTaskFaults(faultsOf(gamma), {})
     await gamma.untilHealthy(3)
+  })
+
+  it('lists the tasks of an NBD gateway and a replicator', async () => {
+    const dir = ['--dir', machine('alpha').dir]
+    const services = [spawnCli(['nbd', '--socket', machine.path('nbd'), ...dir]), spawnCli(['replicator', ...dir])]
+    try {
+      await untilTasks('both report', (tasks) =>
+        expect(tasks.map(({ kind }) => kind)).to.include.members(['nbd', 'replicator']),
+      )
+    } finally {
+      for (const { child } of services) child.kill('SIGTERM')
+      await Promise.all(services.map(({ ended }) => ended))
+    }
   })
 
   it('keeps serving when an assertion breaks on every leader, and recovers by the advice (task rule 4)', async () => {

@@ -87,7 +87,7 @@ describe('test/COVERAGE.md: the map of the scenarios', () => {
   it('has tests for each other rule', () => {
     const section = sectionOf('The rules of the metadata', 20)
     const rules = [...section.matchAll(/^\| rule (\d+) \|/gm)].map(([, rule]) => rule as string)
-    const all = Array.from({ length: 28 }, (_, i) => String(i + 1))
+    const all = Array.from({ length: 30 }, (_, i) => String(i + 1))
     expect([...rules, ...diskRules].sort()).to.deep.equal(all.sort())
   })
 

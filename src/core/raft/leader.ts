@@ -28,7 +28,7 @@ export function lead(state: RaftState): void {
   broadcastHeartbeat(state)
 }
 
-export function propose(state: RaftState, payload: Uint8Array): ProposeResult {
+export function propose(state: RaftState, payload: Uint8Array, type: 'command' | 'noop' = 'command'): ProposeResult {
   if (state.role !== 'leader') return { ok: false, reason: 'not-leader' }
   if (state.transferee !== '') return { ok: false, reason: 'transferring' }
   const { uncommittedBytes, uncommittedEntries, entryBytes } = state.limits
@@ -38,7 +38,7 @@ export function propose(state: RaftState, payload: Uint8Array): ProposeResult {
     state.log.lastIndex - state.log.commit >= uncommittedEntries ||
     (state.uncommittedBytes > 0 && bytes > uncommittedBytes)
   if (full) return { ok: false, reason: 'overloaded' }
-  const entry = state.appendOwn('command', payload)
+  const entry = state.appendOwn(type, payload)
   return { ok: true, term: entry.term, index: entry.index }
 }
 

@@ -209,8 +209,8 @@ export class Raft {
     this.#state.check()
   }
 
-  propose(payload: Uint8Array): ProposeResult {
-    return leading.propose(this.#state, payload)
+  propose(payload: Uint8Array, type?: 'noop'): ProposeResult {
+    return leading.propose(this.#state, payload, type)
   }
 
   /** Starts a linearizable read, on a leader or a follower. The token comes back in `reads` or `droppedReads`. */

@@ -126,12 +126,12 @@ export class Members {
     return (id === this.#host.self.node || this.#host.reachable(id)) && this.logFaultOf(id) === undefined
   }
 
-  /** See `Replicator.proveLogs`. Every release applies an empty command as a no-op, so this also tests older members. */
+  /** See `Replicator.proveLogs`. A no-op also tests older members. */
   async proveLogs(): Promise<void> {
     this.#mustLead()
     const { core } = this.#host
     // If the log is too full for another entry, its last one is uncommitted and serves as well.
-    this.#host.use((raft) => raft.propose(emptyBytes))
+    this.#host.use((raft) => raft.propose(emptyBytes, 'noop'))
     const { lastIndex } = core.view
     const awaited = (): Member[] =>
       this.#config.members.filter(

@@ -63,6 +63,7 @@ export const alertPolicies: Readonly<Record<HealthCodeName, AlertPolicy>> = {
   CERT_EXPIRING: after(10 * minute),
   CLOCK_UNCONFIRMED: after(10 * minute),
   CLOCK_SKEW: after(10 * minute),
+  CHUNKS_CHECKING: after(hour),
   BACKUP_GIVEN_UP: after(2 * hour),
   META_JOIN_FAILED: after(10 * minute),
   REPLICATION_BROKEN: after(10 * minute),
@@ -86,7 +87,6 @@ export const alertPolicies: Readonly<Record<HealthCodeName, AlertPolicy>> = {
   SCRUB_LATE: effect(hour),
   META_LEARNER: effect(6 * hour),
   CHUNKS_DEGRADED: effect(6 * hour),
-  CHUNKS_CHECKING: 'It follows every restart. A check that stalls ends, and its chunks get other codes.',
   SPREAD_UNCHECKED: effect(dayMs),
   MASTER_KEY_ROTATING: effect(dayMs),
 

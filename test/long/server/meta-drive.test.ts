@@ -39,7 +39,7 @@ describe('holdfast server: the drive of a meta member', () => {
     await expectStored(through, 'pets', keys)
   }
 
-  it('reports the only member while its drive hangs under a write', async () => {
+  it('reports the only member while its drive hangs right after a write', async () => {
     const a = machine('a')
     drive = mountLoopFilesystem(a.dir, 'xfs', '2G')
     await a.start(['--init'])

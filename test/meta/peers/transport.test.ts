@@ -112,7 +112,13 @@ describe('raft transport', () => {
     pair.a.news = { versionMax: 2, lowSpace: true, diedMs: 99, checkpoint: { index: 512, digest: 77 } }
     await pair.send(heartbeat, vote, answer)
     expect(pair.b.messages.map((message) => message.kind)).to.deep.equal(['heartbeat', 'vote', 'heartbeatReply'])
-    expect(pair.b.transport.infoOf('a')).to.deep.equal({ versionMax: 2, lowSpace: true, diedMs: 99, location })
+    expect(pair.b.transport.infoOf('a')).to.deep.equal({
+      versionMax: 2,
+      lowSpace: true,
+      logFault: undefined,
+      diedMs: 99,
+      location,
+    })
     expect(pair.a.transport.infoOf('b')?.versionMax).to.equal(2)
     expect(pair.a.transport.reachable('b')).to.equal(true)
     await pair.send(heartbeat)

@@ -27,6 +27,6 @@ export function logFindings(
     const machine = machineOf(id)
     const who = machine ? `meta ${id} on machine ${machine}` : `meta ${id}`
     const summary = `${who} cannot append to its log, because ${logFaults[logFault]}: ${effect}; ${remedies[logFault]}`
-    return [{ code: 'META_CANNOT_WRITE', severity: spare > 0 ? 'warning' : 'critical', summary }]
+    return [{ code: 'META_CANNOT_WRITE', severity: spare > 0 ? 'warning' : 'critical', summary, subjects: [id] }]
   })
 }

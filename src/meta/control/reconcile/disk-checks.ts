@@ -173,7 +173,8 @@ export class DiskChecks {
       return [{ phase: 'reporting', holdsRepair: starts <= startsMax, untilMs: endMs }]
     }
     if (record.reconciled || record.removed) this.#reports.delete(number)
-    return isUnavailable(record, node) && comesBack(disk) ? this.#phasesWhileAway(node) : []
+    const hasFault = node.faults.some(({ path }) => path === disk.path)
+    return isUnavailable(record, node) && comesBack(disk) && !hasFault ? this.#phasesWhileAway(node) : []
   }
 
   #phasesWhileAway(node: NodeView): Phase[] {

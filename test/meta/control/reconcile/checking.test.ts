@@ -147,6 +147,17 @@ describe('replicas that are being checked', () => {
       expect(await chunks()).to.include({ checking: 0, lost: 1 })
     })
 
+    it('is opening another disk are lost at once if their own cannot be opened', async () => {
+      const node = world.node(1)
+      world.control.leader().topology.disks.get(node.disk)!.path = '/dead'
+      node.kill()
+      node.swapDisk()
+      Object.assign(node, { opening: true, complete: false, faults: [{ path: '/dead', reason: 'EIO' }] })
+      node.restart()
+      await world.advance(1000)
+      expect(await chunks()).to.include({ checking: 0, lost: 1 })
+    })
+
     it('was shut down are lost once its grace period ends', async () => {
       world.node(1).leave()
       await world.advance(19_000)

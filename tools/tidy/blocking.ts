@@ -11,7 +11,6 @@ const exceptions: Readonly<Record<string, string>> = {
   'src/drivers/fs/aligned-memory.ts': '/proc',
   'src/drivers/fs/disk-reader.ts': 'the disk of an offline tool',
   'src/drivers/fs/faulty-extents.ts': "a drill's file",
-  'src/drivers/fs/note-file.ts': 'the meta directory',
   'src/drivers/fs/thread-pool.ts': '/proc',
   'src/drivers/leveldb/kv.ts': 'the meta directory, or a disk on its index thread',
   'src/drivers/leveldb/thread/factory.ts': 'nothing: it replaces the calls that block',

@@ -5,6 +5,7 @@ import { fuseFilesystems, type HangingFilesystem, mountFuseFilesystem } from '..
 import { loopFilesystems, mountLoopFilesystem } from '../../support/disk/loop-filesystem.ts'
 import { until } from '../../support/processes.ts'
 import { requires } from '../../support/requires.ts'
+import { followAdvice } from '../../support/server/advice.ts'
 import { detectionTimesMs, installedCommand, untilNamed } from '../../support/server/failing-disks.ts'
 import { childrenOf, contentOf, expectStored, isAlive, testMachines } from '../../support/server/machines.ts'
 
@@ -55,8 +56,19 @@ function defineTests(mount: (path: string) => Promise<HangingFilesystem>, flags:
     expect((await detectionTimesMs(machine, 1))[0]).to.be.within(20_000, 30_000)
   })
 
+  it('uses the disk again after it has answered and the advice was followed', async () => {
+    const machine = machineOf('a')
+    filesystem.thaw()
+    const { codes } = await machine.withStore((store) => store.admin.status())
+    await followAdvice(machine, codes.find(({ code }) => code === 'DISK_FAILED')!.summary, { only: 'activate' })
+    await machine.untilHealthy(1)
+    await expectStored(machine, 'photos', keys.slice(0, 100))
+  })
+
   it('stops, and starts again without that disk', async () => {
     const machine = machineOf('a')
+    filesystem.freeze()
+    await putAndGet()
     const { pid, child } = machine.running
     const all = [pid, ...childrenOf(pid)]
     child.kill('SIGTERM')

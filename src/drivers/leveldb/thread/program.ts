@@ -65,8 +65,12 @@ async function continueScan({ kv, scans }: Store, id: number, range: KvRange): P
   return items
 }
 
+function noResult(): undefined {
+  return undefined
+}
+
 async function execute(order: Order): Promise<Packed | undefined> {
-  if (order.kind === 'probeLock') return void (await createLevelFactory(order.directory).probeLock?.(order.name))
+  if (order.kind === 'probeLock') return createLevelFactory(order.directory).probeLock?.(order.name).then(noResult)
   if (order.kind === 'open') {
     const kv = await createLevelFactory(order.directory).open(order.name)
     return void stores.set(order.store, { kv, scans: new Map() })
@@ -82,12 +86,12 @@ async function execute(order: Order): Promise<Packed | undefined> {
       await store.scans.get(order.scan)?.return?.()
       return void store.scans.delete(order.scan)
     case 'batch':
-      return void (await store.kv.batch(operationsOf(unpack(order.pairs)), order))
+      return store.kv.batch(operationsOf(unpack(order.pairs)), order).then(noResult)
     case 'flush':
-      return void (await store.kv.flush())
+      return store.kv.flush().then(noResult)
     case 'close':
       stores.delete(order.store)
-      return void (await store.kv.close())
+      return store.kv.close().then(noResult)
   }
 }
 

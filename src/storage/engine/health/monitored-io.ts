@@ -445,8 +445,14 @@ export function monitorKv(factory: KvFactory, watch: IoMonitor): KvFactory {
             check(name, { ...options, io: (read) => watch.run({ ...quiet, place: name }, read) }),
         }),
     open: async (name) => {
-      const kv = await watch.run({ ...quiet, place: name }, () => factory.open(name))
-      return monitoredKv(kv, watch)
+      let opening: Promise<Kv> | undefined
+      try {
+        return monitoredKv(await watch.run({ ...quiet, place: name }, () => (opening = factory.open(name))), watch)
+      } catch (error) {
+        // A store that opens after its timeout would keep its lock until the process ends.
+        opening?.then((kv) => kv.close()).catch(() => undefined)
+        throw error
+      }
     },
     destroy: (name) => watch.run({ ...quiet, place: name }, () => factory.destroy(name)),
   }

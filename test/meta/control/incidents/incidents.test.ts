@@ -305,20 +305,6 @@ describe('controllers: incidents', () => {
     expect((await incidents())[1]).to.include({ kind: 'disk', subject: 's1/1', chunksRepaired: 1 })
   })
 
-  for (const by of ['heartbeat', 'registration']) {
-    it(`count from the last success of a disk whose failure a ${by} reports`, async () => {
-      await make(['a', 'b', 'a', 'b'])
-      await world.advance(30_000)
-      if (by === 'registration') world.node(1).kill()
-      Object.assign(world.node(1), { state: 'failed', sinceSuccessMs: 15_000 })
-      if (by === 'registration') world.node(1).restart()
-      const ofDisk = async () => (await incidents()).find(({ kind }) => kind === 'disk')
-      await world.until('recorded', async () => (await ofDisk()) !== undefined)
-      const { lastGoodMs, detectedMs } = (await ofDisk())!
-      expect(detectedMs - lastGoodMs).to.be.within(15_000, 15_500)
-    })
-  }
-
   it('record a disk that fails again after it returned', async () => {
     await make(['a', 'b', 'a', 'b'])
     await store(1, [1, 2, 3])

@@ -23,7 +23,8 @@ describe('quarantine recheck of thousands of chunks', () => {
     }
     for (let at = 0; at < chunks; at += together)
       await Promise.all(ids.slice(at, at + together).map((id) => put(disk, id, body)))
-    world.faults.failRead = () => true
+    // Extent 0 is the probe, whose errors would fail the disk.
+    world.faults.failRead = (extent) => extent > 0
     for (let at = 0; at < chunks; at += together) {
       let left = together
       for (const id of ids.slice(at, at + together))

@@ -50,7 +50,10 @@ export function readAdminKey(path: string, user = 'admin'): AdminKey | undefined
     if (isMissingFile(error)) return undefined
     // The message of a syntax error quotes the file.
     const why = error instanceof SyntaxError ? 'it is not JSON' : (error as Error).message
-    const advice = 'use another key, or delete the file and restart "holdfast up" or the server'
+    const advice =
+      (error as NodeJS.ErrnoException).code === 'EIO'
+        ? 'check its drive'
+        : 'use another key, or delete the file and restart "holdfast up" or the server'
     throw new StoreError('UNAUTHENTICATED', `cannot read the ${user} key ${path} (${why}): ${advice}`)
   }
 }

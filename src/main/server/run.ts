@@ -165,7 +165,11 @@ export async function runServer(start: Start): Promise<void> {
       if (wasReady) given = { ...values, byName: { ...values.byName, 'empty-disk': 'refuse' } }
     }
   } catch (error) {
-    await alerter.fail(asStoreError(error, 'run the server'), process.stderr.isTTY === true, stopping.signal)
+    await alerter.fail(
+      asStoreError(error, 'run the server'),
+      process.stderr.isTTY === true && !wasReady,
+      stopping.signal,
+    )
     throw error
   }
   await alerter.stop()

@@ -7,7 +7,7 @@ import { concatBytes, utf8 } from '../../base/bytes.ts'
 import { emptyRecord, isNewer } from '../../core/alerts/records.ts'
 import { readAlertTable } from '../../core/meta/alerts/execute.ts'
 import { machineWithKey } from '../../core/meta/machines/read.ts'
-import type { DeliveryRecord, SyncReply, SyncRequest } from '../../model/alerts/sync.ts'
+import type { AlertStatus, DeliveryRecord, SyncReply, SyncRequest } from '../../model/alerts/sync.ts'
 import { alertLimits, alertsVersion } from '../../model/alerts/targets.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { HealthFinding } from '../../model/health-codes.ts'
@@ -16,9 +16,10 @@ import type { CallContext, NetServer } from '../../ports/net.ts'
 import type { Crypto } from '../../ports/security/crypto.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { enrollmentMethods } from '../../wire/methods.ts'
+import type { Leadership } from '../control/leadership.ts'
 import { type EnrollmentDeps, requireSecured } from '../enrollment/deps.ts'
 import { proposeTo } from '../rpc/propose.ts'
-import { observationOf } from './observe.ts'
+import { observationOf, withStoppedServers } from './observe.ts'
 import { isSuspended } from './stored.ts'
 
 const leaseMs = alertLimits.sendMs + 3000
@@ -28,13 +29,24 @@ export function syncChallenge(crypto: Crypto, body: string): Uint8Array {
   return concatBytes([utf8('alerts'), crypto.sha256(utf8(body))])
 }
 
+/** The servers of which nothing runs, and whose storage nodes have stopped without a maintenance. */
+function stoppedServers({ context, processes, topology }: Leadership): string[] {
+  const running = processes.list().flatMap(({ machine, state }) => (state === 'running' ? machine : []))
+  const stopped = [...topology.nodes.values()].flatMap(({ machine, record }) =>
+    record.mode === 'maintenance' && record.stopped ? machine : [],
+  )
+  return context.points
+    .machines()
+    .flatMap(({ name, role }) => (role === 'server' && stopped.includes(name) && !running.includes(name) ? name : []))
+}
+
 interface Shared {
   readonly record: DeliveryRecord
   /** Ends early when a newer record replaces this one. */
   lease?: { readonly machine: string; readonly untilMs: number }
 }
 
-export class AlertExchange {
+export class AlertExchange implements AlertStatus {
   readonly #deps: EnrollmentDeps
   readonly #targets = new Map<string, Shared>()
   readonly #restarts = new Map<string, { readonly atMs: number; readonly restartMs: number }>()
@@ -56,7 +68,9 @@ export class AlertExchange {
         await readStatus(),
         leader.processes.down().map(({ name }) => name),
       )
-      return { body: JSON.stringify({ ...reply, observation }) }
+      return {
+        body: JSON.stringify({ ...reply, observation: withStoppedServers(observation, stoppedServers(leader)) }),
+      }
     })
   }
 

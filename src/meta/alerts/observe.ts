@@ -79,3 +79,28 @@ export function observationOf(status: Status, down: readonly string[]): Observat
     })),
   }
 }
+
+/**
+ * The children of a killed server stop cleanly, so the status gives their machine the grace of a planned stop. Only the
+ * server's own report shows a plan. The machines in `stopped` therefore count as down.
+ */
+export function withStoppedServers(observation: Observation, stopped: readonly string[]): Observation {
+  const { conditions, maintained } = observation
+  const isReported = (name: string): boolean =>
+    conditions.some(({ code, machine }) => code === 'MACHINE_DOWN' && machine === name)
+  const isCovered = ({ code, machine }: Condition): boolean =>
+    /^(META|NODE|GATEWAY)_DOWN$/.test(code) && stopped.includes(machine)
+  const severity = conditions.some((one) => isCovered(one) && one.severity === 'critical') ? 'critical' : 'warning'
+  const added = stopped
+    .filter((name) => !isReported(name))
+    .slice(0, syncLimits.subjectsMax)
+    .map((machine) => {
+      const summary = `machine ${machine} is down, because its server has ended: start it, and read its output for the cause`
+      return { code: 'MACHINE_DOWN', subject: machine, machine, severity, summary }
+    })
+  return {
+    ...observation,
+    conditions: [...added, ...conditions.map((one) => (isCovered(one) ? { ...one, isCovered: true } : one))],
+    maintained: maintained.filter((name) => !stopped.includes(name)),
+  }
+}

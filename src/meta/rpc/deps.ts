@@ -3,7 +3,7 @@
 import type { Env } from '../../ports/env.ts'
 import type { UsageMeter } from '../../telemetry/usage-meter.ts'
 import type { metaCalls } from '../../wire/methods.ts'
-import type { AlertExchange } from '../alerts/exchange.ts'
+import type { AlertStatus } from '../../model/alerts/sync.ts'
 import type { ClusterSecurity } from '../security/cluster-security.ts'
 import type { Caller } from './callers.ts'
 import type { Control } from '../control/control.ts'
@@ -45,7 +45,8 @@ export interface HandlerDeps {
     | 'status'
     | 'refusesGrowth'
     | 'addMember'
-    | 'removeMember' | 'proveLogs'
+    | 'removeMember'
+    | 'proveLogs'
     | 'transfer'
     | 'clusterIncarnation'
   >
@@ -55,7 +56,7 @@ export interface HandlerDeps {
   /** Absent where the handlers run without a node. */
   readonly time?: ClusterTime
   /** Absent where the handlers run without a node. */
-  readonly alerts?: Pick<AlertExchange, 'findings' | 'recordOf'>
+  readonly alerts?: AlertStatus
   /** Absent where the handlers run without a node. */
   readonly handover?: Pick<Handover, 'searches' | 'notices'>
   /** Absent where the handlers run without a node, and in a simulated one. */

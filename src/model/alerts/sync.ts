@@ -3,6 +3,7 @@
  * type may only gain optional fields.
  */
 
+import type { HealthFinding } from '../health-codes.ts'
 import type { AlertTargetSettings } from './targets.ts'
 
 export interface AssignedTarget {
@@ -82,6 +83,12 @@ export interface DeliveryRecord {
   readonly open: readonly Alert[]
   /** Not delivered yet. They may have ended since. */
   readonly missed: readonly Alert[]
+}
+
+/** What a member knows of the deliveries. */
+export interface AlertStatus {
+  recordOf(target: string): DeliveryRecord
+  findings(): { codes: HealthFinding[]; notices: HealthFinding[] }
 }
 
 export interface SyncRequest {

@@ -40,7 +40,7 @@ const deadMachine: AlertScript = async (site) => {
   const [dead, blocked] = site.random.shuffle(site.servers) as [SimServer, SimServer]
   if (site.random.chance(0.5)) site.receiver.blocked.add(blocked.name)
   site.tell(`${dead.name} dies, and ${site.receiver.blocked.size} machines cannot send`)
-  await dead.end('power cut')
+  await (site.random.chance(0.5) ? dead.end('power cut') : dead.killSupervisor())
   await expectOneAlert(site, `MACHINE_DOWN on ${dead.name}`)
 }
 

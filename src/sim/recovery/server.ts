@@ -76,6 +76,14 @@ export class SimServer implements ServerPlace {
     while (this.isRunning) await this.#context.sleep(100)
   }
 
+  /** Kills only the server's own process. Its children notice that, and stop cleanly. */
+  async killSupervisor(): Promise<void> {
+    const supervisor = this.#command?.supervisor
+    if (supervisor !== undefined) supervisor.host.paused = true
+    await Promise.race([supervisor?.stopAll(), this.#context.sleep(10_000)])
+    await this.end('kill')
+  }
+
   async end(ending: Ending): Promise<void> {
     if (ending === 'stop') {
       this.#command?.stopping.abort()

@@ -58,6 +58,13 @@ requires(...mailRequirements(), ...loopFilesystems).describe('real processes: al
     expect(http.bodies('/hook').slice(1)).to.eql([])
   })
 
+  it('report a killed server, although its children stop cleanly', async () => {
+    machine('b').running.child.kill('SIGKILL')
+    await expectMessage(/MACHINE_DOWN on b$/, 'its server has ended')
+    await machine('b').startAsUnit()
+    await machine('b').untilHealthy(3)
+  })
+
   it('report a dead disk', async () => {
     disk.shutDown()
     await expectMessage(/DISK_FAILED on c$/, 'holdfast disk replace')
@@ -65,7 +72,7 @@ requires(...mailRequirements(), ...loopFilesystems).describe('real processes: al
 
   it('report a dead machine', async () => {
     await machine('c').kill()
-    await expectMessage(/MACHINE_DOWN on c$/, 'holdfast machine remove c')
+    await expectMessage(/MACHINE_DOWN on c, and 1 more$/, 'holdfast machine remove c')
   })
 
   it('report a lost quorum, while the heartbeat is silent', async () => {

@@ -45,6 +45,13 @@ describe('alerts of a cluster', function () {
       await site.expectMessage(/MACHINE_DOWN on a/, 2 * minute)
     }))
 
+  it('report a killed server whose children stop cleanly, once', () =>
+    run(3, async (site) => {
+      await site.servers[1]!.killSupervisor()
+      await site.expectMessage(/critical: MACHINE_DOWN on b$/, 80_000)
+      await site.expectSilence(6 * minute)
+    }))
+
   it('leave out a machine in maintenance until that ends, but no other', () =>
     run(3, async (site) => {
       await site.withStore(({ admin }) => admin.machines.maintain('b', { forMs: 4 * minute }))

@@ -6,7 +6,7 @@ import type { HealthCodeName, HealthFinding } from '../../../model/health-codes.
 import { shortList } from '../../../model/short-list.ts'
 import { newestVersion } from '../../../model/version.ts'
 import type { holdfast } from '../../../wire/messages.ts'
-import type { AlertExchange } from '../../alerts/exchange.ts'
+import type { AlertStatus } from '../../../model/alerts/sync.ts'
 import { staleFinding } from '../../control/history/finding.ts'
 import type { Leadership } from '../../control/leadership.ts'
 import { coverByMachines } from '../../control/machines/down-findings.ts'
@@ -48,7 +48,7 @@ export interface StatusSources {
   readonly control: { readonly current: Leadership | undefined }
   readonly security?: Pick<ClusterSecurity, 'findings'>
   readonly time?: ClusterTime
-  readonly alerts?: Pick<AlertExchange, 'findings'>
+  readonly alerts?: AlertStatus
   readonly drills?: { notices(): HealthFinding[] }
   readonly rotation?: Pick<KeyRotation, 'notices'>
   readonly handover?: Pick<Handover, 'notices'>

@@ -122,10 +122,7 @@ function greet(method: LaneTarget, doing: string, outcome: LaneOutcome, open: Op
   const greeted = (bytes: Buffer): void => {
     welcome = Buffer.concat([welcome, bytes])
     if (welcome.length < welcomeBytes && startsLane(welcome)) return
-    if (!isWelcome(welcome)) {
-      refuse()
-      return
-    }
+    if (!isWelcome(welcome)) return refuse()
     timer.cancel()
     processClock.observed?.observe(performance.now() - helloMs)
     state = 'open'

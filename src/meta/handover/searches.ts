@@ -10,7 +10,7 @@ import { type LeaderAnswer, leaderPollMs } from '../../wire/leader-search.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { nodeMethods, raftMethods } from '../../wire/methods.ts'
 import type { Control } from '../control/control.ts'
-import type { RaftReplicator } from '../raft/host.ts'
+import type { RaftReplicator } from '../common/raft-replicator.ts'
 import type { Caller } from '../rpc/callers.ts'
 import { RecentNames } from './recent.ts'
 

@@ -1,7 +1,7 @@
 /** Reads applied entries from the Raft log. A machine's two journals ask for the same ones, so the last read is kept. */
 
 import { type Entry, entryBytes } from '../../core/raft/types.ts'
-import type { RaftReplicator } from '../raft/host.ts'
+import type { RaftReplicator } from '../common/raft-replicator.ts'
 
 const readBytes = 1024 * 1024
 

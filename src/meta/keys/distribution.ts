@@ -13,7 +13,7 @@ import type { Env } from '../../ports/env.ts'
 import type { NetServer } from '../../ports/net.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { raftMethods } from '../../wire/methods.ts'
-import type { RaftReplicator } from '../raft/host.ts'
+import type { RaftReplicator } from '../common/raft-replicator.ts'
 import type { MetaMachine } from '../state/machine.ts'
 import { type KeyRing, keyRingOf } from './ring.ts'
 

@@ -24,9 +24,11 @@ import { notLeader, overloaded, readExpired, tooLarge } from './errors.ts'
 import { LeaderWatch, outageSince } from './leader-watch.ts'
 import { launch, type Running } from './assemble.ts'
 import { bindRaft, type ReportSecurity } from './service.ts'
-import { quorumLacksSpace, SpaceWatch } from './free-space.ts'
+import { SpaceWatch } from './free-space.ts'
 import { LogProbe } from '../wal/log-probe.ts'
 import { statusOf } from './status.ts'
+import type { RaftReplicator } from '../common/raft-replicator.ts'
+import { Housekeeping } from '../peers/housekeeping.ts'
 import { TimeoutPace } from '../peers/timeout-pace.ts'
 import { Ticker } from './ticker.ts'
 import { unknownOutcome, Waiters } from './waiters.ts'
@@ -38,26 +40,6 @@ import type {
   ReplicatorStatus,
   StateMachine,
 } from '../common/types.ts'
-
-/** The replicator and what only its composition root needs of it. */
-export interface RaftReplicator extends Replicator {
-  /** Registers the Raft service. Call before `start`, which needs its peers to reach it. */
-  bind(server: NetServer, report?: ReportSecurity): void
-  /** The best known address of a member; empty when there is none. */
-  addressOf(id: NodeId): string
-  /** The cluster this node belongs to; undefined until it was formed. Set once `start` has resolved. */
-  clusterId(): ClusterId | undefined
-  /** What a peer's wall clock shows now; undefined unless it was heard from recently. */
-  wallMsOf(id: NodeId): number | undefined
-  /** Adds a handler that a leader calls every 20 ticks. It shares Raft's timer, so an idle node wakes no more often. */
-  onHousekeeping(handler: () => void): void
-  /** Called on every node when its Raft configuration has changed, committed or not. */
-  onMembers(handler: () => void): void
-  /** The stored log, of which only applied entries may be read. Throws unless the node serves. */
-  log(): Pick<Running['store'], 'baseIndex' | 'read'>
-  /** The configuration in force at an index. Undefined if the log does not have it, as during a snapshot install. */
-  configAt(index: number): ConfigAt | undefined
-}
 
 /** Creates a replicator, idle until `start`. A witness has no `machine`. `limits` and `versionMax` are for tests. */
 export function createReplicator(
@@ -73,10 +55,6 @@ export function createReplicator(
 
 /** Limit on proposals that wait to be applied. Further ones get OVERLOADED. */
 const waitersMax = 32768
-/** Ticks between free-space checks, and between keepalives to peers. */
-const housekeepingTicks = 20
-/** While the log does not grow, only one in this many rounds of housekeeping checks the free space. */
-const idleSpaceRounds = 4
 /** Limit on the ticks that an idle node sleeps through, because housekeeping waits for them. */
 const sleepTicksMax = 10
 
@@ -96,7 +74,7 @@ class RaftHost implements RaftReplicator {
   readonly #leaderWatch: LeaderWatch
   readonly #appliedHandlers: ((index: number, results: readonly AppliedReply[]) => void)[] = []
   readonly #fatalHandlers: ((reason: Error) => void)[] = []
-  readonly #housekeepingHandlers: (() => void)[] = []
+  readonly #housekeeping: Housekeeping
   #onMembers: (() => void) | undefined
   #configIndex = -1
   /** The member of the later history to which this node sends its callers. */
@@ -104,15 +82,9 @@ class RaftHost implements RaftReplicator {
   #running: Running | undefined
   #phase: 'new' | 'running' | 'stopping' | 'stopped' = 'new'
   #pumpQueued = false
-  /** Too many voters have little space left. */
-  #quorumLacksSpace = false
   #fatalReason: Error | undefined
   #version = 1
-  #ticks = 0
-  #housekeptAt = 0
   readonly #pace: TimeoutPace
-  /** The last index at the last free-space check, and the rounds of housekeeping since. */
-  #spaceCheck = { index: 0, skipped: 0 }
   /** Wall time at which the previous process last ran; 0 after a clean shutdown. */
   #diedMs = 0
   #isRestart = false
@@ -141,6 +113,7 @@ class RaftHost implements RaftReplicator {
       outageSince(this.#running, this.#diedMs),
     )
     this.#space = new SpaceWatch(stores.files, env.log, config.reserveBytes)
+    this.#housekeeping = new Housekeeping(this.#space, () => this.status())
     this.#pace = new TimeoutPace(env.clock, config.raft)
     this.#probe = new LogProbe(env, stores.files)
     this.#ticker = new Ticker(
@@ -194,7 +167,7 @@ class RaftHost implements RaftReplicator {
   }
 
   onHousekeeping(handler: () => void): void {
-    this.#housekeepingHandlers.push(handler)
+    this.#housekeeping.handlers.push(handler)
   }
 
   onMembers(handler: () => void): void {
@@ -281,7 +254,6 @@ class RaftHost implements RaftReplicator {
     core.setVersion(this.#version)
     this.#serving()?.pipelines.setVersion(this.#version)
     if (core.config.config.members.length === 1) core.campaign()
-    this.#housekeptAt = this.#nowTicks()
     this.#ticker.start()
     running.transport.keep(running.others())
     this.#pump()
@@ -306,24 +278,7 @@ class RaftHost implements RaftReplicator {
     this.#probe.tick(count * this.#config.raft.tickMs, running.pipelines.appending, this.#space.full)
     running.members.tick()
     running.contact.tick()
-    this.#ticks += count
-    // A starved process misses most ticks, and its peers still expect keepalives.
-    const isOverdue = this.#nowTicks() - this.#housekeptAt >= 2 * housekeepingTicks
-    if (this.#ticks >= housekeepingTicks || isOverdue) this.#housekeep(running)
-  }
-
-  #housekeep(running: Running): void {
-    this.#housekeptAt = this.#nowTicks()
-    this.#ticks %= housekeepingTicks
-    const others = running.others()
-    running.transport.keep(others)
-    const isAnyLow = this.#space.low || others.some((id) => running.transport.infoOf(id)?.lowSpace === true)
-    this.#quorumLacksSpace = isAnyLow && quorumLacksSpace(this.status().peers)
-    const { lastIndex, role } = running.core.view
-    if (role === 'leader') for (const handler of this.#housekeepingHandlers) handler()
-    if (lastIndex === this.#spaceCheck.index && ++this.#spaceCheck.skipped < idleSpaceRounds) return
-    this.#spaceCheck = { index: lastIndex, skipped: 0 }
-    running.pipelines.run(() => this.#space.check())
+    this.#housekeeping.tick(running, count, this.#nowTicks())
   }
 
   /** Longest time that proposals wait during a leadership transfer. */
@@ -485,7 +440,7 @@ class RaftHost implements RaftReplicator {
   }
 
   refusesGrowth(): boolean {
-    return this.#space.low || this.#quorumLacksSpace
+    return this.#space.low || this.#housekeeping.quorumLacksSpace
   }
 
   #notServing(): StoreError {

@@ -11,7 +11,7 @@ import { metaCalls } from '../../wire/methods.ts'
 import { reportTasks } from '../../wire/task-reports.ts'
 import { notLeader } from '../control/runtime/leader-context.ts'
 import type { MetaSpace } from '../control/space/space-warnings.ts'
-import type { RaftReplicator } from '../raft/host.ts'
+import type { RaftReplicator } from '../common/raft-replicator.ts'
 import { composeStatus, type StatusSources } from '../rpc/admin/status.ts'
 
 /** A hung drive must not keep the tasks from being reported. */

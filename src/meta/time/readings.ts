@@ -3,7 +3,7 @@
 import type { Reading } from '../../core/time/agreement.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { Leadership } from '../control/leadership.ts'
-import type { RaftReplicator } from '../raft/host.ts'
+import type { RaftReplicator } from '../common/raft-replicator.ts'
 import { type MachineFacts, resolveMachines } from '../../core/machines/resolve.ts'
 import { unnamedMachine } from '../../model/disks/machine.ts'
 

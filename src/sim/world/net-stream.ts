@@ -202,6 +202,7 @@ export class SimStream {
   readonly #toServer: Direction = { held: [], lastArrivalMs: 0 }
   readonly #toClient: Direction = { held: [], lastArrivalMs: 0 }
   #broken = false
+  #hasCarried = false
   /** What waits for the next retransmission. */
   readonly #dropped: [StreamEnd, Item][] = []
 
@@ -281,12 +282,15 @@ export class SimStream {
 
   #retransmit(delayMs: number): void {
     this.world.after(delayMs, 'retransmission', undefined, () => {
-      if (this.#isDropped) this.#retransmit(2 * delayMs)
+      // A client that gave up before it got through has no connection on which TCP could deliver anything.
+      if (this.clientEnd.closed && !this.#hasCarried) this.break(new StoreError('CANCELLED', 'the client gave up'))
+      else if (this.#isDropped) this.#retransmit(2 * delayMs)
       else for (const [from, item] of this.#dropped.splice(0)) this.transmit(from, item)
     })
   }
 
   #launch(from: StreamEnd, item: Item): void {
+    this.#hasCarried = true
     this.#pass(from, () => (from === this.clientEnd ? this.#serverEnd : this.clientEnd)?.receive(item))
   }
 

@@ -115,6 +115,12 @@ describe('leader failover and handover', () => {
     await cluster.run(store.buckets.create('next'), 1000)
   })
 
+  it('takes a member that sends keepalives but no replies for no sign of delay', async () => {
+    cluster.net.drop(leader.host, cluster.metas.find((one) => one !== leader)!.host)
+    await cluster.pass(6000)
+    expect(leader.host.delay?.observed.delayMs).to.equal(0)
+  })
+
   it('leaves a frozen leader although each call times out before the keepalive', async () => {
     await cluster.run(admin.put('photos', 'a', 'text'))
     leader.host.paused = true

@@ -10,7 +10,7 @@ import {
   type HandoverChoice,
   handoverMemoryMs,
 } from '../../core/health/handover.ts'
-import { allowanceMs } from '../../base/delay/observed-delay.ts'
+import { allowanceMs, observedDelayMs } from '../../base/delay/observed-delay.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import type { HealthFinding } from '../../model/health-codes.ts'
 import { isNodeId, type NodeId } from '../../model/ids.ts'
@@ -122,7 +122,7 @@ export class Handover {
     this.#nextMs = Number.POSITIVE_INFINITY
     this.#review(term, hasTrouble).then(
       () => {
-        this.#nextMs = clock.monotonicMs() + pauseMs + allowanceMs(clock)
+        this.#nextMs = clock.monotonicMs() + pauseMs + observedDelayMs(clock)
       },
       (error: unknown) => {
         this.#nextMs = clock.monotonicMs() + failedPauseMs

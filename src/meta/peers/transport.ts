@@ -79,7 +79,7 @@ interface Link {
   blocked: boolean
   /** When the last frame was sent. */
   sentMs: number
-  /** When the oldest heartbeat since the peer's last frame was queued. */
+  /** When the oldest heartbeat since the peer's last reply was queued. */
   askedMs?: number | undefined
   /** When the stream was opened. */
   openedMs: number
@@ -437,6 +437,8 @@ export class Transport {
       const { messages, standing } = read
       // Only a verified member may update the status stored under its id.
       if (standing === 'member') this.#heard(frame, location, differs)
+      // A member that cannot answer still sends keepalives, whose interval is no delay.
+      if (messages.some(({ kind }) => kind === 'heartbeatReply')) this.#observeAnswer(frame.from)
       if (messages.length > 0 && !differs) this.#handlers.onMessages(messages)
     })
     stream.onEnd(() => stream.end())
@@ -450,7 +452,6 @@ export class Transport {
 
   #heard(frame: holdfast.v1.RaftFrame, location: ReportedLocation, differs: boolean): void {
     const { lowSpace, diedMs, wallMs } = frame
-    this.#observeAnswer(frame.from)
     const logFault = logFaultOf(frame.logFault)
     this.#peers.heard(frame.from, { versionMax: frame.versionMax || 1, lowSpace, logFault, diedMs, location }, wallMs)
     const { digestIndex: index, digest } = frame

@@ -12,13 +12,21 @@ export interface NamedDisk {
   readonly serial: string
 }
 
+/** A node that has named no machine stands for it. */
+function hostOf(machine: string): string {
+  return machine.replace(/^node:/, '')
+}
+
 /** Such as `disk 3 (alpha:/disks/a, serial WD-1234)`. The `disk` commands accept each of the three parts. */
 export function diskName({ number, machine, path, serial }: NamedDisk): string {
-  // A node that has named no machine stands for it.
-  const host = machine.replace(/^node:/, '')
+  const host = hostOf(machine)
   if (path === '') return `disk ${number} of ${host}`
   if (number === 0) return `disk ${host}:${path}`
-  return `disk ${number} (${host}:${path}${serial === '' ? '' : `, serial ${serial}`})`
+  return `disk ${number} (${diskPlace({ machine, path, serial })})`
+}
+
+export function diskPlace({ machine, path, serial }: Omit<NamedDisk, 'number'>): string {
+  return `${hostOf(machine)}:${path}${serial === '' ? '' : `, serial ${serial}`}`
 }
 
 /** A complete command in double quotes, such as `"holdfast disk replace alpha:/disks/a"`. */

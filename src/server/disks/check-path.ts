@@ -64,7 +64,7 @@ function checkId({ machine, paths }: PathFacts, { path, oldId, openIds }: PathTo
   if (diskId === oldId && paths.includes(path)) {
     if (openIds.includes(diskId)) {
       const advice =
-        'To replace a working disk, mount the new drive at another path and add --with PATH, or see "holdfast help disks/replacing"'
+        'To replace a working disk, mount the new drive at another path and add --with PATH, or see "holdfast help disks/replacing-a-disk"'
       throw changeRefused(
         `the disk at ${machine}:${path} is in service. If you have just replaced it, nothing is left to do. ${advice}`,
       )

@@ -9,6 +9,7 @@ import { Mutex } from '../../base/async/mutex.ts'
 import { toHex } from '../../base/bytes.ts'
 import type { DiskChange, DiskChanged } from '../../model/disks/changes.ts'
 import type { Assignment } from '../../model/enrollment/machines.ts'
+import { asStoreError } from '../../model/errors.ts'
 import type { Entropy } from '../../ports/entropy.ts'
 import { writeIdentity } from '../../storage/engine/recovery/identity-file.ts'
 import { isOwnDisk } from '../start/assign-disks.ts'
@@ -17,6 +18,8 @@ import type { SavedState } from '../start/saved-state.ts'
 import type { ServerState } from '../start/state-file.ts'
 import { recordState } from '../start/state-on-disks.ts'
 import { changeRefused, checkPath, type PathEnv } from './check-path.ts'
+
+const trialName = 'write-trial'
 
 export interface MachineDisksParts {
   readonly env: PathEnv & { readonly entropy: Entropy }
@@ -64,6 +67,7 @@ export class MachineDisks {
         throw changeRefused(`machine ${name} does not run node ${node}: restart its server with --disk`)
       let diskId = await this.#check(change)
       const restartsNode = open?.openIds.includes(diskId ?? '') === false || own.includes(drop ?? '')
+      if (restartsNode && open !== undefined && diskId !== undefined) await this.#tryWrite(open.path)
       if (!restartsNode || change.checkOnly === true)
         return { diskId, restartsNode, dataDirectory: await this.#dataBeside(change.leaving) }
       await restart(node, async () => {
@@ -73,6 +77,23 @@ export class MachineDisks {
       })
       return { diskId, restartsNode }
     })
+  }
+
+  /** After an error, ext4 can refuse every write and still look writable. Such a disk serves reads only until its node stops. */
+  async #tryWrite(path: string): Promise<void> {
+    const { env, assignment } = this.#parts
+    const files = env.paths.files(path)
+    try {
+      await askDisk(env, path, files.write(trialName, new Uint8Array(1)))
+      await askDisk(env, path, files.remove(trialName))
+    } catch (error) {
+      const { code, message } = asStoreError(error, `write to ${path}`)
+      // A full disk opens.
+      if (code === 'NO_SPACE') return
+      const advice =
+        'If it has the only copy of objects, download them now. Then check its filesystem, and mount it again'
+      throw changeRefused(`${assignment().name}:${path} refuses writes, so nothing was changed: ${message}. ${advice}`)
+    }
   }
 
   async #dataBeside(path: string | undefined): Promise<string | undefined> {

@@ -4,11 +4,11 @@
  */
 
 import { execFileSync } from 'node:child_process'
-import { chmodSync, chownSync, mkdirSync, readdirSync } from 'node:fs'
-import { join } from 'node:path'
+import { chmodSync, chownSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs'
+import { basename, join } from 'node:path'
 import { expect } from 'chai'
 import { type LoopFilesystem, loopFilesystems, mountLoopFilesystem } from '../../support/disk/loop-filesystem.ts'
-import { cliPath, spawnProgram } from '../../support/processes.ts'
+import { cliPath, spawnProgram, until } from '../../support/processes.ts'
 import { requires } from '../../support/requires.ts'
 import { followAdvice } from '../../support/server/advice.ts'
 import { refusalOf, untilDisks, untilFinding } from '../../support/server/disks.ts'
@@ -97,6 +97,22 @@ for (const mode of [['--single'], []]) {
       drive = mount(drive.path)
       await followAdvice(one, await refusalOf(one, replace), { only: 'chown' })
       await followAdvice(one, summary, { only: 'replace' })
+      await expectWhole()
+    })
+
+    it('does not reopen a disk whose filesystem refuses writes after an error, and replaces it', async () => {
+      execFileSync('mount', ['-o', 'remount,errors=remount-ro', drive.path])
+      const device = execFileSync('findmnt', ['-no', 'SOURCE', '--mountpoint', drive.path], { encoding: 'utf8' }).trim()
+      expect(device).to.match(/^\/dev\/loop\d+$/)
+      writeFileSync(`/sys/fs/ext4/${basename(device)}/trigger_fs_error`, 'test')
+      await until('the disk is not ok', async () => /read-only|failed/.test(await one.ok('disk ls')))
+      expect(await refusalOf(one, `disk activate ${drive.path}`)).to.match(
+        /refuses writes|is on a read-only filesystem/,
+      )
+      drive.unmount()
+      drive = mount(drive.path)
+      chownSync(drive.path, user, user)
+      await one.ok(`disk replace ${drive.path}`)
       await expectWhole()
     })
 

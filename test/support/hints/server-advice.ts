@@ -27,6 +27,8 @@ const exempt: Readonly<Record<string, readonly string[]>> = {
   'src/storage/engine/recovery/identity-file.ts': ['--id'],
   // Only `holdfast restore` gets this form of the message.
   'src/server/restore/restore-node.ts': ['--from-disk'],
+  // These answer `holdfast disk`, which has the flags.
+  'src/server/disks/check-path.ts': ['--shared-filesystem', '--with'],
   // It does not manage these members.
   'src/meta/control/members/member-control.ts': ['meta add'],
   'src/meta/peers/admission.ts': ['cert issue'],

@@ -2,7 +2,7 @@
 
 import { failedDiskAdvice } from '../../../model/disks/advice.ts'
 import type { DiskAction } from '../../../model/disks/changes.ts'
-import { diskCommand, diskName, type NamedDisk } from '../../../model/disks/name.ts'
+import { diskCommand, diskName, diskPlace, type NamedDisk } from '../../../model/disks/name.ts'
 import type { HealthCodeName, HealthFinding } from '../../../model/health-codes.ts'
 import { indexAdvice, shownHealth } from '../nodes/disk-health.ts'
 import type { Topology } from '../nodes/topology.ts'
@@ -18,6 +18,8 @@ interface Problem {
   readonly disk: NamedDisk
   readonly node: string
   readonly text: string
+  /** For a separate node, which the operator restarts by its id. */
+  readonly byNode?: string
 }
 
 interface Wording {
@@ -64,7 +66,10 @@ function listed(lines: readonly string[]): string {
 }
 
 function problemOf(disk: DiskView, reason: string): Problem {
-  return { disk, node: disk.record.node, text: `${diskName(disk)}${reason === '' ? '' : `: ${reason}`}` }
+  const { node } = disk.record
+  const why = reason === '' ? '' : `: ${reason}`
+  const place = disk.path === '' ? '' : ` (${diskPlace(disk)})`
+  return { disk, node, text: `${diskName(disk)}${why}`, byNode: `disk ${disk.number} of ${node}${why}${place}` }
 }
 
 function faultsOf({ id, machine, faults }: NodeView, disks: readonly DiskView[]): Problem[] {
@@ -85,7 +90,7 @@ function summarize(
   const lines = problems.map((problem) => {
     const { disk, text } = problem
     return isSeparate(problem)
-      ? text
+      ? (problem.byNode ?? text)
       : `${text}; ${server((action, flags) => diskCommand(action, disk.number || disk, flags))}`
   })
   return [`${title}${listed(lines)}${problems.some(isSeparate) ? `; ${separate}` : ''}`]

@@ -307,7 +307,7 @@ requires(aBrowser).describe('real processes: operations in the console', () => {
     await keys.press(`Replace disk b:${machine('b').disk}`)
     await keys.fill({ 'Path of the new drive': next })
     await keys.tick(/Accept the filesystem/)
-    await checkPage(page, 'Path of the new drive')
+    await checkPage(page, /Replace disk b/)
     await keys.confirm('Replace')
     await see(/is being drained/)
     await untilDisks(machine('b'), [next])

@@ -116,8 +116,8 @@ export const incidents: readonly Mutant[] = [
     { by: 'test', file: 'test/meta/control/reconcile/differences.test.js' },
     ['held.crc === known.crc', 'true'],
   ),
-  mutant('repair: the report of a failed disk is waited for', 'meta/control/reconcile/reconcile.js', repairTest, [
-    'this.#reporting.delete(disk.number);',
-    '{}',
+  mutant('repair: the report of a failed disk is waited for', 'meta/control/reconcile/disk-checks.js', repairTest, [
+    'record.live && !record.reconciled',
+    '!record.reconciled',
   ]),
 ]

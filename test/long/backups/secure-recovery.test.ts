@@ -35,7 +35,10 @@ describe('real processes: recovery in mode required', () => {
 
   async function untilServing(): Promise<void> {
     await cluster.untilUp()
-    await until('the disks have reported', async () => (await cluster.status()).chunks.degraded === 0)
+    await until('the disks have reported', async () => {
+      const { lost, checking } = (await cluster.status()).chunks
+      return lost === 0 && checking === 0
+    })
     await read(ann)
     await cluster.ok(['put', '-', `photos/${randomBytes(4).toString('hex')}`], 'new')
   }

@@ -1,7 +1,7 @@
 /** The RPCs of the gateway's Objects service. No node serves them. */
 
 import { v1 } from './messages.ts'
-import { method } from './methods.ts'
+import { method } from './method.ts'
 
 const objects = '/holdfast.v1.Objects/'
 

@@ -8,6 +8,7 @@ import { simulatedRecovery } from './recovery/simulated.ts'
 import { uploads } from './uploads.ts'
 import { versioning } from './versions.ts'
 import { capabilities } from './capabilities.ts'
+import { clients } from './clients.ts'
 import { drills } from './identity/drills.ts'
 import { engine } from './engine.ts'
 import { erasureCombine } from './erasure/combine.ts'
@@ -404,27 +405,6 @@ const metadata: readonly Mutant[] = [
   mutant('a copy that was given up is deleted by an old proof', 'meta/control/gc/pending-deletion.js', givenUpTest, [
     'parts.takeProof(disk, chunk)',
     'true',
-  ]),
-]
-
-const sharedTest: Finder = { by: 'test', file: 'test/sdk/write/shared-commits.test.js' }
-
-const clients: readonly Mutant[] = [
-  mutant('client: what may have been committed is committed again', 'sdk/write/shared-commits.js', sharedTest, [
-    "if (outcome !== 'definite' || isRetryable(code))",
-    'if (isRetryable(code))',
-  ]),
-  mutant('client: two puts of one name share a commit', 'sdk/write/shared-commits.js', sharedTest, [
-    '!keys.has(key)',
-    'true',
-  ]),
-  mutant('client: what was given up is sent again with others', 'sdk/write/shared-commits.js', sharedTest, [
-    'if (request !== undefined && isSame)',
-    'if (request !== undefined)',
-  ]),
-  mutant('client: one refused put fails those that share its commit', 'sdk/write/shared-commits.js', sharedTest, [
-    "if (outcome !== 'definite' || isRetryable(code))",
-    'if (true)',
   ]),
 ]
 

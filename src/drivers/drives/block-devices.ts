@@ -41,7 +41,7 @@ async function drivesUnder(root: string, link: string, layer = 0): Promise<Drive
   const device = await realpath(link).catch(() => undefined)
   if (device === undefined || layer > layersMax) return []
   if ((await read(device, 'partition')) !== '') return drivesUnder(root, dirname(device), layer + 1)
-  const lower = (await readdir(join(device, 'slaves')).catch(() => [])).sort()
+  const lower = (await readdir(join(device, 'slaves')).catch((): string[] => [])).sort()
   if (lower.length > 0)
     return (await Promise.all(lower.map((name) => drivesUnder(root, join(device, 'slaves', name), layer + 1)))).flat()
   const sequence = printable(await read(device, 'diskseq')) || '0'

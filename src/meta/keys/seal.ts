@@ -8,7 +8,7 @@ export const nonceBytes = 12
 const keyInfos = {
   accessKey: 'holdfast access keys',
   job: 'holdfast job secrets',
-  alert: 'holdfast alert targets',
+  alert: 'holdfast target settings',
   authority: 'holdfast ca key',
   ring: 'holdfast ring keys',
 } as const

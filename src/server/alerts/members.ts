@@ -63,9 +63,9 @@ export class AlertMembers {
     const addresses = this.#addresses
     for (const address of this.#errors.keys()) if (!addresses.includes(address)) this.#errors.delete(address)
     for (const address of addresses.filter((one) => !this.#polling.has(one))) {
-      const done = (): boolean => this.#polling.delete(address)
+      const release = (): boolean => this.#polling.delete(address)
       this.#polling.add(address)
-      this.#call(address, { wantsObservation: true }, pollTimeoutMs).then(done, done)
+      this.#call(address, { wantsObservation: true }, pollTimeoutMs).then(release, release)
     }
   }
 

@@ -92,7 +92,7 @@ describe('real processes: one disk of two', () => {
       return failure(now) === '' || !isUp ? undefined : now
     })
     // Either the probe or a put that starts a new extent detects the failure, so the reason varies.
-    expect(failure(status)).to.match(/^failed: disk \d+ \(.+\): .+; fix the cause/)
+    expect(failure(status)).to.match(/^failed: disk \d+ of two: .+; fix the cause/)
     expect(
       disksOf(status)
         .map((disk) => disk.state)
@@ -117,7 +117,7 @@ describe('real processes: one disk of two', () => {
         .map((disk) => disk.state)
         .sort(),
     ).to.deep.equal(['failed', 'ok'])
-    expect(failure(status)).to.match(/^failed: disk \d+ \(.+\): .*index.*; fix the cause/)
+    expect(failure(status)).to.match(/^failed: disk \d+ of two: .*index.*; fix the cause/)
     await put(4)
     await allThere()
   })
@@ -186,7 +186,7 @@ describe('real processes: one disk of two', () => {
           const now = await cluster.status()
           return failure(now) === '' ? undefined : now
         })
-        expect(failure(status)).to.match(/^failed: disk \d+ \(.+\): (writing|syncing|it hangs): no answer within \d/)
+        expect(failure(status)).to.match(/^failed: disk \d+ of two: (writing|syncing|it hangs): no answer within \d/)
         expect(disksOf(status).filter((disk) => disk.state === 'ok')).to.have.length(1)
         await cluster.untilFull()
         const held = disksOf(await cluster.status()).find((disk) => disk.state === 'ok')?.chunks ?? 0

@@ -51,6 +51,8 @@ export const runbooks: readonly Runbook[] = [
   ['disk **', { by: 'test/long/replacement/three-machines.test.ts' }],
   ['machine ls', { args: 'machine ls' }],
   ['machine maintain * --for *', { by: 'test/long/server/server-machines.test.ts' }],
+  ['machine maintain', { by: 'test/long/server/meta-drive.test.ts' }],
+  ['du', { args: 'du' }],
   ['machine activate *', { by: 'test/long/server/server-machines.test.ts' }],
   ['machine members *', { by: 'test/long/server/server-machines.test.ts' }],
   ['defaults', { by: 'test/real/one-disk.test.ts' }],

@@ -140,7 +140,7 @@ describe('real processes: holdfast server', () => {
     await Promise.all([b.start(), c.startAsUnit()])
     await until('the status names both disks', async () => {
       const { stdout } = await a.cli('status')
-      return [b, c].every(({ disk, name }) => stdout.replaceAll(/\s+/g, ' ').includes(`${disk} of machine ${name}`))
+      return [b, c].every(({ disk, name }) => stdout.replaceAll(/\s+/g, ' ').includes(`${name}:${disk}`))
     })
     await expectStored(c, 'photos', keys.slice(0, 2))
     expect([existsSync(b.disk), readdirSync(c.disk)]).to.eql([false, []])

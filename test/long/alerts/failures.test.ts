@@ -58,9 +58,9 @@ requires(...mailRequirements(), ...loopFilesystems).describe('real processes: al
     expect(http.bodies('/hook').slice(1)).to.eql([])
   })
 
-  it('report a killed server, although its children stop cleanly', async () => {
+  it('report a killed server, whose children may stop cleanly', async () => {
     machine('b').running.child.kill('SIGKILL')
-    await expectMessage(/MACHINE_DOWN on b$/, 'its server has ended')
+    await expectMessage(/MACHINE_DOWN on b$/, 'Start the machine')
     await machine('b').startAsUnit()
     await machine('b').untilHealthy(3)
   })

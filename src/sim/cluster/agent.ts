@@ -2,8 +2,8 @@
  * A minimal model of a storage node that speaks the real protocol with meta nodes and clients.
  *
  * It stores chunk ids and root hashes instead of bytes. Acknowledged writes and deletes survive a crash, and writes in
- * flight may. It rejects writes after losing contact with the leader, commands of older terms, and deletes of another
- * generation. It pulls replicas from peers and reports corruption.
+ * flight may. It rejects writes of unleased ids or without contact with the leader, commands of older terms, and deletes
+ * of another generation. It pulls replicas from peers and reports corruption.
  */
 
 import { equalBytes, toHex } from '../../base/bytes.ts'
@@ -13,6 +13,7 @@ import type { ChunkId } from '../../model/ids.ts'
 import { newestVersion } from '../../model/version.ts'
 import type { Clock, Timer } from '../../ports/clock.ts'
 import type { Duplex, NetClient, NetServer } from '../../ports/net.ts'
+import { LeasedIds } from '../../storage/rpc/leased-ids.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { nodeMethods, storageMethods } from '../../wire/methods.ts'
 import type { ReplicaDisk } from '../check/invariants.ts'
@@ -119,11 +120,14 @@ export function digestsOf(ids: Iterable<ChunkId>): SpanDigest[] {
 export class Agent {
   readonly #options: AgentOptions
   readonly #incarnation: string
+  readonly #ids: LeasedIds
   #stream: UpStream | undefined
   #registered = false
   #heartbeat: Timer | undefined
   #lastBeatMs = Number.NEGATIVE_INFINITY
   #sequence = 0
+  /** When the heartbeat with that sequence was sent. */
+  #sentMs = 0
   #nextMeta: string
   /** Findings not yet acknowledged, with the first heartbeat that carried them. */
   #corrupt: { chunk: ChunkId; disk: number; finding: string; sequence: number }[] = []
@@ -132,6 +136,9 @@ export class Agent {
     this.#options = options
     this.#incarnation = toHex(options.random.bytes(16))
     this.#nextMeta = options.random.pick(options.meta)
+    this.#ids = new LeasedIds(options.clock, () => {
+      if (this.#registered && this.#stream !== undefined) this.#beat(this.#stream)
+    })
   }
 
   bind(server: NetServer): void {
@@ -162,6 +169,7 @@ export class Agent {
     if (!this.#registered || this.#options.clock.monotonicMs() - this.#lastBeatMs > this.#options.metaSilenceMs) {
       throw refusal('UNAVAILABLE', `${this.#options.id} has not heard from meta: try another node`)
     }
+    await this.#ids.check(begin.id, new AbortController().signal)
     await this.#store(
       disk,
       begin.id,
@@ -254,6 +262,8 @@ export class Agent {
 
   #beat(stream: UpStream): void {
     if (this.#stream !== stream) return
+    this.#heartbeat?.cancel()
+    this.#sentMs = this.#options.clock.monotonicMs()
     const sequence = ++this.#sequence
     for (const finding of this.#corrupt) if (finding.sequence === 0) finding.sequence = sequence
     stream.send({
@@ -281,7 +291,8 @@ export class Agent {
       return
     }
     if (order.beat !== undefined && order.beat !== null) {
-      const { sequence } = order.beat
+      const { sequence, idsEnd } = order.beat
+      if (sequence > 0) this.#ids.update(idsEnd, sequence === this.#sequence ? this.#sentMs : Number.NEGATIVE_INFINITY)
       this.#lastBeatMs = this.#options.clock.monotonicMs()
       this.#corrupt = this.#corrupt.filter((finding) => finding.sequence === 0 || finding.sequence > sequence)
       return
@@ -307,6 +318,7 @@ export class Agent {
       disk.number = grant.number
       disk.generation = grant.generation
     }
+    this.#ids.update(registered.idsEnd, Number.NEGATIVE_INFINITY)
   }
 
   /** Returns the result to send, or undefined if the response was sent another way. */

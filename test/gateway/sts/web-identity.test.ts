@@ -1,6 +1,7 @@
 /** AssumeRoleWithWebIdentity through a real gateway and meta node, with an issuer on loopback. */
 
 import { createHmac, randomUUID } from 'node:crypto'
+import { readFileSync } from 'node:fs'
 import { expect } from 'chai'
 import type { RoleSession, RoleSettings } from '../../../src/main/index.ts'
 import { codeOf, failureOf } from '../../support/outcomes.ts'
@@ -145,6 +146,49 @@ describe('web identity', () => {
     )
     expect(await kit.store.access.users.list()).to.eql(before)
     expect(other.requests).to.eql([])
+  })
+
+  it('admits a login whose role needs no unverified or missing claim, and grants nothing by one', async () => {
+    const { policies, groups } = kit.store.access
+    const list = (Effect: string, prefix: string | string[], more = {}) => ({
+      Effect,
+      Action: 's3:ListBucket',
+      Resource: '*',
+      Condition: { StringEquals: { 's3:prefix': prefix }, ...more },
+    })
+    const Statement = [
+      list('Allow', ['open', 'guarded']),
+      list('Allow', '${jwt:email}'),
+      list('Allow', '${jwt:phone_number}'),
+      list('Deny', 'guarded', { 'ForAnyValue:StringEquals': { 'jwt:groups': 'interns' } }),
+    ]
+    await policies.put('claims', { Statement })
+    await groups.add('claims', { policies: ['claims'] })
+    await put('claims', { conditions: {}, groups: { staff: 'claims' }, groupsClaim: 'roles' })
+    const email = 'ann@example.com'
+    const loginWith = (more: object) => login({ roles: 'staff', email, phone_number: '555', ...more }, 'claims')
+    const refused = async (claims: object) => {
+      const { credentials } = await loginWith(claims)
+      const prefixes = ['open', 'guarded', email, '555']
+      const outcomes = await Promise.all(prefixes.map((prefix) => sts.list(credentials, bucket, prefix)))
+      return prefixes.filter((_, i) => outcomes[i] !== 'ok')
+    }
+    for (const flag of [undefined, true, 'true']) expect(await refused({ email_verified: flag })).to.eql([])
+    for (const flag of [false, 'False', 0, null]) expect(await refused({ email_verified: flag })).to.eql([email])
+    expect(await refused({ xms_edov: false, phone_number_verified: false })).to.eql([email, '555'])
+    for (const overage of [{ hasgroups: true }, { _claim_names: { groups: 'src1' } }]) {
+      expect(await refused({ groups: undefined, ...overage })).to.eql(['guarded'])
+    }
+    expect((await loginWith({ sub: 'eve', name: email, email_verified: false })).displayName).to.equal('eve')
+  })
+
+  it("admits both forms of GitHub's subject by the recipe of the manual, and no other repository", async () => {
+    const manual = readFileSync('docs/operating/sso.md', 'utf8')
+    const sub = [...manual.matchAll(/--condition sub=(repo:\S+)/g)].map((found) => found[1]!)
+    await put('github', { user: 'main', conditions: { sub } })
+    const repositories = ['acme/shop', 'acme@123/shop@456', 'acme@999/shop@998', 'acme@123/shop2@457']
+    const outcomes = repositories.map((name) => outcome('github', { sub: `repo:${name}:ref:refs/heads/main` }))
+    expect(await Promise.all(outcomes)).to.eql(['200', '200', '403 AccessDenied', '403 AccessDenied'])
   })
 
   it('admits a person in 200 groups, and lets no policy gain from the claim that does not fit', async () => {

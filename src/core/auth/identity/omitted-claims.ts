@@ -1,4 +1,4 @@
-/** Decides without the claims that were too large for a session token. No value of theirs could give fewer rights. */
+/** Decides without the claims that were unverified, left out or too large. No value of theirs could give fewer rights. */
 
 import { widened } from '../pattern.ts'
 import type { Statement } from '../policy.ts'

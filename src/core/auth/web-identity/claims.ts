@@ -75,18 +75,30 @@ export function rejectedClaim(message: string): StoreError {
   return new StoreError('PERMISSION_DENIED', message, { details: { reason: 'identity-rejected' } })
 }
 
+/** Entra ID replaces a long list by a URL or a flag. */
+function isLeftOut(claims: Claims, path: string): boolean {
+  return claimAt(claims['_claim_names'], path) !== undefined || (path === 'groups' && Boolean(claims['hasgroups']))
+}
+
+/** Many providers send no flag, because only their administrators set addresses. `xms_edov` is Entra ID's flag. */
+function isUnverified(claims: Claims, path: string): boolean {
+  const flags = [`${path}_verified`, ...(/\be?mails?$/.test(path) ? ['email_verified', 'xms_edov'] : [])]
+  const isDenied = (flag: string): boolean =>
+    claimAt(claims, flag) !== undefined && !/^(true|1)$/i.test(valuesOf(claims, flag).join())
+  return valuesOf(claims, path).length > 0 && flags.some(isDenied)
+}
+
 /** The values of a claim that a role decides by. Throws PERMISSION_DENIED if they cannot be relied on. */
 function reliableValues(claims: Claims, path: string): string[] {
-  // Entra ID replaces a long list by a URL or a flag. A missing group could be the one with a Deny.
-  const isLeftOut = claimAt(claims['_claim_names'], path) !== undefined || (path === 'groups' && claims['hasgroups'])
-  if (isLeftOut) {
+  // A missing group could be the one with a Deny.
+  if (isLeftOut(claims, path)) {
     const advice = 'have it send only the groups that are assigned to this application'
     throw rejectedClaim(
       `the provider left the claim ${quote(path)} out of the token, as it does for too many groups: ${advice}`,
     )
   }
-  if (path === 'email' && valuesOf(claims, 'email_verified').includes('false')) {
-    throw rejectedClaim('the provider has not verified the e-mail address in the token: verify it there')
+  if (isUnverified(claims, path)) {
+    throw rejectedClaim(`the provider has not verified the claim ${quote(path)} of the token: verify it there`)
   }
   return valuesOf(claims, path)
 }
@@ -111,25 +123,31 @@ export function mappedGroups({ groups = {}, groupsClaim }: StoredRoleSettings, c
 /** Only for people to read: many providers let a person choose these claims. */
 export function displayNameOf(claims: Claims): string {
   const names = ['email', 'preferred_username', 'name', 'sub'].flatMap((claim) => valuesOf(claims, claim))
-  return (names.find((name) => name !== '') ?? '').slice(0, displayLengthMax).replaceAll(/[\p{C}\u2028\u2029]/gu, ' ')
+  // An administrator would give rights to the wrong person. Providers repeat the address in the other claims.
+  const unusable = ['', ...(isUnverified(claims, 'email') ? valuesOf(claims, 'email') : [])]
+  return (names.find((name) => !unusable.includes(name)) ?? '').slice(0, displayLengthMax).replaceAll(/[\p{C}\u2028\u2029]/gu, ' ')
 }
 
-/** The JSON of the claims that policies can read. None is cut short: one that does not fit is named as omitted. */
+/** The JSON of the claims that policies can read. One that is unverified, incomplete or too large is named as omitted. */
 export function sessionClaims(claims: Claims): string {
   const kept: Record<string, string | string[] | undefined> = {}
-  for (const name of policyClaims) {
-    const values = name === 'groups' ? reliableValues(claims, name) : valuesOf(claims, name)
-    // Some providers embed the image.
-    if (name === 'picture' && values[0]?.startsWith('data:') === true) continue
-    kept[name] = values.length > 1 ? values : values[0]
-  }
-  const bytesOf = (value: unknown): number => utf8Length(JSON.stringify(value ?? ''))
   const omitted: string[] = []
-  for (const name of policyClaims.toSorted((a, b) => bytesOf(kept[b]) - bytesOf(kept[a]))) {
-    if (bytesOf(kept) <= claimsBytesMax) break
+  const omit = (name: string): void => {
     kept[name] = undefined
     omitted.push(`jwt:${name}`)
     kept[omittedKeys] = omitted
+  }
+  for (const name of policyClaims) {
+    const values = valuesOf(claims, name)
+    // Some providers embed the image.
+    if (name === 'picture' && values[0]?.startsWith('data:') === true) continue
+    if (isLeftOut(claims, name) || isUnverified(claims, name)) omit(name)
+    else kept[name] = values.length > 1 ? values : values[0]
+  }
+  const bytesOf = (value: unknown): number => utf8Length(JSON.stringify(value ?? ''))
+  for (const name of policyClaims.toSorted((a, b) => bytesOf(kept[b]) - bytesOf(kept[a]))) {
+    if (bytesOf(kept) <= claimsBytesMax) break
+    omit(name)
   }
   return JSON.stringify(kept)
 }

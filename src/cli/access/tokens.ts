@@ -51,16 +51,17 @@ async function create(run: Run, options: CreateTokenOptions): Promise<void> {
 
 async function list(run: Run): Promise<void> {
   const tokens = await run.store.admin.tokens.list(run.limits)
-  const rows = tokens.map(({ id, role, state, uses, usesMax, expiresMs }) => [
+  const rows = tokens.map(({ id, role, state, uses, usesMax, expiresMs, createdBy = '' }) => [
     id,
     role,
     state,
     usesMax === null ? String(uses) : `${uses} of ${usesMax}`,
     showTime(expiresMs),
+    createdBy,
   ])
   run.result(
     { tokens },
-    rows.length === 0 ? 'no tokens' : table(['ID', 'ROLE', 'STATE', 'USES', 'EXPIRES (UTC)'], rows),
+    rows.length === 0 ? 'no tokens' : table(['ID', 'ROLE', 'STATE', 'USES', 'EXPIRES (UTC)', 'CREATED BY'], rows),
   )
 }
 

@@ -12,6 +12,7 @@ import type { holdfast } from '../../wire/messages.ts'
 import { proposeTo } from '../rpc/propose.ts'
 import { type EnrollmentDeps, requireSecured } from './deps.ts'
 import { type MachineSessions, runsElsewhere } from './sessions.ts'
+import { isOrphaned } from './token-creators.ts'
 
 /** Wrong tokens that one host may send in a period. */
 const wrongTokensMax = 10
@@ -72,6 +73,7 @@ export class Admission {
       replacesKey: emptyBytes,
     }
     const former = checkJoin(deps.machine.points.records, command)
+    this.#checkCreator(tokenId)
     if (metaId !== '') this.#checkMember(metaId, addressOf(host, port))
     await probeCaller(deps, checkIn)
     if (former !== undefined && (await this.#presence(former, checkIn)) !== 'stopped') {
@@ -79,7 +81,16 @@ export class Admission {
       const running = `which is running at ${addressOf(former.host, former.port)}`
       throw new StoreError('ALREADY_EXISTS', `these disks belong to machine ${former.name}, ${running}: ${advice}`)
     }
+    // The caller decides how long the probes take.
+    this.#checkCreator(tokenId)
     await proposeTo(deps, { ...command, replacesKey: former?.publicKey ?? emptyBytes })
+  }
+
+  #checkCreator(tokenId: string): void {
+    const { points } = this.#deps.machine
+    if (!readTokens(points.records).some((token) => token.id === tokenId && isOrphaned(points, token))) return
+    const cause = `token ${tokenId} was revoked with the key or the rights of its creator`
+    throw new StoreError('UNAUTHENTICATED', `${cause}: get a new one with "holdfast token create"`)
   }
 
   /** Rejects while the machine that the caller wants to move may be running at its recorded address. */

@@ -16,6 +16,7 @@ import { finish, proposeTo, requireLeader } from '../rpc/propose.ts'
 import type { MetaPoints } from '../state/queries.ts'
 import { type EnrollmentDeps, requireSecured } from './deps.ts'
 import { sealAuthority } from './sealed-key.ts'
+import { creatorOf, isOrphaned } from './token-creators.ts'
 import { nonceBytes } from '../keys/seal.ts'
 
 type Calls = Pick<MetaCalls, 'importAuthority' | 'noteMasterKeyExport' | 'createToken' | 'listTokens' | 'revokeToken'>
@@ -43,7 +44,8 @@ export function createEnrollmentCalls(deps: EnrollmentDeps, barrier: (caller: Ca
       const limits = { ttlMs: safeCounter(request.ttlMs, 'ttl_ms'), usesMax: safeCounter(request.usesMax, 'uses_max') }
       requireLeader(deps)
       const { driver } = requireSecured(deps)
-      await proposeTo(deps, { kind: 'createToken', nowMs: now(), id, secretHash, role, ...limits }, undefined, caller)
+      const token = { id, secretHash, role, ...limits, creator: creatorOf(points, caller.principal) }
+      await proposeTo(deps, { kind: 'createToken', nowMs: now(), ...token }, undefined, caller)
       return {
         caHash: driver.hashOf(mustHaveAuthority(points.records).cert),
         expiresMs: readTokens(points.records).find((one) => one.id === id)?.expiresMs ?? 0,
@@ -52,7 +54,12 @@ export function createEnrollmentCalls(deps: EnrollmentDeps, barrier: (caller: Ca
     listTokens: async (_request, _ticket, caller) => {
       requireLeader(deps)
       await barrier(caller)
-      return { tokens: readTokens(points.records).map((token) => ({ ...token, state: tokenState(token, now()) })) }
+      const tokens = readTokens(points.records).map((token) => ({
+        ...token,
+        state: isOrphaned(points, token) ? 'revoked' : tokenState(token, now()),
+        createdBy: token.creator?.user?.name ?? '',
+      }))
+      return { tokens }
     },
     revokeToken: async ({ name: id }, _ticket, caller) => {
       checkTokenId(id)

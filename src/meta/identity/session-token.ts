@@ -4,8 +4,8 @@
  */
 
 import { concatBytes, fromHex, toHex, utf8 } from '../../base/bytes.ts'
-import { bool, decode, encode, fixed, struct, text, trailing, type TypeOf, uint, union } from '../../base/schema.ts'
-import { roleLogin } from '../../core/meta/schema/access-records.ts'
+import { decode, encode, struct, text, trailing, type TypeOf, uint } from '../../base/schema.ts'
+import { credentialParent } from '../../core/meta/schema/access-records.ts'
 import { keyText, sessionLimits } from '../../model/access/identity.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { Entropy } from '../../ports/entropy.ts'
@@ -20,11 +20,7 @@ const sessionSchema = trailing(
     expiresMs: uint,
     /** For the audit log. May be empty. */
     name: text,
-    parent: union({
-      /** An id can be imported again. The time and the start of the secret's hash tell such keys apart. */
-      key: { tag: 1, body: struct({ id: text, createdMs: uint, hash: fixed(8) }) },
-      role: { tag: 2, body: struct({ login: roleLogin, isConsole: bool }) },
-    }),
+    parent: credentialParent,
   }),
   {
     scope: text,

@@ -65,6 +65,7 @@ function createTokens({ clock, entropy, crypto }: Env, meta: MetaCaller): Tokens
           state: nameOf(token.state, tokenStates, 'state'),
           ...pick(token, 'createdMs', 'expiresMs', 'uses'),
           usesMax: token.usesMax || null,
+          ...(token.createdBy && { createdBy: token.createdBy }),
         })),
       ),
     revoke: (id, options = {}) =>

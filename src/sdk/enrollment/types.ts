@@ -53,6 +53,8 @@ export interface TokenEntry {
   readonly uses: number
   /** Null: no limit. */
   readonly usesMax: number | null
+  /** The user who created it. Absent for a node, and for a token from before cluster version 5. */
+  readonly createdBy?: string
 }
 
 export interface TokensAdmin {

@@ -207,6 +207,27 @@ describe('joining a cluster', function () {
     expect((await machine.join()).assignment).to.deep.include({ storageIds: ['again-2'], gatewayId: 'again-2' })
   })
 
+  it('ends a token with the user, the key or the rights of its creator', async () => {
+    const { users, keys, policies } = site.store.access
+    const kept = await site.store.admin.tokens.create()
+    const endings: Record<string, (name: string, key: string) => Promise<unknown>> = {
+      disabled: (name) => users.disable(name).then(() => users.enable(name)),
+      removed: (name) => users.remove(name),
+      demoted: (name) => policies.detach('admin', name),
+      keyless: (_name, key) => keys.revoke(key),
+    }
+    const listed = async (id: string) => (await site.store.admin.tokens.list()).find((one) => one.id === id)
+    for (const [name, end] of Object.entries(endings)) {
+      const key = await users.add(name, { policies: ['admin'] })
+      const { token, id } = await (await site.connect([site.first.address], key)).admin.tokens.create()
+      expect(await listed(id)).to.include({ state: 'valid', createdBy: name })
+      await end(name, key.accessKeyId)
+      await refused('UNAUTHENTICATED', /was revoked/, {}, { token })
+      expect(await listed(id)).to.include({ state: 'revoked' })
+    }
+    expect(await listed(kept.id)).to.include({ state: 'valid' })
+  })
+
   it('names the cause for a revoked, expired or wrong token, and audits it without the secret (server rule 3)', async () => {
     const { tokens } = site.store.admin
     const { token, id } = await tokens.create()

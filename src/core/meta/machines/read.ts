@@ -35,7 +35,8 @@ export function readMachines(reader: RecordReader): readonly MachineRecord[] {
 export function readTokens(reader: RecordReader): readonly TokenRecord[] {
   const table = reader.get(machineKeys.tokens(), tokensRecord)
   const incarnation = reader.get(keys.cluster(), clusterRecord)?.incarnation
-  return table !== undefined && table.incarnation === incarnation ? table.tokens : []
+  if (table === undefined || table.incarnation !== incarnation) return []
+  return table.tokens.map((token) => ({ ...token, ...table.creators?.find(({ id }) => id === token.id) }))
 }
 
 export function machineWithKey(machines: readonly MachineRecord[], publicKey: Uint8Array): MachineRecord | undefined {

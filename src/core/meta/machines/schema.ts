@@ -18,6 +18,7 @@ import type { Schema } from '../../../base/schema.ts'
 import type { NodeRole } from '../../../model/access/security.ts'
 import { machineRoles, memberStates } from '../../../model/enrollment/machines.ts'
 import type { NodeId } from '../../../model/ids.ts'
+import { credentialParent } from '../schema/access-records.ts'
 
 export const machineKeys = {
   authority: (): Uint8Array => utf8('1a'),
@@ -85,10 +86,15 @@ const tokenFields = {
 }
 
 const tokenRecord = struct({ ...tokenFields, createdMs: uint, expiresMs: uint, uses: uint, isRevoked: bool })
-export type TokenRecord = TypeOf<typeof tokenRecord>
+export type TokenRecord = TypeOf<typeof tokenRecord> & { readonly creator?: TokenCreator | undefined }
+
+/** Cluster version 5. A node that creates a token has neither field. */
+const tokenCreator = sparse({ user: struct({ name: text, number: uint }), parent: credentialParent })
+export type TokenCreator = TypeOf<typeof tokenCreator>
 
 /** The oldest token first. They are void in any other incarnation of the cluster. */
-export const tokensRecord = struct({ incarnation: uint, tokens: list(tokenRecord) })
+export const tokensRecord = trailing(struct({ incarnation: uint, tokens: list(tokenRecord) }), {
+ creators: list(struct({ id: text, creator: tokenCreator })) })
 
 const authorityFields = {
   /** PEM. */
@@ -122,7 +128,7 @@ export const machineCommands = {
   importAuthority: { tag: 320, body: trailing(struct({ ...now, ...authorityFields }), { masterKeyCheck: text }) },
   noteMasterKeyExport: { tag: 321, body: struct({ ...now, check: text }) },
   /** Ignored if the same token exists. */
-  createToken: { tag: 322, body: struct({ ...now, ...tokenFields, ttlMs: uint }) },
+  createToken: { tag: 322, body: trailing(struct({ ...now, ...tokenFields, ttlMs: uint }), { creator: tokenCreator }) },
   revokeToken: { tag: 323, body: struct({ ...now, id: text }) },
   /** Uses the token and binds a name to the key. Ignored if a machine has that key. Empty texts are absent values. */
   joinMachine: {

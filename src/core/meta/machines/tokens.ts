@@ -35,11 +35,13 @@ export function validToken(reader: RecordReader, id: string, nowMs: number): Tok
 }
 
 function putTokens(tx: Transaction, tokens: readonly TokenRecord[]): void {
-  tx.put(machineKeys.tokens(), tokensRecord, { incarnation: tx.cluster().incarnation, tokens })
+  const creators = tokens.flatMap(({ id, creator }) => (creator === undefined ? [] : { id, creator }))
+  const { incarnation } = tx.cluster()
+  tx.put(machineKeys.tokens(), tokensRecord, { incarnation, tokens, ...(creators.length > 0 && { creators }) })
 }
 
 export function createToken(tx: Transaction, command: Extract<Command, { kind: 'createToken' }>): void {
-  const { id, secretHash, role, usesMax, ttlMs } = command
+  const { id, secretHash, role, usesMax, ttlMs, creator } = command
   const { tokensMax, tokenMsMax } = enrollmentLimits
   demand(isTokenId(id), `token id ${quote(id)} is not valid: use 12 hex digits`)
   demand(ttlMs > 0 && ttlMs <= tokenMsMax, 'a token must last more than 0 s and at most 3650 days')
@@ -56,7 +58,7 @@ export function createToken(tx: Transaction, command: Extract<Command, { kind: '
     tokens.splice(ended, 1)
   }
   const times = { createdMs: tx.nowMs, expiresMs: tx.nowMs + ttlMs }
-  putTokens(tx, [...tokens, { id, secretHash, role, usesMax, ...times, uses: 0, isRevoked: false }])
+  putTokens(tx, [...tokens, { id, secretHash, role, usesMax, ...times, uses: 0, isRevoked: false, creator }])
 }
 
 export function changeToken(tx: Transaction, id: string, change: Partial<TokenRecord>): void {

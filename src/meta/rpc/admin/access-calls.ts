@@ -20,6 +20,7 @@ import {
 import { StoreError } from '../../../model/errors.ts'
 import { securityVersion } from '../../../model/access/security.ts'
 import type { holdfast } from '../../../wire/messages.ts'
+import { revokingTokensOf } from '../../enrollment/token-creators.ts'
 import { createAssumeRole } from '../../identity/assume-role.ts'
 import { checkPolicy } from '../../identity/check-policy.ts'
 import { checkNames, createGroupCalls, page, toGrantChange } from '../../identity/group-calls.ts'
@@ -47,10 +48,11 @@ export function createAccessCalls(deps: AccessDeps) {
     ...createKeyCalls(deps, read),
     ...createGroupCalls(deps, read),
     assumeRole: createAssumeRole(deps, read),
-    deleteUser: change(({ name }) => {
+    deleteUser: async ({ name }, ticket, caller) => {
       checkAccessName(name, 'user')
-      return { kind: 'deleteUser', nowMs: now(), name }
-    }),
+      const command = { kind: 'deleteUser', nowMs: now(), name } as const
+      return finish(revokingTokensOf(deps, name, () => proposeTo(deps, command, ticket, caller)))
+    },
     putPolicy: change(({ name, document }) => {
       checkAccessName(name, 'policy')
       const policy = parsePolicy(name, document)
@@ -123,7 +125,9 @@ function createUserCalls(deps: AccessDeps): Pick<MetaCalls, 'createUser' | 'addU
           'you would lock yourself out: disable this user as another administrator',
         )
       }
-      return finish(proposeTo(deps, { kind: 'setUserDisabled', nowMs: now(), name, disabled }, ticket, caller))
+      const propose = (): Promise<holdfast.v1.Empty.$Properties> =>
+        finish(proposeTo(deps, { kind: 'setUserDisabled', nowMs: now(), name, disabled }, ticket, caller))
+      return disabled ? revokingTokensOf(deps, name, propose) : propose()
     },
   }
 }

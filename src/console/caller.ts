@@ -5,7 +5,7 @@
 
 import { setMaxListeners } from 'node:events'
 import type { ClusterAction } from '../model/access/actions.ts'
-import type { Credentials } from '../model/access/security.ts'
+import type { Credentials, RelayedClient } from '../model/access/security.ts'
 import { StoreError } from '../model/errors.ts'
 import type { Store } from '../sdk/api/types.ts'
 import type { Remotes } from './operations/commands.ts'
@@ -30,7 +30,7 @@ export interface SessionKey {
 export class Caller {
   readonly store: Store
   /** The session's key, which signs links. Undefined without a login. */
-  readonly key: SessionKey | undefined
+  readonly key: (SessionKey & { readonly browser: RelayedClient }) | undefined
   /** Undefined if the console cannot reach other stores. */
   readonly remotes: Remotes | undefined
   readonly tasks: Tasks = new Tasks()
@@ -42,7 +42,7 @@ export class Caller {
   calls = 0
 
   /** `everyMs` is the status polling interval while a page is open. */
-  constructor(store: Store, rights: Rights, everyMs: number, key?: SessionKey, remotes?: Remotes) {
+  constructor(store: Store, rights: Rights, everyMs: number, key?: Caller['key'], remotes?: Remotes) {
     this.store = store
     this.key = key
     this.remotes = remotes

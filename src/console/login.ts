@@ -1,5 +1,6 @@
 /** The HTTP side of login sessions: the cookies, and the limit on failed logins. */
 
+import { isLoopbackIp } from '../model/address.ts'
 import { asStoreError, type ErrorCode, StoreError } from '../model/errors.ts'
 import { type Credentials, type RelayedClient, tlsVersionOf } from '../model/access/security.ts'
 import type { WebPage, WebRequest } from '../ports/web.ts'
@@ -64,8 +65,8 @@ export class Login {
       const session = await flow.finish(
         this.#originOf(request),
         this.#tokenOf(request, 'login'),
-        request.query,
-        request.signal,
+        request,
+        this.#browserOf(request),
       )
       const { credentials, displayName, durationSeconds } = session
       return { credentials, displayName, expiresMs: this.#sessions.nowMs() + durationSeconds * 1000 }
@@ -113,8 +114,9 @@ export class Login {
   #browserOf(request: WebRequest): RelayedClient {
     // Some proxies add the port.
     const sourceIp = this.#addressOf(request).replace(/^\[(.*)\](?::\d+)?$|^(?:::ffff:)?([\d.]+)(?::\d+)?$/, '$1$2')
-    if (this.#transport === 'http') return { sourceIp, isTls: false }
-    const tlsVersion = this.#transport === 'https' ? '1.3' : tlsVersionOf(request.headers['x-forwarded-tls-version'])
+    // Plain HTTP on loopback crosses no network, so only the console's own connection counts.
+    if (this.#transport === 'http' && !isLoopbackIp(sourceIp)) return { sourceIp, isTls: false }
+    const tlsVersion = this.#transport === 'proxy' ? tlsVersionOf(request.headers['x-forwarded-tls-version']) : '1.3'
     return { sourceIp, isTls: true, tlsVersion }
   }
 

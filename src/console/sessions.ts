@@ -24,7 +24,7 @@ const idleMs = 30 * 60_000
 export const lifetimeMs = 12 * 3_600_000
 
 export interface SessionOptions {
-  /** Opens a client that has this key and no other credential. */
+  /** Opens a client that has the rights of this key and no others. */
   readonly connect: (credentials: Credentials, browser: RelayedClient) => Promise<Store>
   readonly remotes?: Remotes | undefined
   /** The pause between two checks of a session's key. Default 2 s. */
@@ -80,7 +80,7 @@ export class Sessions {
       // A cluster that does not check keys would let any text log in.
       if (identity.kind !== 'user') throw new StoreError('UNAUTHENTICATED', 'the cluster did not accept the access key')
       this.#closed.signal.throwIfAborted()
-      return this.#add(new Caller(store, identity, this.#everyMs, key, this.#options.remotes), formatRelayed(browser))
+      return this.#add(new Caller(store, identity, this.#everyMs, { ...key, browser }, this.#options.remotes), formatRelayed(browser))
     } catch (error) {
       await store?.close()
       throw error

@@ -6,9 +6,11 @@
  */
 
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto'
+import type { RelayedClient } from '../model/access/security.ts'
 import { StoreError } from '../model/errors.ts'
 import { roleLimits } from '../model/roles/rules.ts'
 import type { LoginAttempt, LoginProvider } from '../ports/security/login-provider.ts'
+import type { WebRequest } from '../ports/web.ts'
 import type { Store } from '../sdk/api/types.ts'
 import type { RoleSession } from '../sdk/roles/types.ts'
 import { callbackPath } from './protocol.ts'
@@ -22,7 +24,7 @@ export interface SingleSignOnOptions {
   readonly provider: LoginProvider
   /** Undefined: the cluster selects the role by the token. */
   readonly role: string | undefined
-  /** Opens a client without any credential. */
+  /** Opens a client without an access key. */
   readonly connect: () => Promise<Store>
 }
 
@@ -44,7 +46,7 @@ export class SingleSignOn {
     return { ticket, url }
   }
 
-  async finish(origin: string, ticket: string, callback: URLSearchParams, signal: AbortSignal): Promise<RoleSession> {
+  async finish(origin: string, ticket: string, { query: callback, signal }: WebRequest, client: RelayedClient): Promise<RoleSession> {
     const { provider, role, connect } = this.#options
     const attempt = this.#attemptOf(origin, ticket)
     const [given, expected] = [Buffer.from(callback.get('state') ?? ''), Buffer.from(attempt.state)]
@@ -60,7 +62,7 @@ export class SingleSignOn {
       const store = await connect()
       try {
         const durationSeconds = roleLimits.sessionSecondsMax
-        return await store.access.roles.exchange(token, { role, durationSeconds, signal, timeoutMs: exchangeMs })
+        return await store.access.roles.exchange(token, { role, durationSeconds, client, signal, timeoutMs: exchangeMs })
       } finally {
         await store.close()
       }

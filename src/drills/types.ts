@@ -7,7 +7,7 @@
 
 import type { ServiceTolerances } from '../core/health/service.ts'
 import type { FaultAction } from '../ports/fault-injector.ts'
-import type { Credentials } from '../model/access/security.ts'
+import type { Credentials, RelayedClient } from '../model/access/security.ts'
 import type { CheckVerdict, ServiceFigure } from '../model/states.ts'
 import type { Incident } from '../sdk/api/incident-types.ts'
 
@@ -233,7 +233,7 @@ export interface DrillRunner {
 
 /** Runs a drill on the console's own cluster with a user's key. Its client is its own, so that it can clean up after a logout. */
 export type LiveDrillRunner = (
-  credentials: Credentials,
+  session: { readonly credentials: Credentials; readonly browser: RelayedClient },
   request: DrillRequest,
   watch: (event: DrillEvent) => void,
   signal: AbortSignal,

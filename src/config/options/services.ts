@@ -116,6 +116,8 @@ export const consoleOptions = table(
   httpsCertificate,
   tlsKey,
   flag('tls-proxy', 'a reverse proxy in front of the console terminates TLS'),
+  file('gateway-cert', "a gateway's certificate, with which policies judge only the browser's address"),
+  file('gateway-cert-key', 'private key of --gateway-cert'),
   text(
     's3-endpoint',
     'URL',

@@ -73,7 +73,7 @@ export function startLiveDrill(context: Context): WebPage {
   const [{ liveDrills }, { key }] = [context.shared, context.caller]
   if (liveDrills === undefined || key === undefined)
     throw new StoreError('CONDITION_FAILED', 'the console runs live drills only on a cluster of "holdfast server"')
-  drillsOf(context).startLive(request.scenario, (watch, signal) => liveDrills(key.credentials, request, watch, signal))
+  drillsOf(context).startLive(request.scenario, (watch, signal) => liveDrills(key, request, watch, signal))
   return showDrill(context)
 }
 

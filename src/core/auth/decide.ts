@@ -97,13 +97,13 @@ export function isRestricted({ policy, publicAccessBlock }: BucketRules): boolea
 /** A bucket policy cannot stop the owner or an administrator from replacing it. */
 function mayRepair(
   { user, policies }: Subject,
-  { action, context, effect, relayed }: AccessRequest,
+  { action, context, effect }: AccessRequest,
   bucket: BucketRules,
 ): boolean {
   if (!policyActions.has(action) && effect?.isDelegated !== true) return false
   return (
     isSameUser(user, bucket.owner) ||
-    isAllowed(policies, { action: 'holdfast:ManageAccess', resource: clusterResource, context, relayed })
+    isAllowed(policies, { action: 'holdfast:ManageAccess', resource: clusterResource, context })
   )
 }
 

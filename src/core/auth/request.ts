@@ -13,8 +13,6 @@ export interface AccessRequest {
   readonly resource: string
   readonly context: Context
   readonly effect?: Effect | undefined
-  /** The connection of the browser for which a console calls. Nothing proves it, so only a Deny reads it. */
-  readonly relayed?: Context | undefined
 }
 
 /** What a request does beyond its action and context, so that a Deny holds on every route (deny/forbids.ts). */

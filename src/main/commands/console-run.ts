@@ -3,6 +3,7 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { usesTls } from '../../config/client-security.ts'
 import { createJsonLog } from '../../drivers/telemetry/log-json.ts'
+import { StoreError } from '../../model/errors.ts'
 import { createClient } from '../../sdk/client.ts'
 import { otherClusterWarning } from '../process/other-cluster.ts'
 import { camelCase, type Start } from '../service/command.ts'
@@ -18,6 +19,8 @@ export interface ConsoleFlags extends ServiceFlags {
   readonly listen: string
   readonly name?: readonly string[]
   readonly tlsProxy?: boolean
+  readonly gatewayCert?: string
+  readonly gatewayCertKey?: string
   readonly s3Endpoint?: string
 }
 
@@ -30,7 +33,7 @@ export interface ConsoleAddresses {
 /** Resolves after the stop signal or --timeout. Throws PORT_IN_USE, USAGE or IO. */
 export async function runConsole(
   flags: ConsoleFlags,
-  { environment, stopped, warn, sharesProcess }: Start,
+  { environment, stopped, warn }: Start,
   onReady: (addresses: ConsoleAddresses) => void,
 ): Promise<void> {
   const { listen: host, dir } = flags
@@ -41,8 +44,12 @@ export async function runConsole(
   const warning = flags.meta === undefined ? otherClusterWarning(meta, dir) : undefined
   if (warning !== undefined) process.stderr.write(`holdfast: ${warning}\n`)
   // Each visitor brings a key, so a key or certificate that other commands would use is left out.
-  // Beside nodes in one process, the CA file is read at each login only, which saves a timer.
-  const settings = { ...found, connection: { meta, ca: sharesProcess ? undefined : ca } }
+  const { gatewayCert: cert, gatewayCertKey: key } = flags
+  const certificate = cert && key && ca ? { cert, key } : undefined
+  if ((cert ?? key) !== undefined && certificate === undefined) {
+    throw new StoreError('USAGE', 'give --gateway-cert, --gateway-cert-key and --ca together')
+  }
+  const settings = { ...found, connection: { meta, ca, certificate } }
   await runService('console', settings, stopped, async (running) => {
     const { env, certificate, admin, cleanups, signal } = running
     const { waitMs } = settings

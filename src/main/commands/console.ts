@@ -65,12 +65,12 @@ export interface ConsoleAddress {
   readonly gateway?: ConsoleOptions['gateway']
 }
 
-/** A cluster that uses TLS. It has no credential, because each session brings its own. */
+/** A cluster that uses TLS. It has no access key, because each session brings its own. */
 export interface SecureCluster {
   readonly meta: readonly string[]
   /** Undefined: the system's CAs. */
   readonly ca: string | undefined
-  /** Has the current content of `ca`, so that a session outlives a rotation. Without it, each login reads the file. */
+  /** Has the current content of `ca` and of --gateway-cert, so that a session outlives a rotation. */
   readonly followed?: ClientSecurity | undefined
   readonly oidc?: OidcSettings | undefined
 }
@@ -97,9 +97,10 @@ async function loginTo({ meta, ca, followed, oidc }: SecureCluster): Promise<Log
   }
 }
 
-function liveDrillsOn({ meta, ca }: SecureCluster): LiveDrillRunner {
-  return async (credentials, request, watch, signal) => {
-    const store = await openStore({ meta, ca, credentials }, { retryMs: drillRetryMs })
+function liveDrillsOn({ meta, ca, followed }: SecureCluster): LiveDrillRunner {
+  return async ({ credentials, browser }, request, watch, signal) => {
+    const relay = { relayed: browser, ...(followed && { material: followed.material }) }
+    const store = await openStore({ meta, ca, credentials }, { retryMs: drillRetryMs, ...relay })
     try {
       return await drillOnLiveServers(store, { ca, credentials }, { request, watch, signal })
     } finally {

@@ -142,9 +142,12 @@ export function consoleArguments(layout: Layout, assignment: Assignment, id: str
   // A container does not know the name at which it is reached. With the wildcard, links get the browser's.
   const linkHost = isLoopbackHost(addresses.webHost) ? addresses.webListen : addresses.webHost
   const names = [addresses.host, assignment.name, ...addresses.webNames]
+  const { ca, cert, key } = certificateOf(settings, 'gateway', id)
   return words('console', {
     meta: memberAddresses(assignment).join(','),
-    ca: certificateOf(settings, 'gateway', id).ca,
+    ca,
+    'gateway-cert': cert,
+    'gateway-cert-key': key,
     ...httpsFlags(layout, id),
     listen: addresses.webListen,
     port: addresses.consolePort,

@@ -8,7 +8,7 @@
 import { builtInPolicy, runJobsPolicy } from '../../core/auth/built-in.ts'
 import { formatDate } from '../../core/auth/dates.ts'
 import type { Policy } from '../../core/auth/policy.ts'
-import { contextOf, nativeTransport } from '../../core/auth/request.ts'
+import { type Context, contextOf, nativeTransport } from '../../core/auth/request.ts'
 import { isLoopbackIp, peerIpOf } from '../../model/address.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { Credentials, NodeIdentity, NodeRole } from '../../model/access/security.ts'
@@ -102,9 +102,16 @@ export class Authenticator {
     return found instanceof StoreError ? found : this.#withRights(found.principal, subjectOf(points, found), nowMs)
   }
 
-  /** The handshake has checked the certificate, but a connection can outlive it. */
   #node(identity: NodeIdentity | undefined, nowMs: number): Identified | StoreError {
     if (identity === undefined) return refusal('the connection has no credentials')
+    const { role, node, notAfterMs: expiresMs } = identity
+    const principal = { kind: 'node', role, node, expiresMs, epoch: this.#parts.machine.points.access().epoch } as const
+    const subject = { user: undefined, policies: nodePolicies[role]() }
+    return this.#refusalOf(identity, nowMs) ?? this.#withRights(principal, subject, nowMs)
+  }
+
+  /** The handshake has checked the certificate, but a connection can outlive it. */
+  #refusalOf(identity: NodeIdentity, nowMs: number): StoreError | undefined {
     const { points } = this.#parts.machine
     const { role, node, notBeforeMs, notAfterMs: expiresMs } = identity
     const what = `the certificate of ${role} node ${node}`
@@ -114,16 +121,22 @@ export class Authenticator {
     if (revokedMs !== undefined && (identity.issuedMs ?? notBeforeMs) <= revokedMs) {
       return refusal(`${what} was revoked at ${formatDate(revokedMs)}: ${advice}`)
     }
-    const principal = { kind: 'node', role, node, expiresMs, epoch: points.access().epoch } as const
-    return this.#withRights(principal, { user: undefined, policies: nodePolicies[role]() }, nowMs)
+    return undefined
   }
 
   #withRights(principal: Identified['principal'], subject: KnownSubject, nowMs: number): Identified {
-    const context = contextOf({ ...subject, sourceIp: peerIpOf(this.#context.peer), ...nativeTransport, nowMs })
-    const { relayed } = this.#context
-    // Plain HTTP on loopback crosses no network, so only the console's own connection counts.
-    const isLocal = relayed?.isTls === false && isLoopbackIp(relayed.sourceIp)
-    const ofBrowser = relayed && contextOf({ ...subject, ...relayed, ...(isLocal && nativeTransport), nowMs })
-    return { principal, rights: new Rights(principal, subject, context, this.#parts.shared, ofBrowser) }
+    return { principal, rights: new Rights(principal, subject, this.#contexts(subject, nowMs), this.#parts.shared) }
+  }
+
+  /** Any client can name a browser. That replaces its own connection only if it has a gateway's certificate. */
+  #contexts(subject: KnownSubject, nowMs: number): [Context, ...Context[]] {
+    const { relayed, peer, tls } = this.#context
+    const own = contextOf({ ...subject, sourceIp: peerIpOf(peer), ...nativeTransport, nowMs })
+    if (relayed === undefined) return [own]
+    // The console of 0.4 reports plain HTTP on loopback, which crosses no network.
+    const isLocal = !relayed.isTls && isLoopbackIp(relayed.sourceIp)
+    const ofBrowser = contextOf({ ...subject, ...relayed, ...(isLocal && nativeTransport), nowMs })
+    const isProven = tls?.node?.role === 'gateway' && this.#refusalOf(tls.node, nowMs) === undefined
+    return isProven ? [ofBrowser] : [ofBrowser, own]
   }
 }

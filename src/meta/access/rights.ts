@@ -111,8 +111,8 @@ export class Rights {
   readonly #caller: UserPrincipal | NodePrincipal
   readonly #subject: Subject
   readonly #isGateway: boolean
-  readonly #context: Context
-  readonly #relayed: Context | undefined
+  /** A right must hold in each. There are two if a console names a browser without proof. */
+  readonly #contexts: readonly [Context, ...Context[]]
   readonly shared: SharedRights
   #mayWrite = false
   /** True once a decision has depended on an object's owner, ACL or tags. */
@@ -121,16 +121,14 @@ export class Rights {
   constructor(
     caller: UserPrincipal | NodePrincipal,
     subject: Subject,
-    context: Context,
+    contexts: readonly [Context, ...Context[]],
     shared: SharedRights,
-    relayed?: Context,
   ) {
     this.#caller = caller
     this.#subject = subject
     this.#isGateway = caller.kind === 'node' && caller.role === 'gateway'
-    this.#context = context
+    this.#contexts = contexts
     this.shared = shared
-    this.#relayed = relayed
   }
 
   get user(): Owner | undefined {
@@ -142,16 +140,17 @@ export class Rights {
   }
 
   allows(need: Need): boolean {
-    return this.#allowsItself(need) || (need.otherwise !== undefined && this.allows(need.otherwise))
+    if (this.#contexts.every((context) => this.#allowsIn(context, need))) return true
+    return need.otherwise !== undefined && this.allows(need.otherwise)
   }
 
-  #allowsItself(need: Need): boolean {
+  #allowsIn(connection: Context, need: Need): boolean {
     const { action, resource, context: own, bucket, object, effect } = need
     const { user } = this.#subject
     if (action === 'gateway') return this.#isGateway || isSameUser(user, need.unlessUser)
     if (isBarred(this.#caller, action)) return false
-    const context = own === undefined ? this.#context : { ...this.#context, ...own }
-    const request = { action, resource, context, effect, relayed: this.#relayed }
+    const context = own === undefined ? connection : { ...connection, ...own }
+    const request = { action, resource, context, effect }
     // Bucket policies do not bind nodes: a gateway applies them to its own clients.
     if (bucket === undefined || user === undefined) return decide(this.#subject, request, {})
     if (need.isNewBucket === true) return decide(this.#subject, request, { bucket: { owner: user } })
@@ -189,39 +188,39 @@ export class Rights {
 
   /** True if the caller may take a lease and write chunks. A new bucket can make it true without a new epoch. */
   mayWrite(): boolean {
-    this.#mayWrite ||= this.#mayPut() || this.allows(onCluster('holdfast:Chunks'))
+    this.#mayWrite ||= this.#contexts.every((context) => this.#mayPut(context)) || this.allows(onCluster('holdfast:Chunks'))
     return this.#mayWrite
   }
 
-  #mayPut(): boolean {
+  #mayPut(context: Context): boolean {
     const { user, policies, scope } = this.#subject
-    if (scope !== undefined && !mayPutAnywhere([scope], this.#context)) return false
-    return mayPutAnywhere(policies, this.#context) || (user !== undefined && this.shared.isBucketWriter(user.name))
+    if (scope !== undefined && !mayPutAnywhere([scope], context)) return false
+    return mayPutAnywhere(policies, context) || (user !== undefined && this.shared.isBucketWriter(user.name))
   }
 
   mayCreateBucket(): boolean {
     const { policies, scope } = this.#subject
-    return mayCreateBucket(policies, this.#context) && (scope === undefined || mayCreateBucket([scope], this.#context))
+    return this.#contexts.every((context) => mayCreateBucket(policies, context) && (scope === undefined || mayCreateBucket([scope], context)))
   }
 
   /** True if `action` may reach some key under the prefix. */
   mayActUnder(action: S3Action, bucket: string, prefix: string): boolean {
     const rules = this.shared.bucketRules(bucket)
-    return mayActUnder(this.#subject, action, objectResource(bucket, prefix), rules, this.#context)
+    return this.#contexts.every((context) => mayActUnder(this.#subject, action, objectResource(bucket, prefix), rules, context))
   }
 
   /** The prefixes of the bucket that the caller's policies, or the bucket's policy, name for it. */
   namedPrefixes(bucket: string): string[] {
-    return namedPrefixes(this.#subject, bucket, this.shared.bucketRules(bucket), this.#context)
+    return namedPrefixes(this.#subject, bucket, this.shared.bucketRules(bucket), this.#contexts[0])
   }
 
   namesBucket(bucket: string): boolean {
-    return namesBucket(this.#subject, bucket, this.#context)
+    return this.#contexts.every((context) => namesBucket(this.#subject, bucket, context))
   }
 
   /** True if lists and hints may show the bucket's name. */
   seesBucket(name: string): boolean {
-    return seesBucket(this.#subject, name, this.shared.bucketRules(name), this.#context)
+    return this.#contexts.every((context) => seesBucket(this.#subject, name, this.shared.bucketRules(name), context))
   }
 }
 

@@ -38,7 +38,10 @@ const addressLengthMax = 64
 /** Only a gateway may speak for a client. In mode `off` it has no certificate. */
 function transportOf({ env }: AccessDeps, { client }: Request, { principal, peer }: Caller): Transport {
   const isGateway = (principal.kind === 'node' && principal.role === 'gateway') || env.security?.mode() === 'off'
-  if (!client || !isGateway) return { sourceIp: peerIpOf(peer ?? ''), ...nativeTransport }
+  return client && isGateway ? namedTransport(client) : { sourceIp: peerIpOf(peer ?? ''), ...nativeTransport }
+}
+
+function namedTransport(client: NonNullable<Request['client']>): Transport {
   const sourceIp = (client.sourceIp ?? '').slice(0, addressLengthMax)
   return { sourceIp, isTls: client.isTls === true, tlsVersion: client.tlsVersion || undefined }
 }
@@ -100,8 +103,10 @@ async function issue(deps: AccessDeps, request: Request, verified: Verified, tra
   const found = identify({ security, points }, key, nowMs)
   if (isStoreError(found)) throw notAdmitted(name, subject)
   const rights = { ...subjectOf(points, found), scope: undefined }
-  const need = { ...selfService(action), context: contextOf({ ...rights, ...transport, nowMs }) }
-  if (!decide(rights, need, {})) {
+  const isAllowedFrom = (from: Transport): boolean =>
+    decide(rights, { ...selfService(action), context: contextOf({ ...rights, ...from, nowMs }) }, {})
+  // A client that is named without proof can only take the right away.
+  if (!isAllowedFrom(transport) || (request.client && !isAllowedFrom(namedTransport(request.client)))) {
     throw new StoreError('PERMISSION_DENIED', `a policy of user ${user.name} denies ${action}`)
   }
   const identity = { issuer, subject, displayName: displayNameOf(claims) }

@@ -59,17 +59,6 @@ describe('a Deny (security rule 11)', () => {
     expect([copies('StringEquals', '/a/b'), copies('StringNotEquals', 'a/b')]).to.deep.equal([false, true])
   })
 
-  it('reads a relayed address, which neither lifts a Deny nor satisfies an Allow', () => {
-    const request = { context: { 'aws:SourceIp': '10.0.0.1' }, relayed: { 'aws:SourceIp': '10.0.0.2' } }
-    const from = (last: number): object => when('IpAddress', 'aws:SourceIp', `10.0.0.${last}`)
-    expect([1, 2, 3].map((last) => passes(deny('s3:*', '*', from(last)), 's3:GetObject', request))).to.deep.equal([
-      false,
-      false,
-      true,
-    ])
-    expect(passes(allow('*', '*', from(2)), 'holdfast:Monitor', request)).to.equal(false)
-  })
-
   it('takes the version of TLS only from a trusted proxy, and counts plain text as older than all', () => {
     const newest = (from: string, ...rawHeaders: string[]): number | undefined => {
       const head = readHead(

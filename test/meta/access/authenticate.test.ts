@@ -154,6 +154,25 @@ describe('meta guard: authentication', () => {
     expect((await ann.refused('openObject', open)).code).to.equal('PERMISSION_DENIED')
   })
 
+  it('judges a browser by its own address only if the console has a gateway certificate', async () => {
+    const Condition = { IpAddress: { 'aws:SourceIp': '10.0.0.0/24' } }
+    await kit.user('ann', { Effect: 'Allow', Action: 's3:*', Resource: '*', Condition })
+    const [inside, outside] = ['10.0.0.9', '10.0.1.9']
+    const isAllowed = async (console: string, sourceIp: string, node?: NodeIdentity) => {
+      const relayed = { sourceIp, isTls: true }
+      const client = kit.connect({ credentials: keyOf('ann'), peer: `${console}:4000`, relayed, ...(node && { node }) })
+      const mayRead = (await codeOf(client.call('openObject', open))) === 'NOT_FOUND'
+      expect(((await client.call('listBuckets', {})).buckets ?? []).length > 0).to.equal(mayRead)
+      return mayRead
+    }
+    const gateway = certificate('gateway')
+    expect([await isAllowed(inside, inside), await isAllowed(outside, inside, gateway)]).to.eql([true, true])
+    expect([await isAllowed(inside, outside), await isAllowed(inside, outside, gateway)]).to.eql([false, false])
+    for (const node of [undefined, certificate('storage'), { ...gateway, notAfterMs: 1 }]) {
+      expect(await isAllowed(outside, inside, node)).to.equal(false)
+    }
+  })
+
   describe('modes', () => {
     it('permissive: allows and counts callers without credentials, until the mode is required', async () => {
       kit.mode = 'permissive'

@@ -31,6 +31,7 @@ export interface Connection {
   readonly node?: NodeIdentity
   readonly isPlain?: boolean
   readonly peer?: string
+  readonly relayed?: CallContext['relayed']
 }
 
 export function keyOf(name: string): Credentials {
@@ -157,10 +158,10 @@ export class Client {
   readonly #kit: GuardKit
   #calls = 0
 
-  constructor(kit: GuardKit, { credentials, node, isPlain = false, peer = '10.0.0.7:50000' }: Connection) {
+  constructor(kit: GuardKit, { credentials, node, relayed, isPlain = false, peer = '10.0.0.7:50000' }: Connection) {
     this.#kit = kit
     const tls = isPlain ? undefined : { node, authenticated: () => void (this.isAuthenticated = true) }
-    this.context = { signal: new AbortController().signal, peer, credentials, tls }
+    this.context = { signal: new AbortController().signal, peer, credentials, tls, relayed }
     kit.accept(metaMethods.session.path, this.session, this.context)
   }
 

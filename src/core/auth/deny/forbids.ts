@@ -27,12 +27,7 @@ function forbidsVersion(statement: Statement, request: AccessRequest): boolean {
 }
 
 function forbidsAsNamed(statement: Statement, request: AccessRequest): boolean {
-  if (!namesEffect(statement, request)) return false
-  const { context, relayed } = request
-  return (
-    appliesIn(statement, request, context) ||
-    (relayed !== undefined && appliesIn(statement, request, { ...context, ...relayed }))
-  )
+  return namesEffect(statement, request) && appliesIn(statement, request)
 }
 
 /** NotAction exempts the actions that it names on purpose. */
@@ -41,7 +36,8 @@ function namesEffect({ actions, source }: Statement, request: AccessRequest): bo
   return source['NotAction'] === undefined && equivalentActions(request).some((action) => actions.has(action))
 }
 
-function appliesIn(statement: Statement, request: AccessRequest, given: Context): boolean {
+function appliesIn(statement: Statement, request: AccessRequest): boolean {
+  const given = request.context
   let context = given
   for (const name of statement.variables) {
     if (name.includes('/')) context = { ...context, [name]: given[name] ?? tagValues(given, name)[0] }

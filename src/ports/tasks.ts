@@ -23,7 +23,7 @@ export interface Task {
   failed(error: unknown): void
   /** A long pass calls this after each step. */
   progressed(): void
-  /** Removes the task from the list when its work has ended for good. */
+  /** Removes the task from the list when its work has ended permanently. */
   close(): void
 }
 

@@ -1,4 +1,4 @@
-/** The text of an alert, and its forms for each kind of target. Users' text reaches no header and mentions nobody. */
+/** The text of an alert, and its forms for each kind of target. Users' text reaches no header and causes no @-mention. */
 
 import type { Alert, IncidentTimes, Observation } from '../../model/alerts/sync.ts'
 import type { AlertFormat } from '../../model/alerts/targets.ts'

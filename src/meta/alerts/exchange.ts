@@ -144,7 +144,7 @@ export class AlertExchange implements AlertStatus {
     if (!hasSuspended && targets.some(({ kind }) => kind !== 'heartbeat')) return { codes, notices: [] }
     const summary = hasSuspended
       ? 'alerts are suspended after a restore: unless this is a rehearsal, run "holdfast alert resume"'
-      : 'no alert target is set, so nobody hears of a failure: see docs/operating/alerts.md'
+      : 'no alert target is set, so a failure sends no message: see docs/operating/alerts.md'
     return { codes, notices: [{ code: 'ALERTS_MISSING', severity: 'notice', summary }] }
   }
 }

@@ -67,7 +67,7 @@ export class OwnReports {
     const own = control.current
     if (own === undefined) throw notLeader(replicator)
     if (space) own.space.warnings.metaReported(id, space)
-    // The metrics must know the other findings even if nobody asks for the status.
+    // The metrics must know the other findings even if no client asks for the status.
     if (own.tasks.unexplained().length > 0) composeStatus(this.#parts, await own.status.run())
   }
 }

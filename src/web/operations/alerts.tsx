@@ -76,7 +76,7 @@ function TargetActions({ name }: Pick<AlertTargetEntry, 'name'>): VNode {
 }
 
 function Targets({ targets, mayChange }: Pick<AlertList, 'targets'> & { readonly mayChange: boolean }): VNode {
-  if (targets.length === 0) return <p class="note">There is no target, so nobody hears of a failure.</p>
+  if (targets.length === 0) return <p class="note">There is no target, so a failure sends no message.</p>
   const rows = targets.map(({ name, kind, destination, state, deliveredMs, error }) => ({
     key: name,
     cells: [

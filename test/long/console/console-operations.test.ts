@@ -89,7 +89,7 @@ requires(aBrowser).describe('real processes: operations in the console', () => {
 
   it('adds, tests and removes an alert target, and mutes a code', async () => {
     await open('Alerts')
-    await see('nobody hears of a failure')
+    await see('a failure sends no message')
     await keys.press('Add a URL')
     await keys.fill({ Name: 'chat', URL: http.url('/missing') })
     await keys.press('Test and save')
@@ -107,7 +107,7 @@ requires(aBrowser).describe('real processes: operations in the console', () => {
     expect(await page.evaluate('document.body.innerHTML')).not.to.include('SECRET')
     await keys.press('Remove chat')
     await keys.press('Remove')
-    await see('nobody hears of a failure')
+    await see('a failure sends no message')
   })
 
   it('adds machines with a token, and sees them arrive', async () => {

@@ -147,7 +147,7 @@ class DiskOperation {
     if (drain === undefined && this.#isTaken(change.open.path)) await this.#checkDrain(old)
     await this.#check(change)
     const dataDirectory = await this.#dataBeside(old)
-    // The drain begins first. Otherwise a small cluster would count both disks, and raise its number of replicas for good.
+    // The drain begins first. Otherwise a small cluster would count both disks, and permanently raise its number of replicas.
     await this.#disks.setDrain(old, drain ?? 'full')
     try {
       return { disk: await this.#open(change), draining: true, dataDirectory }

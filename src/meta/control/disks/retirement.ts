@@ -72,7 +72,7 @@ export class DiskRetirement {
     return chunks === 0 || (drain === 'partial' && chunks <= stuck)
   }
 
-  /** Nobody watches this restart, so it waits until every other node serves. */
+  /** This restart is unattended, so it waits until every other node serves. */
   #maySpare(node: NodeView): boolean {
     const isAway = ({ health, record: { mode } }: NodeView): boolean =>
       mode !== 'decommissioned' && (health !== 'up' || mode === 'maintenance')

@@ -37,7 +37,7 @@ export class OverdueWork {
     this.#progress = { repaired: 0, atMs: context.nowMs() }
   }
 
-  /** Both findings need a condition that has lasted, also while nobody asks for the status. */
+  /** Both findings need a condition that has lasted, also while no client asks for the status. */
   start(): void {
     const worker = new Worker(this.#context, 'watch the progress of repair and scrub', async () => {
       this.findings()

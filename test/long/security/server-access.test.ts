@@ -17,7 +17,7 @@ async function download(one: TestMachine, key: Credentials, localAddress: string
     new Promise<IncomingMessage>((resolve, reject) => {
       const headers = { cookie, 'content-type': 'application/json' }
       const options = { method: body ? 'POST' : 'GET', headers, localAddress, ca: caOf(one), agent: false }
-      request(new URL(path, one.file.console), options, (reply) => resolve(reply.resume())).on('error', reject).end(body)
+      request(`https://${one.host}:${one.port + 90}/${path}`, options, (reply) => resolve(reply.resume())).on('error', reject).end(body)
     })
   const { accessKeyId, secretAccessKey } = key
   const login = await send('api/login', '', JSON.stringify({ accessKeyId, secretAccessKey }))

@@ -11,6 +11,7 @@ import { createBatchedLog } from '../../drivers/telemetry/log-json.ts'
 import { GatewayAccess } from '../../gateway/access/gateway-access.ts'
 import { CallRecords } from '../../gateway/grpc/call-records.ts'
 import { errorXml, xmlDeclaration, xmlType } from '../../gateway/s3/answers.ts'
+import { withMinioHealth } from '../../gateway/s3/minio/health.ts'
 import { s3Cors, s3Operations } from '../../gateway/s3/operations.ts'
 import { S3Server, type S3ServerParts } from '../../gateway/s3/server.ts'
 import { RequestLimits } from '../../gateway/access/request-limits.ts'
@@ -119,16 +120,14 @@ async function listen(
   })
   const notReady = (): string | undefined => watch.notReady()
   const metrics = (): string => env.metrics.render()
-  const handler = withProbes((request) => s3.answer(request), {
+  const ready = (): boolean => notReady() === undefined
+  const answer = withMinioHealth((request) => s3.answer(request), { clock: env.clock, store, site, isReady: ready })
+  const handler = withProbes(answer, {
     site,
     notReady,
     metrics: settings.showsMetrics ? metrics : undefined,
     hasBucket: async (name) =>
-      notReady() === undefined &&
-      store.buckets.get(name, { timeoutMs: probeMs, adaptiveTimeout: true }).then(
-        () => true,
-        () => false,
-      ),
+      ready() && store.buckets.get(name, { timeoutMs: probeMs, adaptiveTimeout: true }).then(Boolean, () => false),
   })
   const server = await listenRawWeb(settings.host, settings.port, handler, {
     purpose: 'S3',
@@ -141,7 +140,6 @@ async function listen(
   let objects: ObjectsPort | undefined
   cleanups.add(() => Promise.all([watch.stop(), server.drain(settings.drainMs), objects?.close(settings.drainMs)]))
   if (settings.grpcListen !== undefined) {
-    const ready = (): boolean => notReady() === undefined
     const service = { ...env, store, access, records, limits, ready, silenceMs: overrides.silenceMs }
     objects = await listenObjects(settings.grpcListen, certificate, service)
   }

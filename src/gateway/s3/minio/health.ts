@@ -1,0 +1,98 @@
+/**
+ * MinIO's health routes, which compose files, load balancers and `mc ready` ask without a signature.
+ *
+ * Invariants: a bucket named `minio` is not hidden. The reasons name no node, because anyone may ask.
+ */
+
+import { readHead, type Site } from '../../../core/s3/request/head.ts'
+import { subresources } from '../../../core/s3/request/subresources.ts'
+import { copiesDefault, majority } from '../../../model/limits.ts'
+import type { Clock } from '../../../ports/clock.ts'
+import type { RawWebHandler, RawWebRequest, WebPage } from '../../../ports/web.ts'
+import type { ClusterStatus, StatusDisk, StatusNode } from '../../../sdk/api/admin-types.ts'
+import type { Store } from '../../../sdk/api/types.ts'
+
+const route = /^\/minio\/(health\/(live|ready|cluster|cluster\/read))(?:\?|$)/
+/** However many probes arrive, the leader is asked for its status only this often. */
+const statusAgeMs = 1000
+const statusMs = 2000
+/** Kubernetes gives a probe one second. */
+const lookupMs = 500
+
+export interface HealthParts {
+  readonly clock: Clock
+  readonly store: Store
+  readonly site: Site
+  readonly isReady: () => boolean
+}
+
+interface Probe {
+  readonly key: string
+  readonly name: string
+  readonly isForMaintenance: boolean
+}
+
+function probeOf(request: RawWebRequest, site: Site): Probe | undefined {
+  const match = route.exec(request.target)
+  if (match === null || (request.method !== 'GET' && request.method !== 'HEAD')) return undefined
+  const [path, key = '', name = ''] = match
+  const { method, rawHeaders, from, isTls } = request
+  const { headers, isVirtualHost } = readHead({ method, rawHeaders, from, isTls, target: path }, site)
+  const query = new URLSearchParams(request.target.slice(path.length))
+  const isS3 = (one: string): boolean => subresources.has(one) || /^(x-amz-|signature$|versionid$)/i.test(one)
+  if (isVirtualHost || headers['authorization']?.startsWith('AWS') || [...query.keys()].some(isS3)) return undefined
+  return { key, name, isForMaintenance: name.startsWith('cluster') && query.get('maintenance') === 'true' }
+}
+
+function serves({ health, mode, disks }: StatusNode): boolean {
+  const works = ({ state, heard }: StatusDisk): boolean => heard && state !== 'failed' && state !== 'read-only'
+  return health === 'up' && mode === 'active' && disks.some(works)
+}
+
+/** Full disks and damaged objects fail no probe while every node serves: a balancer would also stop reads and deletes. */
+function clusterProblem({ nodes, codes, chunks, tolerance }: ClusterStatus, probe: Probe): string | undefined {
+  const isWhole = nodes.length > 0 && nodes.every((node) => node.mode === 'decommissioned' || serves(node))
+  const isForWrites = probe.name === 'cluster'
+  const fails = isForWrites ? codes.some(({ code }) => code === 'PUTS_REFUSED') : chunks.lost > 0
+  if (fails && !isWhole) return `too few storage nodes are up to ${isForWrites ? 'write' : 'read every object'}`
+  if (!probe.isForMaintenance) return undefined
+  const machines = new Set(nodes.filter(serves).map(({ machine }) => machine)).size
+  const hasSpare = (tolerance?.machines ?? 0) > 0 && (!isForWrites || machines > majority(copiesDefault))
+  return hasSpare ? undefined : 'the cluster cannot lose a machine'
+}
+
+function pageOf({ isForMaintenance }: Probe, problem: string | undefined): WebPage {
+  const headers = { 'content-type': 'text/plain; charset=utf-8', 'cache-control': 'no-store' }
+  if (problem === undefined) return { status: 200, headers, body: '' }
+  return { status: isForMaintenance ? 412 : 503, headers, body: `${problem}: see "holdfast status"\n` }
+}
+
+export function withMinioHealth(s3: RawWebHandler, { clock, store, site, isReady }: HealthParts): RawWebHandler {
+  let asked: { readonly atMs: number; readonly status: Promise<ClusterStatus | undefined> } | undefined
+  const problemOf = async (probe: Probe): Promise<string | undefined> => {
+    if (probe.name === 'live') return undefined
+    if (!isReady()) return 'the gateway is starting, stopping or cut off from the cluster'
+    if (probe.name === 'ready') return undefined
+    const atMs = clock.monotonicMs()
+    if (asked === undefined || atMs - asked.atMs >= statusAgeMs) {
+      const status = store.admin.status({ timeoutMs: statusMs, adaptiveTimeout: true })
+      asked = { atMs, status: status.catch(() => undefined) }
+    }
+    const status = await asked.status
+    return status === undefined ? 'no meta leader answers' : clusterProblem(status, probe)
+  }
+  const limits = { timeoutMs: lookupMs }
+  // The bucket is looked up first, because the SDK logs each failed `head`.
+  const isObject = async ({ key }: Probe): Promise<boolean> =>
+    isReady() && store.buckets.get('minio', limits).then(() => store.head('minio', key, limits)).then(Boolean, () => false)
+  const answer = async (request: RawWebRequest, probe: Probe): ReturnType<RawWebHandler> => {
+    const problem = await problemOf(probe)
+    // A public object with the name of a route replaces only a good answer, so it cannot hide a fault.
+    const object = problem === undefined && (await isObject(probe)) ? await s3(request) : undefined
+    return object !== undefined && object.status < 400 ? object : pageOf(probe, problem)
+  }
+  return (request) => {
+    const probe = probeOf(request, site)
+    return probe === undefined ? s3(request) : answer(request, probe)
+  }
+}

@@ -5,6 +5,7 @@
  * Invariant: no message repeats a key or a secret, because the two are easily swapped.
  */
 
+import { enteredSecret, isKeyText, keyTextRule } from '../model/access/rules.ts'
 import { StoreError } from '../model/errors.ts'
 import { sessionLimits } from '../model/access/identity.ts'
 import type { Credentials } from '../model/access/security.ts'
@@ -49,21 +50,18 @@ export const accessKeyVariable = 'HOLDFAST_ACCESS_KEY'
 export const secretKeyVariable = 'HOLDFAST_SECRET_KEY'
 export const sessionTokenVariable = 'HOLDFAST_SESSION_TOKEN'
 
-/** What gRPC metadata can carry. The cluster checks the exact form. */
-const keyPattern = /^[!-~]{1,256}$/
-
-function checkedHalf(value: unknown, name: string, otherName: string): string {
-  const text = typeof value === 'string' ? value.trim() : (value ?? '')
+function checkedHalf(value: unknown, name: string, otherName: string, clean: (text: string) => string): string {
+  const text = typeof value === 'string' ? clean(value) : (value ?? '')
   if (text === '') {
     throw new StoreError('UNAUTHENTICATED', `${name} is missing: an access key needs it together with ${otherName}`)
   }
-  if (typeof text === 'string' && keyPattern.test(text)) return text
-  throw new StoreError('UNAUTHENTICATED', `${name} is not valid: it must be up to 256 ASCII characters without spaces`)
+  if (typeof text === 'string' && isKeyText(text)) return text
+  throw new StoreError('UNAUTHENTICATED', `${name} is not valid: it must be ${keyTextRule}`)
 }
 
 /** Throws UNAUTHENTICATED, with the name of the half that is missing or malformed. */
 export function checkedCredentials(id: unknown, secret: unknown, idName: string, secretName: string): Credentials {
-  return { accessKeyId: checkedHalf(id, idName, secretName), secretAccessKey: checkedHalf(secret, secretName, idName) }
+  return { accessKeyId: checkedHalf(id, idName, secretName, (text) => text.trim()), secretAccessKey: checkedHalf(secret, secretName, idName, enteredSecret) }
 }
 
 /** Throws UNAUTHENTICATED. An empty token counts as none. */

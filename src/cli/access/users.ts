@@ -2,13 +2,7 @@
 
 import type { Command } from 'commander'
 import { parseDuration } from '../../config/units.ts'
-import {
-  checkAccessKeyId,
-  checkGrantLevel,
-  checkSecret,
-  formatPlace,
-  secretLengthMin,
-} from '../../model/access/rules.ts'
+import { checkAccessKeyId, checkGrantLevel, checkSecret, enteredSecret, formatPlace, secretLengthMin } from '../../model/access/rules.ts'
 import { StoreError } from '../../model/errors.ts'
 import { checkBucketOrVolumes, quote } from '../../model/names.ts'
 import type { AddedKey, CallerIdentity, KeyOptions, UserEntry } from '../../sdk/api/access-types.ts'
@@ -68,7 +62,7 @@ export async function keyOptionsOf(flags: KeyFlags, surroundings: Surroundings):
   const expiresMs = expires === undefined ? undefined : parseExpiry(expires, Date.now())
   if (accessKeyId === undefined) return { expiresMs }
   checkAccessKeyId(accessKeyId)
-  const secretAccessKey = (await secretOfKey(surroundings)).trim()
+  const secretAccessKey = enteredSecret(await secretOfKey(surroundings))
   checkSecret(secretAccessKey, true)
   if (secretAccessKey.length < secretLengthMin && allowShortSecret !== true) {
     const why = `a secret of fewer than ${secretLengthMin} characters can be guessed`

@@ -25,7 +25,7 @@ export interface ProfileSecurityFlags extends SecurityFlags {
 
 const pemStart = '-----BEGIN'
 /** Longer than any valid secret. */
-const lineMax = 1024
+const lineMax = 2048
 
 /** A file is stored by its absolute path, so that the profile follows a renewal. */
 function storable(source: string, name: string): string {
@@ -39,9 +39,10 @@ function storable(source: string, name: string): string {
 }
 
 async function firstLine(input: Surroundings['stdin']): Promise<string> {
+  const decoder = new TextDecoder()
   let text = ''
   for await (const piece of input) {
-    text += Buffer.from(piece).toString()
+    text += decoder.decode(Buffer.from(piece), { stream: true })
     if (text.includes('\n') || text.length > lineMax) break
   }
   return text.split('\n', 1)[0] ?? ''

@@ -2,6 +2,7 @@
 
 import { homedir } from 'node:os'
 import { join } from 'node:path'
+import { accessLimits, enteredSecret, isKeyText } from '../../model/access/rules.ts'
 import type { Credentials } from '../../model/access/security.ts'
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
@@ -51,17 +52,16 @@ function readProfile(name: string, environment: Environment): Section {
 }
 
 function keyOf(read: (name: string) => string | undefined, where: string, advice: string): Credentials {
-  const [accessKeyId, secretAccessKey, sessionToken] = ['access_key_id', 'secret_access_key', 'session_token'].map(
-    (name) => read(`aws_${name}`)?.trim(),
-  )
+  const [accessKeyId, sessionToken] = ['access_key_id', 'session_token'].map((name) => read(`aws_${name}`)?.trim())
+  const secretAccessKey = enteredSecret(read('aws_secret_access_key') ?? '')
   if (!accessKeyId || !secretAccessKey)
     throw new StoreError('USAGE', `${where} has no S3 access key with a secret: ${advice}`)
   if (
-    !/^[!-~]{1,256}$/.test(accessKeyId) ||
-    secretAccessKey.length > 256 ||
+    !isKeyText(accessKeyId) ||
+    secretAccessKey.length > accessLimits.secretBytesMax ||
     !/^[!-~]{0,8192}$/.test(sessionToken ?? '')
   ) {
-    throw new StoreError('USAGE', `the S3 key in ${where} is too long, or has a space or a character outside ASCII`)
+    throw new StoreError('USAGE', `the S3 key in ${where} is too long, or has a space in its token or a control character`)
   }
   return { accessKeyId, secretAccessKey, ...(sessionToken ? { sessionToken } : {}) }
 }

@@ -2,6 +2,7 @@
 
 import * as nodeCrypto from 'node:crypto'
 import { presignUrl } from '../../core/s3/signature/presign.ts'
+import { enteredSecret } from '../../model/access/rules.ts'
 import type { Credentials } from '../../model/access/security.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { WebAnswer } from '../../ports/web.ts'
@@ -48,7 +49,7 @@ export function shareObject(context: Context): WebAnswer | Promise<WebAnswer> {
     if (endpoint === undefined) throw new StoreError('USAGE', 'no S3 gateway is up: start one with "holdfast s3"')
     const credentials = keyOf(context) ?? {
       accessKeyId: input.text('accessKeyId').trim(),
-      secretAccessKey: input.text('secretAccessKey').trim(),
+      secretAccessKey: enteredSecret(input.text('secretAccessKey')),
     }
     const nowMs = Date.now()
     // A link ends with the temporary key that signed it.

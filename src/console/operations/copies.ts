@@ -3,6 +3,7 @@
 import type { Run } from '../../cli/context.ts'
 import { showPass, showProgress } from '../../cli/migrate/text.ts'
 import type { AddFlags } from '../../cli/replication/actions.ts'
+import { enteredSecret } from '../../model/access/rules.ts'
 import { isAddress, metaAddresses } from '../../model/address.ts'
 import { StoreError } from '../../model/errors.ts'
 import { checkBucketName } from '../../model/names.ts'
@@ -40,7 +41,7 @@ function keyOf(input: Input): RemoteKey {
   }
   return {
     accessKeyId: input.text('accessKeyId').trim(),
-    secretAccessKey: input.text('secretAccessKey').trim(),
+    secretAccessKey: enteredSecret(input.text('secretAccessKey')),
     region,
   }
 }

@@ -1,5 +1,6 @@
 /** The routes that need no session: the page's files, login and logout. */
 
+import { enteredSecret } from '../../model/access/rules.ts'
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import type { WebPage } from '../../ports/web.ts'
@@ -41,7 +42,7 @@ export function logIn(context: OpenContext): Promise<WebPage> {
   const { request, input } = context
   return loginOf(context).start(request, {
     accessKeyId: input.text('accessKeyId').trim(),
-    secretAccessKey: input.text('secretAccessKey').trim(),
+    secretAccessKey: enteredSecret(input.text('secretAccessKey')),
   })
 }
 

@@ -1,9 +1,10 @@
 /** Applies the state of a connection (drivers/front) to its HTTP/2 streams, and tells handlers who calls. */
 
 import type { IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2'
+import { accessLimits } from '../../model/access/rules.ts'
 import type { StoreError } from '../../model/errors.ts'
 import { sessionLimits } from '../../model/access/identity.ts'
-import { accessKeyHeader, type Credentials, secretKeyHeader, sessionTokenHeader } from '../../model/access/security.ts'
+import { accessKeyHeader, type Credentials, decodeKeyHeader, secretKeyHeader, sessionTokenHeader } from '../../model/access/security.ts'
 import type { Connection } from '../front/connection.ts'
 import { headersOf, statusOf } from './status.ts'
 
@@ -11,8 +12,8 @@ import { headersOf, statusOf } from './status.ts'
 const refusedMs = 1000
 /** A stream that can turn a short request into megabytes counts as this many. */
 const costlyStreams = 32
-/** Longer than any key id or secret, and short enough for a log line. */
-const keyCharactersMax = 256
+/** Longer than any key id or secret. */
+const keyCharactersMax = accessLimits.secretBytesMax + 1
 
 const connections = new WeakMap<ServerHttp2Stream, Connection>()
 const refused = new WeakSet<Connection>()
@@ -26,7 +27,7 @@ export function connectionOf(stream: ServerHttp2Stream | undefined): Connection 
 export function credentialsOf(header: (name: string) => unknown): Credentials | undefined {
   const [id, secret] = [header(accessKeyHeader), header(secretKeyHeader)]
   if (id === undefined && secret === undefined) return undefined
-  const text = (value: unknown): string => (typeof value === 'string' ? value.slice(0, keyCharactersMax) : '')
+  const text = (value: unknown): string => (typeof value === 'string' ? decodeKeyHeader(value).slice(0, keyCharactersMax) : '')
   const key = { accessKeyId: text(id), secretAccessKey: text(secret) }
   const token = header(sessionTokenHeader)
   return typeof token === 'string' ? { ...key, sessionToken: token.slice(0, sessionLimits.tokenLengthMax + 1) } : key

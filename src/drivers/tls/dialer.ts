@@ -9,17 +9,11 @@
 import type { X509Certificate } from 'node:crypto'
 import { connect as connectTcp, isIP, type Socket } from 'node:net'
 import { connect as connectTls, createSecureContext, type SecureContext, type TLSSocket } from 'node:tls'
+import { isKeyText, keyTextRule, loginSecret } from '../../model/access/rules.ts'
 import { processClock } from '../system/clock.ts'
 import { splitAddress } from '../../model/address.ts'
 import { StoreError } from '../../model/errors.ts'
-import {
-  accessKeyHeader,
-  formatRelayed,
-  relayedHeader,
-  type NodeRole,
-  secretKeyHeader,
-  sessionTokenHeader,
-} from '../../model/access/security.ts'
+import { accessKeyHeader, encodeKeyHeader, formatRelayed, type NodeRole, relayedHeader, secretKeyHeader, sessionTokenHeader } from '../../model/access/security.ts'
 import { every } from '../system/shared-timer.ts'
 import { DialAttempts } from './dial-attempts.ts'
 import { dnsName, hostsOf, namesHost } from './identity.ts'
@@ -132,7 +126,6 @@ function verify(socket: TLSSocket, { address, role }: DialTarget, material: TlsM
   return peer
 }
 
-const headerValue = /^[\x21-\x7e]{1,256}$/
 
 export class Dialer {
   readonly #security: ClientSecurity
@@ -166,13 +159,13 @@ export class Dialer {
     const { credentials, relayed } = this.#security
     if (credentials === undefined || !path.startsWith('/holdfast.v1.Meta/')) return undefined
     const { accessKeyId, secretAccessKey, sessionToken } = credentials
-    if (!headerValue.test(accessKeyId) || !headerValue.test(secretAccessKey)) {
-      const rule = 'its id and its secret are 1 to 256 ASCII characters without spaces'
+    if (!isKeyText(accessKeyId) || !isKeyText(loginSecret(secretAccessKey))) {
+      const rule = `its id and its secret are each ${keyTextRule}`
       throw new StoreError('UNAUTHENTICATED', `the access key is malformed: ${rule}`)
     }
     return {
-      [accessKeyHeader]: accessKeyId,
-      [secretKeyHeader]: secretAccessKey,
+      [accessKeyHeader]: encodeKeyHeader(accessKeyId),
+      [secretKeyHeader]: encodeKeyHeader(loginSecret(secretAccessKey)),
       ...(sessionToken && { [sessionTokenHeader]: sessionToken }),
       ...(relayed && { [relayedHeader]: formatRelayed(relayed) }),
     }

@@ -16,7 +16,7 @@ import {
   objectResource,
 } from '../../core/auth/request.ts'
 import { S3Error } from '../../core/s3/errors.ts'
-import { isAccessName } from '../../model/access/rules.ts'
+import { isUserName } from '../../model/access/rules.ts'
 import { isStoreError } from '../../model/errors.ts'
 import { checkBucketName } from '../../model/names.ts'
 import type { Clock } from '../../ports/clock.ts'
@@ -81,7 +81,7 @@ export class GatewayAccess {
         if (answer !== true && !(await answer)) throw denied(signer, intent.action)
       },
       bucketChanged: () => this.#buckets.drop(bucketName),
-      findUser: async (name) => (isAccessName(name) ? this.#store.access.users.find(name) : undefined),
+      findUser: async (name) => (isUserName(name) ? this.#store.access.users.find(name) : undefined),
       visibleBuckets: async () => {
         const action = 's3:ListAllMyBuckets'
         if (signer === undefined || !(await allows({ action, effect: { needsNoAllow: true } })))

@@ -43,7 +43,7 @@ function weightOf({ sessionToken = '', limits, policies }: Signer): number {
 
 /** With the token, so that a request without it, or with another one, never finds the key. No id has a space. */
 function nameOf(id: string, token: string | undefined): string {
-  return token ? `${id} ${token}` : id
+  return token ? `${id}\n${token}` : id
 }
 
 function unknown(token: string | undefined): S3Error {
@@ -95,7 +95,7 @@ export class Signers {
   }
 
   async #load(name: string, earlier: Signer | undefined): Promise<Signer | undefined> {
-    const [accessKeyId = ''] = name.split(' ', 1)
+    const [accessKeyId = ''] = name.split('\n', 1)
     const sessionToken = name.slice(accessKeyId.length + 1) || undefined
     const key = await this.#fetch(
       accessKeyId,

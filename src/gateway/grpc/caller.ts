@@ -2,6 +2,7 @@
 
 import { createHash, timingSafeEqual } from 'node:crypto'
 import { S3Error } from '../../core/s3/errors.ts'
+import { loginSecret } from '../../model/access/rules.ts'
 import { isLoopbackIp, peerIpOf } from '../../model/address.ts'
 import { asStoreError, type ErrorCode, StoreError } from '../../model/errors.ts'
 import type { CallContext } from '../../ports/net.ts'
@@ -9,7 +10,7 @@ import type { GatewayAccess, Signer } from '../access/gateway-access.ts'
 import { asS3Error } from '../s3/store-errors.ts'
 
 function hashOf(secret: string): Buffer {
-  return createHash('sha256').update(secret).digest()
+  return createHash('sha256').update(loginSecret(secret)).digest()
 }
 
 /** Undefined for an anonymous call. Throws UNAUTHENTICATED, with one message for every kind of wrong key. */

@@ -143,7 +143,7 @@ export const callRules: CallRules = {
   createConfiguredBucket: { needs: createConfiguredNeeds, request: withCommitId, isAudited: true },
   getBucket: { needs: readNeeds, reply: hideSettings },
   configureBucket: { needs: configureNeeds, reply: hideSettings, isAudited: true },
-  getSigningKey: { subject: ({ name }) => keySubject(name), readsOnly: true, isAudited: true },
+  getSigningKey: { subject: ({ name }, reply) => keySubject(name, reply), readsOnly: true, isAudited: true },
   findUser: {
     needs: () => [{ ...onCluster('holdfast:ReadAccess'), otherwise: asGateway }],
     subject: ({ name }) => `user/${name}`,
@@ -312,12 +312,12 @@ export const callRules: CallRules = {
     showsRights: true,
   },
   createUser: {
-    subject: ({ name, key, policies }) =>
-      [`user/${name}`, keySubject(key?.id), ...policies.slice(0, 16).map((policy) => `policy/${policy}`)].join(' '),
+    subject: ({ name, key, policies }, reply) =>
+      [`user/${name}`, keySubject(key?.id, reply), ...policies.slice(0, 16).map((policy) => `policy/${policy}`)].join(' '),
   },
   deleteUser: { subject: ({ name }) => `user/${name}` },
   listUsers: byPermission,
-  createKey: { subject: ({ user, key }) => `user/${user} ${keySubject(key?.id)}` },
+  createKey: { subject: ({ user, key }, reply) => `user/${user} ${keySubject(key?.id, reply)}` },
   ...identityRules,
   putPolicy: { subject: ({ name }) => `policy/${name}` },
   getPolicy: { subject: ({ name }) => `policy/${name}` },

@@ -8,7 +8,6 @@
 
 import { assert } from '../../base/assert.ts'
 import { TurnEnd } from '../../base/async/turn-end.ts'
-import { utf8 } from '../../base/bytes.ts'
 import { batchRevision, checkBatchRevision, startFiles } from '../../core/meta/batch/execute.ts'
 import type { ClusterAction } from '../../model/access/actions.ts'
 import { userNotFound } from '../../model/access/rules.ts'
@@ -29,6 +28,7 @@ import { requireVersion } from '../rpc/proposals.ts'
 import { proposeTo, requireLeader } from '../rpc/propose.ts'
 import { boundedCount } from '../rpc/requests.ts'
 import type { MetaPoints } from '../state/queries.ts'
+import { hashOfSecret } from '../state/secrets.ts'
 import { Draft } from './draft.ts'
 import { expiryOfDraft } from './expiry.ts'
 
@@ -68,7 +68,7 @@ export function createBatchCalls(
       const crypto = deps.env.security?.crypto
       const matches = keys.map(({ id, secret }) => {
         const stored = points.accessKey(id ?? '')?.secretHash
-        return stored !== undefined && crypto?.equal(crypto.sha256(utf8(secret ?? '')), stored) === true
+        return stored !== undefined && crypto?.equal(hashOfSecret(crypto, secret ?? ''), stored) === true
       })
       return { matches }
     },

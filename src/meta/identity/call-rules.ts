@@ -1,13 +1,15 @@
 /** What the guard must know about the calls for groups, keys and sessions. No subject holds a secret or a token. */
 
-import { isAccessKeyId } from '../../model/access/rules.ts'
+import { minioAccessVersion, versionOfKey } from '../../model/access/rules.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { asGateway, type Need, onCluster, type Rights, selfService } from '../access/rights.ts'
 
 type Named = { readonly name: string }
 
-/** Text that is no key id may be a secret in the wrong field. */
-export const keySubject = (id = ''): string => `key/${isAccessKeyId(id) ? id : '?'}`
+/** A long or unusual id may be a secret in the wrong field. It is logged only if a reply shows that it is an id. */
+export function keySubject(id: string | undefined, reply: unknown): string {
+  return `key/${id !== undefined && (reply !== undefined || versionOfKey(id) < minioAccessVersion) ? id : '?'}`
+}
 
 const manage = onCluster('holdfast:ManageAccess')
 const read = onCluster('holdfast:ReadAccess')
@@ -34,10 +36,10 @@ function groupSubject({ name, addUsers, removeUsers, attach, detach, grants }: h
 
 export const identityRules = {
   addUser: {
-    subject: ({ name, key, policies, groups }: holdfast.v1.AddUserRequest) =>
+    subject: ({ name, key, policies, groups }: holdfast.v1.AddUserRequest, reply?: unknown) =>
       [
         `user/${name}`,
-        ...(key ? [keySubject(key.id)] : []),
+        ...(key ? [keySubject(key.id, reply)] : []),
         ...listed('policy', policies),
         ...listed('group', groups),
       ].join(' '),
@@ -48,7 +50,7 @@ export const identityRules = {
   addKey: {
     needs: ({ user }: holdfast.v1.AddKeyRequest) => [user === '' ? selfService('admin:CreateServiceAccount') : manage],
     subject: ({ user, policy }: holdfast.v1.AddKeyRequest, reply?: holdfast.v1.ListKeysReply.$Properties) =>
-      `user/${reply?.user ?? (user || '?')} ${keySubject(reply?.keys?.[0]?.id)}${policy ? ' scoped' : ''}`,
+      `user/${reply?.user ?? (user || '?')} ${keySubject(reply?.keys?.[0]?.id, reply)}${policy ? ' scoped' : ''}`,
   },
   listKeys: {
     needs: ({ user, childrenOf }: holdfast.v1.ListKeysRequest, _nowMs: number, rights?: Rights) => {
@@ -61,13 +63,13 @@ export const identityRules = {
   revokeKey: {
     needs: ({ id }: holdfast.v1.RevokeKeyRequest, _nowMs: number, rights?: Rights) =>
       onKey(id, rights, selfService('admin:RemoveServiceAccount'), manage),
-    subject: ({ id, keepChildren }: holdfast.v1.RevokeKeyRequest) =>
-      keySubject(id) + (keepChildren ? ' keep-children' : ''),
+    subject: ({ id, keepChildren }: holdfast.v1.RevokeKeyRequest, reply?: unknown) =>
+      keySubject(id, reply) + (keepChildren ? ' keep-children' : ''),
   },
   setKeyDisabled: {
     needs: ({ name }: Named, _nowMs: number, rights?: Rights) =>
       onKey(name, rights, selfService('admin:UpdateServiceAccount'), manage),
-    subject: ({ name, disabled }: holdfast.v1.SetDisabledRequest) => `${keySubject(name)} ${switched(disabled)}`,
+    subject: ({ name, disabled }: holdfast.v1.SetDisabledRequest, reply?: unknown) => `${keySubject(name, reply)} ${switched(disabled)}`,
   },
   createGroup: { subject: groupSubject },
   changeGroup: { subject: groupSubject },
@@ -76,10 +78,10 @@ export const identityRules = {
   assumeRole: {
     needs: ({ client }: holdfast.v1.AssumeRoleRequest) => [client ? asGateway : selfService('sts:AssumeRole')],
     // Without the new id, so that repeats are coalesced and no user can flood the log. Each use names its parent.
-    subject: ({ client }: holdfast.v1.AssumeRoleRequest) => (client ? keySubject(client.key?.id) : '*'),
+    subject: ({ client }: holdfast.v1.AssumeRoleRequest, reply?: unknown) => (client ? keySubject(client.key?.id, reply) : '*'),
     isAudited: true,
     readsOnly: true,
   },
-  getLimitedKey: { subject: ({ id }: holdfast.v1.KeyReference) => keySubject(id), readsOnly: true, isAudited: true },
+  getLimitedKey: { subject: ({ id }: holdfast.v1.KeyReference, reply?: unknown) => keySubject(id, reply), readsOnly: true, isAudited: true },
   getAccessEpoch: {},
 } as const

@@ -13,6 +13,7 @@ import { type ErrorReason, isStoreError, StoreError } from '../../model/errors.t
 import { quote } from '../../model/names.ts'
 import type { UserPrincipal } from '../access/principal.ts'
 import type { MetaPoints } from '../state/queries.ts'
+import { hashOfSecret } from '../state/secrets.ts'
 import { openSession, type Session, type TokenParts } from './session-token.ts'
 
 /** Compared in place of the hash of a key that does not exist. */
@@ -125,7 +126,7 @@ export function identifySession(
 export function identify(parts: TokenParts, credentials: Credentials, nowMs: number): Identity | StoreError {
   const { accessKeyId: id, secretAccessKey, sessionToken } = credentials
   const { crypto } = parts.security
-  const hash = crypto.sha256(utf8(secretAccessKey))
+  const hash = hashOfSecret(crypto, secretAccessKey)
   if (sessionToken) {
     const found = identifySession(parts, id, sessionToken, nowMs)
     return isStoreError(found) || crypto.equal(hash, crypto.sha256(utf8(found.secret))) ? found : unknownKey()

@@ -3,9 +3,8 @@
 import { formatDate } from '../../core/auth/dates.ts'
 import type { KeyRecord } from '../../core/meta/schema/access-records.ts'
 import type { NewKey } from '../../core/meta/schema/commands.ts'
-import { identityVersion, keyLimits } from '../../model/access/identity.ts'
-import { checkAccessKeyId, checkSecret, isVersionThreeKeyId } from '../../model/access/rules.ts'
-import { securityVersion } from '../../model/access/security.ts'
+import { keyLimits } from '../../model/access/identity.ts'
+import { checkAccessKeyId, checkSecret, versionOfKey } from '../../model/access/rules.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { Entropy } from '../../ports/entropy.ts'
 import type { NodeSecurity } from '../../ports/security/node-security.ts'
@@ -63,7 +62,7 @@ export function newKey(
   const expiresMs = expiryOf(safeCounter(given?.expiresMs ?? 0, 'expires_ms'), latestExpiry(maker, isOwn))
   // A follower's version may lag, so it redirects instead.
   requireLeader(deps)
-  requireVersion(isVersionThreeKeyId(id) ? securityVersion : identityVersion, deps.machine.cluster()?.version)
+  requireVersion(versionOfKey(id, secret), deps.machine.cluster()?.version)
   const { security, entropy } = cryptographyOf(deps)
   const sealing = { crypto: security.crypto, ring: keyRingOf(security, deps.machine.points), entropy }
   return { id, expiresMs, ...protectSecret(sealing, { accessKeyId: id, secretAccessKey: secret }) }

@@ -1,5 +1,6 @@
 /** Brings a report of usage into the replicated state. */
 
+import { accessLimits } from '../../model/access/rules.ts'
 import { StoreError } from '../../model/errors.ts'
 import {
   type ReportedTraffic,
@@ -18,7 +19,7 @@ import { proposeTo, requireLeader, type WriteDeps } from '../rpc/propose.ts'
 import { boundedCount } from '../rpc/requests.ts'
 
 /** Of a bucket or a user. */
-const nameLengthMax = 64
+const nameLengthMax = accessLimits.keyIdBytesMax
 
 function toRows(rows: readonly holdfast.v1.ReportedTraffic[], field: string): ReportedTraffic[] {
   boundedCount(rows, field, 0, usageLimits.reportedMax)

@@ -10,6 +10,9 @@ import { checkBucketOrVolumes, keyBytesMax, quote } from '../names.ts'
 export const accessLimits = {
   usersMax: 50_000,
   keysOfUserMax: 100,
+  /** Also for the name of an imported user. */
+  keyIdBytesMax: 128,
+  secretBytesMax: 1024,
   groupsMax: 1_000,
   groupsOfUserMax: 32,
   /** The users that join or leave a group in one change. */
@@ -61,27 +64,47 @@ export function isAccessName(name: string): boolean {
   return /^[A-Za-z0-9][\w+=,.@-]{0,63}$/.test(name)
 }
 
-export function checkAccessName(name: string, of: 'user' | 'group' | 'policy' | 'role'): void {
+/** From this cluster version, a cluster stores the user names, keys and policies of MinIO as they are. */
+export const minioAccessVersion = 5
+
+/** An imported user has the id of its key as its name. */
+export function isUserName(name: string): boolean {
+  return isAccessName(name) || isAccessKeyId(name)
+}
+
+type Named = 'user' | 'group' | 'policy' | 'role'
+
+/** For a name that may exist. */
+export function checkAccessName(name: string, of: Named): void {
+  if (of !== 'user' || !isUserName(name)) checkNewName(name, of)
+}
+
+export function checkNewName(name: string, of: Named): void {
   if (isAccessName(name)) return
   invalid(
     `${of} name ${quote(name)} is not valid: use 1 to 64 letters, digits and _+=,.@-, starting with a letter or digit`,
   )
 }
 
-/** Shorter than a generated secret, so that a secret in the place of an id is refused before anything logs it. */
-export function isVersionThreeKeyId(id: string): boolean {
-  return /^[A-Za-z0-9][\w.-]{2,31}$/.test(id)
+export function isAccessKeyId(id: string): boolean {
+  return hasBytes(id, 3, accessLimits.keyIdBytesMax) && !/[\p{Cc}\u2028\u2029]|^\s|\s$/u.test(id)
 }
 
-/** From cluster version 4 also an e-mail address, as MinIO allows. No generated secret has an `@`. */
-export function isAccessKeyId(id: string): boolean {
-  return isVersionThreeKeyId(id) || (/^[A-Za-z0-9][\w.+@-]{2,63}$/.test(id) && id.includes('@'))
+function hasBytes(text: string, min: number, max: number): boolean {
+  return text.length <= max && text.isWellFormed() && utf8Length(text) >= min && utf8Length(text) <= max
+}
+
+/** The first cluster version that can store a valid key. */
+export function versionOfKey(id: string, secret = ''): number {
+  if (!/^[!-~]{0,128}$/.test(secret)) return minioAccessVersion
+  if (/^[A-Za-z0-9][\w.-]{2,31}$/.test(id)) return 3
+  return /^[A-Za-z0-9][\w.+@-]{2,63}$/.test(id) && id.includes('@') ? 4 : minioAccessVersion
 }
 
 export function checkAccessKeyId(id: string): void {
   if (isAccessKeyId(id)) return
   invalid(
-    'the access key id is not valid: use 3 to 32 letters, digits and _.-, starting with a letter or digit, or an e-mail address',
+    `the access key id is not valid: use 3 to ${accessLimits.keyIdBytesMax} bytes, without control characters or a space at either end`,
   )
 }
 
@@ -91,8 +114,30 @@ const shortSecretLengthMin = 8
 
 export function checkSecret(secret: string, allowShort = false): void {
   const min = allowShort ? shortSecretLengthMin : secretLengthMin
-  if (secret.length >= min && /^[!-~]{1,128}$/.test(secret)) return
-  invalid(`the secret access key is not valid: use ${min} to 128 printable ASCII characters without spaces`)
+  if (hasBytes(secret, min, accessLimits.secretBytesMax)) return
+  invalid(`the secret access key is not valid: use ${min} to ${accessLimits.secretBytesMax} bytes`)
+}
+
+export const keyTextRule: string = `one line of up to ${accessLimits.secretBytesMax} bytes`
+
+/** What a client sends as an id or a secret. The store that has the key checks its exact form. */
+export function isKeyText(text: string): boolean {
+  return hasBytes(text, 1, accessLimits.secretBytesMax) && !/(?!\t)\p{Cc}/u.test(text)
+}
+
+/** What a login compares. It ignores the spaces that pasting adds, which a signature cannot do. */
+export function loginSecret(secret: string): string {
+  return secret.trim() || secret
+}
+
+/**
+ * A secret from a variable, a file or a form, without line breaks at its ends. A chosen secret may start or end with a
+ * space. One in the form that S3 stores generate does not, so its spaces come from pasting.
+ */
+export function enteredSecret(text: string): string {
+  const trimmed = text.trim()
+  if (/^([A-Za-z0-9+/]{40}|[0-9a-f]{64}|)$/.test(trimmed)) return trimmed
+  return text.replace(/^[\r\n\ufeff]+/, '').replace(/(?<![\r\n])[\r\n]+$/, '')
 }
 
 export function checkGrantLevel(level: string): asserts level is GrantLevel | 'none' {

@@ -41,6 +41,22 @@ export const accessKeyHeader = 'holdfast-access-key'
 export const secretKeyHeader = 'holdfast-secret-key'
 export const sessionTokenHeader = 'holdfast-session-token'
 
+/** It has a space, so no value that is sent as it is starts with it. */
+const encodedMark = 'utf-8 '
+
+/** gRPC metadata holds only ASCII, so any other id or secret is percent-encoded. */
+export function encodeKeyHeader(text: string): string {
+  return /^[!-~]*$/.test(text) ? text : encodedMark + encodeURIComponent(text.toWellFormed())
+}
+
+export function decodeKeyHeader(value: string): string {
+  try {
+    return value.startsWith(encodedMark) ? decodeURIComponent(value.slice(encodedMark.length)) : value
+  } catch {
+    return value
+  }
+}
+
 /** The connection of the browser for which a console calls. */
 export interface RelayedClient {
   readonly sourceIp: string

@@ -4,7 +4,7 @@
  */
 
 import { utf8Length } from '../../base/bytes.ts'
-import { checkAccessName, checkPolicySize } from '../access/rules.ts'
+import { accessLimits, checkAccessName, checkPolicySize } from '../access/rules.ts'
 import { StoreError } from '../errors.ts'
 import { keyBytesMax, quote } from '../names.ts'
 import { feedLimits } from '../replication/changes.ts'
@@ -108,7 +108,7 @@ const tags: Check = (value, place) => {
 }
 
 const owner: Check = (value, place) => {
-  object({ name: text(1, 64), number: integer(1, Number.MAX_SAFE_INTEGER) })(value, place)
+  object({ name: text(1, accessLimits.keyIdBytesMax), number: integer(1, Number.MAX_SAFE_INTEGER) })(value, place)
   checkAccessName((value as Owner).name, 'user')
 }
 

@@ -1,5 +1,6 @@
 /** Implements `store.access`. */
 
+import { checkNewName } from '../../model/access/rules.ts'
 import { isStoreError } from '../../model/errors.ts'
 import type { SecurityMode } from '../../model/access/security.ts'
 import type { Env } from '../../ports/env.ts'
@@ -89,6 +90,7 @@ function newUser(
   { policies, groups }: UserOptions,
 ): { name: string; policies: string[]; groups: string[] } {
   checkName(name, 'user')
+  checkNewName(name, 'user')
   return {
     name,
     policies: checkedNames(policies, 'policies', 'policy'),

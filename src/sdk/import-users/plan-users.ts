@@ -5,7 +5,7 @@
  */
 
 import type { MinioArchive, MinioServiceAccount, MinioUser } from '../../model/access/minio-archive.ts'
-import { accessLimits, isAccessName, userNotFound } from '../../model/access/rules.ts'
+import { accessLimits, isUserName, userNotFound } from '../../model/access/rules.ts'
 import { type Key, KeyPlanner } from './plan-keys.ts'
 import { held, missingPolicies, planRights, type Rights } from './plan-rights.ts'
 import { type Existing, hasSameNames, skipped, type Step } from './plan.ts'
@@ -59,7 +59,7 @@ function planUser(
   const blocks = policies.blocks ?? groups.blocks
   const disabled = user.disabled || blocks !== undefined
   const { policiesOfUserMax, groupsOfUserMax } = accessLimits
-  if (!isAccessName(name)) return skip('its name is not valid: a name has 1 to 64 letters, digits and _+=,.@-')
+  if (!isUserName(name)) return skip(`its name has a control character or over ${accessLimits.keyIdBytesMax} bytes`)
   if (policies.names.length > policiesOfUserMax || groups.names.length > groupsOfUserMax)
     return skip(`it has more than ${policiesOfUserMax} policies or ${groupsOfUserMax} groups`)
   const before = existing.users.get(name)
@@ -90,7 +90,7 @@ function planOrphans({ keys }: Planning, archive: MinioArchive, owner: string | 
   const logins = new Set(archive.externalUsers)
   const orphans = archive.serviceAccounts.filter(({ parent }) => !users.has(parent))
   const isOfLogin = (one: MinioServiceAccount): boolean =>
-    isExternal(one) || logins.has(one.parent) || !isAccessName(one.parent)
+    isExternal(one) || logins.has(one.parent) || !isUserName(one.parent)
   const parents = new Set(orphans.filter((one) => !isOfLogin(one)).map(({ parent }) => parent))
   return orphans.map((account) => {
     const { accessKeyId, parent, policy = allOfS3 } = account

@@ -111,7 +111,7 @@ describe('importing users from MinIO', () => {
     onSite(async ({ store }) => {
       const archive = archiveOf({
         policies: { odd: { Statement: [all, { ...all, Effect: 'Deny', Condition: 'unknown' }] } },
-        users: { alice: user, short: { ...user, secretKey: '8letters' }, 'a b c': user },
+        users: { alice: user, short: { ...user, secretKey: '8letters' }, 'a\nb': user },
         svcaccts: {
           old: accountOf('alice', { expiration: '1971-01-01T00:00:00Z' }),
           idle: accountOf('alice', { sessionPolicy: { Version: '2012-10-17', Statement: [] } }),
@@ -120,7 +120,7 @@ describe('importing users from MinIO', () => {
       })
       const { names } = await store.importUsers(archive)
       const skipped = names.filter(({ outcome, notes }) => outcome === 'skipped' && notes.length > 0)
-      expect(skipped.map(({ name }) => name)).to.deep.equal(['old', 'idle', 'short', 'short', 'a b c', 'a b c'])
+      expect(skipped.map(({ name }) => name)).to.deep.equal(['old', 'idle', 'short', 'short', 'a\nb', 'a\nb'])
       expect((await store.access.users.list()).find(({ name }) => name === 'alice')).to.include({ disabled: true })
       expect(outcomes(await store.importUsers(archive, { allowShortSecrets: true }))).to.include('created key short')
     }),

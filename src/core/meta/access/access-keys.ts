@@ -7,13 +7,7 @@
 
 import { equalBytes } from '../../../base/bytes.ts'
 import { identityVersion } from '../../../model/access/identity.ts'
-import {
-  accessLimits,
-  checkAccessKeyId,
-  isVersionThreeKeyId,
-  keyNotFound,
-  userNotFound,
-} from '../../../model/access/rules.ts'
+import { accessLimits, checkAccessKeyId, keyNotFound, minioAccessVersion, userNotFound, versionOfKey } from '../../../model/access/rules.ts'
 import { quote } from '../../../model/names.ts'
 import { demand, refuse } from '../refuse.ts'
 import { type KeyRecord, keyRecord, type UserRecord, userRecord } from '../schema/access-records.ts'
@@ -26,8 +20,8 @@ import { raiseEpoch, recordMasterKey } from './settings.ts'
 type Body<Kind> = Omit<Extract<Command, { kind: Kind }>, 'kind' | 'nowMs'>
 type Details = Body<'addKey'>['details']
 
-/** A secret of 128 bytes with its nonce and tag. */
-const sealedBytesMax = 128 + 12 + 16
+/** The nonce and the tag of an encrypted secret. */
+const sealBytes = 12 + 16
 
 /** Below cluster version 4, members of an earlier release apply the same commands with their limits. */
 export function limitsAt(tx: Transaction): Record<'usersMax' | 'keysOfUserMax', number> {
@@ -36,9 +30,10 @@ export function limitsAt(tx: Transaction): Record<'usersMax' | 'keysOfUserMax', 
 
 function findKey(tx: Transaction, id: string): KeyRecord | undefined {
   checkAccessKeyId(id)
+  const needed = versionOfKey(id)
   demand(
-    isVersionThreeKeyId(id) || tx.cluster().version >= identityVersion,
-    'an access key id with @ needs cluster version 4: run "holdfast upgrade"',
+    needed < identityVersion || tx.cluster().version >= needed,
+    `this access key id needs cluster version ${needed}: run "holdfast upgrade"`,
   )
   return tx.get(keys.accessKey(id), keyRecord)
 }
@@ -67,7 +62,8 @@ export function addKey(tx: Transaction, { user: name, byUser, key, details }: Bo
 export function storeKey(tx: Transaction, name: string, user: UserRecord, key: NewKey & Details): void {
   const { id, ...fields } = key
   const known = findKey(tx, id)
-  demand(key.sealedSecret.length <= sealedBytesMax, 'the encrypted secret is too long')
+  const secretBytesMax = tx.cluster().version < minioAccessVersion ? 128 : accessLimits.secretBytesMax
+  demand(key.sealedSecret.length <= secretBytesMax + sealBytes, 'the encrypted secret is too long')
   demand(key.expiresMs === 0 || key.expiresMs > tx.nowMs, 'the key would already be expired: give a time in the future')
   if (known !== undefined) {
     refuse(

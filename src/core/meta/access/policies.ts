@@ -5,14 +5,7 @@
  * Invariant: an attached policy exists, because its record counts its users.
  */
 
-import {
-  accessLimits,
-  checkAccessName,
-  checkPolicySize,
-  isBuiltInPolicy,
-  policyNotFound,
-  userNotFound,
-} from '../../../model/access/rules.ts'
+import { accessLimits, checkAccessName, checkNewName, checkPolicySize, isBuiltInPolicy, minioAccessVersion, policyNotFound, userNotFound } from '../../../model/access/rules.ts'
 import { quote } from '../../../model/names.ts'
 import { demand, expectLost, refuse, totalLeft } from '../refuse.ts'
 import { type HeldRights, policyRecord, type UserRecord, userRecord } from '../schema/access-records.ts'
@@ -20,8 +13,14 @@ import { keys } from '../schema/keys.ts'
 import type { Transaction } from '../view.ts'
 import { changeAccess, getAccess, raiseEpoch } from './settings.ts'
 
+/** Members of an earlier release refuse the names that only an import gives, and all members must agree. */
+export function checkUserName(tx: Transaction, name: string): void {
+  const check = tx.cluster().version < minioAccessVersion ? checkNewName : checkAccessName
+  check(name, 'user')
+}
+
 export function getUser(tx: Transaction, name: string): UserRecord {
-  checkAccessName(name, 'user')
+  checkUserName(tx, name)
   const user = tx.get(keys.user(name), userRecord)
   if (user === undefined) throw userNotFound(name)
   return user
@@ -107,7 +106,7 @@ export function detached<T extends HeldRights>(tx: Transaction, { kind, name }: 
 /** Like `getUser`, but recognizes that the policy and the user were given in the wrong order. */
 function getUserOfPolicy(tx: Transaction, policy: string, name: string): UserRecord {
   checkAccessName(policy, 'policy')
-  checkAccessName(name, 'user')
+  checkUserName(tx, name)
   const isUser = (one: string): boolean => tx.get(keys.user(one), userRecord) !== undefined
   if (!(isUser(name) && policyExists(tx, policy)) && isUser(policy) && policyExists(tx, name)) {
     refuse(

@@ -1,6 +1,5 @@
 /** Users. A command that is repeated with the same key succeeds and changes nothing. */
 
-import { checkAccessName } from '../../../model/access/rules.ts'
 import { quote } from '../../../model/names.ts'
 import { countMembers, joined } from '../identity/groups.ts'
 import { refuse, totalLeft } from '../refuse.ts'
@@ -11,13 +10,13 @@ import { forgetUsageOf } from '../usage/execute.ts'
 import { forgetIdentity } from '../roles/identities.ts'
 import type { Transaction } from '../view.ts'
 import { hasKey, limitsAt, storeKey } from './access-keys.ts'
-import { attached, countUsers, getUser } from './policies.ts'
+import { attached, checkUserName, countUsers, getUser } from './policies.ts'
 import { changeAccess, getAccess, raiseEpoch } from './settings.ts'
 
 type NewUser = Omit<Extract<Command, { kind: 'addUser' }>, 'kind' | 'nowMs'>
 
 export function addUser(tx: Transaction, { name, key: [key], policies, groups }: NewUser): void {
-  checkAccessName(name, 'user')
+  checkUserName(tx, name)
   if (tx.get(keys.user(name), userRecord) !== undefined) {
     if (key !== undefined && hasKey(tx, name, key)) return
     refuse('ALREADY_EXISTS', `user ${quote(name)} already exists: "holdfast key add ${name}" gives it another key`)

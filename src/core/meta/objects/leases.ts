@@ -20,7 +20,8 @@ import type { Transaction } from '../view.ts'
 
 const leaseTtlMinMs = 1_000
 export const leaseTtlMaxMs: number = 10 * 60_000
-const ownerLengthMax = 128
+/** Room for a user's number and the longest key id. */
+const ownerLengthMax = 160
 
 export function grantedTtlMs(wantedMs: number): number {
   return Math.min(Math.max(wantedMs, leaseTtlMinMs), leaseTtlMaxMs)

@@ -4,7 +4,7 @@ import { toHex, utf8 } from '../../../base/bytes.ts'
 import type { Credentials } from '../../../model/access/security.ts'
 import type { S3Endpoint } from '../../../model/replication/s3-address.ts'
 import { unsignedPayload } from '../request/body-plan.ts'
-import { type QueryPair, uriEncode } from '../request/uri.ts'
+import { type QueryPair, rawText, uriEncode } from '../request/uri.ts'
 import { canonicalQuery, emptySha256, v4Algorithm } from '../signature/signer.ts'
 import { formatAmzDate } from '../signature/times.ts'
 
@@ -81,7 +81,7 @@ export class RequestSigner {
     const hash = toHex(this.#hashes.sha256(bytesOf(`${method}\n${path}\n${query}\n${lines}\n${signed}\n${payload}`)))
     const signature = toHex(this.#hashes.hmac(this.#key(scope), utf8(`${v4Algorithm}\n${time}\n${scope}\n${hash}`)))
     headers['authorization'] =
-      `${v4Algorithm} Credential=${accessKeyId}/${scope}, SignedHeaders=${signed}, Signature=${signature}`
+      `${v4Algorithm} Credential=${rawText(accessKeyId)}/${scope}, SignedHeaders=${signed}, Signature=${signature}`
     // Without this header, a server may compress the body. Proxies change it, so it is not signed.
     headers['accept-encoding'] = 'identity'
     return { method, origin, target: query === '' ? path : `${path}?${query}`, headers, body }

@@ -1,5 +1,6 @@
 /** What a request says about its sender. It is proved once the key's secret has been looked up. */
 
+import { fromUtf8 } from '../../../base/bytes.ts'
 import { S3Error } from '../errors.ts'
 import type { ChunkVerifier } from '../request/aws-chunked.ts'
 import type { Signer } from './signer.ts'
@@ -14,6 +15,11 @@ export interface Claim {
   verify(signer: Signer, secret: string): void
   /** Only SigV4 can sign chunks. */
   chunks?(signer: Signer, secret: string): ChunkVerifier
+}
+
+/** Go clients send a key id as UTF-8. Node and Python clients may send it as Latin-1. */
+export function keyIdOfHeader(raw: string): string {
+  return /[\x80-\xff]/.test(raw) ? (fromUtf8(Uint8Array.from(raw, (one) => one.charCodeAt(0))) ?? raw) : raw
 }
 
 /** `fields` shows what the server signed, because a proxy that rewrites a header is the usual cause. */

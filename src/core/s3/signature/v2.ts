@@ -9,7 +9,7 @@ import { S3Error } from '../errors.ts'
 import { type HeaderValues, type RequestHead, withQueryHeaders } from '../request/head.ts'
 import { subresources } from '../request/subresources.ts'
 import { rawText } from '../request/uri.ts'
-import { type Claim, mismatch } from './claim.ts'
+import { type Claim, keyIdOfHeader, mismatch } from './claim.ts'
 import { encodingsOf } from './signer.ts'
 import { checkedRequestTime, checkExpiry } from './times.ts'
 
@@ -62,14 +62,14 @@ function claimOf(head: RequestHead, headers: HeaderValues, date: string, { signa
 }
 
 export function headerClaimV2(head: RequestHead, authorization: string, nowMs: number): Claim {
-  const [, accessKeyId, signature] = /^AWS ([^\s:]+):(\S+)$/.exec(authorization) ?? []
+  const [, accessKeyId, signature] = /^AWS (.+):([^\s:]+)$/.exec(authorization) ?? []
   if (accessKeyId === undefined || signature === undefined) {
     const message = 'AWS authorization header is invalid. Expected AwsAccessKeyId:signature'
     throw new S3Error('InvalidArgument', message, { fields: { ArgumentName: 'Authorization' } })
   }
   const { 'x-amz-date': amzDate, date } = head.headers
   const signedMs = checkedRequestTime(amzDate ?? date, nowMs)
-  const signed: Signed = { accessKeyId, signature, signedMs, place: 'header' }
+  const signed: Signed = { accessKeyId: keyIdOfHeader(accessKeyId), signature, signedMs, place: 'header' }
   return claimOf(head, withQueryHeaders(head), amzDate === undefined ? (date ?? '') : '', signed)
 }
 

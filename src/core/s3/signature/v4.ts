@@ -9,7 +9,7 @@ import type { ChunkVerifier } from '../request/aws-chunked.ts'
 import { unsignedPayload } from '../request/body-plan.ts'
 import type { RequestHead } from '../request/head.ts'
 import { uriEncode } from '../request/uri.ts'
-import { type Claim, mismatch } from './claim.ts'
+import { type Claim, keyIdOfHeader, mismatch } from './claim.ts'
 import { canonicalQuery, emptySha256, encodingsOf, type Signer, v4Algorithm } from './signer.ts'
 import { checkedRequestTime, checkExpiry, expiresSecondsMax, formatAmzDate, parseAmzDate, skewMsMax } from './times.ts'
 
@@ -29,7 +29,7 @@ interface Signed extends Credential {
 
 /** Throws an error with `code` unless `text` is a credential for `service` and for the day of `amzDate`. */
 export function parseCredential(text: string, amzDate: string, code: S3ErrorCode, service = 's3'): Credential {
-  const match = /^([^/]+)\/((\d{8})\/[^/]{0,64}\/([^/]{1,64})\/aws4_request)$/.exec(text)
+  const match = /^(.+?)\/((\d{8})\/[^/]{0,64}\/([^/]{1,64})\/aws4_request)$/.exec(text)
   if (match === null) {
     throw new S3Error(code, 'The credential is malformed; expecting "<YOUR-AKID>/YYYYMMDD/REGION/s3/aws4_request".')
   }
@@ -133,13 +133,13 @@ function payloadHashOf({ headers }: RequestHead): string {
 }
 
 export function headerClaimV4(head: RequestHead, authorization: string, nowMs: number): Claim {
-  let credential: string | undefined
+  // A key id may have spaces and commas, so the credential ends with its scope.
+  const [whole = '', credential] = /[ ,]Credential=(.*?\/aws4_request(?![^ ,])|.*)/s.exec(authorization) ?? []
   let signedHeaders: string | undefined
   let signature: string | undefined
-  for (const part of authorization.slice(v4Algorithm.length).split(/[ ,]+/)) {
+  for (const part of authorization.replace(whole, '').split(/[ ,]+/)) {
     const value = part.slice(part.indexOf('=') + 1)
-    if (part.startsWith('Credential=')) credential = value
-    else if (part.startsWith('SignedHeaders=')) signedHeaders = value
+    if (part.startsWith('SignedHeaders=')) signedHeaders = value
     else if (part.startsWith('Signature=')) signature = value
   }
   if (!credential || !signedHeaders || !signature) {
@@ -149,7 +149,8 @@ export function headerClaimV4(head: RequestHead, authorization: string, nowMs: n
   const time = head.headers['x-amz-date'] ?? head.headers['date']
   const signedMs = checkedRequestTime(time, nowMs)
   const amzDate = time?.length === 16 ? time : formatAmzDate(signedMs)
-  const { accessKeyId, scope } = parseCredential(credential, amzDate, 'AuthorizationHeaderMalformed', head.service)
+  const { accessKeyId: raw, scope } = parseCredential(credential, amzDate, 'AuthorizationHeaderMalformed', head.service)
+  const accessKeyId = keyIdOfHeader(raw)
   const payloadHash = payloadHashOf(head)
   const place = 'header'
   return new V4Claim(head, { accessKeyId, scope, place, amzDate, signedMs, signedHeaders, payloadHash, signature })

@@ -10,13 +10,7 @@ import { parseCheck } from '../../../core/auth/check.ts'
 import { needsVersionFour, parsePolicy } from '../../../core/auth/policy.ts'
 import type { UserRecord } from '../../../core/meta/schema/access-records.ts'
 import type { AccessCommand } from '../../../core/meta/schema/commands.ts'
-import {
-  accessLimits,
-  builtInPolicyNames,
-  checkAccessName,
-  isBuiltInPolicy,
-  policyNotFound,
-} from '../../../model/access/rules.ts'
+import { accessLimits, builtInPolicyNames, checkAccessName, checkNewName, isBuiltInPolicy, policyNotFound } from '../../../model/access/rules.ts'
 import { StoreError } from '../../../model/errors.ts'
 import { securityVersion } from '../../../model/access/security.ts'
 import type { holdfast } from '../../../wire/messages.ts'
@@ -104,7 +98,7 @@ function createUserCalls(deps: AccessDeps): Pick<MetaCalls, 'createUser' | 'addU
   const now = (): number => deps.env.clock.wallMs()
   return {
     createUser: async ({ name, key: given, policies }, ticket, caller) => {
-      checkAccessName(name, 'user')
+      checkNewName(name, 'user')
       checkPolicyNames(policies)
       const key = newKey(deps, given, caller.principal)
       await proposeTo(deps, { kind: 'createUser', nowMs: now(), name, key, policies }, ticket, caller)

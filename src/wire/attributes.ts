@@ -12,6 +12,7 @@ import {
   checksumAlgorithms,
   checksumTypes,
   encryptionKinds,
+  isExtendedAlgorithm,
   type Owner,
   type Retention,
   retentionModes,
@@ -32,11 +33,16 @@ function invalid(message: string, reason?: ErrorReason): never {
   throw new StoreError('INVALID_ARGUMENT', message, { details: reason === undefined ? {} : { reason } })
 }
 
+/** The field of a message that carries this checksum. An older peer skips the field that it could not read. */
+export function checksumField({ algorithm }: Pick<Checksum, 'algorithm'>): 'checksum' | 'extendedChecksum' {
+  return isExtendedAlgorithm(algorithm) ? 'extendedChecksum' : 'checksum'
+}
+
 export function attributesToWire(attributes: StoredAttributes): holdfast.v1.ObjectAttributes.$Properties {
   const { s3Etag, checksum, headers, tags, owner, acl, retention, legalHold, encryption, parts } = attributes
   const sent: holdfast.v1.ObjectAttributes.$Properties = {}
   if (s3Etag !== undefined) sent.s3Etag = s3Etag
-  if (checksum !== undefined) sent.checksum = checksum
+  if (checksum !== undefined) sent[checksumField(checksum)] = checksum
   if (headers !== undefined) sent.headers = { entries: headers }
   if (tags !== undefined) sent.tags = { entries: tags }
   if (owner !== undefined) sent.owner = owner
@@ -68,7 +74,7 @@ export function attributesFromWire(
   if (!sent) return undefined
   const attributes: StoredAttributes = {
     s3Etag: s3EtagFromWire(sent.s3Etag, isForeignEtag),
-    checksum: checksumFromWire(sent.checksum),
+    checksum: checksumFromWire(sent.extendedChecksum ?? sent.checksum),
     headers: headersFromWire(sent.headers),
     tags: tagsFromWire(sent.tags),
     owner: ownerFromWire(sent.owner),

@@ -1,12 +1,13 @@
 /**
- * MD5 and SHA from node:crypto, CRC32 from zlib, CRC64NVME from WebAssembly, and CRC32C from native code where the
- * platform has a build, which is ten times as fast as the fallback.
+ * MD5 and SHA from node:crypto, CRC32 from zlib, CRC64NVME and xxHash from WebAssembly, and CRC32C from native code
+ * where the platform has a build, which is ten times as fast as the fallback.
  */
 
 import { createHash } from 'node:crypto'
 import { crc32 } from 'node:zlib'
-import { createCRC64 } from 'hash-wasm'
+import { createCRC64, createXXHash3, createXXHash64, createXXHash128, type IHasher } from 'hash-wasm'
 import { crc32c } from '../../base/crc32c.ts'
+import type { ChecksumAlgorithm } from '../../model/objects/attributes.ts'
 import type { CreateDigest, Digest } from '../../ports/compute/digests.ts'
 
 type Crc32 = (bytes: Uint8Array, before: number) => number
@@ -37,23 +38,29 @@ async function nativeCrc32c(): Promise<Crc32 | undefined> {
   }
 }
 
-export async function createDigests(native: () => Promise<Crc32 | undefined> = nativeCrc32c): Promise<CreateDigest> {
-  const castagnoli = (await native()) ?? crc32c
-  // An instance has its own WebAssembly memory, so all sums share one and keep only their state.
-  const crc64 = await createCRC64(nvmePolynomial)
-  const initial = crc64.init().save()
-  const runningCrc64 = (): Digest => {
+/** An instance has its own WebAssembly memory, so all sums of an algorithm share one and keep only their state. */
+function sharing(hasher: IHasher): () => Digest {
+  const initial = hasher.init().save()
+  return () => {
     let state = initial
     return {
       update: (bytes) => {
-        state = crc64.load(state).update(bytes).save()
+        state = hasher.load(state).update(bytes).save()
       },
-      digest: (encoding) => Buffer.from(crc64.load(state).digest('hex'), 'hex').toString(encoding),
+      digest: (encoding) => Buffer.from(hasher.load(state).digest('hex'), 'hex').toString(encoding),
     }
   }
-  return (algorithm) => {
-    if (algorithm === 'CRC32') return runningCrc32(crc32)
-    if (algorithm === 'CRC32C') return runningCrc32(castagnoli)
-    return algorithm === 'CRC64NVME' ? runningCrc64() : createHash(algorithm)
+}
+
+export async function createDigests(native: () => Promise<Crc32 | undefined> = nativeCrc32c): Promise<CreateDigest> {
+  const castagnoli = (await native()) ?? crc32c
+  const creators: Partial<Record<ChecksumAlgorithm, () => Digest>> = {
+    CRC32: () => runningCrc32(crc32),
+    CRC32C: () => runningCrc32(castagnoli),
+    CRC64NVME: sharing(await createCRC64(nvmePolynomial)),
+    XXHASH64: sharing(await createXXHash64()),
+    XXHASH3: sharing(await createXXHash3()),
+    XXHASH128: sharing(await createXXHash128()),
   }
+  return (algorithm) => creators[algorithm]?.() ?? createHash(algorithm)
 }

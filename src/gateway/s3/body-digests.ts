@@ -9,8 +9,6 @@ import type {
   HashAlgorithm,
 } from '../../ports/compute/digests.ts'
 
-type Algorithm = ChecksumAlgorithm | 'MD5'
-
 /** A smaller body is not worth the handoff to a thread. */
 const backgroundBytesMin = 1024 * 1024
 
@@ -20,16 +18,16 @@ export interface DigestParts {
   readonly hashing?: BackgroundHashing
 }
 
-function isHash(algorithm: Algorithm): algorithm is HashAlgorithm {
-  return !algorithm.startsWith('CRC')
+function isHash(algorithm: ChecksumAlgorithm): algorithm is HashAlgorithm {
+  return algorithm === 'MD5' || algorithm.startsWith('SHA')
 }
 
 export class BodyDigests {
-  readonly #inline = new Map<Algorithm, Digest>()
+  readonly #inline = new Map<ChecksumAlgorithm, Digest>()
   readonly #hashes: readonly HashAlgorithm[]
   readonly #background: BackgroundHash | undefined
 
-  constructor({ createDigest, hashing }: DigestParts, algorithms: ReadonlySet<Algorithm>, size: number | undefined) {
+  constructor({ createDigest, hashing }: DigestParts, algorithms: ReadonlySet<ChecksumAlgorithm>, size: number | undefined) {
     this.#hashes = [...algorithms].filter(isHash)
     this.#background = (size ?? 0) >= backgroundBytesMin ? hashing?.begin(this.#hashes) : undefined
     for (const algorithm of algorithms) {
@@ -43,9 +41,9 @@ export class BodyDigests {
   }
 
   /** In hex. Call it once. */
-  async finish(): Promise<ReadonlyMap<Algorithm, string | undefined>> {
+  async finish(): Promise<ReadonlyMap<ChecksumAlgorithm, string | undefined>> {
     const hashed = this.#background && (await this.#background.digests())
-    const digests = new Map<Algorithm, string | undefined>(hashed && this.#hashes.map((name, i) => [name, hashed[i]]))
+    const digests = new Map<ChecksumAlgorithm, string | undefined>(hashed && this.#hashes.map((name, i) => [name, hashed[i]]))
     for (const [algorithm, digest] of this.#inline) digests.set(algorithm, digest.digest('hex'))
     return digests
   }

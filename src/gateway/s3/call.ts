@@ -3,6 +3,7 @@
 import type { Context, Effect } from '../../core/auth/request.ts'
 import type { Xml, XmlElement } from '../../core/s3/xml.ts'
 import type { Checksum, ChecksumAlgorithm, Owner } from '../../model/objects/attributes.ts'
+import type { CreateDigest } from '../../ports/compute/digests.ts'
 import type { BucketDetails } from '../../sdk/api/bucket-types.ts'
 import type { ObjectHead } from '../../sdk/api/object-types.ts'
 import type { Store } from '../../sdk/api/types.ts'
@@ -91,6 +92,7 @@ export interface S3Call extends Authorizer {
   readonly payload: Payload
   /** Bytes that do not come from the request, such as those of a copy source, as a payload that sums them. */
   payloadOf(pieces: AsyncIterable<Uint8Array>): Pick<Payload, 'stream' | 'digests'>
+  readonly createDigest: CreateDigest
   readonly signal: AbortSignal
   /** The value of `aws:SourceIp`. */
   readonly sourceIp: string

@@ -157,6 +157,7 @@ export class Calls {
       nowMs,
       payload,
       payloadOf: (pieces) => this.#payloadOf(pieces, {}),
+      createDigest: this.#parts.createDigest,
       signal: progress.request.signal,
       store,
       region,

@@ -147,7 +147,7 @@ export class RequestPayload implements Payload {
     algorithm: ChecksumAlgorithm | undefined,
   ): AsyncGenerator<Uint8Array, void, void> {
     const { size } = plan
-    const algorithms = new Set<ChecksumAlgorithm | 'MD5'>(['MD5'])
+    const algorithms = new Set<ChecksumAlgorithm>(['MD5'])
     if (plan.sha256 !== undefined) algorithms.add('SHA256')
     if (algorithm !== undefined) algorithms.add(algorithm)
     const running = new BodyDigests(this.#parts, algorithms, size)

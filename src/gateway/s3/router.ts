@@ -20,12 +20,16 @@ function rankOf({ subresource, when }: Operation): number {
   return (subresource === undefined ? 0 : 2) + (when === undefined ? 0 : 1)
 }
 
-function subresourceOf({ query }: Routed): string | undefined {
-  // GetPart. Without an upload, `part` is an application's own parameter.
-  if (query.has('part') && query.has('uploadId')) return 'part'
+/** Only a bucket has these. On an object, 0.3 took them for an application's own parameters. */
+const ofBucketsOnly: ReadonlySet<string> = new Set(['default-storage-class', 'metadataAnnotationTable'])
+
+function subresourceOf({ method, bucket, key, query }: Routed): string | undefined {
+  // GetPart. In any other request, `part` is an application's own parameter.
+  if (method === 'GET' && query.has('part') && query.has('uploadId') && query.has('partNumber')) return 'part'
   let found: string | undefined
   for (const name of query.keys()) {
     if (!subresources.has(name)) continue
+    if (ofBucketsOnly.has(name) && (key !== '' || bucket === '')) continue
     if (found !== undefined)
       throw new S3Error('InvalidArgument', `Conflicting query string parameters: ${found}, ${name}`)
     found = name

@@ -179,7 +179,8 @@ export const callRules: CallRules = {
   },
   checkCommit: { needs: commitNeeds },
   openObject: {
-    needs: ({ bucket, key, versionId, forCopy }) => {
+    needs: ({ bucket, key, versionId, forCopy, part }) => {
+      if (part) return [asGateway]
       const read = readNeed(bucket, key, versionId)
       return [forCopy ? { ...read, effect: { actions: ['s3:GetObjectVersionForReplication'] } } : read]
     },

@@ -9,7 +9,7 @@
 import { type Command, type Operation, versionOf } from '../../core/meta/schema/commands.ts'
 import { StoreError } from '../../model/errors.ts'
 import { checkStrictKey, volumesBucket } from '../../model/names.ts'
-import { s3Version } from '../../model/objects/attributes.ts'
+import { type Digests, extendedChecksumsVersion, isExtendedAlgorithm, s3Version } from '../../model/objects/attributes.ts'
 import { migrationVersion } from '../../model/replication/jobs.ts'
 
 export interface ProposalRules {
@@ -53,6 +53,15 @@ export function requireVersion(needed: number, version: number | undefined): voi
     `the cluster runs version ${version}, this needs ${needed}: upgrade all nodes, then run "holdfast upgrade"`,
     { outcome: 'definite' },
   )
+}
+
+/**
+ * Drops a checksum that a member of an older release could not decode. The write is not refused, because the store
+ * verifies data by its own block checksums, and replication to an older site must go on.
+ */
+export function withStorableChecksum<T extends Digests>(digests: T, version = 0): T {
+  if (version >= extendedChecksumsVersion || !isExtendedAlgorithm(digests.checksum?.algorithm ?? '')) return digests
+  return { ...digests, checksum: undefined }
 }
 
 function grows(command: Command, freesSpace: boolean): boolean {

@@ -6,6 +6,7 @@ import { withNearVersion } from '../replica/near-version.ts'
 import type { Caller } from '../rpc/callers.ts'
 import { committedEntry } from '../rpc/data/entries.ts'
 import type { HandlerDeps, MetaCalls, Ticket } from '../rpc/deps.ts'
+import { withStorableChecksum } from '../rpc/proposals.ts'
 import { finish, proposeTo, unexpected } from '../rpc/propose.ts'
 import { withDataKey, wrapClusterKey } from '../state/object-keys.ts'
 import { findUpload, listParts, listUploads, manifestParts, seekManifest, uploadEntry } from './reads.ts'
@@ -50,7 +51,8 @@ export function createUploadCalls(
       if (request.imported) await withNearVersion(queries, request, request.imported)
       wrapClusterKey(ring, request.attributes?.encryption)
       const writer = writerOf(deps, request.attributes, caller)
-      const command = withWriter(toCreateUpload(request, env.clock.wallMs(), caller), writer)
+      const given = withWriter(toCreateUpload(request, env.clock.wallMs(), caller), writer)
+ const command = { ...given, attributes: withStorableChecksum(given.attributes, deps.machine.cluster()?.version) }
       const { version, modifiedMs } = (await write(command, ticket, caller)).object
       const id = tableIdAt(version, command.commitId)
       return uploadEntry({ key: command.key, id, record: { ...command, createdMs: modifiedMs } })
@@ -62,7 +64,8 @@ export function createUploadCalls(
     listParts: read(listParts),
     completeUpload: async (request, ticket, caller) => {
       if (request.imported) await withNearVersion(queries, toUploadName(request.upload), request.imported)
-      const command = toCompleteUpload(request, env.clock.wallMs(), sumInto)
+      const given = toCompleteUpload(request, env.clock.wallMs(), sumInto)
+ const command = { ...given, digests: withStorableChecksum(given.digests, deps.machine.cluster()?.version) }
       const { object, facts } = await write(withSourceIps(deps, command, [request.sourceIp], caller), ticket, caller)
       return committedEntry(object, facts)
     },

@@ -8,7 +8,7 @@ import { StoreError } from '../../model/errors.ts'
 import { isHexId } from '../../model/ids.ts'
 import { limits } from '../../model/limits.ts'
 import { noSuchUpload } from '../../model/objects/uploads.ts'
-import { attributesToWire } from '../../wire/attributes.ts'
+import { attributesToWire, checksumField } from '../../wire/attributes.ts'
 import { hexId, safeCounter } from '../../wire/checks.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { Caller } from '../rpc/callers.ts'
@@ -56,7 +56,7 @@ function partEntry({
     overheadBytes: storedSize - size,
     s3Etag,
     modifiedMs,
-    ...(more.checksum && { checksum: more.checksum }),
+    ...(more.checksum && { [checksumField(more.checksum)]: more.checksum }),
   }
 }
 

@@ -40,9 +40,10 @@ export function toCreateUpload(
   const { bucket, key } = request
   checkBucketName(bucket)
   checkKey(key)
-  const checksum = request.checksum && {
-    algorithm: nameOf(request.checksum.algorithm, checksumAlgorithms, 'checksum.algorithm'),
-    type: nameOf(request.checksum.type, checksumTypes, 'checksum.type'),
+  const sent = request.extendedChecksum ?? request.checksum
+  const checksum = sent && {
+    algorithm: nameOf(sent.algorithm, checksumAlgorithms, 'checksum.algorithm'),
+    type: nameOf(sent.type, checksumTypes, 'checksum.type'),
     value: '',
   }
   const given = withOwner(attributesFromWire(request.attributes), caller)
@@ -67,8 +68,9 @@ export function toCompleteUpload(
 ): Of<'completeUpload'> {
   const name = toUploadName(request.upload)
   boundedCount(request.parts, 'parts', 1, uploadLimits.partsMax)
+  const sent = { s3Etag: request.s3Etag, checksum: request.extendedChecksum ?? request.checksum }
   const { s3Etag, checksum } =
-    attributesFromWire({ s3Etag: request.s3Etag, checksum: request.checksum }, allowsForeignEtag(request.imported)) ??
+    attributesFromWire(sent, allowsForeignEtag(request.imported)) ??
     {}
   const etag = new Uint8Array(sumBytes)
   sumInto(utf8(name.id), etag, 0)

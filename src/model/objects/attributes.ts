@@ -3,7 +3,17 @@
 /** The cluster version that adds versions, multipart uploads, object attributes and bucket configurations. */
 export const s3Version = 3
 
-export const checksumAlgorithms = ['CRC32', 'CRC32C', 'CRC64NVME', 'SHA1', 'SHA256'] as const
+/** The cluster version from which checksums of the extended algorithms are stored. Below it, a write drops them. */
+export const extendedChecksumsVersion = 5
+const extendedAlgorithms = ['SHA512', 'MD5', 'XXHASH64', 'XXHASH3', 'XXHASH128'] as const
+
+/** True for the algorithms that Holdfast 0.4 cannot decode. */
+export function isExtendedAlgorithm(name: string): boolean {
+  return extendedAlgorithms.some((one) => one === name)
+}
+
+/** Stored by position. */
+export const checksumAlgorithms = ['CRC32', 'CRC32C', 'CRC64NVME', 'SHA1', 'SHA256', ...extendedAlgorithms] as const
 export type ChecksumAlgorithm = (typeof checksumAlgorithms)[number]
 export const checksumTypes = ['FULL_OBJECT', 'COMPOSITE'] as const
 export type ChecksumType = (typeof checksumTypes)[number]
@@ -77,7 +87,7 @@ export const attributeLimits = {
   tagValueCharactersMax: 256,
   grantsMax: 100,
   ownerNameBytesMax: 128,
-  checksumCharactersMax: 64,
+  checksumCharactersMax: 96,
   encryptionDataBytesMax: 256,
   /** The longest id still fits into a job's note. */
   versionIdCharactersMax: 120,

@@ -4,13 +4,13 @@ import type { ChecksumAlgorithm } from '../../model/objects/attributes.ts'
 
 export interface Digest {
   update(bytes: Uint8Array): void
-  /** Call it once. A CRC is big-endian. */
+  /** Call it once. A CRC or an xxHash is big-endian. */
   digest(encoding: 'hex' | 'base64'): string
 }
 
-export type CreateDigest = (algorithm: ChecksumAlgorithm | 'MD5') => Digest
+export type CreateDigest = (algorithm: ChecksumAlgorithm) => Digest
 
-export type HashAlgorithm = 'MD5' | 'SHA1' | 'SHA256'
+export type HashAlgorithm = 'MD5' | 'SHA1' | 'SHA256' | 'SHA512'
 
 /** The hashes of one body, computed off the main thread. Await each call before the next. */
 export interface BackgroundHash {

@@ -68,7 +68,7 @@ export interface CompleteOptions extends CallLimits, Conditions {
   /** As in `PutOptions`. */
   readonly sourceIp?: string | undefined
   /** Computes the object's digests from the chosen parts. If it throws, nothing changes. */
-  readonly digests?: ((parts: readonly PartEntry[], upload: UploadEntry) => Digests) | undefined
+  readonly digests?: ((parts: readonly PartEntry[], upload: UploadEntry) => Digests | Promise<Digests>) | undefined
   /** The smallest size of every part but the last. */
   readonly partBytesMin?: number | undefined
   /** Not needed, but checked if it is given. */
@@ -80,6 +80,15 @@ export interface Uploads {
   get(upload: UploadName, options?: CallLimits): Promise<UploadEntry>
   /** Stores a part, replacing an earlier one with the same number. */
   putPart(upload: UploadName, number: number, body: Body, options?: PutPartOptions): Promise<PartEntry>
+  /**
+   * The bytes of a part of an open upload. It needs the rights of a gateway, because no S3 action grants this.
+   * Rejects with INCOMPATIBLE_VERSION if the meta node runs 0.4 or older.
+   */
+  readPart(
+    upload: UploadName,
+    part: Pick<PartEntry, 'number' | 's3Etag'>,
+    options?: CallLimits & Pick<PutPartOptions, 'customerKey'>,
+  ): Promise<AsyncIterable<Uint8Array>>
   parts(upload: UploadName, options?: PartsOptions): Promise<PartsPage & { readonly upload: UploadEntry }>
   /**
    * Makes the listed parts an object and drops the others. No bytes move. For a day, repeating the call with the same

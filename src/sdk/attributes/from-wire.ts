@@ -21,7 +21,8 @@ export function ownerOf(owner: Maybe<holdfast.v1.ObjectOwner>): Owner | undefine
   return owner ? { name: owner.name, number: owner.number } : undefined
 }
 
-export function checksumOf(checksum: Maybe<holdfast.v1.ObjectChecksum>): Checksum | undefined {
+export function checksumOf(message: Maybe<holdfast.v1.ObjectAttributes | holdfast.v1.PartEntry>): Checksum | undefined {
+  const checksum = message?.extendedChecksum ?? message?.checksum
   if (!checksum) return undefined
   return {
     algorithm: nameOf(checksum.algorithm, checksumAlgorithms, 'algorithm'),
@@ -62,14 +63,14 @@ export function pageEntryOf(entry: Entry): PageEntry {
     s3Etag: s3EtagOf(entry),
     modifiedMs: safeCounter(entry.modifiedMs, 'modified_ms'),
     owner: ownerOf(entry.attributes?.owner),
-    checksum: checksumOf(entry.attributes?.checksum),
+    checksum: checksumOf(entry.attributes),
   }
   const storageClass = storageClassOf(entry.attributes?.headers?.entries)
   return storageClass === undefined ? listed : { ...listed, storageClass }
 }
 
 export function headOf(entry: Entry, bucket: string): ObjectHead {
-  const { headers, tags, owner, acl, retention, legalHold, checksum, encryption, parts } = entry.attributes ?? {}
+  const { headers, tags, owner, acl, retention, legalHold, encryption, parts } = entry.attributes ?? {}
   return {
     bucket,
     key: entry.key,
@@ -89,7 +90,7 @@ export function headOf(entry: Entry, bucket: string): ObjectHead {
       ? { mode: nameOf(retention.mode, retentionModes, 'mode'), untilMs: retention.untilMs }
       : undefined,
     legalHold: legalHold ? legalHold === 'ON' : undefined,
-    checksum: checksumOf(checksum),
+    checksum: checksumOf(entry.attributes),
     encryption: encryptionKindOf(encryption),
     parts: parts || undefined,
   }

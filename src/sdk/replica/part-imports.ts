@@ -6,6 +6,7 @@
  */
 
 import { asStoreError, StoreError } from '../../model/errors.ts'
+import { checksumField } from '../../wire/attributes.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { Imported, ImportedObject, ImportedPart } from '../api/replication/replica-types.ts'
 import type { PartEntry, UploadName } from '../api/upload-types.ts'
@@ -69,7 +70,7 @@ export class PartImports {
     try {
       const listed = await this.#putAll(upload, parts, version.size, call)
       await beforeCommit?.()
-      const request = { upload, parts: listed, partBytesMin: 0, s3Etag, ...(checksum && { checksum }), imported }
+      const request = { upload, parts: listed, partBytesMin: 0, s3Etag, ...(checksum && { [checksumField(checksum)]: checksum }), imported }
       return importedOf((await this.#deps.upload.meta.call('completeUpload', request, call)).importResult)
     } catch (error) {
       await this.#abort(upload)

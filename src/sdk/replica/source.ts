@@ -128,7 +128,7 @@ function sourceOf(
         for (const part of page.parts) {
           const bytes = part.size === 0 ? undefined : whole.range(part.offset, part.offset + part.size - 1)
           const stream = bytes?.stream ?? nothing
-          yield { size: part.size, s3Etag: part.s3Etag, checksum: checksumOf(part.checksum), stream }
+          yield { size: part.size, s3Etag: part.s3Etag, checksum: checksumOf(part), stream }
         }
         after = present(page.parts.at(-1), 'parts').number
       }

@@ -2,6 +2,7 @@
 
 import { isStoreError, StoreError, withOutcome } from '../../model/errors.ts'
 import { invalidPart, partsOutOfOrder, uploadLimits } from '../../model/objects/uploads.ts'
+import { checksumField } from '../../wire/attributes.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { Digests } from '../api/object-types.ts'
 import type { WriteResult } from '../api/types.ts'
@@ -72,7 +73,7 @@ async function digestsOf(
     return part
   })
   try {
-    const computed = digests?.(parts, uploadOf(name.bucket, stored.upload)) ?? {}
+    const computed = (await digests?.(parts, uploadOf(name.bucket, stored.upload))) ?? {}
     checkDigests(computed)
     return computed
   } catch (error) {
@@ -96,7 +97,7 @@ export async function complete(
   const condition = conditionOf(options)
   checkWholeNumber(partBytesMin, 'partBytesMin')
   const { s3Etag = '', checksum } = await digestsOf(deps, upload, listed, options, call)
-  const request = { upload, parts: [...listed], partBytesMin, s3Etag, ...(checksum && { checksum }), ...condition }
+  const request = { upload, parts: [...listed], partBytesMin, s3Etag, ...(checksum && { [checksumField(checksum)]: checksum }), ...condition }
   const entry = await deps.meta.call('completeUpload', { ...request, ...wireSourceIp(options) }, call)
-  return { ...objectOf(entry, upload.bucket), ...factsOf(entry), checksum: checksumOf(entry.attributes?.checksum) }
+  return { ...objectOf(entry, upload.bucket), ...factsOf(entry), checksum: checksumOf(entry.attributes) }
 }

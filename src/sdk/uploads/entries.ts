@@ -9,7 +9,7 @@ export function uploadOf(
   bucket: string,
   { key, uploadId, createdMs, attributes }: holdfast.v1.UploadEntry,
 ): UploadEntry {
-  const checksum = checksumOf(attributes?.checksum)
+  const checksum = checksumOf(attributes)
   const storageClass = storageClassOf(attributes?.headers?.entries)
   return {
     bucket,
@@ -23,6 +23,7 @@ export function uploadOf(
   }
 }
 
-export function partOf({ number, size, s3Etag, checksum, modifiedMs }: holdfast.v1.PartEntry): PartEntry {
-  return { number, size, s3Etag, checksum: checksumOf(checksum), modifiedMs }
+export function partOf(part: holdfast.v1.PartEntry): PartEntry {
+  const { number, size, s3Etag, modifiedMs } = part
+  return { number, size, s3Etag, checksum: checksumOf(part), modifiedMs }
 }

@@ -27,6 +27,6 @@ export async function putPart(
   }
   const put = { bucket, key, body, size, md5, digests, replicas, write, onProgress }
   const entry = await commits.runPart(put, { uploadId, number, customerKey, encryption }, call)
-  const checksum = checksumOf(entry.attributes?.checksum)
+  const checksum = checksumOf(entry.attributes)
   return { number, size: entry.size, s3Etag: factsOf(entry).s3Etag, checksum, modifiedMs: entry.modifiedMs }
 }

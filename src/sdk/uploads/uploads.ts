@@ -1,6 +1,7 @@
 /** `store.uploads`: multipart uploads. The client keeps no state of an upload, so any other client can continue it. */
 
 import { toHex } from '../../base/bytes.ts'
+import { checksumField } from '../../wire/attributes.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { Encryption } from '../api/object-types.ts'
 import type { CallLimits } from '../api/types.ts'
@@ -19,6 +20,7 @@ import { checkedPage, checkedUpload } from './checks.ts'
 import { complete } from './complete.ts'
 import { partOf, uploadOf } from './entries.ts'
 import { putPart } from './put-part.ts'
+import { readPart } from './read-part.ts'
 
 /** Untyped callers may pass an upload of any shape. It is checked inside the operation. */
 function subjectOf(upload: UploadName | undefined): Subject {
@@ -46,6 +48,8 @@ export function createUploads(objectDeps: ObjectDeps): Uploads {
       traces.within(env.clock, options, 'put part', subjectOf(upload), (call) =>
         putPart(objectDeps, { upload, number, body }, options, call),
       ),
+    readPart: (upload, part, options = {}) =>
+      run(options, 'get', subjectOf(upload), (call) => readPart(objectDeps, checkedUpload(upload), part, options, call)),
     parts: (upload, options = {}) =>
       run(options, 'list parts', subjectOf(upload), async (call) => {
         const page = await meta.call('listParts', { upload: checkedUpload(upload), ...checkedPage(options) }, call)
@@ -98,7 +102,7 @@ export async function createUpload(
   checkMetadata(metadata ?? {})
   checkAttributes(options)
   checkDigests({ checksum: checksum && { ...checksum, value: '' } })
-  const described = { ...target, contentType, metadata: { ...metadata }, ...(checksum && { checksum }) }
+  const described = { ...target, contentType, metadata: { ...metadata }, ...(checksum && { [checksumField(checksum)]: checksum }) }
   const send = async (encryption: Encryption | undefined): Promise<UploadEntry> => {
     const attributes = wireAttributes(options, {}, encryption && wireEncryption(env, encryption, newDataKey(env)))
     const commitId = toHex(env.entropy.bytes(16))

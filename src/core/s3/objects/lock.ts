@@ -30,12 +30,15 @@ export function noEventHolds(): S3Error {
   return new S3Error('NotImplemented', 'Event holds are not implemented. Use a legal hold or a retain-until date.')
 }
 
+/** OFF asks for no protection, whatever the duration is. */
+function refuseEventHold(status: string | undefined, hasDuration: boolean): void {
+  if (status ? status.toUpperCase() !== 'OFF' : hasDuration) throw noEventHolds()
+}
+
 export function lockOfHeaders(headers: RequestHeaders, nowMs: number): Lock {
-  const eventHold =
-    headers['x-amz-object-lock-event-hold'] ??
-    headers['x-amz-object-lock-event-hold-duration-days'] ??
-    headers['x-amz-object-lock-event-hold-duration-years']
-  if (eventHold !== undefined) throw noEventHolds()
+  const days = Number(headers['x-amz-object-lock-event-hold-duration-days'] ?? 0)
+  const years = Number(headers['x-amz-object-lock-event-hold-duration-years'] ?? 0)
+  refuseEventHold(headers['x-amz-object-lock-event-hold'], days !== 0 || years !== 0)
   const refusal: Refusal = (problem) => new S3Error('InvalidArgument', `Invalid x-amz-object-lock header: ${problem}`)
   const mode = headers['x-amz-object-lock-mode']
   const until = headers['x-amz-object-lock-retain-until-date']
@@ -50,7 +53,7 @@ export function lockOfHeaders(headers: RequestHeaders, nowMs: number): Lock {
 export function retentionOfXml(retention: XmlElement, nowMs: number): Retention | undefined {
   const names = ['Mode', 'RetainUntilDate', 'EventHold', 'EventHoldDuration'] as const
   const { Mode, RetainUntilDate, EventHold, EventHoldDuration } = fieldsOf(retention, names)
-  if ((EventHold ?? EventHoldDuration) !== undefined) throw noEventHolds()
+  refuseEventHold(EventHold?.text.trim(), EventHoldDuration !== undefined)
   if (Mode === undefined && RetainUntilDate === undefined) return undefined
   return retentionOf(Mode?.text.trim(), RetainUntilDate?.text.trim(), nowMs, malformed)
 }

@@ -33,6 +33,11 @@ const emptyChecksums: Readonly<Record<ChecksumAlgorithm, string>> = {
   CRC64NVME: 'AAAAAAAAAAA=',
   SHA1: '2jmj7l5rSw0yVb/vlWAYkK/YBwk=',
   SHA256: '47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU=',
+  SHA512: 'z4PhNX7vuL3xVChQ1m2AB9Yg5AULVxXcg/SpIdNs6c5H0NE8XYXysP+DGNKHfuwvY7kxvUdBeoGlODJ6+SfaPg==',
+  MD5: '1B2M2Y8AsgTpgAmY7PhCfg==',
+  XXHASH64: '70bbN1HY6Zk=',
+  XXHASH3: 'LQaABTjTlMI=',
+  XXHASH128: 'maoG0wFHmNhgAcMkRo1Jfw==',
 }
 
 function sizeOf(headers: HeaderValues, name: string): number | undefined {

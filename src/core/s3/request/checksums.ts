@@ -1,6 +1,6 @@
 /** Finds the checksum that a request names. An algorithm that Holdfast does not have is refused, never ignored. */
 
-import { type ChecksumAlgorithm, checksumAlgorithms } from '../../../model/objects/attributes.ts'
+import { type Checksum, type ChecksumAlgorithm, checksumAlgorithms } from '../../../model/objects/attributes.ts'
 import { S3Error } from '../errors.ts'
 import type { HeaderValues } from './head.ts'
 
@@ -28,6 +28,15 @@ export function checksumFieldOf(headers: HeaderValues, trailer?: string): string
     name = header
   }
   return name
+}
+
+/** The checksums of the object that a CompleteMultipartUpload states. An empty header states none. */
+export function statedChecksums(headers: HeaderValues): Omit<Checksum, 'type'>[] {
+  return Object.entries(headers).flatMap(([name, value]) =>
+    value && name.startsWith(checksumPrefix) && !notChecksums.has(name)
+      ? [{ algorithm: checksumAlgorithmOf(name.slice(checksumPrefix.length)), value }]
+      : [],
+  )
 }
 
 /** What `x-amz-checksum-algorithm` asks for. */

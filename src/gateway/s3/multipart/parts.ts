@@ -70,10 +70,12 @@ export async function uploadPart(call: S3Call): Promise<S3Response> {
       `The upload was created with ${algorithm}, but the part has ${payload.algorithm}`,
     )
   }
-  const { s3Etag, checksum } = await payload.withContent(
+  const { s3Etag } = await payload.withContent(
     (pieces) => store(call, target, { pieces, size: payload.size, digests: () => payload.digests() }),
     algorithm,
   )
+  // The client needs it for its list of parts, also if the cluster's version cannot store it.
+  const { checksum } = payload.digests()
   return {
     headers: {
       etag: quoted(s3Etag),

@@ -54,7 +54,7 @@ async function completionConditions(call: S3Call): Promise<Conditions> {
 }
 
 export async function completeMultipartUpload(call: S3Call): Promise<S3Response> {
-  const { bucketName, key, headers } = call
+  const { bucketName, key } = call
   await authorizeWrite(call, createsObject)
   const customerKey = customerKeyOf(call)
   const listed = parsePartList(await call.payload.xml('CompleteMultipartUpload'))
@@ -69,7 +69,7 @@ export async function completeMultipartUpload(call: S3Call): Promise<S3Response>
       if (upload.encryption === 'customer' && upload.checksum !== undefined && customerKey === undefined) {
         throw new S3Error('InvalidRequest', 'The upload has a checksum and a customer-provided key: give the key')
       }
-      return objectDigests(headers, listed, parts, upload)
+      return objectDigests(call, { upload, listed, parts, customerKey })
     },
   })
   return {

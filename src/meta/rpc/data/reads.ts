@@ -35,6 +35,7 @@ import type { holdfast } from '../../../wire/messages.ts'
 import type { Caller } from '../callers.ts'
 import { type IndexLookup, mayReturn } from '../../control/repair/lost-chunks.ts'
 import { foldedPrefix } from '../../state/version-list.ts'
+import { partAsObject } from '../../uploads/part-object.ts'
 import { openedEntry, s3Entry, toEntry, withoutKey } from './entries.ts'
 import { bucketNotFound, userBuckets } from './suggest.ts'
 import type { MetaPoints, MetaQueries } from '../../state/queries.ts'
@@ -75,14 +76,14 @@ export async function openObject(
   disks: DiskLookup,
   request: holdfast.v1.OpenObjectRequest,
 ): Promise<holdfast.v1.OpenObjectReply.$Properties> {
-  const { bucket: name, key, versionId, head } = request
+  const { bucket: name, key, versionId, head, part } = request
   const { points } = view
   checkBucketOrVolumes(name)
   const bucket = points.bucket(name)
   if (bucket === undefined) throw await bucketNotFound(view.queries, name)
   checkKey(key)
   checkVersionId(versionId, points.cluster()?.version)
-  const record = mustHaveContent(points.version(bucket.number, key, versionId), name, key, versionId).object
+  const record = part ? partAsObject(points, bucket.number, request, part) : mustHaveContent(points.version(bucket.number, key, versionId), name, key, versionId).object
   const attributes = request.forCopy ? record.attributes : shownAttributes(points, record)
   const shownId = shownVersionId(points.bucketSettings(name), record)
   if (head) return { object: openedEntry(request, record, shownId, withoutKey(attributes)) }
@@ -110,7 +111,7 @@ export async function openObject(
   const stored = page ?? (await view.queries.page(record.manifest, 0))
   if (stored === undefined) throw lost()
   const first = await toPage(view, disks, stored)
-  return { object, manifest: record.manifest, pages, first, chunkBytes }
+  return { object, manifest: record.manifest, pages, first, chunkBytes, isPart: Boolean(part) }
 }
 
 /** A client sees one retention, also if a copy has its bucket's default beside its own. */

@@ -12,6 +12,7 @@ import { isStoreError, StoreError } from '../../../model/errors.ts'
 import { limits } from '../../../model/limits.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import { withNearVersion } from '../../replica/near-version.ts'
+import { withStorableChecksum } from '../proposals.ts'
 import { withWriter, writerOf } from '../../usage/writer.ts'
 import type { Caller } from '../callers.ts'
 import { machineRefusal } from './commit-machines.ts'
@@ -93,7 +94,9 @@ function withOptions(
   caller: Caller,
 ): Commit {
   const options = operations.map((operation) => {
-    const given = toOptions(operation, caller)
+    const sent = toOptions(operation, caller)
+    const attributes = sent?.attributes && withStorableChecksum(sent.attributes, deps.machine.cluster()?.version)
+    const given = attributes === sent?.attributes ? sent : { ...sent, attributes }
     const writer = writerOf(deps, (operation.put ?? operation.copy)?.attributes, caller)
     return writer === undefined ? given : withWriter(given ?? {}, writer)
   })

@@ -51,6 +51,7 @@ export const working: readonly string[] = [
   ...members('PutObject UploadPart', 'Body ContentLength'),
   ...members('PutObject CopyObject CompleteMultipartUpload GetObject HeadObject', 'IfMatch IfNoneMatch'),
   ...members(summed, 'ChecksumCRC32 ChecksumCRC32C ChecksumCRC64NVME ChecksumSHA1 ChecksumSHA256'),
+  ...members(summed, 'ChecksumSHA512 ChecksumMD5 ChecksumXXHASH3 ChecksumXXHASH64 ChecksumXXHASH128'),
   ...members(
     'GetObject HeadObject',
     `IfModifiedSince IfUnmodifiedSince Range PartNumber ChecksumMode VersionId ResponseCacheControl ResponseExpires
@@ -68,7 +69,7 @@ export const working: readonly string[] = [
   ...members('DeleteObjects', 'Delete'),
   ...members('Delete', 'Objects Quiet'),
   ...members('ObjectIdentifier', 'Key VersionId ETag LastModifiedTime Size'),
-  ...values('ChecksumAlgorithm', 'CRC32 CRC32C CRC64NVME SHA1 SHA256'),
+  ...values('ChecksumAlgorithm', 'CRC32 CRC32C CRC64NVME SHA1 SHA256 SHA512 MD5 XXHASH3 XXHASH64 XXHASH128'),
   ...values('ChecksumMode', 'ENABLED'),
   ...values('MetadataDirective', 'COPY REPLACE'),
   ...values('TaggingDirective', 'COPY REPLACE'),
@@ -105,7 +106,8 @@ export const working: readonly string[] = [
   ...members('Tag', 'Key Value'),
   ...members('GetObjectRetention PutObjectRetention GetObjectLegalHold PutObjectLegalHold', 'VersionId'),
   ...members('PutObjectRetention', 'Retention'),
-  ...members('ObjectLockRetention', 'Mode RetainUntilDate'),
+  ...members('ObjectLockRetention', 'Mode RetainUntilDate EventHold'),
+  ...members(creators, 'ObjectLockEventHold'),
   ...members('PutObjectLegalHold', 'LegalHold'),
   ...members('ObjectLockLegalHold', 'Status'),
   ...members('PutObjectLockConfiguration', 'ObjectLockConfiguration'),
@@ -219,6 +221,7 @@ export const withoutEffect: readonly string[] = [
   ...members('PutBucketNotificationConfiguration', 'SkipDestinationValidation'),
   ...members('Grantee', 'DisplayName Type'),
   ...members('Owner', 'DisplayName'),
+  ...values('ObjectLockEventHold', 'OFF'),
   ...values('RequestPayer', 'requester'),
   ...values('AnnotationDirective', 'COPY EXCLUDE'),
   ...values('OptionalObjectAttributes', 'RestoreStatus'),
@@ -235,17 +238,11 @@ export const refusals: readonly (readonly [RegExp, readonly string[]])[] = [
     ),
   ],
   [
-    /^400 InvalidRequest The checksum algorithm is not supported/,
-    [
-      ...values('ChecksumAlgorithm', 'MD5 SHA512 XXHASH3 XXHASH64 XXHASH128'),
-      ...members(summed, 'ChecksumMD5 ChecksumSHA512 ChecksumXXHASH3 ChecksumXXHASH64 ChecksumXXHASH128'),
-    ],
-  ],
-  [
     /^501 NotImplemented Event holds/,
     [
-      ...members(creators, 'ObjectLockEventHold ObjectLockEventHoldDurationDays ObjectLockEventHoldDurationYears'),
-      ...members('ObjectLockRetention', 'EventHold EventHoldDuration'),
+      ...values('ObjectLockEventHold', 'ON'),
+      ...members(creators, 'ObjectLockEventHoldDurationDays ObjectLockEventHoldDurationYears'),
+      ...members('ObjectLockRetention', 'EventHoldDuration'),
       ...members('DefaultRetention', 'DefaultEventHold'),
     ],
   ],

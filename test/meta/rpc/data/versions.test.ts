@@ -78,7 +78,7 @@ describe('meta service: cluster version 3', () => {
       }
       for (const bad of [
         { s3Etag: '"abc"' },
-        { checksum: { algorithm: 'MD5', type: 'FULL_OBJECT', value: 'AA==' } },
+        { checksum: { algorithm: 'MD4', type: 'FULL_OBJECT', value: 'AA==' } },
         { headers: { entries: many(17) } },
         { headers: { entries: { expires: 'a\r\nb: c' } } },
         { headers: { entries: { expires: 'a'.repeat(8192) } } },

@@ -10,6 +10,9 @@ import type {
 import type { FeedConfig } from '../sdk/api/replication/change-types.ts'
 import { plural, showBytes, showSeconds, showTime } from './format.ts'
 
+export const minioCompatibleEffects =
+  'the key /a names a, an ACL such as public-read is accepted with an upload and grants nothing, and anonymous reads take response-content-disposition'
+
 export function describeLock({ defaultRetention: retention }: ObjectLockConfig): string {
   if (retention === undefined) return 'on, without a default retention'
   const period = retention.days === undefined ? plural(retention.years ?? 0, 'year') : plural(retention.days, 'day')
@@ -69,6 +72,7 @@ export function describeSettings({ owner, config, hidden = [] }: BucketDetails):
     ),
     fact('policy', 'policy', config.policy === undefined ? 'none' : 'set'),
     fact('change feed', 'feed', config.feed === undefined ? 'off' : describeFeed(config.feed)),
+    ...(config.minioCompatible ? [fact('MinIO compatible', 'minioCompatible', 'on')] : []),
     ...(config.notifications ?? []).map((rule) => fact('notification', 'notifications', describeNotification(rule))),
   ]
 }

@@ -48,6 +48,7 @@ export const expectedRoutes: ReadonlyMap<string, Expected> = new Map([
   ...rows([...owners, 'ownbuckets'], false, 'POST /api/bucket/create', 'POST /api/bucket/delete'),
   ...rows(readers, false, 'GET /api/versions', 'POST /api/object/share', 'GET /api/bucket'),
   ...rows(owners, false, 'POST /api/object/restore', 'POST /api/bucket/versioning', 'POST /api/bucket/encryption'),
+  ...rows(owners, false, 'POST /api/bucket/minio-compatible'),
   ...rows(builtInPolicyNames, true, 'GET /api/folders'),
   ...rows(builtInPolicyNames, false, 'POST /api/rights', 'GET /api/sharing', 'GET /api/archive'),
   ...rows(readers, false, 'GET /api/preview', 'GET /api/preview/image', 'GET /api/object/tags'),

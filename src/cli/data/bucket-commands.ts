@@ -8,7 +8,7 @@ import { quote } from '../../model/names.ts'
 import { feedDefault, feedLimits } from '../../model/replication/changes.ts'
 import { mergeVersion } from '../../model/replication/pairing.ts'
 import type { BucketChange, BucketDetails, CorsRule } from '../../sdk/api/bucket-types.ts'
-import { describeSettings } from '../bucket-settings.ts'
+import { describeSettings, minioCompatibleEffects } from '../bucket-settings.ts'
 import {
   type CommonOptions,
   parseTime,
@@ -190,6 +190,12 @@ export function addBucketCommands(program: Command, surroundings: Surroundings):
     .description("encrypt new objects under the cluster's master key; stored objects stay as they are")
     .action((bucket: string, state: string, flags: CommonOptions) =>
       configure(surroundings, flags, bucket, { encryption: state === 'on' ? 'cluster' : null }),
+    )
+  withCommon(parent.command('minio-compatible <bucket>'))
+    .addArgument(new Argument('<state>').choices(['on', 'off']))
+    .description(`answer S3 requests as MinIO does: ${minioCompatibleEffects}`)
+    .action((bucket: string, state: string, flags: CommonOptions) =>
+      configure(surroundings, flags, bucket, { minioCompatible: state === 'on' || null }),
     )
   withCommon(parent.command('lock <bucket>'))
     .description('turn on object lock and versioning permanently, and replace the default retention')

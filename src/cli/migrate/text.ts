@@ -6,6 +6,7 @@ import type { LeftBehind } from '../../replication/migration/admin/left-behind.t
 import type { BucketPlan, Fit } from '../../replication/migration/admin/plan.ts'
 import type { MigrationStatus, ParkedEntry } from '../../replication/migration/admin/status.ts'
 import { plural, showBytes, showName, showSeconds, showTime, table } from '../format.ts'
+import { minioCompatibleEffects } from '../bucket-settings.ts'
 
 const parkedShown = 20
 
@@ -88,6 +89,7 @@ export function showPlan(plan: BucketPlan): string {
     ['source', `${plan.source}${plan.isOffSiteCopy ? ' (an off-site copy)' : ''}`],
     ['size', showSize(plan)],
     ['settings', plan.settings.join(', ') || 'none'],
+    ['MinIO', plan.settings.includes('minioCompatible') && `minioCompatible keeps what its applications rely on: ${minioCompatibleEffects}`],
     ['cannot start', plan.obstacle ?? false],
   ])
   return [summary, ...showLosses([...versionLosses, ...plan.losses]), ''].join('\n')

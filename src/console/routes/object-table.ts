@@ -11,7 +11,7 @@ import { setTags, showTags } from '../objects/tags.ts'
 import { listBuckets, listObjects, showObject } from './browse.ts'
 import { calling, type Route } from './route.ts'
 import { download, upload } from './transfers.ts'
-import { listVersions, restoreVersion, setEncryption, setVersioning } from './versions.ts'
+import { listVersions, restoreVersion, setEncryption, setVersioning, setMinioCompatible } from './versions.ts'
 
 /** A selection has up to 1,000 keys. A review has a setting twice: as it is, and as it should become. */
 const selectionBytesMax = 256 * 1024
@@ -62,6 +62,12 @@ export const objectRoutes: readonly Route[] = [
     path: '/api/bucket/encryption',
     permission: 's3:PutEncryptionConfiguration',
     answer: calling(setEncryption),
+  },
+  {
+    method: 'POST',
+    path: '/api/bucket/minio-compatible',
+    permission: 's3:PutBucketOwnershipControls',
+    answer: calling(setMinioCompatible),
   },
 
   { method: 'GET', path: '/api/folders', permission: 'authenticated', public: true, answer: calling(listFolders) },

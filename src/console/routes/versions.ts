@@ -1,4 +1,4 @@
-/** The versions of an object, and a bucket's versioning and encryption. */
+/** The versions of an object, and the bucket settings that are switched on and off. */
 
 import type { CallLimits, Store } from '../../sdk/api/types.ts'
 import type { VersionsPage } from '../protocol.ts'
@@ -28,4 +28,9 @@ export function setVersioning(store: Store, input: Input, limits: CallLimits): P
 export function setEncryption(store: Store, input: Input, limits: CallLimits): Promise<unknown> {
   const encryption = input.oneOf('state', ['on', 'off']) === 'on' ? 'cluster' : null
   return store.buckets.configure(input.text('bucket'), { encryption }, limits)
+}
+
+export function setMinioCompatible(store: Store, input: Input, limits: CallLimits): Promise<unknown> {
+  const minioCompatible = input.oneOf('state', ['on', 'off']) === 'on' || null
+  return store.buckets.configure(input.text('bucket'), { minioCompatible }, limits)
 }

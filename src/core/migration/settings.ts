@@ -17,7 +17,7 @@ import type { XmlElement } from '../s3/xml.ts'
 /** These decide how a version is stored, so the bucket gets them before the first one. */
 export const firstSettings = ['versioning', 'object-lock', 'encryption'] as const
 
-export type SourceSettings = Partial<Record<BucketSetting, Found<XmlElement>>> & { readonly policy?: Found<string> }
+export type SourceSettings = Partial<Record<BucketSetting, Found<XmlElement>>> & { readonly policy?: Found<string>; readonly isMinio?: boolean }
 
 export interface Translated {
   readonly config: BucketConfig
@@ -179,6 +179,7 @@ export function translateSettings(found: SourceSettings, names: BucketNames): Tr
       if (why !== undefined) into.lose(`the setting ${name}`, why)
     }
   }
+  if (found.isMinio === true) into.keep('MinIO compatibility', () => ({ minioCompatible: true }))
   if (found.cors?.state === 'unsupported' || found.cors?.state === 'none') {
     into.lose("MinIO's default for browsers", 'it allows every origin, and Holdfast only those of a CORS rule')
   }

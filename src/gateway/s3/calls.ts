@@ -14,6 +14,7 @@ import type { RequestLimits } from '../access/request-limits.ts'
 import type { DigestParts } from './body-digests.ts'
 import type { Form, Operation, S3Call } from './call.ts'
 import { type BodyMemory, type BodySource, RequestPayload } from './payload.ts'
+import { hasLeadingSlash, storedNames } from './objects/shared/stored-key.ts'
 
 /** For XML and policy documents. */
 const bodyMemoryBytes = 32 * 1024 * 1024
@@ -74,7 +75,7 @@ export class Calls {
   }
 
   /** The call of a request whose caller is authenticated. */
-  create(progress: Progress, head: RequestHead, operation: Operation, caller: Caller | undefined): S3Call {
+  create(progress: Progress, head: RequestHead, operation: Operation, caller: Caller | undefined): S3Call | Promise<S3Call> {
     if (caller !== undefined) this.#parts.limits.admit(caller.key)
     const { body } = progress.request
     const headers = withQueryHeaders(head)
@@ -88,7 +89,7 @@ export class Calls {
       isFromClient: true,
       chunks: caller && (() => caller.claim.chunks?.(this.#signer, caller.key.secret)),
     })
-    return this.#call(progress, head, caller, { key: head.key, headers, payload: progress.payload })
+    return this.#resolvedCall(progress, head, caller, { key: head.key, headers, payload: progress.payload })
   }
 
   #payload(source: BodySource): RequestPayload {
@@ -115,7 +116,17 @@ export class Calls {
     if (caller !== undefined && caller !== sender) this.#parts.limits.admit(caller.key)
     const payload = this.#payloadOf(form.content, digestHeaders(form))
     progress.head = { ...head, key: form.key }
-    return this.#call(progress, head, caller, { key: form.key, headers: form.headers, payload })
+    return this.#resolvedCall(progress, head, caller, { key: form.key, headers: form.headers, payload })
+  }
+
+  /** The signature covers the keys as they were sent. Policies, the operation and the access log get the stored keys. */
+  #resolvedCall(progress: Progress, head: RequestHead, caller: Caller | undefined, sent: Pick<S3Call, 'key' | 'headers' | 'payload'>): S3Call | Promise<S3Call> {
+    const call = this.#call(progress, head, caller, sent)
+    if (!hasLeadingSlash(sent) || head.method === 'OPTIONS') return call
+    return storedNames(call).then((names) => {
+      progress.head = { ...head, key: names.key }
+      return this.#call(progress, head, caller, { ...sent, ...names })
+    })
   }
 
   #call(

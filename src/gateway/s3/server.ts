@@ -78,7 +78,7 @@ export class S3Server {
       const caller = await this.#calls.authenticate(served, head)
       const operation = this.#router.route(head)
       served.operation = operation
-      const call = this.#calls.create(served, head, operation, caller)
+      const call = await this.#calls.create(served, head, operation, caller)
       if (call.headers['x-amz-expected-bucket-owner'] !== undefined) await checkOwner(call)
       const work = operation.run(call)
       const response = await (operation.keepsAlive === true ? this.#unlessSlow(served, work) : work)

@@ -20,6 +20,7 @@ const settingActions: Readonly<Record<SettingName, readonly [S3Action, S3Action,
   policy: ['s3:GetBucketPolicy', 's3:PutBucketPolicy', 's3:DeleteBucketPolicy'],
   acl: ['s3:GetBucketAcl', 's3:PutBucketAcl'],
   ownership: ['s3:GetBucketOwnershipControls', 's3:PutBucketOwnershipControls'],
+  minioCompatible: ['s3:GetBucketOwnershipControls', 's3:PutBucketOwnershipControls'],
   publicAccessBlock: ['s3:GetBucketPublicAccessBlock', 's3:PutBucketPublicAccessBlock'],
   lifecycle: ['s3:GetLifecycleConfiguration', 's3:PutLifecycleConfiguration'],
   cors: ['s3:GetBucketCORS', 's3:PutBucketCORS'],
@@ -105,7 +106,8 @@ export function hideSettings(
   { name }: { readonly name: string },
   { rights }: CallerScope,
 ): holdfast.v1.BucketDetails.$Properties {
-  const hidden = settingNames.filter((setting) => !rights.allows(onBucket(settingActions[setting][0], name)))
+  // `minioCompatible` decides what a key means, so every client of the bucket may know it.
+  const hidden = settingNames.filter((setting) => setting !== 'minioCompatible' && !rights.allows(onBucket(settingActions[setting][0], name)))
   if (hidden.length === 0) return reply
   const config = JSON.parse(reply.config ?? '{}') as Record<string, unknown>
   for (const setting of hidden) config[setting] = undefined

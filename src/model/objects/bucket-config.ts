@@ -6,6 +6,8 @@ import type { AclGrant, RetentionMode, Tags } from './attributes.ts'
 
 /** The cluster version that adds the setting `bucketKey`. */
 export const bucketKeyVersion = 4
+/** The cluster version that adds the setting `minioCompatible`. */
+export const minioCompatibleVersion = 5
 
 export interface ObjectLockConfig {
   /** Applies to new versions without a retention of their own. It has `days` or `years`. */
@@ -81,6 +83,11 @@ export interface BucketConfig {
   readonly feed?: FeedConfig
   /** Sends events to webhooks that an administrator has added. It switches `feed` on. */
   readonly notifications?: readonly NotificationRule[]
+  /**
+   * S3 requests behave as on MinIO: the key `/a` names `a`, the ACL of an upload is ignored, and anonymous reads take
+   * `response-*` parameters. The bucket cannot hold keys that start with a slash. Needs `minioCompatibleVersion`.
+   */
+  readonly minioCompatible?: true
 }
 
 /** Settings to replace. `null` removes one. */
@@ -105,5 +112,6 @@ export const settingNames = [
   'feed',
   'notifications',
   'bucketKey',
+  'minioCompatible',
 ] as const
 export type SettingName = (typeof settingNames)[number]

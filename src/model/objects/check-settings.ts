@@ -204,13 +204,16 @@ const notifications: Check = (value, place) => {
   if (new Set(ids).size < ids.length) invalid(place, 'each rule needs an id of its own')
 }
 
+const onlyTrue: Check = (value, place) => {
+  if (value !== true) invalid(place, 'use true, or null to remove it')
+}
+
 const settings: Readonly<Record<SettingName, Check>> = {
   versioning: oneOf(['Enabled', 'Suspended']),
   objectLock: object({}, { defaultRetention }),
   encryption: oneOf(['cluster']),
-  bucketKey: (value, place) => {
-    if (value !== true) invalid(place, 'use true, or null to remove it')
-  },
+  bucketKey: onlyTrue,
+  minioCompatible: onlyTrue,
   policy: (value, place) => {
     if (typeof value !== 'string' || !value.isWellFormed()) invalid(place, 'expected the text of a JSON document')
     checkPolicySize(value)

@@ -9,7 +9,7 @@ import type { Site } from '../copy/types.ts'
 import type { Remote } from '../jobs/types.ts'
 import { feedEnd, isEmpty } from '../rule/cursors.ts'
 import { newFlow, newState, noRequests, ruleName, type RuleSpec, specOf } from '../rule/rule.ts'
-import { alignVersioning } from '../rule/versioning.ts'
+import { alignSettings } from '../rule/settings.ts'
 import { createPairedJob, UnconfirmedJob } from '../jobs/create.ts'
 
 export interface NewRule extends Pick<RuleSpec, 'prefix' | 'twoWay' | 'deletes' | 'bytesPerSecond'> {
@@ -134,7 +134,7 @@ export async function addRule(rule: NewRule, entropy: Pick<Entropy, 'bytes'>, si
       const role = twoWay ? 'primary' : 'replica'
       await destination.store.replica.pair(destination.bucket, { ...terms, side: 1, role, peer }, { signal })
       await checkImportRights(rule, id, signal)
-      await alignVersioning(source, destination, signal)
+      await alignSettings(source, destination, 'new', signal)
     })
     return await createJob(rule, id, signal)
   } catch (error) {

@@ -8,7 +8,7 @@ import { Scope, withSignal } from '../../sdk/call/scope.ts'
 import type { Copied } from '../copy/types.ts'
 import { UnstampedMerges } from '../copy/unstamped.ts'
 import { openLink, type RuleContext } from '../rule/context.ts'
-import { alignVersioning } from '../rule/versioning.ts'
+import { alignSettings } from '../rule/settings.ts'
 import { reportDeliveries } from './delivery-reports.ts'
 import { Delivery } from './delivery.ts'
 import { Follower, idleMs } from './follower.ts'
@@ -129,8 +129,8 @@ export class Flow {
 
   async #retry(): Promise<void> {
     const { rule, link, direction } = this.#delivery
-    // The source's versioning may have changed since the run began.
-    await alignVersioning(link.source, link.destination, link.signal).catch((error: unknown) => {
+    // The source's settings may have changed since the run began.
+    await alignSettings(link.source, link.destination, { ...rule.spec, direction }, link.signal).catch((error: unknown) => {
       if (!isStoreError(error) || error.code !== 'PERMISSION_DENIED') throw error
     })
     if (rule.parked.all(direction).length > 0) await this.#delivery.retryParked()

@@ -28,7 +28,7 @@ export async function sourceSettings(
     const one = found[name]
     if (one?.state === 'denied') throw new StoreError('PERMISSION_DENIED', one.reason)
   }
-  return translateSettings(found, names)
+  return translateSettings({ ...found, isMinio: which === 'all' && (await source.isMinio()) }, names)
 }
 
 /** Returns the bucket's settings afterwards. */
@@ -59,6 +59,7 @@ export async function applyEach(
     'encryption',
     'bucketKey',
     'ownership',
+    'minioCompatible',
     'policy',
     'publicAccessBlock',
     'cors',
@@ -70,7 +71,7 @@ export async function applyEach(
   for (const name of order.filter((one) => wanted[one] !== undefined)) {
     await store.buckets.configure(bucket, { [name]: wanted[name] }, { signal }).catch((thrown: unknown) => {
       const { code, message } = asStoreError(thrown, 'configure the bucket')
-      if (code !== 'INVALID_ARGUMENT' && code !== 'CONDITION_FAILED') throw thrown
+      if (!['INVALID_ARGUMENT', 'CONDITION_FAILED', 'INCOMPATIBLE_VERSION'].includes(code)) throw thrown
       refused.push({ name, why: message })
     })
   }

@@ -250,6 +250,11 @@ export class Source {
     return valueOf(found)
   }
 
+  isMinio(): Promise<boolean> {
+    const { reader, bucket, signal } = this.#parts
+    return reader.isMinio(bucket, { signal }).catch(this.#fail)
+  }
+
   async settings(names: readonly (BucketSetting | 'policy')[]): Promise<SourceSettings> {
     const { reader, bucket, signal } = this.#parts
     const read = async (name: BucketSetting | 'policy'): Promise<[string, Found<unknown>]> => {

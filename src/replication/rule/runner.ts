@@ -15,7 +15,7 @@ import { RuleProgress } from './progress.ts'
 import { adoptPromotion, type Pairings, promotedDirection } from './reverse.ts'
 import { isPending, opposite, remoteOf, sourcesOf, specOf, stateOf } from './rule.ts'
 import { RuleTraffic } from './traffic.ts'
-import { alignVersioning } from './versioning.ts'
+import { alignSettings } from './settings.ts'
 
 async function pairingOf({ job, spec, sources, signal }: RuleContext, direction: FlowDirection): Promise<Pairing> {
   const { store, bucket } = sources[direction]
@@ -73,7 +73,7 @@ async function runPhase(rule: RuleContext): Promise<void> {
     return hold(rule)
   }
   if (!spec.twoWay && !drained) await restoreRoles(rule, pairings)
-  await alignVersioning(sources[direction], sources[opposite(direction)], signal)
+  await alignSettings(sources[direction], sources[opposite(direction)], { ...spec, direction }, signal)
   if (isPending(spec, progress.state, 'failover')) return failOver(rule)
   return followAll(rule)
 }

@@ -20,6 +20,7 @@ import { isStoreError, StoreError } from '../../model/errors.ts'
 import type { Retention, Tags } from '../../model/objects/attributes.ts'
 import type { HttpResponse } from '../../ports/http/client.ts'
 import { type CallOptions, readBody, type S3Connection } from './connection.ts'
+import { detectMinio } from './detect-minio.ts'
 
 export interface ObjectName {
   readonly key: string
@@ -97,6 +98,10 @@ export class S3Reader {
   constructor(connection: S3Connection, root = '') {
     this.root = root
     this.#connection = connection
+  }
+
+  isMinio(bucket: string, options: CallOptions): Promise<boolean> {
+    return detectMinio(this.#connection, bucket, this.root, options)
   }
 
   async buckets(options: CallOptions): Promise<ListedBucket[]> {

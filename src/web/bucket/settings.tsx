@@ -1,7 +1,7 @@
 /** The settings of a bucket. It shows those that the user may read, with controls for those that the user may change. */
 
 import type { VNode } from 'preact'
-import { describeSettings } from '../../cli/bucket-settings.ts'
+import { describeSettings, minioCompatibleEffects } from '../../cli/bucket-settings.ts'
 import { showName } from '../../cli/format.ts'
 import type { BucketDetails } from '../../sdk/api/bucket-types.ts'
 import { change, useQuery, withQuery } from '../api.ts'
@@ -23,6 +23,7 @@ const actions = {
   policy: 'BucketPolicy',
   cors: 'BucketCORS',
   objectLock: 'BucketObjectLockConfiguration',
+  minioCompatible: 'BucketOwnershipControls',
 } as const
 
 type Setting = keyof typeof actions
@@ -40,6 +41,7 @@ const general: Readonly<Record<string, string>> = {
   versioning: 'versioning',
   encryption: 'encryption',
   'change feed': 'feed',
+  'MinIO compatible': 'minioCompatible',
   notification: 'notifications',
 }
 
@@ -48,18 +50,25 @@ export function settingQuestions(bucket: string, verb: 'Get' | 'Put' = 'Get'): Q
   return Object.values(actions).map((action) => ({ action: verb + action, bucket }))
 }
 
+const togglePaths = {
+  versioning: '/api/bucket/versioning',
+  encryption: '/api/bucket/encryption',
+  minioCompatible: '/api/bucket/minio-compatible',
+} as const
+
 interface GeneralProps extends Omit<SettingProps, 'mayEdit'> {
   readonly mayEdit: (setting: Setting) => boolean
 }
 
 function General({ details, mayEdit, reload }: GeneralProps): VNode {
   const { name: bucket, config, hidden = [] } = details
-  const toggle = (setting: 'versioning' | 'encryption', label: string, state: string, text: string): VNode | false =>
+  const toggle = (setting: keyof typeof togglePaths, label: string, state: string, text: string): VNode | false =>
     mayEdit(setting) && (
-      <Action label={label} run={() => change(`/api/bucket/${setting}`, { bucket, state })} onClose={reload}>
+      <Action label={label} run={() => change(togglePaths[setting], { bucket, state })} onClose={reload}>
         <p>{text}</p>
       </Action>
     )
+  const minioState = config.minioCompatible ? 'off' : 'on'
   const facts = describeSettings(details).filter(
     ([name]) => name in general && !hidden.some((one) => one === general[name]),
   )
@@ -101,6 +110,7 @@ function General({ details, mayEdit, reload }: GeneralProps): VNode {
               'off',
               'New objects are not encrypted. Stored objects stay as they are.',
             )}
+        {toggle('minioCompatible', `Turn ${minioState} MinIO compatibility`, minioState, `While it is on, ${minioCompatibleEffects}.`)}
       </div>
     </Panel>
   )

@@ -1,4 +1,4 @@
-/** What the gateway stores only from cluster version 4. */
+/** What the gateway stores only from a certain cluster version. */
 
 import { expect } from 'chai'
 import type { S3Error } from '../../../src/core/s3/errors.ts'
@@ -35,6 +35,16 @@ describe('S3 below cluster version 4', () => {
       const request = { name: bucket, change: JSON.stringify({ bucketKey }) }
       expect((await failureOf(old.meta.call(meta.configureBucket, request))).message).to.include('holdfast upgrade')
       await current.meta.call(meta.configureBucket, request)
+    }
+  })
+})
+
+describe('a cluster at version 4', () => {
+  it('proposes no change that names MinIO compatibility', async () => {
+    const old = await VersionKit.open(4)
+    for (const minioCompatible of [true, null]) {
+      const request = { name: bucket, change: JSON.stringify({ minioCompatible }) }
+      expect((await failureOf(old.meta.call(meta.configureBucket, request))).message).to.include('holdfast upgrade')
     }
   })
 })

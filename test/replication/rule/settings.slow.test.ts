@@ -44,6 +44,21 @@ describe("a destination's settings", () => {
     }),
   )
 
+  for (const twoWay of [false, true]) {
+    it(
+      `take MinIO compatibility from the source ${twoWay ? 'only when a two-way rule is added' : 'whenever it changes'}`,
+      onPair({ near: { ...versioned, minioCompatible: true }, far: versioned, twoWay }, async (pair) => {
+        const isOn = async (bucket: string) => (await pair.store.buckets.get(bucket)).config.minioCompatible === true
+        expect(await isOn('far')).to.equal(true)
+        await pair.configure('near', { minioCompatible: null })
+        await pair.put('near', '/a')
+        await pair.site.sleep(20_000)
+        expect([await isOn('near'), await isOn('far')]).to.deep.equal([false, twoWay])
+        expect(await pair.lag()).to.include({ parked: Number(twoWay) })
+      }),
+    )
+  }
+
   const vault = { objectLock: { defaultRetention: { mode: 'COMPLIANCE', days: 1 } } } as const
   for (const [what, far] of [
     ['versioning', versioned],

@@ -70,6 +70,7 @@ function storeChange(tx: Transaction, bucket: string, before: BucketSettings, ch
   const next = <Name extends keyof typeof set & SettingName>(name: Name): (typeof set)[Name] =>
     removed.includes(name) ? undefined : (set[name] ?? (before as typeof set)[name])
   const feed = removed.includes('feed') ? undefined : (change.feed ?? before.feed)
+  const minioCompatible = !removed.includes('minioCompatible') && (change.minioCompatible ?? before.minioCompatible)
   const after: BucketSettings = {
     owner: before.owner,
     versioning: next('versioning'),
@@ -80,6 +81,7 @@ function storeChange(tx: Transaction, bucket: string, before: BucketSettings, ch
     ownership: next('ownership'),
     publicAccessBlock: next('publicAccessBlock'),
     ...(feed && { feed }),
+    ...(minioCompatible && { minioCompatible }),
   }
   checkVersioning(bucket, before, after)
   checkSharing(bucket, set, after)
@@ -147,6 +149,13 @@ export function checkObjectAcl(
   const others = acl.filter(({ grantee }) => typeof grantee === 'string' || !isSameUser(grantee, owner))
   if (settings.ownership === 'BucketOwnerEnforced' && grantsOthers(others, settings.owner)) refuseAcls(bucket)
   if (settings.publicAccessBlock?.blockPublicAcls === true && isPublicAcl(acl)) refusePublic(bucket)
+}
+
+/** Refuses a new key that no S3 request could name, because the gateway would remove its leading slash. */
+export function checkNewKey(bucket: string, { minioCompatible }: BucketSettings, key: string): void {
+  if (minioCompatible !== true || !key.startsWith('/')) return
+  const advice = `remove the slash, or run "holdfast bucket minio-compatible ${bucket} off"`
+  refuse('CONDITION_FAILED', `bucket ${bucket} takes no key that starts with a slash: ${advice}`, 'bucket-state')
 }
 
 function refuseAcls(bucket: string): never {

@@ -39,6 +39,7 @@ import { countWriters } from '../usage/stored.ts'
 import type { Transaction } from '../view.ts'
 import { type Changed, count } from './buckets.ts'
 import { checkUnlocked } from './lock.ts'
+import { checkNewKey } from '../access/bucket-settings.ts'
 
 /** A key that a command changes. */
 export interface KeySlot {
@@ -200,6 +201,7 @@ export function addVersion(
   isMarker: boolean,
 ): { readonly stored: ObjectRecord; readonly destroyed: ObjectRecord | undefined } {
   const { bucket, key, settings, current } = slot
+  if (current === undefined) checkNewKey(bucket.name, settings, key)
   const destroyed = replacedBy(tx, slot)
   if (destroyed !== undefined) checkUnlocked(tx, key, destroyed, false)
   const sequence = takeSequence(tx, bucket.before.number)

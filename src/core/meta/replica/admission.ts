@@ -12,6 +12,7 @@ import type { ImportRight, StoredAttributes, VersionImport } from '../schema/att
 import type { Transaction } from '../view.ts'
 import { foreignIdOf, sequenceInId, withPlace } from './foreign.ts'
 import { mustBeInSession } from './guards.ts'
+import { checkNewKey } from '../access/bucket-settings.ts'
 
 /** An imported sequence moves the bucket's clock, so a peer with a wrong clock must not move it far. */
 const aheadMaxMs = 86_400_000
@@ -78,6 +79,7 @@ export function admitVersion(
   const admitted = admit(tx, slot, imported)
   const { name } = slot.bucket
   checkSequences(tx, slot.key, imported)
+  checkNewKey(name, slot.settings, slot.key)
   const needsVersioning = attributes === 'marker' || admitted.isStranded || imported.versionId !== nullVersionId
   if (needsVersioning && slot.settings.versioning === undefined) {
     const message = `bucket ${name} never had versioning, so it cannot keep versions or delete markers: enable versioning`

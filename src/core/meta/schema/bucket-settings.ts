@@ -73,8 +73,11 @@ const settingFields = {
   ),
 }
 
+/** `minioCompatible` needs cluster version 5. */
+const laterFields = { feed: feedConfig, minioCompatible: bool }
+
 /** If absent, `noSettings` applies. */
-export const bucketSettingsRecord = trailing(struct({ owner: optional(owner), ...settingFields }), { feed: feedConfig })
+export const bucketSettingsRecord = trailing(struct({ owner: optional(owner), ...settingFields }), laterFields)
 export type BucketSettings = TypeOf<typeof bucketSettingsRecord>
 export const noSettings: BucketSettings = {
   owner: undefined,
@@ -99,7 +102,7 @@ const settingsChange = trailing(
     documents: list(struct({ name: oneOf(documentNames), json: text })),
     removed: list(oneOf(settingNames)),
   }),
-  { feed: feedConfig },
+  laterFields,
 )
 export type SettingsChange = TypeOf<typeof settingsChange>
 

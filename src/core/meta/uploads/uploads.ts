@@ -32,6 +32,7 @@ import type { Transaction } from '../view.ts'
 import { countOpenUploads } from './open-uploads.ts'
 import { getTable, putTable, sumOf } from './table.ts'
 import { checkNewDataKey } from '../keys/uses.ts'
+import { checkNewKey, getBucketSettings } from '../access/bucket-settings.ts'
 
 type Of<Kind extends Command['kind']> = Extract<Command, { kind: Kind }>
 
@@ -74,6 +75,7 @@ export function createUpload(tx: Transaction, body: Of<'createUpload'>): Reply {
   const { number } = mustBucket(tx, bucket)
   if (body.imported === undefined) {
     checkWritable(tx, bucket, number, key)
+    checkNewKey(bucket, getBucketSettings(tx, bucket), key)
     checkNewAttributes(tx, bucket, attributes)
   } else admitVersion(tx, openAnySlot(tx, new Totals(tx), body, 'replication'), body.imported, attributes)
   checkNewDataKey(tx, attributes)

@@ -30,7 +30,7 @@ import { bucketKeyVersion } from '../../../model/objects/bucket-config.ts'
 import type { BucketChange, BucketConfig, BucketDetails } from '../../../sdk/api/bucket-types.ts'
 import type { Operation, S3Call, S3Response } from '../call.ts'
 import { requireVersion } from '../cluster-version.ts'
-import { aclOfRequest, checkAclAllowed } from '../objects/shared/request-acl.ts'
+import { aclOfRequest, checkAclChange } from '../objects/shared/request-acl.ts'
 
 interface Setting {
   readonly subresource: string
@@ -76,7 +76,7 @@ async function putAcl(call: S3Call): Promise<BucketChange> {
   const { owner, config } = await currentBucket(call)
   const acl = await aclOfRequest(call, owner)
   await call.authorize({ action: 's3:PutBucketAcl', effect: { aliases: aclAliases(acl, [owner]) } })
-  checkAclAllowed(config, call.headers, acl)
+  checkAclChange(config, call.headers, acl, [owner])
   return { acl }
 }
 

@@ -7,6 +7,7 @@ import type { PartEntry, UploadEntry } from '../../../sdk/api/upload-types.ts'
 import type { S3Call, S3Response } from '../call.ts'
 import { isoDate, quoted } from '../objects/shared/response-headers.ts'
 import { abortHeaders, uploadNameOf } from './open-upload.ts'
+import { storedKey } from '../objects/shared/stored-key.ts'
 
 /** The store keeps one user for an upload: the owner of the object that it will make. */
 function aboutUpload({ owner: own, checksum, storageClass }: UploadEntry, bucketOwner: Owner | undefined): Xml[] {
@@ -62,17 +63,20 @@ export async function listMultipartUploads(call: S3Call): Promise<S3Response> {
     'key-marker',
     'upload-id-marker',
   ].map((name) => query.get(name))
-  await call.authorize({ action: 's3:ListBucketMultipartUploads', effect: { listsKeys: true } })
+  const { owner, config } = await call.bucket()
+  // MinIO takes this prefix as a key. Its clients find an upload by the key as they spell it.
+  const stored = prefix === '/' ? prefix : storedKey(config, prefix)
+  const context = { 's3:prefix': stored }
+  await call.authorize({ action: 's3:ListBucketMultipartUploads', context, effect: { listsKeys: true } })
   const encoded = keyEncoder(query.get('encoding-type'))
   const limit = pageLimitOf('max-uploads', query.get('max-uploads'))
-  const { owner } = await call.bucket()
   const { entries, prefixes, next } =
     limit === 0
       ? { entries: [], prefixes: [], next: undefined }
-      : await call.store.uploads.list(bucketName, { prefix, delimiter, after, afterUploadId, limit, signal })
+      : await call.store.uploads.list(bucketName, { prefix: stored, delimiter, after, afterUploadId, limit, signal })
   const uploadXml = (upload: UploadEntry): Xml =>
     element('Upload', [
-      element('Key', encoded(upload.key)),
+      element('Key', encoded(upload.key === stored ? prefix : upload.key)),
       element('UploadId', upload.uploadId),
       ...aboutUpload(upload, owner),
       element('Initiated', isoDate(upload.createdMs)),

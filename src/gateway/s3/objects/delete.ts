@@ -9,6 +9,7 @@ import type { Removed } from '../../../sdk/api/object-types.ts'
 import type { S3Call, S3Response } from '../call.ts'
 import { asS3Error } from '../store-errors.ts'
 import { authorizeRemoval, headIfPresent, intentOf, versionNameOf } from './shared/existing-object.ts'
+import { storedKey } from './shared/stored-key.ts'
 
 type Outcome = Removed | StoreError | S3Error
 
@@ -89,13 +90,22 @@ function outcomeXml({ key, versionId }: DeleteTarget, outcome: Outcome | undefin
 
 export async function deleteObjects(call: S3Call): Promise<S3Response> {
   // Rights depend on the keys, so only the bucket can be checked before the body is read.
-  await call.bucket()
-  const { targets, isQuiet } = deleteListOf(await call.payload.xml('Delete'))
-  const outcomes = await removeAll(call, targets)
+  const { config } = await call.bucket()
+  const { targets: sent, isQuiet } = deleteListOf(await call.payload.xml('Delete'))
+  const invalid = new Map<DeleteTarget, S3Error>()
+  const targets = sent.map((target) => {
+    try {
+      return { ...target, key: storedKey(config, target.key) }
+    } catch (error) {
+      invalid.set(target, asS3Error(error))
+      return target
+    }
+  })
+  const outcomes = await removeAll(call, targets.filter((target) => !invalid.has(target)))
   return {
     body: root(
       'DeleteResult',
-      targets.map((target) => outcomeXml(target, outcomes.get(target), isQuiet)),
+      targets.map((target) => outcomeXml(target, invalid.get(target) ?? outcomes.get(target), isQuiet)),
     ),
   }
 }

@@ -30,6 +30,7 @@ import {
   type ResponseHeaders,
 } from './shared/response-headers.ts'
 import { downloadClaimLimits } from '../../../model/objects/claim-limits.ts'
+import { anonymousOverrides } from '../../../core/s3/objects/anonymous-overrides.ts'
 
 /** Such a body leaves with its headers in one write. A longer one is streamed, because a stream reuses its buffers. */
 const smallBodyBytesMax = 16 * 1024
@@ -94,7 +95,8 @@ async function* noPieces(): AsyncGenerator<Uint8Array> {}
 
 export async function getObject(call: S3Call): Promise<S3Response> {
   const overrides = overriddenHeaders(call.query)
-  if (overrides !== undefined && call.user === undefined) {
+  const isUnsignedOverride = overrides !== undefined && call.user === undefined
+  if (isUnsignedOverride && (await call.bucket()).config.minioCompatible !== true) {
     throw new S3Error('InvalidRequest', 'Request specific response headers cannot be used for anonymous GET requests')
   }
   const partNumber = partNumberOf(call)
@@ -102,7 +104,8 @@ export async function getObject(call: S3Call): Promise<S3Response> {
   const { head, object, part }: Opened & { part?: Selection } =
     partNumber === undefined ? await open(call, lookup) : await openPart(call, lookup, partNumber)
 
-  const described = Object.assign(describingHeaders(head), overrides)
+  const described = describingHeaders(head)
+  Object.assign(described, isUnsignedOverride ? anonymousOverrides(described, overrides) : overrides)
   const validators = {
     etag: quoted(head.s3Etag),
     'last-modified': httpDate(head.modifiedMs),

@@ -26,7 +26,7 @@ import {
   onOneVersion,
   versionNameOf,
 } from './shared/existing-object.ts'
-import { aclOfRequest, checkAclAllowed } from './shared/request-acl.ts'
+import { aclOfRequest, checkAclChange } from './shared/request-acl.ts'
 import { isoDate, type ResponseHeaders } from './shared/response-headers.ts'
 
 type Facts = Pick<Lookup, 'context' | 'effect'>
@@ -102,7 +102,7 @@ export function putObjectAcl(call: S3Call): Promise<S3Response> {
     const acl = await aclOfRequest(call, head.owner ?? bucket.owner, bucket.owner, readDocument)
     const effect = { aliases: aclAliases(acl, [head.owner, bucket.owner]) }
     await call.authorize(intentOf({ ...versionNameOf(call), action: 's3:PutObjectAcl', effect }, head))
-    checkAclAllowed(bucket.config, call.headers, acl)
+    checkAclChange(bucket.config, call.headers, acl, [head.owner, bucket.owner])
     return { acl }
   })
 }

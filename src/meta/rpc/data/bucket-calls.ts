@@ -12,8 +12,7 @@ import {
   type BucketChange,
   bucketKeyVersion,
   documentNames,
-  settingNames,
-} from '../../../model/objects/bucket-config.ts'
+  settingNames, minioCompatibleVersion } from '../../../model/objects/bucket-config.ts'
 import { checkOwner, parseBucketChange } from '../../../model/objects/check-settings.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import { userOf } from '../../access/principal.ts'
@@ -24,6 +23,8 @@ import { proposeTo, requireLeader } from '../propose.ts'
 import { toCreateBucket } from '../requests.ts'
 import { bucketNotFound } from './suggest.ts'
 import { masterKeyCheck } from '../../../model/access/key-ring.ts'
+import { utf8 } from '../../../base/bytes.ts'
+import { listVersions } from '../../state/version-list.ts'
 
 /** A policy that names more writers is counted as open to all, which bounds the records that one change writes. */
 const writersMax = 256
@@ -35,8 +36,8 @@ type BucketCalls = Pick<MetaCalls, 'createBucket' | 'createConfiguredBucket' | '
 export function createBucketCalls(deps: HandlerDeps, barrier: (caller: Caller) => Promise<void>): BucketCalls {
   const now = (): number => deps.env.clock.wallMs()
   const checked = async (name: string, change: BucketChange, caller: Caller): Promise<SettingsChange> => {
-    // A policy may name a user who was just added.
-    if (typeof change.policy === 'string') await barrier(caller)
+    // A policy may name a user who was just added, and `refuseLeadingSlashes` must see every acknowledged key.
+    if (typeof change.policy === 'string' || change.minioCompatible) await barrier(caller)
     return toChange(deps, name, change)
   }
   const create = async (command: Creation, ticket: Ticket | undefined, caller: Caller) => {
@@ -83,11 +84,28 @@ export function createBucketCalls(deps: HandlerDeps, barrier: (caller: Caller) =
         name,
         change: await checked(name, parseBucketChange(change), caller),
       } as const
+      if (command.change.minioCompatible) await refuseLeadingSlashes(deps, name)
       await recordKeyFor(deps, command.change)
       await proposeTo(deps, command, ticket, caller)
       return describeBucket(deps, name)
     },
   }
+}
+
+/** With `minioCompatible`, a request for the stored key `/a` would read or delete `a`. */
+async function refuseLeadingSlashes({ machine: { points, queries } }: HandlerDeps, name: string): Promise<void> {
+  const number = points.bucket(name)?.number
+  if (number === undefined) return
+  const slash = utf8('/')
+  const uploads = await queries.multipartUploads(number, slash, slash, 1)
+  const versions = await listVersions(queries, number, { prefix: '/', limit: 1 })
+  if (uploads.length + versions.length === 0) return
+  const [what, advice] =
+    versions.length > 0
+      ? ['objects or versions', `list them with "holdfast ls --versions ${name}//", then copy them to other keys and remove them`]
+      : ['multipart uploads', 'abort them first']
+  const problem = `bucket ${name} has ${what} whose keys start with a slash, which MinIO compatibility would hide`
+  throw new StoreError('CONDITION_FAILED', `${problem}: ${advice}`, { details: { reason: 'bucket-state' } })
 }
 
 /** Default encryption needs a recorded master key, and a cluster in mode `off` records it only on its first use. */
@@ -109,6 +127,7 @@ function toOwner({ name, number }: holdfast.v1.UserId.$Properties): Owner {
 function toChange(deps: HandlerDeps, bucket: string, change: BucketChange): SettingsChange {
   const { objectLock: lock, policy } = change
   if (change.bucketKey !== undefined) requireVersion(bucketKeyVersion, deps.machine.cluster()?.version)
+  if (change.minioCompatible !== undefined) requireVersion(minioCompatibleVersion, deps.machine.cluster()?.version)
   const retention = lock?.defaultRetention
   return {
     set: {
@@ -125,6 +144,7 @@ function toChange(deps: HandlerDeps, bucket: string, change: BucketChange): Sett
     documents: documentNames.flatMap((name) => (change[name] ? [{ name, json: JSON.stringify(change[name]) }] : [])),
     removed: settingNames.filter((name) => change[name] === null),
     feed: change.feed ?? undefined,
+    minioCompatible: change.minioCompatible ?? undefined,
   }
 }
 

@@ -13,7 +13,7 @@ import {
 import { isMigrationPeer, migrationPeer } from '../../../model/replication/pairing.ts'
 import { withReader } from '../connect.ts'
 import { flowOf, migrationName, sourceName, specOf } from '../job.ts'
-import { applyFirst, sourceSettings } from '../settings.ts'
+import { applyFirst, sourceSettings, applyEach } from '../settings.ts'
 import { changeSpec, findMigration, isPaired, type Operator, orUndefined, type Route, withSource } from './operator.ts'
 import { createPairedJob, UnconfirmedJob } from '../../jobs/create.ts'
 
@@ -134,7 +134,10 @@ export async function startMigration(
     await store.buckets.create(bucket, { signal })
   }
   const { feed } = await applyFirst({ store, bucket }, config, signal)
-  return { job: await create(operator, wanted, feed !== undefined), losses }
+  // Readers can move here before the migration is finished.
+  const refused = await applyEach({ store, bucket }, config.minioCompatible ? { minioCompatible: true } : {}, signal)
+  const unset = refused.map(({ name, why }) => ({ what: `the setting ${name}`, why }))
+  return { job: await create(operator, wanted, feed !== undefined), losses: [...losses, ...unset] }
 }
 
 export function sourceBuckets(

@@ -119,6 +119,7 @@ const readers: Readers = {
   },
   encryption: (field) => (/^(cluster|AES256)$/i.test(field.text()) || flagOf(field) ? 'cluster' : null),
   bucketKey: (field) => flagOf(field) || null,
+  minioCompatible: (field) => flagOf(field) || null,
   acl: (field) => (field.value === 'private' ? null : field.items().map(readGrant)),
   ownership: (field) => field.choice(objectOwnerships),
   publicAccessBlock: (field) => {

@@ -71,7 +71,8 @@ export async function authorizeNewObject(
   const encryption = encryptionOf(call)
   const bucket = await call.bucket()
   const owner = ownerOf(call.user, bucket, headers)
-  const acl = await aclOfHeaders(call, headers, owner ?? bucket.owner, bucket.owner)
+  // An ignored ACL is not stored, so no later change of the bucket's settings makes it grant anything.
+  const acl = bucket.config.minioCompatible ? undefined : await aclOfHeaders(call, headers, owner ?? bucket.owner, bucket.owner)
   if (acl !== undefined && !isHarmlessAcl(bucket, headers)) checkAclAllowed(bucket.config, headers, acl)
 
   const owners = [owner, bucket.owner]

@@ -8,6 +8,7 @@ import { isPublicAcl } from '../../../../model/access/acl.ts'
 import type { BucketConfig } from '../../../../sdk/api/bucket-types.ts'
 import type { AclGrant, Owner } from '../../../../sdk/api/object-types.ts'
 import type { Authorizer, S3Call } from '../../call.ts'
+import { sharingGrants } from '../../../../core/auth/deny/acl-keys.ts'
 
 type Users = Pick<Authorizer, 'findUser'>
 
@@ -63,4 +64,11 @@ export function checkAclAllowed(config: BucketConfig, headers: RequestHeaders, a
   if (config.publicAccessBlock?.blockPublicAcls === true && isPublicAcl(acl)) {
     throw new S3Error('AccessDenied', 'The public access block of the bucket refuses public ACLs')
   }
+}
+
+/** Like `checkAclAllowed`, for PutObjectAcl and PutBucketAcl. MinIO accepts these only if they share nothing. */
+export function checkAclChange(config: BucketConfig, headers: RequestHeaders, acl: readonly AclGrant[], owners: readonly (Owner | undefined)[]): void {
+  if (config.minioCompatible !== true) return checkAclAllowed(config, headers, acl)
+  if (sharingGrants(acl, owners).length === 0) return
+  throw new S3Error('NotImplemented', 'A MinIO-compatible bucket takes only the ACL private: use a bucket policy')
 }

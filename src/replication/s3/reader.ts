@@ -8,6 +8,7 @@ import {
   type ListedBucket,
   type ListedVersion,
   ListingOrder,
+  type ListingPage,
   type ListingRange,
   readBuckets,
   readListing,
@@ -40,6 +41,8 @@ export interface ReadOptions extends CallOptions {
 
 export interface ListOptions extends CallOptions, ListingRange {
   readonly pageSize?: number | undefined
+  /** Moves the boundaries of all later pages. */
+  readonly firstPageSize?: number | undefined
 }
 
 /** The caller must read the body or discard it. */
@@ -223,22 +226,22 @@ export class S3Reader {
     return after ? this.root + after : undefined
   }
 
-  async *#pages(bucket: string, kind: S3Call['query'], start: S3Call['query'], options: ListOptions): Pages {
+  async *#pages(bucket: string, kind: S3Call['query'], start: ListingPage['next'], options: ListOptions): Pages {
     const root = this.root
     const prefix = root + (options.prefix ?? '')
     const order = new ListingOrder({ ...options, prefix, after: this.#marker(options) })
     const common = {
       ...kind,
       prefix: prefix || undefined,
-      'max-keys': options.pageSize,
       'encoding-type': 'url',
     }
     for (let position = start; position !== undefined; ) {
-      const call: ReadCall = { method: 'GET', bucket, query: { ...common, ...position } }
-      const { entries, next } = await this.#connection.document(call, options, (document) => {
-        const page = readListing(document)
-        order.check(page)
-        return page
+      const asked: ListingPage['next'] = position
+      const size = (asked === start ? options.firstPageSize : undefined) ?? options.pageSize
+      const call: ReadCall = { method: 'GET', bucket, query: { ...common, 'max-keys': size, ...asked } }
+      const { entries, next }: ListingPage = await this.#connection.document(call, options, (document) => {
+        const page = readListing(document, asked)
+        return { ...page, entries: order.check(page) }
       })
       // The root itself is the empty object that a console creates for a folder. With content, it has the key ''.
       yield root === ''

@@ -27,7 +27,7 @@ export interface Minio extends Peer {
   restart(): Promise<void>
 }
 
-function peerOf(endpoint: string | undefined, key: Credentials, stop: () => Promise<void>): Peer {
+export function peerOf(endpoint: string | undefined, key: Credentials, stop: () => Promise<void>): Peer {
   const origin = `http://${endpoint}`
   const credentials = { accessKeyId: key.accessKeyId, secretAccessKey: key.secretAccessKey }
   const client = new S3Client({

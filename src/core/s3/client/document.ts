@@ -1,5 +1,6 @@
 /** Reads the XML of another store leniently: stores add elements of their own, and those are ignored. */
 
+import { fromUtf8, utf8 } from '../../../base/bytes.ts'
 import { StoreError } from '../../../model/errors.ts'
 import { byteText } from '../request/uri.ts'
 import { parseXml } from '../request/xml-reader.ts'
@@ -23,12 +24,32 @@ export function rootName(bytes: Uint8Array): string | undefined {
   return start < 0 ? undefined : /^<(?:\w+:)?(\w+)/.exec(byteText(bytes.subarray(start, start + 100)))?.[1]
 }
 
+/** Unicode reserves the 32 code points from here for a program's internal use. */
+const placeholders = 0xfdd0
+
+function withControls(element: XmlElement): XmlElement {
+  const text = element.text.replaceAll(/[\ufdd0-\ufdef]/g, (one) => String.fromCharCode(one.charCodeAt(0) - placeholders))
+  return { ...element, text, children: element.children.map(withControls) }
+}
+
+/** Ceph RGW writes a control character in a marker as a reference, such as `&#x01;`, which XML 1.0 forbids. */
+function parseLeniently(bytes: Uint8Array, root: string): XmlElement {
+  try {
+    return parseXml(bytes, root)
+  } catch (error) {
+    const text = fromUtf8(bytes)
+    if (text === undefined || /[\ufdd0-\ufdef]/.test(text)) throw error
+    const placeholder = (_: string, hex: string): string => String.fromCharCode(placeholders + Number.parseInt(hex, 16))
+    return withControls(parseXml(utf8(text.replaceAll(/&#x([01]?[\da-f]);/gi, placeholder)), root))
+  }
+}
+
 /** Throws CORRUPT. */
 export function readDocument(bytes: Uint8Array): XmlElement {
   const root = rootName(bytes)
   if (root === undefined) throw invalidAnswer('it is not XML, so this may not be an S3 endpoint')
   try {
-    return parseXml(bytes.subarray(bytes.indexOf(0x3c)), root)
+    return parseLeniently(bytes.subarray(bytes.indexOf(0x3c)), root)
   } catch (error) {
     throw invalidAnswer(`its XML cannot be read${/: .*/.exec((error as Error).message)?.[0] ?? ''}`)
   }

@@ -59,18 +59,57 @@ function entryOf(element: XmlElement, decode: (text: string) => string): ListedV
 }
 
 /** Reads the answer to ListObjectsV2 or ListObjectVersions. Throws CORRUPT. */
-export function readListing(document: XmlElement): ListingPage {
+export function readListing(document: XmlElement, asked: ListingPage['next'] = {}): ListingPage {
   checkRoot(document, 'ListBucketResult', 'ListVersionsResult', 'ListObjectVersionsResult')
   const decode = decoderOf(document)
   const entries = document.children
     .filter(({ name }) => name === 'Version' || name === 'DeleteMarker' || name === 'Contents')
     .map((element) => entryOf(element, decode))
   if (requiredText(document, 'IsTruncated') === 'false') return { entries, next: undefined }
-  if (document.name === 'ListBucketResult') {
-    return { entries, next: { 'continuation-token': requiredText(document, 'NextContinuationToken') } }
+  return { entries, next: nextOf(document, entries.at(-1), asked) }
+}
+
+/** What a marker can mean. Ceph RGW encodes the keys of a page, but not its markers. */
+function readingsOf(document: XmlElement, marker: string | undefined): string[] {
+  if (marker === undefined) return []
+  try {
+    return [...new Set([decoderOf(document)(marker), marker])]
+  } catch {
+    return [marker]
   }
-  const marker = decode(requiredText(document, 'NextKeyMarker'))
-  return { entries, next: { 'key-marker': marker, 'version-id-marker': textOf(document, 'NextVersionIdMarker') } }
+}
+
+/** MinIO appends the id of its cached listing to the key. */
+function keyOfMarker(marker: string): string {
+  return marker.replace(/\[minio_cache:[^[]*\]$/, '')
+}
+
+/** The page's last entry takes the place of a marker that is absent, ambiguous, or the one that was `asked` for. */
+function nextOf(document: XmlElement, last: ListedVersion | undefined, asked: NonNullable<ListingPage['next']>): ListingPage['next'] {
+  const markerIn = (name: string, before = ''): string => {
+    const readings = readingsOf(document, textOf(document, name))
+    const named = readings.find((one) => keyOfMarker(one) === last?.key)
+    const only = readings.length === 1 && readings[0] !== before ? readings[0] : undefined
+    // After an empty page, the lower reading can repeat entries, but cannot skip any.
+    const marker = named ?? only ?? last?.key ?? readings.sort(compareKeys).find((one) => compareKeys(one, before) >= 0)
+    if (marker === undefined) throw invalidAnswer(`a truncated page has no entry and no ${name}`)
+    return marker
+  }
+  if (document.name === 'ListBucketResult') {
+    const token = textOf(document, 'NextContinuationToken')
+    if (token !== undefined) return { 'continuation-token': token }
+    // A store without ListObjectsV2 answers in the first version's format.
+    const name = (childOf(document, 'Marker') ?? childOf(document, 'NextMarker')) ? 'marker' : 'start-after'
+    return { [name]: markerIn('NextMarker', asked[name]) }
+  }
+  const marker = markerIn('NextKeyMarker', asked['key-marker'])
+  const given = textOf(document, 'NextVersionIdMarker')
+  const isGiven = readingsOf(document, textOf(document, 'NextKeyMarker')).includes(marker)
+  // Without a version id, the next page would skip the key's older versions.
+  const isUsable = isGiven && given !== undefined && given !== asked['version-id-marker']
+  const isEncodedId = readingsOf(document, given).includes(last?.versionId ?? '')
+  const takesLast = keyOfMarker(marker) === last?.key && (!isUsable || isEncodedId)
+  return { 'key-marker': marker, 'version-id-marker': takesLast ? last.versionId : given }
 }
 
 /** The order of S3's listings, which is that of the keys' UTF-8 bytes. */
@@ -114,8 +153,20 @@ export class ListingOrder {
     this.#versions.add(range.afterVersionId)
   }
 
-  /** Throws CORRUPT if the page repeats an entry, goes backwards, leaves the range or leads to an earlier page. */
-  check({ entries, next }: ListingPage): void {
+  /** The number of entries with which a store repeats its marker, or the marker's whole key, at the start of a page. */
+  #repeatedIn(entries: readonly ListedVersion[]): number {
+    const { after = '', allowsUnsorted } = this.#range
+    const isBehind = ({ key }: ListedVersion): boolean =>
+      this.#key === undefined ? allowsUnsorted !== true && compareKeys(key, after) <= 0 : key === this.#key
+    const end = entries.findIndex((entry) => !isBehind(entry))
+    const behind = end < 0 ? entries : entries.slice(0, end)
+    if (this.#key === undefined) return behind.length
+    return behind.findLastIndex(({ versionId = '' }) => this.#versions.has(versionId)) + 1
+  }
+
+  /** Returns the new entries. Throws CORRUPT if the page goes backwards, leaves the range or leads to an earlier page. */
+  check({ entries: all, next }: ListingPage): readonly ListedVersion[] {
+    const entries = all.slice(this.#repeatedIn(all))
     const { prefix = '', after = '', allowsUnsorted } = this.#range
     for (const { key, versionId = '' } of entries) {
       if (!key.startsWith(prefix)) throw invalidAnswer(`the listing has ${quote(key)}, which is outside its prefix`)
@@ -129,9 +180,10 @@ export class ListingOrder {
       }
       if (!isNew(this.#versions, versionId)) throw invalidAnswer(`the listing repeats ${quote(key)}`)
     }
-    if (next !== undefined && !isNew(this.#markers, JSON.stringify(next))) {
+    if (next !== undefined && !isNew(this.#markers, JSON.stringify([next, all.at(-1)?.key]))) {
       throw invalidAnswer('the listing repeats a page')
     }
+    return entries
   }
 }
 

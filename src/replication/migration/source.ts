@@ -9,6 +9,7 @@ import { type SourceEntry, storedHeadersOf, type VersionFacts } from '../../core
 import type { ListedVersion } from '../../core/s3/client/listing.ts'
 import type { ObjectHead } from '../../core/s3/client/object-head.ts'
 import { splitOrigin } from '../../core/s3/client/origin.ts'
+import type { RemotePart } from '../../core/s3/client/parts.ts'
 import type { BucketSetting, Found } from '../../core/s3/client/settings.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import { nullVersionId } from '../../model/objects/attributes.ts'
@@ -163,6 +164,13 @@ export class Source {
     if (head === undefined)
       throw new SourceError('NOT_FOUND', 'the source lists it, but answers that it does not exist')
     return head
+  }
+
+  /** One page. Empty if the source does not list parts, or the key may not. */
+  async parts(entry: SourceEntry, after: number): Promise<RemotePart[]> {
+    const { reader, bucket, signal } = this.#parts
+    const found = await reader.parts(bucket, nameOf(entry), after, { signal }).catch(this.#fail)
+    return found.state === 'set' ? found.value : []
   }
 
   open(entry: SourceEntry, range?: ReadOptions['range']): Promise<Download> {

@@ -1,7 +1,8 @@
-/** Sends signed requests to one S3 endpoint. It learns the region and the store's time, and retries with backoff. */
+/** Sends signed requests to one S3 endpoint. It learns the store's region, time and dialect, and retries with backoff. */
 
 import { Backoff } from '../../base/backoff.ts'
 import { concatBytes } from '../../base/bytes.ts'
+import { Dialect, isDecompressed } from '../../core/s3/client/dialect.ts'
 import { invalidAnswer, readDocument, remoteText, rootName } from '../../core/s3/client/document.ts'
 import { refusalOf, S3Failure } from '../../core/s3/client/failure.ts'
 import { firstRegion, RequestSigner, type S3Call } from '../../core/s3/client/request.ts'
@@ -65,8 +66,13 @@ export async function readBody({ body }: HttpResponse): Promise<Uint8Array> {
   return concatBytes(pieces)
 }
 
+function isNotUnderstood(error: unknown): boolean {
+  return error instanceof S3Failure && error.code === 'INVALID_ARGUMENT' && [400, 501].includes(error.status)
+}
+
 export class S3Connection {
   readonly env: S3Env
+  readonly dialect: Dialect = new Dialect()
   readonly #options: S3Options
   readonly #http: HttpClient
   readonly #signer: RequestSigner
@@ -100,7 +106,7 @@ export class S3Connection {
     try {
       for (let attempt = 1; ; attempt++) {
         try {
-          return await read(await this.#request(call, signal))
+          return await read(await this.#negotiate(call, signal))
         } catch (thrown) {
           const error = this.explained(call, thrown)
           const isUncertain = error.outcome === 'unknown' && call.method !== 'GET' && call.method !== 'HEAD'
@@ -129,7 +135,9 @@ export class S3Connection {
       const body = await readBody(response)
       // A store that has sent its status can report a failure only in the body.
       if (rootName(body) === 'Error') throw new S3Failure(this.#doing(call), refusalOf(200, response.headers, body))
-      return read(readDocument(body), response)
+      const document = readDocument(body)
+      this.dialect.noteDocument(call, document)
+      return read(document, response)
     })
   }
 
@@ -148,6 +156,28 @@ export class S3Connection {
     const subresource = Object.keys(query).find((name) => query[name] === '')
     const what = `${this.#options.origin}/${bucket}${key === undefined ? '' : ` ${quote(key)}`}`
     return remoteText(`${method} ${what}${subresource === undefined ? '' : ` (${subresource})`}`, 400)
+  }
+
+  /** Repeats a refused read without the parts that some stores do not know. */
+  async #negotiate(call: S3Call, signal: AbortSignal): Promise<HttpResponse> {
+    const { dialect } = this
+    let refusal: unknown
+    for (const dropped of [[], ...dialect.suspects(dialect.request(call))]) {
+      try {
+        const sent = dialect.request(call, dropped)
+        let response = await this.#request(sent, signal)
+        dialect.noteRefused(dropped)
+        if (isDecompressed(sent, response.headers)) {
+          response.discard()
+          response = await this.#request({ ...sent, acceptsGzip: true }, signal)
+        }
+        return { ...response, headers: dialect.noteSuccess(sent, response.headers) }
+      } catch (error) {
+        if (!isNotUnderstood(error)) throw error
+        refusal = error
+      }
+    }
+    throw refusal
   }
 
   async #request(call: S3Call, signal: AbortSignal): Promise<HttpResponse> {

@@ -4,6 +4,7 @@ import { fromUtf8 } from '../../base/bytes.ts'
 import { type RemoteAcl, readAcl, readLegalHold, readRetention, readTags } from '../../core/s3/client/attributes.ts'
 import { checkRoot, invalidAnswer, readDocument, rootName } from '../../core/s3/client/document.ts'
 import { S3Failure } from '../../core/s3/client/failure.ts'
+import { isMadeMarker } from '../../core/s3/client/generations.ts'
 import {
   type ListedBucket,
   type ListedVersion,
@@ -14,6 +15,7 @@ import {
   readListing,
 } from '../../core/s3/client/listing.ts'
 import { type ObjectHead, readObjectHead } from '../../core/s3/client/object-head.ts'
+import { readParts, type RemotePart } from '../../core/s3/client/parts.ts'
 import type { S3Call } from '../../core/s3/client/request.ts'
 import { absenceOf, type BucketSetting, type Found } from '../../core/s3/client/settings.ts'
 import type { XmlElement } from '../../core/s3/xml.ts'
@@ -22,6 +24,7 @@ import type { Retention, Tags } from '../../model/objects/attributes.ts'
 import type { HttpResponse } from '../../ports/http/client.ts'
 import { type CallOptions, readBody, type S3Connection } from './connection.ts'
 import { detectMinio } from './detect-minio.ts'
+import { GenerationLister } from './generations.ts'
 
 export interface ObjectName {
   readonly key: string
@@ -93,14 +96,23 @@ function checkedHead(response: HttpResponse, { versionId }: ObjectName, options:
   }
 }
 
+/** Tells an object from a document about it. */
+function isObject({ headers }: HttpResponse): boolean {
+  const isXml = headers['content-type']?.includes('xml') ?? true
+  if (headers['x-goog-stored-content-length'] !== undefined) return true
+  return Boolean(headers['etag'] && (headers['accept-ranges'] || (headers['last-modified'] && !isXml)))
+}
+
 export class S3Reader {
   readonly #connection: S3Connection
+  readonly #generations: GenerationLister
   readonly root: string
 
   /** With `root`, it sees only the keys with that prefix, and names them without it. */
   constructor(connection: S3Connection, root = '') {
     this.root = root
     this.#connection = connection
+    this.#generations = new GenerationLister(connection)
   }
 
   isMinio(bucket: string, options: CallOptions): Promise<boolean> {
@@ -130,16 +142,19 @@ export class S3Reader {
 
   /** Like `objects`, with all versions and delete markers. A key can span pages. A store without versions lists its objects. */
   async *versions(bucket: string, options: ListOptions): Pages {
+    const { dialect } = this.#connection
     const pages = this.#pages(
       bucket,
       { versions: '' },
       { 'key-marker': this.#marker(options), 'version-id-marker': options.afterVersionId },
       options,
     )
-    const first = await pages.next().catch((error: unknown) => {
-      if (error instanceof S3Failure && error.isNotImplemented) return undefined
-      throw error
-    })
+    const unlisted = (error: unknown): undefined => {
+      if (!dialect.hasGenerations && !(error instanceof S3Failure && error.isNotImplemented)) throw error
+      dialect.noteRefused(['null-version'])
+    }
+    const first = dialect.hasGenerations ? undefined : await pages.next().catch(unlisted)
+    if (dialect.hasGenerations) return yield* this.#generationPages(bucket, options)
     if (first === undefined) return yield* this.objects(bucket, options)
     if (first.done !== true) yield first.value
     yield* pages
@@ -164,6 +179,17 @@ export class S3Reader {
 
   /** Whether the version exists, as an object or as a delete marker. */
   async exists(bucket: string, name: ObjectName, options: CallOptions): Promise<boolean> {
+    if (this.#connection.dialect.hasGenerations) {
+      const { key, versionId } = name
+      if (versionId === 'null' && (await this.#mayBeVersioned(bucket, options))) return false
+      if (isMadeMarker(versionId)) {
+        // Such a marker exists only in `versions`, where it is the first entry of its key.
+        for await (const [first] of this.versions(bucket, { ...options, prefix: key })) {
+          if (first !== undefined) return first.key === key && first.versionId === versionId
+        }
+        return false
+      }
+    }
     try {
       await this.#connection.send(objectCall('HEAD', bucket, this.#rooted(name), options), options, (response) =>
         response.discard(),
@@ -195,6 +221,14 @@ export class S3Reader {
 
   legalHold(bucket: string, name: ObjectName, options: CallOptions): Promise<Found<boolean>> {
     return this.#found(bucket, name, 'legal-hold', options, readLegalHold)
+  }
+
+  /** One page of the parts whose numbers are above `after`. */
+  parts(bucket: string, name: ObjectName, after: number, options: CallOptions): Promise<Found<RemotePart[]>> {
+    const { key, versionId } = this.#rooted(name)
+    const headers = { 'x-amz-object-attributes': 'ObjectParts', 'x-amz-part-number-marker': String(after) }
+    const call: ReadCall = { method: 'GET', bucket, key, query: { attributes: '', versionId }, headers }
+    return this.#optional(call, options, (body) => readParts(readDocument(body), after))
   }
 
   /** Without a name, the ACL of the bucket. */
@@ -243,14 +277,30 @@ export class S3Reader {
         const page = readListing(document, asked)
         return { ...page, entries: order.check(page) }
       })
-      // The root itself is the empty object that a console creates for a folder. With content, it has the key ''.
-      yield root === ''
-        ? entries
-        : entries.flatMap((entry) =>
-            entry.key === root && entry.size === 0 ? [] : { ...entry, key: entry.key.slice(root.length) },
-          )
+      yield this.#belowRoot(entries)
       position = next
     }
+  }
+
+  /** The root itself is the empty object that a console creates for a folder. With content, it has the key ''. */
+  #belowRoot(entries: readonly ListedVersion[]): readonly ListedVersion[] {
+    const { root } = this
+    if (root === '') return entries
+    return entries.flatMap((entry) =>
+      entry.key === root && entry.size === 0 ? [] : { ...entry, key: entry.key.slice(root.length) },
+    )
+  }
+
+  async *#generationPages(bucket: string, options: ListOptions): Pages {
+    const range = { prefix: this.root + (options.prefix ?? ''), after: this.#marker(options) }
+    const isVersioned = await this.#mayBeVersioned(bucket, options)
+    for await (const page of this.#generations.versions(bucket, { ...options, ...range, isVersioned })) {
+      yield this.#belowRoot(page)
+    }
+  }
+
+  async #mayBeVersioned(bucket: string, options: CallOptions): Promise<boolean> {
+    return (await this.setting(bucket, 'versioning', options)).state !== 'none'
   }
 
   async *#counted(call: ReadCall, { body }: HttpResponse, length: number): AsyncGenerator<Uint8Array> {
@@ -289,7 +339,7 @@ export class S3Reader {
     const ignored = { state: 'unsupported', reason: 'the store ignores the request for it' } as const
     try {
       return await this.#connection.send(call, options, async (response): Promise<Found<T>> => {
-        if (call.key !== undefined && response.headers['etag'] && response.headers['accept-ranges']) {
+        if (call.key !== undefined && isObject(response)) {
           response.discard()
           return ignored
         }

@@ -138,7 +138,7 @@ export class Imports implements ImportSession {
 
   putParts(
     object: ImportedObject,
-    parts: AsyncIterable<ImportedPart>,
+    parts: Iterable<ImportedPart> | AsyncIterable<ImportedPart>,
     options: ImportPartsOptions = {},
   ): Promise<Imported> {
     return runCall(this.#deps, options, 'put', this.#subject(object?.version), async (call) => {

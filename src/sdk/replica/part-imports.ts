@@ -45,7 +45,7 @@ export class PartImports {
 
   async run(
     object: ImportedObject,
-    parts: AsyncIterable<ImportedPart>,
+    parts: Iterable<ImportedPart> | AsyncIterable<ImportedPart>,
     imported: holdfast.v1.VersionImport.$Properties,
     call: Call,
     beforeCommit?: () => Promise<void>,
@@ -79,19 +79,21 @@ export class PartImports {
   }
 
   /** No part is still being written when this settles. */
-  async #putAll(upload: UploadName, parts: AsyncIterable<ImportedPart>, size: number, call: Call): Promise<Listed[]> {
+  async #putAll(upload: UploadName, parts: Iterable<ImportedPart> | AsyncIterable<ImportedPart>, size: number, call: Call): Promise<Listed[]> {
     const scope = new Scope(this.#deps.upload.env.clock, { signal: call.signal }, call.trace.doing)
     const { signal } = scope
     const running = new Set<Promise<void>>()
     const listed: Listed[] = []
-    let [count, bytes] = [0, 0]
+    let [count, last, bytes] = [0, 0, 0]
     const fail = (error: unknown): void => scope.abort(asStoreError(error, call.trace.doing))
     try {
       for await (const part of parts) {
-        const number = ++count
+        checkRecord(part as unknown, 'a part')
+        const [at, number] = [count++, part.number ?? last + 1]
+        last = number
         const put: Promise<void> = this.#putOne(upload, number, part, { signal, trace: call.trace })
           .then((stored) => {
-            listed[number - 1] = { number, s3Etag: stored.s3Etag }
+            listed[at] = { number, s3Etag: stored.s3Etag }
             bytes += stored.size
           }, fail)
           .finally(() => running.delete(put))
@@ -113,7 +115,6 @@ export class PartImports {
   }
 
   async #putOne(upload: UploadName, number: number, part: ImportedPart, call: Call): Promise<PartEntry> {
-    checkRecord(part as unknown, 'a part')
     const { body, size, s3Etag, checksum } = part
     let release: (() => void) | undefined
     try {

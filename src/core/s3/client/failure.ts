@@ -101,7 +101,9 @@ function errorDocument(body: Uint8Array): XmlElement | undefined {
 
 export function refusalOf(status: number, headers: RequestHeaders, body: Uint8Array): Refusal {
   const document = errorDocument(body)
-  const region = headers['x-amz-bucket-region'] ?? textOf(document, 'Region')
+  // R2 names the regions that it accepts only in the message.
+  const accepted = textOf(document, 'Code') === 'InvalidRegionName' ? 'auto' : undefined
+  const region = headers['x-amz-bucket-region'] ?? textOf(document, 'Region') ?? accepted
   const retryAfter = headers['retry-after'] ?? ''
   return {
     status,

@@ -21,14 +21,14 @@ export interface ListedVersion {
 }
 
 export interface ListingPage {
-  /** In the order of the XML: by key, and within a key from the newest version to the oldest. */
+  /** By key, and within a key from the newest version to the oldest. */
   readonly entries: readonly ListedVersion[]
   /** The query parameters that ask for the next page. Undefined on the last page. */
   readonly next: Readonly<Record<string, string | undefined>> | undefined
 }
 
 /** Not every store honors `encoding-type`, so only the answer tells whether its keys are encoded. */
-function decoderOf(document: XmlElement): (text: string) => string {
+export function decoderOf(document: XmlElement): (text: string) => string {
   if (textOf(document, 'EncodingType') !== 'url') return (text) => text
   return (text) => {
     try {
@@ -39,7 +39,7 @@ function decoderOf(document: XmlElement): (text: string) => string {
   }
 }
 
-function entryOf(element: XmlElement, decode: (text: string) => string): ListedVersion {
+export function entryOf(element: XmlElement, decode: (text: string) => string): ListedVersion {
   const key = decode(requiredText(element, 'Key'))
   const [isObject, isDeleteMarker] = [element.name === 'Contents', element.name === 'DeleteMarker']
   const modifiedMs = parseDate(requiredText(element, 'LastModified'))
@@ -58,13 +58,48 @@ function entryOf(element: XmlElement, decode: (text: string) => string): ListedV
   }
 }
 
+const entryNames: readonly string[] = ['Version', 'DeleteMarker', 'Contents']
+
+function namesObject({ children }: XmlElement): boolean {
+  return children.some((child) => /^(key|name|size|etag)$/i.test(child.name) || namesObject(child))
+}
+
+/** Throws CORRUPT for entries in an unknown format, which would otherwise pass for an empty bucket. */
+export function listedElements({ children }: XmlElement): XmlElement[] {
+  const unknown = children.find((child) => !entryNames.includes(child.name) && namesObject(child))
+  if (unknown !== undefined) throw invalidAnswer(`the listing has an unknown format, with entries in ${unknown.name}`)
+  return children.filter(({ name }) => entryNames.includes(name))
+}
+
+/** B2 lists whole seconds, but its newer version ids end in the milliseconds. */
+function writtenMs({ versionId = '', modifiedMs }: ListedVersion): number {
+  const exactMs = Number(/_u(\d{14})$/.exec(versionId)?.[1])
+  return Math.abs(exactMs - modifiedMs) < 1000 ? exactMs : modifiedMs
+}
+
+/** B2 lists a page's delete markers apart from its versions. This merges the two groups, and keeps the order of each. */
+function interleaved(entries: ListedVersion[]): ListedVersion[] {
+  const split = entries.findIndex(({ isDeleteMarker }) => isDeleteMarker !== entries[0]?.isDeleteMarker)
+  if (split < 0) return entries
+  const [first, second] = [entries.slice(0, split), entries.slice(split)]
+  if (second.some(({ isDeleteMarker }) => isDeleteMarker !== second[0]?.isDeleteMarker)) return entries
+  const order = (a: ListedVersion, b: ListedVersion): number =>
+    compareKeys(a.key, b.key) || Number(b.isLatest) - Number(a.isLatest)
+  const [before, after] = [first.at(-1), second[0]] as [ListedVersion, ListedVersion]
+  // The times of another store need not follow the order of its versions.
+  if (order(before, after) <= 0 && after.versionId?.startsWith('4_z') !== true) return entries
+  return entries.map(() => {
+    const [a, b] = [first[0], second[0]]
+    const takesFirst = b === undefined || (a !== undefined && (order(a, b) || writtenMs(b) - writtenMs(a)) <= 0)
+    return (takesFirst ? first : second).shift() as ListedVersion
+  })
+}
+
 /** Reads the answer to ListObjectsV2 or ListObjectVersions. Throws CORRUPT. */
 export function readListing(document: XmlElement, asked: ListingPage['next'] = {}): ListingPage {
   checkRoot(document, 'ListBucketResult', 'ListVersionsResult', 'ListObjectVersionsResult')
   const decode = decoderOf(document)
-  const entries = document.children
-    .filter(({ name }) => name === 'Version' || name === 'DeleteMarker' || name === 'Contents')
-    .map((element) => entryOf(element, decode))
+  const entries = interleaved(listedElements(document).map((element) => entryOf(element, decode)))
   if (requiredText(document, 'IsTruncated') === 'false') return { entries, next: undefined }
   return { entries, next: nextOf(document, entries.at(-1), asked) }
 }

@@ -15,6 +15,8 @@ export interface ObjectHead extends Described {
   readonly length: number
   /** Without quotes. */
   readonly etag: string
+  /** The ETag need not be a digest of the bytes, even if it looks like one. */
+  readonly hasOpaqueEtag: boolean
   readonly versionId: string | undefined
   /** In whole seconds. Listings are more exact. */
   readonly modifiedMs: number
@@ -64,6 +66,12 @@ function describedOf(raw: RequestHeaders): Described {
   return { contentType: textOfHeader(raw['content-type'] ?? ''), metadata: Object.fromEntries(metadata), headers }
 }
 
+/** GCS has no MD5 of an object that was composed or sent in parts. R2 has one for multipart uploads since June 2023. */
+function hasOpaqueEtag(raw: RequestHeaders): boolean {
+  if (raw['x-goog-component-count'] !== undefined || raw['x-goog-hash']?.includes('md5=') === false) return true
+  return raw['server'] === 'cloudflare' && raw['etag']?.includes('-') === true
+}
+
 /** Throws CORRUPT. */
 export function readObjectHead(raw: RequestHeaders): ObjectHead {
   const range = /^bytes (\d{1,15})-(\d{1,15})\/(\d{1,15})$/.exec(raw['content-range'] ?? '')
@@ -76,6 +84,7 @@ export function readObjectHead(raw: RequestHeaders): ObjectHead {
     offset: range ? Number(range[1]) : 0,
     length,
     etag: unquoted(raw['etag'] ?? ''),
+    hasOpaqueEtag: hasOpaqueEtag(raw),
     versionId: raw['x-amz-version-id'] || undefined,
     modifiedMs: parseHttpDate(raw['last-modified'] ?? ''),
     encryption: raw['x-amz-server-side-encryption-customer-algorithm']

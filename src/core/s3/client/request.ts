@@ -19,6 +19,8 @@ export interface S3Call {
   readonly headers?: Readonly<Record<string, string>> | undefined
   /** It is not hashed for the signature. The signed header `content-md5` protects it. */
   readonly body?: readonly Uint8Array[] | undefined
+  /** For an object that is stored compressed, and that the store would otherwise decompress. */
+  readonly acceptsGzip?: boolean | undefined
 }
 
 export interface SignedRequest extends Pick<S3Call, 'method' | 'body'> {
@@ -83,7 +85,7 @@ export class RequestSigner {
     headers['authorization'] =
       `${v4Algorithm} Credential=${rawText(accessKeyId)}/${scope}, SignedHeaders=${signed}, Signature=${signature}`
     // Without this header, a server may compress the body. Proxies change it, so it is not signed.
-    headers['accept-encoding'] = 'identity'
+    headers['accept-encoding'] = call.acceptsGzip === true ? 'gzip' : 'identity'
     return { method, origin, target: query === '' ? path : `${path}?${query}`, headers, body }
   }
 

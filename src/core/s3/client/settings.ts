@@ -41,5 +41,7 @@ export function absenceOf(failure: S3Failure): Found<never> | undefined {
   if (code !== 'INVALID_ARGUMENT') return undefined
   // These are the answers for a lock in a bucket without object lock.
   const isUnlocked = /^NoSuch|NotFound/.test(s3Code) || /missing Object ?Lock ?Configuration/i.test(message)
-  return isUnlocked ? { state: 'none' } : undefined
+  if (isUnlocked) return { state: 'none' }
+  // The request has no argument but the setting's name, which GCS answers with 400 if it does not know it.
+  return failure.status === 400 ? { state: 'unsupported', reason: message } : undefined
 }

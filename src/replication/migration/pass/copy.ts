@@ -14,7 +14,7 @@ import type {
   ReplicaVersion,
 } from '../../../sdk/api/replication/replica-types.ts'
 import type { Missing } from './compare.ts'
-import { type Piece, Reading, type ReadingParts } from './reading.ts'
+import { Reading, type ReadingParts } from './reading.ts'
 
 export interface CopyParts extends ReadingParts {
   readonly session: ImportSession
@@ -59,7 +59,7 @@ async function copySmall(parts: CopyParts, step: Missing, reading: Reading): Pro
   const pieces: Uint8Array[] = []
   for await (const bytes of reading.stream(reading.whole, opened)) pieces.push(bytes)
   const facts = await source.facts(step.entry, opened.head)
-  await reading.check(facts.isEncrypted)
+  await reading.check(opened.head)
   await makeRoom(parts, step)
   await session.put(objectOf(parts, step, facts), concatBytes(pieces), optionsOf(parts))
 }
@@ -68,28 +68,24 @@ async function copySmall(parts: CopyParts, step: Missing, reading: Reading): Pro
 async function copyLarge(parts: CopyParts, step: Missing, reading: Reading): Promise<void> {
   const { source, session } = parts
   const { entry } = step
-  const facts = await source.facts(entry, await source.head(entry))
+  const head = await source.head(entry)
+  const facts = await source.facts(entry, head)
   const pieces = await reading.parts()
   const object = objectOf(parts, step, facts)
-  const check = (): Promise<void> => reading.check(facts.isEncrypted)
+  const check = (): Promise<void> => reading.check(head)
   await makeRoom(parts, step)
   if (pieces !== undefined && partsOfEtag(entry.s3Etag) > 0) {
-    await session.putParts(object, importedParts(reading, pieces), { ...optionsOf(parts), beforeCommit: check })
+    const imported = pieces.map((piece): ImportedPart => ({ ...piece, body: () => reading.stream(piece) }))
+    await session.putParts(object, imported, { ...optionsOf(parts), beforeCommit: check })
     return
   }
   // An off-site copy may have parts although its original had none.
-  const all: Piece[] = []
-  for await (const piece of pieces ?? [reading.whole]) all.push(piece)
+  const all = pieces ?? [reading.whole]
   async function* body(): AsyncGenerator<Uint8Array, void, void> {
     for (const piece of all) yield* reading.stream(piece)
     await check()
   }
   await session.put(object, body, optionsOf(parts))
-}
-
-async function* importedParts(reading: Reading, pieces: AsyncIterable<Piece>): AsyncGenerator<ImportedPart> {
-  for await (const piece of pieces)
-    yield { size: piece.size, checksum: piece.checksum, body: () => reading.stream(piece) }
 }
 
 /** Throws INVALID_ARGUMENT for a version that must not arrive under another name. */

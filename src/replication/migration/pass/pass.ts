@@ -171,6 +171,8 @@ class PassRun {
 async function resumable({ sourceFor, signal }: PassParts, pass: Pass): Promise<Pass> {
   const { key = '', within } = pass.cursor ?? {}
   const source = sourceFor(signal)
+  // A listing shows how the source names its versions.
+  if (within !== undefined) await source.probe()
   if (source.canResume && (within === undefined || (await source.has({ key, versionId: within.versionId }))))
     return pass
   return { ...pass, cursor: undefined, tally: emptyTally }

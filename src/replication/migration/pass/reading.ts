@@ -1,15 +1,18 @@
 /** Reads the bytes of one version, and checks them before they are committed. */
 
 import { concatBytes, fromHex, toHex } from '../../../base/bytes.ts'
-import { judgeBytes, partsOfEtag } from '../../../core/migration/etags.ts'
+import { judgeBytes } from '../../../core/migration/etags.ts'
 import type { SourceEntry } from '../../../core/migration/versions.ts'
+import type { ObjectHead } from '../../../core/s3/client/object-head.ts'
 import type { Checksum } from '../../../model/objects/attributes.ts'
 import type { BackgroundHashing } from '../../../ports/compute/digests.ts'
 import type { Crypto } from '../../../ports/security/crypto.ts'
 import type { Download } from '../../s3/reader.ts'
 import { type Source, SourceError } from '../source.ts'
+import { partsOf } from './parts.ts'
 
 export interface Piece {
+  readonly number?: number | undefined
   readonly offset: number
   readonly size: number
   readonly checksum?: Checksum | undefined
@@ -53,35 +56,14 @@ export class Reading {
   }
 
   /** The parts of a multipart upload, which its ETag depends on. Undefined for other versions, and if the source hides them. */
-  async parts(): Promise<AsyncIterable<Piece> | undefined> {
-    const count = partsOfEtag(this.#entry.remote.etag)
-    if (count === 0) return undefined
-    const first = await this.#parts.source.head(this.#entry, 1).catch((error: unknown) => {
-      if (error instanceof SourceError && error.code === 'INVALID_ARGUMENT') return undefined
-      throw error
+  async parts(): Promise<Piece[] | undefined> {
+    const parts = await partsOf(this.#parts.source, this.#entry)
+    this.#isInParts = parts !== undefined
+    let end = 0
+    return parts?.map((part) => {
+      end += part.size
+      return { ...part, offset: end - part.size }
     })
-    if (first?.parts !== count || (count > 1 && first.length === this.#entry.size)) return undefined
-    this.#isInParts = true
-    return this.#pieces(count, { offset: 0, size: first.length, checksum: first.checksum })
-  }
-
-  async *#pieces(count: number, first: Piece): AsyncGenerator<Piece, void, void> {
-    let offset = 0
-    try {
-      for (let number = 1; number <= count; number++) {
-        const head = number === 1 ? undefined : await this.#parts.source.head(this.#entry, number)
-        const { size, checksum } = head === undefined ? first : { size: head.length, checksum: head.checksum }
-        const left = this.#entry.size - offset - size
-        if (left < 0 || (number === count && left > 0)) {
-          throw new SourceError('CORRUPT', `the sizes of its parts do not add up to ${this.#entry.size} bytes`)
-        }
-        // Some stores repeat the object's checksum for each part.
-        yield { offset, size, checksum: checksum?.value.includes('-') === false ? checksum : undefined }
-        offset += size
-      }
-    } catch (error) {
-      this.#failed(error)
-    }
   }
 
   /** It may be called again for the same piece. The caller copies the bytes of a large one before it asks for more. */
@@ -109,11 +91,11 @@ export class Reading {
   }
 
   /** After all pieces were read. Rejects unless they match the ETag or, if that is no digest, a second read. */
-  async check(isEncrypted: boolean): Promise<void> {
+  async check({ encryption, hasOpaqueEtag }: ObjectHead): Promise<void> {
     const { etag } = this.#entry.remote
     const read = [...this.#digests].sort(([a], [b]) => a.offset - b.offset || b.size - a.size)
     const computed = this.#etagOf(read.map(([, digest]) => digest))
-    const verdict = judgeBytes({ etag, computed, isEncrypted })
+    const verdict = judgeBytes({ etag, computed, isOpaque: hasOpaqueEtag || encryption !== undefined })
     if (verdict === 'intact') return
     try {
       if (verdict === 'damaged') throw new SourceError('CORRUPT', `its bytes have the ETag ${computed}, not ${etag}`)

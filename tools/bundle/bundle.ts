@@ -24,6 +24,7 @@ const external = [
   '@opentelemetry/api',
   'hash-wasm',
   'nodemailer',
+  'tar-stream',
 ]
 
 /** Gives each module the `import.meta.url` of its compiled file, so that paths relative to it stay valid. */

@@ -60,7 +60,7 @@ export const layers: Readonly<Record<string, Layer>> = {
   replication: { folders: [...ground, 'sdk', 'telemetry'], packages: [] },
   // The NBD and S3 clients stand for outside programs, so they use real sockets.
   drills: { folders: ['base', 'model', 'ports', 'core', 'sdk', 'replication'], packages: [], nodeIn: 'clients' },
-  gateway: { folders: [...ground, 'sdk', 'telemetry'], packages: ['node:*', '@fastify/busboy'] },
+  gateway: { folders: [...ground, 'sdk', 'telemetry'], packages: ['node:*', '@fastify/busboy', 'tar-stream', 'mime'] },
   console: {
     folders: ['base', 'model', 'ports', 'sdk', 'replication', 'drills', 'cli', 'core/s3/signature/presign.ts'],
     packages: ['node:*'],

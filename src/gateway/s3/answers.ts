@@ -4,7 +4,7 @@ import type { S3Error } from '../../core/s3/errors.ts'
 import { isHeaderName, isHeaderValue } from '../../core/s3/request/head.ts'
 import { rawText } from '../../core/s3/request/uri.ts'
 import { element, readableElement, type Xml } from '../../core/s3/xml.ts'
-import type { WebDownload, WebPage } from '../../ports/web.ts'
+import type { WebDownload, WebPage, WebStream } from '../../ports/web.ts'
 import type { S3Response } from './call.ts'
 
 export const xmlDeclaration = '<?xml version="1.0" encoding="UTF-8"?>\n'
@@ -45,7 +45,7 @@ export function errorXml({ code, message, fields }: S3Error, { id, bucket, key }
 async function* nothing(): AsyncGenerator<Uint8Array, void, void> {}
 
 /** `headers` has those of the server, and is completed. */
-export function answerOf(response: S3Response, headers: Record<string, string>): WebPage | WebDownload {
+export function answerOf(response: S3Response, headers: Record<string, string>): WebPage | WebDownload | WebStream {
   const { status = 200, body = '' } = response
   addHeaders(headers, response.headers)
   const stated = headers['content-length']
@@ -56,7 +56,10 @@ export function answerOf(response: S3Response, headers: Record<string, string>):
       : { status, headers, body }
   }
   if (body instanceof Uint8Array) return { status, headers, body }
-  if ('pieces' in body) return { status, headers, length: body.length, pieces: body.pieces }
+  if ('pieces' in body) {
+    const { length, pieces } = body
+    return length === undefined ? { status, headers, pieces } : { status, headers, length, pieces }
+  }
   headers['content-type'] ??= xmlType
   return { status, headers, body: xmlDeclaration + body.markup }
 }

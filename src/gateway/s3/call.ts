@@ -71,6 +71,11 @@ export interface Form {
   readonly content: AsyncIterable<Uint8Array>
 }
 
+/** One of several objects in the body of a request. */
+export interface BodyEntry extends Omit<Form, 'fields'> {
+  readonly size: number
+}
+
 export interface S3Call extends Authorizer {
   readonly id: string
   readonly method: string
@@ -105,6 +110,11 @@ export interface S3Call extends Authorizer {
    * the signer, whose payload is the form's content. A form without a signature is anonymous.
    */
   asForm(form: Form): Promise<S3Call>
+  /**
+   * For a request that lasts: the call with the caller's current rights, or the put of `entry` with them. Throws if the
+   * caller's key is revoked or has expired.
+   */
+  renewed(entry?: BodyEntry): Promise<S3Call>
   /** The buckets that the caller owns or has rights on, by name. Throws AccessDenied for an anonymous caller. */
   visibleBuckets(): Promise<Pick<BucketDetails, 'name' | 'createdMs' | 'owner'>[]>
 }
@@ -115,7 +125,7 @@ export interface S3Response {
   /** Undefined values are left out. */
   readonly headers?: Readonly<Record<string, string | undefined>>
   /** For HEAD, only the length is used. A stream that fails destroys the connection. */
-  readonly body?: Xml | string | Uint8Array | { readonly length: number; readonly pieces: AsyncIterable<Uint8Array> }
+  readonly body?: Xml | string | Uint8Array | { readonly length?: number; readonly pieces: AsyncIterable<Uint8Array> }
 }
 
 export interface Operation {

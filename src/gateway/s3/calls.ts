@@ -1,6 +1,7 @@
 /** Authenticates a request and builds the call that its operation gets. */
 
 import * as hashing from 'node:crypto'
+import { S3Error } from '../../core/s3/errors.ts'
 import { type HeaderValues, type RequestHead, withQueryHeaders } from '../../core/s3/request/head.ts'
 import type { Claim } from '../../core/s3/signature/claim.ts'
 import { readClaim, readFormClaim } from '../../core/s3/signature/read-claim.ts'
@@ -12,7 +13,7 @@ import type { Store } from '../../sdk/api/types.ts'
 import type { GatewayAccess, Signer as SigningKey } from '../access/gateway-access.ts'
 import type { RequestLimits } from '../access/request-limits.ts'
 import type { DigestParts } from './body-digests.ts'
-import type { Form, Operation, S3Call } from './call.ts'
+import type { BodyEntry, Form, Operation, S3Call } from './call.ts'
 import { type BodyMemory, type BodySource, RequestPayload } from './payload.ts'
 import { hasLeadingSlash, storedNames } from './objects/shared/stored-key.ts'
 
@@ -90,6 +91,16 @@ export class Calls {
       chunks: caller && (() => caller.claim.chunks?.(this.#signer, caller.key.secret)),
     })
     return this.#resolvedCall(progress, head, caller, { key: head.key, headers, payload: progress.payload })
+  }
+
+  async #current({ claim, key: signed }: Caller): Promise<Caller> {
+    const key = await this.#parts.access.findSigner(signed.accessKeyId, signed.sessionToken)
+    if (key.secret === signed.secret && key.user.number === signed.user.number) return { claim, key }
+    throw new S3Error('InvalidAccessKeyId', 'The access key was replaced.')
+  }
+
+  #entry({ key, headers, size, content }: BodyEntry): Pick<S3Call, 'key' | 'headers' | 'payload'> {
+    return { key, headers, payload: this.#payloadOf(content, { 'content-length': String(size) }) }
   }
 
   #payload(source: BodySource): RequestPayload {
@@ -173,6 +184,10 @@ export class Calls {
       store,
       region,
       asForm: (form) => this.#formCall(progress, head, caller, form),
+      renewed: async (entry) => {
+        const current = caller && (await this.#current(caller))
+        return this.#call(progress, head, current, entry ? this.#entry(entry) : { key, headers, payload })
+      },
       ...access.authorizer(facts),
     }
   }

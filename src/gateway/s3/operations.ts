@@ -1,4 +1,4 @@
-/** Every operation that the gateway serves. */
+/** Every operation of S3 that the gateway serves. minio/operations.ts has those that MinIO adds. */
 
 import { corsHeaders } from './buckets/cors.ts'
 import { bucketOperations } from './buckets/operations.ts'

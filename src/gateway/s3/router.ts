@@ -9,6 +9,7 @@ import { S3Error } from '../../core/s3/errors.ts'
 import { type RequestHead, withQueryHeaders } from '../../core/s3/request/head.ts'
 import { subresources } from '../../core/s3/request/subresources.ts'
 import type { Operation } from './call.ts'
+import { refuseMinioExtensions } from './minio/refusals.ts'
 
 type Routed = Pick<RequestHead, 'method' | 'bucket' | 'key' | 'query' | 'pairs' | 'headers'>
 
@@ -58,6 +59,7 @@ export class Router {
       throw new S3Error('InvalidArgument', 'partNumber needs an uploadId.', { fields: { ArgumentName: 'uploadId' } })
     }
     if (headers['x-amz-write-offset-bytes'] !== undefined) throw notImplemented('The header x-amz-write-offset-bytes')
+    refuseMinioExtensions(request, headers)
     const operations = this.#operations[target]
     for (const operation of operations) {
       if (operation.method !== method) continue

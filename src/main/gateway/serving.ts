@@ -11,7 +11,9 @@ import { createBatchedLog } from '../../drivers/telemetry/log-json.ts'
 import { GatewayAccess } from '../../gateway/access/gateway-access.ts'
 import { CallRecords } from '../../gateway/grpc/call-records.ts'
 import { errorXml, xmlDeclaration, xmlType } from '../../gateway/s3/answers.ts'
+import { withoutMinioAdmin } from '../../gateway/s3/minio/admin-routes.ts'
 import { withMinioHealth } from '../../gateway/s3/minio/health.ts'
+import { minioOperations } from '../../gateway/s3/minio/operations.ts'
 import { s3Cors, s3Operations } from '../../gateway/s3/operations.ts'
 import { S3Server, type S3ServerParts } from '../../gateway/s3/server.ts'
 import { RequestLimits } from '../../gateway/access/request-limits.ts'
@@ -96,18 +98,13 @@ async function listen(
   cleanups.add(() => accessLog?.flush())
   const site = siteOf(settings)
   const access = new GatewayAccess(store, env.clock)
-  const parts = { store, access, site, region, operations: s3Operations, cors: s3Cors, accessLog: accessLog?.log }
+  const closing = new AbortController()
+  const operations = [...s3Operations, ...minioOperations(env.clock, closing.signal)]
+  const parts = { store, access, site, region, operations, cors: s3Cors, accessLog: accessLog?.log }
   const hashing = new HashThreads(env.clock)
   cleanups.add(() => hashing.close())
-  const s3 = new S3Server({
-    ...env,
-    ...parts,
-    meter,
-    limits,
-    createDigest: await createDigests(),
-    hashing,
-    ...overrides,
-  })
+  const createDigest = await createDigests()
+  const s3 = new S3Server({ ...env, ...parts, meter, limits, createDigest, hashing, ...overrides })
   const watch: ClusterWatch = new ClusterWatch(env, {
     store,
     meta: connection.meta,
@@ -121,8 +118,8 @@ async function listen(
   const notReady = (): string | undefined => watch.notReady()
   const metrics = (): string => env.metrics.render()
   const ready = (): boolean => notReady() === undefined
-  const answer = withMinioHealth((request) => s3.answer(request), { clock: env.clock, store, site, isReady: ready })
-  const handler = withProbes(answer, {
+  const answer = withoutMinioAdmin((request) => s3.answer(request), parts)
+  const handler = withProbes(withMinioHealth(answer, { ...parts, clock: env.clock, isReady: ready }), {
     site,
     notReady,
     metrics: settings.showsMetrics ? metrics : undefined,
@@ -139,6 +136,7 @@ async function listen(
   const records = new CallRecords(env.clock, { ...env, ...parts, meter, ...overrides })
   let objects: ObjectsPort | undefined
   cleanups.add(() => Promise.all([watch.stop(), server.drain(settings.drainMs), objects?.close(settings.drainMs)]))
+  cleanups.add(() => closing.abort())
   if (settings.grpcListen !== undefined) {
     const service = { ...env, store, access, records, limits, ready, silenceMs: overrides.silenceMs }
     objects = await listenObjects(settings.grpcListen, certificate, service)

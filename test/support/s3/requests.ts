@@ -48,7 +48,8 @@ export async function signedHeaders(
   const { host, hostname, protocol } = new URL(endpoint)
   const [path = '', search] = target.split(/\?(.*)/s)
   const signer = await s3Client(endpoint, key).config.signer()
-  const query = Object.fromEntries(new URLSearchParams(search))
+  const given = new URLSearchParams(search)
+  const query = Object.fromEntries([...given.keys()].map((name) => [name, given.getAll(name)]))
   const all = { host, 'x-amz-content-sha256': 'UNSIGNED-PAYLOAD', ...headers }
   return (await signer.sign({ method, protocol, hostname, path, query, headers: all }, { signingDate })).headers
 }

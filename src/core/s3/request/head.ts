@@ -129,6 +129,11 @@ export function readHead({ method, target, rawHeaders, from, isTls, tlsVersion }
 function queryOf(pairs: readonly QueryPair[]): ReadonlyMap<string, string> {
   const query = new Map<string, string>()
   for (const [name, value] of pairs) {
+    // MinIO's clients repeat `events`, which is a set.
+    if (name === 'events' && query.has(name)) {
+      query.set(name, `${query.get(name)},${value}`)
+      continue
+    }
     if ((query.get(name) ?? value) !== value) {
       throw new S3Error('InvalidArgument', 'A query parameter has several values.', { fields: { ArgumentName: name } })
     }

@@ -9,6 +9,7 @@ import { parseXml } from '../../../core/s3/request/xml-reader.ts'
 import { element } from '../../../core/s3/xml.ts'
 import { keyBytesMax } from '../../../model/names.ts'
 import type { S3Call, S3Response } from '../call.ts'
+import { notImplemented } from '../minio/refusals.ts'
 import { putObject } from '../objects/put.ts'
 import { FormReader, type FormStart } from './form-reader.ts'
 
@@ -96,6 +97,7 @@ export async function postObject(request: S3Call): Promise<S3Response> {
   // The signature is in the body, so reading begins before the request is authorized.
   const form = new FormReader(request.headers['content-type'] ?? '', request.payload.stream())
   const fields = expanded(await form.start())
+  if (fields.has('x-minio-fanout-list')) throw notImplemented("MinIO's fan-out", 'Put the object once, and copy it')
   const key = fields.get('key')
   if (!key) throw invalidField('key', "Bucket POST must contain a field named 'key', before the field 'file'.")
   if (utf8Length(key) > keyBytesMax) throw new S3Error('KeyTooLongError', 'Your key is too long.')

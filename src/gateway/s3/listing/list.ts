@@ -6,6 +6,7 @@ import { continuationToken, keyEncoder, keyOfToken, pageLimitOf } from '../../..
 import { element, inQuotes, root, type Xml } from '../../../core/s3/xml.ts'
 import type { Page, PageEntry, PageOptions, VersionEntry } from '../../../sdk/api/object-types.ts'
 import type { S3Call, S3Response } from '../call.ts'
+import { type Details, detailsOf, detailsXml } from '../minio/details.ts'
 import { isoDate } from '../objects/shared/response-headers.ts'
 
 /** What the three listings share. */
@@ -16,12 +17,14 @@ interface Listing<Entry> {
   /** The elements that repeat the request, and `IsTruncated`. */
   readonly head: readonly Xml[]
   readonly prefixes: readonly Xml[]
+  /** For each entry, if the request has MinIO's `metadata=true`. */
+  readonly details: readonly Details[]
   ownerOf(entry: PageEntry): Xml
 }
 
 const standardClass = element('StorageClass', 'STANDARD')
 
-async function list<Entry>(
+async function list<Entry extends PageEntry>(
   call: S3Call,
   action: string,
   after: string | undefined,
@@ -41,6 +44,7 @@ async function list<Entry>(
   return {
     page,
     encode,
+    details: query.get('metadata') === 'true' ? await detailsOf(call, page.entries) : [],
     head: [
       element('Name', call.bucketName),
       element('Prefix', encode(prefix)),
@@ -54,22 +58,23 @@ async function list<Entry>(
   }
 }
 
-function contentXml({ s3Etag, size, checksum, storageClass }: PageEntry): Xml[] {
+function contentXml({ s3Etag, size, checksum, storageClass }: PageEntry, details: Details | undefined): Xml[] {
   return [
     element('ETag', inQuotes(s3Etag)),
     element('ChecksumAlgorithm', checksum?.algorithm),
     element('ChecksumType', checksum?.type),
     element('Size', size),
     storageClass === undefined ? standardClass : element('StorageClass', storageClass),
+    ...(details === undefined ? [] : detailsXml(details)),
   ]
 }
 
-function contentsXml({ page, encode, ownerOf }: Listing<PageEntry>, showsOwner: boolean): Xml[] {
-  return page.entries.map((entry) =>
+function contentsXml({ page, encode, details, ownerOf }: Listing<PageEntry>, showsOwner: boolean): Xml[] {
+  return page.entries.map((entry, at) =>
     element('Contents', [
       element('Key', encode(entry.key)),
       element('LastModified', isoDate(entry.modifiedMs)),
-      ...contentXml(entry),
+      ...contentXml(entry, details[at]),
       showsOwner ? ownerOf(entry) : undefined,
     ]),
   )
@@ -112,13 +117,13 @@ export async function listObjectsV2(call: S3Call): Promise<S3Response> {
   }
 }
 
-function versionXml({ encode, ownerOf }: Listing<VersionEntry>, entry: VersionEntry): Xml {
+function versionXml({ encode, details, ownerOf }: Listing<VersionEntry>, entry: VersionEntry, at: number): Xml {
   return element(entry.isDeleteMarker ? 'DeleteMarker' : 'Version', [
     element('Key', encode(entry.key)),
     element('VersionId', entry.versionId),
     element('IsLatest', entry.isLatest),
     element('LastModified', isoDate(entry.modifiedMs)),
-    ...(entry.isDeleteMarker ? [] : contentXml(entry)),
+    ...(entry.isDeleteMarker ? [] : contentXml(entry, details[at])),
     ownerOf(entry),
   ])
 }
@@ -140,7 +145,7 @@ export async function listObjectVersions(call: S3Call): Promise<S3Response> {
       element('VersionIdMarker', afterVersionId ?? ''),
       element('NextKeyMarker', page.next && encode(page.next.after)),
       element('NextVersionIdMarker', page.next?.id),
-      ...page.entries.map((entry) => versionXml(listing, entry)),
+      ...page.entries.map((entry, at) => versionXml(listing, entry, at)),
       ...listing.prefixes,
     ]),
   }

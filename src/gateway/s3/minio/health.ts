@@ -11,17 +11,20 @@ import type { Clock } from '../../../ports/clock.ts'
 import type { RawWebHandler, RawWebRequest, WebPage } from '../../../ports/web.ts'
 import type { ClusterStatus, StatusDisk, StatusNode } from '../../../sdk/api/admin-types.ts'
 import type { Store } from '../../../sdk/api/types.ts'
+import type { GatewayAccess } from '../../access/gateway-access.ts'
 
 const route = /^\/minio\/(health\/(live|ready|cluster|cluster\/read))(?:\?|$)/
 /** However many probes arrive, the leader is asked for its status only this often. */
 const statusAgeMs = 1000
 const statusMs = 2000
+const listAgeMs = 30_000
 /** Kubernetes gives a probe one second. */
 const lookupMs = 500
 
 export interface HealthParts {
   readonly clock: Clock
   readonly store: Store
+  readonly access: Pick<GatewayAccess, 'knowsBucket'>
   readonly site: Site
   readonly isReady: () => boolean
 }
@@ -67,24 +70,33 @@ function pageOf({ isForMaintenance }: Probe, problem: string | undefined): WebPa
   return { status: isForMaintenance ? 412 : 503, headers, body: `${problem}: see "holdfast status"\n` }
 }
 
-export function withMinioHealth(s3: RawWebHandler, { clock, store, site, isReady }: HealthParts): RawWebHandler {
-  let asked: { readonly atMs: number; readonly status: Promise<ClusterStatus | undefined> } | undefined
+/** Shares one call of `load` among all callers within `ageMs`. A failure gives undefined. */
+function shared<T>(clock: Clock, ageMs: number, load: () => Promise<T>): () => Promise<T | undefined> {
+  let last: { readonly atMs: number; readonly value: Promise<T | undefined> } | undefined
+  return () => {
+    const atMs = clock.monotonicMs()
+    if (last === undefined || atMs - last.atMs >= ageMs) last = { atMs, value: load().catch(() => undefined) }
+    return last.value
+  }
+}
+
+export function withMinioHealth(s3: RawWebHandler, { clock, store, access, site, isReady }: HealthParts): RawWebHandler {
+  const statusOf = shared(clock, statusAgeMs, () => store.admin.status({ timeoutMs: statusMs, adaptiveTimeout: true }))
   const problemOf = async (probe: Probe): Promise<string | undefined> => {
     if (probe.name === 'live') return undefined
     if (!isReady()) return 'the gateway is starting, stopping or cut off from the cluster'
     if (probe.name === 'ready') return undefined
-    const atMs = clock.monotonicMs()
-    if (asked === undefined || atMs - asked.atMs >= statusAgeMs) {
-      const status = store.admin.status({ timeoutMs: statusMs, adaptiveTimeout: true })
-      asked = { atMs, status: status.catch(() => undefined) }
-    }
-    const status = await asked.status
+    const status = await statusOf()
     return status === undefined ? 'no meta leader answers' : clusterProblem(status, probe)
   }
   const limits = { timeoutMs: lookupMs }
-  // The bucket is looked up first, because the SDK logs each failed `head`.
-  const isObject = async ({ key }: Probe): Promise<boolean> =>
-    isReady() && store.buckets.get('minio', limits).then(() => store.head('minio', key, limits)).then(Boolean, () => false)
+  // A lookup by name would log a failure for each probe.
+  const isListed = shared(clock, listAgeMs, async () => (await store.buckets.list(limits)).some(({ name }) => name === 'minio'))
+  const isObject = async ({ key }: Probe): Promise<boolean> => {
+    if (!isReady() || !(access.knowsBucket('minio') || (await isListed()))) return false
+    const page = await store.listPage('minio', { ...limits, prefix: key, limit: 1 }).catch(() => undefined)
+    return page?.entries[0]?.key === key
+  }
   const answer = async (request: RawWebRequest, probe: Probe): ReturnType<RawWebHandler> => {
     const problem = await problemOf(probe)
     // A public object with the name of a route replaces only a good answer, so it cannot hide a fault.

@@ -1,0 +1,33 @@
+/**
+ * Refuses MinIO's admin and metrics routes, which S3 would read as objects of a bucket named `minio`.
+ * If that bucket exists, only MinIO's admin clients are refused: `mc admin user add` would otherwise store an object.
+ */
+
+import { readHead } from '../../../core/s3/request/head.ts'
+import { isStoreError } from '../../../model/errors.ts'
+import type { RawWebHandler, RawWebRequest } from '../../../ports/web.ts'
+import { answerOf, errorXml } from '../answers.ts'
+import type { HealthParts } from './health.ts'
+import { notImplemented } from './refusals.ts'
+
+const route = /^\/minio\/(?:(admin|kms)\/v\d+\/|v2\/metrics\/|metrics\/v3|prometheus\/metrics)/
+const adminClient = /madmin|minio-(py|java)/
+
+export function withoutMinioAdmin(s3: RawWebHandler, { store, site }: Pick<HealthParts, 'store' | 'site'>): RawWebHandler {
+  const hasBucket = (): Promise<boolean> =>
+    store.buckets.get('minio').then(Boolean, (error: unknown) => !isStoreError(error) || error.code !== 'NOT_FOUND')
+  const answer = async (request: RawWebRequest, isAdmin: boolean): ReturnType<RawWebHandler> => {
+    const { method, rawHeaders, from, isTls } = request
+    const { headers, isVirtualHost } = readHead({ method, rawHeaders, from, isTls, target: '/' }, site)
+    const isAdminClient = isAdmin && adminClient.test(headers['user-agent'] ?? '')
+    if (!isAdminClient && (isVirtualHost || (await hasBucket()))) return s3(request)
+    const refusal = isAdmin
+      ? notImplemented("MinIO's admin API", 'Use the command "holdfast" or its console')
+      : notImplemented("MinIO's metrics", 'See "holdfast help monitoring"')
+    return answerOf({ status: refusal.status, body: errorXml(refusal, { id: '' }) }, {})
+  }
+  return (request) => {
+    const match = route.exec(request.target)
+    return match === null ? s3(request) : answer(request, match[1] !== undefined)
+  }
+}

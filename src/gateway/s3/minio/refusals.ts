@@ -1,0 +1,51 @@
+/**
+ * The additions of MinIO to S3 that Holdfast lacks.
+ *
+ * Invariant: an addition is refused exactly where the plain S3 operation would give another result. Elsewhere it is
+ * ignored, as MinIO ignores it. Otherwise `DELETE ?minio-inventory` would delete a bucket.
+ */
+
+import { S3Error } from '../../../core/s3/errors.ts'
+import type { HeaderValues, RequestHead } from '../../../core/s3/request/head.ts'
+
+type Request = Pick<RequestHead, 'method' | 'bucket' | 'key' | 'query'>
+
+/** They select another operation on a bucket. On an object, they are an application's own parameters. */
+const bucketParameter = /^(minio-|qos(-metrics)?$|replication-(check|metrics|reset))/
+/** They change what a write stores. */
+const writeHeader = /^x-minio-(source-(?!proxy-request)|replication-|meta-)/
+
+export function notImplemented(what: string, advice: string): S3Error {
+  return new S3Error('NotImplemented', `Holdfast does not implement ${what}. ${advice}.`)
+}
+
+/** Reads a flag as Go does. */
+export function isSet(value: string | undefined): boolean {
+  return value !== undefined && /^(1|t|true)$/i.test(value)
+}
+
+function checkParameters({ method, key, query }: Request): void {
+  if (key !== '') {
+    if (query.has('lambdaArn') && (method === 'GET' || method === 'POST')) throw notImplemented("MinIO's object lambda", 'Transform the object in the application')
+    return
+  }
+  const name = [...query.keys()].find((one) => bucketParameter.test(one))
+  if (name !== undefined) throw notImplemented(`MinIO's ?${name}`, 'Manage the bucket with the command "holdfast"')
+}
+
+/** Throws NotImplemented. */
+export function refuseMinioExtensions(request: Request, headers: HeaderValues): void {
+  const { method, key, query } = request
+  if (method === 'OPTIONS' || request.bucket === '') return
+  if (query.size > 0 && method !== 'HEAD') checkParameters(request)
+  if (headers['x-amz-rdma-token'] !== undefined) throw notImplemented('RDMA', 'Send the content over HTTP')
+  if (method === 'GET' || method === 'HEAD') {
+    if (headers['x-minio-extract'] !== 'true' || !(key || query.get('prefix'))?.includes('.zip/')) return
+    throw notImplemented("MinIO's reading inside ZIP files", 'Download the whole file')
+  }
+  if (key === '') return
+  for (const name in headers) {
+    if (writeHeader.test(name) && headers[name] !== '')
+      throw notImplemented(`MinIO's header ${name}`, 'Use x-amz-meta-* for metadata, and "holdfast migrate" to keep times and ETags')
+  }
+}

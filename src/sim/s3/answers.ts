@@ -20,6 +20,8 @@ export interface Answer {
   readonly status: number
   readonly headers?: HttpHeaders
   readonly body?: Uint8Array
+  /** It has no Content-Length. */
+  readonly isChunked?: boolean
 }
 
 export function xmlAnswer({ markup }: Xml, status = 200): Answer {

@@ -40,6 +40,9 @@ export function md5Of(crypto: Crypto, bytes: Uint8Array): Uint8Array {
 
 export class MemoryBucket {
   versioning: 'Enabled' | 'Suspended' | undefined
+  /** Gets the number of versions so far, and the time. Default: a random id. */
+  versionIdOf: ((count: number, timeMs: number) => string) | undefined
+  #count = 0
   /** Documents by their query parameter, such as `lifecycle` or `policy`. */
   readonly settings: Map<string, string> = new Map()
   /** Unfinished multipart uploads by their id. */
@@ -64,8 +67,10 @@ export class MemoryBucket {
             etag: `${md5(fromHex(body.map(md5).join('')) as Uint8Array)}-${body.length}`,
             partSizes: body.map((part) => part.length),
           }
-    const versionId = this.versioning === 'Enabled' ? `v-${toHex(entropy.bytes(12))}` : 'null'
-    const made = { key, versionId, isDeleteMarker: false, modifiedMs: Math.floor(clock.wallMs()), headers: {} }
+    const modifiedMs = Math.floor(clock.wallMs())
+    const newId = (): string => this.versionIdOf?.(++this.#count, modifiedMs) ?? `v-${toHex(entropy.bytes(12))}`
+    const versionId = this.versioning === 'Enabled' ? newId() : 'null'
+    const made = { key, versionId, isDeleteMarker: false, modifiedMs, headers: {} }
     const version = { ...made, ...content, ...fields }
     this.remove(key, version.versionId)
     this.#keys.set(key, [version, ...this.versionsOf(key)])

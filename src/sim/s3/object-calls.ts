@@ -81,6 +81,7 @@ function answerForVersion(version: MemoryVersion, request: MemoryRequest): Answe
       ? unlocked
       : xmlAnswer(root('LegalHold', element('Status', legalHoldStatus(legalHold))))
   }
+  if (query.has('attributes')) return errorAnswer(501, 'NotImplemented')
   if (!query.has('acl')) return read(version, request)
   const owner = element('ID', 'owner')
   const grant = element('Grant', [element('Grantee', owner), element('Permission', 'FULL_CONTROL')])

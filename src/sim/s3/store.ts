@@ -12,6 +12,7 @@ import { type Answer, errorAnswer, httpTime, type MemoryRequest, xmlAnswer } fro
 import { answerBucketCall } from './bucket-calls.ts'
 import { MemoryBucket, type MemoryEnv } from './bucket.ts'
 import { answerObjectCall } from './object-calls.ts'
+import type { Profile } from './profiles/profile.ts'
 
 export type Fault =
   /** An error response, without any effect. The status may be 200. */
@@ -49,6 +50,7 @@ export class MemoryS3 {
   skewMs = 0
   /** False: it ignores a request to encrypt. */
   encrypts = true
+  profile: Profile = (request, { plain }) => plain(request)
   /** Sees every request, and chooses its fault. */
   intercept: (request: MemoryRequest) => Fault | undefined = () => undefined
   readonly buckets: Map<string, MemoryBucket> = new Map()
@@ -91,10 +93,11 @@ export class MemoryS3 {
     if (answer === undefined || fault?.kind === 'lose-response') {
       throw new StoreError('UNAVAILABLE', 'the connection failed (ECONNRESET)')
     }
-    const { status, headers, body = emptyBytes } = answer
+    const { status, headers, body = emptyBytes, isChunked } = answer
+    const length = isChunked === true ? undefined : { 'content-length': String(body.length) }
     return {
       status,
-      headers: { ...headers, 'content-length': String(body.length), date: httpTime(clock.wallMs() + this.skewMs) },
+      headers: { ...headers, ...length, date: httpTime(clock.wallMs() + this.skewMs) },
       body: piecesOf(request.method === 'HEAD' ? emptyBytes : body, fault),
       discard: () => undefined,
     }
@@ -118,6 +121,10 @@ export class MemoryS3 {
     }
     const bucket = this.buckets.get(request.bucket)
     if (bucket === undefined) return errorAnswer(404, 'NoSuchBucket')
+    return this.profile(request, { bucket, pageSize: this.pageSize, plain: (seen) => this.#plainAnswer(bucket, seen) })
+  }
+
+  #plainAnswer(bucket: MemoryBucket, request: MemoryRequest): Answer {
     if (request.key === '') return answerBucketCall(bucket, request, this.pageSize)
     const { 'x-amz-server-side-encryption': _ignored, ...others } = request.headers
     return answerObjectCall(this.#env, bucket, this.encrypts ? request : { ...request, headers: others })

@@ -1,29 +1,15 @@
-/** The HttpClient port over node:http, with connections that are kept open. No proxy variable applies. */
+/** The HttpClient port over node:http, with connections that are kept open. */
 
-import { type ClientRequest, type IncomingMessage, Agent as PlainAgent, request as plainRequest } from 'node:http'
-import { Agent as TlsAgent, request as tlsRequest } from 'node:https'
-import { urlToHttpOptions } from 'node:url'
+import type { ClientRequest, IncomingMessage } from 'node:http'
 import { onAbort } from '../../base/async/on-abort.ts'
-import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
-import type { HttpHeaders, HttpRequest, HttpResponse, OpenHttpClient } from '../../ports/http/client.ts'
+import { asStoreError, StoreError } from '../../model/errors.ts'
+import type { HttpHeaders, HttpResponse, OpenHttpClient } from '../../ports/http/client.ts'
+import { failureOf, HttpRoute } from './http-route.ts'
 
-/** Below the 5 s after which many servers close an idle connection. */
-const idleMs = 4000
 /** A server that refuses a large body closes the connection, and its reason is lost unless the body waits. */
 const askFirstBytes = 2 ** 20
 /** Not every server answers `Expect`. */
 const askFirstMs = 1000
-const unconnected = /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EMFILE|ENFILE)$/
-
-function failureOf(error: NodeJS.ErrnoException): StoreError {
-  if (isStoreError(error)) return error
-  const code = error.code ?? error.name
-  if (/CERT|SIGNATURE|^ERR_(TLS|SSL)_|^EPROTO$/.test(code)) {
-    return new StoreError('TLS_FAILED', `TLS failed (${code}): check the URL's scheme and the CA`)
-  }
-  const outcome = unconnected.test(code) ? 'definite' : 'unknown'
-  return new StoreError('UNAVAILABLE', `the connection failed (${code})`, { outcome })
-}
 
 function sendBody(request: ClientRequest, body: readonly Uint8Array[], asksFirst: boolean): void {
   const write = (): void => {
@@ -66,7 +52,9 @@ function exchange(request: ClientRequest, stallMs: number, signal: AbortSignal):
       // Given the error, a socket whose response has just ended would emit it with no listener left.
       request.destroy()
     }
-    const stopListening = onAbort(signal, () => end(asStoreError(signal.reason, 'send a request')))
+    const abort = (): void => end(asStoreError(signal.reason, 'send a request'))
+    const stopListening = onAbort(signal, abort)
+    if (signal.aborted) abort()
     request.once('socket', (socket) => {
       let isOpen = true
       const onIdle = (): void => {
@@ -106,35 +94,27 @@ function exchange(request: ClientRequest, stallMs: number, signal: AbortSignal):
 }
 
 export const openHttpClient: OpenHttpClient = ({ ca, stallMs }) => {
-  const options = { keepAlive: true, timeout: idleMs }
-  const [plain, tls] = [new PlainAgent(options), new TlsAgent({ ...options, ca })]
-  let last = { origin: '', address: {} }
-  const open = ({ method, origin, target: path, headers }: HttpRequest): ClientRequest => {
-    if (origin !== last.origin) {
-      const { hostname, port } = urlToHttpOptions(new URL(origin))
-      last = { origin, address: { hostname, port } }
-    }
-    const common = { ...last.address, method, path, headers }
-    return origin.startsWith('https:')
-      ? tlsRequest({ ...common, agent: tls })
-      : plainRequest({ ...common, agent: plain })
-  }
+  /** By origin. A client serves one store, which may have a host name for each bucket. */
+  const routes = new Map<string, HttpRoute>()
   return {
     send: async (given, signal) => {
       if (signal.aborted) throw asStoreError(signal.reason, 'send a request')
-      const { body } = given
+      const { method, origin, target: path, body } = given
       const bytes = body?.reduce((sum, piece) => sum + piece.length, 0) ?? 0
       // With `Expect`, Node writes the headers as UTF-8, which changes every byte above 0x7f.
       const asksFirst = bytes > askFirstBytes && !/[\x80-\xff]/.test(Object.values(given.headers).join(''))
       const framing = body && { 'content-length': String(bytes), ...(asksFirst && { expect: '100-continue' }) }
-      const request = open(framing ? { ...given, headers: { ...given.headers, ...framing } } : given)
-      const response = exchange(request, stallMs, signal)
-      sendBody(request, body ?? [], asksFirst)
-      return await response
+      const headers = framing ? { ...given.headers, ...framing } : given.headers
+      const route = routes.get(origin) ?? new HttpRoute(origin, { ca })
+      routes.set(origin, route)
+      return await route.send({ method, path, headers, isRepeatable: method === 'GET' || method === 'HEAD' }, (request) => {
+        const response = exchange(request, stallMs, signal)
+        sendBody(request, body ?? [], asksFirst)
+        return response
+      })
     },
     close: () => {
-      plain.destroy()
-      tls.destroy()
+      for (const route of routes.values()) route.close()
     },
   }
 }

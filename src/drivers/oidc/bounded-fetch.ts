@@ -1,23 +1,17 @@
 /** The HTTP client of `openid-client`. Unlike `fetch`, it takes a CA and limits the size of an answer. */
 
-import { type IncomingMessage, request as plainRequest } from 'node:http'
-import { request as tlsRequest } from 'node:https'
 import type { CustomFetch } from 'openid-client'
 import { isProviderUrl } from '../../model/roles/rules.ts'
+import { askProvider } from '../http/provider-request.ts'
 
 const bytesMax = 256 * 1024
 
-/** `ca` is PEM text that replaces the default CAs. No redirect is followed, and no proxy variable applies. */
+/** `ca` is PEM text that replaces the default CAs. No redirect is followed. */
 export function boundedFetch(ca: string | undefined): CustomFetch {
   return async (url, { method, headers, body, signal }) => {
     if (!isProviderUrl(url)) throw new Error('it names an endpoint without HTTPS')
-    const request = url.startsWith('https:') ? tlsRequest : plainRequest
-    const response = await new Promise<IncomingMessage>((resolve, reject) => {
-      request(url, { agent: false, ca, method, headers, signal }, resolve)
-        .on('error', reject)
-        .once('close', () => reject(new Error('the connection closed without a response')))
-        .end(body instanceof URLSearchParams ? body.toString() : undefined)
-    })
+    const form = body instanceof URLSearchParams ? body.toString() : undefined
+    const response = await askProvider(url, { ca, method, headers, signal, body: form })
     const pieces: Buffer[] = []
     let bytes = 0
     for await (const piece of response as AsyncIterable<Buffer>) {

@@ -1,21 +1,16 @@
-/** Gets one small document of a provider. No proxy variable applies. */
+/** Gets one small document of a provider. */
 
-import { type IncomingMessage, get as plainGet } from 'node:http'
-import { get as tlsGet } from 'node:https'
+import type { IncomingMessage } from 'node:http'
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import type { DocumentRequest } from '../../ports/security/web-identity.ts'
+import { askProvider } from '../http/provider-request.ts'
 
 const headers = { accept: 'application/json, application/jwk-set+json', 'user-agent': 'holdfast' }
 
 export async function fetchDocument({ url, ca, bytesMax, signal }: DocumentRequest): Promise<string> {
-  const get = url.startsWith('https:') ? tlsGet : plainGet
   let response: IncomingMessage | undefined
   try {
-    response = await new Promise<IncomingMessage>((resolve, reject) => {
-      get(url, { agent: false, ca, headers, signal }, resolve)
-        .on('error', reject)
-        .once('close', () => reject(new StoreError('UNAVAILABLE', 'the connection closed without a response')))
-    })
+    response = await askProvider(url, { ca, headers, signal })
     if (response.statusCode !== 200) throw new StoreError('UNAVAILABLE', `HTTP status ${response.statusCode}`)
     const pieces: Buffer[] = []
     let bytes = 0
@@ -26,10 +21,9 @@ export async function fetchDocument({ url, ca, bytesMax, signal }: DocumentReque
     }
     return Buffer.concat(pieces).toString()
   } catch (error) {
-    if (signal.aborted) throw new StoreError('UNAVAILABLE', 'no answer in time')
-    throw isStoreError(error)
-      ? error
-      : new StoreError('UNAVAILABLE', (error as NodeJS.ErrnoException).code ?? 'no answer')
+    if (isStoreError(error)) throw new StoreError('UNAVAILABLE', error.message)
+    const cause = signal.aborted ? 'no answer in time' : (error as NodeJS.ErrnoException).code
+    throw new StoreError('UNAVAILABLE', cause ?? 'no answer')
   } finally {
     response?.destroy()
   }

@@ -13,6 +13,8 @@ export interface HttpPoster {
    * when the signal aborts. No message holds the URL's credentials, path or query.
    */
   post(headers: Readonly<Record<string, string>>, body: Uint8Array, signal: AbortSignal): Promise<number>
+  /** Words that name the proxy at the end of a message. Empty or absent for a direct connection. */
+  readonly via?: string
   /** Closes the connections. */
   close(): void
 }

@@ -66,9 +66,9 @@ export class Sender {
     try {
       const status = await poster.post(headers, utf8(body), scope.signal)
       if (status >= 200 && status < 300) return undefined
-      return `the receiver answered ${status}${status >= 300 && status < 400 ? ', and redirects are not followed' : ''}`
+      return `the receiver answered ${status}${poster.via ?? ''}${status >= 300 && status < 400 ? ', and redirects are not followed' : ''}`
     } catch (error) {
-      if (scope.signal.aborted) return `the receiver did not answer within ${timeoutMs / 1000} s`
+      if (scope.signal.aborted) return `the receiver did not answer within ${timeoutMs / 1000} s${poster.via ?? ''}`
       return `the receiver is unreachable: ${asStoreError(error, 'post an event').message}`
     } finally {
       scope.close()

@@ -7,6 +7,7 @@ import { isStoreError } from '../../model/errors.ts'
 import type { AlertEnv } from './ports.ts'
 
 const errorLengthMax = 300
+const noAnswer = `no answer within ${alertLimits.sendMs / 1000} s`
 
 export interface Sent {
   readonly isDelivered: boolean
@@ -32,7 +33,10 @@ async function transmit(
   try {
     const status = await poster.post({ 'content-type': type, 'user-agent': 'holdfast' }, utf8(body), signal)
     const isDelivered = status >= 200 && status < 300
-    return { isDelivered, error: isDelivered ? '' : `the receiver answered with HTTP status ${status}` }
+    return { isDelivered, error: isDelivered ? '' : `the receiver answered with HTTP status ${status}${poster.via ?? ''}` }
+  } catch (error) {
+    if (signal.aborted) return { isDelivered: false, error: `${noAnswer}${poster.via ?? ''}`.slice(0, errorLengthMax) }
+    throw error
   } finally {
     poster.close()
   }
@@ -47,7 +51,7 @@ export async function send(env: AlertEnv, settings: AlertTargetSettings, message
   } catch (cause) {
     // Any other error may quote the URL.
     const reason = isStoreError(cause) ? cause.message : `the request failed (${(cause as Error).name})`
-    const error = limit.signal.aborted ? `no answer within ${alertLimits.sendMs / 1000} s` : reason
+    const error = limit.signal.aborted ? noAnswer : reason
     return { isDelivered: false, error: error.replace(/[^ -~]+/g, ' ').slice(0, errorLengthMax) }
   } finally {
     timer.cancel()

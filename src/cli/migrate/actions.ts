@@ -131,7 +131,7 @@ export async function start(
       }
       const { job, answer } = await waitForAnswer(operator, asked, watcher.show).finally(() => watcher.end())
       const parkedVersions = await parkedOf(operator, job)
-      const next = `${name} is read-only and keeps catching up. Stop the source's writers, then run "holdfast migrate finish ${name}", which adds locks and settings.`
+      const next = statusOf(job).isOffSiteCopy ? `${name} is read-only until you run "holdfast migrate finish ${name}".` : `${name} is read-only and keeps catching up. Stop the source's writers, then run "holdfast migrate finish ${name}", which adds locks and settings.`
       const lines = [
         `${name}: ${showPass(answer)}`,
         ...showParked(parkedVersions, answer.tally.parked),

@@ -13,6 +13,8 @@ function withSource(command: Command): Command {
   return command
     .option('--aws-profile <name>', "AWS profile with the source's key (default: AWS_ACCESS_KEY_ID, then AWS_PROFILE)")
     .option('--remote-ca <file>', "CA of the source's certificate (default: the system's)")
+    .option('--restore', 'the source is an off-site copy: take none of its settings (default: if it holds a copy)')
+    .option('--no-restore', 'the source is an ordinary bucket, even if it holds a copy')
     .option('--concurrency <n>', `versions at once (default: ${migrationLimits.concurrencyDefault})`)
 }
 

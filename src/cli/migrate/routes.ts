@@ -14,6 +14,7 @@ import { pemText } from '../replication/remote.ts'
 export interface SourceFlags {
   readonly from?: string
   readonly all?: boolean
+  readonly restore?: boolean
   readonly awsProfile?: string
   readonly remoteCa?: string
   readonly concurrency?: string
@@ -49,7 +50,8 @@ export async function chooseRoutes(
   if (bucket !== undefined) checkBucketName(bucket)
   const { credentials, region } = readAwsKey(flags.awsProfile, environmentOf(run.surroundings))
   const ca = flags.remoteCa === undefined ? undefined : pemText(flags.remoteCa)
-  const source = { origin: url.origin, bucket: url.bucket, prefix: url.prefix || undefined, region, ca }
+  const restore = flags.restore === undefined ? undefined : flags.restore ? 'versions' : 'no'
+  const source: Route['source'] = { origin: url.origin, bucket: url.bucket, prefix: url.prefix || undefined, region, ca, restore }
   if (flags.all !== true) return [{ source, credentials, bucket: bucket ?? url.bucket }]
   const names = await sourceBuckets(operator, { source, credentials })
   if (names.length === 0)

@@ -16,6 +16,8 @@ export interface SourceEntry
   readonly remote: { readonly versionId: string | undefined; readonly etag: string }
   /** Its metadata was read for the id and time that an off-site copy carries. */
   readonly isIdentified?: boolean | undefined
+  /** A restore has made its id, because the original had none. */
+  readonly hasNewId?: boolean | undefined
   readonly storageClass?: string | undefined
 }
 
@@ -71,10 +73,11 @@ export function differingAspects(source: VersionFacts, copy: VersionFacts): Aspe
   return (Object.keys(isSame) as Aspect[]).filter((aspect) => !isSame[aspect])
 }
 
-export function isSameEntry(one: SourceEntry, other: SourceEntry): boolean {
+/** `listed` is as the source lists it. `entry` may have the time of its original. */
+export function isSameEntry(listed: SourceEntry, entry: SourceEntry): boolean {
   return (
-    one.remote.versionId === other.remote.versionId &&
-    one.modifiedMs === other.modifiedMs &&
-    one.s3Etag === other.s3Etag
+    listed.remote.versionId === entry.remote.versionId &&
+    listed.remote.etag === entry.remote.etag &&
+    (entry.isIdentified === true || listed.modifiedMs === entry.modifiedMs)
   )
 }

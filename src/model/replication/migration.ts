@@ -3,10 +3,18 @@
 import type { ErrorCode } from '../errors.ts'
 import type { S3Endpoint } from './s3-address.ts'
 
+/**
+ * How an off-site copy is restored: with all its `versions`, or only its `current` objects if the key may not read versions.
+ * With `no`, the source is an ordinary bucket whatever it holds.
+ */
+export type Restore = 'versions' | 'current' | 'no'
+
 export interface MigrationSource extends S3Endpoint {
   readonly bucket: string
   /** Only the keys with this prefix move, and they lose it. */
   readonly prefix?: string | undefined
+  /** Undefined: it is an ordinary bucket, unless a pass finds a copy in it. */
+  readonly restore?: Restore | undefined
 }
 
 export interface MigrationRequest {

@@ -3,7 +3,7 @@
 import type { Credentials } from '../../model/access/security.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { FlowProgress, Job, JobName } from '../../model/replication/jobs.ts'
-import type { MigrationSource, MigrationSpec, MigrationState } from '../../model/replication/migration.ts'
+import type { MigrationSource, MigrationSpec, MigrationState, Restore } from '../../model/replication/migration.ts'
 
 export function migrationName(bucket: string): JobName {
   return { kind: 'migration', name: bucket }
@@ -28,6 +28,10 @@ export function specOf(job: Job): MigrationSpec {
 
 export function stateOf(job: Job): MigrationState {
   return parsed(job.state, 'state', job) as MigrationState
+}
+
+export function restoreOf(job: Job): Restore | undefined {
+  return specOf(job).source.restore ?? (stateOf(job).isOffSiteCopy ? 'versions' : undefined)
 }
 
 export function credentialsOf(job: Job, secret: string | undefined): Credentials {

@@ -61,6 +61,7 @@ class MigrationRun {
           new Source({
             reader,
             bucket: spec.source.bucket,
+            restore: spec.source.restore,
             isOffSiteCopy: this.#state.isOffSiteCopy,
             hasDirectoryOrder: this.#state.hasDirectoryOrder,
             signal: own,

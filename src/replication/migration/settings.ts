@@ -9,6 +9,7 @@ import {
 } from '../../core/migration/settings.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import type { BucketConfig } from '../../model/objects/bucket-config.ts'
+import type { Loss } from '../../model/replication/migration.ts'
 import type { Site } from '../copy/types.ts'
 import type { Source } from './source.ts'
 
@@ -17,16 +18,35 @@ export interface Refused {
   readonly why: string
 }
 
+/** The settings of a bucket that holds an off-site copy are for the copy. Its expiry would delete the restored objects. */
+async function lossesOfRestore(source: Source): Promise<Loss[]> {
+  const losses: Loss[] = [
+    {
+      what: 'bucket settings and locks',
+      why: 'the source holds an off-site copy, which does not have those of the original: set them again. To take those of the source, start with --no-restore',
+    },
+  ]
+  if (source.restore === 'current') {
+    losses.push({
+      what: 'older versions and deleted objects, if the store keeps any',
+      why: 'the key needs s3:ListBucketVersions, s3:GetObjectVersion and s3:GetObjectVersionTagging for them',
+    })
+  }
+  const why = await source.denialOfTags()
+  return why === undefined ? losses : [...losses, { what: 'tags, if there are any', why }]
+}
+
 /** Throws PERMISSION_DENIED if a setting that protects versions cannot be read, because that does not mean "none". */
 export async function sourceSettings(
   source: Source,
   names: { readonly from: string; readonly to: string },
   which: 'first' | 'all',
 ): Promise<Translated> {
+  if (source.restore !== undefined) return { config: {}, losses: which === 'all' ? await lossesOfRestore(source) : [] }
   const found = await source.settings(which === 'first' ? firstSettings : [...readSettings, 'policy'])
   for (const name of firstSettings) {
     const one = found[name]
-    if (one?.state === 'denied') throw new StoreError('PERMISSION_DENIED', one.reason)
+    if (one?.state === 'denied') throw new StoreError('PERMISSION_DENIED', `${one.reason}, or add --restore if the source is an off-site copy`)
   }
   return translateSettings({ ...found, isMinio: which === 'all' && (await source.isMinio()) }, names)
 }

@@ -5,7 +5,7 @@
  */
 
 import type { SourceSettings } from '../../core/migration/settings.ts'
-import { type SourceEntry, storedHeadersOf, type VersionFacts } from '../../core/migration/versions.ts'
+import { isSameEntry, type SourceEntry, storedHeadersOf, type VersionFacts } from '../../core/migration/versions.ts'
 import type { ListedVersion } from '../../core/s3/client/listing.ts'
 import type { ObjectHead } from '../../core/s3/client/object-head.ts'
 import { splitOrigin } from '../../core/s3/client/origin.ts'
@@ -13,9 +13,9 @@ import type { RemotePart } from '../../core/s3/client/parts.ts'
 import type { BucketSetting, Found } from '../../core/s3/client/settings.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import { nullVersionId } from '../../model/objects/attributes.ts'
-import type { PassCursor, SourceTraits } from '../../model/replication/migration.ts'
+import type { PassCursor, Restore, SourceTraits } from '../../model/replication/migration.ts'
 import type { VersionName } from '../../sdk/api/replication/replica-types.ts'
-import type { Download, ObjectName, ReadOptions, S3Reader } from '../s3/reader.ts'
+import type { Download, ListOptions, ObjectName, ReadOptions, S3Reader } from '../s3/reader.ts'
 import { completed, latePrefixes } from './directory-order.ts'
 import { identified } from './off-site.ts'
 
@@ -27,7 +27,7 @@ export class TraitsFound extends StoreError {
   readonly traits: SourceTraits
 
   constructor(traits: SourceTraits) {
-    super('CHANGED', 'the source needs another kind of listing: run "holdfast migrate start", which finds it')
+    super('CHANGED', traits.isOffSiteCopy ? 'the source holds an off-site copy: add --restore or --no-restore' : 'the source needs another kind of listing: run "holdfast migrate start", which finds it')
     this.traits = traits
   }
 }
@@ -35,6 +35,8 @@ export class TraitsFound extends StoreError {
 export interface SourceParts extends SourceTraits {
   readonly reader: S3Reader
   readonly bucket: string
+  /** It implies `isOffSiteCopy`. With that set to false, a copy is listed without reading its metadata. */
+  readonly restore?: Restore | undefined
   readonly signal: AbortSignal
 }
 
@@ -70,7 +72,18 @@ export class Source {
   #hasTags = true
 
   constructor(parts: SourceParts) {
-    this.#parts = parts
+    const { restore, isOffSiteCopy = restore !== undefined } = parts
+    this.#parts = { ...parts, isOffSiteCopy: isOffSiteCopy && restore !== 'no' }
+  }
+
+  /** Undefined unless the source is read as an off-site copy. */
+  get restore(): Restore | undefined {
+    return this.#parts.isOffSiteCopy ? (this.#parts.restore ?? 'versions') : undefined
+  }
+
+  #versions(options: Omit<ListOptions, 'signal'>): ReturnType<S3Reader['versions']> {
+    const { reader, bucket, restore, signal } = this.#parts
+    return reader[restore === 'current' ? 'objects' : 'versions'](bucket, { ...options, signal })
   }
 
   readonly #fail = (thrown: unknown): never => {
@@ -80,9 +93,8 @@ export class Source {
   }
 
   async *#listed(range: { prefix?: string; after?: string | undefined; afterVersionId?: string | undefined }) {
-    const { reader, bucket, signal } = this.#parts
     try {
-      for await (const page of reader.versions(bucket, { ...range, signal })) yield page.map(entryOf)
+      for await (const page of this.#versions(range)) yield page.map(entryOf)
     } catch (error) {
       this.#fail(error)
     }
@@ -126,8 +138,12 @@ export class Source {
 
   /** Rejects unless the source answers, so that an outage is not blamed on one object. */
   async probe(): Promise<void> {
-    const { reader, bucket, signal } = this.#parts
-    await reader.versions(bucket, { pageSize: 1, signal }).next().catch(this.#fail)
+    await this.#versions({ pageSize: 1 }).next().catch(this.#fail)
+  }
+
+  /** It reads no version, so one that cannot be read does not fail it. */
+  stillLists(entry: SourceEntry): Promise<boolean> {
+    return new Source({ ...this.#parts, isOffSiteCopy: false }).lists(entry.key, (one) => isSameEntry(one, entry))
   }
 
   /** Whether a new listing of the key has an entry like this. True if the key has too many versions to tell. */
@@ -154,8 +170,10 @@ export class Source {
     return this.lists(key, (entry) => entry.versionId === versionId)
   }
 
-  #options({ remote }: SourceEntry): ReadOptions {
-    return { signal: this.#parts.signal, ifMatch: remote.etag, checksums: true }
+  #options({ key, size, remote }: SourceEntry): ReadOptions {
+    const options = { signal: this.#parts.signal, ifMatch: remote.etag, checksums: true }
+    // MinIO lists an encrypted folder with another ETag than it serves. The size, which `bytes` checks, proves its content.
+    return size === 0 && key.endsWith('/') ? { ...options, ifMatch: undefined } : options
   }
 
   async head(entry: SourceEntry, partNumber?: number): Promise<ObjectHead> {
@@ -204,7 +222,7 @@ export class Source {
 
   /** Without the lock. It costs a request only if the version has tags. */
   async facts(entry: SourceEntry, head: ObjectHead): Promise<VersionFacts> {
-    const { origin, metadata } = splitOrigin(head.metadata, head.size)
+    const { origin, metadata } = this.#parts.restore === 'no' ? { origin: undefined, metadata: head.metadata } : splitOrigin(head.metadata, head.size)
     if (origin !== undefined && !this.#parts.isOffSiteCopy) throw new TraitsFound({ isOffSiteCopy: true })
     if (origin !== undefined && entry.isIdentified !== true) {
       throw new SourceError('UNAVAILABLE', 'the version id in its metadata could not be read with the listing')
@@ -215,14 +233,13 @@ export class Source {
         `the source cannot send ${head.missingMetadata} of its metadata entries`,
       )
     }
-    // The parts of an off-site copy are not those of the original.
-    const isOwnChecksum = entry.s3Etag === entry.remote.etag || head.checksum?.type === 'FULL_OBJECT'
     return {
       contentType: head.contentType || 'application/octet-stream',
       metadata,
       headers: storedHeadersOf(head),
-      checksum: isOwnChecksum ? head.checksum : undefined,
-      isEncrypted: head.encryption !== undefined,
+      // A rule sends no checksum, so that of a copy is the store's own.
+      checksum: origin === undefined ? head.checksum : undefined,
+      isEncrypted: origin?.isEncrypted ?? head.encryption !== undefined,
       tags: (head.tagCount ?? 0) > 0 ? await this.#countedTags(entry) : undefined,
     }
   }
@@ -233,6 +250,7 @@ export class Source {
     const head = await this.head(entry)
     const facts = await this.facts(entry, head)
     const tags = head.tagCount === undefined ? await this.#tags(entry) : facts.tags
+    if (this.restore !== undefined) return { ...facts, tags }
     if (!hasLocks) return { ...facts, tags, retention: head.retention, legalHold: head.legalHold }
     const name = nameOf(entry)
     const retention = head.retention ?? valueOf(await reader.retention(bucket, name, { signal }).catch(this.#fail))
@@ -255,7 +273,20 @@ export class Source {
     if (!this.#hasTags) return undefined
     const found = await reader.tags(bucket, nameOf(entry), { signal }).catch(this.#fail)
     if (found.state === 'unsupported') this.#hasTags = false
-    return valueOf(found)
+    // The key of a rule needs no right to tags. A restore reports that as a loss.
+    return this.restore !== undefined && found.state !== 'set' ? undefined : valueOf(found)
+  }
+
+  /** Why the key may not read the tags of the first object, if it may not. */
+  async denialOfTags(): Promise<string | undefined> {
+    const { reader, bucket, signal } = this.#parts
+    for await (const page of this.pages()) {
+      const entry = page.find(({ isDeleteMarker }) => !isDeleteMarker)
+      if (entry === undefined) continue
+      const tags = await reader.tags(bucket, nameOf(entry), { signal }).catch(() => undefined)
+      return tags?.state === 'denied' ? tags.reason : undefined
+    }
+    return undefined
   }
 
   isMinio(): Promise<boolean> {

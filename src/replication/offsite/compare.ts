@@ -11,8 +11,8 @@ import type { Destination } from './destination.ts'
 
 const md5 = /^[0-9a-f]{32}$/
 
-export function originOf({ modifiedMs, size, versionId, s3Etag }: ReplicaVersion): Origin {
-  return { modifiedMs, size, versionId, etag: s3Etag }
+export function originOf({ modifiedMs, size, versionId, s3Etag, isEncrypted }: ReplicaVersion): Origin {
+  return { modifiedMs, size, versionId, etag: s3Etag, isEncrypted }
 }
 
 /** Undefined for an object that no rule wrote. */

@@ -73,6 +73,11 @@ export class Rig extends MigrationRun {
     this.source.settings.set('object-lock', `<ObjectLockConfiguration>${enabled}${rule}</ObjectLockConfiguration>`)
   }
 
+  /** For a test that counts the requests of a pass: `start` then takes no sample to look for an off-site copy. */
+  get unsampled(): Partial<NewMigration> {
+    return { source: { ...this.route.source, restore: 'no' } }
+  }
+
   /** No pass runs unless the test asks for one. */
   start(settings: Partial<NewMigration> = {}): ReturnType<typeof startMigration> {
     return startMigration(this.operator, { ...this.route, intervalMs: 3_600_000, ...settings })

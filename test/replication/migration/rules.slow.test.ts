@@ -17,7 +17,7 @@ describe('the rules of a migration', () => {
       rig.put('a', 'new')
       rig.source.put('parts', parts)
       rig.source.delete('a')
-      await rig.pass()
+      await rig.pass(rig.unsampled)
       const reads = rig.requests.filter(isRead)
       expect(
         reads.filter(({ key }) => key === 'a'),

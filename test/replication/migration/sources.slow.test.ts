@@ -61,7 +61,7 @@ describe('a migration with bad input', () => {
       let cuts = 0
       rig.fault = (request) =>
         isRead(request) && (request.key === 'never' || ++cuts <= 2) ? { kind: 'cut-body' } : undefined
-      expect(await rig.pass()).to.include({ copied: 1, parked: 1 })
+      expect(await rig.pass(rig.unsampled)).to.include({ copied: 1, parked: 1 })
       const ranges = rig.requests.filter(({ key }) => key === 'cut').map(({ headers }) => headers['range'])
       expect(ranges).to.deep.equal([undefined, 'bytes=500-999', 'bytes=750-999'])
       expect(await rig.parked()).to.match(/^never: .*cut short/)
@@ -152,7 +152,7 @@ describe('the passes of a migration', () => {
       rig.fault = ({ query }) =>
         query.get('version-id-marker') === slow && ++listings === 1 ? { kind: 'slow', delayMs: 600_000 } : undefined
       let last: MigrationStatus | undefined
-      const passing = rig.pass({}, (status) => (last = status))
+      const passing = rig.pass(rig.unsampled, (status) => (last = status))
       while (last?.done?.versions !== 1001 || last.secondsLeft === null) await rig.sleep(200)
       expect(last.total).to.deep.equal({ versions: 1300, bytes: 0 })
       expect(last.secondsLeft).to.be.closeTo(299 / last.perSecond!.versions, 0.01)
@@ -218,7 +218,7 @@ describe('the passes of a migration', () => {
         send('a', 1)
         expect((await rig.finish()).equal).to.equal(true)
         expect(await current('a')).to.deep.equal(['0000000000000001', 1000, '1', {}, 0])
-        expect(await versionsIn(rig.store, rig.bucket)).to.have.length(rig.source.versions().length)
+        expect(await versionsIn(rig.store, rig.bucket)).to.have.length(versioning ? 3 : 2)
         expect(await rig.verify(true)).to.deep.equal([])
       }),
     )

@@ -17,15 +17,18 @@ export interface Origin {
   readonly etag: string
   /** The object's label. Absent for STANDARD. The copy's own class is the store's choice. */
   readonly storageClass?: string | undefined
+  /** The store may encrypt all copies, or none. Release 0.4 did not record it. */
+  readonly isEncrypted?: boolean | undefined
 }
 
 type Metadata = Readonly<Record<string, string>>
 
 /** Replaces an entry that the object already has. */
 export function withOrigin(metadata: Metadata, origin: Origin): Metadata {
-  const { modifiedMs, size, versionId, etag, storageClass } = origin
-  const text = `1/${modifiedMs}/${size}/${uriEncode(versionId)}/${uriEncode(etag)}`
-  return { ...metadata, [originEntry]: storageClass === undefined ? text : `${text}/${storageClass}` }
+  const { modifiedMs, size, versionId, etag, storageClass, isEncrypted } = origin
+  const encryption = isEncrypted === undefined ? undefined : isEncrypted ? 'e' : 'p'
+  const fields = [1, modifiedMs, size, uriEncode(versionId), uriEncode(etag), storageClass, encryption]
+  return { ...metadata, [originEntry]: fields.filter((field) => field !== undefined).join('/') }
 }
 
 /**
@@ -33,13 +36,13 @@ export function withOrigin(metadata: Metadata, origin: Origin): Metadata {
  * an object of another size, gives no origin and stays in the metadata.
  */
 export function splitOrigin(all: Metadata, size: number): { origin: Origin | undefined; metadata: Metadata } {
-  const at = /^1\/(\d{1,15})\/(\d{1,15})\/([^/]+)\/([^/]+)(?:\/([A-Z_]+))?(?:\/|$)/.exec(all[originEntry] ?? '')
+  const at = /^1\/(\d{1,15})\/(\d{1,15})\/([^/]+)\/([^/]+)(?:\/([A-Z_]+))?(?:\/([ep]))?(?:\/|$)/.exec(all[originEntry] ?? '')
   if (at === null || Number(at[2]) !== size) return { origin: undefined, metadata: all }
   try {
     const [versionId, etag] = [decodeURIComponent(at[3] as string), decodeURIComponent(at[4] as string)]
     const metadata = Object.fromEntries(Object.entries(all).filter(([name]) => name !== originEntry))
     return {
-      origin: { modifiedMs: Number(at[1]), size, versionId, etag, ...(at[5] && { storageClass: at[5] }) },
+      origin: { modifiedMs: Number(at[1]), size, versionId, etag, ...(at[5] && { storageClass: at[5] }), ...(at[6] && { isEncrypted: at[6] === 'e' }) },
       metadata,
     }
   } catch {

@@ -3,12 +3,12 @@
 import type { Credentials } from '../../../model/access/security.ts'
 import { isStoreError, StoreError } from '../../../model/errors.ts'
 import type { Job } from '../../../model/replication/jobs.ts'
-import type { MigrationSource, MigrationSpec, SourceTraits } from '../../../model/replication/migration.ts'
+import type { MigrationSource, MigrationSpec } from '../../../model/replication/migration.ts'
 import type { Store } from '../../../sdk/api/types.ts'
 import type { S3Env } from '../../s3/connection.ts'
 import { withReader } from '../connect.ts'
-import { credentialsOf, migrationName, specOf } from '../job.ts'
-import { Source } from '../source.ts'
+import { credentialsOf, migrationName, restoreOf, specOf } from '../job.ts'
+import { Source, type SourceParts } from '../source.ts'
 
 export interface Operator {
   readonly store: Store
@@ -26,10 +26,10 @@ export interface Route {
 export function withSource<T>(
   { env, signal }: Operator,
   { source, credentials }: Route,
-  work: (open: (options?: SourceTraits & { signal?: AbortSignal }) => Source) => Promise<T>,
+  work: (open: (options?: Partial<SourceParts>) => Source) => Promise<T>,
 ): Promise<T> {
   return withReader(env, source, credentials, (reader) =>
-    work((options) => new Source({ reader, bucket: source.bucket, signal, ...options })),
+    work((options) => new Source({ reader, bucket: source.bucket, restore: source.restore, signal, ...options })),
   )
 }
 
@@ -56,7 +56,7 @@ export async function isPaired({ store, signal }: Operator, job: Job): Promise<b
 /** With the key that the job stores. */
 export async function routeOf({ store, signal }: Operator, job: Job): Promise<Route> {
   const credentials = credentialsOf(job, await store.admin.jobs.secret(job, { signal }))
-  return { source: specOf(job).source, credentials, bucket: job.bucket }
+  return { source: { ...specOf(job).source, restore: restoreOf(job) }, credentials, bucket: job.bucket }
 }
 
 /** The replicator restarts its run, and continues at its cursor. */

@@ -14,8 +14,8 @@ import { attempt } from '../pass/attempts.ts'
 import { withPool } from '../pass/pool.ts'
 import { sourceSettings } from '../settings.ts'
 import { findMigration, type Operator, orUndefined, type Route, withSource } from './operator.ts'
+import { recognized } from './restore.ts'
 import { checkDestination, checkSameSource } from './start.ts'
-import { seemsOffSiteCopy } from './verify.ts'
 
 export interface BucketPlan {
   readonly bucket: string
@@ -70,15 +70,16 @@ async function destinationOf(operator: Operator, route: Route): Promise<Pick<Buc
   }
 }
 
-export function planBucket(operator: Operator, route: Route, options: PlanOptions): Promise<BucketPlan> {
+export async function planBucket(operator: Operator, given: Route, options: PlanOptions): Promise<BucketPlan> {
   const { env } = operator
+  const route = await recognized(operator, given)
   return withSource(operator, route, async (open) => {
     await open().probe()
     const { config, losses } = await sourceSettings(open(), { from: route.source.bucket, to: route.bucket }, 'all')
     const size = { versions: 0, markers: 0, bytes: 0 }
     const counter = new LossCounter()
     await withPool(env.clock, { size: options.concurrency, signal: operator.signal }, async ({ add, signal }) => {
-      const source = open({ hasDirectoryOrder: true, signal })
+      const source = open({ isOffSiteCopy: false, hasDirectoryOrder: true, signal })
       for await (const entry of source.entries()) {
         size.versions++
         size.markers += Number(entry.isDeleteMarker)
@@ -97,7 +98,7 @@ export function planBucket(operator: Operator, route: Route, options: PlanOption
       bucket: route.bucket,
       source: sourceName(route.source),
       ...size,
-      isOffSiteCopy: await seemsOffSiteCopy(open()),
+      isOffSiteCopy: open().restore !== undefined,
       settings: Object.keys(config),
       losses: [...losses, ...lossesOfAll],
       versionLosses: counter.losses,

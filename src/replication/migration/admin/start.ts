@@ -12,9 +12,10 @@ import {
 } from '../../../model/replication/migration.ts'
 import { isMigrationPeer, migrationPeer } from '../../../model/replication/pairing.ts'
 import { withReader } from '../connect.ts'
-import { flowOf, migrationName, sourceName, specOf } from '../job.ts'
-import { applyFirst, sourceSettings, applyEach } from '../settings.ts'
+import { flowOf, migrationName, restoreOf, sourceName, specOf } from '../job.ts'
+import { applyEach, applyFirst, sourceSettings } from '../settings.ts'
 import { changeSpec, findMigration, isPaired, type Operator, orUndefined, type Route, withSource } from './operator.ts'
+import { recognized } from './restore.ts'
 import { createPairedJob, UnconfirmedJob } from '../../jobs/create.ts'
 
 export interface NewMigration extends Route {
@@ -115,16 +116,17 @@ async function create(operator: Operator, wanted: NewMigration, hadFeed: boolean
 /** For a bucket that has a migration from this source, it asks for another pass. `losses` are those of the settings. */
 export async function startMigration(
   operator: Operator,
-  wanted: NewMigration,
+  given: NewMigration,
 ): Promise<{ job: Job; losses: readonly Loss[] }> {
   const { store, signal } = operator
-  const { bucket } = wanted
+  const { bucket } = given
   checkBucketName(bucket)
+  const running = await findMigration(operator, bucket)
+  const wanted = await recognized(operator, given, running && restoreOf(running))
   const { config, losses } = await withSource(operator, wanted, async (open) => {
     await open().probe()
     return sourceSettings(open(), { from: wanted.source.bucket, to: bucket }, 'all')
   })
-  const running = await findMigration(operator, bucket)
   if (running !== undefined) {
     checkSameSource(running, wanted)
     return { job: await restart(operator, running, wanted), losses }

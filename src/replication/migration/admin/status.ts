@@ -6,7 +6,7 @@ import { asStoreError, StoreError } from '../../../model/errors.ts'
 import type { Job } from '../../../model/replication/jobs.ts'
 import type { Amount, EndedPass, Pass } from '../../../model/replication/migration.ts'
 import { sleep } from '../../../sdk/call/scope.ts'
-import { specOf, stateOf } from '../job.ts'
+import { restoreOf, specOf, stateOf } from '../job.ts'
 import { findMigration, type Operator } from './operator.ts'
 
 export interface MigrationStatus {
@@ -47,7 +47,7 @@ function stateName(job: Job, error: string, pass: Pass | undefined): MigrationSt
 }
 
 export function statusOf(job: Job): MigrationStatus {
-  const { pass, last, total, progress, copied, isOffSiteCopy } = stateOf(job)
+  const { pass, last, total, progress, copied } = stateOf(job)
   const error = job.flows[0]?.error ?? ''
   const state = stateName(job, error, pass)
   const perSecond = state === 'copying' || state === 'proving' ? progress?.perSecond : undefined
@@ -67,7 +67,7 @@ export function statusOf(job: Job): MigrationStatus {
       bytes: copied.bytes + (pass?.tally.copiedBytes ?? 0),
     },
     parked: Math.max(job.notes.parked.count, last?.tally.parked ?? 0, pass?.tally.parked ?? 0),
-    isOffSiteCopy: isOffSiteCopy === true,
+    isOffSiteCopy: (restoreOf(job) ?? 'no') !== 'no',
   }
 }
 

@@ -6,8 +6,8 @@ import { compareListings, type Present } from '../pass/compare.ts'
 import { hasSameBytes, inspect, type InspectParts } from '../pass/inspect.ts'
 import { withPool } from '../pass/pool.ts'
 import { sourceSettings } from '../settings.ts'
-import { TraitsFound, type Source } from '../source.ts'
 import { type Operator, type Route, withSource } from './operator.ts'
+import { recognized } from './restore.ts'
 
 export interface Difference {
   readonly key: string
@@ -36,25 +36,14 @@ export interface Verified {
   locksDue: number
 }
 
-const sampledMax = 16
-
-/** Looks at the first few objects. A copy in which those carry nothing is found by a later one. */
-export async function seemsOffSiteCopy(source: Source): Promise<boolean> {
-  for await (const page of source.pages()) {
-    const sample = page.filter(({ isDeleteMarker }) => !isDeleteMarker).slice(0, sampledMax)
-    const results = await Promise.allSettled(sample.map(async (entry) => source.facts(entry, await source.head(entry))))
-    return results.some((result) => result.status === 'rejected' && result.reason instanceof TraitsFound)
-  }
-  return false
-}
-
 async function differencesOf(parts: InspectParts, step: Present, deep: boolean): Promise<Difference['kind'][]> {
   const { aspects } = await inspect(parts, step)
   return deep && !(await hasSameBytes(parts, step)) ? [...aspects, 'bytes'] : aspects
 }
 
-export function verifyMigration(operator: Operator, route: Route, options: VerifyOptions): Promise<Verified> {
+export async function verifyMigration(operator: Operator, given: Route, options: VerifyOptions): Promise<Verified> {
   const { store, env } = operator
+  const route = await recognized(operator, given, options.isOffSiteCopy ? 'versions' : undefined)
   const destination = { store, bucket: route.bucket }
   const result: Verified = { versions: 0, bytes: 0, differences: 0, locksDue: 0 }
   const report = (
@@ -77,9 +66,8 @@ export function verifyMigration(operator: Operator, route: Route, options: Verif
   }
   return withSource(operator, route, async (open) => {
     const { config } = await sourceSettings(open(), { from: route.source.bucket, to: route.bucket }, 'first')
-    const isOffSiteCopy = options.isOffSiteCopy || (await seemsOffSiteCopy(open()))
     await withPool(env.clock, { size: options.concurrency, signal: operator.signal }, async ({ add, signal }) => {
-      const source = open({ isOffSiteCopy, hasDirectoryOrder: true, signal })
+      const source = open({ hasDirectoryOrder: true, signal })
       const parts = { source, destination, hasLocks: config.objectLock !== undefined, crypto: env.crypto, signal }
       const sides = { entries: source.entries(), destination, cursor: undefined, clock: env.clock, signal }
       for await (const step of compareListings(sides)) {

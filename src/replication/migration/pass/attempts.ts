@@ -1,7 +1,7 @@
 /** Decides whether a failure concerns one version or the whole migration. */
 
 import { Backoff } from '../../../base/backoff.ts'
-import { isSameEntry, type SourceEntry } from '../../../core/migration/versions.ts'
+import type { SourceEntry } from '../../../core/migration/versions.ts'
 import { asStoreError, type ErrorCode, type StoreError } from '../../../model/errors.ts'
 import { sleep } from '../../../sdk/call/scope.ts'
 import type { JobEnv } from '../../jobs/types.ts'
@@ -30,6 +30,11 @@ function reasonOf({ code, message }: StoreError): string {
   return needsKey ? `it seems to be encrypted with a customer key (SSE-C): ${message}` : message
 }
 
+function assumeListed(error: unknown): true {
+  if (error instanceof SourceError) return true
+  throw error
+}
+
 /** Rejects if the source or this cluster fails as a whole. `entry` is the listed version that `work` reads, if any. */
 export async function attempt<T>(
   { env, source, signal }: AttemptParts,
@@ -48,7 +53,8 @@ export async function attempt<T>(
       }
       await source.probe()
       const mayHaveChanged = entry !== undefined && (error.code === 'NOT_FOUND' || error.code === 'CHANGED')
-      if (mayHaveChanged && !(await source.lists(entry.key, (one) => isSameEntry(one, entry))))
+      // The source has just answered, so a listing that fails concerns only this key.
+      if (mayHaveChanged && !(await source.stillLists(entry).catch(assumeListed)))
         return { kind: 'changed' }
       if (attempts >= (attemptsMax[error.code] ?? 1)) return { kind: 'failed', reason: reasonOf(error) }
       backoff ??= new Backoff(backoffLimits)

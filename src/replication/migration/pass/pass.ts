@@ -84,9 +84,13 @@ class PassRun {
     const { config } = await sourceSettings(source, { from: spec.source.bucket, to: destination.bucket }, 'first')
     const has = await applyFirst(destination, config, signal)
     // The source may enable versioning during the pass, and an off-site copy carries ids without it.
-    let enabling: Promise<unknown> | undefined
-    const needVersioning = async (): Promise<void> => {
-      if (has.versioning === undefined) await (enabling ??= applyFirst(destination, { versioning: 'Enabled' }, signal))
+    let current = Promise.resolve(has)
+    const needVersioning: StepParts['needVersioning'] = async (versioning) => {
+      if (config.versioning !== undefined) return
+      current = current.then((one) =>
+        one.versioning === 'Enabled' || one.versioning === versioning ? one : applyFirst(destination, { versioning }, signal),
+      )
+      await current
     }
     return {
       ...this.#parts,

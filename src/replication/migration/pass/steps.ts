@@ -15,7 +15,7 @@ export interface StepParts extends CopyParts, InspectParts, AttemptParts {
   readonly pass: Pick<Pass, 'kind' | 'number'>
   readonly parked: ParkedNotes
   /** Resolves when the bucket can hold version ids and delete markers. */
-  readonly needVersioning: () => Promise<void>
+  readonly needVersioning: (versioning: 'Enabled' | 'Suspended') => Promise<void>
 }
 
 type Result = Partial<Tally>
@@ -25,7 +25,8 @@ const emptySource =
 
 async function copy(parts: StepParts, step: Missing): Promise<Result> {
   const { entry } = step
-  if (entry.isDeleteMarker || entry.versionId !== nullVersionId) await parts.needVersioning()
+  // A restored bucket whose original had no versioning keeps the older copies, and makes no further versions.
+  if (entry.isDeleteMarker || entry.versionId !== nullVersionId) await parts.needVersioning(entry.hasNewId ? 'Suspended' : 'Enabled')
   const wasReread = await copyVersion(parts, step)
   return { copied: 1, copiedBytes: entry.size, reread: Number(wasReread) }
 }

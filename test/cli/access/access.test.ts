@@ -56,7 +56,7 @@ describe('access commands of the command line', () => {
     for (const line of ['user ls', 'user ls --json', 'key ls', 'key ls ann --json']) {
       expect(await ok(line)).not.to.contain(first.secretAccessKey)
     }
-    expect(await fails(`key revoke ${first.secretAccessKey}`, 2, /no access key has this id/)).not.to.contain(
+    expect(await fails(`key revoke ${first.secretAccessKey}`, 3, /no access key has this id/)).not.to.contain(
       first.secretAccessKey,
     )
     await ok(`key revoke ${first.accessKeyId}`)

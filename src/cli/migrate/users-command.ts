@@ -14,13 +14,16 @@ function resultText({ dryRun, names }: ImportUsersResult): string {
     present: 'found',
     skipped: dryRun ? 'would skip' : 'skipped',
   }
-  const linesOf = ({ kind, name, outcome, renamedTo, notes }: ImportedName): string[] => [
-    `${verbs[outcome]} ${kind} ${name}${renamedTo === undefined ? '' : ` as ${renamedTo}`}`,
+  const update = dryRun ? 'would update' : 'updated'
+  const updates = names.filter((one) => one.updated === true).length
+  const linesOf = ({ kind, name, outcome, updated, renamedTo, notes }: ImportedName): string[] => [
+    `${updated === true ? update : verbs[outcome]} ${kind} ${name}${renamedTo === undefined ? '' : ` as ${renamedTo}`}`,
     ...notes.map((note) => `  ${note}`),
   ]
   const totals = Object.entries(verbs).map(
-    ([outcome, verb]) => `${verb} ${names.filter((one) => one.outcome === outcome).length}`,
+    ([outcome, verb]) => `${verb} ${names.filter((one) => one.outcome === outcome && one.updated !== true).length}`,
   )
+  if (updates > 0) totals.push(`${update} ${updates}`)
   return [...names.flatMap(linesOf).map(showName), `${dryRun ? 'dry run: ' : ''}${totals.join(', ')}`].join('\n')
 }
 

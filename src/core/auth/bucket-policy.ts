@@ -49,7 +49,7 @@ export function parseBucketPolicy(bucket: string, document: string): BucketPolic
   const json = readJson(document)
   const body = isObject(json) ? json['Statement'] : undefined
   const sources = body === undefined ? [] : itemsOf(body, 'Statement')
-  const { statements: plain, readsObject } = compilePolicy(policyName, json, ['Principal', 'NotPrincipal'])
+  const { statements: plain, ...compiled } = compilePolicy(policyName, json, ['Principal', 'NotPrincipal'])
   const named = plain.map((statement, i) => {
     const place = sources[i]?.[1] ?? 'Statement'
     checkScope(statement, bucket, place)
@@ -68,7 +68,7 @@ export function parseBucketPolicy(bucket: string, document: string): BucketPolic
     const principals = statement.actions.size === 0 ? [] : [...written, ...bound]
     return { ...statement, withAccount, principals: new Set(principals.map(({ name }) => name)) }
   })
-  return { name: policyName, statements, readsObject, isPublic: statements.some(isPublic) }
+  return { ...compiled, statements, isPublic: statements.some(isPublic) }
 }
 
 /** A stored policy that only a newer binary can parse may hold a Deny, so it denies everything. */
@@ -82,18 +82,19 @@ export function parseStoredBucketPolicy(bucket: string, document: string): Bucke
   }
 }
 
-/** `user` is undefined for an anonymous caller. */
+/** `user` is undefined for an anonymous caller. MinIO applies a bucket's policy to no other. */
 export function namesCaller(
-  { principals, exceptPrincipals, withAccount }: BucketStatement,
+  { principals, exceptPrincipals, withAccount, isMinio }: BucketStatement,
   user: string | undefined,
 ): boolean {
+  if (isMinio === true) return user === undefined
   if (user !== undefined && withAccount?.has(user) === false) return true
   return (principals.has(everyone) || (user !== undefined && principals.has(user))) !== exceptPrincipals
 }
 
 /** The principals that the policy may allow to put an object. */
 export function writersOf({ statements }: BucketPolicy): string[] {
-  const allows = statements.filter(({ effect, actions }) => effect === 'Allow' && actions.has('s3:PutObject'))
+  const allows = statements.filter(({ effect, actions, isMinio }) => effect === 'Allow' && isMinio !== true && actions.has('s3:PutObject'))
   return [...new Set(allows.flatMap(({ principals }) => [...principals]))]
 }
 

@@ -157,7 +157,7 @@ function parseOperator(name: string, place: string): (key: string, listed: Liste
   }
 }
 
-function membersOf(value: Json | undefined, place: string, what: string): [string, Json][] {
+export function membersOf(value: Json | undefined, place: string, what: string): [string, Json][] {
   if (!isObject(value)) refusePolicy(place, `expected an object of ${what}`)
   return Object.entries(value) as [string, Json][]
 }

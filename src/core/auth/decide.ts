@@ -8,11 +8,11 @@
 import { isSameUser } from '../../model/access/acl.ts'
 import { nullVersionId, type ObjectAttributes, type Owner, type Tags } from '../../model/objects/attributes.ts'
 import { type BucketPolicy, namesCaller } from './bucket-policy.ts'
-import { evaluate, isAllowed } from './evaluate.ts'
+import { evaluate, hasMinio, isAllowed } from './evaluate.ts'
 import { type BucketRules, ownershipAllows } from './ownership.ts'
 import type { Policy } from './policy.ts'
 import { maySeeBucket } from './reach.ts'
-import { type AccessRequest, clusterResource, type Context } from './request.ts'
+import { type AccessRequest, allBucketsResource, bucketResource, clusterResource, type Context } from './request.ts'
 
 export interface Subject {
   /** Undefined for an anonymous caller. */
@@ -45,7 +45,17 @@ export function readsObject({ policies, scope }: Subject, bucket: BucketRules | 
   return bucket?.policy?.readsObject === true || scope?.readsObject === true || policies.some((one) => one.readsObject)
 }
 
-export function decide(subject: Subject, asked: AccessRequest, { bucket, object }: Target): boolean {
+export function decide(subject: Subject, asked: AccessRequest, target: Target): boolean {
+  if (subject.scope?.isMinio !== true || asked.action !== 's3:ListBucketVersions' || asked.effect?.partOf !== undefined) {
+    return decideOnce(subject, asked, target)
+  }
+  // MinIO takes either action, but the key and its user must allow the same one.
+  return [asked.action, 's3:ListBucket'].some((action) =>
+    decideOnce(subject, { ...asked, effect: { ...asked.effect, partOf: { action } } }, target),
+  )
+}
+
+function decideOnce(subject: Subject, asked: AccessRequest, { bucket, object }: Target): boolean {
   let request = readsObject(subject, bucket) ? withObject(asked, object?.()) : asked
   if (request.action === 's3:DeleteObject' && bucket?.versioning === 'Suspended') {
     // The delete marker replaces the null version, which a concurrent put can create.
@@ -111,19 +121,41 @@ function mayRepair(
  * True if lists and hints may show the bucket's name: the user owns it, its own policies reach it, or the bucket's
  * policy or ACL gives it a right by name. A bucket that is open to everyone is not listed for everyone.
  */
-export function seesBucket(
-  { user, policies, scope }: Subject,
-  name: string,
-  bucket: BucketRules,
-  context: Context,
-): boolean {
-  if (scope !== undefined && !maySeeBucket([scope], name, context)) return false
+export function seesBucket(subject: Subject, name: string, bucket: BucketRules, context: Context): boolean {
+  const { user, policies, scope } = subject
+  if (isFromMinio(subject) && isListedByMinio(subject, name, context)) return true
+  if (scope !== undefined && (scope.isMinio === true || !maySeeBucket([scope], name, context))) return false
   if (user !== undefined && isSameUser(user, bucket.owner)) return true
-  if (maySeeBucket(policies, name, context)) return true
+  if (maySeeBucket(withoutMinio(policies), name, context)) return true
   if (user === undefined) return false
   const isNamedInAcl = bucket.acl?.some(({ grantee }) => typeof grantee === 'object' && isSameUser(grantee, user))
   const isNamedInPolicy = bucket.policy?.statements.some(
     ({ effect, principals }) => effect === 'Allow' && principals.has(user.name),
   )
   return isNamedInAcl === true || (isNamedInPolicy === true && !isRestricted(bucket))
+}
+
+/** True if a policy in MinIO's dialect binds the caller. */
+export function isFromMinio({ policies, scope }: Subject): boolean {
+  return scope?.isMinio === true || hasMinio(policies)
+}
+
+function withoutMinio(policies: readonly Policy[]): Policy[] {
+  return policies.filter(({ isMinio }) => isMinio !== true)
+}
+
+function isListedByMinio(subject: Subject, name: string, context: Context): boolean {
+  const ofTop = { resource: bucketResource(name), context: { ...context, 's3:prefix': '', 's3:delimiter': '/' } }
+  return [
+    { action: 's3:ListAllMyBuckets', resource: allBucketsResource, context },
+    { action: 's3:ListBucket', ...ofTop },
+    { action: 's3:GetBucketLocation', ...ofTop },
+  ].some((request) => decide(subject, request, {}))
+}
+
+/** An owner has every right in its bucket. MinIO gives the creator none, so its policies create buckets without an owner. */
+export function ownerOfNewBucket({ user, policies }: Subject, name: string, context: Context): Owner | undefined {
+  if (!hasMinio(policies)) return user
+  const request = { action: 's3:CreateBucket', resource: bucketResource(name), context }
+  return isAllowed(withoutMinio(policies), request) ? user : undefined
 }

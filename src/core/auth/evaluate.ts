@@ -5,6 +5,7 @@
 
 import { forbids } from './deny/forbids.ts'
 import { statementsIn } from './identity/omitted-claims.ts'
+import { evaluateMinio } from './minio/evaluate.ts'
 import { matches } from './pattern.ts'
 import type { Policy, Statement } from './policy.ts'
 import { type AccessRequest, clusterResource, type Context } from './request.ts'
@@ -27,11 +28,18 @@ function applies(statement: Statement, { action, resource, context }: AccessRequ
   )
 }
 
+export function hasMinio(policies: readonly Policy[]): boolean {
+  return policies.some(({ isMinio }) => isMinio === true)
+}
+
 export function evaluate(policies: readonly Policy[], request: AccessRequest): Decision {
   let decision = noMatch
+  const ofMinio = hasMinio(policies) ? evaluateMinio(policies, request) : undefined
+  if (ofMinio?.statement.effect === 'Deny') return { reason: 'explicit-deny', ...ofMinio }
+  if (ofMinio !== undefined) decision = { reason: 'allowed', ...ofMinio }
   for (const { name, statements } of policies) {
     for (const statement of statementsIn(statements, request.context)) {
-      if (statement.effect === 'Allow' && decision !== noMatch) continue
+      if (statement.isMinio === true || (statement.effect === 'Allow' && decision !== noMatch)) continue
       if (!(statement.effect === 'Deny' ? forbids : applies)(statement, request)) continue
       if (statement.effect === 'Deny') return { reason: 'explicit-deny', policy: name, statement }
       decision = { reason: 'allowed', policy: name, statement }

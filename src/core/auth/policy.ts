@@ -10,6 +10,7 @@ import { type ActionEntry, actionWarning, parseAction } from './foreign/actions.
 import { settleKeys } from './foreign/keys.ts'
 import { isOtherService } from './foreign/names.ts'
 import { isObject, itemsOf, type Json, type JsonObject, readJson, refusePolicy } from './json.ts'
+import { parseMinioClauses } from './minio/clauses.ts'
 import { type Pattern, parsePattern, variablesOf } from './pattern.ts'
 import { arnPrefix, clusterResource, webhookArnPrefix } from './request.ts'
 import { credentialActions, knownActions } from './vocabulary.ts'
@@ -33,6 +34,8 @@ export interface Statement {
   readonly warnings: readonly string[]
   /** See `needsVersionFour`. */
   readonly isExtended: boolean
+  /** It has the meaning that it has in MinIO, and minio/evaluate.ts judges it. */
+  readonly isMinio?: boolean
   /** The statement as written, for explaining a decision. */
   readonly source: JsonObject
 }
@@ -42,11 +45,18 @@ export interface Policy {
   readonly statements: readonly Statement[]
   /** A condition or variable uses the tags or the version id of the existing object, so a decision must look the object up. */
   readonly readsObject: boolean
+  /** It has `minioVersion`. */
+  readonly isMinio?: boolean
+  /** For a key of MinIO's root user, which has another user here: the name that conditions and variables see. */
+  readonly rootUser?: string | undefined
 }
 
+/** Selects MinIO's dialect. Tools that edit a policy keep its version, but drop an unknown element. */
+export const minioVersion = '2012-10-17-minio'
 const currentVersion = '2012-10-17'
 /** In AWS, this version reads variables as literal text. */
 const firstVersion = '2008-10-17'
+const top = 'the top level'
 const statementElements = ['Sid', 'Effect', 'Action', 'NotAction', 'Resource', 'NotResource', 'Condition']
 
 /** Throws INVALID_ARGUMENT. */
@@ -57,7 +67,7 @@ export function parsePolicy(name: string, document: string): Policy {
 
 /** Like `parsePolicy`, for a document that is already read. The caller parses the statements' `further` elements. */
 export function compilePolicy(name: string, document: Json, further: readonly string[] = []): Policy {
-  const top = 'the top level'
+  if (isObject(document) && document['Version'] === minioVersion) return compileMinio(name, document, further)
   // MinIO writes `ID`.
   const idName = isObject(document) && 'ID' in document ? 'ID' : 'Id'
   const {
@@ -78,6 +88,26 @@ export function compilePolicy(name: string, document: Json, further: readonly st
     .map(([value, at]) => parseStatement(elementsOf(value, at, known), at))
     .map((one) => (idName === 'ID' ? { ...one, isExtended: true } : one))
   return { name, statements, readsObject: /s3:(ExistingObjectTag\/|VersionId)/i.test(JSON.stringify(body)) }
+}
+
+/** True if the statement of a bucket policy has the principal `*`. */
+export function isForEveryone({ Principal: principal }: JsonObject): boolean {
+  return [isObject(principal) ? principal['AWS'] : principal].flat().includes('*')
+}
+
+/** MinIO has no meaning for a bucket's statement about named users, so such a statement has the usual one. */
+function compileMinio(name: string, document: JsonObject, further: readonly string[]): Policy {
+  const { RootUser: root, Statement: body } = elementsOf(document, top, ['Version', 'Id', 'ID', 'RootUser', 'Statement'])
+  const statements = itemsOf(body ?? refusePolicy(top, 'Statement is missing'), 'Statement').map(([value, at]): Statement => {
+    const source = elementsOf(value, at, [...statementElements, ...further])
+    if (further.includes('Principal') && !isForEveryone(source)) return parseStatement(source, at)
+    const effect = effectOf(source, at)
+    const clauses = parseMinioClauses(source, at)
+    const unused = { actionGroups: [], onAnyResource: [], lackingKeys: [] }
+    return { ...clauses, ...unused, effect, variables: variablesIn(clauses), isExtended: true, isMinio: true, source }
+  })
+  const rootUser = root === undefined ? undefined : textAt(root, 'RootUser')
+  return { name, statements, readsObject: /ObjectTag(\/|Keys)|s3:VersionId/i.test(JSON.stringify(body)), isMinio: true, rootUser }
 }
 
 /** True if a binary below cluster version 4 cannot parse the policy, and so would deny everything to its users. */
@@ -116,10 +146,18 @@ function eitherOf(source: JsonObject, name: string, place: string): { negated: b
   return { negated: plain === undefined, items: items.map(([value, at]) => [textAt(value, at), at]) }
 }
 
-function parseStatement(source: JsonObject, place: string): Statement {
-  const { Sid: sid, Effect: effect, Condition: condition } = source
+function effectOf({ Sid: sid, Effect: effect }: JsonObject, place: string): Statement['effect'] {
   if (sid !== undefined) textAt(sid, `${place}.Sid`)
-  if (effect !== 'Allow' && effect !== 'Deny') refusePolicy(`${place}.Effect`, 'expected "Allow" or "Deny"')
+  return effect === 'Allow' || effect === 'Deny' ? effect : refusePolicy(`${place}.Effect`, 'expected "Allow" or "Deny"')
+}
+
+function variablesIn({ resources, conditions }: Pick<Statement, 'resources' | 'conditions'>): string[] {
+  return [...new Set([...resources.flatMap(variablesOf), ...conditions.flatMap((one) => one.variables.flat())])]
+}
+
+function parseStatement(source: JsonObject, place: string): Statement {
+  const { Condition: condition } = source
+  const effect = effectOf(source, place)
   const isAllow = effect === 'Allow'
   const { items, negated } = eitherOf(source, 'Action', place)
   const entries = items.map(([text, at]) => parseAction(text, at, isAllow))
@@ -146,7 +184,7 @@ function parseStatement(source: JsonObject, place: string): Statement {
     ...settled,
     ...(isVoid || (isAllow && exceptsForeign) ? coveredActions([], true, false) : covered),
     effect,
-    variables: [...new Set([...resources.flatMap(variablesOf), ...conditions.flatMap((one) => one.variables.flat())])],
+    variables: variablesIn({ resources, conditions }),
     warnings: [
       ...foreign.flatMap((entry) => actionWarning(entry, isAllow, negated)),
       ...(needsResource ? resource.warnings : []),

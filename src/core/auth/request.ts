@@ -13,6 +13,14 @@ export interface AccessRequest {
   readonly resource: string
   readonly context: Context
   readonly effect?: Effect | undefined
+  /** Undefined for a native call. Only MinIO's dialect reads it. */
+  readonly sent?: Sent | undefined
+}
+
+/** An S3 request as the client sent it. The names of headers are in lower case. */
+export interface Sent {
+  readonly headers: Readonly<Record<string, string | undefined>>
+  readonly query: ReadonlyMap<string, string>
 }
 
 /** What a request does beyond its action and context, so that a Deny holds on every route (deny/forbids.ts). */
@@ -33,6 +41,8 @@ export interface Effect {
   readonly needsNoAllow?: boolean
   /** It sets up a background job. The bucket's policy does not forbid that to those who may replace the policy. */
   readonly isDelegated?: boolean
+  /** The check that MinIO makes in place of this one, such as `s3:PutObject` for the tags of a put. */
+  readonly partOf?: { readonly action: string; readonly resource?: string; readonly actions?: readonly string[] | undefined } | undefined
 }
 
 export const arnPrefix = 'arn:aws:s3:::'
@@ -61,6 +71,7 @@ export function objectResource(bucket: string, key: string): string {
 
 export interface CallFacts {
   readonly user?: { readonly name: string; readonly number: number } | undefined
+  readonly accessKeyId?: string | undefined
   /** The claims of a role's session, by their names in the token. */
   readonly claims?: Context | undefined
   /** The names of the caller's groups. */
@@ -79,13 +90,16 @@ export const nativeTransport = { isTls: true, tlsVersion: '1.3' } as const
 /** Among a session's claims and in a context: the condition keys whose values are unknown. No policy can name it. */
 export const omittedKeys = 'omitted'
 
+/** In a context: the key's id is its user's name, so MinIO would not call it a service account. No policy can name it. */
+export const ownKey = 'ownKey'
+
 const claimKeys: ReadonlyMap<string, string> = new Map([
   ...policyClaims.map((claim) => [claim, `jwt:${claim}`] as const),
   [omittedKeys, omittedKeys],
 ])
 
 /** The keys that every request has. A listing adds `s3:prefix`, `s3:delimiter` and `s3:max-keys`. */
-export function contextOf({ user, claims, groups, sourceIp, isTls, tlsVersion, nowMs }: CallFacts): Context {
+export function contextOf({ user, accessKeyId, claims, groups, sourceIp, isTls, tlsVersion, nowMs }: CallFacts): Context {
   const context: Record<string, Context[string]> = {
     'aws:username': user?.name,
     'aws:userid': user === undefined ? undefined : String(user.number),
@@ -97,6 +111,7 @@ export function contextOf({ user, claims, groups, sourceIp, isTls, tlsVersion, n
     'aws:EpochTime': String(Math.floor(nowMs / 1000)),
   }
   if (groups !== undefined && groups.length > 0) context['aws:groups'] = groups
+  if (user !== undefined && user.name === accessKeyId) context[ownKey] = 'true'
   if (claims === undefined) return context
   for (const claim in claims) {
     const key = claimKeys.get(claim)

@@ -5,6 +5,8 @@ import { checkBucketChange } from '../../model/objects/check-settings.ts'
 import type { Loss } from '../../model/replication/migration.ts'
 import { type BucketStatement, everyone, parseBucketPolicy } from '../auth/bucket-policy.ts'
 import { type JsonObject, readJson } from '../auth/json.ts'
+import { importBucketPolicy } from '../auth/minio/documents.ts'
+import { lossesOf } from '../auth/minio/losses.ts'
 import { readCors } from '../s3/buckets/cors-xml.ts'
 import { readLifecycleRule } from '../s3/buckets/lifecycle-xml.ts'
 import { readObjectLock, readOwnership, readPublicAccessBlock } from '../s3/buckets/settings-xml.ts'
@@ -22,6 +24,8 @@ export type SourceSettings = Partial<Record<BucketSetting, Found<XmlElement>>> &
 export interface Translated {
   readonly config: BucketConfig
   readonly losses: readonly Loss[]
+  /** For a cluster below version 5, which refuses a policy in MinIO's dialect. */
+  readonly plainPolicy?: string | undefined
 }
 
 const withoutCounterpart: Partial<Record<BucketSetting, string>> = {
@@ -43,6 +47,7 @@ export const readSettings: readonly BucketSetting[] = [
 
 class Translation {
   config: BucketConfig = {}
+  plainPolicy: string | undefined
   readonly losses: Loss[] = []
 
   lose(what: string, why: string): void {
@@ -132,7 +137,7 @@ const translators: Partial<Record<BucketSetting, (into: Translation, document: X
     into.keep('the public access block', () => ({ publicAccessBlock: readPublicAccessBlock(document) })),
 }
 
-/** MinIO ignores such a statement, and a user of any other store may have a namesake here. */
+/** A user of another store may have a namesake here. */
 function allowsByName({ effect, principals, source }: BucketStatement): boolean {
   return effect === 'Allow' && (!principals.has(everyone) || /aws:user(name|id)/i.test(JSON.stringify(source)))
 }
@@ -161,6 +166,19 @@ function keepPolicy(into: Translation, text: string, { from, to }: BucketNames, 
   })
 }
 
+function keepMinioPolicy(into: Translation, text: string, names: BucketNames): void {
+  const plain = new Translation()
+  keepPolicy(plain, text, names)
+  into.plainPolicy = plain.config.policy
+  into.keep('the bucket policy', () => {
+    const { policy, dropped } = importBucketPolicy(text, names.from, names.to)
+    if (dropped > 0) into.lose('what the bucket policy says about named users', 'MinIO never applies it: use a grant or a policy')
+    if (policy === undefined) return {}
+    for (const why of lossesOf(parseBucketPolicy(names.to, policy))) into.lose('a part of the bucket policy', why)
+    return { policy }
+  })
+}
+
 interface BucketNames {
   readonly from: string
   readonly to: string
@@ -172,7 +190,8 @@ export function translateSettings(found: SourceSettings, names: BucketNames): Tr
     const one = found[name]
     if (one?.state === 'denied') into.lose(`the setting ${name}, if there is one`, one.reason)
     if (one?.state !== 'set') continue
-    if (typeof one.value === 'string') keepPolicy(into, one.value, names, found.publicAccessBlock)
+    if (typeof one.value === 'string' && found.isMinio === true) keepMinioPolicy(into, one.value, names)
+    else if (typeof one.value === 'string') keepPolicy(into, one.value, names, found.publicAccessBlock)
     else if (name !== 'policy') {
       translators[name]?.(into, one.value)
       const why = withoutCounterpart[name]

@@ -39,12 +39,13 @@ function usedHeaders({ headers, query }: RequestFacts): RequestFacts['headers'] 
 
 export function requestContext(
   request: RequestFacts,
-  caller: Pick<CallFacts, 'user' | 'groups' | 'claims'> | undefined,
+  caller: Pick<CallFacts, 'user' | 'groups' | 'claims' | 'accessKeyId'> | undefined,
 ): Context {
   const { signature, nowMs, sourceIp, isTls, tlsVersion } = request
   const headers = usedHeaders(request)
   const context: Record<string, Context[string]> = contextOf({
     user: caller?.user,
+    accessKeyId: caller?.accessKeyId,
     groups: caller?.groups,
     claims: caller?.claims,
     sourceIp,

@@ -5,7 +5,7 @@
 
 import { merged } from '../../base/merged.ts'
 import { parseStoredBucketPolicy } from '../../core/auth/bucket-policy.ts'
-import { decide } from '../../core/auth/decide.ts'
+import { decide, isFromMinio, ownerOfNewBucket } from '../../core/auth/decide.ts'
 import type { BucketRules } from '../../core/auth/ownership.ts'
 import {
   type AccessRequest,
@@ -80,14 +80,18 @@ export class GatewayAccess {
         const answer = allows(intent)
         if (answer !== true && !(await answer)) throw denied(signer, intent.action)
       },
+      ownerOfNewBucket: () => signer && ownerOfNewBucket(signer, bucketName, requestContext(request, signer)),
       bucketChanged: () => this.#buckets.drop(bucketName),
       findUser: async (name) => (isUserName(name) ? this.#store.access.users.find(name) : undefined),
       visibleBuckets: async () => {
         const action = 's3:ListAllMyBuckets'
         if (signer === undefined || !(await allows({ action, effect: { needsNoAllow: true } })))
           throw denied(signer, action)
-        const client = { ...request, limitedKey: signer.limits && signer }
-        return (await this.#store.access.gateway.bucketsOf(signer.user, client).catch(missing)) ?? []
+        const isMinio = isFromMinio(signer)
+        const client = { ...request, limitedKey: signer.limits && signer, context: isMinio ? textsOf(context) : {} }
+        const buckets = (await this.#store.access.gateway.bucketsOf(signer.user, client).catch(missing)) ?? []
+        if (isMinio && buckets.length === 0 && !(await allows({ action }))) throw denied(signer, action)
+        return buckets
       },
     }
   }
@@ -100,11 +104,11 @@ export class GatewayAccess {
     const context = merged(shared, { ...ofAction, ...intent.context })
     const aliases = requestAliases(request)
     const effect = aliases ? { ...intent.effect, aliases: { ...aliases, ...intent.effect?.aliases } } : intent.effect
-    const asked = { action, resource: intent.resource ?? resourceOf(action, name, key), context, effect }
+    const asked = { action, resource: intent.resource ?? resourceOf(action, name, key), context, effect, sent: request }
     const needsBucket = intent.isNewBucket !== true && action !== 's3:CreateBucket' && action !== 's3:ListAllMyBuckets'
     const decideBy = (signer: Signer | undefined, bucket: KnownBucket | undefined): boolean =>
       decide(signer ?? nobody, signer === request.signer ? asked : withGroupsOf(signer, asked), {
-        bucket: intent.isNewBucket === true ? { owner: signer?.user } : bucket?.rules,
+        bucket: intent.isNewBucket === true ? { owner: signer && ownerOfNewBucket(signer, name, context) } : bucket?.rules,
         object: () => intent.object,
       })
     const cached = needsBucket ? this.#buckets.cached(name)?.value : undefined
@@ -136,6 +140,10 @@ export class GatewayAccess {
 }
 
 const nobody = { user: undefined, policies: [] }
+
+function textsOf(context: Context = {}): Record<string, string> {
+  return Object.fromEntries(Object.entries(context).flatMap(([key, value]) => (typeof value === 'string' ? [[key, value]] : [])))
+}
 
 /** Reloaded policies must not be mixed with the groups from before. */
 function withGroupsOf(signer: Signer | undefined, asked: AccessRequest): AccessRequest {

@@ -77,9 +77,10 @@ export function createConfiguredNeeds(
   const given = parseBucketChange(config)
   // Object lock enables versioning.
   const change: BucketChange = given.objectLock ? { versioning: 'Enabled', ...given } : given
+  const isOwnerless = rights !== undefined && rights.ownerOfNewBucket(name) === undefined
   const [creator] = rights?.ownersIn(name) ?? []
   const settings = settingNeeds(name, change, creator, rights).map((need) => ({ ...need, isNewBucket: true }))
-  return [{ ...creation, ...factsOf(change, creator) }, ...ownerNeeds(owner), ...settings]
+  return [{ ...creation, ...factsOf(change, creator) }, ...(owner && isOwnerless ? [asGateway] : ownerNeeds(owner)), ...settings]
 }
 
 /** An empty change only reads. */

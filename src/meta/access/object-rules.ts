@@ -2,7 +2,7 @@
 
 import { createsObject, preparesObject, tagContext } from '../../core/auth/decide.ts'
 import { aclAliases, sharingGrants } from '../../core/auth/deny/acl-keys.ts'
-import { copySourceAliases, taggingEffect } from '../../core/auth/deny/effects.ts'
+import { copySourceAliases, effectInCopy, effectInPut, taggingEffect } from '../../core/auth/deny/effects.ts'
 import { impliedByTags } from '../../core/auth/deny/setting-effects.ts'
 import type { Context } from '../../core/auth/request.ts'
 import type { S3Action } from '../../model/access/actions.ts'
@@ -78,7 +78,7 @@ export function putNeeds(
     aliases: acl && aclAliases(acl, owners),
     actions: target.imported && attributes?.tags ? ['s3:ReplicateTags'] : [],
   }
-  return actions.map((action) => ({ ...objectNeed(action, target.bucket, target.key), context, effect }))
+  return actions.map((action) => ({ ...objectNeed(action, target.bucket, target.key), context, effect: effectInPut(action, effect) }))
 }
 
 /** The condition keys of a call that makes an object. */
@@ -109,7 +109,8 @@ function sourceNeed(copy: holdfast.v1.CopyObject): Need {
 /** What a copy needs to inherit tags: the rights to read them and to set them. */
 function inheritNeeds(copy: holdfast.v1.CopyObject): Need[] {
   const action = copy.fromVersionId === '' ? 's3:GetObjectTagging' : 's3:GetObjectVersionTagging'
-  return [{ ...sourceNeed(copy), action }, objectNeed('s3:PutObjectTagging', copy.bucket, copy.key)]
+  const tagging = objectNeed('s3:PutObjectTagging', copy.bucket, copy.key)
+  return [{ ...sourceNeed(copy), action, effect: effectInCopy }, { ...tagging, effect: effectInPut(tagging.action, undefined) }]
 }
 
 /** A policy sees inherited tags as tags that the request sets. */
@@ -117,7 +118,7 @@ function copyTargetNeeds(copy: holdfast.v1.CopyObject, nowMs: number, rights: Ri
   const aliases = copySourceAliases(copy.fromBucket, copy.fromKey, copy.fromVersionId)
   const needs: Need[] = putNeeds(copy, copy.attributes, nowMs, copyContext(copy), rights).map((need) => ({
     ...need,
-    effect: { aliases: { ...need.effect?.aliases, ...aliases } },
+    effect: { partOf: need.effect?.partOf, aliases: { ...need.effect?.aliases, ...aliases } },
   }))
   const tags = copy.attributes?.tags ? undefined : rights?.objectOf(sourceNeed(copy))?.attributes?.tags
   if (tags === undefined || Object.keys(tags).length === 0) return needs

@@ -1,6 +1,6 @@
 /** What a call needs, and whether its caller has that right (core/auth decides). */
 
-import { decide, type ObjectFacts, readsObject, seesBucket, type Subject } from '../../core/auth/decide.ts'
+import { decide, isFromMinio, type ObjectFacts, ownerOfNewBucket, readsObject, seesBucket, type Subject } from '../../core/auth/decide.ts'
 import type { SettingsInForce } from '../../core/auth/deny/setting-effects.ts'
 import { mayActUnder, namedPrefixes, namesBucket } from '../../core/auth/identity/folders.ts'
 import type { BucketRules } from '../../core/auth/ownership.ts'
@@ -153,7 +153,7 @@ export class Rights {
     const request = { action, resource, context, effect }
     // Bucket policies do not bind nodes: a gateway applies them to its own clients.
     if (bucket === undefined || user === undefined) return decide(this.#subject, request, {})
-    if (need.isNewBucket === true) return decide(this.#subject, request, { bucket: { owner: user } })
+    if (need.isNewBucket === true) return decide(this.#subject, request, { bucket: { owner: this.ownerOfNewBucket(bucket) } })
     const rules = this.shared.bucketRules(bucket)
     const find = (): ObjectFacts | undefined => {
       this.hasReadObjects = true
@@ -162,6 +162,10 @@ export class Rights {
       return record && { ...record.attributes, versionId: rules.versioning && versionIdOf(record) }
     }
     return decide(this.#subject, request, { bucket: rules, object: object && find })
+  }
+
+  ownerOfNewBucket(name: string): Owner | undefined {
+    return this.#contexts.every((context) => ownerOfNewBucket(this.#subject, name, context)) ? this.user : undefined
   }
 
   /** The caller and the bucket's owner. A grant to one of them shares nothing. */
@@ -216,6 +220,11 @@ export class Rights {
 
   namesBucket(bucket: string): boolean {
     return this.#contexts.every((context) => namesBucket(this.#subject, bucket, context))
+  }
+
+  /** MinIO lists no bucket for a user who has only a folder in it. That user must still find the folder. */
+  seesFolders(bucket: string): boolean {
+    return this.seesBucket(bucket) || (isFromMinio(this.#subject) && this.namesBucket(bucket))
   }
 
   /** True if lists and hints may show the bucket's name. */

@@ -11,9 +11,9 @@ import { denial, selfService } from '../access/rights.ts'
 import type { Caller } from '../rpc/callers.ts'
 import type { MetaCalls } from '../rpc/deps.ts'
 import { requireVersion } from '../rpc/proposals.ts'
-import { identify, parentOf, subjectOf } from './identify.ts'
+import { identify, parentOf, subjectOf, subjectOfUser } from './identify.ts'
 import { type AccessDeps, cryptographyOf } from './new-key.ts'
-import { checkedScope } from './scope.ts'
+import { checkedScope, scopeForUser } from './scope.ts'
 import { issueSession, type TokenParts } from './session-token.ts'
 
 /** UNAUTHENTICATED or PERMISSION_DENIED would mean that the gateway itself is refused. */
@@ -47,7 +47,7 @@ export function createAssumeRole(
     const seconds = durationSeconds || sessionLimits.secondsDefault
     checkSessionSeconds(seconds)
     checkSessionName(sessionName)
-    const scope = checkedScope(policy, sessionLimits.policyBytesMax)
+    const scope = checkedScope(policy, sessionLimits.policyBytesMax, deps.machine.cluster()?.version)
     // The record that the guard has just checked. After the barrier, the id could name another key.
     const own = client ? undefined : points.accessKey(requireUser(caller.principal).keyId)
     await barrier(caller)
@@ -66,7 +66,7 @@ export function createAssumeRole(
       expiresMs: Math.floor(Math.min(nowMs / 1000 + seconds, expiresMs / 1000)) * 1000,
       name: sessionName,
       parent: parentOf(keyId, key),
-      scope,
+      scope: client ? scopeForUser(scope, subjectOfUser(points, name)?.policies ?? []) : scope,
     })
   }
 }

@@ -138,13 +138,14 @@ export function identify(parts: TokenParts, credentials: Credentials, nowMs: num
 }
 
 /** Both the subject of a decision and its share of the condition keys. */
-export type KnownSubject = Subject & Pick<CallFacts, 'groups' | 'claims'>
+export type KnownSubject = Subject & Pick<CallFacts, 'groups' | 'claims' | 'accessKeyId'>
 
 export function subjectOf(points: MetaPoints, { principal, holder }: Identity): KnownSubject {
   const { name, number, scope, login } = principal
   return {
     user: { name, number },
     policies: points.policiesOf(holder),
+    accessKeyId: principal.keyId,
     scope: points.scopeOf(scope),
     groups: holder.groups,
     claims: login && (JSON.parse(login.claims) as CallFacts['claims']),

@@ -85,7 +85,7 @@ function foldersOf(rights: Rights | undefined, buckets: readonly string[]): hold
   const seesList = rights.allows(toListBuckets)
   let left: number = prefixesMax
   return buckets.flatMap((bucket) => {
-    if (left <= 0 || !rights.seesBucket(bucket) || !(seesList || rights.namesBucket(bucket))) return []
+    if (left <= 0 || !rights.seesFolders(bucket) || !(seesList || rights.namesBucket(bucket))) return []
     const prefixes = ['', ...rights.namedPrefixes(bucket).filter((prefix) => prefix !== '')].slice(0, left)
     left -= prefixes.length
     return foldersIn(rights, bucket, prefixes).map((prefix) => ({ bucket, prefix }))

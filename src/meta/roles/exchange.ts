@@ -83,7 +83,7 @@ async function issue(deps: AccessDeps, request: Request, verified: Verified, tra
   const { consoleLogin, maxSessionSeconds } = role.settings
   const { security, entropy } = cryptographyOf(deps)
   const { points } = deps.machine
-  const scope = checkedScope(request.policy, sessionLimits.policyBytesMax)
+  const scope = checkedScope(request.policy, sessionLimits.policyBytesMax, deps.machine.cluster()?.version)
   const groups = groupsOfLogin(points, verified)
   const login = { role: { name, number, revision }, groups, claims: sessionClaims(claims) }
   const user = await userOfLogin(deps, verified)

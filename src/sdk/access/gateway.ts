@@ -57,10 +57,10 @@ export function createGatewayCalls(env: Env, meta: MetaCaller): GatewayCalls {
       const client = { key: referenceTo(credentials), secret: credentials.secretAccessKey, sourceIp, isTls, tlsVersion }
       return assumeRole(env, meta, client, options)
     },
-    bucketsOf: (user, { sourceIp = '', isTls, limitedKey }, options = {}) =>
+    bucketsOf: (user, { sourceIp = '', isTls, limitedKey, context = {} }, options = {}) =>
       within(clock, options, 'list buckets', async (signal) => {
         const key = limitedKey && { key: referenceTo(limitedKey) }
-        const reply = await meta.call('listUserBuckets', { user, sourceIp, isTls, ...key }, { signal })
+        const reply = await meta.call('listUserBuckets', { user, sourceIp, isTls, context, ...key }, { signal })
         return reply.buckets.map(bucketEntryOf)
       }),
   }

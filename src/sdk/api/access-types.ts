@@ -289,6 +289,8 @@ export interface GatewayCalls {
       readonly isTls: boolean
       /** Needed if the client's key has limits. */
       readonly limitedKey?: KeyReference | undefined
+      /** Further condition keys of the request. */
+      readonly context?: Readonly<Record<string, string>> | undefined
     },
     options?: CallLimits,
   ): Promise<Pick<BucketDetails, 'name' | 'createdMs' | 'owner'>[]>

@@ -29,7 +29,8 @@ async function observe(
   archive: MinioArchive,
   signal: AbortSignal,
 ): Promise<Existing> {
-  if (!(await access.whoAmI({ signal })).actions.includes('holdfast:ManageAccess')) {
+  const { actions, clusterVersion } = await meta.call('whoAmI', {}, { signal })
+  if (!actions.includes('holdfast:ManageAccess')) {
     throw new StoreError('PERMISSION_DENIED', 'importing users needs holdfast:ManageAccess: ask an administrator')
   }
   const policies = new Map<string, string>()
@@ -50,7 +51,7 @@ async function observe(
     const { matches } = await meta.call('compareSecrets', { keys }, { signal })
     for (const [at, { id }] of keys.entries()) if (matches[at] === true) sameSecrets.add(id)
   }
-  return { policies, groups: byName(await access.groups.list({ signal })), users: byName(users), sameSecrets }
+  return { clusterVersion, policies, groups: byName(await access.groups.list({ signal })), users: byName(users), sameSecrets }
 }
 
 async function send(

@@ -1,10 +1,8 @@
 /** Plans policies and groups. One whose name is taken gets another, because its users must not get the rights of a namesake. */
 
-import type { Json } from '../../core/auth/json.ts'
-import { translatePolicy } from '../../core/auth/minio/translate.ts'
 import type { MinioArchive, MinioGroup } from '../../model/access/minio-archive.ts'
 import { accessLimits, isAccessName } from '../../model/access/rules.ts'
-import { type Call, type Existing, hasSameNames, skipped, type Step } from './plan.ts'
+import { asUpdate, type Call, type Existing, hasSameNames, policyToStore, skipped, type Step } from './plan.ts'
 
 /** What a policy or a group means for its users. */
 export interface Right {
@@ -13,6 +11,8 @@ export interface Right {
   /** Why its users must be disabled. */
   readonly blocks: string | undefined
   readonly hasDeny: boolean
+  /** An import below cluster version 5 skips this policy, so its users may still lack it. */
+  readonly wasSkipped?: boolean
 }
 
 export interface Rights {
@@ -65,6 +65,12 @@ export function held(
   }
 }
 
+/** The policies that an earlier import left out. Undefined if `attached` differs from MinIO's in another way. */
+export function stillToAttach(named: readonly string[], rights: ReadonlyMap<string, Right>, attached: readonly string[]): string[] | undefined {
+  const late = held(named.filter((one) => rights.get(one)?.wasSkipped === true), rights).names.filter((one) => !attached.includes(one))
+  return hasSameNames(held(named, rights).names, [...attached, ...late]) ? late : undefined
+}
+
 export function missingPolicies(missing: readonly string[]): string[] {
   return missing.length === 0 ? [] : [`it lacks the policies that were not imported: ${missing.join(', ')}`]
 }
@@ -73,18 +79,18 @@ function planPolicies({ policies }: MinioArchive, existing: Existing, steps: Ste
   const names = new Names(policies)
   const rights = new Map<string, Right>()
   for (const { name: own, document: given } of policies) {
-    const translated = translatePolicy(given as Json, { bytesMax: accessLimits.policyBytesMax })
-    const { document, isBroken, hasDeny } = translated
+    const translated = policyToStore(given, { bytesMax: accessLimits.policyBytesMax }, existing)
+    const { document, rewritten, isBroken, hasDeny } = translated
     if (document === undefined) {
       steps.push(skipped('policy', own, ...translated.notes, 'no statement is left'))
       continue
     }
-    const name = names.choose(own, (one) => (existing.policies.get(one) ?? document) === document)
+    const name = names.choose(own, (one) => [undefined, document, rewritten].includes(existing.policies.get(one)))
     const notes = [...translated.notes, ...(isBroken ? ['it denies everything until you replace it'] : [])]
-    steps.push(
-      stepOf('policy', own, name, notes, existing.policies.has(name) ? undefined : { putPolicy: { name, document } }),
-    )
-    rights.set(own, { name, hasDeny, blocks: isBroken ? `policy ${own} cannot be translated` : undefined })
+    const stored = existing.policies.get(name)
+    const step = stepOf('policy', own, name, notes, stored === document ? undefined : { putPolicy: { name, document } })
+    steps.push(stored === undefined ? step : asUpdate(step))
+    rights.set(own, { name, hasDeny, wasSkipped: rewritten === undefined, blocks: isBroken ? `policy ${own} cannot be translated` : undefined })
   }
   return rights
 }
@@ -111,10 +117,13 @@ export function planRights(archive: MinioArchive, existing: Existing): Rights {
     }
     const name = names.choose(group.name, (one) => {
       const other = existing.groups.get(one)
-      return other === undefined || (other.grants.length === 0 && hasSameNames(attach, other.policies))
+      return other === undefined || (other.grants.length === 0 && stillToAttach(group.policies, policies, other.policies) !== undefined)
     })
-    const call = existing.groups.has(name) ? undefined : { createGroup: { name, attach } }
-    steps.push(stepOf('group', group.name, name, missingPolicies(missing), call))
+    const before = existing.groups.get(name)
+    const late = (before && stillToAttach(group.policies, policies, before.policies)) ?? []
+    const step = (call?: Call): Step => stepOf('group', group.name, name, missingPolicies(missing), call)
+    if (before === undefined) steps.push(step({ createGroup: { name, attach } }))
+    else steps.push(late.length === 0 ? step() : asUpdate(step({ changeGroup: { name, attach: late } })))
     groups.set(group.name, { name, blocks, hasDeny })
   }
   return { steps, policies, groups }

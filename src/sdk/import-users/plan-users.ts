@@ -5,10 +5,10 @@
  */
 
 import type { MinioArchive, MinioServiceAccount, MinioUser } from '../../model/access/minio-archive.ts'
-import { accessLimits, isUserName, userNotFound } from '../../model/access/rules.ts'
+import { accessLimits, isAccessName, isUserName, minioAccessVersion, userNotFound } from '../../model/access/rules.ts'
 import { type Key, KeyPlanner } from './plan-keys.ts'
-import { held, missingPolicies, planRights, type Rights } from './plan-rights.ts'
-import { type Existing, hasSameNames, skipped, type Step } from './plan.ts'
+import { held, missingPolicies, planRights, type Rights, stillToAttach } from './plan-rights.ts'
+import { asUpdate, type Existing, hasSameNames, skipped, type Step, upgradeAdvice } from './plan.ts'
 import type { ImportUsersOptions } from './types.ts'
 
 /** The claims that MinIO gives every service account. Any other one comes from an identity provider. */
@@ -60,18 +60,23 @@ function planUser(
   const disabled = user.disabled || blocks !== undefined
   const { policiesOfUserMax, groupsOfUserMax } = accessLimits
   if (!isUserName(name)) return skip(`its name has a control character or over ${accessLimits.keyIdBytesMax} bytes`)
+  if (!isAccessName(name) && existing.clusterVersion < minioAccessVersion) return skip(`its name needs cluster version ${minioAccessVersion}: ${upgradeAdvice}`)
   if (policies.names.length > policiesOfUserMax || groups.names.length > groupsOfUserMax)
     return skip(`it has more than ${policiesOfUserMax} policies or ${groupsOfUserMax} groups`)
   const before = existing.users.get(name)
+  const late = before && stillToAttach(user.policies, rights.policies, before.policies)
   if (before !== undefined) {
     if (!allKeys.some((key) => keys.isHeldBy(name, key))) return skip('the cluster has another user with this name')
-    const hasSameRights = hasSameNames(policies.names, before.policies) && hasSameNames(groups.names, before.groups)
+    const hasSameRights = late !== undefined && hasSameNames(groups.names, before.groups)
     if (!hasSameRights || before.grants.length > 0 || (before.disabled ?? false) !== disabled)
       return skip('the cluster has this user with other rights or another state, which stay as they are')
   }
   const keySteps = [keys.plan(name, ownKey), ...accounts.map((account) => planAccount(planning, account, memberOf))]
   const notes = [...missingPolicies(policies.missing), ...(blocks ? [`it is disabled, because ${blocks}`] : [])]
-  if (before !== undefined) return [{ kind: 'user', name, outcome: 'present', notes, calls: [] }, ...keySteps]
+  if (late !== undefined) {
+    const calls = late.map((policy) => ({ attachPolicy: { policy, user: name } }))
+    return [asUpdate({ kind: 'user', name, outcome: 'present', notes, calls }), ...keySteps]
+  }
   const first = keySteps.find(({ outcome }) => outcome === 'created')
   // Only a key lets a repeat tell this user from a namesake, so both arrive in one batch.
   if (first === undefined) return [skipped('user', name, 'none of its keys can be imported'), ...keySteps]

@@ -20,6 +20,8 @@ export interface ImportedName {
   readonly name: string
   /** `present`: the cluster already has it in this form. `skipped`: it was not imported, and `notes` say why. */
   readonly outcome: 'created' | 'present' | 'skipped'
+  /** With `created`: it replaces the form that an import below cluster version 5 stored. */
+  readonly updated?: boolean
   /** Its name in the cluster, if its own is taken or not valid. */
   readonly renamedTo?: string
   /** What was dropped or changed. */

@@ -4,7 +4,7 @@ import { expect } from 'chai'
 import fc from 'fast-check'
 import { isAllowed } from '../../../src/core/auth/evaluate.ts'
 import type { JsonObject } from '../../../src/core/auth/json.ts'
-import { translatePolicy } from '../../../src/core/auth/minio/translate.ts'
+import { translatePolicy } from '../../../src/core/auth/minio/rewrite/translate.ts'
 import { parsePolicy } from '../../../src/core/auth/policy.ts'
 import { arnPrefix } from '../../../src/core/auth/request.ts'
 

@@ -250,8 +250,7 @@ describe('holdfast migrate users, judged by MinIO', () => {
     }
     await Promise.all([...users, ...Object.keys(accounts)].map(compare))
     expect(gained).to.deep.equal([])
-    // Their policies have what the manual lists as dropped or widened.
-    expect([...lost.keys()]).to.have.members(['creator', 'unversioned'])
+    expect([...lost]).to.deep.equal([])
     expect(kept.get('svc-inherits')).to.include.members([
       'GET /photos',
       'GET /photos/a?versionId=VERSION',

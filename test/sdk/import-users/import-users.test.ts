@@ -2,6 +2,8 @@
 
 import { expect } from 'chai'
 import { parseMinioArchive } from '../../../src/config/minio/archive.ts'
+import { translatePolicy } from '../../../src/core/auth/minio/rewrite/translate.ts'
+import { planImport } from '../../../src/sdk/import-users/plan-users.ts'
 import type { ImportUsersResult, MinioArchive } from '../../../src/sdk/import-users/types.ts'
 import { type Files, zipOf } from '../../config/minio/archives.ts'
 import { failureOf } from '../../support/outcomes.ts'
@@ -99,7 +101,7 @@ describe('importing users from MinIO', () => {
         'skipped key ldap',
       ])
       const { names } = await store.importUsers(archive, { owner: 'root', dryRun: true })
-      expect(names[0]?.notes).to.deep.equal(['its parent minioadmin is taken to be the current root user'])
+      expect(names[0]?.notes).to.deep.equal(['its policy: a new notification rule also needs holdfast:SubscribeWebhook', 'its parent minioadmin is taken to be the current root user'])
       await login('backup').buckets.create('backups')
       expect((await login('backup').access.whoAmI()).actions).to.deep.equal([])
       expect((await failureOf(login('backup').importUsers(team))).code).to.equal('PERMISSION_DENIED')
@@ -125,6 +127,64 @@ describe('importing users from MinIO', () => {
       expect(outcomes(await store.importUsers(archive, { allowShortSecrets: true }))).to.include('created key short')
     }),
   )
+
+  it(
+    'replaces what an import with 0.4 stored, unless it was edited since',
+    onSite(async ({ store, login }) => {
+      const creates = { Statement: [{ ...all, Action: ['s3:CreateBucket'] }] }
+      const rewritten = (isOfKey: boolean): string => translatePolicy(reads, { bytesMax: 4096, isOfKey }).document ?? ''
+      const keyOf = (accessKeyId: string): object => ({ credentials: { accessKeyId, secretAccessKey: secretKey } })
+      await store.access.policies.put('reads', rewritten(false))
+      await store.access.policies.put('edited', reads)
+      await store.access.groups.add('staff')
+      await store.access.users.add('alice', { ...keyOf('alice'), policies: ['reads'], groups: ['staff'] })
+      await store.access.keys.add('alice', { ...keyOf('job'), policy: rewritten(true) })
+      expect(await login('alice').buckets.list()).to.have.length.above(0)
+      const archive = archiveOf({
+        policies: { reads, creates, edited: reads },
+        users: { alice: user },
+        groups: { staff: { status: 'enabled', members: ['alice'] } },
+        svcaccts: { job: accountOf('alice', { sessionPolicy: reads }) },
+        user_mappings: { alice: { policy: 'reads,creates' } },
+        group_mappings: { staff: { policy: 'creates' } },
+      })
+      const { names } = await store.importUsers(archive)
+      expect(names.flatMap(({ name, updated }) => (updated ? name : []))).to.deep.equal(['reads', 'staff', 'alice', 'job'])
+      expect(JSON.parse(await store.access.policies.get('edited'))).to.deep.equal(reads)
+      await login('alice').buckets.create('own')
+      expect((await store.buckets.get('own')).owner).to.equal(undefined)
+      for (const id of ['alice', 'job']) expect(await login(id).buckets.list()).to.deep.equal([])
+      expect((await store.importUsers(archive)).names.filter(({ outcome }) => outcome !== 'present')).to.deep.equal([])
+    }),
+  )
+
+  const [longName, longId] = ['ü /'.repeat(32), 'k'.repeat(128)]
+  const unusual = archiveOf({
+    policies: { all: { Statement: [all] } },
+    users: { [longName]: user, spaces: { ...user, secretKey: ' a secret with spaces ' }, [`${longId}k`]: user },
+    svcaccts: { [longId]: accountOf(longName, { sessionPolicy: { Statement: [all] } }) },
+    user_mappings: { [longName]: { policy: 'all' } },
+  })
+
+  it(
+    'imports unusual names and secrets up to the limit',
+    onSite(async ({ store, login }) => {
+      const skipped = outcomes(await store.importUsers(unusual)).filter((line) => line.startsWith('skipped'))
+      expect(skipped).to.deep.equal([`skipped user ${longId}k`, `skipped key ${longId}k`])
+      await login(longId).put('photos', 'a', new Uint8Array(100_000), { replicas: 1 })
+      expect(await login('spaces', ' a secret with spaces ').access.whoAmI()).to.include({ name: 'spaces' })
+      expect((await failureOf(store.access.users.add('a b c'))).code).to.equal('INVALID_ARGUMENT')
+    }),
+  )
+
+  it('plans only what cluster version 4 can store, and names the upgrade', () => {
+    const empty = { policies: new Map(), groups: new Map(), users: new Map(), sameSecrets: new Set<string>() }
+    const steps = planImport(unusual, { ...empty, clusterVersion: 4 }, {}, 0)
+    const calls = steps.flatMap((step) => step.calls)
+    expect(calls.map(({ putPolicy }) => putPolicy?.document?.includes('"2012-10-17"'))).to.deep.equal([true])
+    const advised = steps.filter(({ notes }) => notes.join().includes('holdfast upgrade'))
+    expect(advised.map(({ name }) => name)).to.deep.equal(['all', longName, 'spaces'])
+  })
 
   it(
     'imports more users than one batch holds',

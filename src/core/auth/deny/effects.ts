@@ -60,3 +60,12 @@ export function transportAliases(context: Context): Context {
   if (isTls === undefined || context['s3:TlsVersion'] !== undefined) return {}
   return { 's3:TlsVersion': isTls === 'true' ? '1.2' : '0' }
 }
+
+/** For the further actions of a put. MinIO checks neither its tags nor its legal hold. */
+export function effectInPut(action: string, effect: Effect | undefined): Effect | undefined {
+  const isUnchecked = action === 's3:PutObjectTagging' || action === 's3:PutObjectLegalHold'
+  return isUnchecked ? { ...effect, partOf: { action: 's3:PutObject' } } : effect
+}
+
+/** For reading the source of a copy and its tags. */
+export const effectInCopy: Effect = { partOf: { action: 's3:GetObject' } }

@@ -28,7 +28,7 @@ export function ineffectiveDenies(policy: AnyPolicy, isUser: IsUser): Ineffectiv
 
 function findDenies({ statements }: AnyPolicy, isUser: IsUser, problemOf: typeof statementProblem): IneffectiveDeny[] {
   return statements.flatMap((statement, i) => {
-    if (statement.effect === 'Allow') return []
+    if (statement.effect === 'Allow' || statement.isMinio === true) return []
     const reason = principalProblem(statement, isUser) ?? problemOf(statement)
     const { Sid: sid } = statement.source
     return reason === undefined ? [] : [{ place: `Statement[${i}]`, sid: typeof sid === 'string' ? sid : null, reason }]

@@ -46,7 +46,7 @@ export function impliedBySettings(bucket: string, change: BucketChange, before: 
     if (earlier.length === 0) implied.push({ action: 'holdfast:SubscribeWebhook', resource: arnOf(webhookOf(rule)) })
     if (earlier.some((one) => prefix.startsWith(one.prefix ?? '') && suffix.endsWith(one.suffix ?? ''))) continue
     // Events hold the names of objects.
-    const effect = { ...byJob, isPrefix: false, listsKeys: true }
+    const effect = { ...byJob, isPrefix: false, listsKeys: true, partOf: { action: 's3:PutBucketNotification' } }
     implied.push({ action: 's3:ListBucketVersions', resource, context: { 's3:prefix': prefix }, effect })
   }
   if (change.ownership === null) {
@@ -87,5 +87,6 @@ function deletesOf(bucket: string, rule: LifecycleRule): ImpliedRequest[] {
   if (rule.noncurrentDays !== undefined || rule.expireDeleteMarkers === true) actions.push('s3:DeleteObjectVersion')
   if (rule.abortUploadDays !== undefined) actions.push('s3:AbortMultipartUpload')
   const resource = objectResource(bucket, rule.filter.prefix ?? '')
-  return actions.map((action) => ({ action, resource, effect: { ...byJob, removesOldVersion: true } }))
+  const effect = { ...byJob, removesOldVersion: true, partOf: { action: 's3:PutLifecycleConfiguration' } }
+  return actions.map((action) => ({ action, resource, effect }))
 }

@@ -2,7 +2,7 @@
 
 import { words } from '../foreign/names.ts'
 import { matches, parsePattern } from '../pattern.ts'
-import { credentialActions } from '../vocabulary.ts'
+import { credentialActions, knownActions } from '../vocabulary.ts'
 
 /** Holdfast's action, and those under which MinIO allows the same request. */
 type Row = readonly [own: string, ...minio: string[]]
@@ -69,6 +69,32 @@ function names(entry: string, action: string): boolean {
   return (
     matches(parsePattern(entry, 'Action'), action, {}) || (entry === 's3:GetObjectVersion' && action === 's3:GetObject')
   )
+}
+
+const firstNames: ReadonlyMap<string, string | undefined> = new Map(
+  Object.values<readonly Row[]>(rows).flatMap((list) => list.map(([own, minio]) => [own, minio] as const)),
+)
+
+/** The action under which MinIO checks a request. */
+export function checkedAs(action: string): string {
+  return firstNames.get(action) ?? action
+}
+
+export function isCheckedOnBucket(action: string): boolean {
+  return rows.acl.some(([own]) => own === action)
+}
+
+/** All that a statement in MinIO's dialect can allow or deny. */
+export const minioActions: readonly string[] = [
+  ...knownActions.filter((action) => action.startsWith('s3:')),
+  ...words('s3:', 'GetBucketCors PutBucketCors ListenBucketNotification'),
+  ...credentialActions,
+]
+
+export function actionsNamedBy(entry: string): string[] {
+  const pattern = entry.includes('$') ? [] : parsePattern(entry, 'Action')
+  const found = minioActions.filter((action) => matches(pattern, action, {}))
+  return entry === 's3:GetObjectVersion' ? [...found, 's3:GetObject'] : found
 }
 
 /** An empty `listed` stands for all actions. */

@@ -22,22 +22,27 @@ async function requestedSettings(call: S3Call): Promise<BucketConfig> {
   const creation = { action: 's3:CreateBucket', context: { 's3:LocationConstraint': described.region } }
   await call.authorize(creation)
   const config = { ...described, ...settingsOfHeaders(call.headers) }
-  const acl = await aclOfHeaders(call, call.headers, call.user)
-  if (config.ownership === 'BucketOwnerEnforced' && grantsOthers(acl, call.user)) {
+  const owner = call.ownerOfNewBucket()
+  const acl = await aclOfHeaders(call, call.headers, owner)
+  if (config.ownership === 'BucketOwnerEnforced' && grantsOthers(acl, owner)) {
     const message = "Bucket cannot have ACLs set with ObjectOwnership's BucketOwnerEnforced setting."
     throw new S3Error('InvalidBucketAclWithObjectOwnership', message)
   }
-  const effect = acl && { aliases: aclAliases(acl, [call.user]) }
+  const effect = acl && { aliases: aclAliases(acl, [owner]) }
   if (effect !== undefined) await call.authorize({ ...creation, effect })
   const further = [
-    grantsOthers(acl, call.user) && 's3:PutBucketAcl',
+    grantsOthers(acl, owner) && 's3:PutBucketAcl',
     config.objectLock && 's3:PutBucketObjectLockConfiguration',
     config.versioning && 's3:PutBucketVersioning',
     config.ownership && 's3:PutBucketOwnershipControls',
     config.tags && 's3:PutBucketTagging',
   ]
   // The owner has these rights, unless its policies deny them.
-  for (const action of further) if (action) await call.authorize({ action, effect, isNewBucket: true })
+  for (const action of further) {
+    if (!action) continue
+    const partOf = /Tagging|Ownership/.test(action) ? { action: creation.action } : undefined
+    await call.authorize({ action, effect: { ...effect, partOf }, isNewBucket: true })
+  }
   return acl === undefined ? config : { ...config, acl }
 }
 
@@ -49,7 +54,7 @@ async function checkExisting(call: S3Call, wanted: BucketConfig): Promise<void> 
   if (!isOwn) throw new S3Error('BucketAlreadyExists', 'The requested bucket name is not available.', { fields })
   const actual: BucketConfig = {
     region: call.region,
-    acl: privateAcl(call.user),
+    acl: privateAcl(call.ownerOfNewBucket()),
     ownership: 'ObjectWriter',
     ...config,
     // A request cannot ask for a default retention.
@@ -65,7 +70,7 @@ export async function createBucket(call: S3Call): Promise<S3Response> {
   checkNewBucketName(call.bucketName)
   const config = await requestedSettings(call)
   try {
-    await call.store.buckets.create(call.bucketName, { owner: call.user, config, signal: call.signal })
+    await call.store.buckets.create(call.bucketName, { owner: call.ownerOfNewBucket(), config, signal: call.signal })
   } catch (error) {
     if (!isStoreError(error) || error.code !== 'ALREADY_EXISTS') throw error
     call.bucketChanged()

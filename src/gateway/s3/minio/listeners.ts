@@ -27,7 +27,7 @@ const noEvent = '{"Records":null}\n'
 /** As for the change feed. Events ignore a delimiter and a page size, so those must not satisfy a policy. */
 const listening: Intent = {
   action: 's3:ListBucketVersions',
-  effect: { listsKeys: true },
+  effect: { listsKeys: true, partOf: { action: 's3:ListenBucketNotification' } },
   context: { 's3:delimiter': '', 's3:max-keys': String(feedLimits.pageMax) },
 }
 

@@ -21,7 +21,8 @@ async function authorizeDelete(call: S3Call, target: DeleteTarget): Promise<bool
   await authorizeRemoval(call, name, call.method === 'POST' ? { 's3:if-match': target.ifMatch } : {})
   // The outcome of a condition tells the caller about the object, so it needs the right to read.
   const head = ifMatch === '*' && (ifSize ?? ifModifiedMs) === undefined ? undefined : await headIfPresent(call, name)
-  if (head !== undefined) await call.authorize(intentOf({ ...name, action: 's3:GetObject' }, head))
+  const effect = { partOf: { action: 's3:DeleteObject' } }
+  if (head !== undefined) await call.authorize(intentOf({ ...name, action: 's3:GetObject', effect }, head))
   return asksToBypass(call.headers) && call.allows(intentOf({ ...name, action: 's3:BypassGovernanceRetention' }))
 }
 

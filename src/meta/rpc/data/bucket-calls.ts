@@ -5,6 +5,7 @@ import { refuseIneffective } from '../../../core/auth/deny/ineffective.ts'
 import { needsVersionFour } from '../../../core/auth/policy.ts'
 import { noSettings, type SettingsChange, type StoredPolicy } from '../../../core/meta/schema/bucket-settings.ts'
 import type { Command } from '../../../core/meta/schema/commands.ts'
+import { minioAccessVersion } from '../../../model/access/rules.ts'
 import { asStoreError, StoreError } from '../../../model/errors.ts'
 import { checkBucketName } from '../../../model/names.ts'
 import { type Owner, s3Version } from '../../../model/objects/attributes.ts'
@@ -51,7 +52,7 @@ export function createBucketCalls(deps: HandlerDeps, barrier: (caller: Caller) =
   return {
     createBucket: async (request, ticket, caller) => {
       const plain = toCreateBucket(request, now())
-      const owner = (deps.machine.cluster()?.version ?? 0) < s3Version ? undefined : userOf(caller.principal)
+      const owner = (deps.machine.cluster()?.version ?? 0) < s3Version ? undefined : creatorOf(caller, plain.name)
       if (owner === undefined) return create(plain, ticket, caller)
       return create(
         { ...plain, kind: 'createOwnedBucket', owner, change: toChange(deps, plain.name, {}) },
@@ -61,7 +62,7 @@ export function createBucketCalls(deps: HandlerDeps, barrier: (caller: Caller) =
     },
     createConfiguredBucket: async (request, ticket, caller) => {
       const plain = toCreateBucket(request, now())
-      const owner = request.owner ? toOwner(request.owner) : userOf(caller.principal)
+      const owner = request.owner ? toOwner(request.owner) : creatorOf(caller, plain.name)
       const config = parseBucketChange(request.config)
       // As in Amazon S3, object lock on a new bucket enables versioning.
       const change = await checked(
@@ -118,6 +119,10 @@ async function recordKeyFor(deps: HandlerDeps, { set }: SettingsChange): Promise
   await proposeTo(deps, { kind: 'recordMasterKey', nowMs: clock.wallMs(), check, replaces: '' })
 }
 
+function creatorOf({ rights, principal }: Caller, bucket: string): Owner | undefined {
+  return rights === undefined ? userOf(principal) : rights.ownerOfNewBucket(bucket)
+}
+
 function toOwner({ name, number }: holdfast.v1.UserId.$Properties): Owner {
   const owner = { name, number }
   checkOwner(owner)
@@ -152,7 +157,7 @@ function toPolicy({ machine }: HandlerDeps, bucket: string, document: string): S
   try {
     const policy = parseBucketPolicy(bucket, document)
     refuseIneffective(policy, (user) => machine.points.user(user) !== undefined)
-    if (needsVersionFour(policy)) requireVersion(4, machine.cluster()?.version)
+    if (needsVersionFour(policy)) requireVersion(policy.isMinio === true ? minioAccessVersion : 4, machine.cluster()?.version)
     const writers = writersOf(policy)
     return { document, isPublic: policy.isPublic, writers: writers.length > writersMax ? [everyone] : writers }
   } catch (error) {

@@ -107,7 +107,8 @@ export function createGatewayCalls(deps: HandlerDeps, reads: Reads): GatewayCall
       const subject = request.key ? subjectOf(points, findKey(deps, request.key)) : subjectOfUser(points, name)
       if (subject === undefined || subject.user?.number !== request.user?.number) return {}
       const { sourceIp, isTls } = request
-      const context = contextOf({ ...subject, sourceIp: sourceIp || undefined, isTls, nowMs: deps.env.clock.wallMs() })
+      const facts = { ...subject, sourceIp: sourceIp || undefined, isTls, nowMs: deps.env.clock.wallMs() }
+      const context = { ...request.context, ...contextOf(facts) }
       const isVisible = (bucket: string): boolean => seesBucket(subject, bucket, points.bucketRules(bucket), context)
       return { buckets: (buckets ?? []).filter((bucket) => isVisible(bucket.name ?? '')) }
     },

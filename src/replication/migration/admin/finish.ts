@@ -1,5 +1,6 @@
 /** Ends a migration. Each step can be repeated, so a `finish` or `cancel` that was interrupted is simply run again. */
 
+import { minioVersion } from '../../../core/auth/policy.ts'
 import { provesEqual } from '../../../core/migration/passes.ts'
 import type { Translated } from '../../../core/migration/settings.ts'
 import { StoreError } from '../../../model/errors.ts'
@@ -64,11 +65,19 @@ async function protect(operator: Operator, job: Job): Promise<Translated & { ref
   const { store, signal } = operator
   const { bucket } = job
   const route = await routeOf(operator, job)
-  const { config, losses } = await withSource(operator, route, (open) =>
+  const { config, losses, plainPolicy } = await withSource(operator, route, (open) =>
     sourceSettings(open(), { from: route.source.bucket, to: bucket }, 'all'),
   )
   const { versioning: _versioning, lifecycle: _lifecycle, ...protecting } = config
-  return { config, losses, refused: await applyEach({ store, bucket }, protecting, signal) }
+  const refused = await applyEach({ store, bucket }, protecting, signal)
+  const others = refused.filter(({ name }) => name !== 'policy')
+  if (plainPolicy === undefined || others.length === refused.length) return { config, losses, refused }
+  const loss = {
+    what: "MinIO's rule that the bucket policy applies only to anonymous requests",
+    why: `run "holdfast upgrade", then change the policy's Version to "${minioVersion}"`,
+  }
+  others.push(...(await applyEach({ store, bucket }, { policy: plainPolicy }, signal)))
+  return { config, losses: [...losses, loss], refused: others }
 }
 
 /** Ending the pairing fences the replicator, and lets clients write. */

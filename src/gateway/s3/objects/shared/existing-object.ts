@@ -3,7 +3,8 @@
  * concurrent write cannot show the caller another version.
  */
 
-import type { Context, Effect } from '../../../../core/auth/request.ts'
+import { effectInCopy } from '../../../../core/auth/deny/effects.ts'
+import { type Context, type Effect, objectResource } from '../../../../core/auth/request.ts'
 import { S3Error } from '../../../../core/s3/errors.ts'
 import { failedCondition, preconditionFailed } from '../../../../core/s3/objects/conditions.ts'
 import { parseCopySource, type VersionName } from '../../../../core/s3/objects/copy-source.ts'
@@ -97,7 +98,10 @@ function absenceError({ key, versionId }: VersionName, { details }: StoreError):
 async function failure(call: Reader, lookup: Lookup, error: unknown): Promise<unknown> {
   if (isAbsent(error)) {
     const context = { 's3:prefix': lookup.key }
-    await call.authorize({ action: 's3:ListBucket', bucket: lookup.bucket, key: '', context })
+    // MinIO tells every caller who could have used the object that it is absent.
+    const resource = objectResource(lookup.bucket, lookup.key)
+    const effect = { partOf: { action: intentOf(lookup).action, resource, actions: lookup.effect?.actions } }
+    await call.authorize({ action: 's3:ListBucket', bucket: lookup.bucket, key: '', context, effect })
     return absenceError(lookup, error)
   }
   if (isStoreError(error) && !error.retryable && error.details.reason !== 'no-bucket') {
@@ -146,7 +150,7 @@ export async function authorizedObject(call: Reader, lookup: Lookup): Promise<St
 /** The version that `x-amz-copy-source` names, with its key. */
 export function copySourceOf(call: S3Call): Lookup {
   const name = parseCopySource(call.headers['x-amz-copy-source'] ?? '')
-  return { ...name, action: 's3:GetObject', customerKey: customerKeyOf(call, 'source') }
+  return { ...name, action: 's3:GetObject', effect: effectInCopy, customerKey: customerKeyOf(call, 'source') }
 }
 
 /** Opens the source of CopyObject or UploadPartCopy, authorizes reading it, and checks `x-amz-copy-source-if-*`. */

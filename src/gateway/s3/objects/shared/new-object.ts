@@ -2,6 +2,7 @@
 
 import { tagContext } from '../../../../core/auth/decide.ts'
 import { aclAliases, sharingGrants } from '../../../../core/auth/deny/acl-keys.ts'
+import { effectInPut } from '../../../../core/auth/deny/effects.ts'
 import type { Context } from '../../../../core/auth/request.ts'
 import type { RequestHeaders } from '../../../../core/s3/objects/header-text.ts'
 import { labelsVersion, namesLabel, redirectHeader, withLabels } from '../../../../core/s3/objects/labels.ts'
@@ -84,7 +85,7 @@ export async function authorizeNewObject(
     lock.retention !== undefined && 's3:PutObjectRetention',
     lock.legalHold !== undefined && 's3:PutObjectLegalHold',
   ]
-  for (const action of further) if (action) await call.authorize({ action, context, effect })
+  for (const action of further) if (action) await call.authorize({ action, context, effect: effectInPut(action, effect) })
   const object = { tags, owner, writer: call.user?.number, acl, encryption, ...describedBy(headers), ...lock }
   return namesLabel(headers) ? labelled(call, object) : object
 }

@@ -19,7 +19,7 @@ export async function writeConditions(call: S3Call): Promise<Conditions> {
     throw new S3Error('NoSuchKey', 'The specified key does not exist', { fields: { Key: call.key } })
   }
   // The outcome tells the caller about the ETag, so S3 asks for the right to read.
-  await call.authorize({ action: 's3:GetObject', object: current })
+  await call.authorize({ action: 's3:GetObject', object: current, effect: { partOf: { action: 's3:PutObject' } } })
   if (match !== undefined && !matchesEtag(match, current.s3Etag)) throw preconditionFailed('If-Match')
   if (noneMatch !== undefined && matchesEtag(noneMatch, current.s3Etag, true)) throw preconditionFailed('If-None-Match')
   return { ifS3Match: noneMatch === undefined && unquoted(match ?? '') === '*' ? '*' : current.s3Etag }

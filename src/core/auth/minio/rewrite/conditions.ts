@@ -1,9 +1,9 @@
 /** The conditions and variables of a MinIO statement that mean the same in Holdfast. */
 
-import { isStoreError } from '../../../model/errors.ts'
-import { parseConditions } from '../conditions.ts'
-import { words } from '../foreign/names.ts'
-import { isObject, type Json, type JsonObject, refusePolicy } from '../json.ts'
+import { isStoreError } from '../../../../model/errors.ts'
+import { parseConditions } from '../../conditions.ts'
+import { words } from '../../foreign/names.ts'
+import { isObject, type Json, type JsonObject, refusePolicy } from '../../json.ts'
 
 export const ownName = '${aws:username}'
 

@@ -3,14 +3,6 @@
  * and Holdfast as `BUCKET`. So `photos/*` names the bucket only in MinIO, and `*-logs` names buckets only in Holdfast.
  */
 
-import { arnPrefix } from '../request.ts'
-
-/** Undefined for an unknown form. Newer MinIO takes a leading `*` for a prefix, and so exports `*` as `**`. */
-export function patternOf(resource: string): string | undefined {
-  if (resource.startsWith(arnPrefix)) return resource.slice(arnPrefix.length)
-  return resource.startsWith('*') ? resource.slice(1) || '*' : undefined
-}
-
 /** The patterns that match the names of the same buckets in Holdfast. */
 export function bucketPatterns(pattern: string): string[] {
   const stem = pattern.replace(/(?<!\*)\*+$/, '')

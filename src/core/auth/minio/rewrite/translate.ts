@@ -1,18 +1,20 @@
 /**
- * Rewrites a policy of MinIO for Holdfast (docs/operating/migrate-users.md).
+ * Rewrites a policy of MinIO in the grammar of AWS, for cluster version 4, which lacks MinIO's dialect. In doubt an Allow
+ * is dropped and a Deny is widened.
  *
- * Invariant: the result allows no request that MinIO denies. In doubt an Allow is dropped and a Deny is widened.
+ * Invariant: the result equals that of Holdfast 0.4, because a later import recognizes its policies by their text.
  */
 
-import { utf8Length } from '../../../base/bytes.ts'
-import { isStoreError, StoreError } from '../../../model/errors.ts'
-import { volumesBucket } from '../../../model/names.ts'
-import { isObject, type Json, type JsonObject, refusePolicy } from '../json.ts'
-import { compilePolicy } from '../policy.ts'
-import { arnPrefix } from '../request.ts'
-import { type Covered, coveredBy } from './actions.ts'
+import { utf8Length } from '../../../../base/bytes.ts'
+import { isStoreError, StoreError } from '../../../../model/errors.ts'
+import { volumesBucket } from '../../../../model/names.ts'
+import { isObject, type Json, type JsonObject, refusePolicy } from '../../json.ts'
+import { compilePolicy } from '../../policy.ts'
+import { arnPrefix } from '../../request.ts'
+import { type Covered, coveredBy } from '../actions.ts'
+import { patternOf } from '../patterns.ts'
 import { hasOtherVariable, ownName, translateConditions, withUserName } from './conditions.ts'
-import { bucketPatterns, canMatch, isExactForObjects, namesWholeBuckets, patternOf } from './resources.ts'
+import { bucketPatterns, canMatch, isExactForObjects, namesWholeBuckets } from './resources.ts'
 
 export interface Translation {
   /** JSON text. Undefined if no statement is left. */
@@ -181,7 +183,11 @@ export function translatePolicy(given: Json, options: TranslateOptions): Transla
     return { document: undefined, notes: [...notes, reason], isBroken: false, hasDeny }
   } catch (error) {
     if (!isStoreError(error)) throw error
-    const document = JSON.stringify(documentOf([{ Effect: 'Deny', Action: '*', Resource: '*' }]))
-    return { document, notes: [`it cannot be translated: ${error.message}`], isBroken: true, hasDeny: true }
+    return brokenPolicy(error.message)
   }
+}
+
+export function brokenPolicy(reason: string): Translation {
+  const document = JSON.stringify(documentOf([{ Effect: 'Deny', Action: '*', Resource: '*' }]))
+  return { document, notes: [`it cannot be translated: ${reason}`], isBroken: true, hasDeny: true }
 }

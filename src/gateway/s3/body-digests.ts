@@ -27,7 +27,11 @@ export class BodyDigests {
   readonly #hashes: readonly HashAlgorithm[]
   readonly #background: BackgroundHash | undefined
 
-  constructor({ createDigest, hashing }: DigestParts, algorithms: ReadonlySet<ChecksumAlgorithm>, size: number | undefined) {
+  constructor(
+    { createDigest, hashing }: DigestParts,
+    algorithms: ReadonlySet<ChecksumAlgorithm>,
+    size: number | undefined,
+  ) {
     this.#hashes = [...algorithms].filter(isHash)
     this.#background = (size ?? 0) >= backgroundBytesMin ? hashing?.begin(this.#hashes) : undefined
     for (const algorithm of algorithms) {
@@ -43,7 +47,9 @@ export class BodyDigests {
   /** In hex. Call it once. */
   async finish(): Promise<ReadonlyMap<ChecksumAlgorithm, string | undefined>> {
     const hashed = this.#background && (await this.#background.digests())
-    const digests = new Map<ChecksumAlgorithm, string | undefined>(hashed && this.#hashes.map((name, i) => [name, hashed[i]]))
+    const digests = new Map<ChecksumAlgorithm, string | undefined>(
+      hashed && this.#hashes.map((name, i) => [name, hashed[i]]),
+    )
     for (const [algorithm, digest] of this.#inline) digests.set(algorithm, digest.digest('hex'))
     return digests
   }

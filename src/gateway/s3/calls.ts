@@ -76,7 +76,12 @@ export class Calls {
   }
 
   /** The call of a request whose caller is authenticated. */
-  create(progress: Progress, head: RequestHead, operation: Operation, caller: Caller | undefined): S3Call | Promise<S3Call> {
+  create(
+    progress: Progress,
+    head: RequestHead,
+    operation: Operation,
+    caller: Caller | undefined,
+  ): S3Call | Promise<S3Call> {
     if (caller !== undefined) this.#parts.limits.admit(caller.key)
     const { body } = progress.request
     const headers = withQueryHeaders(head)
@@ -131,7 +136,12 @@ export class Calls {
   }
 
   /** The signature covers the keys as they were sent. Policies, the operation and the access log get the stored keys. */
-  #resolvedCall(progress: Progress, head: RequestHead, caller: Caller | undefined, sent: Pick<S3Call, 'key' | 'headers' | 'payload'>): S3Call | Promise<S3Call> {
+  #resolvedCall(
+    progress: Progress,
+    head: RequestHead,
+    caller: Caller | undefined,
+    sent: Pick<S3Call, 'key' | 'headers' | 'payload'>,
+  ): S3Call | Promise<S3Call> {
     const call = this.#call(progress, head, caller, sent)
     if (!hasLeadingSlash(sent) || head.method === 'OPTIONS') return call
     return storedNames(call).then((names) => {

@@ -314,7 +314,9 @@ export const callRules: CallRules = {
   },
   createUser: {
     subject: ({ name, key, policies }, reply) =>
-      [`user/${name}`, keySubject(key?.id, reply), ...policies.slice(0, 16).map((policy) => `policy/${policy}`)].join(' '),
+      [`user/${name}`, keySubject(key?.id, reply), ...policies.slice(0, 16).map((policy) => `policy/${policy}`)].join(
+        ' ',
+      ),
   },
   deleteUser: { subject: ({ name }) => `user/${name}` },
   listUsers: byPermission,

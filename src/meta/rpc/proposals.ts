@@ -9,7 +9,12 @@
 import { type Command, type Operation, versionOf } from '../../core/meta/schema/commands.ts'
 import { StoreError } from '../../model/errors.ts'
 import { checkStrictKey, volumesBucket } from '../../model/names.ts'
-import { type Digests, extendedChecksumsVersion, isExtendedAlgorithm, s3Version } from '../../model/objects/attributes.ts'
+import {
+  type Digests,
+  extendedChecksumsVersion,
+  isExtendedAlgorithm,
+  s3Version,
+} from '../../model/objects/attributes.ts'
 import { migrationVersion } from '../../model/replication/jobs.ts'
 
 export interface ProposalRules {

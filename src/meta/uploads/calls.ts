@@ -52,7 +52,7 @@ export function createUploadCalls(
       wrapClusterKey(ring, request.attributes?.encryption)
       const writer = writerOf(deps, request.attributes, caller)
       const given = withWriter(toCreateUpload(request, env.clock.wallMs(), caller), writer)
- const command = { ...given, attributes: withStorableChecksum(given.attributes, deps.machine.cluster()?.version) }
+      const command = { ...given, attributes: withStorableChecksum(given.attributes, deps.machine.cluster()?.version) }
       const { version, modifiedMs } = (await write(command, ticket, caller)).object
       const id = tableIdAt(version, command.commitId)
       return uploadEntry({ key: command.key, id, record: { ...command, createdMs: modifiedMs } })
@@ -65,7 +65,7 @@ export function createUploadCalls(
     completeUpload: async (request, ticket, caller) => {
       if (request.imported) await withNearVersion(queries, toUploadName(request.upload), request.imported)
       const given = toCompleteUpload(request, env.clock.wallMs(), sumInto)
- const command = { ...given, digests: withStorableChecksum(given.digests, deps.machine.cluster()?.version) }
+      const command = { ...given, digests: withStorableChecksum(given.digests, deps.machine.cluster()?.version) }
       const { object, facts } = await write(withSourceIps(deps, command, [request.sourceIp], caller), ticket, caller)
       return committedEntry(object, facts)
     },

@@ -69,9 +69,7 @@ export function toCompleteUpload(
   const name = toUploadName(request.upload)
   boundedCount(request.parts, 'parts', 1, uploadLimits.partsMax)
   const sent = { s3Etag: request.s3Etag, checksum: request.extendedChecksum ?? request.checksum }
-  const { s3Etag, checksum } =
-    attributesFromWire(sent, allowsForeignEtag(request.imported)) ??
-    {}
+  const { s3Etag, checksum } = attributesFromWire(sent, allowsForeignEtag(request.imported)) ?? {}
   const etag = new Uint8Array(sumBytes)
   sumInto(utf8(name.id), etag, 0)
   return {

@@ -70,7 +70,14 @@ export class PartImports {
     try {
       const listed = await this.#putAll(upload, parts, version.size, call)
       await beforeCommit?.()
-      const request = { upload, parts: listed, partBytesMin: 0, s3Etag, ...(checksum && { [checksumField(checksum)]: checksum }), imported }
+      const request = {
+        upload,
+        parts: listed,
+        partBytesMin: 0,
+        s3Etag,
+        ...(checksum && { [checksumField(checksum)]: checksum }),
+        imported,
+      }
       return importedOf((await this.#deps.upload.meta.call('completeUpload', request, call)).importResult)
     } catch (error) {
       await this.#abort(upload)
@@ -79,7 +86,12 @@ export class PartImports {
   }
 
   /** No part is still being written when this settles. */
-  async #putAll(upload: UploadName, parts: Iterable<ImportedPart> | AsyncIterable<ImportedPart>, size: number, call: Call): Promise<Listed[]> {
+  async #putAll(
+    upload: UploadName,
+    parts: Iterable<ImportedPart> | AsyncIterable<ImportedPart>,
+    size: number,
+    call: Call,
+  ): Promise<Listed[]> {
     const scope = new Scope(this.#deps.upload.env.clock, { signal: call.signal }, call.trace.doing)
     const { signal } = scope
     const running = new Set<Promise<void>>()

@@ -97,7 +97,14 @@ export async function complete(
   const condition = conditionOf(options)
   checkWholeNumber(partBytesMin, 'partBytesMin')
   const { s3Etag = '', checksum } = await digestsOf(deps, upload, listed, options, call)
-  const request = { upload, parts: [...listed], partBytesMin, s3Etag, ...(checksum && { [checksumField(checksum)]: checksum }), ...condition }
+  const request = {
+    upload,
+    parts: [...listed],
+    partBytesMin,
+    s3Etag,
+    ...(checksum && { [checksumField(checksum)]: checksum }),
+    ...condition,
+  }
   const entry = await deps.meta.call('completeUpload', { ...request, ...wireSourceIp(options) }, call)
   return { ...objectOf(entry, upload.bucket), ...factsOf(entry), checksum: checksumOf(entry.attributes) }
 }

@@ -49,7 +49,9 @@ export function createUploads(objectDeps: ObjectDeps): Uploads {
         putPart(objectDeps, { upload, number, body }, options, call),
       ),
     readPart: (upload, part, options = {}) =>
-      run(options, 'get', subjectOf(upload), (call) => readPart(objectDeps, checkedUpload(upload), part, options, call)),
+      run(options, 'get', subjectOf(upload), (call) =>
+        readPart(objectDeps, checkedUpload(upload), part, options, call),
+      ),
     parts: (upload, options = {}) =>
       run(options, 'list parts', subjectOf(upload), async (call) => {
         const page = await meta.call('listParts', { upload: checkedUpload(upload), ...checkedPage(options) }, call)
@@ -102,7 +104,12 @@ export async function createUpload(
   checkMetadata(metadata ?? {})
   checkAttributes(options)
   checkDigests({ checksum: checksum && { ...checksum, value: '' } })
-  const described = { ...target, contentType, metadata: { ...metadata }, ...(checksum && { [checksumField(checksum)]: checksum }) }
+  const described = {
+    ...target,
+    contentType,
+    metadata: { ...metadata },
+    ...(checksum && { [checksumField(checksum)]: checksum }),
+  }
   const send = async (encryption: Encryption | undefined): Promise<UploadEntry> => {
     const attributes = wireAttributes(options, {}, encryption && wireEncryption(env, encryption, newDataKey(env)))
     const commitId = toHex(env.entropy.bytes(16))

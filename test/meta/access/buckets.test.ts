@@ -41,6 +41,9 @@ describe('meta guard: owners and settings of buckets', () => {
   it('gives the creator its bucket, and shows it no other (security rule 4)', async () => {
     await ann.put('mine', 'k')
     expect((await ann.call('openObject', object)).object?.size).to.equal(10)
+    // The right to read a key does not cover its open uploads.
+    const part = { uploadId: '0'.repeat(32), number: 1 }
+    expect((await ann.refused('openObject', { ...object, part })).code).to.equal(denied)
     const { buckets } = await ann.call('listBuckets', {})
     expect(buckets.map(({ name, owner }) => [name, owner?.name])).to.deep.equal([['mine', 'ann']])
     expect((await ann.refused('getBucket', { name: 'secrets' })).code).to.equal(denied)

@@ -4,12 +4,13 @@ import { createHash } from 'node:crypto'
 import { S3Error } from '../../../core/s3/errors.ts'
 import { combineCrcs, isCrc } from '../../../core/s3/multipart/crc-combine.ts'
 import type { ListedPart } from '../../../core/s3/multipart/part-list.ts'
+import { checksumPrefix, requestedAlgorithm, statedChecksums } from '../../../core/s3/request/checksums.ts'
 import {
-  checksumPrefix,
-  requestedAlgorithm,
- statedChecksums,
-} from '../../../core/s3/request/checksums.ts'
-import { type Checksum, type ChecksumAlgorithm, type Digests, isExtendedAlgorithm } from '../../../model/objects/attributes.ts'
+  type Checksum,
+  type ChecksumAlgorithm,
+  type Digests,
+  isExtendedAlgorithm,
+} from '../../../model/objects/attributes.ts'
 import type { PartEntry } from '../../../sdk/api/upload-types.ts'
 import type { S3Call } from '../call.ts'
 import { type Completion, sumParts } from './sum-parts.ts'
@@ -49,7 +50,11 @@ export function requestedChecksum(headers: Headers): Method | undefined {
  * An upload that announced no algorithm gets the checksum that the last request states, or else a full-object CRC if all
  * its parts have one.
  */
-function chooseMethod(headers: Headers, { upload, parts }: Completion, expected: Stated | undefined): Method | undefined {
+function chooseMethod(
+  headers: Headers,
+  { upload, parts }: Completion,
+  expected: Stated | undefined,
+): Method | undefined {
   const type = headers['x-amz-checksum-type']?.toUpperCase()
   const announced = upload.checksum
   if (announced !== undefined) {
@@ -76,14 +81,23 @@ function checksumOf(call: S3Call, { algorithm, type }: Method, parts: readonly P
     return { algorithm, type, value: Buffer.from(combineCrcs(algorithm, pieces)).toString('base64') }
   }
   const sum = call.createDigest(algorithm)
- for (const { crc } of pieces) sum.update(crc)
+  for (const { crc } of pieces) sum.update(crc)
   return { algorithm, type, value: `${sum.digest('base64')}-${parts.length}` }
 }
 
-function checkListed(listed: readonly ListedPart[], parts: readonly PartEntry[], isChecked: (one: Stated) => boolean): void {
+function checkListed(
+  listed: readonly ListedPart[],
+  parts: readonly PartEntry[],
+  isChecked: (one: Stated) => boolean,
+): void {
   for (const [i, { number, checksums }] of listed.entries()) {
     const stored = parts[i]?.checksum
-    if (checksums.filter(isChecked).every(({ algorithm, value }) => algorithm === stored?.algorithm && value === stored.value)) continue
+    if (
+      checksums
+        .filter(isChecked)
+        .every(({ algorithm, value }) => algorithm === stored?.algorithm && value === stored.value)
+    )
+      continue
     throw new S3Error('InvalidPart', `The checksum of part ${number} is not that of the uploaded part`, {
       fields: { PartNumber: String(number) },
     })

@@ -34,7 +34,12 @@ function replaces({ headers }: S3Call, header: string): boolean {
 
 function refuseNoChange(call: S3Call, source: Lookup, wanted: NewObject): void {
   if (source.bucket !== call.bucketName || source.key !== call.key || source.versionId !== undefined) return
-  const changes = [wanted.encryption, source.customerKey, call.headers['x-amz-storage-class'], requestedAlgorithm(call.headers)]
+  const changes = [
+    wanted.encryption,
+    source.customerKey,
+    call.headers['x-amz-storage-class'],
+    requestedAlgorithm(call.headers),
+  ]
   if (replaces(call, 'x-amz-metadata-directive') || namesLabel(call.headers)) return
   if (changes.some((change) => change !== undefined)) return
   throw new S3Error(

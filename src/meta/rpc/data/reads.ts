@@ -83,7 +83,9 @@ export async function openObject(
   if (bucket === undefined) throw await bucketNotFound(view.queries, name)
   checkKey(key)
   checkVersionId(versionId, points.cluster()?.version)
-  const record = part ? partAsObject(points, bucket.number, request, part) : mustHaveContent(points.version(bucket.number, key, versionId), name, key, versionId).object
+  const record = part
+    ? partAsObject(points, bucket.number, request, part)
+    : mustHaveContent(points.version(bucket.number, key, versionId), name, key, versionId).object
   const attributes = request.forCopy ? record.attributes : shownAttributes(points, record)
   const shownId = shownVersionId(points.bucketSettings(name), record)
   if (head) return { object: openedEntry(request, record, shownId, withoutKey(attributes)) }

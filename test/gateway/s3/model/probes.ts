@@ -4,12 +4,13 @@ import * as s3 from '@aws-sdk/client-s3'
 import type { GatewayKit } from '../../../support/s3/gateway.ts'
 import type { Member, Place } from './service-model.ts'
 
-type Input = Record<string, unknown>
+export type Input = Record<string, unknown>
+type Clients = Pick<GatewayKit, 'main'>
 type Command = Parameters<s3.S3Client['send']>[0]
 
 const Key = 'k'
 
-async function upload({ main }: GatewayKit, Bucket: string): Promise<Input> {
+async function upload({ main }: Clients, Bucket: string): Promise<Input> {
   const { UploadId } = await main.send(new s3.CreateMultipartUploadCommand({ Bucket, Key }))
   const { ETag } = await main.send(new s3.UploadPartCommand({ Bucket, Key, UploadId, PartNumber: 1, Body: 'x' }))
   return { Key, UploadId, PartNumber: 1, Body: 'x', MultipartUpload: { Parts: [{ PartNumber: 1, ETag }] } }
@@ -18,7 +19,7 @@ async function upload({ main }: GatewayKit, Bucket: string): Promise<Input> {
 let buckets = 0
 
 /** The bucket has object lock, and the object `k`. */
-const inputs: Readonly<Record<string, (kit: GatewayKit, bucket: string) => Input | Promise<Input>>> = {
+export const inputs: Readonly<Record<string, (kit: Clients, bucket: string) => Input | Promise<Input>>> = {
   PutObject: () => ({ Key, Body: 'x' }),
   CopyObject: (_kit, bucket) => ({ Key: 'copy', CopySource: `${bucket}/${Key}` }),
   DeleteObject: () => ({ Key: 'other' }),
@@ -50,6 +51,7 @@ const inputs: Readonly<Record<string, (kit: GatewayKit, bucket: string) => Input
 }
 
 const arn = 'arn:holdfast:sqs:::hook'
+const Events = ['s3:ObjectCreated:*']
 
 /** A value of each type. For a structure, it has the members without which the gateway would not read the others. */
 const samples: Readonly<Record<string, unknown>> = {
@@ -58,12 +60,14 @@ const samples: Readonly<Record<string, unknown>> = {
   boolean: true,
   Date: new Date(0),
   Grant: { Permission: 'READ', Grantee: { Type: 'CanonicalUser', ID: 'main' } },
-  QueueConfiguration: { QueueArn: arn },
-  TopicConfiguration: { TopicArn: arn },
-  LambdaFunctionConfiguration: { LambdaFunctionArn: arn },
+  QueueConfiguration: { QueueArn: arn, Events },
+  TopicConfiguration: { TopicArn: arn, Events },
+  LambdaFunctionConfiguration: { LambdaFunctionArn: arn, Events },
+  FilterRule: { Name: 'prefix', Value: 'a' },
+  Tag: { Key: 'a', Value: 'b' },
 }
 
-function withMember(input: Input, [member, ...rest]: readonly Member[], value: string | undefined): Input {
+export function withMember(input: Input, [member, ...rest]: readonly Member[], value: unknown): Input {
   if (member === undefined) return input
   const sample = samples[member.type] ?? {}
   const old = member.isList ? (input[member.name] as Input[] | undefined)?.[0] : input[member.name]
@@ -83,18 +87,31 @@ export async function probe(kit: GatewayKit, client: s3.S3Client, Bucket: string
   const { operation, path, value, header } = place
   const valid = { Bucket, ...(await inputs[operation]?.(kit, Bucket)) }
   // The SDK itself refuses an algorithm that it cannot compute.
-  const isAlgorithm = header === 'x-amz-sdk-checksum-algorithm'
+  if (header === 'x-amz-sdk-checksum-algorithm') return send(client, operation, valid, { headers: { [header]: value } })
+  return send(client, operation, withMember(valid, path, value))
+}
+
+/** Answers like `probe`. The request gets the headers and parameters of `added` before it is signed. */
+export async function send(
+  client: s3.S3Client,
+  operation: string,
+  input: Input,
+  added: { readonly headers?: Input; readonly query?: Input } = {},
+): Promise<string> {
   const Operation = (s3 as unknown as Record<string, new (input: Input) => Command>)[`${operation}Command`]!
-  const command = new Operation(isAlgorithm ? valid : withMember(valid, path, value))
+  const command = new Operation(input)
   command.middlewareStack.add(
     (next) => (args) => {
-      if (isAlgorithm) Object.assign((args.request as { headers: Input }).headers, { [header]: value })
+      const { headers, query } = args.request as Required<typeof added>
+      Object.assign(headers, added.headers)
+      Object.assign(query, added.query)
       return next(args)
     },
     { step: 'build', priority: 'low' },
   )
   try {
-    await client.send(command)
+    const { Body } = (await client.send(command)) as s3.GetObjectCommandOutput
+    await Body?.transformToByteArray()
     return 'accepted'
   } catch (error) {
     if (!(error instanceof s3.S3ServiceException)) throw error

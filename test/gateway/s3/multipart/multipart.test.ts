@@ -60,6 +60,27 @@ describe('S3 multipart uploads', function () {
     return Buffer.from(await (await kit.main.send(new GetObjectCommand({ Bucket, Key }))).Body!.transformToByteArray())
   }
 
+  it('reads the parts to verify a checksum that only the completion states', async () => {
+    const empty = new Uint8Array(0)
+    const customer = { SSECustomerAlgorithm: 'AES256', SSECustomerKey: 'k'.repeat(32) }
+    for (const [key, last] of [
+      [{}, empty],
+      [customer, small],
+    ] as const) {
+      const name = await create({ ChecksumAlgorithm: 'CRC32', ...key })
+      const parts = [await part(name, 2, large, key), await part(name, 700, last, key)]
+      const stated = {
+        ...key,
+        ChecksumMD5: digest('md5', large, last).toString('base64'),
+        ChecksumSHA512: `${digest('sha512', digest('sha512', large), digest('sha512', last)).toString('base64')}-2`,
+      }
+      const wrong = { ChecksumMD5: digest('md5', small, large).toString('base64') }
+      expect(await s3Failure(complete(name, parts, { ...stated, ...wrong }))).to.equal('400 BadDigest')
+      expect(await s3Failure(complete(name, [{ ...parts[1], ...wrong }], key))).to.equal('400 InvalidPart')
+      expect((await complete(name, parts, stated)).ChecksumCRC32).to.match(/-2$/)
+    }
+  })
+
   it('takes parts that skip numbers, are replaced or are empty, through any gateway, and repeats its answer', async () => {
     const name = await create()
     expect(name.UploadId).to.match(/^[0-9a-f]+$/)

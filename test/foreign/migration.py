@@ -62,8 +62,8 @@ def fill_plain(s3, bucket):
     multipart(s3, bucket, "parts", [5 * MiB, 6 * MiB + 3, 17], ContentType="video/mp4")
 
 
-def fill_all(s3, bucket):
-    """With the features of MinIO."""
+def fill_unencrypted(s3, bucket):
+    """With versions, tags and settings."""
     fill_plain(s3, bucket)
     name = {"Bucket": bucket}
     s3.put_bucket_versioning(**name, VersioningConfiguration={"Status": "Enabled"})
@@ -73,12 +73,8 @@ def fill_all(s3, bucket):
             s3.delete_object(**name, Key="z")
     s3.delete_object(**name, Key="dir0")
     s3.put_object(**name, Key="folder/", Body=b"")
-    s3.put_object(**name, Key="reduced", Body=b"r", StorageClass="REDUCED_REDUNDANCY")
-    s3.put_object(**name, Key="summed", Body=b"s", ChecksumAlgorithm="SHA256")
-    s3.put_object(**name, Key="secret", Body=os.urandom(70000), ServerSideEncryption="AES256")
-    s3.put_object(**name, Key="kms", Body=os.urandom(100), ServerSideEncryption="aws:kms", SSEKMSKeyId="test-key")
-    multipart(s3, bucket, "secret-parts", [5 * MiB, 9], ServerSideEncryption="AES256", Tagging="kind=parts")
-    multipart(s3, bucket, "summed-parts", [5 * MiB, 9], "CRC32")
+    upload = s3.create_multipart_upload(**name, Key="unfinished")["UploadId"]
+    s3.upload_part(**name, Key="unfinished", UploadId=upload, PartNumber=1, Body=b"part")
     multipart(s3, bucket, "one-part", [9])
     s3.put_bucket_tagging(**name, Tagging={"TagSet": [{"Key": "team", "Value": "blue"}]})
     rule = {"ID": "old", "Status": "Enabled", "Filter": {"Prefix": "tmp/"}, "Expiration": {"Days": 30}}
@@ -88,11 +84,46 @@ def fill_all(s3, bucket):
     s3.put_bucket_policy(**name, Policy=json.dumps({"Version": "2012-10-17", "Statement": [allow]}))
 
 
+def fill_all(s3, bucket):
+    """With the features of MinIO."""
+    fill_unencrypted(s3, bucket)
+    name = {"Bucket": bucket}
+    s3.put_object(**name, Key="reduced", Body=b"r", StorageClass="REDUCED_REDUNDANCY")
+    s3.put_object(**name, Key="summed", Body=b"s", ChecksumAlgorithm="SHA256")
+    s3.put_object(**name, Key="secret", Body=os.urandom(70000), ServerSideEncryption="AES256")
+    s3.put_object(**name, Key="kms", Body=os.urandom(100), ServerSideEncryption="aws:kms", SSEKMSKeyId="test-key")
+    multipart(s3, bucket, "secret-parts", [5 * MiB, 9], ServerSideEncryption="AES256", Tagging="kind=parts")
+    multipart(s3, bucket, "summed-parts", [5 * MiB, 9], "CRC32")
+
+
+def fill_odd(s3, bucket):
+    """Keys that markers get wrong, written in each state of versioning."""
+    s3.create_bucket(Bucket=bucket)
+    keys = ["100%", "_u", "a b", "a%20b", "a%3A1", "a+b", "a:1", "c\x01", "é&<"]
+    for turn, status in enumerate(["Enabled", "Enabled", "Suspended", "Suspended"]):
+        for key in keys[turn:]:
+            s3.put_object(Bucket=bucket, Key=key, Body=str(turn).encode(), ContentType="text/plain")
+        s3.delete_object(Bucket=bucket, Key=keys[2 * turn + 1])
+        s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": status})
+
+
+def fill_escaped(s3, bucket):
+    s3.create_bucket(Bucket=bucket)
+    s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
+    with ThreadPoolExecutor(8) as pool:
+        list(pool.map(lambda at: s3.put_object(Bucket=bucket, Key=f"12%3A{at:04}", Body=b""), range(1200)))
+
+
 def fill_locked(s3, bucket):
+    fill_retained(s3, bucket, encrypts=True)
+
+
+def fill_retained(s3, bucket, encrypts=False):
     name = {"Bucket": bucket}
     s3.create_bucket(**name, ObjectLockEnabledForBucket=True)
-    default = {"ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": "AES256"}}
-    s3.put_bucket_encryption(**name, ServerSideEncryptionConfiguration={"Rules": [default]})
+    if encrypts:
+        default = {"ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": "AES256"}}
+        s3.put_bucket_encryption(**name, ServerSideEncryptionConfiguration={"Rules": [default]})
     until = datetime.datetime.now(datetime.timezone.utc).replace(microsecond=0) + datetime.timedelta(days=3)
     locks = {mode: {"ObjectLockMode": mode, "ObjectLockRetainUntilDate": until} for mode in ("COMPLIANCE", "GOVERNANCE")}
     for key, lock in {**locks, "held": {"ObjectLockLegalHoldStatus": "ON"}, "free": {}}.items():
@@ -108,7 +139,7 @@ def optional(call, **name):
         if error.response["ResponseMetadata"]["HTTPStatusCode"] in (404, 501):
             return None
         raise
-    return {k: v for k, v in answer.items() if k not in ("ResponseMetadata", "TransitionDefaultMinimumObjectSize")}
+    return {k: v for k, v in answer.items() if k not in ("ResponseMetadata", "MFADelete", "TransitionDefaultMinimumObjectSize")}
 
 
 SHOWN = """ETag ContentLength ContentType ContentEncoding CacheControl ContentDisposition StorageClass ObjectLockMode
@@ -148,7 +179,7 @@ def settings(s3, bucket):
     encryption = optional(s3.get_bucket_encryption, Bucket=bucket)
     calls = [s3.get_bucket_versioning, s3.get_object_lock_configuration, s3.get_bucket_tagging]
     found = [optional(call, Bucket=bucket) for call in [*calls, s3.get_bucket_lifecycle_configuration]]
-    return [*found, policy and json.loads(policy["Policy"]), encryption is not None]
+    return [*found, policy and json.loads(policy["Policy"]), "Rules" in (encryption or {}).get("ServerSideEncryptionConfiguration", {})]
 
 
 def compare(source, copy, bucket, has_versions):
@@ -166,4 +197,4 @@ clients = [client(json.loads(store)) for store in stores]
 if action.startswith("compare"):
     compare(*clients, bucket, action == "compare-versions")
 else:
-    {"fill-plain": fill_plain, "fill-all": fill_all, "fill-locked": fill_locked}[action](*clients, bucket)
+    globals()[action.replace("-", "_")](*clients, bucket)

@@ -4,6 +4,8 @@ import { type Finder, type Mutant, mutant } from './mutant.ts'
 
 const rules: Finder = { by: 'test', file: 'test/replication/migration/rules.slow.test.js' }
 const sources: Finder = { by: 'test', file: 'test/replication/migration/sources.slow.test.js' }
+const evidence: Finder = { by: 'test', file: 'test/replication/migration/evidence.slow.test.js' }
+const listing = 'replication/migration/listing/complete.js'
 const source = 'replication/migration/source.js'
 const steps = 'replication/migration/pass/steps.js'
 const copy = 'replication/migration/pass/copy.js'
@@ -46,6 +48,15 @@ export const migration: readonly Mutant[] = [
   ]),
   mutant('migration: a pass with differences is a proof', passes, rules, ['differencesOf(pass.tally) === 0', 'true']),
   mutant('migration: finish ignores parked versions', passes, rules, ['tally.parked > 0', 'false']),
+  mutant('migration: the versions are listed once', listing, evidence, [
+    'crossChecks ? listedTwice',
+    'false ? listedTwice',
+  ]),
+  mutant('migration: the current objects are not listed', listing, evidence, [
+    'crossChecks ? withObjects',
+    'false ? withObjects',
+  ]),
+  mutant("migration: finish ignores the source's count", passes, evidence, ['countsMore(evidence)', 'false']),
   mutant('migration: a bucket with objects is overwritten', 'replication/migration/admin/start.js', sources, [
     '.entries.length === 0',
     '.entries.length >= 0',

@@ -1,7 +1,7 @@
 /** What the subcommands of `holdfast migrate` do. */
 
 import { asStoreError, errorTable } from '../../model/errors.ts'
-import { migrationLimits } from '../../model/replication/migration.ts'
+import { countsMore, migrationLimits } from '../../model/replication/migration.ts'
 import { cancelMigration, finishMigration } from '../../replication/migration/admin/finish.ts'
 import { findMigration, mustMigration, type Route, routeOf } from '../../replication/migration/admin/operator.ts'
 import { leftBehind } from '../../replication/migration/admin/left-behind.ts'
@@ -9,6 +9,7 @@ import { type BucketPlan, fitOf, planBucket } from '../../replication/migration/
 import { startMigration } from '../../replication/migration/admin/start.ts'
 import { parkedOf, statusOf, waitForAnswer } from '../../replication/migration/admin/status.ts'
 import { type Difference, verifyMigration } from '../../replication/migration/admin/verify.ts'
+import { stateOf } from '../../replication/migration/job.ts'
 import { ExitWith, parseTime, type Run, warn } from '../context.ts'
 import { plural, showBytes, showName } from '../format.ts'
 import { allMigrations, chooseBuckets, chooseRoutes, concurrencyOf, operatorOf, type SourceFlags } from './routes.ts'
@@ -22,6 +23,7 @@ import {
   showReport,
   showStatus,
   showStatuses,
+  showWarnings,
 } from './text.ts'
 import { Watcher } from './watcher.ts'
 
@@ -105,7 +107,7 @@ export async function plan(
 export async function start(
   run: Run,
   bucket: string | undefined,
-  flags: SourceFlags & { wait?: boolean; interval?: string },
+  flags: SourceFlags & { wait?: boolean; ignoreCount?: boolean; interval?: string },
 ): Promise<void> {
   const [operator, outcomes, watcher] = [await operatorOf(run), new Outcomes(run, flags), new Watcher(run.surroundings)]
   const intervalMs = flags.interval === undefined ? undefined : parseTime(flags.interval, '--interval')
@@ -131,17 +133,20 @@ export async function start(
       }
       const { job, answer } = await waitForAnswer(operator, asked, watcher.show).finally(() => watcher.end())
       const parkedVersions = await parkedOf(operator, job)
-      const next = statusOf(job).isOffSiteCopy ? `${name} is read-only until you run "holdfast migrate finish ${name}".` : `${name} is read-only and keeps catching up. Stop the source's writers, then run "holdfast migrate finish ${name}", which adds locks and settings.`
+      const next = statusOf(job).isOffSiteCopy
+        ? `${name} is read-only until you run "holdfast migrate finish ${name}".`
+        : `${name} is read-only and keeps catching up. Stop the source's writers, then run "holdfast migrate finish ${name}", which adds locks and settings.`
       const lines = [
         `${name}: ${showPass(answer)}`,
         ...showParked(parkedVersions, answer.tally.parked),
         ...showLosses(losses),
+        ...showWarnings(answer.evidence),
         next,
       ]
       return {
         value: { ...statusOf(job), losses, parkedVersions },
         text: lines.join('\n'),
-        isGood: answer.tally.parked === 0,
+        isGood: answer.tally.parked === 0 && (flags.ignoreCount === true || !countsMore(answer.evidence)),
       }
     })
   }
@@ -162,7 +167,7 @@ export async function status(run: Run, bucket: string | undefined): Promise<void
 export async function verify(
   run: Run,
   bucket: string | undefined,
-  flags: SourceFlags & { deep?: boolean },
+  flags: SourceFlags & { deep?: boolean; ignoreCount?: boolean },
 ): Promise<void> {
   const [operator, outcomes] = [await operatorOf(run), new Outcomes(run, flags)]
   const options = { deep: flags.deep === true, concurrency: concurrencyOf(flags) ?? migrationLimits.concurrencyDefault }
@@ -178,15 +183,23 @@ export async function verify(
       if (!run.json) run.print(showName(`${kind.padEnd(10)}  ${key}  ${versionId}${reason ? `  ${reason}` : ''}`))
       else if (listed.length < differencesInJsonMax) listed.push(difference)
     }
-    const facts = { isRunning: job !== undefined, isOffSiteCopy: known?.isOffSiteCopy === true }
+    const facts = {
+      isRunning: job !== undefined,
+      deletes: job && stateOf(job).deletes,
+      isOffSiteCopy: known?.isOffSiteCopy === true,
+    }
     const onBytes = (bytes: number): void => progress.add(bytes)
     const result = await verifyMigration(operator, route, { ...options, ...facts, onDifference, onBytes }).finally(() =>
       progress.end(),
     )
-    const { versions, bytes, differences, locksDue } = result
+    const { versions, bytes, differences, locksDue, evidence } = result
     const due = locksDue > 0 ? `; "finish" applies ${plural(locksDue, 'lock')}` : ''
     const text = `${name}: ${plural(differences, 'difference')} in ${plural(versions, 'version')} (${showBytes(bytes)})${due}`
-    return { value: { bucket: name, deep: options.deep, ...result, listed }, text, isGood: differences === 0 }
+    return {
+      value: { bucket: name, deep: options.deep, ...result, listed },
+      text: [...showWarnings(evidence), text].join('\n'),
+      isGood: differences === 0 && (flags.ignoreCount === true || !countsMore(evidence)),
+    }
   }
   if (flags.from === undefined) {
     for (const name of await chooseBuckets(operator, bucket, flags)) await outcomes.add(name, () => compare(name))
@@ -200,10 +213,10 @@ export async function verify(
 export async function finish(
   run: Run,
   bucket: string | undefined,
-  flags: SourceFlags & { skipParked?: boolean },
+  flags: SourceFlags & { skipParked?: boolean; ignoreCount?: boolean },
 ): Promise<void> {
   const [operator, outcomes, watcher] = [await operatorOf(run), new Outcomes(run, flags), new Watcher(run.surroundings)]
-  const options = { skipParked: flags.skipParked === true, onStatus: watcher.show }
+  const options = { skipParked: flags.skipParked === true, ignoreCount: flags.ignoreCount, onStatus: watcher.show }
   const others = flags.all === true ? await leftBehind(operator, await allMigrations(operator)) : []
   for (const name of await chooseBuckets(operator, bucket, flags)) {
     await outcomes.add(name, async () => {

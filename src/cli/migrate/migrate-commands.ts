@@ -9,6 +9,8 @@ import { addMigrateUsersCommand } from './users-command.ts'
 type Actions = typeof import('./actions.ts')
 type Action = (run: Run, bucket: string | undefined, flags: never) => Promise<void>
 
+const ignoreCount = ['--ignore-count', 'succeed although the source counts more objects than it lists'] as const
+
 function withSource(command: Command): Command {
   return command
     .option('--aws-profile <name>', "AWS profile with the source's key (default: AWS_ACCESS_KEY_ID, then AWS_PROFILE)")
@@ -40,7 +42,8 @@ export function addMigrateCommands(program: Command, surroundings: Surroundings)
     'start',
     'copy a bucket with all its versions, and keep catching up; repeat it for a pass now or a new key',
   )
-    .option('--wait', 'return after one full pass; exit with 1 if a version is parked')
+    .option('--wait', 'return after one full pass; exit with 1 if a version is parked or seems hidden')
+    .option(...ignoreCount)
     .option('--interval <time>', 'pause between two passes (default: 1m)')
     .addHelpText('after', examples('holdfast migrate start photos --from https://minio.example:9000/photos --wait'))
   command('status', 'show the progress, the time left and the versions that are parked')
@@ -48,11 +51,13 @@ export function addMigrateCommands(program: Command, surroundings: Surroundings)
     command('verify', 'compare every version with the source; exit with 1 if they differ')
       .option('--all', 'every bucket that has a migration, or with --from every bucket of the source')
       .option('--deep', 'also read and compare the bytes of both sides')
+      .option(...ignoreCount)
       .option('--from <url/bucket>', 'the source, for a migration that has ended'),
   )
   command('finish', "with the source's writers stopped: prove both sides equal, and make the bucket writable")
     .option('--all', 'every bucket that has a migration')
     .option('--skip-parked', 'finish without the versions that are parked, and list them')
+    .option(...ignoreCount)
   command('cancel', 'stop a migration and make the bucket writable; what has arrived stays').option(
     '--all',
     'every bucket that has a migration',

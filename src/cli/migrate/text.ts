@@ -1,6 +1,6 @@
 /** The plans, progress and reports of migrations as text. Tables escape what the source has chosen. */
 
-import type { EndedPass, Loss } from '../../model/replication/migration.ts'
+import type { EndedPass, Evidence, Loss } from '../../model/replication/migration.ts'
 import type { FinishReport } from '../../replication/migration/admin/finish.ts'
 import type { LeftBehind } from '../../replication/migration/admin/left-behind.ts'
 import type { BucketPlan, Fit } from '../../replication/migration/admin/plan.ts'
@@ -25,6 +25,17 @@ function showSize({ versions, markers, bytes }: { versions: number; markers: num
 export function showLosses(losses: readonly Loss[]): string[] {
   if (losses.length === 0) return []
   return ['Not kept:', ...losses.map(({ what, why }) => showName(`  - ${what}: ${why}`))]
+}
+
+export function showWarnings(evidence: Evidence | null | undefined): string[] {
+  if (!evidence?.warnings.length) return []
+  return ['The source may have more than it lists:', ...evidence.warnings.map((warning) => showName(`  - ${warning}`))]
+}
+
+function showCount(evidence: Evidence | null): string {
+  if (!evidence?.count) return 'not available'
+  const { unit, counted, listed, verdict } = evidence.count
+  return `${unit}: ${counted} counted, ${listed} listed${verdict === 'lower' ? ' (the count lags, and proves nothing)' : ''}`
 }
 
 export function showProgress({ state, pass, total, done, perSecond, secondsLeft }: MigrationStatus): string {
@@ -70,7 +81,7 @@ export function showStatus(status: MigrationStatus, parked: readonly ParkedEntry
     ['copied', `${plural(copied.versions, 'version')} (${showBytes(copied.bytes)})`],
     ['last pass', lastPass !== null && `${showTime(lastPass.endedMs)} UTC, ${showPass(lastPass)}`],
   ])
-  return [summary, ...showParked(parked, status.parked)].join('\n')
+  return [summary, ...showParked(parked, status.parked), ...showWarnings(status.evidence)].join('\n')
 }
 
 export function showStatuses(statuses: readonly MigrationStatus[]): string {
@@ -88,11 +99,16 @@ export function showPlan(plan: BucketPlan): string {
     ['bucket', plan.bucket],
     ['source', `${plan.source}${plan.isOffSiteCopy ? ' (an off-site copy)' : ''}`],
     ['size', showSize(plan)],
+    ["source's count", showCount(plan.evidence)],
     ['settings', plan.settings.join(', ') || 'none'],
-    ['MinIO', plan.settings.includes('minioCompatible') && `minioCompatible keeps what its applications rely on: ${minioCompatibleEffects}`],
+    [
+      'MinIO',
+      plan.settings.includes('minioCompatible') &&
+        `minioCompatible keeps what its applications rely on: ${minioCompatibleEffects}`,
+    ],
     ['cannot start', plan.obstacle ?? false],
   ])
-  return [summary, ...showLosses([...versionLosses, ...plan.losses]), ''].join('\n')
+  return [summary, ...showLosses([...versionLosses, ...plan.losses]), ...showWarnings(plan.evidence), ''].join('\n')
 }
 
 export function showFit({ fits, replicas, neededBytes, freeBytes, exceededQuotas }: Fit): string {
@@ -109,15 +125,24 @@ export function showLeftBehind(buckets: readonly LeftBehind[]): string {
   return table(['WITHOUT A MIGRATION', 'BEFORE THE OLD STORE GOES'], rows)
 }
 
-export function showReport({ bucket, source, equal, proof, settings, losses, skipped }: FinishReport): string {
+export function showReport({ bucket, source, evidence, proof, settings, losses, skipped }: FinishReport): string {
   const { tally } = proof
+  const isWhole = tally.parked === 0
   const summary = fields([
     ['compared', `${showSize(tally)}, at ${showTime(proof.endedMs)} UTC`],
-    ['by', 'id, order, time, size, ETag, metadata, headers, encryption, tags and lock'],
-    ['differences', equal ? '0' : `${plural(tally.parked, 'version')} skipped, and no other`],
+    ['by', 'id, order, time, size, ETag, checksum, metadata, headers, encryption, tags and lock'],
+    ["source's count", showCount(evidence)],
+    ['differences', isWhole ? '0' : `${plural(tally.parked, 'version')} skipped, and no other`],
     ['locked', plural(tally.locked, 'version')],
     ['settings', settings.join(', ') || 'none'],
   ])
-  const verdict = `${bucket} is equal to ${source}${equal ? '' : ' apart from the parked versions'}, and is now writable`
-  return [verdict, summary, ...showParked(skipped, tally.parked, skipped.length), ...showLosses(losses)].join('\n')
+  const scope = evidence?.warnings.length ? ' in all that the source lists' : ''
+  const verdict = `${bucket} is equal to ${source}${scope}${isWhole ? '' : ' apart from the parked versions'}, and is now writable`
+  return [
+    verdict,
+    summary,
+    ...showParked(skipped, tally.parked, skipped.length),
+    ...showLosses(losses),
+    ...showWarnings(evidence),
+  ].join('\n')
 }

@@ -175,7 +175,10 @@ export const verifyMigration: Call = onBucket('migrations', 'Verify the migratio
 )
 
 export const finishMigration: Call = onBucket('migrations', 'Finish the migration of', async (run, bucket, input) =>
-  (await migrations()).finish(run, bucket, { skipParked: input.flag('skipParked') }),
+  (await migrations()).finish(run, bucket, {
+    skipParked: input.flag('skipParked'),
+    ignoreCount: input.flag('ignoreCount'),
+  }),
 )
 
 export const cancelMigration: Call = onBucket('migrations', 'Cancel the migration of', async (run, bucket) =>

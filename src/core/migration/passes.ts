@@ -1,6 +1,7 @@
 /** Decides which pass comes next, and when a request is answered. */
 
 import {
+  countsMore,
   differencesOf,
   emptyTally,
   type EndedPass,
@@ -9,13 +10,15 @@ import {
   type MigrationState,
   type Pass,
 } from '../../model/replication/migration.ts'
+import { recentDeletes } from './evidence.ts'
 
 export function isAnswered({ answer }: MigrationState, request: MigrationRequest): boolean {
   return (answer?.request ?? 0) >= request.number
 }
 
-function isBlocked({ tally }: EndedPass, { skipParked }: MigrationRequest): boolean {
-  return tally.parked > 0 && skipParked !== true
+function isBlocked({ kind, tally, evidence }: EndedPass, { skipParked, ignoreCount }: MigrationRequest): boolean {
+  // A copy pass ends soon after the last write, so a lagging count is judged only by a proof.
+  return (tally.parked > 0 && skipParked !== true) || (kind === 'proof' && countsMore(evidence) && ignoreCount !== true)
 }
 
 /** True if the pass shows that both sides are equal, apart from what the operator gave up. */
@@ -54,6 +57,7 @@ export function afterPass(state: MigrationState, last: EndedPass, request: Migra
     answer: !isAnswered(state, request) && answers(last, request) ? last : state.answer,
     total: { versions, bytes },
     copied: { versions: state.copied.versions + copied, bytes: state.copied.bytes + copiedBytes },
+    deletes: recentDeletes(state.deletes, last),
     isOffSiteCopy: state.isOffSiteCopy,
     hasDirectoryOrder: state.hasDirectoryOrder,
   }

@@ -19,7 +19,16 @@ export interface SourceEntry
   /** A restore has made its id, because the original had none. */
   readonly hasNewId?: boolean | undefined
   readonly storageClass?: string | undefined
+  /** The listing left it out, and another request showed it. */
+  readonly isRecovered?: boolean | undefined
+  /** It is listed as the newest of its key, but a read of the key shows otherwise. */
+  readonly isContradicted?: boolean | undefined
+  /** The object of a MinIO source that it lies below. */
+  readonly coveredBy?: string | undefined
 }
+
+export const contradiction: string =
+  'the source lists it as the newest version of its key, but serves another one or none: write or delete the key there again'
 
 /** What a listing leaves out. */
 export interface VersionFacts extends Pick<ObjectAttributes, 'headers' | 'tags' | 'retention' | 'legalHold'> {
@@ -56,6 +65,12 @@ function isSameMap(one: TextMap = {}, other: TextMap = {}): boolean {
   return names.length === Object.keys(other).length && names.every((name) => one[name] === other[name])
 }
 
+/** Only two of one kind can be compared. Not every store appends the number of parts. */
+function checksumsDiffer(one: Checksum | undefined, other: Checksum | undefined): boolean {
+  if (one === undefined || one.algorithm !== other?.algorithm || one.type !== other.type) return false
+  return one.value.split('-')[0] !== other.value.split('-')[0]
+}
+
 export type Aspect = 'metadata' | 'encryption' | 'tags' | 'lock'
 
 /** A copy may be encrypted although its source is not, because the bucket's default applies to it. */
@@ -63,6 +78,7 @@ export function differingAspects(source: VersionFacts, copy: VersionFacts): Aspe
   const isSame: Record<Aspect, boolean> = {
     metadata:
       source.contentType === copy.contentType &&
+      !checksumsDiffer(source.checksum, copy.checksum) &&
       isSameMap(source.metadata, copy.metadata) &&
       isSameMap(source.headers, copy.headers),
     encryption: copy.isEncrypted || !source.isEncrypted,

@@ -23,6 +23,8 @@ export interface MigrationRequest {
   readonly kind: 'pass' | 'finish'
   /** With `finish`: the operator gives up the parked versions. */
   readonly skipParked?: boolean | undefined
+  /** With `finish`: the source may count more than it lists. */
+  readonly ignoreCount?: boolean | undefined
 }
 
 export interface MigrationSpec {
@@ -46,6 +48,9 @@ export interface Tally {
   /** Versions and delete markers that the source listed. */
   readonly versions: number
   readonly markers: number
+  readonly keys: number
+  /** Versions that the source's listing left out, and that another request showed. */
+  readonly recovered: number
   readonly bytes: number
   readonly copied: number
   readonly copiedBytes: number
@@ -82,8 +87,38 @@ export interface Pass {
   readonly tally: Tally
 }
 
+/** The source's own count against its listings. */
+export interface CountCheck {
+  /** `versions` are without delete markers. */
+  readonly unit: 'keys' | 'versions'
+  readonly counted: number
+  readonly listed: number
+  /** `outdated`: it is higher, but recent changes can explain that. Only `higher` fails a command. */
+  readonly verdict: 'equal' | 'lower' | 'outdated' | 'higher'
+}
+
+/** What is known about keys that the source has but does not list. */
+export interface Evidence {
+  readonly canHideKeys: boolean
+  /** Null if the source offers none. */
+  readonly count: CountCheck | null
+  readonly warnings: readonly string[]
+}
+
+export function countsMore(evidence: Evidence | null | undefined): boolean {
+  return evidence?.count?.verdict === 'higher'
+}
+
+/** The deletes that the passes saw in `hour`, counted from 1970, and in the hour before. */
+export interface RecentDeletes {
+  readonly hour: number
+  readonly counts: readonly number[]
+}
+
 export interface EndedPass extends Omit<Pass, 'cursor'> {
   readonly endedMs: number
+  /** Only a pass that has cross-checked the listing has it. */
+  readonly evidence?: Evidence | undefined
 }
 
 export interface Amount {
@@ -111,6 +146,7 @@ export interface MigrationState extends SourceTraits {
   readonly progress?: { readonly done: Amount; readonly perSecond: Amount } | undefined
   /** What all ended passes have copied. */
   readonly copied: Amount
+  readonly deletes?: RecentDeletes | undefined
   /** Why the last run ended, if waiting cannot help. */
   readonly failure?: { readonly request: number; readonly code: ErrorCode; readonly message: string } | undefined
 }
@@ -132,6 +168,8 @@ export const migrationLimits = {
 export const emptyTally: Tally = {
   versions: 0,
   markers: 0,
+  keys: 0,
+  recovered: 0,
   bytes: 0,
   copied: 0,
   copiedBytes: 0,

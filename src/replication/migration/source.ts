@@ -4,6 +4,7 @@
  * Invariants: every read of a version names it and its ETag. Every failure is a SourceError, unless the signal aborted.
  */
 
+import type { BucketCount, SourceReport } from '../../core/migration/evidence.ts'
 import type { SourceSettings } from '../../core/migration/settings.ts'
 import { isSameEntry, type SourceEntry, storedHeadersOf, type VersionFacts } from '../../core/migration/versions.ts'
 import type { ListedVersion } from '../../core/s3/client/listing.ts'
@@ -16,7 +17,10 @@ import { nullVersionId } from '../../model/objects/attributes.ts'
 import type { PassCursor, Restore, SourceTraits } from '../../model/replication/migration.ts'
 import type { VersionName } from '../../sdk/api/replication/replica-types.ts'
 import type { Download, ListOptions, ObjectName, ReadOptions, S3Reader } from '../s3/reader.ts'
-import { completed, latePrefixes } from './directory-order.ts'
+import { completeListing } from './listing/complete.ts'
+import type { Current, Lister } from './listing/cross-check.ts'
+import { latePrefixes } from './listing/directory-order.ts'
+import { type Entries, flattened, paged, type Pages } from './listing/streams.ts'
 import { identified } from './off-site.ts'
 
 /** Tells a failure of the source from one of this cluster. */
@@ -27,7 +31,12 @@ export class TraitsFound extends StoreError {
   readonly traits: SourceTraits
 
   constructor(traits: SourceTraits) {
-    super('CHANGED', traits.isOffSiteCopy ? 'the source holds an off-site copy: add --restore or --no-restore' : 'the source needs another kind of listing: run "holdfast migrate start", which finds it')
+    super(
+      'CHANGED',
+      traits.isOffSiteCopy
+        ? 'the source holds an off-site copy: add --restore or --no-restore'
+        : 'the source needs another kind of listing: run "holdfast migrate start", which finds it',
+    )
     this.traits = traits
   }
 }
@@ -42,6 +51,8 @@ export interface SourceParts extends SourceTraits {
 
 /** The versions of one key that are searched for a second opinion. */
 const relistedMax = 10_000
+/** The versions of an off-site copy whose metadata is read ahead of the copying. */
+const identifiedAhead = 32
 
 const emptyEtag = 'd41d8cd98f00b204e9800998ecf8427e'
 
@@ -70,6 +81,8 @@ export class Source {
   readonly #parts: SourceParts
   /** False once the store has said that it has no tags. */
   #hasTags = true
+  #hasLatePrefixes = false
+  #isMinio: Promise<boolean> | undefined
 
   constructor(parts: SourceParts) {
     const { restore, isOffSiteCopy = restore !== undefined } = parts
@@ -92,11 +105,28 @@ export class Source {
     throw new SourceError(code, message, { cause: thrown, details })
   }
 
-  async *#listed(range: { prefix?: string; after?: string | undefined; afterVersionId?: string | undefined }) {
+  async *#entriesOf(pages: AsyncIterable<readonly ListedVersion[]>): Pages {
     try {
-      for await (const page of this.#versions(range)) yield page.map(entryOf)
+      for await (const page of pages) yield page.map(entryOf)
     } catch (error) {
       this.#fail(error)
+    }
+  }
+
+  #listed(range: Omit<ListOptions, 'signal'>): Pages {
+    return this.#entriesOf(this.#versions(range))
+  }
+
+  async #current(key: string): Promise<Current> {
+    const { reader, bucket, restore, signal } = this.#parts
+    try {
+      const head = await reader.head(bucket, { key }, { signal })
+      if (head === undefined) return 'absent'
+      const versionId = restore === 'current' ? undefined : head.versionId
+      return entryOf({ ...head, key, versionId, isLatest: true, isDeleteMarker: false, ownerId: undefined })
+    } catch {
+      await this.probe()
+      return 'unreadable'
     }
   }
 
@@ -120,20 +150,41 @@ export class Source {
     return this.#parts.hasDirectoryOrder !== true
   }
 
-  /** The next page is requested while one is being copied. */
-  async *entries(cursor?: PassCursor): AsyncGenerator<SourceEntry, void, void> {
-    const listed = this.canResume
-      ? this.#listed({ after: cursor?.key, afterVersionId: cursor?.within?.versionId })
-      : completed((prefix) => this.#listed({ prefix }), '', await this.#latePrefixes())
-    const head = (entry: SourceEntry): Promise<ObjectHead | undefined> => this.head(entry).catch(() => undefined)
-    const pages = this.#parts.isOffSiteCopy ? identified(listed, head) : listed
-    for (let page = await pages.next(); page.done !== true; ) {
-      const next = pages.next()
-      // The loop below may end first.
-      next.catch(() => undefined)
-      yield* page.value
-      page = await next
+  /** A store may answer anything for a marker that names a deleted version, and MinIO lists nothing below an object. */
+  async canResumeAt({ key, within }: PassCursor): Promise<boolean> {
+    if (!this.canResume || (within !== undefined && !(await this.has({ key, versionId: within.versionId }))))
+      return false
+    for (const { index } of (await this.isMinio()) ? key.matchAll(/\//g) : []) {
+      const above = key.slice(0, index)
+      if ((await this.#listed({ prefix: above, pageSize: 1 }).next()).value?.[0]?.key === above) return false
     }
+    return true
+  }
+
+  /** Without `crossChecks`, it trusts one listing of versions. */
+  async *entries(cursor?: PassCursor, crossChecks = true): Entries {
+    const { reader, bucket, signal, isOffSiteCopy } = this.#parts
+    const lister: Lister = {
+      versions: (range) => this.#listed(range),
+      objects: (range) => this.#entriesOf(reader.objects(bucket, { ...range, signal })),
+      current: (key) => this.#current(key),
+    }
+    const late = this.canResume ? [] : await this.#latePrefixes()
+    this.#hasLatePrefixes = late.length > 0
+    const listed = completeListing(lister, { cursor, latePrefixes: late, isMinio: await this.isMinio(), crossChecks })
+    const head = (entry: SourceEntry): Promise<ObjectHead | undefined> => this.head(entry).catch(() => undefined)
+    yield* isOffSiteCopy ? flattened(identified(paged(listed, identifiedAhead), head)) : listed
+  }
+
+  /** Undefined unless `entries` gives everything that the source counts. */
+  async count(): Promise<BucketCount | undefined> {
+    const { reader, bucket, signal, isOffSiteCopy } = this.#parts
+    return reader.root === '' && !isOffSiteCopy ? reader.count(bucket, await this.isMinio(), { signal }) : undefined
+  }
+
+  /** After `entries` has ended. */
+  async report(): Promise<SourceReport> {
+    return { count: await this.count(), isMinio: await this.isMinio(), hasLatePrefixes: this.#hasLatePrefixes }
   }
 
   /** Rejects unless the source answers, so that an outage is not blamed on one object. */
@@ -222,7 +273,10 @@ export class Source {
 
   /** Without the lock. It costs a request only if the version has tags. */
   async facts(entry: SourceEntry, head: ObjectHead): Promise<VersionFacts> {
-    const { origin, metadata } = this.#parts.restore === 'no' ? { origin: undefined, metadata: head.metadata } : splitOrigin(head.metadata, head.size)
+    const { origin, metadata } =
+      this.#parts.restore === 'no'
+        ? { origin: undefined, metadata: head.metadata }
+        : splitOrigin(head.metadata, head.size)
     if (origin !== undefined && !this.#parts.isOffSiteCopy) throw new TraitsFound({ isOffSiteCopy: true })
     if (origin !== undefined && entry.isIdentified !== true) {
       throw new SourceError('UNAVAILABLE', 'the version id in its metadata could not be read with the listing')
@@ -248,6 +302,8 @@ export class Source {
   async allFacts(entry: SourceEntry, hasLocks: boolean): Promise<VersionFacts> {
     const { reader, bucket, signal } = this.#parts
     const head = await this.head(entry)
+    if (head.size !== entry.size)
+      throw new SourceError('CHANGED', `the source lists ${entry.size} bytes, but has ${head.size}`)
     const facts = await this.facts(entry, head)
     const tags = head.tagCount === undefined ? await this.#tags(entry) : facts.tags
     if (this.restore !== undefined) return { ...facts, tags }
@@ -291,7 +347,7 @@ export class Source {
 
   isMinio(): Promise<boolean> {
     const { reader, bucket, signal } = this.#parts
-    return reader.isMinio(bucket, { signal }).catch(this.#fail)
+    return (this.#isMinio ??= reader.isMinio(bucket, { signal }).catch(this.#fail))
   }
 
   async settings(names: readonly (BucketSetting | 'policy')[]): Promise<SourceSettings> {

@@ -1,7 +1,12 @@
 /** Lists the versions of a store with generations in S3's order. It holds one page and the generations of one key. */
 
 import { textOf } from '../../core/s3/client/document.ts'
-import { type Generation, type GenerationPage, readGenerations, versionsOfKey } from '../../core/s3/client/generations.ts'
+import {
+  type Generation,
+  type GenerationPage,
+  readGenerations,
+  versionsOfKey,
+} from '../../core/s3/client/generations.ts'
 import { type ListedVersion, ListingOrder, type ListingRange } from '../../core/s3/client/listing.ts'
 import type { S3Call } from '../../core/s3/client/request.ts'
 import { StoreError } from '../../model/errors.ts'
@@ -64,15 +69,19 @@ export class GenerationLister {
     }
   }
 
-  async #page(bucket: string, query: S3Call['query'], order: ListingOrder, options: CallOptions): Promise<GenerationPage> {
+  async #page(
+    bucket: string,
+    query: S3Call['query'],
+    order: ListingOrder,
+    options: CallOptions,
+  ): Promise<GenerationPage> {
     for (;;) {
       const encoding = this.#encoding
       const call: S3Call = { method: 'GET', bucket, query: { ...query, 'encoding-type': encoding } }
       const page = await this.#connection.document(call, options, (document) => {
         if (encoding !== undefined && textOf(document, 'EncodingType') !== encoding) return undefined
         const read = readGenerations(document)
-        order.check(read)
-        return read
+        return { ...read, entries: order.check(read) }
       })
       if (page !== undefined) return page
       this.#encoding = undefined

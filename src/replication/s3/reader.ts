@@ -1,6 +1,7 @@
 /** Reads another S3 store. Invariant: it sends only GET and HEAD. */
 
 import { fromUtf8 } from '../../base/bytes.ts'
+import type { BucketCount } from '../../core/migration/evidence.ts'
 import { type RemoteAcl, readAcl, readLegalHold, readRetention, readTags } from '../../core/s3/client/attributes.ts'
 import { checkRoot, invalidAnswer, readDocument, rootName } from '../../core/s3/client/document.ts'
 import { S3Failure } from '../../core/s3/client/failure.ts'
@@ -22,6 +23,7 @@ import type { XmlElement } from '../../core/s3/xml.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import type { Retention, Tags } from '../../model/objects/attributes.ts'
 import type { HttpResponse } from '../../ports/http/client.ts'
+import { minioCount, rgwCount } from './bucket-count.ts'
 import { type CallOptions, readBody, type S3Connection } from './connection.ts'
 import { detectMinio } from './detect-minio.ts'
 import { GenerationLister } from './generations.ts'
@@ -117,6 +119,14 @@ export class S3Reader {
 
   isMinio(bucket: string, options: CallOptions): Promise<boolean> {
     return detectMinio(this.#connection, bucket, this.root, options)
+  }
+
+  /** The store's own count of the whole bucket. Undefined if it has none, or if a right or a proxy withholds it. */
+  count(bucket: string, isMinio: boolean, options: CallOptions): Promise<BucketCount | undefined> {
+    return (isMinio ? minioCount : rgwCount)(this.#connection, bucket, options).catch((error: unknown) => {
+      if (options.signal.aborted) throw error
+      return undefined
+    })
   }
 
   async buckets(options: CallOptions): Promise<ListedBucket[]> {

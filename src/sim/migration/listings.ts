@@ -8,6 +8,8 @@ import { readBody } from '../../replication/s3/connection.ts'
 import type { MemoryBucket } from '../s3/bucket.ts'
 
 export interface ListingDefect {
+  /** What a HEAD of the bucket counts, as at Ceph RGW. */
+  readonly count?: number
   /** Changes the query before the store sees it. */
   readonly query?: (query: Map<string, string>, bucket: MemoryBucket) => void
   readonly answer?: (xml: string, query: ReadonlyMap<string, string>) => string
@@ -59,7 +61,11 @@ async function* bodyOf(text: string): AsyncGenerator<Uint8Array> {
   yield await Promise.resolve(utf8(text))
 }
 
-export function withDefect(open: OpenHttpClient, bucket: MemoryBucket, current: () => ListingDefect | undefined): OpenHttpClient {
+export function withDefect(
+  open: OpenHttpClient,
+  bucket: MemoryBucket,
+  current: () => ListingDefect | undefined,
+): OpenHttpClient {
   return (options) => {
     const http = open(options)
     return {
@@ -67,7 +73,12 @@ export function withDefect(open: OpenHttpClient, bucket: MemoryBucket, current: 
       send: async (request, signal) => {
         const [path, text = ''] = request.target.split('?')
         const [query, defect] = [new Map(parseQuery(text)), current()]
-        if (defect === undefined || !(query.has('versions') || query.has('list-type'))) return http.send(request, signal)
+        if (defect?.count !== undefined && request.method === 'HEAD' && path?.lastIndexOf('/') === 0) {
+          const headers = { 'x-rgw-object-count': String(defect.count) }
+          return { status: 200, headers, body: bodyOf(''), discard: () => undefined }
+        }
+        if (defect === undefined || !(query.has('versions') || query.has('list-type')))
+          return http.send(request, signal)
         defect.query?.(query, bucket)
         const response = await http.send({ ...request, target: `${path}?${canonicalQuery([...query])}` }, signal)
         const xml = fromUtf8(await readBody(response)) ?? ''

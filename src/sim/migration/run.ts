@@ -1,6 +1,7 @@
 /** A cluster of real nodes whose replicator migrates a bucket from an S3 store in memory. */
 
 import type { Env } from '../../ports/env.ts'
+import type { OpenHttpClient } from '../../ports/http/client.ts'
 import type { Crypto } from '../../ports/security/crypto.ts'
 import type { NodeSecurity } from '../../ports/security/node-security.ts'
 import { Supervisor } from '../../replication/jobs/supervisor.ts'
@@ -25,6 +26,7 @@ import { MemoryS3 } from '../s3/store.ts'
 import type { SimProcess } from '../world/clock.ts'
 import { SimNet } from '../world/net.ts'
 import type { LoggedEvent } from '../world/sinks.ts'
+import { type ListingDefect, withDefect } from './listings.ts'
 
 /** Slow, because heartbeats would otherwise be most of a run's events. */
 const timers: Timers = {
@@ -46,6 +48,8 @@ export abstract class MigrationRun extends SimRun implements SimContext {
   readonly operator: Operator
   readonly store: Store
   readonly bucket = 'copy'
+  defect: ListingDefect | undefined
+  readonly #openHttp: OpenHttpClient
   readonly #storages: readonly RealStorageHost[]
   readonly #meta: readonly string[]
   readonly #security: NodeSecurity
@@ -65,9 +69,10 @@ export abstract class MigrationRun extends SimRun implements SimContext {
     const env = this.env(bystander('operator'))
     this.s3 = new MemoryS3({ ...env, crypto })
     this.source = this.s3.createBucket('source')
+    this.#openHttp = withDefect(this.s3.openHttp, this.source, () => this.defect)
     this.store = createClient(env, { meta, chunkBytes })
     const signal = new AbortController().signal
-    this.operator = { store: this.store, env: { ...env, crypto, openHttp: this.s3.openHttp }, signal }
+    this.operator = { store: this.store, env: { ...env, crypto, openHttp: this.#openHttp }, signal }
     this.replicator = new ClientHost(this, 'repl', (own) => this.#replicate(own))
   }
 
@@ -77,7 +82,7 @@ export abstract class MigrationRun extends SimRun implements SimContext {
   }
 
   #replicate(env: Env): SimWorker {
-    const runners = { migration: migrationRunner({ crypto: this.#security.crypto, openHttp: this.s3.openHttp }) }
+    const runners = { migration: migrationRunner({ crypto: this.#security.crypto, openHttp: this.#openHttp }) }
     const store = createClient(env, { meta: this.#meta, chunkBytes })
     const supervisor = new Supervisor({ env, store, holder: 'replicator', runners })
     return { stopped: false, done: 0, trouble: '', run: () => supervisor.run(new AbortController().signal) }

@@ -1,6 +1,7 @@
 /**
  * A migration from a source that changes, throttles, and cuts or damages bodies, while the replicator and the leader
  * crash. The operator may also try to finish too early. At the end `finish` must succeed, and both sides must be equal.
+ * The source's listings may paginate wrongly or leave versions out.
  *
  * Checked all the time: the source gets only reads, and no version that it has leaves the bucket once it was seen there.
  */
@@ -17,10 +18,12 @@ import type { SimOptions } from '../cluster/outcome.ts'
 import type { RunSummary } from '../cluster/run.ts'
 import type { MemoryRequest } from '../s3/answers.ts'
 import type { Fault } from '../s3/store.ts'
+import { gapDefects, markerDefects } from './listings.ts'
 import { checkEqual, versionsIn } from './oracle.ts'
 import { MigrationRun } from './run.ts'
 import { SourceWriter } from './writer.ts'
 
+const defects = { ...markerDefects, ...gapDefects }
 const chaosMs = 30_000
 const lockDocument = '<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled></ObjectLockConfiguration>'
 
@@ -33,6 +36,7 @@ export class MigrationScenario extends MigrationRun {
     this.operator.env.clock,
     this.#kind === 'locked',
   )
+  readonly #defectName = this.random.fork('listing').pick(['no defect', ...Object.keys(defects)])
   readonly #counts = { faults: 0, crashes: 0 }
   #hasFaults = false
 
@@ -120,6 +124,7 @@ export class MigrationScenario extends MigrationRun {
     const { healMs } = this.options
     await this.startCluster()
     this.s3.pageSize = random.pick([3, 20, 1000])
+    this.defect = defects[this.#defectName]
     this.s3.intercept = (request) => this.#faultOf(request)
     source.versioning = this.#kind === 'plain' ? undefined : 'Enabled'
     if (this.#kind === 'locked') source.settings.set('object-lock', lockDocument)
@@ -142,7 +147,7 @@ export class MigrationScenario extends MigrationRun {
     return {
       operations: this.#writer.done,
       applied: this.invariants.highestApplied,
-      plan: `${this.#kind} source with ${this.source.versions().length} versions, ${faults} faults, ${crashes} crashes`,
+      plan: `${this.#kind} source with ${this.source.versions().length} versions and ${this.#defectName}, ${faults} faults, ${crashes} crashes`,
       volumeRecoveries: 0,
     }
   }

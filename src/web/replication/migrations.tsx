@@ -66,6 +66,7 @@ function MigrationActions({ bucket, parked }: Pick<MigrationView, 'bucket' | 'pa
           find its buckets that have no migration.
         </p>
         <Check name="skipParked" flag="--skip-parked" label="Finish without the versions that are parked" />
+        <Check name="ignoreCount" flag="--ignore-count" label="Finish although the source counts more than it lists" />
       </Action>
       <Action
         label="Cancel"

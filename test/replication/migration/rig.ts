@@ -91,8 +91,8 @@ export class Rig extends MigrationRun {
     return (await waitForAnswer(this.operator, (await this.start(settings)).job, onStatus)).answer.tally
   }
 
-  finish(skipParked = false): Promise<FinishReport> {
-    return finishMigration(this.operator, this.bucket, { skipParked, onStatus: ignore })
+  finish(skipParked = false, ignoreCount = false): Promise<FinishReport> {
+    return finishMigration(this.operator, this.bucket, { skipParked, ignoreCount, onStatus: ignore })
   }
 
   async status(): Promise<MigrationStatus> {

@@ -136,7 +136,8 @@ describe('the rules of a migration', () => {
       const versions = rig.source.versions.bind(rig.source)
       rig.source.versions = () => versions().filter(({ key }) => key === 'a')
       rig.fault = ({ key }) => (key === 'refused' ? denied : undefined)
-      expect(await rig.pass()).to.include({ removed: 1, unsettled: 1, parked: 1 })
+      expect(await rig.pass()).to.include({ removed: 1, unsettled: 0, parked: 2 })
+      expect(await rig.parked()).to.include('hidden: the source still has it, but no longer lists it')
       expect(await rig.keys()).to.equal('a hidden refused')
     }),
   )

@@ -28,7 +28,9 @@ describe('the pagination of the S3 client', () => {
       const bucket = s3.createBucket('b', 'Enabled')
       for (const key of [...keys, ...keys, ...keys]) bucket.put(key, utf8(key))
       const openHttp = withDefect(s3.openHttp, bucket, () => defect)
-      const reader = new S3Reader(new S3Connection({ ...s3Env, openHttp }, { origin: s3.origin, credentials: s3.credentials }))
+      const reader = new S3Reader(
+        new S3Connection({ ...s3Env, openHttp }, { origin: s3.origin, credentials: s3.credentials }),
+      )
       const options = { signal: new AbortController().signal, pageSize: 2 }
       const all = bucket.versions()
       const list = async (after?: string, afterVersionId?: string): Promise<string[]> =>

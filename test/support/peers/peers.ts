@@ -52,21 +52,26 @@ export function peerOf(endpoint: string | undefined, key: Credentials, stop: () 
   return { origin, credentials, environment, client, stop: stopAll }
 }
 
-/** With one drive. `encrypts` gives it a key for SSE-S3 and SSE-KMS; the key's name is `test-key`. */
-export async function startMinio(directory: string, { encrypts = false } = {}): Promise<Minio> {
+/** Several drives form erasure sets of four. `encrypts` gives it a key for SSE-S3 and SSE-KMS; the key's name is `test-key`. */
+export async function startMinio(
+  directory: string,
+  { encrypts = false, drives = 1, scansFast = false } = {},
+): Promise<Minio> {
   const key = { accessKeyId: 'minio-root', secretAccessKey: randomBytes(16).toString('hex') }
   const environment = {
     ...minioEnv(key),
-    MINIO_STORAGE_CLASS_STANDARD: 'EC:0',
+    ...(drives === 1 ? { MINIO_STORAGE_CLASS_STANDARD: 'EC:0' } : { MINIO_ERASURE_SET_DRIVE_COUNT: '4' }),
+    ...(scansFast && { MINIO_SCANNER_SPEED: 'fastest' }),
     ...(encrypts && { MINIO_KMS_SECRET_KEY: `test-key:${randomBytes(32).toString('base64')}` }),
   }
   const endpoint = `${loopback}:${(await freePorts(1))[0]}`
+  const paths = join(directory, drives === 1 ? 'drive' : `drive{1...${drives}}`)
   let daemons: Daemons | undefined
   const kill = async (): Promise<void> => await daemons?.stop()
   const restart = async (): Promise<void> => {
     await kill()
     daemons = new Daemons(directory, environment)
-    daemons.start('minio', 'minio', ['server', '--quiet', '--address', endpoint, join(directory, 'drive')])
+    daemons.start('minio', 'minio', ['server', '--quiet', '--address', endpoint, paths])
     await daemons.until('MinIO has a write quorum', () => fetchText(`http://${endpoint}/minio/health/cluster`))
   }
   await restart()

@@ -28,7 +28,9 @@ export function rootName(bytes: Uint8Array): string | undefined {
 const placeholders = 0xfdd0
 
 function withControls(element: XmlElement): XmlElement {
-  const text = element.text.replaceAll(/[\ufdd0-\ufdef]/g, (one) => String.fromCharCode(one.charCodeAt(0) - placeholders))
+  const text = element.text.replaceAll(/[\ufdd0-\ufdef]/g, (one) =>
+    String.fromCharCode(one.charCodeAt(0) - placeholders),
+  )
   return { ...element, text, children: element.children.map(withControls) }
 }
 

@@ -101,7 +101,17 @@ export function readListing(document: XmlElement, asked: ListingPage['next'] = {
   const decode = decoderOf(document)
   const entries = interleaved(listedElements(document).map((element) => entryOf(element, decode)))
   if (requiredText(document, 'IsTruncated') === 'false') return { entries, next: undefined }
-  return { entries, next: nextOf(document, entries.at(-1), asked) }
+  const [before, last] = [entries.at(-2), entries.at(-1)]
+  // Ceph RGW, which gives each entry a Type, skips the rest of a key if the marker names a null delete marker.
+  if (
+    before &&
+    last?.isDeleteMarker &&
+    last.versionId === 'null' &&
+    childOf(childOf(document, 'DeleteMarker'), 'Type')
+  ) {
+    return { entries: entries.slice(0, -1), next: { 'key-marker': before.key, 'version-id-marker': before.versionId } }
+  }
+  return { entries, next: nextOf(document, last, asked) }
 }
 
 /** What a marker can mean. Ceph RGW encodes the keys of a page, but not its markers. */
@@ -120,7 +130,11 @@ function keyOfMarker(marker: string): string {
 }
 
 /** The page's last entry takes the place of a marker that is absent, ambiguous, or the one that was `asked` for. */
-function nextOf(document: XmlElement, last: ListedVersion | undefined, asked: NonNullable<ListingPage['next']>): ListingPage['next'] {
+function nextOf(
+  document: XmlElement,
+  last: ListedVersion | undefined,
+  asked: NonNullable<ListingPage['next']>,
+): ListingPage['next'] {
   const markerIn = (name: string, before = ''): string => {
     const readings = readingsOf(document, textOf(document, name))
     const named = readings.find((one) => keyOfMarker(one) === last?.key)
@@ -200,7 +214,13 @@ export class ListingOrder {
   }
 
   /** Returns the new entries. Throws CORRUPT if the page goes backwards, leaves the range or leads to an earlier page. */
-  check({ entries: all, next }: ListingPage): readonly ListedVersion[] {
+  check<Entry extends ListedVersion>({
+    entries: all,
+    next,
+  }: {
+    entries: readonly Entry[]
+    next: ListingPage['next']
+  }): Entry[] {
     const entries = all.slice(this.#repeatedIn(all))
     const { prefix = '', after = '', allowsUnsorted } = this.#range
     for (const { key, versionId = '' } of entries) {

@@ -5,7 +5,14 @@ import { provesEqual } from '../../../core/migration/passes.ts'
 import type { Translated } from '../../../core/migration/settings.ts'
 import { StoreError } from '../../../model/errors.ts'
 import type { Job } from '../../../model/replication/jobs.ts'
-import { type Amount, differencesOf, type EndedPass, type Loss } from '../../../model/replication/migration.ts'
+import {
+  type Amount,
+  countsMore,
+  differencesOf,
+  type EndedPass,
+  type Evidence,
+  type Loss,
+} from '../../../model/replication/migration.ts'
 import { isMigrationPeer } from '../../../model/replication/pairing.ts'
 import { specOf } from '../job.ts'
 import { applyEach, type Refused, sourceSettings } from '../settings.ts'
@@ -24,8 +31,9 @@ import { type MigrationStatus, type ParkedEntry, parkedOf, statusOf, waitForAnsw
 export interface FinishReport {
   readonly bucket: string
   readonly source: string
-  /** False if the operator gave up versions. */
+  /** False if the operator gave up versions, or ignored a higher count of the source. */
   readonly equal: boolean
+  readonly evidence: Evidence | null
   /** The last pass, which compared every version and found no difference. */
   readonly proof: EndedPass
   readonly copied: Amount
@@ -37,26 +45,35 @@ export interface FinishReport {
 
 export interface FinishOptions {
   readonly skipParked: boolean
+  readonly ignoreCount?: boolean | undefined
   readonly onStatus: (status: MigrationStatus) => void
 }
 
-function notEqual({ bucket }: Job, { tally }: EndedPass, skipParked: boolean): StoreError {
-  const why =
-    tally.parked > 0 && !skipParked
-      ? `${tally.parked} of its versions are parked: see "holdfast migrate status ${bucket}", and fix them or add --skip-parked`
-      : `the source still changes (the last pass found ${differencesOf(tally)} differences): stop its writers and its lifecycle rules`
-  return new StoreError('CONDITION_FAILED', `the migration of ${bucket} is not finished, because ${why}`)
+function whyNotEqual(
+  { bucket }: Job,
+  { tally, evidence }: EndedPass,
+  { skipParked, ignoreCount }: FinishOptions,
+): string {
+  if (tally.parked > 0 && !skipParked) {
+    return `${tally.parked} of its versions are parked: see "holdfast migrate status ${bucket}", and fix them or add --skip-parked`
+  }
+  if (countsMore(evidence) && ignoreCount !== true) return `the copy may be incomplete. ${evidence?.warnings.join(' ')}`
+  return `the source still changes (the last pass found ${differencesOf(tally)} differences): stop its writers and its lifecycle rules`
 }
 
 /** Pauses the job with the proof in its spec. */
-async function prove(operator: Operator, before: Job, { skipParked, onStatus }: FinishOptions): Promise<Job> {
-  const request = { number: specOf(before).request.number + 1, kind: 'finish', skipParked } as const
+async function prove(operator: Operator, before: Job, options: FinishOptions): Promise<Job> {
+  const { skipParked, ignoreCount, onStatus } = options
+  const request = { number: specOf(before).request.number + 1, kind: 'finish', skipParked, ignoreCount } as const
   const asked = await changeSpec(operator, before, { request, proof: undefined }, { paused: false })
   const { job, answer } = await waitForAnswer(operator, asked, onStatus)
   if (job.revision !== asked.revision) {
     throw new StoreError('CONDITION_FAILED', `another command has changed the migration of ${job.bucket}: try again`)
   }
-  if (!provesEqual(answer, request)) throw notEqual(job, answer, skipParked)
+  if (!provesEqual(answer, request)) {
+    const why = whyNotEqual(job, answer, options)
+    throw new StoreError('CONDITION_FAILED', `the migration of ${job.bucket} is not finished, because ${why}`)
+  }
   return changeSpec(operator, job, { proof: answer }, { paused: true })
 }
 
@@ -120,7 +137,8 @@ export async function finishMigration(
   return {
     bucket,
     source: job.target,
-    equal: proof.tally.parked === 0,
+    equal: proof.tally.parked === 0 && !countsMore(proof.evidence),
+    evidence: proof.evidence ?? null,
     proof,
     copied: statusOf(job).copied,
     settings: Object.keys(config).filter((name) => !refused.some((one) => one.name === name)),

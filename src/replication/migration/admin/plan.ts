@@ -8,7 +8,7 @@ import {
   type VersionLoss,
 } from '../../../core/migration/losses.ts'
 import { asStoreError } from '../../../model/errors.ts'
-import type { Loss } from '../../../model/replication/migration.ts'
+import type { Evidence, Loss } from '../../../model/replication/migration.ts'
 import { sourceName } from '../job.ts'
 import { attempt } from '../pass/attempts.ts'
 import { withPool } from '../pass/pool.ts'
@@ -16,6 +16,7 @@ import { sourceSettings } from '../settings.ts'
 import { findMigration, type Operator, orUndefined, type Route, withSource } from './operator.ts'
 import { recognized } from './restore.ts'
 import { checkDestination, checkSameSource } from './start.ts'
+import { Survey } from './survey.ts'
 
 export interface BucketPlan {
   readonly bucket: string
@@ -31,6 +32,7 @@ export interface BucketPlan {
   readonly settings: readonly string[]
   readonly losses: readonly Loss[]
   readonly versionLosses: readonly VersionLoss[]
+  readonly evidence: Evidence | null
   /** Why the migration cannot start. */
   readonly obstacle: string | null
 }
@@ -77,10 +79,10 @@ export async function planBucket(operator: Operator, given: Route, options: Plan
     await open().probe()
     const { config, losses } = await sourceSettings(open(), { from: route.source.bucket, to: route.bucket }, 'all')
     const size = { versions: 0, markers: 0, bytes: 0 }
-    const counter = new LossCounter()
+    const [counter, survey] = [new LossCounter(), new Survey()]
     await withPool(env.clock, { size: options.concurrency, signal: operator.signal }, async ({ add, signal }) => {
       const source = open({ isOffSiteCopy: false, hasDirectoryOrder: true, signal })
-      for await (const entry of source.entries()) {
+      for await (const entry of survey.entries(source)) {
         size.versions++
         size.markers += Number(entry.isDeleteMarker)
         size.bytes += entry.size
@@ -102,6 +104,7 @@ export async function planBucket(operator: Operator, given: Route, options: Plan
       settings: Object.keys(config),
       losses: [...losses, ...lossesOfAll],
       versionLosses: counter.losses,
+      evidence: survey.evidence,
       ...(await destinationOf(operator, route)),
     }
   })

@@ -4,7 +4,7 @@ import { isAnswered } from '../../../core/migration/passes.ts'
 import { secondsLeft } from '../../../core/migration/progress.ts'
 import { asStoreError, StoreError } from '../../../model/errors.ts'
 import type { Job } from '../../../model/replication/jobs.ts'
-import type { Amount, EndedPass, Pass } from '../../../model/replication/migration.ts'
+import type { Amount, EndedPass, Evidence, Pass } from '../../../model/replication/migration.ts'
 import { sleep } from '../../../sdk/call/scope.ts'
 import { restoreOf, specOf, stateOf } from '../job.ts'
 import { findMigration, type Operator } from './operator.ts'
@@ -22,6 +22,8 @@ export interface MigrationStatus {
   readonly perSecond: Amount | null
   readonly secondsLeft: number | null
   readonly lastPass: EndedPass | null
+  /** From the last pass that a command asked for. */
+  readonly evidence: Evidence | null
   /** By all passes so far. */
   readonly copied: Amount
   readonly parked: number
@@ -47,7 +49,7 @@ function stateName(job: Job, error: string, pass: Pass | undefined): MigrationSt
 }
 
 export function statusOf(job: Job): MigrationStatus {
-  const { pass, last, total, progress, copied } = stateOf(job)
+  const { pass, last, answer, total, progress, copied } = stateOf(job)
   const error = job.flows[0]?.error ?? ''
   const state = stateName(job, error, pass)
   const perSecond = state === 'copying' || state === 'proving' ? progress?.perSecond : undefined
@@ -62,6 +64,7 @@ export function statusOf(job: Job): MigrationStatus {
     perSecond: perSecond ?? null,
     secondsLeft: (total && progress && perSecond && secondsLeft(total, progress.done, perSecond)) ?? null,
     lastPass: last ?? null,
+    evidence: answer?.evidence ?? null,
     copied: {
       versions: copied.versions + (pass?.tally.copied ?? 0),
       bytes: copied.bytes + (pass?.tally.copiedBytes ?? 0),

@@ -1,13 +1,16 @@
 /** Compares a bucket with its source, version by version. It changes nothing. */
 
-import type { Aspect } from '../../../core/migration/versions.ts'
+import { type Aspect, contradiction } from '../../../core/migration/versions.ts'
+import type { Evidence, RecentDeletes } from '../../../model/replication/migration.ts'
 import { attempt } from '../pass/attempts.ts'
-import { compareListings, type Present } from '../pass/compare.ts'
+import { compareListings, type Present, type Unlisted } from '../pass/compare.ts'
 import { hasSameBytes, inspect, type InspectParts } from '../pass/inspect.ts'
 import { withPool } from '../pass/pool.ts'
 import { sourceSettings } from '../settings.ts'
+import type { Source } from '../source.ts'
 import { type Operator, type Route, withSource } from './operator.ts'
 import { recognized } from './restore.ts'
+import { Survey } from './survey.ts'
 
 export interface Difference {
   readonly key: string
@@ -23,6 +26,8 @@ export interface VerifyOptions {
   /** The migration has not finished, so a lock that is missing is only counted. */
   readonly isRunning: boolean
   readonly isOffSiteCopy: boolean
+  /** As the running migration has seen them. */
+  readonly deletes?: RecentDeletes | undefined
   readonly concurrency: number
   readonly onDifference: (difference: Difference) => void
   readonly onBytes: (bytes: number) => void
@@ -34,6 +39,13 @@ export interface Verified {
   differences: number
   /** The locks that `finish` will apply. */
   locksDue: number
+  evidence: Evidence | null
+}
+
+async function reasonOfExtra(source: Source, { copy, mayHaveMoved }: Unlisted): Promise<string | undefined> {
+  // It is a difference whatever the source answers.
+  const isHidden = !mayHaveMoved && (await source.has(copy).catch(() => false))
+  return isHidden ? 'the source has it, but does not list it' : undefined
 }
 
 async function differencesOf(parts: InspectParts, step: Present, deep: boolean): Promise<Difference['kind'][]> {
@@ -45,7 +57,8 @@ export async function verifyMigration(operator: Operator, given: Route, options:
   const { store, env } = operator
   const route = await recognized(operator, given, options.isOffSiteCopy ? 'versions' : undefined)
   const destination = { store, bucket: route.bucket }
-  const result: Verified = { versions: 0, bytes: 0, differences: 0, locksDue: 0 }
+  const result: Verified = { versions: 0, bytes: 0, differences: 0, locksDue: 0, evidence: null }
+  const survey = new Survey()
   const report = (
     { key, versionId }: Pick<Difference, 'key' | 'versionId'>,
     kind: Difference['kind'],
@@ -69,16 +82,24 @@ export async function verifyMigration(operator: Operator, given: Route, options:
     await withPool(env.clock, { size: options.concurrency, signal: operator.signal }, async ({ add, signal }) => {
       const source = open({ hasDirectoryOrder: true, signal })
       const parts = { source, destination, hasLocks: config.objectLock !== undefined, crypto: env.crypto, signal }
-      const sides = { entries: source.entries(), destination, cursor: undefined, clock: env.clock, signal }
+      const sides = {
+        entries: survey.entries(source, options.deletes),
+        destination,
+        cursor: undefined,
+        clock: env.clock,
+        signal,
+      }
       for await (const step of compareListings(sides)) {
-        if (step.kind === 'unlisted') report(step.copy, 'extra')
+        if (step.kind === 'unlisted')
+          await add(async () => report(step.copy, 'extra', await reasonOfExtra(source, step)))
         if (step.kind === 'unlisted' || step.kind === 'mark') continue
         result.versions++
         result.bytes += step.entry.size
         if (step.kind === 'missing') report(step.entry, step.outdated === undefined ? 'missing' : 'content')
+        else if (step.entry.isContradicted) report(step.entry, 'content', contradiction)
         else if (!step.entry.isDeleteMarker) await add(() => check(parts, step))
       }
     })
-    return result
+    return { ...result, evidence: survey.evidence }
   })
 }

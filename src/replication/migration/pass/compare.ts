@@ -33,6 +33,8 @@ export interface Unlisted {
   readonly kind: 'unlisted'
   readonly copy: ReplicaVersion
   readonly isSourceEmpty: boolean
+  /** The listing is still inside its key, and may show it further down. */
+  readonly mayHaveMoved: boolean
 }
 
 export type Step = Missing | Present | Unlisted
@@ -106,11 +108,11 @@ class Merge {
     this.#head = (await this.#copies.next()).value ?? undefined
   }
 
-  async #skip(): Promise<Unlisted> {
+  async #skip(mayHaveMoved = false): Promise<Unlisted> {
     const copy = this.#head as ReplicaVersion
     this.#hasSkipped = true
     await this.#advance()
-    return { kind: 'unlisted', copy, isSourceEmpty: this.#key === undefined }
+    return { kind: 'unlisted', copy, isSourceEmpty: this.#key === undefined, mayHaveMoved }
   }
 
   /** Passes over what the bucket has before `key`. */
@@ -139,7 +141,7 @@ class Merge {
   async *#place(entry: SourceEntry): AsyncGenerator<Step, number, void> {
     const found = await this.#lookUp(entry)
     if (found !== undefined && found.sequence <= this.#older && isSameVersion(entry, found)) {
-      while (this.#older > found.sequence) yield await this.#skip()
+      while (this.#older > found.sequence) yield await this.#skip(true)
       if (this.#older === found.sequence) await this.#advance()
       yield { kind: 'present', entry, copy: found }
       return found.sequence
@@ -154,7 +156,7 @@ class Merge {
       }
       // The source still lists the skipped version. It is then found above its place, and copied again.
       this.#newer = older
-      yield await this.#skip()
+      yield await this.#skip(true)
     }
   }
 }

@@ -1,6 +1,14 @@
 /** Runs one pass over both listings, and saves its cursor every second. */
 
 import { Checkpoints } from '../../../core/migration/checkpoints.ts'
+import {
+  type BucketCount,
+  EvidenceCollector,
+  recentDeletes,
+  type SourceReport,
+  totalOf,
+} from '../../../core/migration/evidence.ts'
+import { isAnswered } from '../../../core/migration/passes.ts'
 import { RateMeter } from '../../../core/migration/progress.ts'
 import { asStoreError, StoreError } from '../../../model/errors.ts'
 import {
@@ -22,7 +30,7 @@ import { compareListings } from './compare.ts'
 import type { ParkedNotes } from './parked.ts'
 import { type Pool, withPool } from './pool.ts'
 import type { LargeBodies } from './reading.ts'
-import { listedBy, needsWork, runStep, type StepParts } from './steps.ts'
+import { needsWork, runStep, type StepParts } from './steps.ts'
 
 export interface PassParts {
   readonly env: JobEnv
@@ -49,11 +57,21 @@ class PassRun {
   readonly #meter = new RateMeter()
   /** The first pass and each proof pay for a second listing, which shows whether the first can have gaps. */
   readonly #mustBeComplete: boolean
+  /** A pass that only catches up trusts one listing, unless the last pass had reason not to. */
+  readonly #crossChecks: boolean
+  readonly #collector: EvidenceCollector
+  readonly #deletes: MigrationState['deletes']
+  #countBefore: BucketCount | undefined
+  #report: SourceReport | undefined
   #total: Amount | undefined
   /** Read for versions that are still in flight. */
   #movingBytes = 0
 
-  constructor(parts: PassParts, pass: Pass, { total, last }: MigrationState) {
+  constructor(parts: PassParts, pass: Pass, state: MigrationState) {
+    const { total, last, deletes } = state
+    this.#crossChecks = !isAnswered(state, parts.spec.request) || last?.tally.recovered !== 0 || last.tally.parked > 0
+    this.#collector = new EvidenceCollector(pass.cursor?.key)
+    this.#deletes = deletes
     this.#parts = parts
     this.#pass = pass
     this.#total = total
@@ -75,7 +93,10 @@ class PassRun {
       scope.close()
     }
     const { cursor: _, ...pass } = this.#pass
-    return { ...pass, tally: this.#checkpoints.ended, endedMs: env.clock.wallMs() }
+    const ended = { ...pass, tally: this.#checkpoints.ended, endedMs: env.clock.wallMs() }
+    const deletes = totalOf(recentDeletes(this.#deletes, ended))
+    const circumstances = { isStopped: pass.kind === 'proof', before: this.#countBefore, deletes }
+    return { ...ended, evidence: this.#report && this.#collector.judge(ended.tally, this.#report, circumstances) }
   }
 
   async #stepParts({ signal }: Pool): Promise<Omit<StepParts, 'onBytes'>> {
@@ -88,7 +109,9 @@ class PassRun {
     const needVersioning: StepParts['needVersioning'] = async (versioning) => {
       if (config.versioning !== undefined) return
       current = current.then((one) =>
-        one.versioning === 'Enabled' || one.versioning === versioning ? one : applyFirst(destination, { versioning }, signal),
+        one.versioning === 'Enabled' || one.versioning === versioning
+          ? one
+          : applyFirst(destination, { versioning }, signal),
       )
       await current
     }
@@ -97,6 +120,7 @@ class PassRun {
       source,
       signal,
       pass: this.#pass,
+      crossChecks: this.#crossChecks,
       hasLocks: config.objectLock !== undefined,
       encryptsAll: has.encryption !== undefined,
       needVersioning,
@@ -107,11 +131,10 @@ class PassRun {
     const parts = await this.#stepParts(pool)
     const { source, destination, env, signal } = parts
     const { cursor } = this.#pass
-    const checking = this.#mustBeComplete ? source.checkOrder() : undefined
-    // The loop below may fail first.
-    checking?.catch(() => undefined)
+    if (this.#mustBeComplete) await pool.add(() => source.checkOrder())
+    if (this.#crossChecks && cursor === undefined) this.#countBefore = await source.count()
     for await (const step of compareListings({
-      entries: source.entries(cursor),
+      entries: source.entries(cursor, this.#crossChecks),
       destination,
       cursor,
       clock: env.clock,
@@ -122,8 +145,9 @@ class PassRun {
         continue
       }
       const end = this.#checkpoints.begin()
+      const listed = step.kind === 'unlisted' ? {} : this.#collector.add(step.entry)
       if (!needsWork(step, this.#pass)) {
-        end(listedBy(step))
+        end(listed)
         continue
       }
       await pool.add(async () => {
@@ -133,11 +157,11 @@ class PassRun {
           this.#movingBytes += bytes
         }
         const release = await this.#parts.turn(signal)
-        end({ ...listedBy(step), ...(await runStep({ ...parts, onBytes }, step).finally(release)) })
+        end({ ...listed, ...(await runStep({ ...parts, onBytes }, step).finally(release)) })
         this.#movingBytes -= moved
       })
     }
-    await checking
+    if (this.#crossChecks) this.#report = await source.report()
   }
 
   /** A second listing runs ahead of the first copy. */
@@ -171,14 +195,10 @@ class PassRun {
   }
 }
 
-/** A store may answer anything for a marker that names a deleted version, so such a pass begins again. */
+/** A pass of release 0.4 has neither counted keys nor cross-checked its listing, so it begins again. */
 async function resumable({ sourceFor, signal }: PassParts, pass: Pass): Promise<Pass> {
-  const { key = '', within } = pass.cursor ?? {}
-  const source = sourceFor(signal)
-  // A listing shows how the source names its versions.
-  if (within !== undefined) await source.probe()
-  if (source.canResume && (within === undefined || (await source.has({ key, versionId: within.versionId }))))
-    return pass
+  const { cursor, tally } = pass
+  if (cursor !== undefined && Object.hasOwn(tally, 'keys') && (await sourceFor(signal).canResumeAt(cursor))) return pass
   return { ...pass, cursor: undefined, tally: emptyTally }
 }
 

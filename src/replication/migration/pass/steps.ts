@@ -1,6 +1,7 @@
 /** Makes the bucket match the source for one version. */
 
-import type { VersionFacts } from '../../../core/migration/versions.ts'
+import { contradiction, type SourceEntry, type VersionFacts } from '../../../core/migration/versions.ts'
+import { StoreError } from '../../../model/errors.ts'
 import { nullVersionId } from '../../../model/objects/attributes.ts'
 import type { Pass, Tally } from '../../../model/replication/migration.ts'
 import { nextSequence } from '../../../model/replication/sequence.ts'
@@ -14,6 +15,7 @@ import type { ParkedNotes } from './parked.ts'
 export interface StepParts extends CopyParts, InspectParts, AttemptParts {
   readonly pass: Pick<Pass, 'kind' | 'number'>
   readonly parked: ParkedNotes
+  readonly crossChecks: boolean
   /** Resolves when the bucket can hold version ids and delete markers. */
   readonly needVersioning: (versioning: 'Enabled' | 'Suspended') => Promise<void>
 }
@@ -23,18 +25,33 @@ type Result = Partial<Tally>
 const emptySource =
   'the source lists nothing at all, so nothing is deleted here: check that it has all its disks, or cancel the migration'
 
+const hiddenVersion =
+  'the source still has it, but no longer lists it, so its copy here stays unchecked: see "holdfast help migrate/hidden-keys"'
+
 async function copy(parts: StepParts, step: Missing): Promise<Result> {
   const { entry } = step
   // A restored bucket whose original had no versioning keeps the older copies, and makes no further versions.
-  if (entry.isDeleteMarker || entry.versionId !== nullVersionId) await parts.needVersioning(entry.hasNewId ? 'Suspended' : 'Enabled')
+  if (entry.isDeleteMarker || entry.versionId !== nullVersionId)
+    await parts.needVersioning(entry.hasNewId ? 'Suspended' : 'Enabled')
   const wasReread = await copyVersion(parts, step)
   return { copied: 1, copiedBytes: entry.size, reread: Number(wasReread) }
 }
 
-async function remove(parts: StepParts, { copy: unlisted }: Unlisted): Promise<Result> {
-  if (await parts.source.has(unlisted)) return { unsettled: 1 }
-  await removeCopy(parts, unlisted)
-  return { removed: 1 }
+async function remove(parts: StepParts, { copy: unlisted, mayHaveMoved }: Unlisted): Promise<Result> {
+  const { key, versionId, modifiedMs, isDeleteMarker } = unlisted
+  const lists = (isWanted: (entry: SourceEntry) => boolean): Promise<boolean> =>
+    parts.source.lists(key, (entry) => entry.versionId === versionId && isWanted(entry))
+  // Ceph RGW answers a HEAD of a delete marker like one of a version that does not exist.
+  const exists = async (): Promise<boolean> =>
+    (await parts.source.has(unlisted)) || (isDeleteMarker && lists(() => true))
+  if (!(await exists())) {
+    await removeCopy(parts, unlisted)
+    return { removed: 1 }
+  }
+  if (!parts.crossChecks) return { unsettled: 1, recovered: 1 }
+  const hasChanged = (await lists((entry) => mayHaveMoved || entry.modifiedMs !== modifiedMs)) || !(await exists())
+  if (hasChanged) return { unsettled: 1 }
+  throw new StoreError('CONDITION_FAILED', hiddenVersion)
 }
 
 async function update({ session, env, signal }: StepParts, { copy: version }: Present, facts: VersionFacts) {
@@ -53,14 +70,10 @@ async function prove(parts: StepParts, step: Present): Promise<Result> {
   return { updated: Number(aspects.length > 0), locked: Number(isLocked(facts)) }
 }
 
-/** What the step adds to the size of the source. */
-export function listedBy(step: Step): Result {
-  if (step.kind === 'unlisted') return {}
-  return { versions: 1, markers: Number(step.entry.isDeleteMarker), bytes: step.entry.size }
-}
-
 export function needsWork(step: Step, { kind }: Pick<Pass, 'kind'>): boolean {
-  return step.kind !== 'present' || (kind === 'proof' && !step.entry.isDeleteMarker)
+  return (
+    step.kind !== 'present' || step.entry.isContradicted === true || (kind === 'proof' && !step.entry.isDeleteMarker)
+  )
 }
 
 /** Resolves when the result is durable or parked. */
@@ -72,12 +85,14 @@ export async function runStep(parts: StepParts, step: Step): Promise<Result> {
     return { parked: 1 }
   }
   if (step.kind === 'unlisted' && step.isSourceEmpty) return park(emptySource)
+  if (step.kind === 'present' && step.entry.isContradicted) return park(contradiction)
   const attempted = await attempt(parts, entry, () => {
     if (step.kind === 'missing') return copy(parts, step)
     return step.kind === 'present' ? prove(parts, step) : remove(parts, step)
   })
   if (attempted.kind === 'failed') return park(attempted.reason)
   if (attempted.kind === 'changed') return { unsettled: 1 }
+  if (entry?.isContradicted) return { ...attempted.value, ...park(contradiction) }
   if (entry !== undefined) parts.parked.clear(entry)
   return attempted.value
 }

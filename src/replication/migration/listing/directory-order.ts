@@ -5,9 +5,9 @@
  * leaves `dir.txt` out, because that is below the marker. Its listing of objects has no gap, and shows where that can happen.
  */
 
-import type { SourceEntry } from '../../core/migration/versions.ts'
-import { compareKeys } from '../../core/s3/client/listing.ts'
-import { StoreError } from '../../model/errors.ts'
+import { compareKeys } from '../../../core/s3/client/listing.ts'
+import { StoreError } from '../../../model/errors.ts'
+import type { Entries } from './streams.ts'
 
 type Pages<Entry> = AsyncIterable<readonly Entry[]>
 
@@ -44,31 +44,19 @@ export async function latePrefixes(objects: Pages<{ readonly key: string }>): Pr
 }
 
 /** Lists `prefix`, and takes the keys under each of the sorted prefixes in `late` from a listing of their own. */
-export async function* completed(
-  list: (prefix: string) => Pages<SourceEntry>,
-  prefix: string,
-  late: readonly string[],
-): AsyncGenerator<readonly SourceEntry[], void, void> {
+export async function* completed(list: (prefix: string) => Entries, prefix: string, late: readonly string[]): Entries {
   let next = 0
   let done: string | undefined
-  const listNext = (): Pages<SourceEntry> => {
+  const listNext = (): Entries => {
     const own = late[next++] as string
     const first = next
     while (late[next]?.startsWith(own) === true) next++
     done = own
     return completed(list, own, late.slice(first, next))
   }
-  for await (const page of list(prefix)) {
-    let kept: SourceEntry[] = []
-    for (const entry of page) {
-      while (next < late.length && compareKeys(late[next] as string, entry.key) <= 0) {
-        yield kept
-        kept = []
-        yield* listNext()
-      }
-      if (done === undefined || !entry.key.startsWith(done)) kept.push(entry)
-    }
-    yield kept
+  for await (const entry of list(prefix)) {
+    while (next < late.length && compareKeys(late[next] as string, entry.key) <= 0) yield* listNext()
+    if (done === undefined || !entry.key.startsWith(done)) yield entry
   }
   while (next < late.length) yield* listNext()
 }

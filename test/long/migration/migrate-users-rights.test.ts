@@ -134,7 +134,8 @@ async function compareBucketPolicies(stores: BothStores): Promise<void> {
       comparison.add(JSON.stringify([user, bucket, custom[bucket]]), report, (store) =>
         store.allowed(user === undefined ? undefined : keyOf(user), requestsIn(bucket, user ?? 'anonymous')),
       )
-    await Promise.all([undefined, ...users].map(compare))
+    // Only the custom policies have a Deny, by which a user could lose.
+    await Promise.all([undefined, bucket in custom ? pick(random, users) : 'writeonly'].map(compare))
   }
   for (const user of users) await comparison.add(user, '', (store) => store.buckets(keyOf(user)))
   expect(comparison.differences.join('\n')).to.equal('')

@@ -25,6 +25,14 @@ describe('meta guard: audit', () => {
     ])
   })
 
+  it('records a long key id only if it is one, because it may be a secret', async () => {
+    const ann = await kit.user('ann', 'admin')
+    const [id, secret] = ['i'.repeat(40), 's'.repeat(40)]
+    await ann.call('createKey', { user: 'ann', key: { id, secret } })
+    await ann.refused('revokeKey', { id: secret })
+    expect(lines().join()).to.include(id).and.not.include(secret)
+  })
+
   it('records who made an admin call, on what, from where, and its result', async () => {
     const ann = await kit.user('ann', 'admin')
     await ann.call('setQuota', { bucket: 'photos', bytesMax: 5 }, { trace: 0xabc })

@@ -146,7 +146,7 @@ export class Probe {
 
   async asRoot(...request: Request): Promise<Reply> {
     const reply = await this.send(this.#root, request)
-    expect(reply.status, `${request.join(' ')}: ${reply.text}`).to.be.below(300)
+    expect(reply.status, `${JSON.stringify(request)}: ${reply.text}`).to.be.below(300)
     return reply
   }
 

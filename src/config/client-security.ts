@@ -61,7 +61,10 @@ function checkedHalf(value: unknown, name: string, otherName: string, clean: (te
 
 /** Throws UNAUTHENTICATED, with the name of the half that is missing or malformed. */
 export function checkedCredentials(id: unknown, secret: unknown, idName: string, secretName: string): Credentials {
-  return { accessKeyId: checkedHalf(id, idName, secretName, (text) => text.trim()), secretAccessKey: checkedHalf(secret, secretName, idName, enteredSecret) }
+  return {
+    accessKeyId: checkedHalf(id, idName, secretName, (text) => text.trim()),
+    secretAccessKey: checkedHalf(secret, secretName, idName, enteredSecret),
+  }
 }
 
 /** Throws UNAUTHENTICATED. An empty token counts as none. */

@@ -2,7 +2,14 @@
 
 import type { Command } from 'commander'
 import { parseDuration } from '../../config/units.ts'
-import { checkAccessKeyId, checkGrantLevel, checkSecret, enteredSecret, formatPlace, secretLengthMin } from '../../model/access/rules.ts'
+import {
+  checkAccessKeyId,
+  checkGrantLevel,
+  checkSecret,
+  enteredSecret,
+  formatPlace,
+  secretLengthMin,
+} from '../../model/access/rules.ts'
 import { StoreError } from '../../model/errors.ts'
 import { checkBucketOrVolumes, quote } from '../../model/names.ts'
 import type { AddedKey, CallerIdentity, KeyOptions, UserEntry } from '../../sdk/api/access-types.ts'

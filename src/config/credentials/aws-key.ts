@@ -61,7 +61,10 @@ function keyOf(read: (name: string) => string | undefined, where: string, advice
     secretAccessKey.length > accessLimits.secretBytesMax ||
     !/^[!-~]{0,8192}$/.test(sessionToken ?? '')
   ) {
-    throw new StoreError('USAGE', `the S3 key in ${where} is too long, or has a space in its token or a control character`)
+    throw new StoreError(
+      'USAGE',
+      `the S3 key in ${where} is too long, or has a space in its token or a control character`,
+    )
   }
   return { accessKeyId, secretAccessKey, ...(sessionToken ? { sessionToken } : {}) }
 }

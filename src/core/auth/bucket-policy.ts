@@ -94,7 +94,9 @@ export function namesCaller(
 
 /** The principals that the policy may allow to put an object. */
 export function writersOf({ statements }: BucketPolicy): string[] {
-  const allows = statements.filter(({ effect, actions, isMinio }) => effect === 'Allow' && isMinio !== true && actions.has('s3:PutObject'))
+  const allows = statements.filter(
+    ({ effect, actions, isMinio }) => effect === 'Allow' && isMinio !== true && actions.has('s3:PutObject'),
+  )
   return [...new Set(allows.flatMap(({ principals }) => [...principals]))]
 }
 

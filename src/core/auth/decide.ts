@@ -46,7 +46,11 @@ export function readsObject({ policies, scope }: Subject, bucket: BucketRules | 
 }
 
 export function decide(subject: Subject, asked: AccessRequest, target: Target): boolean {
-  if (subject.scope?.isMinio !== true || asked.action !== 's3:ListBucketVersions' || asked.effect?.partOf !== undefined) {
+  if (
+    subject.scope?.isMinio !== true ||
+    asked.action !== 's3:ListBucketVersions' ||
+    asked.effect?.partOf !== undefined
+  ) {
     return decideOnce(subject, asked, target)
   }
   // MinIO takes either action, but the key and its user must allow the same one.

@@ -97,17 +97,31 @@ export function isForEveryone({ Principal: principal }: JsonObject): boolean {
 
 /** MinIO has no meaning for a bucket's statement about named users, so such a statement has the usual one. */
 function compileMinio(name: string, document: JsonObject, further: readonly string[]): Policy {
-  const { RootUser: root, Statement: body } = elementsOf(document, top, ['Version', 'Id', 'ID', 'RootUser', 'Statement'])
-  const statements = itemsOf(body ?? refusePolicy(top, 'Statement is missing'), 'Statement').map(([value, at]): Statement => {
-    const source = elementsOf(value, at, [...statementElements, ...further])
-    if (further.includes('Principal') && !isForEveryone(source)) return parseStatement(source, at)
-    const effect = effectOf(source, at)
-    const clauses = parseMinioClauses(source, at)
-    const unused = { actionGroups: [], onAnyResource: [], lackingKeys: [] }
-    return { ...clauses, ...unused, effect, variables: variablesIn(clauses), isExtended: true, isMinio: true, source }
-  })
+  const { RootUser: root, Statement: body } = elementsOf(document, top, [
+    'Version',
+    'Id',
+    'ID',
+    'RootUser',
+    'Statement',
+  ])
+  const statements = itemsOf(body ?? refusePolicy(top, 'Statement is missing'), 'Statement').map(
+    ([value, at]): Statement => {
+      const source = elementsOf(value, at, [...statementElements, ...further])
+      if (further.includes('Principal') && !isForEveryone(source)) return parseStatement(source, at)
+      const effect = effectOf(source, at)
+      const clauses = parseMinioClauses(source, at)
+      const unused = { actionGroups: [], onAnyResource: [], lackingKeys: [] }
+      return { ...clauses, ...unused, effect, variables: variablesIn(clauses), isExtended: true, isMinio: true, source }
+    },
+  )
   const rootUser = root === undefined ? undefined : textAt(root, 'RootUser')
-  return { name, statements, readsObject: /ObjectTag(\/|Keys)|s3:VersionId/i.test(JSON.stringify(body)), isMinio: true, rootUser }
+  return {
+    name,
+    statements,
+    readsObject: /ObjectTag(\/|Keys)|s3:VersionId/i.test(JSON.stringify(body)),
+    isMinio: true,
+    rootUser,
+  }
 }
 
 /** True if a binary below cluster version 4 cannot parse the policy, and so would deny everything to its users. */
@@ -148,7 +162,9 @@ function eitherOf(source: JsonObject, name: string, place: string): { negated: b
 
 function effectOf({ Sid: sid, Effect: effect }: JsonObject, place: string): Statement['effect'] {
   if (sid !== undefined) textAt(sid, `${place}.Sid`)
-  return effect === 'Allow' || effect === 'Deny' ? effect : refusePolicy(`${place}.Effect`, 'expected "Allow" or "Deny"')
+  return effect === 'Allow' || effect === 'Deny'
+    ? effect
+    : refusePolicy(`${place}.Effect`, 'expected "Allow" or "Deny"')
 }
 
 function variablesIn({ resources, conditions }: Pick<Statement, 'resources' | 'conditions'>): string[] {

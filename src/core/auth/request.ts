@@ -42,7 +42,9 @@ export interface Effect {
   /** It sets up a background job. The bucket's policy does not forbid that to those who may replace the policy. */
   readonly isDelegated?: boolean
   /** The check that MinIO makes in place of this one, such as `s3:PutObject` for the tags of a put. */
-  readonly partOf?: { readonly action: string; readonly resource?: string; readonly actions?: readonly string[] | undefined } | undefined
+  readonly partOf?:
+    | { readonly action: string; readonly resource?: string; readonly actions?: readonly string[] | undefined }
+    | undefined
 }
 
 export const arnPrefix = 'arn:aws:s3:::'
@@ -99,7 +101,16 @@ const claimKeys: ReadonlyMap<string, string> = new Map([
 ])
 
 /** The keys that every request has. A listing adds `s3:prefix`, `s3:delimiter` and `s3:max-keys`. */
-export function contextOf({ user, accessKeyId, claims, groups, sourceIp, isTls, tlsVersion, nowMs }: CallFacts): Context {
+export function contextOf({
+  user,
+  accessKeyId,
+  claims,
+  groups,
+  sourceIp,
+  isTls,
+  tlsVersion,
+  nowMs,
+}: CallFacts): Context {
   const context: Record<string, Context[string]> = {
     'aws:username': user?.name,
     'aws:userid': user === undefined ? undefined : String(user.number),

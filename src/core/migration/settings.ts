@@ -19,7 +19,10 @@ import type { XmlElement } from '../s3/xml.ts'
 /** These decide how a version is stored, so the bucket gets them before the first one. */
 export const firstSettings = ['versioning', 'object-lock', 'encryption'] as const
 
-export type SourceSettings = Partial<Record<BucketSetting, Found<XmlElement>>> & { readonly policy?: Found<string>; readonly isMinio?: boolean }
+export type SourceSettings = Partial<Record<BucketSetting, Found<XmlElement>>> & {
+  readonly policy?: Found<string>
+  readonly isMinio?: boolean
+}
 
 export interface Translated {
   readonly config: BucketConfig
@@ -172,7 +175,8 @@ function keepMinioPolicy(into: Translation, text: string, names: BucketNames): v
   into.plainPolicy = plain.config.policy
   into.keep('the bucket policy', () => {
     const { policy, dropped } = importBucketPolicy(text, names.from, names.to)
-    if (dropped > 0) into.lose('what the bucket policy says about named users', 'MinIO never applies it: use a grant or a policy')
+    if (dropped > 0)
+      into.lose('what the bucket policy says about named users', 'MinIO never applies it: use a grant or a policy')
     if (policy === undefined) return {}
     for (const why of lossesOf(parseBucketPolicy(names.to, policy))) into.lose('a part of the bucket policy', why)
     return { policy }

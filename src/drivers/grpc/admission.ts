@@ -4,7 +4,13 @@ import type { IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2'
 import { accessLimits } from '../../model/access/rules.ts'
 import type { StoreError } from '../../model/errors.ts'
 import { sessionLimits } from '../../model/access/identity.ts'
-import { accessKeyHeader, type Credentials, decodeKeyHeader, secretKeyHeader, sessionTokenHeader } from '../../model/access/security.ts'
+import {
+  accessKeyHeader,
+  type Credentials,
+  decodeKeyHeader,
+  secretKeyHeader,
+  sessionTokenHeader,
+} from '../../model/access/security.ts'
 import type { Connection } from '../front/connection.ts'
 import { headersOf, statusOf } from './status.ts'
 
@@ -27,7 +33,8 @@ export function connectionOf(stream: ServerHttp2Stream | undefined): Connection 
 export function credentialsOf(header: (name: string) => unknown): Credentials | undefined {
   const [id, secret] = [header(accessKeyHeader), header(secretKeyHeader)]
   if (id === undefined && secret === undefined) return undefined
-  const text = (value: unknown): string => (typeof value === 'string' ? decodeKeyHeader(value).slice(0, keyCharactersMax) : '')
+  const text = (value: unknown): string =>
+    typeof value === 'string' ? decodeKeyHeader(value).slice(0, keyCharactersMax) : ''
   const key = { accessKeyId: text(id), secretAccessKey: text(secret) }
   const token = header(sessionTokenHeader)
   return typeof token === 'string' ? { ...key, sessionToken: token.slice(0, sessionLimits.tokenLengthMax + 1) } : key

@@ -13,7 +13,15 @@ import { isKeyText, keyTextRule, loginSecret } from '../../model/access/rules.ts
 import { processClock } from '../system/clock.ts'
 import { splitAddress } from '../../model/address.ts'
 import { StoreError } from '../../model/errors.ts'
-import { accessKeyHeader, encodeKeyHeader, formatRelayed, type NodeRole, relayedHeader, secretKeyHeader, sessionTokenHeader } from '../../model/access/security.ts'
+import {
+  accessKeyHeader,
+  encodeKeyHeader,
+  formatRelayed,
+  type NodeRole,
+  relayedHeader,
+  secretKeyHeader,
+  sessionTokenHeader,
+} from '../../model/access/security.ts'
 import { every } from '../system/shared-timer.ts'
 import { DialAttempts } from './dial-attempts.ts'
 import { dnsName, hostsOf, namesHost } from './identity.ts'
@@ -125,7 +133,6 @@ function verify(socket: TLSSocket, { address, role }: DialTarget, material: TlsM
   if (problem !== undefined) throw tlsFailed(`the node's certificate ${problem}`)
   return peer
 }
-
 
 export class Dialer {
   readonly #security: ClientSecurity

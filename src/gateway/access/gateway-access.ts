@@ -108,7 +108,8 @@ export class GatewayAccess {
     const needsBucket = intent.isNewBucket !== true && action !== 's3:CreateBucket' && action !== 's3:ListAllMyBuckets'
     const decideBy = (signer: Signer | undefined, bucket: KnownBucket | undefined): boolean =>
       decide(signer ?? nobody, signer === request.signer ? asked : withGroupsOf(signer, asked), {
-        bucket: intent.isNewBucket === true ? { owner: signer && ownerOfNewBucket(signer, name, context) } : bucket?.rules,
+        bucket:
+          intent.isNewBucket === true ? { owner: signer && ownerOfNewBucket(signer, name, context) } : bucket?.rules,
         object: () => intent.object,
       })
     const cached = needsBucket ? this.#buckets.cached(name)?.value : undefined
@@ -142,7 +143,9 @@ export class GatewayAccess {
 const nobody = { user: undefined, policies: [] }
 
 function textsOf(context: Context = {}): Record<string, string> {
-  return Object.fromEntries(Object.entries(context).flatMap(([key, value]) => (typeof value === 'string' ? [[key, value]] : [])))
+  return Object.fromEntries(
+    Object.entries(context).flatMap(([key, value]) => (typeof value === 'string' ? [[key, value]] : [])),
+  )
 }
 
 /** Reloaded policies must not be mixed with the groups from before. */

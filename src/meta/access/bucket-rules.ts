@@ -80,7 +80,11 @@ export function createConfiguredNeeds(
   const isOwnerless = rights !== undefined && rights.ownerOfNewBucket(name) === undefined
   const [creator] = rights?.ownersIn(name) ?? []
   const settings = settingNeeds(name, change, creator, rights).map((need) => ({ ...need, isNewBucket: true }))
-  return [{ ...creation, ...factsOf(change, creator) }, ...(owner && isOwnerless ? [asGateway] : ownerNeeds(owner)), ...settings]
+  return [
+    { ...creation, ...factsOf(change, creator) },
+    ...(owner && isOwnerless ? [asGateway] : ownerNeeds(owner)),
+    ...settings,
+  ]
 }
 
 /** An empty change only reads. */
@@ -108,7 +112,9 @@ export function hideSettings(
   { rights }: CallerScope,
 ): holdfast.v1.BucketDetails.$Properties {
   // `minioCompatible` decides what a key means, so every client of the bucket may know it.
-  const hidden = settingNames.filter((setting) => setting !== 'minioCompatible' && !rights.allows(onBucket(settingActions[setting][0], name)))
+  const hidden = settingNames.filter(
+    (setting) => setting !== 'minioCompatible' && !rights.allows(onBucket(settingActions[setting][0], name)),
+  )
   if (hidden.length === 0) return reply
   const config = JSON.parse(reply.config ?? '{}') as Record<string, unknown>
   for (const setting of hidden) config[setting] = undefined

@@ -78,7 +78,11 @@ export function putNeeds(
     aliases: acl && aclAliases(acl, owners),
     actions: target.imported && attributes?.tags ? ['s3:ReplicateTags'] : [],
   }
-  return actions.map((action) => ({ ...objectNeed(action, target.bucket, target.key), context, effect: effectInPut(action, effect) }))
+  return actions.map((action) => ({
+    ...objectNeed(action, target.bucket, target.key),
+    context,
+    effect: effectInPut(action, effect),
+  }))
 }
 
 /** The condition keys of a call that makes an object. */
@@ -110,7 +114,10 @@ function sourceNeed(copy: holdfast.v1.CopyObject): Need {
 function inheritNeeds(copy: holdfast.v1.CopyObject): Need[] {
   const action = copy.fromVersionId === '' ? 's3:GetObjectTagging' : 's3:GetObjectVersionTagging'
   const tagging = objectNeed('s3:PutObjectTagging', copy.bucket, copy.key)
-  return [{ ...sourceNeed(copy), action, effect: effectInCopy }, { ...tagging, effect: effectInPut(tagging.action, undefined) }]
+  return [
+    { ...sourceNeed(copy), action, effect: effectInCopy },
+    { ...tagging, effect: effectInPut(tagging.action, undefined) },
+  ]
 }
 
 /** A policy sees inherited tags as tags that the request sets. */

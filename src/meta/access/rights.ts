@@ -1,6 +1,14 @@
 /** What a call needs, and whether its caller has that right (core/auth decides). */
 
-import { decide, isFromMinio, type ObjectFacts, ownerOfNewBucket, readsObject, seesBucket, type Subject } from '../../core/auth/decide.ts'
+import {
+  decide,
+  isFromMinio,
+  type ObjectFacts,
+  ownerOfNewBucket,
+  readsObject,
+  seesBucket,
+  type Subject,
+} from '../../core/auth/decide.ts'
 import type { SettingsInForce } from '../../core/auth/deny/setting-effects.ts'
 import { mayActUnder, namedPrefixes, namesBucket } from '../../core/auth/identity/folders.ts'
 import type { BucketRules } from '../../core/auth/ownership.ts'
@@ -153,7 +161,8 @@ export class Rights {
     const request = { action, resource, context, effect }
     // Bucket policies do not bind nodes: a gateway applies them to its own clients.
     if (bucket === undefined || user === undefined) return decide(this.#subject, request, {})
-    if (need.isNewBucket === true) return decide(this.#subject, request, { bucket: { owner: this.ownerOfNewBucket(bucket) } })
+    if (need.isNewBucket === true)
+      return decide(this.#subject, request, { bucket: { owner: this.ownerOfNewBucket(bucket) } })
     const rules = this.shared.bucketRules(bucket)
     const find = (): ObjectFacts | undefined => {
       this.hasReadObjects = true
@@ -192,7 +201,8 @@ export class Rights {
 
   /** True if the caller may take a lease and write chunks. A new bucket can make it true without a new epoch. */
   mayWrite(): boolean {
-    this.#mayWrite ||= this.#contexts.every((context) => this.#mayPut(context)) || this.allows(onCluster('holdfast:Chunks'))
+    this.#mayWrite ||=
+      this.#contexts.every((context) => this.#mayPut(context)) || this.allows(onCluster('holdfast:Chunks'))
     return this.#mayWrite
   }
 
@@ -204,13 +214,17 @@ export class Rights {
 
   mayCreateBucket(): boolean {
     const { policies, scope } = this.#subject
-    return this.#contexts.every((context) => mayCreateBucket(policies, context) && (scope === undefined || mayCreateBucket([scope], context)))
+    return this.#contexts.every(
+      (context) => mayCreateBucket(policies, context) && (scope === undefined || mayCreateBucket([scope], context)),
+    )
   }
 
   /** True if `action` may reach some key under the prefix. */
   mayActUnder(action: S3Action, bucket: string, prefix: string): boolean {
     const rules = this.shared.bucketRules(bucket)
-    return this.#contexts.every((context) => mayActUnder(this.#subject, action, objectResource(bucket, prefix), rules, context))
+    return this.#contexts.every((context) =>
+      mayActUnder(this.#subject, action, objectResource(bucket, prefix), rules, context),
+    )
   }
 
   /** The prefixes of the bucket that the caller's policies, or the bucket's policy, name for it. */

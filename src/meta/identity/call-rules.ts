@@ -69,7 +69,8 @@ export const identityRules = {
   setKeyDisabled: {
     needs: ({ name }: Named, _nowMs: number, rights?: Rights) =>
       onKey(name, rights, selfService('admin:UpdateServiceAccount'), manage),
-    subject: ({ name, disabled }: holdfast.v1.SetDisabledRequest, reply?: unknown) => `${keySubject(name, reply)} ${switched(disabled)}`,
+    subject: ({ name, disabled }: holdfast.v1.SetDisabledRequest, reply?: unknown) =>
+      `${keySubject(name, reply)} ${switched(disabled)}`,
   },
   createGroup: { subject: groupSubject },
   changeGroup: { subject: groupSubject },
@@ -78,10 +79,15 @@ export const identityRules = {
   assumeRole: {
     needs: ({ client }: holdfast.v1.AssumeRoleRequest) => [client ? asGateway : selfService('sts:AssumeRole')],
     // Without the new id, so that repeats are coalesced and no user can flood the log. Each use names its parent.
-    subject: ({ client }: holdfast.v1.AssumeRoleRequest, reply?: unknown) => (client ? keySubject(client.key?.id, reply) : '*'),
+    subject: ({ client }: holdfast.v1.AssumeRoleRequest, reply?: unknown) =>
+      client ? keySubject(client.key?.id, reply) : '*',
     isAudited: true,
     readsOnly: true,
   },
-  getLimitedKey: { subject: ({ id }: holdfast.v1.KeyReference, reply?: unknown) => keySubject(id, reply), readsOnly: true, isAudited: true },
+  getLimitedKey: {
+    subject: ({ id }: holdfast.v1.KeyReference, reply?: unknown) => keySubject(id, reply),
+    readsOnly: true,
+    isAudited: true,
+  },
   getAccessEpoch: {},
 } as const

@@ -90,7 +90,10 @@ export function parentOf(id: string, { createdMs, secretHash }: KeyRecord): Sess
   return { kind: 'key', id, createdMs, hash: secretHash.subarray(0, 8) }
 }
 
-export function identifyParent(points: MetaPoints, { parent, user, expiresMs }: Pick<Session, 'parent' | 'user' | 'expiresMs'>): Identity | StoreError {
+export function identifyParent(
+  points: MetaPoints,
+  { parent, user, expiresMs }: Pick<Session, 'parent' | 'user' | 'expiresMs'>,
+): Identity | StoreError {
   if (parent.kind === 'role') return ofUser(points, user.name, { keyId: '', expiresMs, login: parent.login })
   const key = points.accessKey(parent.id)
   const isSame = key?.createdMs === parent.createdMs && equalBytes(key.secretHash.subarray(0, 8), parent.hash)

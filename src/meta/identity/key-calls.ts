@@ -48,7 +48,10 @@ function toAddKey(
   maker: Principal,
 ): AddKey {
   checkLabel(request.label)
-  const details = { label: request.label || undefined, scope: checkedScope(request.policy, keyLimits.policyBytesMax, deps.machine.cluster()?.version) }
+  const details = {
+    label: request.label || undefined,
+    scope: checkedScope(request.policy, keyLimits.policyBytesMax, deps.machine.cluster()?.version),
+  }
   const base = { kind: 'addKey', nowMs: deps.env.clock.wallMs() } as const
   // A login has its rights from its role, so its own keys end with the role, also if it is an administrator.
   const isOfLogin = maker.kind === 'user' && maker.login !== undefined && maker.name === request.user

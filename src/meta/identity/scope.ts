@@ -8,7 +8,11 @@ import { asStoreError, StoreError } from '../../model/errors.ts'
 import { requireVersion } from '../rpc/proposals.ts'
 
 /** Returns the document without white space, or undefined if none is given. An empty one is INVALID_ARGUMENT. */
-export function checkedScope(document: string | null | undefined, bytesMax: number, version: number | undefined): string | undefined {
+export function checkedScope(
+  document: string | null | undefined,
+  bytesMax: number,
+  version: number | undefined,
+): string | undefined {
   if (document === null || document === undefined) return undefined
   try {
     if (parsePolicy('', document).isMinio === true) requireVersion(minioAccessVersion, version)

@@ -51,7 +51,13 @@ async function observe(
     const { matches } = await meta.call('compareSecrets', { keys }, { signal })
     for (const [at, { id }] of keys.entries()) if (matches[at] === true) sameSecrets.add(id)
   }
-  return { clusterVersion, policies, groups: byName(await access.groups.list({ signal })), users: byName(users), sameSecrets }
+  return {
+    clusterVersion,
+    policies,
+    groups: byName(await access.groups.list({ signal })),
+    users: byName(users),
+    sameSecrets,
+  }
 }
 
 async function send(

@@ -83,11 +83,13 @@ export class KeyPlanner {
   #obstacle(user: string, key: Key): string | undefined {
     const { accessKeyId, secret } = key
     if (this.#hasExpired(key)) return 'it has expired'
-    if (this.#stored.has(accessKeyId)) return 'the cluster has a key with this id and another user, secret, policy, expiry or state'
+    if (this.#stored.has(accessKeyId))
+      return 'the cluster has a key with this id and another user, secret, policy, expiry or state'
     const invalid = refusalOf(() => checkAccessKeyId(accessKeyId)) ?? refusalOf(() => checkSecret(secret, true))
     if (invalid !== undefined) return invalid
     const needed = versionOfKey(accessKeyId, secret)
-    if (needed > this.#existing.clusterVersion) return `its id or its secret needs cluster version ${needed}: ${upgradeAdvice}`
+    if (needed > this.#existing.clusterVersion)
+      return `its id or its secret needs cluster version ${needed}: ${upgradeAdvice}`
     if (secret.length < secretLengthMin && !this.#allowsShort)
       return `its secret has fewer than ${secretLengthMin} characters: allow short secrets to import it`
     if (this.#planned.has(accessKeyId)) return 'the archive has another key with this id'

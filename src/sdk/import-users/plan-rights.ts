@@ -66,8 +66,15 @@ export function held(
 }
 
 /** The policies that an earlier import left out. Undefined if `attached` differs from MinIO's in another way. */
-export function stillToAttach(named: readonly string[], rights: ReadonlyMap<string, Right>, attached: readonly string[]): string[] | undefined {
-  const late = held(named.filter((one) => rights.get(one)?.wasSkipped === true), rights).names.filter((one) => !attached.includes(one))
+export function stillToAttach(
+  named: readonly string[],
+  rights: ReadonlyMap<string, Right>,
+  attached: readonly string[],
+): string[] | undefined {
+  const late = held(
+    named.filter((one) => rights.get(one)?.wasSkipped === true),
+    rights,
+  ).names.filter((one) => !attached.includes(one))
   return hasSameNames(held(named, rights).names, [...attached, ...late]) ? late : undefined
 }
 
@@ -90,7 +97,12 @@ function planPolicies({ policies }: MinioArchive, existing: Existing, steps: Ste
     const stored = existing.policies.get(name)
     const step = stepOf('policy', own, name, notes, stored === document ? undefined : { putPolicy: { name, document } })
     steps.push(stored === undefined ? step : asUpdate(step))
-    rights.set(own, { name, hasDeny, wasSkipped: rewritten === undefined, blocks: isBroken ? `policy ${own} cannot be translated` : undefined })
+    rights.set(own, {
+      name,
+      hasDeny,
+      wasSkipped: rewritten === undefined,
+      blocks: isBroken ? `policy ${own} cannot be translated` : undefined,
+    })
   }
   return rights
 }
@@ -117,7 +129,10 @@ export function planRights(archive: MinioArchive, existing: Existing): Rights {
     }
     const name = names.choose(group.name, (one) => {
       const other = existing.groups.get(one)
-      return other === undefined || (other.grants.length === 0 && stillToAttach(group.policies, policies, other.policies) !== undefined)
+      return (
+        other === undefined ||
+        (other.grants.length === 0 && stillToAttach(group.policies, policies, other.policies) !== undefined)
+      )
     })
     const before = existing.groups.get(name)
     const late = (before && stillToAttach(group.policies, policies, before.policies)) ?? []

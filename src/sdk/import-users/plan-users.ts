@@ -60,7 +60,8 @@ function planUser(
   const disabled = user.disabled || blocks !== undefined
   const { policiesOfUserMax, groupsOfUserMax } = accessLimits
   if (!isUserName(name)) return skip(`its name has a control character or over ${accessLimits.keyIdBytesMax} bytes`)
-  if (!isAccessName(name) && existing.clusterVersion < minioAccessVersion) return skip(`its name needs cluster version ${minioAccessVersion}: ${upgradeAdvice}`)
+  if (!isAccessName(name) && existing.clusterVersion < minioAccessVersion)
+    return skip(`its name needs cluster version ${minioAccessVersion}: ${upgradeAdvice}`)
   if (policies.names.length > policiesOfUserMax || groups.names.length > groupsOfUserMax)
     return skip(`it has more than ${policiesOfUserMax} policies or ${groupsOfUserMax} groups`)
   const before = existing.users.get(name)

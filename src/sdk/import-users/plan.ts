@@ -42,7 +42,11 @@ export function hasSameNames(one: readonly string[], other: readonly string[] = 
 export const upgradeAdvice = 'run "holdfast upgrade", then import again'
 
 /** `rewritten` is what an import stores below cluster version 5. A later import replaces that text and no other. */
-export function policyToStore(given: unknown, options: TranslateOptions, { clusterVersion }: Existing): Translation & { readonly rewritten: string | undefined } {
+export function policyToStore(
+  given: unknown,
+  options: TranslateOptions,
+  { clusterVersion }: Existing,
+): Translation & { readonly rewritten: string | undefined } {
   const old = translatePolicy(given as Json, options)
   if (clusterVersion >= minioAccessVersion) return { ...importPolicy(given as Json, options), rewritten: old.document }
   const note = `cluster version ${clusterVersion} gives some rights that MinIO did not, and lacks others: ${upgradeAdvice}`

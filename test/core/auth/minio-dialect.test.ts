@@ -63,19 +63,34 @@ describe("a policy in MinIO's dialect", () => {
 
   it('gives no bucket names and no ownership, but another policy of the user does', () => {
     const statement = allow('GetObject CreateBucket', '*')
-    const gets = (...policies: Policy[]): unknown[] => [seesBucket({ user, policies }, 'photos', {}, context), ownerOfNewBucket({ user, policies }, 'photos', context)]
+    const gets = (...policies: Policy[]): unknown[] => [
+      seesBucket({ user, policies }, 'photos', {}, context),
+      ownerOfNewBucket({ user, policies }, 'photos', context),
+    ]
     expect(gets(minio(statement))).to.deep.equal([false, undefined])
     expect(gets(minio(statement), native(statement))).to.deep.equal([true, user])
   })
 
   it('of a bucket applies "*" to anonymous callers, and a named principal to that user', () => {
-    const statements = [{ ...allow('PutObject', 'photos/*'), Principal: '*' }, { ...allow('GetObject', 'photos/*'), Principal: { AWS: 'ann' } }]
+    const statements = [
+      { ...allow('PutObject', 'photos/*'), Principal: '*' },
+      { ...allow('GetObject', 'photos/*'), Principal: { AWS: 'ann' } },
+    ]
     const policy = parseBucketPolicy('photos', textOf(...statements))
     const rightsOf = (caller?: typeof user): string[] =>
       ['s3:GetObject', 's3:PutObject'].filter((action) =>
-        decide({ user: caller, policies: [] }, { action, resource: `${arnPrefix}photos/a`, context: {} }, { bucket: { policy } }),
+        decide(
+          { user: caller, policies: [] },
+          { action, resource: `${arnPrefix}photos/a`, context: {} },
+          { bucket: { policy } },
+        ),
       )
-    expect([rightsOf(), rightsOf(user), writersOf(policy), policy.isPublic]).to.deep.equal([['s3:PutObject'], ['s3:GetObject'], [], true])
+    expect([rightsOf(), rightsOf(user), writersOf(policy), policy.isPublic]).to.deep.equal([
+      ['s3:PutObject'],
+      ['s3:GetObject'],
+      [],
+      true,
+    ])
     expect(importBucketPolicy(textOf(...statements), 'photos', 'pictures')).to.deep.equal({
       policy: textOf({ ...allow('PutObject', 'pictures/*'), Principal: { AWS: ['*'] } }),
       dropped: 1,
@@ -83,7 +98,10 @@ describe("a policy in MinIO's dialect", () => {
   })
 
   it('is imported with a note for each right that it loses', () => {
-    const Statement = [{ Effect: 'Allow', Action: ['admin:ServerInfo'] }, allow('GetObject', '*', ['StringEquals', 'svc:Unknown', 'a'])]
+    const Statement = [
+      { Effect: 'Allow', Action: ['admin:ServerInfo'] },
+      allow('GetObject', '*', ['StringEquals', 'svc:Unknown', 'a']),
+    ]
     const { notes, document = '' } = importPolicy({ Statement } as Json, { bytesMax: 4096 })
     expect(notes.join('\n')).to.include('admin:ServerInfo').and.include('svc:Unknown')
     expect(allows([parsePolicy('', document)], 's3:GetObject', 'photos/a')).to.equal(false)

@@ -27,12 +27,23 @@ async function useEverywhere(stores: BothStores, key: Credentials): Promise<void
   }
   // The AWS SDK sends such an id as Latin-1.
   if (id === 'müller') await user.s3('GET', '/photos/a')
-  const signV2 = (time: string): string => crypto.createHmac('sha1', secret).update(`GET\n\n\n${time}\n/photos/a`).digest('base64')
+  const signV2 = (time: string): string =>
+    crypto.createHmac('sha1', secret).update(`GET\n\n\n${time}\n/photos/a`).digest('base64')
   const [date, Expires] = [new Date().toUTCString(), String(Math.floor(Date.now() / 1000) + 600)]
   await user.unsigned('GET', '/photos/a', { date, authorization: `AWS ${rawText(id)}:${signV2(date)}` })
-  await user.unsigned('GET', `/photos/a?${String(new URLSearchParams({ AWSAccessKeyId: id, Expires, Signature: signV2(Expires) }))}`)
+  await user.unsigned(
+    'GET',
+    `/photos/a?${String(new URLSearchParams({ AWSAccessKeyId: id, Expires, Signature: signV2(Expires) }))}`,
+  )
   const { endpoint } = user
-  const url = presignUrl(crypto, { endpoint, bucket: 'photos', key: 'a', credentials: key, nowMs: Date.now(), expiresSeconds: 600 })
+  const url = presignUrl(crypto, {
+    endpoint,
+    bucket: 'photos',
+    key: 'a',
+    credentials: key,
+    nowMs: Date.now(),
+    expiresSeconds: 600,
+  })
   await user.unsigned('GET', url.slice(endpoint.length))
   expect((await stores.moved.send(await stores.moved.assumeRole(key), ['GET', 'photos/a'])).text).to.equal('x')
   await user.store.put('photos', 'native', Buffer.alloc(200_000))
@@ -64,7 +75,10 @@ describe('the keys of MinIO', () => {
       for (const key of keys) await useEverywhere(stores, key)
       const link = await stores.holdfast('share photos/first', { HOLDFAST_ACCESS_KEY: id, HOLDFAST_SECRET_KEY: secret })
       expect(await owner.unsigned('GET', link.trim().slice(owner.endpoint.length))).to.equal('x')
-      await until('the copy has the object', async () => (await old.send(hardest, ['GET', 'copy/first'])).status === 200 || undefined)
+      await until(
+        'the copy has the object',
+        async () => (await old.send(hardest, ['GET', 'copy/first'])).status === 200 || undefined,
+      )
       for (const { accessKeyId } of keys) await owner.store.access.users.remove(accessKeyId)
     }),
   )

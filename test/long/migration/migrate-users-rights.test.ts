@@ -46,7 +46,9 @@ class Comparison {
     const lost = before.filter((one) => !after.includes(one) && !(claimsTags.test(one) && report.includes(tagsNote)))
     this.allowed += after.length
     if (gained.length + lost.length === 0) return
-    this.differences.push([who, ...gained.map((one) => `gains ${one}`), ...lost.map((one) => `loses ${one}`)].join('\n  '))
+    this.differences.push(
+      [who, ...gained.map((one) => `gains ${one}`), ...lost.map((one) => `loses ${one}`)].join('\n  '),
+    )
   }
 }
 
@@ -55,14 +57,21 @@ async function compareUsers(stores: BothStores): Promise<void> {
   const [randomUsers, groupNames] = [numbered('user', 36), numbered('group', 3)]
   const named = [...Object.keys(usualPolicies), ...randomUsers]
   const users = [...named, 'readonly', 'writeonly', 'readwrite', 'diagnostics']
-  const policies = byName([...named, ...groupNames], (name) => documentOf(usualPolicies[name] ?? randomStatements(random)))
-  const groups = byName(groupNames, () => ({ status: 'enabled', members: randomUsers.filter(() => random.chance(0.1)) }))
+  const policies = byName([...named, ...groupNames], (name) =>
+    documentOf(usualPolicies[name] ?? randomStatements(random)),
+  )
+  const groups = byName(groupNames, () => ({
+    status: 'enabled',
+    members: randomUsers.filter(() => random.chance(0.1)),
+  }))
   const svcaccts = byName(numbered('key', 14), (accessKey) => ({
     accessKey,
     secretKey,
     status: 'on',
     parent: pick(random, ['minio-root', 'readwrite', pick(random, users), pick(random, randomUsers)]),
-    ...(random.chance(0.8) && { sessionPolicy: documentOf(randomStatements(random).filter((one) => !hasNotAction(one))) }),
+    ...(random.chance(0.8) && {
+      sessionPolicy: documentOf(randomStatements(random).filter((one) => !hasNotAction(one))),
+    }),
   }))
   const mapped = (names: readonly string[]): object => byName(names, (policy) => ({ version: 1, policy }))
   // This release of MinIO cannot export NotAction, so those policies follow after the export.
@@ -77,7 +86,9 @@ async function compareUsers(stores: BothStores): Promise<void> {
   })
   const archive = await stores.exported()
   await load(stores, { policies: byName(late, (name) => policies[name]) })
-  const completed = archive.policies.map((one) => (late.includes(one.name) ? { ...one, document: policies[one.name] } : one))
+  const completed = archive.policies.map((one) =>
+    late.includes(one.name) ? { ...one, document: policies[one.name] } : one,
+  )
   const { names } = await stores.owner.store.importUsers({ ...archive, policies: completed }, { owner: 'owner' })
   const keys = [...users, ...Object.keys(svcaccts)]
   expect(names.filter(({ kind, outcome }) => kind === 'key' && outcome === 'created')).to.have.length(keys.length)
@@ -90,7 +101,11 @@ async function compareUsers(stores: BothStores): Promise<void> {
     const user = svcaccts[key]?.parent ?? key
     const sources = [user, ...groupNames.filter((name) => groups[name]?.members.includes(user))]
     const report = names.flatMap(({ name, notes }) => (name === key || sources.includes(name) ? notes : []))
-    return comparison.add(JSON.stringify([key, svcaccts[key], sources.map((name) => policies[name])]), report.join(), ask)
+    return comparison.add(
+      JSON.stringify([key, svcaccts[key], sources.map((name) => policies[name])]),
+      report.join(),
+      ask,
+    )
   }
   const waiting = keys.values()
   const work = async (): Promise<void> => {
@@ -111,7 +126,13 @@ async function compareUsers(stores: BothStores): Promise<void> {
 async function compareBucketPolicies(stores: BothStores): Promise<void> {
   const { old, moved, minio } = stores
   const random = new Prng(seed)
-  const canned = ['download', 'upload', 'public'].flatMap((level) => [[level, level], [level, `${level}-home/home/`]] as const)
+  const canned = ['download', 'upload', 'public'].flatMap(
+    (level) =>
+      [
+        [level, level],
+        [level, `${level}-home/home/`],
+      ] as const,
+  )
   const custom = byName(numbered('custom', 10), (bucket) => [
     ...randomStatements(random, bucket).map((one) => ({ ...one, Principal: '*' })),
     { ...deny('GetObject', `${bucket}/*`), Principal: { AWS: ['readwrite', 'arn:aws:iam::123456789012:root'] } },
@@ -120,9 +141,13 @@ async function compareBucketPolicies(stores: BothStores): Promise<void> {
   const buckets = [...canned.map(([, target]) => target.replace(/\/.*/, '')), ...Object.keys(custom)]
   for (const bucket of buckets) await old.create(bucket)
   for (const [level, target] of canned) await stores.mc('anonymous', 'set', level, `old/${target}`)
-  for (const [bucket, statements] of Object.entries(custom)) await old.asRoot('PUT', `${bucket}?policy`, {}, JSON.stringify(documentOf(statements)))
+  for (const [bucket, statements] of Object.entries(custom))
+    await old.asRoot('PUT', `${bucket}?policy`, {}, JSON.stringify(documentOf(statements)))
   const users = ['readwrite', 'writeonly']
-  await load(stores, { users: byName(users, () => ({ secretKey, status: 'enabled' })), user_mappings: byName(users, (policy) => ({ version: 1, policy })) })
+  await load(stores, {
+    users: byName(users, () => ({ secretKey, status: 'enabled' })),
+    user_mappings: byName(users, (policy) => ({ version: 1, policy })),
+  })
   await stores.owner.store.importUsers(await stores.exported())
   await stores.holdfast(`migrate start --all --from ${minio.origin} --wait`, minio.environment)
   const report = await stores.holdfast('migrate finish --all --json')
@@ -150,5 +175,8 @@ async function compareBucketPolicies(stores: BothStores): Promise<void> {
 
 describe(`rights after a migration, judged by MinIO (seed ${seed})`, () => {
   requires('minio', 'mc').it('are equal for users, groups and service accounts', withBothStores(compareUsers))
-  requires('minio', 'mc').it('are equal under bucket policies, with and without a key', withBothStores(compareBucketPolicies))
+  requires('minio', 'mc').it(
+    'are equal under bucket policies, with and without a key',
+    withBothStores(compareBucketPolicies),
+  )
 })

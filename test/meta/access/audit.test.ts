@@ -28,6 +28,9 @@ describe('meta guard: audit', () => {
   it('records a long key id only if it is one, because it may be a secret', async () => {
     const ann = await kit.user('ann', 'admin')
     const [id, secret] = ['i'.repeat(40), 's'.repeat(40)]
+    await kit.meta.log.command({ kind: 'raiseVersion', version: 4 })
+    await ann.refused('createKey', { user: 'ann', key: { id, secret } })
+    await kit.meta.log.command({ kind: 'raiseVersion', version: 5 })
     await ann.call('createKey', { user: 'ann', key: { id, secret } })
     await ann.refused('revokeKey', { id: secret })
     expect(lines().join()).to.include(id).and.not.include(secret)

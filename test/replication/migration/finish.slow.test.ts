@@ -59,7 +59,9 @@ describe('the end of a migration', () => {
   it(
     "keeps a public bucket of MinIO public if the cluster refuses MinIO's dialect",
     onRig(async (rig) => {
-      const policy = JSON.stringify({ Statement: { Effect: 'Allow', Principal: '*', Action: 's3:GetObject', Resource: '*' } })
+      const policy = JSON.stringify({
+        Statement: { Effect: 'Allow', Principal: '*', Action: 's3:GetObject', Resource: '*' },
+      })
       rig.source.settings.set('policy', policy)
       rig.s3.profile = (request, { plain }) => {
         const answer = plain(request)
@@ -69,7 +71,9 @@ describe('the end of a migration', () => {
       const { buckets } = rig.operator.store
       const configure = buckets.configure.bind(buckets)
       buckets.configure = (name, change) =>
-        change.policy?.includes('-minio') ? Promise.reject(new StoreError('INCOMPATIBLE_VERSION', 'no')) : configure(name, change)
+        change.policy?.includes('-minio')
+          ? Promise.reject(new StoreError('INCOMPATIBLE_VERSION', 'no'))
+          : configure(name, change)
       expect(JSON.stringify((await rig.finish()).losses)).to.include('holdfast upgrade')
       expect((await buckets.get(rig.bucket)).config.policy).to.equal(policy)
     }),

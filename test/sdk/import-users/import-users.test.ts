@@ -101,7 +101,10 @@ describe('importing users from MinIO', () => {
         'skipped key ldap',
       ])
       const { names } = await store.importUsers(archive, { owner: 'root', dryRun: true })
-      expect(names[0]?.notes).to.deep.equal(['its policy: a new notification rule also needs holdfast:SubscribeWebhook', 'its parent minioadmin is taken to be the current root user'])
+      expect(names[0]?.notes).to.deep.equal([
+        'its policy: a new notification rule also needs holdfast:SubscribeWebhook',
+        'its parent minioadmin is taken to be the current root user',
+      ])
       await login('backup').buckets.create('backups')
       expect((await login('backup').access.whoAmI()).actions).to.deep.equal([])
       expect((await failureOf(login('backup').importUsers(team))).code).to.equal('PERMISSION_DENIED')
@@ -149,7 +152,12 @@ describe('importing users from MinIO', () => {
         group_mappings: { staff: { policy: 'creates' } },
       })
       const { names } = await store.importUsers(archive)
-      expect(names.flatMap(({ name, updated }) => (updated ? name : []))).to.deep.equal(['reads', 'staff', 'alice', 'job'])
+      expect(names.flatMap(({ name, updated }) => (updated ? name : []))).to.deep.equal([
+        'reads',
+        'staff',
+        'alice',
+        'job',
+      ])
       expect(JSON.parse(await store.access.policies.get('edited'))).to.deep.equal(reads)
       await login('alice').buckets.create('own')
       expect((await store.buckets.get('own')).owner).to.equal(undefined)

@@ -7,9 +7,15 @@ type Condition = readonly [operator: string, key: string, ...values: string[]]
 /** A leading `!` gives NotAction or NotResource. */
 function statement(Effect: string, actions: string, resources: string, conditions: readonly Condition[]): object {
   const element = (name: string, prefix: string, text: string): object => ({
-    [text.startsWith('!') ? `Not${name}` : name]: text.replace('!', '').split(' ').map((one) => prefix + one),
+    [text.startsWith('!') ? `Not${name}` : name]: text
+      .replace('!', '')
+      .split(' ')
+      .map((one) => prefix + one),
   })
-  const blocks = conditions.map(([operator, key, ...values]) => [operator, { [key]: operator.startsWith('Numeric') ? values.map(Number) : values }] as const)
+  const blocks = conditions.map(
+    ([operator, key, ...values]) =>
+      [operator, { [key]: operator.startsWith('Numeric') ? values.map(Number) : values }] as const,
+  )
   return {
     Effect,
     ...element('Action', 's3:', actions),
@@ -18,21 +24,30 @@ function statement(Effect: string, actions: string, resources: string, condition
   }
 }
 
-export const allow = (actions: string, resources: string, ...conditions: Condition[]): object => statement('Allow', actions, resources, conditions)
-export const deny = (actions: string, resources: string, ...conditions: Condition[]): object => statement('Deny', actions, resources, conditions)
+export const allow = (actions: string, resources: string, ...conditions: Condition[]): object =>
+  statement('Allow', actions, resources, conditions)
+export const deny = (actions: string, resources: string, ...conditions: Condition[]): object =>
+  statement('Deny', actions, resources, conditions)
 const everything = allow('*', '*')
 
 export const usualPolicies: Readonly<Record<string, object[]>> = {
   app: [allow('GetObject PutObject DeleteObject ListBucket', 'photos/*')],
   objects: [allow('GetObject PutObject', 'photos/* locked/*')],
-  home: [allow('*', 'photos/${aws:userid}/*'), allow('ListBucket', 'photos', ['StringLike', 's3:prefix', '${aws:username}/*'])],
+  home: [
+    allow('*', 'photos/${aws:userid}/*'),
+    allow('ListBucket', 'photos', ['StringLike', 's3:prefix', '${aws:username}/*']),
+  ],
   browser: [allow('ListBucket', 'photos', ['StringEquals', 's3:prefix', '', 'home/'])],
   suffix: [allow('*', '*-logs')],
   tenant: [allow('*', 'new-* photos/*')],
   creator: [allow('CreateBucket PutObject', '*')],
   fenced: [everything, deny('*', 'photos/*')],
   confined: [everything, deny('*', '!photos/*')],
-  unlisted: [everything, deny('ListAllMyBuckets', '*'), deny('ListBucket', 'photos', ['StringLike', 's3:prefix', 'home/*'])],
+  unlisted: [
+    everything,
+    deny('ListAllMyBuckets', '*'),
+    deny('ListBucket', 'photos', ['StringLike', 's3:prefix', 'home/*']),
+  ],
   keeper: [everything, deny('DeleteObjectVersion PutBucketPolicy', '*')],
   appender: [everything, deny('DeleteObject PutObjectTagging GetObjectTagging', '*')],
   versions: [everything, deny('GetObjectVersion', 'photos/*')],
@@ -99,7 +114,11 @@ const families: readonly (readonly [string, boolean | undefined, readonly Condit
   ['PutObjectTagging DeleteObjectTagging PutObjectVersionTagging', true, [...onTags, ...onVersion]],
   ['PutObject', true, onPut],
   ['DeleteObject DeleteObjectVersion', true, onVersion],
-  ['GetObject PutObject GetObjectAttributes GetObjectVersionAttributes AbortMultipartUpload ListMultipartUploadParts', true, []],
+  [
+    'GetObject PutObject GetObjectAttributes GetObjectVersionAttributes AbortMultipartUpload ListMultipartUploadParts',
+    true,
+    [],
+  ],
   ['PutObject GetObjectRetention PutObjectRetention GetObjectLegalHold PutObjectLegalHold', true, []],
   ['GetBucketLocation ListAllMyBuckets ListBucketMultipartUploads CreateBucket DeleteBucket', false, []],
   ['GetBucketPolicy PutBucketPolicy PutLifecycleConfiguration GetBucketVersioning PutBucketTagging', false, []],
@@ -122,15 +141,21 @@ export function randomStatements(random: Prng, bucket?: string): object[] {
   const resourcesOf = (isOnObjects: boolean | undefined): string => {
     const name = bucket ?? pick(random, ['photos', 'photos', 'app-logs', 'locked', '*', 'ph?tos', '*-logs'])
     const objects = `${name}/${random.chance(0.4) ? '*' : pick(random, folders)}`
-    if (bucket === undefined) return pick(random, ['*', '*', name, `${name}*`, objects, `${name} ${objects}`, `!${objects}`, `!${name}`])
+    if (bucket === undefined)
+      return pick(random, ['*', '*', name, `${name}*`, objects, `${name} ${objects}`, `!${objects}`, `!${name}`])
     return isOnObjects === undefined ? `${name} ${objects}` : isOnObjects ? objects : name
   }
   const next = (effect: string): object => {
     const [actions, isOnObjects, own] = pick(random, families)
-    const conditions = [...(own.length > 0 && random.chance(0.6) ? [pick(random, own)] : []), ...(random.chance(0.25) ? [pick(random, onAnyRequest)] : [])]
+    const conditions = [
+      ...(own.length > 0 && random.chance(0.6) ? [pick(random, own)] : []),
+      ...(random.chance(0.25) ? [pick(random, onAnyRequest)] : []),
+    ]
     const negation = bucket === undefined && actions !== '*' && random.chance(0.1) ? '!' : ''
     return statement(effect, negation + some(random, actions), resourcesOf(isOnObjects), conditions)
   }
   const all = bucket === undefined ? everything : allow('*', `${bucket} ${bucket}/*`)
-  return random.chance(0.4) ? [all, ...['Deny', 'Deny'].map(next)] : ['Allow', 'Allow', 'Allow', 'Allow', 'Deny'].map(next)
+  return random.chance(0.4)
+    ? [all, ...['Deny', 'Deny'].map(next)]
+    : ['Allow', 'Allow', 'Allow', 'Allow', 'Deny'].map(next)
 }

@@ -18,7 +18,8 @@ export type Request = readonly [method: S3Call['method'], path: string, headers?
 const tagging = '<Tagging><TagSet><Tag><Key>class</Key><Value>open</Value></Tag></TagSet></Tagging>'
 const tagged = { 'x-amz-tagging': 'class=open' }
 const versioning = '<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>'
-const lifecycle = '<LifecycleConfiguration><Rule><ID>a</ID><Status>Enabled</Status><Filter><Prefix>NAME/</Prefix></Filter><Expiration><Days>9</Days></Expiration></Rule></LifecycleConfiguration>'
+const lifecycle =
+  '<LifecycleConfiguration><Rule><ID>a</ID><Status>Enabled</Status><Filter><Prefix>NAME/</Prefix></Filter><Expiration><Days>9</Days></Expiration></Rule></LifecycleConfiguration>'
 const until2099 = '2099-01-01T00:00:00Z'
 const absentVersion = '0b6c5d0e-1111-4222-8333-444455556666'
 
@@ -42,7 +43,10 @@ export function requestsIn(bucket: string, name: string): Request[] {
   const [plain, home] = [`${bucket}/a`, `${bucket}/home/a`]
   return [
     ...gets(bucket, ' ?list-type=2&prefix= ?prefix=&delimiter=/ ?prefix=home/a&max-keys=5 ?prefix=home/&delimiter=/'),
-    ...gets(bucket, `?prefix=${name}/ ?versions&max-keys=1 ?versions&prefix=home/&max-keys=1 ?uploads ?uploads&prefix=home/`),
+    ...gets(
+      bucket,
+      `?prefix=${name}/ ?versions&max-keys=1 ?versions&prefix=home/&max-keys=1 ?uploads ?uploads&prefix=home/`,
+    ),
     ...gets(bucket, '?location ?versioning ?policy ?acl ?tagging ?lifecycle ?encryption ?notification ?object-lock /é'),
     ['HEAD', bucket],
     ['PUT', `${bucket}?versioning`, {}, versioning],
@@ -60,7 +64,12 @@ export function requestsIn(bucket: string, name: string): Request[] {
     ['DELETE', `${plain}?tagging`],
     ['PUT', `${plain}?acl`, { 'x-amz-acl': 'private' }],
     ['POST', `${bucket}?delete`, {}, '<Delete><Object><Key>home/b</Key></Object></Delete>'],
-    ['POST', `${bucket}?delete`, {}, `<Delete><Object><Key>a</Key><VersionId>${absentVersion}</VersionId></Object></Delete>`],
+    [
+      'POST',
+      `${bucket}?delete`,
+      {},
+      `<Delete><Object><Key>a</Key><VersionId>${absentVersion}</VersionId></Object></Delete>`,
+    ],
     ['POST', `${home}-${name}?uploads`, tagged],
     ['PUT', `${home}?partNumber=1&uploadId=UPLOAD`, {}, 'x'],
     ['PUT', `${home}?partNumber=2&uploadId=UPLOAD`, { 'x-amz-copy-source': `/${home}` }],
@@ -80,7 +89,12 @@ export function requestsOfUser(name: string): Request[] {
     ['PUT', 'locked/a?retention', {}, retention],
     ['PUT', 'locked/a?legal-hold', {}, '<LegalHold><Status>ON</Status></LegalHold>'],
     ['PUT', `locked/${name}`, { 'x-amz-object-lock-legal-hold': 'ON' }, 'x'],
-    ['PUT', `locked/${name}`, { 'x-amz-object-lock-mode': 'GOVERNANCE', 'x-amz-object-lock-retain-until-date': until2099 }, 'x'],
+    [
+      'PUT',
+      `locked/${name}`,
+      { 'x-amz-object-lock-mode': 'GOVERNANCE', 'x-amz-object-lock-retain-until-date': until2099 },
+      'x',
+    ],
     ['PUT', `new-${name}`, { 'x-amz-acl': 'private', 'x-amz-object-ownership': 'ObjectWriter' }],
     ...gets(`new-${name}`, ' ?policy'),
     ['PUT', `new-lock-${name}`, { 'x-amz-bucket-object-lock-enabled': 'true' }],
@@ -118,16 +132,33 @@ export class Probe {
     const own = Object.fromEntries(Object.entries(given).map(([header, value]) => [header, this.#withIds(value)]))
     if (body !== '') own['content-md5'] = createHash('md5').update(body).digest('base64')
     const bytes = Buffer.from(body)
-    const call = { method, bucket, key: name, query: Object.fromEntries(new URLSearchParams(search)), headers: own, body: [bytes] }
-    const signed = new RequestSigner(nodeCrypto, { origin: this.#origin }, key ?? this.#root).sign(call, 'us-east-1', Date.now())
+    const call = {
+      method,
+      bucket,
+      key: name,
+      query: Object.fromEntries(new URLSearchParams(search)),
+      headers: own,
+      body: [bytes],
+    }
+    const signed = new RequestSigner(nodeCrypto, { origin: this.#origin }, key ?? this.#root).sign(
+      call,
+      'us-east-1',
+      Date.now(),
+    )
     const headers = { ...(key ? signed.headers : own), 'user-agent': 'probe' }
     const request = this.#origin.startsWith('https') ? httpsRequest : httpRequest
     // Callers change the same objects at once, so a store may ask for a retry.
     return until(`${method} ${path} is answered`, async () => {
       const response = await new Promise<IncomingMessage>((resolve, reject) => {
-        request(this.#origin, { method, path: signed.target, headers, ca: this.#ca }, resolve).on('error', reject).end(bytes)
+        request(this.#origin, { method, path: signed.target, headers, ca: this.#ca }, resolve)
+          .on('error', reject)
+          .end(bytes)
       })
-      const reply = { status: response.statusCode ?? 0, text: await readText(response), versionId: String(response.headers['x-amz-version-id']) }
+      const reply = {
+        status: response.statusCode ?? 0,
+        text: await readText(response),
+        versionId: String(response.headers['x-amz-version-id']),
+      }
       return reply.status === 503 ? undefined : reply
     })
   }
@@ -141,7 +172,11 @@ export class Probe {
     const signed = await signer.sign(request, { signingService: 'sts' })
     const { text } = await sendRaw(this.#origin, { ...request, headers: signed.headers }, this.#ca)
     const field = (name: string): string => new RegExp(`<${name}>(.*?)<`).exec(text)?.[1] ?? expect.fail(text)
-    return { accessKeyId: field('AccessKeyId'), secretAccessKey: field('SecretAccessKey'), sessionToken: field('SessionToken') }
+    return {
+      accessKeyId: field('AccessKeyId'),
+      secretAccessKey: field('SecretAccessKey'),
+      sessionToken: field('SessionToken'),
+    }
   }
 
   async asRoot(...request: Request): Promise<Reply> {

@@ -31,10 +31,27 @@ export class BothStores {
 
   /** Runs in `dir`. The alias of MinIO is `old`, and that of Holdfast `new`. */
   async mc(...args: string[]): Promise<string> {
-    const aliases = [['old', this.minio.origin, this.minio.credentials], ['new', this.owner.endpoint, this.owner.key]] as const
-    const hosts = aliases.map(([name, origin, key]) => `MC_HOST_${name}=${origin.replace('//', `//${key.accessKeyId}:${key.secretAccessKey}@`)}`)
-    const variables = [`PATH=${process.env['PATH']}`, `HOME=${this.dir}`, `SSL_CERT_FILE=${this.site.file.security?.ca}`, 'MC_UPDATE=off', 'MINIO_UPDATE=off', 'AWS_EC2_METADATA_DISABLED=true']
-    const { code, output } = await runCommand('env', ['-i', '-C', this.dir, ...variables, ...hosts, 'mc', ...args], 60_000)
+    const aliases = [
+      ['old', this.minio.origin, this.minio.credentials],
+      ['new', this.owner.endpoint, this.owner.key],
+    ] as const
+    const hosts = aliases.map(
+      ([name, origin, key]) =>
+        `MC_HOST_${name}=${origin.replace('//', `//${key.accessKeyId}:${key.secretAccessKey}@`)}`,
+    )
+    const variables = [
+      `PATH=${process.env['PATH']}`,
+      `HOME=${this.dir}`,
+      `SSL_CERT_FILE=${this.site.file.security?.ca}`,
+      'MC_UPDATE=off',
+      'MINIO_UPDATE=off',
+      'AWS_EC2_METADATA_DISABLED=true',
+    ]
+    const { code, output } = await runCommand(
+      'env',
+      ['-i', '-C', this.dir, ...variables, ...hosts, 'mc', ...args],
+      60_000,
+    )
     expect(code, output).to.equal(0)
     return output
   }

@@ -22,14 +22,17 @@ type Test = (given: readonly string[], context: Context) => boolean
 
 function textsAt(value: Json | undefined, place: string): string[] {
   if (value === undefined) return []
-  return itemsOf(value, place).map(([one, at]) => (typeof one === 'object' ? refusePolicy(at, 'expected a string') : String(one)))
+  return itemsOf(value, place).map(([one, at]) =>
+    typeof one === 'object' ? refusePolicy(at, 'expected a string') : String(one),
+  )
 }
 
 /** Unlike AWS, MinIO negates the result for the whole set of values. */
 function textTest(operator: string, needsAll: boolean, listed: readonly string[]): Test {
   const isLike = operator.endsWith('Like')
   const patterns = listed.map((text) => parsePattern(text, '', isLike))
-  const fold = (text: string | undefined): string | undefined => (operator.endsWith('IgnoreCase') ? text?.toLowerCase() : text)
+  const fold = (text: string | undefined): string | undefined =>
+    operator.endsWith('IgnoreCase') ? text?.toLowerCase() : text
   return (given, context) => {
     const isListed = (value: string): boolean =>
       patterns.some((one) => (isLike ? matchesBytes(one, value, context) : fold(textOf(one, context)) === fold(value)))
@@ -70,15 +73,18 @@ export function parseMinioClauses(source: JsonObject, place: string): Clauses {
   if (listed.length + excepted.length === 0) refusePolicy(place, 'a statement needs Action or NotAction')
   // MinIO ignores the resources of a statement about its other services.
   const isOfS3 = listed.length === 0 || !listed.every((one) => /^(admin|sts|kms):/.test(one))
-  if (isOfS3 && named.length > 0 === spared.length > 0) refusePolicy(place, 'a statement needs exactly one of Resource and NotResource')
+  if (isOfS3 && named.length > 0 === spared.length > 0)
+    refusePolicy(place, 'a statement needs exactly one of Resource and NotResource')
   const resources = (isOfS3 ? [...named, ...spared] : ['*']).map((text) => {
-    const pattern = patternOf(text) ?? refusePolicy(place, `resource ${quote(text)} is unknown: use ${arnPrefix}BUCKET/KEY`)
+    const pattern =
+      patternOf(text) ?? refusePolicy(place, `resource ${quote(text)} is unknown: use ${arnPrefix}BUCKET/KEY`)
     return parsePattern(arnPrefix + patternText(pattern), place)
   })
   const actions = new Set(listed.length === 0 ? minioActions : listed.flatMap(actionsNamedBy))
   for (const action of excepted.flatMap(actionsNamedBy)) actions.delete(action)
   const unused = listed.filter((one) => actionsNamedBy(one).length === 0)
-  const warnings = unused.length === 0 ? [] : [`${place}: these actions have no effect in Holdfast: ${unused.join(', ')}`]
+  const warnings =
+    unused.length === 0 ? [] : [`${place}: these actions have no effect in Holdfast: ${unused.join(', ')}`]
   const at = `${place}.Condition`
   const conditions = membersOf(source['Condition'] ?? {}, at, 'condition operators').flatMap(([operator, keys]) =>
     membersOf(keys, at, 'condition keys').flatMap(([name, values]) => {

@@ -6,7 +6,14 @@ import { type AccessRequest, type Context, ownKey, type Sent } from '../request.
 export type TagList = readonly (readonly [name: string, value: Context[string]])[]
 
 /** These are empty where Holdfast has no value. */
-const neverAbsent = ['aws:Referer', 'aws:UserAgent', 'aws:username', 's3:VersionId', 's3:authType', 's3:signatureversion']
+const neverAbsent = [
+  'aws:Referer',
+  'aws:UserAgent',
+  'aws:username',
+  's3:VersionId',
+  's3:authType',
+  's3:signatureversion',
+]
 
 export function tagsIn(context: Context, kind: 'Existing' | 'Request'): TagList {
   const prefix = `s3:${kind}ObjectTag/`
@@ -58,7 +65,8 @@ export function minioContext({ context, sent }: AccessRequest, action: string, t
   if (sent !== undefined) Object.assign(values, sentValues(sent, action, context))
   if (context['s3:authType'] !== 'REST-QUERY-STRING') values['s3:signatureAge'] = undefined
   for (const key of neverAbsent) values[key] ??= ''
-  if (context['aws:PrincipalType'] === 'User' && context[ownKey] === undefined) values['aws:PrincipalType'] = 'AssumedRole'
+  if (context['aws:PrincipalType'] === 'User' && context[ownKey] === undefined)
+    values['aws:PrincipalType'] = 'AssumedRole'
   for (const [name, value] of tags) {
     values[`s3:ExistingObjectTag/${name}`] = value
     values[`s3:RequestObjectTag/${name}`] = value

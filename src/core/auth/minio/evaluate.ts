@@ -57,7 +57,8 @@ function check(policies: readonly Policy[], request: AccessRequest, action: stri
     if (!actions.has(action)) return false
     if (conditions.length + variables.length === 0) return covers(statement, request.resource, request.context)
     values ??= minioContext(request, action, tags)
-    const context = rootUser === undefined ? values : { ...values, 'aws:username': rootUser, 'aws:PrincipalType': 'Account' }
+    const context =
+      rootUser === undefined ? values : { ...values, 'aws:username': rootUser, 'aws:PrincipalType': 'Account' }
     return covers(statement, request.resource, context) && conditions.every((one) => one.holds(context))
   })
 }
@@ -99,7 +100,8 @@ export function evaluateMinio(policies: readonly Policy[], asked: AccessRequest)
     return partOf === undefined ? ofObject : both(ofObject, under('s3:ListBucket'))
   }
   const found = under(checkedAs(action))
-  if (action === 's3:ListBucketVersions' && partOf === undefined && !allows(found)) return under('s3:ListBucket') ?? found
+  if (action === 's3:ListBucketVersions' && partOf === undefined && !allows(found))
+    return under('s3:ListBucket') ?? found
   const ofVersion = action === 's3:DeleteObjectVersion' && !isAnonymous ? under(action) : undefined
   return ofVersion?.statement.effect === 'Deny' ? ofVersion : found
 }

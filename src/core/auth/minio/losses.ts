@@ -11,9 +11,12 @@ export function lossesOf(policy: Policy): string[] {
     ({ actions }) => actions.has('s3:PutObjectRetention') !== actions.has('s3:BypassGovernanceRetention'),
   )
   const losses = [
-    allows('admin:ListServiceAccounts') && 'it gives no rights on the cluster: attach admin, operator or monitor for those',
+    allows('admin:ListServiceAccounts') &&
+      'it gives no rights on the cluster: attach admin, operator or monitor for those',
     allows('s3:PutBucketNotification') && 'a new notification rule also needs holdfast:SubscribeWebhook',
-    allows('s3:ListenBucketNotification') && !allows('s3:PutBucketNotification') && 'listening for events needs the change feed: run "holdfast bucket feed BUCKET on"',
+    allows('s3:ListenBucketNotification') &&
+      !allows('s3:PutBucketNotification') &&
+      'listening for events needs the change feed: run "holdfast bucket feed BUCKET on"',
     splitsRetention &&
       'changing a retention needs s3:PutObjectRetention, and shortening it also s3:BypassGovernanceRetention: MinIO takes either',
     keys.some((key) => key.includes('ObjectTag')) &&

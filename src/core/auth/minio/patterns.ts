@@ -41,6 +41,12 @@ export function patternOf(resource: string): string | undefined {
 export function matchesBytes(pattern: Pattern, text: string, context: Context): boolean {
   const bytes = rawText(text)
   if (bytes === text) return matches(pattern, text, context)
-  const resolved = pattern.map((part) => (typeof part === 'object' ? (variableValue(part.variable, context) ?? part) : part))
-  return matches(resolved.map((part) => (typeof part === 'string' ? rawText(part) : part)), bytes, context)
+  const resolved = pattern.map((part) =>
+    typeof part === 'object' ? (variableValue(part.variable, context) ?? part) : part,
+  )
+  return matches(
+    resolved.map((part) => (typeof part === 'string' ? rawText(part) : part)),
+    bytes,
+    context,
+  )
 }

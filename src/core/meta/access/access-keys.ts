@@ -7,7 +7,14 @@
 
 import { equalBytes } from '../../../base/bytes.ts'
 import { identityVersion } from '../../../model/access/identity.ts'
-import { accessLimits, checkAccessKeyId, keyNotFound, minioAccessVersion, userNotFound, versionOfKey } from '../../../model/access/rules.ts'
+import {
+  accessLimits,
+  checkAccessKeyId,
+  keyNotFound,
+  minioAccessVersion,
+  userNotFound,
+  versionOfKey,
+} from '../../../model/access/rules.ts'
 import { quote } from '../../../model/names.ts'
 import { demand, refuse } from '../refuse.ts'
 import { type KeyRecord, keyRecord, type UserRecord, userRecord } from '../schema/access-records.ts'

@@ -5,7 +5,16 @@
  * Invariant: an attached policy exists, because its record counts its users.
  */
 
-import { accessLimits, checkAccessName, checkNewName, checkPolicySize, isBuiltInPolicy, minioAccessVersion, policyNotFound, userNotFound } from '../../../model/access/rules.ts'
+import {
+  accessLimits,
+  checkAccessName,
+  checkNewName,
+  checkPolicySize,
+  isBuiltInPolicy,
+  minioAccessVersion,
+  policyNotFound,
+  userNotFound,
+} from '../../../model/access/rules.ts'
 import { quote } from '../../../model/names.ts'
 import { demand, expectLost, refuse, totalLeft } from '../refuse.ts'
 import { type HeldRights, policyRecord, type UserRecord, userRecord } from '../schema/access-records.ts'

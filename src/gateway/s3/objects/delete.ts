@@ -102,7 +102,10 @@ export async function deleteObjects(call: S3Call): Promise<S3Response> {
       return target
     }
   })
-  const outcomes = await removeAll(call, targets.filter((target) => !invalid.has(target)))
+  const outcomes = await removeAll(
+    call,
+    targets.filter((target) => !invalid.has(target)),
+  )
   return {
     body: root(
       'DeleteResult',

@@ -10,7 +10,15 @@ import { parseCheck } from '../../../core/auth/check.ts'
 import { needsVersionFour, parsePolicy } from '../../../core/auth/policy.ts'
 import type { UserRecord } from '../../../core/meta/schema/access-records.ts'
 import type { AccessCommand } from '../../../core/meta/schema/commands.ts'
-import { accessLimits, builtInPolicyNames, checkAccessName, checkNewName, isBuiltInPolicy, minioAccessVersion, policyNotFound } from '../../../model/access/rules.ts'
+import {
+  accessLimits,
+  builtInPolicyNames,
+  checkAccessName,
+  checkNewName,
+  isBuiltInPolicy,
+  minioAccessVersion,
+  policyNotFound,
+} from '../../../model/access/rules.ts'
 import { StoreError } from '../../../model/errors.ts'
 import { securityVersion } from '../../../model/access/security.ts'
 import type { holdfast } from '../../../wire/messages.ts'
@@ -52,7 +60,10 @@ export function createAccessCalls(deps: AccessDeps) {
       const policy = parsePolicy(name, document)
       if (needsVersionFour(policy)) {
         requireLeader(deps)
-        requireVersion(policy.isMinio === true ? minioAccessVersion : extendedPolicyVersion, deps.machine.cluster()?.version)
+        requireVersion(
+          policy.isMinio === true ? minioAccessVersion : extendedPolicyVersion,
+          deps.machine.cluster()?.version,
+        )
       }
       return { kind: 'putPolicy', nowMs: now(), name, document }
     }),

@@ -13,7 +13,9 @@ import {
   type BucketChange,
   bucketKeyVersion,
   documentNames,
-  settingNames, minioCompatibleVersion } from '../../../model/objects/bucket-config.ts'
+  settingNames,
+  minioCompatibleVersion,
+} from '../../../model/objects/bucket-config.ts'
 import { checkOwner, parseBucketChange } from '../../../model/objects/check-settings.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import { userOf } from '../../access/principal.ts'
@@ -103,7 +105,10 @@ async function refuseLeadingSlashes({ machine: { points, queries } }: HandlerDep
   if (uploads.length + versions.length === 0) return
   const [what, advice] =
     versions.length > 0
-      ? ['objects or versions', `list them with "holdfast ls --versions ${name}//", then copy them to other keys and remove them`]
+      ? [
+          'objects or versions',
+          `list them with "holdfast ls --versions ${name}//", then copy them to other keys and remove them`,
+        ]
       : ['multipart uploads', 'abort them first']
   const problem = `bucket ${name} has ${what} whose keys start with a slash, which MinIO compatibility would hide`
   throw new StoreError('CONDITION_FAILED', `${problem}: ${advice}`, { details: { reason: 'bucket-state' } })
@@ -157,7 +162,8 @@ function toPolicy({ machine }: HandlerDeps, bucket: string, document: string): S
   try {
     const policy = parseBucketPolicy(bucket, document)
     refuseIneffective(policy, (user) => machine.points.user(user) !== undefined)
-    if (needsVersionFour(policy)) requireVersion(policy.isMinio === true ? minioAccessVersion : 4, machine.cluster()?.version)
+    if (needsVersionFour(policy))
+      requireVersion(policy.isMinio === true ? minioAccessVersion : 4, machine.cluster()?.version)
     const writers = writersOf(policy)
     return { document, isPublic: policy.isPublic, writers: writers.length > writersMax ? [everyone] : writers }
   } catch (error) {

@@ -73,7 +73,9 @@ export async function authorizeNewObject(
   const bucket = await call.bucket()
   const owner = ownerOf(call.user, bucket, headers)
   // An ignored ACL is not stored, so no later change of the bucket's settings makes it grant anything.
-  const acl = bucket.config.minioCompatible ? undefined : await aclOfHeaders(call, headers, owner ?? bucket.owner, bucket.owner)
+  const acl = bucket.config.minioCompatible
+    ? undefined
+    : await aclOfHeaders(call, headers, owner ?? bucket.owner, bucket.owner)
   if (acl !== undefined && !isHarmlessAcl(bucket, headers)) checkAclAllowed(bucket.config, headers, acl)
 
   const owners = [owner, bucket.owner]
@@ -85,7 +87,8 @@ export async function authorizeNewObject(
     lock.retention !== undefined && 's3:PutObjectRetention',
     lock.legalHold !== undefined && 's3:PutObjectLegalHold',
   ]
-  for (const action of further) if (action) await call.authorize({ action, context, effect: effectInPut(action, effect) })
+  for (const action of further)
+    if (action) await call.authorize({ action, context, effect: effectInPut(action, effect) })
   const object = { tags, owner, writer: call.user?.number, acl, encryption, ...describedBy(headers), ...lock }
   return namesLabel(headers) ? labelled(call, object) : object
 }

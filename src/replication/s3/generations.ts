@@ -15,6 +15,7 @@ import type { CallOptions, S3Connection } from './connection.ts'
 
 export interface GenerationOptions extends CallOptions, ListingRange {
   readonly pageSize?: number | undefined
+  readonly firstPageSize?: number | undefined
   readonly isVersioned: boolean
 }
 
@@ -46,11 +47,12 @@ export class GenerationLister {
 
   /** No key spans two pages. */
   async *#wholeKeys(bucket: string, options: GenerationOptions): Pages {
-    const { prefix, after, pageSize, isVersioned } = options
+    const { prefix, after, pageSize, firstPageSize = pageSize, isVersioned } = options
     const order = new ListingOrder(options)
     const common = { versions: '', prefix: prefix || undefined, 'max-keys': pageSize }
+    const start = { [this.#connection.dialect.keyMarker]: after, 'max-keys': firstPageSize }
     let held: Generation[] = []
-    for (let position: S3Call['query'] = { [this.#connection.dialect.keyMarker]: after }; position !== undefined; ) {
+    for (let position: S3Call['query'] = start; position !== undefined; ) {
       const { entries, next } = await this.#page(bucket, { ...common, ...position }, order, options)
       const complete: Generation[][] = []
       for (const entry of entries) {

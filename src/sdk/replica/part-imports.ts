@@ -96,16 +96,14 @@ export class PartImports {
     const { signal } = scope
     const running = new Set<Promise<void>>()
     const listed: Listed[] = []
-    let [count, last, bytes] = [0, 0, 0]
+    let [count, bytes] = [0, 0]
     const fail = (error: unknown): void => scope.abort(asStoreError(error, call.trace.doing))
     try {
       for await (const part of parts) {
-        checkRecord(part as unknown, 'a part')
-        const [at, number] = [count++, part.number ?? last + 1]
-        last = number
+        const number = ++count
         const put: Promise<void> = this.#putOne(upload, number, part, { signal, trace: call.trace })
           .then((stored) => {
-            listed[at] = { number, s3Etag: stored.s3Etag }
+            listed[number - 1] = { number, s3Etag: stored.s3Etag }
             bytes += stored.size
           }, fail)
           .finally(() => running.delete(put))
@@ -127,6 +125,7 @@ export class PartImports {
   }
 
   async #putOne(upload: UploadName, number: number, part: ImportedPart, call: Call): Promise<PartEntry> {
+    checkRecord(part as unknown, 'a part')
     const { body, size, s3Etag, checksum } = part
     let release: (() => void) | undefined
     try {

@@ -121,16 +121,15 @@ function sourceOf(
     },
     async *parts() {
       const whole = content()
-      for (let after = 0, count = 0; count < parts; ) {
+      for (let after = 0; after < parts; ) {
         const page = await runCall(deps, options, 'list parts', { bucket, key }, (paging) =>
           meta.call('manifestParts', { manifest, after }, paging),
         )
         for (const part of page.parts) {
           const bytes = part.size === 0 ? undefined : whole.range(part.offset, part.offset + part.size - 1)
           const stream = bytes?.stream ?? nothing
-          yield { number: part.number, size: part.size, s3Etag: part.s3Etag, checksum: checksumOf(part), stream }
+          yield { size: part.size, s3Etag: part.s3Etag, checksum: checksumOf(part), stream }
         }
-        count += page.parts.length
         after = present(page.parts.at(-1), 'parts').number
       }
     },

@@ -12,7 +12,6 @@ import { type Source, SourceError } from '../source.ts'
 import { partsOf } from './parts.ts'
 
 export interface Piece {
-  readonly number?: number | undefined
   readonly offset: number
   readonly size: number
   readonly checksum?: Checksum | undefined

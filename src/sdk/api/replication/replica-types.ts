@@ -60,15 +60,11 @@ export interface ImportedObject
 }
 
 export interface ImportedPart extends Digests {
-  /** Numbers must ascend, and may have gaps. Default: the next one. */
-  readonly number?: number | undefined
   readonly size: number
   readonly body: Body
 }
 
 export interface SourcePart extends Digests, Pick<StoredObject, 'stream'> {
-  /** As it was uploaded. */
-  readonly number?: number | undefined
   readonly size: number
 }
 

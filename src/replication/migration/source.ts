@@ -294,7 +294,7 @@ export class Source {
       // A rule sends no checksum, so that of a copy is the store's own.
       checksum: origin === undefined ? head.checksum : undefined,
       isEncrypted: origin?.isEncrypted ?? head.encryption !== undefined,
-      tags: (head.tagCount ?? 0) > 0 ? await this.#countedTags(entry) : undefined,
+      tags: origin?.tags ?? ((head.tagCount ?? 0) > 0 ? await this.#countedTags(entry) : undefined),
     }
   }
 
@@ -305,7 +305,7 @@ export class Source {
     if (head.size !== entry.size)
       throw new SourceError('CHANGED', `the source lists ${entry.size} bytes, but has ${head.size}`)
     const facts = await this.facts(entry, head)
-    const tags = head.tagCount === undefined ? await this.#tags(entry) : facts.tags
+    const tags = facts.tags ?? (head.tagCount === undefined ? await this.#tags(entry) : undefined)
     if (this.restore !== undefined) return { ...facts, tags }
     if (!hasLocks) return { ...facts, tags, retention: head.retention, legalHold: head.legalHold }
     const name = nameOf(entry)

@@ -27,26 +27,37 @@ export function isCopyOf(version: ReplicaVersion, head: ObjectHead, { spec }: De
   if (origin.versionId !== versionId || origin.etag !== s3Etag) return false
   if (isEncrypted) return head.encryption !== undefined || spec.allowsUnencrypted
   // Where both ETags are MD5s, they also reveal other bytes under the same metadata.
-  return head.etag === s3Etag || head.encryption !== undefined || !md5.test(head.etag) || !md5.test(s3Etag)
+  return head.encryption !== undefined || head.hasOpaqueEtag || !areOtherMd5s(head.etag, origin.md5 ?? s3Etag)
+}
+
+export function areOtherMd5s(etag: string, other: string): boolean {
+  return etag !== other && md5.test(etag) && md5.test(other)
 }
 
 export function countOf(tags: Tags | undefined): number {
   return Object.keys(tags ?? {}).length
 }
 
-/** Throws if the object has tags and those of its copy cannot be read. */
-export async function hasSameTags(
+function areSameTags(one: Tags, other: Tags | undefined): boolean {
+  return countOf(one) === countOf(other) && Object.entries(one).every(([name, value]) => other?.[name] === value)
+}
+
+/**
+ * `unkept`: they differ, and the store does not keep the copy's tags as tags. `head` is undefined for a copy that was just
+ * sent with tags. Throws if the object has tags and the key may not read those of its copy.
+ */
+export async function compareTags(
   { version, tags }: ImportedObject,
+  head: ObjectHead | undefined,
   destination: Destination,
   options: CallOptions,
-): Promise<boolean> {
+): Promise<'same' | 'other' | 'unkept'> {
+  const carried = head && carriedOrigin(head)?.tags
+  if (carried !== undefined) return areSameTags(carried, tags) ? 'same' : 'unkept'
   const { bucket, prefix } = destination.spec
   const found = await destination.reader.tags(bucket, { key: prefix + version.key }, options)
-  if (found.state === 'set') {
-    const entries = Object.entries(found.value)
-    return entries.length === countOf(tags) && entries.every(([name, value]) => tags?.[name] === value)
-  }
-  if (found.state === 'none' || countOf(tags) === 0) return countOf(tags) === 0
-  const advice = `${found.state === 'denied' ? 'allow the key to read them, or ' : ''}give the rule --no-tags`
+  if (areSameTags(found.state === 'set' ? found.value : {}, tags)) return 'same'
+  if (found.state !== 'denied') return found.state === 'unsupported' ? 'unkept' : 'other'
+  const advice = 'allow the key to read them, or give the rule --no-tags'
   throw new StoreError('CONDITION_FAILED', `the tags of the copy cannot be confirmed: ${advice}: ${found.reason}`)
 }

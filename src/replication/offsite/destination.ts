@@ -2,7 +2,7 @@
 
 import { toHex, utf8 } from '../../base/bytes.ts'
 import type { ObjectHead } from '../../core/s3/client/object-head.ts'
-import { originEntry } from '../../core/s3/client/origin.ts'
+import { originEntry, splitOrigin } from '../../core/s3/client/origin.ts'
 import type { Credentials } from '../../model/access/security.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import { Scope } from '../../sdk/call/scope.ts'
@@ -10,6 +10,7 @@ import type { S3Destination } from '../rule/rule.ts'
 import { type CallOptions, S3Connection, type S3Env, type S3Options } from '../s3/connection.ts'
 import { S3Reader } from '../s3/reader.ts'
 import { S3Writer, type Upload } from '../s3/writer.ts'
+import { encryptsSilently } from './silent-encryption.ts'
 
 /** Below the time that an aborted run has to end. */
 const abandonMs = 2_000
@@ -39,8 +40,8 @@ function isSameObject(one: ObjectHead, other: ObjectHead | undefined): boolean {
   )
 }
 
-/** `default`: the store encrypts without being asked. */
-export type Encryption = 'default' | 'on-request' | 'none'
+/** `default`: the store encrypts without being asked. `silent`: it also does not say so. */
+export type Encryption = 'default' | 'silent' | 'on-request' | 'none'
 
 export function secretOf(credentials: Credentials): string {
   return JSON.stringify({ s3: credentials })
@@ -64,6 +65,7 @@ export class Destination {
   readonly within: string
   #checking: Promise<void> | undefined
   #dropsSegments: boolean | undefined
+  #isSilent: boolean | undefined
   #probe: { readonly atMs: number; readonly result: Promise<Encryption> } | undefined
 
   constructor(
@@ -84,6 +86,11 @@ export class Destination {
     return this.#connection.server.startsWith('MinIO')
   }
 
+  /** GCS has no tags, and may refuse them without naming the cause. Valid after the first request that succeeds. */
+  get isGoogle(): boolean {
+    return this.#connection.dialect.isGoogle
+  }
+
   /**
    * Throws INVALID_ARGUMENT for a key that the store cannot hold. Some stores and proxies take a key for a path, so a
    * request for `a//b` can reach `a/b`, and one for `../x` another prefix or bucket. Every write follows this call.
@@ -91,7 +98,14 @@ export class Destination {
   async head(key: string, options: CallOptions): Promise<ObjectHead | undefined> {
     const name = this.spec.prefix + key
     if (dotSegment.test(name)) throw new AmbiguousKey('a key with the segment . or .. could reach another object')
-    const head = await this.reader.head(this.spec.bucket, { key: name }, options)
+    let head = await this.reader.head(this.spec.bucket, { key: name }, options)
+    if (
+      head !== undefined &&
+      head.encryption === undefined &&
+      splitOrigin(head.metadata, head.size).origin?.isEncrypted
+    ) {
+      if (await this.#encryptsSilently(options)) head = { ...head, encryption: 'AES256' }
+    }
     const plain = withoutEmptySegments(name)
     if (head === undefined || plain === name || plain === '') return head
     // A listing cannot tell: SeaweedFS spells its keys like the prefix of the request.
@@ -228,6 +242,12 @@ export class Destination {
         throw error
       })
     if (await isEncrypted(false)) return 'default'
-    return (await isEncrypted(true)) ? 'on-request' : 'none'
+    if (await isEncrypted(true)) return 'on-request'
+    return (await this.#encryptsSilently(options)) ? 'silent' : 'none'
+  }
+
+  async #encryptsSilently(options: CallOptions): Promise<boolean> {
+    this.#isSilent ??= await encryptsSilently(this.#connection, this.spec.bucket, options)
+    return this.#isSilent
   }
 }

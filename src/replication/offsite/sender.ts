@@ -8,7 +8,7 @@ import type { CallOptions } from '../s3/connection.ts'
 import type { Upload, Written } from '../s3/writer.ts'
 import type { Destination } from './destination.ts'
 
-const partBytesMin = 8 * 2 ** 20
+export const partBytesMin = 8 * 2 ** 20
 const partsMax = 10_000
 /** For all objects of a rule. The part of an object above 640 GiB is larger, and is then the only one. */
 const bufferBytes = 64 * 2 ** 20

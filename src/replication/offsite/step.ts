@@ -1,7 +1,8 @@
 /** A step makes one key of an S3 store match the source's current object. Repeating a step has no effect. */
 
+import { S3Failure } from '../../core/s3/client/failure.ts'
 import type { ObjectHead } from '../../core/s3/client/object-head.ts'
-import { withOrigin } from '../../core/s3/client/origin.ts'
+import { type Origin, withOrigin } from '../../core/s3/client/origin.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import { nullVersionId } from '../../model/objects/attributes.ts'
 import { storageClassHeader, storageClassOf } from '../../model/objects/storage-class.ts'
@@ -9,10 +10,10 @@ import type { Change } from '../../model/replication/changes.ts'
 import type { SourceObject } from '../../sdk/api/replication/replica-types.ts'
 import type { Step } from '../flow/step.ts'
 import type { CallOptions } from '../s3/connection.ts'
-import { carriedOrigin, countOf, hasSameTags, isCopyOf, originOf } from './compare.ts'
+import { areOtherMd5s, carriedOrigin, compareTags, countOf, isCopyOf, originOf } from './compare.ts'
 import { AmbiguousKey, type Destination } from './destination.ts'
 import { NestedKeys } from './nested-keys.ts'
-import { Sender } from './sender.ts'
+import { partBytesMin, Sender } from './sender.ts'
 
 /**
  * What a step may do. With the action `remove`, it also deletes a copy whose object is gone. With `replace: 'older'`, it
@@ -59,12 +60,18 @@ function obstacle({ replace, versionId }: KeyStep, head: ObjectHead, modifiedMs:
     : undefined
 }
 
+function refusesTags(error: unknown): boolean {
+  return (
+    error instanceof S3Failure && (error.isNotImplemented || (error.status === 400 && /tagging/i.test(error.message)))
+  )
+}
+
 export class StepRunner {
   readonly #destination: Destination
   readonly #sender: Sender
   readonly #nested: NestedKeys
-  /** A store without tags may accept them in a put and drop them. */
-  #keepsTags = false
+  /** A store without tags may accept them in a put and drop them. Undefined until the first tagged object has shown it. */
+  #keepsTags: boolean | undefined
 
   constructor(destination: Destination, onContent: (bytes: number) => void) {
     this.#destination = destination
@@ -81,7 +88,8 @@ export class StepRunner {
     const { version, tags } = object.attributes
     if (isCopyOf(version, head, this.#destination)) {
       // Not every store counts the tags in its answer to a HEAD.
-      if (action === 'update' || countOf(tags) > 0 || head.tagCount) await this.#alignTags(object, options)
+      const hadTags = head.tagCount || carriedOrigin(head)?.tags
+      if (action === 'update' || countOf(tags) > 0 || hadTags) await this.#alignTags(object, head, options)
       return
     }
     const reason = obstacle(step, head, version.modifiedMs)
@@ -103,6 +111,25 @@ export class StepRunner {
   }
 
   async #copy(object: SourceObject, options: CallOptions): Promise<void> {
+    if (!this.#destination.spec.copiesTags || countOf(object.attributes.tags) === 0)
+      return this.#send(object, {}, options)
+    if (this.#keepsTags === false || this.#destination.isGoogle) return this.#carryTags(object, options)
+    try {
+      await this.#send(object, {}, options)
+    } catch (error) {
+      if (!refusesTags(error)) throw error
+      return this.#carryTags(object, options)
+    }
+    if (this.#keepsTags !== true) await this.#alignTags(object, undefined, options)
+  }
+
+  /** Sends the object with its tags in its metadata. */
+  async #carryTags(object: SourceObject, options: CallOptions): Promise<void> {
+    await this.#send(object, { tags: object.attributes.tags }, options)
+    this.#keepsTags ??= false
+  }
+
+  async #send(object: SourceObject, carried: Pick<Origin, 'tags' | 'md5'>, options: CallOptions): Promise<void> {
     const { allowsUnencrypted, copiesTags } = this.#destination.spec
     const { version, contentType, metadata, headers, tags } = object.attributes
     const content = object.content()
@@ -116,26 +143,43 @@ export class StepRunner {
     const copy = {
       contentType,
       headers: otherHeaders,
-      metadata: withOrigin(metadata, { ...originOf(version), storageClass: storageClassOf(headers) }),
-      tags: copiesTags ? tags : undefined,
+      metadata: withOrigin(metadata, { ...originOf(version), ...carried, storageClass: storageClassOf(headers) }),
+      tags: copiesTags && carried.tags === undefined ? tags : undefined,
       encrypts: encryption === 'on-request',
     }
     await this.#destination.checkName(version.key, options)
     const written = await this.#sender.send(version.key, copy, content, options)
     await this.#destination.confirmName(version.key, options)
-    if (version.isEncrypted && !allowsUnencrypted && written.encryption === undefined) {
+    if (version.isEncrypted && !allowsUnencrypted && encryption !== 'silent' && written.encryption === undefined) {
       throw new StoreError(
         'CONDITION_FAILED',
         `the store has stopped encrypting, and has this copy in plain text: ${advice}`,
       )
     }
-    if (countOf(copy.tags) > 0 && !this.#keepsTags) await this.#alignTags(object, options)
+    // The store has checked the bytes, so the ETag that the object brought from another store is no MD5.
+    const mayBeOpaque = version.isForeign === true && !version.isEncrypted && written.encryption === undefined
+    if (
+      mayBeOpaque &&
+      carried.md5 === undefined &&
+      version.size <= partBytesMin &&
+      areOtherMd5s(written.etag, version.s3Etag)
+    ) {
+      await this.#send(object, { ...carried, md5: written.etag }, options)
+    }
   }
 
-  async #alignTags({ attributes }: SourceObject, options: CallOptions): Promise<void> {
+  async #alignTags(object: SourceObject, head: ObjectHead | undefined, options: CallOptions): Promise<void> {
     const { writer, spec } = this.#destination
+    const { version, tags } = object.attributes
     if (!spec.copiesTags) return
-    if (await hasSameTags(attributes, this.#destination, options)) this.#keepsTags ||= countOf(attributes.tags) > 0
-    else await writer.setTags(spec.bucket, spec.prefix + attributes.version.key, attributes.tags, options)
+    let found = await compareTags(object.attributes, head, this.#destination, options)
+    if (found === 'other') {
+      await writer.setTags(spec.bucket, spec.prefix + version.key, tags, options).catch((error: unknown) => {
+        if (!refusesTags(error)) throw error
+      })
+      found = await compareTags(object.attributes, head, this.#destination, options)
+    }
+    if (found !== 'same') await this.#carryTags(object, options)
+    else if (head === undefined) this.#keepsTags = true
   }
 }

@@ -11,7 +11,7 @@ import type { Operator } from '../admin/requests.ts'
 import { catchUp, type Difference, type Verified } from '../admin/verify.ts'
 import { KeyQueue } from '../flow/key-queue.ts'
 import { specOf } from '../rule/rule.ts'
-import { countOf, hasSameTags, isCopyOf } from './compare.ts'
+import { compareTags, countOf, isCopyOf } from './compare.ts'
 import type { Destination } from './destination.ts'
 import { currentVersions } from './synchronize.ts'
 
@@ -44,11 +44,11 @@ async function differenceOf(
   if (!isCopyOf(object.version, head, destination)) return 'content'
   if (!destination.spec.copiesTags || (countOf(object.tags) === 0 && !head.tagCount && object.version.updated === 0))
     return undefined
-  const isSame = await hasSameTags(object, destination, { signal }).catch((error: unknown) => {
-    if (isStoreError(error) && error.code === 'CONDITION_FAILED') return false
+  const tags = await compareTags(object, head, destination, { signal }).catch((error: unknown) => {
+    if (isStoreError(error) && error.code === 'CONDITION_FAILED') return 'other'
     throw error
   })
-  return isSame ? undefined : 'attributes'
+  return tags === 'same' ? undefined : 'attributes'
 }
 
 export async function verifyOffsiteRule(

@@ -166,8 +166,34 @@ export class S3Reader {
     const first = dialect.hasGenerations ? undefined : await pages.next().catch(unlisted)
     if (dialect.hasGenerations) return yield* this.#generationPages(bucket, options)
     if (first === undefined) return yield* this.objects(bucket, options)
-    if (first.done !== true) yield first.value
-    yield* pages
+    let { after } = options
+    for (let page = first; page.done !== true; page = await pages.next()) {
+      yield await this.#withServedEtags(bucket, page.value, { ...options, after })
+      after = page.value.at(-1)?.key ?? after
+    }
+  }
+
+  /** For a multipart upload without versioning, SeaweedFS's version listing has an ETag that no other request knows. */
+  async #withServedEtags(
+    bucket: string,
+    entries: readonly ListedVersion[],
+    options: ListOptions,
+  ): Promise<readonly ListedVersion[]> {
+    const isDoubtful = ({ versionId, size }: ListedVersion): boolean => versionId === 'null' && size > 0
+    if (!this.#connection.server.startsWith('SeaweedFS') || !entries.some(isDoubtful)) return entries
+    const { signal, prefix, after } = options
+    const objects = await this.objects(bucket, { signal, prefix, after, allowsUnsorted: true }).next()
+    const listed = new Map((objects.value ?? []).map((object) => [object.key, object]))
+    const served: ListedVersion[] = []
+    for (const entry of entries) {
+      // The read of the version reports a failure.
+      const head = (): Promise<ObjectHead | undefined> => this.head(bucket, entry, { signal }).catch(() => undefined)
+      const object = isDoubtful(entry)
+        ? ((entry.isLatest ? listed.get(entry.key) : undefined) ?? (await head()))
+        : undefined
+      served.push(object?.size === entry.size ? { ...entry, etag: object.etag } : entry)
+    }
+    return served
   }
 
   /** Undefined if there is no such object, or if it is a delete marker. Most stores answer alike for a missing bucket. */

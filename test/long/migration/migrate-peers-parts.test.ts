@@ -23,7 +23,13 @@ const bodies = [randomBytes(5 * 2 ** 20 + 1), randomBytes(5 * 2 ** 20 + 70_000),
 const numberings = [[1, 3, 7], [2, 3, 4], [5, 600, 10_000], [9]]
 const summed: Options = { ChecksumAlgorithm: 'SHA256' }
 
-async function upload({ client }: Peer, Bucket: string, Key: string, numbers: number[], options: Options): Promise<void> {
+async function upload(
+  { client }: Peer,
+  Bucket: string,
+  Key: string,
+  numbers: number[],
+  options: Options,
+): Promise<void> {
   const { UploadId } = await client.send(new CreateMultipartUploadCommand({ Bucket, Key, ...options }))
   const Parts: CompletedPart[] = []
   for (const [at, PartNumber] of numbers.entries()) {
@@ -63,12 +69,21 @@ requires('minio', 'garage', 'weed').describe('a migration of uploads that skippe
       const there = await peer.client.send(new HeadObjectCommand({ Bucket, Key, ChecksumMode: 'ENABLED' }))
       const copy = await store.get(Bucket, Key)
       expect(Buffer.concat(sent).equals(await copy.bytes()), Key).to.equal(true)
-      expect([`"${copy.head.s3Etag}"`, copy.head.checksum?.value], Key).to.deep.equal([there.ETag, there.ChecksumSHA256])
+      expect([`"${copy.head.s3Etag}"`, copy.head.checksum?.value], Key).to.deep.equal([
+        there.ETag,
+        there.ChecksumSHA256,
+      ])
       expect(copy.head.encryption, Key).to.equal(options.ServerSideEncryption && 'cluster')
       if (!showsParts) continue
       const { parts } = await store.uploads.partsOf(Bucket, Key)
-      expect(parts.map(({ size, checksum }) => [size, checksum?.value]), `${Bucket} ${Key}`).to.deep.equal(
-        sent.map((body) => [body.length, options.ChecksumAlgorithm && createHash('sha256').update(body).digest('base64')]),
+      expect(
+        parts.map(({ size, checksum }) => [size, checksum?.value]),
+        `${Bucket} ${Key}`,
+      ).to.deep.equal(
+        sent.map((body) => [
+          body.length,
+          options.ChecksumAlgorithm && createHash('sha256').update(body).digest('base64'),
+        ]),
       )
     }
   }

@@ -41,7 +41,12 @@ requires('minio', 'tinyproxy').describe('a server behind a proxy', () => {
     proxy = new Daemons(machine.path('proxy'))
     proxy.start('proxy', 'tinyproxy', ['-d', '-c', file('proxy.conf', settings)])
     const url = `http://me:proxysecret@127.0.0.1:${port}`
-    const variables = { http_proxy: url, https_proxy: url, no_proxy: 'other.invalid', NODE_EXTRA_CA_CERTS: file('ca', ca) }
+    const variables = {
+      http_proxy: url,
+      https_proxy: url,
+      no_proxy: 'other.invalid',
+      NODE_EXTRA_CA_CERTS: file('ca', ca),
+    }
     let output = ''
     const run = async (line: string): Promise<void> => {
       const env = { ...environment, ...variables }
@@ -57,7 +62,9 @@ requires('minio', 'tinyproxy').describe('a server behind a proxy', () => {
     await run(`migrate start new --from ${origin}/old --wait`)
     await run('migrate finish new')
     await run(`replication add new --to ${origin}/far`)
-    const copy = await until('the copy arrives', () => client.send(new GetObjectCommand({ Bucket: 'far', Key: 'a ü%' })))
+    const copy = await until('the copy arrives', () =>
+      client.send(new GetObjectCommand({ Bucket: 'far', Key: 'a ü%' })),
+    )
     expect((await copy.Body?.transformToString()) === Body).to.equal(true)
     await run('replication verify new')
     await run(`webhook add hook --url https://${hook}/event --bucket new`)

@@ -190,11 +190,6 @@ describe('a rule to an S3 store', function () {
         await a.store.put(program, 'large', randomBytes(9 * mib))
         await a.store.put(program, 'tagged', 'x', { tags: { a: 'b' } })
         await added(peer, program, '--deletes')
-        if (program === 'garage') {
-          await untilIdle(program, 1)
-          expect(await parkedOf(program)).to.match(/^tagged: .*--no-tags/)
-          await added(peer, program, '--deletes', '--replace', '--no-tags')
-        }
         await untilIdle(program)
         // SeaweedFS takes it for `a/b`.
         await a.store.put(program, 'a//b', 'other')

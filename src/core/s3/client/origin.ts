@@ -3,6 +3,8 @@
  * metadata entry. Copies outlive releases: add fields at the end, and change none.
  */
 
+import type { Tags } from '../../../model/objects/attributes.ts'
+import { textOfEncodedWords } from '../objects/header-text.ts'
 import { uriEncode } from '../request/uri.ts'
 
 /** The name of the entry, without `x-amz-meta-`. */
@@ -19,15 +21,44 @@ export interface Origin {
   readonly storageClass?: string | undefined
   /** The store may encrypt all copies, or none. Release 0.4 did not record it. */
   readonly isEncrypted?: boolean | undefined
+  /** Only if the store does not keep them as tags. */
+  readonly tags?: Tags | undefined
+  /** Of the bytes. Only if the ETag looks like an MD5 and is none, as with a composite object from GCS. */
+  readonly md5?: string | undefined
 }
 
 type Metadata = Readonly<Record<string, string>>
+
+/** R2 returns a value beyond ASCII as encoded words. The field `u` says that the object itself has no such word. */
+function namedFields(metadata: Metadata, { tags = {}, md5 }: Origin): string[] {
+  const values = Object.values(metadata).join(' ')
+  const fields = Object.entries(tags).map(([name, value]) => `t:${uriEncode(name)}:${uriEncode(value)}`)
+  if (md5 !== undefined) fields.push(`m:${md5}`)
+  if (/[^\t -~]/.test(values) && !/=\?utf-8\?/i.test(values)) fields.push('u')
+  return fields
+}
+
+function withNamedFields(text: string, origin: Origin, metadata: Metadata): { origin: Origin; metadata: Metadata } {
+  const fields = text.split('/').map((field) => field.split(':'))
+  const tags = fields.flatMap(([kind, name = '', value = '']) =>
+    kind === 't' ? [[decodeURIComponent(name), decodeURIComponent(value)] as const] : [],
+  )
+  const md5 = fields.find(([kind]) => kind === 'm')?.[1]
+  const decoded = ([name, value]: [string, string]) => [name, textOfEncodedWords(value)] as const
+  return {
+    origin: { ...origin, ...(tags.length > 0 && { tags: Object.fromEntries(tags) }), ...(md5 && { md5 }) },
+    metadata: fields.some(([kind]) => kind === 'u')
+      ? Object.fromEntries(Object.entries(metadata).map(decoded))
+      : metadata,
+  }
+}
 
 /** Replaces an entry that the object already has. */
 export function withOrigin(metadata: Metadata, origin: Origin): Metadata {
   const { modifiedMs, size, versionId, etag, storageClass, isEncrypted } = origin
   const encryption = isEncrypted === undefined ? undefined : isEncrypted ? 'e' : 'p'
   const fields = [1, modifiedMs, size, uriEncode(versionId), uriEncode(etag), storageClass, encryption]
+  fields.push(...namedFields(metadata, origin))
   return { ...metadata, [originEntry]: fields.filter((field) => field !== undefined).join('/') }
 }
 
@@ -36,15 +67,16 @@ export function withOrigin(metadata: Metadata, origin: Origin): Metadata {
  * an object of another size, gives no origin and stays in the metadata.
  */
 export function splitOrigin(all: Metadata, size: number): { origin: Origin | undefined; metadata: Metadata } {
-  const at = /^1\/(\d{1,15})\/(\d{1,15})\/([^/]+)\/([^/]+)(?:\/([A-Z_]+))?(?:\/([ep]))?(?:\/|$)/.exec(all[originEntry] ?? '')
+  const at = /^1\/(\d{1,15})\/(\d{1,15})\/([^/]+)\/([^/]+)(?:\/([A-Z_]+))?(?:\/([ep]))?(?:\/|$)/.exec(
+    all[originEntry] ?? '',
+  )
   if (at === null || Number(at[2]) !== size) return { origin: undefined, metadata: all }
   try {
     const [versionId, etag] = [decodeURIComponent(at[3] as string), decodeURIComponent(at[4] as string)]
     const metadata = Object.fromEntries(Object.entries(all).filter(([name]) => name !== originEntry))
-    return {
-      origin: { modifiedMs: Number(at[1]), size, versionId, etag, ...(at[5] && { storageClass: at[5] }), ...(at[6] && { isEncrypted: at[6] === 'e' }) },
-      metadata,
-    }
+    const labels = { ...(at[5] && { storageClass: at[5] }), ...(at[6] && { isEncrypted: at[6] === 'e' }) }
+    const origin = { modifiedMs: Number(at[1]), size, versionId, etag, ...labels }
+    return withNamedFields(at.input.slice(at[0].length), origin, metadata)
   } catch {
     return { origin: undefined, metadata: all }
   }

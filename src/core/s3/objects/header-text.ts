@@ -39,6 +39,18 @@ export function headerOfText(text: string): string {
   )
 }
 
+/** Decodes the UTF-8 words of RFC 2047 in a value. A malformed word stays as it is. */
+export function textOfEncodedWords(value: string): string {
+  const byteOf = (code: string): string => String.fromCharCode(Number.parseInt(code.slice(1), 16))
+  return value.replaceAll(/=\?utf-8\?([bq])\?([^?\s]*)\?=(?:\s+(?==\?))?/gi, (word, kind: string, text: string) => {
+    try {
+      return textOfHeader(/b/i.test(kind) ? atob(text) : text.replaceAll('_', ' ').replaceAll(/=[\da-f]{2}/gi, byteOf))
+    } catch {
+      return word
+    }
+  })
+}
+
 /** Decodes the percent escapes in a header value. Undefined if they are malformed or not UTF-8. */
 export function percentDecoded(value: string): string | undefined {
   try {

@@ -92,7 +92,11 @@ export interface ImportSession {
   readonly stranded?: boolean | undefined
   put(object: ImportedObject, body: Body, options?: ImportPutOptions): Promise<Imported>
   /** For an object that a multipart upload made. It keeps the parts' boundaries, and reads several parts at once. */
-  putParts(object: ImportedObject, parts: Iterable<ImportedPart> | AsyncIterable<ImportedPart>, options?: ImportPartsOptions): Promise<Imported>
+  putParts(
+    object: ImportedObject,
+    parts: Iterable<ImportedPart> | AsyncIterable<ImportedPart>,
+    options?: ImportPartsOptions,
+  ): Promise<Imported>
   putMarker(version: ReplicaVersion, options?: ImportOptions): Promise<Imported>
   /** Merges the tags and lock into the version with the same sequence or foreign id. Without `stamps`, the higher `updated` wins. */
   update(object: ImportedObject, options?: ImportOptions): Promise<Imported>

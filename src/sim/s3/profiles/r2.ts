@@ -29,5 +29,9 @@ function answer(request: MemoryRequest, backend: Backend): Answer {
 
 export const r2: Profile = (request, backend) => {
   const given = answer(request, backend)
-  return { ...given, headers: { ...given.headers, server: 'cloudflare' } }
+  const headers = Object.entries(given.headers ?? {}).map(([name, value]): [string, string] => [
+    name,
+    name.startsWith('x-amz-meta-') && /[\x80-\xff]/.test(value) ? `=?utf-8?B?${btoa(value)}?=` : value,
+  ])
+  return { ...given, headers: { ...Object.fromEntries(headers), server: 'cloudflare' } }
 }

@@ -83,11 +83,13 @@ export const serverOptions: readonly ConfigOption[] = [...startOptions, ...saved
 
 export const rootAccessKeyVariable = 'HOLDFAST_ROOT_ACCESS_KEY'
 export const rootSecretKeyVariable = 'HOLDFAST_ROOT_SECRET_KEY'
+export const minioUserVariable = 'MINIO_ROOT_USER'
+export const minioPasswordVariable = 'MINIO_ROOT_PASSWORD'
 export const tokenVariable = 'HOLDFAST_TOKEN'
 export const bucketsVariable = 'HOLDFAST_BUCKETS'
 /** Variables of `holdfast server` that are not options. */
 export const serverVariables: readonly string[] = [
-  ...[rootAccessKeyVariable, rootSecretKeyVariable].flatMap((name) => [name, `${name}_FILE`]),
+  ...[rootAccessKeyVariable, rootSecretKeyVariable, minioUserVariable, minioPasswordVariable].flatMap((name) => [name, `${name}_FILE`]),
   bucketsVariable,
   tokenVariable,
 ]

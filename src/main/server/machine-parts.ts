@@ -40,6 +40,7 @@ import { checkNotOutdated, type MetaMember } from './meta-member.ts'
 import { withOwnClient } from './own-client.ts'
 import { createBuckets, openAsAdmin, type Presets } from './presets.ts'
 import type { SavedState } from '../../server/start/saved-state.ts'
+import { updateMinioKey } from './setup/minio-key.ts'
 
 export interface MachineContext {
   readonly env: Pick<Env, 'clock' | 'log' | 'tasks'>
@@ -149,6 +150,7 @@ function servicesOf(start: MachineStart, onStore: (store: Store) => void): Servi
   const members = (): string[] => memberAddresses(enrollment.assignment)
   const address = addressOf(localHost(addresses.webListen), addresses.s3Port)
   return {
+    updateRootKey: (signal) => updateMinioKey(start, signal),
     createBuckets: (signal) => createBuckets(start.presets, settings.dir, members(), state, say, signal),
     applyFile: async (signal) => {
       if (startFile) await applyStartFile(startFile, () => openAsAdmin(settings.dir, members()), start, signal)

@@ -1,9 +1,11 @@
 /** The first key and the buckets that a container gets from its environment. No error repeats a secret. */
 
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
 import type { Environment } from '../../config/environment.ts'
 import { readSecret } from '../../config/secrets.ts'
-import { bucketsVariable, rootAccessKeyVariable, rootSecretKeyVariable } from '../../config/options/server.ts'
-import { checkAccessKeyId, checkSecret, secretLengthMin } from '../../model/access/rules.ts'
+import { bucketsVariable, rootAccessKeyVariable, rootSecretKeyVariable, minioPasswordVariable, minioUserVariable } from '../../config/options/server.ts'
+import { checkAccessKeyId, checkSecret, secretLengthMin, enteredSecret } from '../../model/access/rules.ts'
 import type { Credentials } from '../../model/access/security.ts'
 import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
 import { checkBucketName } from '../../model/names.ts'
@@ -15,6 +17,8 @@ import type { SavedState } from '../../server/start/saved-state.ts'
 
 export interface Presets {
   readonly rootKey: Credentials | undefined
+  /** `rootKey` comes from MinIO's variables. */
+  readonly isMinioKey?: true
   readonly buckets: readonly string[]
   readonly warnings: readonly string[]
 }
@@ -38,27 +42,50 @@ function valueOf(environment: Environment, variable: string, check: (value: stri
   return value === '' ? undefined : checked(variable, value.trim(), check)
 }
 
-function rootKeyOf(environment: Environment): Credentials | undefined {
-  const accessKeyId = valueOf(environment, rootAccessKeyVariable, checkAccessKeyId)
-  const secretAccessKey = valueOf(environment, rootSecretKeyVariable, (secret) => checkSecret(secret, true))
+function keyOf(environment: Environment, read: typeof valueOf, idVariable: string, secretVariable: string): Credentials | undefined {
+  const accessKeyId = read(environment, idVariable, checkAccessKeyId)
+  const secretAccessKey = read(environment, secretVariable, (secret) => checkSecret(secret, true))
   if (accessKeyId !== undefined && secretAccessKey !== undefined) return { accessKeyId, secretAccessKey }
   if (accessKeyId === undefined && secretAccessKey === undefined) return undefined
-  throw new StoreError('USAGE', `set both ${rootAccessKeyVariable} and ${rootSecretKeyVariable}, or neither`)
+  throw new StoreError('USAGE', `set both ${idVariable} and ${secretVariable}, or neither`)
 }
 
-/** Throws USAGE. */
-export function readPresets(environment: Environment): Presets {
-  const rootKey = rootKeyOf(environment)
+/** As in MinIO, a file that exists overrides the variable, and its name may be that of a Docker secret. */
+function minioValueOf(environment: Environment, variable: string, check: (value: string) => void): string | undefined {
+  const { [variable]: value = '', [`${variable}_FILE`]: file = '' } = environment
+  const path = file === '' ? undefined : [join('/run/secrets', file), file].find((one) => existsSync(one))
+  if (path === undefined && value !== '') return checked(variable, enteredSecret(value), check)
+  return file === '' ? undefined : checked(`${variable}_FILE`, readSecret(variable, path ?? file), check)
+}
+
+/** A fault stops only the creation of a cluster, because the variables may be meant for a MinIO on the same machine. */
+function minioKeyOf(environment: Environment, isInit: boolean, warnings: string[]): Credentials | undefined {
+  try {
+    return keyOf(environment, minioValueOf, minioUserVariable, minioPasswordVariable)
+  } catch (error) {
+    if (isInit) throw error
+    warnings.push(`MinIO's variables are ignored: ${asStoreError(error, 'read them').message}`)
+    return undefined
+  }
+}
+
+/** Throws USAGE. `isInit`: this start creates the cluster. */
+export function readPresets(environment: Environment, isInit = true): Presets {
+  const warnings: string[] = []
+  const ownKey = keyOf(environment, valueOf, rootAccessKeyVariable, rootSecretKeyVariable)
+  const rootKey = ownKey ?? minioKeyOf(environment, isInit, warnings)
   const names = (environment[bucketsVariable] ?? '').split(',').map((name) => name.trim())
-  const isShort = rootKey !== undefined && rootKey.secretAccessKey.length < secretLengthMin
+  if (rootKey !== undefined && rootKey.secretAccessKey.length < secretLengthMin) {
+    const variable = ownKey ? rootSecretKeyVariable : minioPasswordVariable
+    warnings.push(`${variable} is short and can be guessed: use at least ${secretLengthMin} random characters`)
+  }
   return {
     rootKey,
+    ...(rootKey !== ownKey && { isMinioKey: true }),
     buckets: [...new Set(names)]
       .filter((name) => name !== '')
       .map((name) => checked(bucketsVariable, name, checkBucketName)),
-    warnings: isShort
-      ? [`${rootSecretKeyVariable} is short and can be guessed: use at least ${secretLengthMin} random characters`]
-      : [],
+    warnings,
   }
 }
 
@@ -101,11 +128,12 @@ export async function createBuckets(
 }
 
 /** The warnings for a machine whose data directory has its keys. */
-export function presetWarnings({ rootKey, warnings }: Presets, dir: string): readonly string[] {
+export function presetWarnings({ rootKey, isMinioKey, warnings }: Presets, dir: string, state: SavedState): readonly string[] {
+  if (isMinioKey && state.current.minioKey !== undefined) return warnings
   const { accessKeyId, secretAccessKey } = (rootKey && readAdminKey(securityFiles(dir).adminKey)) ?? {}
   if (accessKeyId === rootKey?.accessKeyId && secretAccessKey === rootKey?.secretAccessKey) return warnings
   const advice = 'change keys with "holdfast key add" and "holdfast key revoke"'
   return [
-    `${rootAccessKeyVariable} and its secret are ignored, because they apply only when a cluster is created: ${advice}`,
+    `${isMinioKey ? minioUserVariable : rootAccessKeyVariable} and its secret are ignored, because they apply only when a cluster is created: ${advice}`,
   ]
 }

@@ -210,6 +210,7 @@ export class Machine {
   async #startServices(services: Services, id: string): Promise<void> {
     const { signal } = this.#stopping
     await this.#untilCertified({ role: 'gateway', id })
+    await services.updateRootKey(signal)
     // The buckets come first, because a client may take an open S3 port to mean that they exist.
     await services.createBuckets(signal)
     // If the cluster is slow to answer, the start goes on and the file is applied later.

@@ -38,6 +38,8 @@ export interface Processes {
 
 /** What a machine with the role `server` runs besides its nodes. */
 export interface Services {
+  /** Applies a changed key from the environment. Never rejects. */
+  updateRootKey(signal: AbortSignal): Promise<void>
   /** Never rejects. */
   createBuckets(signal: AbortSignal): Promise<void>
   /** Tries until the cluster has accepted or refused the file of `--apply`. Never rejects. */

@@ -28,6 +28,8 @@ export interface ServerState {
   readonly mountPoints?: Readonly<Record<string, string>> | undefined
   /** Preset buckets that were created. One that is deleted later stays deleted. */
   readonly buckets: readonly string[]
+  /** The key that came from MINIO_ROOT_USER. `isReplacing`: a start may have revoked it and not yet added it again. */
+  readonly minioKey?: { readonly id: string; readonly isReplacing?: true } | undefined
   /** The machine's own addresses at its last start. They show which address is new. */
   readonly addresses?: readonly string[] | undefined
   /** The digest of the last file of `--apply` that was applied, by this machine or another. */

@@ -103,6 +103,20 @@ describe('the presets of holdfast server', () => {
     expect(presets).to.eql({ rootKey, buckets: ['one', 'two'], warnings: [] })
   })
 
+  it("take MinIO's variables unless ours are set, and prefer a file that exists", () => {
+    const minio = { MINIO_ROOT_USER: 'abc', MINIO_ROOT_PASSWORD: 'a b c d ', MINIO_ROOT_PASSWORD_FILE: path('minio') }
+    expect(readPresets(minio).rootKey).to.eql({ accessKeyId: 'abc', secretAccessKey: 'a b c d ' })
+    writeFileSync(path('minio'), 'from a file\n')
+    expect(readPresets(minio).rootKey?.secretAccessKey).to.equal('from a file')
+    const own = readPresets({ ...minio, ...id, HOLDFAST_ROOT_SECRET_KEY: 'eight$88' })
+    expect([own.rootKey?.accessKeyId, own.isMinioKey]).to.eql(['admin', undefined])
+  })
+
+  it('let faulty variables of MinIO stop only the creation of a cluster', () => {
+    expect(() => readPresets({ MINIO_ROOT_USER: 'abc' })).to.throw('set both MINIO_ROOT_USER')
+    expect(readPresets({ MINIO_ROOT_USER: 'abc' }, false).warnings[0]).to.include('are ignored')
+  })
+
   it('refuse half a key, and a value that is given twice', () => {
     expect(() => readPresets(id)).to.throw('set both')
     expect(() => readPresets({ ...id, HOLDFAST_ROOT_ACCESS_KEY_FILE: path('id') })).to.throw('are both set')

@@ -10,6 +10,7 @@ import { quote } from '../../../model/names.ts'
 import { firstWriteProblem, refusal } from '../../../server/start/inspect-disks.ts'
 import { diskPaths } from '../../node/disks/disk-paths.ts'
 import type { ServerSettings } from '../settings.ts'
+import { stateFileNames } from '../../../server/start/saved-state.ts'
 
 const namedMax = 3
 
@@ -17,6 +18,13 @@ const namedMax = 3
 export async function checkUsable(what: string, path: string): Promise<void> {
   const problem = await firstWriteProblem(diskPaths, path)
   if (problem !== undefined) throw refusal(`${what} ${path} ${problem}`)
+}
+
+/** Throws USAGE for a volume of MinIO. The other checks would advise changing its owner. */
+export function checkNotMinio(dir: string): void {
+  if (!existsSync(join(dir, '.minio.sys')) || stateFileNames.some((name) => existsSync(join(dir, name)))) return
+  const advice = 'give Holdfast an empty volume, run MinIO on this one, and copy the buckets with "holdfast migrate"'
+  throw refusal(`${dir} holds MinIO's data, which Holdfast cannot read and has not changed: ${advice}`)
 }
 
 /** Throws USAGE if the data directory holds anything but the disks and the names that `isOwn` accepts. */

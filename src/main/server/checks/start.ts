@@ -28,7 +28,7 @@ import { type Layout, metaDirectory } from '../child-arguments.ts'
 import { type Presets, readPresets } from '../presets.ts'
 import { openSavedState } from '../state-files.ts'
 import { directoryOf, type ServerSettings, serverSettings } from '../settings.ts'
-import { checkUsable } from './directories.ts'
+import { checkUsable, checkNotMinio } from './directories.ts'
 import { openEnrollment } from './enrollment.ts'
 import { checkPorts, checkReachable } from './ports.ts'
 import { disksOfLastRun, lastClusterFile, recallSettings } from './saved-settings.ts'
@@ -110,12 +110,12 @@ async function checkSameCluster(
 /** The caller holds the lock of the directory. */
 export async function checkStart(values: ConfigValues, environment: NodeJS.ProcessEnv): Promise<CheckedStart> {
   const dir = directoryOf(values)
+  checkNotMinio(dir)
   await checkUsable('the data directory', dir)
   await checkUsable('the meta directory', metaDirectory(dir))
   const state = await openSavedState(dir)
   const hasToken = Boolean(environment[tokenVariable])
   const given = serverSettings(values, state.current.options, hasToken)
-  const presets = readPresets(environment)
   const waitMs = portWaitMs(dir, state)
   const joined = await openEnrollment(given, state, environment)
   const disksEnv = await createDisksEnv()
@@ -123,6 +123,7 @@ export async function checkStart(values: ConfigValues, environment: NodeJS.Proce
     joined === undefined ? given : await recallSettings(disksEnv, values, state, joined.assignment, hasToken)
   const warnings = [...values.warnings, ...state.warnings, ...(await checkChildSettings(settings))]
   const action = actionOf(settings, state, joined !== undefined)
+  const presets = readPresets(environment, action === 'init')
   if (joined !== undefined && !state.exists) state.assume({ disks: disksOfLastRun(dir) })
   // A directory with metadata belongs to a cluster, even if this command takes it over only now.
   const isNew = joined === undefined && action !== 'restore' && !existsSync(metaDirectory(dir))

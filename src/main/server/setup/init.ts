@@ -87,7 +87,8 @@ export async function initCluster(
   const existed = existsSync(dir)
   try {
     await remove(dir, leftovers)
-    await state.update({ unfinished: 'init' })
+    const minioKey = presets.isMinioKey && presets.rootKey && { id: presets.rootKey.accessKeyId }
+    await state.update({ unfinished: 'init', minioKey })
     makeDirectory(join(dir, 'logs'))
     return await createCluster(setup, { rootKey: presets.rootKey, masterKey: masterKeys[0] })
   } catch (error) {

@@ -55,6 +55,7 @@ export const runbooks: readonly Runbook[] = [
   ['du', { args: 'du' }],
   ['machine activate *', { by: 'test/long/server/server-machines.test.ts' }],
   ['machine members *', { by: 'test/long/server/server-machines.test.ts' }],
+  ['bucket minio-compatible **', { by: 'test/long/migration/replace-minio.test.ts' }],
   ['defaults', { by: 'test/real/one-disk.test.ts' }],
   ['defaults set --replicas * --object-ownership *', { by: 'test/real/one-disk.test.ts' }],
   ['defaults set --lower-replicas', { by: 'test/real/one-disk.test.ts' }],

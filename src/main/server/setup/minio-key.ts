@@ -35,28 +35,19 @@ function refusal(why: string): StoreError {
   return new StoreError('CONDITION_FAILED', `${why}: change keys with "holdfast key add" and "holdfast key revoke"`)
 }
 
-/** False if the cluster already has this key. Keys that were made with the old one stay, like MinIO's service accounts. */
-async function replaceKey({ access }: Store, state: SavedState, credentials: Credentials, signal: AbortSignal): Promise<boolean> {
+/** Keys that were made with the old one stay, like MinIO's service accounts. */
+async function replaceKey({ access }: Store, state: SavedState, credentials: Credentials, signal: AbortSignal): Promise<void> {
   const { id: oldId = '', isReplacing = false } = state.current.minioKey ?? {}
-  const { accessKeyId: id, secretAccessKey } = credentials
+  const id = credentials.accessKeyId
   const limits = { timeoutMs: 10_000, adaptiveTimeout: true, signal }
   const revoke = (one: string): Promise<void> => access.keys.revoke(one, { ...limits, keepChildren: true })
   const valid = (await access.keys.list('admin', limits)).filter((key) => !key.disabled).map((key) => key.accessKeyId)
   if (!valid.includes(oldId) && !isReplacing) throw refusal('their key was revoked or disabled')
-  const isPresent = valid.includes(id) && (await access.gateway.signingKey(id, limits)).secret === secretAccessKey
-  if (!isPresent) {
-    if (id === oldId && valid.includes(id)) {
-      await state.update({ minioKey: { id, isReplacing: true } })
-      await revoke(id)
-    }
-    await access.keys.add('admin', { ...limits, credentials, allowShortSecret: true })
-  }
-  if (id !== oldId && valid.includes(oldId)) {
-    await state.update({ minioKey: { id: oldId, isReplacing: true } })
-    await revoke(oldId)
-  }
+  await state.update({ minioKey: { id: oldId, isReplacing: true } })
+  if (valid.includes(id)) await revoke(id)
+  await access.keys.add('admin', { ...limits, credentials, allowShortSecret: true })
+  if (id !== oldId && valid.includes(oldId)) await revoke(oldId)
   await state.update({ minioKey: { id } })
-  return !isPresent || id !== oldId
 }
 
 /** Never rejects. A failure is reported, and the next start tries again. */
@@ -75,7 +66,7 @@ export async function updateMinioKey({ env, layout, state, enrollment, presets, 
     // The old key could not add its successor after it has revoked itself.
     const certificate = certificateOf(layout.settings, 'meta', assignment.member.id)
     await withOwnClient(env, memberAddresses(assignment), certificate, async (store) => {
-      if (!(await replaceKey(store, state, rootKey, signal))) return
+      await replaceKey(store, state, rootKey, signal)
       say(`replaced the administrator's key with ${variables}`)
       // The rest of the start uses the key file, which the next check-in writes.
       enrollment.refreshSoon()

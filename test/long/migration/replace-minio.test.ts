@@ -1,9 +1,15 @@
-/** `holdfast server --single` with the variables and the volume of a MinIO container. The tests run in order. */
+/** `holdfast server --single` with the variables, the volume and the buckets of a MinIO container. The tests run in order. */
 
+import { once } from 'node:events'
 import { mkdirSync, readdirSync, rmdirSync } from 'node:fs'
+import { createServer, request, type Server } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
+import { CreateBucketCommand, PutObjectCommand } from '@aws-sdk/client-s3'
 import { expect } from 'chai'
 import { spawnCli, until } from '../../support/processes.ts'
+import { startMinio } from '../../support/peers/peers.ts'
+import { requires } from '../../support/requires.ts'
 import { testMachines } from '../../support/server/machines.ts'
 
 describe("holdfast server in the place of MinIO's container", function () {
@@ -52,4 +58,44 @@ describe("holdfast server in the place of MinIO's container", function () {
     expect(await accepts('abc', 'new pass')).to.equal(false)
     expect(one.running.output()).to.include('was revoked')
   })
+})
+
+async function startProxy(origin: string): Promise<Server> {
+  const proxy = createServer(({ method, url: path, headers }, response) => {
+    request(origin, { method, path, headers }, (answer) => {
+      answer.pipe(response.writeHead(answer.statusCode ?? 502, { ...answer.headers, server: 'nginx' }))
+    }).on('error', () => response.destroy()).end()
+  })
+  await once(proxy.listen(0, '127.0.0.1'), 'listening')
+  return proxy
+}
+
+requires('minio').describe('a migration from MinIO behind a proxy that replaces the Server header', () => {
+  const machine = testMachines()
+
+  it('explains and turns on MinIO compatibility, also for an empty bucket', async () => {
+    const server = machine('a')
+    await server.start(['--init', '--single'])
+    mkdirSync(machine.path('minio'), { recursive: true })
+    const minio = await startMinio(machine.path('minio'))
+    const proxy = await startProxy(minio.origin)
+    const migrate = async (verb: string): Promise<string> => {
+      const from = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`
+      const words = ['migrate', verb, '--all', '--from', from, '--dir', server.dir]
+      return (await spawnCli(words, { env: minio.environment }).ended).stdout
+    }
+    try {
+      for (const Bucket of ['empty', 'files']) await minio.client.send(new CreateBucketCommand({ Bucket }))
+      await minio.client.send(new PutObjectCommand({ Bucket: 'files', Key: '/pub/x', Body: 'text' }))
+      expect(await migrate('plan')).to.include('the key /a names a')
+      await migrate('start')
+      expect(await server.ok('bucket show empty')).to.include('MinIO compatible')
+      await server.ok('migrate finish files')
+      expect((await server.s3('GET', '/files//pub/x')).text).to.equal('text')
+      expect(await server.ok('bucket minio-compatible files off')).to.not.include('MinIO compatible')
+    } finally {
+      proxy.close().closeAllConnections()
+      await minio.stop()
+    }
+  }).timeout(100_000)
 })

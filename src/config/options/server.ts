@@ -89,7 +89,10 @@ export const tokenVariable = 'HOLDFAST_TOKEN'
 export const bucketsVariable = 'HOLDFAST_BUCKETS'
 /** Variables of `holdfast server` that are not options. */
 export const serverVariables: readonly string[] = [
-  ...[rootAccessKeyVariable, rootSecretKeyVariable, minioUserVariable, minioPasswordVariable].flatMap((name) => [name, `${name}_FILE`]),
+  ...[rootAccessKeyVariable, rootSecretKeyVariable, minioUserVariable, minioPasswordVariable].flatMap((name) => [
+    name,
+    `${name}_FILE`,
+  ]),
   bucketsVariable,
   tokenVariable,
 ]

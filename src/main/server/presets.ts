@@ -4,7 +4,13 @@ import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Environment } from '../../config/environment.ts'
 import { readSecret } from '../../config/secrets.ts'
-import { bucketsVariable, rootAccessKeyVariable, rootSecretKeyVariable, minioPasswordVariable, minioUserVariable } from '../../config/options/server.ts'
+import {
+  bucketsVariable,
+  rootAccessKeyVariable,
+  rootSecretKeyVariable,
+  minioPasswordVariable,
+  minioUserVariable,
+} from '../../config/options/server.ts'
 import { checkAccessKeyId, checkSecret, secretLengthMin, enteredSecret } from '../../model/access/rules.ts'
 import type { Credentials } from '../../model/access/security.ts'
 import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
@@ -42,7 +48,12 @@ function valueOf(environment: Environment, variable: string, check: (value: stri
   return value === '' ? undefined : checked(variable, value.trim(), check)
 }
 
-function keyOf(environment: Environment, read: typeof valueOf, idVariable: string, secretVariable: string): Credentials | undefined {
+function keyOf(
+  environment: Environment,
+  read: typeof valueOf,
+  idVariable: string,
+  secretVariable: string,
+): Credentials | undefined {
   const accessKeyId = read(environment, idVariable, checkAccessKeyId)
   const secretAccessKey = read(environment, secretVariable, (secret) => checkSecret(secret, true))
   if (accessKeyId !== undefined && secretAccessKey !== undefined) return { accessKeyId, secretAccessKey }
@@ -128,7 +139,11 @@ export async function createBuckets(
 }
 
 /** The warnings for a machine whose data directory has its keys. */
-export function presetWarnings({ rootKey, isMinioKey, warnings }: Presets, dir: string, state: SavedState): readonly string[] {
+export function presetWarnings(
+  { rootKey, isMinioKey, warnings }: Presets,
+  dir: string,
+  state: SavedState,
+): readonly string[] {
   if (isMinioKey && state.current.minioKey !== undefined) return warnings
   const { accessKeyId, secretAccessKey } = (rootKey && readAdminKey(securityFiles(dir).adminKey)) ?? {}
   if (accessKeyId === rootKey?.accessKeyId && secretAccessKey === rootKey?.secretAccessKey) return warnings

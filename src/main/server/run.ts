@@ -71,7 +71,8 @@ async function serve(
   if ((layout.settings.name ?? name) !== name)
     start.warn(`this machine keeps the name ${name}, under which its disks are known`)
   makeDirectory(join(dir, 'logs'))
-  for (const warning of [...checked.warnings, ...plan.warnings, ...presetWarnings(presets, dir, state)]) start.warn(warning)
+  for (const warning of [...checked.warnings, ...plan.warnings, ...presetWarnings(presets, dir, state)])
+    start.warn(warning)
   const tokenFile = checked.action === 'init' && existsSync(tokenPath(dir)) ? tokenPath(dir) : undefined
   const onReady: MachineStart['onReady'] = (cluster, replicas) =>
     start.ready({ ready: true, ...cluster }, readyText(layout, { cluster, replicas, tokenFile }))

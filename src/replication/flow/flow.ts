@@ -130,9 +130,11 @@ export class Flow {
   async #retry(): Promise<void> {
     const { rule, link, direction } = this.#delivery
     // The source's settings may have changed since the run began.
-    await alignSettings(link.source, link.destination, { ...rule.spec, direction }, link.signal).catch((error: unknown) => {
-      if (!isStoreError(error) || error.code !== 'PERMISSION_DENIED') throw error
-    })
+    await alignSettings(link.source, link.destination, { ...rule.spec, direction }, link.signal).catch(
+      (error: unknown) => {
+        if (!isStoreError(error) || error.code !== 'PERMISSION_DENIED') throw error
+      },
+    )
     if (rule.parked.all(direction).length > 0) await this.#delivery.retryParked()
   }
 }

@@ -46,7 +46,8 @@ export async function sourceSettings(
   const found = await source.settings(which === 'first' ? firstSettings : [...readSettings, 'policy'])
   for (const name of firstSettings) {
     const one = found[name]
-    if (one?.state === 'denied') throw new StoreError('PERMISSION_DENIED', `${one.reason}, or add --restore if the source is an off-site copy`)
+    if (one?.state === 'denied')
+      throw new StoreError('PERMISSION_DENIED', `${one.reason}, or add --restore if the source is an off-site copy`)
   }
   return translateSettings({ ...found, isMinio: which === 'all' && (await source.isMinio()) }, names)
 }

@@ -11,8 +11,16 @@ const strength = [undefined, 'Suspended', 'Enabled'] as const
  * A new rule also turns on `minioCompatible` if the source has it. Afterwards that setting follows the source only in a
  * destination without writers of its own. Two primaries would undo each other's changes.
  */
-export async function alignSettings(source: Site, destination: Site, rule: 'new' | { readonly twoWay: boolean; readonly prefix: string; readonly direction: 'in' | 'out' }, signal: AbortSignal): Promise<void> {
-  const { store: { buckets }, bucket } = destination
+export async function alignSettings(
+  source: Site,
+  destination: Site,
+  rule: 'new' | { readonly twoWay: boolean; readonly prefix: string; readonly direction: 'in' | 'out' },
+  signal: AbortSignal,
+): Promise<void> {
+  const {
+    store: { buckets },
+    bucket,
+  } = destination
   const [{ config: wanted }, { config: present }] = await Promise.all([
     source.store.buckets.get(source.bucket, { signal }),
     buckets.get(bucket, { signal }),

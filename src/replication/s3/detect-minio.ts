@@ -9,7 +9,12 @@ import type { CallOptions, S3Connection } from './connection.ts'
 const minioOwnerId = '02d6176db174dc93cb1b899f7c6078f08654445fe8cf1b6ce98d8855f66bdbf4'
 
 /** Throws if the store is unavailable, because that does not mean "no". */
-export async function detectMinio(connection: S3Connection, bucket: string, prefix: string, options: CallOptions): Promise<boolean> {
+export async function detectMinio(
+  connection: S3Connection,
+  bucket: string,
+  prefix: string,
+  options: CallOptions,
+): Promise<boolean> {
   // An empty bucket shows no owner, but the list of buckets does.
   const listings: S3Call[] = [
     { method: 'GET', bucket, query: { prefix: prefix || undefined, 'max-keys': 1, 'encoding-type': 'url' } },

@@ -110,7 +110,12 @@ function General({ details, mayEdit, reload }: GeneralProps): VNode {
               'off',
               'New objects are not encrypted. Stored objects stay as they are.',
             )}
-        {toggle('minioCompatible', `Turn ${minioState} MinIO compatibility`, minioState, `While it is on, ${minioCompatibleEffects}.`)}
+        {toggle(
+          'minioCompatible',
+          `Turn ${minioState} MinIO compatibility`,
+          minioState,
+          `While it is on, ${minioCompatibleEffects}.`,
+        )}
       </div>
     </Panel>
   )

@@ -18,7 +18,11 @@ describe("holdfast server in the place of MinIO's container", function () {
   const flags = ['--init', '--single', '--s3-tls', 'off']
   async function restart(user: string, password: string, buckets = ''): Promise<void> {
     await machine('one').stop()
-    await machine('one').start(flags, { MINIO_ROOT_USER: user, MINIO_ROOT_PASSWORD: password, HOLDFAST_BUCKETS: buckets })
+    await machine('one').start(flags, {
+      MINIO_ROOT_USER: user,
+      MINIO_ROOT_PASSWORD: password,
+      HOLDFAST_BUCKETS: buckets,
+    })
   }
   async function accepts(user: string, password: string): Promise<boolean> {
     const env = { HOLDFAST_ACCESS_KEY: user, HOLDFAST_SECRET_KEY: password }
@@ -64,7 +68,9 @@ async function startProxy(origin: string): Promise<Server> {
   const proxy = createServer(({ method, url: path, headers }, response) => {
     request(origin, { method, path, headers }, (answer) => {
       answer.pipe(response.writeHead(answer.statusCode ?? 502, { ...answer.headers, server: 'nginx' }))
-    }).on('error', () => response.destroy()).end()
+    })
+      .on('error', () => response.destroy())
+      .end()
   })
   await once(proxy.listen(0, '127.0.0.1'), 'listening')
   return proxy

@@ -36,7 +36,12 @@ function refusal(why: string): StoreError {
 }
 
 /** Keys that were made with the old one stay, like MinIO's service accounts. */
-async function replaceKey({ access }: Store, state: SavedState, credentials: Credentials, signal: AbortSignal): Promise<void> {
+async function replaceKey(
+  { access }: Store,
+  state: SavedState,
+  credentials: Credentials,
+  signal: AbortSignal,
+): Promise<void> {
   const { id: oldId = '', isReplacing = false } = state.current.minioKey ?? {}
   const id = credentials.accessKeyId
   const limits = { timeoutMs: 10_000, adaptiveTimeout: true, signal }
@@ -51,7 +56,10 @@ async function replaceKey({ access }: Store, state: SavedState, credentials: Cre
 }
 
 /** Never rejects. A failure is reported, and the next start tries again. */
-export async function updateMinioKey({ env, layout, state, enrollment, presets, say }: Parts, signal: AbortSignal): Promise<void> {
+export async function updateMinioKey(
+  { env, layout, state, enrollment, presets, say }: Parts,
+  signal: AbortSignal,
+): Promise<void> {
   const { rootKey, isMinioKey } = presets
   const { minioKey } = state.current
   if (rootKey === undefined || !isMinioKey || minioKey === undefined) return

@@ -9,29 +9,46 @@ import { useGateway } from '../../../support/s3/gateway.ts'
 const Body = Buffer.from('x')
 
 function outcomeOf(call: Promise<unknown>): Promise<string> {
-  return call.then(() => 'ok', (error: Error) => error.name)
+  return call.then(
+    () => 'ok',
+    (error: Error) => error.name,
+  )
 }
 
 function policyOf(bucket: string): string {
-  const statement = (Effect: string, prefix: string) => ({ Effect, Principal: '*', Action: 's3:*', Resource: `arn:aws:s3:::${bucket}/${prefix}*` })
+  const statement = (Effect: string, prefix: string) => ({
+    Effect,
+    Principal: '*',
+    Action: 's3:*',
+    Resource: `arn:aws:s3:::${bucket}/${prefix}*`,
+  })
   const Condition = { StringLike: { 's3:x-amz-copy-source': `${bucket}/original/*` } }
-  const Statement = [statement('Allow', 'pub/'), statement('Deny', 'top/secret/'), { ...statement('Deny', ''), Action: 's3:PutObject', Condition }]
+  const Statement = [
+    statement('Allow', 'pub/'),
+    statement('Deny', 'top/secret/'),
+    { ...statement('Deny', ''), Action: 's3:PutObject', Condition },
+  ]
   return JSON.stringify({ Version: '2012-10-17', Statement })
 }
 
 describe('a MinIO-compatible bucket', () => {
   const kit = useGateway({ settings: { domains: ['s3.test'] } })
   let count = 0
-  async function create(config: BucketConfig = { minioCompatible: true, ownership: 'BucketOwnerEnforced' }): Promise<string> {
+  async function create(
+    config: BucketConfig = { minioCompatible: true, ownership: 'BucketOwnerEnforced' },
+  ): Promise<string> {
     const name = `minio-${++count}`
     const owner = await kit.store.access.users.find('main')
     await kit.store.buckets.create(name, { owner, config: { ...config, policy: policyOf(name) } })
     return name
   }
   const keysOf = async (bucket: string) => (await kit.store.listPage(bucket)).entries.map(({ key }) => key)
-  const put = (Bucket: string, Key: string, more: Partial<s3.PutObjectCommandInput> = {}) => outcomeOf(kit.main.send(new s3.PutObjectCommand({ Bucket, Key, Body, ...more })))
-  const copy = (Bucket: string, Key: string, CopySource: string) => outcomeOf(kit.main.send(new s3.CopyObjectCommand({ Bucket, Key, CopySource })))
-  const remove = (Bucket: string, ...keys: string[]) => kit.main.send(new s3.DeleteObjectsCommand({ Bucket, Delete: { Objects: keys.map((Key) => ({ Key })) } }))
+  const put = (Bucket: string, Key: string, more: Partial<s3.PutObjectCommandInput> = {}) =>
+    outcomeOf(kit.main.send(new s3.PutObjectCommand({ Bucket, Key, Body, ...more })))
+  const copy = (Bucket: string, Key: string, CopySource: string) =>
+    outcomeOf(kit.main.send(new s3.CopyObjectCommand({ Bucket, Key, CopySource })))
+  const remove = (Bucket: string, ...keys: string[]) =>
+    kit.main.send(new s3.DeleteObjectsCommand({ Bucket, Delete: { Objects: keys.map((Key) => ({ Key })) } }))
   const read = (path: string, headers = {}) => kit.send({ as: 'anonymous', method: 'GET', path, headers })
 
   it('drops the leading slash of a key, but not of a listing prefix', async () => {
@@ -54,13 +71,17 @@ describe('a MinIO-compatible bucket', () => {
   it('finds a multipart upload by either spelling', async () => {
     const Bucket = await create()
     await put(Bucket, 'a')
-    const { UploadId } = await kit.main.send(new s3.CreateMultipartUploadCommand({ Bucket, Key: '/m', ACL: 'public-read' }))
+    const { UploadId } = await kit.main.send(
+      new s3.CreateMultipartUploadCommand({ Bucket, Key: '/m', ACL: 'public-read' }),
+    )
     for (const Prefix of ['/m', 'm']) {
       const { Uploads } = await kit.main.send(new s3.ListMultipartUploadsCommand({ Bucket, Prefix }))
       expect(Uploads?.[0]).to.include({ Key: Prefix, UploadId })
     }
     const upload = { Bucket, Key: '/m', UploadId }
-    const part = await kit.main.send(new s3.UploadPartCopyCommand({ ...upload, PartNumber: 1, CopySource: `${Bucket}//a` }))
+    const part = await kit.main.send(
+      new s3.UploadPartCopyCommand({ ...upload, PartNumber: 1, CopySource: `${Bucket}//a` }),
+    )
     const Parts = [{ PartNumber: 1, ETag: part.CopyPartResult?.ETag }]
     await kit.main.send(new s3.CompleteMultipartUploadCommand({ ...upload, MultipartUpload: { Parts } }))
     expect(await keysOf(Bucket)).to.eql(['a', 'm'])
@@ -93,7 +114,10 @@ describe('a MinIO-compatible bucket', () => {
         expect((await kit.store.head(Bucket, 'a')).acl).to.equal(undefined)
         expect((await read(`/${Bucket}/a`)).status).to.equal(403)
       }
-      for (const [ACL, outcome] of [['private', 'ok'], ['public-read', 'NotImplemented']] as const) {
+      for (const [ACL, outcome] of [
+        ['private', 'ok'],
+        ['public-read', 'NotImplemented'],
+      ] as const) {
         expect(await outcomeOf(kit.main.send(new s3.PutObjectAclCommand({ Bucket, Key: 'a', ACL })))).to.equal(outcome)
         expect(await outcomeOf(kit.main.send(new s3.PutBucketAclCommand({ Bucket, ACL })))).to.equal(outcome)
       }
@@ -106,7 +130,9 @@ describe('a MinIO-compatible bucket', () => {
     await put(Bucket, 'pub/page', { ContentType: 'text/html' })
     await put(Bucket, 'pub/saved', { ContentType: 'text/html', ContentDisposition: 'attachment' })
     const link = async (bucket: string, key: string, given: Record<string, string>) => {
-      const query = Object.entries(given).map(([name, value]) => `response-content-${name}=${encodeURIComponent(value)}`)
+      const query = Object.entries(given).map(
+        ([name, value]) => `response-content-${name}=${encodeURIComponent(value)}`,
+      )
       return fetch(`${kit.endpoint}/${bucket}/pub/${key}?${query.join('&')}`)
     }
     expect((await link(off, 'text', { disposition: 'attachment' })).status).to.equal(400)
@@ -138,7 +164,10 @@ describe('a MinIO-compatible bucket', () => {
     expect((await failureOf(turnOn())).message).to.include('objects or versions')
     await store.remove(bucket, [{ key: '/a' }])
     expect((await failureOf(turnOn())).message).to.include('objects or versions')
-    await store.remove(bucket, (await store.listVersions(bucket)).entries.map(({ key, versionId }) => ({ key, versionId })))
+    await store.remove(
+      bucket,
+      (await store.listVersions(bucket)).entries.map(({ key, versionId }) => ({ key, versionId })),
+    )
     await turnOn()
     expect((await failureOf(store.put(bucket, '/a', Body))).message).to.include('takes no key')
     expect((await failureOf(store.uploads.create(bucket, '/a'))).message).to.include('takes no key')

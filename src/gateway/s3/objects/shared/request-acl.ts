@@ -67,7 +67,12 @@ export function checkAclAllowed(config: BucketConfig, headers: RequestHeaders, a
 }
 
 /** Like `checkAclAllowed`, for PutObjectAcl and PutBucketAcl. MinIO accepts these only if they share nothing. */
-export function checkAclChange(config: BucketConfig, headers: RequestHeaders, acl: readonly AclGrant[], owners: readonly (Owner | undefined)[]): void {
+export function checkAclChange(
+  config: BucketConfig,
+  headers: RequestHeaders,
+  acl: readonly AclGrant[],
+  owners: readonly (Owner | undefined)[],
+): void {
   if (config.minioCompatible !== true) return checkAclAllowed(config, headers, acl)
   if (sharingGrants(acl, owners).length === 0) return
   throw new S3Error('NotImplemented', 'A MinIO-compatible bucket takes only the ACL private: use a bucket policy')

@@ -162,20 +162,25 @@ const differenceTexts = {
   extra: 'only in the copy',
   content: 'other content',
   attributes: 'other tags or lock',
+  unrestorable: 'cannot be restored',
 } as const
 
 export async function verify(
   run: Run,
   bucket: string,
-  flags: { readonly repair?: boolean; readonly delete?: boolean },
+  flags: { readonly repair?: boolean; readonly delete?: boolean; readonly deep?: boolean },
 ): Promise<void> {
   if (flags.delete === true && flags.repair !== true) throw new StoreError('USAGE', '--delete needs --repair')
   const found = await ownRule(run, bucket)
+  if (flags.deep === true && specOf(found).s3 === undefined) {
+    throw new StoreError('USAGE', '--deep is for a copy in an S3 store: a cluster checks its own bytes')
+  }
   const listed: Difference[] = []
   const show = (difference: Difference): void => {
-    const { kind, key, versionId } = difference
+    const { kind, key, versionId, reason } = difference
+    const why = reason === undefined ? '' : `: ${showName(reason)}`
     if (!run.json)
-      run.print(`${differenceTexts[kind]}: ${showName(key)}${versionId === 'null' ? '' : ` (version ${versionId})`}`)
+      run.print(`${differenceTexts[kind]}: ${showName(key)}${versionId === 'null' ? '' : ` (version ${showName(versionId)})`}${why}`)
     else if (listed.length < differencesInJsonMax) listed.push(difference)
   }
   const repaired = async (): Promise<Job> =>
@@ -186,7 +191,7 @@ export async function verify(
           await atRemote(found.target, () => sources.in.store.replica.pairing(sources.in.bucket, run.limits))
           return verifyRule(operatorOf(run), await repaired(), sources, show)
         })
-      : await (await import('./offsite.ts')).verifyOffsite(run, found, repaired, show)
+      : await (await import('./offsite.ts')).verifyOffsite(run, found, repaired, show, flags)
   const { compared, bytes, differences } = verified
   const verdict = differences === 0 ? 'no differences' : plural(differences, 'difference')
   run.result(

@@ -8,7 +8,7 @@ import { type AddressingStyle, parseS3Url } from '../../model/replication/s3-add
 import type { Difference, Verified } from '../../replication/admin/verify.ts'
 import { addOffsiteRule, replaceOffsiteRule } from '../../replication/offsite/add.ts'
 import { credentialsOf, Destination } from '../../replication/offsite/destination.ts'
-import { verifyOffsiteRule } from '../../replication/offsite/verify.ts'
+import { type VerifyOptions, verifyOffsiteRule } from '../../replication/offsite/verify.ts'
 import { type RuleSpec, type S3Destination, specOf } from '../../replication/rule/rule.ts'
 import type { S3Env } from '../../replication/s3/connection.ts'
 import { environmentOf, type Run, suggestBucket, warn } from '../context.ts'
@@ -69,13 +69,14 @@ export async function verifyOffsite(
   job: Job,
   prepare: () => Promise<Job>,
   onDifference: (difference: Difference) => void,
+  options: VerifyOptions,
 ): Promise<Verified> {
   const { s3, prefix } = specOf(job)
   const credentials = credentialsOf(await run.store.admin.jobs.secret(job, run.limits))
   const destination = new Destination(await s3EnvOf(run), s3 as S3Destination, prefix, { credentials })
   try {
     await destination.check(run.limits)
-    return await verifyOffsiteRule(operatorOf(run), await prepare(), destination, onDifference)
+    return await verifyOffsiteRule(operatorOf(run), await prepare(), destination, onDifference, options)
   } finally {
     destination.close()
   }

@@ -15,9 +15,11 @@ import { awaitJob, checkActive, isAnswered, type Operator, request } from './req
 const batchMax = 500
 
 export interface Difference {
-  readonly kind: Exclude<Comparison['kind'], 'equal'>
+  /** `unrestorable`: a restore from an S3 store could not list or read the version. */
+  readonly kind: Exclude<Comparison['kind'], 'equal'> | 'unrestorable'
   readonly key: string
   readonly versionId: string
+  readonly reason?: string
 }
 
 export interface Verified {

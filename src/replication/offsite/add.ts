@@ -1,6 +1,7 @@
 /** Adds a rule to an S3 store. It checks both sides first, and a refusal leaves both as they were. */
 
 import { toHex } from '../../base/bytes.ts'
+import { childOf, textOf } from '../../core/s3/client/document.ts'
 import type { Credentials } from '../../model/access/security.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
@@ -51,6 +52,21 @@ async function refuseOverlap({ source, s3, prefix }: NewOffsiteRule, signal: Abo
   }
 }
 
+/** Only older versions at the store survive a program that overwrites the source. */
+async function warnOfVersioning(rule: NewOffsiteRule, { reader }: Destination, signal: AbortSignal): Promise<void> {
+  const found = await reader.setting(rule.s3.bucket, 'versioning', { signal }).catch(() => undefined)
+  const document = found?.state === 'set' ? found.value : undefined
+  const target = targetOf(rule.s3)
+  const risk = `an object that is overwritten${rule.deletes ? ' or deleted' : ''} here is lost there too`
+  if (found === undefined || found.state === 'denied') {
+    rule.onWarning(`cannot tell whether ${target} keeps versions (s3:GetBucketVersioning): check that it has versioning, or ${risk}`)
+  } else if (textOf(document, 'Status') !== 'Enabled') {
+    rule.onWarning(`${target} keeps no versions, so ${risk}: turn on versioning there, if the store has it`)
+  } else if (childOf(document, 'ExcludedPrefixes') !== undefined) {
+    rule.onWarning(`${target} excludes some prefixes from versioning: under those, ${risk}`)
+  }
+}
+
 /** Tries the key's rights to list and to write. Returns a key that the destination has, if there is one. */
 async function checkDestination(rule: NewOffsiteRule, env: S3Env, signal: AbortSignal): Promise<string | undefined> {
   const { source, s3, prefix, credentials } = rule
@@ -83,6 +99,7 @@ async function checkDestination(rule: NewOffsiteRule, env: S3Env, signal: AbortS
     }
     if (config.objectLock !== undefined)
       rule.onWarning('locks are not copied: give the destination a default retention of its own')
+    await warnOfVersioning(rule, destination, signal)
     return existing
   } finally {
     destination.close()

@@ -8,6 +8,7 @@ import { isStoreError, StoreError } from '../../model/errors.ts'
 import { Scope } from '../../sdk/call/scope.ts'
 import type { S3Destination } from '../rule/rule.ts'
 import { type CallOptions, S3Connection, type S3Env, type S3Options } from '../s3/connection.ts'
+import { detectMinio } from '../s3/detect-minio.ts'
 import { S3Reader } from '../s3/reader.ts'
 import { S3Writer, type Upload } from '../s3/writer.ts'
 import { encryptsSilently } from './silent-encryption.ts'
@@ -58,12 +59,16 @@ export function credentialsOf(secret: string | undefined): Credentials {
 
 export class Destination {
   readonly spec: S3Destination
+  readonly env: S3Env
   readonly reader: S3Reader
+  /** It names the keys without the prefix, as a restore does. */
+  readonly rootedReader: S3Reader
   readonly writer: S3Writer
   readonly #connection: S3Connection
   /** The prefix of the rule, within which a key with narrow rights may list and write. */
   readonly within: string
   #checking: Promise<void> | undefined
+  #isMinio: boolean | undefined
   #dropsSegments: boolean | undefined
   #isSilent: boolean | undefined
   #probe: { readonly atMs: number; readonly result: Promise<Encryption> } | undefined
@@ -75,15 +80,48 @@ export class Destination {
     options: Pick<S3Options, 'credentials' | 'attempts' | 'onTrouble'>,
   ) {
     this.spec = spec
+    this.env = env
     this.within = within
     this.#connection = new S3Connection(env, { ...spec, ...options })
     this.reader = new S3Reader(this.#connection)
+    this.rootedReader = new S3Reader(this.#connection, spec.prefix)
     this.writer = new S3Writer(this.#connection)
   }
 
-  /** MinIO stores both `a` and `a/b`, but then leaves `a/b` out of its listings. Valid after the first request. */
-  get hidesNestedKeys(): boolean {
-    return this.#connection.server.startsWith('MinIO')
+  /** MinIO stores both `a` and `a/b`, but then leaves `a/b` out of its listings. */
+  async hidesNestedKeys({ signal }: CallOptions): Promise<boolean> {
+    const { bucket, prefix } = this.spec
+    if (this.#isMinio !== undefined) return this.#isMinio
+    const isEmpty = (await this.firstKey({ signal })) === undefined
+    const isMinio = await detectMinio(this.#connection, bucket, prefix + this.within, { signal })
+    // Behind a proxy, only a listed object may reveal MinIO.
+    if (isMinio || !isEmpty) this.#isMinio = isMinio
+    return isMinio
+  }
+
+  /** `marker`: the key is deleted, and the store keeps its versions. */
+  async stateOf(key: string, { signal }: CallOptions): Promise<'object' | 'marker' | 'none'> {
+    const call = { method: 'HEAD', bucket: this.spec.bucket, key: this.spec.prefix + key } as const
+    try {
+      await this.#connection.send(call, { signal }, (response) => response.discard())
+      return 'object'
+    } catch (error) {
+      if (!isStoreError(error) || error.code !== 'NOT_FOUND') throw error
+      return error.details.reason === 'delete-marker' ? 'marker' : 'none'
+    }
+  }
+
+  /** A key with this prefix that has any version, if the access key may list versions. */
+  async firstKeptKey({ signal }: CallOptions, prefix: string): Promise<string | undefined> {
+    try {
+      for await (const [first] of this.rootedReader.versions(this.spec.bucket, { signal, prefix, pageSize: 2 })) {
+        if (first !== undefined) return first.key
+      }
+      return undefined
+    } catch (error) {
+      if (!isStoreError(error) || error.code !== 'PERMISSION_DENIED') throw error
+      return this.firstKey({ signal }, prefix)
+    }
   }
 
   /** GCS has no tags, and may refuse them without naming the cause. Valid after the first request that succeeds. */

@@ -1,4 +1,7 @@
-/** Keeps a key from a store in which it would hide another key or be hidden, as `a` hides `a/b` in MinIO. */
+/**
+ * Keeps a key from a store in which it would hide another key or be hidden. In MinIO, any version or delete marker of `a`
+ * hides all versions of `a/b` from listings, and thus from a restore.
+ */
 
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
@@ -14,7 +17,7 @@ function foldersOf(key: string): string[] {
 export class NestedKeys {
   readonly #destination: Destination
   readonly #creating = new Set<string>()
-  /** Names that are known to be no object. */
+  /** Names that are known to have no version. */
   readonly #folders = new Set<string>()
 
   constructor(destination: Destination) {
@@ -23,16 +26,17 @@ export class NestedKeys {
 
   /** Runs `create` for a key that the store does not have yet, or throws CONFLICT. */
   async guard(key: string, options: CallOptions, create: () => Promise<void>): Promise<void> {
-    if (!this.#destination.hidesNestedKeys) return create()
+    if (!(await this.#destination.hidesNestedKeys(options))) return create()
     const rival = [...this.#creating].find((other) => key.startsWith(`${other}/`) || other.startsWith(`${key}/`))
     this.#creating.add(key)
     this.#folders.delete(key)
     try {
       const other = rival ?? (await this.#findClash(key, options))
       if (other === undefined) return await create()
+      const advice = `rename ${quote(key)}, or delete ${quote(other)} here and all its versions at the store`
       throw new StoreError(
         'CONFLICT',
-        `the store cannot list both ${quote(key)} and ${quote(other)}: rename one of them`,
+        `the store cannot list both ${quote(key)} and ${quote(other)}: ${advice}`,
       )
     } finally {
       this.#creating.delete(key)
@@ -43,10 +47,13 @@ export class NestedKeys {
   async #findClash(key: string, options: CallOptions): Promise<string | undefined> {
     for (const folder of foldersOf(key)) {
       if (this.#folders.has(folder) || !folder.startsWith(this.#destination.within)) continue
-      if ((await this.#destination.head(folder, options)) !== undefined) return folder
+      const state = await this.#destination.stateOf(folder, options)
+      // MinIO stores the folder object `a/` beside `a`, and not inside it.
+      if (state === 'marker' && key === `${folder}/`) continue
+      if (state !== 'none') return folder
       if (this.#folders.size >= foldersMax) this.#folders.clear()
       this.#folders.add(folder)
     }
-    return key.endsWith('/') ? undefined : this.#destination.firstKey(options, `${key}/`)
+    return key.endsWith('/') ? undefined : this.#destination.firstKeptKey(options, `${key}/`)
   }
 }

@@ -97,6 +97,11 @@ export class StepRunner {
     await this.#copy(object, options)
   }
 
+  /** For a copy that names the right origin, and is damaged. */
+  sendAgain(object: SourceObject, options: CallOptions): Promise<void> {
+    return this.#copy(object, options)
+  }
+
   async #remove(step: KeyStep, options: CallOptions): Promise<void> {
     const { writer, spec } = this.#destination
     const head = await this.#destination.head(step.key, options).catch(async (error: unknown) => {

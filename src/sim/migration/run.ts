@@ -1,4 +1,4 @@
-/** A cluster of real nodes whose replicator migrates a bucket from an S3 store in memory. */
+/** A cluster of real nodes whose replicator migrates a bucket from an S3 store in memory, or copies one to it. */
 
 import type { Env } from '../../ports/env.ts'
 import type { OpenHttpClient } from '../../ports/http/client.ts'
@@ -7,6 +7,7 @@ import type { NodeSecurity } from '../../ports/security/node-security.ts'
 import { Supervisor } from '../../replication/jobs/supervisor.ts'
 import type { Operator, Route } from '../../replication/migration/admin/operator.ts'
 import { migrationRunner } from '../../replication/migration/runner.ts'
+import { offsiteRunner } from '../../replication/offsite/runner.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import { sleep } from '../../sdk/call/scope.ts'
 import { createClient } from '../../sdk/client.ts'
@@ -82,7 +83,11 @@ export abstract class MigrationRun extends SimRun implements SimContext {
   }
 
   #replicate(env: Env): SimWorker {
-    const runners = { migration: migrationRunner({ crypto: this.#security.crypto, openHttp: this.#openHttp }) }
+    const drivers = { crypto: this.#security.crypto, openHttp: this.#openHttp }
+    // A rule closes its client, and the process has one network.
+    const net = { call: env.net.call.bind(env.net), open: env.net.open.bind(env.net), close: async () => {} }
+    const connect = (): Store => createClient({ ...env, net }, { meta: this.#meta, chunkBytes })
+    const runners = { migration: migrationRunner(drivers), replication: offsiteRunner(drivers, connect) }
     const store = createClient(env, { meta: this.#meta, chunkBytes })
     const supervisor = new Supervisor({ env, store, holder: 'replicator', runners })
     return { stopped: false, done: 0, trouble: '', run: () => supervisor.run(new AbortController().signal) }

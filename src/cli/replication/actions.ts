@@ -180,7 +180,9 @@ export async function verify(
     const { kind, key, versionId, reason } = difference
     const why = reason === undefined ? '' : `: ${showName(reason)}`
     if (!run.json)
-      run.print(`${differenceTexts[kind]}: ${showName(key)}${versionId === 'null' ? '' : ` (version ${showName(versionId)})`}${why}`)
+      run.print(
+        `${differenceTexts[kind]}: ${showName(key)}${versionId === 'null' ? '' : ` (version ${showName(versionId)})`}${why}`,
+      )
     else if (listed.length < differencesInJsonMax) listed.push(difference)
   }
   const repaired = async (): Promise<Job> =>

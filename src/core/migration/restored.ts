@@ -39,15 +39,24 @@ export class RestoredKey {
     if (entry.isDeleteMarker) return []
     const origin = head && splitOrigin(head.metadata, head.size).origin
     const isOwnObject = head !== undefined && origin === undefined
-    const above = marker && (isOwnObject ? this.#named(marker, marker.modifiedMs) : withNewId(marker, marker.modifiedMs))
+    const above =
+      marker && (isOwnObject ? this.#named(marker, marker.modifiedMs) : withNewId(marker, marker.modifiedMs))
     let version = entry
-    if (origin !== undefined) {
-      const { versionId, modifiedMs, etag } = origin
+    if (head !== undefined && origin !== undefined) {
+      const { versionId, modifiedMs, size, etag } = origin
       // A repair or a repeated request sends a version again.
-      const copy = [versionId, modifiedMs, etag, entry.remote.etag].join('/')
+      const copy = [versionId, modifiedMs, etag, head.etag].join('/')
       if (this.#copies.has(copy)) return []
       if (this.#copies.size < rememberedMax) this.#copies.add(copy)
-      version = { ...entry, versionId, modifiedMs, s3Etag: etag, isIdentified: true }
+      version = {
+        ...entry,
+        versionId,
+        modifiedMs,
+        size,
+        s3Etag: etag,
+        remote: { ...entry.remote, etag: head.etag },
+        isIdentified: true,
+      }
     }
     version = this.#named(version, entry.modifiedMs)
     // It may have arrived under this id in an earlier pass, and an older copy would then overwrite it.

@@ -7,6 +7,7 @@
 import type { BucketCount, SourceReport } from '../../core/migration/evidence.ts'
 import type { SourceSettings } from '../../core/migration/settings.ts'
 import { isSameEntry, type SourceEntry, storedHeadersOf, type VersionFacts } from '../../core/migration/versions.ts'
+import { S3Failure } from '../../core/s3/client/failure.ts'
 import type { ListedVersion } from '../../core/s3/client/listing.ts'
 import type { ObjectHead } from '../../core/s3/client/object-head.ts'
 import { splitOrigin } from '../../core/s3/client/origin.ts'
@@ -172,7 +173,7 @@ export class Source {
     const late = this.canResume ? [] : await this.#latePrefixes()
     this.#hasLatePrefixes = late.length > 0
     const listed = completeListing(lister, { cursor, latePrefixes: late, isMinio: await this.isMinio(), crossChecks })
-    const head = (entry: SourceEntry): Promise<ObjectHead | undefined> => this.head(entry).catch(() => undefined)
+    const head = (entry: SourceEntry): Promise<ObjectHead | undefined> => this.peek(entry).catch(() => undefined)
     yield* isOffSiteCopy ? flattened(identified(paged(listed, identifiedAhead), head)) : listed
   }
 
@@ -200,7 +201,7 @@ export class Source {
   /** Whether a new listing of the key has an entry like this. True if the key has too many versions to tell. */
   async lists(key: string, isWanted: (entry: SourceEntry) => boolean): Promise<boolean> {
     const listed = this.#listed({ prefix: key })
-    const head = async (entry: SourceEntry) => (entry.key === key ? await this.head(entry) : undefined)
+    const head = async (entry: SourceEntry) => (entry.key === key ? await this.peek(entry) : undefined)
     let seen = 0
     for await (const page of this.#parts.isOffSiteCopy ? identified(listed, head) : listed) {
       for (const entry of page) {
@@ -227,12 +228,29 @@ export class Source {
     return size === 0 && key.endsWith('/') ? { ...options, ifMatch: undefined } : options
   }
 
+  /** SeaweedFS compares `If-Match` with the key's newest version. A version with an id cannot change, so it needs none. */
+  #read<T>(entry: SourceEntry, send: (options: ReadOptions) => Promise<T>): Promise<T> {
+    const options = this.#options(entry)
+    const hasId = (entry.remote.versionId ?? nullVersionId) !== nullVersionId
+    return send(options)
+      .catch((error: unknown) => {
+        if (!hasId || !(error instanceof S3Failure) || error.status !== 412) throw error
+        return send({ ...options, comparesLocally: true })
+      })
+      .catch(this.#fail)
+  }
+
   async head(entry: SourceEntry, partNumber?: number): Promise<ObjectHead> {
     const { reader, bucket } = this.#parts
-    const head = await reader.head(bucket, nameOf(entry), { ...this.#options(entry), partNumber }).catch(this.#fail)
+    const head = await this.#read(entry, (options) => reader.head(bucket, nameOf(entry), { ...options, partNumber }))
     if (head === undefined)
       throw new SourceError('NOT_FOUND', 'the source lists it, but answers that it does not exist')
     return head
+  }
+
+  /** A HEAD without the ETag, which some stores list wrongly for an encrypted object. */
+  peek(entry: SourceEntry): Promise<ObjectHead> {
+    return this.head({ ...entry, remote: { ...entry.remote, etag: '' } })
   }
 
   /** One page. Empty if the source does not list parts, or the key may not. */
@@ -244,7 +262,7 @@ export class Source {
 
   open(entry: SourceEntry, range?: ReadOptions['range']): Promise<Download> {
     const { reader, bucket } = this.#parts
-    return reader.get(bucket, nameOf(entry), { ...this.#options(entry), checksums: !range, range }).catch(this.#fail)
+    return this.#read(entry, (options) => reader.get(bucket, nameOf(entry), { ...options, checksums: !range, range }))
   }
 
   /** Continues a body that is cut short where it ended, as long as each request brings something. */
@@ -288,9 +306,9 @@ export class Source {
       )
     }
     return {
-      contentType: head.contentType || 'application/octet-stream',
+      contentType: origin?.isBinary || head.contentType === '' ? 'application/octet-stream' : head.contentType,
       metadata,
-      headers: storedHeadersOf(head),
+      headers: origin?.expires ? { ...storedHeadersOf(head), expires: origin.expires } : storedHeadersOf(head),
       // A rule sends no checksum, so that of a copy is the store's own.
       checksum: origin === undefined ? head.checksum : undefined,
       isEncrypted: origin?.isEncrypted ?? head.encryption !== undefined,

@@ -59,7 +59,9 @@ async function warnOfVersioning(rule: NewOffsiteRule, { reader }: Destination, s
   const target = targetOf(rule.s3)
   const risk = `an object that is overwritten${rule.deletes ? ' or deleted' : ''} here is lost there too`
   if (found === undefined || found.state === 'denied') {
-    rule.onWarning(`cannot tell whether ${target} keeps versions (s3:GetBucketVersioning): check that it has versioning, or ${risk}`)
+    rule.onWarning(
+      `cannot tell whether ${target} keeps versions (s3:GetBucketVersioning): check that it has versioning, or ${risk}`,
+    )
   } else if (textOf(document, 'Status') !== 'Enabled') {
     rule.onWarning(`${target} keeps no versions, so ${risk}: turn on versioning there, if the store has it`)
   } else if (childOf(document, 'ExcludedPrefixes') !== undefined) {

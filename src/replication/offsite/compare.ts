@@ -20,12 +20,13 @@ export function carriedOrigin({ metadata, size }: ObjectHead): Origin | undefine
   return splitOrigin(metadata, size).origin
 }
 
-export function isCopyOf(version: ReplicaVersion, head: ObjectHead, { spec }: Destination): boolean {
+export function isCopyOf(version: ReplicaVersion, head: ObjectHead, destination: Destination): boolean {
+  if (destination.isDirectory(version.key, head)) return version.size === 0
   const { modifiedMs, size, versionId, s3Etag, isEncrypted } = version
   const origin = carriedOrigin(head)
   if (origin?.modifiedMs !== modifiedMs || origin.size !== size) return false
   if (origin.versionId !== versionId || origin.etag !== s3Etag) return false
-  if (isEncrypted) return head.encryption !== undefined || spec.allowsUnencrypted
+  if (isEncrypted) return head.encryption !== undefined || destination.spec.allowsUnencrypted
   // Where both ETags are MD5s, they also reveal other bytes under the same metadata.
   return head.encryption !== undefined || head.hasOpaqueEtag || !areOtherMd5s(head.etag, origin.md5 ?? s3Etag)
 }

@@ -21,6 +21,7 @@ const probeAgeMs = 20_000
 const lookupKeys = 100
 const probeBody = [utf8('holdfast-probe')]
 const dotSegment = /(?:^|\/)\.\.?(?:\/|$)/
+const changedBackslash = 'the store turns the backslash of this key into a slash'
 const droppedSegments = 'the store drops the empty segments of this key'
 
 /** A request for the key could reach another object, so the key has no copy of its own. */
@@ -69,7 +70,8 @@ export class Destination {
   readonly within: string
   #checking: Promise<void> | undefined
   #isMinio: boolean | undefined
-  #dropsSegments: boolean | undefined
+  /** Whether the store takes `//` and `\` for `/`. */
+  readonly #isSlash = new Map<string, boolean>()
   #isSilent: boolean | undefined
   #probe: { readonly atMs: number; readonly result: Promise<Encryption> } | undefined
 
@@ -86,6 +88,16 @@ export class Destination {
     this.reader = new S3Reader(this.#connection)
     this.rootedReader = new S3Reader(this.#connection, spec.prefix)
     this.writer = new S3Writer(this.#connection)
+  }
+
+  /** SeaweedFS stores a folder as a directory, which replaces a file of its name. Valid after the first request. */
+  get hasDirectories(): boolean {
+    return this.#connection.server.startsWith('SeaweedFS')
+  }
+
+  /** Such a copy of an empty folder object has no metadata, and so no origin. */
+  isDirectory(key: string, { size, metadata }: ObjectHead): boolean {
+    return this.hasDirectories && key.endsWith('/') && size === 0 && metadata[originEntry] === undefined
   }
 
   /** MinIO stores both `a` and `a/b`, but then leaves `a/b` out of its listings. */
@@ -144,6 +156,9 @@ export class Destination {
     ) {
       if (await this.#encryptsSilently(options)) head = { ...head, encryption: 'AES256' }
     }
+    // SeaweedFS also answers for a directory that is no object.
+    if (this.hasDirectories && name.endsWith('/') && head?.etag.endsWith('-0')) return undefined
+    if (head !== undefined && (await this.#takesForSlash(name, '\\', options))) throw new AmbiguousKey(changedBackslash)
     const plain = withoutEmptySegments(name)
     if (head === undefined || plain === name || plain === '') return head
     // A listing cannot tell: SeaweedFS spells its keys like the prefix of the request.
@@ -159,9 +174,8 @@ export class Destination {
    */
   async checkName(key: string, options: CallOptions): Promise<void> {
     const name = this.spec.prefix + key
-    if (withoutEmptySegments(name) === name) return
-    this.#dropsSegments ??= await this.#findDroppedSegments(options)
-    if (this.#dropsSegments) throw new AmbiguousKey(droppedSegments)
+    if (await this.#takesForSlash(`/${name}`, '//', options)) throw new AmbiguousKey(droppedSegments)
+    if (await this.#takesForSlash(name, '\\', options)) throw new AmbiguousKey(changedBackslash)
   }
 
   /** Throws as `head` does if a write has arrived under another name. */
@@ -258,11 +272,22 @@ export class Destination {
     return this.writer.beginUpload(bucket, name, { contentType: '', metadata: {}, encrypts }, options)
   }
 
-  /** Begins an upload of `a//b`, and sends its part to `a/b`. A store that keeps the names apart knows no such upload. */
-  async #findDroppedSegments(options: CallOptions): Promise<boolean> {
-    const upload = await this.#beginProbe('//x', (await this.encryption(options)) === 'on-request', options)
+  async #takesForSlash(name: string, separator: string, options: CallOptions): Promise<boolean> {
+    if (!name.includes(separator)) return false
+    if (!this.#isSlash.has(separator)) this.#isSlash.set(separator, await this.#probeSeparator(separator, options))
+    return this.#isSlash.get(separator) === true
+  }
+
+  /** Begins an upload such as `a//b`, and sends its part to `a/b`. A store that keeps the names apart knows no such upload. */
+  async #probeSeparator(separator: string, options: CallOptions): Promise<boolean> {
+    const upload = await this.#beginProbe(`${separator}x`, (await this.encryption(options)) === 'on-request', options)
     try {
-      await this.writer.putPart({ ...upload, key: withoutEmptySegments(upload.key) }, 1, probeBody, options)
+      await this.writer.putPart(
+        { ...upload, key: `${upload.key.slice(0, -separator.length - 1)}/x` },
+        1,
+        probeBody,
+        options,
+      )
       return true
     } catch (error) {
       if (isStoreError(error) && error.code === 'NOT_FOUND') return false

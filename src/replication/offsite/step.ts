@@ -102,6 +102,11 @@ export class StepRunner {
     return this.#copy(object, options)
   }
 
+  /** The store can neither encrypt nor tag it. */
+  #isDirectory({ attributes: { version } }: SourceObject): boolean {
+    return this.#destination.hasDirectories && version.key.endsWith('/') && version.size === 0
+  }
+
   async #remove(step: KeyStep, options: CallOptions): Promise<void> {
     const { writer, spec } = this.#destination
     const head = await this.#destination.head(step.key, options).catch(async (error: unknown) => {
@@ -138,7 +143,8 @@ export class StepRunner {
     const { allowsUnencrypted, copiesTags } = this.#destination.spec
     const { version, contentType, metadata, headers, tags } = object.attributes
     const content = object.content()
-    const encryption = version.isEncrypted ? await this.#destination.encryption(options) : undefined
+    const isSecret = version.isEncrypted && !this.#isDirectory(object)
+    const encryption = isSecret ? await this.#destination.encryption(options) : undefined
     const advice = 'enable encryption there, or give the rule --allow-unencrypted'
     if (encryption === 'none' && !allowsUnencrypted) {
       throw new StoreError('CONDITION_FAILED', `the object is encrypted, and the store does not encrypt: ${advice}`)
@@ -148,14 +154,20 @@ export class StepRunner {
     const copy = {
       contentType,
       headers: otherHeaders,
-      metadata: withOrigin(metadata, { ...originOf(version), ...carried, storageClass: storageClassOf(headers) }),
+      metadata: withOrigin(metadata, {
+        ...originOf(version),
+        ...carried,
+        storageClass: storageClassOf(headers),
+        isBinary: contentType === 'application/octet-stream',
+        expires: headers?.['expires'],
+      }),
       tags: copiesTags && carried.tags === undefined ? tags : undefined,
       encrypts: encryption === 'on-request',
     }
     await this.#destination.checkName(version.key, options)
     const written = await this.#sender.send(version.key, copy, content, options)
     await this.#destination.confirmName(version.key, options)
-    if (version.isEncrypted && !allowsUnencrypted && encryption !== 'silent' && written.encryption === undefined) {
+    if (isSecret && !allowsUnencrypted && encryption !== 'silent' && written.encryption === undefined) {
       throw new StoreError(
         'CONDITION_FAILED',
         `the store has stopped encrypting, and has this copy in plain text: ${advice}`,
@@ -176,7 +188,7 @@ export class StepRunner {
   async #alignTags(object: SourceObject, head: ObjectHead | undefined, options: CallOptions): Promise<void> {
     const { writer, spec } = this.#destination
     const { version, tags } = object.attributes
-    if (!spec.copiesTags) return
+    if (!spec.copiesTags || this.#isDirectory(object)) return
     let found = await compareTags(object.attributes, head, this.#destination, options)
     if (found === 'other') {
       await writer.setTags(spec.bucket, spec.prefix + version.key, tags, options).catch((error: unknown) => {

@@ -43,7 +43,11 @@ export interface TrialParts {
   readonly crypto: Pick<Crypto, 'md5'>
 }
 
-async function digestOf({ crypto }: TrialParts, pieces: AsyncIterable<Uint8Array>, bytesMax = Infinity): Promise<string> {
+async function digestOf(
+  { crypto }: TrialParts,
+  pieces: AsyncIterable<Uint8Array>,
+  bytesMax = Infinity,
+): Promise<string> {
   const md5 = crypto.md5()
   let left = bytesMax
   for await (const piece of pieces) {
@@ -65,7 +69,11 @@ async function* checkedBytes(parts: TrialParts, entry: SourceEntry): AsyncGenera
 /** Compares what S3 can express: it has lower-case names, and always a content type. */
 function hasSameMetadata(facts: VersionFacts, { attributes }: SourceObject): boolean {
   const inS3 = (described: Parameters<typeof describingHeaders>[0]): VersionFacts => {
-    const { contentType, headers, metadata: all } = readObjectHead({ ...describingHeaders(described), 'content-length': '0' })
+    const {
+      contentType,
+      headers,
+      metadata: all,
+    } = readObjectHead({ ...describingHeaders(described), 'content-length': '0' })
     const { [originEntry]: _replaced, ...metadata } = all
     return { contentType: attributes.contentType && contentType, headers, metadata, isEncrypted: false }
   }
@@ -81,7 +89,9 @@ export async function readForTrial(
 ): Promise<string | undefined> {
   const { source } = parts
   checkEntry(entry)
-  const facts = await (extent === 'none' ? source.facts(entry, await source.head(entry)) : source.allFacts(entry, false))
+  const facts = await (extent === 'none'
+    ? source.facts(entry, await source.head(entry))
+    : source.allFacts(entry, false))
   if (original !== undefined && !hasSameMetadata(facts, original)) return 'its metadata or headers differ'
   if (extent === 'none') return undefined
   const length = extent === 'all' ? entry.size : Math.min(entry.size, startBytes)
@@ -89,7 +99,8 @@ export async function readForTrial(
   if (original === undefined) return undefined
   const here = await digestOf(parts, original.content().stream(), length).catch((error: unknown) => {
     // An original that is lost or replaced says nothing against its copy.
-    if (isStoreError(error) && ['DATA_LOST', 'CORRUPT', 'CHANGED', 'NOT_FOUND', 'UNAVAILABLE'].includes(error.code)) return there
+    if (isStoreError(error) && ['DATA_LOST', 'CORRUPT', 'CHANGED', 'NOT_FOUND', 'UNAVAILABLE'].includes(error.code))
+      return there
     throw error
   })
   return here === there ? undefined : 'its bytes differ'

@@ -23,8 +23,9 @@ import { type Extent, readForTrial, Sample } from './trial-read.ts'
 /** Each batch costs another listing. */
 const unlistedMax = 10_000
 const repair = 'add --repair to send it again'
+const contradicted = `the store lists another current version than it serves: ${repair}`
 const hidden =
-  'the store does not list it as the current version, as when MinIO has any version of an object with the name of its folder: delete those versions at the store, or rename it'
+  'the store does not list it as the current version, as when MinIO has any version of an object with the name of its folder: rename it, or see "holdfast help off-site/hidden-keys"'
 
 export interface Trial {
   readonly site: Site
@@ -72,6 +73,12 @@ class TrialRun {
         isCurrent = next.value.key === entry.key
         if (!isCurrent || !isOf(entry, next.value)) await this.#noteUnlisted(next.value)
       }
+      if (entry.isContradicted) {
+        await this.#trial.onDifference(
+          { kind: 'unrestorable', key: entry.key, versionId: entry.versionId, reason: contradicted },
+          true,
+        )
+      }
       if (entry.isDeleteMarker) continue
       const extent = deep ? 'all' : sample.extentOf(entry)
       await this.#pool.add(() => this.#read(entry, extent, isCurrent))
@@ -92,7 +99,11 @@ class TrialRun {
     const { key, versionId, remote } = entry
     const parts = { env, crypto: env.crypto, source: this.#source, signal: this.#pool.signal }
     const original = isCurrent ? await this.#originalOf(entry) : undefined
-    const read = await attempt(parts, entry, () => readForTrial(parts, entry, extent, original))
+    const work = (): Promise<string | undefined> => readForTrial(parts, entry, extent, original)
+    let read = await attempt(parts, entry, work)
+    // A copy whose original is still current has no reason to change.
+    if (read.kind === 'changed' && original && (await this.#originalOf(entry)))
+      read = await attempt(parts, undefined, work)
     if (read.kind === 'failed') {
       const advice = isCurrent
         ? repair
@@ -127,7 +138,10 @@ class TrialRun {
     const unlisted = this.#unlisted
     if (unlisted.size === 0) return
     let last: string | undefined
-    for await (const { key, isDeleteMarker, remote } of new Source({ ...this.#parts, isOffSiteCopy: false }).entries()) {
+    for await (const { key, isDeleteMarker, remote } of new Source({
+      ...this.#parts,
+      isOffSiteCopy: false,
+    }).entries()) {
       const id = unlisted.get(key)?.head.versionId
       if (key !== last && !isDeleteMarker && (!id || !remote.versionId || id === remote.versionId)) unlisted.delete(key)
       if (unlisted.size === 0) return

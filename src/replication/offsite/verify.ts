@@ -50,6 +50,7 @@ async function differenceOf(
     if (isStoreError(error) && error.code === 'INVALID_ARGUMENT') return undefined
     throw error
   })
+  if (head !== undefined && destination.isDirectory(key, head) && !object?.version.size) return undefined
   if (object === undefined) return head && 'extra'
   if (head === undefined) return 'missing'
   if (!isCopyOf(object.version, head, destination)) return 'content'
@@ -63,7 +64,9 @@ async function differenceOf(
 }
 
 /** Rejects only if the store fails as a whole. */
-async function findingOf(...args: Parameters<typeof differenceOf>): Promise<Pick<Difference, 'kind' | 'reason'> | undefined> {
+async function findingOf(
+  ...args: Parameters<typeof differenceOf>
+): Promise<Pick<Difference, 'kind' | 'reason'> | undefined> {
   const [, , destination, signal] = args
   try {
     const kind = await differenceOf(...args)

@@ -37,6 +37,8 @@ export interface ObjectName {
 export interface ReadOptions extends CallOptions {
   /** An ETag without quotes. The read fails with CHANGED if the object has another. */
   readonly ifMatch?: string | undefined
+  /** `ifMatch` is compared with the answer, and not sent. */
+  readonly comparesLocally?: boolean | undefined
   readonly partNumber?: number | undefined
   /** Without a length, it runs to the end. */
   readonly range?: { readonly offset: number; readonly length?: number | undefined } | undefined
@@ -66,7 +68,7 @@ const bucketsMax = 100_000
 function objectCall(method: ReadCall['method'], bucket: string, name: ObjectName, options: ReadOptions): ReadCall {
   const { ifMatch, partNumber, range, checksums } = options
   const headers: Record<string, string> = {}
-  if (ifMatch) headers['if-match'] = `"${ifMatch}"`
+  if (ifMatch && options.comparesLocally !== true) headers['if-match'] = `"${ifMatch}"`
   if (checksums === true) headers['x-amz-checksum-mode'] = 'ENABLED'
   if (range !== undefined) {
     headers['range'] = `bytes=${range.offset}-${range.length === undefined ? '' : range.offset + range.length - 1}`

@@ -25,8 +25,19 @@ async function addRule({ store, s3: far, operator }: Rig, prefix = ''): Promise<
   const warnings: string[] = []
   await store.buckets.create(bucket)
   const s3 = { origin: far.origin, bucket: 'source', prefix, allowsUnencrypted: true, copiesTags: true }
-  const rule = { source: { store, bucket }, s3, credentials: far.credentials, prefix: '', deletes: true, bytesPerSecond: 0 }
-  await addOffsiteRule({ ...rule, allowsExisting: true, onWarning: (text) => warnings.push(text) }, operator.env, operator.signal)
+  const rule = {
+    source: { store, bucket },
+    s3,
+    credentials: far.credentials,
+    prefix: '',
+    deletes: true,
+    bytesPerSecond: 0,
+  }
+  await addOffsiteRule(
+    { ...rule, allowsExisting: true, onWarning: (text) => warnings.push(text) },
+    operator.env,
+    operator.signal,
+  )
   return warnings.join('\n')
 }
 
@@ -48,11 +59,15 @@ async function write(rig: Rig, keys: readonly string[], text = 'good'): Promise<
 function giveSettings(rig: Rig): void {
   const { source } = rig
   rig.enableLocks('<Rule><DefaultRetention><Mode>COMPLIANCE</Mode><Days>9</Days></DefaultRetention></Rule>')
-  source.settings.set('lifecycle', '<LifecycleConfiguration><Rule><Status>Enabled</Status><Filter/><Expiration><Days>365</Days></Expiration></Rule></LifecycleConfiguration>')
+  source.settings.set(
+    'lifecycle',
+    '<LifecycleConfiguration><Rule><Status>Enabled</Status><Filter/><Expiration><Days>365</Days></Expiration></Rule></LifecycleConfiguration>',
+  )
   source.settings.set('tagging', '<Tagging><TagSet><Tag><Key>a</Key><Value>b</Value></Tag></TagSet></Tagging>')
   const put = source.put.bind(source)
   const added = { ...encrypted, 'x-amz-storage-class': 'STANDARD_IA' }
-  source.put = (key, body, fields) => put(key, body, { ...fields, headers: { ...fields?.headers, ...added }, legalHold: true })
+  source.put = (key, body, fields) =>
+    put(key, body, { ...fields, headers: { ...fields?.headers, ...added }, legalHold: true })
 }
 
 /** The rights that a rule needs, as AWS judges them. */
@@ -63,114 +78,164 @@ function isBeyondRule({ key, query }: MemoryRequest): boolean {
 
 describe('a restore from an off-site copy', () => {
   for (let seed = firstSeed; seed < firstSeed + 4; seed++) {
-    it(`brings every object, and nothing of the far bucket (seed ${seed})`, onRig(async (rig) => {
-      const random = new Seeded(seed)
-      const prefix = random.pick(['', 'site/'])
-      rig.s3.pageSize = random.pick([7, 1000])
-      if (seed % 4 < 2) giveSettings(rig)
-      else [rig.source.versioning, rig.s3.encrypts] = [random.pick([undefined, 'Suspended'] as const), false]
-      if (seed % 2 === 0) rig.fault = (request) => (isBeyondRule(request) ? denied : undefined)
-      expect(await addRule(rig, prefix)).to.match([/^cannot tell/, /^$/, /^cannot tell/, /keeps no versions/][seed % 4]!)
-      const settle = async (): Promise<string[]> => {
-        await rig.sleep(3000)
-        return (await collected(rig.store.admin.jobs.notes(ruleName(bucket), 'parked'))).map(({ key }) => key)
-      }
-      const restore = async (into: string): Promise<void> => {
-        await rig.pass({ bucket: into, source: { ...rig.route.source, prefix } })
-        const { losses } = await finishMigration(rig.operator, into, { skipParked: false, onStatus: ignore })
-        expect(losses.some(({ what }) => what.startsWith('older versions'))).to.equal(seed % 2 === 0)
-      }
-      await checkRoundTrip({ store: rig.store, bucket, hasTags: true, largeBytes: 70_000, settle, restore, verify: () => verify(rig) }, random)
-    }))
+    it(
+      `brings every object, and nothing of the far bucket (seed ${seed})`,
+      onRig(async (rig) => {
+        const random = new Seeded(seed)
+        const prefix = random.pick(['', 'site/'])
+        rig.s3.pageSize = random.pick([7, 1000])
+        if (seed % 4 < 2) giveSettings(rig)
+        else [rig.source.versioning, rig.s3.encrypts] = [random.pick([undefined, 'Suspended'] as const), false]
+        if (seed % 2 === 0) rig.fault = (request) => (isBeyondRule(request) ? denied : undefined)
+        expect(await addRule(rig, prefix)).to.match(
+          [/^cannot tell/, /^$/, /^cannot tell/, /keeps no versions/][seed % 4]!,
+        )
+        const settle = async (): Promise<string[]> => {
+          await rig.sleep(3000)
+          return (await collected(rig.store.admin.jobs.notes(ruleName(bucket), 'parked'))).map(({ key }) => key)
+        }
+        const restore = async (into: string): Promise<void> => {
+          await rig.pass({ bucket: into, source: { ...rig.route.source, prefix } })
+          const { losses } = await finishMigration(rig.operator, into, { skipParked: false, onStatus: ignore })
+          expect(losses.some(({ what }) => what.startsWith('older versions'))).to.equal(seed % 2 === 0)
+        }
+        await checkRoundTrip(
+          {
+            store: rig.store,
+            bucket,
+            keepsFolders: true,
+            largeBytes: 70_000,
+            settle,
+            restore,
+            verify: () => verify(rig),
+          },
+          random,
+        )
+      }),
+    )
   }
 
-  it('brings the older versions of what was overwritten or deleted', onRig(async (rig) => {
-    await addRule(rig)
-    await write(rig, ['deleted', 'overwritten'])
-    await rig.store.delete(bucket, 'deleted')
-    await write(rig, ['overwritten'], 'bad')
-    rig.source.delete('never')
-    await rig.pass()
-    await rig.finish()
-    expect(await rig.keys()).to.equal('deleted deleted overwritten overwritten')
-    const versions = await versionsIn(rig.store, rig.bucket)
-    expect(versions.map(({ versionId }) => versionId.split('-')[0])).to.deep.equal(['restored', 'null', 'null', 'restored'])
-    for (const { key, versionId } of [versions[0]!, versions[2]!]) {
-      await rig.store.remove(rig.bucket, [{ key, versionId }])
-      expect(await (await rig.store.get(rig.bucket, key)).text()).to.equal('good')
-    }
-  }))
+  it(
+    'brings the older versions of what was overwritten or deleted',
+    onRig(async (rig) => {
+      await addRule(rig)
+      await write(rig, ['deleted', 'overwritten'])
+      await rig.store.delete(bucket, 'deleted')
+      await write(rig, ['overwritten'], 'bad')
+      rig.source.delete('never')
+      await rig.pass()
+      await rig.finish()
+      expect(await rig.keys()).to.equal('deleted deleted overwritten overwritten')
+      const versions = await versionsIn(rig.store, rig.bucket)
+      expect(versions.map(({ versionId }) => versionId.split('-')[0])).to.deep.equal([
+        'restored',
+        'null',
+        'null',
+        'restored',
+      ])
+      for (const { key, versionId } of [versions[0]!, versions[2]!]) {
+        await rig.store.remove(rig.bucket, [{ key, versionId }])
+        expect(await (await rig.store.get(rig.bucket, key)).text()).to.equal('good')
+      }
+    }),
+  )
 
-  for (const [when, pageSize] of [['at the start', 1000], ['during the pass', 1]] as const) {
-    it(`takes no lock or expiry if it finds a copy of 0.4 among other objects ${when}`, onRig(async (rig) => {
+  for (const [when, pageSize] of [
+    ['at the start', 1000],
+    ['during the pass', 1],
+  ] as const) {
+    it(
+      `takes no lock or expiry if it finds a copy of 0.4 among other objects ${when}`,
+      onRig(async (rig) => {
+        giveSettings(rig)
+        rig.s3.pageSize = pageSize
+        for (let at = 0; at < 25; at++) rig.put(`other${at}`, 'x', { modifiedMs: 5 })
+        rig.put('z', 'copy', { headers: oldOrigin })
+        await rig.pass()
+        const { settings, proof } = await rig.finish()
+        expect([settings, proof.tally.locked, proof.tally.versions]).to.deep.equal([[], 0, 26])
+        expect(await rig.store.head(rig.bucket, 'z')).to.include({ modifiedMs: 1000, encryption: 'cluster' })
+        const { config } = await rig.store.buckets.get(rig.bucket)
+        expect([config.lifecycle, config.objectLock]).to.deep.equal([undefined, pageSize === 1 ? {} : undefined])
+      }),
+    )
+  }
+
+  it(
+    'is an ordinary migration with --no-restore, also after another start',
+    onRig(async (rig) => {
       giveSettings(rig)
-      rig.s3.pageSize = pageSize
-      for (let at = 0; at < 25; at++) rig.put(`other${at}`, 'x', { modifiedMs: 5 })
       rig.put('z', 'copy', { headers: oldOrigin })
+      await rig.pass({ source: { ...rig.route.source, restore: 'no' } })
       await rig.pass()
       const { settings, proof } = await rig.finish()
-      expect([settings, proof.tally.locked, proof.tally.versions]).to.deep.equal([[], 0, 26])
-      expect(await rig.store.head(rig.bucket, 'z')).to.include({ modifiedMs: 1000, encryption: 'cluster' })
-      const { config } = await rig.store.buckets.get(rig.bucket)
-      expect([config.lifecycle, config.objectLock]).to.deep.equal([undefined, pageSize === 1 ? {} : undefined])
-    }))
-  }
+      expect(settings).to.include('lifecycle')
+      expect(proof.tally.locked).to.equal(1)
+    }),
+  )
 
-  it('is an ordinary migration with --no-restore, also after another start', onRig(async (rig) => {
-    giveSettings(rig)
-    rig.put('z', 'copy', { headers: oldOrigin })
-    await rig.pass({ source: { ...rig.route.source, restore: 'no' } })
-    await rig.pass()
-    const { settings, proof } = await rig.finish()
-    expect(settings).to.include('lifecycle')
-    expect(proof.tally.locked).to.equal(1)
-  }))
+  it(
+    'needs --restore for an empty copy whose settings are denied',
+    onRig(async (rig) => {
+      rig.fault = ({ query }) => (query.has('versioning') ? denied : undefined)
+      expect(await failureOf(rig.pass())).to.match(/^PERMISSION_DENIED .*--restore/)
+      await rig.pass({ source: { ...rig.route.source, restore: 'versions' } })
+      expect((await rig.finish()).equal).to.equal(true)
+    }),
+  )
 
-  it('needs --restore for an empty copy whose settings are denied', onRig(async (rig) => {
-    rig.fault = ({ query }) => (query.has('versioning') ? denied : undefined)
-    expect(await failureOf(rig.pass())).to.match(/^PERMISSION_DENIED .*--restore/)
-    await rig.pass({ source: { ...rig.route.source, restore: 'versions' } })
-    expect((await rig.finish()).equal).to.equal(true)
-  }))
-
-  it('parks only the objects that fail, and verify names the same', onRig(async (rig) => {
-    await addRule(rig)
-    const bad = ['400', '403', '404', '412', 'unread']
-    await write(rig, [...bad, 'good'])
-    rig.fault = (request) => {
-      const { key, query } = request
-      if (Number(key) > 0) return { kind: 'refuse', status: Number(key), code: '' }
-      return query.has('tagging') || query.get('prefix') === '404' || (key === 'unread' && isRead(request)) ? denied : undefined
-    }
-    expect([...new Set(await verify(rig))]).to.deep.equal(bad)
-    expect(await rig.pass()).to.include({ copied: 1, parked: 5 })
-    expect((await rig.finish(true)).losses.map(({ what }) => what)).to.include('tags, if there are any')
-  }))
+  it(
+    'parks only the objects that fail, and verify names the same',
+    onRig(async (rig) => {
+      await addRule(rig)
+      const bad = ['400', '403', '404', '412', 'unread']
+      await write(rig, [...bad, 'good'])
+      rig.fault = (request) => {
+        const { key, query } = request
+        if (Number(key) > 0 && !query.has('tagging')) return { kind: 'refuse', status: Number(key), code: '' }
+        return query.has('tagging') || query.get('prefix') === '404' || (key === 'unread' && isRead(request))
+          ? denied
+          : undefined
+      }
+      expect([...new Set(await verify(rig))]).to.deep.equal(bad)
+      expect(await rig.pass()).to.include({ copied: 1, parked: 5 })
+      expect((await rig.finish(true)).losses.map(({ what }) => what)).to.include('tags, if there are any')
+    }),
+  )
 })
 
 describe('verify of an off-site copy', () => {
-  it('finds and repairs damage that a HEAD of the origin does not show', onRig(async (rig) => {
-    await addRule(rig)
-    await write(rig, ['good', 'headers', 'replaced', 'rotten'])
-    const [, headers, replaced, rotten] = rig.source.objects()
-    rig.put('headers', 'good', { headers: { ...headers!.headers, 'content-type': 'text/html' } })
-    rig.put('replaced', 'evil', { headers: { ...replaced!.headers, ...encrypted } })
-    rotten!.bytes.fill(0)
-    expect(await verify(rig)).to.deep.equal(['headers', 'replaced', 'rotten'])
-    expect(await verify(rig, { repair: true })).to.deep.equal([])
-    await rig.pass()
-    await rig.finish()
-    expect(await objectsOf(rig.store, rig.bucket)).to.deep.equal(await objectsOf(rig.store, bucket))
-  }))
+  it(
+    'finds and repairs damage that a HEAD of the origin does not show',
+    onRig(async (rig) => {
+      await addRule(rig)
+      await write(rig, ['good', 'headers', 'replaced', 'rotten'])
+      const [, headers, replaced, rotten] = rig.source.objects()
+      rig.put('headers', 'good', { headers: { ...headers!.headers, 'cache-control': 'public' } })
+      rig.put('replaced', 'evil', { headers: { ...replaced!.headers, ...encrypted } })
+      rotten!.bytes.fill(0)
+      expect(await verify(rig)).to.deep.equal(['headers', 'replaced', 'rotten'])
+      expect(await verify(rig, { repair: true })).to.deep.equal([])
+      await rig.pass()
+      await rig.finish()
+      expect(await objectsOf(rig.store, rig.bucket)).to.deep.equal(await objectsOf(rig.store, bucket))
+    }),
+  )
 
-  it('reports a copy that the listing hides and a damaged older version, but no copy that arrives late', onRig(async (rig) => {
-    await addRule(rig)
-    await write(rig, ['hidden', 'late', 'old'])
-    await write(rig, ['old'], 'new')
-    rig.source.versionsOf('old')[1]!.bytes.fill(0)
-    const versions = rig.source.versions()
-    const isListed = (key: string): boolean => key !== 'hidden' && (key !== 'late' || rig.requests.some(isRead))
-    rig.source.versions = () => versions.filter(({ key }) => isListed(key))
-    expect(await verify(rig)).to.deep.equal(['hidden', 'old'])
-  }))
+  it(
+    'reports a copy that the listing hides and a damaged older version, but no copy that arrives late',
+    onRig(async (rig) => {
+      await addRule(rig)
+      await write(rig, ['hidden', 'late', 'old'])
+      await write(rig, ['old'], 'new')
+      rig.source.versionsOf('old')[1]!.bytes.fill(0)
+      const versions = rig.source.versions()
+      // The first HEAD is that of the comparison by key.
+      let heads = 0
+      rig.fault = ({ key }) => void (heads += Number(key === 'late'))
+      const isListed = (key: string): boolean => key !== 'hidden' && (key !== 'late' || heads > 1)
+      rig.source.versions = () => versions.filter(({ key }) => isListed(key))
+      expect(await verify(rig)).to.deep.equal(['hidden', 'old'])
+    }),
+  )
 })

@@ -11,7 +11,8 @@ export const firstSeed: number = Number(process.env['HOLDFAST_SEED'] ?? 1)
 export interface Trip {
   readonly store: Store
   readonly bucket: string
-  readonly hasTags: boolean
+  /** False for SeaweedFS, where a folder object has only its name. */
+  readonly keepsFolders: boolean
   readonly largeBytes: number
   /** Waits until the rule has caught up, and returns the parked keys. */
   settle(): Promise<string[]>
@@ -21,19 +22,54 @@ export interface Trip {
 }
 
 /** Every store can hold these. */
-const plainKeys = ['a', 'a b+c', 'ü/日本', '100%', 'x%3Ay', 'q?a=b&c#d', `<"it's">`, 'dir/b', 'dir.txt', 'dir-2', '😀', '\uFFFD']
+const plainKeys = [
+  'a',
+  'a b+c',
+  'ü/日本',
+  '100%',
+  'x%3Ay',
+  'q?a=b&c#d',
+  `<"it's">`,
+  'dir/b',
+  'dir.txt',
+  'dir-2',
+  '😀',
+  '\uFFFD',
+]
 /** A store may refuse these, or one of a pair. */
-const oddKeys = ['dir/', 'empty/', 'data', 'data/part-0', 'data/x/y', 'b//c', '/lead', 'up/../x', 'tab\t', 'end ', 'back\\slash', 'n'.repeat(300)]
+const oddKeys = [
+  'dir/',
+  'empty/',
+  'data',
+  'data/part-0',
+  'data/x/y',
+  'b//c',
+  '/lead',
+  'up/../x',
+  'tab\t',
+  'end ',
+  'back\\slash',
+  'n'.repeat(300),
+]
 
-async function put({ store, bucket, hasTags }: Trip, random: Seeded, key: string, size: number): Promise<void> {
+async function put({ store, bucket }: Trip, random: Seeded, key: string, size: number): Promise<void> {
   const mark = String(random.below(1e9))
   await store.put(bucket, key, Buffer.alloc(key.endsWith('/') ? 0 : size, mark), {
     md5: random.chance(0.5),
     contentType: random.pick(['text/plain; charset=UTF-8', 'application/octet-stream', 'image/png']),
     ...(random.chance(0.4) && { encryption: 'cluster' }),
-    ...(random.chance(0.5) && { metadata: { mark, note: 'grüße' } }),
-    ...(random.chance(0.3) && hasTags && { tags: { mark, 'a b': 'c+d' } }),
-    ...(random.chance(0.3) && { headers: { 'cache-control': 'no-cache', 'content-disposition': 'attachment', 'x-amz-storage-class': 'ONEZONE_IA' } }),
+    ...(random.chance(0.5) && { metadata: { mark, note: 'grüße', blank: '' } }),
+    ...(random.chance(0.3) && { tags: { mark, 'a b': 'c+d' } }),
+    ...(random.chance(0.3) && {
+      headers: {
+        'cache-control': 'no-cache',
+        'content-disposition': 'attachment',
+        'content-language': 'de',
+        'content-encoding': 'gzip',
+        expires: random.pick(['0', 'Tue, 01 Jan 2030 00:00:00 GMT']),
+        'x-amz-storage-class': 'ONEZONE_IA',
+      },
+    }),
   })
 }
 
@@ -41,9 +77,35 @@ export async function objectsOf(store: Store, bucket: string, without: readonly 
   const objects: object[] = []
   for (const { key } of (await store.listPage(bucket)).entries) {
     if (without.includes(key)) continue
-    const { versionId = 'null', modifiedMs, s3Etag, contentType, metadata, headers, tags, encryption, retention, legalHold, checksum } = await store.head(bucket, key)
+    const {
+      versionId = 'null',
+      modifiedMs,
+      s3Etag,
+      contentType,
+      metadata,
+      headers,
+      tags,
+      encryption,
+      retention,
+      legalHold,
+      checksum,
+    } = await store.head(bucket, key)
     const bytes = sha256(await (await store.get(bucket, key)).bytes())
-    objects.push({ key, versionId, modifiedMs, s3Etag, contentType, metadata, headers, tags, encryption, retention, legalHold, checksum, bytes })
+    objects.push({
+      key,
+      versionId,
+      modifiedMs,
+      s3Etag,
+      contentType,
+      metadata,
+      headers,
+      tags,
+      encryption,
+      retention,
+      legalHold,
+      checksum,
+      bytes,
+    })
   }
   return objects
 }
@@ -61,12 +123,16 @@ export async function checkRoundTrip(trip: Trip, random: Seeded): Promise<void> 
     }
     await trip.settle()
   }
+  const parked = await trip.settle()
   const reported = await trip.verify()
-  expect(await trip.settle(), 'the parked keys').to.include.members(reported)
+  expect(parked, 'the parked keys').to.include.members(reported)
   expect(oddKeys).to.include.members(reported)
   const restored = `${bucket}-restored`
   await trip.restore(restored)
-  expect(await objectsOf(store, restored, reported)).to.deep.equal(await objectsOf(store, bucket, reported))
+  const without = [...reported, ...oddKeys.filter((key) => key.endsWith('/') && !trip.keepsFolders)]
+  expect(await objectsOf(store, restored, without)).to.deep.equal(await objectsOf(store, bucket, without))
+  const keysOf = async (name: string): Promise<string[]> => (await store.listPage(name)).entries.map(({ key }) => key)
+  expect([...(await keysOf(restored)), ...reported]).to.include.members(await keysOf(bucket))
   const { versioning, ...settings } = (await store.buckets.get(restored)).config
   expect(versioning === 'Enabled').to.equal(isVersioned)
   expect(Object.keys(settings).filter((name) => name !== 'owner')).to.deep.equal([])

@@ -25,15 +25,23 @@ export interface Origin {
   readonly tags?: Tags | undefined
   /** Of the bytes. Only if the ETag looks like an MD5 and is none, as with a composite object from GCS. */
   readonly md5?: string | undefined
+  /** Its type is `application/octet-stream`, for which SeaweedFS serves one that it guesses from the key. */
+  readonly isBinary?: boolean | undefined
+  /** Only if the header is not a standard date, such as `0`. MinIO drops or rewrites it then. */
+  readonly expires?: string | undefined
 }
 
 type Metadata = Readonly<Record<string, string>>
 
+const httpDate = /^\w{3}, \d\d \w{3} \d{4} [\d:]{8} GMT$/
+
 /** R2 returns a value beyond ASCII as encoded words. The field `u` says that the object itself has no such word. */
-function namedFields(metadata: Metadata, { tags = {}, md5 }: Origin): string[] {
+function namedFields(metadata: Metadata, { tags = {}, md5, isBinary, expires }: Origin): string[] {
   const values = Object.values(metadata).join(' ')
   const fields = Object.entries(tags).map(([name, value]) => `t:${uriEncode(name)}:${uriEncode(value)}`)
   if (md5 !== undefined) fields.push(`m:${md5}`)
+  if (isBinary === true) fields.push('b')
+  if (expires !== undefined && !httpDate.test(expires)) fields.push(`x:${uriEncode(expires)}`)
   if (/[^\t -~]/.test(values) && !/=\?utf-8\?/i.test(values)) fields.push('u')
   return fields
 }
@@ -44,9 +52,16 @@ function withNamedFields(text: string, origin: Origin, metadata: Metadata): { or
     kind === 't' ? [[decodeURIComponent(name), decodeURIComponent(value)] as const] : [],
   )
   const md5 = fields.find(([kind]) => kind === 'm')?.[1]
+  const expires = fields.find(([kind]) => kind === 'x')?.[1]
   const decoded = ([name, value]: [string, string]) => [name, textOfEncodedWords(value)] as const
   return {
-    origin: { ...origin, ...(tags.length > 0 && { tags: Object.fromEntries(tags) }), ...(md5 && { md5 }) },
+    origin: {
+      ...origin,
+      ...(tags.length > 0 && { tags: Object.fromEntries(tags) }),
+      ...(md5 && { md5 }),
+      ...(fields.some(([kind]) => kind === 'b') && { isBinary: true }),
+      ...(expires && { expires: decodeURIComponent(expires) }),
+    },
     metadata: fields.some(([kind]) => kind === 'u')
       ? Object.fromEntries(Object.entries(metadata).map(decoded))
       : metadata,

@@ -28,7 +28,7 @@ async function survey(source: Source): Promise<'copies' | 'other' | 'denied'> {
   let [pages, reads, denials] = [0, 0, 0]
   try {
     for await (const page of source.pages()) {
-      for (const head of await Promise.allSettled(sampleOf(page).map((entry) => source.head(entry)))) {
+      for (const head of await Promise.allSettled(sampleOf(page).map((entry) => source.peek(entry)))) {
         if (head.status === 'rejected') denials += Number(isDenied(head.reason))
         else if (splitOrigin(head.value.metadata, head.value.size).origin !== undefined) return 'copies'
         else reads++

@@ -15,27 +15,51 @@ import { lagOf } from '../../support/replication.ts'
 import { requires } from '../../support/requires.ts'
 import { type TestSite, TwoSites } from '../../support/two-sites.ts'
 
-const ruleActions = 'ListBucket GetObject PutObject DeleteObject AbortMultipartUpload GetObjectTagging PutObjectTagging DeleteObjectTagging'
+const ruleActions =
+  'ListBucket GetObject PutObject DeleteObject AbortMultipartUpload GetObjectTagging PutObjectTagging DeleteObjectTagging'
 
 /** Its `environment` has a key with only the rights that a rule needs. */
 async function withRuleKey(minio: Peer, directory: string): Promise<Peer> {
   const { origin, credentials } = minio
   const file = join(directory, 'policy.json')
-  const statement = { Effect: 'Allow', Action: ruleActions.split(' ').map((name) => `s3:${name}`), Resource: ['arn:aws:s3:::*'] }
+  const statement = {
+    Effect: 'Allow',
+    Action: ruleActions.split(' ').map((name) => `s3:${name}`),
+    Resource: ['arn:aws:s3:::*'],
+  }
   writeFileSync(file, JSON.stringify({ Version: '2012-10-17', Statement: [statement] }))
   const host = origin.replace('//', `//${credentials.accessKeyId}:${credentials.secretAccessKey}@`)
-  for (const line of ['user add far rule rule-secret', `policy create far rule ${file}`, 'policy attach far rule --user rule']) {
-    const { code, output } = await runCommand('env', [`HOME=${directory}`, 'MC_UPDATE=off', `MC_HOST_far=${host}`, 'mc', 'admin', ...line.split(' ')])
+  for (const line of [
+    'user add far rule rule-secret',
+    `policy create far rule ${file}`,
+    'policy attach far rule --user rule',
+  ]) {
+    const { code, output } = await runCommand('env', [
+      `HOME=${directory}`,
+      'MC_UPDATE=off',
+      `MC_HOST_far=${host}`,
+      'mc',
+      'admin',
+      ...line.split(' '),
+    ])
     expect(code, output).to.equal(0)
   }
-  return { ...minio, environment: { ...minio.environment, AWS_ACCESS_KEY_ID: 'rule', AWS_SECRET_ACCESS_KEY: 'rule-secret' } }
+  return {
+    ...minio,
+    environment: { ...minio.environment, AWS_ACCESS_KEY_ID: 'rule', AWS_SECRET_ACCESS_KEY: 'rule-secret' },
+  }
 }
 
 async function createFar({ client }: Peer, Bucket: string, kind: 'plain' | 'versioned' | 'locked'): Promise<void> {
-  await client.send(new s3.CreateBucketCommand({ Bucket, ...(kind === 'locked' && { ObjectLockEnabledForBucket: true }) }))
+  await client.send(
+    new s3.CreateBucketCommand({ Bucket, ...(kind === 'locked' && { ObjectLockEnabledForBucket: true }) }),
+  )
   const expiry = { ID: 'year', Status: 'Enabled', Filter: { Prefix: '' }, Expiration: { Days: 365 } } as const
-  await client.send(new s3.PutBucketLifecycleConfigurationCommand({ Bucket, LifecycleConfiguration: { Rules: [expiry] } }))
-  if (kind === 'versioned') await client.send(new s3.PutBucketVersioningCommand({ Bucket, VersioningConfiguration: { Status: 'Enabled' } }))
+  await client.send(
+    new s3.PutBucketLifecycleConfigurationCommand({ Bucket, LifecycleConfiguration: { Rules: [expiry] } }),
+  )
+  if (kind === 'versioned')
+    await client.send(new s3.PutBucketVersioningCommand({ Bucket, VersioningConfiguration: { Status: 'Enabled' } }))
   if (kind !== 'locked') return
   const lock = { ObjectLockEnabled: 'Enabled', Rule: { DefaultRetention: { Mode: 'COMPLIANCE', Days: 1 } } } as const
   await client.send(new s3.PutObjectLockConfigurationCommand({ Bucket, ObjectLockConfiguration: lock }))
@@ -49,9 +73,17 @@ describe('the round trip through an S3 store', function () {
   let site: TestSite
   let peer: Peer
 
-  const add = async ({ origin, environment: env }: Peer, bucket: string, path: string, ...flags: string[]): Promise<string> => {
+  const add = async (
+    { origin, environment: env }: Peer,
+    bucket: string,
+    path: string,
+    ...flags: string[]
+  ): Promise<string> => {
     await site.store.buckets.create(bucket)
-    const { code, stderr } = await site.run(['replication', 'add', bucket, '--to', `${origin}/${path}`, '--deletes', ...flags], { env })
+    const { code, stderr } = await site.run(
+      ['replication', 'add', bucket, '--to', `${origin}/${path}`, '--deletes', ...flags],
+      { env },
+    )
     expect(code, stderr).to.equal(0)
     return stderr
   }
@@ -67,16 +99,22 @@ describe('the round trip through an S3 store', function () {
     const { code, stdout, stderr } = await site.run(['replication', 'verify', bucket, '--json', ...flags])
     expect(stdout, stderr).to.contain('"listed"')
     const { listed } = JSON.parse(stdout) as { listed: Difference[] }
-    console.log(listed.map((d) => `${d.kind} ${d.key.slice(0,20)} ${d.reason??''}`), (await collected(site.store.admin.jobs.notes(ruleName(bucket), 'parked'))).map((n) => n.key.slice(0,20)+': '+n.reason.slice(-110))) // DEBUG
     expect(code).to.equal(Math.sign(listed.length))
     return listed.map(({ key }) => key)
   }
   const restore = async ({ origin, environment: env }: Peer, path: string, into: string): Promise<void> => {
-    const { code, stdout, stderr } = await site.run(['migrate', 'start', into, '--from', `${origin}/${path}`, '--wait'], { env })
+    const { code, stdout, stderr } = await site.run(
+      ['migrate', 'start', into, '--from', `${origin}/${path}`, '--wait'],
+      { env },
+    )
     expect(code, stdout + stderr).to.equal(0)
     await site.ok(['migrate', 'finish', into])
   }
-  const roundTrips = (name: string, start: (directory: string) => Promise<Peer>, kinds: Parameters<typeof createFar>[2][]): void => {
+  const roundTrips = (
+    name: string,
+    start: (directory: string) => Promise<Peer>,
+    kinds: Parameters<typeof createFar>[2][],
+  ): void => {
     before(async () => {
       peer = await start(join(site.cluster.directory, name))
     })
@@ -86,9 +124,18 @@ describe('the round trip through an S3 store', function () {
         const [bucket, random] = [`${name}-${kind}`, new Seeded(firstSeed + at).fork(name)]
         const path = bucket + random.pick(['', '/site'])
         await createFar(peer, bucket, kind)
-        expect((await add(peer, bucket, path, '--allow-unencrypted')).includes('keeps no versions')).to.equal(kind === 'plain')
-        const steps = { settle: () => settle(bucket), verify: () => verify(bucket), restore: (into: string) => restore(peer, path, into) }
-        await checkRoundTrip({ store: site.store, bucket, hasTags: name !== 'garage', largeBytes: 9 * 2 ** 20, ...steps }, random)
+        expect((await add(peer, bucket, path, '--allow-unencrypted')).includes('keeps no versions')).to.equal(
+          kind === 'plain',
+        )
+        const steps = {
+          settle: () => settle(bucket),
+          verify: () => verify(bucket),
+          restore: (into: string) => restore(peer, path, into),
+        }
+        await checkRoundTrip(
+          { store: site.store, bucket, keepsFolders: name !== 'weed', largeBytes: 9 * 2 ** 20, ...steps },
+          random,
+        )
         await site.ok(['replication', 'rm', bucket])
       })
     }
@@ -110,7 +157,8 @@ describe('the round trip through an S3 store', function () {
       for (const kind of ['plain', 'versioned'] as const) {
         await createFar(peer, kind, kind)
         expect(await add(narrow, kind, kind)).to.contain('cannot tell whether')
-        for (const key of ['a', 'dir/', 'dir/b']) await site.store.put(kind, key, key === 'dir/' ? '' : key, { encryption: 'cluster', tags: { a: 'b' } })
+        for (const key of ['a', 'dir/', 'dir/b'])
+          await site.store.put(kind, key, key === 'dir/' ? '' : key, { encryption: 'cluster', tags: { a: 'b' } })
         await settle(kind)
         expect(await verify(kind)).to.deep.equal([])
         await restore(narrow, kind, `${kind}-restored`)
@@ -133,7 +181,8 @@ describe('the round trip through an S3 store', function () {
       await client.send(new s3.DeleteObjectCommand({ Bucket, Key: 'z' }))
       expect(await verify(Bucket)).to.have.members(['data/part-0', 'x', 'z/1'])
       const { Versions = [], DeleteMarkers = [] } = await client.send(new s3.ListObjectVersionsCommand({ Bucket }))
-      for (const { Key, VersionId } of [...Versions, ...DeleteMarkers]) await client.send(new s3.DeleteObjectCommand({ Bucket, Key, VersionId }))
+      for (const { Key, VersionId } of [...Versions, ...DeleteMarkers])
+        await client.send(new s3.DeleteObjectCommand({ Bucket, Key, VersionId }))
       expect(await verify(Bucket, '--repair')).to.deep.equal([])
       await restore(peer, Bucket, 'shown')
       expect(await objectsOf(store, 'shown')).to.deep.equal(await objectsOf(store, Bucket))

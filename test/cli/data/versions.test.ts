@@ -168,9 +168,11 @@ describe('versions, bucket settings and links', () => {
       expect(await (await fetch(url)).text()).to.equal('one')
       await ask('POST', '/api/bucket/versioning', { state: 'suspended' })
       await ask('POST', '/api/bucket/encryption', { state: 'on' })
+      await ask('POST', '/api/bucket/minio-compatible', { state: 'on' })
       expect(await ask('GET', `/api/bucket?${query}`)).to.nested.include({
         'config.versioning': 'Suspended',
         'config.encryption': 'cluster',
+        'config.minioCompatible': true,
       })
     } finally {
       await page.console.close()

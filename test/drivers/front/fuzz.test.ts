@@ -14,6 +14,7 @@ import { credentialsOf } from '../../../src/drivers/grpc/admission.ts'
 import { MessageStream } from '../../../src/drivers/grpc/bare.ts'
 import { dataBytesMax, encodeHello, FrameReader, headBytes, putHead } from '../../../src/drivers/lane/frames.ts'
 import type { TlsMaterial } from '../../../src/drivers/tls/types.ts'
+import { accessLimits } from '../../../src/model/access/rules.ts'
 import { splitAddress } from '../../../src/model/address.ts'
 import { limits } from '../../../src/model/limits.ts'
 import { sessionLimits } from '../../../src/model/access/identity.ts'
@@ -171,13 +172,20 @@ describe('fuzzing the parsers that run before authentication', () => {
   })
 
   it('any key header gives a short key, and never an anonymous call', () => {
-    const value = fc.oneof(fc.constant(undefined), fc.string({ maxLength: 600, size: 'max' }), fc.array(fc.string()))
+    const text = fc.string({ maxLength: 2400, size: 'max' })
+    const value = fc.oneof(
+      fc.constant(undefined),
+      text,
+      text.map((one) => `utf-8 ${one}`),
+      fc.array(fc.string()),
+    )
     const property = fc.property(value, value, fc.nat(20_000), (id, secret, tokenLength) => {
       const headers = { [accessKeyHeader]: id, [sessionTokenHeader]: 'x'.repeat(tokenLength) }
       const key = credentialsOf((name) => (name in headers ? headers[name as keyof typeof headers] : secret))
       assert.equal(key === undefined, id === undefined && secret === undefined)
       const { sessionToken = '', ...rest } = key ?? {}
-      for (const text of Object.values(rest)) assert.ok(typeof text === 'string' && text.length <= 256)
+      for (const half of Object.values(rest))
+        assert.ok(typeof half === 'string' && half.length <= accessLimits.secretBytesMax + 1)
       // One more character than the limit lets the node tell that a token is oversized.
       assert.ok(sessionToken.length <= sessionLimits.tokenLengthMax + 1)
     })

@@ -87,6 +87,8 @@ export interface S3Call extends Authorizer {
   readonly query: ReadonlyMap<string, string>
   /** Names in lower case. Values hold one byte in each character. `x-amz-*` parameters of a presigned URL are included. */
   readonly headers: Readonly<Record<string, string | undefined>>
+  /** The names that a SigV4 signature covers, joined with `;`. */
+  readonly signedHeaders?: string | undefined
   /** The scheme and host that the client used. */
   readonly origin: string
   /** The host names the bucket, and the path only the key. */

@@ -181,6 +181,7 @@ export class Calls {
       key,
       query,
       headers,
+      signedHeaders: claim?.signedHeaders,
       origin: `${isTls ? 'https' : 'http'}://${head.headers['host'] ?? ''}`,
       isVirtualHost: head.isVirtualHost,
       isTls,

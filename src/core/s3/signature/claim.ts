@@ -7,6 +7,8 @@ import type { Signer } from './signer.ts'
 
 export interface Claim {
   readonly accessKeyId: string
+  /** Of SigV4, joined with `;`. */
+  readonly signedHeaders?: string
   readonly version: 2 | 4
   readonly place: 'header' | 'query' | 'form'
   /** Undefined if the signature does not tell. */

@@ -75,11 +75,11 @@ function compare(a: string, b: string): number {
   return a < b ? -1 : Number(a > b)
 }
 
-export function canonicalQuery(pairs: readonly QueryPair[]): string {
+export function canonicalQuery(pairs: readonly QueryPair[], sortsValues = true): string {
   if (pairs.length === 0) return ''
   return pairs
     .map(([name, value]): QueryPair => [uriEncode(name), uriEncode(value)])
-    .sort((a, b) => compare(a[0], b[0]) || compare(a[1], b[1]))
+    .sort((a, b) => compare(a[0], b[0]) || (sortsValues ? compare(a[1], b[1]) : 0))
     .map(([name, value]) => `${name}=${value}`)
     .join('&')
 }

@@ -81,17 +81,26 @@ class V4Claim implements Claim {
     this.#signed = signed
   }
 
+  get signedHeaders(): string {
+    return this.#signed.signedHeaders
+  }
+
   verify(signer: Signer, secret: string): void {
     const { method, path, rawPath, pairs } = this.#head
     const { amzDate, scope, signedHeaders, payloadHash, signature } = this.#signed
     const key = signer.key(secret, scope)
-    const query = canonicalQuery(this.place === 'header' ? pairs : pairs.filter(([name]) => name !== 'X-Amz-Signature'))
-    const rest = `${query}\n${canonicalHeaders(this.#head, signedHeaders)}\n${signedHeaders}\n${payloadHash}`
+    const signedPairs = this.place === 'header' ? pairs : pairs.filter(([name]) => name !== 'X-Amz-Signature')
+    const query = canonicalQuery(signedPairs)
+    const rest = `${canonicalHeaders(this.#head, signedHeaders)}\n${signedHeaders}\n${payloadHash}`
     const canonicalPath = uriEncode(path, true)
     let shown: Record<string, string> | undefined
+    const targets = [`${canonicalPath}\n${query}`]
     // Some clients sign the path as they send it. Both spellings name the same key.
-    for (const signedPath of canonicalPath === rawPath ? [rawPath] : [canonicalPath, rawPath]) {
-      const request = `${method}\n${signedPath}\n${rest}`
+    if (canonicalPath !== rawPath) targets.push(`${rawPath}\n${query}`)
+    // minio-go does not sort the values of a repeated parameter.
+    if (this.#head.query.has('events')) targets.push(`${canonicalPath}\n${canonicalQuery(signedPairs, false)}`)
+    for (const target of targets) {
+      const request = `${method}\n${target}\n${rest}`
       for (const encoding of encodingsOf(request)) {
         const text = `${v4Algorithm}\n${amzDate}\n${scope}\n${signer.sha256(request, encoding)}`
         if (signer.matches(signer.signV4(key, text), signature)) return

@@ -46,7 +46,7 @@ interface Setting {
   readonly headers?: S3Response['headers']
   readonly put?: (call: S3Call) => Promise<BucketChange>
   /** Default 200. */
-  readonly putStatus?: number
+  readonly putStatus?: (call: S3Call) => number
   /** What a delete removes. */
   readonly removes?: keyof BucketConfig
   /** Default: the action of a put. */
@@ -183,7 +183,7 @@ const settings: readonly Setting[] = [
     absent: 'NoSuchBucketPolicy',
     headers: { 'content-type': 'application/json' },
     put: putPolicy,
-    putStatus: 204,
+    putStatus: () => 204,
     removes: 'policy',
     deleteAction: 's3:DeleteBucketPolicy',
   },
@@ -209,7 +209,8 @@ const settings: readonly Setting[] = [
     get: ({ tags }) => tags && taggingXml(tags),
     absent: 'NoSuchTagSet',
     put: putTags,
-    putStatus: 204,
+    // minio-js takes S3's 204 for a failure.
+    putStatus: ({ headers }) => (headers['user-agent']?.includes('minio-js') ? 200 : 204),
     removes: 'tags',
   },
   {
@@ -282,7 +283,7 @@ function operationsOf(setting: Setting): Operation[] {
       // The client decides how long its body takes, and the name may belong to another user's bucket by now.
       await call.authorize({ action: `s3:Put${action}` })
       await configure(call, change)
-      return { status: setting.putStatus ?? 200, headers }
+      return { status: setting.putStatus?.(call) ?? 200, headers }
     })
   }
   if (removes !== undefined) {

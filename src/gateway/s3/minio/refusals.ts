@@ -16,7 +16,10 @@ const bucketParameter = /^(minio-|qos(-metrics)?$|replication-(check|metrics|res
 const writeHeader = /^x-minio-(source-(?!proxy-request)|replication-|meta-)/
 
 export function notImplemented(what: string, advice: string): S3Error {
-  return new S3Error('NotImplemented', `Holdfast does not implement ${what}. ${advice}.`)
+  const message = `Holdfast does not implement ${what}. ${advice}.`
+  // MinIO's clients read these where the answer has no body, as for HEAD.
+  const headers = { 'x-minio-error-code': 'NotImplemented', 'x-minio-error-desc': message }
+  return new S3Error('NotImplemented', message, { headers })
 }
 
 /** Reads a flag as Go does. */

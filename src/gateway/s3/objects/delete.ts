@@ -27,7 +27,7 @@ async function authorizeDelete(call: S3Call, target: DeleteTarget): Promise<bool
 }
 
 /** The targets are authorized together, so that refusals share one reload of the caller's rights. */
-async function removeAll(
+export async function removeAll(
   call: S3Call,
   targets: readonly DeleteTarget[],
 ): Promise<Map<DeleteTarget, Outcome | undefined>> {

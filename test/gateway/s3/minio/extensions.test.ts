@@ -104,13 +104,34 @@ describe("MinIO's additions to S3", () => {
     expect((await get('a.zip?events=1&qos=2&metadata=true', headers)).text).to.equal('x')
   })
 
-  it('serves a forced delete only where a plain delete does the same', async () => {
-    const force = async (key: string): Promise<number> => (await send('DELETE', key, { 'x-minio-force-delete': 'true' })).status
-    for (const key of ['a', 'ab', 'd/a']) await put(key, 'x')
-    expect([await force('a'), await force('d'), await force('d/'), await force('')]).to.deep.equal([204, 501, 501, 409])
+  const forced = { 'x-minio-force-delete': 'true' }
+
+  it('deletes by force all versions of a key and below it, over several pages, and no other key', async () => {
+    await put('d', 'x')
     await put('?versioning', '<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>')
-    expect(await force('ab')).to.equal(501)
-    expect(await keysOf(kit, bucket)).to.deep.equal(['ab', 'd/a'])
+    for (const key of ['d', 'd.txt', 'd/', 'd/z', 'dd']) await put(key, 'x')
+    const markers = Array.from({ length: 400 }, (_, at) => ({ key: `d/${at}` }))
+    for (let round = 0; round < 3; round++) await kit.store.remove(bucket, markers)
+    expect(outcome(await send('DELETE', 'd', forced))).to.equal('204')
+    expect((await kit.store.listVersions(bucket)).entries.map(({ key }) => key)).to.deep.equal(['d.txt', 'dd'])
+  })
+
+  it('refuses a forced delete without the right to each key, without a signed header, and under object lock', async () => {
+    await put('d/a', 'x')
+    await allow(kit, bucket, { 's3:DeleteObject': '/d' })
+    const request = { method: 'DELETE', path: `/${bucket}/d` }
+    expect(outcome(await kit.send({ ...request, headers: forced, as: 'alt' }))).to.equal('403 AccessDenied')
+    const headers = { ...(await signedHeaders(kit.endpoint, kit.keys.main, request)), ...forced }
+    expect((await kit.send({ ...request, headers, as: 'anonymous' })).text).to.include('must be signed')
+    expect(outcome(await send('DELETE', '', forced))).to.equal('409 BucketNotEmpty')
+    bucket = await kit.bucket({ ObjectLockEnabledForBucket: true })
+    expect(outcome(await send('DELETE', 'd', forced))).to.equal('400 InvalidRequest')
+  })
+
+  it('answers PutBucketTagging with the status that minio-js expects', async () => {
+    const body = '<Tagging><TagSet><Tag><Key>a</Key><Value>b</Value></Tag></TagSet></Tagging>'
+    expect((await put('?tagging', body, { 'user-agent': 'MinIO (linux; x64) minio-js/8.0.7' })).status).to.equal(200)
+    expect((await put('?tagging', body)).status).to.equal(204)
   })
 
   it('refuses the admin API and the metrics, but not the objects of a bucket named minio', async () => {

@@ -1,4 +1,4 @@
-/** MinIO's health routes. test/long/s3/mc-ready.test.ts stops real machines. */
+/** MinIO's health routes. test/long/s3/mc.test.ts stops real machines. */
 
 import { expect } from 'chai'
 import { type GatewayKit, useGateway } from '../../../support/s3/gateway.ts'

@@ -23,7 +23,7 @@ async function lossesOfRestore(source: Source): Promise<Loss[]> {
   const losses: Loss[] = [
     {
       what: 'bucket settings and locks',
-      why: 'the source holds an off-site copy, which does not have those of the original: set them again. To take those of the source, start with --no-restore',
+      why: 'the source holds an off-site copy, which does not have those of the original: set them again. If it is no off-site copy, start with --no-restore',
     },
   ]
   if (source.restore === 'current') {

@@ -22,6 +22,7 @@ import { partBytesMin, Sender } from './sender.ts'
  */
 export type KeyStep = Pick<Step, 'key' | 'versionId' | 'action' | 'replace' | 'bytes' | 'timeMs'>
 
+const httpDate = /^\w{3}, \d\d \w{3} \d{4} [\d:]{8} GMT$/
 const repair = '"holdfast replication verify --repair" replaces it'
 
 /** `isMirror`: the destination has nothing that the source has lost. */
@@ -150,16 +151,17 @@ export class StepRunner {
       throw new StoreError('CONDITION_FAILED', `the object is encrypted, and the store does not encrypt: ${advice}`)
     }
     // Here the class is a label. Another store may refuse it, or keep the copy with less redundancy.
-    const { [storageClassHeader]: _label, ...otherHeaders } = headers ?? {}
+    const { [storageClassHeader]: _label, expires, ...otherHeaders } = headers ?? {}
+    const isDate = expires !== undefined && httpDate.test(expires)
     const copy = {
       contentType,
-      headers: otherHeaders,
+      headers: isDate ? { ...otherHeaders, expires } : otherHeaders,
       metadata: withOrigin(metadata, {
         ...originOf(version),
         ...carried,
         storageClass: storageClassOf(headers),
         isBinary: contentType === 'application/octet-stream',
-        expires: headers?.['expires'],
+        expires: isDate ? undefined : expires,
       }),
       tags: copiesTags && carried.tags === undefined ? tags : undefined,
       encrypts: encryption === 'on-request',

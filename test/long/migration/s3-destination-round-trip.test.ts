@@ -160,7 +160,7 @@ describe('the round trip through an S3 store', function () {
         for (const key of ['a', 'dir/', 'dir/b'])
           await site.store.put(kind, key, key === 'dir/' ? '' : key, { encryption: 'cluster', tags: { a: 'b' } })
         await settle(kind)
-        expect(await verify(kind)).to.deep.equal([])
+        expect(await verify(kind, '--deep')).to.deep.equal([])
         await restore(narrow, kind, `${kind}-restored`)
         expect(await objectsOf(site.store, `${kind}-restored`)).to.deep.equal(await objectsOf(site.store, kind))
       }

@@ -2,8 +2,10 @@
 
 import { expect } from 'chai'
 import { repairRule } from '../../../src/replication/admin/verify.ts'
+import { withSource } from '../../../src/replication/migration/admin/operator.ts'
 import { addOffsiteRule } from '../../../src/replication/offsite/add.ts'
 import { Destination } from '../../../src/replication/offsite/destination.ts'
+import { readForTrial, Sample } from '../../../src/replication/offsite/trial-read.ts'
 import { type VerifyOptions, verifyOffsiteRule } from '../../../src/replication/offsite/verify.ts'
 import { ruleName, specOf } from '../../../src/replication/rule/rule.ts'
 import { versionsIn } from '../../../src/sim/migration/oracle.ts'
@@ -205,6 +207,24 @@ describe('a restore from an off-site copy', () => {
 })
 
 describe('verify of an off-site copy', () => {
+  it(
+    'samples the later versions, and compares the start of a large one',
+    onRig(async (rig) => {
+      await addRule(rig)
+      await write(rig, ['large'], 'x'.repeat(70_000))
+      await withSource(rig.operator, rig.route, async (open) => {
+        const parts = { source: open({ restore: 'versions' }), crypto: rig.operator.env.crypto }
+        const [entry, sample] = [(await collected(parts.source.entries()))[0]!, new Sample()]
+        const extents = Array.from({ length: 2000 }, () => sample.extentOf({ ...entry, size: 2 ** 30 }))
+        expect(extents.filter((extent) => extent === 'start')).to.have.length(1010)
+        const original = await rig.store.replica.current(bucket, 'large')
+        expect(await readForTrial(parts, entry, 'start', original)).to.equal(undefined)
+        rig.source.objects()[0]!.bytes[9] = 0
+        expect(await readForTrial(parts, entry, 'start', original)).to.equal('its bytes differ')
+      })
+    }),
+  )
+
   it(
     'finds and repairs damage that a HEAD of the origin does not show',
     onRig(async (rig) => {

@@ -27,30 +27,33 @@ export interface Origin {
   readonly md5?: string | undefined
   /** Its type is `application/octet-stream`, for which SeaweedFS serves one that it guesses from the key. */
   readonly isBinary?: boolean | undefined
-  /** Only if the header is not a standard date, such as `0`. MinIO drops or rewrites it then. */
+  /** Only if the header is not a standard date, such as `0`. Stores drop or refuse such a header. */
   readonly expires?: string | undefined
 }
 
 type Metadata = Readonly<Record<string, string>>
-
-const httpDate = /^\w{3}, \d\d \w{3} \d{4} [\d:]{8} GMT$/
 
 /** R2 returns a value beyond ASCII as encoded words. The field `u` says that the object itself has no such word. */
 function namedFields(metadata: Metadata, { tags = {}, md5, isBinary, expires }: Origin): string[] {
   const values = Object.values(metadata).join(' ')
   const fields = Object.entries(tags).map(([name, value]) => `t:${uriEncode(name)}:${uriEncode(value)}`)
   if (md5 !== undefined) fields.push(`m:${md5}`)
+  // SeaweedFS drops an entry with an empty value.
+  for (const [name, value] of Object.entries(metadata))
+    if (value === '') fields.push(`n:${uriEncode(name.toLowerCase())}`)
   if (isBinary === true) fields.push('b')
-  if (expires !== undefined && !httpDate.test(expires)) fields.push(`x:${uriEncode(expires)}`)
+  if (expires !== undefined) fields.push(`x:${uriEncode(expires)}`)
   if (/[^\t -~]/.test(values) && !/=\?utf-8\?/i.test(values)) fields.push('u')
   return fields
 }
 
-function withNamedFields(text: string, origin: Origin, metadata: Metadata): { origin: Origin; metadata: Metadata } {
+function withNamedFields(text: string, origin: Origin, served: Metadata): { origin: Origin; metadata: Metadata } {
   const fields = text.split('/').map((field) => field.split(':'))
   const tags = fields.flatMap(([kind, name = '', value = '']) =>
     kind === 't' ? [[decodeURIComponent(name), decodeURIComponent(value)] as const] : [],
   )
+  const blanks = fields.flatMap(([kind, name = '']) => (kind === 'n' ? [[decodeURIComponent(name), ''] as const] : []))
+  const metadata = { ...Object.fromEntries(blanks), ...served }
   const md5 = fields.find(([kind]) => kind === 'm')?.[1]
   const expires = fields.find(([kind]) => kind === 'x')?.[1]
   const decoded = ([name, value]: [string, string]) => [name, textOfEncodedWords(value)] as const

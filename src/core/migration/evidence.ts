@@ -105,13 +105,14 @@ export class EvidenceCollector {
   ): Evidence {
     const count = given === undefined ? null : this.#check(given, tally, circumstances)
     const covering = [...this.#covering].map((key) => quote(key)).join(', ')
+    const doubt = circumstances.isStopped ? 'It may hide more.' : 'They were written meanwhile, or it may hide more.'
     const warnings = [
       count !== null && countWarning(count),
       isMinio && minioWarning,
       covering !== '' && `These objects have keys below them, and probably hide more: ${covering}.`,
       hasLatePrefixes && orderWarning,
       tally.recovered > 0 &&
-        `The source's listing left out ${tally.recovered} of its versions, which other requests found. It may hide more.`,
+        `The source's listing left out ${tally.recovered} of its versions, which other requests found. ${doubt}`,
     ]
     return {
       canHideKeys: isMinio || hasLatePrefixes || tally.recovered > 0,

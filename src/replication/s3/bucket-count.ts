@@ -9,8 +9,8 @@ import { parseHttpDate } from '../../core/s3/signature/times.ts'
 import type { XmlElement } from '../../core/s3/xml.ts'
 import { type CallOptions, readBody, type S3Connection } from './connection.ts'
 
-/** For a count of MinIO that comes without its time. */
-const assumedAgeMs = 3_600_000
+/** For a count of MinIO that comes without its time. The scanner starts a cycle every minute. */
+const assumedAgeMs = 60_000
 /** Bounds the requests for unfinished uploads. */
 const requestsMax = 2000
 

@@ -57,7 +57,8 @@ export class MigrationScenario extends MigrationRun {
       { kind: 'refuse', status: 500, code: 'InternalError' },
       { kind: 'lose-response' },
       { kind: 'cut-body' },
-      { kind: isContent ? 'damage-body' : 'repeat-page' },
+      // Where the ETag is no digest, no client can notice two reads with the same damage.
+      isContent ? { kind: 'damage-body', flippedBits: 1 + (this.#counts.faults % 255) } : { kind: 'repeat-page' },
     ])
   }
 

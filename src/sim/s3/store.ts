@@ -20,7 +20,7 @@ export type Fault =
   /** The connection breaks before the request arrives, or after it has taken effect. */
   | { readonly kind: 'lose-request' | 'lose-response' }
   /** The response's body ends early, or has a wrong byte. */
-  | { readonly kind: 'cut-body' | 'damage-body' }
+  | { readonly kind: 'cut-body' | 'damage-body'; readonly flippedBits?: number }
   /** A listing ignores its marker. */
   | { readonly kind: 'repeat-page' }
   /** The request takes effect after the delay, even if its sender has gone. With `late`, the sender times out at once. */
@@ -36,7 +36,8 @@ function requestOf({ method, target, headers, body = [] }: HttpRequest): MemoryR
 
 async function* piecesOf(body: Uint8Array, fault: Fault | undefined): AsyncGenerator<Uint8Array> {
   const bytes = body.slice(0, fault?.kind === 'cut-body' ? body.length >> 1 : body.length)
-  if (fault?.kind === 'damage-body') bytes[bytes.length >> 1] = (bytes[bytes.length >> 1] ?? 0) ^ 1
+  if (fault?.kind === 'damage-body')
+    bytes[bytes.length >> 1] = (bytes[bytes.length >> 1] ?? 0) ^ (fault.flippedBits ?? 1)
   for (let at = 0; at < bytes.length; at += pieceBytes) yield await Promise.resolve(bytes.subarray(at, at + pieceBytes))
   if (bytes.length < body.length) throw new StoreError('UNAVAILABLE', 'the body was cut short')
 }

@@ -179,7 +179,9 @@ def settings(s3, bucket):
     encryption = optional(s3.get_bucket_encryption, Bucket=bucket)
     calls = [s3.get_bucket_versioning, s3.get_object_lock_configuration, s3.get_bucket_tagging]
     found = [optional(call, Bucket=bucket) for call in [*calls, s3.get_bucket_lifecycle_configuration]]
-    return [*found, policy and json.loads(policy["Policy"]), "Rules" in (encryption or {}).get("ServerSideEncryptionConfiguration", {})]
+    # A policy from MinIO gets a Version of its own.
+    statements = policy and json.loads(policy["Policy"])["Statement"]
+    return [*found, statements, "Rules" in (encryption or {}).get("ServerSideEncryptionConfiguration", {})]
 
 
 def compare(source, copy, bucket, has_versions):

@@ -26,7 +26,8 @@ export async function startReadGate(target: string): Promise<ReadGate> {
       upstream.on('error', () => outgoing.destroy()).end()
     }
     outgoing.on('close', () => held.delete(forward))
-    held.set(forward, Number(/^[^?]*-(\d+)(\?|$)/.exec(path)?.[1] ?? -1))
+    // The command samples a few objects with HEAD before the copy begins.
+    held.set(forward, method === 'HEAD' ? -1 : Number(/^[^?]*-(\d+)(\?|$)/.exec(path)?.[1] ?? -1))
     release()
   })
   await once(server.listen(0, '127.0.0.1'), 'listening')

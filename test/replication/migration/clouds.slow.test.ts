@@ -28,13 +28,24 @@ async function expectSameContent({ store, bucket, source }: Rig): Promise<void> 
   for (const { key, versionId, isLatest } of arrived.filter(({ isDeleteMarker }) => !isDeleteMarker)) {
     const copy = await store.get(bucket, key, { versionId })
     const { s3Etag, metadata, headers } = copy.head
-    here.push([key, versionId, isLatest, s3Etag, metadata['note'], headers?.['content-encoding'], fromUtf8(await copy.bytes())])
+    here.push([
+      key,
+      versionId,
+      isLatest,
+      s3Etag,
+      metadata['note'],
+      headers?.['content-encoding'],
+      fromUtf8(await copy.bytes()),
+    ])
   }
-  const there = source.versions().filter(({ isDeleteMarker }) => !isDeleteMarker).map((version) => {
-    const { key, versionId, etag, headers, bytes } = version
-    const isLatest = source.objects().includes(version)
-    return [key, versionId, isLatest, etag, headers['x-amz-meta-note'], headers['content-encoding'], fromUtf8(bytes)]
-  })
+  const there = source
+    .versions()
+    .filter(({ isDeleteMarker }) => !isDeleteMarker)
+    .map((version) => {
+      const { key, versionId, etag, headers, bytes } = version
+      const isLatest = source.objects().includes(version)
+      return [key, versionId, isLatest, etag, headers['x-amz-meta-note'], headers['content-encoding'], fromUtf8(bytes)]
+    })
   expect(here).to.deep.equal(there)
 }
 
@@ -74,6 +85,33 @@ describe('a migration from a cloud service', () => {
       await rig.checkEqual()
       rig.put('damaged', 'text', { etag })
       expect(await rig.pass()).to.include({ parked: 1 })
+    }),
+  )
+
+  it(
+    "reports rules in Google's format, and applies none of them",
+    onRig(async (rig) => {
+      playCloud(rig.s3, rig.source, clouds.GCS)
+      const rule = '<Rule><Action><Delete/></Action><Condition><Age>30</Age></Condition></Rule>'
+      rig.source.settings.set('lifecycle', `<LifecycleConfiguration>${rule}</LifecycleConfiguration>`)
+      rig.source.settings.set('cors', '<CorsConfig><Cors><Origins><Origin>*</Origin></Origins></Cors></CorsConfig>')
+      const plan = await planBucket(rig.operator, rig.route, { quick: true, concurrency: 1, onBytes: ignore })
+      expect(plan.losses.map(({ what }) => what)).to.include.members(['lifecycle rule 1', 'the CORS rules'])
+      expect(plan.settings).to.deep.equal(['versioning'])
+    }),
+  )
+
+  it(
+    'reads null versions from a store that lists them but refuses their id',
+    onRig(async (rig) => {
+      playCloud(rig.s3, rig.source, clouds.R2)
+      rig.s3.profile = (request, backend) =>
+        request.query.has('versions') ? backend.plain(request) : clouds.R2.profile(request, backend)
+      await fill(rig)
+      await rig.pass()
+      rig.source.delete('later')
+      await rig.finish()
+      await expectSameContent(rig)
     }),
   )
 

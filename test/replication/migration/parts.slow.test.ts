@@ -23,6 +23,8 @@ describe('a migration of the parts 1, 3 and 7', () => {
     'finds parts that the source serves by their numbers',
     onRig(async (rig) => {
       putSparse(rig, (number) => numbers.indexOf(number) + 1)
+      rig.fault = ({ query }) =>
+        query.has('attributes') ? { kind: 'refuse', status: 500, code: 'InternalError' } : undefined
       expect(await rig.pass()).to.include({ copied: 1, reread: 0 })
       await rig.checkEqual()
     }),

@@ -14,7 +14,14 @@ const skippedMax = 100
 
 /** If the version itself is gone or unreadable, the read of its bytes reports that. */
 function unanswered(error: unknown): undefined {
-  if (error instanceof SourceError && ['INVALID_ARGUMENT', 'NOT_FOUND', 'CORRUPT'].includes(error.code)) return undefined
+  if (error instanceof SourceError && ['INVALID_ARGUMENT', 'NOT_FOUND', 'CORRUPT'].includes(error.code))
+    return undefined
+  throw error
+}
+
+/** A store that does not know GetObjectAttributes may fail in any way. */
+function unlisted(error: unknown): RemotePart[] {
+  if (error instanceof SourceError) return []
   throw error
 }
 
@@ -40,7 +47,7 @@ async function probedParts(source: Source, entry: SourceEntry, count: number): P
 async function listedParts(source: Source, entry: SourceEntry, count: number): Promise<RemotePart[] | undefined> {
   const parts: RemotePart[] = []
   while (parts.length < count) {
-    const page = (await source.parts(entry, parts.at(-1)?.number ?? 0).catch(unanswered)) ?? []
+    const page = await source.parts(entry, parts.at(-1)?.number ?? 0).catch(unlisted)
     if (page.length === 0) return undefined
     parts.push(...page)
   }
@@ -57,5 +64,10 @@ export async function partsOf(source: Source, entry: SourceEntry): Promise<reado
   const probed = await probedParts(source, entry, count)
   // Without a part 1, MinIO gives the checksum of part 2 twice, and each later one a position too late.
   const isShifted = count > 1 && probed?.[0]?.checksum?.value === probed?.[1]?.checksum?.value
-  return probed?.map((part, at) => ({ ...part, ...(isShifted && { checksum: undefined }), ...listed?.[at], size: part.size }))
+  return probed?.map((part, at) => ({
+    ...part,
+    ...(isShifted && { checksum: undefined }),
+    ...listed?.[at],
+    size: part.size,
+  }))
 }

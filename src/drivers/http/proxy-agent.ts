@@ -38,7 +38,7 @@ export class ProxyAgent extends Agent {
     this.#ca = ca
   }
 
-  override createConnection(_options: unknown, done?: (error: Error | null, socket: Socket) => void): undefined {
+  override createConnection(_options: unknown, onSocket?: (error: Error | null, socket: Socket) => void): undefined {
     const { host, port, isTls } = this.#proxy
     const socket = isTls ? connectTls({ ...identityOf(host), port }) : connect({ host, port })
     // `#open` gets an error, and later the request that has the socket.
@@ -47,7 +47,7 @@ export class ProxyAgent extends Agent {
     const timer = setTimeout(() => limit.abort(), connectMs)
     const failed = (error: Error): void => {
       const late = new StoreError('TIMEOUT', `no connection within ${connectMs / 1000} s`, { outcome: 'definite' })
-      done?.(limit.signal.aborted ? late : error, socket.destroy())
+      onSocket?.(limit.signal.aborted ? late : error, socket.destroy())
     }
     this.#opening.add(limit)
     this.#open(socket, limit.signal)
@@ -55,7 +55,7 @@ export class ProxyAgent extends Agent {
         clearTimeout(timer)
         this.#opening.delete(limit)
       })
-      .then((opened) => done?.(null, opened), failed)
+      .then((opened) => onSocket?.(null, opened), failed)
   }
 
   override destroy(): void {
@@ -74,7 +74,11 @@ export class ProxyAgent extends Agent {
     const [{ statusCode = 0 }] = (await once(tunnel, 'connect', { signal })) as [IncomingMessage]
     if (statusCode < 200 || statusCode >= 300) throw proxyRefusal(statusCode, 'definite')
     const secured = connectTls({ ...identityOf(withoutBrackets(hostname)), socket, ca: this.#ca })
-    await once(secured.on('error', () => undefined), 'secureConnect', { signal })
+    await once(
+      secured.on('error', () => undefined),
+      'secureConnect',
+      { signal },
+    )
     return secured
   }
 }

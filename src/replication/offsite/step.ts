@@ -73,6 +73,8 @@ export class StepRunner {
   readonly #nested: NestedKeys
   /** A store without tags may accept them in a put and drop them. Undefined until the first tagged object has shown it. */
   #keepsTags: boolean | undefined
+  /** False once the store has given the same bytes two ETags. */
+  #hasMd5Etags = true
 
   constructor(destination: Destination, onContent: (bytes: number) => void) {
     this.#destination = destination
@@ -175,16 +177,11 @@ export class StepRunner {
         `the store has stopped encrypting, and has this copy in plain text: ${advice}`,
       )
     }
+    if (version.isEncrypted || written.encryption !== undefined || version.size > partBytesMin) return
+    if (!this.#hasMd5Etags || !areOtherMd5s(written.etag, carried.md5 ?? version.s3Etag)) return
     // The store has checked the bytes, so the ETag that the object brought from another store is no MD5.
-    const mayBeOpaque = version.isForeign === true && !version.isEncrypted && written.encryption === undefined
-    if (
-      mayBeOpaque &&
-      carried.md5 === undefined &&
-      version.size <= partBytesMin &&
-      areOtherMd5s(written.etag, version.s3Etag)
-    ) {
-      await this.#send(object, { ...carried, md5: written.etag }, options)
-    }
+    if (carried.md5 === undefined) await this.#send(object, { ...carried, md5: written.etag }, options)
+    else this.#hasMd5Etags = false
   }
 
   async #alignTags(object: SourceObject, head: ObjectHead | undefined, options: CallOptions): Promise<void> {

@@ -27,7 +27,7 @@ describe('a server with the mock of a cloud service', () => {
 
   for (const name of ['GCS', 'R2', 'B2'] as const) {
     it(`copies to ${name}, verifies and restores`, async () => {
-      const [server, s3] = [machine('a'), new MemoryS3(s3Env())]
+      const [server, s3] = [machine(name.toLowerCase()), new MemoryS3(s3Env())]
       const far = s3.createBucket('far')
       playCloud(s3, far, clouds[name])
       const mock = createServer(
@@ -62,6 +62,7 @@ describe('a server with the mock of a cloud service', () => {
         })
       } finally {
         mock.close().closeAllConnections()
+        await server.stop()
       }
     })
   }

@@ -11,7 +11,19 @@ import { collected } from '../../support/peers/client.ts'
 import { failureOf, onRig, type Rig } from './rig.ts'
 
 async function fill(rig: Rig): Promise<void> {
-  const changes = ['a%3A +ü', 'back', '-back', 'back', 'gone', 'gone', '-gone', 'later', ...'kkkkk', 'z', '-z']
+  const changes = [
+    'a%3A +ü',
+    'back',
+    '-back',
+    'back',
+    'gone',
+    'gone',
+    '-gone',
+    'later',
+    ...Array<string>(5).fill('k'),
+    'z',
+    '-z',
+  ]
   for (const [at, change] of changes.entries()) {
     if (change.startsWith('-')) rig.source.delete(change.slice(1))
     else rig.put(change, `text ${at}`, { headers: { 'x-amz-meta-note': `note ${at}` } })

@@ -23,7 +23,7 @@ async function tripOf(rig: Rig, bucket: string): Promise<Trip> {
   return {
     store,
     bucket,
-    hasTags: true,
+    keepsFolders: true,
     largeBytes: 70_000,
     async settle() {
       await rig.sleep(3000)

@@ -84,7 +84,7 @@ export async function objectsOf(store: Store, bucket: string, without: readonly 
       contentType,
       metadata,
       headers,
-      tags,
+      tags = {},
       encryption,
       retention,
       legalHold,

@@ -159,6 +159,7 @@ describe('web identity', () => {
     const Statement = [
       list('Allow', ['open', 'guarded']),
       list('Allow', '${jwt:email}'),
+      list('Allow', '${jwt:preferred_username}'),
       list('Allow', '${jwt:phone_number}'),
       list('Deny', 'guarded', { 'ForAnyValue:StringEquals': { 'jwt:groups': 'interns' } }),
     ]
@@ -175,6 +176,7 @@ describe('web identity', () => {
     }
     for (const flag of [undefined, true, 'true']) expect(await refused({ email_verified: flag })).to.eql([])
     for (const flag of [false, 'False', 0, null]) expect(await refused({ email_verified: flag })).to.eql([email])
+    expect(await refused({ email_verified: false, preferred_username: email })).to.eql([email])
     expect(await refused({ xms_edov: false, phone_number_verified: false })).to.eql([email, '555'])
     for (const overage of [{ hasgroups: true }, { _claim_names: { groups: 'src1' } }]) {
       expect(await refused({ groups: undefined, ...overage })).to.eql(['guarded'])

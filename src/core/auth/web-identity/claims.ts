@@ -81,11 +81,18 @@ function isLeftOut(claims: Claims, path: string): boolean {
 }
 
 /** Many providers send no flag, because only their administrators set addresses. `xms_edov` is Entra ID's flag. */
-function isUnverified(claims: Claims, path: string): boolean {
+function isFlagged(claims: Claims, path: string): boolean {
   const flags = [`${path}_verified`, ...(/\be?mails?$/.test(path) ? ['email_verified', 'xms_edov'] : [])]
   const isDenied = (flag: string): boolean =>
     claimAt(claims, flag) !== undefined && !/^(true|1)$/i.test(valuesOf(claims, flag).join())
   return valuesOf(claims, path).length > 0 && flags.some(isDenied)
+}
+
+/** Providers repeat an address in other claims, such as the user name. The subject identifies an account whatever its text. */
+function isUnverified(claims: Claims, path: string): boolean {
+  const folded = (name: string): string[] => valuesOf(claims, name).map((value) => value.toLowerCase())
+  const addresses = new Set(['email', 'phone_number'].filter((name) => isFlagged(claims, name)).flatMap(folded))
+  return isFlagged(claims, path) || (path !== 'sub' && folded(path).some((value) => addresses.has(value)))
 }
 
 /** The values of a claim that a role decides by. Throws PERMISSION_DENIED if they cannot be relied on. */
@@ -122,10 +129,10 @@ export function mappedGroups({ groups = {}, groupsClaim }: StoredRoleSettings, c
 
 /** Only for people to read: many providers let a person choose these claims. */
 export function displayNameOf(claims: Claims): string {
-  const names = ['email', 'preferred_username', 'name', 'sub'].flatMap((claim) => valuesOf(claims, claim))
-  // An administrator would give rights to the wrong person. Providers repeat the address in the other claims.
-  const unusable = ['', ...(isUnverified(claims, 'email') ? valuesOf(claims, 'email') : [])]
-  return (names.find((name) => !unusable.includes(name)) ?? '').slice(0, displayLengthMax).replaceAll(/[\p{C}\u2028\u2029]/gu, ' ')
+  // With another person's address, an administrator would give rights to the wrong user.
+  const usable = ['email', 'preferred_username', 'name', 'sub'].filter((claim) => !isUnverified(claims, claim))
+  const names = usable.flatMap((claim) => valuesOf(claims, claim))
+  return (names.find((name) => name !== '') ?? '').slice(0, displayLengthMax).replaceAll(/[\p{C}\u2028\u2029]/gu, ' ')
 }
 
 /** The JSON of the claims that policies can read. One that is unverified, incomplete or too large is named as omitted. */

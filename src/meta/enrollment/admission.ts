@@ -88,7 +88,8 @@ export class Admission {
 
   #checkCreator(tokenId: string): void {
     const { points } = this.#deps.machine
-    if (!readTokens(points.records).some((token) => token.id === tokenId && isOrphaned(points, token))) return
+    const nowMs = this.#deps.env.clock.wallMs()
+    if (!readTokens(points.records).some((token) => token.id === tokenId && isOrphaned(points, token, nowMs))) return
     const cause = `token ${tokenId} was revoked with the key or the rights of its creator`
     throw new StoreError('UNAUTHENTICATED', `${cause}: get a new one with "holdfast token create"`)
   }

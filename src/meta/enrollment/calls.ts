@@ -56,7 +56,7 @@ export function createEnrollmentCalls(deps: EnrollmentDeps, barrier: (caller: Ca
       await barrier(caller)
       const tokens = readTokens(points.records).map((token) => ({
         ...token,
-        state: isOrphaned(points, token) ? 'revoked' : tokenState(token, now()),
+        state: isOrphaned(points, token, now()) ? 'revoked' : tokenState(token, now()),
         createdBy: token.creator?.user?.name ?? '',
       }))
       return { tokens }

@@ -40,12 +40,17 @@ function mayManageAccess(policies: readonly Policy[]): boolean {
 }
 
 /** True if the token's creator has lost its user, its key, its role or the right to create tokens. */
-export function isOrphaned(points: MetaPoints, { creator: { user, parent } = {} }: TokenRecord): boolean {
+export function isOrphaned(
+  points: MetaPoints,
+  { creator: { user, parent } = {} }: TokenRecord,
+  nowMs: number,
+): boolean {
   if (user === undefined) return false
   if (parent === undefined) return true
-  const found = identifyParent(points, { user, parent, expiresMs: 0 })
+  // A token outlives a console login, but not a stored key.
+  const found = identifyParent(points, { user, parent, expiresMs: Number.POSITIVE_INFINITY })
   if (isStoreError(found) || found.principal.number !== user.number) return true
-  return !mayManageAccess(points.policiesOf(found.holder))
+  return nowMs >= found.principal.expiresMs || !mayManageAccess(points.policiesOf(found.holder))
 }
 
 /**
@@ -56,12 +61,14 @@ export async function revokingTokensOf<T>(deps: HandlerDeps, name: string, chang
   const { points } = deps.machine
   const user = points.user(name)
   // The groups of a person from single sign-on are known only during a login.
-  const mayBeAdmin = user && (identityOf(points.records, name) !== undefined || mayManageAccess(points.policiesOf(user)))
+  const mayBeAdmin =
+    user && (identityOf(points.records, name) !== undefined || mayManageAccess(points.policiesOf(user)))
   const result = await change()
   for (const token of readTokens(points.records)) {
     const nowMs = deps.env.clock.wallMs()
     const isTheirs = token.creator === undefined ? mayBeAdmin === true : token.creator.user?.name === name
-    if (isTheirs && tokenState(token, nowMs) === 'valid') await proposeTo(deps, { kind: 'revokeToken', nowMs, id: token.id })
+    if (isTheirs && tokenState(token, nowMs) === 'valid')
+      await proposeTo(deps, { kind: 'revokeToken', nowMs, id: token.id })
   }
   return result
 }

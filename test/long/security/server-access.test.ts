@@ -6,7 +6,7 @@ import { request } from 'node:https'
 import { expect } from 'chai'
 import { connect, type Credentials } from '../../../src/main/index.ts'
 import { allow, deny } from '../../core/auth/kit.ts'
-import { cliPath } from '../../support/processes.ts'
+import { cliPath, until } from '../../support/processes.ts'
 import { release040 } from '../../support/released.ts'
 import { type TestMachine, testMachines } from '../../support/server/machines.ts'
 
@@ -17,7 +17,9 @@ async function download(one: TestMachine, key: Credentials, localAddress: string
     new Promise<IncomingMessage>((resolve, reject) => {
       const headers = { cookie, 'content-type': 'application/json' }
       const options = { method: body ? 'POST' : 'GET', headers, localAddress, ca: caOf(one), agent: false }
-      request(`https://${one.host}:${one.port + 90}/${path}`, options, (reply) => resolve(reply.resume())).on('error', reject).end(body)
+      request(`https://${one.host}:${one.port + 90}/${path}`, options, (reply) => resolve(reply.resume()))
+        .on('error', reject)
+        .end(body)
     })
   const { accessKeyId, secretAccessKey } = key
   const login = await send('api/login', '', JSON.stringify({ accessKeyId, secretAccessKey }))
@@ -31,7 +33,9 @@ describe('real processes: access on a server', () => {
     it(`binds the console by the browser's address alone, with ${flags.join(' ')}`, async () => {
       const one = machine(`console${flags.length}`)
       const [office, elsewhere] = ['127.0.0.2', '127.0.0.3']
-      const from = (operator: string, ...addresses: string[]) => ({ Condition: { [operator]: { 'aws:SourceIp': addresses } } })
+      const from = (operator: string, ...addresses: string[]) => ({
+        Condition: { [operator]: { 'aws:SourceIp': addresses } },
+      })
       const policies = {
         office: [allow('s3:*', '*', from('IpAddress', office))],
         network: [allow('s3:*', '*', from('IpAddress', office, '127.0.0.1', one.host))],
@@ -49,6 +53,18 @@ describe('real processes: access on a server', () => {
       await one.stop()
     })
   }
+
+  it('ends a join token when the key of its creator expires', async () => {
+    const one = machine('brief')
+    await one.start(['--init', '--single'])
+    const credentials = await one.withStore(({ access }) =>
+      access.users.add('ann', { policies: ['admin'], expiresMs: Date.now() + 10_000 }),
+    )
+    const ann = await connect({ meta: [`${one.host}:${one.port}`], ca: caOf(one), credentials })
+    await ann.admin.tokens.create().finally(() => ann.close())
+    await until('the token has ended', async () => /revoked.*ann/.test(await one.ok('token ls')))
+    await one.stop()
+  })
 
   it('revokes a join token of release 0.4.0 with an administrator, and not with another user', async () => {
     const one = machine('old')

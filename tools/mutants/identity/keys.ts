@@ -26,7 +26,7 @@ export const limitedKeys: readonly Mutant[] = [
     '!document',
   ]),
   mutant('identity: a read-only scope takes leases', 'meta/access/rights.js', keys, [
-    '!mayPutAnywhere([scope], this.#context)',
+    '!mayPutAnywhere([scope], context)',
     'false',
   ]),
   mutant('identity: a scoped key makes keys', principal, sessions, [

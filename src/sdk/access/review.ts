@@ -61,7 +61,12 @@ export function validatePolicy(document: string, bucket: string | undefined): st
   if (bucket === undefined) return policyWarnings(parsePolicy('', document))
   const policy = parseBucketPolicy(bucket, document)
   refuseIneffective(policy, () => true)
-  return policyWarnings(policy)
+  const narrow = policy.statements.flatMap(({ effect, isMinio }, i) =>
+    effect === 'Deny' && isMinio === true
+      ? `Statement[${i}]: as in MinIO, this Deny binds only anonymous requests: name the users, or use "Version": "2012-10-17"`
+      : [],
+  )
+  return [...policyWarnings(policy), ...narrow]
 }
 
 /** True if the bucket policy allows something to everyone, as a public access block judges it. */

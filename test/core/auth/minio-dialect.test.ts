@@ -11,6 +11,7 @@ import { importBucketPolicy, importPolicy } from '../../../src/core/auth/minio/d
 import { minioVersion, parsePolicy, type Policy } from '../../../src/core/auth/policy.ts'
 import { type AccessRequest, arnPrefix, contextOf, omittedKeys } from '../../../src/core/auth/request.ts'
 import { allow, deny } from '../../support/minio-rights/policies.ts'
+import { validatePolicy } from '../../../src/sdk/access/review.ts'
 
 const user = { name: 'ann', number: 1 }
 const context = contextOf({ user, isTls: true, nowMs: 0 })
@@ -105,5 +106,12 @@ describe("a policy in MinIO's dialect", () => {
     const { notes, document = '' } = importPolicy({ Statement } as Json, { bytesMax: 4096 })
     expect(notes.join('\n')).to.include('admin:ServerInfo').and.include('svc:Unknown')
     expect(allows([parsePolicy('', document)], 's3:GetObject', 'photos/a')).to.equal(false)
+  })
+
+  it('warns that a Deny for everyone binds no signed request', () => {
+    const Statement = [{ Effect: 'Deny', Principal: '*', Action: 's3:DeleteObject', Resource: 'arn:aws:s3:::photos/*' }]
+    const warnings = (Version: string) => validatePolicy(JSON.stringify({ Version, Statement }), 'photos').join()
+    expect(warnings('2012-10-17-minio')).to.include('only anonymous requests')
+    expect(warnings('2012-10-17')).to.equal('')
   })
 })

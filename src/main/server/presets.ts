@@ -11,7 +11,7 @@ import {
   minioPasswordVariable,
   minioUserVariable,
 } from '../../config/options/server.ts'
-import { checkAccessKeyId, checkSecret, secretLengthMin, enteredSecret } from '../../model/access/rules.ts'
+import { checkAccessKeyId, checkSecret, secretLengthMin } from '../../model/access/rules.ts'
 import type { Credentials } from '../../model/access/security.ts'
 import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
 import { checkBucketName } from '../../model/names.ts'
@@ -65,7 +65,7 @@ function keyOf(
 function minioValueOf(environment: Environment, variable: string, check: (value: string) => void): string | undefined {
   const { [variable]: value = '', [`${variable}_FILE`]: file = '' } = environment
   const path = file === '' ? undefined : [join('/run/secrets', file), file].find((one) => existsSync(one))
-  if (path === undefined && value !== '') return checked(variable, enteredSecret(value), check)
+  if (path === undefined && value !== '') return checked(variable, value.replace(/\r?\n?$/, ''), check)
   return file === '' ? undefined : checked(`${variable}_FILE`, readSecret(variable, path ?? file), check)
 }
 

@@ -131,12 +131,12 @@ export function loginSecret(secret: string): string {
 }
 
 /**
- * A secret from a variable, a file or a form, without line breaks at its ends. A chosen secret may start or end with a
- * space. One in the form that S3 stores generate does not, so its spaces come from pasting.
+ * A secret from a variable, a file or a form, without line breaks at its ends. Spaces around one word of ASCII come from
+ * pasting. Any other secret may start or end with a space.
  */
 export function enteredSecret(text: string): string {
   const trimmed = text.trim()
-  if (/^([A-Za-z0-9+/]{40}|[0-9a-f]{64}|)$/.test(trimmed)) return trimmed
+  if (/^[!-~]*$/.test(trimmed)) return trimmed
   return text.replace(/^[\r\n\ufeff]+/, '').replace(/(?<![\r\n])[\r\n]+$/, '')
 }
 

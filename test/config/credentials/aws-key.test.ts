@@ -26,6 +26,12 @@ describe('the key of another S3 store', () => {
     expect(credentials).to.deep.equal({ accessKeyId: 'id', secretAccessKey: 'secret', sessionToken: 'token' })
   })
 
+  it('loses the spaces around one word, and keeps those of a phrase', () => {
+    const read = (AWS_SECRET_ACCESS_KEY: string) =>
+      readAwsKey(undefined, { ...variables, AWS_SECRET_ACCESS_KEY }).credentials.secretAccessKey
+    expect([' minioadmin123 ', 'two words \r\n'].map(read)).to.deep.equal(['minioadmin123', 'two words '])
+  })
+
   it('is never the default profile by accident, and each failure has its advice', () => {
     expect(() => readAwsKey(undefined, files())).to.throw('set AWS_ACCESS_KEY_ID')
     expect(() => readAwsKey('absent', files())).to.throw('does not exist')

@@ -40,7 +40,7 @@ export function addReplicationCommands(program: Command, surroundings: Surroundi
     )
     .option('--allow-existing', 'S3: accept a destination that is not empty')
     .option('--allow-unencrypted', 'S3: copy encrypted objects even if the store cannot encrypt them')
-    .option('--no-tags', 'S3: do not copy tags, for a store that has none')
+    .option('--no-tags', 'S3: do not copy tags')
     .addHelpText(
       'after',
       examples(

@@ -66,7 +66,7 @@ export async function readBody({ body }: HttpResponse): Promise<Uint8Array> {
   return concatBytes(pieces)
 }
 
-function isNotUnderstood(error: unknown): boolean {
+function isNotUnderstood(error: unknown): error is S3Failure {
   return error instanceof S3Failure && error.code === 'INVALID_ARGUMENT' && [400, 501].includes(error.status)
 }
 
@@ -161,11 +161,17 @@ export class S3Connection {
   /** Repeats a refused read without the parts that some stores do not know. */
   async #negotiate(call: S3Call, signal: AbortSignal): Promise<HttpResponse> {
     const { dialect } = this
-    let refusal: unknown
+    let refusal: S3Failure | undefined
     for (const dropped of [[], ...dialect.suspects(dialect.request(call))]) {
+      // A 400 may also concern the null version itself. Without its id, a store with versions answers for a newer one.
+      const isInDoubt = dropped.includes('null-version') && refusal?.status === 400
       try {
         const sent = dialect.request(call, dropped)
         let response = await this.#request(sent, signal)
+        if (isInDoubt && (response.headers['x-amz-version-id'] ?? 'null') !== 'null') {
+          response.discard()
+          continue
+        }
         dialect.noteRefused(dropped)
         if (isDecompressed(sent, response.headers)) {
           response.discard()
@@ -173,11 +179,12 @@ export class S3Connection {
         }
         return { ...response, headers: dialect.noteSuccess(sent, response.headers) }
       } catch (error) {
-        if (!isNotUnderstood(error)) throw error
-        refusal = error
+        const { code, details } = asStoreError(error, 'call S3')
+        if (isNotUnderstood(error)) refusal = error
+        else if (!isInDoubt || (code !== 'CHANGED' && details.reason !== 'delete-marker')) throw error
       }
     }
-    throw refusal
+    throw asStoreError(refusal, 'call S3')
   }
 
   async #request(call: S3Call, signal: AbortSignal): Promise<HttpResponse> {

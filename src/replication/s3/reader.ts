@@ -389,7 +389,8 @@ export class S3Reader {
         return value === undefined ? { state: 'none' } : { state: 'set', value }
       })
     } catch (error) {
-      const absence = error instanceof S3Failure ? absenceOf(error) : undefined
+      const mayBlameObject = call.key !== undefined && !this.#connection.dialect.isGoogle
+      const absence = error instanceof S3Failure ? absenceOf(error, mayBlameObject) : undefined
       if (absence === undefined) throw error
       return absence
     }

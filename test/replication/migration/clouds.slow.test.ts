@@ -128,6 +128,26 @@ describe('a migration from a cloud service', () => {
   )
 
   it(
+    'learns nothing about the store from a 400 for one object',
+    onRig(async (rig) => {
+      const headers = { 'x-amz-server-side-encryption-customer-algorithm': 'AES256' }
+      rig.put('locked', 'old', { versionId: 'null', headers })
+      rig.put('plain', 'old', { versionId: 'null' })
+      for (const key of ['locked', 'plain']) rig.put(key, 'newer')
+      const { env, signal } = rig.operator
+      await withReader(env, rig.route.source, rig.s3.credentials, async (reader) => {
+        const head = (key: string) => reader.head('source', { key, versionId: 'null' }, { signal })
+        expect(await failureOf(head('locked'))).to.include('answered 400')
+        expect(await head('plain')).to.include({ size: 3 })
+        rig.fault = () => ({ kind: 'refuse', status: 400, code: 'InvalidArgument' })
+        for (const what of ['tags', 'retention', 'legalHold'] as const) {
+          expect(await failureOf(reader[what]('source', { key: 'plain' }, { signal }))).to.include('answered 400')
+        }
+      })
+    }),
+  )
+
+  it(
     'resumes a listing of generations after any of its entries',
     onRig(async (rig) => {
       playCloud(rig.s3, rig.source, clouds.GCS)

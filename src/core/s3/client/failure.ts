@@ -70,6 +70,7 @@ function causeOf({ status, s3Code, message, region, isDeleteMarker }: Refusal): 
 export class S3Failure extends StoreError {
   readonly status: number
   readonly s3Code: string
+  readonly #saysUnsupported: boolean
 
   constructor(doing: string, refusal: Refusal) {
     const { status, s3Code, message, retryAfterMs } = refusal
@@ -83,10 +84,13 @@ export class S3Failure extends StoreError {
     })
     this.status = status
     this.s3Code = s3Code
+    this.#saysUnsupported =
+      status === 400 && /not implemented|(tagging|call|operation) (is )?not supported/i.test(message)
   }
 
   get isNotImplemented(): boolean {
     if (this.code === 'NOT_FOUND') return false
+    if (this.#saysUnsupported) return true
     return this.status === 501 || this.status === 405 || /NotImplemented|NotSupported|^Unsupported/.test(this.s3Code)
   }
 }

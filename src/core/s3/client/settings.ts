@@ -32,8 +32,11 @@ export const bucketSettings = [
 ] as const
 export type BucketSetting = (typeof bucketSettings)[number]
 
-/** Undefined if the failure says nothing about the setting, as with a wrong key or a missing bucket. */
-export function absenceOf(failure: S3Failure): Found<never> | undefined {
+/**
+ * Undefined if the failure says nothing about the setting, as with a wrong key or a missing bucket. `mayBlameObject`: a 400
+ * may concern one object, and then does not show that the store lacks the setting.
+ */
+export function absenceOf(failure: S3Failure, mayBlameObject: boolean): Found<never> | undefined {
   const { code, details, message, s3Code } = failure
   if (code === 'PERMISSION_DENIED') return { state: 'denied', reason: message }
   if (failure.isNotImplemented) return { state: 'unsupported', reason: message }
@@ -42,6 +45,6 @@ export function absenceOf(failure: S3Failure): Found<never> | undefined {
   // These are the answers for a lock in a bucket without object lock.
   const isUnlocked = /^NoSuch|NotFound/.test(s3Code) || /missing Object ?Lock ?Configuration/i.test(message)
   if (isUnlocked) return { state: 'none' }
-  // The request has no argument but the setting's name, which GCS answers with 400 if it does not know it.
-  return failure.status === 400 ? { state: 'unsupported', reason: message } : undefined
+  // GCS answers 400 to the name of a setting that it does not know.
+  return failure.status === 400 && !mayBlameObject ? { state: 'unsupported', reason: message } : undefined
 }

@@ -77,10 +77,23 @@ function archiveError(error: unknown): unknown {
   return new S3Error('BadRequest', `The body is not a complete tar archive: ${error.message}`)
 }
 
-/** Links and devices are skipped. Throws BadRequest, NotImplemented or an error of the payload. */
-export async function* entriesOf(payload: Payload): AsyncGenerator<ArchiveEntry, void, void> {
+async function* counted(pieces: AsyncIterable<Uint8Array>, count: (bytes: number) => void): AsyncGenerator<Uint8Array> {
+  for await (const piece of pieces) {
+    count(piece.length)
+    yield piece
+  }
+}
+
+/**
+ * Links and devices are skipped. `count` is told of all decompressed bytes. Throws BadRequest, NotImplemented, or an
+ * error of the payload or of `count`.
+ */
+export async function* entriesOf(
+  payload: Payload,
+  count: (bytes: number) => void,
+): AsyncGenerator<ArchiveEntry, void, void> {
   const tar = extract()
-  const source = Readable.from(decompressed(payload), { objectMode: false })
+  const source = Readable.from(counted(decompressed(payload), count), { objectMode: false })
   let failure: Error | undefined
   tar.on('error', (error: Error) => (failure ??= error))
   source.on('error', (error) => tar.destroy((failure ??= error))).on('end', () => tar.end(undefined))

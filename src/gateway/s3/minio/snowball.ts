@@ -24,6 +24,8 @@ import { isSet, notImplemented } from './refusals.ts'
 /** Entries up to this size are read into memory, so that several are stored at once. */
 const smallBytesMax = 128 * 1024
 const putsAtOnce = 32
+/** Bounds the work for an archive that stores nothing, whose sender may have no right at all. */
+const skippedMiBMax = 32
 
 /** The headers of the request that apply to each entry. As in MinIO, its metadata and tags do not. */
 const sharedHeader =
@@ -62,24 +64,38 @@ async function putEntry(call: S3Call, key: string, { size, records, content }: A
 export async function extractArchive(call: S3Call): Promise<S3Response> {
   const running = new Map<string, Promise<unknown>>()
   let failure: { readonly error: unknown } | undefined
+  let skippedBytes = 0
+  let isStreaming = false
+  const count = (bytes: number): void => {
+    if (!isStreaming) skippedBytes += bytes
+    if (skippedBytes > skippedMiBMax * 1024 * 1024)
+      throw new S3Error('BadRequest', `The archive has over ${skippedMiBMax} MiB in a row without an entry to store.`)
+  }
+  const stored = (): void => void (skippedBytes = 0)
   const put = (key: string, entry: ArchiveEntry): Promise<void> =>
-    putEntry(call, key, entry).catch((error: unknown) => {
+    putEntry(call, key, entry).then(stored, (error: unknown) => {
       const { status, code, message } = asS3Error(error)
       if (status === 400 && code !== 'QuotaExceeded' && isSet(optionOf(call, 'ignore-errors'))) return
       const Key = key.slice(0, keyBytesMax)
       failure ??= { error: status >= 500 ? error : new S3Error(code, `Entry ${Key}: ${message}`, { fields: { Key } }) }
     })
   try {
-    for await (const entry of entriesOf(call.payload)) {
+    for await (const entry of entriesOf(call.payload, count)) {
       const key = keyOf(call, entry)
       if (key === undefined) continue
       // Of two entries with one name, the later one must win.
       await running.get(key)
       if (running.size >= putsAtOnce) await Promise.race(running.values())
-      if (entry.size > smallBytesMax) await put(key, entry)
-      else {
+      if (entry.size > smallBytesMax) {
+        isStreaming = true
+        await put(key, entry)
+        isStreaming = false
+      } else {
         const content = Readable.from([await buffer(entry.content)])
-        running.set(key, put(key, { ...entry, content }).then(() => running.delete(key)))
+        running.set(
+          key,
+          put(key, { ...entry, content }).then(() => running.delete(key)),
+        )
       }
       if (failure !== undefined) break
     }

@@ -23,8 +23,17 @@ describe("MinIO's additions to S3", () => {
     const { status, body } = await fetch(endpoint + path, { headers: await signedHeaders(endpoint, key, { path }) })
     expect(status).to.equal(200)
     let text = ''
-    const ended = body!.pipeThrough(new TextDecoderStream()).pipeTo(new WritableStream({ write: (piece) => void (text += piece) }))
-    return { ended, records: () => text.split('\n').slice(0, -1).flatMap((line) => JSON.parse(line).Records ?? []) }
+    const ended = body!
+      .pipeThrough(new TextDecoderStream())
+      .pipeTo(new WritableStream({ write: (piece) => void (text += piece) }))
+    return {
+      ended,
+      records: () =>
+        text
+          .split('\n')
+          .slice(0, -1)
+          .flatMap((line) => JSON.parse(line).Records ?? []),
+    }
   }
 
   it('lists metadata and tags only for a caller that may read them', async () => {
@@ -33,7 +42,10 @@ describe("MinIO's additions to S3", () => {
     await allow(kit, bucket, { 's3:ListBucket*': '', 's3:GetObject': '/a', 's3:GetObjectTagging': '/b' })
     const shown = async (query: string, as: 'main' | 'alt'): Promise<string[]> =>
       (await kit.send({ path: `/${bucket}?${query}`, as })).text.match(/<(X-Amz|UserTags)[^<]*/g) ?? []
-    expect(await shown('list-type=2&metadata=true', 'alt')).to.deep.equal(['<X-Amz-Meta-My-Name>&lt;a', '<UserTags>t=b%2B'])
+    expect(await shown('list-type=2&metadata=true', 'alt')).to.deep.equal([
+      '<X-Amz-Meta-My-Name>&lt;a',
+      '<UserTags>t=b%2B',
+    ])
     expect(await shown('versions&metadata=true', 'main')).to.have.length(6)
     expect(await shown('list-type=2', 'main')).to.deep.equal([])
   })
@@ -47,12 +59,16 @@ describe("MinIO's additions to S3", () => {
     await send('DELETE', 'in/a%20b.txt')
     await until('the delete is reported', () => records().length === 2)
     await Promise.all([gateway.stop(), ended])
-    expect(records().map(({ eventName }) => eventName)).to.deep.equal(['s3:ObjectCreated:Put', 's3:ObjectRemoved:Delete'])
+    expect(records().map(({ eventName }) => eventName)).to.deep.equal([
+      's3:ObjectCreated:Put',
+      's3:ObjectRemoved:Delete',
+    ])
     expect(records()[0].s3.object).to.include({ key: 'in/a b.txt', size: 3, contentType: 'a/b' })
   })
 
   it('sends events only while the caller may list their keys', async () => {
-    const refusal = async (query = ''): Promise<string> => (await kit.send({ path: `/${bucket}?${created}${query}`, as: 'alt' })).text
+    const refusal = async (query = ''): Promise<string> =>
+      (await kit.send({ path: `/${bucket}?${created}${query}`, as: 'alt' })).text
     await allow(kit, bucket, { 's3:ListBucketVersions': '' }, { StringEquals: { 's3:delimiter': '/' } })
     expect(await refusal('&delimiter=%2F')).to.include('not allowed s3:ListBucketVersions')
     await allow(kit, bucket, { 's3:ListBucketVersions': '' })
@@ -114,6 +130,14 @@ describe("MinIO's additions to S3", () => {
     for (let round = 0; round < 3; round++) await kit.store.remove(bucket, markers)
     expect(outcome(await send('DELETE', 'd', forced))).to.equal('204')
     expect((await kit.store.listVersions(bucket)).entries.map(({ key }) => key)).to.deep.equal(['d.txt', 'dd'])
+  })
+
+  it('deletes by force a prefix with a leading slash in a bucket with MinIO compatibility', async () => {
+    bucket = 'compatible'
+    await kit.store.buckets.create(bucket, { config: { minioCompatible: true } })
+    await kit.store.put(bucket, 'd/a', Buffer.from('x'))
+    await kit.send({ method: 'DELETE', path: `/${bucket}//d`, headers: forced, as: 'admin' })
+    expect(await keysOf(kit, bucket)).to.deep.equal([])
   })
 
   it('refuses a forced delete without the right to each key, without a signed header, and under object lock', async () => {

@@ -1,6 +1,8 @@
 /** Uploads of a tar archive that the gateway extracts. */
 
 import { randomBytes } from 'node:crypto'
+import { once } from 'node:events'
+import { request } from 'node:http'
 import { buffer } from 'node:stream/consumers'
 import { gzipSync } from 'node:zlib'
 import { PutObjectCommand } from '@aws-sdk/client-s3'
@@ -9,6 +11,7 @@ import { expect } from 'chai'
 import { type Header, pack } from 'tar-stream'
 import { silentLog } from '../../../support/fakes/sinks.ts'
 import { type TestUser, useGateway } from '../../../support/s3/gateway.ts'
+import { signedHeaders } from '../../../support/s3/requests.ts'
 import { digest, type Headers, objectRequests, outcome } from '../objects/kit.ts'
 import { allow, keysOf } from './kit.ts'
 
@@ -23,7 +26,11 @@ describe('a snowball upload', () => {
   const kit = useGateway({ storage: 2, log: silentLog })
   let bucket = ''
   const { get } = objectRequests(kit, () => bucket)
-  const upload = async (body: Uint8Array, given: Headers = {}, as: TestUser | 'anonymous' = 'main'): Promise<string> => {
+  const upload = async (
+    body: Uint8Array,
+    given: Headers = {},
+    as: TestUser | 'anonymous' = 'main',
+  ): Promise<string> => {
     const headers = { 'x-amz-meta-snowball-auto-extract': 'true', ...given }
     return outcome(await kit.send({ method: 'PUT', path: `/${bucket}/all.tar`, headers, body, as }))
   }
@@ -34,7 +41,15 @@ describe('a snowball upload', () => {
   it('stores files and directories with their own headers, and not the archive', async () => {
     const long = `d/${'é'.repeat(200)}`
     const pax = { 'minio.metadata.X-Amz-Meta-Color': 'red', 'minio.metadata.Content-Type': 'a/b' }
-    const tar = await tarOf(['./', '', { type: 'directory' }], ['./d', '', { type: 'directory' }], ['/a.html', 'first'.repeat(20_000)], ['a.html', 'second'], ['link', '', { type: 'symlink', linkname: 'a.html' }], [long], ['own', 'x', { pax }])
+    const tar = await tarOf(
+      ['./', '', { type: 'directory' }],
+      ['./d', '', { type: 'directory' }],
+      ['/a.html', 'first'.repeat(20_000)],
+      ['a.html', 'second'],
+      ['link', '', { type: 'symlink', linkname: 'a.html' }],
+      [long],
+      ['own', 'x', { pax }],
+    )
     expect(await upload(tar, { 'x-amz-server-side-encryption': 'AES256' })).to.equal('200')
     expect(await keysOf(kit, bucket)).to.deep.equal(['a.html', 'd/', long, 'own'])
     const { text, headers } = await get('a.html')
@@ -70,6 +85,23 @@ describe('a snowball upload', () => {
     expect(await upload(await tarOf(['in/c', 'x', tagged]), {}, 'alt')).to.equal('403 AccessDenied')
     expect(await upload(await tarOf(['in/d', 'x']), {}, 'anonymous')).to.equal('403 AccessDenied')
     expect(await keysOf(kit, bucket)).to.deep.equal(['in/a'])
+  })
+
+  it('stops reading an archive that stores nothing', async () => {
+    expect(await upload(gzipSync(Buffer.alloc(33 * 1024 * 1024), { level: 1 }), {}, 'alt')).to.equal('400 BadRequest')
+  })
+
+  it('does not wait for the stalled uploads of another user', async () => {
+    const put = { method: 'PUT', path: `/${bucket}/a.tar` }
+    const given = { 'x-amz-meta-snowball-auto-extract': 'true', 'content-length': '512', expect: '100-continue' }
+    const headers = await signedHeaders(kit.endpoint, kit.keys.alt, { ...put, headers: given })
+    let answered = 0
+    const stalled = Array.from({ length: 8 }, () =>
+      request(kit.endpoint, { ...put, headers, agent: false }, () => answered++).on('error', () => undefined),
+    )
+    await Promise.any(stalled.map((one) => once(one, 'continue')))
+    expect([await upload(await tarOf(['a', 'x'])), answered]).to.deep.equal(['200', 0])
+    for (const one of stalled) one.destroy()
   })
 
   it('is refused with a presigned URL', async () => {

@@ -9,7 +9,6 @@ import { type BucketPlan, fitOf, planBucket } from '../../replication/migration/
 import { startMigration } from '../../replication/migration/admin/start.ts'
 import { parkedOf, statusOf, waitForAnswer } from '../../replication/migration/admin/status.ts'
 import { type Difference, verifyMigration } from '../../replication/migration/admin/verify.ts'
-import { stateOf } from '../../replication/migration/job.ts'
 import { ExitWith, parseTime, type Run, warn } from '../context.ts'
 import { plural, showBytes, showName } from '../format.ts'
 import { allMigrations, chooseBuckets, chooseRoutes, concurrencyOf, operatorOf, type SourceFlags } from './routes.ts'
@@ -183,11 +182,7 @@ export async function verify(
       if (!run.json) run.print(showName(`${kind.padEnd(10)}  ${key}  ${versionId}${reason ? `  ${reason}` : ''}`))
       else if (listed.length < differencesInJsonMax) listed.push(difference)
     }
-    const facts = {
-      isRunning: job !== undefined,
-      deletes: job && stateOf(job).deletes,
-      isOffSiteCopy: known?.isOffSiteCopy === true,
-    }
+    const facts = { isRunning: job !== undefined, isOffSiteCopy: known?.isOffSiteCopy === true }
     const onBytes = (bytes: number): void => progress.add(bytes)
     const result = await verifyMigration(operator, route, { ...options, ...facts, onDifference, onBytes }).finally(() =>
       progress.end(),

@@ -1,14 +1,14 @@
 /** Judges whether the source's listings were complete, by its own count and by what is known of its kind. */
 
 import { quote } from '../../model/names.ts'
-import type { CountCheck, EndedPass, Evidence, RecentDeletes, Tally } from '../../model/replication/migration.ts'
+import type { CountCheck, Evidence, Tally } from '../../model/replication/migration.ts'
 import type { SourceEntry } from './versions.ts'
 
 export interface BucketCount extends Pick<CountCheck, 'unit' | 'counted'> {
   /** Only shows whether the bucket has changed. */
   readonly bytes?: string | undefined
-  /** By the source's clock. Only a count that lags has it. */
-  readonly scannedMs?: number | undefined
+  /** It may include what was deleted hours ago, so it proves nothing. */
+  readonly lags?: boolean | undefined
 }
 
 /** What the source says about itself after the listing. */
@@ -23,38 +23,28 @@ export interface Circumstances {
   readonly isStopped: boolean
   /** The count from before the listing, if it is known. */
   readonly before: BucketCount | undefined
-  /** The deletes that a lagging count may not have seen. */
-  readonly deletes: number
 }
 
 const examplesMax = 3
-const hourMs = 3_600_000
 
-/** Adds the deletes that a pass has seen. Each counts for one to two hours. */
-export function recentDeletes(
-  known: RecentDeletes | undefined,
-  { endedMs, tally }: Pick<EndedPass, 'endedMs' | 'tally'>,
-): RecentDeletes {
-  const hour = Math.floor(endedMs / hourMs)
-  const countIn = (one: number): number => known?.counts[known.hour - one] ?? 0
-  return { hour, counts: [countIn(hour) + tally.removed + tally.unsettled, countIn(hour - 1)] }
-}
-
-export function totalOf(deletes: RecentDeletes | undefined): number {
-  return deletes?.counts.reduce((sum, count) => sum + count, 0) ?? 0
+function checkCount(
+  { unit, counted, bytes, lags }: BucketCount,
+  tally: Tally,
+  { isStopped, before }: Circumstances,
+): CountCheck {
+  const listed = unit === 'keys' ? tally.keys : tally.versions - tally.markers
+  if (counted <= listed) return { unit, counted, listed, verdict: counted === listed ? 'equal' : 'lower' }
+  const hasChanged = before?.counted !== counted || before.bytes !== bytes || tally.unsettled > 0
+  return { unit, counted, listed, verdict: lags === true || (hasChanged && !isStopped) ? 'outdated' : 'higher' }
 }
 
 function countWarning({ unit, counted, listed, verdict }: CountCheck): string | false {
-  const fact = `The source counts ${counted} ${unit}, but lists ${listed}.`
-  if (verdict === 'outdated')
-    return `${fact} It has changed recently, so the count may be out of date. Run "holdfast migrate verify" again before the source goes.`
-  const remedy =
-    unit === 'keys'
-      ? 'MinIO updates it in the background, which takes minutes to hours'
-      : '"radosgw-admin bucket check --fix" recounts the bucket'
+  const advice =
+    verdict === 'outdated'
+      ? 'or its count is out of date. Keep the source until "holdfast migrate verify" no longer prints this.'
+      : 'or its count is wrong: "radosgw-admin bucket check --fix" recounts, and --ignore-count goes on without the count.'
   return (
-    verdict === 'higher' &&
-    `${fact} It hides some, or its count is out of date: ${remedy}. --ignore-count goes on without the count.`
+    counted > listed && `The source counts ${counted} ${unit}, but lists ${listed}. Either it hides some, ${advice}`
   )
 }
 
@@ -68,34 +58,17 @@ const orderWarning =
 export class EvidenceCollector {
   readonly #covering = new Set<string>()
   #key: string | undefined
-  #newestMs = 0
 
   constructor(resumedKey?: string) {
     this.#key = resumedKey
   }
 
   /** Returns what the entry adds to the size of the source. */
-  add({ key, modifiedMs, size, isDeleteMarker, isRecovered, coveredBy }: SourceEntry): Partial<Tally> {
+  add({ key, size, isDeleteMarker, isRecovered, coveredBy }: SourceEntry): Partial<Tally> {
     const keys = Number(key !== this.#key)
     this.#key = key
-    this.#newestMs = Math.max(this.#newestMs, modifiedMs)
     if (coveredBy !== undefined && this.#covering.size < examplesMax) this.#covering.add(coveredBy)
     return { versions: 1, markers: Number(isDeleteMarker), bytes: size, keys, recovered: Number(isRecovered === true) }
-  }
-
-  #check(
-    { unit, counted, bytes, scannedMs }: BucketCount,
-    tally: Tally,
-    { isStopped, before, deletes }: Circumstances,
-  ): CountCheck {
-    const listed = unit === 'keys' ? tally.keys : tally.versions - tally.markers
-    if (counted <= listed) return { unit, counted, listed, verdict: counted === listed ? 'equal' : 'lower' }
-    const lags = scannedMs !== undefined
-    const hasChanged = lags
-      ? this.#newestMs > scannedMs
-      : before?.counted !== counted || before.bytes !== bytes || tally.unsettled > 0
-    const isExplained = (hasChanged && !isStopped) || (lags && counted - listed <= deletes)
-    return { unit, counted, listed, verdict: isExplained ? 'outdated' : 'higher' }
   }
 
   judge(
@@ -103,7 +76,7 @@ export class EvidenceCollector {
     { count: given, isMinio, hasLatePrefixes }: SourceReport,
     circumstances: Circumstances,
   ): Evidence {
-    const count = given === undefined ? null : this.#check(given, tally, circumstances)
+    const count = given === undefined ? null : checkCount(given, tally, circumstances)
     const covering = [...this.#covering].map((key) => quote(key)).join(', ')
     const doubt = circumstances.isStopped ? 'It may hide more.' : 'They were written meanwhile, or it may hide more.'
     const warnings = [

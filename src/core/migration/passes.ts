@@ -10,15 +10,13 @@ import {
   type MigrationState,
   type Pass,
 } from '../../model/replication/migration.ts'
-import { recentDeletes } from './evidence.ts'
 
 export function isAnswered({ answer }: MigrationState, request: MigrationRequest): boolean {
   return (answer?.request ?? 0) >= request.number
 }
 
-function isBlocked({ kind, tally, evidence }: EndedPass, { skipParked, ignoreCount }: MigrationRequest): boolean {
-  // A copy pass ends soon after the last write, so a lagging count is judged only by a proof.
-  return (tally.parked > 0 && skipParked !== true) || (kind === 'proof' && countsMore(evidence) && ignoreCount !== true)
+function isBlocked({ tally, evidence }: EndedPass, { skipParked, ignoreCount }: MigrationRequest): boolean {
+  return (tally.parked > 0 && skipParked !== true) || (countsMore(evidence) && ignoreCount !== true)
 }
 
 /** True if the pass shows that both sides are equal, apart from what the operator gave up. */
@@ -57,7 +55,6 @@ export function afterPass(state: MigrationState, last: EndedPass, request: Migra
     answer: !isAnswered(state, request) && answers(last, request) ? last : state.answer,
     total: { versions, bytes },
     copied: { versions: state.copied.versions + copied, bytes: state.copied.bytes + copiedBytes },
-    deletes: recentDeletes(state.deletes, last),
     isOffSiteCopy: state.isOffSiteCopy,
     hasDirectoryOrder: state.hasDirectoryOrder,
   }

@@ -93,7 +93,7 @@ export interface CountCheck {
   readonly unit: 'keys' | 'versions'
   readonly counted: number
   readonly listed: number
-  /** `outdated`: it is higher, but recent changes can explain that. Only `higher` fails a command. */
+  /** `outdated`: it is higher, but it lags, or the source changed during the listing. Only `higher` fails a command. */
   readonly verdict: 'equal' | 'lower' | 'outdated' | 'higher'
 }
 
@@ -107,12 +107,6 @@ export interface Evidence {
 
 export function countsMore(evidence: Evidence | null | undefined): boolean {
   return evidence?.count?.verdict === 'higher'
-}
-
-/** The deletes that the passes saw in `hour`, counted from 1970, and in the hour before. */
-export interface RecentDeletes {
-  readonly hour: number
-  readonly counts: readonly number[]
 }
 
 export interface EndedPass extends Omit<Pass, 'cursor'> {
@@ -146,7 +140,6 @@ export interface MigrationState extends SourceTraits {
   readonly progress?: { readonly done: Amount; readonly perSecond: Amount } | undefined
   /** What all ended passes have copied. */
   readonly copied: Amount
-  readonly deletes?: RecentDeletes | undefined
   /** Why the last run ended, if waiting cannot help. */
   readonly failure?: { readonly request: number; readonly code: ErrorCode; readonly message: string } | undefined
 }

@@ -1,16 +1,12 @@
 /** Reads how many objects a store itself counts in a bucket. S3 has no such request, but Ceph RGW and MinIO have. */
 
 import { fromUtf8 } from '../../base/bytes.ts'
-import { parseDate } from '../../core/auth/dates.ts'
 import type { BucketCount } from '../../core/migration/evidence.ts'
 import { childrenOf, invalidAnswer, requiredText, textOf } from '../../core/s3/client/document.ts'
 import type { S3Call } from '../../core/s3/client/request.ts'
-import { parseHttpDate } from '../../core/s3/signature/times.ts'
 import type { XmlElement } from '../../core/s3/xml.ts'
 import { type CallOptions, readBody, type S3Connection } from './connection.ts'
 
-/** For a count of MinIO that comes without its time. The scanner starts a cycle every minute. */
-const assumedAgeMs = 60_000
 /** Bounds the requests for unfinished uploads. */
 const requestsMax = 2000
 
@@ -59,12 +55,11 @@ export async function rgwCount(
 }
 
 interface MinioUsage {
-  readonly lastUpdate?: string
   readonly bucketsUsageInfo?: Record<string, { readonly objectsCount?: unknown }> | null
   readonly Buckets?: readonly { readonly name: string; readonly objects?: unknown }[] | null
 }
 
-/** From its background scanner. Only an administrator may read the time of the scan. */
+/** From its background scanner. A key without admin rights gets a cached copy. */
 export async function minioCount(
   connection: S3Connection,
   bucket: string,
@@ -75,9 +70,7 @@ export async function minioCount(
       const usage = JSON.parse(fromUtf8(await readBody(response)) ?? '') as MinioUsage
       const counted =
         usage.bucketsUsageInfo?.[bucket]?.objectsCount ?? usage.Buckets?.find((one) => one.name === bucket)?.objects
-      const scannedMs =
-        parseDate(usage.lastUpdate ?? '') || parseHttpDate(response.headers['date'] ?? '') - assumedAgeMs
-      return typeof counted === 'number' ? { unit: 'keys', counted, scannedMs } : undefined
+      return typeof counted === 'number' ? { unit: 'keys', counted, lags: true } : undefined
     })
   return read('datausageinfo').catch(() => read('accountinfo'))
 }

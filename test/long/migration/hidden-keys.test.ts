@@ -59,10 +59,8 @@ for (const drives of [1, 4, 8]) {
           'the scanner has counted',
           async () => (await onSource(Bucket, (source) => source.count()))?.counted === 13,
         )
-        expect(await migrate(`start files ${from} --wait`, 1)).to.include('counts 13 keys, but lists 3')
-        await migrate('verify files', 1)
-        await migrate('verify files --ignore-count')
-        expect((await site.spawn('migrate finish files').ended).stderr).to.include('the copy may be incomplete')
+        expect(await migrate(`start files ${from} --wait`)).to.include('counts 13 keys, but lists 3')
+        expect(await migrate('verify files')).to.include('counts 13 keys, but lists 3')
       }
       for (const key of ['data/', 'report/']) await put(Bucket, key)
       await migrate(`start files ${from} --wait`)
@@ -80,7 +78,7 @@ for (const drives of [1, 4, 8]) {
       await migrate(`start later --from ${minio.origin}/later --wait`)
       await put('later', 'a')
       expect(await migrate('verify later', 1)).to.include('the source has it, but does not list it')
-      expect(await migrate('finish later --skip-parked --ignore-count'))
+      expect(await migrate('finish later --skip-parked'))
         .to.match(/a\/c\/d .*no longer lists it/)
         .and.include('can hide keys')
       expect(await site.run('cat later/a/b')).to.equal('a/b')

@@ -1,7 +1,7 @@
 /** Compares a bucket with its source, version by version. It changes nothing. */
 
 import { type Aspect, contradiction } from '../../../core/migration/versions.ts'
-import type { Evidence, RecentDeletes } from '../../../model/replication/migration.ts'
+import type { Evidence } from '../../../model/replication/migration.ts'
 import { attempt } from '../pass/attempts.ts'
 import { compareListings, type Present, type Unlisted } from '../pass/compare.ts'
 import { hasSameBytes, inspect, type InspectParts } from '../pass/inspect.ts'
@@ -26,8 +26,6 @@ export interface VerifyOptions {
   /** The migration has not finished, so a lock that is missing is only counted. */
   readonly isRunning: boolean
   readonly isOffSiteCopy: boolean
-  /** As the running migration has seen them. */
-  readonly deletes?: RecentDeletes | undefined
   readonly concurrency: number
   readonly onDifference: (difference: Difference) => void
   readonly onBytes: (bytes: number) => void
@@ -82,13 +80,7 @@ export async function verifyMigration(operator: Operator, given: Route, options:
     await withPool(env.clock, { size: options.concurrency, signal: operator.signal }, async ({ add, signal }) => {
       const source = open({ hasDirectoryOrder: true, signal })
       const parts = { source, destination, hasLocks: config.objectLock !== undefined, crypto: env.crypto, signal }
-      const sides = {
-        entries: survey.entries(source, options.deletes),
-        destination,
-        cursor: undefined,
-        clock: env.clock,
-        signal,
-      }
+      const sides = { entries: survey.entries(source), destination, cursor: undefined, clock: env.clock, signal }
       for await (const step of compareListings(sides)) {
         if (step.kind === 'unlisted')
           await add(async () => report(step.copy, 'extra', await reasonOfExtra(source, step)))

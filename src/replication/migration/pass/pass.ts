@@ -1,13 +1,7 @@
 /** Runs one pass over both listings, and saves its cursor every second. */
 
 import { Checkpoints } from '../../../core/migration/checkpoints.ts'
-import {
-  type BucketCount,
-  EvidenceCollector,
-  recentDeletes,
-  type SourceReport,
-  totalOf,
-} from '../../../core/migration/evidence.ts'
+import { type BucketCount, EvidenceCollector, type SourceReport } from '../../../core/migration/evidence.ts'
 import { isAnswered } from '../../../core/migration/passes.ts'
 import { RateMeter } from '../../../core/migration/progress.ts'
 import { asStoreError, StoreError } from '../../../model/errors.ts'
@@ -60,7 +54,6 @@ class PassRun {
   /** A pass that only catches up trusts one listing, unless the last pass had reason not to. */
   readonly #crossChecks: boolean
   readonly #collector: EvidenceCollector
-  readonly #deletes: MigrationState['deletes']
   #countBefore: BucketCount | undefined
   #report: SourceReport | undefined
   #total: Amount | undefined
@@ -68,10 +61,9 @@ class PassRun {
   #movingBytes = 0
 
   constructor(parts: PassParts, pass: Pass, state: MigrationState) {
-    const { total, last, deletes } = state
+    const { total, last } = state
     this.#crossChecks = !isAnswered(state, parts.spec.request) || last?.tally.recovered !== 0 || last.tally.parked > 0
     this.#collector = new EvidenceCollector(pass.cursor?.key)
-    this.#deletes = deletes
     this.#parts = parts
     this.#pass = pass
     this.#total = total
@@ -94,8 +86,7 @@ class PassRun {
     }
     const { cursor: _, ...pass } = this.#pass
     const ended = { ...pass, tally: this.#checkpoints.ended, endedMs: env.clock.wallMs() }
-    const deletes = totalOf(recentDeletes(this.#deletes, ended))
-    const circumstances = { isStopped: pass.kind === 'proof', before: this.#countBefore, deletes }
+    const circumstances = { isStopped: pass.kind === 'proof', before: this.#countBefore }
     return { ...ended, evidence: this.#report && this.#collector.judge(ended.tally, this.#report, circumstances) }
   }
 

@@ -39,7 +39,10 @@ requires('mc', 'tar').describe('mc against holdfast server', () => {
     const ask = async (name: string): Promise<number> =>
       (await sendRaw(s3!.endpoint, { path: `/minio/health/${name}` }, readFileSync(security!.ca, 'utf8'))).status
     const routes = ['live', 'ready', 'cluster', 'cluster/read', 'cluster?maintenance=true']
-    return until(`the health routes answer ${expected.join()}`, async () => (await Promise.all(routes.map(ask))).join() === expected.join())
+    return until(
+      `the health routes answer ${expected.join()}`,
+      async () => (await Promise.all(routes.map(ask))).join() === expected.join(),
+    )
   }
 
   before(async () => {
@@ -67,7 +70,10 @@ requires('mc', 'tar').describe('mc against holdfast server', () => {
     await mc('cp --tags kind=page --attr color=red site/a.html hf/files/tagged')
     expect(await mc('find hf/files --tags kind=page')).to.equal('hf/files/tagged')
     expect(await mc('find hf/files --metadata color=red')).to.equal('hf/files/tagged')
-    await mc('rm --purge --force hf/files/site')
+    const purge = 'rm --purge --force hf/files/site'
+    expect((await start(purge).ended).stderr).to.include('bucket minio-compatible files on')
+    await machine('a').ok('bucket minio-compatible files on')
+    await until('the gateway has the setting', () => mc(purge))
     expect(await mc('find hf/files')).to.equal('hf/files/tagged')
   })
 
@@ -91,7 +97,10 @@ requires('mc', 'tar').describe('mc against holdfast server', () => {
     await untilHealth([200, 200, 200, 200, 412])
     await mc('cp --recursive site hf/watched')
     await mc('rm hf/watched/first')
-    await until('the mirror follows', () => existsSync(machine.path('copy/site/b c+.txt')) && !existsSync(machine.path('copy/first')))
+    await until(
+      'the mirror follows',
+      () => existsSync(machine.path('copy/site/b c+.txt')) && !existsSync(machine.path('copy/first')),
+    )
     await until('the delete is shown', () => watch.output().includes('s3:ObjectRemoved:Delete'))
     expect(watch.output()).to.include('site/b c+.txt').and.not.include('ERROR')
   })

@@ -122,7 +122,23 @@ describe("MinIO's additions to S3", () => {
 
   const forced = { 'x-minio-force-delete': 'true' }
 
+  async function makeCompatible(): Promise<void> {
+    await kit.store.buckets.configure(bucket, { minioCompatible: true })
+    // A change through the gateway drops its cached settings.
+    await send('DELETE', '?tagging')
+  }
+
+  it('serves a forced delete without MinIO compatibility only where a plain delete does the same', async () => {
+    const force = async (key: string): Promise<number> => (await send('DELETE', key, forced)).status
+    for (const key of ['a', 'ab', 'd/a']) await put(key, 'x')
+    expect([await force('a'), await force('d'), await force('d/')]).to.deep.equal([204, 501, 501])
+    await put('?versioning', '<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>')
+    expect((await send('DELETE', 'ab', forced)).text).to.include(`minio-compatible ${bucket} on`)
+    expect(await keysOf(kit, bucket)).to.deep.equal(['ab', 'd/a'])
+  })
+
   it('deletes by force all versions of a key and below it, over several pages, and no other key', async () => {
+    await makeCompatible()
     await put('d', 'x')
     await put('?versioning', '<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>')
     for (const key of ['d', 'd.txt', 'd/', 'd/z', 'dd']) await put(key, 'x')
@@ -141,6 +157,7 @@ describe("MinIO's additions to S3", () => {
   })
 
   it('refuses a forced delete without the right to each key, without a signed header, and under object lock', async () => {
+    await makeCompatible()
     await put('d/a', 'x')
     await allow(kit, bucket, { 's3:DeleteObject': '/d' })
     const request = { method: 'DELETE', path: `/${bucket}/d` }
@@ -149,6 +166,7 @@ describe("MinIO's additions to S3", () => {
     expect((await kit.send({ ...request, headers, as: 'anonymous' })).text).to.include('must be signed')
     expect(outcome(await send('DELETE', '', forced))).to.equal('409 BucketNotEmpty')
     bucket = await kit.bucket({ ObjectLockEnabledForBucket: true })
+    await makeCompatible()
     expect(outcome(await send('DELETE', 'd', forced))).to.equal('400 InvalidRequest')
   })
 

@@ -332,10 +332,19 @@ export class Source {
     return { ...facts, tags, retention, legalHold }
   }
 
-  /** For a version whose head has announced tags. */
-  async #countedTags(entry: SourceEntry): Promise<VersionFacts['tags']> {
+  /** The key of a rule may read tags only without a version id, which gives those of the current version. */
+  async #readTags(entry: SourceEntry): ReturnType<S3Reader['tags']> {
     const { reader, bucket, signal } = this.#parts
     const found = await reader.tags(bucket, nameOf(entry), { signal }).catch(this.#fail)
+    if (found.state !== 'denied' || this.restore !== 'versions') return found
+    const current = await this.#current(entry.key)
+    if (typeof current === 'string' || current.versionId !== entry.remote.versionId) return found
+    return reader.tags(bucket, { key: entry.key }, { signal }).catch(this.#fail)
+  }
+
+  /** For a version whose head has announced tags. */
+  async #countedTags(entry: SourceEntry): Promise<VersionFacts['tags']> {
+    const found = await this.#readTags(entry)
     if (found.state === 'unsupported') {
       throw new SourceError('INVALID_ARGUMENT', `it has tags, but the source does not send them: ${found.reason}`)
     }
@@ -343,9 +352,8 @@ export class Source {
   }
 
   async #tags(entry: SourceEntry): Promise<VersionFacts['tags']> {
-    const { reader, bucket, signal } = this.#parts
     if (!this.#hasTags) return undefined
-    const found = await reader.tags(bucket, nameOf(entry), { signal }).catch(this.#fail)
+    const found = await this.#readTags(entry)
     if (found.state === 'unsupported') this.#hasTags = false
     // The key of a rule needs no right to tags. A restore reports that as a loss.
     return this.restore !== undefined && found.state !== 'set' ? undefined : valueOf(found)

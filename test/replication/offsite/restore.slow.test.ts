@@ -142,6 +142,20 @@ describe('a restore from an off-site copy', () => {
     }),
   )
 
+  it(
+    'brings tags that are denied by version id, and metadata that must not reach the store',
+    onRig(async (rig) => {
+      rig.fault = ({ query }) => (query.has('tagging') && query.has('versionId') ? denied : undefined)
+      await addRule(rig)
+      await rig.store.put(bucket, 'tar', 'x', { tags: { a: 'b' }, metadata: { 'snowball-auto-extract': 'true' } })
+      await rig.sleep(3000)
+      expect(rig.source.objects()[0]!.headers).not.to.have.property('x-amz-meta-snowball-auto-extract')
+      await rig.pass()
+      await rig.finish()
+      expect(await objectsOf(rig.store, rig.bucket)).to.deep.equal(await objectsOf(rig.store, bucket))
+    }),
+  )
+
   for (const [when, pageSize] of [
     ['at the start', 1000],
     ['during the pass', 1],

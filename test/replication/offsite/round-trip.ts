@@ -58,7 +58,7 @@ async function put({ store, bucket }: Trip, random: Seeded, key: string, size: n
     md5: random.chance(0.5),
     contentType: random.pick(['text/plain; charset=UTF-8', 'application/octet-stream', 'image/png']),
     ...(random.chance(0.4) && { encryption: 'cluster' }),
-    ...(random.chance(0.5) && { metadata: { mark, note: 'grüße', blank: '' } }),
+    ...(random.chance(0.5) && { metadata: { mark, note: 'grüße', blank: '', 'snowball-auto-extract': 'true' } }),
     ...(random.chance(0.3) && { tags: { mark, 'a b': 'c+d' } }),
     ...(random.chance(0.3) && {
       headers: {

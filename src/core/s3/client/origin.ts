@@ -33,14 +33,20 @@ export interface Origin {
 
 type Metadata = Readonly<Record<string, string>>
 
+/** With this entry, a store unpacks the object into its bucket instead of storing it. */
+function isInstruction(name: string): boolean {
+  return name.toLowerCase() === 'snowball-auto-extract'
+}
+
 /** R2 returns a value beyond ASCII as encoded words. The field `u` says that the object itself has no such word. */
 function namedFields(metadata: Metadata, { tags = {}, md5, isBinary, expires }: Origin): string[] {
   const values = Object.values(metadata).join(' ')
   const fields = Object.entries(tags).map(([name, value]) => `t:${uriEncode(name)}:${uriEncode(value)}`)
   if (md5 !== undefined) fields.push(`m:${md5}`)
-  // SeaweedFS drops an entry with an empty value.
-  for (const [name, value] of Object.entries(metadata))
-    if (value === '') fields.push(`n:${uriEncode(name.toLowerCase())}`)
+  for (const [name, value] of Object.entries(metadata)) {
+    // SeaweedFS drops an entry with an empty value.
+    if (value === '' || isInstruction(name)) fields.push(`n:${uriEncode(name.toLowerCase())}:${uriEncode(value)}`)
+  }
   if (isBinary === true) fields.push('b')
   if (expires !== undefined) fields.push(`x:${uriEncode(expires)}`)
   if (/[^\t -~]/.test(values) && !/=\?utf-8\?/i.test(values)) fields.push('u')
@@ -49,11 +55,12 @@ function namedFields(metadata: Metadata, { tags = {}, md5, isBinary, expires }: 
 
 function withNamedFields(text: string, origin: Origin, served: Metadata): { origin: Origin; metadata: Metadata } {
   const fields = text.split('/').map((field) => field.split(':'))
-  const tags = fields.flatMap(([kind, name = '', value = '']) =>
-    kind === 't' ? [[decodeURIComponent(name), decodeURIComponent(value)] as const] : [],
-  )
-  const blanks = fields.flatMap(([kind, name = '']) => (kind === 'n' ? [[decodeURIComponent(name), ''] as const] : []))
-  const metadata = { ...Object.fromEntries(blanks), ...served }
+  const pairsOf = (wanted: string): [string, string][] =>
+    fields.flatMap(([kind, name = '', value = '']) =>
+      kind === wanted ? [[decodeURIComponent(name), decodeURIComponent(value)]] : [],
+    )
+  const tags = pairsOf('t')
+  const metadata = { ...Object.fromEntries(pairsOf('n')), ...served }
   const md5 = fields.find(([kind]) => kind === 'm')?.[1]
   const expires = fields.find(([kind]) => kind === 'x')?.[1]
   const decoded = ([name, value]: [string, string]) => [name, textOfEncodedWords(value)] as const
@@ -77,7 +84,8 @@ export function withOrigin(metadata: Metadata, origin: Origin): Metadata {
   const encryption = isEncrypted === undefined ? undefined : isEncrypted ? 'e' : 'p'
   const fields = [1, modifiedMs, size, uriEncode(versionId), uriEncode(etag), storageClass, encryption]
   fields.push(...namedFields(metadata, origin))
-  return { ...metadata, [originEntry]: fields.filter((field) => field !== undefined).join('/') }
+  const sent = Object.entries(metadata).filter(([name]) => !isInstruction(name))
+  return { ...Object.fromEntries(sent), [originEntry]: fields.filter((field) => field !== undefined).join('/') }
 }
 
 /**

@@ -11,7 +11,7 @@ import type { FeedConfig } from '../sdk/api/replication/change-types.ts'
 import { plural, showBytes, showSeconds, showTime } from './format.ts'
 
 export const minioCompatibleEffects =
-  'the key /a names a, an ACL such as public-read is accepted with an upload and grants nothing, and anonymous reads take response-content-disposition'
+  'the key /a names a, an ACL such as public-read is accepted with an upload and grants nothing, anonymous reads take response-content-disposition, and a forced delete removes all versions'
 
 export function describeLock({ defaultRetention: retention }: ObjectLockConfig): string {
   if (retention === undefined) return 'on, without a default retention'

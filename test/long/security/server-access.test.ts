@@ -61,7 +61,8 @@ describe('real processes: access on a server', () => {
       access.users.add('ann', { policies: ['admin'], expiresMs: Date.now() + 10_000 }),
     )
     const ann = await connect({ meta: [`${one.host}:${one.port}`], ca: caOf(one), credentials })
-    await ann.admin.tokens.create().finally(() => ann.close())
+    await ann.admin.tokens.create()
+    await ann.close()
     await until('the token has ended', async () => /revoked.*ann/.test(await one.ok('token ls')))
     await one.stop()
   })
@@ -72,7 +73,8 @@ describe('real processes: access on a server', () => {
     await one.start(['--init', '--single'])
     const credentials = await one.withStore(({ access }) => access.users.add('ann', { policies: ['admin'] }))
     const ann = await connect({ meta: [`${one.host}:${one.port}`], ca: caOf(one), credentials })
-    const { id } = await ann.admin.tokens.create().finally(() => ann.close())
+    const { id } = await ann.admin.tokens.create()
+    await ann.close()
     await one.stop()
     one.build = cliPath
     await one.start()

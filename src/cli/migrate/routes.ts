@@ -51,7 +51,15 @@ export async function chooseRoutes(
   const { credentials, region } = readAwsKey(flags.awsProfile, environmentOf(run.surroundings))
   const ca = flags.remoteCa === undefined ? undefined : pemText(flags.remoteCa)
   const restore = flags.restore === undefined ? undefined : flags.restore ? 'versions' : 'no'
-  const source: Route['source'] = { origin: url.origin, bucket: url.bucket, prefix: url.prefix || undefined, region, ca, restore }
+  const source: Route['source'] = {
+    origin: url.origin,
+    bucket: url.bucket,
+    prefix: url.prefix || undefined,
+    region,
+    ca,
+    restore,
+    isDeclaredCopy: flags.restore,
+  }
   if (flags.all !== true) return [{ source, credentials, bucket: bucket ?? url.bucket }]
   const names = await sourceBuckets(operator, { source, credentials })
   if (names.length === 0)

@@ -15,6 +15,8 @@ export interface MigrationSource extends S3Endpoint {
   readonly prefix?: string | undefined
   /** Undefined: it is an ordinary bucket, unless a pass finds a copy in it. */
   readonly restore?: Restore | undefined
+  /** The operator has said that it is an off-site copy. Otherwise the objects that no rule wrote keep their locks. */
+  readonly isDeclaredCopy?: boolean | undefined
 }
 
 export interface MigrationRequest {

@@ -62,6 +62,7 @@ class MigrationRun {
             reader,
             bucket: spec.source.bucket,
             restore: spec.source.restore,
+            isDeclaredCopy: spec.source.isDeclaredCopy,
             isOffSiteCopy: this.#state.isOffSiteCopy,
             hasDirectoryOrder: this.#state.hasDirectoryOrder,
             signal: own,

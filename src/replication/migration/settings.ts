@@ -22,8 +22,8 @@ export interface Refused {
 async function lossesOfRestore(source: Source): Promise<Loss[]> {
   const losses: Loss[] = [
     {
-      what: 'bucket settings and locks',
-      why: 'the source holds an off-site copy, which does not have those of the original: set them again. If it is no off-site copy, start with --no-restore',
+      what: 'all bucket settings, such as the policy, expiry and default retention, and the locks of copies',
+      why: 'the source holds an off-site copy, which does not have those of the original: set them again. Without --restore, its other objects keep the locks that the key may read. If applications use the source itself, start with --no-restore',
     },
   ]
   if (source.restore === 'current') {

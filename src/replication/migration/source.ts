@@ -47,6 +47,7 @@ export interface SourceParts extends SourceTraits {
   readonly bucket: string
   /** It implies `isOffSiteCopy`. With that set to false, a copy is listed without reading its metadata. */
   readonly restore?: Restore | undefined
+  readonly isDeclaredCopy?: boolean | undefined
   readonly signal: AbortSignal
 }
 
@@ -83,6 +84,7 @@ export class Source {
   /** False once the store has said that it has no tags. */
   #hasTags = true
   #hasLatePrefixes = false
+  #lockSetting: SourceSettings | undefined
   #isMinio: Promise<boolean> | undefined
 
   constructor(parts: SourceParts) {
@@ -324,8 +326,13 @@ export class Source {
       throw new SourceError('CHANGED', `the source lists ${entry.size} bytes, but has ${head.size}`)
     const facts = await this.facts(entry, head)
     const tags = facts.tags ?? (head.tagCount === undefined ? await this.#tags(entry) : undefined)
-    if (this.restore !== undefined) return { ...facts, tags }
-    if (!hasLocks) return { ...facts, tags, retention: head.retention, legalHold: head.legalHold }
+    if (this.restore !== undefined) {
+      // One copy may have strayed into a bucket whose other objects depend on their locks.
+      if (entry.isIdentified || this.#parts.isDeclaredCopy) return { ...facts, tags }
+      this.#lockSetting ??= await this.settings(['object-lock'])
+    }
+    if (!hasLocks && this.#lockSetting?.['object-lock']?.state !== 'set')
+      return { ...facts, tags, retention: head.retention, legalHold: head.legalHold }
     const name = nameOf(entry)
     const retention = head.retention ?? valueOf(await reader.retention(bucket, name, { signal }).catch(this.#fail))
     const legalHold = head.legalHold ?? valueOf(await reader.legalHold(bucket, name, { signal }).catch(this.#fail))

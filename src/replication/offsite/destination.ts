@@ -69,6 +69,7 @@ export class Destination {
   /** The prefix of the rule, within which a key with narrow rights may list and write. */
   readonly within: string
   #checking: Promise<void> | undefined
+  #dropsFirstSlash: boolean | undefined
   #isMinio: boolean | undefined
   /** Whether the store takes `//` and `\` for `/`. */
   readonly #isSlash = new Map<string, boolean>()
@@ -174,7 +175,9 @@ export class Destination {
    */
   async checkName(key: string, options: CallOptions): Promise<void> {
     const name = this.spec.prefix + key
-    if (await this.#takesForSlash(`/${name}`, '//', options)) throw new AmbiguousKey(droppedSegments)
+    if (await this.#takesForSlash(name, '//', options)) throw new AmbiguousKey(droppedSegments)
+    if (name.startsWith('/') && (this.#dropsFirstSlash ??= await this.#isSameName(name, name.slice(1), options)))
+      throw new AmbiguousKey(droppedSegments)
     if (await this.#takesForSlash(name, '\\', options)) throw new AmbiguousKey(changedBackslash)
   }
 
@@ -246,7 +249,7 @@ export class Destination {
     options: CallOptions,
     meanwhile?: (name: string) => Promise<void>,
   ): Promise<boolean> {
-    const upload = await this.#beginProbe('', encrypts, options)
+    const upload = await this.#beginProbe(this.#probeName(), encrypts, options)
     try {
       await meanwhile?.(upload.key)
       return (await this.writer.putPart(upload, 1, probeBody, options)).encryption !== undefined
@@ -266,28 +269,27 @@ export class Destination {
     this.#connection.close()
   }
 
-  #beginProbe(suffix: string, encrypts: boolean, options: CallOptions): Promise<Upload> {
-    const { bucket, prefix } = this.spec
-    const name = `${prefix}${this.within}holdfast-probe-${toHex(this.#connection.env.entropy.bytes(8))}${suffix}`
-    return this.writer.beginUpload(bucket, name, { contentType: '', metadata: {}, encrypts }, options)
+  #probeName(): string {
+    return `${this.spec.prefix}${this.within}holdfast-probe-${toHex(this.env.entropy.bytes(8))}`
+  }
+
+  #beginProbe(name: string, encrypts: boolean, options: CallOptions): Promise<Upload> {
+    return this.writer.beginUpload(this.spec.bucket, name, { contentType: '', metadata: {}, encrypts }, options)
   }
 
   async #takesForSlash(name: string, separator: string, options: CallOptions): Promise<boolean> {
     if (!name.includes(separator)) return false
-    if (!this.#isSlash.has(separator)) this.#isSlash.set(separator, await this.#probeSeparator(separator, options))
+    const probe = this.#probeName()
+    if (!this.#isSlash.has(separator))
+      this.#isSlash.set(separator, await this.#isSameName(`${probe}${separator}x`, `${probe}/x`, options))
     return this.#isSlash.get(separator) === true
   }
 
   /** Begins an upload such as `a//b`, and sends its part to `a/b`. A store that keeps the names apart knows no such upload. */
-  async #probeSeparator(separator: string, options: CallOptions): Promise<boolean> {
-    const upload = await this.#beginProbe(`${separator}x`, (await this.encryption(options)) === 'on-request', options)
+  async #isSameName(name: string, other: string, options: CallOptions): Promise<boolean> {
+    const upload = await this.#beginProbe(name, (await this.encryption(options)) === 'on-request', options)
     try {
-      await this.writer.putPart(
-        { ...upload, key: `${upload.key.slice(0, -separator.length - 1)}/x` },
-        1,
-        probeBody,
-        options,
-      )
+      await this.writer.putPart({ ...upload, key: other }, 1, probeBody, options)
       return true
     } catch (error) {
       if (isStoreError(error) && error.code === 'NOT_FOUND') return false

@@ -162,7 +162,7 @@ export async function tryRestore(trial: Trial): Promise<void> {
     await withPool(destination.env.clock, { size: migrationLimits.concurrencyDefault, signal }, async (pool) => {
       const parts = { reader: destination.rootedReader, bucket: destination.spec.bucket, signal: pool.signal }
       const restore = await findRestore((one) => new Source({ ...parts, restore: one }), true)
-      await new TrialRun(trial, pool, { ...parts, restore, hasDirectoryOrder: true }).run()
+      await new TrialRun(trial, pool, { ...parts, restore, isDeclaredCopy: true, hasDirectoryOrder: true }).run()
     })
   } catch (error) {
     if (!(error instanceof SourceError) || error.retryable) throw error

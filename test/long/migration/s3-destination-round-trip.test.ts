@@ -190,5 +190,15 @@ describe('the round trip through an S3 store', function () {
   })
 
   requires('weed').describe('SeaweedFS', () => roundTrips('weed', startSeaweedfs, ['plain', 'versioned']))
-  requires('garage').describe('Garage', () => roundTrips('garage', startGarage, ['plain']))
+  requires('garage').describe('Garage', () => {
+    roundTrips('garage', startGarage, ['plain'])
+
+    it('writes nothing for a key whose leading slash it drops', async () => {
+      await createFar(peer, 'slash', 'plain')
+      await add(peer, 'slash', 'slash')
+      await site.store.put('slash', '/lead', 'x')
+      expect(await settle('slash')).to.deep.equal(['/lead'])
+      expect(await verify('slash')).to.deep.equal(['/lead'])
+    })
+  })
 })

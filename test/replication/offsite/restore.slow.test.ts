@@ -156,12 +156,24 @@ describe('a restore from an off-site copy', () => {
     }),
   )
 
+  it(
+    'takes no lock of other objects with --restore, also after another start',
+    onRig(async (rig) => {
+      giveSettings(rig)
+      rig.put('other')
+      await rig.pass({ source: { ...rig.route.source, restore: 'versions', isDeclaredCopy: true } })
+      await rig.pass()
+      await rig.finish()
+      expect((await rig.store.buckets.get(rig.bucket)).config.objectLock).to.equal(undefined)
+    }),
+  )
+
   for (const [when, pageSize] of [
     ['at the start', 1000],
     ['during the pass', 1],
   ] as const) {
     it(
-      `takes no lock or expiry if it finds a copy of 0.4 among other objects ${when}`,
+      `takes no settings, and only the locks of other objects, if it finds a copy of 0.4 among them ${when}`,
       onRig(async (rig) => {
         giveSettings(rig)
         rig.s3.pageSize = pageSize
@@ -169,10 +181,15 @@ describe('a restore from an off-site copy', () => {
         rig.put('z', 'copy', { headers: oldOrigin })
         await rig.pass()
         const { settings, proof } = await rig.finish()
-        expect([settings, proof.tally.locked, proof.tally.versions]).to.deep.equal([[], 0, 26])
+        expect([settings, proof.tally.locked, proof.tally.versions]).to.deep.equal([[], 25, 26])
         expect(await rig.store.head(rig.bucket, 'z')).to.include({ modifiedMs: 1000, encryption: 'cluster' })
         const { config } = await rig.store.buckets.get(rig.bucket)
-        expect([config.lifecycle, config.objectLock]).to.deep.equal([undefined, pageSize === 1 ? {} : undefined])
+        expect([config.lifecycle, config.objectLock]).to.deep.equal([undefined, {}])
+        expect(
+          [await rig.store.head(rig.bucket, 'other1'), await rig.store.head(rig.bucket, 'z')].map(
+            ({ legalHold }) => legalHold === true,
+          ),
+        ).to.deep.equal([true, false])
       }),
     )
   }

@@ -29,7 +29,17 @@ export function withSource<T>(
   work: (open: (options?: Partial<SourceParts>) => Source) => Promise<T>,
 ): Promise<T> {
   return withReader(env, source, credentials, (reader) =>
-    work((options) => new Source({ reader, bucket: source.bucket, restore: source.restore, signal, ...options })),
+    work(
+      (options) =>
+        new Source({
+          reader,
+          bucket: source.bucket,
+          restore: source.restore,
+          isDeclaredCopy: source.isDeclaredCopy,
+          signal,
+          ...options,
+        }),
+    ),
   )
 }
 

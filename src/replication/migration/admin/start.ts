@@ -66,7 +66,8 @@ async function restart(operator: Operator, job: Job, wanted: NewMigration): Prom
     const advice = `run "holdfast migrate finish ${job.bucket}" again`
     throw new StoreError('CONDITION_FAILED', `the migration of ${job.bucket} is being finished: ${advice}`)
   }
-  const { source, concurrency = spec.concurrency, intervalMs = spec.intervalMs } = wanted
+  const source = { ...wanted.source, isDeclaredCopy: wanted.source.isDeclaredCopy ?? spec.source.isDeclaredCopy }
+  const { concurrency = spec.concurrency, intervalMs = spec.intervalMs } = wanted
   const request = { number: spec.request.number + 1, kind: 'pass' } as const
   const secret = JSON.stringify(wanted.credentials)
   const isOfAll = wanted.isOfAll ?? spec.isOfAll

@@ -6,6 +6,7 @@ import { nullVersionId } from '../../../model/objects/attributes.ts'
 import type { Pass, Tally } from '../../../model/replication/migration.ts'
 import { nextSequence } from '../../../model/replication/sequence.ts'
 import { allFields, stampChange, stampsOf } from '../../../model/replication/stamps.ts'
+import { applyFirst } from '../settings.ts'
 import { attempt, type AttemptParts } from './attempts.ts'
 import type { Missing, Present, Step, Unlisted } from './compare.ts'
 import { type CopyParts, copyVersion, removeCopy } from './copy.ts'
@@ -66,6 +67,8 @@ async function prove(parts: StepParts, step: Present): Promise<Result> {
   if (aspects.includes('metadata') || aspects.includes('encryption')) {
     return copy(parts, { kind: 'missing', entry: step.entry, sequence: step.copy.sequence, outdated: step.copy })
   }
+  if (aspects.includes('lock') && isLocked(facts) && parts.source.restore !== undefined)
+    await applyFirst(parts.destination, { objectLock: {} }, parts.signal)
   if (aspects.length > 0) await update(parts, step, facts)
   return { updated: Number(aspects.length > 0), locked: Number(isLocked(facts)) }
 }

@@ -80,7 +80,10 @@ export class Sessions {
       // A cluster that does not check keys would let any text log in.
       if (identity.kind !== 'user') throw new StoreError('UNAUTHENTICATED', 'the cluster did not accept the access key')
       this.#closed.signal.throwIfAborted()
-      return this.#add(new Caller(store, identity, this.#everyMs, { ...key, browser }, this.#options.remotes), formatRelayed(browser))
+      return this.#add(
+        new Caller(store, identity, this.#everyMs, { ...key, browser }, this.#options.remotes),
+        formatRelayed(browser),
+      )
     } catch (error) {
       await store?.close()
       throw error

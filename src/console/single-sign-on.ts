@@ -46,7 +46,12 @@ export class SingleSignOn {
     return { ticket, url }
   }
 
-  async finish(origin: string, ticket: string, { query: callback, signal }: WebRequest, client: RelayedClient): Promise<RoleSession> {
+  async finish(
+    origin: string,
+    ticket: string,
+    { query: callback, signal }: WebRequest,
+    client: RelayedClient,
+  ): Promise<RoleSession> {
     const { provider, role, connect } = this.#options
     const attempt = this.#attemptOf(origin, ticket)
     const [given, expected] = [Buffer.from(callback.get('state') ?? ''), Buffer.from(attempt.state)]
@@ -62,7 +67,13 @@ export class SingleSignOn {
       const store = await connect()
       try {
         const durationSeconds = roleLimits.sessionSecondsMax
-        return await store.access.roles.exchange(token, { role, durationSeconds, client, signal, timeoutMs: exchangeMs })
+        return await store.access.roles.exchange(token, {
+          role,
+          durationSeconds,
+          client,
+          signal,
+          timeoutMs: exchangeMs,
+        })
       } finally {
         await store.close()
       }

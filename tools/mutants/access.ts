@@ -59,7 +59,10 @@ export const access: readonly Mutant[] = [
   ]),
   mutant('deny: a tag in another case evades it', forbids, denies, ['name.toLowerCase() === wanted', 'name === key']),
   mutant('deny: another spelling of a value evades it', forbids, denies, ['effect?.aliases', 'undefined']),
-  mutant("deny: the console hides the browser's address", 'meta/access/authenticate.js', identity, ['[ofBrowser, own]', '[own]']),
+  mutant("deny: the console hides the browser's address", 'meta/access/authenticate.js', identity, [
+    '[ofBrowser, own]',
+    '[own]',
+  ]),
   mutant('deny: a lifecycle rule evades it', 'core/auth/deny/setting-effects.js', denies, [
     'rule.enabled && !kept',
     'false && !kept',

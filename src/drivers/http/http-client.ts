@@ -107,11 +107,14 @@ export const openHttpClient: OpenHttpClient = ({ ca, stallMs }) => {
       const headers = framing ? { ...given.headers, ...framing } : given.headers
       const route = routes.get(origin) ?? new HttpRoute(origin, { ca })
       routes.set(origin, route)
-      return await route.send({ method, path, headers, isRepeatable: method === 'GET' || method === 'HEAD' }, (request) => {
-        const response = exchange(request, stallMs, signal)
-        sendBody(request, body ?? [], asksFirst)
-        return response
-      })
+      return await route.send(
+        { method, path, headers, isRepeatable: method === 'GET' || method === 'HEAD' },
+        (request) => {
+          const response = exchange(request, stallMs, signal)
+          sendBody(request, body ?? [], asksFirst)
+          return response
+        },
+      )
     },
     close: () => {
       for (const route of routes.values()) route.close()

@@ -36,7 +36,15 @@ type Exchange<T> = (request: ClientRequest) => Promise<T>
 
 /** The timeout is below the 5 s after which many servers close an idle connection. */
 const agentOptions = { keepAlive: true, timeout: 4000 }
-const privateNetworks = ['10.0.0.0/8', '100.64.0.0/10', '127.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', '::1', 'fc00::/7']
+const privateNetworks = [
+  '10.0.0.0/8',
+  '100.64.0.0/10',
+  '127.0.0.0/8',
+  '172.16.0.0/12',
+  '192.168.0.0/16',
+  '::1',
+  'fc00::/7',
+]
 /** Below the time limit of every caller. */
 const silenceMs = 4000
 const directCheckMs = 2000
@@ -126,11 +134,16 @@ export class HttpRoute {
     try {
       return await new Promise<T>((resolve, reject) => {
         // A request that waits for its socket does not report an abort.
-        if (given.signal) sent.once('close', onAbort(given.signal, () => reject(new StoreError('TIMEOUT', 'no answer in time'))))
+        if (given.signal)
+          sent.once(
+            'close',
+            onAbort(given.signal, () => reject(new StoreError('TIMEOUT', 'no answer in time'))),
+          )
         sent.once('socket', () => (isConnected = true)).once('error', () => (hasFailed ||= !isConnected))
         sent.once('response', (response) => {
           hasFailed = isPlain && isErrorPage(response)
-          if (hasFailed) reject(proxyRefusal(response.statusCode, Number(response.statusCode) < 500 ? 'definite' : 'unknown'))
+          if (hasFailed)
+            reject(proxyRefusal(response.statusCode, Number(response.statusCode) < 500 ? 'definite' : 'unknown'))
         })
         exchange(sent).then(resolve, reject)
       })
@@ -161,7 +174,10 @@ export class HttpRoute {
       if (directOrigins.size >= directOriginsMax) directOrigins.clear()
       directOrigins.set(this.#target.origin, performance.now() + directMs)
       const log = createJsonLog({ level: 'warn' })
-      log.warn('the proxy failed for a private host, which is reached directly', { host: this.#target.host, error: message })
+      log.warn('the proxy failed for a private host, which is reached directly', {
+        host: this.#target.host,
+        error: message,
+      })
       return true
     }
     this.#checking ??= check().finally(() => (this.#checking = undefined))

@@ -59,13 +59,19 @@ function isLoopback(host: string): boolean {
 }
 
 /** Undefined for a direct connection. `onUnusable` gets the name of a variable that names no HTTP proxy. */
-export function proxyFor(target: URL, variables: Variables, onUnusable: (variable: string) => void): HttpProxy | undefined {
+export function proxyFor(
+  target: URL,
+  variables: Variables,
+  onUnusable: (variable: string) => void,
+): HttpProxy | undefined {
   const read = (lower: string): [name: string, value: string] => {
     const name = variables[lower]?.trim() ? lower : lower.toUpperCase()
     return [name, variables[name]?.trim() ?? '']
   }
   const [variable, text] = read(target.protocol === 'https:' ? 'https_proxy' : 'http_proxy')
-  const excluded = read('no_proxy')[1].toLowerCase().split(/[\s,]+/)
+  const excluded = read('no_proxy')[1]
+    .toLowerCase()
+    .split(/[\s,]+/)
   if (text === '' || excluded.some((entry) => isExcluded(target, entry))) return undefined
   const proxy = parseProxy(variable, text)
   if (proxy === undefined) onUnusable(variable)

@@ -64,7 +64,8 @@ export function variablesOf(environment: Environment, serverPid: number): { show
   ]
   const [shown, secrets] = [new Set<string>(), [] as string[]]
   for (const assignment of assignments) {
-    const [, name = '', , value = ''] = /^((?:HOLDFAST|OTEL|NODE|UV)_\w+|(?:HTTPS?|NO)_PROXY|(?:https?|no)_proxy)=(["']?)(.*)\2$/s.exec(assignment) ?? []
+    const [, name = '', , value = ''] =
+      /^((?:HOLDFAST|OTEL|NODE|UV)_\w+|(?:HTTPS?|NO)_PROXY|(?:https?|no)_proxy)=(["']?)(.*)\2$/s.exec(assignment) ?? []
     if (name === '') continue
     if (secretName.test(name) && !name.endsWith('_FILE')) secrets.push(value)
     const isPlain = !secretName.test(name) && /^([\d.]{1,12}[a-z%/]{0,5}|on|off|true|false)$/i.test(value)

@@ -33,7 +33,10 @@ async function transmit(
   try {
     const status = await poster.post({ 'content-type': type, 'user-agent': 'holdfast' }, utf8(body), signal)
     const isDelivered = status >= 200 && status < 300
-    return { isDelivered, error: isDelivered ? '' : `the receiver answered with HTTP status ${status}${poster.via ?? ''}` }
+    return {
+      isDelivered,
+      error: isDelivered ? '' : `the receiver answered with HTTP status ${status}${poster.via ?? ''}`,
+    }
   } catch (error) {
     if (signal.aborted) return { isDelivered: false, error: `${noAnswer}${poster.via ?? ''}`.slice(0, errorLengthMax) }
     throw error

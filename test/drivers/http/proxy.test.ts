@@ -29,13 +29,30 @@ describe('the proxy variables', () => {
   })
 
   it('exclude loopback, domains, ports, addresses and networks', () => {
-    const variables = { HTTP_PROXY: 'a:1', no_proxy: 'One.test, .two.test,*.three.test,,four:81 10.0.0.0/8,fd00::1,[fd00::2]:81,0.1' }
+    const variables = {
+      HTTP_PROXY: 'a:1',
+      no_proxy: 'One.test, .two.test,*.three.test,,four:81 10.0.0.0/8,fd00::1,[fd00::2]:81,0.1',
+    }
     const isDirect = (host: string): boolean => chosen(`http://${host}`, variables) === undefined
-    const direct = ['one.test', 'a.one.test.', 'two.test', 'a.three.test', 'four:81', '10.1.2.3', '[fd00::1]', '[fd00::2]:81']
+    const direct = [
+      'one.test',
+      'a.one.test.',
+      'two.test',
+      'a.three.test',
+      'four:81',
+      '10.1.2.3',
+      '[fd00::1]',
+      '[fd00::2]:81',
+    ]
     expect([...direct, 'localhost', '127.0.0.2', '[::1]'].filter((host) => !isDirect(host))).to.deep.equal([])
     expect(['none.test', 'four', '11.0.0.1', '[fd00::2]'].filter(isDirect)).to.deep.equal([])
     expect(chosen('http://far', { HTTP_PROXY: 'a:1', NO_PROXY: '*' })).to.equal(undefined)
-    expect(['172.31.0.1', '172.32.0.1', 'fd00::1', '2001:db8::1'].map(isPrivateAddress)).to.deep.equal([true, false, true, false])
+    expect(['172.31.0.1', '172.32.0.1', 'fd00::1', '2001:db8::1'].map(isPrivateAddress)).to.deep.equal([
+      true,
+      false,
+      true,
+      false,
+    ])
   })
 })
 
@@ -81,7 +98,11 @@ describe('requests through a proxy', () => {
     proxied.push(url)
     return headers['proxy-authorization'] === `Basic ${btoa('me:p@ss')}`
   }
-  const failureOf = (call: Promise<unknown>): Promise<string> => call.then(() => 'no error', ({ message }: Error) => message)
+  const failureOf = (call: Promise<unknown>): Promise<string> =>
+    call.then(
+      () => 'no error',
+      ({ message }: Error) => message,
+    )
 
   beforeEach(async () => {
     const issued = await (await testAuthority()).issue('gateway', 'g1', { hosts: ['far.invalid', '127.0.0.1'] })
@@ -91,7 +112,11 @@ describe('requests through a proxy', () => {
     }
     const proxy = createServer((incoming, response) => {
       if (!admits(incoming)) return void response.writeHead(407).end()
-      const { method, url = '', headers: { host } } = incoming
+      const {
+        method,
+        url = '',
+        headers: { host },
+      } = incoming
       const options = { host: '127.0.0.1', port: ports.http, method, path: new URL(url).pathname, headers: { host } }
       incoming.pipe(request(options, (answer) => answer.pipe(response)))
     }).on('connect', (incoming: IncomingMessage, near: Socket) => {
@@ -137,7 +162,10 @@ describe('requests through a proxy', () => {
     const expectAll = async (cause: string, scheme = 'https'): Promise<void> => {
       for (const client of Object.values(clients).slice(0, scheme === 'https' ? 4 : 2)) {
         const message = await failureOf(client(`${scheme}://${address}`))
-        expect(message).to.include(`proxy http://127.0.0.1:${ports.proxy} (`).and.include(cause).and.not.include('hidden')
+        expect(message)
+          .to.include(`proxy http://127.0.0.1:${ports.proxy} (`)
+          .and.include(cause)
+          .and.not.include('hidden')
       }
     }
     await expectAll('ERR_TLS_CERT_ALTNAME_INVALID')

@@ -160,7 +160,9 @@ describe('the passes of a migration', () => {
       rig.requests.length = 0
       rig.replicator.start()
       expect(await passing).to.include({ versions: 1300 })
-      const marker = rig.requests.find(({ query }) => query.has('versions') && !query.has('max-keys'))?.query.get('version-id-marker')
+      const marker = rig.requests
+        .find(({ query }) => query.has('versions') && !query.has('max-keys'))
+        ?.query.get('version-id-marker')
       expect(marker).to.equal(rig.source.versionsOf('key')[999]?.versionId)
       await rig.checkEqual()
     }),

@@ -25,7 +25,10 @@ export const webIdentity: readonly Mutant[] = [
   mutant('sts: any audience is accepted', claims, tokens, ['audiences.includes(audience)', 'true']),
   mutant('sts: an expired token is accepted', claims, tokens, ['nowMs >= expiresMs', 'false']),
   mutant('sts: a future token is accepted', claims, tokens, ['nowMs + clockSkewMs < startsMs', 'false']),
-  mutant('sts: an incomplete list of groups is accepted', claims, tokens, ['if (isLeftOut(claims, path))', 'if (false)']),
+  mutant('sts: an incomplete list of groups is accepted', claims, tokens, [
+    'if (isLeftOut(claims, path))',
+    'if (false)',
+  ]),
   mutant('sts: an omitted claim counts as absent', 'core/auth/identity/omitted-claims.js', tokens, [
     'omitted === undefined',
     'true',

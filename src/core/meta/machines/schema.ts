@@ -94,7 +94,8 @@ export type TokenCreator = TypeOf<typeof tokenCreator>
 
 /** The oldest token first. They are void in any other incarnation of the cluster. */
 export const tokensRecord = trailing(struct({ incarnation: uint, tokens: list(tokenRecord) }), {
- creators: list(struct({ id: text, creator: tokenCreator })) })
+  creators: list(struct({ id: text, creator: tokenCreator })),
+})
 
 const authorityFields = {
   /** PEM. */

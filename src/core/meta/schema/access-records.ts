@@ -1,6 +1,18 @@
 /** The records of cluster version 3: users, access keys, policies and security settings (keys.ts has their keys). */
 
-import { bool, bytes, fixed, list, oneOf, struct, text, trailing, type TypeOf, uint, union } from '../../../base/schema.ts'
+import {
+  bool,
+  bytes,
+  fixed,
+  list,
+  oneOf,
+  struct,
+  text,
+  trailing,
+  type TypeOf,
+  uint,
+  union,
+} from '../../../base/schema.ts'
 import { grantLevels } from '../../../model/access/rules.ts'
 import { nodeRoles } from '../../../model/access/security.ts'
 import { ringRecord } from '../keys/schema.ts'
@@ -81,10 +93,10 @@ export type RoleLogin = TypeOf<typeof roleLogin>
 
 /** The key or login with which a session or a join token ends. */
 export const credentialParent = union({
-      /** An id can be imported again. The time and the start of the secret's hash tell such keys apart. */
-      key: { tag: 1, body: struct({ id: text, createdMs: uint, hash: fixed(8) }) },
-      role: { tag: 2, body: struct({ login: roleLogin, isConsole: bool }) },
-    })
+  /** An id can be imported again. The time and the start of the secret's hash tell such keys apart. */
+  key: { tag: 1, body: struct({ id: text, createdMs: uint, hash: fixed(8) }) },
+  role: { tag: 2, body: struct({ login: roleLogin, isConsole: bool }) },
+})
 
 /** Cluster version 4. Each is optional. */
 export const keyDetails = {

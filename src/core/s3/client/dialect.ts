@@ -75,7 +75,11 @@ export class Dialect {
     const generation = id === undefined ? undefined : generationNamed(String(id))
     const versionId = this.#generationsRoot === 'ListBucketResult' ? undefined : generation
     // GCS compresses nothing, so accepting gzip always gives the stored bytes.
-    return { ...sent, acceptsGzip: readsObject(sent), ...(generation && { query: { ...sent.query, versionId, generation } }) }
+    return {
+      ...sent,
+      acceptsGzip: readsObject(sent),
+      ...(generation && { query: { ...sent.query, versionId, generation } }),
+    }
   }
 
   /** The sets of extras to leave out, in turn, after the store has refused `sent`. An answer to a HEAD names no cause. */

@@ -13,7 +13,10 @@ import { notImplemented } from './refusals.ts'
 const route = /^\/minio\/(?:(admin|kms)\/v\d+\/|v2\/metrics\/|metrics\/v3|prometheus\/metrics)/
 const adminClient = /madmin|minio-(py|java)/
 
-export function withoutMinioAdmin(s3: RawWebHandler, { store, site }: Pick<HealthParts, 'store' | 'site'>): RawWebHandler {
+export function withoutMinioAdmin(
+  s3: RawWebHandler,
+  { store, site }: Pick<HealthParts, 'store' | 'site'>,
+): RawWebHandler {
   const hasBucket = (): Promise<boolean> =>
     store.buckets.get('minio').then(Boolean, (error: unknown) => !isStoreError(error) || error.code !== 'NOT_FOUND')
   const answer = async (request: RawWebRequest, isAdmin: boolean): ReturnType<RawWebHandler> => {

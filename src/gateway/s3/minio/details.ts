@@ -64,7 +64,10 @@ export async function detailsOf(call: S3Call, versions: readonly Version[]): Pro
 export function detailsXml({ metadata, tags }: Details): Xml[] {
   const named = metadata && Object.entries(metadata).filter(([name]) => /^[a-z][\w.-]*$/i.test(name))
   return [
-    element('UserMetadata', named?.map(([name, value]) => readableElement(name, value))),
+    element(
+      'UserMetadata',
+      named?.map(([name, value]) => readableElement(name, value)),
+    ),
     element('UserTags', tags && new URLSearchParams(tags).toString()),
   ]
 }

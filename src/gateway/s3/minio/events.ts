@@ -60,6 +60,11 @@ function recordOf(region: string, change: Change, { metadata }: Details = {}): o
 /** One line of JSON for each selected change. */
 export async function eventLines(call: S3Call, filter: NotificationRule, changes: readonly Change[]): Promise<string> {
   const selected = changes.filter((change) => selects(filter, nameOf(change), change.key))
-  const details = await detailsOf(call, selected.map((change) => ({ ...change, isDeleteMarker: change.kind !== 'put' })))
-  return selected.map((change, at) => `${JSON.stringify({ Records: [recordOf(call.region, change, details[at])] })}\n`).join('')
+  const details = await detailsOf(
+    call,
+    selected.map((change) => ({ ...change, isDeleteMarker: change.kind !== 'put' })),
+  )
+  return selected
+    .map((change, at) => `${JSON.stringify({ Records: [recordOf(call.region, change, details[at])] })}\n`)
+    .join('')
 }

@@ -80,7 +80,10 @@ function shared<T>(clock: Clock, ageMs: number, load: () => Promise<T>): () => P
   }
 }
 
-export function withMinioHealth(s3: RawWebHandler, { clock, store, access, site, isReady }: HealthParts): RawWebHandler {
+export function withMinioHealth(
+  s3: RawWebHandler,
+  { clock, store, access, site, isReady }: HealthParts,
+): RawWebHandler {
   const statusOf = shared(clock, statusAgeMs, () => store.admin.status({ timeoutMs: statusMs, adaptiveTimeout: true }))
   const problemOf = async (probe: Probe): Promise<string | undefined> => {
     if (probe.name === 'live') return undefined
@@ -91,7 +94,9 @@ export function withMinioHealth(s3: RawWebHandler, { clock, store, access, site,
   }
   const limits = { timeoutMs: lookupMs }
   // A lookup by name would log a failure for each probe.
-  const isListed = shared(clock, listAgeMs, async () => (await store.buckets.list(limits)).some(({ name }) => name === 'minio'))
+  const isListed = shared(clock, listAgeMs, async () =>
+    (await store.buckets.list(limits)).some(({ name }) => name === 'minio'),
+  )
   const isObject = async ({ key }: Probe): Promise<boolean> => {
     if (!isReady() || !(access.knowsBucket('minio') || (await isListed()))) return false
     const page = await store.listPage('minio', { ...limits, prefix: key, limit: 1 }).catch(() => undefined)

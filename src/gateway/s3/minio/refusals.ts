@@ -29,7 +29,8 @@ export function isSet(value: string | undefined): boolean {
 
 function checkParameters({ method, key, query }: Request): void {
   if (key !== '') {
-    if (query.has('lambdaArn') && (method === 'GET' || method === 'POST')) throw notImplemented("MinIO's object lambda", 'Transform the object in the application')
+    if (query.has('lambdaArn') && (method === 'GET' || method === 'POST'))
+      throw notImplemented("MinIO's object lambda", 'Transform the object in the application')
     return
   }
   const name = [...query.keys()].find((one) => bucketParameter.test(one))
@@ -49,6 +50,9 @@ export function refuseMinioExtensions(request: Request, headers: HeaderValues): 
   if (key === '') return
   for (const name in headers) {
     if (writeHeader.test(name) && headers[name] !== '')
-      throw notImplemented(`MinIO's header ${name}`, 'Use x-amz-meta-* for metadata, and "holdfast migrate" to keep times and ETags')
+      throw notImplemented(
+        `MinIO's header ${name}`,
+        'Use x-amz-meta-* for metadata, and "holdfast migrate" to keep times and ETags',
+      )
   }
 }

@@ -54,8 +54,7 @@ export async function attempt<T>(
       await source.probe()
       const mayHaveChanged = entry !== undefined && (error.code === 'NOT_FOUND' || error.code === 'CHANGED')
       // The source has just answered, so a listing that fails concerns only this key.
-      if (mayHaveChanged && !(await source.stillLists(entry).catch(assumeListed)))
-        return { kind: 'changed' }
+      if (mayHaveChanged && !(await source.stillLists(entry).catch(assumeListed))) return { kind: 'changed' }
       if (attempts >= (attemptsMax[error.code] ?? 1)) return { kind: 'failed', reason: reasonOf(error) }
       backoff ??= new Backoff(backoffLimits)
       await sleep(env.clock, backoff.next(env.entropy.unit()), signal)

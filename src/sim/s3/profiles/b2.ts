@@ -4,7 +4,17 @@ import { fromUtf8, utf8 } from '../../../base/bytes.ts'
 import type { Answer } from '../answers.ts'
 import { ignoring, type Profile, refusal, subresourceOf } from './profile.ts'
 
-const subresources = ['versions', 'versioning', 'object-lock', 'encryption', 'cors', 'acl', 'uploads', 'retention', 'legal-hold']
+const subresources = [
+  'versions',
+  'versioning',
+  'object-lock',
+  'encryption',
+  'cors',
+  'acl',
+  'uploads',
+  'retention',
+  'legal-hold',
+]
 
 export function b2VersionId(count: number, timeMs: number): string {
   const [file, time] = [count.toString(16).padStart(16, '0'), String(timeMs).padStart(14, '0')]
@@ -28,7 +38,8 @@ export function b2({ refusesHeaders }: { readonly refusesHeaders: boolean }): Pr
       return refusal(400, 'InvalidArgument', `Unsupported header '${unsupported[0]}' received for this API call.`)
     }
     // GetObjectTagging succeeds, and always gives no tags.
-    const isKnown = subresource === undefined || subresources.includes(subresource) || (subresource === 'tagging' && method === 'GET')
+    const isKnown =
+      subresource === undefined || subresources.includes(subresource) || (subresource === 'tagging' && method === 'GET')
     if (!isKnown) return refusal(501, 'NotImplemented', 'the call is not implemented')
     const answer = plain(ignoring(request, ...unsupported, ...(method === 'PUT' ? [] : ['partNumber'])))
     return subresource === 'versions' ? withMarkersFirst(answer) : answer

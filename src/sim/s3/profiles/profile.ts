@@ -31,6 +31,7 @@ export function ignoring(request: MemoryRequest, ...names: readonly string[]): M
 /** Zeros stand for the decompressed bytes. */
 export function transcoded({ method, headers }: MemoryRequest, answer: Answer): Answer {
   const { 'content-encoding': encoding, 'content-range': _range, etag, ...others } = answer.headers ?? {}
-  if (encoding !== 'gzip' || headers['accept-encoding'] === 'gzip' || (method !== 'GET' && method !== 'HEAD')) return answer
+  if (encoding !== 'gzip' || headers['accept-encoding'] === 'gzip' || (method !== 'GET' && method !== 'HEAD'))
+    return answer
   return { status: 200, headers: { ...others, etag: `W/${etag}` }, body: new Uint8Array(100), isChunked: true }
 }

@@ -4,7 +4,12 @@ import { expect } from 'chai'
 import type { GatewayKit } from '../../../support/s3/gateway.ts'
 
 /** Gives every caller, by the bucket's policy, each action on the keys that match its pattern. */
-export async function allow(kit: GatewayKit, bucket: string, patterns: Record<string, string>, Condition?: object): Promise<void> {
+export async function allow(
+  kit: GatewayKit,
+  bucket: string,
+  patterns: Record<string, string>,
+  Condition?: object,
+): Promise<void> {
   const Statement = Object.entries(patterns).map(([Action, pattern]) => {
     return { Effect: 'Allow', Principal: '*', Action, Resource: `arn:aws:s3:::${bucket}${pattern}`, Condition }
   })

@@ -84,7 +84,7 @@ describe('real processes: a cluster of one disk', () => {
     await users.add('root', { credentials, allowShortSecret: true, policies: ['admin'] })
     const add = (secretAccessKey: string) =>
       codeOf(keys.add('root', { credentials: { accessKeyId: 'admin', secretAccessKey }, allowShortSecret: true }))
-    expect([await add('1234567'), await add('1234 5678'), await add('12345678')]).to.deep.equal([
+    expect([await add('1234567'), await add('1'.repeat(1025)), await add('1234 678')]).to.deep.equal([
       'INVALID_ARGUMENT',
       'INVALID_ARGUMENT',
       'none',

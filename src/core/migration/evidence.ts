@@ -50,7 +50,7 @@ function countWarning({ unit, counted, listed, verdict }: CountCheck): string | 
 
 const minioWarning =
   'MinIO can hide keys: no listing shows "report/2025.pdf" while "report" has a version or a delete marker. ' +
-  'Hidden keys are not copied until you create the empty object "report/" at the source. See "holdfast help migrate/hidden-keys".'
+  'Such keys may not be copied. Before you retire the source, search its drives as "holdfast help migrate/hidden-keys" shows.'
 const orderWarning =
   'The source lists in the order of its directories, and can hide the versions of a deleted "dir.txt" beside "dir/".'
 

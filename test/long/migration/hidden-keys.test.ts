@@ -1,5 +1,6 @@
 /** `holdfast migrate` from a MinIO that hides keys below an object or a delete marker. */
 
+import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import {
   CreateBucketCommand,
@@ -51,7 +52,8 @@ for (const drives of [1, 4, 8]) {
       )
       for (const key of ['data', 'report', 'report.txt']) await put(Bucket, key)
       await minio.client.send(new DeleteObjectCommand({ Bucket, Key: 'data' }))
-      for (const key of ['data/part-0', ...hidden.map((name) => `report/${name}`)]) await put(Bucket, key)
+      const covered = ['data/part-0', ...hidden.map((name) => `report/${name}`)]
+      for (const key of covered) await put(Bucket, key)
       expect(await migrate(`plan ${from}`)).to.include('MinIO can hide keys')
       // Only the scanner of a single drive counts hidden keys.
       if (drives === 1) {
@@ -65,8 +67,18 @@ for (const drives of [1, 4, 8]) {
       for (const key of ['data/', 'report/']) await put(Bucket, key)
       await migrate(`start files ${from} --wait`)
       const { equal, evidence, proof } = JSON.parse(await migrate('finish files --json')) as FinishReport
-      expect([equal, evidence?.canHideKeys, proof.tally.versions]).to.deep.equal([true, true, 17])
-      expect(await site.run('cat files/data/part-0')).to.equal('data/part-0')
+      // A folder object reveals only the keys of its own erasure set. MinIO draws the sets anew for each deployment.
+      const isInFirstSet = (key: string) => existsSync(join(site.root, 'minio/drive1', Bucket, key, 'xl.meta'))
+      const reachable = covered.filter((key) => {
+        const object = key.split('/')[0]!
+        const sharesSet = (other: string) => isInFirstSet(other) === isInFirstSet(object)
+        // `report/x` is read by its name.
+        return sharesSet(`${object}__XLDIR__`) || !sharesSet(key) || key === 'report/x'
+      })
+      if (drives < 8) expect(reachable).to.deep.equal(covered)
+      expect([equal, evidence?.canHideKeys]).to.deep.equal([true, true])
+      expect(proof.tally.versions).to.equal(6 + reachable.length)
+      expect(await site.run(`cat files/${reachable[0]}`)).to.equal(reachable[0])
       expect(await onSource(Bucket, (source) => source.canResumeAt({ key: 'report/x1' }))).to.equal(false)
     })
 

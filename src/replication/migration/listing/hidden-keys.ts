@@ -2,7 +2,8 @@
  * Finds the keys that MinIO hides below an object, such as `report/2025.pdf` below `report`.
  *
  * MinIO stores an object as a directory with the file `xl.meta`, and a listing reads nothing else in such a directory.
- * The exception needs the folder object `report/`: a prefix or marker that excludes the name `xl.meta` then shows the rest.
+ * The exception needs the folder object `report/` in the same erasure set. A prefix or marker that excludes the name
+ * `xl.meta` then shows the rest.
  */
 
 import { isStoreError } from '../../../model/errors.ts'

@@ -91,8 +91,13 @@ export class EnrollmentService {
 
   #accept(stream: Stream, context: CallContext): void {
     const { clock } = this.#deps.env
-    const fail = (error: unknown): void =>
-      stream.destroy(asStoreError(withLeader(this.#deps.replicator, error), 'answer a machine'))
+    const fail = (cause: unknown): void => {
+      // A request in flight can find the state closed. The machine must repeat it, and keep the key of a join.
+      const error = this.#isStopped
+        ? new StoreError('UNAVAILABLE', 'this meta node is stopping: ask another one', { cause, outcome: 'unknown' })
+        : withLeader(this.#deps.replicator, cause)
+      stream.destroy(asStoreError(error, 'answer a machine'))
+    }
     const limit = (): Timer =>
       afterAllowingDelay(clock, callerMs, () => fail(new StoreError('TIMEOUT', 'the machine is silent')))
     let timer = limit()

@@ -79,6 +79,7 @@ import { setTime } from './time/set-time.ts'
 import { type DrillCommand, executeDrillCommand, isDrillCommand } from './drills/execute.ts'
 import { type DefaultsCommand, executeDefaultsCommand, isDefaultsCommand } from './defaults/execute.ts'
 import { executeRingCommand, isRingCommand, type RingCommand } from './keys/execute.ts'
+import { buildSummaries, clearSummaries } from './summaries/build.ts'
 
 interface EntryPosition {
   readonly index: number
@@ -338,6 +339,10 @@ function executeWithoutResult(tx: Transaction, command: CommandWithoutResult): v
       return deleted(tx, command.disk, command.generation, command.chunks)
     case 'trim':
       return trim(tx, command)
+    case 'clearSummaries':
+      return clearSummaries(tx, command)
+    case 'buildSummaries':
+      return buildSummaries(tx, command)
     case 'setMachines':
       return setMachines(tx, command)
     case 'labelDisk':

@@ -14,6 +14,7 @@ import { fenceDisk } from './replicas/nodes.ts'
 import { type ClusterRecord, clusterRecord } from './schema/records.ts'
 import { demand } from './refuse.ts'
 import type { Transaction } from './view.ts'
+import { voidSummaries } from './summaries/build.ts'
 
 /** Small numbers are never chunk ids, so that a mistaken counter is not taken for one. */
 const firstChunkId: ChunkId = 1 << 16
@@ -64,6 +65,8 @@ export function recovered(tx: Transaction, incarnation: number): void {
   putCluster(tx, { ...cluster, incarnation, nextChunk, deletesHeld: true })
   for (let disk = 1; disk < cluster.nextDisk; disk++) fenceDisk(tx, disk, recoveryGenerations)
   skipAccessCounters(tx)
+  // A recovery may have dropped damaged records.
+  voidSummaries(tx)
 }
 
 /** A disk holds an id that was never allocated, so the metadata is stale. Skips past the id and holds deletes. */

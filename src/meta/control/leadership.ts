@@ -86,6 +86,7 @@ import { Topology } from './nodes/topology.ts'
 import { Trim } from './gc/trim.ts'
 import type { DiskView, NodeView } from './nodes/views.ts'
 import type { Growth } from './placement/growth.ts'
+import { SummaryBuilder } from './summaries/builder.ts'
 
 /** Minimum interval between reclassifications of the repair queue. Free space changes with every heartbeat. */
 const reclassifyMs = 1000
@@ -99,6 +100,7 @@ export class Leadership {
   readonly health: HealthControl
   readonly verifier: ReplicaVerifier
   readonly repair: Repair
+  readonly summaries: SummaryBuilder
   readonly trim: Trim
   readonly reconcile: Reconcile
   readonly checks: DiskChecks
@@ -156,6 +158,7 @@ export class Leadership {
   constructor(context: LeaderContext, loss?: LeaderLoss) {
     this.context = context
     this.#loss = loss
+    this.summaries = new SummaryBuilder(context)
     this.topology = new Topology(context, {
       disk: (before, after) => this.#diskChanged(before, after),
       node: (after, before) => this.#nodeChanged(after, before),
@@ -433,6 +436,7 @@ export class Leadership {
       for (const { disk } of await this.context.queries.findings()) this.topology.disksWithCorruption.add(disk)
     })
     this.health.start()
+    this.summaries.wake()
     this.members.start()
     this.space.warnings.start()
     new SlowDisks(this.context, this.topology).start()

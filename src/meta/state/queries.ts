@@ -86,6 +86,7 @@ import {
   noDefaults,
 } from '../../core/meta/defaults/schema.ts'
 import { createUsageQueries, type UsageQueries } from '../usage/queries.ts'
+import { noSummaries, summariesKey, type SummariesRecord, summariesRecord } from '../../core/meta/summaries/schema.ts'
 
 /** The reads that queries need. `WriteBackBuffer` and `KvSnapshot` both provide them. */
 export interface KvReader {
@@ -105,6 +106,8 @@ export interface MetaPoints extends FeedPoints, AccessPoints {
   cluster(): ClusterRecord | undefined
   time(): TimeRecord
   defaults(): DefaultsRecord
+  /** The summaries may be used only in the phase `ready`. */
+  summaries(): SummariesRecord
   /** The machines of `holdfast server`, in the order in which they joined. The same array until one changes. */
   machines(): readonly MachineRecord[]
   /** The cluster's count of disk losses. */
@@ -150,6 +153,7 @@ export function createPoints(
     machines: () => often(machineKeys.machines(), machinesRecord, []) ?? [],
     time: () => often(timeKey, timeRecord, noHold) ?? noHold,
     defaults: () => often(defaultsKey, defaultsRecord, noDefaults) ?? noDefaults,
+    summaries: () => often(summariesKey, summariesRecord, noSummaries) ?? noSummaries,
     losses: () => one(keys.losses(), lossesRecord)?.count ?? 0,
     bucket: (name) => often(keys.bucket(name), bucketRecord),
     object: (bucketNumber, key) => one(keys.object(bucketNumber, key), objectRecord),

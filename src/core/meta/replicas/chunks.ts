@@ -27,6 +27,7 @@ import {
 import { expectLost, refuse, totalLeft } from '../refuse.ts'
 import { noValue, type Transaction } from '../view.ts'
 import { limitedKey } from '../defaults/schema.ts'
+import { chunkChanged } from '../summaries/build.ts'
 
 const lastCopy = repairClasses.indexOf('last-copy')
 const atRisk = repairClasses.indexOf('at-risk')
@@ -103,6 +104,7 @@ export function putChunk(
   updateRepairIndex(tx, id, before, after)
   updateLimitedIndex(tx, id, before, after)
   updateGarbageIndex(tx, id, before, waiting ? after.garbageMs : undefined)
+  chunkChanged(tx, id, before, after)
   tx.effect({ kind: 'chunk', chunk: id })
   if (waiting && after.garbageMs !== before?.garbageMs)
     tx.effect({ kind: 'garbage', chunk: id, sinceMs: after.garbageMs })
@@ -122,6 +124,7 @@ function forgetChunk(tx: Transaction, id: ChunkId, before: ChunkRecord | undefin
   updateRepairIndex(tx, id, before, undefined)
   updateLimitedIndex(tx, id, before, undefined)
   updateGarbageIndex(tx, id, before, undefined)
+  chunkChanged(tx, id, before, undefined)
   tx.effect({ kind: 'chunk', chunk: id })
 }
 

@@ -53,6 +53,7 @@ import { backupCommands } from './backup-claims.ts'
 import { drillCommands } from '../drills/schema.ts'
 import { defaultsCommands } from '../defaults/schema.ts'
 import { ringCommands } from '../keys/schema.ts'
+import { summaryCommands } from '../summaries/schema.ts'
 
 /** A replica as a storage node acknowledged it. */
 const ack = struct({ disk: uint, generation: uint })
@@ -338,6 +339,7 @@ const commands = {
   ...historyCommands,
   ...usageCommands,
   ...drillCommands,
+  ...summaryCommands,
   ...defaultsCommands,
   ...machineCommands,
   ...ringCommands,
@@ -498,6 +500,7 @@ export type Effect =
   | { readonly kind: 'disk'; readonly disk: DiskNumber }
   | { readonly kind: 'cluster' }
   | { readonly kind: 'defaults' }
+  | { readonly kind: 'summaries' }
   | { readonly kind: 'orphanedUploads' }
   | { readonly kind: 'repair' }
   | { readonly kind: 'jobs' }

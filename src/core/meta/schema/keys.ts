@@ -60,6 +60,7 @@
  * | `E`, `Z`, `Q` | see stripes/schema.ts | erasure coding policies and stripes |
  * | `1` | see machines/schema.ts | machines, join tokens and the CA |
  * | `1` | `D`, see drills/schema.ts | live drills |
+ * | `1#`, `#` | see summaries/schema.ts | summaries of the chunk records, and their build |
  * | `5` | see roles/schema.ts | roles, and the users that logins created |
  * | `1l`, `1s` | see alerts/schema.ts | alert targets and mutes |
  * | `M`, `T`, `N`, `D` | see upload-records.ts | multipart uploads and their parts |

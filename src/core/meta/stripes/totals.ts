@@ -10,6 +10,7 @@ import {
   type ErasurePolicy,
   type StripeRecord,
 } from './schema.ts'
+import { stripeChanged } from '../summaries/build.ts'
 
 const unused: BucketErasureRecord = {
   name: '',
@@ -38,7 +39,7 @@ export function putPolicy(tx: Transaction, bucket: number, name: string, policy:
   tx.effect({ kind: 'erasure', bucket })
 }
 
-/** Adds a stripe to its bucket's totals, or subtracts it. */
+/** Adds a stripe to its bucket's totals, or subtracts it. Call it after the stripe's record has changed. */
 export function countStripe(tx: Transaction, stripe: StripeRecord, sign: 1 | -1): void {
   const before = getBucketErasure(tx, stripe.bucket)
   const add = (total: number, amount: number): number => totalLeft(tx, total + sign * amount, 'stripes')
@@ -55,4 +56,5 @@ export function countStripe(tx: Transaction, stripe: StripeRecord, sign: 1 | -1)
           .sort((a, b) => b.k - a.k || b.m - a.m),
       }
   store(tx, stripe.bucket, { ...before, ...changed, stripes: add(before.stripes, 1) })
+  stripeChanged(tx, stripe.parity[0] as number)
 }

@@ -22,10 +22,12 @@ import type { Repair } from '../repair/repair.ts'
 import type { PostRepairVerification } from '../verify/post-repair.ts'
 import type { ClusterChanges } from './cluster-changes.ts'
 import type { LeaderContext } from './leader-context.ts'
+import type { SummaryBuilder } from '../summaries/builder.ts'
 
 interface Controllers {
   readonly context: LeaderContext
   readonly repair: Repair
+  readonly summaries: SummaryBuilder
   readonly garbage: Garbage
   readonly leases: Leases
   readonly topology: Topology
@@ -77,8 +79,11 @@ export function routeEffect(term: Controllers, own: EffectTargets, effect: Effec
     case 'session':
       return own.clientSessions.changed(effect.session, effect.open, effect.expiresMs)
     case 'cluster':
+      term.summaries.wake()
       term.claims.journals.followMembers()
       return own.clusterChanges.applied()
+    case 'summaries':
+      return term.summaries.wake()
     case 'defaults':
       return own.growth.check()
     case 'repair':

@@ -220,6 +220,10 @@ describes files, units and profiles. The default and the range are in parenthese
       [
         ['`HOLDFAST_META`', 'in a client: addresses of meta nodes, as with `--meta`'],
         [
+          '`HOLDFAST_CORES`',
+          'the cores that `holdfast server` plans its processes for, in place of those that it finds',
+        ],
+        [
           '`HOLDFAST_SERVER_SEARCH`',
           "in a command that names no cluster: use this machine's server only if its data is below this directory; `off`: never",
         ],

@@ -14,6 +14,8 @@ const prefix = 'HOLDFAST_'
 /** The URL of the S3 gateway, for presigned links. */
 export const s3EndpointVariable = 'HOLDFAST_S3_ENDPOINT'
 export const serverSearchVariable = 'HOLDFAST_SERVER_SEARCH'
+/** The cores that `holdfast server` plans for, in place of those that it finds. */
+export const coresVariable = 'HOLDFAST_CORES'
 /** The signing secret for `holdfast webhook add`. */
 export const webhookSecretVariable = 'HOLDFAST_WEBHOOK_SECRET'
 /** Variables that are not node options. */
@@ -21,6 +23,7 @@ const otherVariables = [
   'HOLDFAST_LANE',
   'HOLDFAST_PROFILE',
   serverSearchVariable,
+  coresVariable,
   caVariable,
   accessKeyVariable,
   secretKeyVariable,

@@ -71,8 +71,11 @@ export function spawnProgram(program: string, args: readonly string[], options: 
   const { cwd } = options
   const child = spawn(program, args, {
     stdio: ['pipe', 'pipe', 'pipe'],
-    // No result may depend on how full this machine's disk is. A release would warn of the unknown variable.
-    env: environment({ ...(args.includes(cliPath) && { HOLDFAST_SPACE_WARNING: '0' }), ...options.env }),
+    // No result may depend on this machine's free space or cores. A release would warn of the unknown variables.
+    env: environment({
+      ...(args.includes(cliPath) && { HOLDFAST_SPACE_WARNING: '0', HOLDFAST_CORES: '2' }),
+      ...options.env,
+    }),
     ...(cwd === undefined ? {} : { cwd }),
   })
   children.add(child)

@@ -7,7 +7,7 @@ import type { FaultTargets } from '../../server/drills/machine-faults.ts'
 import { nodesOfAssignment } from '../../server/enrollment/files.ts'
 import { clusterServed, httpOf } from '../local/node-http.ts'
 import { localHost } from '../server/addresses.ts'
-import { type Layout, storagePort } from '../server/child-arguments.ts'
+import type { Layout } from '../server/child-arguments.ts'
 import { NodeProcess } from '../supervisor/node-process.ts'
 import type { Child, Supervisor } from '../supervisor/supervisor.ts'
 
@@ -17,17 +17,18 @@ export function serverTargets(
   { settings, addresses }: Layout,
   supervisor: Supervisor,
   assignment: () => Assignment,
+  storagePort: (id: string) => number,
 ): FaultTargets {
   const childOf = ({ role, id }: MachineNode): Child | undefined =>
     supervisor.children.find((child) => child.kind === role && child.id === (role === 'gateway' ? role : id))
   const addressOfNode = ({ role, id }: MachineNode): string =>
     role === 'gateway'
       ? addressOf(localHost(addresses.webListen), addresses.s3Port)
-      : addressOf(localHost(addresses.nodeListen), role === 'meta' ? addresses.port : storagePort(assignment(), id))
+      : addressOf(localHost(addresses.nodeListen), role === 'meta' ? addresses.port : storagePort(id))
   return {
     isSingle: settings.single,
     firstUnready: async () => {
-      // A storage node without a disk is not started.
+      // A storage node that was activated after the machine's start has no process.
       const nodes = nodesOfAssignment(assignment()).filter(
         (node) => node.role !== 'storage' || childOf(node) !== undefined,
       )

@@ -69,7 +69,18 @@ export class DrillServers implements FaultInjector, DiskBackups {
     const dir = this.#dirOf(first)
     const place = (name: string, at: number): string[] => {
       const disk = join(this.#root, `${name}-disk`)
-      return ['--machine', name, '--listen', upHost, '--port', String(this.#port + at), '--disk', disk]
+      return [
+        '--machine',
+        name,
+        '--listen',
+        upHost,
+        '--port',
+        String(this.#port + at),
+        '--disk',
+        disk,
+        '--gateway-workers',
+        '1',
+      ]
     }
     await this.#serve(first, ['--init', ...place(first, 0)])
     const joining = ['--join', `${upHost}:${this.#port}`, '--token-file', join(dir, 'join-token')]

@@ -14,7 +14,7 @@ import { isPublicReason } from './cluster-watch.ts'
 export interface Probes {
   readonly site: Site
   readonly notReady: () => string | undefined
-  readonly metrics: (() => string) | undefined
+  readonly metrics: (() => string | Promise<string>) | undefined
   /** False also if the cluster does not answer at once. */
   readonly hasBucket: (name: string) => Promise<boolean>
 }

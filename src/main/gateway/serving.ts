@@ -57,7 +57,10 @@ export type ServingOverrides = Partial<
   Pick<S3ServerParts, 'operations' | 'silenceMs' | 'accessLog' | 'log' | 'limits'>
 > &
   Pick<WebOptions, 'times'> &
-  Partial<Pick<WatchParts, 'isSupervised' | 'onReadiness'>>
+  Partial<Pick<WatchParts, 'isSupervised' | 'onReadiness'>> & {
+    /** The metrics of all workers. */
+    readonly allMetrics?: () => Promise<string>
+  }
 
 function siteOf({ domains, trustedProxies }: ServingSettings): Site {
   const ranges = trustedProxies.flatMap((text) => parseRange(text) ?? [])
@@ -122,7 +125,7 @@ async function listen(
   const handler = withProbes(withMinioHealth(answer, { ...parts, clock: env.clock, isReady: ready }), {
     site,
     notReady,
-    metrics: settings.showsMetrics ? metrics : undefined,
+    metrics: settings.showsMetrics ? (overrides.allMetrics ?? metrics) : undefined,
     hasBucket: async (name) =>
       ready() && store.buckets.get(name, { timeoutMs: probeMs, adaptiveTimeout: true }).then(Boolean, () => false),
   })

@@ -6,12 +6,10 @@ import { parseBoolean, parseDuration } from '../../config/units.ts'
 import { parseRange } from '../../core/auth/ip-address.ts'
 import { adminPortOffset, isBeyondLoopback, parseListenAddress } from '../../model/address.ts'
 import { isMachineName, machineNameRule } from '../../model/disks/machine.ts'
-import { gatewayIdRule } from '../../model/gateways/gateways.ts'
+import { gatewayIdRule, gatewayWorkersMax } from '../../model/gateways/gateways.ts'
 import { isNodeId } from '../../model/ids.ts'
 import { type WriteConcern, writeConcerns } from '../../model/states.ts'
 import { invalidFlag, numberOf, type ServiceFlags, type ServiceSettings, serviceSettings } from '../service/settings.ts'
-
-const workersMax = 64
 
 export interface GatewayFlags extends ServiceFlags {
   readonly id?: string
@@ -104,7 +102,7 @@ export function gatewaySettings(flags: GatewayFlags, environment: Environment): 
   if (hasAccessLog === undefined) throw invalidFlag('access-log', flags.accessLog, 'use on or off')
   const write = writeConcerns.find((concern) => concern === flags.write)
   if (write === undefined) throw invalidFlag('write', flags.write, `use ${writeConcerns.join(', ')}`)
-  const workers = numberOf('workers', flags.workers, 1, workersMax)
+  const workers = numberOf('workers', flags.workers, 1, gatewayWorkersMax)
   const isRange = (text: string): boolean => parseRange(text) !== undefined
   if (grpcListen !== undefined && parseListenAddress(grpcListen).port === 0)
     throw invalidFlag('grpc-listen', grpcListen, 'give a port')
@@ -124,7 +122,7 @@ export function gatewaySettings(flags: GatewayFlags, environment: Environment): 
     zone: flags.zone,
     write,
     hasAccessLog,
-    showsMetrics: workers === 1 && flags.metricsTokenFile === undefined,
+    showsMetrics: flags.metricsTokenFile === undefined,
     drainMs: parseTime(flags.drain, '--drain'),
     drainDelayMs: isZero(flags.drainDelay) ? 0 : parseTime(flags.drainDelay, '--drain-delay'),
     workers,

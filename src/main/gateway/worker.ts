@@ -13,6 +13,8 @@ const parentSilenceMs = 2500
 const clock = createNodeClock()
 const limits = new RequestLimits(clock, (admitted) => send({ kind: 'admitted', admitted }))
 let serving: Serving | undefined
+let scrape: Promise<string> | undefined
+let endScrape: ((text: string) => void) | undefined
 let parentHeardMs = performance.now()
 
 function isSupervised(): boolean {
@@ -28,13 +30,22 @@ function sendState(): void {
   if (serving !== undefined) send({ kind: 'state', notReady: serving.notReady() })
 }
 
+/** Concurrent scrapes share one request to the parent. */
+function allMetrics(): Promise<string> {
+  scrape ??= new Promise((resolve) => {
+    endScrape = resolve
+    send({ kind: 'scrape' })
+  })
+  return scrape
+}
+
 async function obey(request: WorkerRequest): Promise<unknown> {
   switch (request.kind) {
     case 'listen':
       serving = await startServing(
         request.settings,
         { by: 'gateway', worker: request.worker },
-        { isSupervised, onReadiness: sendState, limits },
+        { isSupervised, onReadiness: sendState, limits, allMetrics },
       )
       return serving.port
     case 'ready':
@@ -42,6 +53,9 @@ async function obey(request: WorkerRequest): Promise<unknown> {
       return sendState()
     case 'metrics':
       return serving?.metrics()
+    case 'scraped':
+      scrape = undefined
+      return endScrape?.(request.text)
     case 'admitted':
       return limits.charge(request.admitted)
     case 'pulse':

@@ -22,11 +22,13 @@ export type WorkerRequest =
   | AdmittedNotice
   | { readonly kind: 'listen'; readonly settings: ServingSettings; readonly worker: number }
   | { readonly kind: 'ready'; readonly waitMs: number | undefined }
+  | { readonly kind: 'scraped'; readonly text: string }
   | { readonly kind: 'metrics' | 'pulse' | 'retire' | 'stop' }
 
 export type WorkerMessage =
   | AdmittedNotice
   | { readonly kind: 'loaded' }
+  | { readonly kind: 'scrape' }
   | { readonly kind: 'state'; readonly notReady: string | undefined }
   | {
       readonly kind: 'reply'
@@ -52,7 +54,8 @@ class WorkerProcess {
   /** Resolves to the exit code or signal. */
   readonly exited: Promise<string>
 
-  constructor(relay: (notice: AdmittedNotice, from: WorkerProcess) => void) {
+  constructor(relay: (notice: AdmittedNotice, from: WorkerProcess) => void, metrics: () => Promise<string>) {
+    const scrape = async (): Promise<unknown> => this.ask({ kind: 'scraped', text: await metrics() })
     this.#worker.on('error', () => undefined) // its exit follows
     this.exited = new Promise((resolve) => {
       this.#worker.process.once('close', (code, signal) => {
@@ -67,6 +70,7 @@ class WorkerProcess {
         if (message.kind === 'loaded') resolve()
         else if (message.kind === 'state') this.notReady = message.notReady
         else if (message.kind === 'admitted') relay(message, this)
+        else if (message.kind === 'scrape') scrape().catch(() => undefined)
         else this.#waiting.get(message.id)?.(message)
       })
       this.#worker.process.once('close', () => resolve())
@@ -117,7 +121,11 @@ export async function startWorkers(settings: ServingSettings, count: number, log
   const relay = (notice: AdmittedNotice, from: WorkerProcess): void => {
     for (const worker of workers) if (worker !== from) worker.tell(notice)
   }
-  const workers = Array.from({ length: count }, () => new WorkerProcess(relay))
+  const metrics = async (): Promise<string> => {
+    const texts = workers.map((worker) => worker.ask({ kind: 'metrics' }, metricsMs).then(String, () => ''))
+    return mergeMetrics(await Promise.all(texts), 'worker')
+  }
+  const workers = Array.from({ length: count }, () => new WorkerProcess(relay, metrics))
   let isStopping = false
   const pulses = setInterval(() => {
     for (const worker of workers) worker.ask({ kind: 'pulse' }, pulseMs).catch(() => undefined)
@@ -135,7 +143,7 @@ export async function startWorkers(settings: ServingSettings, count: number, log
       if (!isStopping) log.warn('a worker of the s3 gateway died and is replaced', { worker: at + 1, how })
       await new Promise((resolve) => setTimeout(resolve, restartMs).unref())
       if (isStopping) return
-      const next = new WorkerProcess(relay)
+      const next = new WorkerProcess(relay, metrics)
       workers[at] = worker = next
       await listen(next, at)
         .then(() => next.ask({ kind: 'ready', waitMs: undefined }))
@@ -156,10 +164,7 @@ export async function startWorkers(settings: ServingSettings, count: number, log
       if (isStopping) return 'the gateway is stopping'
       return workers.some(({ notReady }) => notReady === undefined) ? undefined : workers[0]?.notReady
     },
-    metrics: async () => {
-      const texts = workers.map((worker) => worker.ask({ kind: 'metrics' }, metricsMs).then(String, () => ''))
-      return mergeMetrics(await Promise.all(texts), 'worker')
-    },
+    metrics,
     retire: () => {
       isStopping = true
       for (const worker of workers) worker.ask({ kind: 'retire' }).catch(() => undefined) // it has died

@@ -121,6 +121,7 @@ export function gatewayArguments(
   assignment: Assignment,
   id: string,
   disks: readonly string[] = [],
+  workers = 1,
 ): string[] {
   const { settings, addresses } = layout
   const flags = words('s3', {
@@ -130,6 +131,7 @@ export function gatewayArguments(
     machine: assignment.name,
     zone: assignment.zone,
     'local-disk': disks.join(',') || undefined,
+    workers,
     // The supervisor kills a child after ten seconds, and Docker the whole container.
     drain: '5s',
     config: settings.s3Config,

@@ -56,9 +56,13 @@ export interface MachineStart extends MachineContext {
   readonly enrollment: Enrollment
   /** The disks of each storage node. */
   readonly disks: Map<string, readonly string[]>
+  /** The storage nodes at the start. Each keeps its port while the machine runs, also if one before it is removed. */
+  readonly storageIds: readonly string[]
   /** The empty directories that this start makes into disks. */
   readonly fresh: readonly string[]
   readonly disksEnv: DisksEnv
+  /** Of the gateway. */
+  readonly workers: number
   readonly presets: Presets
   readonly startFile: StartFile | undefined
   /** `replicas`: how many a new object gets, if the cluster has said so. */
@@ -94,10 +98,14 @@ function startClient(start: MachineStart, spec: ClientSpec, args: (assignment: A
   return client
 }
 
+function runningAssignment({ enrollment, storageIds }: MachineStart): Assignment {
+  return { ...enrollment.assignment, storageIds }
+}
+
 function startStorage(start: MachineStart, id: string, acceptsEmpty: () => boolean): Client {
   const { layout } = start
   const disks = (): readonly string[] => start.disks.get(id) ?? []
-  const port = storagePort(start.enrollment.assignment, id)
+  const port = storagePort(runningAssignment(start), id)
   const spec: ClientSpec = {
     id,
     kind: 'storage',
@@ -162,6 +170,7 @@ function servicesOf(start: MachineStart, onStore: (store: Store) => void): Servi
           now,
           id,
           [...start.disks.values()].flat().filter((path) => !isHung(path)),
+          start.workers,
         ),
       ),
     startConsole: (id) =>
@@ -197,11 +206,11 @@ function disksOf(start: MachineStart, restart: Machine['restartStorage']): Machi
 }
 
 function reportsOf(start: MachineStart, machineDisks: MachineDisks, storeOf: () => Store | undefined): Reports {
-  const { layout, enrollment, supervisor, disks, say } = start
+  const { layout, supervisor, disks, say } = start
   const contentOf = (phase: Parameters<Reports['publish']>[0]): ClusterFile => {
     const { children } = supervisor
     const hasStopped = phase.isStopping && children.length === 0
-    return clusterFileOf(layout, enrollment.assignment, { disks, children, isReady: phase.isReady, hasStopped })
+    return clusterFileOf(layout, runningAssignment(start), { disks, children, isReady: phase.isReady, hasStopped })
   }
   let lastWritten = ''
   return {
@@ -233,7 +242,12 @@ export function composeMachine(start: MachineStart): Machine {
   const { host, port, nodeListen: listenHost, webNames: s3Names } = layout.addresses
   if (enrollment.assignment.gatewayId === undefined && start.startFile !== undefined)
     say('--apply is ignored, because a storage machine has no admin key')
-  const targets = serverTargets(layout, start.supervisor, () => enrollment.assignment)
+  const targets = serverTargets(
+    layout,
+    start.supervisor,
+    () => enrollment.assignment,
+    (id) => storagePort(runningAssignment(start), id),
+  )
   let store: Store | undefined
   const disks = disksOf(start, (id, whileStopped) => machine.restartStorage(id, whileStopped))
   const machine: Machine = new Machine(

@@ -3,13 +3,16 @@
 import { shellWord } from '../../base/shell-word.ts'
 import { plural } from '../../cli/format.ts'
 import { defaultPorts, isLoopbackHost } from '../../model/address.ts'
+import { storagePortOffset } from '../../model/enrollment/machines.ts'
 import { copiesDefault } from '../../model/limits.ts'
+import type { ProcessCounts } from '../../server/start/process-counts.ts'
 import { type ClusterFile, clusterFilePath } from '../local/cluster-file.ts'
 import { typedCommand } from '../process/typed-command.ts'
 import type { Layout } from './child-arguments.ts'
 
 export interface ReadyFacts {
   readonly cluster: ClusterFile
+  readonly counts: ProcessCounts
   /** How many replicas a new object gets, if known. */
   readonly replicas: number | undefined
   /** The token that this start has written. */
@@ -32,12 +35,22 @@ function joinLines({ settings, addresses }: Layout, { cluster, tokenFile }: Read
   ]
 }
 
+function processLines({ addresses }: Layout, { cluster, counts: { gateway, storage } }: ReadyFacts): string[] {
+  const first = addresses.port + storagePortOffset
+  const processes =
+    storage.count > 1 ? `processes on ports ${first} to ${first + storage.count - 1}` : `process on port ${first}`
+  return [
+    ...(cluster.s3 === undefined ? [] : [`  gateway    ${plural(gateway.count, 'worker')}: ${gateway.reason}`]),
+    ...(storage.count === 0 ? [] : [`  storage    ${storage.count} ${processes}: ${storage.reason}`]),
+  ]
+}
+
 export function readyText(layout: Layout, facts: ReadyFacts): string {
   const { cluster, replicas = copiesDefault } = facts
   const { dir, disks } = layout.settings
   const { s3, security } = cluster
   const head = `holdfast is ready: machine ${cluster.machine} with ${plural(disks.length, 'disk')}, data in ${dir}`
-  if (s3 === undefined) return head
+  if (s3 === undefined) return [head, ...processLines(layout, facts)].join('\n')
   const hasKeys = s3.accessKeyId !== ''
   const rows = [
     ['S3', s3.endpoint],
@@ -52,6 +65,7 @@ export function readyText(layout: Layout, facts: ReadyFacts): string {
   return [
     head,
     ...rows.flatMap(([name = '', value]) => (value === undefined ? [] : `  ${name.padEnd(11)}${value}`)),
+    ...processLines(layout, facts),
     ...(replicas < copiesDefault
       ? [`The cluster stores ${copies}. It rises to ${copiesDefault} as disks are added.`]
       : []),

@@ -15,6 +15,7 @@ import type { Enrollment } from '../../server/enrollment/enrollment.ts'
 import { isOnlyMember } from '../../server/member/meta-directory.ts'
 import { assignDisks } from '../../server/start/assign-disks.ts'
 import { awaitFirstDisk } from '../../server/start/await-disk.ts'
+import { assignedCount } from '../../server/start/process-counts.ts'
 import { recallState } from '../../server/start/state-on-disks.ts'
 import { TaskRegistry } from '../../telemetry/task-registry.ts'
 import { enrollmentEnv } from '../enrollment/compose.ts'
@@ -67,20 +68,24 @@ async function serve(
   // The options of a restart are saved only when they have worked.
   const isNew = checked.action !== 'restart' || state.current.unfinished !== undefined || !state.hasFile
   if (isNew) await state.update({ options: saved, unfinished: undefined, refusal: undefined })
-  const { name } = enrollment.assignment
+  const { name, storageIds } = enrollment.assignment
   if ((layout.settings.name ?? name) !== name)
     start.warn(`this machine keeps the name ${name}, under which its disks are known`)
   makeDirectory(join(dir, 'logs'))
   for (const warning of [...checked.warnings, ...plan.warnings, ...presetWarnings(presets, dir, state)])
     start.warn(warning)
   const tokenFile = checked.action === 'init' && existsSync(tokenPath(dir)) ? tokenPath(dir) : undefined
+  const { gateway, storage } = checked.counts
+  const counts = { gateway, storage: assignedCount(storage, storageIds.length, checked.getsNodes) }
   const onReady: MachineStart['onReady'] = (cluster, replicas) =>
-    start.ready({ ready: true, ...cluster }, readyText(layout, { cluster, replicas, tokenFile }))
+    start.ready({ ready: true, ...cluster }, readyText(layout, { cluster, replicas, tokenFile, counts }))
   try {
     const machine = composeMachine({
       ...context,
       enrollment,
-      disks: withEmptyNodes(plan.nodes, state.current, enrollment.assignment),
+      disks: withEmptyNodes(plan.nodes, storageIds),
+      storageIds,
+      workers: gateway.count,
       fresh: plan.fresh,
       disksEnv,
       presets,

@@ -6,7 +6,9 @@ import { savedServerOptions } from '../../config/options/server.ts'
 import { choiceOf, type ConfigValues, invalidValue, listOf, numberOf, switchOf, textOf } from '../../config/values.ts'
 import type { WebCertificate } from '../../drivers/http/http-web.ts'
 import { defaultPorts, isAddress, withDefaultPort, withoutBrackets } from '../../model/address.ts'
+import { enrollmentLimits } from '../../model/enrollment/machines.ts'
 import { StoreError } from '../../model/errors.ts'
+import { gatewayWorkersMax } from '../../model/gateways/gateways.ts'
 import { isNodeId } from '../../model/ids.ts'
 import { quote } from '../../model/names.ts'
 import { type OidcSettings, oidcSettings } from '../commands/console-oidc.ts'
@@ -24,6 +26,9 @@ export interface ServerSettings {
   readonly acceptsEmpty: boolean
   readonly disks: readonly string[]
   readonly single: boolean
+  /** Undefined: the server chooses. */
+  readonly gatewayWorkers: number | undefined
+  readonly storageProcesses: number | undefined
   /** Hosts have no brackets. Undefined, here and below: the option was not given. */
   readonly listen: string | undefined
   readonly advertise: string | undefined
@@ -80,6 +85,21 @@ function joinOf(values: ConfigValues, name: string): string {
   const address = withDefaultPort(textOf(values, name), defaultPorts.meta)
   if (isAddress(address)) return address
   throw invalidValue(values, name, `${quote(textOf(values, name))} is not HOST or HOST:PORT`)
+}
+
+/** Undefined for `auto`. Throws USAGE. */
+export function processCountOf(values: ConfigValues, name: string, max: number): number | undefined {
+  const text = textOf(values, name)
+  if (text === 'auto') return undefined
+  if (/^\d+$/.test(text) && Number(text) >= 1 && Number(text) <= max) return Number(text)
+  throw invalidValue(values, name, `${quote(text)} is not "auto" or a whole number from 1 to ${max}`)
+}
+
+function forcedCountOf(values: ConfigValues, name: string, max: number): number | undefined {
+  const count = processCountOf(values, name, max)
+  if ((count ?? 1) === 1 || !switchOf(values, 'single')) return count
+  const advice = `give --${name} auto, or turn --single off with HOLDFAST_SINGLE=off`
+  throw new StoreError('USAGE', `--single runs one process, so --${name} cannot be ${count}: ${advice}`)
 }
 
 function startOf(values: ConfigValues): ServerSettings['start'] {
@@ -161,6 +181,8 @@ export function serverSettings(given: ConfigValues, before: ServerState['options
     acceptsEmpty: choiceOf(values, 'empty-disk', ['accept', 'refuse']),
     disks,
     single: switchOf(values, 'single'),
+    gatewayWorkers: forcedCountOf(values, 'gateway-workers', gatewayWorkersMax),
+    storageProcesses: forcedCountOf(values, 'storage-processes', enrollmentLimits.newStorageIdsMax),
     listen: optional(values, 'listen', hostOf),
     advertise,
     port: optional(values, 'port', numberOf),

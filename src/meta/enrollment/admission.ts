@@ -2,11 +2,11 @@
 
 import { emptyBytes, utf8 } from '../../base/bytes.ts'
 import { checkJoin, type JoinCommand } from '../../core/meta/machines/join.ts'
-import { readTokens, revokedMsOf } from '../../core/meta/machines/read.ts'
+import { isRemovedStorageNode, readTokens, revokedMsOf } from '../../core/meta/machines/read.ts'
 import type { MachineRecord } from '../../core/meta/machines/schema.ts'
 import { unknownToken } from '../../core/meta/machines/tokens.ts'
-import { addressOf } from '../../model/address.ts'
-import { storagePortOffset } from '../../model/enrollment/machines.ts'
+import { addressOf, isAddress } from '../../model/address.ts'
+import { enrollmentLimits, storageCountVersion, storagePortOffset } from '../../model/enrollment/machines.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { proposeTo } from '../rpc/propose.ts'
@@ -81,9 +81,29 @@ export class Admission {
       const running = `which is running at ${addressOf(former.host, former.port)}`
       throw new StoreError('ALREADY_EXISTS', `these disks belong to machine ${former.name}, ${running}: ${advice}`)
     }
+    const nodes =
+      storageIds.length > 0 ? this.#keptNodes(storageIds, former) : await this.#newNodes(checkIn, join.storageCount)
     // The caller decides how long the probes take.
     this.#checkCreator(tokenId)
-    await proposeTo(deps, { ...command, replacesKey: former?.publicKey ?? emptyBytes })
+    await proposeTo(deps, { ...command, ...nodes, replacesKey: former?.publicKey ?? emptyBytes })
+  }
+
+  /** A machine keeps a node whose disks are absent now, so that they can return. The order decides the ports. */
+  #keptNodes(brought: readonly string[], former: MachineRecord | undefined): Pick<JoinCommand, 'storageIds'> {
+    const kept = former?.storageIds.filter((id) => !isRemovedStorageNode(this.#deps.machine.points.records, id)) ?? []
+    return { storageIds: [...new Set([...kept, ...brought])] }
+  }
+
+  /** A node behind a firewall would count as up and serve nobody, so the machine gets only those whose ports answer. */
+  async #newNodes({ request, challenge }: CheckIn, asked: number): Promise<Pick<JoinCommand, 'storageCount'>> {
+    if ((this.#deps.machine.cluster()?.version ?? 0) < storageCountVersion) return {}
+    const { driver } = requireSecured(this.#deps)
+    let storageCount = 1
+    for (; storageCount < Math.min(asked, enrollmentLimits.newStorageIdsMax); storageCount++) {
+      const address = addressOf(request.host, request.port + storagePortOffset + storageCount)
+      if (!isAddress(address) || (await driver.probe(address, challenge)) !== undefined) break
+    }
+    return storageCount > 1 ? { storageCount } : {}
   }
 
   #checkCreator(tokenId: string): void {

@@ -23,6 +23,8 @@ export interface DiskChange {
   readonly drop?: string | undefined
   /** With `checkOnly`: the path of a disk whose drive the operator may take out. */
   readonly leaving?: string
+  /** With `checkOnly`: only asks which of the machine's nodes has the disk at this path. */
+  readonly ownerOf?: string
   readonly checkOnly?: boolean
 }
 
@@ -30,6 +32,8 @@ export interface DiskChanged {
   /** The disk at the path to open. Absent for an empty directory that was only checked. */
   readonly diskId?: string | undefined
   readonly restartsNode: boolean
+  /** The answer to `ownerOf`. */
+  readonly owner?: string | undefined
   /** The data directory, if it is on the filesystem of `leaving`. */
   readonly dataDirectory?: string | undefined
 }

@@ -6,6 +6,8 @@ import type { NodeId } from '../ids.ts'
 
 /** The cluster version that adds machine records, tokens and the replicated CA. */
 export const enrollmentVersion = 4
+/** The cluster version from which a new machine can get several storage nodes. */
+export const storageCountVersion = 5
 
 /** A `storage` machine runs only storage nodes. A `server` machine also runs a gateway, and may become a member. */
 export const machineRoles = ['server', 'storage'] as const
@@ -19,6 +21,8 @@ const dayMs = 86_400_000
 export const enrollmentLimits = {
   machinesMax: 1024,
   storageIdsMax: 64,
+  /** For a machine with empty disks. Firewalls are set up for this many ports. */
+  newStorageIdsMax: 8,
   s3NamesMax: 16,
   tokensMax: 256,
   tokenMsDefault: dayMs,
@@ -29,7 +33,7 @@ export const enrollmentLimits = {
   certificateMsMax: 3650 * dayMs,
 } as const
 
-/** A machine's storage node listens on its first port plus this. Its meta node listens on the first port. */
+/** A machine's storage nodes listen from its first port plus this. Its meta node listens on the first port. */
 export const storagePortOffset = 10
 
 /** The certificates of meta nodes and gateways name these too. */

@@ -49,3 +49,5 @@ export interface GatewaySecurity {
   /** It serves plain HTTP beyond loopback, and its options name neither a proxy nor that this is intended. */
   readonly isExposed: boolean
 }
+
+export const gatewayWorkersMax = 64

@@ -72,14 +72,17 @@ export function noSuchDisk(name: string): StoreError {
   )
 }
 
-/** The storage node for a new disk. Throws INVALID_ARGUMENT or NOT_FOUND. */
+/** The storage node for a new disk: the working one with the fewest disks. Throws INVALID_ARGUMENT or NOT_FOUND. */
 export function findPlace(all: readonly StatusNode[], name: string): { readonly node: string; readonly path: string } {
   const nodes = all.filter(({ mode }) => mode !== 'decommissioned')
   const machines = [...new Set(nodes.map((node) => node.machine))]
   const { machine = machines.length === 1 ? machines[0] : undefined, path } = placeOf(name)
   if (machine === undefined || path === undefined)
     throw new StoreError('INVALID_ARGUMENT', `${quote(name)} is not MACHINE:PATH, such as ${machines[0]}:/disks/c`)
-  const own = nodes.filter((node) => node.machine === machine)
+  const isOut = ({ mode, health }: StatusNode): number => Number(mode !== 'active' || health === 'down')
+  const own = nodes
+    .filter((node) => node.machine === machine)
+    .sort((a, b) => isOut(a) - isOut(b) || a.disks.length - b.disks.length)
   const node = own.find((one) => disksOf(one).some((disk) => disk.path === path)) ?? own[0]
   if (node !== undefined) return { node: node.id, path }
   throw new StoreError('NOT_FOUND', `the cluster has no machine ${quote(machine)}: "holdfast machine ls" lists them`)

@@ -5,7 +5,6 @@
 
 import { diskCommand } from '../../model/disks/name.ts'
 import type { SavedState } from '../start/saved-state.ts'
-import type { ServerState } from '../start/state-file.ts'
 
 /** The disks of this start. `isGiven`: `listed` comes from the command and not from the saved options. */
 export function currentDisks(
@@ -26,13 +25,10 @@ export function currentDisks(
   return [...listed.filter((path) => !removed.includes(path)), ...added]
 }
 
-/** A node whose last disk was removed keeps running, so that it is not reported as down and can be given a disk. */
+/** A node whose last disk was removed or left out keeps running, so that it is not reported as down and can be given a disk. */
 export function withEmptyNodes(
   nodes: ReadonlyMap<string, readonly string[]>,
-  { removedDisks = {} }: ServerState,
-  { storageIds }: { readonly storageIds: readonly string[] },
+  storageIds: readonly string[],
 ): Map<string, readonly string[]> {
-  const all = new Map(nodes)
-  for (const id of Object.values(removedDisks)) if (storageIds.includes(id) && !all.has(id)) all.set(id, [])
-  return all
+  return new Map(storageIds.map((id) => [id, nodes.get(id) ?? []]))
 }

@@ -62,6 +62,7 @@ export class MachineDisks {
       const { nodes, assignment, restart } = this.#parts
       const { node, open, drop } = change
       const { name } = assignment()
+      if (change.ownerOf !== undefined) return { restartsNode: false, owner: await this.#ownerOf(change.ownerOf) }
       const own = nodes.get(node)
       if (own === undefined)
         throw changeRefused(`machine ${name} does not run node ${node}: restart its server with --disk`)
@@ -77,6 +78,12 @@ export class MachineDisks {
       })
       return { diskId, restartsNode }
     })
+  }
+
+  async #ownerOf(path: string): Promise<string | undefined> {
+    const { env, nodes, assignment } = this.#parts
+    const disk = await inspectDisk(env, path)
+    return isOwnDisk(disk, assignment()) ? disk.nodeId : [...nodes].find(([, paths]) => paths.includes(path))?.[0]
   }
 
   /** After an error, ext4 can refuse every write and still look writable. Such a disk serves reads only until its node stops. */

@@ -37,6 +37,8 @@ export interface JoinRequest {
   readonly s3Names: readonly string[]
   /** The storage nodes whose disks the machine brings. Empty for new disks. */
   readonly storageIds: readonly string[]
+  /** How many storage nodes a machine with new disks asks for. Default: 1. */
+  readonly storageCount?: number | undefined
   /** The meta member whose directory the machine brings. */
   readonly metaId?: string | undefined
   /** The cluster that its disks belong to. */
@@ -74,7 +76,7 @@ export async function askWithProbe(
   },
 ): Promise<holdfast.v1.CheckInReply> {
   const { signal } = options
-  const listener = await env.network.listenForProbe(options.listenHost, (request.port ?? 0) + storagePortOffset)
+  const listeners: Awaited<ReturnType<EnrollmentEnv['network']['listenForProbe']>>[] = []
   const link = new LeaderLink(env, ca, log)
   const untilMs = env.clock.monotonicMs() + retriesMs
   let isSent = false
@@ -84,11 +86,13 @@ export async function askWithProbe(
   }
   const make: MakeRequest = ({ bytes, skewMs }) => {
     if (Math.abs(skewMs) > skewMsMax) throw skewError(skewMs)
-    listener.answer(bytes)
+    for (const listener of listeners) listener.answer(bytes)
     isSent = true
     return { key, request }
   }
   try {
+    for (let at = 0; at < (request.join?.storageCount || 1); at++)
+      listeners.push(await env.network.listenForProbe(options.listenHost, (request.port ?? 0) + storagePortOffset + at))
     for (;;) {
       try {
         return await link.checkIn(options.addresses, make, signal, failed)
@@ -103,7 +107,7 @@ export async function askWithProbe(
       await sleep(env.clock, retryMs + observedDelayMs(env.clock), signal)
     }
   } finally {
-    await Promise.all([listener.close(), link.close()])
+    await Promise.all([...listeners, link].map((one) => one.close()))
   }
 }
 
@@ -132,8 +136,8 @@ async function askWithKey(
 
 function requestOf({ request, token }: JoinOptions, instance: string): SignedRequest['request'] {
   const { id: tokenId, secret: tokenSecret } = parseToken(token)
-  const { name, port, zone = '', metaId = '', clusterId = '' } = request
-  const join = { tokenId, tokenSecret, name, zone, storageIds: [...request.storageIds], metaId }
+  const { name, port, zone = '', metaId = '', clusterId = '', storageCount = 0 } = request
+  const join = { tokenId, tokenSecret, name, zone, storageIds: [...request.storageIds], storageCount, metaId }
   return { instance, clusterId, join, host: checkedHost(request.host, port), port, s3Names: [...request.s3Names] }
 }
 

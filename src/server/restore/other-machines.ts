@@ -16,6 +16,8 @@ import { doing, surveyDisks } from './survey.ts'
 
 const answerMs = 10_000
 
+export type OtherMachine = Pick<MachineRecord, 'name' | 'host' | 'port'> & Partial<Pick<MachineRecord, 'storageIds'>>
+
 export interface MachineAnswer {
   readonly name: string
   /** Undefined if the machine did not answer. */
@@ -49,15 +51,20 @@ export function serveNewestBackup(
   })
 }
 
-/** Never rejects. */
+/** One answer for each storage node, because each sees only its own disks. Never rejects. */
 export function askMachines(
   net: NetClient | undefined,
   clusterId: string,
-  machines: readonly Pick<MachineRecord, 'name' | 'host' | 'port'>[],
+  machines: readonly OtherMachine[],
 ): Promise<MachineAnswer[]> {
+  const nodes = machines.flatMap(({ name, host, port, storageIds }) =>
+    Array.from({ length: storageIds?.length || 1 }, (_, at) => ({
+      name,
+      address: addressOf(host, port + storagePortOffset + at),
+    })),
+  )
   return Promise.all(
-    machines.map(async ({ name, host, port }) => {
-      const address = addressOf(host, port + storagePortOffset)
+    nodes.map(async ({ name, address }) => {
       const asked = net?.call(address, restoreMethods.newestBackup, { clusterId }, { timeoutMs: answerMs })
       return { name, newest: await asked?.catch(() => undefined) }
     }),
@@ -103,5 +110,7 @@ export function checkNewest(
   if (silent.length === 0) return []
   const advice =
     'Start them before any client writes: the status then names any newer backup, and the command that moves to it'
-  return [`these machines could not be asked, and may have newer metadata: ${shortList(silent)}. ${advice}`]
+  return [
+    `these machines could not be asked, and may have newer metadata: ${shortList([...new Set(silent)])}. ${advice}`,
+  ]
 }

@@ -8,6 +8,7 @@
 
 import { containsMark, isGivenUp } from '../../core/meta/history/read.ts'
 import { mustHaveAuthority } from '../../core/meta/machines/execute.ts'
+import { isRemovedStorageNode } from '../../core/meta/machines/read.ts'
 import type { MachineRecord } from '../../core/meta/machines/schema.ts'
 import type { AccessRecord } from '../../core/meta/schema/access-records.ts'
 import { unsealAuthority } from '../../meta/enrollment/sealed-key.ts'
@@ -34,7 +35,7 @@ import type { Authority } from '../../ports/security/enrollment.ts'
 import type { BackupDisk } from '../backups/disk.ts'
 import { FurthestState, type NamedSource, type ReachedState, type Sources } from './furthest-state.ts'
 import { OldDirectory } from './old-directory.ts'
-import { askMachines, checkNewest, leaderLacks } from './other-machines.ts'
+import { askMachines, checkNewest, leaderLacks, type OtherMachine } from './other-machines.ts'
 import { checkOneCluster, surveyDisks } from './survey.ts'
 
 export interface RestoreEnv extends Pick<Env, 'clock' | 'hasher'> {
@@ -181,11 +182,15 @@ function othersOf(
   points: MetaPoints,
   laterMembers: Assignment['members'],
   own: MachineRecord | undefined,
-): Pick<MachineRecord, 'name' | 'host' | 'port'>[] {
+): OtherMachine[] {
   const later = laterMembers
     .map(({ id, address }) => ({ name: id, host: withoutBrackets(hostOf(address)), port: portOf(address) ?? 0 }))
     .filter(({ host, port }) => !points.machines().some((one) => one.host === host && one.port === port))
-  return [...points.machines().filter(({ role, name }) => role === 'server' && name !== own?.name), ...later]
+  const recorded = points
+    .machines()
+    .filter(({ role, name }) => role === 'server' && name !== own?.name)
+    .map((one) => ({ ...one, storageIds: one.storageIds.filter((id) => !isRemovedStorageNode(points.records, id)) }))
+  return [...recorded, ...later]
 }
 
 /** Undefined if no certificate can be issued, as without a master key. */

@@ -81,6 +81,11 @@ function checkNew(disk: Disk, clusterId: string, replaced: string | undefined, r
   throw refusal(`${problem}. ${asBefore}. If it replaces that one, start once with --empty-disk accept`)
 }
 
+function withFewestDisks(storageIds: readonly string[], owners: readonly (string | undefined)[]): string | undefined {
+  const disksOf = (id: string): number => owners.filter((owner) => owner === id).length
+  return storageIds.toSorted((a, b) => disksOf(a) - disksOf(b))[0]
+}
+
 /** For a machine that has joined. Throws USAGE, IO or WRONG_CLUSTER. */
 export function assignDisks(disks: readonly Disk[], owner: Owner, known: Known, start: Start): DiskPlan {
   const { clusterId, storageIds } = owner
@@ -89,16 +94,19 @@ export function assignDisks(disks: readonly Disk[], owner: Owner, known: Known, 
   const paths = disks.map(({ path }) => path)
   const held = Object.keys(known).filter((path) => storageIds.includes(known[path] ?? ''))
   const absent = leftOut(disks, held)
-  for (const disk of disks) {
+  const owners = disks.map((disk) => {
+    if (isOwnDisk(disk, owner)) return disk.nodeId
+    return held.includes(disk.path) ? known[disk.path] : undefined
+  })
+  for (const [at, disk] of disks.entries()) {
     const { path } = disk
-    const before = held.includes(path) ? known[path] : undefined
-    const isOwn = isOwnDisk(disk, owner)
-    const nodeId = isOwn ? disk.nodeId : (before ?? storageIds[0])
+    const nodeId = owners[at] ?? withFewestDisks(storageIds, owners)
     const isEmpty = disk.state === 'new' && disk.problem === undefined
-    const isAdded = !isOwn && before === undefined
+    const isAdded = owners[at] === undefined
     // The operator has removed its node.
     if (nodeId === undefined || (isAdded && path in known && !isEmpty)) continue
     if (isAdded) checkNew(disk, clusterId, acceptsEmpty ? undefined : absent[0], restartCommand(dir, held))
+    owners[at] = nodeId
     plan.nodes.set(nodeId, [...(plan.nodes.get(nodeId) ?? []), path])
     const absence = absenceOf(disk, { clusterId, nodeId }, `"${restartCommand(dir, paths)} --empty-disk accept"`)
     if (isAdded || (isEmpty && acceptsEmpty)) plan.fresh.push(path)

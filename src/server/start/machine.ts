@@ -42,7 +42,6 @@ export interface MachineOptions {
   readonly s3Names: readonly string[]
   /** The address of `--join`. */
   readonly join: string | undefined
-  /** The storage nodes that have a disk. */
   readonly storageIds: readonly string[]
   readonly acceptsEmpty: boolean
 }

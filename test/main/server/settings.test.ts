@@ -31,6 +31,15 @@ describe('the options of holdfast server', () => {
     })
   })
 
+  it('keep a forced number of processes until auto, and refuse one that cannot work', () => {
+    const forced = settingsOf({ 'gateway-workers': '4' }).saved
+    expect(settingsOf({}, forced).gatewayWorkers).to.equal(4)
+    expect(settingsOf({ 'gateway-workers': 'auto' }, forced).gatewayWorkers).to.equal(undefined)
+    expect(() => settingsOf({ single: true }, forced)).to.throw('--single runs one process')
+    for (const bad of ['0', '9', '1.5', 'many'])
+      expect(() => settingsOf({ 'storage-processes': bad })).to.throw('from 1 to 8')
+  })
+
   it('are kept by a --join that only says where the cluster is', () => {
     expect(settingsOf({ join: 'm1' }, saved)).to.include({ s3Tls: false, listen: '10.0.0.1' })
     expect(settingsOf({ join: 'm1', advertise: 'm2' }, saved)).to.include({ s3Tls: false, listen: undefined })

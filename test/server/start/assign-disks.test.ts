@@ -1,6 +1,7 @@
 /** Which storage node gets each disk of a machine, and which disks stop a start. */
 
 import { expect } from 'chai'
+import fc from 'fast-check'
 import { StoreError } from '../../../src/model/errors.ts'
 import { assignDisks, type DiskPlan } from '../../../src/server/start/assign-disks.ts'
 import type { Disk } from '../../../src/server/start/inspect-disks.ts'
@@ -11,10 +12,21 @@ describe('the disks of a server', () => {
   const plan = (disks: Disk[], known: Record<string, string>, acceptsEmpty = false): DiskPlan =>
     assignDisks(disks, { clusterId: 'ours', storageIds: ['s1', 's2'] }, known, { dir: '/my data', acceptsEmpty })
 
-  it('gives each old node its disks, and new disks to the first', () => {
+  it('gives each old node its disks, and a new disk to the one with the fewest', () => {
     const { nodes, fresh } = plan([used('/b', 's2'), empty('/c'), used('/a', 's1')], {})
     expect(Object.fromEntries(nodes)).to.eql({ s1: ['/c', '/a'], s2: ['/b'] })
     expect(fresh).to.eql(['/c'])
+    const grown = plan([empty('/c'), empty('/d'), empty('/e'), used('/a', 's1'), empty('/b')], { '/b': 's1' })
+    expect(Object.fromEntries(grown.nodes)).to.eql({ s1: ['/e', '/a', '/b'], s2: ['/c', '/d'] })
+  })
+
+  it('moves no disk to another node in any order of the list, also while it is unmounted', () => {
+    const disks = [used('/a', 's2'), used('/b', 's2'), empty('/c'), empty('/new')]
+    fc.assert(
+      fc.property(fc.shuffledSubarray(disks, { minLength: disks.length }), (order) => {
+        expect(plan(order, { '/c': 's2' }).nodes.get('s2')).to.have.members(['/a', '/b', '/c'])
+      }),
+    )
   })
 
   it('formats an empty disk that has held data only on request (server rule 10)', () => {
@@ -28,7 +40,7 @@ describe('the disks of a server', () => {
     const [typo, known] = [empty('/dsik'), { '/disk': 's1' }]
     expect(() => plan([typo], known)).to.throw('the disk /disk with data is not given')
     expect(plan([typo], known, true).fresh).to.eql(['/dsik'])
-    expect(plan([typo, used('/moved', 's1')], known).nodes.get('s1')).to.have.length(2)
+    expect(plan([typo, used('/moved', 's1')], known).fresh).to.eql(['/dsik'])
   })
 
   it('starts with any fault at a known path, never formats it, and refuses the same fault at a new path', () => {

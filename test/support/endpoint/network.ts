@@ -17,7 +17,7 @@ const unshareFlags = [...namespaces, '--fork', '--kill-child', '--mount-proc']
 const boot = 'mount -t tmpfs -o mode=755 run /run; ip link set lo up'
 const outputMax = 20_000
 /** No proxy and no cluster of the developer. */
-const env = { PATH: process.env['PATH'], NO_COLOR: '1' }
+const env = { PATH: process.env['PATH'], NO_COLOR: '1', HOLDFAST_CORES: '2' }
 
 /** Whether this process may make machines and a switch. */
 export function hasNamespaces(): boolean {

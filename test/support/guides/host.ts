@@ -22,7 +22,7 @@ const sudo = `#!/bin/sh
 user=root
 if [ "$1" = -u ]; then user=$2; shift 2; fi
 exec setpriv --reuid="$user" --regid="$user" --init-groups --inh-caps=-all \\
-  env -i PATH=${systemPath} HOME="$(getent passwd "$user" | cut -d: -f6)" npm_config_prefix=/usr/local "$@"
+  env -i PATH=${systemPath} HOLDFAST_CORES=2 HOME="$(getent passwd "$user" | cut -d: -f6)" npm_config_prefix=/usr/local "$@"
 `
 
 function ancestorsOf(path: string): string[] {
@@ -109,6 +109,7 @@ export class Host {
       USER: 'reader',
       N: String(this.number),
       NO_COLOR: '1',
+      HOLDFAST_CORES: '2',
       AWS_EC2_METADATA_DISABLED: 'true',
       npm_config_prefix: '/usr/local',
     }

@@ -68,7 +68,7 @@ export class Units {
     const inFiles = files
       .flatMap(assignmentsOf)
       .map(([name, value]) => [name, value.replace(/^(["'])(.*)\1$/, '$2')] as const)
-    return new Map([['PATH', systemPath], ...inUnit, ...inFiles])
+    return new Map([['PATH', systemPath], ['HOLDFAST_CORES', '2'], ...inUnit, ...inFiles])
   }
 
   #spawn(settings: Settings): Program {

@@ -151,6 +151,14 @@ function withNewCertificates(
   return { ...machine, issuedMs, postdatedMs: latestMs > issuedMs ? latestMs : undefined }
 }
 
+function newStorageIds(reader: RecordReader, name: string, count = 1): string[] {
+  const { newStorageIdsMax } = enrollmentLimits
+  demand(count >= 1 && count <= newStorageIdsMax, `a new machine gets 1 to ${newStorageIdsMax} storage nodes`)
+  const ids: string[] = []
+  while (ids.length < count) ids.push(unusedNodeId(reader, 'storage', name, ids))
+  return ids
+}
+
 export function joinMachine(tx: Transaction, command: JoinCommand): void {
   const { publicKey, host, port, s3Names, metaId, tokenId } = command
   if (machineWithKey(readMachines(tx), publicKey) !== undefined) return
@@ -167,7 +175,7 @@ export function joinMachine(tx: Transaction, command: JoinCommand): void {
   }
   const name = former?.name ?? command.name
   const role = metaId === '' ? (former?.role ?? token.role) : 'server'
-  const storageIds = command.storageIds.length > 0 ? command.storageIds : [unusedNodeId(tx, 'storage', name)]
+  const storageIds = command.storageIds.length > 0 ? command.storageIds : newStorageIds(tx, name, command.storageCount)
   const zoneOfNodes = storageIds.map((id) => tx.get(keys.node(id), nodeRecord)?.zone).find(Boolean)
   const machine: MachineRecord = {
     name,

@@ -134,20 +134,26 @@ export const machineCommands = {
   /** Uses the token and binds a name to the key. Ignored if a machine has that key. Empty texts are absent values. */
   joinMachine: {
     tag: 324,
-    body: struct({
-      ...now,
-      tokenId: text,
-      publicKey: bytes,
-      name: text,
-      ...location,
-      zone: text,
-      s3Names: list(text),
-      /** Existing nodes that the machine takes over. */
-      storageIds: list(text),
-      metaId: text,
-      /** The key of the machine that has those storage nodes, which the leader found not to be running. */
-      replacesKey: bytes,
-    }),
+    body: trailing(
+      struct({
+        ...now,
+        tokenId: text,
+        publicKey: bytes,
+        name: text,
+        ...location,
+        zone: text,
+        s3Names: list(text),
+        /** Existing nodes that the machine takes over. */
+        storageIds: list(text),
+        metaId: text,
+        /** The key of the machine that has those storage nodes, which the leader found not to be running. */
+        replacesKey: bytes,
+      }),
+      {
+        /** Cluster version 5. How many new storage nodes it gets if it takes over none. Default: 1. */
+        storageCount: uint,
+      },
+    ),
   },
   /** Starts new certificates at the entry's time, for these names. */
   renewMachine: { tag: 325, body: struct({ ...now, publicKey: bytes, ...location, s3Names: list(text) }) },

@@ -41,13 +41,30 @@ async function listenBy(endMs: number, host: string, port: number): Promise<Serv
   }
 }
 
+function withAdmin(port: number): number[] {
+  return [port, port + adminPortOffset]
+}
+
+/** How many storage nodes have free ports, up to `wanted`. `checkPorts` reports a problem with those of the first. */
+export async function freeStoragePorts({ nodeListen, port, s3Port }: Addresses, wanted: number): Promise<number> {
+  for (let at = 1; at < wanted; at++) {
+    for (const one of withAdmin(port + storagePortOffset + at)) {
+      if (withAdmin(s3Port).includes(one)) return at
+      const server = await listen(nodeListen, one)
+      if (typeof server === 'string') return at
+      await close(server)
+    }
+  }
+  return wanted
+}
+
 /** Throws PORT_IN_USE if a port stays taken for `waitMs`, or USAGE. `meta: false` leaves out the meta node's ports. */
 export async function checkPorts(
   { nodeListen, webListen, port, s3Port, consolePort }: Addresses,
-  { meta, waitMs }: { readonly meta: boolean; readonly waitMs: number },
+  { meta, storage, waitMs }: { readonly meta: boolean; readonly storage: number; readonly waitMs: number },
 ): Promise<void> {
-  const withAdmin = (first: number): number[] => [first, first + adminPortOffset]
-  const nodePorts = [...withAdmin(port), ...withAdmin(port + storagePortOffset)]
+  const storagePorts = Array.from({ length: Math.max(1, storage) }, (_, at) => port + storagePortOffset + at)
+  const nodePorts = [port, ...storagePorts].flatMap(withAdmin)
   if (withAdmin(s3Port).some((one) => [...nodePorts, consolePort].includes(one))) {
     throw new StoreError('USAGE', `--s3-port ${s3Port} is another port of this machine: choose a different one`)
   }

@@ -18,6 +18,7 @@ import { StoreError } from '../../../model/errors.ts'
 import { Enrollment } from '../../../server/enrollment/enrollment.ts'
 import { type Action, actionOf, checkTokenCluster, checkUnchanged } from '../../../server/start/action.ts'
 import { type Disk, type DisksEnv, inspectDisks } from '../../../server/start/inspect-disks.ts'
+import type { ProcessCounts } from '../../../server/start/process-counts.ts'
 import type { SavedState } from '../../../server/start/saved-state.ts'
 import { readToken } from '../../enrollment/token-file.ts'
 import { createDisksEnv } from '../../node/disks/disk-paths.ts'
@@ -31,12 +32,16 @@ import { directoryOf, type ServerSettings, serverSettings } from '../settings.ts
 import { checkUsable, checkNotMinio } from './directories.ts'
 import { openEnrollment } from './enrollment.ts'
 import { checkPorts, checkReachable } from './ports.ts'
+import { countsOf, withinFreePorts } from './processes.ts'
 import { disksOfLastRun, lastClusterFile, recallSettings } from './saved-settings.ts'
 import { enrollmentEnv } from '../../enrollment/compose.ts'
 
 export interface CheckedStart {
   readonly action: Action
   readonly layout: Layout
+  readonly counts: ProcessCounts
+  /** True if the cluster gives the machine new storage nodes at this start. */
+  readonly getsNodes: boolean
   readonly state: SavedState
   /** Undefined if the data directory has never joined a cluster. */
   readonly before: Enrollment | undefined
@@ -63,18 +68,10 @@ export function takeEnvironment(): NodeJS.ProcessEnv {
 }
 
 /** A faulty variable or file would otherwise stop a child at every start. Returns warnings. */
-async function checkChildSettings({
-  certificate,
-  s3Config,
-  metricsTokenFile,
-}: ServerSettings): Promise<readonly string[]> {
+async function checkChildSettings({ certificate, metricsTokenFile }: ServerSettings): Promise<readonly string[]> {
   const optional = [...metaOptions, ...storageOptions].filter(({ required }) => required !== true)
   const { warnings } = loadConfig(optional, { flags: {}, environment: process.env })
   if (metricsTokenFile !== undefined) readMetricsToken(metricsTokenFile)
-  if (s3Config !== undefined) {
-    const { s3Service } = await import('../../service/clients.ts')
-    loadConfig(s3Service.options, { flags: {}, environment: {}, file: s3Config })
-  }
   if (certificate !== undefined) {
     const { watchWebCertificate } = await import('../../../drivers/tls/web-certificate.ts')
     ;(await watchWebCertificate(certificate, () => undefined)).close()
@@ -122,6 +119,7 @@ export async function checkStart(values: ConfigValues, environment: NodeJS.Proce
   const settings =
     joined === undefined ? given : await recallSettings(disksEnv, values, state, joined.assignment, hasToken)
   const warnings = [...values.warnings, ...state.warnings, ...(await checkChildSettings(settings))]
+  const wanted = countsOf(settings, environment)
   const action = actionOf(settings, state, joined !== undefined)
   const presets = readPresets(environment, action === 'init')
   if (joined !== undefined && !state.exists) state.assume({ disks: disksOfLastRun(dir) })
@@ -147,10 +145,28 @@ export async function checkStart(values: ConfigValues, environment: NodeJS.Proce
   const disks = await inspectDisks(disksEnv, settings)
   // The meta node that a machine takes over may have to answer the join, so it can still be running.
   const takesOver = action === 'join' && existsSync(metaDirectory(dir))
-  if (!isUnplaced) await checkPorts(layout.addresses, { meta: !takesOver, waitMs })
+  const owners = new Set(disks.flatMap((disk) => (disk.state === 'used' ? disk.nodeId : [])))
+  const getsNodes = action !== 'restart' && owners.size === 0
+  const counts = getsNodes && !isUnplaced ? await withinFreePorts(wanted, layout) : wanted
+  const storage = getsNodes ? counts.storage.count : (joined?.assignment.storageIds.length ?? owners.size)
+  if (!isUnplaced) await checkPorts(layout.addresses, { meta: !takesOver, storage, waitMs })
   const isMoving = joined !== undefined && joined.assignment.host !== place.host
   if (isMoving || (isFirstMember && !isUnplaced)) await checkReachable(layout.addresses)
   // A member needs a certificate for its new address before it can tell the cluster.
   const before = isMoving ? await Enrollment.open(enrollmentEnv(dir), place) : joined
-  return { action, layout, state, before, disks, disksEnv, presets, startFile, token, masterKeys, warnings }
+  return {
+    action,
+    layout,
+    counts,
+    getsNodes,
+    state,
+    before,
+    disks,
+    disksEnv,
+    presets,
+    startFile,
+    token,
+    masterKeys,
+    warnings,
+  }
 }

@@ -18,18 +18,19 @@ export interface Setup {
 
 /** Throws if a disk that is new to the machine cannot be used. */
 export function setupOf(
-  { layout, disks, before, state }: CheckedStart,
+  { layout, disks, before, state, counts, getsNodes }: CheckedStart,
   member: MetaMember,
   signal: AbortSignal,
 ): Setup {
   const { settings, addresses } = layout
   const { host, port, webNames: s3Names } = addresses
   const name = settings.name ?? before?.assignment.name ?? hostName().slice(0, 63)
+  const storageCount = getsNodes ? counts.storage.count : undefined
   return {
     layout,
     member,
     signal,
-    request: { name, host, port, zone: settings.zone, s3Names, ...ownersOf(disks, state.current.disks) },
+    request: { name, host, port, zone: settings.zone, s3Names, storageCount, ...ownersOf(disks, state.current.disks) },
   }
 }
 

@@ -54,7 +54,7 @@ export async function restoredLayout(
   const kept = own && (await keepPlace({ ...given, name: own.name }, values, own, undefined))
   const { settings, place } = kept ?? { settings: given, place: await choosePlace(given) }
   const addresses = addressesOf(settings, place)
-  await checkPorts(addresses, { meta: true, waitMs: 0 })
+  await checkPorts(addresses, { meta: true, storage: own?.storageIds.length ?? 1, waitMs: 0 })
   await checkReachable(addresses)
   return { settings, addresses }
 }

@@ -210,9 +210,10 @@ export function directDisk(parts: DiskParts, request: DiskRequest): Promise<Repl
     const { nextDisk = 0 } = (await parts.context.queries.cluster()) ?? {}
     if (node === undefined || owner !== node.id || request.disk >= nextDisk)
       throw new StoreError('NOT_FOUND', `node ${quote(request.node)} has no such disk: "holdfast disk ls" lists them`)
-    const disks = new NodeDisks(parts, node)
+    const named = new NodeDisks(parts, node)
+    const disks = request.action === 'add' ? await named.forPath(request.path) : named
     // A new leader learns from the first heartbeat which disks the node has.
-    await disks.until(() => node.health === 'down' || disks.all.every(({ heard, absent }) => heard || absent))
+    await disks.until(() => disks.node.health === 'down' || disks.all.every(({ heard, absent }) => heard || absent))
     return new DiskOperation(parts, disks, request)[request.action]()
   })
 }

@@ -85,6 +85,16 @@ export class NodeDisks {
     return requests.ask(this.server, 'changeDisks', { ...change, node }, change.checkOnly ? undefined : changeMs)
   }
 
+  /** The path may hold a disk of another node of the same machine, which only that node can open. */
+  async forPath(path: string): Promise<NodeDisks> {
+    const { context, topology } = this.#parts
+    const ids = context.points.machines().find(({ name }) => name === this.server)?.storageIds ?? []
+    if (ids.length < 2) return this
+    const { owner = '' } = await this.ask({ ownerOf: path, checkOnly: true })
+    const node = ids.includes(owner) ? topology.nodes.get(owner) : undefined
+    return node === undefined ? this : new NodeDisks(this.#parts, node)
+  }
+
   /** A read-only disk serves reads only until its node stops. Throws CONDITION_FAILED if it has last replicas. */
   async checkRestart(except?: DiskView): Promise<void> {
     for (const disk of this.all) {

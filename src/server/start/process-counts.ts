@@ -1,0 +1,60 @@
+/**
+ * Chooses how many gateway workers and storage processes a machine runs (docs/operating/sizing.md#cores).
+ *
+ * Half of the cores go to the gateway and a quarter to storage. The rest is for the meta node, for the threads that hash
+ * and write, and for the kernel.
+ */
+
+import { enrollmentLimits } from '../../model/enrollment/machines.ts'
+
+export interface Count {
+  readonly count: number
+  /** For the operator. */
+  readonly reason: string
+}
+
+export interface ProcessCounts {
+  readonly gateway: Count
+  /** What a new machine asks the cluster for. */
+  readonly storage: Count
+}
+
+export interface MachineSize {
+  readonly cores: number
+  readonly memoryBytes: number
+  readonly disks: number
+}
+
+/** Three such gateways can already send more requests than the leader answers. */
+const chosenWorkersMax = 16
+
+/** A core counts only with 1 GiB, so that busy processes leave half of the memory to the meta node and the page cache. */
+function share({ cores, memoryBytes }: MachineSize, coresEach: number, max: number): Count {
+  // The kernel keeps a part of the installed memory.
+  const gibibytes = Math.round(memoryBytes / 2 ** 30)
+  const count = Math.max(1, Math.floor(Math.min(cores, gibibytes) / coresEach))
+  if (count > max) return { count: max, reason: 'the most that a server chooses' }
+  const [unit, usable] = gibibytes < cores ? ['GiB of memory', gibibytes] : ['cores', cores]
+  return { count, reason: `one for every ${coresEach} ${unit}, and this server may use ${usable}` }
+}
+
+export function chooseCounts(
+  size: MachineSize,
+  forced: { readonly gateway?: Count | undefined; readonly storage?: Count | undefined } = {},
+): ProcessCounts {
+  const storage = forced.storage ?? share(size, 4, enrollmentLimits.newStorageIdsMax)
+  const disks = Math.max(1, size.disks)
+  return {
+    gateway: forced.gateway ?? share(size, 2, chosenWorkersMax),
+    storage: storage.count > disks ? { count: disks, reason: 'one for each disk' } : storage,
+  }
+}
+
+/** Explains the number of storage nodes that the cluster has given the machine. `isNew`: at this start. */
+export function assignedCount(asked: Count, count: number, isNew: boolean): Count {
+  if (count === asked.count) return asked
+  const cause = isNew
+    ? 'the leader cannot reach the next port, or the cluster is not upgraded'
+    : 'a disk stays with its storage node'
+  return { count, reason: `not ${asked.count}, because ${cause}` }
+}

@@ -3,6 +3,7 @@
  * log and index). The engine knows nothing of nodes, meta or the network.
  */
 
+import type { DigestPage, SpanRange } from '../core/chunk/digest-tree.ts'
 import type { PageCheck } from '../core/volume/page-check.ts'
 import type { ExtentLocation } from '../ports/files.ts'
 import type { IoKind } from '../core/health/disk.ts'
@@ -163,6 +164,8 @@ export interface DiskEngine {
   quarantined(ids?: readonly ChunkId[]): Promise<ChunkId[]>
   /** Held ids from `from` up to `to`, exclusive; every held id below `until` is listed. */
   list(from: ChunkId, to: ChunkId, limit: number): Promise<{ ids: ChunkId[]; until: ChunkId }>
+  /** Digests of the held ids, apart from those in `without`. Undefined while the disk has no valid digests. */
+  digests(range: SpanRange, without?: readonly ChunkId[]): Promise<DigestPage | undefined>
   /** Durable when it resolves. Ignores unknown ids. Returns the ids kept because their index entry is unreadable. */
   delete(ids: readonly ChunkId[]): Promise<readonly ChunkId[]>
   scrub(): ScrubStatus

@@ -66,6 +66,7 @@ export function unavailableDisk({ reason, ...identity }: UnavailableDisk): DiskE
     missing: refuse,
     quarantined: refuse,
     list: refuse,
+    digests: refuse,
     delete: refuse,
     scrub: () => noScrub,
     startScrub: nothing,

@@ -10,6 +10,7 @@ import { concatBytes, emptyBytes, equalBytes, getU32, putU32 } from '../../base/
 import { bool, bytes, decode, encode, fixed, type Schema, SchemaError, struct, text, uint } from '../../base/schema.ts'
 import type { TypeOf } from '../../base/schema.ts'
 import { blockCount } from '../../model/limits.ts'
+import { type DigestTree, emptyDigest, equalDigests, type IdDigest, idDigestSchema } from './digest-tree.ts'
 import { indexKeys } from './keyspace.ts'
 import type { Position } from './position.ts'
 import {
@@ -54,6 +55,25 @@ const checkpointSchema = struct({
 })
 /** Everything in the log before (extent, offset) is in the index, durably. */
 export type Checkpoint = Omit<TypeOf<typeof checkpointSchema>, 'version'>
+
+const digestSchema = struct({ version: uint, digest: idDigestSchema })
+
+/** The position and chain are those of the checkpoint that saved the digests. */
+const digestStateSchema = struct({
+  version: uint,
+  extent: uint,
+  offset: uint,
+  chain: fixed(8),
+  isBuilt: bool,
+  nextLeaf: uint,
+})
+
+/** The state of the scan that recomputes the digests from the chunk records. */
+export interface DigestScan {
+  /** A scan has ended since the digests were last void. */
+  readonly isBuilt: boolean
+  readonly nextLeaf: number
+}
 
 const version = 1
 
@@ -130,6 +150,32 @@ export function encodeCheckpoint(checkpoint: Checkpoint, sum: Sum): Uint8Array {
 
 export function decodeCheckpoint(value: Uint8Array, sum: Sum): Checkpoint | undefined {
   return unseal(checkpointSchema, indexKeys.checkpoint(), value, sum)
+}
+
+export function digestChange(key: Uint8Array, digest: IdDigest, sum: Sum): IndexChange {
+  if (equalDigests(digest, emptyDigest)) return { type: 'del', key }
+  return { type: 'put', key, value: seal(digestSchema, key, { version, digest }, sum) }
+}
+
+export function decodeDigest(key: Uint8Array, value: Uint8Array, sum: Sum): IdDigest | undefined {
+  return unseal(digestSchema, key, value, sum)?.digest
+}
+
+export function digestStateChange({ extent, offset, chain }: Checkpoint, scan: DigestScan, sum: Sum): IndexChange {
+  const key = indexKeys.digestState()
+  return { type: 'put', key, value: seal(digestStateSchema, key, { version, extent, offset, chain, ...scan }, sum) }
+}
+
+export function decodeDigestState(value: Uint8Array, sum: Sum): TypeOf<typeof digestStateSchema> | undefined {
+  return unseal(digestStateSchema, indexKeys.digestState(), value, sum)
+}
+
+/** The digest records of an index that is written offline. `tree` has the ids that are held at the checkpoint. */
+export function digestEntries(tree: DigestTree, checkpoint: Checkpoint, sum: Sum): IndexChange[] {
+  const spans = tree
+    .entries()
+    .map(({ level, span, digest }) => digestChange(indexKeys.digest(level, span), digest, sum))
+  return [digestStateChange(checkpoint, { isBuilt: true, nextLeaf: 0 }, sum), ...spans]
 }
 
 /** One change of the index; the shape of the Kv port's operations. */

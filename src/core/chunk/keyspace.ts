@@ -6,6 +6,8 @@
  * | `c` | chunk u64 | chunk record: sums, place, and the bytes of a small chunk |
  * | `q` | chunk u64, extent u64, payload offset u64 | quarantine record: bytes that are kept and not served |
  * | `e` | extent u64 | live bytes of the extent as of the checkpoint |
+ * | `g` | level u64, span u64 | digest of the span's chunk ids as of the checkpoint |
+ * | `D` | - | state of the digests |
  * | `P` | - | checkpoint |
  * | `N` | - | up to where the log is in the index |
  * | `S` | - | scrub cursor |
@@ -33,6 +35,8 @@ export const indexKeys = {
   quarantines: (): { gte: Uint8Array; lt: Uint8Array } => ({ gte: key('q'), lt: key('r') }),
   extent: (sequence: number): Uint8Array => key('e', sequence),
   extents: (): { gte: Uint8Array; lt: Uint8Array } => ({ gte: key('e'), lt: key('f') }),
+  digest: (level: number, span: number): Uint8Array => key('g', level, span),
+  digestState: (): Uint8Array => key('D'),
   checkpoint: (): Uint8Array => key('P'),
   indexed: (): Uint8Array => key('N'),
   scrubCursor: (): Uint8Array => key('S'),

@@ -7,6 +7,7 @@
  */
 
 import { equalBytes, toHex } from '../../base/bytes.ts'
+import { DigestTree, type SpanRange } from '../../core/chunk/digest-tree.ts'
 import { type SpanDigest, SpanDigester } from '../../core/chunk/span-digest.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import type { ChunkId } from '../../model/ids.ts'
@@ -114,6 +115,20 @@ export function digestsOf(ids: Iterable<ChunkId>): SpanDigest[] {
   const digester = new SpanDigester()
   const digests = [...ids].sort((a, b) => a - b).flatMap((id) => digester.add(id) ?? [])
   return digests.concat(digester.end() ?? [])
+}
+
+/** Answers ReadDigests for a disk that holds `ids`. */
+export function treeOf(
+  ids: Iterable<ChunkId>,
+  order: SpanRange & { readonly without: readonly ChunkId[] },
+): Pick<holdfast.v1.OrderResult.$Properties, 'tree' | 'digestsUntil'> {
+  const tree = new DigestTree()
+  const without = new Set(order.without)
+  for (const id of ids) if (!without.has(id)) tree.add(id)
+  return {
+    tree: [...tree.addTo(new Map(), order)].map(([span, digest]) => ({ span, ...digest })),
+    digestsUntil: order.to,
+  }
 }
 
 /** One run of a simulated storage node, from start to crash. */
@@ -323,7 +338,7 @@ export class Agent {
 
   /** Returns the result to send, or undefined if the response was sent another way. */
   async #carryOut(stream: UpStream, order: Order): Promise<holdfast.v1.OrderResult.$Properties | undefined> {
-    const { reportRange, digestIds, check, copy, verify } = order
+    const { reportRange, digestIds, readDigests, check, copy, verify } = order
     if (reportRange) {
       this.#report(stream, order.order, reportRange)
       return undefined
@@ -331,6 +346,12 @@ export class Agent {
     if (digestIds) {
       const disk = this.#diskOf(digestIds.disk)
       return { generation: disk.generation, digests: digestsOf(disk.chunks.keys()) }
+    }
+    if (readDigests) {
+      const disk = this.#diskOf(readDigests.disk)
+      // A real disk's digests may become void in the middle of a comparison.
+      if (this.#options.random.chance(0.05)) throw new StoreError('CONDITION_FAILED', 'the disk has no valid digests')
+      return { generation: disk.generation, ...treeOf(disk.chunks.keys(), readDigests) }
     }
     if (check) {
       const disk = this.#diskOf(check.disk)

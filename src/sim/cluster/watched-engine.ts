@@ -108,6 +108,10 @@ export class WatchedEngine implements DiskEngine {
     return this.#engine.list(from, to, limit)
   }
 
+  digests(...request: Parameters<DiskEngine['digests']>): ReturnType<DiskEngine['digests']> {
+    return this.#engine.digests(...request)
+  }
+
   async delete(ids: readonly ChunkId[]): Promise<readonly ChunkId[]> {
     this.#disk.deleting(ids, this.#engine.id)
     const kept = await this.#engine.delete(ids)

@@ -28,6 +28,8 @@ import type {
   ScrubStatus,
 } from '../types.ts'
 import type { DiskSpace } from '../../core/chunk/compaction.ts'
+import type { DigestPage, SpanRange } from '../../core/chunk/digest-tree.ts'
+import { DiskDigests } from './digests/disk-digests.ts'
 import { Arena, type Slot } from './arena.ts'
 import { Ballast } from './space/ballast.ts'
 import { compactionDefaults, Compactor } from './space/compactor.ts'
@@ -80,6 +82,7 @@ export class Disk implements DiskEngine {
   readonly #budget: WriteBudget
   readonly #ballast: Ballast
   readonly #replicas: Replicas
+  readonly #digests: DiskDigests
   readonly #probe: Probe
   readonly #scrubber: Scrubber
   readonly #compactor: Compactor
@@ -120,7 +123,8 @@ export class Disk implements DiskEngine {
     const replicas = new Replicas(shared)
     this.#replicas = replicas
     const busy = (): boolean => clock.monotonicMs() - this.#usedMs < busyMs
-    this.#scrubber = new Scrubber({ ...shared, replicas, options: options.scrub, busy })
+    this.#digests = new DiskDigests(shared)
+    this.#scrubber = new Scrubber({ ...shared, replicas, digests: this.#digests, options: options.scrub, busy })
     const room = (): DiskSpace => this.#budget.forMoves
     this.#compactor = new Compactor({ ...shared, replicas, options: options.compaction ?? compactionDefaults, room })
     this.#identity = new IdentityKeeper(shared, parts.identity)
@@ -161,6 +165,7 @@ export class Disk implements DiskEngine {
     await this.mark.load()
     this.#growBallast()
     await this.#scrubber.start()
+    this.#digests.start()
     this.#replicas.recheck.all()
     this.#compactor.schedule()
   }
@@ -191,6 +196,7 @@ export class Disk implements DiskEngine {
   async adopt(clusterId: string, nodeId: string, incarnation = 1, clusterVersion = 1): Promise<void> {
     this.#gate.check()
     try {
+      if (incarnation > this.clusterIncarnation) this.#parts.index.digests.invalidate()
       await this.#identity.adopt({ clusterId, nodeId, incarnation }, clusterVersion)
       if (this.rebuilt) await this.#clearRebuildMarker()
     } catch (error) {
@@ -224,6 +230,7 @@ export class Disk implements DiskEngine {
     log.copiesSmallChunks = () => clusterVersion < optionalCopiesVersion || hasRoomForCopies(ledger, space)
     space.metaReserveBytes = metaReserveBytes
     this.#identity.configure(clusterVersion)
+    this.#digests.configure(clusterVersion)
   }
 
   status(): DiskStatus {
@@ -398,6 +405,10 @@ export class Disk implements DiskEngine {
     return { ids, until: ids.length < limit || last === undefined ? to : last + 1 }
   }
 
+  digests(range: SpanRange, without: readonly ChunkId[] = []): Promise<DigestPage | undefined> {
+    return this.#digests.read(range, without)
+  }
+
   async delete(ids: readonly ChunkId[]): Promise<readonly ChunkId[]> {
     const sorted = [...new Set(ids)].sort((a, b) => a - b)
     // The index needs space for the deletes, and another program may just have taken the last.
@@ -494,6 +505,7 @@ export class Disk implements DiskEngine {
     this.#scrubber.stop()
     this.#gate.startClosing()
     this.#probe.stop()
+    this.#digests.stop()
     this.#compactor.stop()
     this.#replicas.damaged.stop()
     this.#replicas.recheck.stop()

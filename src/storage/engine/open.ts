@@ -185,7 +185,8 @@ async function assembleOver(
   { numbers, state, table, space, payloadMax, identity, diskId }: Begun,
 ): Promise<DiskParts> {
   const { index, checkpoint, live, indexed, rebuilt } = state
-  const ledger = new SpaceAccounting(checkpoint?.chunks ?? 0, live, new ExtentRanking(payloadMax))
+  const ledger = new SpaceAccounting(checkpoint?.chunks ?? 0, live, new ExtentRanking(payloadMax), index.digests)
+  await index.digests.load(checkpoint)
   const extents = await sortExtents(deps, table, state, numbers, sum, diskId)
   const from = { extent: checkpoint?.extent ?? 0, offset: checkpoint?.offset ?? firstGroupOffset }
   const inUse = [...live].flatMap(([extent, bytes]) => (bytes > 0 ? [extent] : []))

@@ -10,6 +10,7 @@
 
 import { LightSignal } from '../../base/async/light-signal.ts'
 import { onAbort } from '../../base/async/on-abort.ts'
+import { spansEnd, topLevel } from '../../core/chunk/digest-tree.ts'
 import { type SpanDigest, SpanDigester } from '../../core/chunk/span-digest.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import { type ChunkId, type DiskNumber, leaseSpan } from '../../model/ids.ts'
@@ -57,6 +58,7 @@ interface Outcome {
   readonly bytes?: number
   readonly source?: DiskNumber
   readonly digests?: readonly SpanDigest[]
+  readonly tree?: holdfast.v1.TreeDigest.$Properties[]
   readonly digestsUntil?: ChunkId
   readonly root?: Uint8Array
 }
@@ -195,6 +197,7 @@ export class Orders {
       bytes: outcome.bytes ?? 0,
       source: outcome.source ?? 0,
       digests: [...(outcome.digests ?? [])],
+      tree: outcome.tree ?? [],
       digestsUntil: outcome.digestsUntil ?? 0,
       ...(outcome.root === undefined ? {} : { root: outcome.root }),
     })
@@ -217,6 +220,7 @@ export class Orders {
   ): Promise<Outcome | undefined> {
     if (message.reportRange) return this.#reportRange(order, slot, message.reportRange, signal)
     if (message.digestIds) return digestIds(slot, message.digestIds, this.#env.clock, signal)
+    if (message.readDigests) return readDigests(slot, message.readDigests)
     if (message.check?.listQuarantined === true) return { ids: [], quarantined: await slot.engine.quarantined() }
     if (message.check) {
       const ids = await slot.engine.missing(chunkIds(message.check.ids), chunkRoots(message.check))
@@ -318,7 +322,7 @@ function checkNotDeleting(slot: DiskSlot, chunk: ChunkId): void {
 /** The command's body; undefined if this node does not know its kind. */
 function bodyOf(message: MetaOrder): { readonly disk: DiskNumber } | null | undefined {
   const { reportRange, digestIds: digest, check, copy, combine, verify, scrub } = message
-  return reportRange ?? digest ?? check ?? copy ?? combine ?? verify ?? message.delete ?? scrub
+  return reportRange ?? digest ?? check ?? copy ?? combine ?? verify ?? message.delete ?? scrub ?? message.readDigests
 }
 
 /** Digests of the non-empty spans from `order.from` on, as many as fit one reply. */
@@ -355,6 +359,19 @@ async function digestIds(
   }
   const last = digester.end()
   return { digests: last === undefined ? digests : [...digests, last] }
+}
+
+async function readDigests(slot: DiskSlot, order: holdfast.v1.ReadDigests): Promise<Outcome> {
+  const level = safeCounter(order.level, 'level', topLevel)
+  const to = safeCounter(order.to, 'to', spansEnd(level))
+  const range = { level, from: safeCounter(order.from, 'from', to), to }
+  const { checkedGeneration } = order
+  const checkedUntil = safeCounter(order.checkedUntil, 'checked_until')
+  if (checkedGeneration > 0) slot.checked = { checkedGeneration, checkedUntil }
+  const page = await slot.engine.digests(range, chunkIds(order.without))
+  if (page === undefined)
+    throw new StoreError('CONDITION_FAILED', `disk ${order.disk} has no valid digests: list its chunks`)
+  return { tree: [...page.digests].map(([span, digest]) => ({ span, ...digest })), digestsUntil: page.until }
 }
 
 function controlScrub({ engine }: DiskSlot, { action }: holdfast.v1.Scrub): Outcome {

@@ -19,7 +19,7 @@ import type { LeaderContext } from '../runtime/leader-context.ts'
 export type NodeStream = Duplex<holdfast.v1.MetaOrder.$Properties, holdfast.v1.NodeMessage>
 export type OrderBody = Pick<
   holdfast.v1.MetaOrder.$Properties,
-  'check' | 'copy' | 'combine' | 'verify' | 'delete' | 'scrub' | 'digestIds'
+  'check' | 'copy' | 'combine' | 'verify' | 'delete' | 'scrub' | 'digestIds' | 'readDigests'
 >
 
 export interface OrderDone {
@@ -34,6 +34,7 @@ export interface OrderDone {
   /** The root of the member that a combine stored. Otherwise empty. */
   readonly root: Uint8Array
   readonly digests: readonly SpanDigest[]
+  readonly tree: readonly holdfast.v1.TreeDigest[]
   /** The span to ask for next; 0: there are no more. */
   readonly digestsUntil: ChunkId
 }
@@ -169,7 +170,7 @@ export class Orders {
       return
     }
     const { generation, ids, quarantined, bytes, source, digests, digestsUntil } = result
-    const lists = { ids: [...ids], quarantined: [...quarantined], digests: [...digests] }
+    const lists = { ids: [...ids], quarantined: [...quarantined], digests: [...digests], tree: result.tree }
     waiting.done({ generation, ...lists, bytes, source, root: Uint8Array.from(result.root), digestsUntil })
   }
 

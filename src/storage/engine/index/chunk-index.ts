@@ -27,6 +27,7 @@ import type { Sum } from '../../../core/chunk/sums.ts'
 import { equalBytes, getU64, toHex } from '../../../base/bytes.ts'
 import type { ChunkId } from '../../../model/ids.ts'
 import type { Kv, KvOperation } from '../../../ports/kv.ts'
+import { DigestStore } from '../digests/digest-store.ts'
 import { BufferedRecords } from './buffered-records.ts'
 import { IndexCache } from './cache.ts'
 import type { SyncedNote } from './open-marker.ts'
@@ -48,6 +49,7 @@ export type IndexLookup =
   | { readonly kind: 'none' }
 
 export class ChunkIndex {
+  readonly digests: DigestStore
   readonly #kv: Kv
   readonly #records: BufferedRecords
   readonly #sum: Sum
@@ -66,6 +68,7 @@ export class ChunkIndex {
     this.#kv = kv
     this.#records = new BufferedRecords(kv)
     this.#sum = sum
+    this.digests = new DigestStore(kv, sum)
   }
 
   cached(id: ChunkId): ChunkRecord | undefined {
@@ -304,12 +307,13 @@ export class ChunkIndex {
     return live
   }
 
-  /** Makes all buffered and applied changes durable, then the checkpoint and the changed figures with it. */
+  /** Makes all buffered and applied changes durable, then the checkpoint and the changed figures and digests with it. */
   async saveCheckpoint(
     checkpoint: Checkpoint,
     live: readonly (readonly [number, number | undefined])[],
   ): Promise<void> {
     const { unflushedBytes } = this
+    const saveDigests = this.digests.capture(checkpoint)
     if (this.#records.bytes > 0) await this.#records.write([])
     await this.#kv.flush()
     this.unflushedBytes -= unflushedBytes
@@ -319,7 +323,7 @@ export class ChunkIndex {
         : { type: 'put', key: indexKeys.extent(extent), value: encodeExtentRecord(extent, bytes, this.#sum) },
     )
     operations.push({ type: 'put', key: indexKeys.checkpoint(), value: encodeCheckpoint(checkpoint, this.#sum) })
-    await this.#kv.batch(operations, { sync: true })
+    await saveDigests((digests) => this.#kv.batch([...digests, ...operations], { sync: true }))
   }
 
   async isQuarantined(id: ChunkId, extent: number, payload: number): Promise<boolean> {

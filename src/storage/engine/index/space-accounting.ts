@@ -15,6 +15,7 @@ import {
   type QuarantineLogRecord,
 } from '../../../core/chunk/record.ts'
 import { Tombstones } from '../../../core/chunk/tombstones.ts'
+import type { DigestStore } from '../digests/digest-store.ts'
 
 /** Totals counted from the index. */
 export interface Recount {
@@ -31,11 +32,13 @@ export class SpaceAccounting {
   readonly #live = new Map<number, number>()
   readonly #pinned = new Map<number, number>()
   readonly #dirty = new Set<number>()
+  readonly #digests: DigestStore | undefined
   #chunks: number
   #total = 0
   #listener: (() => void) | undefined
 
-  constructor(chunks: number, live: ReadonlyMap<number, number>, ranking: ExtentRanking) {
+  constructor(chunks: number, live: ReadonlyMap<number, number>, ranking: ExtentRanking, digests?: DigestStore) {
+    this.#digests = digests
     this.#chunks = chunks
     this.ranking = ranking
     for (const [extent, bytes] of live) {
@@ -47,6 +50,11 @@ export class SpaceAccounting {
   /** Chunks that are served. */
   get chunks(): number {
     return Math.max(0, this.#chunks)
+  }
+
+  /** The unsaved changes have reached their limit. */
+  get needsCheckpoint(): boolean {
+    return this.#digests?.needsCheckpoint === true
   }
 
   get totalLiveBytes(): number {
@@ -80,6 +88,7 @@ export class SpaceAccounting {
 
   /** At startup, if the log lacks records: takes the figures from the index. */
   recount({ chunks, live, exact }: Recount): void {
+    this.#digests?.invalidate()
     this.#chunks = chunks
     for (const extent of new Set([...this.#live.keys(), ...live.keys()])) {
       const counted = live.get(extent) ?? 0
@@ -116,9 +125,11 @@ export class SpaceAccounting {
     if (record.kind === 'quarantine') {
       if (isRepeatedQuarantine(record)) return []
       this.#chunks--
+      this.#digests?.apply(record.id, -1, false)
       this.#pin(record.location.extent, record.location.span)
       return []
     }
+    const before = this.#chunks
     if (record.kind === 'put') {
       this.#chunks++
       this.#add(location.extent, location.span)
@@ -131,6 +142,7 @@ export class SpaceAccounting {
       this.#add(freed.extent, -freed.span)
       if (this.isEmpty(freed.extent)) emptied.push(freed.extent)
     }
+    this.#digests?.apply(record.id, this.#chunks - before, record.kind === 'put')
     return emptied
   }
 

@@ -78,7 +78,8 @@ export class Checkpointer {
     this.#headBytesTotal += headBytes
     this.#position = position
     this.#chain = chain
-    if (this.#headBytes >= headBytesMax || this.#logBytes >= logBytesMax || this.#reclaimDue) this.#start()
+    const isFull = this.#headBytes >= headBytesMax || this.#logBytes >= logBytesMax
+    if (isFull || this.#parts.ledger.needsCheckpoint || this.#reclaimDue) this.#start()
   }
 
   /** If the extent is empty, makes it a candidate for retirement at the following checkpoints. */
@@ -94,6 +95,11 @@ export class Checkpointer {
     if (this.#reclaim === undefined) return
     this.#reclaim.cancel()
     this.#reclaim = undefined
+    this.request()
+  }
+
+  /** Starts a checkpoint as soon as one can be taken. */
+  request(): void {
     this.#reclaimDue = true
     if (!this.#applying) this.#start()
   }
@@ -116,8 +122,7 @@ export class Checkpointer {
         signal.removeEventListener('abort', onAbort)
         resolve(true)
       })
-      this.#reclaimDue = true
-      if (!this.#applying) this.#start()
+      this.request()
     })
   }
 

@@ -121,6 +121,8 @@ export class LogWriter {
   #syncedBatches: Batch[] = []
   #writing: Promise<void> | undefined
   #syncing: Promise<void> | undefined
+  /** Set while an index batch is in flight. */
+  #afterBatch: (() => void)[] | undefined
   #indexing: Promise<void> | undefined
   /** The accounted log position and its extent's size; undefined until there is an active extent. */
   #accounted: { readonly end: Position; readonly size: number } | undefined
@@ -439,6 +441,7 @@ export class LogWriter {
       const last = batches.at(-1)
       assert(last !== undefined, 'there is a synced batch')
       checkpointer.applying()
+      this.#afterBatch = []
       try {
         if (gate.refusal !== undefined) throw gate.refusal
         const isBuffered = this.#mayBuffer(batches, changes) && (await index.tryBuffer(changes, last.end))
@@ -447,9 +450,17 @@ export class LogWriter {
       } catch (error) {
         this.#rejectBatches(batches, gate.stop('writing the index', error))
         continue
+      } finally {
+        for (const resolve of this.#afterBatch) resolve()
+        this.#afterBatch = undefined
       }
       this.#account(batches)
     }
+  }
+
+  /** Resolves once the index batch in flight, if any, is accounted or has failed. */
+  batchAccounted(): Promise<void> {
+    return new Promise((resolve) => (this.#afterBatch === undefined ? resolve() : void this.#afterBatch.push(resolve)))
   }
 
   /** True if the batches only add chunks, and their records fit. A bare watermark ends the buffering of an idle log. */

@@ -175,6 +175,10 @@ class ReopeningDisk implements DiskEngine {
     return this.#whenOpen(() => this.#engine.list(from, to, limit))
   }
 
+  digests(...request: Parameters<DiskEngine['digests']>): ReturnType<DiskEngine['digests']> {
+    return this.#whenOpen(() => this.#engine.digests(...request))
+  }
+
   delete(ids: readonly ChunkId[]): Promise<readonly ChunkId[]> {
     return this.#whenOpen(() => this.#engine.delete(ids))
   }

@@ -75,6 +75,7 @@ export class DamagedRecords {
    */
   async incomplete(extent: number): Promise<void> {
     this.incompletes++
+    this.#disk.parts.index.digests.invalidate()
     if (this.#marking !== undefined) return
     const { deps, path } = this.#disk
     deps.log.error('the index lacks chunks', {

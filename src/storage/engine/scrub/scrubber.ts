@@ -25,6 +25,7 @@ import type { ChunkId } from '../../../model/ids.ts'
 import type { Timer } from '../../../ports/clock.ts'
 import { type Task, taskOf } from '../../../ports/tasks.ts'
 import type { ScrubStatus } from '../../types.ts'
+import type { DiskDigests } from '../digests/disk-digests.ts'
 import type { OpenDisk } from '../parts.ts'
 import type { Replicas } from '../replicas.ts'
 import { Suspects, suspectExtentsMax, type Walking } from './suspects.ts'
@@ -42,6 +43,7 @@ const emptyStepMs = 10
 
 export interface ScrubberParts extends OpenDisk {
   readonly replicas: Replicas
+  readonly digests: DiskDigests
   /** If undefined or not `on`, passes run only on request. */
   readonly options: (ScrubTargets & { readonly on: boolean }) | undefined
   /** True while clients use the disk, or did a moment ago. */
@@ -187,6 +189,7 @@ export class Scrubber {
       direct: deps.extents.mode === 'direct',
       notes: [
         ...replicas.healedNotes,
+        ...this.#disk.digests.notes,
         ...[...this.#notes].map(([extent, finding]) => `extent ${extent}: ${finding}`),
       ].slice(0, notesMax),
     }
@@ -294,6 +297,10 @@ export class Scrubber {
     }
     const extent = this.#left[0]
     if (extent === undefined) {
+      const { pass } = this.#cursor
+      const waitMs = await this.#disk.digests.audit()
+      // The pass may have been restarted meanwhile.
+      if (waitMs !== undefined || pass !== this.#cursor.pass) return { waitMs: waitMs ?? 0 }
       await this.#finishPass()
       return { bytes: 0, urgent: false }
     }

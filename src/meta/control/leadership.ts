@@ -135,7 +135,7 @@ export class Leadership {
   readonly #addresses: AddressWatch
   readonly #changes: ReplicaChanges
   readonly #deletes: Deletes
-  readonly #recompare = new Recompare((session, disk) => this.reconcile.again(session, disk))
+  readonly #recompare = new Recompare((session, disk, isFull) => this.reconcile.again(session, disk, isFull))
   readonly #restart: ClusterRestart
   readonly lifecycle: Lifecycle
   readonly #feedTrimmer: FeedTrimmer

@@ -5,7 +5,7 @@
 
 import { StoreError } from '../../../src/model/errors.ts'
 import type { NodeStream } from '../../../src/meta/control/nodes/orders.ts'
-import { digestsOf } from '../../../src/sim/cluster/agent.ts'
+import { digestsOf, treeOf } from '../../../src/sim/cluster/agent.ts'
 import type { holdfast } from '../../../src/wire/messages.ts'
 import { nodeMethods } from '../../../src/wire/methods.ts'
 import type { ManualClock } from '../../support/fakes/manual-clock.ts'
@@ -349,9 +349,9 @@ export class FakeNode {
       else send()
       return
     }
-    if (order.digestIds && this.digests && this.indexCode === '') {
-      const digests = digestsOf(this.#held)
-      const send = (): void => end.receive({ result: { order: order.order, generation: this.generation, digests } })
+    if ((order.digestIds ?? order.readDigests) && this.digests && this.indexCode === '') {
+      const found = order.readDigests ? treeOf(this.#held, order.readDigests) : { digests: digestsOf(this.#held) }
+      const send = (): void => end.receive({ result: { order: order.order, generation: this.generation, ...found } })
       if (this.reportDelayMs > 0) this.#around.clock.after(this.reportDelayMs, send)
       else send()
       return
@@ -386,6 +386,7 @@ export class FakeNode {
     else if (order.check) this.orders.push(`check ${order.check.ids.join(' ')}`)
     else if (order.delete) this.orders.push(`delete ${order.delete.ids.join(' ')}`)
     else if (order.digestIds) this.orders.push('digest')
+    else if (order.readDigests) this.orders.push(`tree ${order.readDigests.level}`)
     else if (order.reportRange) this.orders.push(`report ${order.reportRange.from}`)
     else if (order.scrub) this.orders.push(`scrub ${order.scrub.action}`)
   }
@@ -405,8 +406,9 @@ export class FakeNode {
   #carryOut(order: Order): { code: string; ids: number[]; source?: number } {
     if (order.copy && this.copyCode !== '') return { code: this.copyCode, ids: [] }
     const { check, verify } = order
-    if (this.indexCode !== '' && (order.digestIds ?? order.reportRange)) return { code: this.indexCode, ids: [] }
-    if (order.digestIds) return { code: 'INCOMPATIBLE_VERSION', ids: [] }
+    if (this.indexCode !== '' && (order.digestIds ?? order.readDigests ?? order.reportRange))
+      return { code: this.indexCode, ids: [] }
+    if (order.digestIds ?? order.readDigests) return { code: 'INCOMPATIBLE_VERSION', ids: [] }
     if (order.scrub) return { code: this.scrub === undefined ? 'INCOMPATIBLE_VERSION' : '', ids: [] }
     const isOther = (id: number, root?: Uint8Array): boolean => this.chunks.get(id) === 'other' && root?.length === 8
     if (check) {

@@ -2,6 +2,7 @@
 
 import type { ChunkId } from '../../../model/ids.ts'
 import { noValue } from '../view.ts'
+import { digestReplicas } from './digests.ts'
 import { addToCount, placementKey, placementOf, type SummarizedChunk } from './placements.ts'
 import { pendingKey, type SummaryStore } from './schema.ts'
 import { summarizeStripe } from './stripe-counts.ts'
@@ -11,6 +12,7 @@ type Version = SummarizedChunk | undefined
 /** `before` is undefined for a chunk that was not counted. For a member of a stripe, `store` must hold `after`. */
 export function summarizeChunk(store: SummaryStore, id: ChunkId, before: Version, after: Version): void {
   countCurrent(store, before, after)
+  digestReplicas(store, id, before?.replicas, after?.replicas)
   if (before !== undefined) countOthers(store, id, before, after, -1)
   if (after !== undefined) countOthers(store, id, after, before, 1)
 }

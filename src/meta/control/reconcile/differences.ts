@@ -1,7 +1,8 @@
 /**
  * Finds the id ranges in which a disk differs from the metadata, by comparing a digest per span of ids.
  *
- * An unchanged disk costs a few kilobytes, whatever it holds. A span with an entry that is not `current` always
+ * Both sides read all their records for this. tree-comparison.ts avoids that where digests are kept.
+ * An unchanged disk sends a few kilobytes, whatever it holds. A span with an entry that is not `current` always
  * differs, because its outcome depends on what the disk has. An older node without digests is listed in full.
  * The disk is compared one reply of digests at a time, so an interrupted comparison loses little.
  */

@@ -1,7 +1,7 @@
 /**
  * Decides when to reconcile a disk again while its node stays attached:
  * - When its count of unidentified losses rises. Identified ones arrive in heartbeats.
- * - After each scrub pass, to find losses that went unnoticed.
+ * - After each scrub pass, to find losses that went unnoticed. This comparison reads all records.
  * - When a new disk already holds chunks. It was forgotten, or is newer than a restored backup, and may hold last
  *   replicas or orphans.
  */
@@ -18,11 +18,11 @@ interface Compared {
 }
 
 export class Recompare {
-  readonly #compare: (session: Session, disk: DiskNumber) => void
+  readonly #compare: (session: Session, disk: DiskNumber, isFull: boolean) => void
   readonly #disks = new Map<DiskNumber, Compared>()
   readonly #new = new Set<DiskNumber>()
 
-  constructor(compare: (session: Session, disk: DiskNumber) => void) {
+  constructor(compare: (session: Session, disk: DiskNumber, isFull: boolean) => void) {
     this.#compare = compare
   }
 
@@ -39,7 +39,7 @@ export class Recompare {
       this.#disks.set(number, { unnamedLosses, scrubbedMs })
       const isForgotten = this.#new.delete(number) && chunks > 0
       if (isForgotten || unnamedLosses > before.unnamedLosses || scrubbedMs > before.scrubbedMs) {
-        this.#compare(session, number)
+        this.#compare(session, number, scrubbedMs > before.scrubbedMs)
       }
     }
   }

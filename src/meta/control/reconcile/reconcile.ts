@@ -15,6 +15,7 @@ import type { Session, SessionDisk } from '../nodes/sessions.ts'
 import { QuarantinedStrays } from './quarantined-strays.ts'
 import { type ReportLease, ReportLeases } from './report-leases.ts'
 import { type StrayParts, Strays } from './strays.ts'
+import { treeDifferences } from './tree-comparison.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
 
 export interface ReconcileParts extends StrayParts {
@@ -51,6 +52,8 @@ interface Run extends Comparison {
   /** The disks compared since deletes were held, as of the start. A later hold needs a comparison of its own. */
   readonly compared: Set<DiskNumber>
   readonly mayClear: boolean
+  /** Both sides read their records, and trust no kept digest. */
+  readonly isFull: boolean
   readonly startedMs: number
   lease?: ReportLease
   missing: number
@@ -69,6 +72,8 @@ export class Reconcile {
   #compared = new Set<DiskNumber>()
   /** Disks not compared since deletes resumed, which may still hold orphans. */
   readonly #toClear = new Set<DiskNumber>()
+  /** Disks whose next repeated comparison is a full one. */
+  readonly #toAudit = new Set<DiskNumber>()
 
   constructor(context: LeaderContext, parts: ReconcileParts) {
     this.#context = context
@@ -90,9 +95,10 @@ export class Reconcile {
   }
 
   /** Compares a reconciled disk again. Its replicas stay valid meanwhile. */
-  again(session: Session, number: DiskNumber): void {
+  again(session: Session, number: DiskNumber, isFull: boolean = false): void {
     const disk = session.disks.find((one) => one.number === number)
     if (disk === undefined) return
+    if (isFull) this.#toAudit.add(number)
     const underWay = this.#again.has(disk)
     this.#again.set(disk, underWay)
     if (!underWay) this.#context.run('reconcile a disk', () => this.#untilEqual(session, disk))
@@ -164,6 +170,7 @@ export class Reconcile {
       cursor: resumes ? checkedUntil : 0,
       compared: this.#compared,
       mayClear,
+      isFull: (again && this.#toAudit.delete(number)) || !mayClear,
       startedMs: this.#context.nowMs(),
       missing: 0,
       orphans: 0,
@@ -179,7 +186,8 @@ export class Reconcile {
   async #compare(session: Session, disk: SessionDisk, run: Run, deadlineMs: number): Promise<void> {
     run.lease = await this.#parts.checks.whileQueued(disk, this.#leases.take())
     try {
-      for await (const { from, to } of differences(this.#context, session.orders, run, deadlineMs)) {
+      const compare = run.isFull ? differences : treeDifferences
+      for await (const { from, to } of compare(this.#context, session.orders, run, deadlineMs)) {
         await session.orders.report(disk.number, from, to, deadlineMs, async (page) => {
           await this.#settle(run, await this.#comparePage(disk.number, page))
           run.cursor = Math.max(run.cursor, page.until)

@@ -111,7 +111,7 @@ describe('conversion to stripes', () => {
         () => cluster.sleep(12_000),
       )
       // These follow each pass of the scrub.
-      const periodic = ['digestIds', 'listQuarantined', 'reconciled', 'noteService']
+      const periodic = ['digestIds', 'readDigests', 'listQuarantined', 'reconciled', 'noteService']
       assert.deepEqual(
         steps.filter((name) => !periodic.includes(name)),
         [],

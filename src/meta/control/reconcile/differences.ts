@@ -34,6 +34,8 @@ export interface Comparison {
   readonly checkedGeneration?: number
   /** All ids below it are compared, and the findings are committed. */
   cursor: ChunkId
+  /** Set once a part is compared without kept digests. */
+  hasScanned?: boolean
   progressed(step: ReportStep, until: ChunkId): void
 }
 
@@ -45,6 +47,7 @@ export async function* differences(
   deadlineMs: number,
 ): AsyncGenerator<IdRange> {
   const { disk, cursor, checkedGeneration = 0 } = comparison
+  comparison.hasScanned = true
   let from = Math.min(idsEnd, Math.ceil(cursor / leaseSpan) * leaseSpan)
   if (cursor < from) yield { from: cursor, to: from }
   while (from < idsEnd) {

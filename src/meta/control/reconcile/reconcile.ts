@@ -56,6 +56,8 @@ interface Run extends Comparison {
   readonly isFull: boolean
   readonly startedMs: number
   lease?: ReportLease
+  /** Ids that the disk has listed. */
+  listed: number
   missing: number
   orphans: number
 }
@@ -172,6 +174,7 @@ export class Reconcile {
       mayClear,
       isFull: (again && this.#toAudit.delete(number)) || !mayClear,
       startedMs: this.#context.nowMs(),
+      listed: 0,
       missing: 0,
       orphans: 0,
       progressed: (step, until) => {
@@ -190,6 +193,7 @@ export class Reconcile {
       for await (const { from, to } of compare(this.#context, session.orders, run, deadlineMs)) {
         await session.orders.report(disk.number, from, to, deadlineMs, async (page) => {
           await this.#settle(run, await this.#comparePage(disk.number, page))
+          run.listed += page.ids.length
           run.cursor = Math.max(run.cursor, page.until)
           run.progressed('listed', page.until)
         })
@@ -203,6 +207,8 @@ export class Reconcile {
     const fields = {
       disk: disk.number,
       node: session.node,
+      full: run.hasScanned === true,
+      listed: run.listed,
       missing: run.missing,
       orphans: run.orphans,
       tookMs: Math.round(this.#context.nowMs() - run.startedMs),

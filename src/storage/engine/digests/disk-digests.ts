@@ -147,6 +147,7 @@ export class DiskDigests {
         this.#corrected += wrong
         deps.log.error('digests did not match the index and were corrected', { disk: path, spans: wrong })
       }
+      if (isLast && !scan.isBuilt) deps.log.info('digests built', { disk: path })
       const mustSave = scan.isBuilt ? wrong > 0 || (isLast && scan.nextLeaf > 0) : isLast || this.#store.needsCheckpoint
       if (mustSave || (!isLast && ++this.#steps % stepsPerCheckpoint === 0)) parts.checkpointer.request()
       return isLast ? undefined : pauses * (deps.clock.monotonicMs() - startMs)

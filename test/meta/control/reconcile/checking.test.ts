@@ -6,7 +6,7 @@ import { bucket, onStripes, type StripeCluster } from '../../../support/stripes.
 import { codesOf, config, converted, crash, repaired, withRepair } from '../repair/stripes/steps.ts'
 import { ControlWorld } from '../world.ts'
 
-/** From their next start, the disks of these nodes list one id at a time. Returns where each listing began. */
+/** From their next start, the disks of these nodes report in full, one id at a time. Returns where each listing began. */
 function slowReports(c: StripeCluster, ids: readonly string[], pageMs: () => number): number[] {
   const asked: number[] = []
   for (const disk of ids.flatMap((id) => c.node(id).disks)) {
@@ -15,6 +15,7 @@ function slowReports(c: StripeCluster, ids: readonly string[], pageMs: () => num
       const engine = await open(host)
       // Each scrub pass would begin a comparison of its own.
       engine.pauseScrub()
+      engine.digests = async () => undefined
       const list = engine.list.bind(engine)
       engine.list = async (from, to) => {
         asked.push(from)
@@ -87,6 +88,33 @@ describe('replicas that are being checked', () => {
       ).to.have.length(1)
       expect(asked.filter((from) => from === 0)).to.have.length(1)
       expect(await c.store.admin.fsck()).to.include({ verdict: 'whole', chunks: 16 })
+    }),
+  )
+
+  it(
+    'are compared by their kept digests from where the descent was before an election',
+    onStripes({ config, nodes: 3, metas: 3 }, async (c) => {
+      await c.store.put(bucket, 'k', 'text')
+      await c.sleep(5000)
+      const disk = c.node('s1').disks[0] ?? expect.fail()
+      const open = disk.open.bind(disk)
+      const asked: number[] = []
+      disk.open = async (host) => {
+        const engine = await open(host)
+        engine.pauseScrub()
+        const digests = engine.digests.bind(engine)
+        engine.digests = async (range) => {
+          asked.push(range.from)
+          await c.sleep(1000)
+          return digests(range.from < 6 ? { ...range, to: range.from + 1 } : range)
+        }
+        return engine
+      }
+      restart(c, ['s1'])
+      await c.until('the descent is half done', () => asked.length === 4)
+      c.leader?.crash()
+      await c.until('it ends', () => asked.includes(6))
+      expect(asked).to.deep.equal([0, 1, 2, 3, 3, 4, 5, 6])
     }),
   )
 

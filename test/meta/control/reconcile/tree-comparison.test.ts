@@ -141,6 +141,12 @@ describe('a returning disk that keeps digests', () => {
 
   beforeEach(async () => {
     world = await ControlWorld.make(['a', 'b', 'a', 'b'], {}, 5)
+    for (const node of world.nodes) {
+      node.kill()
+      node.versionMax = 5
+      node.restart()
+    }
+    await world.advance(1000)
     chunk = await world.chunk(await world.lease(), 0, 3, [1, 2, 3])
     await world.until('summaries', () => world.machine.points.summaries().phase === 'ready')
     world.node(1).orders.length = 0

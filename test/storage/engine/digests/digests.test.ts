@@ -108,6 +108,10 @@ describe('the digests of a disk', () => {
     }
   })
 
+  it('use the hash of docs/formats/index.md', () => {
+    expect(digestOfId(2 ** 45 + 65_537)).to.deep.equal({ count: 1, low: 0xae17dbc8, high: 0x25313809 })
+  })
+
   it('leave out a quarantined chunk until it is restored', async () => {
     const world = new DiskWorld()
     const disk = await built(world, await world.open())
@@ -160,7 +164,8 @@ describe('the digests of a disk', () => {
     const due = new Set(idsOf(8, 1000 * step))
     let isHalted = false
     visit = (id) => {
-      if (due.delete(id)) return Promise.all([disk.delete([id - step, id + step]), putAll(disk, [id - 1, id + 1])])
+      if (due.delete(id))
+        return Promise.all([disk.delete([id - step, id + step]), putAll(disk, [id - 1, id + 1, id + leaseSpan])])
       isHalted ||= id === 8300 * step
       return isHalted && new Promise(() => undefined)
     }

@@ -10,7 +10,7 @@ import { randomFillSync } from 'node:crypto'
 import { cpSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { putU64, toHex } from '../../src/base/bytes.ts'
-import { decode, encode, type Schema, uint } from '../../src/base/schema.ts'
+import { decode, encode, uint } from '../../src/base/schema.ts'
 import { keys } from '../../src/core/meta/schema/keys.ts'
 import {
   appliedRecord,
@@ -30,14 +30,13 @@ import { readApplied } from '../../src/core/meta/view.ts'
 import { createLevelFactory } from '../../src/drivers/leveldb/kv.ts'
 import { metaStores } from '../../src/main/node/meta-stores.ts'
 import { leaseSpan } from '../../src/model/ids.ts'
-import type { Kv, KvOperation } from '../../src/ports/kv.ts'
+import type { Kv } from '../../src/ports/kv.ts'
 import { type LogFormat, readIdentity } from '../../src/meta/common/identity.ts'
 import { openBackend } from '../../src/meta/wal/backend.ts'
+import { Writer } from '../generator/writer.ts'
 import { pause } from '../lib/figures.ts'
 
 const stateName = 'state'
-/** Writes of one batch: about what a group of commits writes. */
-const batchOperations = 4096
 const copies = 3
 /** Chunks of an object of 64 MiB. */
 export const largeObjectChunks = 16
@@ -78,35 +77,6 @@ function numbered(kind: number, number: number): Uint8Array {
   bytes[1] = (number * 167) & 0xff
   bytes[2] = (number * 59) & 0xff
   return bytes
-}
-
-class Writer {
-  readonly #kv: Kv
-  #operations: KvOperation[] = []
-  written = 0
-
-  constructor(kv: Kv) {
-    this.#kv = kv
-  }
-
-  put<T>(key: Uint8Array, schema: Schema<T>, value: T): void {
-    this.putValue(key, encode(schema, value))
-  }
-
-  putValue(key: Uint8Array, value: Uint8Array): void {
-    this.#operations.push({ type: 'put', key, value })
-  }
-
-  async flushIfFull(): Promise<void> {
-    if (this.#operations.length >= batchOperations) await this.flush()
-  }
-
-  async flush(): Promise<void> {
-    const operations = this.#operations
-    this.#operations = []
-    this.written += operations.length
-    await this.#kv.batch(operations, { sync: false })
-  }
 }
 
 /** Three storage nodes in three zones. */
@@ -218,21 +188,21 @@ async function fill(
   return { filled: { clusterId: cluster.clusterId, firstChunk, chunks, nodes }, index, writes: writer.written }
 }
 
-/** Makes the log of the node in `directory` begin after `index`. */
-async function cutLog(directory: string, index: number): Promise<void> {
+/** Makes the log of the node in `directory` begin after `index`. The default term is that of its last entry. */
+export async function cutLog(directory: string, index: number, atTerm?: number): Promise<void> {
   const stores = metaStores(directory)
   const identity = await readIdentity(stores.files, 'cut the log')
   // A node migrates its log to segment files some time after the cluster is formed.
   const place = await openBackend(stores, identity?.log as LogFormat)
   const { store, recovered } = await place.open(0)
   const config = recovered.configs.at(-1) ?? recovered.base.config
-  const term = recovered.termRuns.at(-1)?.term ?? recovered.base.term
+  const term = atTerm ?? recovered.termRuns.at(-1)?.term ?? recovered.base.term
   await store.finishInstall({ index, term, config }, false)
   await store.close()
 }
 
 /** Resolves when the store in `directory` has finished compacting, so that the fill does not slow the measurements. */
-async function settled(directory: string): Promise<void> {
+export async function settled(directory: string): Promise<void> {
   let last = ''
   for (let unchanged = 0; unchanged < settledLooks; ) {
     await pause(settledMs)

@@ -10,7 +10,7 @@ import { nowMs, pause } from '../lib/figures.ts'
 import { endProcess, stopAtEnd } from '../lib/processes.ts'
 
 export const loopback = '127.0.0.1'
-const waitMs = 60_000
+const waitMsDefault = 60_000
 
 export function isOnPath(program: string): boolean {
   return (process.env['PATH'] ?? '').split(delimiter).some((directory) => existsSync(join(directory, program)))
@@ -68,7 +68,7 @@ export class Daemons {
   }
 
   /** Repeats `attempt` until it neither throws nor returns false. Gives up when a server has died. */
-  async until<T>(what: string, attempt: () => Promise<T | false>): Promise<T> {
+  async until<T>(what: string, attempt: () => Promise<T | false>, waitMs: number = waitMsDefault): Promise<T> {
     let failure: unknown
     for (const endMs = nowMs() + waitMs; nowMs() < endMs; await pause(50)) {
       for (const [name, child] of this.#children) {

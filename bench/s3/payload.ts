@@ -3,7 +3,7 @@
  * position, so no two are equal and no store can compress or deduplicate them.
  */
 
-import { randomBytes } from 'node:crypto'
+import { createCipheriv, randomBytes } from 'node:crypto'
 
 /** No power of two, so the blocks of an object that is longer than the ring differ too. */
 const ringBytes = (8 << 20) + 4099
@@ -13,6 +13,11 @@ let made = 0
 export interface Payload {
   readonly start: number
   readonly bytes: number
+}
+
+/** Makes the ring the same in every process that calls this, so that one can check what another has stored. */
+export function useFixedPayloads(): void {
+  createCipheriv('aes-128-ctr', Buffer.alloc(16), Buffer.alloc(16)).update(ring.fill(0)).copy(ring)
 }
 
 export function newPayload(bytes: number): Payload {

@@ -1,0 +1,65 @@
+/** Writes the generated chunks of every disk, with its index and a clean checkpoint. The argument is the plan as JSON. */
+
+import {
+  decodeCheckpoint,
+  encodeCheckpoint,
+  encodeChunkRecord,
+  encodeExtentRecord,
+} from '../../src/core/chunk/index-record.ts'
+import { indexKeys } from '../../src/core/chunk/keyspace.ts'
+import { encodeRecord, type Location } from '../../src/core/chunk/record.ts'
+import { listExtents } from '../../src/drivers/fs/extent-names.ts'
+import { createLevelFactory } from '../../src/drivers/leveldb/kv.ts'
+import { createXxHasher } from '../../src/drivers/system/hasher.ts'
+import { leaseSpan } from '../../src/model/ids.ts'
+import { ExtentWriter } from './extents.ts'
+import { diskOf, generatedChunks, objectBytes as length, type Plan, type PlannedDisk } from './plan.ts'
+import { orderedWrites, Writer } from './writer.ts'
+
+const groupChunks = 1024
+const plan = JSON.parse(process.argv[2] ?? '') as Plan
+const { sumInto: sum } = await createXxHasher()
+const chunkOf = generatedChunks(sum)
+
+/** The numbers of the disk's objects, one group of the log at a time. */
+function* groupsOf(machine: number, disk: PlannedDisk): Generator<number[]> {
+  const group: number[] = []
+  for (let number = 0; number < plan.objects; number++) {
+    if (diskOf(plan, machine, number) === disk && group.push(number) === groupChunks) yield group.splice(0)
+  }
+  if (group.length > 0) yield group
+}
+
+async function fill(machine: number, disk: PlannedDisk): Promise<void> {
+  const kv = await createLevelFactory(disk.path, orderedWrites).open('index')
+  const saved = decodeCheckpoint(kv.getSync(indexKeys.checkpoint()) ?? new Uint8Array(), sum)
+  if (saved?.clean !== true) throw new Error(`${disk.path} was not stopped cleanly`)
+  const log = new ExtentWriter(disk, saved, Math.max(saved.extent, ...(await listExtents(disk.path))) + 1, sum)
+  const index = new Writer(kv)
+  let { chunks } = saved
+  for (const group of groupsOf(machine, disk)) {
+    const puts = group.map((number) => {
+      const { content, root, blockSums } = chunkOf(number)
+      const id = plan.firstChunk + number
+      const lease = id - (id % leaseSpan)
+      const body = encodeRecord({ kind: 'put', id, length, lease, root, blockSums, frees: [] })
+      return { id, lease, root, blockSums, body, content }
+    })
+    const locations = log.append(puts)
+    for (const [at, { id, lease, root, blockSums, content }] of puts.entries()) {
+      const record = { length, lease, root, blockSums, location: locations[at] as Location, inline: content }
+      index.putValue(indexKeys.chunk(id), encodeChunkRecord(id, record, sum))
+    }
+    chunks += puts.length
+    await index.flushIfFull()
+  }
+  log.close()
+  for (const [extent, bytes] of log.liveBytes)
+    index.putValue(indexKeys.extent(extent), encodeExtentRecord(extent, bytes, sum))
+  index.putValue(indexKeys.checkpoint(), encodeCheckpoint({ ...log.end, chain: log.chain, chunks, clean: true }, sum))
+  await index.flush()
+  await kv.flush()
+  await kv.close()
+}
+
+for (const [machine, disks] of plan.machines.entries()) for (const disk of disks) await fill(machine, disk)

@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { table } from '../src/cli/format.ts'
-import { generate, statePathOf } from './generator/generate.ts'
+import { generate, hasBackup, statePathOf } from './generator/generate.ts'
 import { backupSeconds, type EventName, events, type Figures } from './large-cluster/events.ts'
 import { deleteObjects, getObjects, putObjects } from './large-cluster/load.ts'
 import { Meter } from './large-cluster/meter.ts'
@@ -58,7 +58,11 @@ async function measure(servers: Servers, objects: number): Promise<void> {
     const before = meter.cpuSeconds()
     record(objects, subject, { ...(await work()), 'CPU s': (await meter.untilIdle()) - before })
   }
-  await run('first start', () => secondsOf(() => servers.start(['--backup-interval', '1h'])))
+  await run('first start and backup', async () => {
+    const time = await secondsOf(() => servers.start(['--backup-interval', '1h']))
+    await servers.until(() => servers.machines.every(hasBackup))
+    return time
+  })
   await run('warm-up', () =>
     secondsOf(async () => {
       await putObjects(servers.client(), objects, warmRequests)

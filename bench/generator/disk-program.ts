@@ -8,6 +8,7 @@ import {
 } from '../../src/core/chunk/index-record.ts'
 import { indexKeys } from '../../src/core/chunk/keyspace.ts'
 import { encodeRecord, type Location } from '../../src/core/chunk/record.ts'
+import { encodeScrubCursor } from '../../src/core/chunk/scrub.ts'
 import { listExtents } from '../../src/drivers/fs/extent-names.ts'
 import { createLevelFactory } from '../../src/drivers/leveldb/kv.ts'
 import { createXxHasher } from '../../src/drivers/system/hasher.ts'
@@ -28,6 +29,15 @@ function* groupsOf(machine: number, disk: PlannedDisk): Generator<number[]> {
     if (diskOf(plan, machine, number) === disk && group.push(number) === groupChunks) yield group.splice(0)
   }
   if (group.length > 0) yield group
+}
+
+/** Without it, the first scrub pass would run during the measurements. */
+function finishedScrub(): Uint8Array {
+  const times = { pass: 1, startedMs: Date.now(), finishedMs: Date.now() }
+  return encodeScrubCursor(
+    { ...times, running: false, hurried: false, extent: 0, until: 0, scannedBytes: 0, totalBytes: 0 },
+    sum,
+  )
 }
 
 async function fill(machine: number, disk: PlannedDisk): Promise<void> {
@@ -57,6 +67,7 @@ async function fill(machine: number, disk: PlannedDisk): Promise<void> {
   for (const [extent, bytes] of log.liveBytes)
     index.putValue(indexKeys.extent(extent), encodeExtentRecord(extent, bytes, sum))
   index.putValue(indexKeys.checkpoint(), encodeCheckpoint({ ...log.end, chain: log.chain, chunks, clean: true }, sum))
+  index.putValue(indexKeys.scrubCursor(), finishedScrub())
   await index.flush()
   await kv.flush()
   await kv.close()

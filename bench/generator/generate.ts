@@ -35,6 +35,11 @@ export function stateNameOf({ data }: MachineFiles): string {
 
 export const statePathOf = (machine: MachineFiles): string => join(machine.data, metaName, stateNameOf(machine))
 
+export function hasBackup({ disks }: MachineFiles): boolean {
+  const folders = disks.map((disk) => join(disk, backupFolderName))
+  return folders.every((folder) => existsSync(folder) && readdirSync(folder).some((name) => name.endsWith('.hfb')))
+}
+
 const openState = (machine: MachineFiles): Promise<Kv> =>
   createLevelFactory(join(machine.data, metaName), orderedWrites).open(stateNameOf(machine))
 

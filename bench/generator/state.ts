@@ -17,10 +17,21 @@ import {
   type ReplicaRecord,
   userMetadataOf,
 } from '../../src/core/meta/schema/records.ts'
+import { summarizeChunk } from '../../src/core/meta/summaries/summarize.ts'
 import { readApplied } from '../../src/core/meta/view.ts'
 import { leaseSpan } from '../../src/model/ids.ts'
 import type { Kv } from '../../src/ports/kv.ts'
-import { bucket, diskOf, generatedChunks, generatedKey, objectBytes, type Plan, scatter } from './plan.ts'
+import {
+  bucket,
+  diskOf,
+  generatedChunks,
+  generatedKey,
+  objectBytes,
+  type Plan,
+  type PlannedDisk,
+  scatter,
+} from './plan.ts'
+import { HeldSummaries } from './summaries.ts'
 import { batchOperations, Writer } from './writer.ts'
 
 /** The state skips this many entries, so that it is ahead of every member's log. */
@@ -40,11 +51,23 @@ function commitIdOf({ objects }: Plan, number: number): string {
   return id.toString('hex')
 }
 
-function replicasOf(plan: Plan, number: number): ReplicaRecord[] {
-  return plan.machines.map((_, machine) => {
-    const { disk, generation } = diskOf(plan, machine, number)
-    return { disk, generation, state: 'current' }
-  })
+interface Placement {
+  readonly replicas: readonly ReplicaRecord[]
+  /** The value of each disk's entry for the chunk. */
+  readonly diskEntry: Uint8Array
+}
+
+function placementsOf(plan: Plan): (number: number) => Placement {
+  const known: Placement[] = []
+  const compute = (disks: readonly PlannedDisk[]): Placement => {
+    const replicas = disks.map(({ disk, generation }): ReplicaRecord => ({ disk, generation, state: 'current' }))
+    return { replicas, diskEntry: encode(diskChunkRecord, { copies: replicas.length, replicas }) }
+  }
+  const base = plan.machines.flat().length + 1
+  return (number) => {
+    const disks = plan.machines.map((_, machine) => diskOf(plan, machine, number))
+    return (known[disks.reduce((key, { disk }) => key * base + disk, 0)] ??= compute(disks))
+  }
 }
 
 async function writeRecords(kv: Kv, plan: Plan, sum: Sum): Promise<void> {
@@ -60,6 +83,7 @@ async function writeRecords(kv: Kv, plan: Plan, sum: Sum): Promise<void> {
   const { firstChunk, machines } = plan
   const { index: version, timeMs } = readApplied(kv)
   const [chunkOf, copies, size] = [generatedChunks(sum), machines.length, objectBytes]
+  const [summaries, placementOf] = [new HeldSummaries(kv), placementsOf(plan)]
   await each((number) => {
     const chunk: ChunkRecord = {
       length: size,
@@ -70,18 +94,19 @@ async function writeRecords(kv: Kv, plan: Plan, sum: Sum): Promise<void> {
       commitId: commitIdOf(plan, number),
       committedMs: timeMs,
       garbageMs: 0,
-      replicas: replicasOf(plan, number),
+      replicas: placementOf(number).replicas,
     }
     writer.put(keys.chunk(firstChunk + number), chunkRecord, chunk)
+    summarizeChunk(summaries, firstChunk + number, undefined, chunk)
   })
+  summaries.writeTo(writer)
+  await writer.flush()
+  await kv.flush()
   for (const [machine, disks] of machines.entries()) {
     for (const { disk } of disks) {
       await each((number) => {
         if (diskOf(plan, machine, number).disk !== disk) return
-        writer.put(keys.diskChunk(disk, firstChunk + number), diskChunkRecord, {
-          copies,
-          replicas: replicasOf(plan, number),
-        })
+        writer.putValue(keys.diskChunk(disk, firstChunk + number), placementOf(number).diskEntry)
       })
     }
   }

@@ -55,6 +55,8 @@ async function reboot(servers: Servers, objects: number): Promise<Figures> {
 }
 
 export const events = {
+  /** Shows background work that is too light to delay the end of another event. */
+  idle: () => pause(5000).then(() => ({})),
   put: (servers, objects) => rateOf(10_000, (count) => putObjects(servers.client(), objects, count)),
   get: (servers, objects) => rateOf(20_000, (count) => getObjects(servers.client(), objects, count)),
   status: ({ store }) => repeated(calls, () => store.admin.status()),

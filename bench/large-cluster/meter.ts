@@ -9,7 +9,7 @@ import type { Servers } from './servers.ts'
 const sampleMs = 100
 const quietMs = 2000
 /** The share of one core below which the three machines count as idle. */
-const quietShare = 0.12
+const quietShare = 0.2
 
 function procFile(pid: number, name: string): string {
   try {

@@ -1,7 +1,9 @@
 /** Writes the generated chunks of every disk, with its index and a clean checkpoint. The argument is the plan as JSON. */
 
+import { DigestTree } from '../../src/core/chunk/digest-tree.ts'
 import {
   decodeCheckpoint,
+  digestEntries,
   encodeCheckpoint,
   encodeChunkRecord,
   encodeExtentRecord,
@@ -43,10 +45,11 @@ function finishedScrub(): Uint8Array {
 async function fill(machine: number, disk: PlannedDisk): Promise<void> {
   const kv = await createLevelFactory(disk.path, orderedWrites).open('index')
   const saved = decodeCheckpoint(kv.getSync(indexKeys.checkpoint()) ?? new Uint8Array(), sum)
-  if (saved?.clean !== true) throw new Error(`${disk.path} was not stopped cleanly`)
+  if (saved?.clean !== true || saved.chunks > 0) throw new Error(`${disk.path} has chunks, or was not stopped cleanly`)
   const log = new ExtentWriter(disk, saved, Math.max(saved.extent, ...(await listExtents(disk.path))) + 1, sum)
   const index = new Writer(kv)
-  let { chunks } = saved
+  const tree = new DigestTree()
+  let chunks = 0
   for (const group of groupsOf(machine, disk)) {
     const puts = group.map((number) => {
       const { content, root, blockSums } = chunkOf(number)
@@ -59,6 +62,7 @@ async function fill(machine: number, disk: PlannedDisk): Promise<void> {
     for (const [at, { id, lease, root, blockSums, content }] of puts.entries()) {
       const record = { length, lease, root, blockSums, location: locations[at] as Location, inline: content }
       index.putValue(indexKeys.chunk(id), encodeChunkRecord(id, record, sum))
+      tree.add(id)
     }
     chunks += puts.length
     await index.flushIfFull()
@@ -66,7 +70,9 @@ async function fill(machine: number, disk: PlannedDisk): Promise<void> {
   log.close()
   for (const [extent, bytes] of log.liveBytes)
     index.putValue(indexKeys.extent(extent), encodeExtentRecord(extent, bytes, sum))
-  index.putValue(indexKeys.checkpoint(), encodeCheckpoint({ ...log.end, chain: log.chain, chunks, clean: true }, sum))
+  const checkpoint = { ...log.end, chain: log.chain, chunks, clean: true }
+  await kv.batch(digestEntries(tree, checkpoint, sum), { sync: false })
+  index.putValue(indexKeys.checkpoint(), encodeCheckpoint(checkpoint, sum))
   index.putValue(indexKeys.scrubCursor(), finishedScrub())
   await index.flush()
   await kv.flush()

@@ -1,6 +1,6 @@
 /**
  * Adds objects to a stopped cluster of `holdfast server` by writing its files, because puts would take hours. Every
- * machine must be a member, and the bucket must exist and be empty.
+ * machine must be a member, the bucket must exist, and the disks must be empty.
  */
 
 import { spawn } from 'node:child_process'

@@ -44,6 +44,8 @@ import type { BucketEntry, ChunkEntry, ChunkExplained, ObjectEntry } from './api
 import type { BackupClaim, LastBackup, SpaceUsage } from './api/space-types.ts'
 import { evidenceKinds } from '../model/history/evidence.ts'
 import { logFaultOf } from '../model/members/log-faults.ts'
+import { workOf } from '../wire/work-progress.ts'
+import { scrubProgress } from '../model/disks/scrub.ts'
 
 const metaRoles = ['leader', 'follower', 'learner', 'witness'] as const
 
@@ -175,9 +177,12 @@ function diskScrubOf({ node, disk, report }: holdfast.v1.DiskScrub): DiskScrub {
 }
 
 function scrubSummaryOf(reply: holdfast.v1.ScrubStatusReply): ScrubSummary {
+  const disks = reply.disks.map(diskScrubOf)
+  const progress = scrubProgress(disks)
   return {
     ...pick(reply, 'scannedBytes', 'totalBytes', 'bytesPerSecond', 'debtSeconds', 'found', 'open'),
-    disks: reply.disks.map(diskScrubOf),
+    disks,
+    ...(progress && { progress }),
   }
 }
 
@@ -297,6 +302,7 @@ export function statusOf(reply: holdfast.v1.StatusReply): ClusterStatus {
     scrub: reply.scrub === null || reply.scrub === undefined ? null : scrubSummaryOf(reply.scrub),
     gateways: reply.gateways.map(gatewayOf),
     replication: reply.replication.map(lagOf),
+    ...(reply.work.length > 0 && { work: reply.work.map(workOf) }),
     pairedBuckets: reply.pairedBuckets.map(pairedBucketOf),
     erasure: reply.erasure ? pick(reply.erasure, 'buckets', 'codedBytes', 'savedBytes', 'returningBytes') : null,
     backup: backupClaimOf(reply.backup),

@@ -107,6 +107,7 @@ class FakeControl {
       reconcile: { strays: { heldBack: this.heldBack() }, isCompared: () => false },
       claims: {},
       tasks: { findings: () => [] },
+      work: { measure: () => [] },
       processes: { machinesOf: () => new Map(), down: () => [] },
       space: { advise: (placing: unknown) => placing },
       leases: { openCount: this.leases },

@@ -6,6 +6,7 @@ import { lostAdvice } from '../../model/lost.ts'
 import type { BadCopy, ChunkObject, Fsck, LostRange } from '../../sdk/api/maintenance-types.ts'
 import { type CommonOptions, ExitWith, type Run, runWithStore, type Surroundings, withCommon } from '../context.ts'
 import { examples, plural, showBytes, showName, showTime, table } from '../format.ts'
+import { WorkReporter } from '../tasks/work.ts'
 
 /** Maximum rows per table. --json prints all rows. */
 const rowsMax = 50
@@ -34,7 +35,9 @@ function showObjects([first, ...others]: BadCopy['objects']): string {
   return others.length === 0 ? name : `${name} and ${others.length} more`
 }
 
-function showVerdict({ verdict, lost, ruined, stripes, badStripes, short, checking }: Fsck): string {
+function showVerdict({ verdict, lost, ruined, stripes, badStripes, short, checking, waitingRanges }: Fsck): string {
+  if (verdict === 'degraded' && waitingRanges !== undefined)
+    return 'degraded: some data cannot be read until the nodes that were shut down start again; "holdfast status" names them'
   if (verdict === 'degraded' && checking === short)
     return 'degraded: some disks are still being checked after a restart; run it again when "holdfast status" is healthy'
   if (verdict === 'lost') {
@@ -88,6 +91,10 @@ export function showFsck(found: Fsck): string {
       },
       ['OBJECT', 'LOST BYTES', 'SINCE (UTC)', 'CHUNK', ...(stripes > 0 ? ['IF THE DISKS RETURN'] : [])],
     ),
+    ...shown(found.waitingRanges ?? [], 'range', (one) => [showObject(one), one.range.join('-')], [
+      'OBJECT',
+      'BYTES ON STOPPED NODES',
+    ]),
     ...shown(
       found.badCopies,
       'replica',
@@ -110,18 +117,12 @@ export function showFsck(found: Fsck): string {
 }
 
 async function check(run: Run, deep: boolean): Promise<void> {
-  const { bytes } = await run.store.admin.status(run.limits)
-  const progress = run.progress(deep ? 'verify replicas' : 'check', bytes)
-  let found: Fsck
-  try {
-    found = await run.store.admin.fsck({ ...run.limits, deep, onProgress: (more) => progress.add(more) })
-  } finally {
-    progress.end()
-  }
+  const reporter = new WorkReporter(run.surroundings.stderr, run.json)
+  const found = await run.store.admin.fsck({ ...run.limits, deep, onWork: reporter.show }).finally(reporter.end)
   run.result(found, showFsck(found))
   if (found.verdict === 'lost' || found.verdict === 'corrupt') throw new ExitWith(errorTable.DATA_LOST.exit)
-  // --deep promises to read every replica, so a script must not mistake a partial check for success.
-  if (found.copiesUnread > 0) throw new ExitWith(errorTable.UNAVAILABLE.exit)
+  // A script must not mistake a partial check, or data that cannot be read now, for success.
+  if (found.copiesUnread > 0 || found.waitingRanges !== undefined) throw new ExitWith(errorTable.UNAVAILABLE.exit)
 }
 
 export function addFsckCommand(program: Command, surroundings: Surroundings): void {

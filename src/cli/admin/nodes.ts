@@ -19,6 +19,7 @@ import {
   withCommon,
 } from '../context.ts'
 import { examples, plural, showBytes, showSeconds, table } from '../format.ts'
+import { isDrain, tellWork } from '../tasks/work.ts'
 
 /** The longest maintenance period that the cluster accepts. */
 export const maintenanceMaxMs = 168 * 3_600_000
@@ -300,6 +301,7 @@ export function addNodeCommands(program: Command, surroundings: Surroundings): v
         const { nodes } = await run.store.admin.status(run.limits)
         const drained = await drainedOf(run, nodes)
         run.result(nodes, nodes.length === 0 ? 'no storage node has registered' : showNodes(nodes, drained))
+        if (nodes.some(({ id, mode }) => mode === 'draining' && !drained.has(id))) await tellWork(run, isDrain)
       }),
     )
   withCommon(node.command('show <id>'))

@@ -5,6 +5,7 @@ import { ExitWith, type CommonOptions, type Run, runWithStore, type Surroundings
 import { errorTable } from '../../model/errors.ts'
 import type { DiskScrub, ScrubDetails, ScrubDirected, ScrubFinding, ScrubSummary } from '../../sdk/api/admin-types.ts'
 import { examples, plural, showBytes, showSeconds, showTime, table } from '../format.ts'
+import { showTimeLeft } from '../tasks/work.ts'
 
 function showProgress(scannedBytes: number, totalBytes: number): string {
   const share = totalBytes === 0 ? 100 : Math.floor((100 * scannedBytes) / totalBytes)
@@ -32,7 +33,9 @@ export function showScrubLine(scrub: ScrubSummary): string {
     count(state) > 0 ? [`${state} on ${plural(count(state), 'disk')}`] : [],
   )
   const speed = bytesPerSecond > 0 ? `, ${showBytes(bytesPerSecond)}/s` : ''
-  const progress = scannedBytes < totalBytes ? [`current pass ${showProgress(scannedBytes, totalBytes)}${speed}`] : []
+  const left = scrub.progress?.secondsLeft ? `, ${showTimeLeft(scrub.progress)}` : ''
+  const progress =
+    scannedBytes < totalBytes ? [`current pass ${showProgress(scannedBytes, totalBytes)}${speed}${left}`] : []
   const overdue = debtSeconds > 0 ? [`overdue by ${showSeconds(debtSeconds)}`] : []
   const findings = `${plural(found, 'finding')}, ${open} open`
   return [`last scrub: ${showLastScrub(disks)}`, ...progress, ...overdue, ...idle, findings].join('; ')

@@ -27,6 +27,7 @@ import { columnsDefault } from '../progress.ts'
 import { showEta, showLastCopies } from './repair.ts'
 import { showScrubLine } from './scrub.ts'
 import { showSpaceLines } from './space.ts'
+import { showShare } from '../tasks/work.ts'
 
 const watchMs = 1000
 const rowsDefault = 24
@@ -151,6 +152,7 @@ export function showStatus(status: ClusterStatus): string {
           `${chunks.total}: ${chunks.full} healthy, ${checking > 0 ? `${checking} being checked, ` : ''}${chunks.degraded - chunks.lost - checking} under-replicated${chunks.lastCopy > 0 ? ` (${lastCopies})` : ''}, ${chunks.lost} lost${chunks.lost >= lostCountedMax ? ', possibly more: "holdfast fsck" counts them' : ''}`,
         ],
         ...showFailureTolerance(status),
+        ...(status.work ?? []).map((one) => [one.work, showShare(one)]),
         ['scrub', status.scrub === null ? 'unknown' : showScrubLine(status.scrub)],
         [
           'repair',

@@ -5,6 +5,7 @@ import type { DiskAction } from '../../model/disks/changes.ts'
 import { type CommonOptions, runWithStore, type Surroundings, withCommon } from '../context.ts'
 import { examples } from '../format.ts'
 import { showDirected, showDisks } from './text.ts'
+import { isDrain, tellWork } from '../tasks/work.ts'
 
 interface DiskFlags extends CommonOptions {
   readonly yes?: boolean
@@ -23,6 +24,7 @@ export function addDiskCommands(program: Command, surroundings: Surroundings): v
       runWithStore(surroundings, flags, async (run) => {
         const disks = await run.store.admin.disks.list(run.limits)
         run.result(disks, showDisks(disks))
+        if (disks.some(({ draining }) => draining)) await tellWork(run, isDrain)
       }),
     )
   const add = (action: DiskAction, description: string, ...lines: readonly string[]): Command =>

@@ -108,7 +108,11 @@ export async function start(
   bucket: string | undefined,
   flags: SourceFlags & { wait?: boolean; ignoreCount?: boolean; interval?: string },
 ): Promise<void> {
-  const [operator, outcomes, watcher] = [await operatorOf(run), new Outcomes(run, flags), new Watcher(run.surroundings)]
+  const [operator, outcomes, watcher] = [
+    await operatorOf(run),
+    new Outcomes(run, flags),
+    new Watcher(run.surroundings, run.json),
+  ]
   const intervalMs = flags.interval === undefined ? undefined : parseTime(flags.interval, '--interval')
   const settings = { concurrency: concurrencyOf(flags), intervalMs, isOfAll: flags.all }
   const routes = await chooseRoutes(run, operator, bucket, flags)
@@ -210,7 +214,11 @@ export async function finish(
   bucket: string | undefined,
   flags: SourceFlags & { skipParked?: boolean; ignoreCount?: boolean },
 ): Promise<void> {
-  const [operator, outcomes, watcher] = [await operatorOf(run), new Outcomes(run, flags), new Watcher(run.surroundings)]
+  const [operator, outcomes, watcher] = [
+    await operatorOf(run),
+    new Outcomes(run, flags),
+    new Watcher(run.surroundings, run.json),
+  ]
   const options = { skipParked: flags.skipParked === true, ignoreCount: flags.ignoreCount, onStatus: watcher.show }
   const others = flags.all === true ? await leftBehind(operator, await allMigrations(operator)) : []
   for (const name of await chooseBuckets(operator, bucket, flags)) {

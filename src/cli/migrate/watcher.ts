@@ -3,10 +3,10 @@
 import type { MigrationStatus } from '../../replication/migration/admin/status.ts'
 import { type Surroundings, warn } from '../context.ts'
 import { showName } from '../format.ts'
-import { columnsDefault } from '../progress.ts'
+import { WorkReporter } from '../tasks/work.ts'
 import { showProgress } from './text.ts'
 
-/** Between two lines in a log. A terminal gets one line that is redrawn. */
+/** Between two warnings. */
 const logMs = 10_000
 /** A replicator starts sooner, and so does the one that takes over from it. */
 const waitingMs = 30_000
@@ -14,34 +14,27 @@ const waitingMs = 30_000
 export class Watcher {
   readonly #surroundings: Pick<Surroundings, 'stderr'>
   #warned = { text: '', atMs: 0 }
-  #loggedMs = Date.now()
   #heldMs = Date.now()
-  #isDrawn = false
+  readonly #reporter: WorkReporter
 
-  constructor(surroundings: Pick<Surroundings, 'stderr'>) {
+  constructor(surroundings: Pick<Surroundings, 'stderr'>, isJson = false) {
+    this.#reporter = new WorkReporter(surroundings.stderr, isJson)
     this.#surroundings = surroundings
   }
 
   readonly show = (status: MigrationStatus): void => {
-    const { stderr } = this.#surroundings
     const nowMs = Date.now()
     if (status.state !== 'waiting') this.#heldMs = nowMs
     if (status.state === 'broken') this.#warn(`${status.bucket}: ${status.error}; trying again`)
     if (nowMs - this.#heldMs > waitingMs) this.#warn('nothing runs the migration: start "holdfast replicator"')
-    const line = `${status.bucket}  ${showProgress(status)}`
-    if (stderr.isTTY === true) {
-      stderr.write(`\r\x1b[2K${line.slice(0, (stderr.columns || columnsDefault) - 1)}`)
-      this.#isDrawn = true
-    } else if (nowMs - this.#loggedMs >= logMs) {
-      stderr.write(`${line}\n`)
-      this.#loggedMs = nowMs
-    }
+    const { bucket: subject, done, total, secondsLeft } = status
+    const amounts = { unit: 'bytes', done: done?.bytes ?? 0, total: total?.bytes ?? null, secondsLeft }
+    this.#reporter.show({ work: 'migration', subject, ...amounts }, `${subject}  ${showProgress(status)}`)
   }
 
   /** Removes the line, so that the bucket's result can be printed. */
   end(): void {
-    if (this.#isDrawn) this.#surroundings.stderr.write('\r\x1b[2K')
-    this.#isDrawn = false
+    this.#reporter.end()
   }
 
   #warn(text: string): void {

@@ -28,6 +28,8 @@ import {
   showRules,
   viewOf,
 } from './rules.ts'
+import { followWork, tellWork } from '../tasks/work.ts'
+import type { WorkProgress } from '../../model/tasks/progress.ts'
 
 const parkedShown = 20
 /** Bounds the memory of `verify --json`. */
@@ -111,15 +113,26 @@ export async function add(run: Run, bucket: string, flags: AddFlags): Promise<vo
   run.result(rule, `added ${showRoute(rule)}${readOnly}\n${progress}`)
 }
 
+function isCopyOf(...buckets: readonly string[]): (progress: WorkProgress) => boolean {
+  return ({ work, subject }) => work === 'first copy' && buckets.includes(subject)
+}
+
+async function tellFirstCopies(run: Run, rules: readonly RuleView[]): Promise<void> {
+  const buckets = rules.flatMap(({ state, bucket }) => (state === 'copying' ? bucket : []))
+  if (buckets.length > 0) await tellWork(run, isCopyOf(...buckets))
+}
+
 export async function list(run: Run): Promise<void> {
   const rules = await allRules(run)
   run.result(rules, rules.length === 0 ? 'no rules: see "holdfast replication add --help"' : showRules(rules))
+  await tellFirstCopies(run, rules)
 }
 
 export async function status(run: Run, bucket: string | undefined): Promise<void> {
   if (bucket === undefined) {
     const rules = await allRules(run)
-    return run.result(rules, rules.length === 0 ? 'no rules' : rules.map(showRule).join('\n\n'))
+    run.result(rules, rules.length === 0 ? 'no rules' : rules.map(showRule).join('\n\n'))
+    return tellFirstCopies(run, rules)
   }
   const { job, pairing } = await findRule(run, bucket)
   if (job === undefined) return run.result({ bucket, ...pairing }, showPairing(bucket, pairing))
@@ -128,6 +141,7 @@ export async function status(run: Run, bucket: string | undefined): Promise<void
     parkedChanges.length > parkedShown ? `\nand ${parkedChanges.length - parkedShown} more: --json lists all` : ''
   const parked = parkedChanges.length === 0 ? '' : `\n\n${showNotes(parkedChanges.slice(0, parkedShown))}${more}`
   run.result({ ...rule, role: pairing?.role ?? null, parkedChanges }, showRule(rule) + parked)
+  await tellFirstCopies(run, [rule])
 }
 
 export async function pause(run: Run, bucket: string): Promise<void> {
@@ -186,7 +200,9 @@ export async function verify(
     else if (listed.length < differencesInJsonMax) listed.push(difference)
   }
   const repaired = async (): Promise<Job> =>
-    flags.repair === true ? repairRule(operatorOf(run), found, flags.delete === true) : found
+    flags.repair === true
+      ? followWork(run, isCopyOf(found.bucket), () => repairRule(operatorOf(run), found, flags.delete === true))
+      : found
   const verified =
     specOf(found).s3 === undefined
       ? await withBothSites(run, found, async (sources) => {

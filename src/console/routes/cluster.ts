@@ -68,7 +68,7 @@ export function setQuota(store: Store, input: Input, limits: CallLimits): Promis
 }
 
 export async function previewNode(store: Store, input: Input, limits: CallLimits): Promise<NodePreview> {
-  const impact = await store.admin.nodes.impact(input.text('node'), limits)
+  const impact = await store.admin.nodes.impact(input.text('node'), { signal: limits.signal })
   return { impact: showImpact(impact), isNeeded: impact.chunks > 0 || impact.lost > 0 }
 }
 

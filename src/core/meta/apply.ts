@@ -76,6 +76,7 @@ import { executeUsageCommand, isUsageCommand, type UsageCommand } from './usage/
 import { spaceHistoryRecord } from './usage/space-history.ts'
 import { type StateView, Transaction } from './view.ts'
 import { setTime } from './time/set-time.ts'
+import { executeWorkCommand, isWorkCommand, noteMovedVersions, type WorkCommand } from './work/execute.ts'
 import { type DrillCommand, executeDrillCommand, isDrillCommand } from './drills/execute.ts'
 import { type DefaultsCommand, executeDefaultsCommand, isDefaultsCommand } from './defaults/execute.ts'
 import { executeRingCommand, isRingCommand, type RingCommand } from './keys/execute.ts'
@@ -101,6 +102,7 @@ export function applyEntry(view: StateView, entry: EntryPosition, command: Comma
     if (command.kind === 'inSession') return applyInSession(view, entry, command)
     const tx = new Transaction(view, entry.index, entry.term, nowMs)
     const reply = execute(tx, command)
+    noteMovedVersions(tx)
     tx.commit()
     return { reply, effects: tx.effects }
   } catch (error) {
@@ -132,6 +134,7 @@ function applyInSession(view: StateView, entry: EntryPosition, body: Extract<Com
   let reply: Reply
   try {
     reply = execute(tx, command)
+    noteMovedVersions(tx)
   } catch (error) {
     if (!isStoreError(error)) throw error
     reply = refusal(error)
@@ -221,6 +224,7 @@ function execute(tx: Transaction, command: Command): Reply {
       else if (isUsageCommand(command)) executeUsageCommand(tx, command)
       else if (isMachineCommand(command)) executeMachineCommand(tx, command)
       else if (isDrillCommand(command)) executeDrillCommand(tx, command)
+      else if (isWorkCommand(command)) executeWorkCommand(tx, command)
       else if (isRoleCommand(command)) executeRoleCommand(tx, command)
       else if (isAlertCommand(command)) executeAlertCommand(tx, command)
       else if (isRingCommand(command)) executeRingCommand(tx, command)
@@ -260,6 +264,7 @@ type CommandWithoutResult = Exclude<
   | DefaultsCommand
   | MachineCommand
   | DrillCommand
+  | WorkCommand
   | RoleCommand
   | AlertCommand
   | MemberCommand

@@ -280,6 +280,12 @@ export class Transaction {
     slot.written = true
   }
 
+  /** True if one of the entry's writes passes the test. A delete has no schema. */
+  hasWritten(test: (tx: Transaction, schema: Schema<unknown> | undefined, value: unknown) => boolean): boolean {
+    for (const slot of this.#slots.all) if (slot.written && test(this, slot.schema, slot.value)) return true
+    return false
+  }
+
   effect(effect: Effect): void {
     this.#effects.push(effect)
   }

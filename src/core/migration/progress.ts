@@ -1,22 +1,18 @@
 /** The rate of a pass, and the time that it still needs. */
 
 import type { Amount } from '../../model/replication/migration.ts'
+import { RecentRate } from '../../model/tasks/progress.ts'
 
 const windowMs = 30_000
 
 /** Measures over the last half minute, so that the quick walk over copied versions after a restart soon stops counting. */
 export class RateMeter {
-  readonly #samples: { readonly atMs: number; readonly done: Amount }[] = []
+  readonly #versions = new RecentRate(windowMs)
+  readonly #bytes = new RecentRate(windowMs)
 
   /** Called about once a second. Returns the amount for each second. */
   sample(atMs: number, done: Amount): Amount {
-    const samples = this.#samples
-    samples.push({ atMs, done })
-    while (samples.length > 2 && (samples[1]?.atMs ?? atMs) <= atMs - windowMs) samples.shift()
-    const [first = { atMs, done }] = samples
-    const rate = (name: keyof Amount): number =>
-      atMs > first.atMs ? Math.max(0, ((done[name] - first.done[name]) * 1000) / (atMs - first.atMs)) : 0
-    return { versions: rate('versions'), bytes: rate('bytes') }
+    return { versions: this.#versions.sample(atMs, done.versions), bytes: this.#bytes.sample(atMs, done.bytes) }
   }
 }
 

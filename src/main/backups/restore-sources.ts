@@ -30,8 +30,11 @@ export async function* readBackupFile(file: string): AsyncGenerator<Uint8Array> 
 export async function namedSource(given: string): Promise<NamedSource> {
   const path = resolve(given)
   let names: string[] | undefined
+  let bytes: number
   try {
-    if ((await stat(path)).isDirectory()) names = await readdir(path)
+    const found = await stat(path)
+    bytes = found.size
+    if (found.isDirectory()) names = await readdir(path)
   } catch (error) {
     throw fileError(error, `read ${quote(given)}`)
   }
@@ -39,7 +42,8 @@ export async function namedSource(given: string): Promise<NamedSource> {
     return { kind: 'directory', path, stores: metaStores(path) }
   if (names !== undefined)
     throw new StoreError('USAGE', `${quote(given)} is a directory, but not that of a meta node: name a backup file`)
-  if (parseJournalName(basename(path)) === undefined) return { kind: 'backup', path, read: () => readBackupFile(given) }
+  if (parseJournalName(basename(path)) === undefined)
+    return { kind: 'backup', path, bytes, read: () => readBackupFile(given) }
   if (basename(dirname(path)) === backupFolderName) return { kind: 'journal', path }
   throw new StoreError(
     'USAGE',

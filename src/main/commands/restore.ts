@@ -29,6 +29,8 @@ import { metaStores } from '../node/meta-stores.ts'
 import { verifyBytes } from '../../server/backups/verify.ts'
 import { showBackup } from './backup-summary.ts'
 import { RecoveredSecurity } from './recovered-security.ts'
+import { WorkReporter } from '../../cli/tasks/work.ts'
+import { byteCounter, counted, type OnWork } from '../../server/restore/progress.ts'
 
 /** The first port that a copy tries. It is above those of a server. */
 const copyPort = 7600
@@ -138,6 +140,7 @@ async function restore(
   flags: CheckedFlags,
   { security, masterKeys }: { readonly security: RecoveredSecurity; readonly masterKeys: readonly Uint8Array[] },
   { stdin, stderr }: Surroundings,
+  onWork: OnWork,
 ): Promise<RestoreReport | RestoredNode> {
   const { fromDisk = [], copy = false } = flags
   const dir = resolve(flags.data)
@@ -151,7 +154,7 @@ async function restore(
     // The copy of a backup serves to undo a delete, which a replay would repeat.
     const replays = flags.replay === undefined ? !copy || (named?.kind ?? 'backup') !== 'backup' : flags.replay === 'on'
     const memberOf = async (): Promise<typeof member> => member
-    return restoreNode(env, metaStores(dir), { ...options, disks, named, replays, masterKeys, memberOf }).catch(
+    return restoreNode(env, metaStores(dir), { ...options, disks, named, replays, masterKeys, memberOf, onWork }).catch(
       async (error: unknown) => {
         if (!existed && (error as StoreError).code !== 'LOCKED') await rm(dir, { recursive: true, force: true })
         throw error
@@ -159,7 +162,8 @@ async function restore(
     )
   }
   const checkStopped: typeof env.checkStopped = async (...given) => (copy ? undefined : env.checkStopped(...given))
-  return restoreMeta(metaStores(dir), env.hasher, readBackup(file ?? '-', stdin), {
+  const count = byteCounter(onWork, 'load the backup', named?.kind === 'backup' ? named.bytes : undefined)
+  return restoreMeta(metaStores(dir), env.hasher, counted(readBackup(file ?? '-', stdin), count), {
     ...options,
     ...member,
     check: ({ clusterId, members }) =>
@@ -188,7 +192,10 @@ export async function runRestore(
   const addresses = advertisedOf(flags.listen, flags.advertise)
   const masterKeys = readMasterKeys(flags.masterKeyFile, environmentOf(surroundings))
   const security = new RecoveredSecurity(flags.masterKeyFile, {}, masterKeys)
-  const report = await restore(file, flags, { security, masterKeys }, surroundings)
+  const reporter = new WorkReporter(surroundings.stderr, flags.json === true)
+  const report = await restore(file, flags, { security, masterKeys }, surroundings, reporter.count).finally(
+    reporter.end,
+  )
   await security.keepMode(dir)
   const certificate = flags.copy ? await equipCopy(dir, report, addresses[0] ?? '', masterKeys) : undefined
   const found = 'file' in report ? report : undefined

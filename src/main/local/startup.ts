@@ -34,6 +34,14 @@ function reportAllowanceMs(nodes: ClusterStatus['nodes']): number {
   return Math.floor(nodes.flatMap(({ disks }) => disks).reduce((sum, { chunks }) => sum + chunks, 0) * reconcileChunkMs)
 }
 
+/** The leader stops checking a disk whose report makes no progress. */
+function isReporting({ codes, nodes }: ClusterStatus): boolean {
+  const disks = nodes.filter(isAttached).flatMap((node) => node.disks)
+  return (
+    codes.some(({ code }) => code === 'CHUNKS_CHECKING') && disks.some(({ heard, reconciled }) => heard && !reconciled)
+  )
+}
+
 /** Waiting does not help a caller that the cluster refuses. */
 function throwIfRefused(error: unknown): undefined {
   if (isStoreError(error) && (error.code === 'UNAUTHENTICATED' || error.code === 'PERMISSION_DENIED')) throw error
@@ -94,6 +102,8 @@ export class Startup {
       this.#checkDead(status)
       if (complete && (await this.#hasStorage(store, status.nodes))) return this.#admitAdmin(store)
       if (allowsReports) limitMs = Math.max(limitMs, this.#readyMs + reportAllowanceMs(status?.nodes ?? []))
+      if (allowsReports && status !== undefined && isReporting(status))
+        limitMs = Math.max(limitMs, Math.ceil(time.spentMs()) + this.#readyMs)
       if ((allowsReports ? time.spentMs() : this.#sinceMs) > limitMs) {
         throw new StoreError(
           'TIMEOUT',

@@ -10,6 +10,7 @@ import { keyRingVersion, masterKeyBytes } from '../../model/access/key-ring.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { MasterKeyStatus } from '../../sdk/master-key/types.ts'
 import { writeKeyFile } from './files.ts'
+import { showShare, WorkReporter } from '../../cli/tasks/work.ts'
 
 function obstaclesOf({ waitingFor, problem }: MasterKeyStatus): string[] {
   const members = waitingFor.map(({ node, reason }) => `waiting for meta node ${node}: ${reason}`)
@@ -28,6 +29,7 @@ function show(status: MasterKeyStatus): string {
   return [
     `master key  ${check}${rotatedMs === null ? '' : `, since ${showTime(rotatedMs)}`}`,
     `rotation    ${rotation}`,
+    ...(status.progress === undefined ? [] : [`progress    ${showShare(status.progress)}`]),
     ...obstaclesOf(status).map((line) => `            ${line}`),
     ...(retireMs === null ? [] : [`older keys  ${olderChecks.join(' ')}, accepted until ${showTime(retireMs)}`]),
     ...(retiredChecks.length === 0 ? [] : [`retired     ${retiredChecks.join(' ')}`]),
@@ -82,15 +84,20 @@ export function runRotate(
     if (key === undefined || more.length > 0) {
       throw new StoreError('USAGE', `${JSON.stringify(file)} has several keys: name a file with only the new one`)
     }
+    const reporter = new WorkReporter(surroundings.stderr, run.json)
     let [shown, last] = ['', '']
     const onProgress = (status: MasterKeyStatus): void => {
       const step = status.phase === 'rewrapping' ? 'rewrapping the stored keys' : 'distributing the new key'
       const lines = obstaclesOf(status).join('\n') || step
       // A member that is a moment behind is no news.
-      if (lines === last && lines !== shown) tell((shown = lines))
+      if (lines === last && lines !== shown) {
+        reporter.end()
+        tell((shown = lines))
+      }
       last = lines
+      if (status.progress !== undefined) reporter.show(status.progress)
     }
-    const status = await masterKey.rotate(key, { ...run.limits, wait: flags.wait, onProgress })
+    const status = await masterKey.rotate(key, { ...run.limits, wait: flags.wait, onProgress }).finally(reporter.end)
     const changed = before.phase !== 'idle' || status.phase !== 'idle' || before.check !== status.check
     const advice = changed
       ? [

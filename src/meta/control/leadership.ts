@@ -49,6 +49,7 @@ import { Leases } from './gc/leases.ts'
 import { FeedTrimmer } from '../feed/trimmer.ts'
 import { FeedWaiters } from '../feed/waiters.ts'
 import { JobControl, type JobsStatus } from '../jobs/control.ts'
+import { LongWork } from './work/long-work.ts'
 import { Lifecycle } from './lifecycle/lifecycle.ts'
 import { MachineProcesses } from './machines/processes.ts'
 import { ToleranceReport } from './machines/tolerance.ts'
@@ -138,6 +139,7 @@ export class Leadership {
   readonly #recompare = new Recompare((session, disk, isFull) => this.reconcile.again(session, disk, isFull))
   readonly #restart: ClusterRestart
   readonly lifecycle: Lifecycle
+  readonly work: LongWork
   readonly #feedTrimmer: FeedTrimmer
   readonly #scan: DiskScan
   readonly #clientSessions: ClientSessions
@@ -209,6 +211,7 @@ export class Leadership {
     this.claims = addClaims(context, this.garbage, this.leases)
     this.space = new SpaceReport(context, topology, this.garbage.usage, this.claims, new SpaceWarnings(context, this))
     this.pressure = pressureOf(this, this.garbage, this.#deletes)
+    this.work = new LongWork(context, topology)
     this.lifecycle = new Lifecycle(context)
     this.#feedTrimmer = new FeedTrimmer(context)
     this.feedWaiters = new FeedWaiters(context.env.clock)
@@ -378,6 +381,7 @@ export class Leadership {
     this.#addresses.heartbeat(session, facts.machine)
     this.#growth.heard()
     this.#retirement.heard(session.node)
+    this.work.heard()
     for (const disk of facts.disks) {
       this.#diskStates.reported(disk)
       this.#diskLabels.heard(disk.number)

@@ -16,6 +16,8 @@ import type { LeaderContext } from '../control/runtime/leader-context.ts'
 import { type DistributionParts, KeyDistribution, type Lack } from './distribution.ts'
 import { mustApply, RewrapScan } from './rewrap.ts'
 import { type KeyRing, keyRingOf, sealingKey, wrapUnder } from './ring.ts'
+import { workEntry } from '../../wire/work-progress.ts'
+import type { WorkProgress } from '../../model/tasks/progress.ts'
 
 const stepMs = 500
 const retirementCheckMs = 60_000
@@ -36,6 +38,7 @@ export class KeyRotation {
   /** On the leader: what it knows of the distribution of one key in one term. */
   #round: { readonly name: string; heldSinceMs?: number; lacks: readonly Lack[] } | undefined
   #problem = ''
+  #scan: RewrapScan | undefined
 
   constructor(env: Env, parts: Parts) {
     this.#env = env
@@ -85,9 +88,14 @@ export class KeyRotation {
       rotatedMs: ring.switchedMs,
       olderChecks: ring.older.map(({ check }) => check),
       retireMs: ring.older.length === 0 ? 0 : ring.switchedMs + olderKeyKeptMs,
+      ...(this.#scan && { progress: workEntry(this.#scan.measure()) }),
       retiredChecks: [...ring.retired],
       canStore: this.#env.security?.masterKeyFiles?.store !== undefined,
     }
+  }
+
+  work(): WorkProgress[] {
+    return this.#scan === undefined ? [] : [this.#scan.measure()]
   }
 
   notices(): HealthFinding[] {
@@ -137,7 +145,8 @@ export class KeyRotation {
       const { leader } = replicator.status()
       if (next !== undefined && leader !== undefined) await this.distribution.offer(leader, next)
     } else if (ring.isRewrapping) {
-      await new RewrapScan(context, this.#ring).run(machine)
+      this.#scan = new RewrapScan(context, this.#ring, machine)
+      await this.#scan.run().finally(() => (this.#scan = undefined))
       context.log.info('master key rotated', { check })
     } else if (ring.older.length > 0 && context.confirmedMs() >= context.startOf(ring.switchedMs) + olderKeyKeptMs) {
       await mustApply(context, { kind: 'retireMasterKeys', check })

@@ -15,6 +15,11 @@ import type { CallContext } from '../../ports/net.ts'
 import { anonymous, type Principal } from '../access/principal.ts'
 import type { Rights } from '../access/rights.ts'
 
+/** The least time between two notices that a call advances. */
+const noticeMs = 5000
+
+type Stream = Pick<Callers, 'onClose'> & Partial<Pick<Callers, 'progressed'>>
+
 function gone(why: string): StoreError {
   return new StoreError('CANCELLED', `the request was abandoned: ${why}`, { outcome: 'definite' })
 }
@@ -34,11 +39,11 @@ export class Caller {
   /** Set with `principal`. Undefined for a caller who may do everything. */
   rights: Rights | undefined
   /** The Session stream of the call. A unary call has none. */
-  readonly stream: Pick<Callers, 'onClose'> | undefined
+  readonly stream: Stream | undefined
   #left: StoreError | undefined
   #letGo: ((reason: StoreError) => void) | undefined
 
-  constructor(dueMs: number = Number.POSITIVE_INFINITY, stream?: Pick<Callers, 'onClose'>) {
+  constructor(dueMs: number = Number.POSITIVE_INFINITY, stream?: Stream) {
     this.dueMs = dueMs
     this.stream = stream
   }
@@ -46,6 +51,11 @@ export class Caller {
   /** Throws if the caller has left. Call this before doing more work. */
   check(): void {
     if (this.#left !== undefined) throw this.#left
+  }
+
+  /** A long call calls this after each step. The client then restarts its default timeout, but not `dueMs`. */
+  progressed(): void {
+    if (this.#left === undefined) this.stream?.progressed?.(this)
   }
 
   /** Settles like `waiting`, or rejects when the caller leaves. One wait at a time. `waiting` is not cancelled. */
@@ -94,8 +104,12 @@ export class Callers {
   readonly #due: DeadlineTimer
   #onClose: ((isAbrupt: boolean) => void) | undefined
   #isAbrupt = true
+  readonly #notify: ((call: number) => void) | undefined
+  readonly #notifiedMs = new WeakMap<Caller, number>()
 
-  constructor(clock: Clock) {
+  /** `notify` tells the client that a call advances. */
+  constructor(clock: Clock, notify?: (call: number) => void) {
+    this.#notify = notify
     this.#clock = clock
     this.#due = new DeadlineTimer(clock, (nowMs) => this.#dropLate(nowMs))
   }
@@ -106,6 +120,15 @@ export class Callers {
     this.#waiting.set(call, caller)
     this.#due.watch(caller.dueMs)
     return caller
+  }
+
+  /** A quick call gets no notice. */
+  progressed(caller: Caller): void {
+    const nowMs = this.#clock.monotonicMs()
+    const lastMs = this.#notifiedMs.get(caller)
+    if (lastMs !== undefined && nowMs - lastMs < noticeMs) return
+    this.#notifiedMs.set(caller, nowMs)
+    if (lastMs !== undefined) for (const [call, one] of this.#waiting) if (one === caller) this.#notify?.(call)
   }
 
   answered(call: number): void {

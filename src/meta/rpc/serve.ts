@@ -233,7 +233,10 @@ function serveSession(
   host: ServeHost,
   { clock, tracer }: Pick<Env, 'clock' | 'tracer'>,
 ): void {
-  const callers = new Callers(clock)
+  const callers = new Callers(clock, (progressingCall) => {
+    stream.send({ clusterId: host.clusterId() ?? '', progressingCall })
+    outbox.sent(stream)
+  })
   const from = peerIpOf(route.peer)
   let running = 0
   let ended = false

@@ -1,6 +1,7 @@
 /** The scrub status of one disk, as the disk engine reports it, the meta leader keeps it and the SDK returns it. */
 
 import type { ScrubState } from '../states.ts'
+import { progressAt, type WorkProgress } from '../tasks/progress.ts'
 
 /** Times are milliseconds since 1970 by the storage node's clock; 0 means never. */
 export interface ScrubStatus {
@@ -28,4 +29,26 @@ export interface ScrubStatus {
   readonly direct: boolean
   /** One line for each damaged extent, up to a small limit. */
   readonly notes: readonly string[]
+}
+
+/** Undefined if no pass is unfinished. The disks work in parallel, so the slowest decides the time left. */
+export function scrubProgress(disks: readonly ScrubStatus[]): WorkProgress | undefined {
+  const name = { work: 'scrub', subject: '', unit: 'bytes' }
+  const passes = disks.filter(({ state }) => state !== 'off')
+  const times = passes
+    .filter(({ state, scannedBytes, totalBytes }) => state !== 'resting' && scannedBytes < totalBytes)
+    .map(
+      ({ state, scannedBytes: done, totalBytes: total, bytesPerSecond }) =>
+        progressAt({ ...name, done, total }, state === 'paused' ? 0 : bytesPerSecond).secondsLeft ??
+        Number.POSITIVE_INFINITY,
+    )
+  if (times.length === 0) return undefined
+  const sum = (field: 'scannedBytes' | 'totalBytes'): number => passes.reduce((all, disk) => all + disk[field], 0)
+  const longest = Math.max(...times)
+  return {
+    ...name,
+    done: sum('scannedBytes'),
+    total: sum('totalBytes'),
+    secondsLeft: Number.isFinite(longest) ? longest : null,
+  }
 }

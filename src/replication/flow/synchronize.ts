@@ -12,6 +12,8 @@ import { noneIfDenied } from '../../sdk/buckets.ts'
 
 /** Versions between two checkpoints. */
 const checkpointEvery = 100
+/** Large objects get theirs sooner, because progress is only seen at a checkpoint. */
+export const checkpointBytes: number = 16 * 1024 * 1024
 
 /** What a synchronization may destroy at the destination. */
 interface Permits {
@@ -105,11 +107,13 @@ export async function synchronize(delivery: Delivery): Promise<void> {
   const options = { prefix: spec.prefix, signal: link.signal, ...(after === '' ? {} : { after }) }
   let lastKey = after
   let sinceCheckpoint = 0
+  let markedBytes = copyBytes
   let highest = 0
   for await (const comparison of compareSites(link.source, link.destination, options)) {
     await rule.traffic.admitListing(direction, link.signal)
     const { key } = comparison.source ?? comparison.destination
-    if (key !== lastKey && sinceCheckpoint >= checkpointEvery) {
+    if (key !== lastKey && (sinceCheckpoint >= checkpointEvery || markedBytes - copyBytes >= checkpointBytes)) {
+      markedBytes = copyBytes
       checkpoints.mark({ key: lastKey, copyObjects, copyBytes })
       sinceCheckpoint = 0
     }

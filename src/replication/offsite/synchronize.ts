@@ -5,7 +5,7 @@ import type { ReplicaVersion } from '../../model/replication/pairing.ts'
 import type { ReplicaListOptions } from '../../sdk/api/replication/replica-types.ts'
 import type { Site } from '../copy/types.ts'
 import { Checkpoints } from '../flow/checkpoints.ts'
-import { estimate } from '../flow/synchronize.ts'
+import { checkpointBytes, estimate } from '../flow/synchronize.ts'
 import { isPending } from '../rule/rule.ts'
 import type { OffsiteDelivery } from './delivery.ts'
 import type { KeyStep } from './step.ts'
@@ -36,12 +36,15 @@ async function copyAll(delivery: OffsiteDelivery, replace: KeyStep['replace']): 
     progress.setFlow('out', left)
   })
   let keys = 0
+  let markedBytes = copyBytes
   for await (const version of currentVersions(source, { prefix: spec.prefix, after, signal })) {
     const { key, size: bytes, modifiedMs: timeMs } = version
     await delivery.add({ key, versionId: nullVersionId, action: 'copy', replace, bytes, timeMs }, checkpoints.begin())
     copyObjects = Math.max(0, copyObjects - 1)
     copyBytes = Math.max(0, copyBytes - bytes)
-    if (++keys % checkpointEvery === 0) checkpoints.mark({ key, copyObjects, copyBytes })
+    if (++keys % checkpointEvery !== 0 && markedBytes - copyBytes < checkpointBytes) continue
+    markedBytes = copyBytes
+    checkpoints.mark({ key, copyObjects, copyBytes })
   }
 }
 

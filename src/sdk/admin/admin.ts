@@ -33,6 +33,7 @@ import { createDrillsAdmin } from '../drills/admin.ts'
 import { createDefaultsAdmin } from '../defaults/admin.ts'
 import { createMasterKeyAdmin } from '../master-key/admin.ts'
 import { isInStatus } from '../call/existence.ts'
+import { forLongWork } from '../call/long-work.ts'
 
 /** The cluster answers a membership change within this time, even if the node has not caught up. */
 const changeMs = 80_000
@@ -40,7 +41,7 @@ const changeMs = 80_000
 const transferMs = 15_000
 /** Covers the leader's wait for storage nodes to accept an admin action. */
 const adminActionMs = 15_000
-/** Covers the leader's scan of a node's chunks, at about one second per million. */
+/** How long the leader's scan of a node's chunks may go without progress. */
 const impactMs = 60_000
 
 function checkNode(id: unknown): asserts id is string {
@@ -151,7 +152,8 @@ export function createAdmin(env: Env, caller: MetaCaller, addresses: readonly st
         checkWholeNumber(digest, 'the digest')
         await meta.call('reportJournal', { machine, index, timeMs, digest }, { signal })
       }),
-    fsck: (options = {}) => within(clock, options, 'fsck', (signal) => fsck(meta, options, signal)),
+    fsck: (options = {}) =>
+      within(clock, options, 'fsck', (signal) => fsck(forLongWork(clock, meta), options, signal, clock)),
   }
 }
 

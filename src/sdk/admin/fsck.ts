@@ -8,8 +8,8 @@ import type { holdfast } from '../../wire/messages.ts'
 import { limits } from '../../model/limits.ts'
 import type { BadCopy, BadStripe, ChunkObject, Fsck, FsckOptions, LostRange } from '../api/maintenance-types.ts'
 import type { MetaCaller } from '../meta/calls.ts'
-import { progressFailure } from '../call/progress.ts'
-import { withSignal } from '../call/scope.ts'
+import type { Clock } from '../../ports/clock.ts'
+import { FsckProgress } from './fsck-progress.ts'
 
 const problemsMax = 10_000
 /** Timeout for verifying one page of replicas. */
@@ -30,7 +30,7 @@ const counts = [
 type Mutable<T> = { -readonly [K in keyof T]: T[K] }
 
 /** Rejects with the signal's reason, or when no leader answers. */
-export async function fsck(meta: MetaCaller, options: FsckOptions, signal: AbortSignal): Promise<Fsck> {
+export async function fsck(meta: MetaCaller, options: FsckOptions, signal: AbortSignal, clock: Clock): Promise<Fsck> {
   const found: Mutable<Omit<Fsck, 'verdict'>> = {
     objects: 0,
     chunks: 0,
@@ -51,6 +51,9 @@ export async function fsck(meta: MetaCaller, options: FsckOptions, signal: Abort
   const badStripes: BadStripe[] = []
   const references = new ChunkReferences()
   const deep = options.deep === true
+  const progress = new FsckProgress(clock, options, signal)
+  // An older leader gives no totals.
+  const records = { subject: 'chunks and objects', unit: 'records', done: 0, total: null as number | null }
   let from: ChunkId = 0
   do {
     const page = await meta.call('checkChunks', { from, deep }, { signal, ...(deep ? { attemptMs: deepMs } : {}) })
@@ -67,14 +70,13 @@ export async function fsck(meta: MetaCaller, options: FsckOptions, signal: Abort
         badCopies.push({ chunk: formatChunkId(chunk), node, disk, kind, ...(parity && { parity }), objects })
       } else found.more = true
     }
-    try {
-      await withSignal(Promise.resolve(options.onProgress?.(page.bytes)), signal)
-    } catch (error) {
-      throw progressFailure(error, 'fsck')
-    }
+    records.done += page.records || page.chunks
+    records.total = page.totalRecords + page.totalObjects || null
+    const read = { subject: 'verify replicas', unit: 'bytes', done: found.bytes, total: page.totalBytes || null }
+    await progress.tell(deep ? read : records, page.bytes)
     from = page.next
   } while (from !== 0)
-  const ranges = new Ranges()
+  const [ranges, waiting] = [new Ranges(), new Ranges()]
   const { named } = references
   let cursor: holdfast.v1.FsckPlace.$Properties | null | undefined = {}
   while (cursor !== null && cursor !== undefined) {
@@ -82,6 +84,8 @@ export async function fsck(meta: MetaCaller, options: FsckOptions, signal: Abort
     found.objects += page.objects
     for (const damage of page.damage) ranges.add(damage)
     for (const use of page.uses) references.add(use)
+    for (const damage of page.waiting) waiting.add(damage)
+    await progress.tell({ ...records, done: records.done + found.objects })
     cursor = page.next
   }
   // The object scan also finds chunks that were lost after the chunk scan.
@@ -92,15 +96,23 @@ export async function fsck(meta: MetaCaller, options: FsckOptions, signal: Abort
     badCopies,
     badStripes,
     lostRanges: ranges.list,
-    more: found.more || ranges.more || references.more,
+    ...(waiting.list.length > 0 && { waitingRanges: waiting.list }),
+    more: found.more || ranges.more || waiting.more || references.more,
   }
   return { verdict: verdictOf(all), ...all }
 }
 
-function verdictOf({ lost, short, badCopies, badStripes, lostRanges }: Omit<Fsck, 'verdict'>): Fsck['verdict'] {
+function verdictOf({
+  lost,
+  short,
+  badCopies,
+  badStripes,
+  lostRanges,
+  waitingRanges,
+}: Omit<Fsck, 'verdict'>): Fsck['verdict'] {
   if (lost > 0 || lostRanges.length > 0) return 'lost'
   if (badCopies.length > 0 || badStripes.length > 0) return 'corrupt'
-  return short > 0 ? 'degraded' : 'whole'
+  return short > 0 || waitingRanges !== undefined ? 'degraded' : 'whole'
 }
 
 function objectOf({ bucket, key, version, versionId, part }: holdfast.v1.ChunkUse): ChunkObject {

@@ -22,6 +22,7 @@ import type { AlertsAdmin } from '../alerts/types.ts'
 import type { MasterKeyAdmin } from '../master-key/types.ts'
 import type { HistoryEvidence, HistoryReport, HistoryVerdict } from '../../model/history/evidence.ts'
 import type { LogFault } from '../../model/members/log-faults.ts'
+import type { WorkProgress } from '../../model/tasks/progress.ts'
 
 export interface StatusDisk {
   readonly id: string
@@ -240,6 +241,8 @@ export interface ClusterStatus {
   readonly incidents: readonly Incident[]
   /** Null when there is no leader, or it runs an older version. */
   readonly service: ServiceStatus | null
+  /** The drains, first copies and the key rotation that are under way. Absent if there is none. */
+  readonly work?: readonly WorkProgress[]
 }
 
 /** The result of adding a meta node. */
@@ -389,6 +392,8 @@ export interface ScrubSummary {
   readonly found: number
   readonly open: number
   readonly disks: readonly DiskScrub[]
+  /** The running passes, with the time left of the slowest. Absent if none runs. */
+  readonly progress?: WorkProgress
 }
 
 export interface ScrubFinding {

@@ -1,6 +1,7 @@
 /** Public types of `store.admin.nodes` (node modes and their impact on redundancy), `.balance` and `.fsck`. */
 
 import type { CallLimits } from './call-limits.ts'
+import type { WorkProgress } from '../../model/tasks/progress.ts'
 
 /** The impact on redundancy of losing one node or disk. Only valid, available replicas are counted. */
 export interface NodeImpact {
@@ -92,6 +93,8 @@ export interface FsckOptions extends CallLimits {
   readonly deep?: boolean | undefined
   /** Called with the logical bytes checked since the last call. Throwing or rejecting cancels the check. */
   readonly onProgress?: ((bytes: number) => unknown) | undefined
+  /** Called after each page with the progress and the time left. Throwing or rejecting cancels the check. */
+  readonly onWork?: ((progress: WorkProgress) => unknown) | undefined
 }
 
 /** A range of an object that has no available replica, and cannot be decoded from a stripe. */
@@ -171,5 +174,7 @@ export interface Fsck {
   readonly badCopies: readonly BadCopy[]
   readonly badStripes: readonly BadStripe[]
   readonly lostRanges: readonly LostRange[]
+  /** Not lost, but unreadable until a node that was shut down cleanly starts again. Absent if there is none. */
+  readonly waitingRanges?: readonly LostRange[]
   readonly more: boolean
 }

@@ -10,7 +10,7 @@ import type { MetaCaller } from '../meta/calls.ts'
 import { findDisk, findPlace, listDisks, noSuchDisk } from './list.ts'
 import type { DiskDirected, DisksAdmin, ReplaceDiskOptions } from './types.ts'
 
-/** Covers the leader's scan of the disk's chunks, and the restart of a storage node. */
+/** Covers the restart of a storage node. A scan of the disk's chunks extends it. */
 const attemptMs = 180_000
 
 export function createDisksAdmin({ clock }: Env, meta: MetaCaller): DisksAdmin {

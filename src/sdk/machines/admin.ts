@@ -18,8 +18,9 @@ import type {
   MaintainMachineOptions,
   RemoveMachineOptions,
 } from './types.ts'
+import { forLongWork } from '../call/long-work.ts'
 
-/** Covers the leader's scan of a machine's chunks, at about one second per million, and a membership change. */
+/** Covers a membership change. A scan of the machine's chunks extends it. */
 const attemptMs = 120_000
 const pollMs = 500
 /** Each call scans the machine's chunks, so the pause between two is this many times as long as the last. */
@@ -65,7 +66,9 @@ export function createMachinesAdmin(env: Env, meta: MetaCaller): MachinesAdmin {
     maintain: (name, options = {}) => direct('maintain', name, options),
     activate: (name, options = {}) => direct('activate', name, options),
     remove: (name, options = {}) =>
-      within(clock, options, 'remove a machine', (signal) => remove(env, meta, name, { ...options, signal })),
+      within(clock, options, 'remove a machine', (signal) =>
+        remove(env, forLongWork(clock, meta), name, { ...options, signal }),
+      ),
     setMemberCount: (count, options = {}) =>
       within(clock, options, 'set the number of meta members', async (signal) => {
         checkWholeNumber(count, 'the number of members')

@@ -8,6 +8,8 @@ import type { holdfast } from '../../wire/messages.ts'
 import { sleep, within } from '../call/scope.ts'
 import type { MetaCaller } from '../meta/calls.ts'
 import type { MasterKeyAdmin, MasterKeyStatus } from './types.ts'
+import { forLongWork } from '../call/long-work.ts'
+import { workOf } from '../../wire/work-progress.ts'
 
 const pollMs = 500
 
@@ -18,6 +20,7 @@ function statusOf(reply: holdfast.v1.MasterKeyStatus): MasterKeyStatus {
     nextCheck: reply.nextCheck || null,
     waitingFor: reply.waitingFor.map(({ node, reason }) => ({ node, reason })),
     rewrapped: reply.rewrapped,
+    ...(reply.progress && { progress: workOf(reply.progress) }),
     problem: reply.problem || null,
     rotatedMs: reply.rotatedMs || null,
     olderChecks: [...reply.olderChecks],
@@ -45,6 +48,7 @@ export function createMasterKeyAdmin({ clock, crypto }: Env, meta: MetaCaller): 
         let reply = await meta.call('getMasterKeyStatus', {}, { signal })
         // Nodes that only read their key files get the key from the operator, so it stays off the network.
         reply = await meta.call('rotateMasterKey', { check, ...(reply.canStore && { key }) }, { signal })
+        const patient = forLongWork(clock, meta)
         for (;;) {
           if (![reply.check, reply.nextCheck, ...reply.olderChecks].includes(check)) {
             throw new StoreError('CONFLICT', 'the rotation was cancelled: the master key is unchanged')
@@ -53,7 +57,7 @@ export function createMasterKeyAdmin({ clock, crypto }: Env, meta: MetaCaller): 
           if (isDone || options.wait === false) return statusOf(reply)
           options.onProgress?.(statusOf(reply))
           await sleep(clock, pollMs, signal)
-          reply = await meta.call('getMasterKeyStatus', {}, { signal })
+          reply = await patient.call('getMasterKeyStatus', {}, { signal })
         }
       }),
   }

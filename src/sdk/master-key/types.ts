@@ -2,6 +2,7 @@
 
 import type { RotationPhase } from '../../model/access/key-ring.ts'
 import type { CallLimits } from '../api/call-limits.ts'
+import type { WorkProgress } from '../../model/tasks/progress.ts'
 
 export interface MasterKeyStatus {
   /** The current master key. Null if the meta nodes have none. */
@@ -13,6 +14,8 @@ export interface MasterKeyStatus {
   readonly waitingFor: readonly { readonly node: string; readonly reason: string }[]
   /** Records that were moved to the current key. */
   readonly rewrapped: number
+  /** The current pass over the records. Absent unless they are being rewrapped. */
+  readonly progress?: WorkProgress
   /** Why the leader's last step failed. It keeps trying. */
   readonly problem: string | null
   /** When the current key took over. Earlier backups need an earlier key. */

@@ -22,8 +22,10 @@ export interface MetaCallOptions<K extends SessionCall> {
    * after a delete means success), or undefined to throw the error with an unknown outcome.
    */
   readonly afterUnknown?: (error: StoreError) => MetaReplyOf<K> | undefined
-  /** Timeout of one attempt, for unusually slow calls. */
+  /** Timeout of one attempt, for unusually slow calls. It starts again whenever the node reports progress. */
   readonly attemptMs?: number
+  /** Added to the default time for retries. */
+  readonly extraRetryMs?: number
   /** The node is expected to stay silent, so it gets no keepalive pings for this call. */
   readonly isLongPoll?: boolean
   /** True for failures that must not be retried. */

@@ -34,7 +34,8 @@ interface Waiting {
   readonly reject: (error: StoreError) => void
   readonly stopListening: () => void
   /** Deadline on the pause-aware clock; infinite without a timeout. */
-  readonly dueMs: number
+  dueMs: number
+  readonly onProgress: (() => void) | undefined
   readonly timeoutMs: number
   readonly isQuiet: boolean
 }
@@ -154,11 +155,19 @@ export class Link {
     this.#onCluster(reply.clusterId)
     // A reply of another cluster has just closed the link.
     if (reply.memberList && !this.closed) this.#members?.learn(reply.clusterId, reply.memberList.members)
+    if (reply.progressingCall) this.#extend(reply.progressingCall)
     const waiting = this.#take(reply.call)
     if (waiting === undefined) return // cancelled or timed out
     if (reply.error !== null && reply.error !== undefined) waiting.reject(errorOfDetail(reply.error))
     else waiting.resolve(reply)
     this.#endWhenIdle()
+  }
+
+  #extend(call: number): void {
+    const waiting = this.#waiting.get(call)
+    if (waiting === undefined) return
+    waiting.dueMs = this.#running.monotonicMs() + waiting.timeoutMs
+    waiting.onProgress?.()
   }
 
   #take(call: number): Waiting | undefined {
@@ -199,12 +208,13 @@ export class Link {
     return nextMs
   }
 
-  /** Assigns a call id to `request` and sends it. Rejects with TIMEOUT after `timeoutMs` without a reply. */
+  /** Assigns a call id to `request` and sends it. Rejects with TIMEOUT after `timeoutMs` without a reply or progress. */
   call(
     request: holdfast.v1.MetaRequest.$Properties,
     signal: AbortSignal,
     timeoutMs: number = Number.POSITIVE_INFINITY,
     isLongPoll = false,
+    onProgress?: () => void,
   ): Promise<holdfast.v1.MetaReply> {
     if (signal.aborted) return Promise.reject(abortReason(signal))
     if (this.#closed !== undefined) return Promise.reject(this.#closed)
@@ -228,7 +238,7 @@ export class Link {
       const stopListening = onAbort(signal, () => this.#abandon(call, withOutcome(abortReason(signal), 'unknown')))
       // A node that has never answered may be dead, so even a long poll pings it.
       const isQuiet = isLongPoll && this.answered
-      this.#waiting.set(call, { resolve, reject, stopListening, dueMs, timeoutMs, isQuiet })
+      this.#waiting.set(call, { resolve, reject, stopListening, dueMs, timeoutMs, isQuiet, onProgress })
       if (isQuiet) this.#quiet++
       else if (this.#waiting.size === this.#quiet + 1) this.#keepalive.start()
       this.#due.watch(dueMs)
@@ -287,6 +297,7 @@ export async function askLink<K extends SessionCall>(
     readonly trace?: Trace | undefined
     readonly waitedMs?: number | undefined
     readonly isLongPoll?: boolean | undefined
+    readonly onProgress?: (() => void) | undefined
   },
 ): Promise<MetaReplyOf<K>> {
   const message: Record<string, unknown> = merged({}, options.ticket ?? {})
@@ -297,7 +308,7 @@ export async function askLink<K extends SessionCall>(
   }
   if (options.waitedMs) message['waitedMs'] = Math.ceil(options.waitedMs)
   message[kind] = request
-  const reply = await link.call(message, options.signal, options.timeoutMs, options.isLongPoll)
+  const reply = await link.call(message, options.signal, options.timeoutMs, options.isLongPoll, options.onProgress)
   const body = reply[kind] as MetaReplyOf<K> | null | undefined
   if (body !== null && body !== undefined) return body
   throw new StoreError('INTERNAL', `${kind}: meta node ${link.address} answered something else`)

@@ -165,7 +165,8 @@ export class MetaClient implements MetaCaller {
   ): Promise<MetaReplyOf<K>> {
     const { clock } = this.#env
     const startMs = clock.monotonicMs()
-    const triedSinceMs = this.#running.monotonicMs()
+    let triedSinceMs = this.#running.monotonicMs()
+    const onProgress = (): void => void (triedSinceMs = this.#running.monotonicMs())
     let unknown = false
     let redirects = 0
     let queuedMs = 0
@@ -187,7 +188,7 @@ export class MetaClient implements MetaCaller {
       }
       const link = this.#current()
       const waitedMs = attempt === 1 ? 0 : clock.monotonicMs() - startMs
-      const answer = await this.#attempt(link, kind, request, options, waitedMs)
+      const answer = await this.#attempt(link, kind, request, options, waitedMs, onProgress)
       const foreign = this.#pin.refusal()
       if (foreign !== undefined) throw asUnknown(foreign)
       if (answer.ok) return answer.reply
@@ -219,8 +220,7 @@ export class MetaClient implements MetaCaller {
       // One attempt of a slow call can outlast the time for retries, and a lost reply must not end the call.
       if (unknown && link.answered && !options.isLongPoll)
         slowMs ||= Math.min(options.attemptMs ?? 0, clock.monotonicMs() - startMs)
-      const limitMs =
-        slowMs + queuedMs + allowanceMs(clock) + (this.#everAnswered ? this.#times.retryMs : this.#times.connectMs)
+      const limitMs = slowMs + queuedMs + allowanceMs(clock) + this.#retryMs(options.extraRetryMs)
       const spentMs = this.#running.monotonicMs() - triedSinceMs
       if (spentMs >= limitMs) throw this.#exhausted(kind, last, unknown, spentMs)
       options.failing?.(this.#exhausted(kind, last, unknown, spentMs))
@@ -230,12 +230,20 @@ export class MetaClient implements MetaCaller {
     }
   }
 
+  /** A time that the user has chosen is not extended. */
+  #retryMs(extraMs = 0): number {
+    const { retryMs, connectMs } = this.#times
+    if (!this.#everAnswered) return connectMs
+    return retryMs === metaTimesDefault.retryMs ? retryMs + extraMs : retryMs
+  }
+
   async #attempt<K extends SessionCall>(
     link: Link,
     kind: K,
     request: MetaRequestOf<K>,
     options: MetaCallOptions<K>,
     waitedMs: number,
+    onProgress: () => void,
   ): Promise<{ ok: true; reply: MetaReplyOf<K> } | { ok: false; error: StoreError }> {
     const { attemptMs, queueMs = 0 } = this.#times
     // A node that has never answered gets less time, because it is probably down.
@@ -245,7 +253,15 @@ export class MetaClient implements MetaCaller {
       const ticket = options.ticket?.()
       const { signal, trace, isLongPoll } = options
       const asked = options.latest?.() ?? request
-      const reply = await askLink(link, kind, asked, { signal, timeoutMs, ticket, trace, waitedMs, isLongPoll })
+      const reply = await askLink(link, kind, asked, {
+        signal,
+        timeoutMs,
+        ticket,
+        trace,
+        waitedMs,
+        isLongPoll,
+        onProgress,
+      })
       this.#everAnswered = true
       this.#retries.succeeded()
       return { ok: true, reply }

@@ -25,9 +25,15 @@ import { verifyBytes } from '../backups/verify.ts'
 import type { StoredJournal } from '../journal/stored.ts'
 import type { OldDirectory } from './old-directory.ts'
 import { checkOneCluster, doing, faultOf, type Survey } from './survey.ts'
+import { byteCounter, counted, countedJournals, type OnWork } from './progress.ts'
 
 export type NamedSource =
-  | { readonly kind: 'backup'; readonly path: string; readonly read: () => AsyncIterable<Uint8Array> }
+  | {
+      readonly kind: 'backup'
+      readonly path: string
+      readonly bytes?: number
+      readonly read: () => AsyncIterable<Uint8Array>
+    }
   /** Any file of a journal on the surveyed disks. */
   | { readonly kind: 'journal'; readonly path: string }
   | { readonly kind: 'directory'; readonly path: string; readonly stores: NodeStores }
@@ -37,6 +43,7 @@ export interface Sources {
   /** The named directory, or else the machine's own. */
   readonly directory: OldDirectory | undefined
   readonly named: NamedSource | undefined
+  readonly onWork?: OnWork | undefined
 }
 
 export interface ReachedState extends BackupPosition {
@@ -54,6 +61,7 @@ export interface ReachedState extends BackupPosition {
 
 interface Start extends BackupPosition {
   readonly file: string
+  readonly bytes?: number | undefined
   /** Absent for the directory. */
   readonly backup?: { verify(): Promise<BackupHead>; read(): AsyncIterable<Uint8Array> }
 }
@@ -108,15 +116,22 @@ export class FurthestState {
 
   /** Backups come before the directory, because a journal's digests verify their replay. */
   async #starts(): Promise<Start[]> {
-    const { survey, directory, named } = this.#sources
+    const { survey, directory, named, onWork } = this.#sources
+    const verifying = (bytes?: number): ReturnType<typeof byteCounter> =>
+      byteCounter(onWork, 'verify the backup', bytes)
     let starts: Start[] = survey.backups.map((one) => {
-      return { ...one, backup: { verify: () => one.disk.verify(one), read: () => one.disk.io.read(one.name) } }
+      return {
+        ...one,
+        backup: { verify: () => one.disk.verify(one, verifying(one.bytes)), read: () => one.disk.io.read(one.name) },
+      }
     })
     let wanted =
       named?.kind === 'directory' ? directory?.owner?.clusterIncarnation : this.#namedJournal?.end.incarnation
     if (named?.kind === 'backup') {
-      const head = await verifyBytes(this.#hasher, named.read())
-      starts = [{ ...head, file: named.path, backup: { verify: async () => head, read: named.read } }]
+      const head = await verifyBytes(this.#hasher, named.read(), verifying(named.bytes))
+      starts = [
+        { ...head, file: named.path, bytes: named.bytes, backup: { verify: async () => head, read: named.read } },
+      ]
       wanted = head.incarnation
     }
     if (directory !== undefined) {
@@ -150,7 +165,7 @@ export class FurthestState {
       if (!survey.clusters.has(head.clusterId)) checkOneCluster(survey.clusters.set(head.clusterId, start.file))
       const journals = this.#journalsOf(start).filter(({ clusterId }) => clusterId === head.clusterId)
       if (!(await this.#followNamed(kv, journals))) return undefined
-      const first = await replayJournals(kv, journals)
+      const first = await replayJournals(kv, countedJournals(this.#sources.onWork, journals, head.index))
       const usesDirectory = (await directory?.replayLog(kv, false)) === true || start.backup === undefined
       // The log may have bridged the damage in a journal.
       const { reached = first.reached, problems } = usesDirectory ? await replayJournals(kv, journals) : first
@@ -172,18 +187,26 @@ export class FurthestState {
     if (named?.kind === 'directory') await directory?.replayLog(kv, false)
     if (journal === undefined) return named?.kind !== 'journal'
     await replayJournals(kv, journals, journal.startIndex)
-    return (await replayJournals(kv, [journal])).reached !== undefined || containsMark(recordsOf(kv), journal.end)
+    return (
+      (await replayJournals(kv, countedJournals(this.#sources.onWork, [journal], readApplied(kv).index))).reached !==
+        undefined || containsMark(recordsOf(kv), journal.end)
+    )
   }
 
-  async #load(kv: Kv, { backup, incarnation }: Start): Promise<BackupHead> {
+  async #load(kv: Kv, { backup, incarnation, bytes: fileBytes }: Start): Promise<BackupHead> {
+    const { onWork } = this.#sources
     if (backup !== undefined) {
       const head = await backup.verify().catch((error: unknown) => {
         throw new StoreError('CORRUPT', faultOf(error))
       })
-      await loadBackup(kv, this.#hasher, backup.read())
+      await loadBackup(kv, this.#hasher, counted(backup.read(), byteCounter(onWork, 'load the backup', fileBytes)))
       return head
     }
-    await this.#sources.directory?.copyState(kv)
+    // The state has about the size of the newest backup.
+    await this.#sources.directory?.copyState(
+      kv,
+      byteCounter(onWork, 'copy the old state', this.#sources.survey.backups[0]?.bytes),
+    )
     await this.#sources.directory?.replayLog(kv, true)
     const cluster = recordsOf(kv).get(keys.cluster(), clusterRecord)
     if (cluster === undefined) throw new StoreError('CORRUPT', 'it has no state that its Raft log continues')

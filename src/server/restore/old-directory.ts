@@ -19,6 +19,7 @@ import type { Mark } from '../../model/history/mark.ts'
 import type { Kv } from '../../ports/kv.ts'
 import { LogRemains } from '../metadata/log-remains.ts'
 import { doing, faultOf } from './survey.ts'
+import { counted } from './progress.ts'
 
 const groupEntries = 1024
 /** Holds the intact tables of a store that does not open. */
@@ -106,9 +107,11 @@ export class OldDirectory {
   }
 
   /** Without a state, `target` stays empty. A log that begins at the first entry can continue that. */
-  async copyState(target: Kv): Promise<void> {
+  async copyState(target: Kv, onPiece: (piece: Uint8Array) => void): Promise<void> {
     if (this.state === undefined) return
-    await withStore(this.#stores, this.state.name, (kv) => fillStore(target, imagePieces(kv.snapshot())))
+    await withStore(this.#stores, this.state.name, (kv) =>
+      fillStore(target, counted(imagePieces(kv.snapshot()), onPiece)),
+    )
   }
 
   async contains(mark: Mark): Promise<boolean> {

@@ -37,6 +37,7 @@ import { FurthestState, type NamedSource, type ReachedState, type Sources } from
 import { OldDirectory } from './old-directory.ts'
 import { askMachines, checkNewest, leaderLacks, type OtherMachine } from './other-machines.ts'
 import { checkOneCluster, surveyDisks } from './survey.ts'
+import type { OnWork } from './progress.ts'
 
 export interface RestoreEnv extends Pick<Env, 'clock' | 'hasher'> {
   readonly crypto: Crypto
@@ -61,6 +62,7 @@ export interface NodeRestore {
   readonly copy?: boolean | undefined
   /** The data directory, for `holdfast server --restore`. Only there does a named source end another history. */
   readonly dir?: string | undefined
+  readonly onWork?: OnWork | undefined
   /** Throws if the master key does not fit. */
   checkAccess?(access: AccessRecord): void
   /** The new member. `own` is the record of the machine that has these disks. */
@@ -86,7 +88,7 @@ export async function restoreNode(env: RestoreEnv, stores: NodeStores, options: 
   const { named, copy } = options
   const sources = await sourcesOf(options)
   const [clusterId = ''] = sources.survey.clusters.keys()
-  const search = new FurthestState(stores, env.hasher, sources)
+  const search = new FurthestState(stores, env.hasher, { ...sources, onWork: options.onWork })
   const { member, ...report } = await restoreDirectory(stores, { node: 'restoring', clusterId }, async () => {
     const state = await search.build()
     const checked = await withStore(stores, stateName, (kv) => check(env, options, sources, state, kv))

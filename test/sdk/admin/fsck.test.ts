@@ -4,6 +4,7 @@ import { expect } from 'chai'
 import { fsck } from '../../../src/sdk/admin/fsck.ts'
 import type { MetaCaller } from '../../../src/sdk/meta/calls.ts'
 import { codeOf } from '../../support/outcomes.ts'
+import { createNodeClock } from '../../../src/drivers/system/clock.ts'
 
 const pageObjects = 500
 
@@ -21,7 +22,13 @@ function afterLoss(objects: number, chunks: number): MetaCaller {
     const from = place.page ?? 0
     const until = Math.min(objects, from + pageObjects)
     const damage = Array.from({ length: until - from }, (_, i) => damageOf(from + i)).flat()
-    return Promise.resolve({ objects: until - from, damage, uses: [], next: until < objects ? { page: until } : null })
+    return Promise.resolve({
+      objects: until - from,
+      damage,
+      uses: [],
+      waiting: [],
+      next: until < objects ? { page: until } : null,
+    })
   }
   return { call } as unknown as MetaCaller
 }
@@ -32,7 +39,7 @@ describe('fsck', () => {
       throw new Error('no terminal')
     }
     for (const onProgress of [fail, async () => fail()]) {
-      const checked = fsck(afterLoss(1, 1), { onProgress }, new AbortController().signal)
+      const checked = fsck(afterLoss(1, 1), { onProgress }, new AbortController().signal, createNodeClock())
       expect(await codeOf(checked)).to.equal('CANCELLED')
     }
   })
@@ -49,9 +56,9 @@ describe('fsck while chunks are lost', () => {
         { ...place, key: 'copy of cat', chunk: 1 },
         { ...place, key: 'dog', chunk: 2 },
       ]
-      return { objects: 3, damage, uses: [], next: null }
+      return { objects: 3, damage, uses: [], waiting: [], next: null }
     }
-    const found = await fsck({ call } as unknown as MetaCaller, {}, new AbortController().signal)
+    const found = await fsck({ call } as unknown as MetaCaller, {}, new AbortController().signal, createNodeClock())
     expect(found).to.include({ verdict: 'lost', chunks: 3, lost: 2 })
   })
 })
@@ -62,7 +69,7 @@ describe('fsck after a very large loss', () => {
     [1, 40_000],
   ] as const) {
     it(`keeps a bounded number of names and exact counts: ${objects} x ${chunks} chunks`, async () => {
-      const found = await fsck(afterLoss(objects, chunks), {}, new AbortController().signal)
+      const found = await fsck(afterLoss(objects, chunks), {}, new AbortController().signal, createNodeClock())
       expect(found).to.include({ verdict: 'lost', objects, lost: 40_000, more: true })
       expect(found.lostRanges.length).to.equal(objects)
       const named = found.lostRanges.reduce((sum, range) => sum + range.chunks.length, 0)

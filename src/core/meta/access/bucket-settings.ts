@@ -24,6 +24,7 @@ import {
 import type { Transaction } from '../view.ts'
 import { getAccess, raiseEpoch } from './settings.ts'
 import { getDefaults } from '../defaults/read.ts'
+import { forgetLifecyclePass } from '../work/execute.ts'
 
 /** Comes from memory after the first read, also for a bucket without settings. */
 export function getBucketSettings(tx: Transaction, bucket: string): BucketSettings {
@@ -97,6 +98,7 @@ function storeChange(tx: Transaction, bucket: string, before: BucketSettings, ch
   if (feed !== undefined && before.feed === undefined) startFeed(tx, bucket)
   if (feed !== before.feed) announceFeed(tx, bucket)
   for (const name of documentNames) if (removed.includes(name)) tx.del(bucketKeys.document(name, bucket))
+  if (removed.includes('lifecycle')) forgetLifecyclePass(tx, bucket)
   for (const { name, json } of documents) {
     const inReplica = name === 'lifecycle' && tx.cluster().version >= mergeVersion ? true : undefined
     tx.put(bucketKeys.document(name, bucket), documentRecord, { json, index: tx.index, inReplica })

@@ -39,7 +39,7 @@ export const ringCommands = {
   switchMasterKey: { tag: 442, body: struct(named) },
   /** An empty cursor leaves the stored one. */
   rewrapRecords: { tag: 443, body: struct({ ...named, rewraps: list(rewrap), cursor: bytes }) },
-  /** One snapshot of the state had no use of an older key. */
+  /** The leader's scan has proved that no record uses an older key. */
   finishRewrap: { tag: 444, body: struct(named) },
   retireMasterKeys: { tag: 445, body: struct(named) },
 }

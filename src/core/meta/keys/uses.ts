@@ -52,11 +52,13 @@ export function checkNewDataKey(tx: Transaction, attributes: StoredAttributes | 
   if (attributes?.encryption?.kind === 'cluster') requireCurrentKey(tx, checkOfWrapped(attributes.encryption.data))
 }
 
+export function needsRewrap(tx: Transaction, attributes: StoredAttributes | undefined): boolean {
+  if (attributes?.encryption?.kind !== 'cluster') return false
+  const access = accessOf(tx)
+  return access.ring?.isRewrapping === true && isOlderKey(access, checkOfWrapped(attributes.encryption.data))
+}
+
 /** For the source of a copy, and the upload of a part. The leader rewraps that record after the refusal. */
 export function checkInheritedDataKey(tx: Transaction, attributes: StoredAttributes | undefined): void {
-  if (attributes?.encryption?.kind !== 'cluster') return
-  const access = accessOf(tx)
-  if (access.ring?.isRewrapping === true && isOlderKey(access, checkOfWrapped(attributes.encryption.data))) {
-    refuseForNow()
-  }
+  if (needsRewrap(tx, attributes)) refuseForNow()
 }

@@ -15,6 +15,7 @@ import { orphanUploads } from '../uploads/open-uploads.ts'
 import { putPolicy } from '../stripes/totals.ts'
 import { forgetTraffic } from '../usage/traffic.ts'
 import type { Transaction } from '../view.ts'
+import { forgetLifecyclePass } from '../work/execute.ts'
 
 /** Keeps the bucket list within one message. The reserved bucket does not count. */
 export const bucketsMax = 10_000
@@ -84,6 +85,7 @@ export function deleteBucket(tx: Transaction, name: string): void {
   const cluster = tx.cluster()
   tx.put(keys.cluster(), clusterRecord, { ...cluster, buckets: cluster.buckets - 1 })
   removeSettings(tx, name)
+  forgetLifecyclePass(tx, name)
 }
 
 /** A user's bucket. Throws NOT_FOUND if it does not exist. */

@@ -50,6 +50,7 @@ import { timeCommands } from '../time/schema.ts'
 import { roleCommands } from '../roles/schema.ts'
 import { alertCommands } from '../alerts/schema.ts'
 import { backupCommands } from './backup-claims.ts'
+import { workCommands } from '../work/schema.ts'
 import { drillCommands } from '../drills/schema.ts'
 import { defaultsCommands } from '../defaults/schema.ts'
 import { ringCommands } from '../keys/schema.ts'
@@ -339,6 +340,7 @@ const commands = {
   ...historyCommands,
   ...usageCommands,
   ...drillCommands,
+  ...workCommands,
   ...summaryCommands,
   ...defaultsCommands,
   ...machineCommands,

@@ -54,6 +54,7 @@
  * | `Y` | see pairing-records.ts | a bucket's pairing and clock |
  * | `2`, `3` | see defaults/schema.ts | the cluster's defaults, and chunks that wait for a higher replica limit |
  * | `6` | see keys/schema.ts | the progress of a rotation of the master key |
+ * | `&` | see work/schema.ts | the progress of lifecycle rules, key rotation, drains and first copies |
  * | `7`, `9` | see usage/schema.ts | usage by bucket and by user, and request limits |
  * | `8` | see batch/schema.ts | the batches and files that were applied |
  * | `J`, `z` | see jobs/schema.ts | replication rules and webhooks, and their notes |

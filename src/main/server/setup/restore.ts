@@ -40,6 +40,7 @@ import { joinOwnCluster } from './first-member.ts'
 import { setupOf } from './join.ts'
 import { restoredLayout } from './restore-layout.ts'
 import { pauseServer } from './restore-pause.ts'
+import { WorkReporter } from '../../../cli/tasks/work.ts'
 
 interface Restore {
   readonly start: Start
@@ -71,6 +72,7 @@ async function restoreDirectory(
   const { state, before } = checked
   const { dir, disks } = checked.layout.settings
   const env = await restoreEnv((line) => start.warn(line), 'server')
+  const reporter = new WorkReporter(process.stderr, switchOf(start.values, 'json'))
   const existed = existsSync(dir)
   try {
     return await restoreMachine(env, {
@@ -80,6 +82,7 @@ async function restoreDirectory(
       named,
       replays: switchOf(start.values, 'replay'),
       masterKeys,
+      onWork: reporter.count,
       laterMembers: before?.assignment.members,
       checkAccess: (access) => checkMasterKey(masterKeys, access),
       memberOf: async (own) => {
@@ -92,6 +95,8 @@ async function restoreDirectory(
   } catch (error) {
     if (!existed) await rmdir(dir).catch(() => undefined)
     throw error
+  } finally {
+    reporter.end()
   }
 }
 

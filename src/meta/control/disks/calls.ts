@@ -26,7 +26,7 @@ function checkedPath(text: string): string {
 
 export function createDiskCalls(deps: HandlerDeps): Pick<MetaCalls, 'directDisk'> {
   return {
-    directDisk: async (request) => {
+    directDisk: async (request, _ticket, caller) => {
       const { node, force, sharedFilesystem } = request
       const action = nameOf(request.action, diskActions, 'action')
       const disk = action === 'add' ? 0 : safeCounter(request.disk, 'disk')
@@ -34,7 +34,9 @@ export function createDiskCalls(deps: HandlerDeps): Pick<MetaCalls, 'directDisk'
       const newPath = request.newPath === '' ? undefined : checkedPath(request.newPath)
       requireLeader(deps)
       const leader = await deps.control.loadedLeader()
-      return directDisk(leader, { action, node, disk, path, newPath, force, sharedFilesystem })
+      return leader.context.scans.during(caller, () =>
+        directDisk(leader, { action, node, disk, path, newPath, force, sharedFilesystem }),
+      )
     },
   }
 }

@@ -20,7 +20,9 @@ export class DiskRetirement {
 
   constructor(parts: DiskParts) {
     this.#parts = parts
-    const worker = new Worker(parts.context, 'remove drained and replaced disks', () => this.#pass())
+    const worker: Worker = new Worker(parts.context, 'remove drained and replaced disks', () =>
+      parts.context.scans.during(worker, () => this.#pass()),
+    )
     this.#alarm = new Alarm(parts.context, () => worker.kick())
   }
 

@@ -23,9 +23,12 @@ import { nullVersionId } from '../../../model/objects/attributes.ts'
 import type { LifecycleRule } from '../../../model/objects/bucket-config.ts'
 import { sideOfSequence } from '../../../model/replication/sequence.ts'
 import type { MetaQueries } from '../../state/queries.ts'
+import type { LifecycleCursor } from '../../../core/meta/work/schema.ts'
 
 /** The records that one step reads. Few, because the node answers no client while it decodes and judges them. */
-const stepRecords = 128
+export const stepRecords = 128
+/** Stored in cursors. */
+const parts = { current: 0, history: 1, uploads: 2 } as const
 
 export interface Scan {
   readonly queries: Pick<MetaQueries, 'objects' | 'history' | 'multipartUploads'>
@@ -38,6 +41,10 @@ export interface Scan {
   readonly isFuture: (dateMs: number) => boolean
   /** When the age of a record begins that this cluster has dated. A wrong clock may have given it a wrong date. */
   readonly startOf: (dateMs: number) => number
+  /** From an earlier scan with the same rules. */
+  readonly cursor?: LifecycleCursor | undefined
+  /** Called before a step is yielded, with the cursor that holds once its targets are dealt with. */
+  readonly onStep?: (cursor: LifecycleCursor, records: number) => void
   /** Called for each version that is due and locked. */
   readonly onLocked?: () => void
   /** Only for a preview. A real scan has expired the current versions before it reads the older ones. */
@@ -47,15 +54,22 @@ export interface Scan {
 type Steps = AsyncGenerator<Expired[], void, void>
 
 /** `positionOf` gives the bytes of an entry's key that follow the bucket. */
-async function* steps<Entry>(
+async function* steps<Entry extends { readonly key: string }>(
+  { cursor, onStep }: Scan,
+  part: number,
   rules: readonly LifecycleRule[],
   read: (prefix: Uint8Array, from: Uint8Array) => Promise<Entry[]>,
   positionOf: (entry: Entry) => Uint8Array,
   judge: (entry: Entry) => Expired | undefined,
 ): Steps {
-  for (const prefix of prefixesOf(rules).map(utf8)) {
-    for (let from = prefix; ; ) {
+  for (const [at, prefix] of prefixesOf(rules).map(utf8).entries()) {
+    const order = cursor === undefined ? 1 : part - cursor.part || at - cursor.prefix
+    if (order < 0) continue
+    for (let from = order === 0 && cursor?.from.length ? cursor.from : prefix; ; ) {
       const entries = await read(prefix, from)
+      // The cursor repeats the last key, because its versions are counted from the newest.
+      const lastKey = entries.at(-1)?.key
+      if (lastKey !== undefined) onStep?.({ part, prefix: at, from: utf8(lastKey) }, entries.length)
       yield entries.flatMap((entry) => judge(entry) ?? [])
       const last = entries[stepRecords - 1]
       if (last === undefined) break
@@ -95,6 +109,8 @@ function isCurrentDue(scan: Scan, key: string, record: ObjectRecord): boolean {
 function currentVersions(scan: Scan): Steps {
   const rules = scan.rules.filter(expiresCurrent)
   return steps(
+    scan,
+    parts.current,
     rules,
     (prefix, from) => scan.queries.objects(scan.bucketNumber, prefix, from, stepRecords),
     ({ key }) => utf8(key),
@@ -152,6 +168,8 @@ function history(scan: Scan): Steps {
   }
   const headBytes = keys.historyStart(bucketNumber).length
   return steps(
+    scan,
+    parts.history,
     rules,
     (prefix, from) => scan.queries.history(bucketNumber, prefix, from, stepRecords),
     ({ key, record }) => keys.history(bucketNumber, key, sequenceOf(record.object)).subarray(headBytes),
@@ -164,6 +182,8 @@ function uploads(scan: Scan): Steps {
   const rules = scan.rules.filter((rule) => rule.abortUploadDays !== undefined)
   const headBytes = uploadKeys.uploadsOf(bucketNumber).length
   return steps(
+    scan,
+    parts.uploads,
     rules,
     (prefix, from) => scan.queries.multipartUploads(bucketNumber, prefix, from, stepRecords),
     ({ key, id }) => uploadKeys.upload(bucketNumber, key, id).subarray(headBytes),

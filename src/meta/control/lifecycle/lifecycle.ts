@@ -1,7 +1,8 @@
 /**
  * Carries out the lifecycle rules of all buckets, one bucket at a time.
  *
- * Things expire only at midnight, so a bucket is scanned then, when its rules change, and at the start of a term.
+ * Things expire only at midnight, so a bucket is scanned then and when its rules change. A new leader continues the
+ * stored pass (passes.ts).
  * Without rules there is no timer and no scan. `apply` enforces what must stay (core/meta/objects/expire.ts).
  */
 
@@ -13,10 +14,12 @@ import { StoreError } from '../../../model/errors.ts'
 import { s3Version } from '../../../model/objects/attributes.ts'
 import type { LifecycleRule } from '../../../model/objects/bucket-config.ts'
 import { Alarm, type LeaderContext, Worker } from '../runtime/leader-context.ts'
-import { findExpired, type Scan } from './find-expired.ts'
+import { findExpired, type Scan, stepRecords } from './find-expired.ts'
 import { type Preview, previewExpiry } from './preview.ts'
 import { holdStepMs, isPostdated } from '../../../core/meta/time/hold.ts'
 import { shiftOf } from '../../../core/time/backdating.ts'
+import type { LifecyclePass } from '../../../core/meta/work/schema.ts'
+import { passFor, savePass } from './passes.ts'
 
 /** The pause after each step of a scan leaves the node to its clients. */
 const pauseMs = 5
@@ -26,6 +29,8 @@ const keptReadsMax = 1024
 const retryMinMs = 2000
 const retryFactor = 20
 const previewsMax = 2
+/** The cursor is saved this often, so an election repeats at most this much work. */
+const saveMs = 5000
 
 export class Lifecycle {
   readonly #context: LeaderContext
@@ -34,6 +39,8 @@ export class Lifecycle {
   readonly #midnight: Alarm
   /** The buckets that wait for a scan, in order. */
   readonly #waiting = new Set<string>()
+  /** Those of them that need a pass even if today's has ended. */
+  readonly #repeated = new Set<string>()
   readonly #owed = new Map<string, number>()
   readonly #retry: Alarm
   #retryAtMs = 0
@@ -65,6 +72,7 @@ export class Lifecycle {
   rulesSet(bucket: string): void {
     if (this.#context.deletesHeld) return
     this.#waiting.add(bucket)
+    this.#repeated.add(bucket)
     this.#worker.kick()
   }
 
@@ -103,7 +111,7 @@ export class Lifecycle {
       if (bucket === undefined) return
       this.#waiting.delete(bucket)
       try {
-        await this.#scan(bucket)
+        await this.#scan(bucket, this.#repeated.delete(bucket))
       } catch (error) {
         // The worker tries again, and takes the other buckets first.
         this.#waiting.add(bucket)
@@ -112,7 +120,7 @@ export class Lifecycle {
     }
   }
 
-  async #scan(bucket: string): Promise<void> {
+  async #scan(bucket: string, isRepeated: boolean): Promise<void> {
     const context = this.#context
     const { queries } = context
     const document = await queries.lifecycleRules(bucket)
@@ -125,27 +133,53 @@ export class Lifecycle {
     const rules = JSON.parse(document.json) as readonly LifecycleRule[]
     const startMs = context.nowMs()
     const scan = { queries, bucketNumber: record.number, rules, nowMs, dayMs, ...this.#dates(record.number) }
-    let owed = 0
-    for await (const found of findExpired(scan)) {
+    const role = context.points.pairing(record.number)?.role ?? ''
+    const today = { rulesIndex: document.index, role, midnightMs: Math.floor(nowMs / dayMs) * dayMs }
+    const begun = passFor(context, bucket, today, isRepeated)
+    const pass = begun.cursor === undefined ? begun : await this.#finish(bucket, scan, begun)
+    if (pass === undefined) return
+    if (pass.midnightMs < today.midnightMs) this.#waiting.add(bucket)
+    if (pass.owed === 0) return void this.#owed.delete(bucket)
+    this.#owed.set(bucket, pass.owed)
+    const endMs = context.nowMs()
+    // An earlier leader may have done most of the pass.
+    const tookMs = Math.max(endMs - startMs, (pass.records / stepRecords) * pauseMs)
+    this.#retryAtMs = Math.max(this.#retryAtMs, endMs + retryMinMs + retryFactor * tookMs)
+    this.#retry.set(this.#retryAtMs)
+  }
+
+  /** Undefined if the pass was interrupted. The cursor never passes a target that was not proposed. */
+  async #finish(bucket: string, scan: Scan, begun: LifecyclePass): Promise<LifecyclePass | undefined> {
+    const context = this.#context
+    let { cursor, records, owed } = begun
+    let savedMs = context.nowMs()
+    const onStep: NonNullable<Scan['onStep']> = (next, count) => {
+      cursor = next
+      records += count
+    }
+    for await (const found of findExpired({ ...scan, cursor, onStep })) {
       // The time of this scan has been corrected or put in doubt since.
-      if (isPostdated(nowMs, context.confirmedMs())) return this.rulesSet(bucket)
-      const guard = this.#guard(bucket, record.number)
+      if (isPostdated(scan.nowMs, context.confirmedMs())) return void this.rulesSet(bucket)
+      const guard = this.#guard(bucket, scan.bucketNumber)
       const verdicts = found.map(guard)
       const targets = found.filter((_target, at) => verdicts[at] === 'expires')
       owed += verdicts.filter((verdict) => verdict === 'waits').length
       const size = Math.floor(keptReadsMax / Math.max(1, ...targets.map((one) => ('kept' in one ? one.kept : 0))))
       for (let at = 0; at < targets.length; at += size) {
-        await this.#expire(bucket, document.index, targets.slice(at, at + size))
+        if (!(await this.#expire(bucket, begun.rulesIndex, targets.slice(at, at + size))))
+          return void this.rulesSet(bucket)
       }
       this.#worker.progressed()
       await context.sleep(pauseMs)
-      if (context.deletesHeld || (await queries.lifecycleRules(bucket))?.index !== document.index) break
+      if (context.deletesHeld || (await context.queries.lifecycleRules(bucket))?.index !== begun.rulesIndex)
+        return void this.rulesSet(bucket)
+      if (context.nowMs() - savedMs < saveMs) continue
+      await savePass(context, bucket, { ...begun, cursor, records, owed })
+      savedMs = context.nowMs()
     }
-    if (owed === 0) return void this.#owed.delete(bucket)
-    this.#owed.set(bucket, owed)
-    const endMs = context.nowMs()
-    this.#retryAtMs = Math.max(this.#retryAtMs, endMs + retryMinMs + retryFactor * (endMs - startMs))
-    this.#retry.set(this.#retryAtMs)
+    const ended = { ...begun, cursor: undefined, records, owed }
+    await savePass(context, bucket, ended)
+    return ended
   }
 
   /** Both times come from the applied state, where one entry sets the time back and records the step. */
@@ -169,14 +203,16 @@ export class Lifecycle {
     return expiryGuard(subject, points.pairing(number))
   }
 
-  async #expire(bucket: string, rulesIndex: number, targets: readonly Expired[]): Promise<void> {
+  /** False if the rules have changed or deletes are held. */
+  async #expire(bucket: string, rulesIndex: number, targets: readonly Expired[]): Promise<boolean> {
     const { entropy, metrics } = this.#context.env
     const commitId = toHex(entropy.bytes(16))
     const reply = await this.#context.propose({ kind: 'expire', commitId, bucket, rulesIndex, targets })
-    // The rules have changed or deletes are held. Either ends the scan after this step.
-    if (!reply.ok || reply.kind !== 'removed') return
+    if (!reply.ok && reply.code !== 'CONDITION_FAILED') throw new StoreError(reply.code, reply.message)
+    if (!reply.ok || reply.kind !== 'removed') return false
     const expired = targets.filter((_target, at) => reply.removals[at]?.code === undefined)
     for (const { kind } of expired) metrics.count('holdfast_lifecycle_expired_total', 1, { kind })
     if (expired.length > 0) this.#context.log.info('lifecycle rules applied', { bucket, expired: expired.length })
+    return true
   }
 }

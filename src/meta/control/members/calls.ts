@@ -22,16 +22,19 @@ export function createMachineCalls(
   }
   return {
     listMachines: async () => listMachines(await leader()),
-    directMachine: async (request) => {
+    directMachine: async (request, _ticket, caller) => {
       const { name, force } = request
       const action = nameOf(request.action, ['maintain', 'activate'] as const, 'action')
       const forMs = request.forMs === 0 ? 0 : chosenTime(request.forMs, 'maintenance', maintenanceMaxMs)
       const parts = await withNodesAttached(await leader())
-      return action === 'maintain' ? maintainMachine(parts, name, forMs, force) : activateMachine(parts, name)
+      return parts.context.scans.during(caller, () =>
+        action === 'maintain' ? maintainMachine(parts, name, forMs, force) : activateMachine(parts, name),
+      )
     },
-    removeMachine: async ({ name, force, acceptLoss, joinedMs }) => {
+    removeMachine: async ({ name, force, acceptLoss, joinedMs }, _ticket, caller) => {
       const request = { name, force, acceptLoss, joinedMs: safeCounter(joinedMs, 'joined_ms') }
-      return removeMachine(await withNodesAttached(await leader()), request)
+      const parts = await withNodesAttached(await leader())
+      return parts.context.scans.during(caller, () => removeMachine(parts, request))
     },
     setMemberCount: async ({ count }) => {
       if (!memberCounts.includes(count)) {

@@ -143,6 +143,7 @@ async function impactOf(
     let from: ChunkId = 0
     for (;;) {
       const page = await context.queries.diskChunks(disk, from, pageEntries)
+      context.scans.step()
       const impacts = page.flatMap(({ chunk, record }) => {
         const stripe = readStripe(context.points.records, record.stripe)
         const one = stripe ? impactOnMember(inputs, chunk, stripe, disk) : impactOnChunk(inputs, chunk, record, disk)

@@ -24,6 +24,7 @@ import { underHold, isPostdated } from '../../../core/meta/time/hold.ts'
 import { noHold, type TimeRecord } from '../../../core/meta/time/schema.ts'
 import type { MachineRequests } from '../../enrollment/requests.ts'
 import { BrokenAssertions } from './broken-assertions.ts'
+import { ScanSteps } from './scan-steps.ts'
 
 type WithoutNow<C> = C extends unknown ? Omit<C, 'nowMs'> : never
 /** A command without its timestamp, which `propose` adds. */
@@ -56,6 +57,7 @@ export class LeaderContext {
   readonly points: MetaPoints
   readonly replicator: Replicator
   readonly machineRequests: ControlDeps['machineRequests']
+  readonly scans: ScanSteps = new ScanSteps()
   readonly #machine: ControlDeps['machine']
   readonly #time: ControlDeps['time']
   readonly #abort = new AbortController()

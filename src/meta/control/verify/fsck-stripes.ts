@@ -37,8 +37,10 @@ export interface Loss {
   readonly away: readonly ChunkRecord[]
   /** The data stays lost even if every disk returns. */
   readonly isRuined: boolean
-  /** It is no loss yet: the disks that are starting or reporting should have the data. */
+  /** It is no loss yet: the disks that are being checked should have the data. */
   readonly isChecking: boolean
+  /** The disks that are starting or reporting suffice. Otherwise a node that was shut down must start first. */
+  readonly isReturning: boolean
 }
 
 type Mismatch = Required<Pick<holdfast.v1.StripeMismatch, 'stripe' | 'chunk' | 'problem'>>
@@ -106,16 +108,23 @@ export class PageStripes {
   lossOf(listed: ListedChunk): Loss | undefined {
     if (this.#isAvailable(listed) || this.isParity(listed)) return undefined
     const stripe = this.of(listed)
-    const isChecking = this.#isChecking(listed)
-    if (stripe === undefined) return { away: [listed.record], isChecking, isRuined: !this.#mayReturn(listed) }
-    const members = stripe.members.flatMap(({ id, chunk }) => (chunk ? [{ chunk: id, record: chunk }] : []))
+    // A replicated chunk is like a stripe that needs its only member.
+    const members = stripe?.members.flatMap(({ id, chunk }) => (chunk ? [{ chunk: id, record: chunk }] : [])) ?? [
+      listed,
+    ]
     const away = members.filter((member) => !this.#isAvailable(member))
-    if (members.length - away.length >= stripe.k) return undefined
-    const gone = away.filter((member) => !this.#mayReturn(member))
+    const lacking = (stripe?.k ?? 1) - (members.length - away.length)
+    if (lacking <= 0) return undefined
+    const suffice = (returns: (one: ListedChunk) => boolean): boolean =>
+      returns(listed) || away.filter(returns).length >= lacking
+    const topology = this.#topology
+    const runs = ({ disk }: { readonly disk: DiskNumber }): boolean =>
+      topology.disks.get(disk)?.check?.phase !== 'stopped'
     return {
       away: away.map(({ record }) => record),
-      isChecking: isChecking || members.length - away.filter((member) => !this.#isChecking(member)).length >= stripe.k,
-      isRuined: !this.#mayReturn(listed) && members.length - gone.length < stripe.k,
+      isChecking: suffice(({ record }) => isAwaited(topology, record.replicas)),
+      isReturning: suffice(({ record }) => isAwaited(topology, record.replicas.filter(runs))),
+      isRuined: !suffice((member) => this.#mayReturn(member)),
     }
   }
 
@@ -147,15 +156,6 @@ export class PageStripes {
   #isAvailable({ chunk, record: { copies, replicas } }: ListedChunk): boolean {
     const { counted, spared } = redundancyOf(this.#topology, { wanted: copies, replicas })
     return [...counted.map(({ disk }) => disk), ...spared].some((disk) => !this.#isBad(chunk, disk))
-  }
-
-  /** A stopped node is not being checked, and its operator needs the list of what cannot be read without it. */
-  #isChecking({ record }: ListedChunk): boolean {
-    const { disks } = this.#topology
-    return isAwaited(
-      this.#topology,
-      record.replicas.filter(({ disk }) => disks.get(disk)?.check?.phase !== 'stopped'),
-    )
   }
 
   #mayReturn({ chunk, record }: ListedChunk): boolean {

@@ -42,6 +42,10 @@ const namedMax = 8
 
 type Problem = holdfast.v1.ChunkProblem.$Properties & { readonly chunk: ChunkId }
 
+/** `waits`: the bytes are on a node that was shut down cleanly, so they are not lost yet. */
+type Damage = holdfast.v1.ObjectDamage.$Properties & { readonly waits?: boolean }
+type ObjectsPage = Omit<holdfast.v1.CheckObjectsReply.$Properties, 'damage'> & { damage?: Damage[] }
+
 export interface FsckParts {
   readonly context: LeaderContext
   readonly topology: Topology
@@ -143,7 +147,18 @@ export async function checkChunks(
     const sinceMs = awaySince(context, topology, loss?.away ?? [record], failures)
     problems.push({ chunk, length, copies, counted, kind: loss === undefined ? 'short' : 'lost', sinceMs })
   }
-  return { ...reply, ...compared, copiesRead: read.copies, copiesUnread: unread, problems, next }
+  const all = await context.queries.applied()
+  const totals = all && { totalRecords: all.chunks, totalObjects: all.objects, totalBytes: all.bytes }
+  return {
+    ...reply,
+    ...compared,
+    ...totals,
+    records: page.length,
+    copiesRead: read.copies,
+    copiesUnread: unread,
+    problems,
+    next,
+  }
 }
 
 /** The chunks that only deleted objects refer to. Parity is deleted with the data of its stripe. */
@@ -250,7 +265,14 @@ async function readCopies(
 export async function checkObjects(
   parts: FsckParts,
   place: holdfast.v1.FsckPlace | null | undefined,
-): Promise<holdfast.v1.CheckObjectsReply.$Properties> {
+): Promise<ObjectsPage> {
+  const page = await objectsPage(parts, place)
+  const { damage = [] } = page
+  const waiting = damage.filter(({ waits }) => waits)
+  return waiting.length === 0 ? page : { ...page, waiting, damage: damage.filter(({ waits }) => !waits) }
+}
+
+async function objectsPage(parts: FsckParts, place: holdfast.v1.FsckPlace | null | undefined): Promise<ObjectsPage> {
   const { context, caller } = parts
   await context.barrier()
   checkHeard(parts)
@@ -267,7 +289,7 @@ export async function checkObjects(
   const range = { after: within?.key, afterSequence, limit: objectsMax }
   const objects = await listVersions(context.queries, record.number, range)
   const placeOf = ({ key, object }: ListedVersion) => ({ bucket: name, key, version: sequenceOf(object) })
-  const damage: holdfast.v1.ObjectDamage.$Properties[] = []
+  const damage: Damage[] = []
   const uses: holdfast.v1.ChunkUse.$Properties[] = []
   let checked = 0
   let chunks = 0
@@ -322,14 +344,10 @@ function afterBucket(name: string): holdfast.v1.FsckPlace.$Properties {
 }
 
 /** Checks the parts of open uploads from the cursor on. They do not count as objects. */
-async function checkUploads(
-  walk: Walk,
-  bucketNumber: number,
-  place: holdfast.v1.FsckPlace,
-): Promise<holdfast.v1.CheckObjectsReply.$Properties> {
+async function checkUploads(walk: Walk, bucketNumber: number, place: holdfast.v1.FsckPlace): Promise<ObjectsPage> {
   const { queries } = walk.context
   const { bucket } = place
-  const damage: holdfast.v1.ObjectDamage.$Properties[] = []
+  const damage: Damage[] = []
   const uses: holdfast.v1.ChunkUse.$Properties[] = []
   const uploads = await uploadsFrom(queries, bucketNumber, place.key, uploadsMax + 1)
   let chunks = 0
@@ -423,7 +441,14 @@ async function checkObject(walk: Walk, object: Content, { page: from, offset: st
 interface PageRead {
   readonly chunks: number
   readonly end: number
-  readonly damage: { offset: number; length: number; sinceMs: number; chunk: ChunkId; ruined: boolean }[]
+  readonly damage: {
+    offset: number
+    length: number
+    sinceMs: number
+    chunk: ChunkId
+    ruined: boolean
+    waits?: boolean
+  }[]
   /** The page's chunks that are in `Walk.named`. */
   readonly named: readonly ChunkId[]
 }
@@ -448,11 +473,18 @@ async function checkPage(walk: Walk, object: Content, page: number, from: number
     if (loss?.isChecking === true) for (const away of loss.away) checkReported(walk, away)
     // The record is outdated if its stripe has ended since it was read.
     if (
-      loss?.isChecking === false &&
+      loss?.isReturning === false &&
       (record?.stripe === undefined || context.points.chunk(id)?.stripe !== undefined)
     ) {
       const sinceMs = awaySince(context, topology, loss.away, failures)
-      damage.push({ offset, length, sinceMs, chunk: id, ruined: loss.isRuined })
+      damage.push({
+        offset,
+        length,
+        sinceMs,
+        chunk: id,
+        ruined: loss.isRuined,
+        ...(loss.isChecking && { waits: true }),
+      })
     }
     offset += length
   }

@@ -51,7 +51,7 @@ export function createMaintenanceCalls(deps: HandlerDeps) {
     },
     resumeRepair: () => changeRepair({ kind: 'resumeRepair', nowMs: now() }),
     setRepair: (request) => changeRepair(toSetRepair(request, now())),
-    directNode: async (request) => {
+    directNode: async (request, _ticket, caller) => {
       checkNode(request.node, 'node')
       const direction = {
         node: request.node,
@@ -61,7 +61,8 @@ export function createMaintenanceCalls(deps: HandlerDeps) {
         force: request.force,
       }
       requireLeader(deps)
-      return (await withNodesAttached(await control.loadedLeader())).nodeAdmin.run(direction)
+      const { context, nodeAdmin } = await withNodesAttached(await control.loadedLeader())
+      return context.scans.during(caller, () => nodeAdmin.run(direction))
     },
     balance: async ({ change, tolerance }) => {
       const wanted = safeCounter(tolerance, 'tolerance', 50)

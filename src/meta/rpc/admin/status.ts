@@ -23,6 +23,7 @@ import type { PeerStatus, Replicator, ReplicatorStatus } from '../../common/type
 import type { ClusterTime } from '../../time/cluster-time.ts'
 import { clockFindings } from '../../time/report.ts'
 import type { KeyRotation } from '../../keys/rotation.ts'
+import { workEntry } from '../../../wire/work-progress.ts'
 
 export type ControlPart = Pick<
   holdfast.v1.StatusReply.$Properties,
@@ -50,7 +51,7 @@ export interface StatusSources {
   readonly time?: ClusterTime
   readonly alerts?: AlertStatus
   readonly drills?: { notices(): HealthFinding[] }
-  readonly rotation?: Pick<KeyRotation, 'notices'>
+  readonly rotation?: Pick<KeyRotation, 'notices' | 'work'>
   readonly handover?: Pick<Handover, 'notices'>
 }
 
@@ -135,6 +136,7 @@ function composeParts(
     ...(lastBackup && { lastBackup }),
     gateways: gateways?.list().map((one) => ({ ...one, machine: gatewayMachines?.get(one.id) ?? '' })) ?? [],
     replication: jobs?.lags.map(lagEntry) ?? [],
+    work: [...(sources.control.current?.work.measure() ?? []), ...(sources.rotation?.work() ?? [])].map(workEntry),
     pairedBuckets: jobs?.pairedBuckets ?? [],
     clusterId: cluster?.clusterId ?? '',
     clusterVersion: cluster?.version ?? 0,

@@ -139,13 +139,17 @@ export function metaConfig(values: ConfigValues, witness = false): MetaConfig {
   }
 }
 
+/** About 7 MB/s, which a busy spinning disk can spare. */
+const scrubbedPerWeek = 4e12
+
 function scrubConfig(values: ConfigValues): ScrubConfig {
   const on = switchOf(values, 'scrub')
   const periodMs = numberOf(values, 'scrub-period')
   const rateMin = numberOf(values, 'scrub-rate-min')
   const rateMax = numberOf(values, 'scrub-rate-max')
   if (rateMin > rateMax) throw invalidValue(values, 'scrub-rate-min', 'must not exceed scrub-rate-max')
-  return { on, periodMs, rateMin, rateMax }
+  const scaled = values.places['scrub-period'] === undefined ? { periodBytes: scrubbedPerWeek } : {}
+  return { on, periodMs, rateMin, rateMax, ...scaled }
 }
 
 /** Checked configuration of a storage node. Throws USAGE. */

@@ -93,6 +93,8 @@ export interface ScrubConfig {
   readonly on: boolean
   /** Target duration of a full pass. */
   readonly periodMs: number
+  /** If set, a disk with more bytes gets a proportionally longer period. */
+  readonly periodBytes?: number
   /** In bytes per second. The minimum applies only to an idle disk. */
   readonly rateMin: number
   readonly rateMax: number

@@ -24,6 +24,16 @@ export interface KvRange {
   readonly keysOnly?: boolean
 }
 
+export type KvSpan = Required<Pick<KvRange, 'gte' | 'lt'>>
+
+/** The sorted files of a store. */
+export interface KvTables {
+  /** Approximate size of the flushed entries, including replaced ones. Reads no more than a few files. */
+  bytes(span: KvSpan): Promise<number>
+  /** Rewrites the files of these keys without their replaced entries. A `flush` may wait for it. */
+  compact(span: KvSpan): Promise<void>
+}
+
 export interface KvEntry {
   readonly key: Uint8Array
   readonly value: Uint8Array
@@ -37,6 +47,8 @@ export interface KvSnapshot {
 }
 
 export interface Kv {
+  /** Absent if the store has no such files. */
+  readonly tables?: KvTables | undefined
   get(key: Uint8Array): Promise<Uint8Array | undefined>
   /** For apply, which must be synchronous. Blocks for a cached read, and rarely for a disk read. */
   getSync(key: Uint8Array): Uint8Array | undefined
@@ -52,6 +64,8 @@ export interface Kv {
 export interface KvCheckOptions {
   /** Check all files completely, even if that takes minutes. */
   readonly whole?: boolean
+  /** Without `whole`, only the newest of the files that hold nothing but these keys are checked. */
+  readonly sampled?: KvSpan
   /** Wraps each file read, so that the disk monitor sees progress during a long check. */
   readonly io?: <T>(read: () => Promise<T>) => Promise<T>
 }

@@ -76,6 +76,9 @@ export interface ChunkReader {
 export interface DiskSpeed {
   readonly syncMs: number
   readonly readMs: number
+  /** The parts of the two that the disk's load explains. */
+  readonly syncBusyMs?: number
+  readonly readBusyMs?: number
   /** I/O errors within the health window. */
   readonly errors: number
 }

@@ -89,7 +89,13 @@ export const storageOptions: readonly ConfigOption[] = [
     value: 'on|off',
     doc: 'verify all stored data periodically; off: only on "holdfast scrub start"',
   },
-  duration('scrub-period', '7d', 60 * secondMs, 365 * dayMs, 'target time for one full scrub pass'),
+  duration(
+    'scrub-period',
+    '7d',
+    60 * secondMs,
+    365 * dayMs,
+    'target time for one full scrub pass; unless set, it grows in proportion above 4 TB of data on a disk',
+  ),
   {
     name: 'scrub-rate-min',
     type: 'bytes',

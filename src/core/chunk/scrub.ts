@@ -14,6 +14,8 @@ import { type Sum, sumBytes, sumOf } from './sums.ts'
 export interface ScrubTargets {
   /** A full pass shall take no longer than this. */
   readonly periodMs: number
+  /** If set, a disk with more bytes gets a proportionally longer period. */
+  readonly periodBytes?: number | undefined
   /** Minimum rate on an idle disk. */
   readonly rateMin: number
   readonly rateMax: number
@@ -42,6 +44,11 @@ function since(fromMs: number, nowMs: number): number {
   return Math.max(0, nowMs - fromMs)
 }
 
+/** The period of a pass over `bytes`. */
+export function periodOf({ periodMs, periodBytes }: ScrubTargets, bytes: number): number {
+  return periodMs * Math.max(1, bytes / (periodBytes ?? Number.POSITIVE_INFINITY))
+}
+
 /** Bytes per second that the rest of the pass needs to be done in time. */
 export function neededRate({ startedMs, remainingBytes }: PassState, nowMs: number, periodMs: number): number {
   const leftMs = Math.max(periodMs * planned - since(startedMs, nowMs), periodMs * lateShare)
@@ -56,10 +63,25 @@ export function scrubRate(targets: ScrubTargets, needed: number, load: { busy: b
   return Math.min(rateMax, Math.max(1, wanted))
 }
 
-/** How long to leave the disk alone after `bytes` were read in `tookMs`. */
-export function pauseMs(bytes: number, tookMs: number, rate: number, busy: boolean): number {
+/** How long to leave the disk alone after `bytes` were read in `tookMs`, of which `queuedMs` went to others. */
+export function pauseMs(bytes: number, tookMs: number, rate: number, busy: boolean, queuedMs = 0): number {
   const pacedMs = (bytes * 1000) / rate - tookMs
-  return Math.max(0, pacedMs, busy ? tookMs * busyPauseFactor : 0)
+  return Math.max(0, pacedMs, busy ? (tookMs - queuedMs) * busyPauseFactor - queuedMs : 0)
+}
+
+/** Load that slows a pass is expected to last this long, which covers the repair of a disk. */
+const loadMs = 2 * 24 * 60 * 60 * 1000
+
+/** Like `debtMs`, but 0 while the pass is less than `loadMs` behind its schedule. A minute's rate says little about weeks. */
+export function longPassDebtMs(
+  pass: PassState,
+  totalBytes: number,
+  nowMs: number,
+  rate: number,
+  periodMs: number,
+): number {
+  const behindMs = since(pass.startedMs, nowMs) - periodMs * (1 - pass.remainingBytes / totalBytes)
+  return behindMs < loadMs ? 0 : debtMs(pass, nowMs, rate, periodMs)
 }
 
 /** By how long the pass will overrun its period at `rate` bytes per second. 0 if on time or within the noise. */

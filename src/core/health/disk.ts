@@ -59,6 +59,9 @@ const figureQuantile = 0.9
 export interface DiskFigures {
   readonly syncMs: number
   readonly readMs: number
+  /** The parts of the two that the disk's load explains (disk-work.ts). */
+  readonly syncBusyMs: number
+  readonly readBusyMs: number
   /** Errors of any kind within the window. */
   readonly errors: number
 }
@@ -74,6 +77,17 @@ export function ioErrorClass(error: unknown): IoErrorClass {
     if (/too many open files|cannot allocate memory/i.test(at.message)) return 'other'
   }
   return 'io'
+}
+
+/** Load extends the time limits of the index by at most this factor, so that its hang is still found. */
+const busyFactorMax = 8
+
+/**
+ * The part of a wait that counts towards the time limits. One call of the index may be hundreds of I/Os, and each of them
+ * queues behind those of the log.
+ */
+export function countedMs(kind: IoKind, ms: number, busyMs: number): number {
+  return kind === 'lookup' || kind === 'index' ? Math.max(ms / busyFactorMax, ms - busyMs) : ms
 }
 
 const doing: Readonly<Record<IoKind, string>> = {
@@ -116,6 +130,9 @@ export class DiskHealth {
   readonly #times: DiskHealthTimes
   readonly #syncs = new Latencies()
   readonly #reads = new Latencies()
+  /** The same without the time that the disk's load explains. */
+  readonly #netSyncs = new Latencies()
+  readonly #netReads = new Latencies()
   /** The time of the last read error at each location, oldest first. */
   readonly #places = new Map<string, number>()
   /** The times of other errors. */
@@ -173,14 +190,18 @@ export class DiskHealth {
     if (this.#probeErrors === 0 && this.#final?.state !== 'failed') this.#lastSuccessMs = nowMs
   }
 
-  /** Records a completed I/O. */
-  done(kind: IoKind, ms: number, nowMs: number): void {
+  /** Records a completed I/O. The disk's load explains `busyMs` of its time. */
+  done(kind: IoKind, ms: number, nowMs: number, busyMs = 0): void {
     if (kind === 'sync') {
       this.#syncs.add(ms, nowMs)
+      this.#netSyncs.add(Math.max(0, ms - busyMs), nowMs)
       this.#succeeded(nowMs)
     }
-    if (kind === 'read') this.#reads.add(ms, nowMs)
-    if (ms > this.#times.suspectMs) this.#slow(kind, ms, nowMs)
+    if (kind === 'read') {
+      this.#reads.add(ms, nowMs)
+      this.#netReads.add(Math.max(0, ms - busyMs), nowMs)
+    }
+    if (countedMs(kind, ms, busyMs) > this.#times.suspectMs) this.#slow(kind, ms, nowMs)
   }
 
   /** The oldest pending I/O has waited `ms`, excluding process pauses. */
@@ -229,9 +250,12 @@ export class DiskHealth {
 
   figures(nowMs: number): DiskFigures {
     this.#forget(nowMs)
+    const [syncMs, readMs] = [this.#syncs.figureMs(nowMs), this.#reads.figureMs(nowMs)]
     return {
-      syncMs: this.#syncs.figureMs(nowMs),
-      readMs: this.#reads.figureMs(nowMs),
+      syncMs,
+      readMs,
+      syncBusyMs: Math.max(0, syncMs - this.#netSyncs.figureMs(nowMs)),
+      readBusyMs: Math.max(0, readMs - this.#netReads.figureMs(nowMs)),
       errors: this.#places.size + this.#otherErrors.length,
     }
   }

@@ -3,6 +3,7 @@
  *
  * A disk is over the limit when its latency exceeds all of: the peers' median plus `madFactor` MADs, `medianFactor`
  * times that median, and `floorMs`. MADs alone would flag 2 ms behind identical peers; a factor alone, 3 ms against 1.
+ * The part that its own load does not explain must exceed `floorMs` too, because its peers may be idle or SSDs.
  * It becomes slow after `windowsSlow` of the last `windowsKept` windows, and recovers after `windowsKept` windows below
  * half the limit. At most a quarter of the disks are slow. A window with more is load, and counts for none.
  *
@@ -26,6 +27,9 @@ export const windowsSlow = 4
 export interface SpeedFigures {
   readonly syncMs: number
   readonly readMs: number
+  /** The parts of the two that the disk's load explains (disk-work.ts). */
+  readonly syncBusyMs?: number
+  readonly readBusyMs?: number
 }
 
 interface Distance {
@@ -64,7 +68,8 @@ export class SlowWatch {
     const reads = sortedOf(figures, (one) => one.readMs)
     const worst = new Map(
       [...figures].map(([disk, own]) => {
-        const [bySync, byRead] = [compare('syncs', own.syncMs, syncs), compare('reads', own.readMs, reads)]
+        const bySync = compare('syncs', own.syncMs, syncs, own.syncBusyMs)
+        const byRead = compare('reads', own.readMs, reads, own.readBusyMs)
         return [disk, bySync.share >= byRead.share ? bySync : byRead]
       }),
     )
@@ -103,12 +108,12 @@ function sortedOf(figures: ReadonlyMap<DiskNumber, SpeedFigures>, of: (one: Spee
 }
 
 /** `all`: the latencies of all disks, including `own`, ascending. */
-function compare(what: string, own: number, all: readonly number[]): Distance {
+function compare(what: string, own: number, all: readonly number[], busyMs = 0): Distance {
   // Fast path for most disks: below half of any possible limit. It keeps a window linear in the number of disks.
   if (own <= floorMs / 2 || all.length < peersMin) return { share: 0, reason: '' }
   const { median: middle, limit } = slowLimit(all.toSpliced(all.indexOf(own), 1))
   return {
-    share: own / limit,
+    share: Math.min(own / limit, (own - busyMs) / floorMs),
     reason: `slower than its peers: p90 of ${what} is ${Math.round(own)} ms, peer median ${Math.round(middle)} ms`,
   }
 }

@@ -29,14 +29,24 @@ export interface BudgetRules {
   readonly floor: number
   /** Rate increase per second, in bytes per second. */
   readonly step: number
+  /** A full disk is repaired within this time, whatever the latency of clients. */
+  readonly diskHours: number
 }
 
 const MiB = 1024 * 1024
 
 export const budgetRules: Readonly<Record<RepairPreset, BudgetRules>> = {
-  gentle: { slowdown: 1.2, floor: 4 * MiB, step: 4 * MiB },
-  balanced: { slowdown: 1.5, floor: 16 * MiB, step: 16 * MiB },
-  fast: { slowdown: 3, floor: 64 * MiB, step: 64 * MiB },
+  gentle: { slowdown: 1.2, floor: 4 * MiB, step: 4 * MiB, diskHours: 160 },
+  balanced: { slowdown: 1.5, floor: 16 * MiB, step: 16 * MiB, diskHours: 40 },
+  fast: { slowdown: 3, floor: 64 * MiB, step: 64 * MiB, diskHours: 20 },
+}
+
+/** A larger filesystem is an array or a network share, whose size says nothing about its speed. */
+const diskBytesMax = 24e12
+
+/** The bytes per second at which the replicas of one lost disk are restored at least. */
+export function diskFloor({ diskHours }: BudgetRules, capacityBytes: number): number {
+  return Math.min(capacityBytes, diskBytesMax) / (diskHours * 3600)
 }
 
 const noticedMs = 5

@@ -14,7 +14,7 @@ import { open, readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setImmediate as turn } from 'node:timers/promises'
 import { crc32c } from '../../base/crc32c.ts'
-import type { KvCheckOptions } from '../../ports/kv.ts'
+import type { KvCheckOptions, KvSpan } from '../../ports/kv.ts'
 
 const blockBytes = 32 * 1024
 const recordHeaderBytes = 7
@@ -35,6 +35,11 @@ const turnBytes = 512 * 1024
 /** Our tables have no larger blocks, so a greater length is damage. */
 const tableBlockBytesMax = 64 * 1024 * 1024
 
+/** Tables of a sampled span that are checked: about 16 MiB. */
+const sampledMax = 8
+/** The sequence number and type after each key in a table. */
+const keySuffixBytes = 8
+
 export interface LevelCheck {
   /** One line; undefined when nothing is damaged. */
   readonly damage: string | undefined
@@ -50,10 +55,18 @@ export class Damage extends Error {}
 export class FilesInUse {
   /** Table sizes by file number. */
   readonly tables = new Map<number, number>()
+  /** The first and the last key of each table. */
+  readonly bounds = new Map<number, readonly Uint8Array[]>()
   /** Logs from this number on hold writes that are not yet in a table. */
   firstLog = 0
   /** The sequence number of the last write when `firstLog` was recorded. That log begins with the next, or earlier. */
   lastSequence = 0
+
+  /** True if all keys of the table `name` lie in `span`. */
+  isWithin(name: string, { gte, lt }: KvSpan): boolean {
+    const bounds = this.bounds.get(Number.parseInt(name, 10))
+    return bounds?.every((key) => Buffer.compare(key, gte) >= 0 && Buffer.compare(key, lt) < 0) === true
+  }
 
   /** Those of `names` that are tables in use, the newest first. */
   tablesOf(names: readonly string[]): string[] {
@@ -255,6 +268,11 @@ function followEdit(edit: Uint8Array, files: FilesInUse): void {
     const length = number()
     at += length
   }
+  const key = (): Uint8Array => {
+    const length = number()
+    at += length
+    return edit.subarray(at - length, at - keySuffixBytes)
+  }
   while (at < edit.length) {
     const tag = number()
     if (tag === editTag.comparator) skipBytes()
@@ -263,13 +281,14 @@ function followEdit(edit: Uint8Array, files: FilesInUse): void {
       skipBytes()
     } else if (tag === editTag.deletedFile) {
       number()
-      files.tables.delete(number())
+      const table = number()
+      files.tables.delete(table)
+      files.bounds.delete(table)
     } else if (tag === editTag.newFile) {
       number()
       const table = number()
       files.tables.set(table, number())
-      skipBytes()
-      skipBytes()
+      files.bounds.set(table, [key(), key()])
     } else if (tag === editTag.firstLog) files.firstLog = number()
     else if (tag === editTag.lastSequence && files.firstLog !== firstLog) files.lastSequence = number()
     else if (editNumbers.has(tag)) number()
@@ -332,12 +351,13 @@ export async function checkTableFile(
 
 /**
  * Checks a closed LevelDB: CURRENT, the MANIFEST, the structure of every table, and up to `dataBytesMax` of table data.
- * A missing or empty directory passes. `io` wraps the reads of each file.
+ * A missing or empty directory passes. `io` wraps the reads of each file. The older tables within `sampled` are not opened.
  */
 export async function checkLevel(
   directory: string,
   dataBytesMax: number,
   io: NonNullable<KvCheckOptions['io']> = (read) => read(),
+  sampled?: KvSpan,
 ): Promise<LevelCheck> {
   let names: string[] = []
   try {
@@ -354,7 +374,12 @@ export async function checkLevel(
     }
     const files = new FilesInUse()
     await io(() => readManifest(directory, names, files))
+    let samples = 0
     for (const name of files.tablesOf(names)) {
+      if (sampled !== undefined && files.isWithin(name, sampled) && ++samples > sampledMax) {
+        unchecked += files.tables.get(Number.parseInt(name, 10)) ?? 0
+        continue
+      }
       const dataBytesLeft = dataBytesMax - bytes
       const { size, whole } = await io(() => checkTableFile(join(directory, name), name, dataBytesLeft))
       tables++

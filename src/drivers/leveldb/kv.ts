@@ -94,6 +94,12 @@ async function writeBatch(db: Database, operations: readonly KvOperation[], sync
   await batch.write({ sync })
 }
 
+/** The package's types leave these methods out. */
+interface WithTables {
+  approximateSize(start: Uint8Array, end: Uint8Array): Promise<number>
+  compactRange(start: Uint8Array, end: Uint8Array): Promise<void>
+}
+
 function wrap(db: Database, name: string): Kv {
   const snapshotOf = (snapshot: LevelSnapshot): KvSnapshot => ({
     get: (key) => guard(`read store ${name}`, () => db.get<Uint8Array, Uint8Array>(key, { snapshot })),
@@ -102,7 +108,12 @@ function wrap(db: Database, name: string): Kv {
   })
   const lookups = new Lookups(db)
   const flusher = new LevelFlusher(db)
+  const tables = db as unknown as WithTables
   return {
+    tables: {
+      bytes: ({ gte, lt }) => guard(`measure store ${name}`, () => tables.approximateSize(gte, lt)),
+      compact: ({ gte, lt }) => guard(`compact store ${name}`, () => tables.compactRange(gte, lt)),
+    },
     get: (key) => guard(`read store ${name}`, () => lookups.get(key)),
     getSync: (key) => db.getSync(key),
     batch: (operations, options) =>
@@ -228,10 +239,10 @@ export function createLevelFactory(directory: string, options: LevelOptions = {}
     copyFlushed: (from, to) =>
       guard(`copy store ${from}`, () => copyTables(join(directory, from), join(directory, to))),
     probeLock: (name) => probeLock(directory, name),
-    check: (name, { whole = false, io } = {}) =>
+    check: (name, { whole = false, io, sampled } = {}) =>
       guard(`check store ${name}`, async () => {
         const dataBytesMax = whole ? Number.POSITIVE_INFINITY : checkedBytesMax
-        return (await checkLevel(join(directory, name), dataBytesMax, io)).damage
+        return (await checkLevel(join(directory, name), dataBytesMax, io, whole ? undefined : sampled)).damage
       }),
     repair: async (name, dry) => {
       try {

@@ -39,7 +39,8 @@ import { IdentityKeeper } from './recovery/identity-keeper.ts'
 import { readIdentity } from './recovery/identity-file.ts'
 import { removeOpenMarker } from './index/open-marker.ts'
 import { forgetRebuild, readMark } from './index/state.ts'
-import { hasRoomForCopies, optionalCopiesVersion } from './index/small-copies.ts'
+import { SmallCopies } from './index/small-copies.ts'
+import { ExtentSizes } from './recovery/extent-sizes.ts'
 import { KeyedLocks } from './keyed-locks.ts'
 import type { LogItem } from './log/group-layout.ts'
 import { Probe } from './health/probe.ts'
@@ -85,6 +86,8 @@ export class Disk implements DiskEngine {
   readonly #digests: DiskDigests
   readonly #probe: Probe
   readonly #scrubber: Scrubber
+  readonly #copies: SmallCopies
+  readonly #sizes: ExtentSizes
   readonly #compactor: Compactor
   readonly #reading: ReadParts
   readonly #readingCold: ReadParts
@@ -124,7 +127,17 @@ export class Disk implements DiskEngine {
     this.#replicas = replicas
     const busy = (): boolean => clock.monotonicMs() - this.#usedMs < busyMs
     this.#digests = new DiskDigests(shared)
-    this.#scrubber = new Scrubber({ ...shared, replicas, digests: this.#digests, options: options.scrub, busy })
+    this.#copies = new SmallCopies(parts, options.indexBytes)
+    parts.log.copiesSmallChunks = () => this.#copies.areAdded
+    this.#sizes = new ExtentSizes({ ...shared, replicas, extentBytes: options.extentBytes })
+    this.#scrubber = new Scrubber({
+      ...shared,
+      replicas,
+      copies: this.#copies,
+      digests: this.#digests,
+      options: options.scrub,
+      busy,
+    })
     const room = (): DiskSpace => this.#budget.forMoves
     this.#compactor = new Compactor({ ...shared, replicas, options: options.compaction ?? compactionDefaults, room })
     this.#identity = new IdentityKeeper(shared, parts.identity)
@@ -166,6 +179,7 @@ export class Disk implements DiskEngine {
     this.#growBallast()
     await this.#scrubber.start()
     this.#digests.start()
+    this.#sizes.start()
     this.#replicas.recheck.all()
     this.#compactor.schedule()
   }
@@ -226,9 +240,8 @@ export class Disk implements DiskEngine {
   }
 
   configure({ clusterVersion, metaReserveBytes }: ClusterSettings): void {
-    const { log, ledger, space } = this.#parts
-    log.copiesSmallChunks = () => clusterVersion < optionalCopiesVersion || hasRoomForCopies(ledger, space)
-    space.metaReserveBytes = metaReserveBytes
+    this.#copies.clusterVersion = clusterVersion
+    this.#parts.space.metaReserveBytes = metaReserveBytes
     this.#identity.configure(clusterVersion)
     this.#digests.configure(clusterVersion)
   }
@@ -503,6 +516,7 @@ export class Disk implements DiskEngine {
   async #close(): Promise<void> {
     const { log, checkpointer, table, index } = this.#parts
     this.#scrubber.stop()
+    this.#sizes.stop()
     this.#gate.startClosing()
     this.#probe.stop()
     this.#digests.stop()

@@ -22,10 +22,12 @@ import { Checkpointer } from './log/checkpointer.ts'
 import { Disk } from './disk.ts'
 import { earlyBytesDefault } from './log/early-writes.ts'
 import { ExtentTable } from './log/extent-table.ts'
+import { examinedAtStart, partlyLive, sealExtent, sealUnexamined } from './recovery/extent-sizes.ts'
 import { FailedReads } from './recovery/failed-reads.ts'
-import { IoMonitor, monitorExtents, monitorFiles, monitorKv } from './health/monitored-io.ts'
+import { IoMonitor, monitorExtents, monitorFiles } from './health/monitored-io.ts'
+import { monitorKv } from './health/monitored-kv.ts'
 import { checkOwner, createIdentity, identityGone, readIdentity } from './recovery/identity-file.ts'
-import { hasRoomForCopies } from './index/small-copies.ts'
+import { hasRoomForCopies, indexBytesDefault } from './index/small-copies.ts'
 import { SpaceAccounting } from './index/space-accounting.ts'
 import { useOf } from './log/read-header.ts'
 import { type IndexState, loadIndex, rebuildDone, refuseInUse, requestRebuild } from './index/state.ts'
@@ -47,12 +49,6 @@ const triesMax = 3
 const againMs = 1000
 /** Sequence numbers that a rebuild skips: an unknown number of the log's last files may be missing and reappear. */
 const missingMax = 1000
-
-/** Punched bytes of a file, ignoring filesystem rounding. */
-async function holesIn({ extents }: DiskDeps, number: number): Promise<number> {
-  const bytes = (await extents.holesOf?.(number)) ?? 0
-  return bytes < sectorBytes ? 0 : bytes
-}
 
 /** Registers each file with the table as used or free. Returns the extents to replay. */
 async function sortExtents(
@@ -190,7 +186,8 @@ async function assembleOver(
   const extents = await sortExtents(deps, table, state, numbers, sum, diskId)
   const from = { extent: checkpoint?.extent ?? 0, offset: checkpoint?.offset ?? firstGroupOffset }
   const inUse = [...live].flatMap(([extent, bytes]) => (bytes > 0 ? [extent] : []))
-  const wanted = new Set([...inUse, ...extents])
+  const unexamined = new Set(table.sequences(0, from.extent - 1).slice(0, -examinedAtStart))
+  const wanted = new Set([...inUse.filter((extent) => !unexamined.has(extent)), ...extents])
   if (from.extent > 0) wanted.add(from.extent)
   const lost = await findLostExtents(deps.extents, table, wanted, extentBytes)
   const chain = rebuilt ? undefined : (checkpoint?.chain.slice() ?? new Uint8Array(8))
@@ -198,7 +195,8 @@ async function assembleOver(
   const stopped = isCovered && !(await logContinues(table, from, extents, sum))
   // The cluster version is not known yet, and below 4 the copies must stay. The log since a checkpoint has few of them.
   const copiesSmallChunks = (): boolean =>
-    hasRoomForCopies(ledger, space) || (!rebuilt && space.freeBytes - 2 * index.unflushedBytes > reserveBytes)
+    (hasRoomForCopies(ledger, space) && index.unflushedBytes < indexBytesDefault) ||
+    (!rebuilt && space.freeBytes - 2 * index.unflushedBytes > reserveBytes)
   const reads = new FailedReads()
   const replayed = stopped
     ? { end: from, chain: chain ?? new Uint8Array(8), groups: 0, damage: [], suspects: [], torn: false, tail: 0 }
@@ -216,7 +214,7 @@ async function assembleOver(
     replayed.end,
     replayed.chain,
   )
-  const begun = { index, ledger, table, checkpointer }
+  const begun = { index, ledger, table, checkpointer, unexamined }
   const { idMax, active } = await startAccounting(deps, begun, numbers, replayed.end.extent, rebuilt).catch(
     (error: unknown) => {
       // Otherwise it could save into a closed or rebuilt index.
@@ -250,7 +248,8 @@ async function assembleOver(
   // A file missing from the middle of the log breaks the chain, which shows as damage.
   const suspicious = lost.size > 0 || replayed.damage.length > 0
   const clean = stopped || (checkpoint === undefined && !rebuilt)
-  const accounting = { index, ledger, table, checkpointer, log, space, idMax, guard: state.guard }
+  const unsized = partlyLive(ledger, unexamined, extentBytes, payloadMax)
+  const accounting = { unsized, index, ledger, table, checkpointer, log, space, idMax, guard: state.guard }
   return { ...accounting, identity, clean, rebuilt: rebuilt || state.unreported, replayed, lost, suspicious }
 }
 
@@ -285,7 +284,9 @@ async function logContinues(
   return false
 }
 
-type Accounting = Pick<DiskParts, 'index' | 'ledger' | 'table' | 'checkpointer'>
+type Accounting = Pick<DiskParts, 'index' | 'ledger' | 'table' | 'checkpointer'> & {
+  readonly unexamined: ReadonlySet<number>
+}
 
 /** Sets up space accounting, saves the first checkpoint and picks the active extent. */
 async function startAccounting(
@@ -302,7 +303,7 @@ async function startAccounting(
   await accounting.table.trim()
   // After a rebuild, start a new extent. If a missing successor file came back, it would invalidate later appends here.
   const active = rebuilt && accounting.table.hasRoom ? undefined : await activeExtent(accounting.table, end)
-  if (active === undefined) await sealExtent(deps, accounting, end)
+  if (active === undefined) await sealExtent(deps.extents, accounting, end)
   return { idMax, active }
 }
 
@@ -319,18 +320,12 @@ async function loadAccounting(
   // Files that were recycled after the last checkpoint.
   for (const extent of ledger.extents())
     if (extent < end && !files.has(extent) && ledger.liveBytes(extent) === 0) ledger.recycled(extent)
-  for (const number of table.sequences(0, end - 1)) await sealExtent(deps, accounting, number)
+  for (const number of table.sequences(0, end - 1)) {
+    if (accounting.unexamined.has(number) && !ledger.isEmpty(number)) sealUnexamined(accounting, number)
+    else await sealExtent(deps.extents, accounting, number)
+  }
   // For the active extent, only tombstones since the last checkpoint were seen.
   ledger.tombstones.unknown(end)
-}
-
-async function sealExtent(deps: DiskDeps, { ledger, table, checkpointer }: Accounting, number: number): Promise<void> {
-  ledger.tombstones.unknown(number)
-  const size = await deps.extents.sizeOf(number)
-  const holes = await holesIn(deps, number)
-  if (holes > 0) table.notePunched(number)
-  if (size !== undefined) ledger.seal(number, size, undefined, holes)
-  checkpointer.emptied(number)
 }
 
 /** The extent to append to; undefined if it is missing, truncated or has a damaged header. */

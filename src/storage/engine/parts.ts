@@ -35,6 +35,8 @@ export interface DiskParts {
   readonly replayed: ReplayResult
   /** Extents found missing or truncated at startup. */
   readonly lost: LostExtents
+  /** Extents whose dead bytes are not known yet (recovery/extent-sizes.ts). */
+  readonly unsized: number[]
   /** True if the index may refer to missing data and must be scanned. */
   readonly suspicious: boolean
 }

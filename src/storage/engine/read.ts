@@ -146,6 +146,7 @@ export class ExtentReader implements ChunkReader {
   locate(): Omit<ExtentLocation, 'diskId'> {
     const { extent, payload } = this.#record.location
     this.#parts.onRead(this.bytes)
+    this.#parts.gate.work.readByOther(this.bytes, this.#parts.clock.monotonicMs())
     return { extent, offset: payload + this.offset, cold: this.#parts.directScratch !== undefined }
   }
 
@@ -212,6 +213,8 @@ export class ExtentReader implements ChunkReader {
       const sectors = file.readDirect === undefined ? undefined : directScratch?.(alignUp(to - from))
       const into = sectors?.subarray(0, to - from) ?? this.#parts.scratch(to - from)
       const askedMs = clock.monotonicMs()
+      const { work } = this.#parts.gate
+      const mark = work.mark(askedMs)
       let finding: string | undefined
       try {
         const read = await ((sectors && file.readDirect?.(sectors, payload + from, payload)) ??
@@ -220,7 +223,9 @@ export class ExtentReader implements ChunkReader {
       } catch (error) {
         finding = this.#unreadable(from, error)
       }
-      if (sectors !== undefined || file.readDirect === undefined) recent.took(to - from, clock.monotonicMs() - askedMs)
+      // A disk that is only busy stays fast: in frames, it would spend most of its time seeking.
+      if (sectors !== undefined || file.readDirect === undefined)
+        recent.took(to - from, clock.monotonicMs() - askedMs - work.since(mark))
       // Outside the `try`: an error here is not a disk error.
       if (verifies) finding ??= this.#mismatch(into, from)
       if (finding === undefined) {

@@ -7,7 +7,7 @@
  */
 
 import { equalBytes } from '../../base/bytes.ts'
-import { type ChunkRecord, encodeChunkRecord, freedBy } from '../../core/chunk/index-record.ts'
+import { type ChunkRecord, encodeChunkRecord, freedBy, type IndexChange } from '../../core/chunk/index-record.ts'
 import { indexKeys } from '../../core/chunk/keyspace.ts'
 import { isIntact, type Sum } from '../../core/chunk/sums.ts'
 import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
@@ -201,7 +201,7 @@ export class Replicas {
     this.onSuspect?.(record.location.extent)
     const wasThere = await this.quarantine(id, record, finding)
     this.#work
-      .run(() => this.#checkExtentFile(record.location.extent))
+      .run(() => this.checkExtentFile(record.location.extent))
       .catch((error: unknown) => {
         if (this.#gate.closing) return
         const reason = asStoreError(error, 'look at an extent').message
@@ -210,7 +210,8 @@ export class Replicas {
     return wasThere
   }
 
-  async #checkExtentFile(extent: number): Promise<void> {
+  /** Heals or quarantines the chunks that are lost if the file is missing or truncated. */
+  async checkExtentFile(extent: number): Promise<void> {
     if (this.#swept.has(extent)) return
     const size = (await this.#deps.extents.sizeOf(extent)) ?? 0
     if (size > 0) {
@@ -315,6 +316,27 @@ export class Replicas {
       await this.#parts.index.apply([{ type: 'put', key: indexKeys.chunk(id), value }])
       this.#noteHealed(id, 'its copy in the index does not match its checksum')
     })
+  }
+
+  /**
+   * Removes the index's copies of small chunks. The caller has just verified their copies in the log. The change is not
+   * logged: if a crash loses it, the next pass repeats it.
+   */
+  async dropCopies(verified: ReadonlyMap<ChunkId, ChunkRecord>): Promise<void> {
+    await this.#locks.run(
+      [...verified.keys()].sort((a, b) => a - b),
+      async () => {
+        const changes = await Promise.all(
+          [...verified].map(async ([id, record]): Promise<IndexChange[]> => {
+            const now = await this.#isAt(id, record)
+            if (now?.inline === undefined) return []
+            const value = encodeChunkRecord(id, { ...now, inline: undefined }, this.#sum)
+            return [{ type: 'put', key: indexKeys.chunk(id), value }]
+          }),
+        )
+        await this.#parts.index.apply(changes.flat())
+      },
+    )
   }
 
   /**

@@ -17,6 +17,7 @@ import {
 } from '../../core/health/disk.ts'
 import type { DiskState } from '../../model/states.ts'
 import type { ScrubTargets } from '../../core/chunk/scrub.ts'
+import { DiskWork } from '../../core/health/disk-work.ts'
 import { failedDiskAdvice } from '../../model/disks/advice.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import type { Clock } from '../../ports/clock.ts'
@@ -89,7 +90,9 @@ export interface DiskOptions {
   readonly syncedWriteBytes?: number
   /** Limit on the index records that wait in memory. With 0, each batch of the log is written to the index at once. */
   readonly indexBufferBytes?: number
-  /** Gets a view of those records when the disk opens. The simulator finds and damages new chunks with it. */
+  /** The size of the index at which small chunks no longer get a copy in it; 1 GiB by default. */
+  readonly indexBytes?: number
+  /** Gets a view of the buffered records when the disk opens. The simulator finds and damages new chunks with it. */
   readonly onIndexBuffer?: (peek: (id: number) => Uint8Array | undefined) => void
   /** Time between two probes; 5 s by default. */
   readonly probeMs?: number
@@ -122,6 +125,7 @@ export class DiskGate {
   readonly #health: DiskHealth
   readonly #times: Readonly<Record<IoKind, Histogram>> | undefined
   readonly failMs: number
+  readonly work = new DiskWork()
   /** Completed syncs. */
   syncs = 0
   /** The kind of I/O whose hang failed the disk, if any. */
@@ -206,12 +210,12 @@ export class DiskGate {
     this.check()
   }
 
-  /** Records a completed I/O. `timeoutFactor` multiplies its latency thresholds. */
-  ioDone(kind: IoKind, ms: number, timeoutFactor = 1): void {
+  /** Records a completed I/O. `timeoutFactor` multiplies its latency thresholds. `work` explains `busyMs` of it. */
+  ioDone(kind: IoKind, ms: number, timeoutFactor = 1, busyMs = 0): void {
     const nowMs = this.#nowMs()
     this.#times?.[kind].observe(ms / 1000)
     if (kind === 'sync') this.syncs++
-    this.#health.done(kind, ms / timeoutFactor, nowMs)
+    this.#health.done(kind, ms / timeoutFactor, nowMs, busyMs / timeoutFactor)
     this.evaluate(undefined, nowMs)
   }
 

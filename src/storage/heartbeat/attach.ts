@@ -474,14 +474,16 @@ function healthOf({
   sinceSuccessMs = 0,
 }: DiskStatus): Pick<
   holdfast.v1.DiskReport,
-  'reason' | 'restartMends' | 'syncUs' | 'readUs' | 'errors' | 'sinceSuccessMs'
+  'reason' | 'restartMends' | 'syncUs' | 'readUs' | 'syncBusyUs' | 'readBusyUs' | 'errors' | 'sinceSuccessMs'
 > {
-  const { syncMs, readMs, errors } = speed
+  const { syncMs, readMs, syncBusyMs = 0, readBusyMs = 0, errors } = speed
   return {
     reason,
     restartMends,
     syncUs: Math.ceil(syncMs * 1000),
     readUs: Math.ceil(readMs * 1000),
+    syncBusyUs: Math.floor(syncBusyMs * 1000),
+    readBusyUs: Math.floor(readBusyMs * 1000),
     errors,
     sinceSuccessMs: Math.round(sinceSuccessMs),
   }

@@ -3,6 +3,8 @@
 import { expect } from 'chai'
 import {
   debtMs,
+  longPassDebtMs,
+  periodOf,
   decodeScrubCursor,
   encodeScrubCursor,
   neededRate,
@@ -94,5 +96,24 @@ describe('scrub policy', () => {
       expect(decodeScrubCursor(bad, sum), `byte ${at}`).to.equal(undefined)
     }
     expect(decodeScrubCursor(new Uint8Array(3), sum)).to.equal(undefined)
+  })
+})
+
+describe('the scrub of a large disk', () => {
+  const daysMs = (days: number): number => days * 86_400_000
+  const fixed = { periodMs: daysMs(7), rateMin: 0, rateMax: 1 }
+
+  it('gets a longer period, unless the operator has set one', () => {
+    const scaled = { ...fixed, periodBytes: 4e12 }
+    expect([periodOf(scaled, 1e9), periodOf(scaled, 16e12), periodOf(fixed, 16e12)]).to.deep.equal(
+      [7, 28, 7].map(daysMs),
+    )
+  })
+
+  it('has no debt after a slow day, but after three', () => {
+    const debtOn = (day: number): number =>
+      longPassDebtMs({ startedMs: 0, remainingBytes: 8e12 }, 16e12, daysMs(day), 1e6, daysMs(28))
+    expect(debtOn(15)).to.equal(0)
+    expect(debtOn(17)).to.be.above(daysMs(1))
   })
 })

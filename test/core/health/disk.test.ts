@@ -129,7 +129,7 @@ describe('disk health state', () => {
 
   it('reports the p90 latency of the last seconds', () => {
     const health = new DiskHealth()
-    expect(health.figures(0)).deep.equal({ syncMs: 0, readMs: 0, errors: 0 })
+    expect(health.figures(0)).deep.equal({ syncMs: 0, readMs: 0, syncBusyMs: 0, readBusyMs: 0, errors: 0 })
     for (let i = 0; i < 100; i++) health.done('sync', i < 80 ? 1 : 200, i)
     expect(health.figures(100).syncMs).within(100, 250)
     for (let i = 0; i < 100; i++) health.done('sync', 1, 50_000)

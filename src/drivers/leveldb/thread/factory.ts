@@ -9,6 +9,7 @@
 
 import { tmpdir } from 'node:os'
 import { Worker } from 'node:worker_threads'
+import { getU64 } from '../../../base/bytes.ts'
 import { StoreError } from '../../../model/errors.ts'
 import type { Kv, KvEntry, KvFactory, KvRange } from '../../../ports/kv.ts'
 import { createLevelFactory } from '../kv.ts'
@@ -119,6 +120,10 @@ async function open(thread: IndexThread, directory: string, name: string): Promi
   let closed: Promise<void> | undefined
   return {
     get: (key) => lookups.get(key),
+    tables: {
+      bytes: async (span) => getU64((await thread.call({ kind: 'measure', store, span }))[0] as Uint8Array, 0),
+      compact: async (span) => void (await thread.call({ kind: 'compact', store, span })),
+    },
     getSync: unsupported,
     snapshot: unsupported,
     batch: async (operations, { sync }) => {

@@ -1,7 +1,7 @@
 /** What the main thread and an index thread send each other (factory.ts, program.ts). */
 
 import { type ErrorCode, isStoreError, StoreError } from '../../../model/errors.ts'
-import type { KvRange } from '../../../ports/kv.ts'
+import type { KvRange, KvSpan } from '../../../ports/kv.ts'
 
 export type Order =
   | { readonly kind: 'open'; readonly store: number; readonly directory: string; readonly name: string }
@@ -12,6 +12,8 @@ export type Order =
   /** The reply alternates keys and values, and ends with an absent key if the scan is over. */
   | { readonly kind: 'scan'; readonly store: number; readonly scan: number; readonly range: KvRange }
   | { readonly kind: 'endScan'; readonly store: number; readonly scan: number }
+  /** The reply to `measure` is one u64. */
+  | { readonly kind: 'measure' | 'compact'; readonly store: number; readonly span: KvSpan }
   | { readonly kind: 'flush' | 'close'; readonly store: number }
 
 export type Request = readonly [id: number, order: Order]

@@ -2,6 +2,7 @@
 
 import { parentPort, workerData } from 'node:worker_threads'
 import { Semaphore } from '../../../base/async/semaphore.ts'
+import { putU64 } from '../../../base/bytes.ts'
 import { StoreError } from '../../../model/errors.ts'
 import type { Kv, KvEntry, KvOperation, KvRange } from '../../../ports/kv.ts'
 import { encodeError, type Item, type Order, pack, type Packed, type Reply, type Request, unpack } from './messages.ts'
@@ -87,6 +88,13 @@ async function execute(order: Order): Promise<Packed | undefined> {
       return void store.scans.delete(order.scan)
     case 'batch':
       return store.kv.batch(operationsOf(unpack(order.pairs)), order).then(noResult)
+    case 'measure': {
+      const bytes = new Uint8Array(8)
+      putU64(bytes, 0, (await store.kv.tables?.bytes(order.span)) ?? 0)
+      return pack([bytes])
+    }
+    case 'compact':
+      return store.kv.tables?.compact(order.span).then(noResult)
     case 'flush':
       return store.kv.flush().then(noResult)
     case 'close':

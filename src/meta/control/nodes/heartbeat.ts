@@ -171,6 +171,8 @@ export function diskFacts(report: holdfast.v1.DiskReport): DiskFacts {
     speed: {
       syncMs: safeCounter(report.syncUs, 'sync_us') / 1000,
       readMs: safeCounter(report.readUs, 'read_us') / 1000,
+      syncBusyMs: safeCounter(report.syncBusyUs, 'sync_busy_us') / 1000,
+      readBusyMs: safeCounter(report.readBusyUs, 'read_busy_us') / 1000,
     },
   }
 }

@@ -3,12 +3,15 @@
  *
  * The leader keeps the budget, because only it knows both nodes of a copy and the copy's urgency. Both nodes are
  * charged when the copy is scheduled. Urgent copies bypass the limit and delay the others.
+ *
+ * Each lost or draining disk also has a floor, which follows from its size. Copies bypass the budgets of their nodes up to
+ * that rate, but not the cap. So the time to repair a disk depends neither on the number of targets nor on the scheme.
  */
 
-import { type BudgetRules, budgetRules, type ClientLoad, NodeBudget } from '../../../core/repair/budget.ts'
+import { type BudgetRules, budgetRules, type ClientLoad, diskFloor, NodeBudget } from '../../../core/repair/budget.ts'
 import { Pacer } from '../../../core/repair/pacer.ts'
 import type { CopyPlan } from '../../../core/repair/slots.ts'
-import type { NodeId } from '../../../model/ids.ts'
+import type { DiskNumber, NodeId } from '../../../model/ids.ts'
 import type { RepairPreset } from '../../../model/states.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
 
@@ -21,6 +24,7 @@ interface NodePace {
 
 interface Charged extends CopyPlan {
   readonly urgent: boolean
+  readonly floorOf?: DiskNumber
   readonly rebuild?: { readonly nodes: readonly NodeId[] }
 }
 
@@ -34,6 +38,10 @@ export interface BudgetView {
 const namedMax = 5
 /** The minimum charge per copy, however small the chunk. */
 const copyBytesMin = 128 * 1024
+/** The minimum charge to a disk's floor. A spinning disk needs about as long for a seek. */
+const seekBytes = 1024 * 1024
+/** A floor makes up for this much time in which no slot was free. */
+const catchUpMs = 1000
 
 export class RepairBudget {
   readonly #context: LeaderContext
@@ -41,6 +49,8 @@ export class RepairBudget {
   /** Nodes that were throttled at their last charge. Planning checks only these. */
   readonly #throttled = new Set<NodeId>()
   readonly #all = new Pacer(Number.POSITIVE_INFINITY)
+  /** By disk. Their clock is `catchUpMs` behind when they are charged. */
+  readonly #floors = new Map<DiskNumber, Pacer>()
   #rules: BudgetRules = budgetRules.balanced
 
   constructor(context: LeaderContext) {
@@ -78,6 +88,18 @@ export class RepairBudget {
     return this.#nodes.get(node)?.pacer.isOpen(this.#context.nowMs()) ?? true
   }
 
+  /** True while the repair of a disk of this size is slower than its floor. */
+  isBelowFloor(disk: DiskNumber, capacityBytes: number): boolean {
+    const rate = diskFloor(this.#rules, capacityBytes)
+    // The budgets of the nodes are enough for a small disk.
+    if (rate <= this.#rules.floor / 2) return false
+    const nowMs = this.#context.nowMs()
+    const floor = this.#floors.get(disk) ?? new Pacer(rate)
+    this.#floors.set(disk, floor)
+    floor.setRate(rate, nowMs)
+    return floor.isOpen(nowMs)
+  }
+
   /** Nodes whose budget is exhausted. */
   get spent(): NodeId[] {
     for (const node of this.#throttled) if (this.isFree(node)) this.#throttled.delete(node)
@@ -88,6 +110,7 @@ export class RepairBudget {
   get nextMs(): number | undefined {
     const nowMs = this.#context.nowMs()
     const throttled = this.spent.flatMap((node) => this.#nodes.get(node)?.pacer ?? [])
+    if (throttled.length > 0) throttled.push(...[...this.#floors.values()].filter((floor) => !floor.isOpen(nowMs)))
     if (!this.#all.isOpen(nowMs)) throttled.push(this.#all)
     return throttled.length === 0 ? undefined : Math.min(...throttled.map(({ openMs }) => openMs))
   }
@@ -96,10 +119,14 @@ export class RepairBudget {
    * Charges a copy to both nodes. A rebuild counts as one copy from each of its sources. `charged`: the estimate that
    * was already charged for it.
    */
-  charge({ source, target, urgent, rebuild }: Charged, bytes: number, charged?: number): void {
+  charge({ source, target, urgent, floorOf, rebuild }: Charged, bytes: number, charged?: number): void {
     const nowMs = this.#context.nowMs()
     const sources = rebuild?.nodes ?? [source]
-    if (urgent) this.#all.overrun(bytes * sources.length, nowMs)
+    if (floorOf !== undefined) {
+      const estimate = charged === undefined ? 0 : Math.max(seekBytes, charged)
+      this.#floors.get(floorOf)?.charge(Math.max(seekBytes, bytes) - estimate, nowMs - catchUpMs)
+    }
+    if (urgent && floorOf === undefined) this.#all.overrun(bytes * sources.length, nowMs)
     else this.#all.charge((bytes - (charged ?? 0)) * sources.length, nowMs)
     const before = charged === undefined ? 0 : Math.max(copyBytesMin, charged)
     const cost = Math.max(copyBytesMin, bytes) - before

@@ -1,13 +1,17 @@
 /** The plan for one copy or rebuild, and what the planners need to make it. */
 
+import type { CountedCopy } from '../../../core/repair/class.ts'
 import type { CopyPlan } from '../../../core/repair/slots.ts'
 import type { ChunkId, DiskNumber, NodeId } from '../../../model/ids.ts'
 import type { Sessions } from '../nodes/sessions.ts'
 import type { Topology } from '../nodes/topology.ts'
+import type { ChunkFacts } from './chunk-facts.ts'
 
 export interface Plan extends CopyPlan {
-  /** Bypasses the rate limit. */
+  /** Bypasses the budgets of its nodes. */
   readonly urgent: boolean
+  /** Set if it does so to keep up the minimum rate for this disk, whose replica it replaces. */
+  readonly floorOf?: DiskNumber
   readonly targetDisk: DiskNumber
   /** Best first. */
   readonly sourceDisks: readonly DiskNumber[]
@@ -26,4 +30,22 @@ export interface PlannerParts {
   moving(chunk: ChunkId): DiskNumber | undefined
   /** True if the disk is a target of the balancer. */
   takesMoved(disk: DiskNumber): boolean
+}
+
+/**
+ * The lost or draining disk whose replica the next copy replaces; 0 if the chunk lists none. Undefined for a move that
+ * can wait. A disk of unknown size counts as the largest.
+ */
+export function replacedDisk(
+  { disks }: Topology,
+  { wanted, replicas, moving }: ChunkFacts,
+  counted: readonly CountedCopy[],
+): { readonly disk: DiskNumber; readonly capacityBytes: number } | undefined {
+  const staying = counted.filter(({ disk, leaving }) => !leaving || disk === moving)
+  if (staying.length >= wanted) return undefined
+  const disk = replicas.findLast((replica) => !staying.some((copy) => copy.disk === replica.disk))?.disk ?? 0
+  let capacityBytes = disks.get(disk)?.capacityBytes ?? 0
+  if (capacityBytes === 0)
+    for (const other of disks.values()) capacityBytes = Math.max(capacityBytes, other.capacityBytes)
+  return { disk, capacityBytes }
 }

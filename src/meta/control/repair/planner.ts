@@ -21,7 +21,7 @@ import type { ChunkId, DiskNumber, NodeId } from '../../../model/ids.ts'
 import type { ParkReason, RepairClass } from '../../../model/states.ts'
 import type { ChunkFacts } from './chunk-facts.ts'
 import type { RepairBudget } from './budget.ts'
-import type { Plan, PlannerParts } from './plan.ts'
+import { type Plan, type PlannerParts, replacedDisk } from './plan.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
 import { type Redundancy, redundancyOf } from './redundancy.ts'
 import { confinesToMachine, isExposed } from './spread/exposure.ts'
@@ -163,10 +163,23 @@ export class Planner {
   plan(item: RepairItem<ChunkFacts>, slots: SlotView): PlanAnswer<Plan> {
     const now = this.classify(item)
     if (now === undefined) return { kind: 'drop' }
-    const { class: need, readyMs, counted, spared } = now
+    const { class: need, readyMs, counted } = now
     if (need !== item.class || readyMs > this.#context.nowMs()) return { kind: 'again', class: need, readyMs }
-    const urgent = need === 'last-copy'
-    if (!urgent && this.#budget.capped) return { kind: 'park', reason: 'budget' }
+    if (need === 'last-copy') return this.#planCopy(item, now, slots, true)
+    if (this.#budget.capped) return { kind: 'park', reason: 'budget' }
+    const replaced = replacedDisk(this.#parts.topology, item.facts, counted)
+    if (replaced === undefined || !this.#budget.isBelowFloor(replaced.disk, replaced.capacityBytes))
+      return this.#planCopy(item, now, slots, false)
+    const answer = this.#planCopy(item, now, slots, true)
+    return answer.kind === 'start' ? { kind: 'start', plan: { floorOf: replaced.disk, ...answer.plan } } : answer
+  }
+
+  #planCopy(
+    item: RepairItem<ChunkFacts>,
+    { counted, spared }: Redundancy,
+    slots: SlotView,
+    urgent: boolean,
+  ): PlanAnswer<Plan> {
     const ofMember = item.facts.stripe === undefined ? undefined : this.#planMember(item, counted, slots, urgent)
     if (ofMember !== undefined) return ofMember
     const copies = counted.length > 0 ? counted : salvageSources(spared, item.facts.replicas)
@@ -279,8 +292,8 @@ export class Planner {
         return { reason: 'no-better-zone' }
       const goes = beingDeleted(disk, item.chunk)
       if (sessions.ofDisk(disk) !== undefined && !goes) {
-        // A poorly placed replica would have to move again, so wait for a better target, unless urgent.
-        if (!urgent && busy.length > 0 && this.#isBetterBusy(staying, wanted, target, exclude)) {
+        // A poorly placed replica would have to move again, so wait for a better target, unless it is the last.
+        if (item.class !== 'last-copy' && busy.length > 0 && this.#isBetterBusy(staying, wanted, target, exclude)) {
           return { reason: slots.busyTargets.length > 0 ? 'target-busy' : 'budget' }
         }
         return disk

@@ -9,11 +9,10 @@
  */
 
 import { ChurnSet } from '../../../base/churn-map.ts'
-import { type IoKind, ioErrorClass } from '../../../core/health/disk.ts'
+import { countedMs, type IoKind, ioErrorClass } from '../../../core/health/disk.ts'
 import type { Clock, Timer } from '../../../ports/clock.ts'
 import type { ExtentFile, ExtentFiles } from '../../../ports/extents.ts'
 import type { Files, NoteFile } from '../../../ports/files.ts'
-import type { Kv, KvCheckOptions, KvEntry, KvFactory, KvRange } from '../../../ports/kv.ts'
 import type { DiskDeps, DiskGate } from '../types.ts'
 
 const tickMsMax = 1000
@@ -22,7 +21,7 @@ const readRetryMs = 100
 /** Retry delay for an index write that ran out of descriptors. */
 const shortageRetryMs = 250
 /** Timeout multiplier for slow operations: creating an extent, flushing or opening the index. */
-const slowIoFactor = 4
+export const slowIoFactor = 4
 
 export interface IoTask {
   readonly kind: IoKind
@@ -32,6 +31,8 @@ export interface IoTask {
   readonly place: string
   /** Offset within `place`; formatted only on failure. */
   readonly offset?: number
+  /** The bytes that it transfers, if known. */
+  readonly bytes?: number
   /** Multiplies the slow and hung thresholds. */
   readonly thresholdFactor?: number
   /** Its errors and latency do not affect disk health. */
@@ -47,6 +48,7 @@ interface PendingIo {
   readonly startMs: number
   /** Running time of the process at the start. */
   readonly startRunMs: number
+  readonly workMark: number
   readonly reject: (error: Error) => void
 }
 
@@ -150,7 +152,9 @@ export class IoMonitor {
   }
 
   #start<T>(task: IoTask, io: () => Promise<T>, resolve: (value: T) => void, reject: (error: unknown) => void): void {
-    const flight: PendingIo = { task, startMs: this.#clock.monotonicMs(), startRunMs: this.#runMs, reject }
+    const startMs = this.#clock.monotonicMs()
+    const { work } = this.#gate
+    const flight: PendingIo = { task, startMs, workMark: work.mark(startMs), startRunMs: this.#runMs, reject }
     this.#flights.add(flight)
     this.#underWay?.add(flight)
     this.#running++
@@ -161,7 +165,10 @@ export class IoMonitor {
       (value) => {
         this.#landed(flight)
         if (!this.#flights.delete(flight)) return
-        if (task.quiet !== true) this.#gate.ioDone(timedKind(task), this.#took(flight), task.thresholdFactor)
+        const tookMs = this.#took(flight)
+        work.done(timedKind(task), task.bytes ?? 0, tookMs)
+        if (task.quiet !== true)
+          this.#gate.ioDone(timedKind(task), tookMs, task.thresholdFactor, work.since(flight.workMark))
         resolve(value)
       },
       (error: unknown) => {
@@ -205,8 +212,9 @@ export class IoMonitor {
     this.#timer = undefined
     const nowMs = this.#clock.monotonicMs()
     this.#runMs += Math.min(nowMs - this.#seenMs, 2 * this.#tickMs)
-    for (const { task, startRunMs } of this.#flights) {
-      const ageMs = (this.#runMs - startRunMs) / (task.thresholdFactor ?? 1)
+    for (const { task, startRunMs, workMark } of this.#flights) {
+      const waitedMs = countedMs(task.kind, this.#runMs - startRunMs, this.#gate.work.since(workMark))
+      const ageMs = waitedMs / (task.thresholdFactor ?? 1)
       if (ageMs > 0 && this.#gate.ioWaiting(timedKind(task), ageMs)) this.#abandonAll()
     }
     if (this.#flights.size > 0) this.#arm()
@@ -236,6 +244,10 @@ function timedKind({ kind, syncs }: IoTask): IoKind {
 
 function placeOf({ place, offset }: IoTask): string {
   return offset === undefined ? place : `${place}:${offset}`
+}
+
+function bytesOf(pieces: readonly Uint8Array[]): number {
+  return pieces.reduce((sum, { length }) => sum + length, 0)
 }
 
 class MonitoredFile implements ExtentFile {
@@ -270,48 +282,50 @@ class MonitoredFile implements ExtentFile {
     const writeSynced = file.writeSynced?.bind(file)
     const hasName = file.hasName?.bind(file)
     if (readDirect !== undefined) {
-      this.readDirect = (into, offset, spot = offset) => this.#readTwice(spot, () => readDirect(into, offset))
+      this.readDirect = (into, offset, spot = offset) =>
+        this.#readTwice(spot, into.length, () => readDirect(into, offset))
     }
     if (writeAll !== undefined) {
-      this.writeAll = (pieces, offset) => this.#run('write', offset, () => writeAll(pieces, offset))
+      this.writeAll = (pieces, offset) => this.#run('write', offset, bytesOf(pieces), () => writeAll(pieces, offset))
     }
     if (writeSynced !== undefined) {
-      this.writeSynced = (pieces, offset) => this.#run('write', offset, () => writeSynced(pieces, offset), true)
+      this.writeSynced = (pieces, offset) =>
+        this.#run('write', offset, bytesOf(pieces), () => writeSynced(pieces, offset), true)
     }
-    if (hasName !== undefined) this.hasName = () => this.#run('lookup', 0, hasName)
+    if (hasName !== undefined) this.hasName = () => this.#run('lookup', 0, 0, hasName)
     const writeBack = file.writeBack?.bind(file)
     // Not a `write`, because the disk is read-only by then.
     const copying = { kind: 'lookup', place: this.#place, thresholdFactor: slowIoFactor, quiet: true } as const
     if (writeBack !== undefined) this.writeBack = () => watch.run(copying, writeBack)
   }
 
-  #run<T>(kind: IoKind, offset: number, io: () => Promise<T>, syncs = false): Promise<T> {
-    return this.#watch.run({ kind, syncs, place: this.#place, offset, landed: this.#landed }, () => {
+  #run<T>(kind: IoKind, offset: number, bytes: number, io: () => Promise<T>, syncs = false): Promise<T> {
+    return this.#watch.run({ kind, syncs, place: this.#place, offset, bytes, landed: this.#landed }, () => {
       this.#using++
       return io()
     })
   }
 
   write(bytes: Uint8Array, offset: number): Promise<void> {
-    return this.#run('write', offset, () => this.#file.write(bytes, offset))
+    return this.#run('write', offset, bytes.length, () => this.#file.write(bytes, offset))
   }
 
   sync(): Promise<void> {
-    return this.#run('sync', 0, () => this.#file.sync())
+    return this.#run('sync', 0, 0, () => this.#file.sync())
   }
 
   read(into: Uint8Array, offset: number, spot: number = offset): Promise<number> {
-    return this.#readTwice(spot, () => this.#file.read(into, offset))
+    return this.#readTwice(spot, into.length, () => this.#file.read(into, offset))
   }
 
   /** Retries once, because callers treat unreadable data as lost. */
-  async #readTwice(offset: number, io: () => Promise<number>): Promise<number> {
+  async #readTwice(offset: number, bytes: number, io: () => Promise<number>): Promise<number> {
     try {
-      return await this.#run('read', offset, io)
+      return await this.#run('read', offset, bytes, io)
     } catch (error) {
       if (ioErrorClass(error) !== 'io') throw error
       await this.#watch.pause(readRetryMs)
-      return this.#run('read', offset, io)
+      return this.#run('read', offset, bytes, io)
     }
   }
 
@@ -420,88 +434,5 @@ export function monitorFiles(files: Files, watch: IoMonitor): Files {
     remove: (name) => run(name, () => files.remove(name)),
     list: () => run('list', () => files.list()),
     freeBytes: () => run('space', () => files.freeBytes()),
-  }
-}
-
-export function monitorKv(factory: KvFactory, watch: IoMonitor): KvFactory {
-  const quiet = { kind: 'lookup', quiet: true, thresholdFactor: slowIoFactor } as const
-  const check = factory.check?.bind(factory)
-  const probeLock = factory.probeLock?.bind(factory)
-  const rename = factory.rename?.bind(factory)
-  return {
-    ...(probeLock === undefined
-      ? {}
-      : { probeLock: (name: string) => watch.run({ ...quiet, place: name }, () => probeLock(name)) }),
-    ...(rename === undefined
-      ? {}
-      : {
-          rename: (from: string, to: string) => watch.run({ ...quiet, place: from }, () => rename(from, to)),
-        }),
-    ...(check === undefined
-      ? {}
-      : {
-          // Monitored per read, so that a long check of a large index is not taken for a hang.
-          check: (name: string, options: KvCheckOptions = {}) =>
-            check(name, { ...options, io: (read) => watch.run({ ...quiet, place: name }, read) }),
-        }),
-    open: async (name) => {
-      let opening: Promise<Kv> | undefined
-      try {
-        return monitoredKv(await watch.run({ ...quiet, place: name }, () => (opening = factory.open(name))), watch)
-      } catch (error) {
-        // A store that opens after its timeout would keep its lock until the process ends.
-        opening?.then((kv) => kv.close()).catch(() => undefined)
-        throw error
-      }
-    },
-    destroy: (name) => watch.run({ ...quiet, place: name }, () => factory.destroy(name)),
-  }
-}
-
-function wouldBlock(): never {
-  throw new Error('the main thread must not wait for the index of a data disk')
-}
-
-function monitoredKv(kv: Kv, watch: IoMonitor): Kv {
-  const lookup = { kind: 'lookup', place: 'index', needsNoSlot: true } as const
-  return {
-    get: (key) => watch.run(lookup, () => kv.get(key)),
-    getSync: wouldBlock,
-    batch: (operations, options) =>
-      watch.run({ kind: 'index', place: 'index' }, () => watch.retryOnShortage(() => kv.batch(operations, options))),
-    iterate: (range) => monitoredIterate(kv, range, watch),
-    snapshot: wouldBlock,
-    flush: () =>
-      watch.run({ kind: 'index', place: 'index', thresholdFactor: slowIoFactor }, () =>
-        watch.retryOnShortage(() => kv.flush()),
-      ),
-    // Closing waits for LevelDB's compaction. On a hung disk, the lock stays while an abandoned write may still land.
-    close: () => watch.close('index', () => kv.close(), slowIoFactor),
-  }
-}
-
-const keysPerStep = 128
-
-async function* monitoredIterate(kv: Kv, range: KvRange, watch: IoMonitor): AsyncGenerator<KvEntry> {
-  const entries = kv.iterate(range)[Symbol.asyncIterator]()
-  // Monitoring a step costs more than reading a key.
-  const count = range.keysOnly === true ? keysPerStep : 1
-  const step = async (): Promise<KvEntry[]> => {
-    const read: KvEntry[] = []
-    while (read.length < count) {
-      const next = await entries.next()
-      if (next.done === true) break
-      read.push(next.value)
-    }
-    return read
-  }
-  try {
-    for (;;) {
-      const read = await watch.run({ kind: 'lookup', place: 'index' }, step)
-      for (const entry of read) yield entry
-      if (read.length < count) return
-    }
-  } finally {
-    if (!watch.hung) await entries.return?.()
   }
 }

@@ -26,8 +26,8 @@ import type { Freed, Location } from '../../../core/chunk/record.ts'
 import type { Sum } from '../../../core/chunk/sums.ts'
 import { equalBytes, getU64, toHex } from '../../../base/bytes.ts'
 import type { ChunkId } from '../../../model/ids.ts'
-import type { Kv, KvOperation } from '../../../ports/kv.ts'
 import { DigestStore } from '../digests/digest-store.ts'
+import type { Kv, KvOperation, KvSpan } from '../../../ports/kv.ts'
 import { BufferedRecords } from './buffered-records.ts'
 import { IndexCache } from './cache.ts'
 import type { SyncedNote } from './open-marker.ts'
@@ -38,6 +38,8 @@ const quarantinesMax = 65_536
 const lookupsMax = 64
 /** Highest offset of the root in a chunk record: after a u32, the version and two integers. */
 const rootAtMax = 32
+
+export const chunkKeys: KvSpan = { gte: indexKeys.chunk(0), lt: indexKeys.chunksEnd() }
 
 /** Sentinel for an unreadable value. */
 const unreadable = new Uint8Array(0)
@@ -57,6 +59,8 @@ export class ChunkIndex {
   readonly #cache = new IndexCache()
   /** Approximate size of the changes since the last checkpoint, which LevelDB rewrites when it opens. */
   unflushedBytes = 0
+  /** The size of the chunks' records on disk, as of the last checkpoint or compaction. */
+  tableBytes = 0
   /** Ids that have or had quarantined bytes. Complete once `#quarantinesRead` resolves to true. */
   readonly #quarantined = new Set<ChunkId>()
   /** Resolves to false if reading failed. Each id is then looked up. */
@@ -299,7 +303,7 @@ export class ChunkIndex {
   /** Live bytes by extent as of the checkpoint; undefined when a figure is damaged. */
   async liveBytes(): Promise<Map<number, number> | undefined> {
     const live = new Map<number, number>()
-    for await (const { key, value } of this.#kv.iterate(indexKeys.extents())) {
+    for await (const { key, value } of this.#kv.iterate({ ...indexKeys.extents(), atOnce: 512 })) {
       const bytes = decodeExtentRecord(numberOfKey(key), value, this.#sum)
       if (bytes === undefined) return undefined
       live.set(numberOfKey(key), bytes)
@@ -316,6 +320,7 @@ export class ChunkIndex {
     const saveDigests = this.digests.capture(checkpoint)
     if (this.#records.bytes > 0) await this.#records.write([])
     await this.#kv.flush()
+    await this.#measure()
     this.unflushedBytes -= unflushedBytes
     const operations: KvOperation[] = live.map(([extent, bytes]) =>
       bytes === undefined
@@ -324,6 +329,16 @@ export class ChunkIndex {
     )
     operations.push({ type: 'put', key: indexKeys.checkpoint(), value: encodeCheckpoint(checkpoint, this.#sum) })
     await saveDigests((digests) => this.#kv.batch([...digests, ...operations], { sync: true }))
+  }
+
+  async #measure(): Promise<void> {
+    if (this.#kv.tables !== undefined) this.tableBytes = await this.#kv.tables.bytes(chunkKeys)
+  }
+
+  /** Frees the space of the replaced records from `from` to before `to`. */
+  async compact(from: ChunkId, to: ChunkId): Promise<void> {
+    await this.#kv.tables?.compact({ gte: indexKeys.chunk(from), lt: indexKeys.chunk(to) })
+    await this.#measure()
   }
 
   async isQuarantined(id: ChunkId, extent: number, payload: number): Promise<boolean> {

@@ -9,9 +9,12 @@
 import { equalBytes, fromHex, fromUtf8, getU64, putU64, toHex, utf8 } from '../../../base/bytes.ts'
 import type { Position } from '../../../core/chunk/position.ts'
 import { type Sum, sumBytes, sumOf } from '../../../core/chunk/sums.ts'
+import type { Clock } from '../../../ports/clock.ts'
 import type { Files } from '../../../ports/files.ts'
 
 const openName = 'index-open'
+/** A process that still stores chunks after this long is not in a crash loop. */
+const stableMs = 5 * 60_000
 const positionBytes = 16
 const hexDigits = '0123456789abcdef'
 
@@ -73,9 +76,15 @@ export function removeOpenMarker(files: Files): Promise<void> {
 }
 
 /** Undefined if the file cannot be opened. Call it after the last `writeOpenMarker`, which replaces the file. */
-export async function openSyncedNote(files: Files, crashes: number, sum: Sum): Promise<SyncedNote | undefined> {
+export async function openSyncedNote(
+  { files, clock }: { readonly files: Files; readonly clock: Clock },
+  crashes: number,
+  sum: Sum,
+): Promise<SyncedNote | undefined> {
   const file = await files.openNote?.(openName).catch(() => undefined)
   if (file === undefined) return undefined
-  const encode = encoderOf(crashes, sum)
+  const [early, late] = [encoderOf(crashes, sum), encoderOf(0, sum)]
+  const stableFromMs = clock.monotonicMs() + stableMs
+  const encode = (synced: Position): Uint8Array => (clock.monotonicMs() < stableFromMs ? early : late)(synced)
   return { write: (synced) => file.write(encode(synced)), close: () => file.close() }
 }

@@ -8,9 +8,9 @@
  * LevelDB does not verify reads: a damaged table or MANIFEST silently loses keys or crashes a compaction. Its files are
  * therefore checked first (KvFactory.check). A damaged index is not opened, and is removed only if its lock is free.
  *
- * LevelDB maps tables into memory, so an unreadable sector crashes the process. The check skips old tables of a large
- * index, which could cause a crash loop. The file `index-open` counts consecutive unclean shutdowns, and after the
- * second one everything is checked.
+ * The check leaves the older tables of chunk records to the scrub. Those records have checksums, and so does the data that
+ * they locate. But LevelDB maps tables into memory, so an unreadable sector could cause a crash loop. The file `index-open`
+ * counts unclean shutdowns in quick succession, and after the third one everything is checked.
  */
 
 import { Mutex } from '../../../base/async/mutex.ts'
@@ -23,7 +23,7 @@ import { isStoreError, StoreError } from '../../../model/errors.ts'
 import type { Files } from '../../../ports/files.ts'
 import type { Kv, KvEntry, KvFactory, KvRange } from '../../../ports/kv.ts'
 import { ballastBytesMax, shrinkBallast, removeFreeExtent, makeIndexRoom } from '../space/ballast.ts'
-import { ChunkIndex } from './chunk-index.ts'
+import { ChunkIndex, chunkKeys } from './chunk-index.ts'
 import { openSyncedNote, readOpenMarker, removeOpenMarker, writeOpenMarker } from './open-marker.ts'
 import type { DiskDeps } from '../types.ts'
 
@@ -31,6 +31,7 @@ export const indexName = 'index'
 /** The intact old index, kept during a manual rebuild. */
 const keptName = 'index.kept'
 const markName = 'index-rebuild'
+const crashLoop = 3
 
 /** Stored in the marker of a manual rebuild and compared on reading. Do not reword. */
 const keptReason = 'it was asked for, and the old one is kept until then'
@@ -111,8 +112,9 @@ export async function restoreIndex({ files, kv }: DiskDeps): Promise<boolean> {
  * knows.
  */
 export async function damageOfIndex({ kv }: DiskDeps, whole: boolean): Promise<string | undefined> {
-  const found = await kv.check?.(indexName, { whole })
-  return found === undefined ? undefined : kv.check?.(indexName, { whole })
+  const options = { whole, sampled: chunkKeys }
+  const found = await kv.check?.(indexName, options)
+  return found === undefined ? undefined : kv.check?.(indexName, options)
 }
 
 /** Meta has registered the disk. */
@@ -139,6 +141,7 @@ export class IndexGuard {
       })
     return {
       get: (key) => guarded(kv.get(key)),
+      tables: kv.tables,
       getSync: (key) => kv.getSync(key),
       batch: (operations, options) => guarded(kv.batch(operations, options)),
       iterate: (range) => this.#iterate(kv, range),
@@ -247,7 +250,7 @@ export async function loadIndex(
   if (mark?.state === 'done') await dropKept(deps.kv)
   const left = await readOpenMarker(deps.files, sum)
   const { synced } = left
-  const whole = left.crashes > 1
+  const whole = left.crashes >= crashLoop
   const crashes = whole ? 0 : left.crashes
   let reason = distrust ?? (mark?.state === 'wanted' ? mark.reason : await damageOfIndex(deps, whole))
   const opened = await tryOpen(deps, path, sum, reason !== undefined)
@@ -255,7 +258,7 @@ export async function loadIndex(
   await writeOpenMarker(deps.files, { crashes, synced }, sum)
   const guard = new IndexGuard()
   const indexOver = async (kv: Kv): Promise<ChunkIndex> =>
-    new ChunkIndex(guard.wrap(kv), sum, await openSyncedNote(deps.files, crashes, sum))
+    new ChunkIndex(guard.wrap(kv), sum, await openSyncedNote(deps, crashes, sum))
   let old: ChunkIndex | Kv | undefined = opened.kv
   if (opened.kv === undefined) {
     const { error } = opened

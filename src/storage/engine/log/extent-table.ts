@@ -51,6 +51,8 @@ interface Entry {
   opening: Promise<Opened> | undefined
   /** The file must not be reused: it has holes, whose space may be unavailable, or it failed to open. */
   unfit: boolean
+  /** The file may have holes from before the start. */
+  unexamined?: boolean
 }
 
 export class ExtentTable {
@@ -159,6 +161,11 @@ export class ExtentTable {
   notePunched(sequence: number): void {
     const entry = this.#entries.get(sequence)
     if (entry !== undefined) entry.unfit = true
+  }
+
+  noteUnexamined(sequence: number): void {
+    const entry = this.#entries.get(sequence)
+    if (entry !== undefined) entry.unexamined = true
   }
 
   /** Punches holes; false if unsupported. See space/hole-puncher.ts for when that is safe. */
@@ -369,6 +376,8 @@ export class ExtentTable {
         const size = await this.#files.sizeOf(entry.sequence)
         // The file was removed externally.
         if (size === undefined) return
+        if (entry.unexamined === true)
+          entry.unfit ||= ((await this.#files.holesOf?.(entry.sequence)) ?? 0) >= sectorBytes
         await this.#free.release(entry.sequence, size, entry.unfit)
         // Tombstones for its chunks were needed up to this point.
         this.#entries.delete(entry.sequence)

@@ -1,7 +1,8 @@
 /**
  * Finds missing or truncated extent files, and the chunks lost with them.
  *
- * No checksum reveals such a loss until a read, so startup compares file names and sizes with the index. A header is
+ * No checksum reveals such a loss until a read, so startup compares the names of all files, and the sizes of the newest,
+ * with the index (extent-sizes.ts covers the other sizes). A header is
  * read only from a file of unusual size, and the index is scanned only after a mismatch. Extents begun after the last
  * checkpoint are not covered: replay notices their loss, because the log ends before the indexed position.
  */

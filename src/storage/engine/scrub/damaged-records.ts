@@ -85,6 +85,15 @@ export class DamagedRecords {
     await this.#mark('it lacks records')
   }
 
+  /** A file of the index is damaged, so records may have vanished. Handled like `incomplete`. */
+  async fileDamaged(reason: string): Promise<void> {
+    this.#disk.parts.index.digests.invalidate()
+    this.incompletes++
+    this.isIndexDamaged = true
+    this.#disk.deps.log.error('a file of the index is damaged', { disk: this.#disk.path, reason })
+    await this.#mark(reason)
+  }
+
   /** The chunk was replaced or deleted. */
   forget(id: ChunkId): void {
     this.#reported.delete(id)

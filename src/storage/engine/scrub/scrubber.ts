@@ -12,14 +12,17 @@
 import { brokenAssertionIn } from '../../../base/assert.ts'
 import {
   debtMs,
+  longPassDebtMs,
   neededRate,
   pauseMs,
+  periodOf,
   RateMeter,
   restMs,
   type ScrubCursor,
   scrubRate,
   type ScrubTargets,
 } from '../../../core/chunk/scrub.ts'
+import { expectedIoMs } from '../../../core/health/disk-work.ts'
 import { asStoreError } from '../../../model/errors.ts'
 import type { ChunkId } from '../../../model/ids.ts'
 import type { Timer } from '../../../ports/clock.ts'
@@ -28,6 +31,8 @@ import type { ScrubStatus } from '../../types.ts'
 import type { DiskDigests } from '../digests/disk-digests.ts'
 import type { OpenDisk } from '../parts.ts'
 import type { Replicas } from '../replicas.ts'
+import type { SmallCopies } from '../index/small-copies.ts'
+import { IndexTables } from './index-tables.ts'
 import { Suspects, suspectExtentsMax, type Walking } from './suspects.ts'
 import { ExtentScrub, type WalkParts } from './walk.ts'
 
@@ -44,13 +49,14 @@ const emptyStepMs = 10
 export interface ScrubberParts extends OpenDisk {
   readonly replicas: Replicas
   readonly digests: DiskDigests
+  readonly copies: SmallCopies
   /** If undefined or not `on`, passes run only on request. */
   readonly options: (ScrubTargets & { readonly on: boolean }) | undefined
   /** True while clients use the disk, or did a moment ago. */
   busy(): boolean
 }
 
-/** The result of a step. `urgent`: it checked a suspect. */
+/** The result of a step. `urgent`: it checked a suspect or the index, which the pass does not count. */
 interface Done {
   readonly bytes: number
   readonly urgent: boolean
@@ -74,6 +80,7 @@ export class Scrubber {
   /** Extents of the pass that are left, in order. */
   #left: number[] = []
   readonly #suspects: Suspects
+  #tables: IndexTables
   #walk: Walking | undefined
   #pausedUntilMs = 0
   #timer: Timer | undefined
@@ -96,8 +103,10 @@ export class Scrubber {
       sum,
       verifier: replicas.verifier,
       replicas,
+      dropsCopies: () => this.#tables.dropsCopies,
       onDamage: (extent, finding) => this.#note(extent, finding),
     }
+    this.#tables = new IndexTables(disk)
     this.#suspects = new Suspects({ ...disk, beginWalk: (extent) => this.#beginWalk(extent) })
     replicas.onSuspect = (extent) => {
       // The pass is already checking this extent.
@@ -116,20 +125,11 @@ export class Scrubber {
     for (const { extent } of await index.quarantines(suspectExtentsMax)) this.#suspects.addExtent(extent)
     if (this.#cursor.running) this.#loadRemaining()
     if (this.#on || this.#cursor.hurried) this.#arm(firstStepMs)
-    if (this.#on) this.#disk.work.run(() => this.#suspectDenied()).catch(() => undefined)
+    if (this.#on) this.#disk.work.run(() => this.#suspects.addDenied()).catch(() => undefined)
   }
 
-  /**
-   * Checks first the extents that this process may not open, e.g. after a restore by root. The pass could take days.
-   */
-  async #suspectDenied(): Promise<void> {
-    const { deps, parts } = this.#disk
-    const { mayOpen } = deps.extents
-    if (mayOpen === undefined) return
-    for (const extent of parts.table.sequences(0, parts.checkpointer.position.extent)) {
-      if (this.#stopped) return
-      if (!(await mayOpen(extent))) this.#suspects.addExtent(extent)
-    }
+  get #periodMs(): number {
+    return periodOf(this.#targets, this.#cursor.totalBytes)
   }
 
   /** Starts or restarts a pass at the maximum rate. */
@@ -170,9 +170,13 @@ export class Scrubber {
     const nowMs = deps.clock.wallMs()
     const state = { startedMs, remainingBytes: totalBytes - scanned }
     const paused = this.#pausedUntilMs > deps.clock.monotonicMs()
-    const needed = neededRate(state, nowMs, this.#targets.periodMs)
+    const needed = neededRate(state, nowMs, this.#periodMs)
     const rate = paused ? 0 : (this.#meter.rate ?? 0)
-    const debt = running ? debtMs(state, nowMs, rate > 0 ? rate : needed, this.#targets.periodMs) : 0
+    const [periodMs, expected] = [this.#periodMs, rate > 0 ? rate : needed]
+    const isLong = periodMs > this.#targets.periodMs
+    const debt = isLong
+      ? longPassDebtMs(state, totalBytes, nowMs, expected, periodMs)
+      : debtMs(state, nowMs, expected, periodMs)
     const active = this.#on || running
     return {
       state: !active ? 'off' : paused ? 'paused' : running ? 'running' : 'resting',
@@ -180,7 +184,7 @@ export class Scrubber {
       scannedBytes: scanned,
       totalBytes,
       bytesPerSecond: running ? Math.round(rate) : 0,
-      debtSeconds: Math.ceil(debt / 1000),
+      debtSeconds: running ? Math.ceil(debt / 1000) : 0,
       startedMs,
       finishedMs,
       findings: replicas.found,
@@ -237,10 +241,11 @@ export class Scrubber {
     let waitMs: number | undefined
     try {
       const startMs = clock.monotonicMs()
+      const mark = this.#disk.gate.work.mark(startMs)
       // Compute the rate before the step, so that the last window is paced like the others.
       const neededMin = this.#needed()
       const step = await this.#task.run(() => this.#disk.work.run(() => this.#step()))
-      waitMs = 'bytes' in step ? this.#paceOf(step, startMs, neededMin) : step.waitMs
+      waitMs = 'bytes' in step ? this.#paceOf(step, startMs, neededMin, mark) : step.waitMs
     } catch (error) {
       // Retry unless the disk has failed or is closing.
       if (brokenAssertionIn(error)) throw error
@@ -253,7 +258,7 @@ export class Scrubber {
     if (waitMs !== undefined || this.#again) this.#arm(this.#again ? 0 : (waitMs ?? 0))
   }
 
-  #paceOf({ bytes, urgent }: Done, startMs: number, neededMin: number): number {
+  #paceOf({ bytes, urgent }: Done, startMs: number, neededMin: number, workMark: number): number {
     const { clock } = this.#disk.deps
     const nowMs = clock.monotonicMs()
     this.#countRead(bytes)
@@ -261,16 +266,18 @@ export class Scrubber {
     if (running && !urgent) this.#meter.add(bytes, nowMs)
     if (bytes === 0) return emptyStepMs
     const busy = this.#disk.busy()
-    const needed = Math.max(neededMin, this.#needed())
+    // A pass can read more than it counted, and a rate of zero would never end it.
+    const needed = Math.max(neededMin, this.#needed()) || this.#targets.rateMax
     const rate = scrubRate(this.#targets, needed, { busy, hurried: hurried || urgent })
-    return pauseMs(bytes, nowMs - startMs, rate, busy)
+    const queuedMs = Math.min(nowMs - startMs, this.#disk.gate.work.since(workMark)) - expectedIoMs(bytes)
+    return pauseMs(bytes, nowMs - startMs, rate, busy, Math.max(0, queuedMs))
   }
 
   /** Bytes per second that the pass needs from here on. */
   #needed(): number {
     const { startedMs, totalBytes, scannedBytes } = this.#cursor
     const remainingBytes = Math.max(0, totalBytes - scannedBytes - this.#walkedBytes())
-    return neededRate({ startedMs, remainingBytes }, this.#disk.deps.clock.wallMs(), this.#targets.periodMs)
+    return neededRate({ startedMs, remainingBytes }, this.#disk.deps.clock.wallMs(), this.#periodMs)
   }
 
   #countRead(bytes: number): void {
@@ -291,9 +298,15 @@ export class Scrubber {
     if (!this.#cursor.running) {
       if (!this.#on) return { waitMs: undefined }
       const { pass, startedMs } = this.#cursor
-      const dueMs = pass === 0 ? 0 : restMs(startedMs, nowMs, this.#targets.periodMs)
+      const dueMs = pass === 0 ? 0 : restMs(startedMs, nowMs, this.#periodMs)
       if (dueMs > 0) return { waitMs: dueMs }
       this.#beginPass(false)
+    }
+    const tables = this.#tables
+    if (this.#cursor.extent === 0 || this.#left.length === 0) {
+      const bytes = await tables.step(this.#cursor.extent === 0 ? 'check' : 'compact')
+      // Other tables mean that the pass was restarted meanwhile.
+      if (bytes !== undefined || tables !== this.#tables) return { bytes: bytes ?? 0, urgent: true }
     }
     const extent = this.#left[0]
     if (extent === undefined) {
@@ -342,6 +355,7 @@ export class Scrubber {
       totalBytes: 0,
     }
     this.#walk = undefined
+    this.#tables = new IndexTables(this.#disk)
     this.#meter.reset()
     this.#loadRemaining()
     this.#disk.replicas.recheck.all()

@@ -74,6 +74,20 @@ export class Suspects {
     if (this.#extents.size < suspectExtentsMax) this.#extents.add(extent)
   }
 
+  /**
+   * Adds extents that this process may not open, e.g. after a restore by root. The pass could take days. Each test costs a
+   * seek, so a large disk is sampled.
+   */
+  async addDenied(): Promise<void> {
+    const { deps, parts, gate } = this.#disk
+    const extents = parts.table.sequences(0, parts.checkpointer.position.extent)
+    const stride = Math.ceil(extents.length / suspectExtentsMax)
+    for (const extent of extents.filter((_, i) => i % stride === 0)) {
+      if (gate.closing) return
+      if ((await deps.extents.mayOpen?.(extent)) === false) this.addExtent(extent)
+    }
+  }
+
   /** Queues a scrubbed extent for a sweep if it is flawed. */
   walked(walk: ExtentScrub): void {
     if (walk.isFlawed(this.#disk.parts.ledger.liveBytes(walk.extent))) this.#flawed.add(walk.extent)

@@ -45,7 +45,9 @@ export interface WalkParts {
   readonly index: ChunkIndex
   readonly sum: Sum
   readonly verifier: Verifier
-  readonly replicas: Pick<Replicas, 'handleCorrupt' | 'damaged' | 'healIndex' | 'healLog'>
+  readonly replicas: Pick<Replicas, 'handleCorrupt' | 'damaged' | 'healIndex' | 'healLog' | 'dropCopies'>
+  /** True while the index is too large to keep its copies of small chunks. */
+  dropsCopies(): boolean
   /** Reports a damaged header copy, or an unreadable index entry. */
   onDamage(extent: number, finding: string): void
 }
@@ -75,6 +77,8 @@ export class ExtentScrub {
   readonly #parts: WalkParts
   readonly #expected: number
   readonly #limit: number
+  /** Small chunks of this step that are intact in the log, and whose copies in the index go. */
+  readonly #dropped = new Map<ChunkId, ChunkRecord>()
   #at = firstGroupOffset
   #headers = true
   /** Invalid sectors were skipped, and no group has followed yet. */
@@ -123,8 +127,11 @@ export class ExtentScrub {
     }
     const extent = held
     try {
-      return await this.#parts.verifier.alone((read) => this.#read(extent, read))
+      const bytes = await this.#parts.verifier.alone((read) => this.#read(extent, read))
+      if (this.#dropped.size > 0) await this.#parts.replicas.dropCopies(this.#dropped)
+      return bytes
     } finally {
+      this.#dropped.clear()
       held.release()
     }
   }
@@ -282,6 +289,8 @@ export class ExtentScrub {
     }
     const whole = frame.inline.length === record.length
     const bad = whole ? firstBadBlock(sum, frame.inline, 0, record.blockSums) : 0
+    if (bad === undefined && record.inline !== undefined && this.#parts.dropsCopies())
+      return void this.#dropped.set(put.id, record)
     if (bad === undefined) return replicas.healIndex(put.id, record, () => Promise.resolve(frame.inline.slice()))
     const finding = `block ${bad} does not match its checksum`
     // Without space to heal it, the chunk is still served from the index.

@@ -56,4 +56,23 @@ describe('repair budget', () => {
     expect(closedMs(1000)).to.equal(closedMs(128 * 1024))
     expect(closedMs(1 << 20)).to.be.closeTo(8 * closedMs(1000), 1)
   })
+
+  it('gives each lost disk a floor that repairs it in 40 hours, within the cap', () => {
+    let nowMs = 0
+    const budget = new RepairBudget({ nowMs: () => nowMs } as LeaderContext)
+    const hoursOfTwoDisks = (): number[] => {
+      const copied = [0, 0]
+      for (const endMs = nowMs + 100_000; nowMs < endMs; nowMs += 10) {
+        for (const [disk, bytes] of copied.entries()) {
+          if (budget.capped || !budget.isBelowFloor(disk, 16e12)) continue
+          budget.charge({ ...plan, urgent: true, floorOf: disk }, 4 * MiB)
+          copied[disk] = bytes + 4 * MiB
+        }
+      }
+      return copied.map((bytes) => Math.round(16e12 / (bytes / 100) / 3600))
+    }
+    expect(hoursOfTwoDisks()).to.deep.equal([40, 40])
+    budget.set('balanced', 10 * MiB)
+    expect(Math.min(...hoursOfTwoDisks())).to.be.above(400)
+  })
 })

@@ -61,7 +61,7 @@ describe('rebuilding the index', () => {
     }
   })
 
-  it('is not missed in a crash loop: the whole index is checked after the second crash', async () => {
+  it('is not missed in a crash loop: the whole index is checked after the third crash', async () => {
     const world = await filled()
     const checked: boolean[] = []
     const kv: KvFactory = {
@@ -74,7 +74,7 @@ describe('rebuilding the index', () => {
       world.crash()
     }
     for (let start = 0; start < 3; start++) await (await openDisk({ ...world.deps, kv }, world.options)).close()
-    expect(checked).to.deep.equal([false, false, true, false, true, false, false])
+    expect(checked).to.deep.equal([false, false, false, true, false, false, false])
   })
 
   it('on request, reports what it found and quarantines mismatches', async () => {

@@ -1,0 +1,75 @@
+/** A start examines few of a disk's extents, and still serves no damage in the others. */
+
+import { expect } from 'chai'
+import type { ExtentFiles } from '../../../../src/ports/extents.ts'
+import { readOpenMarker } from '../../../../src/storage/engine/index/open-marker.ts'
+import { openDisk } from '../../../../src/storage/engine/open.ts'
+import { examinedAtStart } from '../../../../src/storage/engine/recovery/extent-sizes.ts'
+import type { DiskEngine } from '../../../../src/storage/types.ts'
+import { content, DiskWorld, get, put, testHasher } from '../../../support/disk/world.ts'
+import { codeOf } from '../../../support/outcomes.ts'
+
+const bytes = content(1, 50_000)
+const compaction = { liveRatio: 0, bytesPerSecond: 1, idleMs: 1e9, punchBytes: 1e9 }
+
+async function filled(extents: number): Promise<{ world: DiskWorld; disk: DiskEngine }> {
+  const world = new DiskWorld(1, { extentBytes: 256 * 1024, compaction })
+  const disk = await world.open()
+  for (let id = 1; id <= 4 * extents; id++) await put(disk, id, bytes)
+  return { world, disk }
+}
+
+describe('the start of a disk with many extents', () => {
+  it('examines only the newest files, after a clean stop and after a crash', async () => {
+    const { world, disk } = await filled(2 * examinedAtStart)
+    await disk.close()
+    for (const isClean of [true, false]) {
+      const { deps } = world
+      const touched = new Set<number>()
+      const note = (number: number): number => (touched.add(number), number)
+      const extents: ExtentFiles = {
+        ...deps.extents,
+        sizeOf: (number) => deps.extents.sizeOf(note(number)),
+        open: (number) => deps.extents.open(note(number)),
+      }
+      const again = await openDisk({ ...deps, extents }, world.options)
+      expect(again.clean).to.equal(isClean)
+      expect(touched.size).to.be.within(examinedAtStart, examinedAtStart + 8)
+      expect(await get(again, 1)).to.deep.equal(bytes)
+      world.crash()
+    }
+  })
+
+  it('finds the dead bytes of old extents in the background', async () => {
+    const { world, disk } = await filled(examinedAtStart + 8)
+    await disk.delete([1, 2, 3, 5, 6, 7])
+    await disk.close()
+    const again = await world.open()
+    const before = again.status().reclaimableBytes
+    await world.pass(1000)
+    expect(again.status().reclaimableBytes - before).to.be.at.least(2 * bytes.length)
+  })
+
+  it('reports a missing old extent at once, and serves nothing from a truncated one', async () => {
+    const { world, disk } = await filled(examinedAtStart + 8)
+    await disk.close()
+    await world.deps.extents.remove(1)
+    for (const extent of [2, 3]) world.extents.files.get(extent)?.truncate(8192)
+    const again = await world.open()
+    expect(await again.quarantined()).to.deep.equal([1, 2, 3, 4])
+    expect(await codeOf(get(again, 5))).to.equal('CORRUPT')
+    await world.until(async () => (await again.quarantined()).length === 12)
+  })
+
+  it('does not take crashes after long runs for a crash loop', async () => {
+    const world = new DiskWorld(1, { indexBufferBytes: 1 << 20, probeMs: 1e9 })
+    for (let id = 1; id <= 2; id++) {
+      const disk = await world.open()
+      world.clock.advance(600_000)
+      await put(disk, id, bytes)
+      const marker = await readOpenMarker(world.files, (...args) => testHasher.sumInto(...args))
+      expect(marker.crashes).to.equal(1)
+      world.crash(() => 0)
+    }
+  })
+})

@@ -158,9 +158,9 @@ export const healthCodes = {
   },
   STRIPES_NEED_NODE: {
     meaning:
-      'Each member of an erasure-coded stripe needs its own node, and too few nodes are in service. The data is readable, but survives fewer failures until there is another node.',
-    check: '`holdfast node ls` shows which nodes are down or draining.',
-    act: 'Add a storage node or bring one back. Repair then starts automatically. To stay at fewer nodes, turn erasure coding off for the bucket.',
+      'Each member of an erasure-coded stripe needs its own node, or in a small cluster its own disk, and too few are in service. The data is readable, but survives fewer failures until there is another.',
+    check: '`holdfast node ls` and `holdfast disk ls` show what is down, failed or draining.',
+    act: 'Bring back or replace the node or disk. Repair then starts automatically. To stay at fewer, turn erasure coding off for the bucket, which needs room for replicas.',
     verify: 'The code clears.',
     undo: 'Nothing to undo.',
     page: 'repair.md#stripes',

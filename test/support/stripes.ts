@@ -40,7 +40,8 @@ export interface StripeClusterOptions {
   readonly zones?: number | readonly string[]
   /** The machine of each node. Default: each node is its own. */
   readonly machines?: readonly string[]
-  readonly disksPerNode?: number
+  /** For all nodes, or for each. Default: 1. */
+  readonly disksPerNode?: number | readonly number[]
   readonly diskSizes?: SimContext['diskSizes']
   /** Default: 1. */
   readonly metas?: number
@@ -156,7 +157,9 @@ export class StripeCluster {
         return machines.get(id)
       },
     }
-    const storage = new RealStorageHost(this.#context, place, times, this.#options.disksPerNode ?? 1)
+    const { disksPerNode = 1 } = this.#options
+    const disks = typeof disksPerNode === 'number' ? disksPerNode : (disksPerNode[number - 1] ?? 1)
+    const storage = new RealStorageHost(this.#context, place, times, disks)
     this.storages.push(storage)
     storage.start()
     return storage

@@ -58,19 +58,51 @@ function showRebuild({ spareNodes, canRebuild, survives }: ErasureSetResult): st
   return `${spare}, but not ${where} every ${domain}: ${crowded}, and that stripe would not survive the ${domain}'s loss.`
 }
 
-export function showPolicySet(result: ErasureSetResult): string {
-  const { bucket, scheme, afterMs, survives } = result
-  const when = afterMs === 0 ? 'at once' : `when they are ${showAge(afterMs)} old`
+function showAcrossNodes(result: ErasureSetResult): string[] {
+  const { scheme, survives } = result
   const cluster = `${plural(result.nodes, 'node')} in ${plural(result.zones, 'zone')}`
   const fatal = survives.zone ? 'one zone and one more node' : 'the zone'
   return [
-    `${bucket}: objects are converted to ${scheme} in the background, ${when}.`,
-    `A full stripe takes ${Number(result.spacePerByte.toFixed(2))} bytes of disk for each byte. Three replicas take 3.`,
     `On this cluster (${cluster}), ${scheme} survives the loss of ${showSurvived(survives)}.`,
     ...(survives.zoneAndNode ? [] : [`The loss of ${fatal} can lose data.`]),
     showComparison(result),
     ...showMachines(result),
     showRebuild(result),
+  ]
+}
+
+function showAcrossDisks(result: ErasureSetResult, across: NonNullable<ErasureSetResult['acrossDisks']>): string[] {
+  const { scheme, machines, survives, replicasSurvive } = result
+  const [noun, coded, replicated] =
+    machines > 1
+      ? ['machine', result.survivesMachines, Math.min(machines, 3) - 1]
+      : ['node', survives.nodes, replicasSurvive.nodes]
+  const losses = [
+    `any ${across.survives} disks`,
+    ...(coded > 0 ? [plural(coded, noun)] : []),
+    ...(survives.zone ? ['one zone'] : []),
+  ]
+  return [
+    `On this cluster (${across.disks} disks in ${plural(machines, 'machine')}), ${scheme} survives the loss of ${losses.join(', or of ')}.`,
+    ...(replicated > coded
+      ? [
+          `Three replicas survive more: the loss of ${plural(replicated, noun)}. With ${scheme}, the loss of a ${noun} and one more disk can lose data.`,
+        ]
+      : []),
+    ...(machines === 1 ? ['All disks are in one machine, and its loss would lose the data.'] : []),
+    across.canRebuild
+      ? 'The data of a failed disk is rebuilt on the other disks.'
+      : 'Not every disk has a spare to rebuild on: after a disk fails, stripes may stay degraded until you replace it.',
+  ]
+}
+
+export function showPolicySet(result: ErasureSetResult): string {
+  const { bucket, scheme, afterMs, acrossDisks } = result
+  const when = afterMs === 0 ? 'at once' : `when they are ${showAge(afterMs)} old`
+  return [
+    `${bucket}: objects are converted to ${scheme} in the background, ${when}.`,
+    `A full stripe takes ${Number(result.spacePerByte.toFixed(2))} bytes of disk for each byte. Three replicas take 3.`,
+    ...(acrossDisks === undefined ? showAcrossNodes(result) : showAcrossDisks(result, acrossDisks)),
     `"holdfast erasure status ${bucket}" shows the progress.`,
   ].join('\n')
 }

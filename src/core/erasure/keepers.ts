@@ -1,5 +1,5 @@
 /**
- * Chooses a disk for each member of a new stripe: on distinct nodes, and with a limit for each zone.
+ * Chooses a disk for each member of a new stripe: on distinct nodes or disks, and with a limit for each zone.
  *
  * This is a bipartite matching with zone capacities, found by augmenting paths. So it finds a placement whenever one
  * exists, and as many data members as possible keep a replica that they already have. If that loads the machines
@@ -8,7 +8,7 @@
 
 import type { NodeId, ZoneId } from '../../model/ids.ts'
 import { lowest, type NodeLocation, spanOf } from '../placement/spread.ts'
-import { sizesOf, stripeLayout } from './layout.ts'
+import { type HostLevel, sizesOf, stripeLayout } from './layout.ts'
 import type { MemberCopy } from './stripe-health.ts'
 
 /** Both lists have the preferred disks first. */
@@ -33,6 +33,18 @@ export function chooseKeepers(members: readonly MemberOptions[], zoneMax: number
     targets: targets.filter(isInLayout),
   }))
   return match(within, zoneMax) ?? cheapest
+}
+
+/** Like `chooseKeepers`, for members that need only a disk of their own. Each disk enters the matching as a node. */
+export function chooseDiskKeepers(
+  members: readonly MemberOptions[],
+  zoneMax: number,
+  level: HostLevel,
+): MemberCopy[] | undefined {
+  const disks = new Map(members.flatMap(({ held, targets }) => [...held, ...targets]).map((copy) => [copy.disk, copy]))
+  const asNode = (copy: MemberCopy): MemberCopy => ({ ...copy, node: String(copy.disk), machine: copy[level] })
+  const options = members.map(({ held, targets }) => ({ held: held.map(asNode), targets: targets.map(asNode) }))
+  return chooseKeepers(options, zoneMax)?.flatMap(({ disk }) => disks.get(disk) ?? [])
 }
 
 function unevenness(nodes: readonly NodeLocation[]): number {

@@ -1,10 +1,10 @@
 /**
- * The nodes that a stripe can take: one for each member, at most m in one of several zones and on one of several
- * machines, and as evenly over the machines as that allows (docs/RULES.md, rule 24).
+ * The places that a stripe can take: a node or a disk for each member, at most m in one of several zones, machines and
+ * nodes, and as evenly over the machines as that allows (docs/RULES.md, rule 24).
  */
 
-import type { Scheme } from '../../model/erasure/scheme.ts'
-import { groupedBy, type NodeLocation } from '../placement/spread.ts'
+import { diskStripesVersion, type MemberUnit, type PlacedScheme, type Scheme } from '../../model/erasure/scheme.ts'
+import { groupedBy, type NodeDisks, type NodeLocation } from '../placement/spread.ts'
 
 /** The most members of a stripe in one zone and on one machine. */
 export type MemberLimits = Readonly<Record<'zone' | 'machine', number>>
@@ -41,13 +41,44 @@ export function stripeLayout(nodes: readonly NodeLocation[], width: number, limi
   return [...chosen]
 }
 
-/** The layout of the scheme in a cluster of these nodes. It has fewer than k + m if the scheme does not fit. */
-export function layoutIn(nodes: readonly NodeLocation[], { k, m }: Scheme): NodeLocation[] {
-  return stripeLayout(nodes, k + m, limitsOf(nodes, m))
+/** The level over which members are spread evenly. On a single machine, nodes with several members take its role. */
+export type HostLevel = 'machine' | 'node'
+
+export function hostLevelOf(nodes: readonly NodeLocation[], unit: MemberUnit): HostLevel {
+  return unit === 'disk' && nodes.every(({ machine }) => machine === nodes[0]?.machine) ? 'node' : 'machine'
 }
 
-export function fitsIn(nodes: readonly NodeLocation[], scheme: Scheme): boolean {
+/** One entry for each node or disk that can take a member. Its `machine` is the domain at `level`. */
+export function placesOf(
+  nodes: readonly NodeDisks[],
+  unit: MemberUnit,
+  level: HostLevel = hostLevelOf(nodes, unit),
+): readonly NodeLocation[] {
+  if (unit === 'node') return nodes
+  return nodes.flatMap((one) =>
+    Array.from({ length: one.disks }, () => ({ zone: one.zone, machine: one[level], node: one.node })),
+  )
+}
+
+/** The layout of the scheme in a cluster of these nodes. It has fewer than k + m if the scheme does not fit. */
+export function layoutIn(nodes: readonly NodeDisks[], { k, m, unit }: PlacedScheme): NodeLocation[] {
+  const places = placesOf(nodes, unit)
+  return stripeLayout(places, k + m, limitsOf(places, m))
+}
+
+export function fitsIn(nodes: readonly NodeDisks[], scheme: PlacedScheme): boolean {
   return layoutIn(nodes, scheme).length === scheme.k + scheme.m
+}
+
+/** How new stripes are placed. Members share a node only if that makes room for more of them. */
+export function placedScheme(nodes: readonly NodeDisks[], { k, m }: Scheme, clusterVersion: number): PlacedScheme {
+  const width = (unit: MemberUnit): number => layoutIn(nodes, { k, m, unit }).length
+  return { k, m, unit: clusterVersion >= diskStripesVersion && width('disk') > width('node') ? 'disk' : 'node' }
+}
+
+/** The failures of nodes that every whole stripe of a scheme that fits survives. */
+export function nodesSurvived(nodes: readonly NodeDisks[], scheme: PlacedScheme): number {
+  return scheme.unit === 'node' ? scheme.m : machinesSurvived(layoutIn(nodes, scheme), scheme.m)
 }
 
 /** The number of nodes in each domain. */

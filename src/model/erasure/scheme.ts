@@ -12,6 +12,16 @@ export interface Scheme {
   readonly m: number
 }
 
+/** The cluster version from which members may share a node. */
+export const diskStripesVersion = 5
+
+/** What each member of a stripe has to itself. It is fixed when the stripe is sealed. */
+export type MemberUnit = 'node' | 'disk'
+
+export interface PlacedScheme extends Scheme {
+  readonly unit: MemberUnit
+}
+
 export const erasureLimits = {
   /** One parity chunk would tolerate fewer failures than three replicas. */
   parityMin: 2,

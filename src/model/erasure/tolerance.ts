@@ -29,4 +29,13 @@ export interface ErasureTolerance {
   readonly canRebuild: boolean
   /** Bytes on disk for each byte in a full stripe. Three replicas take 3. */
   readonly spacePerByte: number
+  /** Set if the cluster has too few nodes for one member on each, so that a stripe uses several disks of a node. */
+  readonly acrossDisks?: {
+    /** The disks in service. */
+    readonly disks: number
+    /** Every stripe survives the loss of any disks, up to this number. */
+    readonly survives: number
+    /** True if repair can restore that after the loss of any one disk, without a replacement for it. */
+    readonly canRebuild: boolean
+  }
 }

@@ -68,6 +68,7 @@ function toleranceOf(tolerance: holdfast.v1.ErasureTolerance): ErasureTolerance 
     survives: failures('survives'),
     replicasSurvive: failures('replicasSurvive'),
     ...pick(tolerance, 'spareNodes', 'canRebuild', 'spacePerByte'),
+    ...(tolerance.acrossDisks && { acrossDisks: pick(tolerance.acrossDisks, 'disks', 'survives', 'canRebuild') }),
   }
 }
 

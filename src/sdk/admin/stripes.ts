@@ -1,6 +1,6 @@
 /** Converts a stripe in a reply to the SDK's public type. */
 
-import { stripeHealth } from '../../core/erasure/stripe-health.ts'
+import { stripeHealth, stripeSurvives } from '../../core/erasure/stripe-health.ts'
 import { formatScheme } from '../../model/erasure/scheme.ts'
 import { formatChunkId } from '../../model/ids.ts'
 import { replicaStates } from '../../model/states.ts'
@@ -28,14 +28,15 @@ export function stripeOf(stripe: holdfast.v1.Stripe, summaries: readonly string[
   const valid = members.map(({ replicas }) => replicas.filter(({ state }) => state === 'current'))
   // None of these figures depends on the machines.
   const located = valid.map((replicas) => replicas.map((replica) => ({ ...replica, machine: '' })))
-  const { isDecodable, spare, zoneSpare } = stripeHealth(k, located)
+  const { isDecodable, spare, zoneSpare } = stripeHealth(k, located, stripe.byDisk ? 'disk' : 'node')
   return {
     id: formatChunkId(stripe.id),
     scheme: formatScheme({ k, m: members.length - k }),
     members,
     missing: valid.filter((replicas) => replicas.length === 0).length,
     isDecodable,
-    canLose: Math.max(0, spare),
+    canLose: stripe.byDisk ? stripeSurvives(k, located, 'node') : Math.max(0, spare),
+    ...(stripe.byDisk && { canLoseDisks: Math.max(0, spare) }),
     canLoseZone: zoneSpare >= 0,
     isUnsealing: stripe.unsealing,
   }

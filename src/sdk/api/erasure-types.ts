@@ -105,6 +105,8 @@ export interface StripeDetails {
   readonly isDecodable: boolean
   /** The number of further nodes that can fail without data loss. */
   readonly canLose: number
+  /** The same for disks. Set only if members may share a node. */
+  readonly canLoseDisks?: number
   /** True if any one zone can fail instead. */
   readonly canLoseZone: boolean
   /** True while the data members return to replicas. */

@@ -104,7 +104,7 @@ describe('erasure coding in words', () => {
       scheme,
       afterMs: 0,
       warnings: [],
-      ...toleranceOf(parseScheme(scheme), inZones(zones)),
+      ...toleranceOf({ ...parseScheme(scheme), unit: 'node' }, inZones(zones)),
     })
 
   it('says which failures a scheme survives', () => {

@@ -8,7 +8,7 @@ import type { NodeLocation } from '../../../src/core/placement/spread.ts'
 import { Seeded } from '../../../src/sim/world/seed.ts'
 import { onMachines } from '../../support/erasure/nodes.ts'
 
-const scheme = { k: 4, m: 2 }
+const scheme = { k: 4, m: 2, unit: 'node' } as const
 
 describe('erasure: layout', () => {
   it('finds a layout whenever one exists, and one that survives the most machine failures', () => {
@@ -18,6 +18,7 @@ describe('erasure: layout', () => {
       const [zones, machines] = [1 + random.below(4), 1 + random.below(9)]
       const nodes = Array.from({ length: 9 }, (_, disk) => ({
         disk,
+        disks: 1,
         node: `s${disk}`,
         zone: `z${random.below(zones)}`,
         machine: `m${random.below(machines)}`,
@@ -48,7 +49,7 @@ describe('erasure: layout', () => {
   })
 
   it('refuses a scheme that one of several machines would break, and says what others survive', () => {
-    expect(whyUnfit(scheme, onMachines([4, 4]), 0)).to.match(/at most 2 on a machine.*or use 2\+2, which fits/)
+    expect(whyUnfit(scheme, onMachines([4, 4]), 0, 5)).to.match(/at most 2 on a machine.*or use 2\+2, which fits/)
     const survived = (...sizes: number[]) => toleranceOf(scheme, onMachines(sizes)).survivesMachines
     expect([survived(6), survived(4, 4, 4), survived(2, 2, 2, 2, 2, 2)]).to.deep.equal([0, 1, 2])
   })

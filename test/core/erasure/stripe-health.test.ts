@@ -24,7 +24,7 @@ describe('stripe health', () => {
     fc.assert(
       fc.property(fc.array(member, { minLength: 6, maxLength: 6 }), (lists) => {
         const members = on(...lists)
-        const { spare, zoneSpare, isDecodable } = stripeHealth(k, members)
+        const { spare, zoneSpare, isDecodable } = stripeHealth(k, members, 'node')
         expect(isDecodable).to.equal(survivors(members, () => false) >= k)
         const byZone = [0, 1, 2].map((zone) => survivors(members, (node) => node % 3 === zone))
         expect(zoneSpare).to.equal(Math.min(...byZone) - k)
@@ -37,15 +37,17 @@ describe('stripe health', () => {
   })
 
   it('counts two members on one node once, unless one has another replica', () => {
-    expect(stripeHealth(k, on([0], [0], [2], [3], [4], [5]))).to.include({ spare: 1, isWhole: false })
-    expect(stripeHealth(k, on([0, 1], [0], [2], [3], [4], [5]))).to.include({ spare: 2, isWhole: true })
+    expect(stripeHealth(k, on([0], [0], [2], [3], [4], [5]), 'node')).to.include({ spare: 1, isWhole: false })
+    expect(stripeHealth(k, on([0, 1], [0], [2], [3], [4], [5]), 'node')).to.include({ spare: 2, isWhole: true })
   })
 
   it('drops a replica only from a stripe that stays whole and spread', () => {
     const moved = on([0], [1, 6], [2], [3], [4], [5])
-    expect(canDropCopy(k, moved, { position: 1, disk: 6 })).to.equal(true)
-    expect(canDropCopy(k, moved, { position: 1, disk: 1 })).to.equal(false)
-    expect(canDropCopy(k, moved, { position: 1, disk: 1, mayLoseZone: true })).to.equal(true)
-    expect(canDropCopy(k, on([0], [1, 6], [2], [3], [4], []), { position: 1, disk: 6 })).to.equal(false)
+    expect(canDropCopy({ k, unit: 'node' }, moved, { position: 1, disk: 6 })).to.equal(true)
+    expect(canDropCopy({ k, unit: 'node' }, moved, { position: 1, disk: 1 })).to.equal(false)
+    expect(canDropCopy({ k, unit: 'node' }, moved, { position: 1, disk: 1, mayLoseZone: true })).to.equal(true)
+    expect(canDropCopy({ k, unit: 'node' }, on([0], [1, 6], [2], [3], [4], []), { position: 1, disk: 6 })).to.equal(
+      false,
+    )
   })
 })

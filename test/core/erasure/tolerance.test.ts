@@ -32,10 +32,10 @@ describe('erasure: tolerance', () => {
       for (const scheme of schemes) {
         const what = `${formatScheme(scheme)} on ${zones.join(', ')}`
         const layouts = layoutsOf(scheme, zones)
-        expect(whyUnfit(scheme, inZones(zones), 0) === undefined, what).to.equal(layouts.length > 0)
+        expect(whyUnfit(scheme, inZones(zones), 0, 5) === undefined, what).to.equal(layouts.length > 0)
         if (layouts.length === 0) continue
         const mostInZone = Math.max(...layouts.flat())
-        const { survives, canRebuild } = toleranceOf(scheme, inZones(zones))
+        const { survives, canRebuild } = toleranceOf({ ...scheme, unit: 'node' }, inZones(zones))
         const { m } = scheme
         expect(survives, what).to.deep.equal({ nodes: m, zone: mostInZone <= m, zoneAndNode: mostInZone < m })
         const avoidsOneNode = zones.every((nodes, zone) => layouts.some((layout) => layout[zone]! < nodes))
@@ -46,7 +46,7 @@ describe('erasure: tolerance', () => {
 
   it('names a scheme that fits whenever there is one', () => {
     for (const zones of clusters) {
-      for (const why of schemes.flatMap((scheme) => whyUnfit(scheme, inZones(zones), 0) ?? [])) {
+      for (const why of schemes.flatMap((scheme) => whyUnfit(scheme, inZones(zones), 0, 5) ?? [])) {
         const named = /use (\S+), which fits/.exec(why)?.[1]
         expect(layoutsOf(parseScheme(named ?? '2+2'), zones).length > 0, why).to.equal(named !== undefined)
       }
@@ -54,24 +54,24 @@ describe('erasure: tolerance', () => {
   })
 
   it('says what is missing', () => {
-    const why = (scheme: string, ...zones: number[]) => whyUnfit(parseScheme(scheme), inZones(zones), 0)
+    const why = (scheme: string, ...zones: number[]) => whyUnfit(parseScheme(scheme), inZones(zones), 0, 5)
     expect(why('4+2', 5)).to.equal(
-      'it needs 6 storage nodes in service, and the cluster has 5: add 1 node, or use 3+2, which fits',
+      'it needs 6 disks, at most 2 in one machine, and the cluster has 5 that count: add 1 disk to machines that have fewer than 2, or use 3+2, which fits',
     )
     expect(why('4+2', 5, 5)).to.equal(
       'a stripe has 6 chunks, at most 2 in a zone, and the 2 zones can take only 4: add 2 nodes, so that there are 3 zones or more, or use 2+2, which fits',
     )
-    expect(why('4+2', 4, 4, 1)).to.include('add 1 node to zones that have fewer than 2, or use 3+2')
+    expect(why('4+2', 4, 4, 1)).to.include('add 1 disk to zones that have fewer than 2, or use 3+2')
     expect(why('6+3', 3, 3, 2)).to.include('use 5+3')
     expect(why('2+2')).to.include('the cluster has 0: add 4 nodes; no scheme fits this cluster')
   })
 
   it('refuses a scatter width on any cluster', () => {
-    expect(whyUnfit(parseScheme('4+2'), inZones([4, 4, 4]), 4)).to.include('--scatter-width 4')
+    expect(whyUnfit(parseScheme('4+2'), inZones([4, 4, 4]), 4, 5)).to.include('--scatter-width 4')
   })
 
   it('compares with three replicas', () => {
-    expect(toleranceOf(parseScheme('4+2'), inZones([3, 2, 2]))).to.deep.equal({
+    expect(toleranceOf({ ...parseScheme('4+2'), unit: 'node' }, inZones([3, 2, 2]))).to.deep.equal({
       nodes: 7,
       zones: 3,
       machines: 7,
@@ -82,7 +82,8 @@ describe('erasure: tolerance', () => {
       canRebuild: false,
       spacePerByte: 1.5,
     })
-    const replicas = (...zones: number[]) => toleranceOf(parseScheme('2+2'), inZones(zones)).replicasSurvive
+    const replicas = (...zones: number[]) =>
+      toleranceOf({ ...parseScheme('2+2'), unit: 'node' }, inZones(zones)).replicasSurvive
     expect(replicas(2, 2)).to.deep.equal({ nodes: 2, zone: true, zoneAndNode: false })
     expect(replicas(4)).to.deep.equal({ nodes: 2, zone: false, zoneAndNode: false })
   })

@@ -47,7 +47,7 @@ export const erasureGuard: readonly Mutant[] = [
     '',
   ]),
   mutant('erasure rule 9: guard balances a member to the node of another', room, nodes, [
-    'node === target.node',
+    'copy[unit] === target[unit]',
     'false',
   ]),
   mutant('erasure rule 9: guard balances a member into a full zone', room, nodes, ['inZone.length < m', 'true']),
@@ -57,6 +57,9 @@ export const erasureGuard: readonly Mutant[] = [
   ]),
   mutant('erasure rule 11: guard takes out the last spare member', actions, nodes, ['left < floor', 'left < 1']),
   mutant('erasure rule 11: guard leaves fewer than k + m nodes', room, nodes, ['staying.length < width', 'false']),
-  mutant('erasure rule 11: guard ignores stripes wider than the policy', room, nodes, [', ...record.schemes', '']),
+  mutant('erasure rule 11: guard ignores stripes wider than the policy', room, nodes, [
+    ', ...sealedSchemes(record)',
+    '',
+  ]),
   mutant('erasure rule 11: guard leaves too few zones', room, nodes, ['after.length < width', 'false']),
 ]

@@ -17,7 +17,7 @@ export const erasureSeal: readonly Mutant[] = [
     'soundDisk(tx, disk)',
   ]),
   mutant('erasure rule 2: the parity goes before the replicas are proven', 'core/meta/stripes/execute.js', test, [
-    'nodes.size >= copies',
+    'places.size >= copies',
     'true',
   ]),
   mutant('erasure rule 8: a seal takes a shared chunk', seal, test, ['chunk.references === 1', 'true']),

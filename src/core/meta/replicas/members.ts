@@ -19,9 +19,9 @@ export function guardingStripe(reader: Reader, chunk: Pick<ChunkRecord, 'copies'
   return chunk.copies === 1 ? readStripe(reader, chunk.stripe) : undefined
 }
 
-/** True when every member has a valid replica on a node of its own. */
+/** True when every member has a valid replica on a node or disk of its own. */
 export function isStoredWhole(reader: Reader, stripe: Stripe): boolean {
-  return stripeHealth(stripe.k, storedCopiesOf(reader, stripe)).isWhole
+  return stripeHealth(stripe.k, storedCopiesOf(reader, stripe), stripe.unit).isWhole
 }
 
 export interface MemberTrim {
@@ -41,5 +41,5 @@ export function mayTrimMember(reader: Reader, stripe: Stripe, { chunk, disk, pro
   const proven = storedCopiesOf(reader, stripe).map((copies, i) =>
     copies.filter((copy) => verified.has(copy.disk) || (i === position && copy.disk === disk)),
   )
-  return canDropCopy(stripe.k, proven, { position, disk, mayLoseZone })
+  return canDropCopy(stripe, proven, { position, disk, mayLoseZone })
 }

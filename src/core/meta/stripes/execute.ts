@@ -24,6 +24,7 @@ export function executeErasureCommand(tx: Transaction, command: ErasureCommand):
     case 'setErasure':
       return setErasure(tx, command)
     case 'sealStripe':
+    case 'sealDiskStripe':
       return sealStripe(tx, command)
     case 'unsealStripe':
       return unsealStripe(tx, command.stripe)
@@ -56,7 +57,7 @@ function unsealStripe(tx: Transaction, id: StripeId): void {
   }
 }
 
-/** Refused unless every data member has all its replicas, verified and on distinct nodes. */
+/** Refused unless every data member has all its replicas, verified and on distinct nodes or disks, as its members were. */
 function dropStripe(tx: Transaction, { stripe: id, proof }: Extract<Command, { kind: 'dropStripe' }>): void {
   const stripe = readStripe(tx, id)
   if (stripe === undefined) return
@@ -66,11 +67,13 @@ function dropStripe(tx: Transaction, { stripe: id, proof }: Extract<Command, { k
   for (const [i, { id: member, copies }] of stripe.record.data.entries()) {
     const current = stripe.members[i]?.chunk?.replicas.filter(({ state }) => state === 'current') ?? []
     const listed = (proof[i] ?? []).filter(({ disk }) => current.some((replica) => replica.disk === disk))
-    const nodes = new Set(listed.flatMap(({ disk, generation }) => soundDisk(tx, disk, generation)?.node ?? []))
-    if (nodes.size >= copies) continue
+    const places = new Set(
+      listed.flatMap(({ disk, generation }) => soundDisk(tx, disk, generation)?.[stripe.unit] ?? []),
+    )
+    if (places.size >= copies) continue
     refuse(
       'CONDITION_FAILED',
-      `${keeps}: chunk ${formatChunkId(member)} has ${nodes.size} of ${copies} proven replicas`,
+      `${keeps}: chunk ${formatChunkId(member)} has ${places.size} of ${copies} proven replicas`,
     )
   }
   dissolveStripe(tx, stripe, tx.nowMs)

@@ -1,12 +1,13 @@
 /** Reads a stripe together with its members. Apply passes its transaction, and the leader passes `points.records`. */
 
+import type { PlacedScheme } from '../../../model/erasure/scheme.ts'
 import { storedMachine } from '../../../model/disks/machine.ts'
 import type { MemberCopy } from '../../erasure/stripe-health.ts'
 import type { ChunkId, DiskNumber } from '../../../model/ids.ts'
 import type { Schema } from '../../../base/schema.ts'
 import { keys } from '../schema/keys.ts'
 import { type ChunkRecord, chunkRecord, diskRecord, nodeRecord } from '../schema/records.ts'
-import { erasureKeys, memberIds, type StripeId, type StripeRecord, stripeRecord } from './schema.ts'
+import { erasureKeys, memberIds, schemeOf, type StripeId, stripeRecord, type StripeRecord } from './schema.ts'
 
 interface Reader {
   get<T>(key: Uint8Array, schema: Schema<T>): T | undefined
@@ -18,11 +19,9 @@ export interface StripeMember {
   readonly chunk: ChunkRecord | undefined
 }
 
-export interface Stripe {
+export interface Stripe extends PlacedScheme {
   readonly id: StripeId
   readonly record: StripeRecord
-  readonly k: number
-  readonly m: number
   /** The k data members, and then the m parity members. */
   readonly members: readonly StripeMember[]
 }
@@ -36,7 +35,7 @@ export function readStripe(reader: Reader, id: StripeId | undefined): Stripe | u
     id: member,
     chunk: reader.get(keys.chunk(member), chunkRecord),
   }))
-  return { id, record, k: record.data.length, m: record.parity.length, members }
+  return { id, record, ...schemeOf(record), members }
 }
 
 /** The location of a disk whose replicas are valid, and which has this generation if one is given. */

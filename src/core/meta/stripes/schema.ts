@@ -8,8 +8,9 @@
  * | `Q` | bucket number u32, stripe u64 | - : the stripes that were made for the bucket |
  */
 
+import type { PlacedScheme } from '../../../model/erasure/scheme.ts'
 import { allocateBytes, getU32, getU64, putU32, putU64 } from '../../../base/bytes.ts'
-import { bool, list, struct, text, type TypeOf, uint } from '../../../base/schema.ts'
+import { bool, list, struct, text, trailing, type TypeOf, uint } from '../../../base/schema.ts'
 import type { ChunkId } from '../../../model/ids.ts'
 import { hexId, root } from '../schema/records.ts'
 
@@ -19,8 +20,10 @@ export type StripeId = ChunkId
 const policy = struct({ k: uint, m: uint, afterMs: uint })
 export type ErasurePolicy = TypeOf<typeof policy>
 
+const schemeCounts = list(struct({ k: uint, m: uint, stripes: uint }))
+
 /** Exists while the bucket has a policy or a stripe. It outlives a deleted bucket until the last stripe is gone. */
-export const bucketErasureRecord = struct({
+const bucketErasureFields = struct({
   name: text,
   /** One or none. */
   policy: list(policy),
@@ -32,11 +35,24 @@ export const bucketErasureRecord = struct({
   /** The data bytes of the stripes that are being unsealed. */
   unsealingBytes: uint,
   /** The number of sealed stripes of each scheme that has any. They tell how many nodes the bucket needs. */
-  schemes: list(struct({ k: uint, m: uint, stripes: uint })),
+  schemes: schemeCounts,
 })
+/** `diskSchemes`, since cluster version 5: the part of `schemes` that has `byDisk`. */
+export const bucketErasureRecord = trailing(bucketErasureFields, { diskSchemes: schemeCounts })
 export type BucketErasureRecord = TypeOf<typeof bucketErasureRecord>
 
-export const stripeRecord = struct({
+/** The kinds of the bucket's sealed stripes. */
+export function sealedSchemes({ schemes, diskSchemes = [] }: BucketErasureRecord): PlacedScheme[] {
+  const byNode = schemes.filter(
+    ({ k, m, stripes }) => !diskSchemes.some((one) => one.k === k && one.m === m && one.stripes === stripes),
+  )
+  return [
+    ...byNode.map(({ k, m }): PlacedScheme => ({ k, m, unit: 'node' })),
+    ...diskSchemes.map(({ k, m }): PlacedScheme => ({ k, m, unit: 'disk' })),
+  ]
+}
+
+const stripeFields = struct({
   bucket: uint,
   /** The manifest of the object that the data members belong to. */
   manifest: hexId,
@@ -46,7 +62,13 @@ export const stripeRecord = struct({
   /** The data members want their former replicas again. The parity stays until those are verified. */
   isUnsealing: bool,
 })
+/** `byDisk`, since cluster version 5: the members need distinct disks instead of distinct nodes. */
+export const stripeRecord = trailing(stripeFields, { byDisk: bool })
 export type StripeRecord = TypeOf<typeof stripeRecord>
+
+export function schemeOf({ data, parity, byDisk }: StripeRecord): PlacedScheme {
+  return { k: data.length, m: parity.length, unit: byDisk === true ? 'disk' : 'node' }
+}
 
 /** The k + m chunks of a stripe, in stripe order. */
 export function memberIds({ data, parity }: StripeRecord): ChunkId[] {
@@ -88,25 +110,26 @@ export const erasureKeyParts = {
 const verified = { disk: uint, generation: uint }
 const now = { nowMs: uint }
 
+const seal = struct({
+  ...now,
+  bucket: uint,
+  manifest: hexId,
+  /** The leader's writer lease, which the ids of the parity chunks come from. */
+  lease: uint,
+  /** The zones of the cluster, including those that are down. */
+  zones: uint,
+  /** `part`: the part number in a multipart object, otherwise 0. `page`: in the manifest of that part or object. */
+  data: list(struct({ id: uint, part: uint, page: uint, ...verified })),
+  parity: list(struct({ id: uint, root, ...verified })),
+})
+
 export const erasureCommands = {
   /** An empty `policy` turns erasure coding off. */
   setErasure: { tag: 200, body: struct({ ...now, bucket: text, policy: list(policy) }) },
   /** Creates a stripe whose parity was proved by decoding, and gives up all other replicas of its data. */
-  sealStripe: {
-    tag: 201,
-    body: struct({
-      ...now,
-      bucket: uint,
-      manifest: hexId,
-      /** The leader's writer lease, which the ids of the parity chunks come from. */
-      lease: uint,
-      /** The zones of the cluster, including those that are down. */
-      zones: uint,
-      /** `part`: the part number in a multipart object, otherwise 0. `page`: in the manifest of that part or object. */
-      data: list(struct({ id: uint, part: uint, page: uint, ...verified })),
-      parity: list(struct({ id: uint, root, ...verified })),
-    }),
-  },
+  sealStripe: { tag: 201, body: seal },
+  /** The same for a stripe whose members may share a node. */
+  sealDiskStripe: { tag: 700, body: seal },
   /** Raises the replication factor of the data members to its former value. */
   unsealStripe: { tag: 202, body: struct({ ...now, stripe: uint }) },
   /** Ends an unsealed stripe and frees its parity. `proof` has the verified replicas of each data member. */

@@ -1,13 +1,13 @@
 /**
  * Seals a stripe in one entry, so that no half-converted state exists (docs/RULES.md, rule 24).
  *
- * Invariants: a seal never lowers the number of node failures that a chunk tolerates, and a stripe that spans several
- * zones or machines survives the loss of one. Its data members belong to one object and to nothing else.
+ * Invariants: a seal never lowers the number of disk failures that a chunk tolerates, and a stripe that spans several
+ * zones, machines or nodes survives the loss of one. Its data members belong to one object and to nothing else.
  */
 
 import { parityLayout, savedBytesOf } from '../../erasure/parity-layout.ts'
 import { type MemberCopy, stripeHealth } from '../../erasure/stripe-health.ts'
-import { isValidScheme } from '../../../model/erasure/scheme.ts'
+import { isValidScheme, type MemberUnit } from '../../../model/erasure/scheme.ts'
 import { formatChunkId } from '../../../model/ids.ts'
 import { limits } from '../../../model/limits.ts'
 import { openLease } from '../objects/leases.ts'
@@ -21,10 +21,10 @@ import { type ChunkRecord, pageRecord } from '../schema/records.ts'
 import { getTable, partsNear } from '../uploads/table.ts'
 import { noValue, type Transaction } from '../view.ts'
 import { isBeingWritten, soundDisk } from './read.ts'
-import { erasureKeys, memberIds, type StripeRecord, stripeRecord } from './schema.ts'
+import { erasureKeys, memberIds, schemeOf, stripeRecord, type StripeRecord } from './schema.ts'
 import { countStripe, getBucketErasure } from './totals.ts'
 
-type Seal = Extract<Command, { kind: 'sealStripe' }>
+type Seal = Extract<Command, { kind: 'sealStripe' | 'sealDiskStripe' }>
 type DataMember = Seal['data'][number]
 
 function mustHold(condition: boolean, problem: string): asserts condition {
@@ -50,9 +50,10 @@ export function sealStripe(tx: Transaction, body: Seal): void {
     data: data.map((member) => ({ id: member.id, length: member.chunk.length, copies: member.chunk.copies })),
     parity: ids.slice(scheme.k),
     isUnsealing: false,
+    ...(body.kind === 'sealDiskStripe' && { byDisk: true }),
   }
   mustHold(savedBytesOf(record.data, scheme.m) > 0, 'it would save no space')
-  checkSpread(tx, body, data)
+  checkSpread(tx, body, schemeOf(record).unit, data)
   addParity(tx, body, id, parityLayout(record.data.map(({ length }) => length)).length)
   for (const member of data) {
     const givenUp = member.chunk.replicas.filter(({ disk, state }) => disk !== member.disk && state !== 'missing')
@@ -87,14 +88,19 @@ function isInObject(tx: Transaction, manifest: string, { id, part, page }: DataM
   return tx.get(keys.page(owner, page), pageRecord)?.some((chunk) => chunk.id === id) === true
 }
 
-function checkSpread(tx: Transaction, body: Seal, data: readonly { readonly chunk: ChunkRecord }[]): void {
+function checkSpread(
+  tx: Transaction,
+  body: Seal,
+  unit: MemberUnit,
+  data: readonly { readonly chunk: ChunkRecord }[],
+): void {
   const members = [...body.data, ...body.parity].map(({ disk, generation }): MemberCopy[] => {
     const copy = soundDisk(tx, disk, generation)
     mustHold(copy !== undefined, `disk ${disk} has failed or restarted since the proof`)
     return [copy]
   })
-  const health = stripeHealth(data.length, members)
-  mustHold(health.isWhole, 'two members share a node')
+  const health = stripeHealth(data.length, members, unit)
+  mustHold(health.isWhole, `two members share a ${unit}`)
   // Apply cannot list the nodes. It takes the leader's count of zones, unless the replicas show that there are several.
   const replicas = data.flatMap(({ chunk }) => chunk.replicas.flatMap(({ disk }) => soundDisk(tx, disk) ?? []))
   const zones = new Set([...members.flat(), ...replicas].map(({ zone }) => zone))
@@ -102,6 +108,8 @@ function checkSpread(tx: Transaction, body: Seal, data: readonly { readonly chun
   // Below cluster version 4 every node is stored as its own machine, so this always holds.
   const machines = new Set([...members.flat(), ...replicas].map(({ machine }) => machine))
   mustHold(health.machineSpare >= 0 || machines.size === 1, 'one machine has more than m members')
+  const nodes = new Set([...members.flat(), ...replicas].map(({ node }) => node))
+  mustHold(health.nodeSpare >= 0 || nodes.size === 1, 'one node has more than m members')
 }
 
 /** The lease must be open, because its expiry lets the leader delete the parity as orphans. */

@@ -45,15 +45,19 @@ export function countStripe(tx: Transaction, stripe: StripeRecord, sign: 1 | -1)
   const add = (total: number, amount: number): number => totalLeft(tx, total + sign * amount, 'stripes')
   const bytes = stripe.data.reduce((sum, { length }) => sum + length, 0)
   const [k, m] = [stripe.data.length, stripe.parity.length]
-  const same = before.schemes.find((scheme) => scheme.k === k && scheme.m === m)
+  const counted = (schemes: BucketErasureRecord['schemes'] = []): BucketErasureRecord['schemes'] => {
+    const same = schemes.find((scheme) => scheme.k === k && scheme.m === m)
+    return [...schemes.filter((scheme) => scheme !== same), { k, m, stripes: add(same?.stripes ?? 0, 1) }]
+      .filter(({ stripes }) => stripes > 0)
+      .sort((a, b) => b.k - a.k || b.m - a.m)
+  }
   const changed = stripe.isUnsealing
     ? { unsealingBytes: add(before.unsealingBytes, bytes) }
     : {
         codedBytes: add(before.codedBytes, bytes),
         savedBytes: add(before.savedBytes, savedBytesOf(stripe.data, m)),
-        schemes: [...before.schemes.filter((scheme) => scheme !== same), { k, m, stripes: add(same?.stripes ?? 0, 1) }]
-          .filter(({ stripes }) => stripes > 0)
-          .sort((a, b) => b.k - a.k || b.m - a.m),
+        schemes: counted(before.schemes),
+        ...(stripe.byDisk === true && { diskSchemes: counted(before.diskSchemes) }),
       }
   store(tx, stripe.bucket, { ...before, ...changed, stripes: add(before.stripes, 1) })
   stripeChanged(tx, stripe.parity[0] as number)

@@ -1,9 +1,19 @@
 /** Decides whether the cluster is fit for conversion now, and how wide its stripes can be. Reads only memory. */
 
-import { layoutIn, limitsOf, machinesSurvived, stripeLayout } from '../../../core/erasure/layout.ts'
+import {
+  failuresSurvived,
+  hostLevelOf,
+  layoutIn,
+  limitsOf,
+  machinesSurvived,
+  placedScheme,
+  placesOf,
+  sizesOf,
+  stripeLayout,
+} from '../../../core/erasure/layout.ts'
 import type { NodeLocation } from '../../../core/placement/spread.ts'
-import { formatScheme, type Scheme } from '../../../model/erasure/scheme.ts'
-import type { ChunkId } from '../../../model/ids.ts'
+import { formatScheme, type MemberUnit, type PlacedScheme, type Scheme } from '../../../model/erasure/scheme.ts'
+import type { ChunkId, DiskNumber } from '../../../model/ids.ts'
 import { type ParkReason, underReplicatedClasses } from '../../../model/states.ts'
 import type { Topology } from '../nodes/topology.ts'
 import { noTargetReasons, type Repair } from '../repair/repair.ts'
@@ -38,36 +48,45 @@ export function clusterObstacle(context: LeaderContext, { repair, scanned }: Era
   return scanned() ? '' : 'the leader is looking for under-replicated chunks'
 }
 
-/** True if a stripe on these nodes survives as many machine failures as the cluster allows when all nodes are up. */
-export function isSpreadEnough({ members }: Topology, nodes: readonly NodeLocation[], m: number): boolean {
-  const best = layoutIn(members.nodes, { k: nodes.length - m, m })
-  return machinesSurvived(nodes, m) >= machinesSurvived(best, m)
+/** True if a stripe in these places survives as many machine failures as the cluster allows when all nodes are up. */
+export function isSpreadEnough(
+  { members }: Topology,
+  places: readonly NodeLocation[],
+  m: number,
+  unit: MemberUnit,
+): boolean {
+  const best = layoutIn(members.nodes, { k: places.length - m, m, unit })
+  return failuresSurvived(sizesOf(places, hostLevelOf(members.nodes, unit)), m) >= machinesSurvived(best, m)
 }
 
 /**
  * The policy's scheme, with fewer data members if the zones or machines leave no place for all of them. Nodes that are
  * down count, so that an outage does not make stripes narrower.
  */
-export function fittedScheme({ members: { nodes } }: Topology, { k, m }: Scheme): Scheme {
-  const width = layoutIn(nodes, { k, m }).length - m
-  return { k: nodes.length < k + m || width < m ? k : Math.min(k, width), m }
+export function fittedScheme({ members, clusterVersion }: Topology, policy: Scheme): PlacedScheme {
+  const placed = placedScheme(members.nodes, policy, clusterVersion)
+  const { k, m, unit } = placed
+  const width = layoutIn(members.nodes, placed).length - m
+  return members.count[unit] < k + m || width < m ? placed : { ...placed, k: width }
 }
 
 /** Why the nodes cannot take stripes of the policy now. Empty if they can. */
 export function schemeObstacle(context: LeaderContext, { topology, sessions }: ErasureParts, policy: Scheme): string {
   if (context.config.placement.scatterWidth > 0) return 'erasure coding cannot be combined with --scatter-width'
-  const { k, m } = fittedScheme(topology, policy)
-  const usable = topology.members.nodes.filter(({ node }) =>
-    topology.nodes
-      .get(node)
-      ?.record.disks.some((disk) => topology.disks.get(disk)?.healthy === true && sessions.ofDisk(disk) !== undefined),
-  )
-  const needs = `${formatScheme(policy)} needs ${k + m} healthy nodes`
+  const { k, m, unit } = fittedScheme(topology, policy)
+  const level = hostLevelOf(topology.members.nodes, unit)
+  const isUsable = (disk: DiskNumber): boolean =>
+    topology.disks.get(disk)?.healthy === true && !topology.isDraining(disk) && sessions.ofDisk(disk) !== undefined
+  const nodes = topology.members.nodes
+    .map((one) => ({ ...one, disks: topology.nodes.get(one.node)?.record.disks.filter(isUsable).length ?? 0 }))
+    .filter(({ disks }) => disks > 0)
+  const usable = placesOf(nodes, unit, level)
+  const needs = `${formatScheme(policy)} needs ${k + m} healthy ${unit}s`
   if (usable.length < k + m) return `${needs}, and the cluster has ${usable.length}`
   const layout = stripeLayout(usable, k + m, { ...limitsOf(topology.members.nodes, m), machine: k + m })
   if (layout.length < k + m) return `${needs} with at most ${m} in one zone`
-  if (isSpreadEnough(topology, layout, m)) return ''
+  if (isSpreadEnough(topology, layout, m, unit)) return ''
   return machinesSurvived(layout, m) === 0
-    ? `${needs} with at most ${m} on one machine`
-    : `${needs} on more machines than are healthy now`
+    ? `${needs} with at most ${m} on one ${level}`
+    : `${needs} on more ${level}s than are healthy now`
 }

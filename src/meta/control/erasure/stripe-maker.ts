@@ -1,8 +1,8 @@
 /**
  * Converts one group of chunks: further copies if needed, parity, the proof, a read of every keeper, and the seal.
  *
- * Invariant: only the seal gives up a replica, and it is proposed only after a node that computed none of the parity
- * has decoded data from it. A failure at any step leaves replicated data, and parity that the lease's expiry sweeps.
+ * Invariant: only the seal gives up a replica, and it is proposed only after data was decoded from the stored parity,
+ * by another node if possible. A failure at any step leaves replicated data, and parity that the lease's expiry sweeps.
  */
 
 import type { MemberCopy } from '../../../core/erasure/stripe-health.ts'
@@ -57,8 +57,9 @@ export class StripeMaker {
     try {
       const data = await this.#read(group)
       if (data === undefined || data.some((chunk) => this.#awaitsTrim(chunk))) return { kind: 'outdated' }
-      const plan = this.#planner.plan(data, group.m)
-      if (plan === undefined) return { kind: 'unplaced', reason: 'too few healthy nodes have room for a stripe' }
+      const plan = this.#planner.plan(data, group)
+      if (plan === undefined)
+        return { kind: 'unplaced', reason: 'too few healthy nodes or disks have room for a stripe' }
       await this.#make(group, data, plan)
       return { kind: 'sealed' }
     } catch (error) {
@@ -98,7 +99,7 @@ export class StripeMaker {
     try {
       const parity = await this.#writeParity(data, plan, ids)
       await this.#prove(data, parity, plan.prover)
-      await this.#seal(group, chunks, [...data, ...parity], ids)
+      await this.#seal(group, chunks, [...data, ...parity], ids, plan)
       isSealed = true
     } finally {
       ids.release(isSealed)
@@ -203,7 +204,13 @@ export class StripeMaker {
   }
 
   /** Reads every keeper first. `apply` refuses the seal if something has changed meanwhile. */
-  async #seal(group: Group, chunks: readonly DataChunk[], members: readonly Member[], ids: ParityIds): Promise<void> {
+  async #seal(
+    group: Group,
+    chunks: readonly DataChunk[],
+    members: readonly Member[],
+    ids: ParityIds,
+    { unit }: StripePlan,
+  ): Promise<void> {
     const context = this.#context
     const { topology, verifier, trim } = this.#parts
     const kept = members.map(({ chunk, keeper }) => ({ chunk, keepers: [keeper.disk] }))
@@ -220,7 +227,8 @@ export class StripeMaker {
     const data = group.data.map(({ part, page }, i) => ({ ...(verified[i] as (typeof verified)[number]), part, page }))
     const parity = verified.slice(data.length)
     const zones = topology.memberZones
-    const reply = await context.propose({ kind: 'sealStripe', bucket, manifest, lease: ids.lease, zones, data, parity })
+    const kind = unit === 'disk' ? 'sealDiskStripe' : 'sealStripe'
+    const reply = await context.propose({ kind, bucket, manifest, lease: ids.lease, zones, data, parity })
     const stripe = formatChunkId(ids.ids[0] as ChunkId)
     if (!reply.ok) throw new StoreError(reply.code, reply.message)
     const bytes = group.data.reduce((sum, { length }) => sum + length, 0)

@@ -1,7 +1,10 @@
 /** Plans where the members of a new stripe stay, and which node proves it. */
 
-import { limitsOf } from '../../../core/erasure/layout.ts'
-import { chooseKeepers, type MemberOptions } from '../../../core/erasure/keepers.ts'
+import type { MemberUnit } from '../../../model/erasure/scheme.ts'
+import { lowest } from '../../../core/placement/spread.ts'
+import { bucketErasureRecord, erasureKeys } from '../../../core/meta/stripes/schema.ts'
+import { hostLevelOf, limitsOf, placedScheme } from '../../../core/erasure/layout.ts'
+import { chooseDiskKeepers, chooseKeepers, type MemberOptions } from '../../../core/erasure/keepers.ts'
 import { parityLayout } from '../../../core/erasure/parity-layout.ts'
 import type { MemberCopy } from '../../../core/erasure/stripe-health.ts'
 import type { ChunkRecord } from '../../../core/meta/schema/records.ts'
@@ -18,7 +21,8 @@ export interface DataChunk {
 export interface StripePlan {
   /** The disks of the k data members and the m parity members. A data member may have to be copied there first. */
   readonly keepers: readonly MemberCopy[]
-  /** On a node that computes none of the parity. */
+  readonly unit: MemberUnit
+  /** On a node that computes none of the parity, if a keeper is. */
   readonly prover: MemberCopy
   readonly parityBytes: number
 }
@@ -35,7 +39,10 @@ export class StripePlanner {
   }
 
   /** Undefined if too few nodes are healthy or have room. */
-  plan(data: readonly DataChunk[], m: number): StripePlan | undefined {
+  plan(
+    data: readonly DataChunk[],
+    { bucket, m }: { readonly bucket: number; readonly m: number },
+  ): StripePlan | undefined {
     const { topology } = this.#parts
     const parityBytes = parityLayout(data.map(({ record }) => record.length)).length
     const usable = this.#usableDisks()
@@ -47,15 +54,25 @@ export class StripePlanner {
       ...data.map((chunk) => this.#optionsOf(chunk, usable, targets)),
       ...Array.from({ length: m }, () => ({ held: [], targets })),
     ]
-    const keepers = chooseKeepers(members, limitsOf(topology.members.nodes, m).zone)
-    if (keepers === undefined || !isSpreadEnough(topology, keepers, m)) return undefined
+    const { nodes } = topology.members
+    // By the policy, so that a narrow stripe needs no more nodes than a full one.
+    const policy = this.#context.points.records.get(erasureKeys.bucket(bucket), bucketErasureRecord)?.policy[0]
+    const { unit } = placedScheme(nodes, policy ?? { k: data.length, m }, topology.clusterVersion)
+    const zoneMax = limitsOf(nodes, m).zone
+    const keepers =
+      unit === 'node' ? chooseKeepers(members, zoneMax) : chooseDiskKeepers(members, zoneMax, hostLevelOf(nodes, unit))
+    if (keepers === undefined || !isSpreadEnough(topology, keepers, m, unit)) return undefined
     for (const [i, { disk }] of keepers.entries()) {
       this.#planned.set(disk, (this.#planned.get(disk) ?? 0) + (data[i]?.record.length ?? parityBytes))
     }
     // The proof reads the data members after the first m, so their keepers save one transfer.
-    const provers = keepers.slice(data.length > m ? m : 0, data.length)
+    const hasParity = ({ node }: MemberCopy): boolean => keepers.slice(data.length).some((one) => one.node === node)
+    const provers = lowest(
+      keepers.slice(0, data.length),
+      (one) => 2 * Number(hasParity(one)) + Number(keepers.indexOf(one) < m),
+    )
     const prover = provers[Math.floor(this.#context.env.entropy.unit() * provers.length)] as MemberCopy
-    return { keepers, prover, parityBytes }
+    return { keepers, unit, prover, parityBytes }
   }
 
   #optionsOf({ id, record }: DataChunk, usable: readonly MemberCopy[], targets: readonly MemberCopy[]): MemberOptions {
@@ -75,7 +92,7 @@ export class StripePlanner {
       ({ number: disk, record, machine, healthy, freeForNewBytes }) => {
         const node = topology.nodes.get(record.node)?.record
         const isUsable = healthy && record.live && record.reconciled && node?.mode === 'active'
-        if (!isUsable || sessions.ofDisk(disk) === undefined) return []
+        if (!isUsable || record.drain !== undefined || sessions.ofDisk(disk) === undefined) return []
         const load = ((this.#planned.get(disk) ?? 0) + 1) / Math.max(1, freeForNewBytes)
         return [{ copy: { disk, node: record.node, zone: node.zone, machine }, load }]
       },

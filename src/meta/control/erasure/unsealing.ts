@@ -6,11 +6,13 @@
  * only when repair has nothing else to do, which bounds the under-replicated chunks that this causes.
  */
 
+import { outageWaitMs } from '../repair/stripes/waiting.ts'
+import { hasHeadroom } from '../nodes/views.ts'
+import { type DiskLocation, replicasThatFit } from '../../../core/placement/spread.ts'
 import { fitsIn } from '../../../core/erasure/layout.ts'
-import type { ChunkRecord } from '../../../core/meta/schema/records.ts'
 import { readStripe, type Stripe } from '../../../core/meta/stripes/read.ts'
-import { bucketErasureRecord, erasureKeys, type StripeId } from '../../../core/meta/stripes/schema.ts'
-import { formatChunkId, type NodeId } from '../../../model/ids.ts'
+import { bucketErasureRecord, erasureKeys, sealedSchemes, type StripeId } from '../../../core/meta/stripes/schema.ts'
+import { formatChunkId } from '../../../model/ids.ts'
 import { dependsOnMachine, validCopiesOf } from '../repair/stripes/spread.ts'
 import { Alarm, type LeaderContext, Worker } from '../runtime/leader-context.ts'
 import { type Kept, proveKept, provenOf } from '../verify/replica-verifier.ts'
@@ -38,6 +40,8 @@ export class Unsealing {
   readonly #unsafe: Alarm
   /** Why stripes of a bucket were left in the latest pass. */
   readonly #troubles = new Map<number, string>()
+  /** Since when the stripes of a bucket have not fitted the cluster. */
+  readonly #unfitSinceMs = new Map<number, number>()
   #drops = 0
 
   constructor(context: LeaderContext, parts: ErasureParts, dropped: () => void) {
@@ -86,7 +90,20 @@ export class Unsealing {
     if (record === undefined) return 'none'
     if (record.policy.length === 0) return 'all'
     const { nodes } = this.#parts.topology.members
-    return record.unsealingBytes > 0 || record.schemes.some((scheme) => !fitsIn(nodes, scheme)) ? 'some' : 'none'
+    const unfit = sealedSchemes(record).filter((scheme) => !fitsIn(nodes, scheme))
+    if (unfit.length === 0) this.#unfitSinceMs.delete(bucket)
+    const isDue = unfit.some(({ unit }) => unit === 'node' || this.#hasWaited(bucket))
+    return record.unsealingBytes > 0 || isDue ? 'some' : 'none'
+  }
+
+  /** A small cluster is short of a place whenever a disk or a machine is replaced, so it gets time for that. */
+  #hasWaited(bucket: number): boolean {
+    const nowMs = this.#context.nowMs()
+    const sinceMs = this.#unfitSinceMs.get(bucket) ?? nowMs
+    this.#unfitSinceMs.set(bucket, sinceMs)
+    const dueMs = sinceMs + outageWaitMs(this.#context)
+    if (dueMs > nowMs) this.#unsafe.setEarlier(dueMs)
+    return dueMs <= nowMs
   }
 
   #cannotBeSafe(stripe: Stripe): boolean {
@@ -155,20 +172,25 @@ export class Unsealing {
   }
 
   /** Why repair could not replicate the data members. `bytes`: the most that one node gets from this batch. */
-  #unfit({ k, record, members }: Stripe, bytes: number): string {
+  #unfit(stripe: Stripe, bytes: number): string {
     const { topology } = this.#parts
-    const holders = members.map(({ chunk }) => this.#nodesOf(chunk))
-    if (holders.filter((nodes) => nodes.length > 0).length < k) return 'a stripe has too few members to be decoded'
-    const takers = [...topology.disks.values()].flatMap((disk) =>
-      topology.roomForMoves(disk) >= bytes ? [disk.record.node] : [],
-    )
-    const fits = record.data.every(({ copies }, i) => new Set([...takers, ...(holders[i] ?? [])]).size >= copies)
-    return fits ? '' : 'too few nodes have room for the replicas'
+    const present = validCopiesOf(topology, stripe).filter((copies) => copies.length > 0)
+    if (present.length < stripe.k) return 'a stripe has too few members to be decoded'
+    // Nobody has asked for the replicas of a bucket with a policy, so they must not fill the disks.
+    const isAsked = this.#wanted(stripe.record.bucket) === 'all'
+    const takers = [...topology.disks.values()]
+      .filter((disk) => topology.roomForMoves(disk) >= bytes && (isAsked || hasHeadroom(disk)))
+      .flatMap(({ number }) => topology.locationOf(number) ?? [])
+    return this.#isReplicated(stripe, takers) ? '' : 'too few nodes have room for the replicas'
   }
 
-  #nodesOf(chunk: ChunkRecord | undefined): NodeId[] {
+  /** True if each data member has all its replicas, or would with copies on `further`. */
+  #isReplicated({ unit, record, members }: Stripe, further: readonly DiskLocation[] = []): boolean {
     const { topology } = this.#parts
-    return topology.counted(chunk?.replicas ?? []).flatMap(({ disk }) => topology.nodeOf(disk)?.id ?? [])
+    return record.data.every(({ copies }, i) => {
+      const disks = [...topology.counted(members[i]?.chunk?.replicas ?? []), ...further]
+      return replicasThatFit(disks, unit === 'node' ? 1 : topology.members.perNodeMax(copies)) >= copies
+    })
   }
 
   /** False if some of the stripes keep their parity for now. */
@@ -180,9 +202,7 @@ export class Unsealing {
     for (let waitMs = pollMs; ; waitMs = Math.min(obstacleMs, waitMs * 1.2)) {
       this.#worker.progressed()
       const live = this.#live(bucket, waiting)
-      const ready = live.filter(({ record, members }) =>
-        record.data.every(({ copies }, i) => new Set(this.#nodesOf(members[i]?.chunk)).size >= copies),
-      )
+      const ready = live.filter((stripe) => this.#isReplicated(stripe))
       const dropped = await Promise.all(ready.map((stripe) => this.#drop(stripe)))
       if (dropped.includes(true)) this.#troubles.delete(bucket)
       isDropped &&= !dropped.includes(false)

@@ -56,6 +56,6 @@ export function canDropExtra(
 ): boolean {
   const position = positionOf(stripe, extra.chunk)
   const copy = topology.locationOf(extra.disk)
-  if (copy === undefined) return stripeHealth(stripe.k, copies).isWhole
-  return canDropCopy(stripe.k, copies.with(position, [...(copies[position] ?? []), copy]), { ...extra, position })
+  if (copy === undefined) return stripeHealth(stripe.k, copies, stripe.unit).isWhole
+  return canDropCopy(stripe, copies.with(position, [...(copies[position] ?? []), copy]), { ...extra, position })
 }

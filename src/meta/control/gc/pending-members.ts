@@ -5,13 +5,15 @@
  * Those replicas are on several disks, each with its own delete queue. The queues share one read of each stripe.
  */
 
-import { type MemberCopy, type StripeCopies, stripeHealth } from '../../../core/erasure/stripe-health.ts'
+import { takesTemporary } from '../repair/stripes/targets.ts'
+import type { MemberUnit } from '../../../model/erasure/scheme.ts'
+import { distinctOf, type MemberCopy, type StripeCopies, stripeHealth } from '../../../core/erasure/stripe-health.ts'
 import { readStripe, type Stripe } from '../../../core/meta/stripes/read.ts'
 import type { StripeId } from '../../../core/meta/stripes/schema.ts'
 import type { ChunkId, DiskNumber } from '../../../model/ids.ts'
 import type { Sessions } from '../nodes/sessions.ts'
 import type { Topology } from '../nodes/topology.ts'
-import { distinctOf, stayingOf } from '../repair/stripes/spread.ts'
+import { crowdsHost, stayingOf } from '../repair/stripes/spread.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
 import { type Proof, proveKept, type ReplicaVerifier } from '../verify/replica-verifier.ts'
 import { canDropExtra, positionOf, usableCopies, provenCopies, readsOf } from './member-copies.ts'
@@ -88,10 +90,18 @@ export class PendingMembers {
     const copies = proofs === undefined ? valid : provenCopies(topology, stripe, valid, proofs)
     const here = { disk, node: node.id, zone: node.record.zone, machine: node.machine }
     // Repair cannot put the member on a disk that lists it as `deleting`, and may have no other choice.
-    const isTarget = topology.eligible(disk) && isOpenTo(stayingOf(topology, valid), positionOf(stripe, chunk), here)
-    if (isTarget && hasNoTarget(chunk)) return stripeHealth(stripe.k, copies).spare >= 0
+    const isTarget =
+      topology.eligible(disk) && isOpenTo(stayingOf(topology, valid), positionOf(stripe, chunk), here, stripe.unit)
+    if (isTarget && hasNoTarget(chunk) && !this.#isTooFull(stripe, valid, here))
+      return stripeHealth(stripe.k, copies, stripe.unit).spare >= 0
     const mayLoseZone = isTarget || topology.isDraining(disk)
     return canDropExtra(topology, stripe, copies, { chunk, disk, mayLoseZone })
+  }
+
+  /** True if repair might not use the disk even after the delete (../repair/stripes/targets.ts). */
+  #isTooFull(stripe: Stripe, valid: StripeCopies, here: MemberCopy): boolean {
+    const { topology } = this.#parts
+    return crowdsHost(topology, stripe, valid)(here) && !takesTemporary(topology, here.disk)
   }
 
   #copiesOf(stripe: Stripe): StripeCopies {
@@ -135,7 +145,7 @@ export class PendingMembers {
   }
 }
 
-/** True when the member would have the node to itself, because no other member needs its replica there. */
-function isOpenTo(copies: StripeCopies, position: number, here: MemberCopy): boolean {
-  return distinctOf(copies.with(position, [here])) > distinctOf(copies.with(position, []))
+/** True when the member would have the node or disk to itself, because no other member needs its replica there. */
+function isOpenTo(copies: StripeCopies, position: number, here: MemberCopy, unit: MemberUnit): boolean {
+  return distinctOf(copies.with(position, [here]), unit) > distinctOf(copies.with(position, []), unit)
 }

@@ -5,7 +5,8 @@
  * replica on a node that they share.
  */
 
-import { canDropCopy, type StripeCopies, stripeHealth } from '../../../core/erasure/stripe-health.ts'
+import { hostLevelOf } from '../../../core/erasure/layout.ts'
+import { canDropCopy, distinctOf, type StripeCopies } from '../../../core/erasure/stripe-health.ts'
 import type { Stripe } from '../../../core/meta/stripes/read.ts'
 import type { StripeId } from '../../../core/meta/stripes/schema.ts'
 import type { CountedCopy } from '../../../core/repair/class.ts'
@@ -34,7 +35,7 @@ export class MemberTrims {
   /** True when the member's replica on the disk, valid or quarantined, may go. */
   allows(stripe: Stripe, chunk: ChunkId, disk: DiskNumber): boolean {
     const dropped = { position: positionOf(stripe, chunk), disk, mayLoseZone: this.#isDraining(disk) }
-    return canDropCopy(stripe.k, this.#copiesOf(stripe), dropped)
+    return canDropCopy(stripe, this.#copiesOf(stripe), dropped)
   }
 
   /** Those of a member's replicas that may go and leave the best stripe. Empty if all must stay for now. */
@@ -46,14 +47,14 @@ export class MemberTrims {
     const lasting = this.#copiesOf(stripe).map((copies) => copies.filter(({ disk }) => !this.#isDraining(disk)))
     const position = positionOf(stripe, chunk)
     const others = lasting.toSpliced(position, 1).flat()
-    const keepsNodes = ({ disk }: CountedCopy): number =>
-      stripeHealth(stripe.k, withoutCopy(lasting, position, disk)).spare
-    const sharesNode = ({ disk }: CountedCopy): number =>
-      others.filter(({ node }) => node === this.#topology.nodeOf(disk)?.id).length
+    const { unit } = stripe
+    const level = hostLevelOf(this.#topology.members.nodes, unit)
+    const keepsPlaces = ({ disk }: CountedCopy): number => distinctOf(withoutCopy(lasting, position, disk), unit)
+    const sharesPlace = (copy: CountedCopy): number => others.filter((other) => other[unit] === copy[unit]).length
     const sharesZone = (copy: CountedCopy): number => others.filter(({ zone }) => zone === copy.zone).length
     const crowdsZone = (copy: CountedCopy): number => Math.max(0, sharesZone(copy) - stripe.m + 1)
-    const sharesMachine = (copy: CountedCopy): number => others.filter(({ machine }) => machine === copy.machine).length
-    return [keepsNodes, sharesNode, crowdsZone, sharesMachine, sharesZone].reduce(highest, allowed)
+    const sharesMachine = (copy: CountedCopy): number => others.filter((other) => other[level] === copy[level]).length
+    return [keepsPlaces, sharesPlace, crowdsZone, sharesMachine, sharesZone].reduce(highest, allowed)
   }
 
   choose(stripe: Stripe, chunk: ChunkId, victim: DiskNumber): void {

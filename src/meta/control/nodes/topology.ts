@@ -29,10 +29,11 @@ import {
   comesBack,
   type DiskView,
   diskView,
-  isUnavailable,
+  hasHeadroom,
   isHealthy,
   isLeaving,
   isSuspect,
+  isUnavailable,
   locationOfNode,
   type NodeView,
   shownReplicaState,
@@ -206,6 +207,7 @@ export class Topology {
     for (const usage of disks) {
       const disk = this.disks.get(usage.number)
       if (disk === undefined) continue
+      const hadHeadroom = hasHeadroom(disk)
       disk.capacityBytes = usage.capacityBytes
       disk.usedBytes = usage.usedBytes
       if (usage.freeForNewBytes > disk.freeForNewBytes || usage.liveBytes < disk.liveBytes) disk.refusedUntilMs = 0
@@ -213,6 +215,7 @@ export class Topology {
       disk.compactableBytes = usage.compactableBytes
       disk.chunks = usage.chunks
       disk.liveBytes = usage.liveBytes
+      if (!hadHeadroom && hasHeadroom(disk)) this.#events.diskQualityChanged(false)
       this.filesystems.set(disk, usage.filesystem)
       disk.path = usage.path || disk.path
       disk.serial = usage.drive.serial || disk.serial
@@ -317,6 +320,10 @@ export class Topology {
   /** The `members` that are not down. */
   get live(): FailureDomains {
     return (this.#live ??= new FailureDomains(this.#locate((disk, node) => disk.record.live && !isLeaving(disk, node))))
+  }
+
+  get clusterVersion(): number {
+    return this.#context.version
   }
 
   get replicaLimit(): number {

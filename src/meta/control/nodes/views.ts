@@ -195,3 +195,8 @@ export function isWritable(disk: DiskView, node: NodeView | undefined): boolean 
   if (disk.record.drain !== undefined) return false
   return disk.heard && !disk.absent && !disk.unlisted && (disk.record.state === 'ok' || disk.record.state === 'suspect')
 }
+
+/** True while data takes less than 80 % of the space that the disk has for it. Optional copies of stripes stop there. */
+export function hasHeadroom({ freeForNewBytes, liveBytes }: DiskView): boolean {
+  return freeForNewBytes > liveBytes / 4
+}

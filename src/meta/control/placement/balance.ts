@@ -7,9 +7,10 @@
  * recomputed on every pass, so that a stuck round can use a new node.
  *
  * Invariants: at most `marksMax` chunks move at once; none while any is under-replicated; no move worsens the spread.
- * Only one member of a stripe moves at a time, and never to a node that holds another.
+ * Only one member of a stripe moves at a time, and never to the node or disk that another one needs.
  */
 
+import { hostLevelOf } from '../../../core/erasure/layout.ts'
 import { stripeHealth } from '../../../core/erasure/stripe-health.ts'
 import { isReferenced } from '../../../core/meta/replicas/chunks.ts'
 import type { ReplicaRecord } from '../../../core/meta/schema/records.ts'
@@ -216,9 +217,10 @@ export class Balance {
   #mayMove(chunk: ChunkId, stripe: Stripe): boolean {
     if (stripe.record.isUnsealing || stripe.members.some(({ id }) => this.#marks.has(id))) return false
     const copies = validCopiesOf(this.#topology, stripe)
-    if (!stripeHealth(stripe.k, copies).isWhole) return false
+    if (!stripeHealth(stripe.k, copies, stripe.unit).isWhole) return false
     const position = stripe.members.findIndex(({ id }) => id === chunk)
-    return this.#targets.some((target) => canMoveTo(stripe.m, copies, position, target))
+    const level = hostLevelOf(this.#topology.members.nodes, stripe.unit)
+    return this.#targets.some((target) => canMoveTo(level, stripe, copies, position, target))
   }
 
   /** Marks up to `bytes` of healthy chunks, from the disk's cursor on. Returns false when no more can move. */

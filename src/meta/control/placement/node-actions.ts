@@ -7,6 +7,7 @@
  * for a stripe. A member of a stripe with m parity chunks counts like a chunk with m + 1 replicas.
  */
 
+import { fitsIn } from '../../../core/erasure/layout.ts'
 import { Mutex } from '../../../base/async/mutex.ts'
 import { stripeHealth } from '../../../core/erasure/stripe-health.ts'
 import type { DiskChunkRecord } from '../../../core/meta/schema/records.ts'
@@ -21,7 +22,7 @@ import { discardedOf } from '../repair/discarded.ts'
 import { validCopiesOf } from '../repair/stripes/spread.ts'
 import type { GarbageUsage } from '../space/usage.ts'
 import { DrainCapacity } from './drain-capacity.ts'
-import { erasureRefusedWithout } from './stripe-room.ts'
+import { erasureRefusedWithout, memberFloor } from './stripe-room.ts'
 import { type Floors, refusedWithout } from './write-capacity.ts'
 import type { Proposal, LeaderContext } from '../runtime/leader-context.ts'
 import type { Topology } from '../nodes/topology.ts'
@@ -109,6 +110,8 @@ interface ImpactInputs {
   readonly disks: readonly DiskNumber[]
   /** Their replicas are copied elsewhere first. */
   readonly drains: boolean
+  /** They are expected back. */
+  readonly returns: boolean
   /** The disks of other nodes that accept replicas, and their domains. */
   readonly targets: readonly DiskLocation[]
   readonly open: Readonly<Record<Level, ReadonlySet<string>>>
@@ -133,7 +136,16 @@ async function impactOf(
   // The other disks of its node can take the replicas of one disk.
   for (const node of only === 0 ? [] : nodes)
     takers.push({ ...node, record: { ...node.record, disks: node.record.disks.filter((disk) => disk !== only) } })
-  const inputs = { topology, modes, floors, disks, drains: action === 'drain', ...roomBeside(topology, modes, disks) }
+  const returns = action === 'maintenance' || action === 'show'
+  const inputs = {
+    topology,
+    modes,
+    floors,
+    disks,
+    returns,
+    drains: action === 'drain',
+    ...roomBeside(topology, modes, disks),
+  }
   const leaving = [...topology.nodes.values()].filter(
     (other) => !nodes.includes(other) && other.health !== 'down' && modes.get(other.id) === 'draining',
   )
@@ -293,6 +305,7 @@ function impactOnMember(
   const {
     k,
     m,
+    unit,
     members,
     record: { isUnsealing },
   } = stripe
@@ -308,14 +321,13 @@ function impactOnMember(
   const goes = (copy: { readonly disk: DiskNumber }): boolean => disks.includes(copy.disk)
   const isAway = (node: NodeId): boolean => modes.get(node) === 'maintenance' || modes.get(node) === 'decommissioned'
   const now = valid.map((copies) => copies.filter((copy) => goes(copy) || !isAway(copy.node)))
-  const after = stripeHealth(
-    k,
-    now.map((copies) => copies.filter((copy) => !goes(copy))),
-  )
+  const rest = now.map((copies) => copies.filter((copy) => !goes(copy)))
+  const after = stripeHealth(k, rest, unit)
   const left = after.isDecodable ? Math.max(1, after.spare + 1) : 0
   const counts: Count[] = isGone(topology, disk) ? ['members'] : ['chunks', 'members']
   if (left < 2) counts.push(left === 0 ? 'lost' : 'lastCopy')
-  const floor = Math.max(majority(m + 1), Math.min(floors.minCopies, stripeHealth(k, now).spare + 1))
+  const least = inputs.returns ? memberFloor(topology, stripe, rest, disks) : majority(m + 1)
+  const floor = Math.max(least, Math.min(floors.minCopies, stripeHealth(k, now, unit).spare + 1))
   if (left < floor) counts.push('belowFloor')
   const rank = left <= m ? left : undefined
   if (isUnsealing) {
@@ -324,7 +336,10 @@ function impactOnMember(
     return { moves: false, wanted: 0, keepers: [], ...replicated, chunk, counts, rank }
   }
   const kept = valid.map((copies) => copies.filter((copy) => !goes(copy) && modes.get(copy.node) !== 'draining'))
-  const isStuck = placesFor(inputs, kept.flat(), 'node') < k + m
+  const places =
+    unit === 'node' ? placesFor(inputs, kept.flat(), unit) : spanOf([...kept.flat(), ...inputs.targets], unit)
+  const isStuck = places < k + m
+  if (drains && !isStuck && unit === 'disk' && !fitsIn(inputs.remaining.nodes, stripe)) counts.push('lessSpread')
   if (isStuck) counts.push('stuck')
   const keepers = kept.flat()
   const moves = drains && !isStuck && kept[position]?.length === 0

@@ -4,7 +4,7 @@
  * Sizes come from status/last-copy-bytes.ts. Unmeasured chunks count at the mean size: scan entries have no length.
  */
 
-import { type DiskLocation, groupedBy, replicasThatFit } from '../../../core/placement/spread.ts'
+import { type DiskLocation, groupedBy, replicasThatFit, spanOf } from '../../../core/placement/spread.ts'
 import type { AppliedRecord } from '../../../core/meta/schema/records.ts'
 import { budgetRules } from '../../../core/repair/budget.ts'
 import type { GroupView } from '../../../core/repair/group.ts'
@@ -110,7 +110,7 @@ function canFullyReplicate(
   takers: ReadonlyMap<NodeId, DiskLocation[]>,
   { wanted, replicas, stripe }: ChunkFacts,
 ): boolean {
-  if (stripe?.isUnsealing === false) return takers.size >= stripe.k + stripe.m
+  if (stripe?.isUnsealing === false) return spanOf([...takers.values()].flat(), stripe.unit) >= stripe.k + stripe.m
   if (takers.size >= wanted) return true
   const disks = [topology.counted(replicas), ...takers.values()].flat()
   return replicasThatFit(disks, topology.members.perNodeMax(wanted)) >= wanted

@@ -1,5 +1,6 @@
 /** The inputs to repair decisions about a chunk. */
 
+import type { MemberUnit, PlacedScheme } from '../../../model/erasure/scheme.ts'
 import type { ChunkRecord, ReplicaRecord } from '../../../core/meta/schema/records.ts'
 import { readStripe, type Stripe } from '../../../core/meta/stripes/read.ts'
 import type { ChunkId, DiskNumber, ZoneId } from '../../../model/ids.ts'
@@ -15,9 +16,7 @@ export interface ChunkFacts {
 }
 
 /** A stripe as one of its members sees it. */
-export interface StripeFacts {
-  readonly k: number
-  readonly m: number
+export interface StripeFacts extends PlacedScheme {
   readonly isParity: boolean
   readonly isUnsealing: boolean
   /** The replicas of each member, in stripe order. A summary lists only those that are not `settled`. */
@@ -28,17 +27,19 @@ export interface StripeFacts {
   readonly summary?: StripeSummary
 }
 
-/** Why a member has to move: it shares its node with another member, or its machine or zone with too many. */
-export type Crowding = 'node' | 'machine' | 'zone'
+/** Why a member has to move: it shares its node or disk with another member, or its machine or zone with too many. */
+export type Crowding = MemberUnit | 'machine' | 'zone'
 
 export interface StripeSummary {
-  /** The zones of the other members that have one valid replica, on a node of their own. */
+  /** The zones of the other members that have one valid replica, on a node or disk of their own. */
   readonly settled: readonly ZoneId[]
   /** Their machines, in an unrelated order. */
   readonly machines: readonly string[]
+  /** Their nodes, likewise. */
+  readonly nodes: readonly string[]
   readonly crowding: Crowding | undefined
-  /** The nodes of the settled members. Undefined in a cluster so large that few stripes would share them. */
-  readonly nodes: string | undefined
+  /** The nodes or disks of the settled members. Undefined in a cluster so large that few stripes would share them. */
+  readonly places: string | undefined
 }
 
 /** The facts of a chunk with this record. For a member, it reads the stripe from the applied state. */
@@ -66,7 +67,7 @@ export interface MemberFacts extends ChunkFacts {
   readonly stripe: StripeFacts
 }
 
-function stripeFactsOf({ k, m, record, members }: Stripe, position: number): StripeFacts {
+function stripeFactsOf({ k, m, unit, record, members }: Stripe, position: number): StripeFacts {
   const replicas = members.map(({ chunk }) => chunk?.replicas ?? [])
-  return { k, m, isParity: position >= k, isUnsealing: record.isUnsealing, members: replicas, position }
+  return { k, m, unit, isParity: position >= k, isUnsealing: record.isUnsealing, members: replicas, position }
 }

@@ -5,6 +5,8 @@
  * Members of stripes have their own rules (stripes/member-planner.ts).
  */
 
+import { hasNoRoom } from './stripes/targets.ts'
+import { outageOf } from './stripes/waiting.ts'
 import {
   addedOverlap,
   bestSpread,
@@ -19,7 +21,7 @@ import type { PlanAnswer, RepairItem } from '../../../core/repair/queue.ts'
 import type { SlotView } from '../../../core/repair/slots.ts'
 import type { ChunkId, DiskNumber, NodeId } from '../../../model/ids.ts'
 import type { ParkReason, RepairClass } from '../../../model/states.ts'
-import type { ChunkFacts } from './chunk-facts.ts'
+import type { ChunkFacts, StripeFacts } from './chunk-facts.ts'
 import type { RepairBudget } from './budget.ts'
 import { type Plan, type PlannerParts, replacedDisk } from './plan.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
@@ -136,7 +138,21 @@ export class Planner {
       // Rounded, so that clock jitter does not split up the chunks that wait for the same node.
       readyMs = Math.max(readyMs, coarse(this.#context.fromWallMs(expected.untilMs)) + ageMs)
     }
+    if (facts.stripe !== undefined && counted.length === 0)
+      readyMs = Math.max(readyMs, this.#afterOutageMs(facts.stripe))
     return need === 'last-copy' ? readyMs : this.#duringChecks(facts, counted, readyMs)
+  }
+
+  #afterOutageMs(stripe: StripeFacts): number {
+    const outage = outageOf(this.#context, this.#parts.topology, stripe)
+    if (outage === undefined) return Number.NEGATIVE_INFINITY
+    const nowMs = coarse(this.#context.nowMs())
+    if (outage.node === undefined) return (Math.floor(nowMs / recheckMs) + 1) * recheckMs
+    const { disks, mode, maintenanceUntilMs } = outage.node.record
+    const readyMs = this.#downSinceMs(disks[0] ?? 0, nowMs) + outage.waitMs
+    return mode === 'maintenance'
+      ? Math.max(readyMs, coarse(this.#context.fromWallMs(maintenanceUntilMs)) + ageMs)
+      : readyMs
   }
 
   /** Adjusts the start for a chunk that lacks a replica besides those that are being checked. */
@@ -209,7 +225,7 @@ export class Planner {
     const answer = this.#members.plan(member, { slots, urgent, attempts: item.attempts })
     if (answer.kind === 'start') this.#spent = undefined
     if (answer.kind === 'start' || passing.includes(answer.reason)) return answer
-    const hasSameNodes = item.facts.stripe?.summary?.nodes !== undefined || topology.placement.openZones === 0
+    const hasSameNodes = item.facts.stripe?.summary?.places !== undefined || hasNoRoom(topology, member.stripe)
     // A running copy of another member may have taken the last free node. Its end has this member checked again.
     const isInTheWay = member.stripe.members.some(({ id }) => this.#history.targetOf(id) !== undefined)
     return { ...answer, alone: answer.reason === 'being-deleted' || isInTheWay || !hasSameNodes }

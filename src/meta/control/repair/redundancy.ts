@@ -50,7 +50,7 @@ function needDuringChecks(topology: Topology, facts: ChunkFacts, { need, counted
   const ofMembers = stripe.members.map((own) => checkingOf(topology, own))
   if (ofMembers.every((own) => own.length === 0)) return need
   const copies = copiesOf(topology, stripe).map((own, i) => [...own, ...(ofMembers[i] ?? [])])
-  return riskOf(topology, stripeHealth(stripe.k, copies))
+  return riskOf(topology, stripeHealth(stripe.k, copies, stripe.unit))
 }
 
 function byValidReplicas(topology: Topology, facts: ChunkFacts): Redundancy {
@@ -68,7 +68,7 @@ function byValidReplicas(topology: Topology, facts: ChunkFacts): Redundancy {
 
 /** The health of a member's stripe, by its valid replicas. */
 export function healthOf(topology: Topology, stripe: StripeFacts): StripeHealth {
-  return stripeHealth(stripe.k, copiesOf(topology, stripe))
+  return stripeHealth(stripe.k, copiesOf(topology, stripe), stripe.unit)
 }
 
 /** True when k members have a valid replica or one that is pending deletion, or pass `alsoCounts`. */

@@ -170,11 +170,12 @@ export class Repair {
   get missed(): number {
     if (this.copiesShort) return this.short
     const nodes = [...this.#parts.topology.nodes.values()].filter(({ record }) => record.mode !== 'decommissioned')
+    const places = { node: nodes.length, disk: this.#parts.topology.members.count.disk }
     const asBefore = this.queue.countParked(
       (reason, { class: need, facts }) =>
-        noTargetReasons.includes(reason) && underReplicatedClasses.includes(need) && this.#hasAll(facts, nodes.length),
+        noTargetReasons.includes(reason) && underReplicatedClasses.includes(need) && this.#hasAll(facts, places),
     )
-    return this.short - asBefore + (this.members.exist ? countSharing(this.queue, nodes.length) : 0)
+    return this.short - asBefore + (this.members.exist ? countSharing(this.queue, places) : 0)
   }
 
   /** True when the chunk needs a replica and no node can take it. */
@@ -191,12 +192,12 @@ export class Repair {
   }
 
   /** True when every listed replica is valid, or every disk has one. For a member: when every node has a member. */
-  #hasAll({ replicas, stripe }: ChunkFacts, nodes: number): boolean {
-    if (stripe?.isUnsealing === false) return nodes < stripe.k + stripe.m
+  #hasAll({ replicas, stripe }: ChunkFacts, places: { node: number; disk: number }): boolean {
+    if (stripe?.isUnsealing === false) return places[stripe.unit] < stripe.k + stripe.m
     const counted = new Set(this.#parts.topology.counted(replicas).map(({ disk }) => disk))
     if (counted.size === 0) return false
     return (
-      counted.size >= Math.max(nodes, this.#parts.topology.members.count.disk) ||
+      counted.size >= Math.max(places.node, places.disk) ||
       replicas.every(({ disk, state }) => state === 'deleting' || counted.has(disk))
     )
   }

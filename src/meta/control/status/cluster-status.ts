@@ -192,16 +192,17 @@ function summaryOf(verdict: string, counts: Counts, codes: readonly HealthFindin
   if (counts.lost > 0) parts.push(`${lostChunks(counts.lost)} with no available replica`)
   parts.push(...spreadPhrases(counts.exposed))
   // Lost chunks are not counted as under-replicated, here or in fsck and the repair status.
-  const { missing, sharing, withoutSpare, withoutNode } = counts.stripes
+  const { missing, sharing, withoutSpare, withoutNode, unit } = counts.stripes
   const short = counts.short - counts.lost - missing - sharing - counts.exposed.complete
   const lastCopy = counts.lastCopy - withoutSpare
   if (short > 0 && lastCopy === short) parts.push(`${plural(short, 'chunk')} with one replica left`)
   else if (short > 0) parts.push(`${plural(short, 'chunk')} under-replicated`)
   if (lastCopy > 0 && lastCopy < short) parts.push(`${lastCopy} of them with one replica left`)
   if (missing > 0) parts.push(`${plural(missing, 'stripe member')} to rebuild`)
-  if (sharing > 0) parts.push(`${plural(sharing, 'stripe member')} on a node with another member`)
+  if (sharing > 0) parts.push(`${plural(sharing, 'stripe member')} on a ${unit} with another member`)
   if (withoutSpare > 0) parts.push(`${withoutSpare} of them in stripes with no spare member`)
-  if (missing + sharing > 0 && withoutNode > 0) parts.push('another storage node is needed')
+  if (missing + sharing > 0 && withoutNode > 0)
+    parts.push(unit === 'node' ? 'another storage node is needed' : 'too few disks are in service')
   if (parts.length === 0)
     parts.push(
       ...codes
@@ -236,7 +237,7 @@ function chunkCodes(repair: Repair, { lost, lastCopy, atRisk, degraded, exposed,
     const stuck = repair.stuck(classes)
     return stuck === 0 ? '' : `; no node can take another replica for ${stuck} of them: add a node or bring one back`
   }
-  const inStripes = stripes.sharing > 0 ? 'missing or sharing a node in stripes' : 'missing from stripes'
+  const inStripes = stripes.sharing > 0 ? `missing or sharing a ${stripes.unit} in stripes` : 'missing from stripes'
   if (lost > 0) {
     const summary = `${lostChunks(lost)} with no available replica: ${lostAdvice(lost, repair.lost.ruined)}`
     codes.push({ code: 'CHUNKS_LOST', severity: 'critical', summary })

@@ -3,10 +3,17 @@
  * spread worse than the live disks allow, so the topology gives the figures for all others.
  */
 
-import { failuresSurvived, fitsIn, layoutIn, machinesSurvived, sizesOf } from '../../../core/erasure/layout.ts'
+import {
+  failuresSurvived,
+  fitsIn,
+  layoutIn,
+  machinesSurvived,
+  placesOf,
+  sizesOf,
+} from '../../../core/erasure/layout.ts'
 import { stripeHealth, stripeSurvives } from '../../../core/erasure/stripe-health.ts'
 import { type DomainLevel, type FailureDomains, spanOf } from '../../../core/placement/spread.ts'
-import type { Scheme } from '../../../model/erasure/scheme.ts'
+import type { PlacedScheme } from '../../../model/erasure/scheme.ts'
 import type { Topology } from '../nodes/topology.ts'
 import type { ChunkFacts } from '../repair/chunk-facts.ts'
 import type { Repair } from '../repair/repair.ts'
@@ -35,8 +42,8 @@ function ofQueued(topology: Topology, { replicas, stripe }: ChunkFacts): Toleran
     return (level) => spanOf(counted, level) - 1
   }
   const copies = copiesOf(topology, stripe)
-  const { spare } = stripeHealth(stripe.k, copies)
-  return (level) => (level === 'disk' || level === 'node' ? spare : stripeSurvives(stripe.k, copies, level))
+  const { spare } = stripeHealth(stripe.k, copies, stripe.unit)
+  return (level) => (level === 'disk' || level === stripe.unit ? spare : stripeSurvives(stripe.k, copies, level))
 }
 
 function ofReplicas({ count, isNested }: FailureDomains, wanted: number): Tolerance {
@@ -45,14 +52,14 @@ function ofReplicas({ count, isNested }: FailureDomains, wanted: number): Tolera
   return (level) => Math.min(wanted, level === 'machine' ? machines : count[level]) - 1
 }
 
-function ofScheme({ nodes, count, isNested }: FailureDomains, scheme: Scheme): Tolerance {
-  const { k, m } = scheme
+function ofScheme({ nodes, count, isNested }: FailureDomains, scheme: PlacedScheme): Tolerance {
+  const { k, m, unit } = scheme
   return (level) => {
-    if (level === 'disk' || level === 'node') return m
+    if (level === 'disk' || level === unit) return m
     if (count[level] * m < k + m) return 0
-    if (level === 'machine' && isNested && fitsIn(nodes, scheme)) return machinesSurvived(layoutIn(nodes, scheme), m)
+    if (level !== 'zone' && isNested && fitsIn(nodes, scheme)) return machinesSurvived(layoutIn(nodes, scheme), m)
     // A stripe with more than m members in one domain is queued.
-    const most = sizesOf(nodes, level).map((size) => Math.min(size, m))
+    const most = sizesOf(placesOf(nodes, unit, 'machine'), level).map((size) => Math.min(size, m))
     return failuresSurvived(most, m)
   }
 }

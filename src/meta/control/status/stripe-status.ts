@@ -1,5 +1,9 @@
 /** What the repair queue says about stripes. A missing member is queued like a chunk, but is described in its own words. */
 
+import { comesBack, type DiskView, locationOfNode } from '../nodes/views.ts'
+import type { NodeDisks } from '../../../core/placement/spread.ts'
+import { fitsIn } from '../../../core/erasure/layout.ts'
+import type { MemberUnit } from '../../../model/erasure/scheme.ts'
 import type { HealthFinding } from '../../../model/health-codes.ts'
 import type { RepairClass } from '../../../model/states.ts'
 import type { Topology } from '../nodes/topology.ts'
@@ -19,6 +23,8 @@ export interface StripeCounts {
   readonly withoutNode: number
   /** The most members of such a stripe. */
   readonly nodesNeeded: number
+  /** `disk` if the figures about nodes mean disks, because some of the stripes use several disks of a node. */
+  readonly unit: MemberUnit
 }
 
 /** Reads every group of the repair queue. */
@@ -30,6 +36,7 @@ export function countStripes(topology: Topology, { queue }: Pick<Repair, 'queue'
     sharingWithoutSpare: 0,
     withoutNode: 0,
     nodesNeeded: 0,
+    unit: 'node' as MemberUnit,
   }
   const nodes = nodesInService(topology)
   const add = (need: RepairClass, { stripe, replicas }: ChunkFacts, size: number): void => {
@@ -39,10 +46,12 @@ export function countStripes(topology: Topology, { queue }: Pick<Repair, 'queue'
     if (isMissing && need === 'last-copy') counts.withoutSpare += size
     const { spare } = healthOf(topology, stripe)
     // Only one member of a stripe is queued to move at a time, so it stands for the others.
-    const sharing = need === 'misplaced' && stripe.summary?.crowding === 'node' ? (stripe.m - spare) * size : 0
+    const sharing = need === 'misplaced' && stripe.summary?.crowding === stripe.unit ? (stripe.m - spare) * size : 0
     counts.sharing += sharing
     if (spare <= 0) counts.sharingWithoutSpare += sharing
-    if (stripe.isUnsealing || nodes >= stripe.k + stripe.m || !(isMissing || stripe.summary?.crowding === 'node'))
+    if (!isMissing && stripe.summary?.crowding !== stripe.unit) return
+    if (stripe.unit === 'disk') counts.unit = 'disk'
+    if (stripe.isUnsealing || (stripe.unit === 'node' ? nodes.length >= stripe.k + stripe.m : fitsIn(nodes, stripe)))
       return
     counts.withoutNode += size
     counts.nodesNeeded = Math.max(counts.nodesNeeded, stripe.k + stripe.m)
@@ -53,15 +62,21 @@ export function countStripes(topology: Topology, { queue }: Pick<Repair, 'queue'
 }
 
 /** A node in maintenance counts, because it is expected back. */
-function nodesInService({ nodes, disks }: Topology): number {
-  return [...nodes.values()].filter(({ health, record }) => {
-    if (record.mode !== 'active') return record.mode === 'maintenance'
-    return health !== 'down' && record.disks.some((disk) => disks.get(disk)?.record.live === true)
-  }).length
+function nodesInService({ nodes, disks }: Topology): NodeDisks[] {
+  return [...nodes.values()].flatMap((node) => {
+    const { mode } = node.record
+    const serves = (disk: DiskView): boolean =>
+      mode === 'maintenance' ? comesBack(disk) : mode === 'active' && node.health !== 'down' && disk.record.live
+    const { length } = node.record.disks.flatMap((disk) => disks.get(disk) ?? []).filter(serves)
+    return length === 0 ? [] : [{ ...locationOfNode(node), disks: length }]
+  })
 }
 
-export function stripeCodes(topology: Topology, { withoutNode, nodesNeeded }: StripeCounts): HealthFinding[] {
+export function stripeCodes(topology: Topology, { withoutNode, nodesNeeded, unit }: StripeCounts): HealthFinding[] {
   if (withoutNode === 0) return []
-  const summary = `erasure-coded stripes need ${nodesNeeded} storage nodes, but only ${nodesInService(topology)} are in service: add a node or bring one back`
+  const summary =
+    unit === 'node'
+      ? `erasure-coded stripes need ${nodesNeeded} storage nodes, but only ${nodesInService(topology).length} are in service: add a node or bring one back`
+      : `erasure-coded stripes need ${nodesNeeded} disks, spread over the machines, and too few are in service: start any machine that is down, and replace the disks or machines that are lost ("holdfast disk ls")`
   return [{ code: 'STRIPES_NEED_NODE', severity: 'warning', summary }]
 }

@@ -10,6 +10,7 @@ import { crowdingOf } from '../repair/stripes/spread.ts'
 
 const crowdingTexts = {
   node: 'shares its node with another member',
+  disk: 'shares its disk with another member',
   machine: 'its machine has too many members',
   zone: 'its zone has too many members',
 } as const

@@ -10,9 +10,10 @@ import { readStripe, type Stripe } from '../../../core/meta/stripes/read.ts'
 import {
   erasureKeys,
   memberIds,
+  schemeOf,
   type StripeId,
-  type StripeRecord,
   stripeRecord,
+  type StripeRecord,
 } from '../../../core/meta/stripes/schema.ts'
 import type { ChunkId, DiskNumber } from '../../../model/ids.ts'
 import type { holdfast } from '../../../wire/messages.ts'
@@ -59,7 +60,7 @@ async function withMembers(
   let at = 0
   return listed.map(({ id, record }) => {
     const members = memberIds(record).map((member) => ({ id: member, chunk: chunks[at++] }))
-    return { id, record, k: record.data.length, m: record.parity.length, members }
+    return { id, record, ...schemeOf(record), members }
   })
 }
 
@@ -128,12 +129,12 @@ export class PageStripes {
     }
   }
 
-  /** True if an earlier member depends on the same node, so that the two count as one. */
+  /** True if an earlier member depends on the same node, or disk if they may share a node, so that the two count as one. */
   sharesNode(listed: ListedChunk): boolean {
-    const members = this.of(listed)?.members ?? []
+    const { members = [], unit = 'node' } = this.of(listed) ?? {}
     const nodes = members.map(({ chunk }) => {
       const [only, other] = this.#topology.counted(chunk?.replicas ?? [])
-      return only === undefined || other !== undefined ? undefined : this.#topology.nodeOf(only.disk)?.id
+      return only === undefined || other !== undefined ? undefined : only[unit]
     })
     const position = members.findIndex(({ id }) => id === listed.chunk)
     return nodes[position] !== undefined && nodes.indexOf(nodes[position]) < position

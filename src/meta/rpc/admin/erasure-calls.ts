@@ -1,14 +1,23 @@
 /** Admin calls for erasure coding: a bucket's policy, and the progress of conversion. */
 
+import { diskName } from '../../../model/disks/name.ts'
+import { placedScheme } from '../../../core/erasure/layout.ts'
 import { toleranceOf, whyUnfit } from '../../../core/erasure/tolerance.ts'
 import { type BucketErasureRecord, bucketErasureRecord, erasureKeys } from '../../../core/meta/stripes/schema.ts'
-import { erasureVersion, formatScheme, parseScheme, type Scheme, skipReasons } from '../../../model/erasure/scheme.ts'
+import {
+  erasureVersion,
+  formatScheme,
+  parseScheme,
+  type PlacedScheme,
+  type Scheme,
+  skipReasons,
+} from '../../../model/erasure/scheme.ts'
 import { StoreError } from '../../../model/errors.ts'
 import { checkBucketOrVolumes, volumesBucket } from '../../../model/names.ts'
 import { safeCounter } from '../../../wire/checks.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import type { Leadership } from '../../control/leadership.ts'
-import { locationOfNode, type NodeView } from '../../control/nodes/views.ts'
+import { comesBack, type NodeView } from '../../control/nodes/views.ts'
 import type { Caller } from '../callers.ts'
 import { bucketNotFound } from '../data/suggest.ts'
 import type { HandlerDeps, MetaCalls, Ticket } from '../deps.ts'
@@ -82,6 +91,28 @@ function awayWarnings(nodes: readonly NodeView[]): string[] {
   return [`${who} down or in maintenance: the scheme counts on ${them}, and conversion may wait for ${them}`]
 }
 
+/** What limits stripes that use several disks of a node. */
+function diskWarnings({ topology }: Leadership, { k, m, unit }: PlacedScheme): string[] {
+  if (unit === 'node') return []
+  const disks = [...topology.disks.values()].filter(
+    ({ number, record }) => !record.removed && !topology.isDraining(number),
+  )
+  const shared = disks.find((disk) =>
+    topology.filesystems.groupOf(disk).some((other) => other !== disk && other.machine === disk.machine),
+  )
+  const failed = disks.find((disk) => !comesBack(disk))
+  const sizes = disks.map(({ capacityBytes }) => capacityBytes)
+  const isUneven = disks.length === k + m && Math.min(...sizes) < 0.8 * Math.max(...sizes)
+  return [
+    shared &&
+      `${diskName(shared)} shares its filesystem with another disk: the failure of that drive counts as several disks`,
+    failed &&
+      `${diskName(failed)} is out of service: the scheme counts on it, and conversion may wait until it is replaced`,
+    isUneven &&
+      'the disks differ in size, but each takes an equal part of every full stripe: conversion stops when the smallest is full',
+  ].filter((warning) => typeof warning === 'string')
+}
+
 /** The tolerance in the reply does not apply to stripes of an earlier scheme. */
 function schemeWarnings(before: BucketErasureRecord | undefined, { k, m }: Scheme): string[] {
   if (before === undefined || before.codedBytes === 0) return []
@@ -106,16 +137,18 @@ async function setErasure(
   const leader = await currentLeader(deps, caller)
   const before = (await findBucket(deps, bucket, true))?.record
   const nodes = nodesInService(leader)
-  const locations = nodes.map(locationOfNode)
-  const why = whyUnfit(scheme, locations, leader.context.config.placement.scatterWidth)
+  const locations = leader.topology.members.nodes
+  const { config, version } = leader.context
+  const placed = placedScheme(locations, scheme, version)
+  const why = whyUnfit(scheme, locations, config.placement.scatterWidth, version)
   if (why !== undefined) {
     const message = `erasure scheme ${formatScheme(scheme)} does not fit this cluster: ${why}`
     throw new StoreError('CONDITION_FAILED', message, { outcome: 'definite' })
   }
   await proposeTo(deps, { kind: 'setErasure', nowMs: deps.env.clock.wallMs(), bucket, policy }, ticket, caller)
   return {
-    tolerance: toleranceOf(scheme, locations),
-    warnings: [...awayWarnings(nodes), ...schemeWarnings(before, scheme)],
+    tolerance: toleranceOf(placed, locations),
+    warnings: [...awayWarnings(nodes), ...schemeWarnings(before, scheme), ...diskWarnings(leader, placed)],
   }
 }
 

@@ -214,6 +214,7 @@ function toStripe(disks: DiskLookup, { id, record, k, members }: Stripe): holdfa
     members: refs,
     disks: disks.diskAddresses([...named].sort((a, b) => a - b)),
     unsealing: record.isUnsealing,
+    byDisk: record.byDisk === true,
     ruined: members.flatMap(({ chunk }, position) => (mayReturn(chunk?.replicas ?? [], disks) ? [] : [position])),
   }
 }

@@ -3,7 +3,8 @@
  * queue and has no replica on the new machine, so nothing else would find it.
  */
 
-import { type FailureDomains, overlapOf } from '../../../../core/placement/spread.ts'
+import { erasureLimits } from '../../../../model/erasure/scheme.ts'
+import { type FailureDomains, type NodeDisks, overlapOf } from '../../../../core/placement/spread.ts'
 import { limits } from '../../../../model/limits.ts'
 import type { Topology } from '../../nodes/topology.ts'
 
@@ -25,10 +26,19 @@ export class DomainWatch {
     const known = new Set(before.live.nodes.map(({ node }) => node))
     const hasJoined = live.nodes.some(({ node }) => !known.has(node))
     if (hasJoined && !live.isNested) return true
+    if (hasStripes && members.count.node > 1 && gainsPlace(before.members, members)) return true
     // Each member needs a node, so any node can decide how evenly a stripe fits on the machines.
     const { machine, node } = members.count
     return hasStripes && machine > 1 && node > machine && (hasJoined || node !== before.members.count.node)
   }
+}
+
+/** True if a node with few disks got one, or a node joined those with several. Stripes across disks may spread further. */
+function gainsPlace(before: FailureDomains, after: FailureDomains): boolean {
+  const known = new Map(before.nodes.map(({ node, disks }) => [node, disks]))
+  const gains = ({ node, disks }: NodeDisks): boolean =>
+    (known.get(node) ?? 0) < Math.min(disks, erasureLimits.parityMax)
+  return after.count.disk > after.count.node && after.nodes.some(gains)
 }
 
 function hasMoved(before: FailureDomains, after: FailureDomains): boolean {

@@ -38,7 +38,7 @@ export function exposureOf(
   if (stripe !== undefined) {
     const crowding = crowdingOf(topology, stripe)
     const isCrowded = crowding === 'machine' || crowding === 'zone'
-    const isMoving = isCrowded || (stripe.isUnsealing && counted.length < wanted)
+    const isMoving = isCrowded || crowding === 'disk' || (stripe.isUnsealing && counted.length < wanted)
     const singleMachine = isMoving && dependsOnMachine(topology, stripe.m, copiesOf(topology, stripe))
     return { singleZone: false, singleMachine, poorlySpread: isCrowded && !singleMachine }
   }

@@ -16,7 +16,7 @@ import type { Plan, PlannerParts } from '../plan.ts'
 import { healthOf, redundancyOf } from '../redundancy.ts'
 import { sourcesOf } from './rebuild.ts'
 import { crowdingOf } from './spread.ts'
-import { besideMember, type Candidate, candidatesFor } from './targets.ts'
+import { besideMember, type Candidate, candidatesFor, takesTemporary } from './targets.ts'
 
 export interface Member {
   readonly chunk: ChunkId
@@ -155,6 +155,7 @@ export class MemberPlanner {
     if (isMove && facts.moving !== undefined) all = all.filter(({ disk }) => takesMoved(disk))
     if (all.length === 0) return isOptional ? 'no-better-zone' : this.#lack(stripe)
     if (isMove) all = all.filter(({ disk }) => topology.disks.get(disk)?.takesMoves === true)
+    else all = all.filter(({ disk, isTemporary }) => !isTemporary || takesTemporary(topology, disk))
     if (all.length === 0) return 'no-space'
     if (!topology.hasRoom(facts.replicas))
       all = all.filter(({ disk }) => facts.replicas.some((one) => one.disk === disk))
@@ -166,15 +167,15 @@ export class MemberPlanner {
     return all.filter(({ rank }) => rank === least)
   }
 
-  /** Tells full disks from too few nodes. */
-  #lack({ members }: Stripe): ParkReason {
+  /** Tells full disks from too few nodes or disks. */
+  #lack({ members, unit }: Stripe): ParkReason {
     const { topology } = this.#parts
     const copies = members.flatMap(({ chunk }) => topology.counted(chunk?.replicas ?? []))
-    const holders = new Set(copies.map(({ disk }) => this.#node(disk)))
-    for (const { record, takesMoves } of topology.disks.values()) {
+    const holders = new Set(copies.map((copy) => copy[unit]))
+    for (const { number, record, takesMoves } of topology.disks.values()) {
       const node = topology.nodes.get(record.node)
       const isInService = record.live && record.state === 'ok' && node?.health === 'up' && node.record.mode === 'active'
-      if (isInService && !takesMoves && !holders.has(record.node)) return 'no-space'
+      if (isInService && !takesMoves && !holders.has(unit === 'node' ? record.node : number)) return 'no-space'
     }
     return 'no-target'
   }

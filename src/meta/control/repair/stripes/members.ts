@@ -3,10 +3,10 @@
 import { isReferenced } from '../../../../core/meta/replicas/chunks.ts'
 import type { DiskChunkRecord } from '../../../../core/meta/schema/records.ts'
 import { readStripe } from '../../../../core/meta/stripes/read.ts'
-import type { StripeId } from '../../../../core/meta/stripes/schema.ts'
+import { sealedSchemes, type StripeId } from '../../../../core/meta/stripes/schema.ts'
 import type { RepairQueue } from '../../../../core/repair/queue.ts'
 import type { CopyPlan } from '../../../../core/repair/slots.ts'
-import type { Scheme } from '../../../../model/erasure/scheme.ts'
+import type { MemberUnit, PlacedScheme } from '../../../../model/erasure/scheme.ts'
 import type { ChunkId, DiskNumber } from '../../../../model/ids.ts'
 import type { Topology } from '../../nodes/topology.ts'
 import type { LeaderContext } from '../../runtime/leader-context.ts'
@@ -27,10 +27,10 @@ export interface MemberParts {
   judged(chunk: ChunkId, facts: ChunkFacts, redundancy: Redundancy, sinceMs: number | undefined): void
 }
 
-/** Counts the queued members that share a node although the cluster has enough `nodes`. Visits every repair group. */
-export function countSharing(queue: RepairQueue<CopyPlan, ChunkFacts>, nodes: number): number {
+/** Counts the queued members that share a place although the cluster has enough `places`. Visits every repair group. */
+export function countSharing(queue: RepairQueue<CopyPlan, ChunkFacts>, places: Record<MemberUnit, number>): number {
   const shares = ({ stripe }: ChunkFacts): boolean =>
-    stripe?.summary?.crowding === 'node' && nodes >= stripe.k + stripe.m
+    stripe !== undefined && stripe.summary?.crowding === stripe.unit && places[stripe.unit] >= stripe.k + stripe.m
   const running = queue.runningCopies().filter(({ item }) => item.class === 'misplaced' && shares(item.facts))
   return queue.groups.reduce((sum, { facts, size }) => sum + (shares(facts) ? size : 0), running.length)
 }
@@ -47,8 +47,10 @@ export class StripeMembers {
   }
 
   /** The schemes of the sealed stripes. */
-  async schemes(): Promise<Scheme[]> {
-    return this.exist ? (await this.#context.queries.erasureBuckets()).flatMap(({ record }) => record.schemes) : []
+  async schemes(): Promise<PlacedScheme[]> {
+    return this.exist
+      ? (await this.#context.queries.erasureBuckets()).flatMap(({ record }) => sealedSchemes(record))
+      : []
   }
 
   /**

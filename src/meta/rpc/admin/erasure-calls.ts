@@ -17,7 +17,7 @@ import { checkBucketOrVolumes, volumesBucket } from '../../../model/names.ts'
 import { safeCounter } from '../../../wire/checks.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import type { Leadership } from '../../control/leadership.ts'
-import { comesBack, type NodeView } from '../../control/nodes/views.ts'
+import { comesBack, type DiskView, locationOfNode, type NodeView } from '../../control/nodes/views.ts'
 import type { Caller } from '../callers.ts'
 import { bucketNotFound } from '../data/suggest.ts'
 import type { HandlerDeps, MetaCalls, Ticket } from '../deps.ts'
@@ -73,9 +73,13 @@ async function findBucket(deps: HandlerDeps, name: string, suggests: boolean): P
   return record && { bucket, record }
 }
 
+/** Those that are not leaving. One that has failed is expected to be replaced. */
+function disksInService({ topology }: Leadership): DiskView[] {
+  return [...topology.disks.values()].filter(({ record }) => !record.removed && record.drain === undefined)
+}
+
 /** The nodes that have a disk and are not leaving. One that is down or in maintenance is expected back. */
-function nodesInService({ topology }: Leadership): NodeView[] {
-  const disks = [...topology.disks.values()].filter(({ record }) => !record.removed)
+function nodesInService({ topology }: Leadership, disks: readonly DiskView[]): NodeView[] {
   const owners = new Set(disks.map(({ record }) => record.node))
   return [...topology.nodes.values()].filter(
     ({ id, record }) => owners.has(id) && (record.mode === 'active' || record.mode === 'maintenance'),
@@ -92,11 +96,8 @@ function awayWarnings(nodes: readonly NodeView[]): string[] {
 }
 
 /** What limits stripes that use several disks of a node. */
-function diskWarnings({ topology }: Leadership, { k, m, unit }: PlacedScheme): string[] {
+function diskWarnings({ topology }: Leadership, disks: readonly DiskView[], { k, m, unit }: PlacedScheme): string[] {
   if (unit === 'node') return []
-  const disks = [...topology.disks.values()].filter(
-    ({ number, record }) => !record.removed && !topology.isDraining(number),
-  )
   const shared = disks.find((disk) =>
     topology.filesystems.groupOf(disk).some((other) => other !== disk && other.machine === disk.machine),
   )
@@ -136,8 +137,12 @@ async function setErasure(
   const policy = [{ ...scheme, afterMs: safeCounter(request.afterMs, 'after_ms') }]
   const leader = await currentLeader(deps, caller)
   const before = (await findBucket(deps, bucket, true))?.record
-  const nodes = nodesInService(leader)
-  const locations = leader.topology.members.nodes
+  const disks = disksInService(leader)
+  const nodes = nodesInService(leader, disks)
+  const locations = nodes.map((node) => ({
+    ...locationOfNode(node),
+    disks: disks.filter(({ record }) => record.node === node.id).length,
+  }))
   const { config, version } = leader.context
   const placed = placedScheme(locations, scheme, version)
   const why = whyUnfit(scheme, locations, config.placement.scatterWidth, version)
@@ -148,7 +153,7 @@ async function setErasure(
   await proposeTo(deps, { kind: 'setErasure', nowMs: deps.env.clock.wallMs(), bucket, policy }, ticket, caller)
   return {
     tolerance: toleranceOf(placed, locations),
-    warnings: [...awayWarnings(nodes), ...schemeWarnings(before, scheme), ...diskWarnings(leader, placed)],
+    warnings: [...awayWarnings(nodes), ...schemeWarnings(before, scheme), ...diskWarnings(leader, disks, placed)],
   }
 }
 

@@ -146,9 +146,9 @@ describe('the target of a member that is balanced', () => {
   it('is no node of another member, also where the machines would be as full as before', () => {
     const at = (node: string, disk: number) => ({ zone: 'a', machine: node.charAt(0), node, disk })
     const copies = ['x1', 'x2', 'y1'].map((node, i) => [at(node, i + 1)])
-    expect(canMoveTo(2, copies, 0, at('y2', 4))).to.equal(true)
-    expect(canMoveTo(2, copies, 0, at('y1', 5))).to.equal(false)
-    expect(canMoveTo(2, copies, 0, at('x2', 6))).to.equal(false)
+    expect(canMoveTo('machine', { k: 4, m: 2, unit: 'node' }, copies, 0, at('y2', 4))).to.equal(true)
+    expect(canMoveTo('machine', { k: 4, m: 2, unit: 'node' }, copies, 0, at('y1', 5))).to.equal(false)
+    expect(canMoveTo('machine', { k: 4, m: 2, unit: 'node' }, copies, 0, at('x2', 6))).to.equal(false)
   })
 })
 

@@ -60,9 +60,9 @@ export function moverOf(
     return { position: sharing.findLast(hasTarget) ?? (sharing.at(-1) as number), crowding: unit }
   }
   const byMachine = fromFullestHost(topology, staying, level)
-  const movable = isEven(topology, staying, level)
-    ? undefined
-    : byMachine.find((position) => free().some(relievesHost(m, staying, position, level)))
+  const hasRelief = (position: number): boolean => free().some(relievesHost(m, staying, position, level))
+  const crowded = isEven(topology, staying, level) ? [] : byMachine
+  const movable = [...crowded, ...untrimmable(scheme, staying)].find(hasRelief)
   if (movable !== undefined) return { position: movable, crowding: 'machine' }
   const inZone = topology.live.count.zone * m < k + m ? -1 : zoneMoverOf(scheme, staying)
   if (inZone >= 0) return { position: inZone, crowding: 'zone' }
@@ -121,7 +121,8 @@ export function relievesHost(
 ): (target: NodeLocation) => boolean {
   const own = copies[position] ?? []
   const others = copies.toSpliced(position, 1)
-  const beside = confinedTo(others, level).get(onlyDomainOf(own, level) ?? '') ?? 0
+  const confined = confinedTo(others, level)
+  const beside = Math.min(...own.map((copy) => confined.get(copy[level]) ?? 0))
   const [onHost, inZone] = [tally(others, level), tally(others, 'zone')]
   return ({ [level]: host, zone }) =>
     (onHost.get(host) ?? 0) < beside && ((inZone.get(zone) ?? 0) < m || zone === onlyDomainOf(own, 'zone'))
@@ -133,10 +134,13 @@ function zoneMoverOf(scheme: PlacedScheme, staying: StripeCopies): number {
   const position = zones.findLastIndex(
     (zone) => zone !== undefined && zones.filter((one) => one === zone).length > scheme.m,
   )
-  if (position >= 0) return position
-  // One replica may give a member its own node, and another its zone. A third that gives both frees the two.
-  return staying.findLastIndex(
-    (own, i) => own.length > 1 && !own.some(({ disk }) => canDropCopy(scheme, staying, { position: i, disk })),
+  return position >= 0 ? position : (untrimmable(scheme, staying).at(-1) ?? -1)
+}
+
+/** The members that need two replicas, because each alone would crowd some domain. A third in a better place frees both. */
+function untrimmable(scheme: PlacedScheme, staying: StripeCopies): number[] {
+  return staying.flatMap((own, position) =>
+    own.length > 1 && !own.some(({ disk }) => canDropCopy(scheme, staying, { position, disk })) ? position : [],
   )
 }
 

@@ -81,7 +81,7 @@ function rankingFor(
   const { count, nodes } = topology.members
   const level = hostLevelOf(nodes, unit)
   const copies = copiesOf(topology, stripe).map((valid, i) =>
-    valid.length > 0 || i === position ? valid : checkingOf(topology, stripe.members[i] ?? []),
+    i === position ? valid : [...valid, ...checkingOf(topology, stripe.members[i] ?? [])],
   )
   const own = copies[position] ?? []
   const coming: StripeCopies = underWay.map((disk) => {
@@ -96,7 +96,7 @@ function rankingFor(
   const hasSpare = spare > 0
   // An unsealed data member is about to have replicas beside the others anyway.
   const mayShare = own.length === 0 && (!hasSpare || (stripe.isUnsealing && !stripe.isParity))
-  const needsMachine = own.length === 0 && unit === 'disk' && count.machine > 1 && machineSpare < 0
+  const needsMachine = own.length === 0 && count.machine > 1 && machineSpare < 0
   const crowding = own.length > 0 ? crowdingOf(topology, stripe) : undefined
   const leavesZone = crowding === 'zone'
   const keepsHostLimit = leavesZone || crowding === 'disk' || isDrainedSafely(topology, stripe, own)
@@ -124,6 +124,6 @@ function rankingFor(
     if (coming.length === 0 && distinctOf([...others, [target]], unit) > distinct)
       return { rank: rank + hasSurplusCopy, isTemporary }
     if (!mayShare && (!needsMachine || crowds)) return undefined
-    return { rank: rank + besideMember * members, isTemporary: isTemporary || unit === 'disk' }
+    return { rank: rank + besideMember * members, isTemporary: isTemporary || unit === 'disk' || !mayShare }
   }
 }

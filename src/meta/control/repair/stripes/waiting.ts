@@ -5,6 +5,7 @@
  * its result would be deleted again minutes later.
  */
 
+import { spanOf } from '../../../../core/placement/spread.ts'
 import { fitsIn, hostLevelOf } from '../../../../core/erasure/layout.ts'
 import type { ReplicaRecord } from '../../../../core/meta/schema/records.ts'
 import type { Topology } from '../../nodes/topology.ts'
@@ -36,13 +37,15 @@ export function outageOf(context: LeaderContext, topology: Topology, stripe: Str
   const away = missing
     .flat()
     .filter((replica) => missing.every((own) => own.some((other) => hostOf(other) === hostOf(replica))))
+  const running = topology.members.nodes.filter((one) => topology.nodes.get(one.node)?.health !== 'down')
+  const isOff = (replica: ReplicaRecord): boolean => !running.some((one) => one[level] === hostOf(replica))
   const node = away
+    .filter((replica) => isOff(replica) || topology.returnable([replica]).length > 0)
     .flatMap(({ disk }) => topology.nodeOf(disk) ?? [])
     .sort((a, b) => b.record.sinceMs - a.record.sinceMs)
     .find((one) => one.health === 'down' && ['active', 'maintenance'].includes(one.record.mode))
   const isReturning = topology.returnable(away).some((disk) => topology.disks.get(disk)?.check?.holdsRepair === true)
   if (node === undefined && !isReturning) return undefined
-  const others = topology.members.nodes.filter((one) => !away.some((replica) => hostOf(replica) === one[level]))
-  const hasPlace = hosts > 2 && fitsIn(others, stripe)
+  const hasPlace = spanOf(running, level) > 1 && fitsIn(running, stripe)
   return { node, waitMs: hasPlace ? context.config.repair.waitDegradedMs : outageWaitMs(context) }
 }

@@ -78,6 +78,8 @@ export interface MetaConfig {
   readonly gcGraceYields?: boolean
   /** The length of a day in lifecycle rules. Default: 24 hours. */
   readonly lifecycleDayMs?: number
+  /** Up to this many chunks, the leader scans them instead of using their counts. Only tests set it. */
+  readonly scannedChunksMax?: number
 }
 
 export interface CompactionConfig {

@@ -24,6 +24,7 @@ import { moreUrgent } from './class.ts'
 import { RepairGroup, type GroupFacts, GroupList, type GroupState, type GroupView } from './group.ts'
 import { byRank, GroupOrder } from './group-order.ts'
 import { type CopyPlan, type RepairSlots, Slots, type SlotView } from './slots.ts'
+import { UnlistedGroups } from './unlisted.ts'
 
 /** Chunks with the same `kind` have equal `facts`, so `plan` is called once for all of them. */
 export interface RepairItem<F> extends GroupFacts<F> {
@@ -79,6 +80,7 @@ const forgetMax = 8192
 export const landedMax = 256
 
 export class RepairQueue<P extends CopyPlan, F> {
+  readonly unlisted = new UnlistedGroups<F>()
   readonly #slots: Slots
   readonly #capacity: number
   readonly #leftOut: (facts: F) => void
@@ -145,9 +147,9 @@ export class RepairQueue<P extends CopyPlan, F> {
     return [...this.#running.values()]
   }
 
-  /** Items of a class, running ones included. */
+  /** Items of a class, running and unlisted ones included. */
   count(of: RepairClass): number {
-    return this.#counts[repairClasses.indexOf(of)] ?? 0
+    return (this.#counts[repairClasses.indexOf(of)] ?? 0) + this.unlisted.count(of)
   }
 
   /** Under-replicated items, running ones included. */
@@ -158,7 +160,7 @@ export class RepairQueue<P extends CopyPlan, F> {
   /** The number of parked items by reason. */
   parkedCounts(): ReadonlyMap<ParkReason, number> {
     const counts = new Map<ParkReason, number>()
-    for (const { state, size } of this.#allGroups()) {
+    for (const { state, size } of this.groups) {
       if (isParked(state)) counts.set(state, (counts.get(state) ?? 0) + size)
     }
     return counts
@@ -170,15 +172,15 @@ export class RepairQueue<P extends CopyPlan, F> {
     for (const group of this.#groupsOf(of)) yield* group.chunks()
   }
 
-  /** All repair groups, most urgent class first. Running copies belong to none. */
+  /** All repair groups, most urgent class first, and then the unlisted ones. Running copies belong to none. */
   get groups(): readonly GroupView<F>[] {
-    return this.#allGroups()
+    return [...this.#allGroups(), ...this.unlisted.groups]
   }
 
   /** Counts the parked items that pass `test`. Visits every group. */
   countParked(test: (reason: ParkReason, like: GroupFacts<F>) => boolean): number {
     let count = 0
-    for (const group of this.#allGroups()) {
+    for (const group of this.groups) {
       if (isParked(group.state) && test(group.state, group)) count += group.size
     }
     return count
@@ -258,11 +260,14 @@ export class RepairQueue<P extends CopyPlan, F> {
     for (const reason of parkReasons) this.wake(reason)
   }
 
-  /** Recomputes the class of every group. A class can change although the replicas did not. */
+  /** Recomputes the class and the delay of every group. They can change although the replicas did not. */
   reclassify(judge: (like: GroupFacts<F>) => Pick<GroupFacts<F>, 'class' | 'readyMs'> | undefined): void {
     for (const group of this.#allGroups()) {
       const now = judge(group)
-      if (now !== undefined && now.class !== group.class) this.#again(group, now)
+      // A retry backoff is kept.
+      const isEarlier =
+        now !== undefined && group.state === 'waiting' && group.attempts === 0 && now.readyMs < group.readyMs
+      if (now !== undefined && (now.class !== group.class || isEarlier)) this.#again(group, now)
     }
   }
 

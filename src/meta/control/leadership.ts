@@ -2,7 +2,7 @@
  * One leader term: creates the controllers, rebuilds their state from the metadata, and routes events between them.
  *
  * Startup order: load topology and leases (placement and registration can then proceed), find under-replicated chunks,
- * then scan every disk, unavailable ones first.
+ * then survey every disk.
  * Safe mode: deletes and trims need a node that attached in this term. Only last replicas are repaired until every
  * expected node has attached, for at most 10 s.
  */
@@ -32,7 +32,7 @@ import { controlStatus, type ControlStatus, countsOf } from './status/cluster-st
 import type { Deletes } from './gc/deletes.ts'
 import { SlowDisks } from './nodes/disk-health.ts'
 import { Discards } from './repair/discarded.ts'
-import type { DiskScan } from './repair/disk-scan.ts'
+import type { Survey } from './summaries/survey.ts'
 import { ReplicaVerifier } from './verify/replica-verifier.ts'
 import type { Erasure } from './erasure/erasure.ts'
 import { Garbage } from './gc/garbage.ts'
@@ -74,7 +74,7 @@ import { Alarm, type LeaderContext } from './runtime/leader-context.ts'
 import {
   checksOf,
   deletesOf,
-  diskScanOf,
+  surveyOf,
   erasureOf,
   growthOf,
   pressureOf,
@@ -87,7 +87,7 @@ import { Topology } from './nodes/topology.ts'
 import { Trim } from './gc/trim.ts'
 import type { DiskView, NodeView } from './nodes/views.ts'
 import type { Growth } from './placement/growth.ts'
-import { SummaryBuilder } from './summaries/builder.ts'
+import { Summaries } from './summaries/summaries.ts'
 
 /** Minimum interval between reclassifications of the repair queue. Free space changes with every heartbeat. */
 const reclassifyMs = 1000
@@ -101,7 +101,7 @@ export class Leadership {
   readonly health: HealthControl
   readonly verifier: ReplicaVerifier
   readonly repair: Repair
-  readonly summaries: SummaryBuilder
+  readonly summaries: Summaries
   readonly trim: Trim
   readonly reconcile: Reconcile
   readonly checks: DiskChecks
@@ -141,7 +141,7 @@ export class Leadership {
   readonly lifecycle: Lifecycle
   readonly work: LongWork
   readonly #feedTrimmer: FeedTrimmer
-  readonly #scan: DiskScan
+  readonly #scan: Survey
   readonly #clientSessions: ClientSessions
   readonly #modes: Modes
   readonly #tolerance: ToleranceReport
@@ -160,7 +160,7 @@ export class Leadership {
   constructor(context: LeaderContext, loss?: LeaderLoss) {
     this.context = context
     this.#loss = loss
-    this.summaries = new SummaryBuilder(context)
+    this.summaries = new Summaries(context)
     this.topology = new Topology(context, {
       disk: (before, after) => this.#diskChanged(before, after),
       node: (after, before) => this.#nodeChanged(after, before),
@@ -168,11 +168,10 @@ export class Leadership {
       gone: (disk) => this.#scan.add(disk, true),
       diskQualityChanged: (turnedUnhealthy) => {
         this.#reclassifyAlarm.setEarlier(this.context.nowMs() + reclassifyMs)
-        if (turnedUnhealthy) this.#scan.reconsiderLeftOut()
+        if (turnedUnhealthy) this.#scan.scan.reconsiderLeftOut()
       },
       domains: () => {
-        if (this.#domains?.needsScan(this.topology, this.repair.members.exist) === true)
-          this.#scan.addAll(this.topology.disks.keys())
+        if (this.#domains?.needsScan(this.topology, this.repair.members.exist) === true) this.#scan.addAll()
       },
     })
     this.#reclassifyAlarm = new Alarm(context, () => this.repair.reconsider())
@@ -196,7 +195,7 @@ export class Leadership {
     this.verifier = new ReplicaVerifier(context, this.sessions, this.#changes)
     const { topology } = this
     const hasNoTarget = (chunk: ChunkId): boolean => this.repair.hasNoTarget(chunk)
-    this.#deletes = deletesOf(this, (disk) => this.#scan.add(disk, false))
+    this.#deletes = deletesOf(this, (disk) => this.#scan.addDeleting(disk))
     this.balance = new Balance(context, this.topology, () => this.repair)
     const moving = (chunk: ChunkId): DiskNumber | undefined => this.balance.leaving(chunk)
     this.trim = new Trim(context, this.topology, this.sessions, this.verifier, moving)
@@ -217,7 +216,7 @@ export class Leadership {
     this.feedWaiters = new FeedWaiters(context.env.clock)
     this.jobs = new JobControl(context, this.lifecycle.owed, (failure) => this.incidents.jobFailed(failure))
     this.#modes = new Modes(context, this.topology, hasNoTarget)
-    this.#scan = diskScanOf(this, (disk, chunk) => this.#deleting(disk, chunk))
+    this.#scan = surveyOf(this, (disk, chunk) => this.#deleting(disk, chunk))
     this.#clientSessions = new ClientSessions(context)
     this.#traffic = new ClientTraffic(context)
     this.history = new HistoryLog(context, this.#traffic, () => countsOf(this.repair, topology).short)
@@ -230,6 +229,7 @@ export class Leadership {
       jobs: this.jobs.watch,
       absence: (node) => this.health.absence(node),
       scanned: () => this.#scanned,
+      diskTotals: () => this.summaries.diskTotals(),
       missed: () => this.repair.missed,
       lost: () => this.repair.lost.size,
       hasStripes: () => this.repair.members.exist,
@@ -243,7 +243,7 @@ export class Leadership {
     this.#overdue = new OverdueWork(context, this)
     this.#growth = growthOf(this, this.#scan)
     this.#tolerance = new ToleranceReport(context, topology, this.repair, () => this.#scanned)
-    this.nodeAdmin = new NodeAdmin(context, topology, this.garbage.usage)
+    this.nodeAdmin = new NodeAdmin(context, topology, this.garbage.usage, this.summaries)
     this.erasure = erasureOf(this, this.#changes, this.#deletes, () => this.#scanned)
     this.members = new MemberControl(context, this)
     this.#targets = this.#effectTargets(context)
@@ -252,6 +252,7 @@ export class Leadership {
 
   #effectTargets(context: LeaderContext): EffectTargets {
     return {
+      survey: this.#scan,
       discards: new Discards(context, this.repair),
       clusterChanges: new ClusterChanges(this, this.#deletes, [this.lifecycle, this.#feedTrimmer]),
       postRepair: this.#postRepair,
@@ -450,12 +451,12 @@ export class Leadership {
     this.jobs.changed()
     this.#modes.start()
     this.#domains = new DomainWatch(this.topology)
-    this.#scan.addAll(this.topology.disks.keys(), (disk) => this.topology.disks.get(disk)?.record.live === false)
+    this.#scan.addAll()
     this.checks.start()
     await step(() => this.#clientSessions.load())
     await step(() => this.incidents.load(this.#loss))
     this.#postRepair.wake()
-    await step(() => this.repair.scanShort())
+    if (!this.#scan.usesCounts) await step(() => this.repair.scanShort())
     this.balance.settingsChanged()
     this.erasure.start()
     this.#overdue.start()

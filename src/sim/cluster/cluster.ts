@@ -43,6 +43,7 @@ import { MigrationScenario } from '../migration/scenario.ts'
 import { RecoveryScenario } from '../recovery/scenario.ts'
 import { simulateAlerts } from '../alerts/scenario.ts'
 import { GrowthScenario } from '../growth/scenario.ts'
+import { checkSummaries } from '../check/summaries.ts'
 
 const bucket = 'bucket'
 const copies = 3
@@ -166,6 +167,8 @@ class Simulation extends SimRun implements SimContext {
     const { metaCount, metaTimes, limits, timers, space } = this.#swarm
     const config = {
       ...metaConfig(i, metaCount, timers),
+      // The runs have so few chunks that the leader would always scan them.
+      ...(this.options.seed % 2 === 1 && { scannedChunksMax: 0 }),
       ...(space && {
         gcGraceMs: space.graceMs ?? 900_000,
         gcGraceYields: space.graceMs === undefined,
@@ -381,6 +384,7 @@ class Simulation extends SimRun implements SimContext {
       if (chunks?.full === chunks?.total && waiting === 0) break
     }
     this.invariants.checkWhole()
+    for (const meta of this.#metas) await checkSummaries(meta)
   }
 
   /** Scrubs every disk, then checks that no corruption remains and all chunks are fully replicated. */

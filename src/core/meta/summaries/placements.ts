@@ -1,7 +1,7 @@
 /** Counts chunks by placement, so that the leader judges all chunks of one placement at once. */
 
 import { bool, decode, encode, list, oneOf, struct, text, type TypeOf, uint, union } from '../../../base/schema.ts'
-import type { DiskNumber } from '../../../model/ids.ts'
+import type { ChunkId, DiskNumber } from '../../../model/ids.ts'
 import type { ChunkRecord } from '../schema/records.ts'
 import { summaryKey, type SummaryStore } from './schema.ts'
 
@@ -20,11 +20,12 @@ const placement = union({
     body: struct({ disk: uint, state: oneOf(['copying', 'corrupt', 'missing', 'deleting'] as const) }),
   },
   /** Stripes, with the node of each member in sorted order. By disks, hardly two stripes would be alike. */
-  stripes: { tag: 3, body: struct({ k: uint, m: uint, nodes: list(text) }) },
+  stripes: { tag: 3, body: struct({ k: uint, m: uint, byDisk: bool, nodes: list(text) }) },
 })
 export type Placement = TypeOf<typeof placement>
 
-export const countRecord = struct({ count: uint, bytes: uint })
+/** All ids are in [first, last], which only widens. So the chunks that were placed during an outage are found quickly. */
+export const countRecord = struct({ count: uint, bytes: uint, first: uint, last: uint })
 export type Count = TypeOf<typeof countRecord>
 
 export const placementsKey: Uint8Array = summaryKey('n', 0)
@@ -58,13 +59,21 @@ export function placementOf(chunk: SummarizedChunk): Extract<Placement, { kind: 
 }
 
 /** A count that is too low stops at zero: a wrong summary is for `fsck` to find, and must not stop `apply`. */
-export function addToCount(store: SummaryStore, key: Uint8Array, sign: 1 | -1, bytes: number): void {
+export function addToCount(store: SummaryStore, key: Uint8Array, sign: 1 | -1, id: ChunkId, bytes: number): void {
   const before = store.get(key, countRecord)
   if (before === undefined && (sign < 0 || !countPlacement(store, 1))) return
   const count = (before?.count ?? 0) + sign
-  if (count > 0) return store.put(key, countRecord, { count, bytes: Math.max(0, (before?.bytes ?? 0) + sign * bytes) })
-  store.del(key)
-  countPlacement(store, -1)
+  if (count <= 0) {
+    store.del(key)
+    countPlacement(store, -1)
+    return
+  }
+  store.put(key, countRecord, {
+    count,
+    bytes: Math.max(0, (before?.bytes ?? 0) + sign * bytes),
+    first: Math.min(id, before?.first ?? id),
+    last: Math.max(id, before?.last ?? id),
+  })
 }
 
 /** Returns false if there is no room for another placement. */

@@ -12,9 +12,9 @@
 import { bytes, struct, text, type TypeOf, uint } from '../../../base/schema.ts'
 import type { DiskNumber, NodeId } from '../../../model/ids.ts'
 import { keys } from '../schema/keys.ts'
-import { diskRecord } from '../schema/records.ts'
-import { readStripe, type Stripe } from '../stripes/read.ts'
-import type { StripeId } from '../stripes/schema.ts'
+import { type ChunkRecord, diskRecord } from '../schema/records.ts'
+import { readStripe } from '../stripes/read.ts'
+import type { StripeId, StripeRecord } from '../stripes/schema.ts'
 import { keyName, noValue } from '../view.ts'
 import { addToCount, currentDisks, placementKey } from './placements.ts'
 import { summaryKeyOf, type SummaryStore } from './schema.ts'
@@ -32,20 +32,23 @@ export function irregularKey(id: StripeId): Uint8Array {
 
 /** The key of a stripe's count, and its data bytes. Undefined for an irregular stripe. */
 export function stripeCountOf(
-  { k, m, record, members }: Stripe,
+  record: StripeRecord,
+  chunks: readonly (ChunkRecord | undefined)[],
   nodeOf: (disk: DiskNumber) => NodeId,
 ): CountedStripe | undefined {
-  const disks = members.map(({ chunk }) => (chunk === undefined ? [] : currentDisks(chunk)))
+  const [k, m, byDisk] = [record.data.length, record.parity.length, record.byDisk === true]
+  const disks = chunks.map((chunk) => (chunk === undefined ? [] : currentDisks(chunk)))
   if (record.isUnsealing || disks.some((own) => own.length !== 1) || new Set(disks.flat()).size < k + m)
     return undefined
-  const key = placementKey({ kind: 'stripes', k, m, nodes: disks.flat().map(nodeOf).sort() })
+  const key = placementKey({ kind: 'stripes', k, m, byDisk, nodes: disks.flat().map(nodeOf).sort() })
   return { key, bytes: record.data.reduce((sum, { length }) => sum + length, 0) }
 }
 
 /** Brings the summaries up to date with the stored stripe, or with its absence. Idempotent. */
 export function summarizeStripe(store: SummaryStore, id: StripeId): void {
   const stripe = readStripe(store, id)
-  const after = stripe && stripeCountOf(stripe, (disk) => countedNode(store, disk))
+  const chunks = stripe?.members.map(({ chunk }) => chunk) ?? []
+  const after = stripe && stripeCountOf(stripe.record, chunks, (disk) => countedNode(store, disk))
   const isIrregular = stripe !== undefined && after === undefined
   const wasIrregular = store.get(irregularKey(id), noValue) === true
   if (isIrregular && !wasIrregular) store.put(irregularKey(id), noValue, true)
@@ -53,9 +56,9 @@ export function summarizeStripe(store: SummaryStore, id: StripeId): void {
   const key = summaryKeyOf('s', id)
   const before = store.get(key, countedStripe)
   if ((before && keyName(before.key)) === (after && keyName(after.key))) return
-  if (before !== undefined) addToCount(store, before.key, -1, before.bytes)
+  if (before !== undefined) addToCount(store, before.key, -1, id, before.bytes)
   if (after === undefined) return store.del(key)
-  addToCount(store, after.key, 1, after.bytes)
+  addToCount(store, after.key, 1, id, after.bytes)
   store.put(key, countedStripe, after)
 }
 

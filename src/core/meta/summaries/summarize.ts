@@ -11,20 +11,21 @@ type Version = SummarizedChunk | undefined
 
 /** `before` is undefined for a chunk that was not counted. For a member of a stripe, `store` must hold `after`. */
 export function summarizeChunk(store: SummaryStore, id: ChunkId, before: Version, after: Version): void {
-  countCurrent(store, before, after)
+  if (countChunk(store, id, before, after) && after?.stripe !== undefined) summarizeStripe(store, after.stripe)
   digestReplicas(store, id, before?.replicas, after?.replicas)
-  if (before !== undefined) countOthers(store, id, before, after, -1)
-  if (after !== undefined) countOthers(store, id, after, before, 1)
 }
 
-function countCurrent(store: SummaryStore, before: Version, after: Version): void {
+/** Updates the counts and the indexes of replicas. Returns true if the chunk's placement has changed. */
+export function countChunk(store: SummaryStore, id: ChunkId, before: Version, after: Version): boolean {
+  if (before !== undefined) countOthers(store, id, before, after, -1)
+  if (after !== undefined) countOthers(store, id, after, before, 1)
   const from = before && placementOf(before)
   const to = after && placementOf(after)
   const isAlike = from?.use === to?.use && from?.copies === to?.copies && before?.length === after?.length
-  if (isAlike && from?.disks.join() === to?.disks.join()) return
-  if (before && from) addToCount(store, placementKey(from), -1, before.length)
-  if (after && to) addToCount(store, placementKey(to), 1, after.length)
-  if (after?.stripe !== undefined) summarizeStripe(store, after.stripe)
+  if (isAlike && from?.disks.join() === to?.disks.join()) return false
+  if (before && from) addToCount(store, placementKey(from), -1, id, before.length)
+  if (after && to) addToCount(store, placementKey(to), 1, id, after.length)
+  return true
 }
 
 /** Adds or subtracts the replicas of `chunk` that are not `current`, unless `other` has them too. */
@@ -33,7 +34,7 @@ function countOthers(store: SummaryStore, id: ChunkId, chunk: SummarizedChunk, o
     if (state === 'current') continue
     if (other?.length === chunk.length && other.replicas.some((one) => one.disk === disk && one.state === state))
       continue
-    addToCount(store, placementKey({ kind: 'replicas', disk, state }), sign, chunk.length)
+    addToCount(store, placementKey({ kind: 'replicas', disk, state }), sign, id, chunk.length)
     if (state !== 'copying' && state !== 'deleting') continue
     if (sign > 0) store.put(pendingKey(state, disk, id), noValue, true)
     else store.del(pendingKey(state, disk, id))

@@ -335,6 +335,8 @@ export class Incidents {
   }
 
   async #listedOn(disk: DiskNumber): Promise<number> {
+    const totals = await this.#parts.diskTotals()
+    if (totals !== undefined) return totals.get(disk)?.count ?? 0
     let listed = 0
     for (let from = 0, pages = 0; listed === pages * pageEntries; pages++) {
       this.#context.task('open an incident').progressed()

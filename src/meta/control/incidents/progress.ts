@@ -29,6 +29,7 @@ export interface ProgressParts {
   scanned(): boolean
   /** Under-replicated chunks, except those that never had enough nodes. */
   missed(): number
+  diskTotals(): Promise<ReadonlyMap<number, { readonly count: number }> | undefined>
   lost(): number
   /** True while writes are refused because too few nodes have space. */
   refuses(): boolean

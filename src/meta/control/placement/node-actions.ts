@@ -27,6 +27,8 @@ import { type Floors, refusedWithout } from './write-capacity.ts'
 import type { Proposal, LeaderContext } from '../runtime/leader-context.ts'
 import type { Topology } from '../nodes/topology.ts'
 import { comesBack, type NodeView } from '../nodes/views.ts'
+import type { Summaries } from '../summaries/summaries.ts'
+import { type ImpactSum, sumByCounts } from './counted-impact.ts'
 
 export const nodeActions = ['show', 'maintenance', 'activate', 'drain', 'remove'] as const
 export type NodeAction = (typeof nodeActions)[number]
@@ -53,6 +55,11 @@ type ModeByNode = ReadonlyMap<NodeId, Mode>
 export type Impact = Required<Omit<holdfast.v1.NodeImpact.$Properties, '$unknowns'>>
 type Count = 'chunks' | 'members' | 'lost' | 'lastCopy' | 'belowFloor' | 'fewerZones' | 'lessSpread' | 'stuck'
 
+interface Sources {
+  readonly deleted: GarbageUsage
+  readonly summaries: Summaries
+}
+
 const pageEntries = 1024
 const examplesMax = 10
 /** Counts up to this exclude the chunks of deleted objects. Beyond it they are approximate. */
@@ -63,7 +70,7 @@ async function runNodeAction(
   context: LeaderContext,
   topology: Topology,
   request: NodeActionRequest,
-  deleted: GarbageUsage,
+  sources: Sources,
 ): Promise<holdfast.v1.DirectNodeReply.$Properties> {
   const { node: id, action, disk, force } = request
   const node = topology.nodes.get(id)
@@ -74,7 +81,7 @@ async function runNodeAction(
   if (action === 'remove' && disk !== 0 && (await context.queries.disk(disk)) === undefined) {
     if (disk < ((await context.queries.cluster())?.nextDisk ?? 0)) return { done: true, impact: noImpact() }
   }
-  const impact = action === 'activate' ? noImpact() : await impactOf(context, topology, [node], request, deleted)
+  const impact = action === 'activate' ? noImpact() : await impactOf(context, topology, [node], request, sources)
   // A running node must be drained before removal. A single removable disk is not in use, so it needs no drain.
   const unmoved = action === 'remove' && disk === 0 && node.health !== 'down' && impact.chunks > 0
   const cannotEnd = impact.stuck > 0 || impact.roomBytes < impact.moveBytes
@@ -124,7 +131,7 @@ async function impactOf(
   topology: Topology,
   nodes: readonly NodeView[],
   { action, disk: only }: Pick<NodeActionRequest, 'action' | 'disk'>,
-  deleted: GarbageUsage,
+  { deleted, summaries }: Sources,
 ): Promise<Impact> {
   const impact = noImpact()
   const worst: Ranked[] = []
@@ -151,24 +158,16 @@ async function impactOf(
   )
   if (action === 'drain') await deleted.read()
   const room = new DrainCapacity(topology, takers, leaving, deleted)
-  for (const disk of disks) {
+  const sum = sumInto(context, inputs, { impact, worst, room })
+  // What gives up replicas is decided from the records (docs/RULES.md, scale rule 2).
+  const mayCount = only === 0 && (action === 'show' || action === 'maintenance') && summaries.areUsed
+  const counts = mayCount ? await summaries.counts() : undefined
+  if (counts !== undefined) await sumByCounts(context, topology, counts, disks, sum)
+  for (const disk of counts === undefined ? disks : []) {
     let from: ChunkId = 0
     for (;;) {
       const page = await context.queries.diskChunks(disk, from, pageEntries)
-      context.scans.step()
-      const impacts = page.flatMap(({ chunk, record }) => {
-        const stripe = readStripe(context.points.records, record.stripe)
-        const one = stripe ? impactOnMember(inputs, chunk, stripe, disk) : impactOnChunk(inputs, chunk, record, disk)
-        return one ?? []
-      })
-      const matter = impacts.filter(({ counts }) => counts.some((name) => impact[name] < exactMax))
-      const { unused, lengths } = await lookUp(context, matter)
-      for (const { chunk, counts, rank, moves, wanted, keepers } of impacts) {
-        if (unused.has(chunk)) continue
-        for (const name of counts) impact[name]++
-        if (rank !== undefined) remember(worst, { chunk, rank })
-        if (moves) room.move(lengths.get(chunk) ?? meanBytesOn(topology, disk), wanted, keepers)
-      }
+      await sum.addEntries(disk, page)
       const last = page.at(-1)
       if (last === undefined || page.length < pageEntries) break
       from = last.chunk + 1
@@ -184,6 +183,36 @@ async function impactOf(
     ? erasureRefusedWithout(topology, modes, await context.queries.erasureBuckets(), nodes)
     : ''
   return { ...impact, putsRefused, erasureRefused, moveBytes, roomBytes, examples: worst.map(({ chunk }) => chunk) }
+}
+
+function sumInto(
+  context: LeaderContext,
+  inputs: ImpactInputs,
+  { impact, worst, room }: { impact: Impact; worst: Ranked[]; room: DrainCapacity },
+): ImpactSum<ChunkImpact> {
+  const add = ({ counts, rank }: ChunkImpact, chunks: number, examples: readonly ChunkId[]): void => {
+    for (const name of counts) impact[name] += chunks
+    if (rank !== undefined) for (const chunk of examples) remember(worst, { chunk, rank })
+  }
+  return {
+    add,
+    ofChunk: (record, disk) => impactOnChunk(inputs, 0, record, disk),
+    ofMember: (chunk, stripe, disk) => impactOnMember(inputs, chunk, stripe, disk),
+    addEntries: async (disk, entries) => {
+      context.scans.step()
+      const impacts = entries.flatMap(({ chunk, record }) => {
+        const stripe = readStripe(context.points.records, record.stripe)
+        const one = stripe ? impactOnMember(inputs, chunk, stripe, disk) : impactOnChunk(inputs, chunk, record, disk)
+        return one ?? []
+      })
+      const matter = impacts.filter(({ counts }) => counts.some((name) => impact[name] < exactMax))
+      const { unused, lengths } = await lookUp(context, matter)
+      for (const one of impacts.filter(({ chunk }) => !unused.has(chunk))) {
+        add(one, 1, [one.chunk])
+        if (one.moves) room.move(lengths.get(one.chunk) ?? meanBytesOn(inputs.topology, disk), one.wanted, one.keepers)
+      }
+    },
+  }
 }
 
 /** Where replicas can be without these disks. */
@@ -382,19 +411,19 @@ function remember(worst: Ranked[], one: Ranked): void {
 export class NodeAdmin {
   readonly #context: LeaderContext
   readonly #topology: Topology
-  readonly #deleted: GarbageUsage
+  readonly #sources: Sources
   readonly #takingAway = new Mutex()
 
-  constructor(context: LeaderContext, topology: Topology, deleted: GarbageUsage) {
+  constructor(context: LeaderContext, topology: Topology, deleted: GarbageUsage, summaries: Summaries) {
     this.#context = context
-    this.#deleted = deleted
+    this.#sources = { deleted, summaries }
     this.#topology = topology
   }
 
   /** Rejects with NOT_FOUND, CONDITION_FAILED, or INCOMPATIBLE_VERSION while the cluster version is too low. */
   run(request: NodeActionRequest): Promise<holdfast.v1.DirectNodeReply.$Properties> {
     const run = (): ReturnType<typeof runNodeAction> =>
-      runNodeAction(this.#context, this.#topology, request, this.#deleted)
+      runNodeAction(this.#context, this.#topology, request, this.#sources)
     return takesAway(request.action) ? this.exclusively(run) : run()
   }
 
@@ -405,7 +434,7 @@ export class NodeAdmin {
 
   /** The impact of one action on all these nodes together, or only on their disk `disk`. */
   impact(nodes: readonly NodeView[], action: NodeAction, disk: DiskNumber = 0): Promise<Impact> {
-    return impactOf(this.#context, this.#topology, nodes, { action, disk }, this.#deleted)
+    return impactOf(this.#context, this.#topology, nodes, { action, disk }, this.#sources)
   }
 
   /** Why puts would be refused while these nodes are down, or empty. It reads no chunk. */

@@ -1,5 +1,5 @@
 /**
- * Scans the chunks of a disk when it goes down or returns, and of every disk at the start of a leader term. This finds
+ * Scans the chunks of a disk, or those of an id range, when ../summaries/survey.ts asks for it. This finds
  * under-replicated, surplus and misplaced chunks, and pending deletions.
  *
  * Urgent disks go first. Each page read waits for a store sync, so urgent scans use growing pages: a million chunks
@@ -38,6 +38,12 @@ export interface DiskScanParts {
   isReporting(disk: DiskNumber): boolean
 }
 
+interface IdRange {
+  readonly first: ChunkId
+  readonly last: ChunkId
+}
+
+const allIds: IdRange = { first: 0, last: Number.POSITIVE_INFINITY }
 const pageEntries = 512
 const pageEntriesMax = 8192
 /** Limits of one slice. The time limit applies before JIT warm-up and on a busy machine. */
@@ -62,6 +68,8 @@ export class DiskScan {
   readonly #postponed = new Set<DiskNumber>()
   /** Disks whose next scan must be complete, because it has another cause than an overflow. */
   readonly #requested = new Set<DiskNumber>()
+  /** Covers all requests since the scans were last idle. The range of `allDisks` covers those of every disk. */
+  readonly #ranges = new Map<DiskNumber, IdRange>()
   /** Where a rescan has stopped. */
   readonly #cursors = new Map<DiskNumber, ChunkId>()
   /** The most urgent dropped class of `#again`, and that of `#rescans`. */
@@ -86,8 +94,16 @@ export class DiskScan {
 
   /** True once all requested scans have finished. */
   get complete(): boolean {
-    const waiting = this.#urgent.size + this.#background.size + this.#again.size + this.#postponed.size
-    return this.#done && !this.#scanning && waiting === 0
+    return this.#done && !this.hasWork
+  }
+
+  get hasWork(): boolean {
+    return !this.isIdle || this.#again.size > 0
+  }
+
+  /** True while no scan runs or is requested, apart from those that wait for room in the queue. */
+  get isIdle(): boolean {
+    return !this.#scanning && this.#urgent.size + this.#background.size + this.#postponed.size === 0
   }
 
   /** True once the latest scan of all disks has finished. */
@@ -107,7 +123,19 @@ export class DiskScan {
     for (const disk of disks) this.add(disk, isUrgent(disk))
   }
 
-  add(disk: DiskNumber, urgent: boolean): void {
+  add(disk: DiskNumber, urgent: boolean, range: IdRange = allIds): void {
+    this.#widen(disk, range)
+    this.#request(disk, urgent)
+  }
+
+  #widen(disk: DiskNumber, range: IdRange): void {
+    for (const one of [disk, allDisks]) {
+      const { first, last } = this.#ranges.get(one) ?? range
+      this.#ranges.set(one, { first: Math.min(first, range.first), last: Math.max(last, range.last) })
+    }
+  }
+
+  #request(disk: DiskNumber, urgent: boolean): void {
     this.#requested.add(disk)
     if (urgent) {
       this.#background.delete(disk)
@@ -142,6 +170,7 @@ export class DiskScan {
     this.#scanning = false
     this.#done = true
     if (this.#postponed.size === 0) this.#rounds++
+    if (this.isIdle) this.#ranges.clear()
     if (this.#fullScan === 'running' && this.#postponed.size === 0) this.#fullScan = 'done'
     if (this.#again.size > 0) this.#alarm.setEarlier(this.#context.nowMs() + retryMs)
   }
@@ -233,7 +262,7 @@ export class DiskScan {
   #merge(urgent: boolean): void {
     if (urgent) this.#urgent.clear()
     this.#background.clear()
-    this.add(allDisks, urgent)
+    this.#request(allDisks, urgent)
   }
 
   #postpone(disk: DiskNumber): void {
@@ -256,11 +285,13 @@ export class DiskScan {
   /** Returns the start of the next page, or undefined after the last. */
   async #page(disk: DiskNumber, from: ChunkId, limit: number, isRoutine: boolean): Promise<ChunkId | undefined> {
     const reading = this.#parts.reading()
+    const range = this.#ranges.get(disk) ?? allIds
     let last = from
     let seen = 0
     let untilMs = this.#context.nowMs() + sliceMs
     try {
-      for await (const { chunk, record } of this.#context.queries.scanDisk(disk, from, limit)) {
+      for await (const { chunk, record } of this.#context.queries.scanDisk(disk, Math.max(from, range.first), limit)) {
+        if (chunk > range.last) break
         if (seen > 0 && seen % stepEntries === 0 && (seen % sliceEntries === 0 || this.#context.nowMs() >= untilMs)) {
           this.#parts.sliceDone()
           await this.#context.sleep(0)
@@ -282,7 +313,7 @@ export class DiskScan {
       if (this.#mustWait(disk)) this.#postpone(disk)
       else {
         this.#postponed.delete(disk)
-        this.add(disk, disk !== allDisks)
+        this.#request(disk, disk !== allDisks)
       }
     }
     if (this.#again.size === 0) return
@@ -293,6 +324,7 @@ export class DiskScan {
     this.#rescanNeed = moreUrgent(this.#againNeed, this.#rescans.size > 0 ? this.#rescanNeed : undefined)
     this.#againNeed = undefined
     for (const disk of this.#again) {
+      this.#widen(disk, allIds)
       this.#background.add(disk)
       this.#rescans.add(disk)
     }

@@ -57,6 +57,10 @@ export class LostChunks {
     return this.#chunks.size >= this.#max
   }
 
+  all(): ChunkId[] {
+    return [...this.#chunks]
+  }
+
   /** The chunks that a returning disk may have. */
   recoverable(): ChunkId[] {
     return [...this.#chunks].filter((chunk) => !this.#unrecoverable.has(chunk))

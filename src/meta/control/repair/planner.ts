@@ -55,6 +55,8 @@ export function kindOf({ wanted, replicas, moving = 0, stripe }: ChunkFacts): st
 /** Park reasons that end soon, so a whole group can wait for what only its first member needs. */
 const passing: readonly ParkReason[] = ['source-busy', 'target-busy', 'budget']
 
+const freeSlots: SlotView = { sourceFree: () => true, targetFree: () => true, busyTargets: [] }
+
 export class Planner {
   readonly #context: LeaderContext
   readonly #parts: PlannerParts
@@ -209,6 +211,15 @@ export class Planner {
       kind: 'start',
       plan: { source, target: this.#node(target), targetDisk: target, sourceDisks: sources, urgent },
     }
+  }
+
+  /** Why no copy of such a replicated chunk could start even with free slots and budget, if there is a reason. */
+  obstacle(item: RepairItem<ChunkFacts>, counted: readonly CountedCopy[]): ParkReason | undefined {
+    if (counted.every(({ disk }) => this.#parts.sessions.ofDisk(disk) === undefined)) return 'source-away'
+    const target = this.#target(item, counted, freeSlots, true, [])
+    return typeof target === 'number' || target.alone === true || passing.includes(target.reason)
+      ? undefined
+      : target.reason
   }
 
   /** Undefined for an unsealed data member that has a replica, which is copied like any chunk. */

@@ -8,7 +8,7 @@
 import { IndexedHeap } from '../../../base/heap.ts'
 import { isReferenced } from '../../../core/meta/replicas/chunks.ts'
 import type { ChunkRecord, DiskChunkRecord, ReplicaRecord } from '../../../core/meta/schema/records.ts'
-import { type PlanAnswer, type RepairItem, RepairQueue } from '../../../core/repair/queue.ts'
+import { type PlanAnswer, type QueuePlace, type RepairItem, RepairQueue } from '../../../core/repair/queue.ts'
 import type { SlotView } from '../../../core/repair/slots.ts'
 import { type ChunkId, type DiskNumber, formatChunkId, type NodeId } from '../../../model/ids.ts'
 import { type ParkReason, type RepairClass, repairClasses, underReplicatedClasses } from '../../../model/states.ts'
@@ -16,7 +16,7 @@ import { type ChunkFacts, factsOf } from './chunk-facts.ts'
 import { discardedOf } from './discarded.ts'
 import { copyingMs } from '../verify/replica-verifier.ts'
 import { LastCopyBytes } from '../status/last-copy-bytes.ts'
-import { MinReplicationFactor } from '../status/min-replication.ts'
+import { countedFactors, MinReplicationFactor } from '../status/min-replication.ts'
 import { LostChunks, mayRecover } from './lost-chunks.ts'
 import { type TrackedRead, StaleReadTracker } from '../runtime/stale-read-tracker.ts'
 import { RepairBudget } from './budget.ts'
@@ -31,8 +31,13 @@ import { type Redundancy, redundancyOf } from './redundancy.ts'
 import { type CopyHistory, MemberPlanner } from './stripes/member-planner.ts'
 import { countSharing, StripeMembers } from './stripes/members.ts'
 import { summarize } from './stripes/summary.ts'
+import { countedKindOf } from '../summaries/samples.ts'
+import type { Summaries } from '../summaries/summaries.ts'
 
 export interface RepairParts extends PlannerParts, CopyParts {
+  readonly summaries: Summaries
+  /** Chunks that could not be copied may be now. */
+  unparked(): void
   /** A chunk is over-replicated. */
   surplus(chunk: ChunkId): void
   /** A stripe has more than m members on one of several machines. */
@@ -72,13 +77,13 @@ export class Repair {
   readonly lastCopyBytes: LastCopyBytes
   readonly minReplication: MinReplicationFactor
   readonly members: StripeMembers
+  readonly planner: Planner
   readonly #context: LeaderContext
   readonly #parts: RepairParts
   readonly #dirty = new Set<ChunkId>()
   /** Dirty chunks that may be under-replicated and are not queued yet. */
   readonly #unclear = new Set<ChunkId>()
   readonly #dirtyPump: Worker
-  readonly #planner: Planner
   readonly #alarm: Alarm
   readonly #budgetAlarm: Alarm
   /** Chunks that wait for their `copying` replicas, by deadline. */
@@ -99,7 +104,7 @@ export class Repair {
     this.queue = new RepairQueue(context.config.repair, queueMax, ({ replicas }) => parts.leftOut(replicas))
     this.lost = new LostChunks(() => parts.rescanAll())
     this.lastCopyBytes = new LastCopyBytes(context, this.queue)
-    this.minReplication = new MinReplicationFactor(context)
+    this.minReplication = new MinReplicationFactor(context, undefined, () => countedFactors(context, parts.summaries))
     this.meter = new RepairMeter(context)
     this.budget = new RepairBudget(context)
     this.holds = new RepairHolds(context, parts.topology, parts.sessions, () => this.#holdsChanged())
@@ -117,7 +122,7 @@ export class Repair {
       seemsLost: (chunk) => this.#seemsLost(chunk),
       judged: (chunk, facts, redundancy, sinceMs) => this.#enqueue(chunk, facts, redundancy, sinceMs),
     })
-    this.#planner = new Planner(context, parts, this.budget, history, memberPlanner)
+    this.planner = new Planner(context, parts, this.budget, history, memberPlanner)
     this.#salvage = new Salvage(context, parts, this.#copies, memberPlanner, () => this.holds.from === 'last-copy')
     this.#dirtyPump = new Worker(context, 'check changed chunks', () => this.#checkDirty())
     this.#alarm = new Alarm(context, () => this.schedule())
@@ -178,9 +183,18 @@ export class Repair {
     return this.short - asBefore + (this.members.exist ? countSharing(this.queue, places) : 0)
   }
 
+  /** The chunk's place in the queue, or that of the unlisted group that counts it. */
+  placeOf(chunk: ChunkId): QueuePlace<Plan, ChunkFacts> | undefined {
+    const place = this.queue.get(chunk)
+    const record = place !== undefined || this.queue.unlisted.isEmpty ? undefined : this.#context.points.chunk(chunk)
+    if (record === undefined || !isReferenced(record)) return place
+    const group = this.queue.unlisted.get(countedKindOf({ ...record, wanted: record.copies }))
+    return group && { item: { ...group, chunk }, at: group.state, running: undefined }
+  }
+
   /** True when the chunk needs a replica and no node can take it. */
   hasNoTarget(chunk: ChunkId): boolean {
-    const at = this.queue.get(chunk)?.at
+    const at = this.placeOf(chunk)?.at
     return noTargetReasons.some((reason) => reason === at)
   }
 
@@ -224,34 +238,41 @@ export class Repair {
   /** Retries the parked chunks after a change in the cluster. */
   unpark(): void {
     this.queue.wakeParked()
+    this.#parts.unparked()
     this.#salvage.wake()
     this.schedule()
   }
 
   /** Reclassifies the queue after a change in replica health or free space. */
   reconsider(): void {
-    this.queue.reclassify((like) => this.#planner.classify(like))
+    this.queue.reclassify((like) => this.planner.classify(like))
     this.unpark()
+  }
+
+  /** Updates the queued replicated chunks after a change of their disks, without reading them. */
+  judgeQueued(): void {
+    this.queue.dropGroups((facts) => !facts.stripe && redundancyOf(this.#parts.topology, facts).need === 'none')
+    this.queue.reclassify((like) => this.planner.classify(like))
   }
 
   /** The check of a disk has begun. Forgets the chunks that now only wait for it. */
   checkBegan(): void {
     this.queue.dropGroups((facts) => {
       const waits = redundancyOf(this.#parts.topology, facts).need === 'checking'
-      if (waits) this.#await(facts)
+      if (waits) this.awaitChecks(facts)
       return waits
     })
     for (const chunk of this.lost.recoverable()) this.#recheck(chunk)
     this.reconsider()
   }
 
-  #await({ replicas, stripe }: ChunkFacts): void {
+  awaitChecks({ replicas, stripe }: ChunkFacts): void {
     this.#parts.awaited(stripe?.members.flat() ?? replicas)
   }
 
   /** Scans the stored index of under-replicated chunks, most urgent class first. */
-  async scanShort(): Promise<void> {
-    for (const index of repairClasses.keys()) {
+  async scanShort(classes: readonly RepairClass[] = repairClasses): Promise<void> {
+    for (const index of classes.map((name) => repairClasses.indexOf(name))) {
       let from: ChunkId | undefined = 0
       while (from !== undefined && !this.#fullDownTo(index)) from = await this.#scanShortPage(index, from)
       this.schedule()
@@ -321,10 +342,10 @@ export class Repair {
     const nowMs = this.#context.nowMs()
     const expectedBytes = this.meter.meanBytes
     this.queue.expect(this.meter.recentBytes)
-    this.#planner.begin()
+    this.planner.begin()
     const stale: ChunkId[] = []
     const planOf = (item: RepairItem<ChunkFacts>, slots: SlotView): PlanAnswer<Plan> => {
-      const answer = this.#planner.plan(item, slots)
+      const answer = this.planner.plan(item, slots)
       if (answer.kind === 'start') this.budget.charge(answer.plan, expectedBytes)
       else if (answer.kind === 'stale') stale.push(item.chunk)
       // Trim the surplus replica now, because a better placement may never appear.
@@ -353,6 +374,7 @@ export class Repair {
     const { preset, rateMax } = this.holds.settings
     this.budget.set(preset, rateMax)
     this.queue.heldFrom = this.holds.from
+    this.#parts.unparked()
     this.queue.wake('budget')
     this.#salvage.wake()
     this.schedule()
@@ -366,7 +388,7 @@ export class Repair {
         if (chunks.push(chunk) === dirtyPage) break
       }
       this.#dirtyPump.progressed()
-      await this.#checkChunks(chunks)
+      await this.checkChunks(chunks)
       if (this.#dirty.size === 0) this.schedule()
     }
     if (this.#hasCopied && this.isClear && !this.copiesShort) {
@@ -378,7 +400,7 @@ export class Repair {
     await this.scanShort()
   }
 
-  async #checkChunks(chunks: readonly ChunkId[]): Promise<void> {
+  async checkChunks(chunks: readonly ChunkId[]): Promise<void> {
     const reading = this.trackRead()
     try {
       const records = await this.#records(chunks)
@@ -473,18 +495,21 @@ export class Repair {
     // A surplus replica may occupy the list slot that a better placed one needs.
     const inTheWay = need !== 'none' && counted.length > facts.wanted && !topology.hasRoom(facts.replicas)
     if (need === 'surplus' || quarantined || inTheWay) this.#parts.surplus(chunk)
-    if (need === 'checking') this.#await(facts)
+    if (need === 'checking') this.awaitChecks(facts)
     if (need === 'none' || need === 'lost' || need === 'checking' || need === 'surplus') {
       this.queue.drop(chunk)
       return
     }
+    const known = this.queue.get(chunk)?.item
+    const unlisted = known || this.queue.unlisted.isEmpty ? undefined : this.queue.unlisted.get(countedKindOf(facts))
     const since = Math.min(
-      this.queue.get(chunk)?.item.sinceMs ?? Number.POSITIVE_INFINITY,
-      sinceMs === undefined ? this.#planner.since(facts, counted) : coarse(sinceMs),
+      (known ?? unlisted)?.sinceMs ?? Number.POSITIVE_INFINITY,
+      sinceMs === undefined ? this.planner.since(facts, counted) : coarse(sinceMs),
     )
-    const readyMs = this.#planner.readyMs(need, facts, counted, since)
+    const readyMs = this.planner.readyMs(need, facts, counted, since)
     const kept = summarize(topology, facts)
     this.queue.put(chunk, { class: need, sinceMs: since, readyMs, facts: kept, kind: kindOf(kept) })
+    if (unlisted !== undefined && this.queue.get(chunk) !== undefined) this.queue.unlisted.subtract(unlisted.kind, 1)
   }
 
   /** Frees the copy's slot before its commit, which is batched with those of later copies. */

@@ -22,12 +22,13 @@ import type { Repair } from '../repair/repair.ts'
 import type { PostRepairVerification } from '../verify/post-repair.ts'
 import type { ClusterChanges } from './cluster-changes.ts'
 import type { LeaderContext } from './leader-context.ts'
-import type { SummaryBuilder } from '../summaries/builder.ts'
+import type { Summaries } from '../summaries/summaries.ts'
+import type { Survey } from '../summaries/survey.ts'
 
 interface Controllers {
   readonly context: LeaderContext
   readonly repair: Repair
-  readonly summaries: SummaryBuilder
+  readonly summaries: Summaries
   readonly garbage: Garbage
   readonly leases: Leases
   readonly topology: Topology
@@ -45,6 +46,7 @@ interface Controllers {
 /** The term's private controllers. */
 export interface EffectTargets {
   readonly discards: Discards
+  readonly survey: Survey
   readonly postRepair: PostRepairVerification
   readonly clientSessions: ClientSessions
   readonly clusterChanges: ClusterChanges
@@ -56,6 +58,8 @@ export interface EffectTargets {
 export function routeEffect(term: Controllers, own: EffectTargets, effect: Effect): void {
   switch (effect.kind) {
     case 'chunk':
+      term.summaries.chunkChanged()
+      own.survey.chunkChanged()
       return term.repair.changed(effect.chunk)
     case 'garbage':
       return term.garbage.garbage(effect.sinceMs)
@@ -83,6 +87,7 @@ export function routeEffect(term: Controllers, own: EffectTargets, effect: Effec
       term.claims.journals.followMembers()
       return own.clusterChanges.applied()
     case 'summaries':
+      own.survey.summariesChanged()
       return term.summaries.wake()
     case 'defaults':
       return own.growth.check()

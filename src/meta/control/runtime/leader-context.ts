@@ -18,7 +18,7 @@ import { fenceOf } from '../../../model/fence.ts'
 import { type Task, taskOf } from '../../../ports/tasks.ts'
 import type { MetaMachine } from '../../state/machine.ts'
 import { checkProposal } from '../../rpc/proposals.ts'
-import type { MetaPoints, MetaQueries } from '../../state/queries.ts'
+import type { MetaPoints, MetaQueries, MetaSnapshot } from '../../state/queries.ts'
 import type { Replicator } from '../../common/types.ts'
 import { underHold, isPostdated } from '../../../core/meta/time/hold.ts'
 import { noHold, type TimeRecord } from '../../../core/meta/time/schema.ts'
@@ -32,7 +32,7 @@ export type Proposal = WithoutNow<Command>
 
 export interface ControlDeps {
   readonly replicator: Replicator
-  readonly machine: Pick<MetaMachine, 'queries' | 'points' | 'cluster' | 'applied'>
+  readonly machine: Pick<MetaMachine, 'queries' | 'points' | 'cluster' | 'applied' | 'snapshotQueries'>
   /** Absent where the controllers run without a node. */
   readonly time?: { readonly record: TimeRecord }
   readonly machineRequests?: () => Pick<MachineRequests, 'ask'>
@@ -92,6 +92,15 @@ export class LeaderContext {
   /** The active cluster version. */
   get version(): number {
     return this.#machine.cluster()?.version ?? 0
+  }
+
+  /** The number of chunk records. */
+  get chunks(): number {
+    return this.#machine.applied().chunks
+  }
+
+  snapshot(): Promise<MetaSnapshot> {
+    return this.#machine.snapshotQueries()
   }
 
   get appliedIndex(): number {

@@ -24,6 +24,8 @@ import type { Incidents } from '../incidents/incidents.ts'
 import type { ScrubControl } from '../verify/scrub-control.ts'
 import type { ClusterRestart } from '../nodes/cluster-restart.ts'
 import { Growth } from '../placement/growth.ts'
+import type { Summaries } from '../summaries/summaries.ts'
+import { Survey } from '../summaries/survey.ts'
 
 /** Once the repair queue is less full than this, disks whose chunks did not fit are scanned again. */
 const rescanFill = 0.5
@@ -32,6 +34,7 @@ const refilledFill = 0.9
 
 interface Controllers extends Pick<ErasureParts, 'topology' | 'sessions' | 'verifier' | 'repair' | 'trim'> {
   readonly context: LeaderContext
+  readonly summaries: Summaries
   readonly reconcile: Reconcile
   readonly checks: DiskChecks
   readonly leases: Leases
@@ -46,7 +49,7 @@ interface PrivateControllers {
   readonly changes: ReplicaChanges
   readonly deletes: Deletes
   readonly restart: ClusterRestart
-  scan(): DiskScan
+  scan(): Survey
   copyEnded(): void
 }
 
@@ -63,10 +66,12 @@ export function repairOf(term: Controllers, own: PrivateControllers): Repair {
     lost: (chunk) => term.reconcile.strays.lost(chunk),
     repaired: (chunk, disks, source) => term.scrub.repaired(chunk, disks, source),
     unsafeStripe: () => term.erasure.foundUnsafe(),
-    rescanAll: () => own.scan().addAll(term.topology.disks.keys()),
+    summaries: term.summaries,
+    unparked: () => own.scan().reconsider(),
+    rescanAll: () => own.scan().addAll(),
     // A chunk that did not fit the queue needs a rescan. A troubled disk is preferred, which many such chunks share.
     leftOut: (replicas) =>
-      own.scan().leftOut(
+      own.scan().scan.leftOut(
         replicas.map(({ disk }) => disk),
         (disk) => !term.topology.eligible(disk),
       ),
@@ -132,7 +137,12 @@ export function reconcileOf(term: Controllers, changes: ReplicaChanges, deletes:
 }
 
 /** `deleting` is called for each replica that is pending deletion. */
-export function diskScanOf(
+export function surveyOf(term: Controllers, deleting: (disk: DiskNumber, chunk: ChunkId) => void): Survey {
+  const { context, topology, repair, summaries } = term
+  return new Survey(context, { topology, repair, summaries, deleting, scan: diskScanOf(term, deleting) })
+}
+
+function diskScanOf(
   { context, topology, repair }: Controllers,
   deleting: (disk: DiskNumber, chunk: ChunkId) => void,
 ): DiskScan {
@@ -190,11 +200,11 @@ export function taskHealthOf({ context, topology }: Controllers, processes: Mach
   return new TaskHealth(env.clock, new TaskTable(env, config.id, machineOf, running))
 }
 
-export function growthOf(term: Controllers, scan: DiskScan): Growth {
+export function growthOf(term: Controllers, scan: Survey): Growth {
   return new Growth(term.context, term.topology, () => {
     // The lowest replication factor decides what the cluster can lose, and only a scan finds the new one.
     term.repair.minReplication.clear()
-    scan.addAll(term.topology.disks.keys())
+    scan.addAll()
     term.erasure.policiesChanged()
   })
 }

@@ -46,10 +46,10 @@ const othersMax = 1024
 
 export class LastCopyBytes {
   readonly #context: LeaderContext
-  readonly #queue: Pick<RepairQueue<never, unknown>, 'chunksOf' | 'count'>
+  readonly #queue: Pick<RepairQueue<never, unknown>, 'chunksOf' | 'count' | 'unlisted'>
   #lengths: ReadonlyMap<ChunkId, number> = new Map()
 
-  constructor(context: LeaderContext, queue: Pick<RepairQueue<never, unknown>, 'chunksOf' | 'count'>) {
+  constructor(context: LeaderContext, queue: Pick<RepairQueue<never, unknown>, 'chunksOf' | 'count' | 'unlisted'>) {
     this.#context = context
     this.#queue = queue
   }
@@ -72,7 +72,10 @@ export class LastCopyBytes {
     const atRisk = await this.#measure('at-risk', othersMax, round)
     const degraded = await this.#measure('degraded', othersMax, round)
     this.#lengths = round.lengths
-    const short = { chunks: round.lengths.size, bytes: last.bytes + atRisk.bytes + degraded.bytes }
+    const short = {
+      chunks: last.chunks + atRisk.chunks + degraded.chunks,
+      bytes: last.bytes + atRisk.bytes + degraded.bytes,
+    }
     return { bytes: last.bytes, exact: last.chunks === count && count === this.#queue.count('last-copy'), short }
   }
 
@@ -101,6 +104,11 @@ export class LastCopyBytes {
       const records = await this.#context.queries.chunks(page)
       // A chunk without a record was deleted meanwhile.
       for (const [i, chunk] of page.entries()) add(chunk, records[i]?.length ?? 0)
+    }
+    for (const { class: need, size, meanBytes } of this.#queue.unlisted.groups) {
+      if (need !== of) continue
+      sum.chunks += size
+      sum.bytes += Math.round(size * meanBytes)
     }
     return sum
   }

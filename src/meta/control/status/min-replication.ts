@@ -4,11 +4,14 @@
  * Each factor keeps a limited set of chunks. Their references are checked on demand, because a deleted object's chunks
  * keep their records until the grace period ends. A factor whose set overflowed counts as in use for the rest of the
  * term. That can understate the fault tolerance, but never overstates it.
+ * The placement counts give the factors of the chunks that no scan has met.
  */
 
 import type { ChunkId } from '../../../model/ids.ts'
 import { discardedOf } from '../repair/discarded.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
+import { sampleOf } from '../summaries/samples.ts'
+import type { Summaries } from '../summaries/summaries.ts'
 
 /** Chunks remembered per replication factor. */
 const chunksMax = 16_384
@@ -21,12 +24,34 @@ interface Group {
   leftOut: boolean
 }
 
+/** New chunks are seen at once, so older counts can only keep a factor for longer. */
+const countsAgeMs = 10_000
+/** A factor with more placements or chunks is in use. Otherwise its chunks may all belong to deleted objects. */
+const sampledMax = 8
+const sampleEntries = 64
+
+export async function countedFactors(context: LeaderContext, summaries: Summaries): Promise<number[]> {
+  const counts = summaries.areUsed ? await summaries.counts(countsAgeMs) : undefined
+  if (counts === undefined) return []
+  const factors = new Set(counts.stripes.map(({ m }) => m + 1))
+  const replicated = counts.chunks.filter(({ use }) => use === 'replicated')
+  for (const wanted of new Set(replicated.map(({ copies }) => copies))) {
+    const own = replicated.filter(({ copies }) => copies === wanted)
+    let isUsed = own.length > sampledMax || own.reduce((sum, { count }) => sum + count, 0) > sampleEntries
+    for (const one of own) isUsed ||= (await sampleOf(context.queries, one, sampleEntries)).discarded < one.count
+    if (isUsed) factors.add(wanted)
+  }
+  return [...factors]
+}
+
 export class MinReplicationFactor {
   readonly #context: Pick<LeaderContext, 'queries'>
   readonly #max: number
   readonly #groups = new Map<number, Group>()
+  readonly #counted: () => Promise<number[]>
 
-  constructor(context: Pick<LeaderContext, 'queries'>, max = chunksMax) {
+  constructor(context: Pick<LeaderContext, 'queries'>, max = chunksMax, counted = async (): Promise<number[]> => []) {
+    this.#counted = counted
     this.#context = context
     this.#max = max
   }
@@ -58,18 +83,20 @@ export class MinReplicationFactor {
   }
 
   /** Undefined when no chunk is referenced. */
-  async find(): Promise<number | undefined> {
-    for (const wanted of [...this.#groups.keys()].sort((a, b) => a - b)) {
-      const group = this.#groups.get(wanted)
-      if (group !== undefined && (await this.#isNeeded(group))) return wanted
-    }
-    return undefined
+  find(): Promise<number | undefined> {
+    return this.#firstInUse(0, (a, b) => a - b)
   }
 
   /** The highest replication factor above `floor` of any referenced chunk, if there is one. */
-  async mostAbove(floor: number): Promise<number | undefined> {
-    for (const [wanted, group] of [...this.#groups].sort(([a], [b]) => b - a)) {
-      if (wanted > floor && (await this.#isNeeded(group))) return wanted
+  mostAbove(floor: number): Promise<number | undefined> {
+    return this.#firstInUse(floor, (a, b) => b - a)
+  }
+
+  async #firstInUse(floor: number, order: (a: number, b: number) => number): Promise<number | undefined> {
+    const counted = await this.#counted()
+    for (const wanted of [...counted, ...this.#groups.keys()].filter((one) => one > floor).sort(order)) {
+      const group = this.#groups.get(wanted)
+      if (counted.includes(wanted) || (group !== undefined && (await this.#isNeeded(group)))) return wanted
     }
     return undefined
   }

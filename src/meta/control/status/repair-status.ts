@@ -187,7 +187,7 @@ interface Queued {
 }
 
 function queuedOf(context: LeaderContext, repair: Repair, chunk: ChunkId): Queued {
-  const place = repair.queue.get(chunk)
+  const place = repair.placeOf(chunk)
   const ahead = place?.at === 'ready' ? repair.queue.ahead(chunk) : 0
   const held = holdOf(repair, place)
   const startsMs = Math.max(place?.item.readyMs ?? 0, held?.untilMs ?? 0)

@@ -7,7 +7,7 @@ import { workKeys, workTotalsRecord, workVersion } from '../../../core/meta/work
 import { ProgressMeter, type WorkProgress } from '../../../model/tasks/progress.ts'
 import type { Topology } from '../nodes/topology.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
-import { remainingCopies, remainingDrains } from './remaining.ts'
+import { remainingCopies, remainingDrains, remainingSummaries } from './remaining.ts'
 
 const sampleMs = 5000
 
@@ -49,7 +49,11 @@ export class LongWork {
     const before = this.#measured ?? this.#load()
     const after = new Map<string, Measured>()
     const running: WorkProgress[] = []
-    for (const { id, left, ...name } of [...remainingDrains(this.#topology), ...remainingCopies(context)]) {
+    for (const { id, left, ...name } of [
+      ...remainingDrains(this.#topology),
+      ...remainingCopies(context),
+      ...remainingSummaries(context),
+    ]) {
       const { meter, total: known } = before.get(id) ?? { meter: new ProgressMeter(), total: 0 }
       const total = Math.max(known, left ?? 0)
       after.set(id, { meter, total })

@@ -56,3 +56,11 @@ export function remainingCopies({ points: { records } }: LeaderContext): Remaini
     }
   })
 }
+
+export function remainingSummaries({ points }: LeaderContext): Remaining[] {
+  const { build, phase, done, total } = points.summaries()
+  if (phase !== 'building' || total === 0) return []
+  return [
+    { id: `summaries ${build}`, work: 'chunk count', subject: '', unit: 'records', left: Math.max(1, total - done) },
+  ]
+}

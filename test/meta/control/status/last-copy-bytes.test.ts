@@ -2,6 +2,7 @@
 
 import { expect } from 'chai'
 import { LastCopyBytes } from '../../../../src/meta/control/status/last-copy-bytes.ts'
+import { UnlistedGroups } from '../../../../src/core/repair/unlisted.ts'
 
 describe('controllers: the bytes of very many last replicas', () => {
   it('are read over several requests, each length once, yielding between steps', async () => {
@@ -23,6 +24,7 @@ describe('controllers: the bytes of very many last replicas', () => {
       },
     }
     const sizes = new LastCopyBytes(term as never, {
+      unlisted: new UnlistedGroups(),
       count: (of) => (of === 'last-copy' ? count : 0),
       *chunksOf(of) {
         // A chunk that left its repair group and returned is listed twice.
@@ -48,6 +50,7 @@ describe('controllers: the bytes of very many last replicas', () => {
       queries: { chunks: async (chunks: readonly number[]) => chunks.map(() => ({ length: 100 })) },
     }
     const sizes = new LastCopyBytes(term as never, {
+      unlisted: new UnlistedGroups(),
       count: (of) => (of === 'last-copy' ? queued.length : 0),
       *chunksOf(of) {
         if (of === 'last-copy') yield* queued

@@ -31,7 +31,7 @@ const { values } = parseArgs({
 const sizes = countsOf('--objects', values.objects)
 const parts = wordsOf('--part', values.part, [...names, 'fsck'] as const)
 const rounds = countOf('--rounds', values.rounds)
-const warmRequests = 20_000
+const warmRequests = 10_000
 /** For each figure and size, the value of each round. */
 const results: Record<string, Record<number, number[]>> = {}
 
@@ -66,7 +66,7 @@ async function measure(servers: Servers, objects: number): Promise<void> {
   await run('warm-up', () =>
     secondsOf(async () => {
       await putObjects(servers.client(), objects, warmRequests)
-      await deleteObjects(servers, objects, warmRequests / 4)
+      await deleteObjects(servers, objects, warmRequests / 5)
       await getObjects(servers.client(), objects, warmRequests)
     }),
   )

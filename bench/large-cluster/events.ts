@@ -9,7 +9,7 @@ export type Figures = Record<string, number>
 type Event = (servers: Servers, objects: number) => Promise<Figures>
 
 const calls = 200
-const missedPuts = 5000
+const missedPuts = 2500
 export const backupSeconds = 10
 
 async function leaderOf(servers: Servers): Promise<Machine> {
@@ -57,14 +57,14 @@ async function reboot(servers: Servers, objects: number): Promise<Figures> {
 export const events = {
   /** Shows background work that is too light to delay the end of another event. */
   idle: () => pause(5000).then(() => ({})),
-  put: (servers, objects) => rateOf(10_000, (count) => putObjects(servers.client(), objects, count)),
-  get: (servers, objects) => rateOf(20_000, (count) => getObjects(servers.client(), objects, count)),
+  put: (servers, objects) => rateOf(4000, (count) => putObjects(servers.client(), objects, count)),
+  get: (servers, objects) => rateOf(8000, (count) => getObjects(servers.client(), objects, count)),
   status: ({ store }) => repeated(calls, () => store.admin.status()),
   'node-show': ({ store, machines }) =>
     repeated(calls, () => store.admin.nodes.impact(machines[2].file.storage[0]?.id ?? '')),
   maintain: async (servers) => {
     const { machines } = servers.store.admin
-    return await repeated(calls / 10, async () => {
+    return await repeated(calls / 20, async () => {
       await machines.maintain('m3')
       await machines.activate('m3')
       await servers.until()

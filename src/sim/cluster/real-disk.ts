@@ -189,7 +189,11 @@ export class RealDisk implements ReplicaDisk {
   async open(host: SimProcess): Promise<DiskEngine> {
     this.#engine = undefined
     this.#peekBuffer = undefined
-    const env = this.#context.env(host, () => this.#damaged || this.device.faulted)
+    // No simulated fault damages a digest, so the scrub must never find a wrong one.
+    const env = this.#context.env(
+      host,
+      ({ event }) => (this.#damaged || this.device.faulted) && !event.startsWith('digests did not match'),
+    )
     const { scrubs = true } = this.#context
     const engine = await openReopeningDisk(
       { ...env, files: this.#files.port(host), extents: this.#extents.port(host), kv: this.#kv.factory(host) },

@@ -24,8 +24,8 @@ export const gainPartMin = 0.02
 const liveRatioEager = 0.95
 /** Cost of a tombstone byte, including the padding of its group. */
 const tombstoneWeight = 1.25
-/** Dead bytes per live byte that an idle disk tolerates. With group padding this stays under a tenth. */
-const idleDeadRatio = 0.08
+/** Dead bytes per live byte that an idle disk tolerates. More would use up much of what erasure coding saves. */
+const idleDeadRatio = 0.02
 /** Below this free fraction, compaction gets more eager. At the reserve it does anything that frees space. */
 const lowSpaceFraction = 0.2
 

@@ -26,3 +26,12 @@ export function nextExtentBytes(sizes: ExtentSizes, usedBytes: number): number {
   // The extra eighth is for headers, so that each step holds a chunk of its size.
   return Math.min(extentBytes, steps * step + step / 8)
 }
+
+/** An idle disk counts this part of its live bytes as used, so that its next extents are small again. */
+export const idleUsedPart: number = 1 / 16
+
+/** The unused bytes that an idle disk tolerates in its active extent, and as many in empty ones. A new extent fits. */
+export function idleSlackBytes({ extentStepBytes: step }: ExtentSizes, liveBytes: number): number {
+  if (step === undefined) return Number.POSITIVE_INFINITY
+  return liveBytes * idleUsedPart * partsOfUsed.normal + (stepsMin + 1) * step
+}

@@ -331,7 +331,7 @@ export class Disk implements DiskEngine {
         throw this.#budget.refusal(length, freesSpace)
       }
       if (known.kind === 'damaged') this.#replicas.damaged.forget(id)
-      this.#compactor.recordClientActivity(clock.monotonicMs() - startMs)
+      this.#compactor.recordWrite(length, clock.monotonicMs() - startMs)
       this.#idMax = Math.max(this.#idMax, id)
       if (this.#ballast.isOutgrown) this.#growBallast()
       this.#deps.metrics.count('holdfast_disk_written_bytes_total', length)

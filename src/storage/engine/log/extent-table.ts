@@ -11,6 +11,7 @@ import { assert } from '../../../base/assert.ts'
 import { Mutex } from '../../../base/async/mutex.ts'
 import { equalBytes } from '../../../base/bytes.ts'
 import type { ExtentHeader } from '../../../core/chunk/extent-header.ts'
+import { idleSlackBytes } from '../../../core/chunk/extent-size.ts'
 import { firstGroupOffset, sectorBytes } from '../../../core/chunk/position.ts'
 import type { Sum } from '../../../core/chunk/sums.ts'
 import { ioErrorClass } from '../../../core/health/disk.ts'
@@ -409,6 +410,19 @@ export class ExtentTable {
   /** Removes the free files that an idle disk does not need. */
   trim(): Promise<void> {
     return this.#making.run(() => this.#free.trimIdle())
+  }
+
+  idleSlackBytes(liveBytes: number): number {
+    return idleSlackBytes(this.#options, liveBytes)
+  }
+
+  /** Removes the free files and the prepared extent, and makes the next extents small. */
+  shrink(liveBytes: number): Promise<void> {
+    return this.#making.run(() => {
+      if (this.#ahead !== undefined) this.#free.add(this.#ahead.sequence, this.#ahead.size)
+      this.#ahead = undefined
+      return this.#free.shrink(liveBytes)
+    })
   }
 
   /** Closes all files. A retired file that a reader still holds is freed at the next start. */

@@ -8,7 +8,7 @@
  */
 
 import { encodeExtentHeader } from '../../../core/chunk/extent-header.ts'
-import { type ExtentSizes, nextExtentBytes } from '../../../core/chunk/extent-size.ts'
+import { type ExtentSizes, idleUsedPart, nextExtentBytes } from '../../../core/chunk/extent-size.ts'
 import { sectorBytes } from '../../../core/chunk/position.ts'
 import type { Sum } from '../../../core/chunk/sums.ts'
 import { ioErrorClass } from '../../../core/health/disk.ts'
@@ -223,6 +223,12 @@ export class FreeExtents {
 
   trimIdle(): Promise<void> {
     return this.#trim(freeWhenIdle)
+  }
+
+  /** Removes all free files, and makes the next extents small. */
+  shrink(liveBytes: number): Promise<void> {
+    this.#usedBytes = liveBytes * idleUsedPart
+    return this.#trim(0)
   }
 
   async #trim(most: number): Promise<void> {

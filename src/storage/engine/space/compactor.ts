@@ -27,6 +27,9 @@ const settleMs = 5000
 const pressedSettleMs = 200
 /** From this space pressure on, compaction runs at once and at full rate. */
 const pressedFrom = 0.9
+/** A disk is idle while it receives less than this in `idleMs`, and less than this part of its live bytes. */
+const trickleBytes = 16 * 1024 * 1024
+const tricklePart = 1 / 256
 export const compactionDefaults: CompactionOptions = {
   liveRatio: 0.5,
   bytesPerSecond: 64 * 1024 * 1024,
@@ -61,12 +64,18 @@ export class Compactor {
   #running = false
   #timer: Timer | undefined
   #timerMs = 0
+  /** When writes last ended the idle time, and the bytes that have come since `sinceMs`. */
+  #busyMs: number
+  #received = { bytes: 0, sinceMs: 0 }
+  /** The last extent that the log was asked to leave for its unused space. A roll that fails is not repeated. */
+  #leftExtent = 0
   #wake: (() => void) | undefined
 
   constructor(disk: CompactorParts) {
     this.#disk = disk
     this.#task = taskOf(disk.deps, 'compact a disk', { instance: disk.path })
     this.#pace = new BackgroundThrottle(disk.options.bytesPerSecond, this.#nowMs())
+    this.#busyMs = this.#nowMs()
     const pass = {
       signal: this.#stopped.signal,
       over: () => this.#over,
@@ -86,10 +95,20 @@ export class Compactor {
     return this.#disk.deps.clock.monotonicMs()
   }
 
-  /** Records client activity; `ms` is the latency of a write. */
-  recordClientActivity(ms?: number): void {
+  /** Any activity slows compaction, but only writes put it off. */
+  recordClientActivity(): void {
     this.#pace.recordActivity(this.#nowMs())
-    if (ms !== undefined) this.#pace.recordLatency(ms)
+  }
+
+  recordWrite(bytes: number, latencyMs: number): void {
+    const nowMs = this.#nowMs()
+    this.#pace.recordActivity(nowMs)
+    this.#pace.recordLatency(latencyMs)
+    if (nowMs - this.#received.sinceMs > this.#disk.options.idleMs) this.#received = { bytes: 0, sinceMs: nowMs }
+    this.#received.bytes += bytes
+    if (this.#received.bytes < Math.min(trickleBytes, this.#disk.parts.ledger.totalLiveBytes * tricklePart)) return
+    this.#received = { bytes: 0, sinceMs: nowMs }
+    this.#busyMs = nowMs
   }
 
   stop(): void {
@@ -120,10 +139,33 @@ export class Compactor {
     else if (this.#disk.parts.table.hasSpare && isPressed) this.#startIn(pressedSettleMs)
     else if ((ranking.hasExcessWaste || this.#disk.parts.table.hasSpare) && this.#idleInMs() > 0)
       this.#startIn(this.#idleInMs())
+    else if (this.#slack() !== undefined) this.#startIn(Math.max(settleMs, this.#idleInMs()))
+  }
+
+  /** Where the disk has more unused space than it keeps when idle. One that is short of space needs its extents. */
+  #slack(): 'head' | 'files' | undefined {
+    const { ledger, log, table } = this.#disk.parts
+    const most = table.idleSlackBytes(ledger.totalLiveBytes)
+    const { extent, dead } = this.#head()
+    const isHead = dead + log.roomBytes > most && extent !== this.#leftExtent
+    if ((!isHead && table.freeBytes <= most) || table.isRefused || this.#pressure() > 0) return undefined
+    return isHead ? 'head' : 'files'
+  }
+
+  /** Returns unused space to the filesystem. The active extent can be compacted only after the log has left it. */
+  async #trim(): Promise<void> {
+    const { ledger, log, table } = this.#disk.parts
+    await table.trim()
+    const slack = this.#slack()
+    if (slack === undefined) return
+    await table.shrink(ledger.totalLiveBytes)
+    if (slack !== 'head') return
+    this.#leftExtent = this.#head().extent
+    log.requestRoll()
   }
 
   #idleInMs(): number {
-    return Math.max(0, this.#disk.options.idleMs - this.#pace.quietMs(this.#nowMs()))
+    return Math.max(0, this.#busyMs + this.#disk.options.idleMs - this.#nowMs())
   }
 
   #startIn(ms: number): void {
@@ -255,7 +297,7 @@ export class Compactor {
       const next = this.#pick()
       if (next === undefined) {
         if (this.#isHeadWanted()) this.#disk.parts.log.requestRoll()
-        else if (this.#idleInMs() === 0 || this.#isPressed()) await this.#disk.parts.table.trim()
+        else if (this.#idleInMs() === 0 || this.#isPressed()) await this.#trim()
         return
       }
       try {

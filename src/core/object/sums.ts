@@ -39,3 +39,12 @@ export class EtagBuilder {
     return etag
   }
 }
+
+export function etagOfChunks(
+  sum: Sum,
+  chunks: readonly { readonly length: number; readonly root: Uint8Array }[],
+): Uint8Array {
+  const etag = new EtagBuilder()
+  for (const { length, root } of chunks) etag.add(length, root)
+  return etag.finish(sum)
+}

@@ -72,6 +72,7 @@ import { createRoleCalls } from '../roles/calls.ts'
 import { createAlertCalls } from '../alerts/calls.ts'
 import { createUploadCalls } from '../uploads/calls.ts'
 import { OverlappedReads } from './overlapped-reads.ts'
+import { stripeWidths } from './stripe-widths.ts'
 import { volumeSpace } from './volume-space.ts'
 import { createWriteCalls } from './data/write-calls.ts'
 import { createClockCalls } from '../time/calls.ts'
@@ -228,6 +229,7 @@ function readCalls(deps: HandlerDeps): ReadCalls {
   return {
     checkCommit: async (request, _ticket, caller) => ({
       ...(await checkCommit(deps, request, caller)),
+      stripeWidths: stripeWidths(deps, request),
       ...(request.wantsSpace && (await caller.wait(volumeSpace(deps, request)))),
     }),
     listBuckets: (_request, _ticket, caller) => bucketList(deps, caller),

@@ -10,7 +10,8 @@ import type { Change } from '../../core/meta/objects/commit.ts'
 import { pauseMaxMs } from '../../core/meta/replicas/repair.ts'
 import { userMetadataOf } from '../../core/meta/schema/records.ts'
 import { sessionTtlMs } from '../../core/meta/sessions.ts'
-import { EtagBuilder, type SumInto } from '../../core/object/sums.ts'
+import { uncutEtag } from '../../core/object/stripe-cuts.ts'
+import { etagOfChunks, type SumInto } from '../../core/object/sums.ts'
 import { StoreError } from '../../model/errors.ts'
 import { isNodeId } from '../../model/ids.ts'
 import { limits } from '../../model/limits.ts'
@@ -240,14 +241,16 @@ function toPut(put: holdfast.v1.PutObject, sumInto: SumInto): Operation {
     throw new StoreError('INVALID_ARGUMENT', 'field etag is not 16 hex digits: leave it empty')
   }
   const chunks = put.chunks.map(toChunk)
-  const etag = new EtagBuilder()
-  for (const { length, root } of chunks) etag.add(length, root)
+  const etag = put.blockSums.length > 0 ? uncutEtag(sumInto, chunks, put.blockSums) : etagOfChunks(sumInto, chunks)
+  if (etag === undefined) {
+    throw new StoreError('INVALID_ARGUMENT', 'field block_sums does not match the chunks: leave it empty')
+  }
   return {
     kind: 'put',
     bucket: put.bucket,
     key: put.key,
     size: safeCounter(put.size, 'size'),
-    etag: etag.finish(sumInto),
+    etag,
     chunks,
     stagedPages: safeCounter(put.stagedPages, 'staged_pages', manifestPagesMax),
     copies: bounded(put.copies, 'copies', 1, limits.replicasMax),

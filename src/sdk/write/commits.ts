@@ -19,6 +19,7 @@ import type { LeaseUse } from './leases.ts'
 import type { Digests } from '../api/object-types.ts'
 import { factsOf } from '../attributes/from-wire.ts'
 import { hasAttributes, wireAttributes, type WireEncryption } from '../attributes/to-wire.ts'
+import { CommitCuts } from '../body/commit-cuts.ts'
 import { PutBody } from '../body/put-body.ts'
 import { dataKeyOf, newDataKey, type Secret, wireEncryption } from '../encryption/keys.ts'
 import {
@@ -124,6 +125,7 @@ export class Commits {
   /** Commits in progress, from their first byte to their reply. */
   #running = 0
   readonly #preflight: Preflight
+  readonly #cuts: CommitCuts
   /** The write concern of a put that names none. */
   readonly #write: WriteConcern | undefined
 
@@ -132,7 +134,8 @@ export class Commits {
     this.#write = write
     this.#shared = new SharedCommits(deps, this.#slots)
     this.#nothing = uploadedNothing(deps.env)
-    this.#preflight = new Preflight(deps.meta, deps.chunkBytes)
+    this.#preflight = new Preflight(deps.meta, deps.chunkBytes, deps.env.clock)
+    this.#cuts = new CommitCuts(deps, (bucket) => this.#preflight.stripeWidth(bucket))
   }
 
   /** Returns one result per operation, in order; undefined for a delete. */
@@ -257,6 +260,7 @@ export class Commits {
   async #storeBodies({ commitId, operations, attempts, lease, slot }: Storing, call: Call): Promise<void> {
     const planned: Planned = { operations, encryptionOf: (put) => this.#encryptionOf(attempts.get(put), 0) }
     let room = limits.pageChunksMax
+    const extra = this.#cuts.allowance(operations)
     for (const [operation, attempt] of attempts as ReadonlyMap<PutOperation, Attempt>) {
       const { put } = operation
       const { body, secret } = attempt
@@ -273,6 +277,7 @@ export class Commits {
               size: put.size ?? (typeof put.body === 'string' ? put.body.length : sizeOfBody(put.body)),
               chunksMax: operations.length === 1 ? undefined : room,
               admit,
+              cutter: this.#cuts.cutterOf(operation, secret !== undefined, extra),
               sourced: (chunk) => slot.sourced(chunk),
               onProgress: put.onProgress,
               ...checkedWrite(put, this.#write),
@@ -369,7 +374,7 @@ function wireOperation(
   if (!('put' in operation)) return removalOrCopyOf(operation)
   const { bucket, key, contentType, metadata } = operation.put
   const { copies, concern } = checkedWrite(operation.put, write)
-  const { size, etag, chunks, stagedPages } = present(attempt?.upload, 'upload').content()
+  const { size, etag, chunks, stagedPages, blockSums } = present(attempt?.upload, 'upload').content()
   const put: holdfast.v1.PutObject.$Properties = {
     bucket,
     key,
@@ -383,6 +388,7 @@ function wireOperation(
     metadata: { ...metadata },
     condition: conditionOf(operation.put),
   }
+  if (blockSums !== undefined) put.blockSums = blockSums
   if (attempt?.attributes !== undefined) put.attributes = attempt.attributes
   return { put: Object.assign(put, wirePurpose(operation)) }
 }

@@ -5,9 +5,12 @@
  * bucket leaves enough quota. That reply is discarded when a commit fails.
  *
  * It also finds the buckets that require encryption. Only a bucket that has refused a put for that reason is asked about.
+ * The reply also names the bucket's erasure coding policy. A put that is large enough for a stripe needs a recent reply.
  */
 
+import { stripeCuts } from '../../core/object/stripe-cuts.ts'
 import { asStoreError, isStoreError } from '../../model/errors.ts'
+import type { Clock } from '../../ports/clock.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { sizeOfBody } from './body.ts'
 import type { MetaCaller } from '../meta/calls.ts'
@@ -25,6 +28,12 @@ export interface Planned {
   encryptionOf(put: PutOperation): WireEncryption | undefined
 }
 
+interface Checked {
+  /** The bytes by which the puts could grow before exceeding a quota. */
+  readonly bytesLeft: number
+  readonly stripeWidths?: readonly number[]
+}
+
 export function requiresEncryption(error: unknown): boolean {
   return isStoreError(error) && error.details.reason === 'encryption-required'
 }
@@ -36,8 +45,11 @@ export class Preflight {
   readonly #left = new Map<string, number>()
   /** Buckets that may require encryption. */
   readonly #mayEncrypt = new Set<string>()
+  readonly #policies = new Map<string, { readonly width: number; readonly askedMs: number }>()
+  readonly #clock: Clock
 
-  constructor(meta: MetaCaller, chunkBytes: number) {
+  constructor(meta: MetaCaller, chunkBytes: number, clock: Clock) {
+    this.#clock = clock
     this.#meta = meta
     this.#chunkBytes = chunkBytes
   }
@@ -52,15 +64,31 @@ export class Preflight {
     // A stream cannot start over after its first chunk, so one that may be longer is always checked.
     const mayGrow = announced(operation) === undefined && bytes >= this.#chunkBytes
     const left = this.#left.get(bucket) ?? -1
-    if (size <= this.#chunkBytes && size <= left && !mayGrow) {
+    if (size <= this.#chunkBytes && size <= left && !mayGrow && !this.#needsPolicy(bucket, size)) {
       this.#left.set(bucket, left - size)
       return size
     }
     const changes = planned.operations.map((one) => toChange(one, one === operation ? size : undefined, planned))
-    const more = await this.#ask(changes, call)
+    const askedMs = this.#clock.monotonicMs()
+    const { bytesLeft: more, stripeWidths } = await this.#ask(changes, call)
+    if (this.#policies.size >= bucketsMax) this.#policies.clear()
+    if (askedMs >= (this.#policies.get(bucket)?.askedMs ?? askedMs)) {
+      this.#policies.set(bucket, { width: stripeWidths?.[planned.operations.indexOf(operation)] ?? 0, askedMs })
+    }
     if (this.#left.size >= bucketsMax) this.#left.clear()
     this.#left.set(bucket, more)
     return size + more
+  }
+
+  #needsPolicy(bucket: string, size: number): boolean {
+    if (size < stripeCuts.objectBytesMin) return false
+    const known = this.#policies.get(bucket)
+    return known === undefined || this.#clock.monotonicMs() - known.askedMs >= stripeCuts.policyFreshMs
+  }
+
+  /** The k of the bucket's erasure coding policy, or 0. */
+  stripeWidth(bucket: string): number {
+    return this.#policies.get(bucket)?.width ?? 0
   }
 
   /** Discards the cached quotas of a failed commit, because they may be stale. */
@@ -93,14 +121,13 @@ export class Preflight {
     return false
   }
 
-  /** Returns the bytes by which the puts could grow before exceeding a quota. */
-  async #ask(operations: holdfast.v1.ObjectOperation.$Properties[], call: Call): Promise<number> {
+  async #ask(operations: holdfast.v1.ObjectOperation.$Properties[], call: Call): Promise<Checked> {
     try {
-      return (await this.#meta.call('checkCommit', { operations }, call)).bytesLeft
+      return await this.#meta.call('checkCommit', { operations }, call)
     } catch (error) {
       // An older node does not know this call.
       const { code, details } = asStoreError(error, 'check a commit')
-      if (code === 'INVALID_ARGUMENT' && details.reason === undefined) return Number.MAX_SAFE_INTEGER
+      if (code === 'INVALID_ARGUMENT' && details.reason === undefined) return { bytesLeft: Number.MAX_SAFE_INTEGER }
       throw error
     }
   }

@@ -5,7 +5,7 @@
  * budget when all its targets are done. Manifests above 512 chunks are staged page by page, so that neither the client
  * nor a Raft entry holds a large manifest.
  *
- * Invariants: memory is the shared budget plus one chunk per upload. No write runs after `close`. Nothing is visible
+ * Invariants: memory is the shared budgets plus one chunk per upload. No write runs after `close`. Nothing is visible
  * before the caller commits. The chunks of a failed upload are given up with its ids (leases.ts).
  */
 
@@ -20,6 +20,7 @@ import type { WriteConcern } from '../../model/states.ts'
 import type { Env } from '../../ports/env.ts'
 import { type Piece, sizeOfBody } from './body.ts'
 import type { BodyDeps, StoredBytes } from '../body/put-body.ts'
+import type { StripeCutter } from '../body/stripe-cutter.ts'
 import type { OrderedUpload } from '../body/upload-order.ts'
 import type { ClusterVersion } from '../meta/cluster-version.ts'
 import type { ByteBudget } from '../call/byte-budget.ts'
@@ -79,6 +80,7 @@ export interface UploadOptions {
   readonly trace: Trace
   /** Preflight check before sending `bytes` in total. Returns the allowed size, or rejects if the commit would. */
   readonly admit: (bytes: number) => Promise<number>
+  readonly cutter: StripeCutter | undefined
   /** Wraps each read from the body; see put-limiter.ts. */
   readonly sourced: <T>(chunk: Promise<T>) => Promise<T>
   readonly onProgress: ((bytes: number) => unknown) | undefined
@@ -95,6 +97,7 @@ export interface UploadedContent {
   readonly etag: string
   readonly stagedPages: number
   readonly chunks: ChunkRef[]
+  readonly blockSums?: Uint8Array | undefined
 }
 
 /** Number of chunks in the body; undefined when its size is unknown. */
@@ -219,6 +222,7 @@ export class Upload {
       await upload.close(failure)
       throw failure
     } finally {
+      options.cutter?.flush()
       deps.placements.order.end(upload.#turn)
     }
   }
@@ -226,10 +230,10 @@ export class Upload {
   async #store(): Promise<void> {
     const source = this.#source
     const { order } = this.#deps.placements
-    const { size } = this.#options
+    const { size, cutter } = this.#options
     // Budget charge per byte.
     const part = source.isHeldByCaller && this.#options.concern === 'all' ? heldByCallerPart : 1
-    for (;;) {
+    for (let bytes = 0; ; ) {
       throwIfAborted(this.#scope.signal)
       this.#turn.readingMs = this.#deps.env.clock.monotonicMs()
       // Bytes in memory cannot keep the put waiting.
@@ -237,16 +241,15 @@ export class Upload {
       const piece = await (source.isHeldByCaller ? next : withSignal(this.#options.sourced(next), this.#scope.signal))
       this.#turn.readingMs = undefined
       if (piece === undefined) break
-      if (this.#page.length === this.#options.chunksMax) throw tooManyTogether(this.#deps.chunkBytes)
-      const bytes = this.#etag.size + piece.bytes.length
+      bytes += piece.bytes.length
       if (bytes > this.#admitted) {
         this.#admitted = await withSignal(this.#options.admit(bytes), this.#scope.signal)
       }
-      if (this.#page.length === limits.pageChunksMax) await this.#turnPage()
       const isOnlyChunk = size === undefined ? bytes < this.#deps.chunkBytes : size <= piece.bytes.length
       if (!isOnlyChunk) await order.admit(this.#turn, this.#scope.signal)
-      await this.#send(piece, part)
+      for (const one of cutter?.add(piece) ?? [piece]) await this.#send(one, part)
     }
+    for (const one of cutter?.flush() ?? []) await this.#send(one, part)
     if (this.#staged > 0 && this.#page.length > 0) this.#stagePage()
     await this.#staging
     for (const write of this.#running) await withSignal(write.met, this.#scope.signal)
@@ -256,12 +259,15 @@ export class Upload {
   }
 
   async #send(piece: Piece, part: number): Promise<void> {
+    if (this.#page.length === this.#options.chunksMax) throw tooManyTogether(this.#deps.chunkBytes)
+    if (this.#page.length === limits.pageChunksMax) await this.#turnPage()
     const { bytes } = piece
     const { env, budget, stragglers } = this.#deps
     const sumInto = env.hasher.sumInto.bind(env.hasher)
     const blockSums = blockSumsOf(sumInto, bytes)
     const root = chunkRoot(sumInto, bytes.length, blockSums)
     this.#etag.add(bytes.length, root)
+    this.#options.cutter?.hashed(blockSums)
     const { copies, concern } = this.#options
     const charge = Math.max(Math.ceil(bytes.length * part), chargeMin)
     const lateCharge = Math.max(bytes.length, chargeMin)
@@ -422,6 +428,7 @@ export class Upload {
       etag: toHex(this.#etag.finish(this.#deps.env.hasher.sumInto.bind(this.#deps.env.hasher))),
       stagedPages: this.#staged,
       chunks: this.#staged > 0 ? [] : this.#page.map((write) => write.ref()),
+      blockSums: this.#options.cutter?.blockSums(),
     }
   }
 

@@ -12,6 +12,7 @@ import {
   type Scheme,
   skipReasons,
 } from '../../../model/erasure/scheme.ts'
+import { stripeCuts } from '../../../core/object/stripe-cuts.ts'
 import { StoreError } from '../../../model/errors.ts'
 import { checkBucketOrVolumes, volumesBucket } from '../../../model/names.ts'
 import { safeCounter } from '../../../wire/checks.ts'
@@ -151,6 +152,8 @@ async function setErasure(
     throw new StoreError('CONDITION_FAILED', message, { outcome: 'definite' })
   }
   await proposeTo(deps, { kind: 'setErasure', nowMs: deps.env.clock.wallMs(), bucket, policy }, ticket, caller)
+  // Every put that begins after the reply then knows the policy.
+  await caller.wait(new Promise<void>((resolve) => deps.env.clock.after(stripeCuts.policyFreshMs, resolve)))
   return {
     tolerance: toleranceOf(placed, locations),
     warnings: [...awayWarnings(nodes), ...schemeWarnings(before, scheme), ...diskWarnings(leader, disks, placed)],

@@ -10,19 +10,17 @@ import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { table } from '../src/cli/format.ts'
 import { connect } from '../src/main/index.ts'
-import { readClusterFile } from '../src/main/local/cluster-file.ts'
 import { idleAfterSeconds } from './footprint/parts.ts'
 import { circumstances, median, nowMs, pause, rounded, say, writeResults } from './lib/figures.ts'
-import { alone, binPath, runInScratch, stopAtEnd } from './lib/processes.ts'
+import { alone, runInScratch } from './lib/processes.ts'
+import { type Started, startMachine } from './lib/server-machine.ts'
 import { diskTaken, familyOf, idleOf } from './lib/usage.ts'
 import { countOf, wordsOf } from './lib/words.ts'
-import { Daemons, freePorts } from './peers/daemons.ts'
+import { freePorts } from './peers/daemons.ts'
 import { startMinio } from './peers/minio.ts'
 import { isInstalled } from './peers/s3-peers.ts'
-import type { S3Store } from './peers/s3-store.ts'
 import { bucketPath, Client, newObject } from './s3/client.ts'
 
-type Started = Pick<S3Store, 'endpoints' | 'accessKeyId' | 'secretAccessKey' | 'pids'>
 type Figures = Record<string, number>
 
 const objectMiB = 1024
@@ -36,17 +34,6 @@ const { values } = parseArgs({
 const parts = wordsOf('--part', values.part, ['three', 'single'] as const)
 const rounds = countOf('--rounds', values.rounds)
 const seconds = countOf('--seconds', values.seconds)
-
-/** Starts machine `number` on a loopback address of its own, and waits until it is ready. */
-async function startMachine(root: string, number: number, port: number, flags: readonly string[]): Promise<Started> {
-  const [name, host] = [`m${number}`, `127.0.46.${number}`]
-  const [daemons, dir] = [new Daemons(root), join(root, name)]
-  const place = ['--data', dir, '--machine', name, '--listen', host, '--port', String(port), '--s3-tls', 'off']
-  stopAtEnd(() => daemons.stop('SIGTERM'))
-  daemons.start(name, binPath, ['server', ...place, ...flags])
-  const s3 = await daemons.until(`${name} is ready`, async () => readClusterFile(dir)?.s3 ?? false)
-  return { ...s3, endpoints: [new URL(s3.endpoint).host], pids: daemons.pids }
-}
 
 async function put(store: Started, bytes: number): Promise<void> {
   const { path, payload } = newObject('server', bytes, bytes)

@@ -138,9 +138,12 @@ function progressCells(progress: ErasureProgress): string[] {
 }
 
 /** What the figures of a bucket do not say: why data is still replicated. */
-export function erasureNotes({ blocked, isComplete, youngBytes, afterMs, skipped }: BucketErasure): string[] {
+export function erasureNotes(bucket: BucketErasure): string[] {
+  const { blocked, isComplete, youngBytes, afterMs, skipped, walk, queued } = bucket
   return [
     ...(blocked === '' ? [] : [`blocked: ${blocked}`]),
+    ...(walk ? [`looking for older objects: ${walk.objects} of ${plural(walk.totalObjects, 'object')} read`] : []),
+    ...(queued ? [`${showBytes(queued.bytes)} in ${plural(queued.objects, 'object')} is queued for conversion`] : []),
     ...(isComplete ? [] : ['pending and skipped data are still being counted']),
     ...(youngBytes > 0 ? [`${showBytes(youngBytes)} of the pending data is not ${showAge(afterMs ?? 0)} old yet`] : []),
     ...skipped.map(

@@ -69,6 +69,7 @@ import { pauseRepair, resumeRepair, setBalance, setRepair } from './replicas/rep
 import { decodeReply, encodeReply, isSessionCommand, type SessionCommand } from './schema/replies.ts'
 import { changeReplicas, deleted, forgetReplicas, reclaim, trim } from './replicas/replicas.ts'
 import { closeSession, expireSessions, findCall, keepSession, openSession, settleCall } from './sessions.ts'
+import { type ConversionCommand, executeConversionCommand, isConversionCommand } from './conversion/execute.ts'
 import { type ErasureCommand, executeErasureCommand, isErasureCommand } from './stripes/execute.ts'
 import { completeUpload } from './uploads/complete.ts'
 import { abortMultipart, createUpload, sweepUploads } from './uploads/uploads.ts'
@@ -221,6 +222,7 @@ function execute(tx: Transaction, command: Command): Reply {
       if (isJobCommand(command)) return executeJobCommand(tx, command)
       if (isAccessCommand(command)) executeAccessCommand(tx, command)
       else if (isErasureCommand(command)) executeErasureCommand(tx, command)
+      else if (isConversionCommand(command)) executeConversionCommand(tx, command)
       else if (isUsageCommand(command)) executeUsageCommand(tx, command)
       else if (isMachineCommand(command)) executeMachineCommand(tx, command)
       else if (isDrillCommand(command)) executeDrillCommand(tx, command)
@@ -260,6 +262,7 @@ type CommandWithoutResult = Exclude<
   | JobCommand
   | AccessCommand
   | ErasureCommand
+  | ConversionCommand
   | UsageCommand
   | DefaultsCommand
   | MachineCommand

@@ -1,6 +1,14 @@
 /** Reads of erasure coding policies and stripes. `readStripe` in the core reads one stripe with its members. */
 
+import { concatBytes } from '../../base/bytes.ts'
 import { decode } from '../../base/schema.ts'
+import {
+  conversionKeys,
+  type ConversionRecord,
+  conversionRecord,
+  type QueuedVersion,
+  queuedVersion,
+} from '../../core/meta/conversion/schema.ts'
 import { prefixEnd } from '../../core/meta/schema/keys.ts'
 import {
   type BucketErasureRecord,
@@ -15,6 +23,15 @@ import type { KvEntry, KvRange } from '../../ports/kv.ts'
 import { scanOf } from './scan.ts'
 
 export interface StripeQueries {
+  /** The buckets that have a conversion queue, by number. */
+  conversions(): Promise<{ bucket: number; record: ConversionRecord }[]>
+  /** Oldest first. */
+  queuedVersions(
+    bucket: number,
+    isParked: boolean,
+    after: QueuedVersion | undefined,
+    limit: number,
+  ): Promise<QueuedVersion[]>
   /** The buckets that have a policy or a stripe, by number. */
   erasureBuckets(): Promise<{ bucket: number; record: BucketErasureRecord }[]>
   /** The stripes that were made for a bucket, by id. */
@@ -26,6 +43,16 @@ export interface StripeQueries {
 export function createStripeQueries(current: () => { iterate(range: KvRange): AsyncIterable<KvEntry> }): StripeQueries {
   const scan = scanOf(current)
   return {
+    conversions: () =>
+      scan({ gte: conversionKeys.bucket(0), lt: conversionKeys.bucketsEnd() }, ({ key, value }) => ({
+        bucket: conversionKeys.bucketOf(key),
+        record: decode(conversionRecord, value),
+      })),
+    queuedVersions: (bucket, isParked, after, limit) => {
+      const { gte, lt } = conversionKeys.versions(bucket, isParked)
+      const from = after && concatBytes([conversionKeys.version(bucket, isParked, after), Uint8Array.of(0)])
+      return scan({ gte: from ?? gte, lt, limit }, ({ value }) => decode(queuedVersion, value))
+    },
     erasureBuckets: () =>
       scan({ gte: erasureKeys.bucket(0), lt: prefixEnd('E') }, ({ key, value }) => ({
         bucket: erasureKeyParts.bucket(key),

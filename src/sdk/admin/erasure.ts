@@ -74,6 +74,7 @@ function toleranceOf(tolerance: holdfast.v1.ErasureTolerance): ErasureTolerance 
 
 function bucketOf(entry: holdfast.v1.BucketErasure): BucketErasure {
   const hasPolicy = entry.scheme !== ''
+  const { queue } = entry
   return {
     bucket: entry.bucket,
     scheme: hasPolicy ? entry.scheme : null,
@@ -83,6 +84,10 @@ function bucketOf(entry: holdfast.v1.BucketErasure): BucketErasure {
     isComplete: entry.complete,
     surveyedMs: hasPolicy ? entry.surveyedMs : null,
     blocked: entry.blocked,
+    ...(queue && queue.objects > 0 && { queued: pick(queue, 'objects', 'bytes') }),
+    ...(queue?.walking === true && {
+      walk: { objects: queue.walkedObjects, totalObjects: Math.max(queue.walkedObjects, queue.bucketObjects) },
+    }),
   }
 }
 

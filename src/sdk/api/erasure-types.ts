@@ -69,6 +69,10 @@ export interface BucketErasure extends ErasureProgress {
   readonly surveyedMs: number | null
   /** Why conversion or the return to replicas makes no progress. Empty if nothing holds it back. */
   readonly blocked: string
+  /** The objects and old versions that wait for conversion. Absent if none does, and below cluster version 5. */
+  readonly queued?: { readonly objects: number; readonly bytes: number }
+  /** Present while the leader looks for the objects that are older than the policy. */
+  readonly walk?: { readonly objects: number; readonly totalObjects: number }
 }
 
 /** The sums over `buckets`. */

@@ -21,6 +21,8 @@ import {
 } from '../../../model/objects/attributes.ts'
 import type { ChangeCause, ChangeKind } from '../../../model/replication/changes.ts'
 import { stampsOf } from '../../../model/replication/stamps.ts'
+import { dequeue, enqueue, mayFormStripe } from '../conversion/queue.ts'
+import type { QueuedVersion } from '../conversion/schema.ts'
 import { appendChange } from '../feed/record.ts'
 import { demand, expectLost, refuse } from '../refuse.ts'
 import { mergingPairing, takeSequence } from '../replica/clock.ts'
@@ -222,6 +224,7 @@ export function addVersion(
   else if (current !== undefined) tx.del(slot.at)
   count(bucket, destroyed, stored)
   countWriters(tx, destroyed, stored)
+  queueForErasure(tx, bucket.before.number, key, destroyed, stored)
   return { stored, destroyed }
 }
 
@@ -233,6 +236,7 @@ export function destroyVersion(tx: Transaction, slot: KeySlot, object: ObjectRec
   checkUnlocked(tx, slot.key, object, bypassGovernance)
   count(slot.bucket, object, undefined)
   countWriters(tx, object, undefined)
+  queueForErasure(tx, slot.bucket.before.number, slot.key, object, undefined)
   const isCurrent = object === slot.current
   if (slot.settings.feed !== undefined) {
     const at = keys.history(slot.bucket.before.number, slot.key, sequenceOf(object))
@@ -243,6 +247,23 @@ export function destroyVersion(tx: Transaction, slot: KeySlot, object: ObjectRec
   const history = new History(tx, slot)
   if (!isCurrent) history.unlink(sequenceOf(object))
   if (isCurrent || slot.current === undefined) history.promote()
+}
+
+/** Updates the bucket's conversion queue, if it has one, for a created, replaced or destroyed version. */
+export function queueForErasure(
+  tx: Transaction,
+  bucket: number,
+  key: string,
+  before: ObjectRecord | undefined,
+  after: ObjectRecord | undefined,
+): void {
+  if (before !== undefined && mayFormStripe(before)) dequeue(tx, bucket, queuedOf(key, before))
+  if (after !== undefined && mayFormStripe(after)) enqueue(tx, bucket, queuedOf(key, after))
+}
+
+function queuedOf(key: string, object: ObjectRecord): QueuedVersion {
+  const { modifiedMs, manifest, size } = object
+  return { key, versionId: versionIdOf(object), modifiedMs, sequence: sequenceOf(object), manifest, size }
 }
 
 /** Stores a version with changed attributes in its place. Returns it as stored. */
@@ -353,5 +374,7 @@ export class History {
     if (record.isMarker) return this.change(newest, { replacedMs: 0, object })
     this.unlink(newest)
     this.#tx.put(this.#slot.at, objectRecord, object)
+    // A walk reads the current versions before the history, so it could miss this one.
+    queueForErasure(this.#tx, this.#slot.bucket.before.number, this.#slot.key, undefined, object)
   }
 }

@@ -7,6 +7,7 @@ import {
   History,
   type KeySlot,
   latestSequence,
+  queueForErasure,
   recordChange,
   replacedNow,
   sequenceOf,
@@ -71,6 +72,7 @@ export function placeVersion(tx: Transaction, slot: KeySlot, { object, isMarker,
     checkUnlocked(tx, slot.key, old, false)
     count(slot.bucket, old, undefined)
     countWriters(tx, old, undefined)
+    queueForErasure(tx, slot.bucket.before.number, slot.key, old, undefined)
     release(tx, old)
     if (old !== current) history.unlink(sequenceOf(old))
     else {
@@ -80,6 +82,7 @@ export function placeVersion(tx: Transaction, slot: KeySlot, { object, isMarker,
   }
   count(slot.bucket, undefined, object)
   countWriters(tx, undefined, object)
+  queueForErasure(tx, slot.bucket.before.number, slot.key, undefined, object)
   const replacedMs = replacedNow(tx)
   if (sequence < (current === undefined ? history.newest : sequenceOf(current))) {
     history.insert({ ...neighbours(tx, slot, history, sequence, near), replacedMs, isMarker, object })

@@ -32,6 +32,7 @@ import { identityCommands } from '../identity/schema.ts'
 import { jobCommands } from '../jobs/schema.ts'
 import { machineCommands } from '../machines/schema.ts'
 import { memberCommands } from '../members/schema.ts'
+import { conversionCommands } from '../conversion/schema.ts'
 import { erasureCommands } from '../stripes/schema.ts'
 import { spaceHistoryCommands } from '../usage/space-history.ts'
 import { bucketCommands } from './bucket-settings.ts'
@@ -332,6 +333,7 @@ const commands = {
   ...jobCommands,
   ...pairingCommands,
   ...erasureCommands,
+  ...conversionCommands,
   ...accessCommands,
   ...batchCommands,
   ...timeCommands,
@@ -509,6 +511,7 @@ export type Effect =
   | { readonly kind: 'machines' }
   | { readonly kind: 'feed'; readonly bucket: number }
   | { readonly kind: 'erasure'; readonly bucket: number }
+  | { readonly kind: 'queuedForErasure'; readonly bucket: number; readonly modifiedMs: number }
   | { readonly kind: 'lifecycle'; readonly bucket: string }
   | { readonly kind: 'session'; readonly session: string; readonly open: boolean; readonly expiresMs: number }
   | { readonly kind: 'incident'; readonly incident: number }

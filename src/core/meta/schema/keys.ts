@@ -59,6 +59,7 @@
  * | `8` | see batch/schema.ts | the batches and files that were applied |
  * | `J`, `z` | see jobs/schema.ts | replication rules and webhooks, and their notes |
  * | `E`, `Z`, `Q` | see stripes/schema.ts | erasure coding policies and stripes |
+ * | `%` | see conversion/schema.ts | versions that wait for erasure coding |
  * | `1` | see machines/schema.ts | machines, join tokens and the CA |
  * | `1` | `D`, see drills/schema.ts | live drills |
  * | `1#`, `#` | see summaries/schema.ts | summaries of the chunk records, and their build |

@@ -2,6 +2,7 @@
 
 import { erasureLimits, formatScheme, isValidScheme } from '../../../model/erasure/scheme.ts'
 import { formatChunkId } from '../../../model/ids.ts'
+import { restartConversion } from '../conversion/queue.ts'
 import { mustBucketOrVolumes } from '../objects/buckets.ts'
 import { demand, refuse } from '../refuse.ts'
 import { putChunk } from '../replicas/chunks.ts'
@@ -11,7 +12,7 @@ import { dissolveStripe } from './dissolve.ts'
 import { readStripe, soundDisk } from './read.ts'
 import { erasureCommands, erasureKeys, type StripeId, stripeRecord } from './schema.ts'
 import { sealStripe } from './seal.ts'
-import { countStripe, putPolicy } from './totals.ts'
+import { countStripe, getBucketErasure, putPolicy } from './totals.ts'
 
 export type ErasureCommand = Extract<Command, { kind: keyof typeof erasureCommands }>
 
@@ -77,4 +78,6 @@ function dropStripe(tx: Transaction, { stripe: id, proof }: Extract<Command, { k
     )
   }
   dissolveStripe(tx, stripe, tx.nowMs)
+  const { bucket } = stripe.record
+  restartConversion(tx, bucket, getBucketErasure(tx, bucket).policy.length > 0)
 }

@@ -1,6 +1,7 @@
 /** A bucket's erasure coding policy, and the totals of its stripes. */
 
 import { savedBytesOf } from '../../erasure/parity-layout.ts'
+import { restartConversion } from '../conversion/queue.ts'
 import { totalLeft } from '../refuse.ts'
 import type { Transaction } from '../view.ts'
 import {
@@ -36,6 +37,7 @@ export function putPolicy(tx: Transaction, bucket: number, name: string, policy:
   const before = getBucketErasure(tx, bucket)
   if (policy.length === 0 && before.policy.length === 0) return
   store(tx, bucket, { ...before, name, policy })
+  restartConversion(tx, bucket, policy.length > 0)
   tx.effect({ kind: 'erasure', bucket })
 }
 

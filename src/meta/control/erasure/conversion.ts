@@ -1,19 +1,23 @@
 /**
  * Schedules the conversion of the buckets that have a policy. They take turns, and a walk that was interrupted resumes.
  *
- * A bucket is walked at the start of a term, when its policy changes, after it was written to, and when a young object
- * is due. A rest after each walk keeps the walks of a large, busy bucket to a small share of the leader's time.
+ * A walk reads the versions in the bucket's queue that are due. The parked ones are read at the start of a term, and when
+ * a policy or a reference changes. Below cluster version 5 there is no queue, and every walk reads the whole bucket.
+ * A rest keeps the walks that read the same versions again to a small share of the leader's time.
  */
 
+import { conversionQueueVersion } from '../../../core/meta/conversion/schema.ts'
 import type { ErasurePolicy } from '../../../core/meta/stripes/schema.ts'
 import { Alarm, type LeaderContext, Worker } from '../runtime/leader-context.ts'
 import type { ErasureParts } from './parts.ts'
+import { conversionOf, QueueReader } from './queue-reader.ts'
 import { clusterObstacle, schemeObstacle } from './readiness.ts'
 import type { Outcome, StripeMaker } from './stripe-maker.ts'
 import { type Group, type Steps, Walk, type WalkParts } from './walk.ts'
 
-/** Stripes in flight while no client is active. Otherwise there is one. */
-const idleStripes = 4
+/** The stripes in flight and their data, without and with active clients. The repair budget paces their transfers. */
+const idleFlight = { stripes: 16, bytes: 64 * 2 ** 20 }
+const busyFlight = { stripes: 4, bytes: 32 * 2 ** 20 }
 const turnMs = 10_000
 /** A walk pauses for as long after it has run for this long, which leaves the node to its clients. */
 const sliceMs = 5
@@ -34,6 +38,8 @@ const sharedMs = 2000
 interface Pass {
   readonly walk: Walk
   readonly steps: Steps
+  /** Undefined if the walk reads the whole bucket. */
+  readonly queue: QueueReader | undefined
   readMs: number
   sealed: number
   /** The group that an obstacle held back. */
@@ -52,7 +58,11 @@ export class BucketWork {
   wantedMs = 0
   /** No work begins before this. */
   restsUntilMs = 0
+  /** The same two times for the parked versions. */
+  readonly parked = { wantedMs: Number.POSITIVE_INFINITY, restsUntilMs: 0 }
   pass: Pass | undefined
+  /** The last walk read the parked versions, so the due ones come next. */
+  wasParked = false
   hasShared = false
   /** Failures since the last seal, and the reason for the latest. */
   failures = 0
@@ -64,8 +74,12 @@ export class BucketWork {
     this.policy = policy
   }
 
+  get parkedDueMs(): number {
+    return Math.max(this.parked.wantedMs, this.parked.restsUntilMs)
+  }
+
   get dueMs(): number {
-    return Math.max(this.restsUntilMs, this.pass === undefined ? this.wantedMs : 0)
+    return Math.max(this.restsUntilMs, this.pass === undefined ? Math.min(this.wantedMs, this.parkedDueMs) : 0)
   }
 }
 
@@ -110,14 +124,30 @@ export class Conversion {
   }
 
   wake(work: BucketWork, delayMs: number): void {
-    work.wantedMs = Math.min(work.wantedMs, this.#context.nowMs() + delayMs)
+    const atMs = this.#context.nowMs() + delayMs
+    work.wantedMs = Math.min(work.wantedMs, atMs)
+    if (atMs < work.parked.wantedMs && this.#hasParked(work)) work.parked.wantedMs = atMs
     this.#alarm.setEarlier(work.dueMs)
   }
 
-  /** An object was written to the bucket. */
+  #hasParked({ number }: BucketWork): boolean {
+    return (conversionOf(this.#context, number)?.parked ?? 0) > 0
+  }
+
+  /** A version of this time has entered the bucket's queue. */
+  queued(bucket: number, modifiedMs: number): void {
+    const work = this.buckets.get(bucket)
+    if (work === undefined) return
+    const writtenMs = Math.min(this.#context.nowMs(), this.#context.fromWallMs(modifiedMs))
+    work.wantedMs = Math.min(work.wantedMs, writtenMs + work.policy.afterMs + 1)
+    this.#alarm.setEarlier(work.dueMs)
+  }
+
+  /** An object was written to the bucket. Only a cluster without queues needs to know. */
   written(bucket: string): void {
     const work = this.#byName.get(bucket)
-    if (work !== undefined) this.wake(work, Math.min(work.policy.afterMs, writtenMaxMs))
+    if (work === undefined || this.#context.version >= conversionQueueVersion) return
+    this.wake(work, Math.min(work.policy.afterMs, writtenMaxMs))
   }
 
   /** An object was written or removed in any bucket, which may have been the copy that kept chunks replicated. */
@@ -139,6 +169,7 @@ export class Conversion {
         await this.#turn(work)
       } catch (error) {
         // A generator cannot resume after an error.
+        if (work.pass?.queue !== undefined) work.parked.wantedMs = 0
         work.pass = undefined
         work.wantedMs = 0
         work.restsUntilMs = this.#context.nowMs() + backoffMs
@@ -152,42 +183,54 @@ export class Conversion {
   }
 
   #begin(work: BucketWork): Pass {
-    work.wantedMs = Number.POSITIVE_INFINITY
+    const context = this.#context
+    const isParked = work.parkedDueMs <= context.nowMs() && !(work.wasParked && work.wantedMs <= context.nowMs())
+    work.wasParked = isParked
+    const times = isParked ? work.parked : work
+    times.wantedMs = Number.POSITIVE_INFINITY
     const walk = new Walk(this.#walkParts, work.number, work.policy)
-    return { walk, steps: walk.steps(), readMs: 0, sealed: 0, next: undefined, isUnfinished: false, hasFailed: false }
+    const queue = context.version < conversionQueueVersion ? undefined : new QueueReader(context, work.number, isParked)
+    const steps = queue?.steps(walk) ?? walk.steps()
+    return { walk, steps, queue, readMs: 0, sealed: 0, next: undefined, isUnfinished: false, hasFailed: false }
   }
 
   async #turn(work: BucketWork): Promise<void> {
     const context = this.#context
     const pass = (work.pass ??= this.#begin(work))
     const endMs = context.nowMs() + turnMs
-    const running = new Set<Promise<void>>()
+    const running = new Map<Promise<void>, Group>()
     const goesOn = (): boolean =>
       !context.ended && this.buckets.get(work.number) === work && work.restsUntilMs <= context.nowMs()
     try {
       for (;;) {
         this.#worker.progressed()
-        if (!goesOn() || context.nowMs() >= endMs) return
-        if (running.size >= this.#stripesMax) await Promise.race(running)
+        if (!goesOn() || context.nowMs() >= endMs || pass.queue?.isFull === true) return
+        if (this.#isFull([...running.values()])) await Promise.race(running.keys())
         else if (pass.next === undefined) {
           if (!(await this.#readOn(pass))) break
         } else if (this.obstacle(work) === '') {
-          const converting = this.#maker.convert(pass.next).then((outcome) => {
+          const group = pass.next
+          const converting = this.#maker.convert(group).then((outcome) => {
             running.delete(converting)
+            if (outcome.kind !== 'sealed') pass.queue?.notSealed(group.manifest)
             this.#converted(work, pass, outcome)
           })
-          running.add(converting)
+          running.set(converting, group)
           pass.next = undefined
         } else work.restsUntilMs = context.nowMs() + obstacleMs
       }
     } finally {
-      await Promise.all(running)
+      await Promise.all(running.keys())
+      // What a walk decided under one policy does not hold under the next.
+      if (this.buckets.get(work.number) === work) await pass.queue?.settle()
     }
     this.#finish(work, pass)
   }
 
-  get #stripesMax(): number {
-    return this.#parts.repair.budget.view().bytesPerSecond === 0 ? idleStripes : 1
+  #isFull(running: readonly Group[]): boolean {
+    const most = this.#parts.repair.budget.view().bytesPerSecond === 0 ? idleFlight : busyFlight
+    const bytes = running.flatMap(({ data }) => data).reduce((sum, { length }) => sum + length, 0)
+    return running.length >= most.stripes || bytes >= most.bytes
   }
 
   /** Reads up to the next group, or for one slice. False at the end of the bucket. */
@@ -197,7 +240,7 @@ export class Conversion {
     for (;;) {
       const step = await pass.steps.next()
       const tookMs = context.nowMs() - startMs
-      if (step.done !== true && step.value === undefined && tookMs < sliceMs) continue
+      if (step.done !== true && step.value === undefined && tookMs < sliceMs && pass.queue?.isFull !== true) continue
       pass.readMs += tookMs
       if (step.done === true) return false
       pass.next = step.value
@@ -222,17 +265,21 @@ export class Conversion {
     work.restsUntilMs = this.#context.nowMs() + Math.min(backoffMaxMs, backoffMs * 2 ** work.failures++)
   }
 
-  #finish(work: BucketWork, { walk, readMs, sealed, isUnfinished, hasFailed }: Pass): void {
+  #finish(work: BucketWork, { walk, queue, readMs, sealed, isUnfinished, hasFailed }: Pass): void {
     const context = this.#context
     const nowMs = context.nowMs()
     work.pass = undefined
     const factor = isUnfinished && sealed > 0 ? retryRestFactor : restFactor
-    work.restsUntilMs = Math.max(work.restsUntilMs, nowMs + Math.max(restMinMs, readMs * factor))
-    work.wantedMs = Math.min(work.wantedMs, context.fromWallMs(walk.nextDueMs) + 1)
-    if (isUnfinished) work.wantedMs = nowMs
-    else if (walk.unreadableBytes > 0) work.wantedMs = Math.min(work.wantedMs, nowMs + backoffMaxMs)
-    if (!hasFailed) work.trouble = ''
-    work.hasShared = walk.hasShared
+    const times = queue?.isParked === true ? work.parked : work
+    const readsAgain = queue === undefined || queue.isParked || isUnfinished
+    times.restsUntilMs = Math.max(times.restsUntilMs, nowMs + Math.max(restMinMs, readsAgain ? readMs * factor : 0))
+    times.wantedMs = Math.min(times.wantedMs, context.fromWallMs(walk.nextDueMs) + 1)
+    if (isUnfinished || queue?.isOutdated === true) times.wantedMs = nowMs
+    else if (walk.unreadableBytes > 0) times.wantedMs = Math.min(times.wantedMs, nowMs + backoffMaxMs)
+    // Their obstacle may have gone during the walk.
+    if (queue?.hasParked === true) work.parked.wantedMs = Math.min(work.parked.wantedMs, nowMs + sharedMs)
+    if (!hasFailed && (times === work || work.wantedMs > nowMs)) work.trouble = ''
+    work.hasShared = queue === undefined ? walk.hasShared : this.#hasParked(work)
     this.#withShared = [...this.buckets.values()].filter(({ hasShared }) => hasShared)
     if (sealed > 0) context.log.info('stripes made', { bucket: work.name, stripes: sealed })
   }

@@ -1,7 +1,7 @@
 /**
  * The leader's erasure coding controller: converts buckets that have a policy, and reverts those that lost theirs.
  *
- * It keeps no state of its own across terms. Without a policy or a stripe it sets no timer and sends nothing.
+ * Only the conversion queue outlasts a term. Without a policy or a stripe it sets no timer and sends nothing.
  */
 
 import type { Reply } from '../../../core/meta/schema/commands.ts'
@@ -14,12 +14,16 @@ import type { Sample } from '../../../ports/metrics.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
 import { erasureTotals } from '../status/erasure-totals.ts'
 import { BucketWork, Conversion } from './conversion.ts'
+import { FirstWalk } from './first-walk.ts'
 import type { ErasureParts } from './parts.ts'
 import { SharedManifests } from './shared-manifests.ts'
 import { StripeMaker } from './stripe-maker.ts'
 import { Surveys } from './surveys.ts'
 import { Unsealing } from './unsealing.ts'
 import { SettledManifests } from './walk.ts'
+
+/** Each stripe that returns to replicas restarts the walk of a bucket with a policy, and they return in batches. */
+const afterDropMs = 2000
 
 export class Erasure {
   /** The numbers of all buckets that have a policy or a stripe. One whose last stripe has ended may still be listed. */
@@ -29,6 +33,7 @@ export class Erasure {
   readonly #maker: StripeMaker
   readonly #conversion: Conversion
   readonly #surveys: Surveys
+  readonly #firstWalk: FirstWalk
   readonly #unsealing: Unsealing
   readonly #loads = new Coalescer(() => this.#load())
   /** Resolves when the policies in memory are those that were applied last. */
@@ -41,10 +46,12 @@ export class Erasure {
     const walkParts = { context, topology: parts.topology, shared, settled: this.#settled }
     this.#maker = new StripeMaker(context, parts)
     this.#conversion = new Conversion(parts, walkParts, this.#maker)
+    this.#firstWalk = new FirstWalk(context, () => [...this.#conversion.buckets.keys()])
     this.#surveys = new Surveys(walkParts, this.#conversion)
     this.#unsealing = new Unsealing(context, parts, () => {
       this.#settled.clear()
       this.#conversion.wakeAll()
+      this.#firstWalk.postpone(afterDropMs)
     })
   }
 
@@ -57,6 +64,15 @@ export class Erasure {
   policiesChanged(): void {
     const loading = (this.#loading = this.#loads.run())
     this.#context.run('read the erasure coding policies', () => loading)
+  }
+
+  /** An upgrade gives the policies their queues. */
+  clusterChanged(): void {
+    if (this.#isStarted && this.#conversion.buckets.size > 0) this.#firstWalk.wake()
+  }
+
+  queued(bucket: number, modifiedMs: number): void {
+    this.#conversion.queued(bucket, modifiedMs)
   }
 
   /** Repair has met a stripe that depends on one machine. */
@@ -118,6 +134,7 @@ export class Erasure {
         record.policy.map((policy) => new BucketWork(bucket, record.name, policy)),
       ),
     )
+    if (this.#isStarted) this.#firstWalk.wake()
     if (this.#isStarted && buckets.length > 0) this.#unsealing.wake()
   }
 }

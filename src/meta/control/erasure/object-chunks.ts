@@ -1,6 +1,7 @@
 /** Reads the objects of a bucket and the chunks of an object in bounded steps. */
 
 import { concatBytes, utf8 } from '../../../base/bytes.ts'
+import type { WalkCursor } from '../../../core/meta/conversion/schema.ts'
 import { sequenceOf } from '../../../core/meta/objects/versions.ts'
 import { keys } from '../../../core/meta/schema/keys.ts'
 import type { ChunkRecord, ObjectRecord } from '../../../core/meta/schema/records.ts'
@@ -9,7 +10,7 @@ import { limits } from '../../../model/limits.ts'
 import type { MetaQueries } from '../../state/queries.ts'
 
 /** Few, because the node answers no client while it decodes them. */
-const stepRecords = 128
+export const stepRecords = 128
 const noBytes = new Uint8Array(0)
 
 export interface ListedObject {
@@ -29,20 +30,37 @@ function after(position: Uint8Array): Uint8Array {
   return concatBytes([position, Uint8Array.of(0)])
 }
 
-/** The current objects, and then the older versions. */
-export async function* objectsOf(queries: MetaQueries, bucket: number): AsyncGenerator<ListedObject[], void, void> {
-  for (let from: Uint8Array | undefined = noBytes; from !== undefined; ) {
+interface ObjectPage {
+  readonly listed: readonly ListedObject[]
+  /** Includes delete markers, which are not listed. */
+  readonly records: number
+  readonly next: WalkCursor
+}
+
+/** One step of a walk over the current objects, and then the older versions. */
+export async function objectsAt(
+  queries: MetaQueries,
+  bucket: number,
+  { range, from }: WalkCursor,
+): Promise<ObjectPage> {
+  if (range === 'current') {
     const entries = await queries.objects(bucket, noBytes, from, stepRecords)
-    yield entries.map(({ key, record }) => ({ key, object: record }))
     const last = entries[stepRecords - 1]
-    from = last && after(utf8(last.key))
+    return {
+      listed: entries.map(({ key, record }) => ({ key, object: record })),
+      records: entries.length,
+      next: last ? { range, from: after(utf8(last.key)) } : { range: 'history', from: noBytes },
+    }
   }
-  const headBytes = keys.historyStart(bucket).length
-  for (let from: Uint8Array | undefined = noBytes; from !== undefined; ) {
-    const entries = await queries.history(bucket, noBytes, from, stepRecords)
-    yield entries.flatMap(({ key, record }) => (record.isMarker ? [] : [{ key, object: record.object }]))
-    const last = entries[stepRecords - 1]
-    from = last && after(keys.history(bucket, last.key, sequenceOf(last.record.object)).subarray(headBytes))
+  const entries = await queries.history(bucket, noBytes, from, stepRecords)
+  const last = entries[stepRecords - 1]
+  const lastKey = last && keys.history(bucket, last.key, sequenceOf(last.record.object))
+  return {
+    listed: entries.flatMap(({ key, record }) => (record.isMarker ? [] : [{ key, object: record.object }])),
+    records: entries.length,
+    next: lastKey
+      ? { range, from: after(lastKey.subarray(keys.historyStart(bucket).length)) }
+      : { range: 'end', from: noBytes },
   }
 }
 

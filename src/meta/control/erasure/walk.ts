@@ -1,11 +1,12 @@
 /**
- * One walk over a bucket: finds the groups of chunks that are due for conversion, and adds up what is left.
+ * One walk over a bucket or its queue: finds the groups of chunks that are due for conversion, and adds up what is left.
  *
  * Conversion and surveys use the same walk, so a survey shows no pending bytes exactly when there is nothing to convert.
  * The steps need not be consistent with each other, because `apply` checks each seal again.
  */
 
 import { type Groupable, groupChunks, unfitReason } from '../../../core/erasure/grouping.ts'
+import { walkStart } from '../../../core/meta/conversion/schema.ts'
 import { versionIdOf } from '../../../core/meta/objects/versions.ts'
 import type { ErasurePolicy } from '../../../core/meta/stripes/schema.ts'
 import type { SkippedData } from '../../../model/erasure/progress.ts'
@@ -13,7 +14,7 @@ import type { Scheme, SkipReason } from '../../../model/erasure/scheme.ts'
 import type { ChunkId } from '../../../model/ids.ts'
 import type { Topology } from '../nodes/topology.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
-import { chunksOf, type ListedObject, objectsOf } from './object-chunks.ts'
+import { chunksOf, type ListedObject, objectsAt } from './object-chunks.ts'
 import { fittedScheme } from './readiness.ts'
 import type { SharedManifests } from './shared-manifests.ts'
 
@@ -39,6 +40,8 @@ interface Verdict {
   /** The part of `pendingBytes` that has no valid replica. */
   unreadableBytes: number
   readonly skips: Skips
+  /** False if a chunk is shared or waits for a higher replica limit, because that can end. */
+  isFinal: boolean
 }
 
 /** Undefined is a point at which the caller may pause. */
@@ -113,16 +116,33 @@ export class Walk {
     return this.skipped.some(({ reason }) => reason === 'shared')
   }
 
+  /** Reads the whole bucket. */
   async *steps(): Steps {
-    for await (const listed of objectsOf(this.#parts.context.queries, this.#bucket)) {
-      for (const one of listed) {
-        const { chunks, size, manifest } = one.object
-        const known = chunks < this.#scheme.m ? { 'too-small': size } : this.#settled.get(this.#nameOf(manifest))
-        if (known === undefined) yield* this.#visit(one)
-        else this.#skip(known)
-      }
+    for (let cursor = walkStart; cursor.range !== 'end'; ) {
+      const { listed, next } = await objectsAt(this.#parts.context.queries, this.#bucket, cursor)
+      for (const one of listed) if (!this.#skipIfSettled(one)) yield* this.#visit(one)
+      cursor = next
       yield undefined
     }
+  }
+
+  /** Reads one object. True if nothing of it is left to convert once its groups are sealed. */
+  async *stepsOf(listed: ListedObject): Steps<boolean> {
+    return this.#skipIfSettled(listed) || (yield* this.#visit(listed))
+  }
+
+  /** If an object of this time is too young, notes when it is due. */
+  isDue(modifiedMs: number): boolean {
+    const dueMs = modifiedMs + this.#afterMs
+    if (this.#afterMs === 0 || dueMs <= this.#parts.context.env.clock.wallMs()) return true
+    this.nextDueMs = Math.min(this.nextDueMs, dueMs)
+    return false
+  }
+
+  #skipIfSettled({ object: { chunks, size, manifest } }: ListedObject): boolean {
+    const known = chunks < this.#scheme.m ? { 'too-small': size } : this.#settled.get(this.#nameOf(manifest))
+    if (known !== undefined) this.#skip(known)
+    return known !== undefined
   }
 
   #nameOf(manifest: string): string {
@@ -137,20 +157,20 @@ export class Walk {
     }
   }
 
-  async *#visit({ key, object }: ListedObject): Steps {
+  async *#visit({ key, object }: ListedObject): Steps<boolean> {
     const { context, shared } = this.#parts
     const { manifest } = object
     const record = await context.queries.manifest(manifest)
-    if (record?.state !== 'committed') return
+    if (record?.state !== 'committed') return true
     const isShared = record.references > 1
     const reference = { bucket: this.#bucket, key, versionId: versionIdOf(object) }
     const isCovered = !isShared || (await shared.covers(manifest, record.references, reference))
     // Shared chunks count once. They are judged again only if this was their last missing reference.
     const counted = this.#sharedBytes.get(manifest)
-    if (counted !== undefined && (counted === 0 || !isCovered)) return
-    const dueMs = object.modifiedMs + this.#afterMs
-    const isDue = this.#afterMs === 0 || dueMs <= context.env.clock.wallMs()
-    const { pendingBytes, unreadableBytes, skips } = yield* this.#judge(manifest, record.chunks, isCovered && isDue)
+    if (counted !== undefined && (counted === 0 || !isCovered)) return false
+    const isDue = this.isDue(object.modifiedMs)
+    const verdict = yield* this.#judge(manifest, record.chunks, isCovered && isDue)
+    const { pendingBytes, unreadableBytes, skips, isFinal } = verdict
     if (counted === undefined) this.#skip(skips)
     else this.#skip({ shared: counted }, -1)
     if (isShared && (counted !== undefined || this.#sharedBytes.size < manifestsMax)) {
@@ -158,32 +178,31 @@ export class Walk {
     }
     if (pendingBytes === 0) {
       shared.forget(manifest)
-      if (skips.shared === undefined && this.#settled.size < manifestsMax) {
+      if (isFinal && this.#settled.size < manifestsMax) {
         this.#settled.set(this.#nameOf(manifest), skips)
       }
-    } else if (isCovered) this.#addPending({ pendingBytes, unreadableBytes }, isDue ? undefined : dueMs)
+    } else if (isCovered) this.#addPending(verdict, isDue)
     else this.#skip({ shared: pendingBytes })
+    return isFinal && (pendingBytes === 0 || (isCovered && isDue && unreadableBytes === 0))
   }
 
-  #addPending({ pendingBytes, unreadableBytes }: Omit<Verdict, 'skips'>, dueMs: number | undefined): void {
+  #addPending({ pendingBytes, unreadableBytes }: Verdict, isDue: boolean): void {
     this.pendingBytes += pendingBytes
-    if (dueMs === undefined) this.unreadableBytes += unreadableBytes
-    else {
-      this.youngBytes += pendingBytes
-      this.nextDueMs = Math.min(this.nextDueMs, dueMs)
-    }
+    if (isDue) this.unreadableBytes += unreadableBytes
+    else this.youngBytes += pendingBytes
   }
 
   /** Yields the object's groups only if `mayConvert`. */
   async *#judge(manifest: string, chunks: number, mayConvert: boolean): Steps<Verdict> {
     const { context, topology } = this.#parts
-    const verdict: Verdict = { pendingBytes: 0, unreadableBytes: 0, skips: {} }
+    const verdict: Verdict = { pendingBytes: 0, unreadableBytes: 0, skips: {}, isFinal: true }
     const window: Candidate[] = []
     for await (const placed of chunksOf(context.queries, manifest, chunks)) {
       for (const { record, ...place } of placed) {
         if (record.stripe !== undefined) continue
         const { length, copies } = record
         const reason = record.references > 1 || record.pinned ? 'shared' : unfitReason(record, this.#scheme)
+        if (reason === 'shared' || record.requested !== undefined) verdict.isFinal = false
         if (reason !== undefined) addSkip(verdict, reason, length)
         else if (topology.counted(record.replicas).length > 0) window.push({ ...place, length, copies })
         else {

@@ -83,6 +83,7 @@ export function routeEffect(term: Controllers, own: EffectTargets, effect: Effec
     case 'session':
       return own.clientSessions.changed(effect.session, effect.open, effect.expiresMs)
     case 'cluster':
+      term.erasure.clusterChanged()
       term.summaries.wake()
       term.claims.journals.followMembers()
       return own.clusterChanges.applied()
@@ -103,6 +104,8 @@ export function routeEffect(term: Controllers, own: EffectTargets, effect: Effec
       return term.members.changed()
     case 'jobs':
       return term.jobs.changed()
+    case 'queuedForErasure':
+      return term.erasure.queued(effect.bucket, effect.modifiedMs)
     case 'erasure':
       return term.erasure.policiesChanged()
     case 'lifecycle':

@@ -17,6 +17,7 @@ import { StoreError } from '../../../model/errors.ts'
 import { checkBucketOrVolumes, volumesBucket } from '../../../model/names.ts'
 import { safeCounter } from '../../../wire/checks.ts'
 import type { holdfast } from '../../../wire/messages.ts'
+import { conversionOf } from '../../control/erasure/queue-reader.ts'
 import type { Leadership } from '../../control/leadership.ts'
 import { comesBack, type DiskView, locationOfNode, type NodeView } from '../../control/nodes/views.ts'
 import type { Caller } from '../callers.ts'
@@ -209,5 +210,14 @@ async function bucketStatus(
     skipped: survey.skipped.map((skipped) => ({ ...skipped, explanation: skipReasons[skipped.reason] })),
     surveyedMs: survey.surveyedMs,
     complete: survey.isComplete,
+    ...queueOf(leader, bucket, name),
   }
+}
+
+function queueOf({ context }: Leadership, bucket: number, name: string): holdfast.v1.BucketErasure.$Properties {
+  const record = conversionOf(context, bucket)
+  if (record === undefined) return {}
+  const { objects, bytes, cursor, walked: walkedObjects } = record
+  const bucketObjects = context.points.bucket(name)?.objects ?? 0
+  return { queue: { objects, bytes, walking: cursor.range !== 'end', walkedObjects, bucketObjects } }
 }

@@ -57,6 +57,27 @@ describe('the space that a disk takes', () => {
     await disk.close()
   })
 
+  it('falls to its chunks and two small extents after deletes, although reads go on', async () => {
+    const world = newWorld()
+    const disk = await world.open()
+    await putRange(disk, 1, 200)
+    await disk.delete(Array.from({ length: 190 }, (_, i) => i + 1))
+    for (let minute = 0; minute < 7; minute++) {
+      await expectRange(disk, 200, 1)
+      await world.pass(60_000)
+    }
+    expect((await sizesOf(world)).reduce((sum, size) => sum + size)).to.be.at.most((10 + 10) * step)
+    const settled = [...world.extents.files.keys()]
+    await world.pass(30_000)
+    expect([...world.extents.files.keys()]).to.deep.equal(settled)
+    await putRange(disk, 201, 10)
+    world.crash()
+    const again = await world.open()
+    expect(again.status().chunks).to.equal(20)
+    await expectRange(again, 191, 20)
+    await again.close()
+  })
+
   it('grows in extents that reach the configured size and never pass it', () => {
     const sizes = { extentBytes: 256 * MiB, extentStepBytes: 4 * MiB }
     const used = [0, 4.5 * MiB, 512 * MiB, 2048 * MiB, 2 ** 50]

@@ -58,11 +58,11 @@ function disksOf(root: string, machine: number): string[] {
 
 async function startCluster(root: string): Promise<{ gateway: Started; store: Store }> {
   const [port = 0] = await freePorts(1)
-  process.env['HOLDFAST_COMPACT_IDLE'] = `${idleSeconds}s`
+  const env = { HOLDFAST_COMPACT_IDLE: `${idleSeconds}s` }
   const start = (machine: number, flags: readonly string[]): Promise<Started> => {
     const disks = disksOf(root, machine)
     for (const disk of disks) mkdirSync(disk)
-    return startMachine(root, machine, port, [...flags, ...disks.flatMap((disk) => ['--disk', disk])])
+    return startMachine(root, machine, port, [...flags, ...disks.flatMap((disk) => ['--disk', disk])], env)
   }
   const gateway = await start(1, ['--init'])
   const joining = ['--join', `127.0.46.1:${port}`, '--token-file', join(root, 'm1', 'join-token')]

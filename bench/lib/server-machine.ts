@@ -14,9 +14,10 @@ export async function startMachine(
   number: number,
   port: number,
   flags: readonly string[],
+  env: Readonly<Record<string, string>> = {},
 ): Promise<Started> {
   const [name, host] = [`m${number}`, `127.0.46.${number}`]
-  const [daemons, dir] = [new Daemons(root), join(root, name)]
+  const [daemons, dir] = [new Daemons(root, env), join(root, name)]
   const place = ['--data', dir, '--machine', name, '--listen', host, '--port', String(port), '--s3-tls', 'off']
   stopAtEnd(() => daemons.stop('SIGTERM'))
   daemons.start(name, binPath, ['server', ...place, ...flags])

@@ -329,6 +329,20 @@ export function backupClaimOf(claim: holdfast.v1.BackupClaim | null | undefined)
   }
 }
 
+function usableOf({ replicas, bytes, erasure }: holdfast.v1.UsableSpace): NonNullable<SpaceUsage['usable']> {
+  if (!erasure) return { replicas, bytes }
+  const coded = pick(
+    erasure,
+    'scheme',
+    'bytes',
+    'buckets',
+    'needsUpgrade',
+    'survivesMachines',
+    'replicasSurviveMachines',
+  )
+  return { replicas, bytes, erasure: coded }
+}
+
 function spaceOf(space: holdfast.v1.SpaceUsage): SpaceUsage {
   const {
     pendingBytes: pending,
@@ -341,6 +355,7 @@ function spaceOf(space: holdfast.v1.SpaceUsage): SpaceUsage {
     liveBytes: space.liveBytes,
     reclaimableBytes: pending + grace + backup + download + held,
     freeBytes: space.freeBytes,
+    ...(space.usable && { usable: usableOf(space.usable) }),
     ...(typeof space.daysLeft === 'number' && { daysLeft: space.daysLeft }),
     ...(typeof space.metadataDaysLeft === 'number' && { metadataDaysLeft: space.metadataDaysLeft }),
     reclaimable: { pending, grace, backup, download, held },

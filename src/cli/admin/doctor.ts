@@ -20,6 +20,7 @@ import { testWriting, type WriteReport } from './doctor-writes.ts'
 import { plural, showName, showTime } from '../format.ts'
 import { listDisks } from '../../sdk/disks/list.ts'
 import { showDiskProblems, showSmartCoverage } from '../disks/text.ts'
+import { type SavingOffer, savingOffer, showOffer } from '../erasure/offer.ts'
 import { showEta } from './repair.ts'
 import { showSpaceLines } from './space.ts'
 import { showFailureTolerance } from '../can-lose.ts'
@@ -46,6 +47,7 @@ interface Diagnosis {
   /** Findings that need no action. */
   readonly notices: readonly Finding[]
   readonly writeTest: readonly DiskWriteTest[]
+  readonly saving?: SavingOffer
 }
 
 const readMs = 3000
@@ -140,6 +142,19 @@ async function reviewPolicies(run: Run): Promise<{ codes: ClusterStatus['codes']
   }
 }
 
+/** Stripes survive less than replicas, so they are not offered during a failure. */
+async function savingOf(run: Run, { space, chunks, nodes }: ClusterStatus): Promise<Pick<Diagnosis, 'saving'>> {
+  const isWhole =
+    chunks.degraded === 0 && nodes.every(({ health, mode }) => health === 'up' || mode === 'decommissioned')
+  if (!isWhole || space?.usable?.erasure === undefined) return {}
+  // The impact reports a list that fails.
+  const buckets = await run.store.buckets
+    .list({ ...run.limits, timeoutMs: readMs, adaptiveTimeout: true })
+    .catch(() => [])
+  const saving = savingOffer(space.usable, buckets)
+  return saving === undefined ? {} : { saving }
+}
+
 function withAdvice(finding: ClusterStatus['codes'][number]): Finding {
   return { ...finding, advice: adviceOf(finding.code) ?? null }
 }
@@ -182,6 +197,7 @@ async function diagnose(run: Run, dir: string | null | undefined): Promise<Diagn
     advice,
     notices: status.notices.map(withAdvice),
     writeTest: writes.disks,
+    ...(failed.length === 0 && (await savingOf(run, status))),
   }
 }
 
@@ -191,7 +207,7 @@ function headline(verdict: string): string {
   return verdict === 'no quorum' ? 'The cluster has no quorum.' : `The cluster is ${verdict}.`
 }
 
-function show({ verdict, scope, logs, impact, advice, notices }: Diagnosis): string {
+function show({ verdict, scope, logs, impact, advice, notices, saving }: Diagnosis): string {
   const lines = [
     headline(verdict),
     '',
@@ -227,6 +243,7 @@ function show({ verdict, scope, logs, impact, advice, notices }: Diagnosis): str
       for (const [step, text] of Object.entries(steps)) lines.push(`     ${step.padEnd(7)}${text.replaceAll('`', '"')}`)
     }
   }
+  if (saving !== undefined) lines.push('', '5. Saving: optional', ...showOffer(saving))
   return lines.join('\n')
 }
 

@@ -4,6 +4,7 @@ import { sumSpace, showForecast } from '../../model/disks/space.ts'
 import { shortList } from '../../model/short-list.ts'
 import type { ClusterStatus, StatusNode } from '../../sdk/api/admin-types.ts'
 import type { BackupClaim } from '../../sdk/api/space-types.ts'
+import { showUsable } from '../erasure/text.ts'
 import { plural, showBytes, showTime } from '../format.ts'
 
 /** The disks whose space counts: those that have reported, have not failed, and are on a node that is not down. */
@@ -43,6 +44,7 @@ export function showSpaceLines(status: ClusterStatus): string[][] {
       parts.flatMap(([bytes, why]) => (bytes > 0 ? [`${showBytes(bytes)} ${why}`] : [])).join(', '),
     ])
   }
+  if (space?.usable) lines.push(['  usable', showUsable(space.usable)])
   const forecast = showForecast(space ?? {})
   if (forecast !== '') lines.push(['  lasts', forecast])
   const backup = showLastBackup(status)

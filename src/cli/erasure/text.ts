@@ -9,6 +9,7 @@ import type {
   ErasureTotals,
   SurvivedFailures,
 } from '../../sdk/api/erasure-types.ts'
+import type { UsableSpace } from '../../sdk/api/space-types.ts'
 import { plural, showBytes, showName, table } from '../format.ts'
 
 const ageUnits = [
@@ -175,4 +176,10 @@ export function showErasureStatus(status: ErasureStatus): string {
 export function showSaving({ codedBytes, savedBytes, returningBytes }: ErasureTotals): string {
   const returning = returningBytes > 0 ? `, ${showBytes(returningBytes)} returning to replicas` : ''
   return `${showBytes(codedBytes)} coded, ${showBytes(savedBytes)} of disk space saved${returning}`
+}
+
+export function showUsable({ replicas, bytes, erasure }: UsableSpace): string {
+  const replicated = `${showBytes(bytes)} of objects with ${plural(replicas, 'replica')}`
+  if (erasure === undefined || erasure.needsUpgrade) return replicated
+  return `${replicated}, or up to ${showBytes(erasure.bytes)} with erasure coding at ${erasure.scheme}`
 }

@@ -51,6 +51,26 @@ export interface BackupOptions extends CallLimits {
   readonly schedule?: BackupSchedule | undefined
 }
 
+/** The size of the objects that still fit. Deleted data that yields counts as free. */
+export interface UsableSpace {
+  readonly replicas: number
+  /** With that many replicas. */
+  readonly bytes: number
+  /** Absent if no scheme fits. */
+  readonly erasure?: {
+    /** That of the bucket with the most coded data, or else one that fits. */
+    readonly scheme: string
+    /** Once the objects are converted. */
+    readonly bytes: number
+    /** The buckets that have a policy. */
+    readonly buckets: readonly string[]
+    /** The scheme fits only after `holdfast upgrade`. */
+    readonly needsUpgrade: boolean
+    readonly survivesMachines: number
+    readonly replicasSurviveMachines: number
+  }
+}
+
 /** Bytes of replicas on the disks in service. */
 export interface SpaceUsage {
   /** Objects, old versions, volumes and unfinished uploads. */
@@ -59,6 +79,8 @@ export interface SpaceUsage {
   readonly reclaimableBytes: number
   /** Available for new chunks now. */
   readonly freeBytes: number
+  /** Absent while a node has not reported its disks, and from a leader of release 0.4. */
+  readonly usable?: UsableSpace
   /** Until too few machines have room for all replicas, at the recent growth. Absent without steady growth. */
   readonly daysLeft?: number
   /** The same for the first meta node to run out of space. */

@@ -1,6 +1,7 @@
 /** The space of the cluster, and the growth of what it stores. */
 
 import type { VNode } from 'preact'
+import { showUsable } from '../../cli/erasure/text.ts'
 import { showBytes } from '../../cli/format.ts'
 import type { GrowthPoint, LiveState } from '../../console/protocol.ts'
 import { showTrend } from '../../console/trend.ts'
@@ -72,9 +73,10 @@ export function Capacity({ state: { capacity, statusMs }, status, growth }: Capa
             {showBytes(capacity.freeBytes)} free{' '}
             <small>
               of {showBytes(capacity.totalBytes)}
-              {room !== undefined && `, room for up to ${showBytes(room)} of objects`}
+              {room !== undefined && !space?.usable && `, room for up to ${showBytes(room)} of objects`}
             </small>
           </p>
+          {space?.usable && <p>Usable: {showUsable(space.usable)}.</p>}
           <SpaceBar capacity={capacity} space={space} />
         </>
       )}

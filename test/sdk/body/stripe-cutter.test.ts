@@ -68,7 +68,7 @@ describe('cutting a put for stripes', () => {
     }
   })
 
-  it('fills the stripes of other schemes', () => {
+  it('fills the stripes of other schemes, to within a block', () => {
     for (const [k, m] of [
       [2, 2],
       [3, 2],
@@ -76,7 +76,9 @@ describe('cutting a put for stripes', () => {
       [10, 4],
     ] as const) {
       for (const size of sizes.slice(0, 30)) {
-        expect(spaceOf(lengthsOf(size, { width: () => k }), k, m), `${size} at ${k}+${m}`).to.be.below(1.15 + m / k)
+        expect(spaceOf(lengthsOf(size, { width: () => k }), k, m), `${size} at ${k}+${m}`).to.be.below(
+          1.05 + m / k + (m * 65_536) / size,
+        )
       }
     }
   })

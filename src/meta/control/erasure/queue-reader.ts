@@ -15,7 +15,7 @@ import type { LeaderContext } from '../runtime/leader-context.ts'
 import { stepRecords } from './object-chunks.ts'
 import type { Steps, Walk } from './walk.ts'
 
-export function conversionOf({ points }: LeaderContext, bucket: number): ConversionRecord | undefined {
+export function conversionOf({ points }: Pick<LeaderContext, 'points'>, bucket: number): ConversionRecord | undefined {
   return points.records.get(conversionKeys.bucket(bucket), conversionRecord)
 }
 

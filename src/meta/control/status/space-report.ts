@@ -14,6 +14,7 @@ import type { DiskView } from '../nodes/views.ts'
 import { fullAdvice, putCodes } from '../placement/write-capacity.ts'
 import { Alarm, type LeaderContext } from '../runtime/leader-context.ts'
 import type { SpaceWarnings } from '../space/space-warnings.ts'
+import { usableSpace } from '../space/usable-space.ts'
 import type { GarbageUsage } from '../space/usage.ts'
 
 type Placed = holdfast.v1.PlaceReply.$Properties
@@ -68,7 +69,18 @@ export class SpaceReport {
     if (filesystems === 0) return { codes }
     const { live, pending, grace, backup, download, held } = this.#figures()
     const kept = { graceBytes: grace, backupBytes: backup, downloadBytes: download, heldBytes: held }
-    return { codes, space: { liveBytes: live, freeBytes, pendingBytes: pending, ...kept, ...warnings.daysLeft } }
+    const usable = await usableSpace(this.#context, this.#topology, this.#usage)
+    return {
+      codes,
+      space: {
+        liveBytes: live,
+        freeBytes,
+        pendingBytes: pending,
+        ...kept,
+        ...warnings.daysLeft,
+        ...(usable && { usable }),
+      },
+    }
   }
 
   /** A full disk refuses no put if a claim would yield to that put. */

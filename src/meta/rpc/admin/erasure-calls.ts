@@ -154,7 +154,9 @@ async function setErasure(
   }
   await proposeTo(deps, { kind: 'setErasure', nowMs: deps.env.clock.wallMs(), bucket, policy }, ticket, caller)
   // Every put that begins after the reply then knows the policy.
-  await caller.wait(new Promise<void>((resolve) => deps.env.clock.after(stripeCuts.policyFreshMs, resolve)))
+  if (leader.context.version >= stripeCuts.version) {
+    await caller.wait(new Promise<void>((resolve) => deps.env.clock.after(stripeCuts.policyFreshMs, resolve)))
+  }
   return {
     tolerance: toleranceOf(placed, locations),
     warnings: [...awayWarnings(nodes), ...schemeWarnings(before, scheme), ...diskWarnings(leader, disks, placed)],
@@ -210,14 +212,14 @@ async function bucketStatus(
     skipped: survey.skipped.map((skipped) => ({ ...skipped, explanation: skipReasons[skipped.reason] })),
     surveyedMs: survey.surveyedMs,
     complete: survey.isComplete,
-    ...queueOf(leader, bucket, name),
+    ...queueOf(deps, bucket, name),
   }
 }
 
-function queueOf({ context }: Leadership, bucket: number, name: string): holdfast.v1.BucketErasure.$Properties {
-  const record = conversionOf(context, bucket)
+function queueOf({ machine }: HandlerDeps, bucket: number, name: string): holdfast.v1.BucketErasure.$Properties {
+  const record = conversionOf(machine, bucket)
   if (record === undefined) return {}
   const { objects, bytes, cursor, walked: walkedObjects } = record
-  const bucketObjects = context.points.bucket(name)?.objects ?? 0
+  const bucketObjects = machine.points.bucket(name)?.objects ?? 0
   return { queue: { objects, bytes, walking: cursor.range !== 'end', walkedObjects, bucketObjects } }
 }

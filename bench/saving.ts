@@ -80,17 +80,14 @@ async function startCluster(root: string): Promise<{ gateway: Started; store: St
 /** Every eighth object goes through S3. The SDK cuts the same chunks with less CPU time. */
 async function putAll(store: Store, client: Client, objects: readonly StoredObject[]): Promise<void> {
   const queue = objects.entries()
-  await client.connected(4, (connections) =>
-    Promise.all(
-      connections.map(async (connection) => {
-        for (const [i, { path, payload }] of queue) {
-          if (i % 8 === 0) await connection.put(path, payload)
-          else
-            await store.put(bucket, path.slice(bucketPath.length + 1), () => piecesOf(payload), { size: payload.bytes })
-        }
-      }),
-    ),
-  )
+  const putEach = async (): Promise<void> => {
+    for (const [i, { path, payload }] of queue) {
+      const key = path.slice(bucketPath.length + 1)
+      if (i % 8 === 0) await client.connected(1, ([connection]) => connection!.put(path, payload))
+      else await store.put(bucket, key, () => piecesOf(payload), { size: payload.bytes })
+    }
+  }
+  await Promise.all(Array.from({ length: 4 }, putEach))
 }
 
 async function untilConverted(store: Store): Promise<void> {
@@ -139,7 +136,6 @@ await runInScratch(tmpdir(), async (root) => {
   const results = {
     'chunks and parity': rounded(3 - savedBytes / bytes, 3),
     'with their headers': rounded(((await store.admin.status()).space?.liveBytes ?? 0) / bytes, 3),
-    'extent files': perByte(disks.map((disk) => join(disk, 'extents'))),
     'whole disks': perByte(disks),
     'with metadata and logs': perByte([root]),
   }

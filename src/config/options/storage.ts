@@ -80,7 +80,7 @@ export const storageOptions: readonly ConfigOption[] = [
     '5m',
     secondMs,
     365 * dayMs,
-    'idle time after which a disk is compacted until it uses at most 10 % more than its live data',
+    'time with almost no writes after which a disk is compacted until it uses at most 10 % more than its live data',
   ),
   {
     name: 'scrub',

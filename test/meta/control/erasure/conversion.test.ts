@@ -106,6 +106,7 @@ describe('conversion to stripes', () => {
       await cluster.until('no lease is left', async () => (await queries.leases(0, 9)).length === 0, 5000)
       const steps: string[] = []
       queries.objects = () => Promise.resolve((steps.push('walk'), []))
+      queries.queuedVersions = () => Promise.resolve((steps.push('queue'), []))
       await withSteps(
         ({ name, body }) => void steps.push(body?.check?.listQuarantined === true ? 'listQuarantined' : name),
         () => cluster.sleep(12_000),
@@ -278,12 +279,12 @@ describe('conversion and repair', () => {
   )
 
   it(
-    'retries a failed stripe soon, even if the walk over the bucket was slow',
+    'retries a failed stripe soon, even if the walk over the queue was slow',
     onStripes({}, async (cluster) => {
       await cluster.put('a', 8, { write: 'all' })
       const { queries } = cluster.leadership.context
-      const objects = queries.objects.bind(queries)
-      queries.objects = (...args) => cluster.sleep(1000).then(() => objects(...args))
+      const queued = queries.queuedVersions.bind(queries)
+      queries.queuedVersions = (...args) => cluster.sleep(1000).then(() => queued(...args))
       const fail = (): never => {
         throw new StoreError('UNAVAILABLE', 'the node is busy')
       }

@@ -8,7 +8,7 @@ import type { Machine, MachineList, MachineRemoved } from '../../sdk/machines/ty
 import { maintenanceDefaultMs, maintenanceMaxMs, unknownLoss } from './nodes.ts'
 import { type CommonOptions, parseTime, type Run, runWithStore, type Surroundings, withCommon } from '../context.ts'
 import { examples, plural, showBytes, showSeconds, table } from '../format.ts'
-import { followWork, isDrain } from '../tasks/work.ts'
+import { followWork, isCheck, isDrain } from '../tasks/work.ts'
 
 interface MachineFlags extends CommonOptions {
   readonly yes?: boolean
@@ -67,16 +67,20 @@ export function showRemoved(name: string, { role, lostChunks, isLossUnknown }: M
 async function remove(run: Run, name: string, flags: MachineFlags): Promise<void> {
   let waiting = ''
   try {
-    const removed = await followWork(run, isDrain, (reporter) => {
-      const onWait = (waitsFor: string): void => {
-        // The amount after the colon changes all the time, and the reporter shows it.
-        if (waitsFor.split(':')[0] === waiting.split(':')[0]) return
-        waiting = waitsFor
-        reporter.end()
-        run.surroundings.stderr.write(`removing ${name}: ${waitsFor}\n`)
-      }
-      return run.store.admin.machines.remove(name, { ...run.limits, force: flags.yes === true, onWait })
-    })
+    const removed = await followWork(
+      run,
+      (one) => isDrain(one) || isCheck(one),
+      (reporter) => {
+        const onWait = (waitsFor: string): void => {
+          // The amount after the colon changes all the time, and the reporter shows it.
+          if (waitsFor.split(':')[0] === waiting.split(':')[0]) return
+          waiting = waitsFor
+          reporter.end()
+          run.surroundings.stderr.write(`removing ${name}: ${waitsFor}\n`)
+        }
+        return run.store.admin.machines.remove(name, { ...run.limits, force: flags.yes === true, onWait })
+      },
+    )
     run.result({ removed: name, ...removed }, showRemoved(name, removed))
   } catch (cause) {
     const error = asStoreError(cause, `remove machine ${name}`)

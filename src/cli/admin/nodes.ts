@@ -19,7 +19,7 @@ import {
   withCommon,
 } from '../context.ts'
 import { examples, plural, showBytes, showSeconds, table } from '../format.ts'
-import { isDrain, tellWork } from '../tasks/work.ts'
+import { followWork, isCheck, isDrain, tellWork } from '../tasks/work.ts'
 
 /** The longest maintenance period that the cluster accepts. */
 export const maintenanceMaxMs = 168 * 3_600_000
@@ -243,7 +243,9 @@ async function runAction(run: Run, action: NodeAction, id: string, flags: NodeFl
   const disk = parseDisk(flags.disk)
   const givenMs = flags.for === undefined ? maintenanceDefaultMs : parseTime(flags.for, '--for', maintenanceMaxMs)
   const forMs = action === 'maintenance' ? givenMs : undefined
-  const directed: NodeDirected = await nodes[action](id, { ...run.limits, force, disk, forMs })
+  const directed: NodeDirected = await followWork(run, isCheck, () =>
+    nodes[action](id, { ...run.limits, force, disk, forMs }),
+  )
   if (!directed.done) {
     // With --json, scripts get the same impact report that the error describes.
     if (run.json) run.result({ node: id, ...directed }, '')

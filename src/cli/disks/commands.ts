@@ -5,7 +5,7 @@ import type { DiskAction } from '../../model/disks/changes.ts'
 import { type CommonOptions, runWithStore, type Surroundings, withCommon } from '../context.ts'
 import { examples } from '../format.ts'
 import { showDirected, showDisks } from './text.ts'
-import { isDrain, tellWork } from '../tasks/work.ts'
+import { followWork, isCheck, isDrain, tellWork } from '../tasks/work.ts'
 
 interface DiskFlags extends CommonOptions {
   readonly yes?: boolean
@@ -39,7 +39,7 @@ export function addDiskCommands(program: Command, surroundings: Surroundings): v
             newPath: flags.with,
             sharedFilesystem: flags.sharedFilesystem,
           }
-          const done = await run.store.admin.disks[action](name, options)
+          const done = await followWork(run, isCheck, () => run.store.admin.disks[action](name, options))
           run.result(done, showDirected(action, done))
         }),
       )

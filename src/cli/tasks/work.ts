@@ -73,6 +73,8 @@ export class WorkReporter {
 type Filter = (progress: WorkProgress) => boolean
 
 export const isDrain: Filter = ({ work }) => work === 'drain'
+/** The leader's scan before it takes a node or disk out of service. */
+export const isCheck: Filter = ({ work }) => work === 'check'
 
 /** Progress is an extra, so a caller who may not read the status gets none. */
 async function clusterWork({ store }: Run, signal: AbortSignal, wanted: Filter): Promise<WorkProgress[]> {

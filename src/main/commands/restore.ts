@@ -30,7 +30,8 @@ import { verifyBytes } from '../../server/backups/verify.ts'
 import { showBackup } from './backup-summary.ts'
 import { RecoveredSecurity } from './recovered-security.ts'
 import { WorkReporter } from '../../cli/tasks/work.ts'
-import { byteCounter, counted, type OnWork } from '../../server/restore/progress.ts'
+import { byteCounter, type OnWork } from '../../server/restore/progress.ts'
+import { counted } from '../../base/async/counted.ts'
 
 /** The first port that a copy tries. It is above those of a server. */
 const copyPort = 7600

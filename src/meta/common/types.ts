@@ -84,6 +84,8 @@ export interface PeerStatus extends ReportedLocation {
   readonly logFault?: LogFault | undefined
   /** Highest index known to be replicated there. */
   readonly match: number
+  /** How much of its current snapshot was sent. */
+  readonly snapshotBytes?: number | undefined
   /** Highest cluster version that the peer supports; 0 if unknown. */
   readonly versionMax: number
   /** The peer's free space is below its reserve. */

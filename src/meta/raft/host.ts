@@ -470,6 +470,7 @@ class RaftHost implements RaftReplicator {
       own: { versionMax: this.#versionMax, lowSpace: this.#space.low, diedMs: this.#diedMs },
       reachable: (peer) => transport.reachable(peer),
       logFaultOf: (peer) => running.members.logFaultOf(peer),
+      snapshotBytesOf: (peer) => running.snapshots.sentBytes(peer),
       infoOf: (peer) => transport.infoOf(peer),
       diverged: digests.diverged(running.fullMembers()),
     })

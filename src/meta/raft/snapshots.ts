@@ -17,6 +17,7 @@ import type { RaftLog } from '../wal/types.ts'
 import { sendSnapshot } from '../peers/snapshot-transfer.ts'
 import type { LinkIdentity } from '../peers/link-identity.ts'
 import type { StateImage, StateMachine } from '../common/types.ts'
+import { counted } from '../../base/async/counted.ts'
 
 export interface SnapshotHost {
   readonly env: Env
@@ -63,6 +64,8 @@ interface Sent {
   /** Last entry that the member has, or will have with the snapshot. */
   reached: number
   inFlight: boolean
+  /** Of the snapshot, so far. */
+  bytes: number
   /** When `reached` rose last. */
   movedMs: number
 }
@@ -79,6 +82,10 @@ export class Snapshots {
 
   constructor(host: SnapshotHost) {
     this.#host = host
+  }
+
+  sentBytes(to: NodeId): number | undefined {
+    return this.#sent.get(to)?.bytes
   }
 
   get installing(): boolean {
@@ -131,7 +138,7 @@ export class Snapshots {
     }
     const image = await this.#imageFor(to)
     const { index, pieces } = image
-    const sent: Sent = { reached: index, inFlight: true, movedMs: 0 }
+    const sent: Sent = { reached: index, inFlight: true, bytes: 0, movedMs: 0 }
     this.#sent.set(to, sent)
     const config = core.log.configAt(index)
     const offer: SnapshotOffer = {
@@ -150,7 +157,14 @@ export class Snapshots {
     const task = taskOf(env, 'send a snapshot', { coveredBy: ['META_DOWN', 'META_LOW_SPACE'] })
     try {
       const head = { ...self, configIndex: core.config.index }
-      await sendSnapshot(env, head, this.#host.addressOf(to), offer, pieces, signal)
+      await sendSnapshot(
+        env,
+        head,
+        this.#host.addressOf(to),
+        offer,
+        counted(pieces, ({ length }) => (sent.bytes += length)),
+        signal,
+      )
       installed = true
       task.succeeded()
       env.log.info('snapshot sent', { to, index })

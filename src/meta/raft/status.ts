@@ -18,6 +18,7 @@ export interface StatusSource {
   /** True if the peer accepted our current stream and was heard from recently. */
   reachable(id: NodeId): boolean
   logFaultOf(id: NodeId): LogFault | undefined
+  snapshotBytesOf(id: NodeId): number | undefined
   infoOf(id: NodeId): PeerInfo | undefined
   readonly diverged: readonly NodeId[]
   /** Where callers are sent while no leader is known. */
@@ -44,6 +45,7 @@ export function statusOf(source: StatusSource): ReplicatorStatus {
       reachable: member.id === id || source.reachable(member.id),
       logFault: source.logFaultOf(member.id),
       match: core.matchOf(member.id),
+      snapshotBytes: source.snapshotBytesOf(member.id),
       versionMax: news?.versionMax ?? 0,
       lowSpace: news?.lowSpace ?? false,
       machine: location?.machine,

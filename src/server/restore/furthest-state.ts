@@ -25,7 +25,8 @@ import { verifyBytes } from '../backups/verify.ts'
 import type { StoredJournal } from '../journal/stored.ts'
 import type { OldDirectory } from './old-directory.ts'
 import { checkOneCluster, doing, faultOf, type Survey } from './survey.ts'
-import { byteCounter, counted, countedJournals, type OnWork } from './progress.ts'
+import { byteCounter, countedJournals, type OnWork } from './progress.ts'
+import { counted } from '../../base/async/counted.ts'
 
 export type NamedSource =
   | {

@@ -19,7 +19,7 @@ import type { Mark } from '../../model/history/mark.ts'
 import type { Kv } from '../../ports/kv.ts'
 import { LogRemains } from '../metadata/log-remains.ts'
 import { doing, faultOf } from './survey.ts'
-import { counted } from './progress.ts'
+import { counted } from '../../base/async/counted.ts'
 
 const groupEntries = 1024
 /** Holds the intact tables of a store that does not open. */

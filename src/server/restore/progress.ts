@@ -14,16 +14,6 @@ export function byteCounter(onWork: OnWork | undefined, subject: string, total?:
   }
 }
 
-export async function* counted(
-  bytes: AsyncIterable<Uint8Array>,
-  count: (piece: Uint8Array) => void,
-): AsyncGenerator<Uint8Array> {
-  for await (const piece of bytes) {
-    yield piece
-    count(piece)
-  }
-}
-
 /** `firstIndex` is that of the state at which the replay begins. */
 export function countedJournals(
   onWork: OnWork | undefined,

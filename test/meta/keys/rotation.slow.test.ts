@@ -12,6 +12,7 @@ import { MetaHost } from '../../../src/sim/cluster/meta-host.ts'
 import { metaCalls, raftMethods } from '../../../src/wire/methods.ts'
 import { chunkBytes, identityOf, metaConfig } from '../../storage/access/kit.ts'
 import { bucket, checkOf, keyOf, newKey, oldKey, onRing, type RingCluster } from './kit.ts'
+import { rewrapPassRecord, workKeys } from '../../../src/core/meta/work/schema.ts'
 
 const times = { writeMs: 0.1, syncMs: 0.5, stallRate: 0, stallMs: 0 }
 
@@ -239,6 +240,33 @@ describe('the rewrap scan', () => {
       await cluster.expectReadable(newKey)
     }),
   )
+
+  for (const [passes, title] of [
+    [1, 'needs no second pass'],
+    [2, 'knows that a version has moved'],
+  ] as const) {
+    it(
+      `is continued by the next leader, which ${title} (scale rule 10)`,
+      onRing(async (cluster) => {
+        await cluster.pad(800)
+        const rotated = rotateAndRetire(cluster)
+        const cursor = (): Uint8Array => decode(rewrapRecord, cluster.peek(rewrapKey)!).cursor
+        await cluster.until(() => cluster.peek(rewrapKey) !== undefined && cursor()[0] === 'o'.charCodeAt(0))
+        const [{ progress }] = await Promise.all([
+          cluster.admin.admin.masterKey.status(),
+          passes === 2 && cluster.put('locked', ''),
+        ])
+        expect(progress).to.include({ work: 'key rotation', subject: 'pass 1' })
+        expect(progress?.secondsLeft).to.be.above(0)
+        expect(cluster.access.ring?.isRewrapping).to.equal(true)
+        cluster.leader.crash()
+        await rotated
+        // Only a new number resets the cursor.
+        expect(decode(rewrapPassRecord, cluster.peek(workKeys.rewrap())!).number).to.equal(passes)
+        await cluster.expectReadable(newKey)
+      }),
+    )
+  }
 })
 
 describe('an older master key', () => {

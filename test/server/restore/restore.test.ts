@@ -82,6 +82,17 @@ function diskOf(clusterId: string, clusterIncarnation: number): SimDirectory {
 
 describe('the restore of a machine', () => {
   it(
+    'reports the progress of each step',
+    afterPuts(async (machine) => {
+      machine.data.at('meta').wipe()
+      const shares = new Map<string, number>()
+      await restore(machine, { onWork: ({ subject, done, total }) => shares.set(subject, done / total!) })
+      assert.deepEqual([...shares.keys()], ['verify the backup', 'load the backup', 'replay the journal'])
+      assert.deepEqual([...shares.values()].slice(1), [1, 1])
+    }),
+  )
+
+  it(
     'replays the journal up to any damage, and reports the damage and the time reached',
     afterPuts(async (machine) => {
       machine.data.at('meta').wipe()

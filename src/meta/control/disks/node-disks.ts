@@ -8,11 +8,13 @@ import type { Topology } from '../nodes/topology.ts'
 import type { DiskView, NodeView } from '../nodes/views.ts'
 import type { Impact, NodeAdmin } from '../placement/node-actions.ts'
 import type { LeaderContext, Proposal } from '../runtime/leader-context.ts'
+import type { LongWork } from '../work/long-work.ts'
 
 export interface DiskParts {
   readonly context: LeaderContext
   readonly topology: Topology
   readonly nodeAdmin: NodeAdmin
+  readonly work: Pick<LongWork, 'isMoving'>
 }
 
 /** Covers the stop of a storage node, and several looks at a hung disk. */

@@ -68,6 +68,7 @@ export class DiskRetirement {
     if (isLeftOut && (!disk.gone || (await context.queries.cluster())?.deletesHeld !== false)) return false
     const works = !disk.absent && disk.record.state !== 'failed'
     if (works && (disks.server === undefined || !disk.record.reconciled)) return false
+    if (works && this.#parts.work.isMoving([disk.number])) return false
     const { lost, chunks, stuck, examples } = await disks.impact(disk)
     if (lost > 0) return false
     if (!works) return !isLeftOut || examples.length === 0

@@ -7,12 +7,14 @@ import type { NodeView } from '../nodes/views.ts'
 import type { NodeAdmin } from '../placement/node-actions.ts'
 import type { MachineSources } from './machine-list.ts'
 import type { MemberControl } from './member-control.ts'
+import type { LongWork } from '../work/long-work.ts'
 
 export interface MachineParts extends MachineSources {
   readonly sessions: Pick<Sessions, 'of'>
   readonly gateways: Pick<Gateways, 'list' | 'forget'>
   readonly nodeAdmin: NodeAdmin
   readonly members: MemberControl
+  readonly work: Pick<LongWork, 'isMoving'>
 }
 
 export const undecided = 'it does not answer, and is not declared down yet'

@@ -28,6 +28,8 @@ import {
 import { findMachine, machineViews } from './machine-list.ts'
 import { removeSeparateNodes } from './separate-removal.ts'
 
+const moving = 'its replicas move to the other machines'
+
 interface RemovalRequest extends Consent {
   readonly name: string
   /** 0: whichever machine has the name. */
@@ -78,6 +80,7 @@ class Removal {
     const { name, role, joinedMs } = this.#record
     if (isUndecided(this.#parts, this.#nodes)) return { role, joinedMs, waitsFor: undecided }
     const isRunning = this.#nodes.some(({ health }) => health !== 'down')
+    if (isRunning && this.#isMoving()) return { role, joinedMs, waitsFor: moving }
     const impact = await nodeAdmin.impact(this.#nodes, isRunning ? 'drain' : 'remove')
     const data: Verdict = isRunning ? this.#judgeDrain(impact) : { harms: [] }
     return members.changing.run(async () => {
@@ -98,6 +101,16 @@ class Removal {
     })
   }
 
+  /** The checks have passed once, and run again before the removal ends. */
+  #isMoving(): boolean {
+    const { context, work } = this.#parts
+    const records = this.#nodes.map(({ record }) => record)
+    const hasBegun =
+      readMembership(context.points.records).leaving.includes(this.#record.name) &&
+      records.every(({ mode }) => mode === 'draining')
+    return hasBegun && work.isMoving(records.flatMap(({ disks }) => disks))
+  }
+
   #judgeDrain(impact: Impact): Verdict {
     const { lost, stuck, moveBytes, roomBytes, fewerZones, lessSpread, putsRefused, erasureRefused } = impact
     if (lost > 0 && moveBytes > 0 && roomBytes === 0) {
@@ -116,7 +129,7 @@ class Removal {
     // Until it drains, it receives new replicas.
     const isClosed = this.#nodes.every(({ record }) => record.mode === 'draining')
     const left = moveBytes > 0 ? `: ${Math.ceil(moveBytes / 2 ** 20)} MiB left` : ''
-    return { harms, waitsFor: isDrained && isClosed ? undefined : `its replicas move to the other machines${left}` }
+    return { harms, waitsFor: isDrained && isClosed ? undefined : `${moving}${left}` }
   }
 
   /** The record as it is now. The member controller may have changed it during the scan. */

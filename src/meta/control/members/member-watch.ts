@@ -9,7 +9,7 @@ import { canAppend } from '../../../model/members/log-faults.ts'
 
 /** A new member has this long to answer. */
 const answerMs = 2 * 60_000
-/** A learner that answers has this long to acknowledge more. It acknowledges nothing while it receives a snapshot. */
+/** A learner that answers has this long to acknowledge more, or to receive more of a snapshot. */
 const progressMs = 60 * 60_000
 /** Each attempt uses up a member id and a revocation, so attempts on one machine become rare. */
 const retryFirstMs = 60_000
@@ -19,6 +19,8 @@ interface Joiner {
   readonly sinceMs: number
   answeredMs: number
   advancedMs: number
+  /** The furthest that a snapshot has come. One that starts again is no progress. */
+  snapshotBytes: number
   match: number
 }
 
@@ -38,14 +40,15 @@ export class MemberWatch {
   observe(peers: readonly PeerStatus[], joining: readonly NodeId[], nowMs: number): void {
     const down = peers.filter((peer) => !canAppend(peer))
     this.#downSinceMs = new Map(down.map(({ id }) => [id, this.#downSinceMs.get(id) ?? nowMs]))
-    const fresh: Joiner = { sinceMs: nowMs, answeredMs: nowMs, advancedMs: nowMs, match: 0 }
+    const fresh: Joiner = { sinceMs: nowMs, answeredMs: nowMs, advancedMs: nowMs, match: 0, snapshotBytes: 0 }
     this.#joiners = new Map(joining.map((id) => [id, this.#joiners.get(id) ?? { ...fresh }]))
-    for (const { id, reachable, lowSpace, match } of peers) {
+    for (const { id, reachable, lowSpace, match, snapshotBytes = 0 } of peers) {
       const joiner = this.#joiners.get(id)
       if (joiner === undefined) continue
       // A learner without space is not promoted.
       if (reachable && !lowSpace) joiner.answeredMs = nowMs
-      if (match > joiner.match) joiner.advancedMs = nowMs
+      if (match > joiner.match || snapshotBytes > joiner.snapshotBytes) joiner.advancedMs = nowMs
+      joiner.snapshotBytes = Math.max(joiner.snapshotBytes, snapshotBytes)
       joiner.match = match
     }
   }

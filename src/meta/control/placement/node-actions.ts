@@ -190,6 +190,7 @@ function sumInto(
   inputs: ImpactInputs,
   { impact, worst, room }: { impact: Impact; worst: Ranked[]; room: DrainCapacity },
 ): ImpactSum<ChunkImpact> {
+  const step = context.scans.begin(inputs.disks.flatMap((disk) => inputs.topology.disks.get(disk) ?? []))
   const add = ({ counts, rank }: ChunkImpact, chunks: number, examples: readonly ChunkId[]): void => {
     for (const name of counts) impact[name] += chunks
     if (rank !== undefined) for (const chunk of examples) remember(worst, { chunk, rank })
@@ -199,7 +200,7 @@ function sumInto(
     ofChunk: (record, disk) => impactOnChunk(inputs, 0, record, disk),
     ofMember: (chunk, stripe, disk) => impactOnMember(inputs, chunk, stripe, disk),
     addEntries: async (disk, entries) => {
-      context.scans.step()
+      step(entries.length)
       const impacts = entries.flatMap(({ chunk, record }) => {
         const stripe = readStripe(context.points.records, record.stripe)
         const one = stripe ? impactOnMember(inputs, chunk, stripe, disk) : impactOnChunk(inputs, chunk, record, disk)

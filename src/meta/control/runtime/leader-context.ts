@@ -57,7 +57,7 @@ export class LeaderContext {
   readonly points: MetaPoints
   readonly replicator: Replicator
   readonly machineRequests: ControlDeps['machineRequests']
-  readonly scans: ScanSteps = new ScanSteps()
+  readonly scans: ScanSteps = new ScanSteps(() => this.nowMs())
   readonly #machine: ControlDeps['machine']
   readonly #time: ControlDeps['time']
   readonly #abort = new AbortController()

@@ -8,12 +8,20 @@ import { ProgressMeter, type WorkProgress } from '../../../model/tasks/progress.
 import type { Topology } from '../nodes/topology.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
 import { remainingCopies, remainingDrains, remainingSummaries } from './remaining.ts'
+import type { DiskNumber } from '../../../model/ids.ts'
 
 const sampleMs = 5000
+/** A scan of fewer chunks takes under a second. */
+const largeChunks = 100_000
+/** A drain that has moved nothing for this long may be stuck, or as complete as it can get. */
+const stalledMs = 60_000
 
 interface Measured {
   readonly meter: ProgressMeter
   readonly total: number
+  readonly left?: number | undefined
+  /** When `left` was first seen or last fell. */
+  readonly movedMs?: number
 }
 
 export class LongWork {
@@ -49,20 +57,36 @@ export class LongWork {
     const before = this.#measured ?? this.#load()
     const after = new Map<string, Measured>()
     const running: WorkProgress[] = []
-    for (const { id, left, ...name } of [
+    for (const { id, left, work, subject, unit } of [
       ...remainingDrains(this.#topology),
       ...remainingCopies(context),
       ...remainingSummaries(context),
     ]) {
-      const { meter, total: known } = before.get(id) ?? { meter: new ProgressMeter(), total: 0 }
+      const last: Measured = before.get(id) ?? { meter: new ProgressMeter(), total: 0 }
+      const { meter, total: known, movedMs = context.nowMs() } = last
       const total = Math.max(known, left ?? 0)
-      after.set(id, { meter, total })
+      after.set(id, {
+        meter,
+        total,
+        left,
+        movedMs: left !== undefined && left < (last.left ?? 0) ? context.nowMs() : movedMs,
+      })
       this.#isDirty ||= total !== known
-      if (left) running.push(meter.measure(context.nowMs(), { ...name, done: total - left, total }))
+      if (left) running.push(meter.measure(context.nowMs(), { work, subject, unit, done: total - left, total }))
     }
     for (const [id, { total }] of before) this.#isDirty ||= total > 0 && !after.has(id)
     this.#measured = after
-    return running
+    return context.scans.progress === undefined ? running : [...running, context.scans.progress]
+  }
+
+  /** True while a large drain of these disks advances. A scan of their chunks would only show that it has not ended. */
+  isMoving(numbers: readonly DiskNumber[]): boolean {
+    this.measure()
+    return remainingDrains(this.#topology).some(({ id, left, disks = [] }) => {
+      const chunks = disks.reduce((sum, disk) => sum + (numbers.includes(disk.number) ? disk.chunks : 0), 0)
+      const idleMs = this.#context.nowMs() - (this.#measured?.get(id)?.movedMs ?? 0)
+      return left !== undefined && chunks >= largeChunks && idleMs < stalledMs
+    })
   }
 
   #load(): ReadonlyMap<string, Measured> {

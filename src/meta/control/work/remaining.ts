@@ -10,6 +10,8 @@ import type { LeaderContext } from '../runtime/leader-context.ts'
 export interface Remaining extends Pick<WorkCount, 'work' | 'subject' | 'unit'> {
   /** The same under every leader. */
   readonly id: string
+  /** Those that a drain empties. */
+  readonly disks?: readonly DiskView[]
   /** Undefined while it is unknown. */
   readonly left: number | undefined
 }
@@ -19,7 +21,7 @@ function drainOf(id: string, subject: string, all: readonly DiskView[]): Remaini
   const disks = all.filter(({ record, gone }) => !record.removed && record.state !== 'failed' && !gone)
   const isKnown = disks.every(({ heard, record }) => heard && record.live)
   const left = isKnown ? disks.reduce((sum, { liveBytes }) => sum + liveBytes, 0) : undefined
-  return { id, work: 'drain', subject, unit: 'bytes', left }
+  return { id, work: 'drain', subject, unit: 'bytes', left, disks }
 }
 
 /** The draining nodes of one machine are one drain. */

@@ -9,6 +9,7 @@ import { noHold, timeVersion } from '../../../../src/core/meta/time/schema.ts'
 import type { LifecycleRule } from '../../../../src/model/objects/bucket-config.ts'
 import { hex } from '../fake-node.ts'
 import { always, ControlWorld } from '../world.ts'
+import { lifecyclePassRecord, workKeys, workVersion } from '../../../../src/core/meta/work/schema.ts'
 
 const dayMs = 1000
 const bucket = 'pets'
@@ -239,6 +240,47 @@ describe('lifecycle rules', () => {
     world.back()
     await world.advance(800)
     expect(await current()).to.deep.equal([])
+  })
+
+  describe('with a stored pass', () => {
+    const stored = () => world.machine.points.records.get(workKeys.lifecycle(bucket), lifecyclePassRecord)
+
+    beforeEach(async () => {
+      await run({ kind: 'raiseVersion', version: workVersion })
+      for (let i = 0; i < 130; i++) await put(`${i}`)
+      await setRules({ expireDays: 5 })
+      await world.until('a pass has ended', () => stored() !== undefined)
+    })
+
+    it('start again when they change, and forget the pass when they are removed', async () => {
+      await world.advance(2 * dayMs)
+      world.resign()
+      await setRules({ expireDays: 1 })
+      world.back()
+      await world.advance(600)
+      expect(await current()).to.deep.equal([])
+      await configure({}, { removed: ['lifecycle'] })
+      expect(stored()).to.equal(undefined)
+    })
+
+    for (const [title, days] of [
+      ['that a wrong clock has dated in the future', 365],
+      ['of an earlier day', 0],
+    ] as const) {
+      it(`do not let one ${title} stand for today's`, async () => {
+        world.resign()
+        const cursor = { part: 0, prefix: 0, from: Uint8Array.of(0x39) }
+        await run({
+          kind: 'saveLifecyclePass',
+          bucket,
+          pass: { ...stored()!, cursor, midnightMs: stored()!.midnightMs + days * dayMs },
+        })
+        await world.advance(7 * dayMs)
+        world.back()
+        await world.advance(700)
+        expect(await current()).to.deep.equal([])
+      })
+    }
   })
 
   it('spare an object that was replaced or retagged after the scan read it', async () => {

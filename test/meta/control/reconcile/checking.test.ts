@@ -5,6 +5,7 @@ import type { ClusterStatus } from '../../../../src/sdk/api/admin-types.ts'
 import { bucket, onStripes, type StripeCluster } from '../../../support/stripes.ts'
 import { codesOf, config, converted, crash, repaired, withRepair } from '../repair/stripes/steps.ts'
 import { ControlWorld } from '../world.ts'
+import { v1 } from '../../../../src/wire/messages.ts'
 
 /** From their next start, the disks of these nodes report in full, one id at a time. Returns where each listing began. */
 function slowReports(c: StripeCluster, ids: readonly string[], pageMs: () => number): number[] {
@@ -192,6 +193,20 @@ describe('replicas that are being checked', () => {
       expect(await chunks()).to.include({ checking: 1, lost: 0 })
       await world.advance(2000)
       expect(await chunks()).to.include({ checking: 0, lost: 1 })
+    })
+
+    it('was shut down are as lost for fsck as for status, and fsck names their objects meanwhile', async () => {
+      await world.propose({ kind: 'createBucket', name: 'pets', commitId: '7'.repeat(32) })
+      await world.put({ cat: [[1]] })
+      const fsck = async (): Promise<unknown[]> => {
+        const { damage, waiting } = await world.control.checkObjects(new v1.FsckPlace())
+        return [(await world.control.checkChunks(0, false)).lost, damage?.[0]?.key, waiting?.[0]?.key]
+      }
+      world.node(1).leave()
+      await world.advance(19_000)
+      expect([(await chunks())?.lost, ...(await fsck())]).to.eql([0, 0, undefined, 'cat'])
+      await world.advance(2000)
+      expect([(await chunks())?.lost, ...(await fsck())]).to.eql([2, 2, 'cat', undefined])
     })
 
     it('crashes during each report are replaced', async () => {

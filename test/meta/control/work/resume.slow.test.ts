@@ -44,7 +44,7 @@ describe('long work across an election', () => {
       const { admin } = c.store
       await Promise.all(Array.from({ length: 240 }, (_, i) => c.store.put(bucket, `k${i}`, 'text', { write: 'all' })))
       await admin.repair.set({ rateMax: limits.repairRateMin })
-      await admin.nodes.drain('s1')
+      expect(await admin.nodes.drain('s1')).to.include({ done: true })
       await c.until('the total is stored', () => c.get(workKeys.totals(), workTotalsRecord) !== undefined)
       const before = await underWay(c, 'drain')
       await elect(c)
@@ -97,15 +97,15 @@ describe('the check before a drain', () => {
   it(
     'outlasts the timeout of a call while it advances, but not that of the caller',
     onStripes(options, async (c) => {
-      let pages = 0
       await c.sleep(2000)
-      intercept(c, 'diskChunks', () => c.sleep(20_000).then(() => pages++))
+      intercept(c, 'diskChunks', () => c.sleep(20_000))
+      const startMs = c.world.nowMs
       const drained = c.store.admin.nodes.drain('s1', { force: true })
       await c.sleep(45_000)
       expect(await workOf(c, 'check')).to.include({ subject: 'replicas on s1' })
       const limited = assert.rejects(c.store.admin.nodes.drain('s2', { timeoutMs: 30_000 }), { code: 'TIMEOUT' })
       expect(await drained).to.include({ done: true })
-      expect(pages).to.equal(4)
+      expect(c.world.nowMs - startMs, 'one page for each disk').to.be.within(80_000, 85_000)
       await limited
     }),
   )

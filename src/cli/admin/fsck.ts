@@ -35,7 +35,8 @@ function showObjects([first, ...others]: BadCopy['objects']): string {
   return others.length === 0 ? name : `${name} and ${others.length} more`
 }
 
-function showVerdict({ verdict, lost, ruined, stripes, badStripes, short, checking, waitingRanges }: Fsck): string {
+function showVerdict(found: Fsck): string {
+  const { verdict, lost, ruined, stripes, badStripes, short, checking, waitingRanges } = found
   if (verdict === 'degraded' && waitingRanges !== undefined)
     return 'degraded: some data cannot be read until the nodes that were shut down start again; "holdfast status" names them'
   if (verdict === 'degraded' && checking === short)
@@ -46,6 +47,8 @@ function showVerdict({ verdict, lost, ruined, stripes, badStripes, short, checki
   }
   if (badStripes.length > 0)
     return 'corrupt: the records of some stripes contradict those of their chunks; nothing is lost'
+  if (found.badSummaries !== undefined && found.badCopies.length === 0)
+    return 'corrupt: the summaries differ from the chunk records and are being built again; nothing is lost'
   return verdict === 'whole' && stripes > 0 ? `${verdicts.whole} or in a complete stripe` : verdicts[verdict]
 }
 
@@ -107,6 +110,7 @@ export function showFsck(found: Fsck): string {
       ],
       ['CHUNK', 'NODE', 'DISK', 'PROBLEM', 'OBJECT'],
     ),
+    ...shown(found.badSummaries ?? [], 'difference', (line) => [line], ['WRONG SUMMARY']),
     ...shown(found.badStripes, 'problem', ({ stripe, chunk, problem }) => [stripe, chunk, problem], [
       'STRIPE',
       'CHUNK',

@@ -149,7 +149,7 @@ export interface ChunkObject {
 }
 
 export interface Fsck {
-  /** `whole`: healthy. `degraded`: under-replicated. `corrupt`: bad replicas or stripes. `lost`: unreadable data. */
+  /** `whole`: healthy. `degraded`: under-replicated. `corrupt`: bad replicas, stripes or summaries. `lost`: unreadable data. */
   readonly verdict: 'whole' | 'degraded' | 'corrupt' | 'lost'
   readonly objects: number
   readonly chunks: number
@@ -174,6 +174,8 @@ export interface Fsck {
   readonly badCopies: readonly BadCopy[]
   readonly badStripes: readonly BadStripe[]
   readonly lostRanges: readonly LostRange[]
+  /** How the leader's summaries differ from the chunk records. It builds them again. Absent if they agree. */
+  readonly badSummaries?: readonly string[]
   /** Not lost, but unreadable until a node that was shut down cleanly starts again. Absent if there is none. */
   readonly waitingRanges?: readonly LostRange[]
   readonly more: boolean

@@ -13,6 +13,7 @@ import { metaCalls, raftMethods } from '../../../src/wire/methods.ts'
 import { chunkBytes, identityOf, metaConfig } from '../../storage/access/kit.ts'
 import { bucket, checkOf, keyOf, newKey, oldKey, onRing, type RingCluster } from './kit.ts'
 import { rewrapPassRecord, workKeys } from '../../../src/core/meta/work/schema.ts'
+import { LeaderContext } from '../../../src/meta/control/runtime/leader-context.ts'
 
 const times = { writeMs: 0.1, syncMs: 0.5, stallRate: 0, stallMs: 0 }
 
@@ -226,18 +227,28 @@ describe('the rewrap scan', () => {
     }),
   )
 
+  const movesVersion = async (cluster: RingCluster): Promise<void> => {
+    await cluster.pad(1100)
+    const rotated = rotateAndRetire(cluster)
+    await cluster.until(() => {
+      const value = cluster.peek(rewrapKey)
+      return value !== undefined && decode(rewrapRecord, value).cursor[0] === 'o'.charCodeAt(0)
+    })
+    await cluster.put('locked', '')
+    await rotated
+    await cluster.expectReadable(newKey)
+  }
+
+  it('finds a version that has moved behind its cursor (identity rule 12)', onRing(movesVersion))
+
   it(
-    'finds a version that has moved behind its cursor (identity rule 12)',
+    'finds it in a snapshot if the leader sees cluster version 4',
     onRing(async (cluster) => {
-      await cluster.pad(1100)
-      const rotated = rotateAndRetire(cluster)
-      await cluster.until(() => {
-        const value = cluster.peek(rewrapKey)
-        return value !== undefined && decode(rewrapRecord, value).cursor[0] === 'o'.charCodeAt(0)
-      })
-      await cluster.put('locked', '')
-      await rotated
-      await cluster.expectReadable(newKey)
+      const { prototype } = LeaderContext
+      const original = Object.getOwnPropertyDescriptor(prototype, 'version')!
+      Object.defineProperty(prototype, 'version', { get: () => 4 })
+      await movesVersion(cluster).finally(() => Object.defineProperty(prototype, 'version', original))
+      expect(cluster.peek(workKeys.rewrap())).to.equal(undefined)
     }),
   )
 

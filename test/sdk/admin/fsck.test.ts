@@ -1,7 +1,7 @@
 /** `admin.fsck`: cancellation, and its counts during and after data loss. */
 
 import { expect } from 'chai'
-import { fsck } from '../../../src/sdk/admin/fsck.ts'
+import { fsck } from '../../../src/sdk/fsck/fsck.ts'
 import type { MetaCaller } from '../../../src/sdk/meta/calls.ts'
 import { codeOf } from '../../support/outcomes.ts'
 import { createNodeClock } from '../../../src/drivers/system/clock.ts'

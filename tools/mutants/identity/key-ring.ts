@@ -30,6 +30,10 @@ export const keyRing: readonly Mutant[] = [
     'let isUsed = true',
     'let isUsed = false',
   ]),
+  mutant('key ring: a version moves unnoticed', 'core/meta/work/execute.js', rotation, [
+    'mayHaveMissed: true',
+    'mayHaveMissed: false',
+  ]),
   mutant('key ring: a write may use an older key', 'core/meta/keys/uses.js', state, [
     'check !== masterKeyCheck',
     'false',

@@ -10,6 +10,8 @@ export interface AuditProgress {
   /** In chunks. */
   done: number
   readonly total: number
+  /** Also rises while other records are read. */
+  pages: number
   /** Set at the end. If there are any, the summaries are being built again. */
   mismatches?: readonly string[]
 }
@@ -79,7 +81,7 @@ export class Summaries {
     if (known?.mismatches !== undefined) this.#audit = undefined
     if (known !== undefined || context.points.summaries().phase !== 'ready' || context.isStopped(auditTask))
       return known
-    const progress: AuditProgress = { done: 0, total: context.chunks }
+    const progress: AuditProgress = { done: 0, pages: 0, total: context.chunks }
     this.#audit = progress
     context.run(auditTask, async () => {
       try {
@@ -97,6 +99,7 @@ export class Summaries {
     const { build } = context.points.summaries()
     const state = await context.snapshot()
     const result = await auditSummaries(state, (chunks) => {
+      progress.pages++
       progress.done = Math.min(progress.total, progress.done + chunks)
       context.task(auditTask).progressed()
       return context.turn()

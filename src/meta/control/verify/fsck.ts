@@ -154,6 +154,7 @@ export async function checkChunks(
     ...compared,
     ...totals,
     records: page.length,
+    hasSummaries: context.points.summaries().phase === 'ready',
     copiesRead: read.copies,
     copiesUnread: unread,
     problems,

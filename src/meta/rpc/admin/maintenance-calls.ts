@@ -74,7 +74,13 @@ export function createMaintenanceCalls(deps: HandlerDeps) {
     checkChunks: async (request, _ticket, caller) => {
       const from = safeCounter(request.from, 'from')
       requireLeader(deps)
-      return checkChunks(fsckParts(await control.loadedLeader(), caller), from, request.deep)
+      const leader = await control.loadedLeader()
+      if (!request.recount) return checkChunks(fsckParts(leader, caller), from, request.deep)
+      const audit = leader.summaries.audit()
+      if (audit === undefined) return {}
+      return {
+        recount: { ...audit, hasEnded: audit.mismatches !== undefined, mismatches: [...(audit.mismatches ?? [])] },
+      }
     },
     checkObjects: async (place, _ticket, caller) => {
       safeCounter(place.page, 'page', 0xffff_ffff)

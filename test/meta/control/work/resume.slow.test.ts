@@ -8,6 +8,7 @@ import type { WorkProgress } from '../../../../src/model/tasks/progress.ts'
 import { limits } from '../../../../src/model/limits.ts'
 import { bucket, onStripes } from '../../../support/stripes.ts'
 import { elect, intercept, three, underWay, workOf } from './kit.ts'
+import { showFsck } from '../../../../src/cli/admin/fsck.ts'
 
 describe('long work across an election', () => {
   it(
@@ -115,6 +116,32 @@ describe('the check before a drain', () => {
     onStripes({ ...options, disksPerNode: 1 }, async (c) => {
       intercept(c, 'diskChunks', () => new Promise(() => undefined))
       await assert.rejects(c.store.admin.nodes.drain('s1'), /not done within/)
+    }),
+  )
+})
+
+describe('the recount of fsck', () => {
+  it(
+    'reports summaries that differ from the records, also after an election (scale rule 5)',
+    onStripes(three, async (c) => {
+      await c.put('a', 3, { write: 'all' })
+      const isReady = (): boolean => c.leadership.context.points.summaries().phase === 'ready'
+      await c.until('the summaries are built', isReady)
+      expect(await c.store.admin.fsck()).not.to.have.property('badSummaries')
+      const { term } = c.leadership.context
+      const onWork = async ({ subject }: WorkProgress): Promise<void> => {
+        if (subject !== 'recount the summaries' || c.leadership.context.term > term) return
+        await elect(c)
+        // The new leader finds one chunk record fewer than it has counted.
+        const { context } = c.leadership
+        const state = await context.snapshot()
+        const entries: typeof state.entries = async (range) =>
+          (await state.entries(range)).filter(({ key }, at) => at > 0 || key[0] !== 'c'.charCodeAt(0))
+        context.snapshot = async () => ({ ...state, entries })
+      }
+      const found = await c.store.admin.fsck({ onWork })
+      expect(found).to.include({ verdict: 'corrupt', lost: 0, chunks: 3 })
+      expect(showFsck(found)).to.match(/nothing is lost.*summary has 3 .* records have 2 /s)
     }),
   )
 })

@@ -9,7 +9,8 @@ import { limits } from '../../model/limits.ts'
 import type { BadCopy, BadStripe, ChunkObject, Fsck, FsckOptions, LostRange } from '../api/maintenance-types.ts'
 import type { MetaCaller } from '../meta/calls.ts'
 import type { Clock } from '../../ports/clock.ts'
-import { FsckProgress } from './fsck-progress.ts'
+import { FsckProgress } from './progress.ts'
+import { recount } from './recount.ts'
 
 const problemsMax = 10_000
 /** Timeout for verifying one page of replicas. */
@@ -54,6 +55,7 @@ export async function fsck(meta: MetaCaller, options: FsckOptions, signal: Abort
   const progress = new FsckProgress(clock, options, signal)
   // An older leader gives no totals.
   const records = { subject: 'chunks and objects', unit: 'records', done: 0, total: null as number | null }
+  let hasSummaries: boolean
   let from: ChunkId = 0
   do {
     const page = await meta.call('checkChunks', { from, deep }, { signal, ...(deep ? { attemptMs: deepMs } : {}) })
@@ -74,6 +76,7 @@ export async function fsck(meta: MetaCaller, options: FsckOptions, signal: Abort
     records.total = page.totalRecords + page.totalObjects || null
     const read = { subject: 'verify replicas', unit: 'bytes', done: found.bytes, total: page.totalBytes || null }
     await progress.tell(deep ? read : records, page.bytes)
+    hasSummaries = page.hasSummaries
     from = page.next
   } while (from !== 0)
   const [ranges, waiting] = [new Ranges(), new Ranges()]
@@ -91,8 +94,10 @@ export async function fsck(meta: MetaCaller, options: FsckOptions, signal: Abort
   // The object scan also finds chunks that were lost after the chunk scan.
   found.lost = Math.max(found.lost, ranges.chunks.size)
   found.ruined = Math.max(found.ruined, ranges.ruined.size)
+  const badSummaries = hasSummaries ? await recount(meta, clock, progress, signal) : []
   const all = {
     ...found,
+    ...(badSummaries.length > 0 && { badSummaries }),
     badCopies,
     badStripes,
     lostRanges: ranges.list,
@@ -102,16 +107,10 @@ export async function fsck(meta: MetaCaller, options: FsckOptions, signal: Abort
   return { verdict: verdictOf(all), ...all }
 }
 
-function verdictOf({
-  lost,
-  short,
-  badCopies,
-  badStripes,
-  lostRanges,
-  waitingRanges,
-}: Omit<Fsck, 'verdict'>): Fsck['verdict'] {
+function verdictOf(found: Omit<Fsck, 'verdict'>): Fsck['verdict'] {
+  const { lost, short, badCopies, badStripes, badSummaries, lostRanges, waitingRanges } = found
   if (lost > 0 || lostRanges.length > 0) return 'lost'
-  if (badCopies.length > 0 || badStripes.length > 0) return 'corrupt'
+  if (badCopies.length > 0 || badStripes.length > 0 || badSummaries !== undefined) return 'corrupt'
   return short > 0 || waitingRanges !== undefined ? 'degraded' : 'whole'
 }
 

@@ -44,7 +44,7 @@ import type { BucketEntry, ChunkEntry, ChunkExplained, ObjectEntry } from './api
 import type { BackupClaim, LastBackup, SpaceUsage } from './api/space-types.ts'
 import { evidenceKinds } from '../model/history/evidence.ts'
 import { logFaultOf } from '../model/members/log-faults.ts'
-import { workOf } from '../wire/work-progress.ts'
+import { workOf } from '../wire/task-reports.ts'
 import { scrubProgress } from '../model/disks/scrub.ts'
 
 const metaRoles = ['leader', 'follower', 'learner', 'witness'] as const

@@ -4,6 +4,8 @@ import { isStoreError } from '../model/errors.ts'
 import { needsAttention, taskLimits, type TaskReport, taskStates } from '../model/tasks/tasks.ts'
 import type { Timer } from '../ports/clock.ts'
 import type { Env } from '../ports/env.ts'
+import type { WorkProgress } from '../model/tasks/progress.ts'
+import type { holdfast } from './messages.ts'
 
 type ReportEnv = Pick<Env, 'clock' | 'tasks'>
 
@@ -72,4 +74,14 @@ export function reportTasks(env: ReportEnv, send: (tasks: TaskReport[]) => Promi
       timer?.cancel()
     },
   }
+}
+
+/** The progress of a long task as a message, in which 0 stands for an unknown value. */
+export function workEntry({ total, secondsLeft, ...rest }: WorkProgress): holdfast.v1.WorkProgress.$Properties {
+  const seconds = secondsLeft === null ? 0 : Math.min(Math.max(1, secondsLeft), Number.MAX_SAFE_INTEGER)
+  return { ...rest, total: total ?? 0, secondsLeft: seconds }
+}
+
+export function workOf({ work, subject, unit, done, total, secondsLeft }: holdfast.v1.WorkProgress): WorkProgress {
+  return { work, subject, unit, done, total: total || null, secondsLeft: secondsLeft || null }
 }

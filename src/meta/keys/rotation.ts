@@ -16,7 +16,7 @@ import type { LeaderContext } from '../control/runtime/leader-context.ts'
 import { type DistributionParts, KeyDistribution, type Lack } from './distribution.ts'
 import { mustApply, RewrapScan } from './rewrap.ts'
 import { type KeyRing, keyRingOf, sealingKey, wrapUnder } from './ring.ts'
-import { workEntry } from '../../wire/work-progress.ts'
+import { workEntry } from '../../wire/task-reports.ts'
 import type { WorkProgress } from '../../model/tasks/progress.ts'
 
 const stepMs = 500

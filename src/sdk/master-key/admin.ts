@@ -9,7 +9,7 @@ import { sleep, within } from '../call/scope.ts'
 import type { MetaCaller } from '../meta/calls.ts'
 import type { MasterKeyAdmin, MasterKeyStatus } from './types.ts'
 import { forLongWork } from '../call/long-work.ts'
-import { workOf } from '../../wire/work-progress.ts'
+import { workOf } from '../../wire/task-reports.ts'
 
 const pollMs = 500
 

@@ -28,7 +28,10 @@ import {
 import { findMachine, machineViews } from './machine-list.ts'
 import { removeSeparateNodes } from './separate-removal.ts'
 
-const moving = 'its replicas move to the other machines'
+function moving(leftBytes: number): string {
+  const left = leftBytes > 0 ? `: ${Math.ceil(leftBytes / 2 ** 20)} MiB left` : ''
+  return `its replicas move to the other machines${left}`
+}
 
 interface RemovalRequest extends Consent {
   readonly name: string
@@ -80,7 +83,12 @@ class Removal {
     const { name, role, joinedMs } = this.#record
     if (isUndecided(this.#parts, this.#nodes)) return { role, joinedMs, waitsFor: undecided }
     const isRunning = this.#nodes.some(({ health }) => health !== 'down')
-    if (isRunning && this.#isMoving()) return { role, joinedMs, waitsFor: moving }
+    if (isRunning && this.#isMoving()) {
+      const disks = this.#nodes
+        .flatMap(({ record }) => record.disks)
+        .map((disk) => this.#parts.topology.disks.get(disk))
+      return { role, joinedMs, waitsFor: moving(disks.reduce((sum, disk) => sum + (disk?.liveBytes ?? 0), 0)) }
+    }
     const impact = await nodeAdmin.impact(this.#nodes, isRunning ? 'drain' : 'remove')
     const data: Verdict = isRunning ? this.#judgeDrain(impact) : { harms: [] }
     return members.changing.run(async () => {
@@ -128,8 +136,7 @@ class Removal {
     const isDrained = impact.examples.length === 0 || (harms.length > 0 && lost === 0 && roomBytes === 0)
     // Until it drains, it receives new replicas.
     const isClosed = this.#nodes.every(({ record }) => record.mode === 'draining')
-    const left = moveBytes > 0 ? `: ${Math.ceil(moveBytes / 2 ** 20)} MiB left` : ''
-    return { harms, waitsFor: isDrained && isClosed ? undefined : `${moving}${left}` }
+    return { harms, waitsFor: isDrained && isClosed ? undefined : moving(moveBytes) }
   }
 
   /** The record as it is now. The member controller may have changed it during the scan. */

@@ -23,7 +23,7 @@ import type { PeerStatus, Replicator, ReplicatorStatus } from '../../common/type
 import type { ClusterTime } from '../../time/cluster-time.ts'
 import { clockFindings } from '../../time/report.ts'
 import type { KeyRotation } from '../../keys/rotation.ts'
-import { workEntry } from '../../../wire/work-progress.ts'
+import { workEntry } from '../../../wire/task-reports.ts'
 
 export type ControlPart = Pick<
   holdfast.v1.StatusReply.$Properties,

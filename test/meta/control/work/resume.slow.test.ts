@@ -45,12 +45,14 @@ describe('long work across an election', () => {
       const { admin } = c.store
       await Promise.all(Array.from({ length: 240 }, (_, i) => c.store.put(bucket, `k${i}`, 'text', { write: 'all' })))
       await admin.repair.set({ rateMax: limits.repairRateMin })
-      expect(await admin.nodes.drain('s1')).to.include({ done: true })
+      await c.sleep(2000)
+      const { node } = [...c.leadership.topology.disks.values()].sort((a, b) => b.chunks - a.chunks)[0]!.record
+      expect(await admin.nodes.drain(node)).to.include({ done: true })
       await c.until('the total is stored', () => c.get(workKeys.totals(), workTotalsRecord) !== undefined)
       const before = await underWay(c, 'drain')
       await elect(c)
-      expect(await underWay(c, 'drain', before.done)).to.include({ subject: 'node s1', total: before.total })
-      await admin.nodes.activate('s1')
+      expect(await underWay(c, 'drain', before.done)).to.include({ subject: `node ${node}`, total: before.total })
+      await admin.nodes.activate(node)
       await c.until('the total is dropped', () => c.get(workKeys.totals(), workTotalsRecord) === undefined)
       expect(await workOf(c, 'drain')).to.equal(undefined)
     }),

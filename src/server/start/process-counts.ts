@@ -27,6 +27,8 @@ export interface MachineSize {
 
 /** Three such gateways can already send more requests than the leader answers. */
 const chosenWorkersMax = 16
+/** For 3+2, the narrowest stripe that saves more than two nodes allow. */
+const stripeDisksMin = 5
 
 /** A core counts only with 1 GiB, so that busy processes leave half of the memory to the meta node and the page cache. */
 function share({ cores, memoryBytes }: MachineSize, coresEach: number, max: number): Count {
@@ -38,11 +40,18 @@ function share({ cores, memoryBytes }: MachineSize, coresEach: number, max: numb
   return { count, reason: `one for every ${coresEach} ${unit}, and this server may use ${usable}` }
 }
 
+function storageShare(size: MachineSize): Count {
+  const byCores = share(size, 4, enrollmentLimits.newStorageIdsMax)
+  // A stripe must survive the loss of a node, so two nodes would take erasure coding from a machine that stays alone.
+  if (byCores.count !== 2 || size.disks < stripeDisksMin) return byCores
+  return { count: 3, reason: `${byCores.reason}; a third for erasure coding` }
+}
+
 export function chooseCounts(
   size: MachineSize,
   forced: { readonly gateway?: Count | undefined; readonly storage?: Count | undefined } = {},
 ): ProcessCounts {
-  const storage = forced.storage ?? share(size, 4, enrollmentLimits.newStorageIdsMax)
+  const storage = forced.storage ?? storageShare(size)
   const disks = Math.max(1, size.disks)
   return {
     gateway: forced.gateway ?? share(size, 2, chosenWorkersMax),

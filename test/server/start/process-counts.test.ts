@@ -35,6 +35,8 @@ describe('the processes of a server', () => {
     expect(counts(16, 15.6, 12)).to.eql([8, 4])
     expect(counts(16, 64, 2)).to.eql([8, 2])
     expect(counts(16, 4, 12)).to.eql([2, 1])
+    expect(counts(8, 64, 4)).to.eql([4, 2])
+    expect(counts(8, 64, 6)).to.eql([4, 3])
     expect(counts(256, 512, 60)).to.eql([16, 8])
   })
 

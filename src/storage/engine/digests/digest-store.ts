@@ -3,7 +3,7 @@
  *
  * Invariants: the records change only in the batch of a checkpoint, and match its position. The changes follow from log
  * records alone, so replay reproduces them. Nothing is written before `enable`.
- * A damaged record reads as empty. That only makes the leader descend into its span, until the scrub corrects it.
+ * A damaged record is never served: it voids the digests. The scan and a checkpoint take it for empty.
  */
 
 import { Mutex } from '../../../base/async/mutex.ts'
@@ -89,7 +89,10 @@ export class DigestStore {
 
   /** Reads at most `limit` records. */
   read(range: SpanRange, limit: number): Promise<DigestPage> {
-    return this.#records.run(async () => this.#withChanges(range, await this.#stored(range, limit)))
+    return this.#records.run(async () => {
+      const stored = await this.#stored(range, limit, () => this.invalidate())
+      return this.#withChanges(range, stored)
+    })
   }
 
   /**
@@ -113,14 +116,16 @@ export class DigestStore {
     })
   }
 
-  async #stored({ level, from, to }: SpanRange, limit: number): Promise<DigestPage> {
+  async #stored({ level, from, to }: SpanRange, limit: number, onDamage?: () => void): Promise<DigestPage> {
     const digests: SpanDigests = new Map()
     let left = limit
     const range = { gte: indexKeys.digest(level, from), lt: indexKeys.digest(level, to) }
     for await (const { key, value } of this.#kv.iterate(range)) {
       const span = getU64(key, 9)
       if (left-- === 0) return { digests, until: span }
-      addToSpan(digests, span, decodeDigest(key, value, this.#sum) ?? emptyDigest)
+      const digest = decodeDigest(key, value, this.#sum)
+      if (digest === undefined) onDamage?.()
+      else addToSpan(digests, span, digest)
     }
     return { digests, until: to }
   }

@@ -17,6 +17,7 @@ import { leaseSpan } from '../../../../src/model/ids.ts'
 import { limits } from '../../../../src/model/limits.ts'
 import type { KvRange } from '../../../../src/ports/kv.ts'
 import { treeOf } from '../../../../src/sim/cluster/agent.ts'
+import { bucket, onStripes } from '../../../support/stripes.ts'
 import { ControlWorld } from '../world.ts'
 
 type State = ReplicaRecord['state'] | undefined
@@ -206,4 +207,27 @@ describe('a returning disk that keeps digests', () => {
     await world.advance(2000)
     expect(node.orders).to.deep.equal(['tree 2', 'digest'])
   })
+})
+
+describe('a node that was off during puts and scattered deletes', () => {
+  it(
+    'lists none of its old chunks, deletes what was deleted, and gets what it missed',
+    onStripes({ nodes: 3 }, async (c) => {
+      // Each client has a lease of its own.
+      const clients = Array.from({ length: 6 }, (_, i) => c.client(`w${i}`))
+      for (const [i, client] of clients.entries())
+        for (const key of [`kept${i}`, `gone${i}`]) await client.put(bucket, key, 'text', { write: 'all' })
+      const idsOn = (node: string): number[] => c.node(node).disks[0]?.intactIds() ?? []
+      await c.sleep(2000)
+      c.node('s1').crash()
+      for (const i of clients.keys()) await c.store.delete(bucket, `gone${i}`)
+      await c.store.put(bucket, 'new', 'text')
+      await c.until('the other nodes have deleted', () => idsOn('s2').length === 7)
+      c.logged.length = 0
+      c.node('s1').start()
+      await c.until('it has caught up', () => idsOn('s1').join() === idsOn('s2').join())
+      const report = c.logged.find(({ event, fields }) => event === 'disk reconciled' && fields['node'] === 's1')
+      expect(report?.fields).to.include({ full: false, listed: 0 })
+    }),
+  )
 })

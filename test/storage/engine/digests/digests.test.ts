@@ -222,6 +222,11 @@ describe('the digests of a disk', () => {
       world.crash(() => 0)
       await (await world.extents.open(2)).write(new Uint8Array(200 * 1024), 4096)
     },
+    'damage to one of them': async (world, disk) => {
+      await disk.close()
+      const damaged = { type: 'put', key: indexKeys.digest(2, 0), value: content(1, 20) } as const
+      await withIndex(world, (kv) => kv.batch([damaged], { sync: true }))
+    },
     'a restore': (_, disk) => disk.adopt('c'.repeat(32), 's1', 2).then(() => disk.close()),
     'a run of a release that keeps none': async (world, disk) => {
       await disk.close()

@@ -8,7 +8,7 @@
 
 import { equalBytes, toHex } from '../../base/bytes.ts'
 import { DigestTree, type SpanRange } from '../../core/chunk/digest-tree.ts'
-import { type SpanDigest, SpanDigester } from '../../core/chunk/span-digest.ts'
+import { type SpanDigest, SpanDigester } from '../../core/repair/span-digest.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import type { ChunkId } from '../../model/ids.ts'
 import { newestVersion } from '../../model/version.ts'

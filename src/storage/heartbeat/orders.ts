@@ -11,7 +11,7 @@
 import { LightSignal } from '../../base/async/light-signal.ts'
 import { onAbort } from '../../base/async/on-abort.ts'
 import { spansEnd, topLevel } from '../../core/chunk/digest-tree.ts'
-import { type SpanDigest, SpanDigester } from '../../core/chunk/span-digest.ts'
+import { type SpanDigest, SpanDigester } from '../../core/repair/span-digest.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import { type ChunkId, type DiskNumber, leaseSpan } from '../../model/ids.ts'
 import { limits } from '../../model/limits.ts'

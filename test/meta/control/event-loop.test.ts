@@ -26,7 +26,8 @@ describe('controllers: disks of one node', () => {
       status: () => ({ leaderAddresses: [] }),
       clusterIncarnation: () => 1,
     }
-    const machine = { queries, cluster: () => ({ version: 1, incarnation: 1, deletesHeld: false }) }
+    const points = { summaries: () => ({ phase: 'clearing' }) }
+    const machine = { queries, points, cluster: () => ({ version: 1, incarnation: 1, deletesHeld: false }) }
     const term = new LeaderContext(1, { log, clock } as never, { machine, replicator } as never, {} as never)
     const checks = { progressed: nothing, whileQueued: (_disk: unknown, turn: unknown) => turn }
     const parts = { topology: { disks: new Map() }, checks }

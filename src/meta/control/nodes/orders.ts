@@ -7,7 +7,7 @@
  * `ordersMax` limits outstanding commands and `pagesMax` unprocessed pages instead.
  */
 
-import type { SpanDigest } from '../../../core/chunk/span-digest.ts'
+import type { SpanDigest } from '../../../core/repair/span-digest.ts'
 import { isErrorCode, StoreError } from '../../../model/errors.ts'
 import { type ChunkId, type DiskNumber, leaseSpan, type NodeId } from '../../../model/ids.ts'
 import { limits } from '../../../model/limits.ts'

@@ -7,7 +7,7 @@
  * The disk is compared one reply of digests at a time, so an interrupted comparison loses little.
  */
 
-import { type SpanDigest, SpanDigester } from '../../../core/chunk/span-digest.ts'
+import { type SpanDigest, SpanDigester } from '../../../core/repair/span-digest.ts'
 import { isStoreError } from '../../../model/errors.ts'
 import { type ChunkId, type DiskNumber, leaseSpan } from '../../../model/ids.ts'
 import type { Orders } from '../nodes/orders.ts'

@@ -64,7 +64,7 @@ export function addErasureCommands(program: Command, surroundings: Surroundings)
   withCommon(erasure.command('set'))
     .description("convert a bucket's objects to stripes in the background, and show which failures they survive")
     .argument('<bucket>', 'a bucket, or .volumes for all block volumes')
-    .argument('<scheme>', 'K+M: K data chunks and M parity chunks on K+M nodes, of which any M may be lost')
+    .argument('<scheme>', 'K+M: K data chunks and M parity chunks on K+M nodes or disks, of which any M may be lost')
     .option(
       '--after <time>',
       'the age at which an object is converted; 0s: at once',

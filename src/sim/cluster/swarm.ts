@@ -71,7 +71,8 @@ export function drawSwarm(random: Seeded, overrides: SwarmOverrides): Swarm {
   if (overrides.erasure !== true) return drawReplicated(random, overrides)
   const swarm = drawReplicated(random, { storage: 'real', clients: overrides.clients ?? 0 })
   const erasure = drawErasurePlan(random.fork('erasure'))
-  return { ...swarm, erasure, timers: calmTimers, storageCount: erasure.nodes, versionClients: 0, keyCount: 2 }
+  const { nodes: storageCount, disksPerNode = swarm.disksPerNode } = erasure
+  return { ...swarm, erasure, timers: calmTimers, storageCount, disksPerNode, versionClients: 0, keyCount: 2 }
 }
 
 function drawReplicated(random: Seeded, overrides: SwarmOverrides): Swarm {

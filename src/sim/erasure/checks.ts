@@ -10,14 +10,22 @@ import type { ChunkId } from '../../model/ids.ts'
 import { expectedParity, expectedSaving } from './parity.ts'
 import type { PlacedDisk, Truth } from './truth.ts'
 
-type Seal = Extract<Command, { kind: 'sealStripe' }>
+type Seal = Extract<Command, { kind: 'sealStripe' | 'sealDiskStripe' }>
 
 /** What is wrong, or undefined. */
 export type Problem = string | undefined
 
-/** With several zones in the cluster, none may have more than m members. */
-function spreadProblem(truth: Truth, nodes: readonly string[], m: number): Problem {
-  if (new Set(nodes).size < nodes.length) return `two members share a node: ${nodes.join(', ')}`
+/** No node may have more than m members, nor may one of several zones. */
+function spreadProblem(
+  truth: Truth,
+  stripe: StripeRecord,
+  nodes: readonly string[],
+  disks: readonly unknown[],
+): Problem {
+  const m = stripe.parity.length
+  const most = Math.max(...nodes.map((node) => nodes.filter((other) => other === node).length))
+  if (most > (stripe.byDisk === true ? m : 1)) return `${most} members share a node: ${nodes.join(', ')}`
+  if (new Set(disks).size < disks.length) return `two members share a disk: ${nodes.join(', ')}`
   const zones = nodes.map((node) => truth.disks.find((one) => one.node === node)?.zone)
   const crowded = zones.find((zone) => zones.filter((other) => other === zone).length > m)
   const hasZones = new Set(truth.disks.map(({ zone }) => zone)).size > 1
@@ -51,7 +59,12 @@ export function checkSeal(truth: Truth, seal: Seal, stripe: StripeRecord): void 
   const problem =
     (stronger && `the ${stronger.copies} replicas of chunk ${stronger.id} tolerated more failures`) ??
     (absent && `member ${absent.id} was never stored on disk ${absent.disk}`) ??
-    spreadProblem(truth, nodes, m) ??
+    spreadProblem(
+      truth,
+      stripe,
+      nodes,
+      members.map(({ disk }) => disk),
+    ) ??
     parityProblem(truth, stripe, false)
   if (problem !== undefined) throw new Error(`stripe ${stripe.parity[0]} was sealed, but ${problem}`)
 }
@@ -74,7 +87,7 @@ export function checkDropped(truth: Truth, stripe: StripeRecord): void {
   }
 }
 
-/** Every member has exactly one copy, on a node of its own, and the parity is right. */
+/** Every member has exactly one copy, on a node or disk of its own, and the parity is right. */
 export function stripeProblem(truth: Truth, id: ChunkId, stripe: StripeRecord): Problem {
   if (stripe.isUnsealing) return `stripe ${id} is still being unsealed`
   const members = memberIds(stripe)
@@ -82,8 +95,9 @@ export function stripeProblem(truth: Truth, id: ChunkId, stripe: StripeRecord): 
   const uneven = members.find((member) => truth.holders(member).length !== 1)
   if (foreign !== undefined) return `stripe ${id}: member ${foreign} does not name it`
   if (uneven !== undefined) return `stripe ${id}: member ${uneven} has ${truth.holders(uneven).length} intact copies`
-  const nodes = members.map((member) => (truth.holders(member)[0] as PlacedDisk).node)
-  const problem = spreadProblem(truth, nodes, stripe.parity.length) ?? parityProblem(truth, stripe, true)
+  const disks = members.map((member) => truth.holders(member)[0] as PlacedDisk)
+  const nodes = disks.map(({ node }) => node)
+  const problem = spreadProblem(truth, stripe, nodes, disks) ?? parityProblem(truth, stripe, true)
   return problem && `stripe ${id}: ${problem}`
 }
 

@@ -8,6 +8,8 @@ export interface ErasurePlan {
   /** The age at which objects are converted. */
   readonly afterMs: number
   readonly nodes: number
+  /** Set if the nodes are too few for one member each. */
+  readonly disksPerNode?: number
   /** Nodes are dealt to the zones in turn. */
   readonly zones: number
   /** Otherwise the policy is turned off after the faults, and all stripes must return to replicas. */
@@ -33,7 +35,7 @@ export function drawErasurePlan(random: Seeded): ErasurePlan {
   const scheme = random.pick(schemes)
   const members = scheme.k + scheme.m
   const zonesMin = Math.ceil(members / scheme.m)
-  return {
+  const plan = {
     scheme,
     afterMs: random.pick([0, 0, 0, 1000]),
     nodes: members + random.pick([0, 0, 1, 1, 2]),
@@ -41,6 +43,8 @@ export function drawErasurePlan(random: Seeded): ErasurePlan {
     endsCoded: random.chance(0.8),
     awaitsLeases: random.chance(0.1),
   }
+  if (!random.chance(0.3)) return plan
+  return { ...plan, nodes: 3, zones: plan.zones === 1 ? 1 : 3, disksPerNode: scheme.m + random.pick([0, 0, 1]) }
 }
 
 export function describeErasurePlan({ scheme, zones, endsCoded }: ErasurePlan): string {

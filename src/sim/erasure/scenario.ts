@@ -1,6 +1,6 @@
 /**
  * What erasure coding adds to a simulated run: a bucket with a policy, its clients, faults that aim at stripes, and
- * the checks after healing. The last check stops m storage nodes and reads every object.
+ * the checks after healing. The last check stops as many storage nodes as the stripes survive, and reads every object.
  */
 
 import { plainKernel } from '../../core/erasure/field.ts'
@@ -291,7 +291,8 @@ export class ErasureScenario implements StripeTargets {
   async verify(): Promise<void> {
     const objects = await this.#awaitRest()
     const truth = this.#truth()
-    const stopped = this.#random.shuffle(this.#options.storages).slice(0, this.parityCount)
+    const survived = this.#options.plan.disksPerNode === undefined ? this.parityCount : 1
+    const stopped = this.#random.shuffle(this.#options.storages).slice(0, survived)
     const isBeyondReplicas = (id: ChunkId): boolean =>
       truth?.chunk(id)?.stripe === undefined &&
       this.#disks.every(({ disk, node }) => !disk.intact(id) || stopped.some(({ host }) => host.id === node))

@@ -83,8 +83,9 @@ export class StripeWatch implements ChangeObserver {
   }
 
   applied(command: Command): void {
-    if ('lease' in command && command.kind !== 'sealStripe') this.#leases.set(command.lease, 0)
-    if (command.kind === 'sealStripe') {
+    const isSeal = command.kind === 'sealStripe' || command.kind === 'sealDiskStripe'
+    if ('lease' in command && !isSeal) this.#leases.set(command.lease, 0)
+    if (isSeal) {
       const id = command.parity[0]?.id ?? 0
       this.#due.push((truth) => {
         const stripe = truth.stripe(id)

@@ -57,7 +57,11 @@ export class OverdueWork {
       queue.countParked(
         (reason, group) => reasons.includes(reason) && underReplicatedClasses.some((one) => one === group.class),
       )
-    const chunks = queue.short - parked(lacksNode)
+    // Members of stripes wait longer for a machine than `stuckMs`.
+    const delayed = queue.groups.filter(
+      ({ state, attempts, facts }) => state === 'waiting' && attempts === 0 && facts.stripe !== undefined,
+    )
+    const chunks = queue.short - parked(lacksNode) - delayed.reduce((sum, { size }) => sum + size, 0)
     const isAwaited = [...this.#parts.topology.nodes.values()].some(
       ({ health, record }) => health === 'down' && record.mode === 'maintenance',
     )

@@ -46,7 +46,7 @@ export const parkTexts: Readonly<Record<ParkReason, string>> = {
   'target-busy': 'all target nodes are at their limit of concurrent copies',
   budget: 'waiting for the repair rate limit',
   'source-away': 'no node with a valid replica is connected to the leader',
-  'no-target': 'no other node can hold a replica: add a node or bring one back',
+  'no-target': 'no other node can hold a replica: add a node or bring one back, or replace a failed disk',
   'no-space':
     'the nodes that could take a replica are full: add disks, unless "holdfast status" shows reclaimable space',
   'no-better-zone': 'no disk in another zone, machine or node can take a replica',

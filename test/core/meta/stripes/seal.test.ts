@@ -2,7 +2,7 @@
 
 import { expect } from 'chai'
 import type { Command } from '../../../../src/core/meta/schema/commands.ts'
-import { bucketErasureRecord, erasureKeys } from '../../../../src/core/meta/stripes/schema.ts'
+import { bucketErasureRecord, erasureKeys, sealedSchemes } from '../../../../src/core/meta/stripes/schema.ts'
 import { checkInvariants } from '../invariants.ts'
 import { Uploader } from '../uploads/kit.ts'
 import { anyCondition, id, rootOf, World } from '../world.ts'
@@ -128,6 +128,18 @@ describe('sealing a stripe', () => {
     const coder = new Coder()
     expect(coder.refuses(coder.put('four', 4))).to.include('tolerate more failures')
     expect(coder.refuses(coder.put('one', 1))).to.include('no space')
+  })
+
+  it('across disks needs cluster version 5, and a disk for each member', () => {
+    const coder = new Coder('aaaaaaa')
+    const seal = { ...coder.put(), kind: 'sealDiskStripe', parity: coder.parity(5, 8) } as const
+    World.founded(3, 4).refused(seal, 'INCOMPATIBLE_VERSION')
+    expect(coder.world.refused({ ...seal, parity: coder.parity(5, 1) }, 'CONDITION_FAILED')).to.include('share a disk')
+    coder.world.ok(seal)
+    expect(sealedSchemes(coder.totals!).map(({ unit }) => unit)).to.eql(['disk'])
+    coder.world.ok(coder.put('dog'))
+    expect(sealedSchemes(coder.totals!).map(({ unit }) => unit)).to.eql(['node', 'disk'])
+    checkInvariants(coder.world)
   })
 
   it('needs a node for each member', () => {

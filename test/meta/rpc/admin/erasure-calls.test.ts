@@ -27,7 +27,7 @@ async function openLeader(version = 3) {
   const disks = nodes.map((node) => ({ record: { node: node.id, removed: false } }))
   const placement = { scatterWidth: 0 }
   const erasure = { survey: () => Promise.resolve(survey) }
-  const current = { topology: { nodes, disks }, context: { config: { placement } }, erasure }
+  const current = { topology: { nodes, disks }, context: { config: { placement }, version }, erasure }
   Object.defineProperty(kit.control, 'current', { value: current })
   return { kit, nodes, disks, placement, erasure }
 }
@@ -59,7 +59,7 @@ describe('meta service: erasure coding', () => {
     'a draining node': ['the cluster has 5', ({ nodes }) => (nodes[0]!.record.mode = 'draining')],
     'a removed node': ['the cluster has 5', ({ nodes }) => (nodes[0]!.record.mode = 'decommissioned')],
     'a node without a disk': ['the cluster has 5', ({ disks }) => (disks[0]!.record.removed = true)],
-    'uneven zones': ['can take only 5', ({ nodes }) => (nodes[0]!.record.zone = 'b')],
+    'uneven zones': ['at most 2 in one zone, and the cluster has 5', ({ nodes }) => (nodes[0]!.record.zone = 'b')],
     'a scatter width': ['--scatter-width 4', ({ placement }) => (placement.scatterWidth = 4)],
   }
   for (const [name, [message, arrange]] of Object.entries(obstacles)) {

@@ -48,6 +48,16 @@ export const erasureRepair: readonly Mutant[] = [
     'health.isWhole',
     'false',
   ]),
+  mutant('erasure rule 14: a reboot starts a rebuild', `${repair}/stripes/waiting.js`, test('disks'), [
+    'hosts === 1',
+    'true',
+  ]),
+  mutant(
+    'erasure rule 15: a rebuild takes the last space',
+    targets,
+    { by: 'test', file: 'test/long/erasure/disk-layouts.test.js' },
+    ['hasHeadroom(view)', 'true'],
+  ),
   mutant('erasure repair: a stripe without a spare member waits its turn', redundancy, test('rebuild'), [
     'spare <= 0',
     'false',

@@ -30,6 +30,8 @@ const retryMinMs = 2000
 const retryFactor = 20
 /** Machines often join or restart one after another, and an unsafe stripe may fit once they all have. */
 const unsafeDelayMs = 10_000
+/** How often the wait for a machine checks whether it is over, so that a later one starts anew. */
+const recheckMs = 60_000
 
 export class Unsealing {
   readonly #context: LeaderContext
@@ -90,9 +92,9 @@ export class Unsealing {
     if (record === undefined) return 'none'
     if (record.policy.length === 0) return 'all'
     const { nodes } = this.#parts.topology.members
-    const unfit = sealedSchemes(record).filter((scheme) => !fitsIn(nodes, scheme))
-    if (unfit.length === 0) this.#unfitSinceMs.delete(bucket)
-    const isDue = unfit.some(({ unit }) => unit === 'node' || this.#hasWaited(bucket))
+    const fits = sealedSchemes(record).every((scheme) => fitsIn(nodes, scheme))
+    if (fits) this.#unfitSinceMs.delete(bucket)
+    const isDue = !fits && this.#hasWaited(bucket)
     return record.unsealingBytes > 0 || isDue ? 'some' : 'none'
   }
 
@@ -102,7 +104,7 @@ export class Unsealing {
     const sinceMs = this.#unfitSinceMs.get(bucket) ?? nowMs
     this.#unfitSinceMs.set(bucket, sinceMs)
     const dueMs = sinceMs + outageWaitMs(this.#context)
-    if (dueMs > nowMs) this.#unsafe.setEarlier(dueMs)
+    if (dueMs > nowMs) this.#unsafe.setEarlier(Math.min(dueMs, nowMs + recheckMs))
     return dueMs <= nowMs
   }
 

@@ -74,7 +74,7 @@ function isDrainedSafely(topology: Topology, stripe: MemberFacts['stripe'], own:
 /** The result is undefined for a disk that must not take the member. */
 function rankingFor(
   topology: Topology,
-  { stripe, moving, replicas }: MemberFacts,
+  { stripe, moving }: MemberFacts,
   underWay: readonly DiskNumber[],
 ): (target: DiskLocation) => Pick<Candidate, 'rank' | 'isTemporary'> | undefined {
   const { k, m, unit, position } = stripe
@@ -104,7 +104,6 @@ function rankingFor(
   const besideNow = Math.min(...own.map((copy) => onHost.get(copy[level]) ?? 0))
   const isBalanced = own.some(({ disk }) => disk === moving)
   const distinct = distinctOf(others, unit)
-  const mayWait = own.length === 0 && (unit === 'disk' || topology.returnable(replicas).length > 0)
   return (target) => {
     const beside = onHost.get(target[level]) ?? 0
     const members = inPlace.get(target[unit]) ?? 0
@@ -117,7 +116,7 @@ function rankingFor(
     if (isFull && (leavesZone || (isBalanced && own.every(({ zone }) => zone !== target.zone)))) return undefined
     const rank =
       (isFull ? inFullZone : 0) + beside * perMemberOnMachine + (crowds && unit === 'disk' ? onFullMachine : 0)
-    const isTemporary = mayWait && crowds
+    const isTemporary = own.length === 0 && crowds
     if (members === 0) return { rank, isTemporary }
     if (leavesZone || isBalanced) return undefined
     // A surplus replica is trimmed only from a whole stripe, so it must not keep the stripe from becoming whole.

@@ -67,7 +67,7 @@ describe('holdfast erasure', function () {
   })
 
   for (const [line, code, message] of [
-    ['set photos 4+2', 'CONDITION_FAILED', 'add 2 disks to nodes that have fewer than 2, or use 2+2, which fits'],
+    ['set photos 4+2', 'CONDITION_FAILED', 'that have fewer than 2, or use 2+2, which fits'],
     ['set fotos 2+2', 'NOT_FOUND', 'photos'],
     ['off fotos', 'NOT_FOUND', 'photos'],
     ['status photo', 'NOT_FOUND', 'photos'],

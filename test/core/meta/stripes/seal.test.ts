@@ -12,7 +12,7 @@ type Seal = Omit<Extract<Command, { kind: 'sealStripe' }>, 'nowMs'>
 const length = 1000
 const fourTwo = { k: 4, m: 2, afterMs: 0 }
 
-/** Seven nodes with one disk each, and a second disk (8) on n1. */
+/** Seven nodes with one disk each, and two more disks (8 and 9) on n1. */
 class Coder extends Uploader {
   readonly leaderLease = this.world.lease()
   readonly bucket = this.world.bucket()?.number ?? 0
@@ -31,8 +31,8 @@ class Coder extends Uploader {
         disks: disks.map((disk) => ({ id: id(0xd0 + disk), state: 'ok', capacityBytes: 100, usedBytes: 1 })),
       })
     for (let node = 1; node <= 7; node++) register(node, [node])
-    register(1, [1, 8])
-    for (let disk = 1; disk <= 8; disk++) this.world.ok({ kind: 'reconciled', ...this.on(disk) })
+    register(1, [1, 8, 9])
+    for (let disk = 1; disk <= 9; disk++) this.world.ok({ kind: 'reconciled', ...this.on(disk) })
     this.world.ok({ kind: 'setErasure', bucket: 'photos', policy: [fourTwo] })
   }
 
@@ -133,7 +133,10 @@ describe('sealing a stripe', () => {
   it('across disks needs cluster version 5, and a disk for each member', () => {
     const coder = new Coder('aaaaaaa')
     const seal = { ...coder.put(), kind: 'sealDiskStripe', parity: coder.parity(5, 8) } as const
-    World.founded(3, 4).refused(seal, 'INCOMPATIBLE_VERSION')
+    coder.world.ok({ kind: 'raiseVersion', version: 4 })
+    coder.world.refused(seal, 'INCOMPATIBLE_VERSION')
+    coder.world.ok({ kind: 'raiseVersion', version: 5 })
+    expect(coder.world.refused({ ...seal, parity: coder.parity(8, 9) }, 'CONDITION_FAILED')).to.include('more than m')
     expect(coder.world.refused({ ...seal, parity: coder.parity(5, 1) }, 'CONDITION_FAILED')).to.include('share a disk')
     coder.world.ok(seal)
     expect(sealedSchemes(coder.totals!).map(({ unit }) => unit)).to.eql(['disk'])

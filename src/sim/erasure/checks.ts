@@ -76,13 +76,24 @@ export function checkDecodable(truth: Truth, stripe: StripeRecord): void {
   throw new Error(`stripe ${stripe.parity[0]} needs ${stripe.data.length} members, and has ${intact.length} intact`)
 }
 
+/** The nodes that so many replicas must span. */
+function nodesFor(truth: Truth, copies: number): number {
+  return Math.min(copies, new Set(truth.disks.map(({ node }) => node)).size)
+}
+
 /** A stripe whose parity was freed has had all its replicas back. The nemesis may have destroyed all but one since. */
 export function checkDropped(truth: Truth, stripe: StripeRecord): void {
   for (const { id, copies } of stripe.data) {
     const chunk = truth.chunk(id)
     if (chunk === undefined || chunk.references === 0) continue
     const nodes = new Set(chunk.replicas.map(({ disk }) => truth.diskRecord(disk)?.node))
-    if (chunk.copies === copies && nodes.size >= copies && truth.holders(id).length > 0) continue
+    if (
+      chunk.copies === copies &&
+      chunk.replicas.length >= copies &&
+      nodes.size >= nodesFor(truth, copies) &&
+      truth.holders(id).length > 0
+    )
+      continue
     throw new Error(`stripe ${stripe.parity[0]} lost its parity before chunk ${id} had ${copies} replicas`)
   }
 }
@@ -114,7 +125,9 @@ export function leakProblem(truth: Truth, id: ChunkId, isLive: boolean): Problem
     return `${extra.node} still stores chunk ${id}, ${isNeeded ? 'unlisted' : 'which nothing needs'}`
   if (!isNeeded) return chunk !== undefined && chunk.references > 0 ? `chunk ${id} is still referenced` : undefined
   const nodes = new Set(truth.holders(id).map(({ node }) => node)).size
-  return nodes === chunk?.copies ? undefined : `chunk ${id} is intact on ${nodes} nodes, and wants ${chunk?.copies}`
+  const isComplete =
+    chunk !== undefined && truth.holders(id).length >= chunk.copies && nodes === nodesFor(truth, chunk.copies)
+  return isComplete ? undefined : `chunk ${id} is intact on ${nodes} nodes, and wants ${chunk?.copies}`
 }
 
 /** The bucket's totals and its index of stripes agree with the stripe records. `ids` has every possible stripe id. */

@@ -3,9 +3,13 @@
 import { expect } from 'chai'
 import { untilStored } from '../../meta/control/erasure/kit.ts'
 import { healthy, tolerance } from '../../meta/control/repair/spread/steps.ts'
-import { crash, pause, repaired } from '../../meta/control/repair/stripes/steps.ts'
+import { config, crash, pause, repaired } from '../../meta/control/repair/stripes/steps.ts'
 import { onDisks, placedOn, pullDisk } from '../../support/erasure/disks.ts'
 import type { StripeCluster } from '../../support/stripes.ts'
+
+/** The leader works from its counts, as in any cluster of real size. */
+const onCounted: typeof onDisks = (letters, disks, work) =>
+  onDisks(letters, disks, work, { config: (usual) => ({ ...config(usual), scannedChunksMax: 0 }) })
 
 const nodesOf = (c: StripeCluster, machine: string): string[] =>
   [...c.machines].flatMap(([id, own]) => (own === machine ? id : []))
@@ -35,7 +39,7 @@ describe('long: stripes on few machines', () => {
   ] as const) {
     it(
       `nodes on ${letters} with ${String(disks)} disks rebuild only after a long outage, and undo that afterwards`,
-      onDisks(letters, disks, async (c, read) => {
+      onCounted(letters, disks, async (c, read) => {
         await placedOn(c, 'aabbcc')
         expect(await tolerance(c)).to.include({ disk: 2, machine: 1 })
         const away = nodesOf(c, 'a')
@@ -55,7 +59,7 @@ describe('long: stripes on few machines', () => {
 
   it(
     'takes puts without two disks, and uses their replacements one by one',
-    onDisks('abc', 2, async (c, read) => {
+    onCounted('abc', 2, async (c, read) => {
       await pause(c)
       const [first, second] = [await pullDisk(c, 's1'), await pullDisk(c, 's2')]
       await read()
@@ -71,7 +75,7 @@ describe('long: stripes on few machines', () => {
 
   it(
     'rebuilds a failed disk within its machine, even if only others have spare disks',
-    onDisks('abc', [2, 3, 3], async (c) => {
+    onCounted('abc', [2, 3, 3], async (c) => {
       await pullDisk(c, 's2')
       await placedOn(c, 'aabbcc')
       await pullDisk(c, 's1')
@@ -83,7 +87,7 @@ describe('long: stripes on few machines', () => {
 
   it(
     'allows maintenance only of the machine whose disk is missing, and waits for its end',
-    onDisks('abc', 2, async (c) => {
+    onCounted('abc', 2, async (c) => {
       await pause(c)
       await pullDisk(c, 's1')
       expect(await impactOf(c, ['s2'], 'maintenance')).to.include({ lost: 4 })
@@ -98,7 +102,7 @@ describe('long: stripes on few machines', () => {
 
   it(
     'leaves the last space to puts while a machine is lost (erasure rule 15)',
-    onDisks('abc', 2, async (c) => {
+    onCounted('abc', 2, async (c) => {
       const { topology } = c.leadership
       const heartbeat = topology.heartbeat.bind(topology)
       topology.heartbeat = (node, inflight, disks, facts) =>
@@ -118,7 +122,7 @@ describe('long: stripes on few machines', () => {
 
   it(
     'moves to the successor of a lost machine, and unseals nothing meanwhile',
-    onDisks('abc', 3, async (c) => {
+    onCounted('abc', 3, async (c) => {
       const ids = (await c.stripes()).map(({ id }) => id)
       await crash(c, 's1')
       await c.leadership.nodeAdmin.setMode('s1', 'remove')
@@ -133,7 +137,7 @@ describe('long: stripes on few machines', () => {
 
   it(
     'changes to 2+2 if the cluster stays at two machines',
-    onDisks('abc', 3, async (c) => {
+    onCounted('abc', 3, async (c) => {
       await crash(c, 's1')
       await c.leadership.nodeAdmin.setMode('s1', 'remove')
       await placedOn(c, 'bbcc')
@@ -142,7 +146,7 @@ describe('long: stripes on few machines', () => {
 
   it(
     'drains a disk within its machine, and reports one that has no successor there',
-    onDisks('abc', [2, 3, 3], async (c) => {
+    onCounted('abc', [2, 3, 3], async (c) => {
       expect(await impactOf(c, ['s1'], 'drain', usedDisk(c, 's1'))).to.include({ lessSpread: 2 })
       const disk = usedDisk(c, 's2')
       const impact = await impactOf(c, ['s2'], 'drain', disk)
@@ -155,8 +159,24 @@ describe('long: stripes on few machines', () => {
   )
 
   it(
+    'balances members within their machine',
+    onCounted('abc', 3, async (c) => {
+      const { topology, context } = c.leadership
+      const [full, gib] = [usedDisk(c, 's1'), 2 ** 30]
+      const heartbeat = topology.heartbeat.bind(topology)
+      topology.heartbeat = (node, inflight, disks, facts) => {
+        const usage = disks.map((disk) => ({ ...disk, usedBytes: (disk.number === full ? 5 : 1) * gib }))
+        heartbeat(node, inflight, usage, facts)
+      }
+      await context.propose({ kind: 'setBalance', tolerance: 5 })
+      await c.until('the full disk is empty', async () => (await context.queries.diskChunks(full, 0, 1)).length === 0)
+      await placedOn(c, 'aabbcc')
+    }),
+  )
+
+  it(
     'gives each member a machine when the cluster grows',
-    onDisks('abc', 2, async (c) => {
+    onCounted('abc', 2, async (c) => {
       for (const machine of 'def') c.addNode('z1', machine)
       await placedOn(c, 'abcdef')
       await healthy(c)
@@ -166,7 +186,7 @@ describe('long: stripes on few machines', () => {
 
   it(
     'survives two of the six disks of one node, and returns to replicas',
-    onDisks('a', 6, async (c, read) => {
+    onCounted('a', 6, async (c, read) => {
       await placedOn(c, 'aaaaaa')
       expect(await tolerance(c)).to.deep.equal({ disk: 2, node: 0, machine: 0, zone: 0 })
       await pause(c)
@@ -183,7 +203,7 @@ describe('long: stripes on few machines', () => {
 
   it(
     'survives a node of a single machine, and spreads when two machines join',
-    onDisks('aaa', 3, async (c, read) => {
+    onCounted('aaa', 3, async (c, read) => {
       expect(await tolerance(c)).to.include({ disk: 2, node: 1, machine: 0 })
       await crash(c, 's2')
       await read()

@@ -1,5 +1,6 @@
 /** 4+2 on three machines of `holdfast server` with two disks each, which release 0.4.0 has created. The tests run in order. */
 
+import { passDrill } from '../../support/server/drills.ts'
 import { expect } from 'chai'
 import { connect } from '../../../src/main/index.ts'
 import { raiseVersion, switchTo } from '../../compatibility/servers.ts'
@@ -102,6 +103,10 @@ describe('long: erasure coding on three servers with two disks each', () => {
     })
     await a.start()
     await untilSettled()
+  })
+
+  it('passes the live drill that takes a machine down', async () => {
+    await passDrill(a, 'lose-machine')
   })
 
   it('serves without a disk in each of two machines', () => loseAndReplace([b, 1], [c, 2]))

@@ -43,6 +43,8 @@ export interface StripeClusterOptions {
   /** For all nodes, or for each. Default: 1. */
   readonly disksPerNode?: number | readonly number[]
   readonly diskSizes?: SimContext['diskSizes']
+  /** Default: a pass about every second. */
+  readonly scrubs?: boolean
   /** Default: 1. */
   readonly metas?: number
   readonly seed?: number
@@ -99,6 +101,7 @@ export class StripeCluster {
       net: this.net,
       random: this.#random,
       diskSizes: options.diskSizes,
+      scrubs: options.scrubs ?? true,
       invariants: { replicaDeleted: (chunk: ChunkId) => this.onDelete(chunk) } as unknown as SimContext['invariants'],
       env: (host, excused) => this.#env(host, excused),
       watch: (check) => {

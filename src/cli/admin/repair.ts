@@ -138,11 +138,12 @@ async function pause(run: Run, flags: PauseFlags): Promise<void> {
 }
 
 function refusal({ belowFloor, belowFloorExamples: some }: RepairDetails, all: boolean): StoreError {
-  const named = `${some.slice(0, 3).join(', ')}${belowFloor > 3 ? ', ...' : ''}`
+  const more = belowFloor > Math.min(3, some.length) ? ', ...' : ''
+  const named = some.length === 0 ? '' : ` (${some.slice(0, 3).join(', ')}${more})`
   const now =
     belowFloor === 0
       ? 'no repairable chunk is below a majority of its replicas now'
-      : `${plural(belowFloor, 'chunk')} would stay below a majority of replicas (${named})`
+      : `${plural(belowFloor, 'chunk')} would stay below a majority of replicas${named}`
   const why = all
     ? `pause --all: ${now}; chunks that lose replicas during the pause would not be repaired, even with one replica left: omit --all, or give --yes`
     : `pause: ${now}: wait until "holdfast repair status" shows that they are repaired, or give --yes`

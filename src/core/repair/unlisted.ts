@@ -2,16 +2,19 @@
 
 import type { RepairClass } from '../../model/states.ts'
 import type { GroupFacts, GroupState, GroupView } from './group.ts'
+import type { ChunkId } from '../../model/ids.ts'
 
-/** No two have the same `kind`. */
+/** The groups of one `kind` differ in their class, and it is unknown which of them has a certain chunk. */
 export interface UnlistedGroup<F> extends GroupFacts<F> {
   readonly state: Exclude<GroupState, 'gone'>
   readonly meanBytes: number
+  /** Chunks that may be of this kind. */
+  readonly candidates: readonly ChunkId[]
   size: number
 }
 
 export class UnlistedGroups<F> {
-  #byKind = new Map<string, UnlistedGroup<F> & GroupView<F>>()
+  readonly #byKind = new Map<string, (UnlistedGroup<F> & GroupView<F>)[]>()
   readonly #counts = new Map<RepairClass, number>()
 
   get isEmpty(): boolean {
@@ -20,11 +23,11 @@ export class UnlistedGroups<F> {
 
   /** Those with a chunk that is not queued. */
   get groups(): (UnlistedGroup<F> & GroupView<F>)[] {
-    return [...this.#byKind.values()].filter(({ size }) => size > 0)
+    return [...this.#byKind.values()].flat().filter(({ size }) => size > 0)
   }
 
   get(kind: string): UnlistedGroup<F> | undefined {
-    return this.#byKind.get(kind)
+    return this.#byKind.get(kind)?.[0]
   }
 
   count(of: RepairClass): number {
@@ -32,17 +35,23 @@ export class UnlistedGroups<F> {
   }
 
   replace(groups: readonly UnlistedGroup<F>[]): void {
-    this.#byKind = new Map(groups.map((group) => [group.kind, { ...group, chunks: () => [] }]))
+    this.#byKind.clear()
     this.#counts.clear()
-    for (const { class: need, size } of groups) this.#counts.set(need, this.count(need) + size)
+    for (const group of groups) {
+      this.#byKind.set(group.kind, [...(this.#byKind.get(group.kind) ?? []), { ...group, chunks: () => [] }])
+      this.#counts.set(group.class, this.count(group.class) + group.size)
+    }
   }
 
-  /** This many chunks of the kind are in the queue, and must not count twice. */
-  subtract(kind: string, chunks: number): void {
-    const group = this.#byKind.get(kind)
-    if (group === undefined) return
-    const taken = Math.min(chunks, group.size)
-    group.size -= taken
-    this.#counts.set(group.class, this.count(group.class) - taken)
+  /** This many chunks of the kind are in the queue with the class `of`, and must not count twice. */
+  subtract(kind: string, of: RepairClass, chunks: number): void {
+    let left = chunks
+    for (const group of this.#byKind.get(kind)?.toSorted((a, b) => Number(b.class === of) - Number(a.class === of)) ??
+      []) {
+      const taken = Math.min(left, group.size)
+      left -= taken
+      group.size -= taken
+      this.#counts.set(group.class, this.count(group.class) - taken)
+    }
   }
 }

@@ -84,7 +84,9 @@ async function readsOf(layout: string, objects: number, scannedChunksMax = 0): P
       await healthy(c)
       await c.sleep(2000)
       result[name] = reads() - before
-      expect(c.leadership.repair.meter.repaired, name).to.equal(name === 'reboot under writes' ? missed : 0)
+      // With a spare node, a new chunk first gets its third replica there.
+      const copies = name === 'reboot under writes' ? (missed * layout.length) / 3 : 0
+      expect(c.leadership.repair.meter.repaired, name).to.equal(copies)
     }
     await expectRight(c)
   })()

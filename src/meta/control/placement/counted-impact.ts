@@ -29,7 +29,7 @@ export interface ImpactSum<T extends Judged> {
   addEntries(disk: DiskNumber, entries: readonly DiskEntry[]): Promise<void>
 }
 
-/** The worst counts are sampled, with more entries if they would refuse the action. */
+/** The two worst counts give examples. This many small ones are read if they would refuse the action. */
 const sampledMax = 8
 const exampleEntries = 16
 const refusalEntries = 512
@@ -52,9 +52,9 @@ export async function sumByCounts<T extends Judged>(
   }
   judged.sort((a, b) => (a.impact.rank ?? Number.MAX_VALUE) - (b.impact.rank ?? Number.MAX_VALUE))
   for (const [i, { count, impact }] of judged.entries()) {
-    const limit = impact.counts.includes('belowFloor') ? refusalEntries : exampleEntries
-    const sample =
-      i < sampledMax && impact.rank !== undefined ? await sampleOf(context.queries, count, limit) : undefined
+    const mayBeDeleted = i < sampledMax && impact.counts.includes('belowFloor') && count.count <= refusalEntries
+    const limit = mayBeDeleted ? refusalEntries : i < 2 && impact.rank !== undefined ? exampleEntries : 0
+    const sample = limit > 0 ? await sampleOf(context.queries, count, limit) : undefined
     sum.add(impact, Math.max(0, count.count - (sample?.discarded ?? 0)), sample?.used ?? [])
   }
   const models = new StripeModels(topology, counts)

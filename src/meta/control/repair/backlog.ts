@@ -146,7 +146,8 @@ export interface BelowFloor {
 }
 
 /** Counts chunks below their minimum replicas, in class `from` and less urgent classes, with examples. */
-export function belowFloorOf({ queue }: Repair, topology: Topology, from: RepairClass = 'last-copy'): BelowFloor {
+export function belowFloorOf(repair: Repair, topology: Topology, from: RepairClass = 'last-copy'): BelowFloor {
+  const { queue } = repair
   const isBelow = (need: RepairClass, { wanted, replicas, stripe }: ChunkFacts): boolean =>
     repairClasses.indexOf(need) >= repairClasses.indexOf(from) &&
     (stripe === undefined ? topology.counted(replicas).length < majority(wanted) : need === 'last-copy')
@@ -158,7 +159,12 @@ export function belowFloorOf({ queue }: Repair, topology: Topology, from: Repair
     count += group.size
     remember(examples, group)
   }
-  return { belowFloor: count, belowFloorExamples: examples }
+  for (const { candidates, kind } of queue.unlisted.groups
+    .filter((one) => isBelow(one.class, one.facts))
+    .slice(0, examplesMax)) {
+    examples.push(...candidates.filter((chunk) => repair.placeOf(chunk)?.item.kind === kind))
+  }
+  return { belowFloor: count, belowFloorExamples: [...new Set(examples)].slice(0, examplesMax) }
 }
 
 function remember(examples: ChunkId[], group: GroupView<ChunkFacts>): void {

@@ -43,6 +43,11 @@ interface IdRange {
   readonly last: ChunkId
 }
 
+function hullOf(a: IdRange, b: IdRange): IdRange {
+  return { first: Math.min(a.first, b.first), last: Math.max(a.last, b.last) }
+}
+
+const noIds: IdRange = { first: Number.MAX_SAFE_INTEGER, last: 0 }
 const allIds: IdRange = { first: 0, last: Number.POSITIVE_INFINITY }
 const pageEntries = 512
 const pageEntriesMax = 8192
@@ -128,11 +133,17 @@ export class DiskScan {
     this.#request(disk, urgent)
   }
 
-  #widen(disk: DiskNumber, range: IdRange): void {
-    for (const one of [disk, allDisks]) {
-      const { first, last } = this.#ranges.get(one) ?? range
-      this.#ranges.set(one, { first: Math.min(first, range.first), last: Math.max(last, range.last) })
+  /** Only these ranges still have work, so the scans that were requested so far skip the ids before and after them. */
+  limitTo(ranges: readonly IdRange[]): void {
+    const needed = ranges.reduce(hullOf, noIds)
+    for (const [disk, range] of this.#ranges) {
+      const [first, last] = [Math.max(range.first, needed.first), Math.min(range.last, needed.last)]
+      this.#ranges.set(disk, first <= last ? { first, last } : noIds)
     }
+  }
+
+  #widen(disk: DiskNumber, range: IdRange): void {
+    for (const one of [disk, allDisks]) this.#ranges.set(one, hullOf(this.#ranges.get(one) ?? noIds, range))
   }
 
   #request(disk: DiskNumber, urgent: boolean): void {

@@ -6,7 +6,7 @@ import { repairClasses } from '../../../model/states.ts'
 import { limits } from '../../../model/limits.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
 
-type AnyQueue = Pick<RepairQueue<never, unknown>, 'count' | 'running' | 'size'>
+type AnyQueue = Pick<RepairQueue<never, unknown>, 'count' | 'running' | 'size' | 'short'>
 
 const windowMs = 10_000
 const samplesMax = 4096
@@ -73,7 +73,7 @@ export class RepairMeter {
 
   /** Called when the queue changed. */
   settled(queue: AnyQueue): void {
-    if (this.#sinceMs === undefined || queue.running > 0 || queue.size > 0) return
+    if (this.#sinceMs === undefined || queue.running > 0 || queue.size > 0 || queue.short > 0) return
     this.#context.log.info('repair finished', {
       chunks: this.repaired - this.#before.chunks,
       bytes: this.repairedBytes - this.#before.bytes,

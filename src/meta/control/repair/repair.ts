@@ -509,7 +509,8 @@ export class Repair {
     const readyMs = this.planner.readyMs(need, facts, counted, since)
     const kept = summarize(topology, facts)
     this.queue.put(chunk, { class: need, sinceMs: since, readyMs, facts: kept, kind: kindOf(kept) })
-    if (unlisted !== undefined && this.queue.get(chunk) !== undefined) this.queue.unlisted.subtract(unlisted.kind, 1)
+    if (unlisted !== undefined && this.queue.get(chunk) !== undefined)
+      this.queue.unlisted.subtract(unlisted.kind, need, 1)
   }
 
   /** Frees the copy's slot before its commit, which is batched with those of later copies. */

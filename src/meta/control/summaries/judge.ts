@@ -18,8 +18,13 @@ type Group = UnlistedGroup<ChunkFacts>
 export interface Verdict {
   /** `later`: the chunks wait for a check, a delay, a hold or a target. */
   readonly work: 'none' | 'later' | 'due'
-  /** Set if they need copies. */
-  readonly group?: Group | undefined
+  /** Set if they need copies. The most urgent class comes first. */
+  readonly groups?: readonly Group[]
+}
+
+interface ShapeVerdict extends Verdict {
+  /** The members that the stripes of one shape have on a node. */
+  members: number
 }
 
 export class CountJudge {
@@ -52,12 +57,19 @@ export class CountJudge {
     const all = [...worst, ...best]
     const work = all.some((one) => one.work === 'due') ? 'due' : 'later'
     // The status must not claim a risk that perhaps no stripe has.
-    const [group] = best
-      .flatMap((one) => one.group ?? [])
-      .sort((a, b) => repairClasses.indexOf(a.class) - repairClasses.indexOf(b.class))
-    const delays = all.flatMap((one) => (one.group?.state === 'waiting' ? one.group.readyMs : []))
+    const byClass = repairClasses.map((name) => best.filter(({ groups }) => groups?.[0]?.class === name))
+    const delays = all.flatMap(({ groups }) => (groups?.[0]?.state === 'waiting' ? groups[0].readyMs : []))
     const readyMs = delays.reduce((a, b) => Math.min(a, b), delays[0] ?? 0)
-    return { work, group: group && { ...group, readyMs } }
+    // The disk is taken to have its share of each class of its node's members.
+    const total = best.reduce((sum, { members }) => sum + members, 0)
+    let [members, counted] = [0, 0]
+    const groups = byClass.flatMap((own) => {
+      for (const one of own) members += one.members
+      const size = Math.ceil((count.count * members) / total) - counted
+      counted += size
+      return (own[0]?.groups ?? []).map((group) => ({ ...group, readyMs, size }))
+    })
+    return { work, groups }
   }
 
   /** True if a member of these stripes may have to move, although none is missing. */
@@ -70,17 +82,18 @@ export class CountJudge {
     return dependsOnMachine(this.#topology, count.m, copies) || moverOf(this.#topology, stripe, copies) !== undefined
   }
 
-  #inStripes(count: ChunkCount, disk: DiskNumber, isWorst: boolean): Verdict[] {
+  #inStripes(count: ChunkCount, disk: DiskNumber, isWorst: boolean): ShapeVerdict[] {
     const node = this.#topology.nodeOf(disk)?.id ?? ''
-    const verdicts = new Map<string, Verdict>()
+    const verdicts = new Map<string, ShapeVerdict>()
     for (const stripes of this.#stripes) {
       if (!stripes.nodes.includes(node)) continue
       const others = this.#models.disksOf(stripes, () => isWorst, disk).filter((one) => one !== disk)
       const hasSameTargets = this.#models.hasSameTargets(stripes)
       const shape = this.#shapeOf(stripes, others, hasSameTargets)
-      if (verdicts.has(shape)) continue
-      const facts = memberFactsOf(modelStripe(stripes, [disk, ...others]), 0)
-      verdicts.set(shape, this.#judge(count, facts, hasSameTargets))
+      const factsOf = (): ChunkFacts => memberFactsOf(modelStripe(stripes, [disk, ...others]), 0)
+      const verdict = verdicts.get(shape) ?? { ...this.#judge(count, factsOf(), hasSameTargets), members: 0 }
+      verdict.members += stripes.count * stripes.nodes.filter((one) => one === node).length
+      verdicts.set(shape, verdict)
     }
     return [...verdicts.values()]
   }
@@ -115,7 +128,15 @@ export class CountJudge {
     const item = { class: need, attempts: 0, sinceMs, readyMs, facts, kind }
     const verdict = (work: Verdict['work'], state: Group['state']): Verdict => ({
       work,
-      group: { ...item, state, size: count.count, meanBytes: count.bytes / count.count },
+      groups: [
+        {
+          ...item,
+          state,
+          size: count.count,
+          meanBytes: count.bytes / count.count,
+          candidates: [count.first, count.last],
+        },
+      ],
     })
     // A surplus replica may be trimmed even while copies have to wait.
     if (counted.length > facts.wanted) return verdict('due', 'ready')

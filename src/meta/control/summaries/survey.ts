@@ -47,6 +47,7 @@ export class Survey {
   #later: ReadonlySet<string> = new Set()
   #usesCounts = false
   #isJudging = false
+  #watched: { hasScanned?: () => boolean } | undefined
   #restMs = refreshMs
   #hasSeenAll: () => boolean = () => false
 
@@ -81,12 +82,19 @@ export class Survey {
 
   /** Returns a test for whether the requests made so far have been served. */
   watch(): () => boolean {
-    const { scan } = this.#parts
-    let hasScanned = this.#usesCounts ? undefined : scan.watch()
+    if (!this.#usesCounts) return this.scan.watch()
+    const watched = (this.#watched ??= {})
     return () => {
-      if (hasScanned === undefined && this.#isSettled) hasScanned = scan.isIdle ? () => true : scan.watch()
-      return hasScanned?.() === true
+      this.#noteSettled()
+      return watched.hasScanned?.() === true
     }
+  }
+
+  /** Called before new work too, so that a test from `watch` does not wait for that. */
+  #noteSettled(): void {
+    if (this.#watched === undefined || !this.#isSettled) return
+    this.#watched.hasScanned = this.scan.isIdle ? () => true : this.scan.watch()
+    this.#watched = undefined
   }
 
   addAll(): void {
@@ -117,7 +125,9 @@ export class Survey {
   }
 
   summariesChanged(): void {
-    if (this.#usesCounts && !this.#parts.summaries.areUsed) this.#fallBack()
+    const { areUsed } = this.#parts.summaries
+    if (this.#usesCounts && !areUsed) this.#fallBack()
+    else if (areUsed && this.scan.hasWork) this.addAll()
   }
 
   chunkChanged(): void {
@@ -125,7 +135,11 @@ export class Survey {
   }
 
   #chooseCounts(): boolean {
-    return (this.#usesCounts ||= this.#parts.summaries.areUsed)
+    this.#noteSettled()
+    if (this.#usesCounts || !this.#parts.summaries.areUsed) return this.#usesCounts
+    // The counts take over from the scans that are under way.
+    for (const disk of this.#parts.topology.disks.keys()) this.#requested.add(disk)
+    return (this.#usesCounts = true)
   }
 
   #scanAll(): void {
@@ -136,6 +150,7 @@ export class Survey {
 
   async #pass(): Promise<void> {
     if (!this.#usesCounts) return
+    this.#noteSettled()
     // One event changes several disks.
     await this.#context.turn()
     const requested = this.#requested
@@ -186,7 +201,10 @@ export class Survey {
     this.#restMs = Math.max(refreshMs, restFactor * (context.nowMs() - startedMs))
     if (!this.#usesCounts) return
     for (const count of crowded) scan.add(allDisks, false, count)
-    if (requested.size > 0) this.#readIndexes(counts, requested)
+    if (requested.size > 0) {
+      scan.limitTo([...crowded, ...counts.chunks.filter((count) => (verdicts.get(count)?.work ?? 'due') === 'due')])
+      this.#readIndexes(counts, requested)
+    }
     this.#publish(this.#scanDue(verdicts, requested), startedMs)
   }
 
@@ -218,7 +236,8 @@ export class Survey {
     const later = new Set<string>()
     const urgent: ChunkCount[] = []
     const others: ChunkCount[] = []
-    for (const [count, { work, group }] of verdicts) {
+    for (const [count, { work, groups }] of verdicts) {
+      const group = groups?.[0]
       if (work === 'later') later.add(kindOfCount(count))
       if (work !== 'due') continue
       // A member depends on other disks, and a lost chunk on those of its replicas that are pending deletion.
@@ -231,9 +250,9 @@ export class Survey {
     this.#scan(urgent, true)
     this.#scan(others, false)
     const isScanning = this.#parts.scan.hasWork
-    const shown = [...verdicts.values()].filter(({ work, group }) => group && (work === 'later' || isScanning))
+    const shown = [...verdicts.values()].filter(({ work, groups }) => groups && (work === 'later' || isScanning))
     if (shown.some(({ work }) => work === 'due')) this.#alarm.setEarlier(this.#context.nowMs() + this.#restMs)
-    return shown.flatMap(({ group }) => group ?? [])
+    return shown.flatMap(({ groups }) => groups ?? [])
   }
 
   /** Scans one disk of each count: that which most of them share, unless its scan would wait for a report. */
@@ -255,7 +274,7 @@ export class Survey {
     queue.unlisted.replace([])
     const queued = groups.length === 0 ? [] : queuedIn(queue)
     queue.unlisted.replace(groups)
-    for (const { facts, size } of queued) queue.unlisted.subtract(countedKindOf(facts), size)
+    for (const one of queued) queue.unlisted.subtract(countedKindOf(one.facts), one.class, one.size)
     for (const { readyMs } of groups) if (readyMs > judgedMs) this.#alarm.setEarlier(readyMs)
     repair.schedule()
   }

@@ -12,7 +12,7 @@ export function counted(letters: string, waitMs = 60_000, scannedChunksMax = 0):
     scannedChunksMax,
     repair: { ...base.repair, waitDegradedMs: waitMs, waitAtRiskMs: waitMs, stormMs: 0 },
   })
-  return { nodes: letters.length, zones: 1, machines: letters.split(''), disksPerNode: 2, config }
+  return { nodes: letters.length, zones: 1, machines: letters.split(''), disksPerNode: 2, scrubs: false, config }
 }
 
 export async function putSmall(c: StripeCluster, prefix: string, count: number): Promise<void> {

@@ -47,6 +47,28 @@ describe('summaries: the leader', () => {
   )
 
   it(
+    'ends the scan for lost chunks when their node is back',
+    onStripes(counted('abc'), async (c) => {
+      await putSmall(c, 'a', 12)
+      const { queries } = c.leadership.context
+      const scanDisk = queries.scanDisk.bind(queries)
+      let entries = 0
+      queries.scanDisk = async function* (...range) {
+        for await (const entry of scanDisk(...range)) {
+          if (entries++ === 0) await c.sleep(10_000)
+          yield entry
+        }
+      }
+      await crash(c, 's1', 's2', 's3')
+      await c.until('a scan has begun', () => entries > 0)
+      for (const node of c.storages) node.start()
+      await c.sleep(10_000)
+      await healthy(c)
+      expect(entries).to.be.below(12)
+    }),
+  )
+
+  it(
     'finds the impact of a node as a scan does, and checks a removal against the records',
     onStripes(counted('abc'), async (c) => {
       await c.put('coded', 8)

@@ -46,6 +46,9 @@ export interface KvSnapshot {
   close(): Promise<void>
 }
 
+/** The newest tables, which the owner of a verified store scans before it opens it. The store checks the others as it reads. */
+export const tablesCheckedAtStart = 16
+
 export interface Kv {
   /** Absent if the store has no such files. */
   readonly tables?: KvTables | undefined
@@ -58,6 +61,10 @@ export interface Kv {
   snapshot(): KvSnapshot
   /** Makes every batch that has returned durable, in sorted tables. Rejects unless that is certain. */
   flush(): Promise<void>
+  /** The size of its tables at the last flush, or later. */
+  tableBytes?(): number
+  /** Present if reads are verified. `handler` gets the first damage, before the read that met it fails. */
+  onDamage?(handler: (damage: string) => void): void
   close(): Promise<void>
 }
 

@@ -16,7 +16,9 @@ import { setImmediate as turn } from 'node:timers/promises'
 import { crc32c } from '../../base/crc32c.ts'
 import type { KvCheckOptions, KvSpan } from '../../ports/kv.ts'
 
-const blockBytes = 32 * 1024
+export const logBlockBytes: number = 32 * 1024
+/** The sequence number and type after each key of a table. */
+export const keyTagBytes = 8
 const recordHeaderBytes = 7
 export const footerBytes = 48
 /** Compression type and checksum after each table block. */
@@ -37,8 +39,6 @@ const tableBlockBytesMax = 64 * 1024 * 1024
 
 /** Tables of a sampled span that are checked: about 16 MiB. */
 const sampledMax = 8
-/** The sequence number and type after each key in a table. */
-const keySuffixBytes = 8
 
 export interface LevelCheck {
   /** One line; undefined when nothing is damaged. */
@@ -50,6 +50,15 @@ export interface LevelCheck {
 }
 
 export class Damage extends Error {}
+
+/** A table as a MANIFEST record describes it. The keys end with their tags. */
+export interface TableFacts {
+  readonly level: number
+  readonly number: number
+  readonly bytes: number
+  readonly smallest: Uint8Array
+  readonly largest: Uint8Array
+}
 
 /** The live files according to a MANIFEST. */
 export class FilesInUse {
@@ -66,6 +75,16 @@ export class FilesInUse {
   isWithin(name: string, { gte, lt }: KvSpan): boolean {
     const bounds = this.bounds.get(Number.parseInt(name, 10))
     return bounds?.every((key) => Buffer.compare(key, gte) >= 0 && Buffer.compare(key, lt) < 0) === true
+  }
+
+  add({ number, bytes, smallest, largest }: TableFacts): void {
+    this.tables.set(number, bytes)
+    this.bounds.set(number, [smallest.subarray(0, -keyTagBytes), largest.subarray(0, -keyTagBytes)])
+  }
+
+  remove(number: number): void {
+    this.tables.delete(number)
+    this.bounds.delete(number)
   }
 
   /** Those of `names` that are tables in use, the newest first. */
@@ -89,13 +108,19 @@ export function masked(crc: number): number {
 /** A varint at `at`: value and the place after it. */
 function varint(bytes: Uint8Array, at: number): { value: number; end: number } {
   let value = 0
-  for (let i = 0; i < 8; i++) {
+  for (let i = 0, scale = 1; i < 8; i++, scale *= 128) {
     const byte = bytes[at + i]
     if (byte === undefined) break
-    value += (byte & 0x7f) * 2 ** (7 * i)
+    value += (byte & 0x7f) * scale
     if (byte < 0x80) return { value, end: at + i + 1 }
   }
   throw new Damage('a number is cut off')
+}
+
+function littleEndian(bytes: Uint8Array, at: number, count: number): number {
+  let value = 0
+  for (let i = count - 1; i >= 0; i--) value = value * 256 + (bytes[at + i] ?? 0)
+  return value
 }
 
 /** Decompresses a snappy block. */
@@ -105,26 +130,22 @@ function unpack(bytes: Uint8Array): Uint8Array {
   const out = new Uint8Array(head.value)
   let from = head.end
   let to = 0
-  const number = (count: number): number => {
-    let value = 0
-    for (let i = 0; i < count; i++) value += (bytes[from + i] ?? 0) * 2 ** (8 * i)
-    from += count
-    return value
-  }
   while (from < bytes.length) {
     const tag = bytes[from++] ?? 0
     const kind = tag & 3
     if (kind === 0) {
       const short = tag >> 2
-      const length = (short < 60 ? short : number(short - 59)) + 1
+      const length = (short < 60 ? short : littleEndian(bytes, from, short - 59)) + 1
+      if (short >= 60) from += short - 59
       if (from + length > bytes.length || to + length > out.length) throw new Damage('a block does not unpack')
-      out.set(bytes.subarray(from, from + length), to)
-      from += length
-      to += length
+      // Most literals are too short to pay for a view.
+      for (const end = to + length; to < end; ) out[to++] = bytes[from++] as number
       continue
     }
     const length = kind === 1 ? ((tag >> 2) & 7) + 4 : (tag >> 2) + 1
-    const back = kind === 1 ? ((tag >> 5) << 8) + number(1) : number(kind === 2 ? 2 : 4)
+    const backBytes = kind === 3 ? 4 : kind
+    const back = (kind === 1 ? (tag >> 5) << 8 : 0) + littleEndian(bytes, from, backBytes)
+    from += backBytes
     if (back === 0 || back > to || to + length > out.length) throw new Damage('a block does not unpack')
     for (let i = 0; i < length; i++, to++) out[to] = out[to - back] ?? 0
   }
@@ -173,7 +194,11 @@ export async function blockAt(
   unpacked: boolean,
 ): Promise<Uint8Array> {
   if (offset + size + trailerBytes > fileBytes - footerBytes) throw new Damage('a block lies outside')
-  const bytes = await read(offset, size + trailerBytes)
+  return verifiedBlock(await read(offset, size + trailerBytes), { offset, size }, unpacked)
+}
+
+/** As `blockAt`, for a block that was read with its trailer. */
+export function verifiedBlock(bytes: Uint8Array, { offset, size }: Handle, unpacked: boolean): Uint8Array {
   const stored = new DataView(bytes.buffer, bytes.byteOffset).getUint32(size + 1, true)
   if (masked(crc32c(bytes, 0, 0, size + 1)) !== stored)
     throw new Damage(`the block at ${offset} does not match its checksum`)
@@ -222,7 +247,7 @@ interface Piece {
 export function* piecesOf(bytes: Uint8Array): Generator<Piece | Damage> {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
   for (let at = 0; at < bytes.length; ) {
-    const left = blockBytes - (at % blockBytes)
+    const left = logBlockBytes - (at % logBlockBytes)
     if (left < recordHeaderBytes) {
       at += left
       continue
@@ -256,7 +281,7 @@ function* recordsOf(bytes: Uint8Array): Generator<Uint8Array> {
 }
 
 /** Applies one MANIFEST record to `files`. */
-function followEdit(edit: Uint8Array, files: FilesInUse): void {
+export function followEdit(edit: Uint8Array, files: FilesInUse): void {
   const { firstLog } = files
   let at = 0
   const number = (): number => {
@@ -264,31 +289,22 @@ function followEdit(edit: Uint8Array, files: FilesInUse): void {
     at = end
     return value
   }
-  const skipBytes = (): void => {
+  const bytes = (): Uint8Array => {
     const length = number()
     at += length
-  }
-  const key = (): Uint8Array => {
-    const length = number()
-    at += length
-    return edit.subarray(at - length, at - keySuffixBytes)
+    return edit.subarray(at - length, at)
   }
   while (at < edit.length) {
     const tag = number()
-    if (tag === editTag.comparator) skipBytes()
+    if (tag === editTag.comparator) bytes()
     else if (tag === editTag.compactPointer) {
       number()
-      skipBytes()
+      bytes()
     } else if (tag === editTag.deletedFile) {
       number()
-      const table = number()
-      files.tables.delete(table)
-      files.bounds.delete(table)
+      files.remove(number())
     } else if (tag === editTag.newFile) {
-      number()
-      const table = number()
-      files.tables.set(table, number())
-      files.bounds.set(table, [key(), key()])
+      files.add({ level: number(), number: number(), bytes: number(), smallest: bytes(), largest: bytes() })
     } else if (tag === editTag.firstLog) files.firstLog = number()
     else if (tag === editTag.lastSequence && files.firstLog !== firstLog) files.lastSequence = number()
     else if (editNumbers.has(tag)) number()

@@ -9,6 +9,7 @@ import { emptyBytes, utf8 } from '../../base/bytes.ts'
 import { createFiles, isThere } from '../fs/files.ts'
 import { currentManifest, Damage, FilesInUse, followManifest } from './check.ts'
 import { findManifest } from './repair.ts'
+import { linksOf } from './tables/unchecked.ts'
 
 /** False if the MANIFEST is damaged. The tables are not checked. */
 export async function copyTables(from: string, to: string): Promise<boolean> {
@@ -25,7 +26,7 @@ export async function copyTables(from: string, to: string): Promise<boolean> {
   }
   const copy = createFiles(to)
   await copy.write(manifest, await readFile(join(from, manifest)))
-  for (const name of inUse.tablesOf(names)) {
+  for (const name of [...inUse.tablesOf(names), ...linksOf(names)]) {
     await link(join(from, name), join(to, name)).catch(() => copySynced(join(from, name), join(to, name)))
   }
   await copy.write(`${String(inUse.firstLog).padStart(6, '0')}.log`, emptyBytes)

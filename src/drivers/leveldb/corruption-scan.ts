@@ -13,6 +13,7 @@ import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { concatBytes, emptyBytes } from '../../base/bytes.ts'
 import { byNumber, checkTableFile, Damage, FilesInUse, piecesOf, readManifest } from './check.ts'
+import { checkCompacted } from './tables/unchecked.ts'
 
 /** A batch begins with the sequence number of its first write, u64, and the number of its writes, u32. */
 const batchHeaderBytes = 12
@@ -29,8 +30,9 @@ export async function* findCorruption(directory: string, isOpen: boolean): Async
   if (!isOpen && names.includes('CURRENT') && files.firstLog === 0 && ofManifest !== undefined) yield ofManifest
   // An open store builds its next table from the memtable, so its log does not matter.
   if (!isOpen) {
-    yield await damageOf(checkLogs(directory, names, files))
-    const present = new Set(names.map((name) => Number.parseInt(name, 10)))
+    yield (await damageOf(checkLogs(directory, names, files))) ??
+      (await damageOf(checkCompacted(directory, names, files)))
+    const present = new Set(files.tablesOf(names).map((name) => Number.parseInt(name, 10)))
     for (const number of files.tables.keys()) if (!present.has(number)) yield `the table ${number}.ldb is missing`
   }
   for (const name of files.tablesOf(names)) {

@@ -18,6 +18,8 @@ import { LevelFlusher } from './flush.ts'
 import { Lookups } from './lookups.ts'
 import { repairLevel } from './repair.ts'
 import { findCorruption } from './corruption-scan.ts'
+import { UncheckedTables } from './tables/unchecked.ts'
+import { type ScanCheck, VerifiedStore } from './tables/verified-store.ts'
 import type { Kv, KvEntry, KvFactory, KvOperation, KvRange, KvSnapshot } from '../../ports/kv.ts'
 
 type Database = Level<Uint8Array, Uint8Array>
@@ -50,11 +52,20 @@ async function* iterateLevel(
   range: KvRange,
   snapshot: LevelSnapshot | undefined,
   name: string,
+  check: ScanCheck | undefined,
 ): AsyncGenerator<KvEntry> {
   const iterator = db.iterator(rangeOptions(range, snapshot))
   try {
     for (;;) {
       const entries = await guard(`read store ${name}`, () => iterator.nextv(range.atOnce ?? iterateBatch))
+      const isAtLimit = entries.length === 0 && iterator.count === range.limit
+      if (check !== undefined && !isAtLimit)
+        await guard(`read store ${name}`, () =>
+          check(
+            range,
+            entries.map(([key]) => key),
+          ),
+        )
       if (entries.length === 0) return
       for (const [key, value] of entries) yield { key, value: value ?? emptyBytes }
     }
@@ -74,7 +85,7 @@ async function guard<T>(doing: string, work: () => Promise<T>): Promise<T> {
   } catch (error) {
     const cause = error instanceof Error ? (error.cause ?? error) : error
     const reason = cause instanceof Error ? cause.message : String(cause)
-    if (reason.startsWith('Corruption')) {
+    if (reason.startsWith('Corruption') || error instanceof Damage) {
       throw new StoreError('CORRUPT', `${doing}: ${reason}; ${corruptAdvice}`, { cause: error })
     }
     throw new StoreError(saysFull(reason) ? 'NO_SPACE' : 'IO', `${doing}: ${reason}`, { cause: error })
@@ -100,10 +111,10 @@ interface WithTables {
   compactRange(start: Uint8Array, end: Uint8Array): Promise<void>
 }
 
-function wrap(db: Database, name: string): Kv {
+function wrap(db: Database, name: string, check?: ScanCheck): Kv {
   const snapshotOf = (snapshot: LevelSnapshot): KvSnapshot => ({
     get: (key) => guard(`read store ${name}`, () => db.get<Uint8Array, Uint8Array>(key, { snapshot })),
-    iterate: (range) => iterateLevel(db, range, snapshot, name),
+    iterate: (range) => iterateLevel(db, range, snapshot, name, check),
     close: () => snapshot.close(),
   })
   const lookups = new Lookups(db)
@@ -118,10 +129,28 @@ function wrap(db: Database, name: string): Kv {
     getSync: (key) => db.getSync(key),
     batch: (operations, options) =>
       guard(`write store ${name}`, () => flusher.write(() => writeBatch(db, operations, options.sync))),
-    iterate: (range) => iterateLevel(db, range, undefined, name),
+    iterate: (range) => iterateLevel(db, range, undefined, name, check),
     snapshot: () => snapshotOf(db.snapshot()),
     flush: () => guard(`flush store ${name}`, () => flusher.flush()),
     close: () => guard(`close store ${name}`, () => db.close()),
+  }
+}
+
+async function wrapVerified(db: Database, name: string, unchecked: UncheckedTables): Promise<Kv> {
+  const doing = `read store ${name}`
+  try {
+    return await guard(doing, () =>
+      VerifiedStore.over({
+        directory: db.location,
+        unchecked,
+        plain: (check) => wrap(db, name, check),
+        preload: (key) => db.has(key),
+        guard: (work) => guard(doing, work),
+      }),
+    )
+  } catch (error) {
+    await db.close()
+    throw error
   }
 }
 
@@ -153,6 +182,8 @@ function openError(error: unknown, name: string, location: string): StoreError {
 export interface LevelOptions {
   /** Memtable size; up to twice as much memory is used. A larger one absorbs overwrites and reduces compaction. */
   readonly writeBufferBytes?: number
+  /** Chooses the stores whose reads are verified (tables/verified-store.ts). */
+  readonly isVerified?: (name: string) => boolean
 }
 
 const writeBufferBytesDefault = 8 * 1024 * 1024
@@ -209,6 +240,9 @@ export function createLevelFactory(directory: string, options: LevelOptions = {}
       } catch (error) {
         throw openError(error, name, location)
       }
+      const unchecked = options.isVerified?.(name)
+        ? await guard(`open store ${name}`, () => UncheckedTables.link(location))
+        : undefined
       const db: Database = new Level(location, {
         keyEncoding: 'view',
         valueEncoding: 'view',
@@ -221,7 +255,7 @@ export function createLevelFactory(directory: string, options: LevelOptions = {}
       } catch (error) {
         throw openError(error, name, location)
       }
-      return wrap(db, name)
+      return unchecked === undefined ? wrap(db, name) : wrapVerified(db, name, unchecked)
     },
     list: () =>
       guard(`list the stores in ${directory}`, async () => {

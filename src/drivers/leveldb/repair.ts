@@ -9,7 +9,7 @@
  * A lost CURRENT can be rewritten, because LevelDB deletes older MANIFESTs and their files once a new one is active.
  */
 
-import { link, mkdir, open, readdir, readFile, rename } from 'node:fs/promises'
+import { link, mkdir, open, readdir, readFile, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { crc32c } from '../../base/crc32c.ts'
 import type { KvRepairResult } from '../../ports/kv.ts'
@@ -30,6 +30,7 @@ import {
   trailerBytes,
 } from './check.ts'
 import { checkLogs } from './corruption-scan.ts'
+import { checkCompacted, linksOf } from './tables/unchecked.ts'
 
 /** The unit in which a disk read fails. */
 const sectorBytes = 4096
@@ -229,6 +230,8 @@ export async function repairLevel(directory: string, dry: boolean): Promise<KvRe
     if (!(error instanceof Damage)) throw error
     lost.push(`${error.message}: the writes in that log`)
   }
+  if (await isDamaged(checkCompacted(directory, names, files)))
+    lost.push('a damaged table was compacted: some of its records')
   for (const [number, size] of files.tables) {
     const name =
       names.find((one) => /\.(ldb|sst)$/.test(one) && Number.parseInt(one, 10) === number) ??
@@ -244,5 +247,6 @@ export async function repairLevel(directory: string, dry: boolean): Promise<KvRe
   }
   if (copy !== undefined) await syncAt(directory)
   else if (!dry && lost.length > 0) copy = await keepCopy(directory, names)
+  if (!dry) for (const name of linksOf(names)) await rm(join(directory, name))
   return { lost, copy, firstLost: firstLost && !(await hasLoggedWrites(directory, names, files.firstLog)) }
 }

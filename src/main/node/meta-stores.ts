@@ -16,7 +16,10 @@ const tailCopyBytes = 4 * 1024 * 1024
 export function metaStores(directory: string): NodeStores {
   return {
     files: createFiles(directory),
-    kv: createLevelFactory(directory, { writeBufferBytes: stateWriteBufferBytes }),
+    kv: createLevelFactory(directory, {
+      writeBufferBytes: stateWriteBufferBytes,
+      isVerified: (name) => name.startsWith('state'),
+    }),
     segments: () => openExtentFiles(join(directory, segmentsName), { isSequential: true }),
     entropy: createNodeEntropy(),
     tailCopy: { bytes: tailCopyBytes, bootId: process.platform === 'linux' ? machineId() : undefined },

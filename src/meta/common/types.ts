@@ -48,6 +48,8 @@ export interface StateMachine {
   apply(entries: readonly AppliedEntry[]): Promise<readonly AppliedReply[]>
   /** Moves the state up to `durableIndex` out of the store's own log, which a log cleaner may delete. */
   flush?(): Promise<void>
+  /** The size of the state on disk, which tells what a snapshot costs. */
+  storedBytes?(): number
   /** The check values of the master keys that a new member needs. */
   masterKeyChecks?(): readonly string[]
   /** Digest of the state at `appliedIndex`, equal on all replicas. */

@@ -1,6 +1,6 @@
 /**
- * Scrubs the state's files: the newest gigabyte before a start, which takes seconds, then all of them in the
- * background.
+ * Scrubs the state's files: the newest ones before a start, then all of them in the background. The store verifies the older
+ * ones as it uses them.
  *
  * LevelDB verifies no checksums on read, and compaction merges damaged records into new tables. State digests cover
  * only writes, so a record that is only read could stay wrong forever. A node that finds damage stops, because it must
@@ -10,7 +10,7 @@
 import { fromUtf8, utf8 } from '../../base/bytes.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { Clock, Timer } from '../../ports/clock.ts'
-import type { KvFactory, KvRepairResult } from '../../ports/kv.ts'
+import { type KvFactory, type KvRepairResult, tablesCheckedAtStart } from '../../ports/kv.ts'
 import { type Task, taskOf, type Tasks } from '../../ports/tasks.ts'
 import { lostAdvice, withoutLostAdvice } from '../wal/format.ts'
 import type { MetaStores } from '../common/types.ts'
@@ -20,8 +20,13 @@ const fileMs = 1000
 /** Pause between passes. */
 const passIntervalMs = 600_000
 
-/** Files, of 2 MB each, checked before a start. */
-const startFilesMax = 512
+/**
+ * Has one byte for each start in a row that ended early and without a stop. A compaction that meets a damaged table can abort
+ * the process, so all files are checked after a few of them.
+ */
+const shortRunsFile = 'state-starts'
+const shortRunsMax = 3
+const shortRunMs = 10_000
 
 /** Marks a store found damaged at run time. A compaction may since have given the damage valid checksums. */
 export const corruptionMarkFile = 'state-rot'
@@ -34,16 +39,36 @@ export async function markCorrupt({ files }: MetaStores, name: string, error: St
   await files.write(corruptionMarkFile, utf8(`${name}\n${error.message}\n`))
 }
 
-/** Throws CORRUPT when the closed store is damaged in its newest files, or was found damaged before. */
-export async function refuseCorruptState({ files: small, kv }: MetaStores, name: string): Promise<void> {
+/** Throws CORRUPT when the closed store is damaged in its newest files, or was found damaged before. True if all were checked. */
+export async function refuseCorruptState({ files: small, kv }: MetaStores, name: string): Promise<boolean> {
   const mark = await small.read(corruptionMarkFile)
   const [marked, reason = ''] = (mark === undefined ? '' : (fromUtf8(mark) ?? '')).split('\n')
   if (marked === name) throw new StoreError('CORRUPT', reason)
   let files = 0
   for await (const damage of kv.scanForCorruption?.(name, false) ?? []) {
     if (damage !== undefined) throw corruptionError(damage)
-    if (++files === startFilesMax) return
+    // The first finding is that of the logs.
+    if (files++ === tablesCheckedAtStart && ((await small.read(shortRunsFile))?.length ?? 0) < shortRunsMax)
+      return false
   }
+  return true
+}
+
+/** Counts this run as a short one until it has lasted, or until the returned function is called. A full disk stops no start. */
+export async function countRun(
+  { files }: MetaStores,
+  clock: Pick<Clock, 'after'>,
+  isChecked: boolean,
+): Promise<() => Promise<void>> {
+  const before = (await files.read(shortRunsFile))?.length
+  if (isChecked && before === undefined) return async () => undefined
+  await files.write(shortRunsFile, new Uint8Array(isChecked ? 0 : (before ?? 0) + 1)).catch(() => undefined)
+  const end = (): Promise<void> => {
+    timer.cancel()
+    return files.remove(shortRunsFile).catch(() => undefined)
+  }
+  const timer = clock.after(shortRunMs, () => void end())
+  return end
 }
 
 /**
@@ -125,6 +150,6 @@ export class StateScrubber {
   }
 }
 
-function corruptionError(damage: string): StoreError {
+export function corruptionError(damage: string): StoreError {
   return new StoreError('CORRUPT', `the metadata state changed on disk: ${damage}${lostAdvice}`)
 }

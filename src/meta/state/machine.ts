@@ -24,7 +24,7 @@ import { damaged, fillStore, imagePieces } from './image.ts'
 import { ListImages } from './list-images.ts'
 import { WriteBackBuffer } from './write-back-buffer.ts'
 import { createPoints, createQueries, type MetaPoints, type MetaQueries, type MetaSnapshot } from './queries.ts'
-import { markCorrupt, refuseCorruptState, StateScrubber } from './corruption-check.ts'
+import { corruptionError, countRun, markCorrupt, refuseCorruptState, StateScrubber } from './corruption-check.ts'
 import type { AppliedEntry, AppliedReply, MetaStores, StateHistory, StateImage, StateMachine } from '../common/types.ts'
 import { lostAdvice } from '../wal/format.ts'
 import { openingKeys } from '../../core/meta/keys/uses.ts'
@@ -137,6 +137,9 @@ class Machine implements MetaMachine {
   #applied: AppliedRecord = nothingApplied
   #cluster: ClusterFacts | undefined
   #watch: StateScrubber | undefined
+  #endRun: (() => Promise<void>) | undefined
+  /** Resolves to the damage that was found, once it is recorded. */
+  #damage: Promise<StoreError> | undefined
   #busy = false
   #flushing: Promise<void> = Promise.resolve()
   /** Resolves when the store that an install replaced is gone. */
@@ -163,10 +166,15 @@ class Machine implements MetaMachine {
     return this.#opened.pending
   }
 
-  async open(): Promise<void> {
+  open(): Promise<void> {
+    return this.#exclusive(() => this.#load())
+  }
+
+  async #load(): Promise<void> {
     assert(this.#open === undefined, 'the state is opened once')
     this.#number = await readPointer(this.#stores)
-    await refuseCorruptState(this.#stores, storeName(this.#number))
+    const isChecked = await refuseCorruptState(this.#stores, storeName(this.#number))
+    if (this.#clock !== undefined) this.#endRun = await countRun(this.#stores, this.#clock, isChecked)
     this.#use(await this.#stores.kv.open(storeName(this.#number)), storeName(this.#number))
     // Remove the leftovers of an interrupted install. If this state is empty, the pointer file may be lost or wrong, and
     // one of them may be the real state.
@@ -178,6 +186,7 @@ class Machine implements MetaMachine {
   }
 
   #use(kv: Kv, name: string): void {
+    kv.onDamage?.((damage) => this.#failIn(name, corruptionError(damage)))
     this.#applied = readApplied(kv)
     const pending = new WriteBackBuffer(kv, this.#applied, this.#clock, (error) => this.#failIn(name, error))
     this.#open = { kv, pending, hot: new HotRecords() }
@@ -195,9 +204,12 @@ class Machine implements MetaMachine {
 
   /** Records damage first, because a start checks only the newest files. */
   #failIn(name: string, error: unknown): void {
-    const fail = (): void => this.#fail(error)
-    if (isStoreError(error) && error.code === 'CORRUPT') markCorrupt(this.#stores, name, error).then(fail, fail)
-    else fail()
+    if (!isStoreError(error) || error.code !== 'CORRUPT') return this.#fail(error)
+    const fail = (): StoreError => {
+      this.#fail(error)
+      return error
+    }
+    this.#damage ??= markCorrupt(this.#stores, name, error).then(fail, fail)
   }
 
   /** Every Raft frame asks for it. The view adds it to the cache, which apply keeps current. */
@@ -219,6 +231,10 @@ class Machine implements MetaMachine {
     const flushed = this.#opened.kv.flush()
     this.#flushing = flushed.catch(() => undefined)
     return flushed
+  }
+
+  storedBytes(): number {
+    return this.#opened.kv.tableBytes?.() ?? 0
   }
 
   masterKeyChecks(): readonly string[] {
@@ -333,10 +349,9 @@ class Machine implements MetaMachine {
   }
 
   /** Never rejects. On failure the node stops, and the next start removes the leftovers. */
-  async #discard({ kv, pending }: Opened, name: string): Promise<void> {
+  async #discard({ kv }: Opened, name: string): Promise<void> {
     try {
       this.lists.clear()
-      await pending.stop()
       await this.#flushing
       await kv.close()
       await this.#stores.kv.destroy(name)
@@ -370,9 +385,10 @@ class Machine implements MetaMachine {
     this.lists.clear()
     // Anything that could not be written is still in the log.
     await opened.pending.flushed().catch(() => undefined)
-    await opened.pending.stop()
     await this.#leaving
     await opened.kv.close()
+    await this.#damage
+    await this.#endRun?.()
   }
 
   async #exclusive<T>(work: () => Promise<T>): Promise<T> {
@@ -380,6 +396,8 @@ class Machine implements MetaMachine {
     this.#busy = true
     try {
       return await work()
+    } catch (error) {
+      throw (await this.#damage) ?? error
     } finally {
       this.#busy = false
     }

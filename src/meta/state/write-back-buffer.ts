@@ -7,12 +7,10 @@
  * a failed write, nothing more is written or reported durable.
  */
 
-import { prefixEnd } from '../../core/meta/schema/keys.ts'
 import type { AppliedRecord } from '../../core/meta/schema/records.ts'
 import { keyName, type StateReader, type StateWrite } from '../../core/meta/view.ts'
 import type { Clock, Timer } from '../../ports/clock.ts'
 import type { Kv, KvEntry, KvRange, KvSnapshot } from '../../ports/kv.ts'
-import { CommitIdFilter } from './commit-id-filter.ts'
 
 /** Delay before a flush, unless a caller is waiting for it. */
 const flushDelayMs = 200
@@ -22,8 +20,6 @@ const flushBytes = 1024 * 1024
 const pendingBytesMax = 32 * 1024 * 1024
 /** What a write costs in memory beside its bytes. */
 const writeOverheadBytes = 100
-const outcomePrefix: number = 'w'.charCodeAt(0)
-const outcomeRange: KvRange = { gte: new Uint8Array([outcomePrefix]), lt: prefixEnd('w') }
 
 interface Waiter {
   readonly index: number
@@ -47,7 +43,6 @@ export class WriteBackBuffer implements StateReader {
   readonly #kv: Kv
   readonly #clock: Pick<Clock, 'after'> | undefined
   readonly #onFailure: (error: unknown) => void
-  readonly #outcomes: CommitIdFilter
   #filling = new Batch()
   #writing: Batch | undefined
   #durable: number
@@ -59,7 +54,7 @@ export class WriteBackBuffer implements StateReader {
   /** `stored` is the applied record in `kv`. Without a clock, every group is written at once. */
   constructor(
     kv: Kv,
-    stored: Pick<AppliedRecord, 'index' | 'outcomesFrom' | 'outcomesTo'>,
+    stored: Pick<AppliedRecord, 'index'>,
     clock: Pick<Clock, 'after'> | undefined,
     onFailure: (error: unknown) => void = () => undefined,
   ) {
@@ -68,12 +63,6 @@ export class WriteBackBuffer implements StateReader {
     this.#applied = stored.index
     this.#clock = clock
     this.#onFailure = onFailure
-    const noOutcomes = stored.outcomesFrom === stored.outcomesTo
-    this.#outcomes = new CommitIdFilter(
-      () => kv.iterate(outcomeRange),
-      noOutcomes,
-      (error) => this.#fail(error),
-    )
   }
 
   /** Index of the state that is on disk. */
@@ -83,7 +72,6 @@ export class WriteBackBuffer implements StateReader {
 
   /** The value of `key` as applied. */
   getSync(key: Uint8Array, name: string = keyName(key)): Uint8Array | undefined {
-    if (key[0] === outcomePrefix && !this.#outcomes.mayHold(key)) return undefined
     const write = this.#filling.writes.get(name) ?? this.#writing?.writes.get(name)
     return write === undefined ? this.#kv.getSync(key) : valueOf(write)
   }
@@ -143,7 +131,6 @@ export class WriteBackBuffer implements StateReader {
     for (const write of writes) {
       const { key, name } = write
       batch.writes.set(name, write)
-      if (key[0] === outcomePrefix && write.type === 'put') this.#outcomes.wrote(key)
       batch.bytes += key.length + (write.type === 'put' ? write.value.length : 0) + writeOverheadBytes
     }
     batch.index = index
@@ -160,11 +147,6 @@ export class WriteBackBuffer implements StateReader {
     })
     this.#schedule()
     return done
-  }
-
-  /** Stops background reads. Writes in flight continue. */
-  stop(): Promise<void> {
-    return this.#outcomes.stop()
   }
 
   #schedule(): void {

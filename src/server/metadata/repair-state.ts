@@ -6,6 +6,7 @@
 
 import { utf8 } from '../../base/bytes.ts'
 import { decodeCommand } from '../../core/meta/schema/commands.ts'
+import { keys } from '../../core/meta/schema/keys.ts'
 import type { AppliedRecord } from '../../core/meta/schema/records.ts'
 import { nothingApplied, readApplied } from '../../core/meta/view.ts'
 import type { Entry, SnapshotMark } from '../../core/raft/types.ts'
@@ -59,6 +60,8 @@ async function appliedIn(stores: NodeStores, name: string): Promise<AppliedRecor
   await refuseCorruptState(stores, name)
   const kv = await stores.kv.open(name)
   try {
+    // Unlike `getSync`, this gives damage its error code.
+    await kv.get(keys.applied())
     return readApplied(kv)
   } finally {
     await kv.close()

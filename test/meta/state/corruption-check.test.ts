@@ -9,7 +9,7 @@ import { createLevelFactory } from '../../../src/drivers/leveldb/kv.ts'
 import { isStoreError } from '../../../src/model/errors.ts'
 import { createMachine, type MetaMachine } from '../../../src/meta/state/machine.ts'
 import type { KvFactory } from '../../../src/ports/kv.ts'
-import { repairState, refuseCorruptState } from '../../../src/meta/state/corruption-check.ts'
+import { countRun, repairState, refuseCorruptState } from '../../../src/meta/state/corruption-check.ts'
 import type { MetaStores } from '../../../src/meta/common/types.ts'
 import { ManualClock } from '../../support/fakes/manual-clock.ts'
 import { id, LocalLog, openMachine } from '../kit.ts'
@@ -22,7 +22,10 @@ const bucketsAtOnce = 20
 describe('meta machine: corruption in the state files', () => {
   let base = ''
   let directory = ''
-  const stores = (): MetaStores => ({ files: createFiles(directory), kv: createLevelFactory(directory) })
+  const stores = (): MetaStores => ({
+    files: createFiles(directory),
+    kv: createLevelFactory(directory, { isVerified: () => true }),
+  })
 
   /** The newest state file with this suffix. */
   async function file(ending: string): Promise<string> {
@@ -229,6 +232,23 @@ describe('meta machine: corruption in the state files', () => {
       },
     }
     await refuseCorruptState({ ...stores(), kv }, 'state')
-    expect(looked).to.be.within(100, 1000)
+    expect(looked).to.be.within(10, 20)
+  })
+
+  it('is checked in all files after three runs in a row that ended at once', async () => {
+    const kv: KvFactory = {
+      ...createLevelFactory(directory),
+      scanForCorruption: async function* () {
+        yield* [...Array.from({ length: 100 }, () => undefined), 'old damage']
+      },
+    }
+    const start = async (runMs: number): Promise<void> => {
+      const clock = new ManualClock()
+      await countRun(stores(), clock, await refuseCorruptState({ ...stores(), kv }, 'state'))
+      clock.advance(runMs)
+      if (runMs > 1000) while ((await readdir(directory)).includes('state-starts')) clock.advance(1)
+    }
+    for (const runMs of [1000, 1000, 60_000, 1000, 1000, 1000]) await start(runMs)
+    expect(await start(0).catch(String)).to.include('old damage')
   })
 })

@@ -26,6 +26,8 @@ export type CampaignKind = 'pre' | 'real' | 'forced'
 const rankTicks = 2
 /** Limit, in election timeouts, on the extra wait after a slow sync. A longer sync was a one-off hang. */
 const slowestTimeouts = 8
+/** A member that is back from a long absence has the log before it has applied it, and could serve nothing as leader. */
+const unappliedEntriesMax = 32_768
 
 /**
  * True if this node is a full voter in any configuration that may be active. A node whose removal is uncommitted is
@@ -34,6 +36,7 @@ const slowestTimeouts = 8
 function mayCampaign(state: RaftState): boolean {
   const role = state.ownRole
   if (isWitness(role) || state.term >= termMax) return false
+  if (state.log.commit - state.log.applied > unappliedEntriesMax) return false
   if (state.isVoter || (role === 'learner' && state.aheadOfCandidate)) return true
   const possible = state.log.configsFrom(state.log.commit)
   return possible.some(({ config }) => config.members.some((member) => state.isSelf(member) && isFull(member.role)))

@@ -106,6 +106,8 @@ export interface RaftLimits {
   readonly compactEntries: number
   readonly compactBytes: number
   readonly trailingEntries: number
+  /** Bytes of entries that stay for an absent member, or as many as the state has if that is more. */
+  readonly retainBytes: number
 }
 
 const MiB = 1024 * 1024
@@ -125,6 +127,7 @@ export const defaultRaftLimits: RaftLimits = {
   compactEntries: 20000,
   compactBytes: 64 * MiB,
   trailingEntries: 5000,
+  retainBytes: 256 * MiB,
 }
 
 /** Startup options of the core, including the durable state verified by the log store. */

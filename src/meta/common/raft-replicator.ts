@@ -23,6 +23,8 @@ export interface RaftReplicator extends Replicator {
   onMembers(handler: () => void): void
   /** The stored log, of which only applied entries may be read. Throws unless the node serves. */
   log(): Pick<Running['store'], 'baseIndex' | 'read'>
+  /** Set it to keep the log for readers: it gives the last entry of each. `firstBase` is the log's base at the node's start. */
+  logReaders: (firstBase: number) => readonly number[]
   /** The configuration in force at an index. Undefined if the log does not have it, as during a snapshot install. */
   configAt(index: number): ConfigAt | undefined
 }

@@ -8,7 +8,12 @@
 import { withTimeout } from '../../base/async/timeout.ts'
 import { emptyBytes } from '../../base/bytes.ts'
 import { encode } from '../../base/schema.ts'
-import { checkpointRecord, type JournalCheckpoint, journalEntries } from '../../core/backup/journal-format.ts'
+import {
+  batchBytesMax,
+  checkpointRecord,
+  type JournalCheckpoint,
+  journalEntries,
+} from '../../core/backup/journal-format.ts'
 import { containsMark, openLeadership } from '../../core/meta/history/read.ts'
 import { encodeConfig } from '../../core/raft/messages.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
@@ -22,6 +27,7 @@ import type { RaftReplicator } from '../common/raft-replicator.ts'
 import { Caller } from '../rpc/callers.ts'
 import type { HandlerDeps } from '../rpc/deps.ts'
 import { linearizable } from '../rpc/handlers.ts'
+import { JournalReaders } from './readers.ts'
 import { RecentEntries } from './recent-entries.ts'
 
 const doing = 'read the journal'
@@ -31,6 +37,10 @@ const streamsMax = 16
 const unchangedEntriesMax = 1000
 /** The other members may be stopping too, and then no barrier passes. */
 const lastBarrierMs = 300
+/** A reader that is far behind gets batches of about this size. They end at checkpoints that were saved on the way. */
+const longBatchBytes = batchBytesMax / 8
+const savedEveryEntries = 512
+const savedMax = 8192
 
 type Piece = holdfast.v1.JournalPiece.$Properties
 type Stream = Duplex<Piece, holdfast.v1.JournalRequest>
@@ -39,21 +49,29 @@ interface JournalDeps extends Pick<HandlerDeps, 'env' | 'machine' | 'control'> {
   readonly replicator: RaftReplicator
 }
 
-type StreamDeps = JournalDeps & { readonly entries: RecentEntries }
+type StreamDeps = JournalDeps & { readonly entries: RecentEntries; readonly saved: readonly JournalCheckpoint[] }
 
 /** Call the returned function on shutdown to end the streams. */
 export function serveJournal(server: NetServer, deps: JournalDeps, guard?: Guard): () => void {
-  const running = new Set<JournalStream>()
-  const streamDeps = { ...deps, entries: new RecentEntries(deps.replicator) }
+  const readers = new JournalReaders<JournalStream>(deps.env.clock)
+  const { running } = readers
+  const saved: JournalCheckpoint[] = []
+  const streamDeps = { ...deps, saved, entries: new RecentEntries(deps.replicator) }
   let isStopped = false
   const stopping = (): StoreError => new StoreError('SHUTTING_DOWN', `${doing}: this meta node is stopping`)
   const run = async (outlet: JournalStream, request: holdfast.v1.JournalRequest): Promise<void> => {
     if (isStopped) throw stopping()
     if (running.size >= streamsMax) throw new StoreError('OVERLOADED', `${doing}: it has ${streamsMax} readers`)
-    running.add(outlet)
-    await outlet.run(request).finally(() => running.delete(outlet))
+    readers.add(outlet)
+    await outlet.run(request).finally(() => readers.remove(outlet))
   }
-  deps.replicator.onApplied(() => {
+  deps.replicator.logReaders = (firstBase) => {
+    const isExpected = readers.isStarting && deps.machine.points.machines().length > 0
+    return isExpected ? [firstBase, ...readers.indexes()] : readers.indexes()
+  }
+  deps.replicator.onApplied((index) => {
+    const checkpoint = index >= (saved.at(-1)?.index ?? 0) + savedEveryEntries ? checkpointOf(deps) : undefined
+    if (checkpoint !== undefined && saved.push(checkpoint) > savedMax) saved.shift()
     for (const outlet of running) outlet.applied()
   })
   server.stream(metaMethods.journal, (stream, context) => {
@@ -84,7 +102,21 @@ export function serveJournal(server: NetServer, deps: JournalDeps, guard?: Guard
   }
 }
 
+/** Of the applied state. Undefined below cluster version 5, and between two leaderships. */
+function checkpointOf({ machine, replicator }: JournalDeps): JournalCheckpoint | undefined {
+  const { index, term, digest, timeMs } = machine.applied()
+  const { incarnation = 1, version = 0 } = machine.cluster() ?? {}
+  const leadership = version >= historyVersion && openLeadership(machine.points.records)
+  const inForce = leadership ? replicator.configAt(index) : undefined
+  if (!leadership || inForce === undefined) return undefined
+  // A copy, because a saved checkpoint must not keep a shared buffer alive.
+  const config = { configIndex: inForce.index, config: new Uint8Array(encodeConfig(inForce.config)) }
+  return { leadership, index, term, digest, timeMs, incarnation, version, ...config }
+}
+
 class JournalStream {
+  /** The entry from which the caller would continue after a break. */
+  index: number | undefined
   readonly #deps: StreamDeps
   readonly #stream: Stream
   readonly #refusal: () => StoreError | undefined
@@ -129,6 +161,7 @@ class JournalStream {
     const { env, machine, replicator } = this.#deps
     const leadership = request.leadership && hexId(request.leadership, 'leadership')
     let index = safeCounter(request.index, 'index', Number.MAX_SAFE_INTEGER)
+    if (leadership !== '') this.index = index
     // A node that has just started may not have applied the journal's end yet.
     await linearizable(this.#deps)
     const first = await this.#nextCheckpoint(0)
@@ -138,20 +171,27 @@ class JournalStream {
     if (!continues) index = first.index
     while (!this.#isStopping) index = await this.#sendBatch(index)
     await withTimeout(env.clock, lastBarrierMs, replicator.barrier(), () => undefined).catch(() => undefined)
-    await this.#sendBatch(index)
+    // The end of the stream tells the caller that it has everything.
+    const last = machine.applied().index
+    for (let before = -1; index > before && index < last; index = await this.#sendBatch(index)) before = index
   }
 
   /** Sends the entries after `index` up to the next checkpoint. Resolves to the last index that it has sent. */
   async #sendBatch(index: number): Promise<number> {
-    const end = await this.#nextCheckpoint(index)
+    this.index = index
+    let end = await this.#nextCheckpoint(index)
     if (end === undefined) return index
-    for (let sent = index; sent < end.index; ) {
+    for (let [sent, bytes] = [index, 0]; sent < end.index; ) {
+      const earlier = bytes > longBatchBytes ? this.#deps.saved.find((one) => one.index > sent) : undefined
+      if (earlier !== undefined && earlier.index < end.index) end = earlier
       await this.#until(() => this.#maySend)
       const entries = await this.#deps.entries.read(sent + 1, end.index)
       if (entries.length === 0) throw new StoreError('NOT_FOUND', `${doing}: entry ${sent + 1} has left the Raft log`)
       sent += entries.length
       const checkpoint = sent === end.index ? encode(checkpointRecord, end) : emptyBytes
-      this.#send({ entries: encode(journalEntries, entries), checkpoint })
+      const encoded = encode(journalEntries, entries)
+      bytes += encoded.length
+      this.#send({ entries: encoded, checkpoint })
     }
     this.#digest = end.digest
     return end.index
@@ -167,17 +207,11 @@ class JournalStream {
     return found
   }
 
-  /** Undefined if there is nothing to send, below cluster version 5, and between two leaderships. */
+  /** Undefined if there is nothing to send. */
   #checkpoint(after: number): JournalCheckpoint | undefined {
-    const { machine, replicator } = this.#deps
-    const { index, term, digest, timeMs } = machine.applied()
-    const { incarnation = 1, version = 0 } = machine.cluster() ?? {}
+    const { index, digest } = this.#deps.machine.applied()
     const isDue = index > after + (digest === this.#digest && !this.#isStopping ? unchangedEntriesMax : 0)
-    const leadership = isDue && version >= historyVersion && openLeadership(machine.points.records)
-    const inForce = leadership ? replicator.configAt(index) : undefined
-    if (!leadership || inForce === undefined) return undefined
-    const config = { configIndex: inForce.index, config: encodeConfig(inForce.config) }
-    return { leadership, index, term, digest, timeMs, incarnation, version, ...config }
+    return isDue ? checkpointOf(this.#deps) : undefined
   }
 
   get #maySend(): boolean {

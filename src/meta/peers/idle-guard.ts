@@ -5,10 +5,10 @@ import type { Clock } from '../../ports/clock.ts'
 
 export const idleMs = 30_000
 
-/** Calls `onIdle` after `idleMs` without `progress`. */
+/** Calls `onIdle` after `idleMs` without `progress`, unless `isWorking` explains the pause. */
 export class IdleGuard extends IdleTimer {
-  constructor(clock: Clock, onIdle: () => void) {
-    super(clock, { timeoutMs: idleMs, onIdle })
+  constructor(clock: Clock, onIdle: () => void, isWorking: () => boolean = () => false) {
+    super(clock, { timeoutMs: idleMs, onIdle, poll: isWorking })
     this.start()
   }
 

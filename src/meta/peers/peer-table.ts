@@ -23,6 +23,9 @@ export interface PeerInfo {
   readonly logFault?: LogFault | undefined
   /** Wall time at which its previous process last ran; 0 after a clean shutdown or once a leader has settled. */
   readonly diedMs: number
+  /** The last committed entry on its disk. */
+  readonly storedIndex?: number | undefined
+  readonly installing?: boolean
 }
 
 interface PeerEntry {

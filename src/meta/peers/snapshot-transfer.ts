@@ -34,17 +34,23 @@ function checksumOf(hasher: Hasher, bytes: Uint8Array): Uint8Array {
   return out
 }
 
+interface SnapshotSender extends LinkIdentity {
+  readonly configIndex: number
+  /** True while the receiver reports an install. Its store may compact for minutes before it takes the next piece. */
+  readonly isReceiverWorking?: () => boolean
+}
+
 /** Resolves when the receiver has durably installed the snapshot. Always closes the `pieces` iterator. */
 export async function sendSnapshot(
   env: Env,
-  self: LinkIdentity & { readonly configIndex: number },
+  self: SnapshotSender,
   address: string,
   offer: SnapshotOffer,
   pieces: AsyncIterable<Uint8Array>,
   signal: AbortSignal,
 ): Promise<void> {
   const stream: OutStream = env.net.open(address, raftMethods.snapshot)
-  const state = outcomeOf(env, stream, signal)
+  const state = outcomeOf(env, stream, signal, self.isReceiverWorking)
   const { node: from, incarnation, clusterId, configIndex } = self
   const head = {
     clusterIncarnation: incarnationOnWire(self),
@@ -96,7 +102,7 @@ interface Outcome {
   close(): void
 }
 
-function outcomeOf(env: Env, stream: OutStream, signal: AbortSignal): Outcome {
+function outcomeOf(env: Env, stream: OutStream, signal: AbortSignal, isWorking: (() => boolean) | undefined): Outcome {
   let over = false
   let drain: () => void = () => {}
   let settle: (error: StoreError | undefined) => void = () => {}
@@ -115,10 +121,14 @@ function outcomeOf(env: Env, stream: OutStream, signal: AbortSignal): Outcome {
     settle(new StoreError('CANCELLED', 'send a snapshot: cancelled'))
     stream.destroy()
   }
-  const guard = new IdleGuard(env.clock, () => {
-    settle(new StoreError('TIMEOUT', `send a snapshot: no progress for ${idleMs} ms`))
-    stream.destroy()
-  })
+  const guard = new IdleGuard(
+    env.clock,
+    () => {
+      settle(new StoreError('TIMEOUT', `send a snapshot: no progress for ${idleMs} ms`))
+      stream.destroy()
+    },
+    isWorking,
+  )
   signal.addEventListener('abort', abort, { once: true })
   if (signal.aborted) abort()
   stream.onMessage((answer) => {
@@ -239,9 +249,13 @@ class PieceQueue {
   constructor(env: Env, stream: InStream) {
     this.#env = env
     this.#stream = stream
-    this.#guard = new IdleGuard(env.clock, () => {
-      this.cancel(new StoreError('TIMEOUT', `receive a snapshot: no progress for ${idleMs} ms`))
-    })
+    this.#guard = new IdleGuard(
+      env.clock,
+      () => {
+        this.cancel(new StoreError('TIMEOUT', `receive a snapshot: no progress for ${idleMs} ms`))
+      },
+      () => this.#queue.length > 0,
+    )
   }
 
   push(piece: Piece): void {
@@ -292,6 +306,7 @@ class PieceQueue {
     for (;;) {
       const bytes = this.#queue.shift()
       if (bytes !== undefined) {
+        this.#guard.touch()
         this.#stream.resume()
         yield bytes
       } else if (this.#failure !== undefined) throw this.#failure

@@ -23,7 +23,7 @@ import type { PeerHistories } from './peer-histories.ts'
 import { PeerTable, type PeerInfo } from './peer-table.ts'
 import { isDenial } from '../security/node-guard.ts'
 import type { Checkpoint } from '../raft/digests.ts'
-import { type LogFault, logFaultOf } from '../../model/members/log-faults.ts'
+import { logFaultOf } from '../../model/members/log-faults.ts'
 
 const queueMessagesMax = 4096
 const queueBytesMax = 8 * 1024 * 1024
@@ -36,11 +36,7 @@ const backoffMinMs = 10
 const backoffMaxMs = 1000
 
 /** Status that this node adds to its frames. */
-export interface OwnInfo {
-  readonly versionMax: number
-  readonly lowSpace: boolean
-  readonly logFault?: LogFault | undefined
-  readonly diedMs: number
+export interface OwnInfo extends PeerInfo {
   readonly checkpoint: Checkpoint | undefined
 }
 
@@ -277,7 +273,15 @@ export class Transport {
 
   #sendFrame(link: Link, stream: OutStream, messages: Uint8Array[]): void {
     const { node: from, incarnation, clusterId } = this.#self
-    const { versionMax, lowSpace, logFault = '', diedMs, checkpoint } = this.#handlers.news()
+    const {
+      versionMax,
+      lowSpace,
+      logFault = '',
+      diedMs,
+      checkpoint,
+      storedIndex = 0,
+      installing = false,
+    } = this.#handlers.news()
     const news = checkpoint?.index === link.sentCheckpoint ? undefined : checkpoint
     const location = link.begun ? undefined : this.#handlers.location
     const mark = this.#handlers.histories?.markAfter(link.sentLeadership)
@@ -295,6 +299,8 @@ export class Transport {
       digest: news?.digest ?? 0,
       lowSpace,
       logFault,
+      storedIndex,
+      installing,
       addresses: link.begun ? [] : [...this.#advertise],
       configIndex: this.#handlers.configIndex(),
       diedMs,
@@ -451,9 +457,11 @@ export class Transport {
   }
 
   #heard(frame: holdfast.v1.RaftFrame, location: ReportedLocation, differs: boolean): void {
-    const { lowSpace, diedMs, wallMs } = frame
-    const logFault = logFaultOf(frame.logFault)
-    this.#peers.heard(frame.from, { versionMax: frame.versionMax || 1, lowSpace, logFault, diedMs, location }, wallMs)
+    const { lowSpace, diedMs, wallMs, installing } = frame
+    const [versionMax, logFault] = [frame.versionMax || 1, logFaultOf(frame.logFault)]
+    // An older member that answers is taken to be as far as this one.
+    const storedIndex = frame.storedIndex || this.#handlers.news().storedIndex
+    this.#peers.heard(frame.from, { versionMax, lowSpace, logFault, diedMs, location, storedIndex, installing }, wallMs)
     const { digestIndex: index, digest } = frame
     // The digests of a stale majority would make this node declare its own state corrupt.
     if (index > 0 && !differs) this.#handlers.onCheckpoint(frame.from, { index, digest })

@@ -10,6 +10,7 @@ import type { Env } from '../../ports/env.ts'
 import type { MetaConfig } from '../../config/types.ts'
 import type { Message } from '../../core/raft/messages.ts'
 import { idleHeartbeatTicks } from '../../core/raft/idle.ts'
+import { isWitness } from '../../core/raft/membership/membership.ts'
 import { Raft } from '../../core/raft/raft.ts'
 import type { ClusterConfig, Member, RaftLimits } from '../../core/raft/types.ts'
 import type { Formation } from '../peers/formation.ts'
@@ -24,6 +25,8 @@ import { Contact } from './contact.ts'
 import { type Checkpoint, Digests } from './digests.ts'
 import { Pipelines } from './pipelines.ts'
 import { Members } from './members.ts'
+import type { SpaceWatch } from './free-space.ts'
+import { retainedAfter } from './retention.ts'
 import { Snapshots } from './snapshots.ts'
 import { Transport } from '../peers/transport.ts'
 import type { AppliedEntry, AppliedReply, StateMachine } from '../common/types.ts'
@@ -60,6 +63,9 @@ export interface LaunchHost {
   readonly signal: AbortSignal
   version(): number
   news(): PeerInfo
+  readonly space: Pick<SpaceWatch, 'spareBytes'>
+  /** The last entry of each reader of the log that is no member. */
+  readers(firstBase: number): readonly number[]
   notLeader(): StoreError
   use(step: (core: Raft) => void): void
   pump(): void
@@ -103,7 +109,7 @@ export async function launch(host: LaunchHost): Promise<Running> {
   const clusterVersion = Math.max(host.version(), isPlain(newest) ? 1 : 2)
   const { incarnation } = identity
   const core = new Raft({ ...start, ...times, id: config.id, incarnation, limits, seed, clusterVersion })
-  return join(host, identity, { core, store, slots, machine })
+  return join(host, identity, { core, store, slots, machine, firstBase: start.base.index })
 }
 
 function formedIdentity(formation: Formation): Identity {
@@ -127,7 +133,7 @@ function isPlain(config: ClusterConfig): boolean {
 }
 
 type Opened = Pick<Running, 'core' | 'store'> &
-  Pick<Awaited<ReturnType<typeof bootRaft>>, 'slots'> & { readonly machine: StateMachine }
+  Pick<Awaited<ReturnType<typeof bootRaft>>, 'slots'> & { readonly machine: StateMachine; readonly firstBase: number }
 
 function join(host: LaunchHost, identity: Identity, opened: Opened): Running {
   const { env, config, limits, signal } = host
@@ -155,7 +161,9 @@ function join(host: LaunchHost, identity: Identity, opened: Opened): Running {
     version: host.version,
     news: () => {
       const { versionMax, lowSpace, logFault, diedMs } = host.news()
-      return { versionMax, lowSpace, logFault, diedMs, checkpoint: digests.newest }
+      const storedIndex = Math.min(core.log.commit, core.log.durable)
+      const { installing } = snapshots
+      return { versionMax, lowSpace, logFault, diedMs, checkpoint: digests.newest, storedIndex, installing }
     },
     onMessages: (messages) => host.receive(messages),
     onUnreachable: (id) => host.use((raft) => raft.unreachable(id)),
@@ -175,6 +183,7 @@ function join(host: LaunchHost, identity: Identity, opened: Opened): Running {
     installing: () => snapshots.installing,
     lowSpace: () => host.news().lowSpace,
     snapshotsReached: () => snapshots.reached,
+    retainedAfter: () => retainedOf(host, opened, transport),
     checkpoint: (index, digest) => {
       if (config.witness) return
       digests.reached(index, digest)
@@ -184,12 +193,13 @@ function join(host: LaunchHost, identity: Identity, opened: Opened): Running {
     failed: host.failed,
     fatal: host.fatal,
   })
-  const snapshots = new Snapshots({
+  const snapshots: Snapshots = new Snapshots({
     ...shared,
     self,
     signal,
     addressOf: (id) => transport.addressOf(id),
     sharesHistory: (id) => transport.sharesHistory(id),
+    isInstalling: (id) => transport.reachable(id) && transport.infoOf(id)?.installing === true,
     onMachine: (task) => pipelines.onMachine(task),
     progress: () => pipelines.progress(),
     replaced: () => digests.replaced(),
@@ -207,6 +217,20 @@ function join(host: LaunchHost, identity: Identity, opened: Opened): Running {
   const contact = contactOf(host, identity, { core, transport, members })
   const parts = { core, store, transport, self, pipelines, snapshots, members, contact, digests, histories }
   return { ...parts, memberOf, others, fullMembers }
+}
+
+/** A witness never leads, and its own snapshots are empty. */
+function retainedOf(
+  { config, limits, space, readers: others }: LaunchHost,
+  { core, store: log, machine, firstBase }: Opened,
+  transport: Transport,
+): number {
+  if (config.witness) return log.lastIndex
+  const members = core.config.config.members.filter(({ id, role }) => id !== config.id && !isWitness(role))
+  // A member that was not heard since this node's start may need all that the log had then.
+  const stored = members.map(({ id }) => transport.infoOf(id)?.storedIndex ?? firstBase)
+  const readers = [...stored, ...others(firstBase)]
+  return retainedAfter({ log, readers, stateBytes: machine.storedBytes?.() ?? 0, spareBytes: space.spareBytes }, limits)
 }
 
 function contactOf(

@@ -25,6 +25,8 @@ export function quorumLacksSpace(peers: readonly Pick<PeerStatus, 'role' | 'lowS
 }
 
 export class SpaceWatch {
+  /** The free space above twice the reserve, which may be negative. */
+  spareBytes = 0
   readonly #files: Files
   readonly #log: Log
   readonly #reserveBytes: number
@@ -49,7 +51,7 @@ export class SpaceWatch {
 
   /** Updates `low`. Never rejects. */
   async check(): Promise<void> {
-    if (this.#asking || this.#reserveBytes === 0) return
+    if (this.#asking) return
     this.#asking = true
     try {
       const free = await this.#files.freeBytes()
@@ -57,6 +59,7 @@ export class SpaceWatch {
       const fields = { freeBytes: free, reserveBytes: this.#reserveBytes }
       if (low && !this.#low) this.#log.warn('the metadata has little space left', fields)
       else if (this.#low && !low) this.#log.info('the metadata has space again', fields)
+      this.spareBytes = free - 2 * this.#reserveBytes
       this.#low = low
       this.#full = low && free < fullBytes
     } catch (error) {

@@ -76,6 +76,7 @@ class RaftHost implements RaftReplicator {
   readonly #fatalHandlers: ((reason: Error) => void)[] = []
   readonly #housekeeping: Housekeeping
   #onMembers: (() => void) | undefined
+  logReaders: RaftReplicator['logReaders'] = () => []
   #configIndex = -1
   /** The member of the later history to which this node sends its callers. */
   #yieldedTo: NodeId | undefined
@@ -227,6 +228,8 @@ class RaftHost implements RaftReplicator {
         logFault: this.#probe.fault,
         diedMs: this.#leaderWatch.settled ? 0 : this.#diedMs,
       }),
+      space: this.#space,
+      readers: (firstBase) => this.logReaders(firstBase),
       notLeader: () => this.#notLeader(),
       use: (step) => this.#core(step),
       pump: () => this.#pump(),

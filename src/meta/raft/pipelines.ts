@@ -47,6 +47,8 @@ export interface PipelineHost {
   lowSpace(): boolean
   /** Lowest index among members that are catching up from a snapshot. They still need the later entries. */
   snapshotsReached(): number
+  /** The later entries stay for absent members and for the journal. */
+  retainedAfter(): number
   /** Reports the state's digest at checkpoint `index`. */
   checkpoint(index: number, digest: number): void
   /** Called after every applied group, in order. */
@@ -208,6 +210,10 @@ export class Pipelines {
     // A member that receives a snapshot needs the entries after it, or never catches up. Keep them if space allows.
     const withinLimits = kept <= compactEntries * snapshotEntries && store.bytes <= compactBytes * snapshotBytes
     if (withinLimits && !this.#host.lowSpace()) target = Math.min(target, this.#host.snapshotsReached())
+    const retained = this.#host.retainedAfter()
+    // Each compaction flushes the state, so the log follows a slow reader in large steps.
+    if (retained - core.log.baseIndex < kept / 4) return
+    target = Math.min(target, retained)
     const term = core.log.term(target)
     if (target <= core.log.baseIndex || term === undefined) return
     this.#compacting = true

@@ -30,6 +30,8 @@ export interface SnapshotHost {
   addressOf(id: NodeId): string
   /** False until the mark of `id` is known, and if it belongs to another history. */
   sharesHistory(id: NodeId): boolean
+  /** True if `id` is reachable, and reports that it installs a snapshot. */
+  isInstalling(id: NodeId): boolean
   /** Runs `task` with exclusive use of the state machine. */
   onMachine(task: () => Promise<void>): Promise<void>
   /** Runs `step` on the core and schedules the resulting work. */
@@ -156,7 +158,7 @@ export class Snapshots {
     let installed = false
     const task = taskOf(env, 'send a snapshot', { coveredBy: ['META_DOWN', 'META_LOW_SPACE'] })
     try {
-      const head = { ...self, configIndex: core.config.index }
+      const head = { ...self, configIndex: core.config.index, isReceiverWorking: () => this.#host.isInstalling(to) }
       await sendSnapshot(
         env,
         head,

@@ -14,7 +14,7 @@ import { keyParts, keys } from '../../core/meta/schema/keys.ts'
 import { type AppliedRecord, clusterRecord } from '../../core/meta/schema/records.ts'
 import { readApplied } from '../../core/meta/view.ts'
 import { StoreError } from '../../model/errors.ts'
-import type { Kv, KvOperation, KvRange, KvSnapshot } from '../../ports/kv.ts'
+import type { Kv, KvEntry, KvOperation, KvRange, KvSnapshot } from '../../ports/kv.ts'
 
 /** Well within a 1 MiB transfer message, and quick to process. Every record fits. */
 const pieceBytes: number = 256 * 1024
@@ -67,6 +67,19 @@ export async function* imagePieces(view: KvSnapshot): AsyncGenerator<Uint8Array>
   }
 }
 
+/** The records of a piece, as views on it. Skips keys whose first byte is below `prefix`. CORRUPT if it is malformed. */
+export function* recordsFrom(piece: Uint8Array, prefix: number): Generator<KvEntry> {
+  for (let at = 0; at < piece.length; ) {
+    const keyStart = at + headBytes
+    if (keyStart > piece.length) throw damaged('an entry is cut short')
+    const keyEnd = keyStart + getU32(piece, at)
+    at = keyEnd + getU32(piece, at + 4)
+    if (at > piece.length) throw damaged('an entry is cut short')
+    if ((piece[keyStart] ?? 0) >= prefix)
+      yield { key: piece.subarray(keyStart, keyEnd), value: piece.subarray(keyEnd, at) }
+  }
+}
+
 /** Turns an image's pieces into batches of writes, small enough not to block the event loop. */
 export class ImageReader {
   #last: Uint8Array | undefined
@@ -86,13 +99,8 @@ export class ImageReader {
   /** The writes of the next piece, as views on it. CORRUPT if it is malformed or its keys are out of order. */
   *writes(piece: Uint8Array): Generator<KvOperation[]> {
     let group: KvOperation[] = []
-    for (let at = 0; at < piece.length; ) {
-      if (at + headBytes > piece.length) throw damaged('an entry is cut short')
-      const keyEnd = at + headBytes + getU32(piece, at)
-      const valueEnd = keyEnd + getU32(piece, at + 4)
-      if (valueEnd > piece.length) throw damaged('an entry is cut short')
-      this.#take(piece.subarray(at + headBytes, keyEnd), piece.subarray(keyEnd, valueEnd), group)
-      at = valueEnd
+    for (const { key, value } of recordsFrom(piece, 0)) {
+      this.#take(key, value, group)
       if (group.length < groupWrites) continue
       yield group
       group = []

@@ -80,6 +80,9 @@ export class SegmentLog implements RaftLog {
   get bytes(): number {
     return this.#window.bytes
   }
+  get fileBytes(): number {
+    return this.#segments.liveBytes
+  }
   get watermarkBehind(): boolean {
     return this.#watermark < this.#synced
   }

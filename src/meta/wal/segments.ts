@@ -80,6 +80,12 @@ export class Segments {
     this.#header = files.arena(segmentHeaderBytes)
   }
 
+  get liveBytes(): number {
+    let bytes = 0
+    for (const { file } of this.#live.values()) bytes += file.size
+    return bytes
+  }
+
   arena(bytes: number): Uint8Array {
     return this.#files.arena(bytes)
   }

@@ -35,6 +35,8 @@ export interface RaftLog {
   readonly baseIndex: number
   /** Bytes of all entries, as they count for compaction. */
   readonly bytes: number
+  /** Bytes of the files that hold them. Each append takes at least a sector. */
+  readonly fileBytes?: number
   /** True when the last entries are synced but no stored watermark says so yet. */
   readonly watermarkBehind: boolean
   /** One atomic, synced write: replaces everything from `truncateFrom` on by `entries`, with hard state and commit hint. */

@@ -6,6 +6,8 @@
  */
 
 const capacityMin = 1024
+/** A larger window shrinks again when the log is no longer kept for an absent member. */
+const capacityKept = 128 * 1024
 
 export class LogWindow {
   /** Index of the first entry in the window. */
@@ -69,7 +71,7 @@ export class LogWindow {
   }
 
   push(chain: number, size: number, segment = 0, offset = 0): void {
-    if (this.#length === this.#chains.length) this.#grow()
+    if (this.#length === this.#chains.length) this.#resize(2 * this.#length)
     const sum = this.#sumAt(this.last) + size
     const slot = this.#slot(this.last + 1)
     this.#chains[slot] = chain
@@ -79,9 +81,9 @@ export class LogWindow {
     this.#length++
   }
 
-  #grow(): void {
-    const chains = new Uint32Array(this.#chains.length * 2)
-    const sums = new Float64Array(this.#sums.length * 2)
+  #resize(capacity: number): void {
+    const chains = new Uint32Array(capacity)
+    const sums = new Float64Array(capacity)
     const segments = new Uint32Array(chains.length)
     const offsets = new Uint32Array(chains.length)
     for (let i = 0; i < this.#length; i++) {
@@ -113,6 +115,7 @@ export class LogWindow {
     this.#head = this.#slot(this.#first + count)
     this.#first += count
     this.#length -= count
+    if (this.#chains.length > capacityKept && this.#length <= capacityKept / 2) this.#resize(capacityKept)
   }
 
   /** Forgets everything; the next entry is `first`. */

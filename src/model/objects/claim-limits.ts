@@ -23,7 +23,8 @@ export const backupClaimLimits = {
   /** Covers daily backups, also if one is late. */
   keepMsDefault: 48 * hourMs,
   keepMsMax: 366 * 24 * hourMs,
-  /** A backup that has not ended by then counts as abandoned. */
+  /** A backup that has reported no progress for this long counts as abandoned. */
   runMsMax: hourMs,
+  extendMs: 10 * minuteMs,
   runningMax: 8,
 } as const

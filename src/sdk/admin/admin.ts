@@ -11,7 +11,7 @@ import type { Env } from '../../ports/env.ts'
 import { type holdfast, v1 } from '../../wire/messages.ts'
 import { createTaskAdmin } from '../tasks/admin.ts'
 import { backup } from './backup.ts'
-import { withBackupClaim } from './backup-claim.ts'
+import { renewBackup, withBackupClaim } from './backup-claim.ts'
 import { historyOf, impactOf, membersOf, quotaOf, repairOf, scrubOf, statusOf, versionsOf } from '../entries.ts'
 import type { BalanceAdmin, BalanceStatus, ForceOptions, NodeDirected, NodesAdmin } from '../api/maintenance-types.ts'
 import { createDeletesAdmin } from './deletes.ts'
@@ -142,8 +142,12 @@ export function createAdmin(env: Env, caller: MetaCaller, addresses: readonly st
     jobs: createJobs(env, meta),
     backup: (take, options = {}) =>
       within(clock, options, 'back up the metadata', (signal) =>
-        withBackupClaim(env, meta, { ...options, signal }, () => backup(env, meta, addresses, take, signal)),
+        withBackupClaim(env, meta, { ...options, signal }, (progressed) =>
+          backup(env, meta, { seeds: addresses, from: options.from, progressed }, take, signal),
+        ),
       ),
+    renewBackup: (stored, options = {}) =>
+      within(clock, options, 'renew a backup', (signal) => renewBackup(meta, stored, signal)),
     reportJournal: ({ machine, index, timeMs, digest }, options = {}) =>
       within(clock, options, 'report a journal', async (signal) => {
         checkText(machine, 'the machine')

@@ -5,7 +5,7 @@
 
 import { toHex } from '../../base/bytes.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
-import { checkBackupSchedule } from '../../model/objects/backup-schedule.ts'
+import { type BackupSchedule, checkBackupSchedule } from '../../model/objects/backup-schedule.ts'
 import { backupClaimLimits } from '../../model/objects/claim-limits.ts'
 import type { Env } from '../../ports/env.ts'
 import type { BackupSummary } from '../api/admin-types.ts'
@@ -22,7 +22,7 @@ export async function withBackupClaim(
   env: Env,
   meta: MetaCaller,
   { keepMs = backupClaimLimits.keepMsDefault, schedule, signal }: BackupOptions & { signal: AbortSignal },
-  backUp: () => Promise<BackupSummary>,
+  backUp: (progressed: () => void) => Promise<BackupSummary>,
 ): Promise<BackupSummary> {
   checkWholeNumber(keepMs, 'keepMs')
   if (keepMs > backupClaimLimits.keepMsMax) {
@@ -45,7 +45,13 @@ export async function withBackupClaim(
       return ignore(error)
     })
   const isBegun = keepMs > 0 && (await begin()) !== undefined
-  const summary = await backUp().catch(async (error: unknown) => {
+  let extendedMs = env.clock.monotonicMs()
+  const progressed = (): void => {
+    if (!isBegun || env.clock.monotonicMs() - extendedMs < backupClaimLimits.extendMs) return
+    extendedMs = env.clock.monotonicMs()
+    meta.call('claimBackup', { ...backup, step: 'extend' }, { signal }).catch(ignore)
+  }
+  const summary = await backUp(progressed).catch(async (error: unknown) => {
     if (!isBegun) throw error
     await within(env.clock, { timeoutMs: abandonMs }, 'abandon a backup', (limit) =>
       meta.call('claimBackup', { ...backup, step: 'abandon' }, { signal: limit }),
@@ -56,4 +62,15 @@ export async function withBackupClaim(
   const finish = { ...backup, step: 'finish', keepMs, index: summary.index }
   const finished = await meta.call('claimBackup', finish, { signal }).catch(ignore)
   return { ...summary, claim: backupClaimOf(finished?.claim) }
+}
+
+export async function renewBackup(
+  meta: MetaCaller,
+  { index, machine, intervalMs }: BackupSchedule & { readonly index: number },
+  signal: AbortSignal,
+): Promise<BackupSummary['claim']> {
+  checkWholeNumber(index, 'the index')
+  checkBackupSchedule({ machine, intervalMs })
+  const request = { id: '0'.repeat(32), step: 'renew', index, machine, intervalMs }
+  return backupClaimOf((await meta.call('claimBackup', request, { signal })).claim)
 }

@@ -30,13 +30,20 @@ const roundMs = 1_000
 const securityCodes = ['UNAUTHENTICATED', 'PERMISSION_DENIED', 'TLS_FAILED']
 
 /** Consumes one backup. Called again with a new stream if a node fails midway. */
-export type BackupConsumer = (bytes: AsyncIterable<Uint8Array>) => Promise<void>
+export type BackupConsumer = (bytes: AsyncIterable<Uint8Array>, progressed?: () => void) => Promise<void>
 
-/** `seeds`: the addresses given to the client. Rejects if `take` throws or no node delivers a complete backup. */
+interface BackupPlan {
+  /** The addresses given to the client. */
+  readonly seeds: readonly string[]
+  readonly from: string | undefined
+  readonly progressed: () => void
+}
+
+/** Rejects if `take` throws or no node delivers a complete backup. */
 export async function backup(
   env: Env,
   meta: MetaCaller,
-  seeds: readonly string[],
+  { seeds, from, progressed }: BackupPlan,
   take: BackupConsumer,
   signal: AbortSignal,
 ): Promise<BackupSummary> {
@@ -44,10 +51,11 @@ export async function backup(
   const failures = new Map<string, StoreError>()
   for (let round = 1; ; round++) {
     const { clusterId, meta: members } = await meta.call('status', {}, { signal })
-    for (const { id, address } of inOrder(members, near)) {
+    const sources = inOrder(members, near).sort((a, b) => Number(b.address === from) - Number(a.address === from))
+    for (const { id, address } of sources) {
       const source = new Source(env, address, clusterId, signal)
       try {
-        await take(source.bytes())
+        await take(source.bytes(progressed), progressed)
         return source.summary()
       } catch (error) {
         if (signal.aborted) throw abortReason(signal)
@@ -119,7 +127,7 @@ class Source {
     return { ...this.#head, fileBytes: this.#fileBytes }
   }
 
-  async *bytes(): AsyncGenerator<Uint8Array, void, void> {
+  async *bytes(progressed: () => void): AsyncGenerator<Uint8Array, void, void> {
     const { hasher } = this.#env
     const reader = new BackupReader((from, into, at) => hasher.sumInto(from, into, at))
     const stop = (): void => this.#wake()
@@ -130,6 +138,7 @@ class Source {
           for (const part of reader.push(data as Uint8Array)) if (part.kind === 'head') this.#take(part.head)
         })
         this.#fileBytes += data.length
+        progressed()
         yield data
       }
       this.#check(() => reader.finish())

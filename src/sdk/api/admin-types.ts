@@ -548,8 +548,17 @@ export interface Admin extends ClockAdmin, TaskAdmin, EnrollmentAdmin {
   /**
    * Streams a point-in-time metadata backup to `take` while the cluster stays online. If the meta node fails midway,
    * `bytes` throws and `take` is called again with a new stream. Keep only a stream that ended without an error.
+   * The backup's claim lasts while bytes are read, or while `take` calls `progressed`.
    */
-  backup(take: (bytes: AsyncIterable<Uint8Array>) => Promise<void>, options?: BackupOptions): Promise<BackupSummary>
+  backup(
+    take: (bytes: AsyncIterable<Uint8Array>, progressed?: () => void) => Promise<void>,
+    options?: BackupOptions,
+  ): Promise<BackupSummary>
+  /** For `holdfast server`: reports that a verified journal continues a machine's backup. Null if its claim has ended. */
+  renewBackup(
+    stored: { machine: string; index: number; intervalMs: number },
+    options?: CallLimits,
+  ): Promise<BackupSummary['claim']>
   /** For `holdfast server`: reports the Raft index, committed time and state digest up to which a machine's journal is synced. */
   reportJournal(
     synced: { machine: string; index: number; timeMs: number; digest: number },

@@ -49,6 +49,8 @@ export interface BackupOptions extends CallLimits {
   readonly keepMs?: number | undefined
   /** Set by a machine that takes backups by itself. Its claim is separate from those of the operator and other machines. */
   readonly schedule?: BackupSchedule | undefined
+  /** The address of the meta node to ask first. By default, followers are asked before the leader. */
+  readonly from?: string | undefined
 }
 
 /** The size of the objects that still fit. Deleted data that yields counts as free. */

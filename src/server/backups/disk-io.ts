@@ -20,6 +20,8 @@ const timeoutMsDefault = 20_000
 export interface DiskEnv extends Pick<Env, 'clock' | 'hasher' | 'tasks'> {
   readonly signal?: AbortSignal | undefined
   readonly timeoutMs?: number | undefined
+  /** Called after each request that has returned. */
+  readonly onProgress?: (() => void) | undefined
 }
 
 type Closable = Pick<FileWriter, 'close'>
@@ -80,6 +82,7 @@ export class DiskIo {
       const timer = clock.after(timeoutMs, () => giveUp(hung()))
       const end = (isHung: boolean): void => {
         this.#isHung = isHung
+        if (!isHung) this.#env.onProgress?.()
         timer.cancel()
         stopListening?.()
       }

@@ -1,6 +1,8 @@
 /**
  * Takes metadata backups and keeps them, with their journals, on the data disks of this machine.
  *
+ * A large backup is taken daily. In the other intervals the new part of its journal is verified (docs/RULES.md, scale rule 9).
+ *
  * The machine's clock is never read. The interval runs on the monotonic clock, and after a start the leader says how old
  * this machine's backup is. A backup that the leader does not know has no claim on its data, so it is taken again.
  */
@@ -21,6 +23,7 @@ import { reportRollback } from '../metadata/rollback-note.ts'
 import type { DiskEnv } from './disk-io.ts'
 import { BackupDisk, type StoredBackup } from './disk.ts'
 import { MachineBackups } from './machine-backups.ts'
+import { paced } from './pace.ts'
 import { askStandings, type Standings } from './standing.ts'
 
 const retryFirstMs = 500
@@ -32,11 +35,15 @@ const settleMs = 3000
 /** A disk that is too slow for its journal keeps asking for backups. They then take at most a fifth of the time. */
 const restFactor = 4
 const lastBackupMs = 2500
+/** A backup of this size is about a second of work. */
+const largeDefault = { bytes: 16 * 1024 * 1024, intervalMs: backupAgeLimits.intervalMsMax }
 
 export interface KeeperOptions {
   /** Needs the actions `holdfast:Backup` and `holdfast:Monitor`. */
   readonly store: {
-    readonly admin: Pick<Admin, 'status' | 'backup' | 'reportJournal'> & { deletes: Pick<Admin['deletes'], 'report'> }
+    readonly admin: Pick<Admin, 'status' | 'backup' | 'renewBackup' | 'reportJournal'> & {
+      deletes: Pick<Admin['deletes'], 'report'>
+    }
   }
   readonly machine: string
   readonly disks: readonly DiskDirectory[]
@@ -46,13 +53,13 @@ export interface KeeperOptions {
   readonly member?: (MemberLink & { readonly clusterId: string }) | undefined
   /** Default one hour, at most a day. */
   readonly intervalMs?: number | undefined
+  /** A backup above this size is taken only at this longer interval, and is not read again after a start. */
+  readonly large?: { readonly bytes: number; readonly intervalMs: number } | undefined
   /** Dispatch a `change` event when the machines or members have changed. A restore from an older backup would not know them. */
   readonly changes?: EventTarget | undefined
   /** Called each time that the machine has a current backup. */
   readonly onReady?: (() => void) | undefined
 }
-
-const backupStallMs = 3 * 3_600_000
 
 export type KeeperEnv = DiskEnv & Pick<Env, 'entropy' | 'log'>
 
@@ -90,12 +97,22 @@ class Keeper {
   #copies: readonly StoredBackup[] = []
   #isHeld = false
   #firstInHold: StoredBackup | undefined
+  /** No journal can stand in for the next backup. */
+  #needsFull = false
+  #withoutJournalSinceMs: number | undefined
+  #task: Task | undefined
+  /** Set while a backup is taken. */
+  #onProgress: (() => void) | undefined
 
   constructor(env: KeeperEnv, settings: Settings, signal: AbortSignal) {
     const { store, machine, member, disks, intervalMs } = settings
     this.#env = env
     this.#settings = settings
-    this.#disks = disks.map((directory) => new BackupDisk({ ...env, signal }, directory))
+    const onProgress = (): void => {
+      this.#task?.progressed()
+      this.#onProgress?.()
+    }
+    this.#disks = disks.map((directory) => new BackupDisk({ ...env, signal, onProgress }, directory))
     this.#signal = signal
     this.#afterFailure = new Backoff({ firstMs: retryFirstMs, maxMs: Math.min(retryMaxMs, intervalMs) })
     this.#afterFlaw = new Backoff({ firstMs: retryFirstMs, maxMs: 2 * intervalMs })
@@ -113,9 +130,7 @@ class Keeper {
     }
     signal.addEventListener('abort', interrupt, { once: true })
     this.#settings.changes?.addEventListener('change', interrupt, { signal })
-    // A large backup reports no progress. BACKUP_STALE tells when backups take too long.
     const task = taskOf(this.#env, 'back up the metadata', {
-      stallMs: backupStallMs,
       coveredBy: ['BACKUP_STALE', 'DISK_FAILED', 'DELETES_HELD'],
     })
     const journaling = this.#journals && Promise.all([this.#journals.run(), this.#watchHold()])
@@ -126,6 +141,7 @@ class Keeper {
       const settles = this.#isChanged && this.#journals?.needsBackup !== true
       await pause(Math.max(settles ? settleMs : 0, this.#restsUntilMs - clock.monotonicMs()), signal)
       if (this.#isChanged) this.#dueMs = clock.monotonicMs()
+      this.#needsFull ||= this.#isChanged
       this.#wake = new AbortController()
       this.#isChanged = false
     }
@@ -152,6 +168,7 @@ class Keeper {
   /** Resolves to the time until the next round. Never rejects. */
   async #round(task: Task): Promise<number> {
     const { clock, entropy, log } = this.#env
+    this.#task = task
     try {
       const flaw = await task.run(async () => {
         const found = await this.#ensureBackup()
@@ -191,29 +208,96 @@ class Keeper {
     const nowMs = this.#env.clock.monotonicMs()
     this.#dueMs = Math.min(this.#dueMs, nowMs + intervalMs - (known?.ageMs ?? 0))
     const recorded = standings.backups.filter(
-      ({ index, standing = 'contained' }) => index === known?.index && standing === 'contained' && nowMs < this.#dueMs,
+      ({ index, standing = 'contained' }) => index === known?.index && standing === 'contained',
     )
-    this.#copies = await backups.intactCopies(recorded, this.#copies)
+    const isDue = nowMs >= this.#dueMs
+    const large = status.clusterVersion >= historyVersion ? this.#largeCopies(recorded) : []
+    this.#copies = large.length > 0 ? large : await backups.intactCopies(isDue ? [] : recorded, this.#copies)
     const [current] = this.#copies
-    if (current !== undefined) await this.#journals?.resume(current, standings)
-    const isCurrent = current !== undefined && this.#journals?.needsBackup !== true
+    if (current !== undefined) await this.#journals?.resume(current, standings, large.length > 0)
+    const isContinued = current !== undefined && this.#journals?.needsBackup !== true
+    const renewal = isContinued && isDue ? await this.#renew(current, standings) : undefined
+    const isCurrent = isContinued && (!isDue || renewal === 'current')
     if (!isCurrent) await backups.makeRoom(standings, this.#firstInHold)
-    const { newest, isClaimed } = isCurrent ? { newest: current, isClaimed: true } : await this.#take(backups)
+    const { newest, isClaimed } = isCurrent
+      ? { newest: current, isClaimed: true }
+      : await this.#take(backups, renewal === 'old' ? current : undefined)
     const isSpread = await backups.spread(this.#copies, newest)
+    // The copy that was not read since it was stored may be the cause.
+    if (!isSpread && isCurrent && backups.hasMetDamage) [this.#needsFull, this.#dueMs] = [true, nowMs]
     // A backup can take long, and a hold may have begun meanwhile.
     await backups.prune(isCurrent ? standings : await this.#askStandings(status, backups), newest, this.#firstInHold)
     if (!isClaimed) return 'the leader has not recorded it'
     return isSpread ? undefined : `it has no second copy: ${[...backups.faults.values()].join('; ')}`
   }
 
-  async #take(backups: MachineBackups): Promise<{ readonly newest: StoredBackup; readonly isClaimed: boolean }> {
-    const { store, machine, intervalMs } = this.#settings
+  /** The copies that need no second reading: they were verified when they were stored, and none is shorter than another. */
+  #largeCopies(recorded: Standings['backups']): StoredBackup[] {
+    const { large = largeDefault } = this.#settings
+    const same = this.#copies.filter(({ name }) => name === recorded[0]?.name)
+    const longest = Math.max(...[...recorded, ...same].map(({ bytes }) => bytes))
+    if (this.#journals === undefined || longest <= large.bytes) return []
+    return recorded.filter(({ bytes, standing }) => bytes === longest && standing === 'contained')
+  }
+
+  /** Lets the journal stand in for a new backup. `old`: it does so, but the daily backup is due. */
+  async #renew(backup: StoredBackup, standings: Standings): Promise<'current' | 'old' | undefined> {
     const { clock, log } = this.#env
+    const { intervalMs, large = largeDefault } = this.#settings
+    if (this.#needsFull || this.#journals === undefined) return undefined
+    if (this.#journals.paths.length === 0) {
+      this.#withoutJournalSinceMs ??= clock.monotonicMs()
+      if (clock.monotonicMs() - this.#withoutJournalSinceMs >= intervalMs) return undefined
+      throw new StoreError('UNAVAILABLE', 'the journal has not caught up yet')
+    }
+    this.#withoutJournalSinceMs = undefined
+    const claim = (await this.#journals.verify(backup, standings)) && (await this.#renewClaim(backup))
+    if (!claim) return undefined
+    if (claim.keptUntilMs - claim.createdMs > large.intervalMs) return 'old'
+    this.#dueMs = clock.monotonicMs() + intervalMs
+    log.info('metadata journal verified', { file: backup.file })
+    return 'current'
+  }
+
+  #renewClaim({ index }: StoredBackup): ReturnType<Admin['renewBackup']> {
+    const { store, machine, intervalMs } = this.#settings
+    return store.admin.renewBackup({ machine, intervalMs, index }, { signal: this.#signal })
+  }
+
+  /** While a journal continues the `previous` backup there is no hurry, so the machine's own member sends the new one slowly. */
+  async #take(
+    backups: MachineBackups,
+    previous: StoredBackup | undefined,
+  ): Promise<{ readonly newest: StoredBackup; readonly isClaimed: boolean }> {
+    const { store, machine, intervalMs, member } = this.#settings
+    const { clock, log } = this.#env
+    const signal = this.#signal
     const startMs = clock.monotonicMs()
-    let [isClaimed, version] = [false, 0]
-    const newest = await backups.add(async (take) => {
+    let [isClaimed, version, renewedMs] = [false, 0, startMs]
+    const renewPrevious = (): void => {
+      if (previous === undefined || clock.monotonicMs() - renewedMs < intervalMs) return
+      renewedMs = clock.monotonicMs()
+      if (this.#journals?.needsBackup === false) this.#renewClaim(previous).catch(() => undefined)
+    }
+    const newest = await backups.add(async (write) => {
       this.#journals?.beforeBackup()
-      const summary = await store.admin.backup(take, { schedule: { machine, intervalMs }, signal: this.#signal })
+      const take: Parameters<Admin['backup']>[0] = (bytes, progressed) => {
+        this.#onProgress = () => {
+          progressed?.()
+          renewPrevious()
+        }
+        const written = write(
+          previous === undefined ? bytes : paced(bytes, { clock, signal, expectedBytes: previous.bytes }),
+        )
+        return written.finally(() => {
+          this.#onProgress = undefined
+        })
+      }
+      const summary = await store.admin.backup(take, {
+        schedule: { machine, intervalMs },
+        from: previous && member?.address,
+        signal,
+      })
       isClaimed = Boolean(summary.claim)
       version = summary.version
     })
@@ -221,6 +305,7 @@ class Keeper {
     this.#dueMs = endMs + intervalMs
     this.#restsUntilMs = endMs + Math.min(restFactor * (endMs - startMs), intervalMs)
     this.#copies = [newest]
+    this.#needsFull = !isClaimed
     if (this.#isHeld) this.#firstInHold ??= newest
     this.#journals?.afterBackup(newest, version)
     log.info('metadata backup stored', { file: newest.file, index: newest.index, bytes: newest.bytes })

@@ -28,6 +28,7 @@ async function checkRoom(disk: BackupDisk): Promise<void> {
 export class MachineBackups {
   /** Why disks were left out, by path. */
   readonly faults = new Map<string, string>()
+  hasMetDamage = false
   readonly #clusterId: string
   readonly #disks: readonly BackupDisk[]
   /** Those with a journal first, and then by their room. */
@@ -143,6 +144,7 @@ export class MachineBackups {
       const { code, message } = asStoreError(error, 'store a backup')
       if (!diskCodes.includes(code)) throw error
       this.faults.set(disk.path, message)
+      this.hasMetDamage ||= code === 'CORRUPT'
       return undefined
     }
   }

@@ -1,10 +1,12 @@
 /** Asks the leader whether its history contains the backups and journals of this machine (docs/RULES.md, history rule 1). */
 
+import { compareBytes } from '../../base/bytes.ts'
 import { currentMark, recordsOf } from '../../core/meta/history/read.ts'
 import { historyKeys } from '../../core/meta/history/schema.ts'
 import { type BackupHead, BackupReader } from '../../core/meta/schema/backup-format.ts'
+import { keys } from '../../core/meta/schema/keys.ts'
 import { keyName, readApplied, type StateReader } from '../../core/meta/view.ts'
-import { ImageReader } from '../../meta/state/image.ts'
+import { recordsFrom } from '../../meta/state/image.ts'
 import { asStoreError } from '../../model/errors.ts'
 import type { HistoryReport, HistoryStanding, HistoryVerdict } from '../../model/history/evidence.ts'
 import type { Mark } from '../../model/history/mark.ts'
@@ -32,25 +34,46 @@ interface BackupStart extends BackupHead {
   readonly committedMs: number
 }
 
-const lastName = keyName(historyKeys.newest())
+const [firstKey, lastKey] = [keys.applied(), historyKeys.newest()]
 
-/** The records of the history come first in an image, so this reads only the start of the file. */
-async function readStart({ disk, name }: StoredBackup): Promise<BackupStart | undefined> {
-  const [reader, image] = [new BackupReader(disk.sumInto), new ImageReader()]
+/** By disk and name. A backup never changes, and summaries that grow with the data come before these records. */
+const knownStarts = new WeakMap<BackupDisk, Map<string, BackupStart>>()
+const knownStartsMax = 64
+/** A start within this many bytes is read anew each time, which also finds damage there. */
+const nearBytes = 2 * 1024 * 1024
+
+/** The records of the history come early in an image, so this reads only the start of the file. */
+async function readStart({ disk, name, bytes: fileBytes }: StoredBackup): Promise<BackupStart | undefined> {
+  const known = knownStarts.get(disk) ?? new Map<string, BackupStart>()
+  const id = `${name} ${fileBytes}`
+  if (known.has(id)) return known.get(id)
+  const reader = new BackupReader(disk.sumInto)
   const records = new Map<string, Uint8Array>()
   const state: StateReader = { getSync: (key) => records.get(keyName(key)) }
   let head: BackupHead | undefined
+  let readBytes = 0
   for await (const bytes of disk.io.read(name)) {
+    readBytes += bytes.length
     for (const part of reader.push(bytes)) {
       if (part.kind === 'head') head = part.head
-      const writes = part.kind === 'piece' ? [...image.writes(part.piece)].flat() : []
-      const early = writes.filter(({ key }) => keyName(key) <= lastName)
-      for (const write of early) if (write.type === 'put') records.set(keyName(write.key), write.value)
-      if (early.length === writes.length && part.kind !== 'end') continue
-      return head && { ...head, mark: currentMark(recordsOf(state)), committedMs: readApplied(state).timeMs }
+      const isPast = part.kind === 'piece' ? collect(part.piece, records) : part.kind === 'end'
+      if (!isPast || head === undefined) continue
+      const start = { ...head, mark: currentMark(recordsOf(state)), committedMs: readApplied(state).timeMs }
+      if (known.size >= knownStartsMax) known.clear()
+      if (readBytes > nearBytes) knownStarts.set(disk, known.set(id, start))
+      return start
     }
   }
   return undefined
+}
+
+/** True if the piece goes beyond the records of the history. */
+function collect(piece: Uint8Array, records: Map<string, Uint8Array>): boolean {
+  for (const { key, value } of recordsFrom(piece, firstKey[0] as number)) {
+    if (compareBytes(key, lastKey) > 0) return true
+    records.set(keyName(key), value)
+  }
+  return false
 }
 
 /** A file that the leader's history lacks holds deletes from then on. Rejects if the leader does not answer. */

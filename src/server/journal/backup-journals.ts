@@ -12,6 +12,7 @@ import type { DiskEnv } from '../backups/disk-io.ts'
 import type { StoredBackup } from '../backups/disk.ts'
 import type { Standings } from '../backups/standing.ts'
 import { Journals, type JournalsOptions } from './journals.ts'
+import type { JournalFile, StoredJournal } from './stored.ts'
 import type { JournalWriter } from './writer.ts'
 
 /** A replay of this much takes seconds, so it is not worth a backup however small the state is. */
@@ -39,6 +40,8 @@ export class BackupJournals {
   readonly #begun = new AbortController()
   #backup: { readonly index: number; readonly bytes: number; readonly version: number } | undefined
   #hasAsked = false
+  /** How far each journal was verified since the backup, and the files that it had then. */
+  readonly #verified = new Map<string, { readonly index: number; readonly files: readonly JournalFile[] }>()
   #reportedIndex = 0
   #isReporting = false
 
@@ -80,23 +83,54 @@ export class BackupJournals {
 
   afterBackup({ index, bytes }: StoredBackup, version: number): void {
     this.#backup = { index, bytes, version }
+    this.#verified.clear()
     this.#hasAsked = false
     this.#progressed()
   }
 
-  /** Goes on with the backup of an earlier process, if the journals are intact from there on. */
-  async resume(backup: StoredBackup, { journals }: Standings): Promise<void> {
+  /** Goes on with the backup of an earlier process, if the journals are intact from there on. `isLarge` leaves that to `verify`. */
+  async resume(backup: StoredBackup, standings: Standings, isLarge: boolean): Promise<void> {
     if (this.#backup !== undefined) return
     let version: number | undefined
     try {
-      for (const { journal, standing } of journals) {
-        if (standing !== 'contained' || !this.paths.includes(journal.disk.path)) continue
-        for await (const { start } of journal.scan(backup.index - 1)) version ??= start.version
+      for (const journal of this.#inUse(standings)) {
+        for await (const { start } of journal.scan(backup.index - 1)) {
+          version ??= start.version
+          if (isLarge) break
+        }
       }
     } catch {
       return
     }
     if (version !== undefined) this.afterBackup(backup, version)
+  }
+
+  /** True if the journals lead from the backup to the present, and are quicker to replay than a new one. Reads what is new. */
+  async verify(backup: StoredBackup, standings: Standings): Promise<boolean> {
+    const journals = this.#inUse(standings)
+    for (const journal of journals) {
+      const files = journal.files.filter((_, at) => (journal.files[at + 1]?.startIndex ?? Infinity) >= backup.index)
+      const sizes = new Map(files.map(({ name, bytes }) => [name, bytes]))
+      if (files.reduce((sum, { bytes }) => sum + bytes, 0) > Math.max(backup.bytes, replayBytesMin)) return false
+      const known = this.#verified.get(journal.disk.path)
+      const isKnown = known?.files.every(({ name, bytes }) => (sizes.get(name) ?? -1) >= bytes) === true
+      let index = isKnown ? known.index : backup.index
+      try {
+        for await (const { end } of journal.scan(index - 1)) index = end.index
+      } catch {
+        return false
+      }
+      if (journal.damage !== undefined) return false
+      this.#verified.set(journal.disk.path, { index, files })
+    }
+    return journals.length > 0
+  }
+
+  #inUse({ journals }: Standings): StoredJournal[] {
+    const { writers } = this.#journals
+    return journals.flatMap(({ journal, standing }) =>
+      standing === 'contained' && writers.get(journal.disk.path)?.id === journal.id ? [journal] : [],
+    )
   }
 
   get #writers(): JournalWriter[] {

@@ -46,6 +46,7 @@ interface OpenFile {
 }
 
 export class JournalWriter {
+  readonly id: string
   readonly startIndex: number
   end: JournalCheckpoint
   synced: JournalCheckpoint
@@ -63,6 +64,7 @@ export class JournalWriter {
   constructor(clock: Clock, options: WriterOptions) {
     this.#clock = clock
     this.#options = options
+    this.id = options.id
     this.startIndex = options.startIndex
     this.end = options.end
     this.synced = options.end

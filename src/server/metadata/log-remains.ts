@@ -10,8 +10,10 @@ import { type FoundFrame, framesOf } from '../../meta/wal/salvage.ts'
 import type { FoundSegment } from '../../meta/wal/segments.ts'
 import { endsAt, type FrameCopy } from '../../meta/wal/tail-copy.ts'
 
-/** Beyond this, the oldest entries are dropped. The log is compacted at half of it. */
+/** Beyond this, the oldest entries are dropped. Only a log that is kept for an absent member has more. */
 const keptBytesMax = 128 * 1024 * 1024
+/** What an entry takes in memory beside its payload. */
+const overheadBytes = 300
 
 export class LogRemains {
   /** By rising index, perhaps with gaps. */
@@ -67,13 +69,13 @@ export class LogRemains {
     const entry = { ...stored.entry, payload: copyBytes(stored.entry.payload) }
     if (entry.type === 'config') this.#configs.push({ index: entry.index, config: decodeConfig(entry.payload) })
     this.#entries.push({ ...stored, entry })
-    this.#bytes += entry.payload.length
+    this.#bytes += entry.payload.length + overheadBytes
     if (this.#bytes > keptBytesMax) this.#dropUpTo(this.#entries[this.#entries.length >> 2]?.entry.index ?? 0)
   }
 
   #dropUpTo(index: number): void {
     this.#entries = this.#entries.filter(({ entry }) => entry.index > index)
-    this.#bytes = this.#entries.reduce((sum, { entry }) => sum + entry.payload.length, 0)
+    this.#bytes = this.#entries.reduce((sum, { entry }) => sum + entry.payload.length + overheadBytes, 0)
   }
 
   #provesEnd(found: readonly FoundSegment[], newest: FrameCopy | undefined): boolean {

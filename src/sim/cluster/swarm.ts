@@ -59,7 +59,11 @@ function drawTimes(random: Seeded): DiskTimes {
 function drawLimits(random: Seeded): Partial<RaftLimits> {
   // A short log makes laggards need a snapshot; a long one never does.
   const compactEntries = random.chance(0.5) ? 20 + random.below(60) : 20_000
-  return { compactEntries, trailingEntries: Math.floor(compactEntries / 4) }
+  return {
+    compactEntries,
+    trailingEntries: Math.floor(compactEntries / 4),
+    retainBytes: compactEntries % 2 === 0 ? 0 : 500 * compactEntries,
+  }
 }
 
 export function drawSwarm(random: Seeded, overrides: SwarmOverrides): Swarm {

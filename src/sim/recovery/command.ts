@@ -157,7 +157,9 @@ function memberBackups({ env, data, disks, place, context }: ServerPorts): Membe
   return new MemberBackups(async ({ memberId, assignment }, options, signal) => {
     const store = createClient(env, { meta: memberAddresses(assignment), sessions: false })
     const member = { net: env.net, address: addressOf(place.host, firstPort), clusterId: assignment.clusterId }
-    const own = { store, member, data, disks, intervalMs: context.backupMs }
+    // With a short log, every backup counts as large, so that the journal stands in for most of them.
+    const large = context.compactEntries < 1000 ? { bytes: 0, intervalMs: 3 * context.backupMs } : undefined
+    const own = { store, member, data, disks, large, intervalMs: context.backupMs }
     const former = { ...options, clusterId: assignment.clusterId, dir: data.path, disks }
     const running =
       memberId === undefined

@@ -131,7 +131,7 @@ export class SimSupervisor implements MetaProcess {
         { ...env, security: { ...masterKeyOnly(crypto, random), masterKey, enrollment: enrollmentDriver } },
         directory.metaStores(env.entropy, child.host),
         { ...metaConfig(0, 1, timers), ...own, dataDir: directory.path },
-        { compactEntries, trailingEntries: Math.floor(compactEntries / 4) },
+        { compactEntries, trailingEntries: Math.floor(compactEntries / 4), retainBytes: 200 * compactEntries },
       )
       child.node = node
       this.metaNode = node

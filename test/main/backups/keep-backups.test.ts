@@ -48,6 +48,7 @@ class Machine {
   #running: Promise<void> = Promise.resolve()
 
   readonly #admin: KeeperOptions['store']['admin'] = {
+    renewBackup: async () => expect.fail('only a journal renews a backup'),
     reportJournal: async () => expect.fail('a machine without a member has no journal'),
     deletes: {
       report: async (report) => {

@@ -71,6 +71,8 @@ class Transfer {
   failure: unknown
   answers: holdfast.v1.SnapshotDone[] = []
   closed: unknown = 'open'
+  /** The time that the receiver's store takes for a piece. */
+  writeMs = 0
 
   constructor() {
     this.sender.alive = true
@@ -90,7 +92,11 @@ class Transfer {
     this.offered = announced
     const parts: Uint8Array[] = []
     try {
-      for await (const piece of pieces) parts.push(piece.slice())
+      for await (const piece of pieces) {
+        parts.push(piece.slice())
+        if (this.writeMs > 0)
+          await new Promise<void>((resolve) => void this.world.after(this.writeMs, 'write', undefined, resolve))
+      }
     } catch (error) {
       this.failure = error
       throw error
@@ -272,6 +278,21 @@ describe('raft snapshot transfer', () => {
       await reset.run()
       expect(reset.installed).to.equal(undefined)
       expect(reset.failure).to.not.equal(undefined)
+    }
+  })
+
+  it('waits for a store that stalls for minutes, but only while its node reports the install', async () => {
+    for (const isWorking of [true, false]) {
+      const transfer = new Transfer()
+      transfer.writeMs = 100_000
+      async function* many(): AsyncGenerator<Uint8Array> {
+        for (let piece = 0; piece < 10; piece++) yield Uint8Array.of(piece)
+      }
+      const head = { ...leader, configIndex: 1, isReceiverWorking: () => isWorking }
+      const sent = sendSnapshot(transfer.env(transfer.sender), head, 'b:1', offer, many(), new AbortController().signal)
+      const outcome = sent.then(() => 'sent', String)
+      await transfer.run(1_100_000)
+      expect(await outcome).to.match(isWorking ? /^sent$/ : /no progress/)
     }
   })
 

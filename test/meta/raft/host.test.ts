@@ -36,7 +36,7 @@ describe('raft host', () => {
   })
 
   it('compacts its log only after the state was flushed', async () => {
-    const cluster = new Cluster(['m1'], { compactEntries: 10, trailingEntries: 0 })
+    const cluster = new Cluster(['m1'], { compactEntries: 10, trailingEntries: 0, retainBytes: 0 })
     await cluster.startAll()
     const leader = await cluster.untilLeader()
     Object.assign(leader.machine!, { flush: () => Promise.reject(new Error('too many open files')) })
@@ -372,7 +372,7 @@ describe('raft host', () => {
   })
 
   it('a follower that is too far behind is sent a snapshot, and goes on from there after a crash', async () => {
-    const cluster = await formed({ compactEntries: 60, trailingEntries: 10 })
+    const cluster = await formed({ compactEntries: 60, trailingEntries: 10, retainBytes: 0 })
     const leader = cluster.leader()
     const follower = cluster.hosts.find((host) => host !== leader)
     if (leader === undefined || follower === undefined) throw new Error('roles')
@@ -392,7 +392,7 @@ describe('raft host', () => {
 
   it('scenario 61: a crash at any moment of a snapshot install leaves the old state or the new, and it is finished later', async () => {
     for (let seed = 1; seed <= 12; seed++) {
-      const cluster = await formed({ compactEntries: 40, trailingEntries: 5 }, seed)
+      const cluster = await formed({ compactEntries: 40, trailingEntries: 5, retainBytes: 0 }, seed)
       const leader = cluster.leader()
       const follower = cluster.hosts.find((host) => host !== leader)
       if (leader === undefined || follower === undefined) throw new Error('roles')

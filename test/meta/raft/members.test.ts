@@ -88,7 +88,7 @@ describe('raft members', () => {
   })
 
   it('a node is added from a snapshot when the log is compacted', async () => {
-    const { cluster, leader } = await formed({ compactEntries: 60, trailingEntries: 10 })
+    const { cluster, leader } = await formed({ compactEntries: 60, trailingEntries: 10, retainBytes: 0 })
     for (let i = 0; i < 300; i++) await cluster.propose(leader, `x${i}`)
     const m4 = cluster.join('m4')
     await cluster.start(m4)

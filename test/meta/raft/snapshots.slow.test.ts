@@ -5,7 +5,7 @@ import { utf8 } from '../../../src/base/bytes.ts'
 import { StoreError } from '../../../src/model/errors.ts'
 import { Cluster, type Host } from '../raft-cluster.ts'
 
-const limits = { compactEntries: 40, trailingEntries: 5 }
+const limits = { compactEntries: 40, trailingEntries: 5, retainBytes: 0 }
 
 interface Trio {
   readonly cluster: Cluster

@@ -106,7 +106,7 @@ describe('raft witness', () => {
   })
 
   it('a witness that is far behind catches up from a marker without pieces', async () => {
-    const { cluster, leader, witness } = await formed({ compactEntries: 60, trailingEntries: 10 })
+    const { cluster, leader, witness } = await formed({ compactEntries: 60, trailingEntries: 10, retainBytes: 0 })
     cluster.crash(witness)
     for (let i = 0; i < 400; i++) await cluster.propose(leader, `x${i}`)
     await cluster.start(witness)

@@ -68,7 +68,7 @@ describe('the journal of a member', () => {
 
   it(
     'delays no commit while its disk hangs, and starts a new backup after the gap (history rule 7)',
-    onMachine({ raft: { compactEntries: 20, trailingEntries: 5 } }, async (machine, cluster) => {
+    onMachine({ raft: { compactEntries: 20, trailingEntries: 5, retainBytes: 0 } }, async (machine, cluster) => {
       machine.disks[0]!.device.stall(15_000)
       const startMs = cluster.world.nowMs
       await machine.put(60)

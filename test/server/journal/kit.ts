@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { encodeIdentity } from '../../../src/core/chunk/identity.ts'
 import { BackupDisk } from '../../../src/server/backups/disk.ts'
-import { runKeeper } from '../../../src/server/backups/keep-backups.ts'
+import { type KeeperOptions, runKeeper } from '../../../src/server/backups/keep-backups.ts'
 import { prepareMetadata } from '../../../src/server/metadata/prepare.ts'
 import { rebuildState, type RebuiltState } from '../../../src/server/metadata/rebuild-state.ts'
 import { simClock } from '../../../src/sim/world/clock.ts'
@@ -24,6 +24,7 @@ export class JournalMachine {
   readonly keys: string[] = []
   clusterId = ''
   intervalMs = 3_600_000
+  large: KeeperOptions['large']
   readonly #env
   #stop = new AbortController()
   #running = Promise.resolve()
@@ -58,7 +59,7 @@ export class JournalMachine {
     this.#stop = new AbortController()
     await new Promise<void>((onReady) => {
       const options = { store, machine: 'one', member, intervalMs: this.intervalMs, onReady, ...places }
-      this.#running = runKeeper(this.#env, options, this.#stop.signal)
+      this.#running = runKeeper(this.#env, { ...options, large: this.large }, this.#stop.signal)
     })
   }
 

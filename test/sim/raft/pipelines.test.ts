@@ -27,6 +27,7 @@ describe('sim: pipelines of a meta node', () => {
       installing: () => false,
       lowSpace: () => false,
       snapshotsReached: () => 100,
+      retainedAfter: () => 100,
     }
     const lanes = new Pipelines(host as unknown as PipelineHost)
     lanes.tick()

@@ -70,6 +70,11 @@ export class BackupAges {
     return this.#record?.backups.find((one) => one.machine === machine)?.intervalMs ?? 0
   }
 
+  /** When the machine last reported this backup as current, in cluster time. 0 if it has a later one. */
+  recordedMs(machine: string, index: number): number {
+    return this.#record?.backups.find((one) => one.machine === machine && one.index === index)?.date.wallMs ?? 0
+  }
+
   status(): holdfast.v1.LastBackup.$Properties | undefined {
     const [newest] = this.#record?.backups ?? []
     if (newest === undefined) return undefined

@@ -125,7 +125,7 @@ export class BackupClaims {
       const at = claims.indexOf(claim)
       const others = claims.slice(0, at).filter(({ machine }) => machine !== claim.machine)
       const recent = others.filter(
-        (one) => one.machine !== '' && !isRunning(one) && (one.finishedMs >= staleMs || this.#isPromised(one)),
+        (one) => one.machine !== '' && !isRunning(one) && (this.#renewedMs(one) >= staleMs || this.#isPromised(one)),
       )
       const kept = recent.slice((1 - backupAgeLimits.machinesMax) * (replacedMax + 1))
       const earlier = others.filter((one) => one.machine === '' || isRunning(one) || kept.includes(one))
@@ -136,6 +136,30 @@ export class BackupClaims {
       this.#claims.find((claim) => claim.id === id && !isRunning(claim)),
       schedule?.intervalMs,
     )
+  }
+
+  /** A claim that has lapsed stays lapsed, because its data may be gone. */
+  extend(id: string): Promise<void> {
+    return this.#change((claims) => {
+      const claim = this.#inForce.find((one) => one.id === id && isRunning(one))
+      if (claim === undefined) return claims
+      const keepMs = this.#stampMs() - this.#context.startOf(claim.begunMs) + backupClaimLimits.runMsMax
+      return claims.map((one) => (one === claim ? { ...claim, keepMs } : one))
+    })
+  }
+
+  /** Counts a machine's backup as current for another interval. Resolves to undefined unless all its data is still kept. */
+  async renew(index: number, schedule: BackupSchedule): Promise<holdfast.v1.BackupClaim.$Properties | undefined> {
+    // Another machine's finish must not end the claim meanwhile.
+    const release = await this.#turn.acquire()
+    try {
+      const claim = this.#inForce.findLast((one) => one.machine === schedule.machine && !isRunning(one))
+      if (claim?.index !== index || claim.givenUpMs > 0) return undefined
+      await this.#parts.backupAges.record(index, schedule)
+      return this.#statusOf(claim)
+    } finally {
+      release()
+    }
   }
 
   abandon(id: string): Promise<void> {
@@ -199,7 +223,13 @@ export class BackupClaims {
   #promisedMs(claim: Claim, intervalMs = this.#parts.backupAges.intervalOf(claim.machine)): number {
     const isReplaced = this.#claims.some((one) => one.machine === claim.machine && one.index > claim.index)
     if (claim.machine === '' || isReplaced) return this.#untilMs(claim)
-    return this.#untilMs({ ...claim, keepMs: Math.min(claim.keepMs, intervalMs) })
+    return Math.min(this.#untilMs(claim), this.#context.startOf(this.#renewedMs(claim)) + intervalMs)
+  }
+
+  #renewedMs({ machine, index, finishedMs }: Claim): number {
+    const recordedMs = this.#parts.backupAges.recordedMs(machine, index)
+    // The first record follows the finish at once, and must not change what the finish has promised.
+    return recordedMs - finishedMs >= this.#parts.backupAges.intervalOf(machine) / 2 ? recordedMs : finishedMs
   }
 
   #isPromised(claim: Claim): boolean {

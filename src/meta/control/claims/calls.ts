@@ -45,13 +45,18 @@ export function createClaimCalls(
       const { step, machine, intervalMs } = request
       const schedule = machine === '' ? undefined : { machine, intervalMs }
       if (schedule !== undefined) checkBackupSchedule(schedule)
-      if (step !== 'begin' && step !== 'finish' && step !== 'abandon') {
-        throw new StoreError('INVALID_ARGUMENT', 'field step is unknown: use begin, finish or abandon')
+      if (!['begin', 'extend', 'finish', 'abandon', 'renew'].includes(step)) {
+        throw new StoreError('INVALID_ARGUMENT', 'field step is unknown: use begin, extend, finish, abandon or renew')
       }
       requireLeader(deps)
       const { backups, backupAges } = (await caller.wait(deps.control.loadedLeader())).claims
       if (step === 'begin') return backups.begin(id, machine).then(() => ({}))
       if (step === 'abandon') return backups.abandon(id).then(() => ({}))
+      if (step === 'extend') return backups.extend(id).then(() => ({}))
+      if (step === 'renew') {
+        const renewed = schedule && (await backups.renew(index, schedule))
+        return renewed ? { claim: renewed } : {}
+      }
       const claim = await backups.finish(id, index, keepMs, schedule)
       // A machine takes another backup unless the recorded one has a claim.
       if (claim !== undefined || schedule === undefined || keepMs === 0) await backupAges.record(index, schedule)

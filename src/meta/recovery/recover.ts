@@ -42,7 +42,7 @@ import {
   refuseUnnamedState,
   type SurvivorLog,
 } from './recover-damaged.ts'
-import { repairedMarkerFile, repairState } from '../state/corruption-check.ts'
+import { refuseCorruptState, repairedMarkerFile, repairState } from '../state/corruption-check.ts'
 
 /** `does not answer`: the process exists but is paused or busy, and may resume. */
 export type Presence = 'runs' | 'does not answer' | 'answers and requires a certificate'
@@ -374,6 +374,8 @@ export function storageAddressesOf({ mode, addresses }: Pick<NodeRecord, 'mode' 
 async function inspectState(
   stores: NodeStores,
 ): Promise<Pick<Survivor, 'storage'> & { readonly applied: AppliedRecord; readonly access: AccessRecord }> {
+  // This is the last copy, so the operator must learn of all its damage now.
+  await refuseCorruptState(stores, await currentState(stores), Number.POSITIVE_INFINITY)
   const machine = createMachine(stores)
   await machine.open()
   try {

@@ -40,7 +40,11 @@ export async function markCorrupt({ files }: MetaStores, name: string, error: St
 }
 
 /** Throws CORRUPT when the closed store is damaged in its newest files, or was found damaged before. True if all were checked. */
-export async function refuseCorruptState({ files: small, kv }: MetaStores, name: string): Promise<boolean> {
+export async function refuseCorruptState(
+  { files: small, kv }: MetaStores,
+  name: string,
+  tablesMax: number = tablesCheckedAtStart,
+): Promise<boolean> {
   const mark = await small.read(corruptionMarkFile)
   const [marked, reason = ''] = (mark === undefined ? '' : (fromUtf8(mark) ?? '')).split('\n')
   if (marked === name) throw new StoreError('CORRUPT', reason)
@@ -48,8 +52,7 @@ export async function refuseCorruptState({ files: small, kv }: MetaStores, name:
   for await (const damage of kv.scanForCorruption?.(name, false) ?? []) {
     if (damage !== undefined) throw corruptionError(damage)
     // The first finding is that of the logs.
-    if (files++ === tablesCheckedAtStart && ((await small.read(shortRunsFile))?.length ?? 0) < shortRunsMax)
-      return false
+    if (files++ === tablesMax && ((await small.read(shortRunsFile))?.length ?? 0) < shortRunsMax) return false
   }
   return true
 }

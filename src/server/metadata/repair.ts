@@ -109,7 +109,12 @@ async function matchState(context: RepairContext, log: OpenLog, state: AppliedRe
   const applied = await stateFor(context, { ...recovered, read }, state)
   if (typeof applied === 'string') throw new StoreError('DATA_LOST', applied)
   // The node checks its master key before it applies anything, so it cannot start from a state of any age.
-  if (applied.index < commit) await applyEntries(context.stores, (first) => store.read(first, commit, applyBytes))
+  if (applied.index >= commit) return
+  const applying = applyEntries(context.stores, (first) => store.read(first, commit, applyBytes))
+  if (applied !== state) return await applying
+  // The older tables are verified only as they are read.
+  const damage = await orDamage(applying.then(() => undefined))
+  if (damage !== undefined) await matchState(context, log, damage)
 }
 
 function suffixOf(remains: LogRemains): LogSuffix {

@@ -28,6 +28,21 @@ describe('raft elections', () => {
     expect(node.raft.view).to.include({ role: 'leader', term: 2, commit: 2 })
   })
 
+  it('a member with a long backlog of unapplied entries does not campaign', () => {
+    const options = optionsOf(
+      'a',
+      three,
+      Array.from({ length: 40_000 }, () => 1),
+      { term: 1, vote: '' },
+    )
+    const campaigns = (applied: number): boolean => {
+      const raft = new Raft({ ...options, commit: 40_000, applied })
+      raft.campaign()
+      return raft.view.role !== 'follower'
+    }
+    expect([campaigns(0), campaigns(30_000)]).to.deep.equal([false, true])
+  })
+
   it('three nodes elect one leader, which commits a no-op of its term first', () => {
     const net = TestNetwork.of(three)
     const leader = net.elect('a')

@@ -66,6 +66,8 @@ function isSameHead(a: FrameOut, b: FrameOut): boolean {
     a.digest === b.digest &&
     a.lowSpace === b.lowSpace &&
     a.logFault === b.logFault &&
+    a.storedIndex === b.storedIndex &&
+    a.installing === b.installing &&
     a.configIndex === b.configIndex &&
     a.diedMs === b.diedMs
   )
@@ -138,6 +140,8 @@ export function readRaftFrame(bytes: Uint8Array): Frame | undefined {
     digest: fields.digest,
     lowSpace: fields.lowSpace,
     logFault: fields.logFault,
+    storedIndex: fields.storedIndex,
+    installing: fields.installing,
     addresses: fields.addresses,
     machine: fields.machine,
     zone: fields.zone,

@@ -165,6 +165,8 @@ describe('wire/raft-frames', () => {
       ...numbers.map((name) => ({ [name]: 128 })),
       { lowSpace: true },
       { logFault: 'hung' },
+      { storedIndex: 256 },
+      { installing: true },
       { addresses: ['a:1'] },
     ]
     for (const change of changes.flatMap((one) => [{}, one, one])) {

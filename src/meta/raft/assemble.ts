@@ -26,7 +26,7 @@ import { type Checkpoint, Digests } from './digests.ts'
 import { Pipelines } from './pipelines.ts'
 import { Members } from './members.ts'
 import type { SpaceWatch } from './free-space.ts'
-import { retainedAfter } from './retention.ts'
+import { reportedIndex, retainedAfter } from './retention.ts'
 import { Snapshots } from './snapshots.ts'
 import { Transport } from '../peers/transport.ts'
 import type { AppliedEntry, AppliedReply, StateMachine } from '../common/types.ts'
@@ -161,7 +161,7 @@ function join(host: LaunchHost, identity: Identity, opened: Opened): Running {
     version: host.version,
     news: () => {
       const { versionMax, lowSpace, logFault, diedMs } = host.news()
-      const storedIndex = Math.min(core.log.commit, core.log.durable)
+      const storedIndex = reportedIndex(Math.min(core.log.commit, core.log.durable), limits)
       const { installing } = snapshots
       return { versionMax, lowSpace, logFault, diedMs, checkpoint: digests.newest, storedIndex, installing }
     },

@@ -147,6 +147,7 @@ describe('verified LevelDB store', () => {
       await kv.flush()
       while ((await filesOf('state', '.ldb')).includes(damaged)) {
         for (let lookup = 0; lookup < 200; lookup++) kv.getSync(damagedKey)
+        await kv.flush()
       }
     }
 

@@ -116,6 +116,8 @@ describe('raft transport', () => {
       versionMax: 2,
       lowSpace: true,
       logFault: undefined,
+      storedIndex: undefined,
+      installing: false,
       diedMs: 99,
       location,
     })

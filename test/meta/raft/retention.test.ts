@@ -56,7 +56,10 @@ describe('the Raft log for an absent member', () => {
   it('has limits in entries and in files, which spare a reader that is less behind', () => {
     const retained = (lastIndex: number, fileBytes: number): number => {
       const log = { baseIndex: 0, lastIndex, bytes: 1e9, fileBytes }
-      return retainedAfter({ log, readers: [0, 2e6], stateBytes: 30e9, spareBytes: 1e12 }, { retainBytes: 0 })
+      return retainedAfter(
+        { log, readers: [0, 2e6], stateBytes: 30e9, spareBytes: 1e12 },
+        { retainBytes: 0, trailingEntries: 0 },
+      )
     }
     expect([retained(3e6, 4e9), retained(4.1e6, 4e9), retained(3e6, 4.4e9)]).to.deep.equal([0, 2e6, 2e6])
   })

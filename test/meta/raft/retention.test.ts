@@ -17,6 +17,8 @@ async function withAbsent(retainBytes = 1_000_000, stateBytes = 0) {
   cluster.crash(absent)
   for (let i = 0; i < 150; i++) await cluster.propose(leader, `x${i}`)
   const snapshotsAtReturn = async (): Promise<number | undefined> => {
+    // Appends that still wait for a connection would reach it.
+    await cluster.run(10_000)
     await cluster.start(absent)
     await cluster.until('it caught up', () => absent.commands.length === 150)
     return absent.machine?.installed

@@ -12,7 +12,11 @@ describe('a drain', () => {
     let nowMs = 0
     const disk = { number: 1, heard: true, chunks: 1e7, liveBytes: 1e12, record: { node: 's1', live: true } }
     const topology = { disks: new Map([[1, disk]]), nodeOf: () => ({ record: { mode: 'draining' } }) }
-    const context = { nowMs: () => nowMs, scans: {}, points: { records: new Map() } }
+    const context = {
+      nowMs: () => nowMs,
+      scans: {},
+      points: { records: new Map(), summaries: () => ({ phase: 'ready' }) },
+    }
     const work = new LongWork(context as unknown as LeaderContext, topology as unknown as Topology)
     const later = (change: Partial<typeof disk>): boolean => {
       nowMs += 40_000

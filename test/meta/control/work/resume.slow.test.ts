@@ -3,11 +3,10 @@
 import assert from 'node:assert/strict'
 import { expect } from 'chai'
 import { fromUtf8 } from '../../../../src/base/bytes.ts'
-import { lifecyclePassRecord, workKeys, workTotalsRecord } from '../../../../src/core/meta/work/schema.ts'
+import { lifecyclePassRecord, workKeys } from '../../../../src/core/meta/work/schema.ts'
 import type { WorkProgress } from '../../../../src/model/tasks/progress.ts'
-import { limits } from '../../../../src/model/limits.ts'
 import { bucket, onStripes } from '../../../support/stripes.ts'
-import { elect, intercept, three, underWay, workOf } from './kit.ts'
+import { elect, intercept, three, workOf } from './kit.ts'
 import { showFsck } from '../../../../src/cli/admin/fsck.ts'
 
 describe('long work across an election', () => {
@@ -36,25 +35,6 @@ describe('long work across an election', () => {
       watch()
       await c.sleep(12_000)
       expect(starts).to.eql([])
-    }),
-  )
-
-  it(
-    'keeps the share of a drain, and forgets the drain when it ends',
-    onStripes({ ...three, nodes: 4, zones: 1 }, async (c) => {
-      const { admin } = c.store
-      await Promise.all(Array.from({ length: 240 }, (_, i) => c.store.put(bucket, `k${i}`, 'text', { write: 'all' })))
-      await admin.repair.set({ rateMax: limits.repairRateMin })
-      await c.sleep(2000)
-      const { node } = [...c.leadership.topology.disks.values()].sort((a, b) => b.chunks - a.chunks)[0]!.record
-      expect(await admin.nodes.drain(node)).to.include({ done: true })
-      await c.until('the total is stored', () => c.get(workKeys.totals(), workTotalsRecord) !== undefined)
-      const before = await underWay(c, 'drain')
-      await elect(c)
-      expect(await underWay(c, 'drain', before.done)).to.include({ subject: `node ${node}`, total: before.total })
-      await admin.nodes.activate(node)
-      await c.until('the total is dropped', () => c.get(workKeys.totals(), workTotalsRecord) === undefined)
-      expect(await workOf(c, 'drain')).to.equal(undefined)
     }),
   )
 

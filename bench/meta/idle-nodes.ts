@@ -56,6 +56,7 @@ function idleDisk(filled: Filled, node: FilledNode): DiskEngine {
     verify: () => Promise.resolve('intact'),
     missing: (ids) => Promise.resolve(ids.filter((id) => id < firstChunk || id >= endOf())),
     quarantined: () => Promise.resolve([]),
+    digests: () => Promise.resolve(undefined),
     list: (from, to, limit) => {
       const end = endOf()
       const start = Math.max(from, firstChunk)

@@ -79,11 +79,15 @@ describe('replicas that are being checked', () => {
       // Each client has a span of ids of its own.
       for (let i = 0; i < 16; i++) await c.client(`w${i}`).put(bucket, `k${i}`, 'text')
       await c.sleep(1000)
+      // Each scrub pass so far has logged a comparison.
+      c.logged.length = 0
       const asked: number[] = slowReports(c, ['s1'], () => (asked.length === 5 ? 16_000 : 2000))
       restart(c, ['s1'])
       await c.until('the report is half done', () => asked.length === 13)
       c.leader?.crash()
-      await c.until('it has ended', () => c.logged.some(({ event }) => event === 'disk reconciled'))
+      await c.until('it has ended', () =>
+        c.logged.some(({ event, fields }) => event === 'disk reconciled' && fields['node'] === 's1'),
+      )
       expect(
         c.logged.filter(({ fields }) => fields['what'] === 'reconcile a disk' && fields['code'] === 'TIMEOUT'),
       ).to.have.length(1)

@@ -32,6 +32,7 @@ async function ranges(held: readonly number[], known: ReadonlyMap<number, State>
       source: 0,
       root: new Uint8Array(0),
       digests,
+      tree: [],
       digestsUntil: next?.from ?? 0,
     }
   }

@@ -112,6 +112,7 @@ await runInScratch(tmpdir(), async (root) => {
   const { gateway, store } = await startCluster(root)
   const client = new Client(gateway)
   await client.makeBucket()
+  await store.admin.repair.set({ preset: 'fast' })
   await store.erasure.set(bucket, '4+2', { afterMs: afterSeconds * 1000 })
   const objects = planObjects()
   const bytes = objects.reduce((sum, { payload }) => sum + payload.bytes, 0)

@@ -49,7 +49,9 @@ describe('holdfast erasure', function () {
     expect((await run('erasure off photos')).out).to.equal(
       'photos: erasure coding is off. All its data is replicated.\n',
     )
-    expect((await run('status')).out).not.to.include('erasure')
+    expect((await run('status')).out)
+      .to.match(/^ +usable .* with erasure coding at 2\+2$/m)
+      .and.not.to.match(/^erasure/m)
     expect(await json('status')).to.include({ erasure: null })
   })
 

@@ -89,8 +89,8 @@ describe('compaction: which extent', () => {
     expect(liveRatioWanted(0.5, 0.5, false)).to.be.closeTo(0.725, 1e-9)
     expect(liveRatioWanted(0.5, 1, false)).to.equal(0.95)
     expect(liveRatioWanted(0.5, 0, true)).to.equal(0.95)
-    expect(ranking([0.94, 0.95, 0.96]).hasExcessWaste).to.equal(false)
-    expect(ranking([0.9, 0.9, 0.9]).hasExcessWaste).to.equal(true)
+    expect(ranking([0.98, 0.99, 0.99]).hasExcessWaste).to.equal(false)
+    expect(ranking([0.94, 0.95, 0.96]).hasExcessWaste).to.equal(true)
   })
 })
 

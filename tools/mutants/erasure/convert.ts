@@ -60,8 +60,8 @@ export const erasureConvert: readonly Mutant[] = [
   mutant('erasure: conversion runs ahead of repair', readiness, test('conversion'), ['if (short > 0)', 'if (false)']),
   mutant('erasure: conversion runs ahead of a trim', maker, test('conversion'), ['this.#awaitsTrim(chunk)', 'false']),
   mutant('erasure: conversion rests long after a failure', `${folder}/conversion.js`, test('conversion'), [
-    'isUnfinished && sealed > 0',
-    'false',
+    'retriesSoon ?',
+    'false ?',
   ]),
   mutant(
     'erasure: conversion of a multipart object ignores the lengths',

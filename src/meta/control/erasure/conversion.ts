@@ -63,6 +63,7 @@ export class BucketWork {
   pass: Pass | undefined
   /** The last walk read the parked versions, so the due ones come next. */
   wasParked = false
+  wasUnfinished = false
   hasShared = false
   /** Failures since the last seal, and the reason for the latest. */
   failures = 0
@@ -269,7 +270,10 @@ export class Conversion {
     const context = this.#context
     const nowMs = context.nowMs()
     work.pass = undefined
-    const factor = isUnfinished && sealed > 0 ? retryRestFactor : restFactor
+    // The last replica of a new object may still have been on its way, so the first retry comes soon.
+    const retriesSoon = isUnfinished && (sealed > 0 || (queue !== undefined && !work.wasUnfinished))
+    work.wasUnfinished = isUnfinished
+    const factor = retriesSoon ? retryRestFactor : restFactor
     const times = queue?.isParked === true ? work.parked : work
     const readsAgain = queue === undefined || queue.isParked || isUnfinished
     times.restsUntilMs = Math.max(times.restsUntilMs, nowMs + Math.max(restMinMs, readsAgain ? readMs * factor : 0))

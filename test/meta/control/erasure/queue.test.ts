@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import type { ConversionRecord } from '../../../../src/core/meta/conversion/schema.ts'
 import { conversionOf } from '../../../../src/meta/control/erasure/queue-reader.ts'
-import { bucket, chunkBytes, onStripes, type StripeCluster } from '../../../support/stripes.ts'
+import { bucket, chunkBytes, onStripes, StripeCluster } from '../../../support/stripes.ts'
 import { type Step, withSteps } from './kit.ts'
 
 function queueOf(cluster: StripeCluster): ConversionRecord | undefined {
@@ -35,7 +35,36 @@ async function restart(cluster: StripeCluster): Promise<{ objects: number }> {
   return read
 }
 
+/** A new cluster takes the lowest version of its members, so they report each other as older until it is ready. */
+async function foundAtVersion4(cluster: StripeCluster): Promise<void> {
+  await cluster.until('the members run', () => cluster.metas.every(({ node }) => node !== undefined), 1000, 1)
+  let isOlder = true
+  for (const { node } of cluster.metas) {
+    const status = node!.status.bind(node)
+    node!.status = () =>
+      isOlder ? { ...status(), peers: status().peers.map((peer) => ({ ...peer, versionMax: 4 })) } : status()
+  }
+  await cluster.ready()
+  isOlder = false
+}
+
 describe('the conversion queue', () => {
+  it('begins with the upgrade, before which walks find the objects', () => {
+    const cluster = new StripeCluster({ metas: 3 })
+    return cluster.run(async () => {
+      await foundAtVersion4(cluster)
+      await cluster.store.buckets.create(bucket)
+      await cluster.setPolicy('4+2', { afterMs: 1000 })
+      await cluster.put('walked', 4)
+      await cluster.until('it is converted', async () => (await cluster.stripes()).length === 1)
+      await cluster.put('young', 4)
+      assert.equal(queueOf(cluster), undefined)
+      await cluster.store.admin.version.raise()
+      await untilEmpty(cluster)
+      assert.equal((await cluster.stripes()).length, 2)
+    })
+  })
+
   it(
     'converts new objects after an election without listing the bucket',
     onStripes({}, async (cluster) => {

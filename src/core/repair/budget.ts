@@ -2,7 +2,8 @@
  * One storage node's repair rate limit: additive increase, multiplicative decrease (AIMD) on client latency.
  *
  * Without clients there is no limit. With clients, the rate starts at the current throughput and rises by a step each
- * second. It halves whenever latency exceeds both `noticedMs` and the baseline times the preset's factor. It never
+ * second while it is used. An unused rate decays, so that a repair does not begin with a burst.
+ * It halves whenever latency exceeds both `noticedMs` and the baseline times the preset's factor. It never
  * falls below the preset's floor, so that repair finishes under load.
  * The baseline is learned while nothing is copied, and can only fall during copies. A sample is one heartbeat.
  */
@@ -50,8 +51,14 @@ export function diskFloor({ diskHours }: BudgetRules, capacityBytes: number): nu
 }
 
 const noticedMs = 5
-/** Samples without clients after which the limit is lifted. */
+/** Samples with copies and without clients after which the limit is lifted. */
 export const idleSamples = 2
+/** The same without copies. Clients that only pause would otherwise return to a full queue of copies. */
+const restSamples = 20
+/** Samples after its start in which a copy may still delay clients. */
+const copySamples = 4
+/** The part of an unused rate that the next sample keeps. */
+const decay = 0.9
 /** Weight of a new sample in the baseline. */
 const learning = 0.2
 
@@ -76,28 +83,31 @@ export class NodeBudget {
   slowed = false
   readonly #puts = new Wait()
   readonly #gets = new Wait()
-  #idle = idleSamples
+  #idle = restSamples
+  #idleCopying = 0
+  #sinceCopy = copySamples
 
   sample(sample: BudgetSample, { slowdown, floor, step }: BudgetRules): void {
     const { puts, putMs, gets, getMs, copiedBytes, elapsedMs } = sample
     this.#idle = puts + gets === 0 ? this.#idle + 1 : 0
-    if (this.#idle >= idleSamples) {
+    this.#idleCopying = this.#idle === 0 ? 0 : this.#idleCopying + Number(copiedBytes > 0)
+    this.#sinceCopy = copiedBytes > 0 ? 0 : this.#sinceCopy + 1
+    if (this.#idle >= restSamples || this.#idleCopying >= idleSamples) {
       this.rate = Number.POSITIVE_INFINITY
       this.slowed = false
       return
     }
     if (this.#idle > 0 || elapsedMs <= 0) return
     const used = (copiedBytes * 1000) / elapsedMs
-    const copying = copiedBytes > 0
+    const copying = this.#sinceCopy < copySamples
     const slowPuts = this.#puts.feed(puts, putMs, copying, slowdown)
     const slowGets = this.#gets.feed(gets, getMs, copying, slowdown)
     this.slowed = slowPuts || slowGets
     const before = Math.max(floor, this.rate === Number.POSITIVE_INFINITY ? used : this.rate)
     // Halve the rate actually used: halving an unused allowance would change nothing.
-    this.rate = this.slowed
-      ? Math.max(floor, Math.min(before, Math.max(used, floor)) / 2)
-      : before + (step * elapsedMs) / 1000
-    this.rate = Math.min(this.rate, rateMax)
+    if (this.slowed) this.rate = Math.max(floor, Math.min(before, used) / 2)
+    else if (used < before / 2) this.rate = Math.max(floor, before * decay)
+    else this.rate = Math.min(rateMax, before + (step * elapsedMs) / 1000)
   }
 }
 

@@ -25,6 +25,20 @@ describe('repair budget', () => {
     expect(budget.rate).to.equal(Number.POSITIVE_INFINITY)
   })
 
+  it('begins a repair at its minimum, also after a short pause of the clients', () => {
+    const [budget, rules] = [new NodeBudget(), budgetRules.balanced]
+    for (let i = 0; i < 100; i++) budget.sample(sample(10, 0), rules)
+    for (let i = 0; i < 10; i++) budget.sample({ ...quiet, copiedBytes: 0 }, rules)
+    expect(budget.rate).to.equal(rules.floor)
+  })
+
+  it('does not learn the latency behind running copies as normal', () => {
+    const budget = new NodeBudget()
+    for (const one of [sample(10, 0), sample(10, 50 * MiB), sample(200, 0), sample(200, 0), sample(30, MiB)])
+      budget.sample(one, budgetRules.balanced)
+    expect(budget.slowed).to.equal(true)
+  })
+
   for (const preset of repairPresets) {
     const rules = budgetRules[preset]
 

@@ -16,6 +16,7 @@ const bytesMax = 16 * 1024 * 1024
 const recordOverhead = 400
 const blockIds = 65_536
 const blocksMax = 1024
+const absentMax = 4096
 
 interface CachedRecord {
   readonly record: ChunkRecord
@@ -46,6 +47,8 @@ export class IndexCache {
   readonly #reads = new Map<ChunkId, Reads>()
   readonly #changing = new Map<ChunkId, number>()
   readonly #tops = new Map<number, Top>()
+  /** Ids that a lookup did not find. A repair looks each chunk up before it pulls it, and again to store it. */
+  readonly #absent = new Set<ChunkId>()
   #bytes = 0
 
   get(id: ChunkId): ChunkRecord | undefined {
@@ -59,7 +62,7 @@ export class IndexCache {
   /** True if the id is known not to be stored. */
   isAbsent(id: ChunkId): boolean {
     const top = this.#tops.get(Math.floor(id / blockIds))
-    return top?.known === true && id > top.id
+    return (top?.known === true && id > top.id) || this.#absent.has(id)
   }
 
   /** The id's block (end exclusive), if its top has not been queried yet. */
@@ -100,6 +103,13 @@ export class IndexCache {
     return { id, changes: reads.changes }
   }
 
+  /** Call before `endReading` if the read found no record. */
+  notFound({ id, changes }: Reading): void {
+    if (this.#reads.get(id)?.changes !== changes || this.#changing.has(id)) return
+    if (this.#absent.size >= absentMax) this.#absent.clear()
+    this.#absent.add(id)
+  }
+
   /** Ends a read and caches `record`, if any. `valueBytes` is its encoded size. */
   endReading({ id, changes }: Reading, record: ChunkRecord | undefined, valueBytes: number): void {
     const reads = this.#reads.get(id)
@@ -120,6 +130,7 @@ export class IndexCache {
   }
 
   #forget(id: ChunkId): void {
+    this.#absent.delete(id)
     const found = this.#records.get(id)
     if (found === undefined) return
     this.#records.delete(id)

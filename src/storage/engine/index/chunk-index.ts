@@ -90,6 +90,7 @@ export class ChunkIndex {
     try {
       value = await this.#records.get(id)
       if (value !== undefined) record = decodeChunkRecord(id, value, this.#sum)
+      else if (!fresh) this.#cache.notFound(reading)
     } finally {
       this.#cache.endReading(reading, record, value?.length ?? 0)
     }

@@ -87,7 +87,7 @@ export async function measureStart(directory: string, extents: number) {
     check: async (name, options) => level.check?.(name, { ...options, io: (read) => disk.drive.seek(2).then(read) }),
   }
   const open = (): Promise<DiskEngine> =>
-    disk.open(model.env(host), host, { extentBytes: 36 * 1024, extentStepBytes: 36 * 1024, arenaBytes: 1 << 20 }, index)
+    disk.open(model.env(host), host, { extentBytes: 36 * 1024, arenaBytes: 1 << 20 }, index)
   disk.drive.slowness = 0
   let engine = await open()
   let last = 0

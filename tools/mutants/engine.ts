@@ -136,7 +136,7 @@ export const engine: readonly Mutant[] = [
     'if (unfit || size',
     'if ((unfit && number === 0) || size',
   ]),
-  mutant('engine: a start forgets that an extent has holes', 'storage/engine/open.js', compaction, [
+  mutant('engine: a start forgets that an extent has holes', 'storage/engine/recovery/extent-sizes.js', compaction, [
     'table.notePunched(number);',
     'void table;',
   ]),

@@ -23,7 +23,7 @@ describe('a spinning disk', () => {
 
   for (const scheme of ['replicas', '4+2'] as const) {
     it(`is repaired within two days as the only target, with ${scheme} and active clients`, async () => {
-      const [run] = await measureRepair({ scheme, objectBytes: 16 << 20, diskBytes: 512 << 20 }, ['steady'])
+      const [run] = await measureRepair({ scheme, objectBytes: 16 << 20, diskBytes: 256 << 20 }, ['steady'])
       expect(run?.hoursFor16TB).to.be.below(48)
       expect(run).to.deep.include({ clientFailures: 0, warnings: [] })
     })

@@ -39,7 +39,8 @@ const unchangedEntriesMax = 1000
 const lastBarrierMs = 300
 /** A reader that is far behind gets batches of about this size. They end at checkpoints that were saved on the way. */
 const longBatchBytes = batchBytesMax / 8
-const savedEveryEntries = 512
+/** An applied group has at most 1 MiB, or one entry of 4 MiB. */
+const savedEveryGroups = 8
 const savedMax = 8192
 
 type Piece = holdfast.v1.JournalPiece.$Properties
@@ -69,9 +70,9 @@ export function serveJournal(server: NetServer, deps: JournalDeps, guard?: Guard
     const isExpected = readers.isStarting && deps.machine.points.machines().length > 0
     return isExpected ? [firstBase, ...readers.indexes()] : readers.indexes()
   }
-  deps.replicator.onApplied((index) => {
-    const checkpoint = index >= (saved.at(-1)?.index ?? 0) + savedEveryEntries ? checkpointOf(deps) : undefined
-    if (checkpoint !== undefined && saved.push(checkpoint) > savedMax) saved.shift()
+  let groups = 0
+  deps.replicator.onApplied(() => {
+    if (++groups % savedEveryGroups === 0) saveCheckpoint(deps, saved)
     for (const outlet of running) outlet.applied()
   })
   server.stream(metaMethods.journal, (stream, context) => {
@@ -112,6 +113,14 @@ function checkpointOf({ machine, replicator }: JournalDeps): JournalCheckpoint |
   // A copy, because a saved checkpoint must not keep a shared buffer alive.
   const config = { configIndex: inForce.index, config: new Uint8Array(encodeConfig(inForce.config)) }
   return { leadership, index, term, digest, timeMs, incarnation, version, ...config }
+}
+
+/** Keeps only the checkpoints that a reader has yet to reach. */
+function saveCheckpoint(deps: JournalDeps, saved: JournalCheckpoint[]): void {
+  const readIndex = Math.min(...deps.replicator.logReaders(0))
+  while (saved[0] !== undefined && (saved[0].index <= readIndex || saved.length >= savedMax)) saved.shift()
+  const checkpoint = readIndex < deps.machine.applied().index ? checkpointOf(deps) : undefined
+  if (checkpoint !== undefined) saved.push(checkpoint)
 }
 
 class JournalStream {

@@ -1,7 +1,7 @@
 /** The log that members keep for an absent one (docs/RULES.md, scale rule 8). */
 
 import { expect } from 'chai'
-import { retainedAfter } from '../../../src/meta/raft/retention.ts'
+import { retainedAfter } from '../../../src/core/raft/log/retention.ts'
 import { Cluster, type Host } from '../raft-cluster.ts'
 
 const reserveBytes = 1_000_000

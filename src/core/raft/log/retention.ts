@@ -3,7 +3,7 @@
  * Every full member keeps it, because any of them may lead when the absent one returns.
  */
 
-import type { RaftLimits } from '../../core/raft/types.ts'
+import type { RaftLimits } from '../types.ts'
 
 /** The index of the log takes 20 bytes of memory for each entry, and a start reads all its files. */
 const entriesMax = 4_000_000

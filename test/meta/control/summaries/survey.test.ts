@@ -47,6 +47,28 @@ describe('summaries: the leader', () => {
   )
 
   it(
+    'goes on by scans while the counts are built again',
+    onStripes(counted('abc'), async (c) => {
+      await putSmall(c, 'a', 12)
+      await crash(c, 's3')
+      const { context, repair, summaries } = c.leadership
+      const propose = context.propose.bind(context)
+      context.propose = async (command) => {
+        if (command.kind === 'buildSummaries') await c.sleep(3000)
+        return propose(command)
+      }
+      await summaries.rebuild('a test')
+      await c.sleep(1000)
+      expect([repair.queue.size, repair.short]).to.deep.equal([12, 12])
+      expect((await c.store.admin.status()).work?.[0]).to.include({ work: 'chunk count', total: 12 })
+      await c.until('built', () => summaries.areUsed)
+      c.node('s3').start()
+      await healthy(c)
+      await expectRight(c)
+    }),
+  )
+
+  it(
     'ends the scan for lost chunks when their node is back',
     onStripes(counted('abc'), async (c) => {
       await putSmall(c, 'a', 12)
@@ -74,7 +96,7 @@ describe('summaries: the leader', () => {
       await c.put('coded', 8)
       await c.convert('4+2')
       await putSmall(c, 'a', 6)
-      await c.put('two', 0.1, { copies: 2 })
+      await c.put('two', 0.1, { replicas: 2 })
       await healthy(c)
       const { nodeAdmin, topology, summaries } = c.leadership
       const nodes = [...topology.nodes.values()].filter(({ id }) => id === 's1')

@@ -19,7 +19,8 @@ describe('sim: erasure coding', () => {
 
   it('converts, loses, rebuilds and unseals stripes under faults, and keeps every object', async () => {
     const total = noErasureCounts()
-    for (const seed of [3, 8]) {
+    // Seed 4 has a node for each member, and seed 8 has three nodes.
+    for (const seed of [4, 8]) {
       addErasureCounts(total, (await simulate({ ...options, seed })).erasure ?? noErasureCounts())
     }
     for (const [name, count] of Object.entries(total)) expect(count, name).to.be.at.least(1)

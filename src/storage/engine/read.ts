@@ -6,6 +6,7 @@
  * - A cold chunk is read in one piece, which is cheapest. Exceptions: on a slow disk others would wait too long, and on
  *   an idle disk a client's first bytes would come much later. A bad whole read is repeated in frames, so that the
  *   frames before the bad one are delivered.
+ * - Repair reads shorter chunks in one piece too, because on a busy disk each frame costs a seek.
  * - Repair reads a slow disk frame by frame, so that all copies progress and none times out.
  * - Buffered frames are read out of order to avoid kernel readahead (up to 8 MiB) into the next chunk, which is most
  *   likely read from another node. In-order reads cost 2.4 disk bytes per wanted byte and took a third longer.
@@ -50,7 +51,7 @@ const coldBytesMin = 1024 * 1024
 /** Recently read chunks are remembered, between this many and twice as many: more than a page cache holds. */
 const rememberedMin = 32_768
 
-/** Size of a one-piece read. Smaller reads use frames: a piece's memory is a power of two plus a huge page. */
+/** Size of a one-piece read. A client's smaller reads use frames: a piece's memory is a power of two plus a huge page. */
 const wholeBytes = limits.chunkBytesDefault
 /** A disk is slow if `wholeBytes` takes longer. Others would queue behind such a read, and a client would hedge. */
 const wholeMsMax = 400
@@ -158,14 +159,18 @@ export class ExtentReader implements ChunkReader {
 
   #isWhole(room: number, unhurried: boolean): boolean {
     const { directScratch, recent, permits } = this.#parts
-    if (directScratch === undefined || this.#closed || Math.min(room, this.#end - this.#at) < wholeBytes) return false
+    const bytes = Math.min(wholeBytes, this.#end - this.#at)
+    if (this.#closed || room < bytes || bytes <= limits.frameBytes) return false
+    // Too short to be cold, and so to tell whether the disk is fast.
+    if (this.bytes < coldBytesMin) return unhurried
+    if (directScratch === undefined || (bytes < wholeBytes && !unhurried)) return false
     return recent.isFast && (unhurried || !permits.isIdle)
   }
 
   async #readWhole(room: number): Promise<Uint8Array | undefined> {
-    const piece = await this.#read(this.#at, this.#at + wholeBytes, true)
+    const piece = await this.#read(this.#at, Math.min(this.#end, this.#at + wholeBytes), true)
     if (piece === undefined) return this.#nextFrame(room)
-    this.#at += wholeBytes
+    this.#at += piece.length
     return piece
   }
 

@@ -3,6 +3,7 @@
 import type { CountedCopy } from '../../../core/repair/class.ts'
 import type { CopyPlan } from '../../../core/repair/slots.ts'
 import type { ChunkId, DiskNumber, NodeId } from '../../../model/ids.ts'
+import type { RepairClass } from '../../../model/states.ts'
 import type { Sessions } from '../nodes/sessions.ts'
 import type { Topology } from '../nodes/topology.ts'
 import type { ChunkFacts } from './chunk-facts.ts'
@@ -48,4 +49,22 @@ export function replacedDisk(
   if (capacityBytes === 0)
     for (const other of disks.values()) capacityBytes = Math.max(capacityBytes, other.capacityBytes)
   return { disk, capacityBytes }
+}
+
+/**
+ * True if the chunk lacks only replicas on machines that are down, and a new one could go only to a second node of a
+ * machine that has one. That replica would be deleted again when the others return.
+ */
+export function wouldDoubleUp(
+  topology: Topology,
+  need: RepairClass,
+  { wanted, replicas, stripe }: ChunkFacts,
+  counted: readonly CountedCopy[],
+): boolean {
+  if (need !== 'degraded' || stripe !== undefined || counted.some(({ leaving }) => leaving)) return false
+  const hasReplica = (machine: string | undefined): boolean => counted.some((copy) => copy.machine === machine)
+  const { nodes } = topology.live
+  if (nodes.length <= counted.length || !nodes.every(({ machine }) => hasReplica(machine))) return false
+  const away = topology.returnable(replicas).filter((disk) => !hasReplica(topology.nodeOf(disk)?.machine))
+  return counted.length + away.length >= wanted
 }

@@ -6,7 +6,7 @@
  */
 
 import { hasNoRoom } from './stripes/targets.ts'
-import { outageOf } from './stripes/waiting.ts'
+import { outageOf, outageWaitMs } from './stripes/waiting.ts'
 import {
   addedOverlap,
   bestSpread,
@@ -23,7 +23,8 @@ import type { ChunkId, DiskNumber, NodeId } from '../../../model/ids.ts'
 import type { ParkReason, RepairClass } from '../../../model/states.ts'
 import type { ChunkFacts, StripeFacts } from './chunk-facts.ts'
 import type { RepairBudget } from './budget.ts'
-import { type Plan, type PlannerParts, replacedDisk } from './plan.ts'
+import { type Plan, type PlannerParts, replacedDisk, wouldDoubleUp } from './plan.ts'
+import { takesTemporary } from './stripes/targets.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
 import { type Redundancy, redundancyOf } from './redundancy.ts'
 import { confinesToMachine, isExposed } from './spread/exposure.ts'
@@ -124,6 +125,7 @@ export class Planner {
     const { repair } = this.#context.config
     const exposed = isExposed(topology, facts, counted)
     let readyMs = sinceMs + waitMs(need, facts.wanted, counted, returnable.length, repair, exposed)
+    if (wouldDoubleUp(topology, need, facts, counted)) readyMs = sinceMs + outageWaitMs(this.#context)
     // Even a last replica waits while a node or the whole cluster restarts.
     for (const disk of returnable) {
       const { stoppedMs } = topology.nodeOf(disk) ?? {}
@@ -185,7 +187,10 @@ export class Planner {
     if (need !== item.class || readyMs > this.#context.nowMs()) return { kind: 'again', class: need, readyMs }
     if (need === 'last-copy') return this.#planCopy(item, now, slots, true)
     if (this.#budget.capped) return { kind: 'park', reason: 'budget' }
-    const replaced = replacedDisk(this.#parts.topology, item.facts, counted)
+    const { topology } = this.#parts
+    const replaced = wouldDoubleUp(topology, need, item.facts, counted)
+      ? undefined
+      : replacedDisk(topology, item.facts, counted)
     if (replaced === undefined || !this.#budget.isBelowFloor(replaced.disk, replaced.capacityBytes))
       return this.#planCopy(item, now, slots, false)
     const answer = this.#planCopy(item, now, slots, true)
@@ -289,6 +294,8 @@ export class Planner {
     if (moving !== undefined)
       exclude.push(...[...topology.disks.keys()].filter((disk) => !this.#parts.takesMoved(disk)))
     if (isMove) exclude.push(...this.#keptForPuts(), ...this.#confining(counted, staying, wanted))
+    if (wouldDoubleUp(topology, item.class, item.facts, counted))
+      exclude.push(...[...topology.disks.keys()].filter((disk) => !takesTemporary(topology, disk)))
     let deleting = false
     let returns = false
     for (const { disk, state } of item.facts.replicas) {

@@ -55,7 +55,7 @@ describe('a large index', () => {
     await disk?.close()
     const kv = createThreadedLevelFactory(directory, directory)
     disk = await openDisk({ ...world.deps, kv, clock: createNodeClock() }, world.options)
-    disk.configure({ clusterVersion, metaReserveBytes: 0 })
+    disk.configure?.({ clusterVersion, metaReserveBytes: 0 })
     return disk
   }
 

@@ -72,6 +72,18 @@ describe('spreading replicas over machines', () => {
   )
 
   it(
+    'copies nothing during a slow reboot of one of three machines with two nodes each',
+    onStripes(on('aabbcc', { config: withRepair({ waitDegradedMs: 2000 }) }), async (c) => {
+      await c.put('a', 4)
+      await spreadAs(c, /^abc$/)
+      await crash(c, 's5', 's6')
+      await c.sleep(12_000)
+      expect(repaired(c, 'chunk copied')).to.have.length(0)
+      await spreadAs(c, /^a[ab]b$/)
+    }),
+  )
+
+  it(
     'doubles up while a machine is down, and spreads again when it returns',
     onStripes(on('aabbcc'), async (c) => {
       await c.put('before', 6)

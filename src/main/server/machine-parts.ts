@@ -23,6 +23,7 @@ import { isHung, unlessHung } from '../node/disks/hung-disks.ts'
 import { threadsWanted } from '../node/disks/io-threads.ts'
 import { followJobs } from '../supervisor/jobs.ts'
 import { type ChildSpec, failureOf, type Supervisor } from '../supervisor/supervisor.ts'
+import { firewallWarning } from './checks/firewall.ts'
 import { localHost, ownAddresses } from './addresses.ts'
 import { applyStartFile, type StartFile } from './apply-file.ts'
 import {
@@ -232,6 +233,12 @@ function reportsOf(start: MachineStart, machineDisks: MachineDisks, storeOf: () 
       const asked = storeOf()?.admin.defaults.get({ timeoutMs: 2000, adaptiveTimeout: true, signal })
       const defaults = await asked?.catch(() => undefined)
       if (!signal.aborted) start.onReady(contentOf({ isReady: true, isStopping: false }), defaults?.currentReplicas)
+      if (layout.settings.join === undefined) return
+      storeOf()
+        ?.admin.status({ signal })
+        .then(({ nodes }) => firewallWarning(nodes))
+        .then((warning) => warning && say(warning))
+        .catch(() => undefined)
     },
   }
 }

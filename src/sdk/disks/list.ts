@@ -80,9 +80,12 @@ export function findPlace(all: readonly StatusNode[], name: string): { readonly 
   if (machine === undefined || path === undefined)
     throw new StoreError('INVALID_ARGUMENT', `${quote(name)} is not MACHINE:PATH, such as ${machines[0]}:/disks/c`)
   const isOut = ({ mode, health }: StatusNode): number => Number(mode !== 'active' || health === 'down')
+  // A replacement thus goes to the node that loses a disk.
+  const lasting = ({ disks }: StatusNode): number =>
+    disks.filter(({ state, draining }) => !draining && state !== 'failed' && state !== 'read-only').length
   const own = nodes
     .filter((node) => node.machine === machine)
-    .sort((a, b) => isOut(a) - isOut(b) || a.disks.length - b.disks.length)
+    .sort((a, b) => isOut(a) - isOut(b) || lasting(a) - lasting(b))
   const node = own.find((one) => disksOf(one).some((disk) => disk.path === path)) ?? own[0]
   if (node !== undefined) return { node: node.id, path }
   throw new StoreError('NOT_FOUND', `the cluster has no machine ${quote(machine)}: "holdfast machine ls" lists them`)

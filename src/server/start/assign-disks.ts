@@ -98,9 +98,18 @@ export function assignDisks(disks: readonly Disk[], owner: Owner, known: Known, 
     if (isOwnDisk(disk, owner)) return disk.nodeId
     return held.includes(disk.path) ? known[disk.path] : undefined
   })
+  // A replacement thus goes to the node that has lost a disk.
+  const works = disks.map(
+    (disk, at) => owners[at] === undefined || isOwnDisk(disk, owner) || (acceptsEmpty && disk.state === 'new'),
+  )
   for (const [at, disk] of disks.entries()) {
     const { path } = disk
-    const nodeId = owners[at] ?? withFewestDisks(storageIds, owners)
+    const nodeId =
+      owners[at] ??
+      withFewestDisks(
+        storageIds,
+        owners.filter((_, one) => works[one]),
+      )
     const isEmpty = disk.state === 'new' && disk.problem === undefined
     const isAdded = owners[at] === undefined
     // The operator has removed its node.

@@ -16,8 +16,13 @@ describe('the disks of a server', () => {
     const { nodes, fresh } = plan([used('/b', 's2'), empty('/c'), used('/a', 's1')], {})
     expect(Object.fromEntries(nodes)).to.eql({ s1: ['/c', '/a'], s2: ['/b'] })
     expect(fresh).to.eql(['/c'])
-    const grown = plan([empty('/c'), empty('/d'), empty('/e'), used('/a', 's1'), empty('/b')], { '/b': 's1' })
+    const grown = plan([empty('/c'), empty('/d'), empty('/e'), used('/a', 's1'), empty('/b')], { '/b': 's1' }, true)
     expect(Object.fromEntries(grown.nodes)).to.eql({ s1: ['/e', '/a', '/b'], s2: ['/c', '/d'] })
+  })
+
+  it('gives a new disk to the node whose disk is absent', () => {
+    const { nodes } = plan([used('/a', 's1'), empty('/b'), empty('/c')], { '/a': 's1', '/b': 's2' })
+    expect(Object.fromEntries(nodes)).to.eql({ s1: ['/a'], s2: ['/b', '/c'] })
   })
 
   it('moves no disk to another node in any order of the list, also while it is unmounted', () => {

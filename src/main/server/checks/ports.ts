@@ -34,7 +34,8 @@ async function listenBy(endMs: number, host: string, port: number): Promise<Serv
       throw new StoreError('USAGE', `cannot listen on ${addressOf(host, port)}: ${cause} (${result})`)
     }
     if (performance.now() >= endMs) {
-      const advice = 'stop the program that uses it, which may be another Holdfast, or give another --port'
+      const advice =
+        'stop the program that uses it, which may be another Holdfast, or give another --port, 100 or more away'
       throw new StoreError('PORT_IN_USE', `port ${port} on ${host} is taken: ${advice}`)
     }
     await sleep(pollMs)

@@ -115,18 +115,18 @@ export class DiskDigests {
     const { deps, gate, path, work } = this.#disk
     if (this.#timer !== undefined || this.#store.scan?.isBuilt !== false || gate.closing || gate.refusal) return
     const task = (this.#task ??= taskOf(deps, 'build the digests of a disk', { instance: path }))
-    const next = (pauseMs: number = 0): void => {
+    const resume = (pauseMs: number = 0): void => {
       this.#timer = undefined
       this.#scheduleBuild(pauseMs)
     }
     const failed = (error: unknown): void => {
       const reason = asStoreError(error, 'read the index').message
       if (gate.obstacle === undefined) deps.log.warn('the digests of a disk could not be built', { disk: path, reason })
-      next(this.#retryMs)
+      resume(this.#retryMs)
       this.#retryMs = Math.min(retryMaxMs, 2 * this.#retryMs)
     }
     this.#timer = deps.clock.after(delayMs, () => {
-      task.run(() => work.run(() => this.#step())).then(next, failed)
+      task.run(() => work.run(() => this.#step())).then(resume, failed)
     })
   }
 

@@ -50,7 +50,11 @@ function idsOf(count: number, step: number): number[] {
 
 async function withIndex<T>(world: DiskWorld, work: (kv: Kv) => Promise<T>): Promise<T> {
   const kv = await world.kv.open('index')
-  return work(kv).finally(() => kv.close())
+  try {
+    return await work(kv)
+  } finally {
+    await kv.close()
+  }
 }
 
 /** Lets `change` replace methods of each index that opens from now on. */
@@ -206,7 +210,7 @@ describe('the digests of a disk', () => {
       const { faults } = world
       faults.stopAt = faults.total + 1 + point
       first.configure?.(settings)
-      void Promise.allSettled([first.delete([2 ** 30]), putAll(first, [5])])
+      for (const change of [first.delete([2 ** 30]), putAll(first, [5])]) change.catch(() => undefined)
       await world.pass(3000)
       hasCrashed = faults.stopped
       expect(hasCrashed || point > 3).to.equal(true)

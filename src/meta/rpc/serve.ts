@@ -226,6 +226,18 @@ function overloaded(what: string): StoreError {
   })
 }
 
+/** Sends messages that answer no call. */
+function notifier(
+  stream: SessionStream,
+  outbox: Outbox,
+  host: ServeHost,
+): (notice: holdfast.v1.MetaReply.$Properties) => void {
+  return (notice) => {
+    stream.send({ clusterId: host.clusterId() ?? '', ...notice })
+    outbox.sent(stream)
+  }
+}
+
 function serveSession(
   stream: SessionStream,
   route: Route,
@@ -233,10 +245,8 @@ function serveSession(
   host: ServeHost,
   { clock, tracer }: Pick<Env, 'clock' | 'tracer'>,
 ): void {
-  const callers = new Callers(clock, (progressingCall) => {
-    stream.send({ clusterId: host.clusterId() ?? '', progressingCall })
-    outbox.sent(stream)
-  })
+  const notify = notifier(stream, outbox, host)
+  const callers = new Callers(clock, (progressingCall) => notify({ progressingCall }))
   const from = peerIpOf(route.peer)
   let running = 0
   let ended = false
@@ -247,10 +257,7 @@ function serveSession(
   let unsubscribe: (() => void) | undefined
   const subscribe = (): void => {
     if (known === undefined || closed) return
-    unsubscribe ??= host.members?.subscribe(known, (memberList) => {
-      stream.send({ clusterId: host.clusterId() ?? '', memberList })
-      outbox.sent(stream)
-    })
+    unsubscribe ??= host.members?.subscribe(known, (memberList) => notify({ memberList }))
     known = undefined
   }
   // Built field by field, because a polymorphic spread costs more than the encoding.

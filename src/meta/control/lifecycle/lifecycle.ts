@@ -137,7 +137,7 @@ export class Lifecycle {
     const today = { rulesIndex: document.index, role, midnightMs: Math.floor(nowMs / dayMs) * dayMs }
     const begun = passFor(context, bucket, today, isRepeated)
     const pass = begun.cursor === undefined ? begun : await this.#finish(bucket, scan, begun)
-    if (pass === undefined) return
+    if (pass === undefined) return this.rulesSet(bucket)
     if (pass.midnightMs < today.midnightMs) this.#waiting.add(bucket)
     if (pass.owed === 0) return void this.#owed.delete(bucket)
     this.#owed.set(bucket, pass.owed)
@@ -159,20 +159,19 @@ export class Lifecycle {
     }
     for await (const found of findExpired({ ...scan, cursor, onStep })) {
       // The time of this scan has been corrected or put in doubt since.
-      if (isPostdated(scan.nowMs, context.confirmedMs())) return void this.rulesSet(bucket)
+      if (isPostdated(scan.nowMs, context.confirmedMs())) return undefined
       const guard = this.#guard(bucket, scan.bucketNumber)
       const verdicts = found.map(guard)
       const targets = found.filter((_target, at) => verdicts[at] === 'expires')
       owed += verdicts.filter((verdict) => verdict === 'waits').length
       const size = Math.floor(keptReadsMax / Math.max(1, ...targets.map((one) => ('kept' in one ? one.kept : 0))))
       for (let at = 0; at < targets.length; at += size) {
-        if (!(await this.#expire(bucket, begun.rulesIndex, targets.slice(at, at + size))))
-          return void this.rulesSet(bucket)
+        if (!(await this.#expire(bucket, begun.rulesIndex, targets.slice(at, at + size)))) return undefined
       }
       this.#worker.progressed()
       await context.sleep(pauseMs)
       if (context.deletesHeld || (await context.queries.lifecycleRules(bucket))?.index !== begun.rulesIndex)
-        return void this.rulesSet(bucket)
+        return undefined
       if (context.nowMs() - savedMs < saveMs) continue
       await savePass(context, bucket, { ...begun, cursor, records, owed })
       savedMs = context.nowMs()

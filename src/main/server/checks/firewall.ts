@@ -5,14 +5,14 @@
 
 import { connect } from 'node:net'
 import { peerTimeout } from '../../../drivers/system/clock.ts'
+import { splitAddress } from '../../../model/address.ts'
 import type { StatusNode } from '../../../sdk/api/admin-types.ts'
 
 const connectMs = 3000
 
 function accepts(address: string): Promise<boolean> {
-  const { hostname, port } = new URL(`tcp://${address}`)
   return new Promise((resolve) => {
-    const socket = connect({ host: hostname.replaceAll(/[[\]]/g, ''), port: Number(port) })
+    const socket = connect(splitAddress(address))
     const timer = peerTimeout(connectMs, () => socket.destroy())
     let isConnected = false
     socket.once('connect', () => {

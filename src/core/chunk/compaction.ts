@@ -26,6 +26,11 @@ const liveRatioEager = 0.95
 const tombstoneWeight = 1.25
 /** Dead bytes per live byte that an idle disk tolerates. More would use up much of what erasure coding saves. */
 const idleDeadRatio = 0.02
+/** Up to this live ratio, a move writes at most four bytes for each that it frees. */
+const liveRatioCheap = 0.8
+/** Fuller extents are worth moving above this ratio of dead bytes, or on a disk that is rewritten within minutes. */
+const costlyDeadRatio = 0.08
+const smallDiskBytes = 16 * 2 ** 30
 /** Below this free fraction, compaction gets more eager. At the reserve it does anything that frees space. */
 const lowSpaceFraction = 0.2
 
@@ -66,9 +71,9 @@ export function pressureOf(room: DiskSpace): number {
   return Math.min(1, Math.max(0, (from - room.free) / span))
 }
 
-/** Live ratio below which an extent is compacted now. `idle`: the disk is idle and has too much waste. */
-export function liveRatioWanted(base: number, pressure: number, idle: boolean): number {
-  return idle ? liveRatioEager : base + Math.max(0, liveRatioEager - base) * pressure
+/** Live ratio below which an extent of a busy disk is compacted now. */
+export function liveRatioWanted(base: number, pressure: number): number {
+  return base + Math.max(0, liveRatioEager - base) * pressure
 }
 
 export class ExtentRanking {
@@ -124,6 +129,13 @@ export class ExtentRanking {
   /** True if there are more dead bytes than an idle disk tolerates. */
   get hasExcessWaste(): boolean {
     return this.deadBytes > this.#live * idleDeadRatio
+  }
+
+  /** Live ratio below which an extent of an idle disk is compacted. `isRead`: clients or repair still read the disk. */
+  idleLiveRatio(isRead: boolean): number {
+    if (!this.hasExcessWaste) return 0
+    const isWorthIt = this.#live <= smallDiskBytes || (!isRead && this.deadBytes > this.#live * costlyDeadRatio)
+    return isWorthIt ? liveRatioEager : liveRatioCheap
   }
 
   /**

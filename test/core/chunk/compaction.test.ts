@@ -85,12 +85,21 @@ describe('compaction: which extent', () => {
     expect([room(500), room(200), room(110), room(20), room(0)]).to.deep.equal([0, 0, 0.5, 1, 1])
     // A filesystem that consists mostly of the reserve.
     expect(pressureOf({ writable: 0, free: 640, total: 1000, reserve: 640 })).to.equal(1)
-    expect(liveRatioWanted(0.5, 0, false)).to.equal(0.5)
-    expect(liveRatioWanted(0.5, 0.5, false)).to.be.closeTo(0.725, 1e-9)
-    expect(liveRatioWanted(0.5, 1, false)).to.equal(0.95)
-    expect(liveRatioWanted(0.5, 0, true)).to.equal(0.95)
+    expect(liveRatioWanted(0.5, 0)).to.equal(0.5)
+    expect(liveRatioWanted(0.5, 0.5)).to.be.closeTo(0.725, 1e-9)
+    expect(liveRatioWanted(0.5, 1)).to.equal(0.95)
+    expect(ranking([0.94, 0.95, 0.96]).idleLiveRatio(true)).to.equal(0.95)
     expect(ranking([0.98, 0.99, 0.99]).hasExcessWaste).to.equal(false)
     expect(ranking([0.94, 0.95, 0.96]).hasExcessWaste).to.equal(true)
+  })
+
+  it('moves the nearly full extents of a large idle disk only for much waste, and not while it is read', () => {
+    const ratiosAt = (live: number): number[] => {
+      const large = new ExtentRanking(0)
+      for (let sequence = 1; sequence <= 20; sequence++) large.seal(sequence, 2 ** 30, undefined, live * 2 ** 30, 0)
+      return [false, true].map((isRead) => large.idleLiveRatio(isRead))
+    }
+    expect([0.99, 0.94, 0.9].flatMap(ratiosAt)).to.deep.equal([0, 0, 0.8, 0.8, 0.95, 0.8])
   })
 })
 

@@ -140,6 +140,11 @@ export class Compactor {
     else if ((ranking.hasExcessWaste || this.#disk.parts.table.hasSpare) && this.#idleInMs() > 0)
       this.#startIn(this.#idleInMs())
     else if (this.#slack() !== undefined) this.#startIn(Math.max(settleMs, this.#idleInMs()))
+    else if (ranking.hasExcessWaste && this.#unreadInMs() > 0) this.#startIn(this.#unreadInMs())
+  }
+
+  #unreadInMs(): number {
+    return Math.max(0, this.#disk.options.idleMs - this.#pace.quietMs(this.#nowMs()))
   }
 
   /** Where the disk has more unused space than it keeps when idle. One that is short of space needs its extents. */
@@ -221,8 +226,9 @@ export class Compactor {
   #pick(): number | undefined {
     const { ledger, checkpointer } = this.#disk.parts
     const { ranking } = ledger
-    const idle = ranking.hasExcessWaste && this.#idleInMs() === 0
-    const ratio = this.#lackingBytes() > 0 ? 1 : liveRatioWanted(this.#disk.options.liveRatio, this.#pressure(), idle)
+    const idleRatio = this.#idleInMs() === 0 ? ranking.idleLiveRatio(this.#unreadInMs() > 0) : 0
+    const busyRatio = liveRatioWanted(this.#disk.options.liveRatio, this.#pressure())
+    const ratio = this.#lackingBytes() > 0 ? 1 : Math.max(idleRatio, busyRatio)
     const head = this.#isPressed() ? undefined : checkpointer.position.extent
     return ranking.pick(ratio, this.#disk.room().writable, head, this.#puncher.supported)
   }

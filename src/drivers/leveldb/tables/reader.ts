@@ -21,7 +21,7 @@ import type { Table } from './levels.ts'
 const MiB = 1024 * 1024
 /** For indexes and filters, which take about 3 % of the tables that are read. */
 const headBytesMax = 192 * MiB
-const blockBytesMax = 8 * MiB
+const blockBytesMax = 32 * MiB
 
 /** Keeps what was used in the current or the previous half of its budget. */
 class Cache<Key, Value> {

@@ -13,7 +13,7 @@ import { newestVersion } from '../../model/version.ts'
 import type { Env } from '../../ports/env.ts'
 import type { NetServer } from '../../ports/net.ts'
 import type { MetaConfig } from '../../config/types.ts'
-import type { Raft, RaftView } from '../../core/raft/raft.ts'
+import type { Raft } from '../../core/raft/raft.ts'
 import { type ConfigAt, defaultRaftLimits, type RaftLimits } from '../../core/raft/types.ts'
 import type { Reply } from '../../core/meta/schema/commands.ts'
 import type { Ready } from '../../core/raft/ready.ts'
@@ -21,7 +21,7 @@ import type { Caller } from '../rpc/callers.ts'
 import { Formation } from '../peers/formation.ts'
 import type { NodeStores } from '../wal/backend.ts'
 import { notLeader, overloaded, readExpired, tooLarge } from './errors.ts'
-import { LeaderWatch, outageSince } from './leader-watch.ts'
+import { isSettled, LeaderWatch, outageSince } from './leader-watch.ts'
 import { launch, type Running } from './assemble.ts'
 import { bindRaft, type ReportSecurity } from './service.ts'
 import { SpaceWatch } from './free-space.ts'
@@ -519,9 +519,4 @@ class RaftHost implements RaftReplicator {
     await this.#probe.drain()
     await running.store.close()
   }
-}
-
-/** True if a leader is known and no transfer is in progress. */
-function isSettled({ role, leader, transferring }: RaftView): boolean {
-  return !transferring && (role === 'leader' || leader !== '')
 }

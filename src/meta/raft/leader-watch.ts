@@ -162,3 +162,8 @@ export function outageSince(running: Running | undefined, ownDiedMs: number): nu
   // A peer that has not reported yet sorts as the oldest: it may have been down for long.
   return died.sort((a, b) => b - a)[Math.floor(voters.length / 2)] || undefined
 }
+
+/** True if a leader is known and no transfer is in progress. */
+export function isSettled({ role, leader, transferring }: RaftView): boolean {
+  return !transferring && (role === 'leader' || leader !== '')
+}

@@ -13,7 +13,7 @@ import { historyVersion } from '../../model/history/mark.ts'
 import { backupAgeLimits, checkBackupSchedule } from '../../model/objects/backup-schedule.ts'
 import type { Env } from '../../ports/env.ts'
 import { type Task, taskOf } from '../../ports/tasks.ts'
-import type { Admin, ClusterStatus } from '../../sdk/api/admin-types.ts'
+import type { Admin, BackupSummary, ClusterStatus } from '../../sdk/api/admin-types.ts'
 import { sleep, within } from '../../sdk/call/scope.ts'
 import type { DataDirectory, DiskDirectory } from '../directories.ts'
 import { BackupJournals } from '../journal/backup-journals.ts'
@@ -35,6 +35,8 @@ const settleMs = 3000
 /** A disk that is too slow for its journal keeps asking for backups. They then take at most a fifth of the time. */
 const restFactor = 4
 const lastBackupMs = 2500
+/** A journal that is behind gets this long to catch up, as after a reboot, before a full backup is taken. */
+const catchUpMs = 20 * 60_000
 /** A backup of this size is about a second of work. */
 const largeDefault = { bytes: 16 * 1024 * 1024, intervalMs: backupAgeLimits.intervalMsMax }
 
@@ -99,7 +101,7 @@ class Keeper {
   #firstInHold: StoredBackup | undefined
   /** No journal can stand in for the next backup. */
   #needsFull = false
-  #withoutJournalSinceMs: number | undefined
+  #behindSinceMs: number | undefined
   #task: Task | undefined
   /** Set while a backup is taken. */
   #onProgress: (() => void) | undefined
@@ -245,13 +247,15 @@ class Keeper {
     const { clock, log } = this.#env
     const { intervalMs, large = largeDefault } = this.#settings
     if (this.#needsFull || this.#journals === undefined) return undefined
-    if (this.#journals.paths.length === 0) {
-      this.#withoutJournalSinceMs ??= clock.monotonicMs()
-      if (clock.monotonicMs() - this.#withoutJournalSinceMs >= intervalMs) return undefined
+    const hasJournal = this.#journals.paths.length > 0
+    if (hasJournal && !(await this.#journals.verify(backup, standings))) return undefined
+    const claim = hasJournal ? await this.#renewClaim(backup) : 'behind'
+    if (claim === 'behind') {
+      this.#behindSinceMs ??= clock.monotonicMs()
+      if (clock.monotonicMs() - this.#behindSinceMs >= Math.min(intervalMs, catchUpMs)) return undefined
       throw new StoreError('UNAVAILABLE', 'the journal has not caught up yet')
     }
-    this.#withoutJournalSinceMs = undefined
-    const claim = (await this.#journals.verify(backup, standings)) && (await this.#renewClaim(backup))
+    this.#behindSinceMs = undefined
     if (!claim) return undefined
     if (claim.keptUntilMs - claim.createdMs > large.intervalMs) return 'old'
     this.#dueMs = clock.monotonicMs() + intervalMs
@@ -259,9 +263,12 @@ class Keeper {
     return 'current'
   }
 
-  #renewClaim({ index }: StoredBackup): ReturnType<Admin['renewBackup']> {
+  #renewClaim({ index }: StoredBackup): Promise<BackupSummary['claim'] | 'behind'> {
     const { store, machine, intervalMs } = this.#settings
-    return store.admin.renewBackup({ machine, intervalMs, index }, { signal: this.#signal })
+    return store.admin.renewBackup({ machine, intervalMs, index }, { signal: this.#signal }).catch((error: unknown) => {
+      if (asStoreError(error, 'renew a backup').code !== 'CONDITION_FAILED') throw error
+      return 'behind' as const
+    })
   }
 
   /** While a journal continues the `previous` backup there is no hurry, so the machine's own member sends the new one slowly. */
@@ -274,6 +281,7 @@ class Keeper {
     const signal = this.#signal
     const startMs = clock.monotonicMs()
     let [isClaimed, version, renewedMs] = [false, 0, startMs]
+    const isUrgent = (): boolean => this.#isChanged || this.#journals?.needsBackup === true
     const renewPrevious = (): void => {
       if (previous === undefined || clock.monotonicMs() - renewedMs < intervalMs) return
       renewedMs = clock.monotonicMs()
@@ -287,7 +295,7 @@ class Keeper {
           renewPrevious()
         }
         const written = write(
-          previous === undefined ? bytes : paced(bytes, { clock, signal, expectedBytes: previous.bytes }),
+          previous === undefined ? bytes : paced(bytes, { clock, signal, isUrgent, expectedBytes: previous.bytes }),
         )
         return written.finally(() => {
           this.#onProgress = undefined
@@ -303,7 +311,7 @@ class Keeper {
     })
     const endMs = clock.monotonicMs()
     this.#dueMs = endMs + intervalMs
-    this.#restsUntilMs = endMs + Math.min(restFactor * (endMs - startMs), intervalMs)
+    if (previous === undefined) this.#restsUntilMs = endMs + Math.min(restFactor * (endMs - startMs), intervalMs)
     this.#copies = [newest]
     this.#needsFull = !isClaimed
     if (this.#isHeld) this.#firstInHold ??= newest

@@ -105,7 +105,7 @@ export class BackupJournals {
     if (version !== undefined) this.afterBackup(backup, version)
   }
 
-  /** True if the journals lead from the backup to the present, and are quicker to replay than a new one. Reads what is new. */
+  /** True if the journals lead from the backup to their ends, and are quicker to replay than a new one. Reads what is new. */
   async verify(backup: StoredBackup, standings: Standings): Promise<boolean> {
     const journals = this.#inUse(standings)
     for (const journal of journals) {

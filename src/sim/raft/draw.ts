@@ -79,6 +79,7 @@ function drawLimits(random: Seeded): RaftLimits {
     applyEntries: random.pick([1, 2, 16, 512]),
     readsWaiting: random.pick([2, 1000]),
     readBatches: random.pick([1, 2, 4]),
+    retainBytes: 0,
     compactEntries: random.pick([3, 5, 10, 50, 1000]),
     compactBytes: 1_000_000,
     trailingEntries: random.pick([0, 1, 5, 50]),

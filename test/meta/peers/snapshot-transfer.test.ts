@@ -282,17 +282,21 @@ describe('raft snapshot transfer', () => {
   })
 
   it('waits for a store that stalls for minutes, but only while its node reports the install', async () => {
-    for (const isWorking of [true, false]) {
+    for (const [isWorking, writeMs, expected] of [
+      [true, 100_000, /^sent$/],
+      [false, 100_000, /no progress/],
+      [true, 2_000_000, /no progress/],
+    ] as const) {
       const transfer = new Transfer()
-      transfer.writeMs = 100_000
+      transfer.writeMs = writeMs
       async function* many(): AsyncGenerator<Uint8Array> {
         for (let piece = 0; piece < 10; piece++) yield Uint8Array.of(piece)
       }
       const head = { ...leader, configIndex: 1, isReceiverWorking: () => isWorking }
       const sent = sendSnapshot(transfer.env(transfer.sender), head, 'b:1', offer, many(), new AbortController().signal)
       const outcome = sent.then(() => 'sent', String)
-      await transfer.run(1_100_000)
-      expect(await outcome).to.match(isWorking ? /^sent$/ : /no progress/)
+      await transfer.run(1_900_000)
+      expect(await outcome).to.match(expected)
     }
   })
 

@@ -104,8 +104,22 @@ describe('a large backup', () => {
     }),
   )
 
-  it('is read at 4 MiB a second, or within four hours', async () => {
-    const secondsFor = async (mebibytes: number): Promise<number> => {
+  it(
+    'is not renewed while its journal is behind',
+    onMachine({}, async (machine, cluster) => {
+      const { admin } = cluster.store
+      const backup = { machine: 'one', index: (await admin.status()).backup!.index, intervalMs: machine.intervalMs }
+      machine.disks[0]!.device.stall(15_000)
+      await machine.put(1)
+      await cluster.sleep(12_000)
+      await assert.rejects(admin.renewBackup(backup), /is behind/)
+      await cluster.sleep(6000)
+      assert.equal((await admin.renewBackup(backup))?.state, 'kept')
+    }),
+  )
+
+  it('is read at 4 MiB a second, or within four hours, unless it has become urgent', async () => {
+    const secondsFor = async (mebibytes: number, isUrgent = () => false): Promise<number> => {
       let nowMs = 0
       const after: Clock['after'] = (delayMs, handler) => {
         nowMs += delayMs
@@ -117,9 +131,12 @@ describe('a large backup', () => {
         for (let sent = 0; sent < mebibytes; sent += 16) yield piece
       }
       const clock = { after, monotonicMs: () => nowMs, wallMs: () => 0 }
-      await drain(paced(pieces(), { clock, signal: new AbortController().signal, expectedBytes: mebibytes * 2 ** 20 }))
+      await drain(
+        paced(pieces(), { clock, signal: new AbortController().signal, isUrgent, expectedBytes: mebibytes * 2 ** 20 }),
+      )
       return Math.round(nowMs / 1000)
     }
     assert.deepEqual([await secondsFor(1600), await secondsFor(80_000)], [400, 4 * 3600])
+    assert.equal(await secondsFor(1600, () => true), 0)
   })
 })

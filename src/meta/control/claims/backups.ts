@@ -155,6 +155,9 @@ export class BackupClaims {
     try {
       const claim = this.#inForce.findLast((one) => one.machine === schedule.machine && !isRunning(one))
       if (claim?.index !== index || claim.givenUpMs > 0) return undefined
+      if (this.#parts.journals.isLagging(claim.machine)) {
+        throw new StoreError('CONDITION_FAILED', `renew a backup: the journal of machine ${claim.machine} is behind`)
+      }
       await this.#parts.backupAges.record(index, schedule)
       return this.#statusOf(claim)
     } finally {

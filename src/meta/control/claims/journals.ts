@@ -68,6 +68,11 @@ export class JournalProgress {
     return true
   }
 
+  /** Also true for a member that is down. */
+  isLagging(machine: string): boolean {
+    return this.#context.nowMs() - (this.#machines.get(machine)?.awaited?.sinceMs ?? Infinity) > lagMsMax
+  }
+
   notices(): HealthFinding[] {
     return this.#lags().flatMap(({ machine, lagMs }) => {
       if (lagMs <= lagMsMax) return []

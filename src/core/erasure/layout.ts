@@ -70,10 +70,20 @@ export function fitsIn(nodes: readonly NodeDisks[], scheme: PlacedScheme): boole
   return layoutIn(nodes, scheme).length === scheme.k + scheme.m
 }
 
-/** How new stripes are placed. Members share a node only if that makes room for more of them. */
-export function placedScheme(nodes: readonly NodeDisks[], { k, m }: Scheme, clusterVersion: number): PlacedScheme {
+/**
+ * How new stripes are placed. Members may share a node if that makes room for more of them. They also may if they share
+ * machines of `holdfast server`, whose nodes follow from their cores: the successor of a machine may have fewer.
+ */
+export function placedScheme(
+  nodes: readonly NodeDisks[],
+  { k, m }: Scheme,
+  clusterVersion: number,
+  hasServers = false,
+): PlacedScheme {
+  if (clusterVersion < diskStripesVersion) return { k, m, unit: 'node' }
   const width = (unit: MemberUnit): number => layoutIn(nodes, { k, m, unit }).length
-  return { k, m, unit: clusterVersion >= diskStripesVersion && width('disk') > width('node') ? 'disk' : 'node' }
+  const sharesServers = hasServers && sizesOf(nodes, 'machine').length < k + m
+  return { k, m, unit: sharesServers || width('disk') > width('node') ? 'disk' : 'node' }
 }
 
 /** The failures of nodes that every whole stripe of a scheme that fits survives. */

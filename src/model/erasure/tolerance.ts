@@ -29,7 +29,7 @@ export interface ErasureTolerance {
   readonly canRebuild: boolean
   /** Bytes on disk for each byte in a full stripe. Three replicas take 3. */
   readonly spacePerByte: number
-  /** Set if the cluster has too few nodes for one member on each, so that a stripe uses several disks of a node. */
+  /** Set if the cluster has too few nodes or servers for one member on each, so that a stripe may use several disks of a node. */
   readonly acrossDisks?: {
     /** The disks in service. */
     readonly disks: number

@@ -120,3 +120,30 @@ describe('long: erasure coding on three servers with two disks each', () => {
     await expectServing(c)
   })
 })
+
+describe('long: erasure coding on new servers with two storage processes each', () => {
+  const machine = testMachines()
+
+  it('moves the stripes to a successor with one process', async () => {
+    const a = machine('a')
+    const start = (name: string, processes: number): Promise<void> =>
+      machine(name).start([
+        ...[1, 2].flatMap((number) => ['--disk', machine.path(`${name}-disk-${number}`)]),
+        '--storage-processes',
+        String(processes),
+        ...(name === 'a' ? ['--init'] : a.joinFlags()),
+      ])
+    for (const name of 'abc') await start(name, 2)
+    await a.untilHealthy(3, 6)
+    await a.withStore(async (store) => {
+      await store.buckets.create('photos')
+      await store.put('photos', 'large', content(2, 16 * 2 ** 20))
+      expect((await store.erasure.set('photos', '4+2', { afterMs: 0 })).acrossDisks).to.include({ disks: 6 })
+      await until('it is coded', async () => (await store.erasure.status()).stripes === 1)
+      await start('d', 1)
+      await a.untilHealthy(3, 7)
+      await a.ok('machine remove c')
+      await until('the stripe is whole', async () => (await store.admin.fsck({ deep: true })).verdict === 'whole')
+    })
+  })
+})

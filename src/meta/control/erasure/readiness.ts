@@ -6,7 +6,6 @@ import {
   layoutIn,
   limitsOf,
   machinesSurvived,
-  placedScheme,
   placesOf,
   sizesOf,
   stripeLayout,
@@ -63,8 +62,9 @@ export function isSpreadEnough(
  * The policy's scheme, with fewer data members if the zones or machines leave no place for all of them. Nodes that are
  * down count, so that an outage does not make stripes narrower.
  */
-export function fittedScheme({ members, clusterVersion }: Topology, policy: Scheme): PlacedScheme {
-  const placed = placedScheme(members.nodes, policy, clusterVersion)
+export function fittedScheme(topology: Topology, policy: Scheme): PlacedScheme {
+  const { members } = topology
+  const placed = topology.placedScheme(policy)
   const { k, m, unit } = placed
   const width = layoutIn(members.nodes, placed).length - m
   return members.count[unit] < k + m || width < m ? placed : { ...placed, k: width }

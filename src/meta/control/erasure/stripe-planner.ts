@@ -3,7 +3,7 @@
 import type { MemberUnit } from '../../../model/erasure/scheme.ts'
 import { lowest } from '../../../core/placement/spread.ts'
 import { bucketErasureRecord, erasureKeys } from '../../../core/meta/stripes/schema.ts'
-import { hostLevelOf, limitsOf, placedScheme } from '../../../core/erasure/layout.ts'
+import { hostLevelOf, limitsOf } from '../../../core/erasure/layout.ts'
 import { chooseDiskKeepers, chooseKeepers, type MemberOptions } from '../../../core/erasure/keepers.ts'
 import { parityLayout } from '../../../core/erasure/parity-layout.ts'
 import type { MemberCopy } from '../../../core/erasure/stripe-health.ts'
@@ -57,7 +57,7 @@ export class StripePlanner {
     const { nodes } = topology.members
     // By the policy, so that a narrow stripe needs no more nodes than a full one.
     const policy = this.#context.points.records.get(erasureKeys.bucket(bucket), bucketErasureRecord)?.policy[0]
-    const { unit } = placedScheme(nodes, policy ?? { k: data.length, m }, topology.clusterVersion)
+    const { unit } = topology.placedScheme(policy ?? { k: data.length, m })
     const zoneMax = limitsOf(nodes, m).zone
     const keepers =
       unit === 'node' ? chooseKeepers(members, zoneMax) : chooseDiskKeepers(members, zoneMax, hostLevelOf(nodes, unit))

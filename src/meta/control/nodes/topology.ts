@@ -8,6 +8,8 @@
  * - A replica is valid only while its disk is live and reconciled, and its node is not known to be down.
  */
 
+import type { PlacedScheme, Scheme } from '../../../model/erasure/scheme.ts'
+import { placedScheme } from '../../../core/erasure/layout.ts'
 import { withFreeSlot } from '../../../core/meta/replicas/chunks.ts'
 import type { DiskRecord, NodeRecord, ReplicaRecord, StoredReplicaState } from '../../../core/meta/schema/records.ts'
 import { lossChance } from '../../../core/placement/copysets.ts'
@@ -322,8 +324,8 @@ export class Topology {
     return (this.#live ??= new FailureDomains(this.#locate((disk, node) => disk.record.live && !isLeaving(disk, node))))
   }
 
-  get clusterVersion(): number {
-    return this.#context.version
+  placedScheme(scheme: Scheme): PlacedScheme {
+    return placedScheme(this.members.nodes, scheme, this.#context.version, this.#context.points.machines().length > 0)
   }
 
   get replicaLimit(): number {

@@ -5,14 +5,7 @@
 
 import type { Stripe } from '../../../core/meta/stripes/read.ts'
 import { majority } from '../../../model/limits.ts'
-import {
-  type HostLevel,
-  hostLevelOf,
-  machinesSurvived,
-  placedScheme,
-  placesOf,
-  stripeLayout,
-} from '../../../core/erasure/layout.ts'
+import { type HostLevel, hostLevelOf, machinesSurvived, placesOf, stripeLayout } from '../../../core/erasure/layout.ts'
 import type { DiskLocation, NodeDisks, NodeLocation } from '../../../core/placement/spread.ts'
 import type { StripeCopies } from '../../../core/erasure/stripe-health.ts'
 import { type BucketErasureRecord, sealedSchemes } from '../../../core/meta/stripes/schema.ts'
@@ -47,9 +40,7 @@ export function erasureRefusedWithout(
     modes.get(id) === 'maintenance' || (modes.get(id) === 'active' && health !== 'down')
   const staying = [...topology.nodes.values()].filter((other) => !nodes.includes(other) && stays(other)).map(withDisks)
   for (const { record } of buckets) {
-    const policies = record.policy.map((policy) =>
-      placedScheme(topology.members.nodes, policy, topology.clusterVersion),
-    )
+    const policies = record.policy.map((policy) => topology.placedScheme(policy))
     for (const scheme of [...policies, ...sealedSchemes(record)]) {
       const level = hostLevelOf([...staying, ...leaving], scheme.unit)
       const problem = problemWith(scheme, placesOf(staying, scheme.unit, level), placesOf(leaving, scheme.unit, level))

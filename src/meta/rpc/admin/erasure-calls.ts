@@ -146,7 +146,7 @@ async function setErasure(
     disks: disks.filter(({ record }) => record.node === node.id).length,
   }))
   const { config, version } = leader.context
-  const placed = placedScheme(locations, scheme, version)
+  const placed = placedScheme(locations, scheme, version, deps.machine.points.machines().length > 0)
   const why = whyUnfit(scheme, locations, config.placement.scatterWidth, version)
   if (why !== undefined) {
     const message = `erasure scheme ${formatScheme(scheme)} does not fit this cluster: ${why}`

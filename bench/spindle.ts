@@ -1,7 +1,7 @@
 /**
  * Start, health, scrub and repair on modelled spinning disks of 16 TB.
  *
- * Usage: npm run bench -- spindle [--part start,load,replicas,4+2] [--extents 6000,60000] [--mib 512] [--object-mib 16]
+ * Usage: npm run bench -- spindle [--part start,load,replicas,4+2] [--extents 6000,60000] [--mib 256] [--object-mib 16]
  * Disk time is virtual, so only the CPU time of a start depends on the machine.
  */
 
@@ -20,7 +20,7 @@ const { values } = parseArgs({
   options: {
     part: { type: 'string', default: known.join(',') },
     extents: { type: 'string', default: '6000,60000' },
-    mib: { type: 'string', default: '512' },
+    mib: { type: 'string', default: '256' },
     'object-mib': { type: 'string', default: '16' },
   },
 })

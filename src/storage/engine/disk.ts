@@ -44,9 +44,9 @@ import { ExtentSizes } from './recovery/extent-sizes.ts'
 import { KeyedLocks } from './keyed-locks.ts'
 import type { LogItem } from './log/group-layout.ts'
 import { Probe } from './health/probe.ts'
-import type { DiskParts } from './parts.ts'
+import type { DiskParts, OpenDisk } from './parts.ts'
 import { checkPut, slotBytes, SlotWriter } from './put.ts'
-import { isUnreadable } from './recovery/read-errors.ts'
+import { deleteChunks } from './delete.ts'
 import { blockRange, ExtentReader, InlineReader, type ReadParts, RecentReads } from './read.ts'
 import { holds, Replicas } from './replicas.ts'
 import { Scrubber } from './scrub/scrubber.ts'
@@ -72,6 +72,7 @@ export class Disk implements DiskEngine {
   readonly #deps: DiskDeps
   readonly #options: DiskOptions
   readonly #parts: DiskParts
+  readonly #shared: OpenDisk
   readonly #gate: DiskGate
   readonly #sum: Sum
   readonly #arena: Arena
@@ -123,6 +124,7 @@ export class Disk implements DiskEngine {
       arena: this.#arena,
       work: this.#work,
     }
+    this.#shared = shared
     const replicas = new Replicas(shared)
     this.#replicas = replicas
     const busy = (): boolean => clock.monotonicMs() - this.#usedMs < busyMs
@@ -429,50 +431,9 @@ export class Disk implements DiskEngine {
     const kept: ChunkId[] = []
     for (let at = 0; at < sorted.length; at += deleteBatch) {
       const batch = sorted.slice(at, at + deleteBatch)
-      kept.push(...(await this.#work.run(() => this.#deleteBatch(batch))))
+      kept.push(...(await this.#work.run(() => deleteChunks(this.#shared, this.#replicas, batch))))
     }
     return kept
-  }
-
-  /** Returns the ids whose index entries are unreadable, so that one bad sector does not block the other deletes. */
-  #deleteBatch(ids: readonly ChunkId[]): Promise<ChunkId[]> {
-    return this.#locks.run(ids, async () => {
-      const { index, log } = this.#parts
-      const appends: Promise<unknown>[] = []
-      const kept: ChunkId[] = []
-      let reason = ''
-      const keep = (id: ChunkId, error: unknown): void => {
-        if (!isUnreadable(error)) throw error
-        kept.push(id)
-        reason = asStoreError(error, 'delete').message
-      }
-      try {
-        for await (const [id, known] of index.getAll(ids, keep)) {
-          const frees = await index.quarantinesOf(id).catch((error: unknown) => keep(id, error))
-          if (frees === undefined) continue
-          if (known.kind === 'none' && frees.length === 0) continue
-          if (known.kind === 'held') frees.push(freedBy(known.record.location, true))
-          if (known.kind === 'damaged') {
-            frees.push(placeUnknown)
-            this.#replicas.damaged.forget(id)
-          }
-          const append = log.append({ record: { kind: 'delete', id, frees } })
-          append.catch(() => undefined)
-          appends.push(append)
-        }
-      } finally {
-        // Keep the locks until all appends settle, even after a failure. Otherwise the next holder could free the same
-        // location twice, and with it an extent that has live chunks.
-        await Promise.allSettled(appends)
-      }
-      await Promise.all(appends)
-      const [first] = kept
-      if (first !== undefined) {
-        const fields = { disk: this.path, chunks: kept.length, first: formatChunkId(first), reason }
-        this.#deps.log.warn('chunks could not be deleted', fields)
-      }
-      return kept
-    })
   }
 
   scrub(): ScrubStatus {

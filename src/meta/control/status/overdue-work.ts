@@ -57,9 +57,10 @@ export class OverdueWork {
       queue.countParked(
         (reason, group) => reasons.includes(reason) && underReplicatedClasses.some((one) => one === group.class),
       )
-    // Members of stripes wait longer for a machine than `stuckMs`.
+    // Chunks may wait longer for a machine than `stuckMs`.
     const delayed = queue.groups.filter(
-      ({ state, attempts, facts }) => state === 'waiting' && attempts === 0 && facts.stripe !== undefined,
+      ({ state, attempts, facts, class: need }) =>
+        state === 'waiting' && attempts === 0 && (facts.stripe !== undefined || need === 'degraded'),
     )
     const chunks = queue.short - parked(lacksNode) - delayed.reduce((sum, { size }) => sum + size, 0)
     const isAwaited = [...this.#parts.topology.nodes.values()].some(

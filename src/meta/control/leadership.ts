@@ -44,7 +44,7 @@ import type { HeartbeatFacts } from './nodes/heartbeat.ts'
 import { HealthControl } from './nodes/health-control.ts'
 import { HistoryControl } from './history/history-control.ts'
 import { latestIncidents } from './incidents/list.ts'
-import { Incidents } from './incidents/incidents.ts'
+import type { Incidents } from './incidents/incidents.ts'
 import { Leases } from './gc/leases.ts'
 import { FeedTrimmer } from '../feed/trimmer.ts'
 import { FeedWaiters } from '../feed/waiters.ts'
@@ -77,6 +77,7 @@ import {
   surveyOf,
   erasureOf,
   growthOf,
+  incidentsOf,
   pressureOf,
   reconcileOf,
   repairOf,
@@ -221,21 +222,7 @@ export class Leadership {
     this.#traffic = new ClientTraffic(context)
     this.history = new HistoryLog(context, this.#traffic, () => countsOf(this.repair, topology).short)
     const attached = (disk: DiskNumber): boolean => this.sessions.ofDisk(disk) !== undefined
-    this.incidents = new Incidents(context, {
-      topology: this.topology,
-      traffic: this.#traffic,
-      gateways: this.gateways,
-      processes: this.processes,
-      jobs: this.jobs.watch,
-      absence: (node) => this.health.absence(node),
-      scanned: () => this.#scanned,
-      diskTotals: () => this.summaries.diskTotals(),
-      missed: () => this.repair.missed,
-      lost: () => this.repair.lost.size,
-      hasStripes: () => this.repair.members.exist,
-      refuses: () => this.space.putCodes().some(({ severity }) => severity === 'critical'),
-      attached,
-    })
+    this.incidents = incidentsOf(this, this.#traffic, () => this.#scanned)
     const repairing = (): boolean => this.repair.copiesShort
     this.#postRepair = new PostRepairVerification(context, { topology, verifier: this.verifier, attached, repairing })
     this.repairReport = new RepairReport(context, topology, this.repair, this.trim)

@@ -405,10 +405,6 @@ function limitedRange(copies: number, fromChunk: ChunkId, limit: number): KvRang
   return { gte: limitedKey(copies, fromChunk), lt: limitedKey(copies + 1, 0), limit }
 }
 
-function limitedChunkOf({ key }: KvEntry): ChunkId {
-  return chunkOfLimitedKey(key)
-}
-
 function diskEntryOf({ key, value }: KvEntry): DiskEntry {
   return { chunk: keyParts.diskChunk(key).chunk, record: decode(diskChunkRecord, value) }
 }
@@ -473,7 +469,8 @@ function scanQueries(current: () => KvReader): Scans {
       })),
     diskChunks: (disk, fromChunk, limit, toChunk) => scan(diskRange(disk, fromChunk, limit, toChunk), diskEntryOf),
     scanDisk: (disk, fromChunk, limit) => scanDisk(current(), disk, fromChunk, limit),
-    limited: (copies, fromChunk, limit) => scan(limitedRange(copies, fromChunk, limit), limitedChunkOf),
+    limited: (copies, fromChunk, limit) =>
+      scan(limitedRange(copies, fromChunk, limit), ({ key }) => chunkOfLimitedKey(key)),
     short: (classIndex, fromChunk, limit) =>
       scan({ gte: keys.short(classIndex, fromChunk), lt: keys.short(classIndex + 1, 0), limit }, (entry) => ({
         chunk: keyParts.short(entry.key).chunk,

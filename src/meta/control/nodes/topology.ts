@@ -12,7 +12,6 @@ import type { PlacedScheme, Scheme } from '../../../model/erasure/scheme.ts'
 import { placedScheme } from '../../../core/erasure/layout.ts'
 import { withFreeSlot } from '../../../core/meta/replicas/chunks.ts'
 import type { DiskRecord, NodeRecord, ReplicaRecord, StoredReplicaState } from '../../../core/meta/schema/records.ts'
-import { lossChance } from '../../../core/placement/copysets.ts'
 import { PlacementTable } from '../../../core/placement/placement.ts'
 import { type DiskLocation, FailureDomains } from '../../../core/placement/spread.ts'
 import type { CountedCopy } from '../../../core/repair/class.ts'
@@ -41,6 +40,7 @@ import {
   shownReplicaState,
 } from './views.ts'
 import { limitedCopies } from '../../../model/disks/replica-limit.ts'
+import { logScatter } from '../placement/scatter.ts'
 
 /** Called after the view has changed. */
 export interface TopologyEvents {
@@ -100,20 +100,8 @@ export class Topology {
     for (const { id, record } of await this.#context.queries.nodes()) this.#setNode(id, record)
     for (const { number, record } of await this.#context.queries.disks()) this.#setDisk(number, record)
     this.#loaded = true
-    this.#logScatter()
+    logScatter(this.#context, this.nodes.size)
     this.#refresh.kick()
-  }
-
-  #logScatter(): void {
-    const { scatterWidth } = this.#context.config.placement
-    const nodes = this.nodes.size
-    if (scatterWidth === 0 || nodes < 3) return
-    const chance = Number(lossChance(nodes, 3, scatterWidth).toPrecision(2))
-    this.#context.log.info('copies are kept in groups of nodes', {
-      scatterWidth,
-      nodes,
-      lossChanceOfThreeFailures: chance,
-    })
   }
 
   nodeChanged(node: NodeId): void {

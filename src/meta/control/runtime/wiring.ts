@@ -20,12 +20,17 @@ import { Repair } from '../repair/repair.ts'
 import type { LeaderContext } from './leader-context.ts'
 import type { ReplicaChanges } from './replica-changes.ts'
 import type { Balance } from '../placement/balance.ts'
-import type { Incidents } from '../incidents/incidents.ts'
+import { Incidents } from '../incidents/incidents.ts'
 import type { ScrubControl } from '../verify/scrub-control.ts'
 import type { ClusterRestart } from '../nodes/cluster-restart.ts'
 import { Growth } from '../placement/growth.ts'
 import type { Summaries } from '../summaries/summaries.ts'
 import { Survey } from '../summaries/survey.ts'
+import type { JobControl } from '../../jobs/control.ts'
+import type { Gateways } from '../gateways/gateways.ts'
+import type { ClientTraffic } from '../incidents/client-traffic.ts'
+import type { HealthControl } from '../nodes/health-control.ts'
+import type { SpaceReport } from '../status/space-report.ts'
 
 /** Once the repair queue is less full than this, disks whose chunks did not fit are scanned again. */
 const rescanFill = 0.5
@@ -42,6 +47,11 @@ interface Controllers extends Pick<ErasureParts, 'topology' | 'sessions' | 'veri
   readonly erasure: Erasure
   readonly incidents: Incidents
   readonly scrub: ScrubControl
+  readonly gateways: Gateways
+  readonly processes: MachineProcesses
+  readonly jobs: JobControl
+  readonly health: HealthControl
+  readonly space: SpaceReport
 }
 
 /** What repair needs of the term's private controllers. */
@@ -182,6 +192,24 @@ export function erasureOf(
     scanned,
     beingDeleted: (disk, chunk) => deletes.pending(disk, chunk),
     doubt: (disk, chunk) => reconcile.strays.doubt(disk, chunk),
+  })
+}
+
+export function incidentsOf(term: Controllers, traffic: ClientTraffic, scanned: () => boolean): Incidents {
+  return new Incidents(term.context, {
+    topology: term.topology,
+    traffic,
+    gateways: term.gateways,
+    processes: term.processes,
+    jobs: term.jobs.watch,
+    absence: (node) => term.health.absence(node),
+    scanned,
+    diskTotals: () => term.summaries.diskTotals(),
+    missed: () => term.repair.missed,
+    lost: () => term.repair.lost.size,
+    hasStripes: () => term.repair.members.exist,
+    refuses: () => term.space.putCodes().some(({ severity }) => severity === 'critical'),
+    attached: (disk) => term.sessions.ofDisk(disk) !== undefined,
   })
 }
 

@@ -98,14 +98,18 @@ export class Summaries {
     const context = this.#context
     const { build } = context.points.summaries()
     const state = await context.snapshot()
-    const result = await auditSummaries(state, (chunks) => {
-      progress.pages++
-      progress.done = Math.min(progress.total, progress.done + chunks)
-      context.task(auditTask).progressed()
-      return context.turn()
-    }).finally(() => state.close())
-    const reason = result?.mismatches[0] ?? (result?.fitsAgain ? 'the placements fit their limit again' : undefined)
-    if (reason !== undefined) await this.#builder.rebuild(reason, build)
-    return result?.mismatches ?? []
+    try {
+      const result = await auditSummaries(state, (chunks) => {
+        progress.pages++
+        progress.done = Math.min(progress.total, progress.done + chunks)
+        context.task(auditTask).progressed()
+        return context.turn()
+      })
+      const reason = result?.mismatches[0] ?? (result?.fitsAgain ? 'the placements fit their limit again' : undefined)
+      if (reason !== undefined) await this.#builder.rebuild(reason, build)
+      return result?.mismatches ?? []
+    } finally {
+      await state.close()
+    }
   }
 }

@@ -142,12 +142,11 @@ export class Planner {
       // Rounded, so that clock jitter does not split up the chunks that wait for the same node.
       readyMs = Math.max(readyMs, coarse(this.#context.fromWallMs(expected.untilMs)) + ageMs)
     }
-    if (facts.stripe !== undefined && counted.length === 0)
-      readyMs = Math.max(readyMs, this.#afterOutageMs(facts.stripe))
+    if (facts.stripe !== undefined && counted.length === 0) readyMs = Math.max(readyMs, this.#outageEndMs(facts.stripe))
     return need === 'last-copy' ? readyMs : this.#duringChecks(facts, counted, readyMs)
   }
 
-  #afterOutageMs(stripe: StripeFacts): number {
+  #outageEndMs(stripe: StripeFacts): number {
     const outage = outageOf(this.#context, this.#parts.topology, stripe)
     if (outage === undefined) return Number.NEGATIVE_INFINITY
     const nowMs = coarse(this.#context.nowMs())

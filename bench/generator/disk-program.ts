@@ -3,7 +3,8 @@
 import { DigestTree } from '../../src/core/chunk/digest-tree.ts'
 import {
   decodeCheckpoint,
-  digestEntries,
+  digestChange,
+  digestStateChange,
   encodeCheckpoint,
   encodeChunkRecord,
   encodeExtentRecord,
@@ -71,7 +72,10 @@ async function fill(machine: number, disk: PlannedDisk): Promise<void> {
   for (const [extent, bytes] of log.liveBytes)
     index.putValue(indexKeys.extent(extent), encodeExtentRecord(extent, bytes, sum))
   const checkpoint = { ...log.end, chain: log.chain, chunks, clean: true }
-  await kv.batch(digestEntries(tree, checkpoint, sum), { sync: false })
+  const spans = tree
+    .entries()
+    .map(({ level, span, digest }) => digestChange(indexKeys.digest(level, span), digest, sum))
+  await kv.batch([...spans, digestStateChange(checkpoint, { isBuilt: true, nextLeaf: 0 }, sum)], { sync: false })
   index.putValue(indexKeys.checkpoint(), encodeCheckpoint(checkpoint, sum))
   index.putValue(indexKeys.scrubCursor(), finishedScrub())
   await index.flush()

@@ -70,16 +70,16 @@ export const events = {
       await servers.until()
     })
   },
+  'whole-restart': async (servers) => {
+    await servers.stop()
+    return await timed(() => servers.start())
+  },
   reboot,
   election: async (servers) => {
     const leader = await leaderOf(servers)
     return await timed(() => crash(leader, 'meta').then(() => servers.until()))
   },
   'node-restart': (servers) => timed(() => crash(servers.machines[2], 'storage').then(() => servers.until())),
-  'whole-restart': async (servers) => {
-    await servers.stop()
-    return await timed(() => servers.start())
-  },
   /** The servers must run with `backupSeconds` as their interval. */
   backup: async (servers, objects) => {
     await Promise.all([putObjects(servers.client(), objects, 100), pause(backupSeconds * 1000)])

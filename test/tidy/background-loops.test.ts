@@ -16,11 +16,11 @@ const exempt: Readonly<Record<string, string>> = {
     sdk/volumes/engine/shortage.ts sdk/volumes/engine/writes.ts sdk/volumes/open-volume.ts sdk/volumes/outages.ts
     sdk/wan/ sdk/write/ storage/combine/ storage/copy/ storage/engine/space/write-budget.ts
     storage/heartbeat/orders.ts storage/rpc/
-    meta/control/disks/node-disks.ts meta/control/members/first-attach.ts`,
+    sdk/fsck/ meta/control/disks/node-disks.ts meta/control/members/first-attach.ts`,
   'It is a step of a task that another file records.': `
     replication/flow/ replication/jobs/lease.ts replication/migration/ replication/offsite/ replication/s3/
     replication/webhook/ server/journal/writer.ts storage/engine/space/hole-puncher.ts
-    main/supervisor/node-process.ts`,
+    main/supervisor/node-process.ts server/backups/pace.ts`,
   'It ends with a start, a stop or a restore, which reports its own result.': `
     main/node/storage-node.ts main/process/exit.ts main/server/apply-file.ts main/server/checks/ main/server/setup/
     meta/meta.ts meta/peers/formation.ts server/enrollment/clock-skew.ts server/enrollment/join.ts

@@ -10,7 +10,7 @@ import { concatBytes, emptyBytes, equalBytes, getU32, putU32 } from '../../base/
 import { bool, bytes, decode, encode, fixed, type Schema, SchemaError, struct, text, uint } from '../../base/schema.ts'
 import type { TypeOf } from '../../base/schema.ts'
 import { blockCount } from '../../model/limits.ts'
-import { type DigestTree, emptyDigest, equalDigests, type IdDigest, idDigestSchema } from './digest-tree.ts'
+import { emptyDigest, equalDigests, type IdDigest, idDigestSchema } from './digest-tree.ts'
 import { indexKeys } from './keyspace.ts'
 import type { Position } from './position.ts'
 import {
@@ -168,14 +168,6 @@ export function digestStateChange({ extent, offset, chain }: Checkpoint, scan: D
 
 export function decodeDigestState(value: Uint8Array, sum: Sum): TypeOf<typeof digestStateSchema> | undefined {
   return unseal(digestStateSchema, indexKeys.digestState(), value, sum)
-}
-
-/** The digest records of an index that is written offline. `tree` has the ids that are held at the checkpoint. */
-export function digestEntries(tree: DigestTree, checkpoint: Checkpoint, sum: Sum): IndexChange[] {
-  const spans = tree
-    .entries()
-    .map(({ level, span, digest }) => digestChange(indexKeys.digest(level, span), digest, sum))
-  return [digestStateChange(checkpoint, { isBuilt: true, nextLeaf: 0 }, sum), ...spans]
 }
 
 /** One change of the index; the shape of the Kv port's operations. */

@@ -132,10 +132,10 @@ export class ExtentRanking {
   }
 
   /** Live ratio below which an extent of an idle disk is compacted. `isRead`: clients or repair still read the disk. */
-  idleLiveRatio(isRead: boolean): number {
+  idleLiveRatio(isRead: boolean, hasTinyChunks = false): number {
     if (!this.hasExcessWaste) return 0
     const isWorthIt = this.#live <= smallDiskBytes || (!isRead && this.deadBytes > this.#live * costlyDeadRatio)
-    return isWorthIt ? liveRatioEager : liveRatioCheap
+    return isWorthIt && !hasTinyChunks ? liveRatioEager : liveRatioCheap
   }
 
   /**

@@ -30,6 +30,8 @@ const pressedFrom = 0.9
 /** A disk is idle while it receives less than this in `idleMs`, and less than this part of its live bytes. */
 const trickleBytes = 16 * 1024 * 1024
 const tricklePart = 1 / 256
+/** Below this mean size, a move takes much CPU time for each byte, and its own padding undoes a small gain. */
+const tinyChunkBytes = 512
 export const compactionDefaults: CompactionOptions = {
   liveRatio: 0.5,
   bytesPerSecond: 64 * 1024 * 1024,
@@ -152,7 +154,7 @@ export class Compactor {
     const { ledger, log, table } = this.#disk.parts
     const most = table.idleSlackBytes(ledger.totalLiveBytes)
     const { extent, dead } = this.#head()
-    const isHead = dead + log.roomBytes > most && extent !== this.#leftExtent
+    const isHead = dead + log.roomBytes > most && extent !== this.#leftExtent && !this.#hasTinyChunks()
     if ((!isHead && table.freeBytes <= most) || table.isRefused || this.#pressure() > 0) return undefined
     return isHead ? 'head' : 'files'
   }
@@ -167,6 +169,11 @@ export class Compactor {
     if (slack !== 'head') return
     this.#leftExtent = this.#head().extent
     log.requestRoll()
+  }
+
+  #hasTinyChunks(): boolean {
+    const { totalLiveBytes, chunks } = this.#disk.parts.ledger
+    return totalLiveBytes < chunks * tinyChunkBytes
   }
 
   #idleInMs(): number {
@@ -226,7 +233,7 @@ export class Compactor {
   #pick(): number | undefined {
     const { ledger, checkpointer } = this.#disk.parts
     const { ranking } = ledger
-    const idleRatio = this.#idleInMs() === 0 ? ranking.idleLiveRatio(this.#unreadInMs() > 0) : 0
+    const idleRatio = this.#idleInMs() === 0 ? ranking.idleLiveRatio(this.#unreadInMs() > 0, this.#hasTinyChunks()) : 0
     const busyRatio = liveRatioWanted(this.#disk.options.liveRatio, this.#pressure())
     const ratio = this.#lackingBytes() > 0 ? 1 : Math.max(idleRatio, busyRatio)
     const head = this.#isPressed() ? undefined : checkpointer.position.extent
@@ -292,6 +299,7 @@ export class Compactor {
     for (const extent of this.#later)
       ledger.ranking.update(extent, ledger.liveBytes(extent), ledger.pinnedBytes(extent))
     this.#later.clear()
+    let busyHead = checkpointer.position.extent
     while (!this.#over) {
       this.#task.progressed()
       if (this.#isPressed()) checkpointer.reclaimNow()
@@ -306,8 +314,11 @@ export class Compactor {
         else if (this.#idleInMs() === 0 || this.#isPressed()) await this.#trim()
         return
       }
+      if (this.#idleInMs() > 0 || this.#pressure() > 0) busyHead = checkpointer.position.extent
+      // An idle disk filled this extent by moves. Its waste is their padding, which another move would only repeat.
+      const isPadding = next > busyHead && ledger.ranking.liveRatio(next) >= this.#disk.options.liveRatio
       try {
-        if (await this.#compact(next)) continue
+        if (!isPadding && (await this.#compact(next))) continue
       } catch (error) {
         if (this.#over || isTransient(error)) throw error
         this.#failed(error)

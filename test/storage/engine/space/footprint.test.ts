@@ -32,6 +32,22 @@ async function expectRange(disk: DiskEngine, from: number, count: number): Promi
     expect(Buffer.compare(await get(disk, id), content(id, chunkBytes))).to.equal(0)
 }
 
+/** Like LevelDB's thread, the index answers some lookups at a time. Moves therefore reach the log in small groups. */
+function answerInBatches({ kv }: DiskWorld): void {
+  const open = kv.open.bind(kv)
+  let waiting = 0
+  kv.open = async (name) => {
+    const store = await open(name)
+    const read = store.get.bind(store)
+    store.get = async (key) => {
+      await turns(2 * Math.floor(waiting++ / 125))
+      waiting--
+      return read(key)
+    }
+    return store
+  }
+}
+
 describe('the space that a disk takes', () => {
   it('stays below 1.1 bytes for each byte of 1 GiB with low preallocation', () => {
     const sizes = { extentBytes: 256 * MiB, extentStepBytes: 4 * MiB, hasLowPreallocation: true }
@@ -76,6 +92,20 @@ describe('the space that a disk takes', () => {
     expect(again.status().chunks).to.equal(20)
     await expectRange(again, 191, 20)
     await again.close()
+  })
+
+  it('settles although moves of tiny chunks leave padding', async () => {
+    const world = new DiskWorld(1, { extentBytes: 64 * KiB })
+    answerInBatches(world)
+    const disk = await world.open()
+    for (let first = 1000; first < 3000; first += 25)
+      await Promise.all(Array.from({ length: 25 }, (_, i) => put(disk, first + i, content(i, 32))))
+    for (let id = 1; id <= 60; id++) await put(disk, id, content(id, 20 * KiB))
+    await world.pass(420_000)
+    const settled = [...world.extents.files.keys()]
+    await world.pass(60_000)
+    expect([...world.extents.files.keys()]).to.deep.equal(settled)
+    await disk.close()
   })
 
   it('grows in extents that reach the configured size and never pass it', () => {

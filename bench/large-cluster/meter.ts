@@ -8,8 +8,8 @@ import type { Servers } from './servers.ts'
 
 const sampleMs = 100
 const quietMs = 2000
-/** The share of one core below which the three machines count as idle. */
-const quietShare = 0.2
+/** The share of one core below which the three machines count as idle. Heartbeats and the steady scrub of the state take 0.2. */
+const quietShare = 0.35
 
 function procFile(pid: number, name: string): string {
   try {

@@ -5,6 +5,7 @@
  * An offline generator fills each cluster. bench/README.md describes the method.
  */
 
+import { readdirSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
@@ -52,49 +53,65 @@ async function fsck({ store }: Servers): Promise<void> {
   if (found.verdict !== 'whole') throw new Error(`fsck found ${JSON.stringify(found)}`)
 }
 
-async function measure(servers: Servers, objects: number): Promise<void> {
-  const meter = new Meter(servers)
-  const run = async (subject: string, work: () => Promise<Figures>): Promise<void> => {
-    const before = meter.cpuSeconds()
-    record(objects, subject, { ...(await work()), 'CPU s': (await meter.untilIdle()) - before })
-  }
-  await run('first start and backup', async () => {
-    const time = await secondsOf(() => servers.start(['--backup-interval', '1h']))
-    await servers.until(() => servers.machines.every(hasBackup))
-    return time
-  })
-  await run('warm-up', () =>
-    secondsOf(async () => {
-      await putObjects(servers.client(), objects, warmRequests)
-      await deleteObjects(servers, objects, warmRequests / 5)
-      await getObjects(servers.client(), objects, warmRequests)
-    }),
-  )
-  if (parts.has('fsck')) await run('fsck', () => secondsOf(() => fsck(servers)))
+interface Cluster {
+  readonly objects: number
+  readonly servers: Servers
+  readonly meter: Meter
+}
+
+async function run({ objects, meter }: Cluster, subject: string, work: () => Promise<Figures>): Promise<void> {
+  const before = meter.cpuSeconds()
+  record(objects, subject, { ...(await work()), 'CPU s': (await meter.untilIdle()) - before })
+}
+
+async function start({ objects, servers, meter }: Cluster): Promise<void> {
+  const isNew = !servers.machines.every(hasBackup)
+  await servers.start(['--backup-interval', '1h'])
+  await servers.until(() => servers.machines.every(hasBackup))
+  if (isNew || parts.has('put')) await putObjects(servers.client(), objects, warmRequests)
+  if (isNew) await deleteObjects(servers, objects, warmRequests / 5)
+  if (parts.has('get')) await getObjects(servers.client(), objects, warmRequests)
+  await meter.untilIdle()
+}
+
+/** The clusters take turns, because the speed of a shared host drifts by more than the differences of interest. */
+async function measure(clusters: readonly Cluster[]): Promise<void> {
+  for (const cluster of clusters) await start(cluster)
   for (const name of names.filter((one) => parts.has(one))) {
-    if (name === 'backup') {
+    for (const { servers, meter } of name === 'backup' ? clusters : []) {
       await servers.stop()
       await servers.start(['--backup-interval', `${backupSeconds}s`])
       await meter.untilIdle()
     }
-    for (let round = 0; round < rounds; round++) await run(name, () => events[name](servers, objects))
+    for (let round = 0; round < rounds; round++) {
+      for (const cluster of round % 2 === 0 ? clusters : clusters.toReversed())
+        await run(cluster, name, () => events[name](cluster.servers, cluster.objects))
+    }
   }
-  await servers.stop()
-  meter.close()
-  record(objects, 'largest process', { 'private MiB': meter.privateMiB })
-  record(objects, 'state', { MB: allocatedBytes(statePathOf(servers.machines[0])) / 1e6 })
+  for (const cluster of clusters) {
+    const { objects, servers, meter } = cluster
+    if (parts.has('fsck')) await run(cluster, 'fsck', () => secondsOf(() => fsck(servers)))
+    await servers.stop()
+    meter.close()
+    record(objects, 'largest process', { 'private MiB': meter.privateMiB })
+    const state = statePathOf(servers.machines[0])
+    const tables = readdirSync(state).filter((name) => name.endsWith('.ldb'))
+    record(objects, 'state', { MB: tables.reduce((sum, name) => sum + allocatedBytes(join(state, name)), 0) / 1e6 })
+  }
 }
 
 await runInScratch(tmpdir(), async (scratch) => {
+  const clusters: Cluster[] = []
   for (const objects of sizes) {
     const servers = new Servers(join(resolve(values.keep ?? scratch), String(objects)))
     if (!servers.exists) {
-      await servers.create()
+      await servers.create(`127.0.${52 + clusters.length}`)
       await servers.stop()
       record(objects, 'generation', await secondsOf(() => generate(servers.machines, objects)))
     }
-    if (parts.size > 0) await measure(servers, objects)
+    clusters.push({ objects, servers, meter: new Meter(servers) })
   }
+  if (parts.size > 0) await measure(clusters)
   const rows = Object.entries(results).map(([name, bySize]) => {
     const medians = sizes.map((objects) => median(bySize[objects] ?? []))
     const ratio = (medians.at(-1) ?? 0) / (medians[0] ?? 0)

@@ -78,9 +78,10 @@ export class Servers {
     return new Client({ ...s3!, endpoints, ca: readFileSync(security!.ca, 'utf8') })
   }
 
-  async create(): Promise<void> {
+  /** `network`: the first three numbers of the addresses. */
+  async create(network: string): Promise<void> {
     const [port = 0] = await freePorts(1)
-    const hostOf = (at: number): string => `127.0.52.${at + 1}`
+    const hostOf = (at: number): string => `${network}.${at + 1}`
     const joining = ['--join', `${hostOf(0)}:${port}`, '--token-file', join(this.machines[0].data, 'join-token')]
     for (const [at, machine] of this.machines.entries()) {
       const place = ['--machine', machine.name, '--listen', hostOf(at), '--port', String(port)]

@@ -182,6 +182,7 @@ function openError(error: unknown, name: string, location: string): StoreError {
 export interface LevelOptions {
   /** Memtable size; up to twice as much memory is used. A larger one absorbs overwrites and reduces compaction. */
   readonly writeBufferBytes?: number
+  readonly openFiles?: number
   /** Chooses the stores whose reads are verified (tables/verified-store.ts). */
   readonly isVerified?: (name: string) => boolean
 }
@@ -248,7 +249,7 @@ export function createLevelFactory(directory: string, options: LevelOptions = {}
         valueEncoding: 'view',
         cacheSize: 16 * 1024 * 1024,
         writeBufferSize: options.writeBufferBytes ?? writeBufferBytesDefault,
-        maxOpenFiles: openFilesMax,
+        maxOpenFiles: options.openFiles ?? openFilesMax,
       })
       try {
         await db.open()

@@ -19,7 +19,13 @@ interface Store {
   readonly scans: Map<number, AsyncIterator<KvEntry>>
 }
 
-if (!loadPrivateAddon(workerData as string[])) parentPort?.postMessage('shared')
+const isPrivate = loadPrivateAddon(workerData as string[])
+if (!isPrivate) parentPort?.postMessage('shared')
+/**
+ * A lookup in a closed table first reads its footer, index and filter, so all tables of a 1 GiB index stay open. Each copy of
+ * LevelDB maps up to 1,000 tables, which then take no file descriptor.
+ */
+const factoryOptions = isPrivate ? { openFiles: 600 } : {}
 const { createLevelFactory } = await import('../kv.ts')
 
 const stores = new Map<number, Store>()
@@ -73,7 +79,7 @@ function noResult(): undefined {
 async function execute(order: Order): Promise<Packed | undefined> {
   if (order.kind === 'probeLock') return createLevelFactory(order.directory).probeLock?.(order.name).then(noResult)
   if (order.kind === 'open') {
-    const kv = await createLevelFactory(order.directory).open(order.name)
+    const kv = await createLevelFactory(order.directory, factoryOptions).open(order.name)
     return void stores.set(order.store, { kv, scans: new Map() })
   }
   const store = stores.get(order.store)

@@ -1,6 +1,7 @@
 /** After a random change of machines, the moves come to an end, and the data survives what the leader promises. */
 
 import { expect } from 'chai'
+import { outageWaitMs } from '../../../../../src/meta/control/repair/stripes/waiting.ts'
 import { Seeded } from '../../../../../src/sim/world/seed.ts'
 import { onStripes, type StripeCluster } from '../../../../support/stripes.ts'
 import { converted, pause, repaired } from '../stripes/steps.ts'
@@ -36,7 +37,8 @@ describe('spreading over random machines', () => {
         await declare(c, letters)
         expect((await tolerance(c)).machine).to.be.at.most(await survived(c, letters))
         await c.store.admin.repair.resume()
-        await c.sleep(20_000)
+        // Stripes that no longer fit return to replicas only after this wait.
+        await c.sleep(outageWaitMs(c.leadership.context) + 20_000)
         const copies = repaired(c, 'chunk copied').length
         await c.sleep(6000)
         expect(repaired(c, 'chunk copied')).to.have.length(copies)

@@ -16,6 +16,8 @@ const exactEntries = 4096
 const freshMs = 500
 /** Surveys take at most one part in this many of the leader's time. */
 const restFactor = 20
+/** Without a new entry, only the age of the data changes. A survey of many deletes then rests this much longer. */
+const idleRestFactor = 100
 const sliceMs = 5
 /** A longer survey ends in the background. */
 const readMs = 1000
@@ -30,6 +32,7 @@ export class GarbageUsage {
   #byDisk = new Map<DiskNumber, ClaimedBytes>()
   #total = nothing()
   #staleMs = Number.NEGATIVE_INFINITY
+  #idle = { committedMs: -1, staleMs: Number.NEGATIVE_INFINITY }
   #running: Promise<void> | undefined
 
   constructor(context: LeaderContext, trash: Trash) {
@@ -45,7 +48,8 @@ export class GarbageUsage {
 
   /** The last result. Starts a survey if that is stale. */
   latest(): Readonly<ClaimedBytes> {
-    if (this.#context.nowMs() < this.#staleMs || this.#context.isStopped(taskName)) return this.#total
+    const staleMs = this.#context.committedMs === this.#idle.committedMs ? this.#idle.staleMs : this.#staleMs
+    if (this.#context.nowMs() < staleMs || this.#context.isStopped(taskName)) return this.#total
     this.#running ??= this.#context.attempt(taskName, () => this.#survey()).then(() => (this.#running = undefined))
     return this.#total
   }
@@ -57,26 +61,30 @@ export class GarbageUsage {
 
   async #survey(): Promise<void> {
     const context = this.#context
-    const { points, queries } = context
+    const { points, queries, committedMs } = context
     const startMs = context.nowMs()
     const byDisk = new Map<DiskNumber, ClaimedBytes>()
     // Chunks come first, so that a manifest that is dropped meanwhile does not count twice.
     await this.#sum(byDisk, queries.garbage.bind(queries), ({ chunk }) => footprintOfChunks(points, [chunk]))
-    await this.#sum(byDisk, queries.trash.bind(queries), (entry) => footprintOf(points, entry))
+    const read = await this.#sum(byDisk, queries.trash.bind(queries), (entry) => footprintOf(points, entry))
     this.#byDisk = byDisk
     this.#total = nothing()
     for (const [disk, bytes] of byDisk) {
       if (points.disk(disk)?.live !== true) continue
       for (const claim of Object.keys(bytes) as Claim[]) this.#total[claim] += bytes[claim]
     }
-    this.#staleMs = context.nowMs() + Math.max(freshMs, restFactor * (context.nowMs() - startMs))
+    const restedMs = (factor: number): number =>
+      context.nowMs() + Math.max(freshMs, factor * (context.nowMs() - startMs))
+    this.#staleMs = restedMs(restFactor)
+    this.#idle = { committedMs, staleMs: restedMs(read > pageEntries ? idleRestFactor : restFactor) }
   }
 
+  /** Resolves to the number of entries whose chunks it read. */
   async #sum<T extends { readonly sinceMs: number }>(
     byDisk: Map<DiskNumber, ClaimedBytes>,
     list: ListRange<T>,
     footprint: (entry: T) => Footprint,
-  ): Promise<void> {
+  ): Promise<number> {
     const context = this.#context
     let [read, unread] = [0, 0]
     let after: T | undefined
@@ -99,5 +107,6 @@ export class GarbageUsage {
       }
       after = entries[pageEntries - 1]
     } while (after !== undefined)
+    return read
   }
 }

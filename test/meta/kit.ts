@@ -90,7 +90,12 @@ class FakeControl {
     if (!this.leading) return undefined
     const awaited = (disk: number) => this.awaitedDisks.find((one) => one.disk === disk)
     const controllers = {
-      context: { startedMs: 0, nowMs: () => 60_000, config: { health: { downMs: 10_000 } } },
+      context: {
+        startedMs: 0,
+        nowMs: () => 60_000,
+        config: { health: { downMs: 10_000 } },
+        scans: { during: (_: unknown, work: () => unknown) => work() },
+      },
       topology: {
         limited: (requested: number) => requested,
         members: { count: { machine: new Set(this.machines).size, node: 4, disk: 4 } },

@@ -266,7 +266,7 @@ describe('admin commands', () => {
       const { code, out, err } = await run('scrub', 'status')
       expect(code, err).to.equal(0)
       expect(out).to.match(
-        /^last scrub: never; current pass 25 % of 2.0 GiB, 1.0 MiB\/s; overdue by 2h 00m; paused on 1 disk; 300 findings, 1 open\n/,
+        /^last scrub: never; current pass 25 % of 2.0 GiB, 1.0 MiB\/s, 8m 32s left; overdue by 2h 00m; paused on 1 disk; 300 findings, 1 open\n/,
       )
       expect(out).to.match(
         /s1 +1 +running +2 +50 % of 1.0 GiB +1.0 MiB\/s +2h 00m +2023-11-14 22:13:20 +never +1 +page cache\n/,

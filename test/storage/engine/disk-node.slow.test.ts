@@ -152,7 +152,7 @@ describe('disk engine on the real file system', () => {
       const { disk, device } = await watched()
       await together(disk, [5])
       expect(await piecesOf(await disk.openRead(1, 0, 0), size, true)).to.deep.equal([size])
-      expect(await piecesOf(await disk.openRead(2, 0, 0), size / 2, true)).to.deep.equal(frames)
+      expect(await piecesOf(await disk.openRead(2, 0, 0), size / 2, true)).to.deep.equal([...frames.slice(4), size / 2])
       device.ms = 500
       await together(disk, [3])
       expect(await piecesOf(await disk.openRead(4, 0, 0), size, true)).to.deep.equal(frames)

@@ -94,7 +94,7 @@ describe('controllers: a replica pending deletion', () => {
       need: 'last-copy',
       state: 'parked',
       reason: 'no-target',
-      summary: 'no other node can hold a replica: add a node or bring one back',
+      summary: 'no other node can hold a replica: add a node or bring one back, or replace a failed disk',
     })
     for (const deep of [false, true]) {
       expect(await world.control.checkChunks(0, deep)).to.include({ short: 1, lost: 0, ruined: 0 })

@@ -72,7 +72,8 @@ export function serveJournal(server: NetServer, deps: JournalDeps, guard?: Guard
   }
   let groups = 0
   deps.replicator.onApplied(() => {
-    if (++groups % savedEveryGroups === 0) saveCheckpoint(deps, saved)
+    // A witness has no state, and so knows no cluster.
+    if (++groups % savedEveryGroups === 0 && deps.machine.cluster() !== undefined) saveCheckpoint(deps, saved)
     for (const outlet of running) outlet.applied()
   })
   server.stream(metaMethods.journal, (stream, context) => {

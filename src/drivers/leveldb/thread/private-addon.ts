@@ -6,7 +6,14 @@
 
 import { copyFileSync, mkdtempSync, rmSync } from 'node:fs'
 import { createRequire, Module } from 'node:module'
+import { constants } from 'node:os'
 import { dirname, join } from 'node:path'
+
+/**
+ * RTLD_NODELETE, for which Node.js has no constant. An exit ends the worker first, and would otherwise unload the copy while
+ * LevelDB's background thread still runs its code.
+ */
+const noDelete = process.platform === 'darwin' ? 0x80 : 0x1000
 
 function loadCopy(directory: string): void {
   const level = createRequire(import.meta.url).resolve('level')
@@ -18,7 +25,7 @@ function loadCopy(directory: string): void {
     const copy = join(scratch, 'leveldb.node')
     copyFileSync(original, copy)
     const addon = new Module(original)
-    process.dlopen(addon, copy)
+    process.dlopen(addon, copy, constants.dlopen.RTLD_LAZY | noDelete)
     addon.loaded = true
     require.cache[original] = addon
   } finally {

@@ -143,6 +143,8 @@ describe('store over a fake cluster', () => {
 
     it('doubles its bytes in flight when the caller holds them anyway and no replica can straggle', async () => {
       const onTheirWay = async (body: Body, write: 'all' | 'quorum'): Promise<number> => {
+        // Late writes of the previous put must not count, and no write may time out.
+        await useCluster(await createFakeCluster(4, 1))
         const stop = new AbortController()
         const asked = new Set<number>()
         const hang = (id: number): 'hang' => {

@@ -154,12 +154,16 @@ describe('a capture of all traffic', function () {
       ]) {
         expect(await runInside(args, meta, '', user)).to.include({ code: 0 })
       }
-      const holder = await until('a node with the chunk', async () => {
-        return (await store.admin.status()).nodes.find(({ disks }) => disks.some(({ chunks }) => chunks > 0))?.id
+      // A slow put may write a third replica. Losing one of three would need no repair.
+      const holder = await until('exactly two nodes have the chunk', async () => {
+        const { nodes } = await store.admin.status()
+        const holders = nodes.filter(({ disks }) => disks.some(({ chunks }) => chunks > 0))
+        return holders.length === 2 ? holders[0]?.id : undefined
       })
+      const { repaired } = (await store.admin.status()).repair
       cluster.phase = 'repair'
       await cluster.kill(holder)
-      await until('the repair', async () => (await store.admin.status()).repair.repaired > 0)
+      await until('the repair', async () => (await store.admin.status()).repair.repaired > repaired)
     } finally {
       await store.close()
     }

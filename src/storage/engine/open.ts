@@ -22,7 +22,7 @@ import { Checkpointer } from './log/checkpointer.ts'
 import { Disk } from './disk.ts'
 import { earlyBytesDefault } from './log/early-writes.ts'
 import { ExtentTable } from './log/extent-table.ts'
-import { examinedAtStart, partlyLive, sealExtent, sealUnexamined } from './recovery/extent-sizes.ts'
+import { examinedAtStart, fullestFirst, sealExtent, sealUnexamined } from './recovery/extent-sizes.ts'
 import { FailedReads } from './recovery/failed-reads.ts'
 import { IoMonitor, monitorExtents, monitorFiles } from './health/monitored-io.ts'
 import { monitorKv } from './health/monitored-kv.ts'
@@ -248,7 +248,7 @@ async function assembleOver(
   // A file missing from the middle of the log breaks the chain, which shows as damage.
   const suspicious = lost.size > 0 || replayed.damage.length > 0
   const clean = stopped || (checkpoint === undefined && !rebuilt)
-  const unsized = partlyLive(ledger, unexamined, extentBytes, payloadMax)
+  const unsized = fullestFirst(ledger, unexamined)
   const accounting = { unsized, index, ledger, table, checkpointer, log, space, idMax, guard: state.guard }
   return { ...accounting, identity, clean, rebuilt: rebuilt || state.unreported, replayed, lost, suspicious }
 }

@@ -35,7 +35,7 @@ export interface DiskParts {
   readonly replayed: ReplayResult
   /** Extents found missing or truncated at startup. */
   readonly lost: LostExtents
-  /** Extents whose dead bytes are not known yet (recovery/extent-sizes.ts). */
+  /** Extents whose files are not examined yet (recovery/extent-sizes.ts). */
   readonly unsized: number[]
   /** True if the index may refer to missing data and must be scanned. */
   readonly suspicious: boolean

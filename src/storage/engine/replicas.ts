@@ -201,7 +201,7 @@ export class Replicas {
     this.onSuspect?.(record.location.extent)
     const wasThere = await this.quarantine(id, record, finding)
     this.#work
-      .run(() => this.checkExtentFile(record.location.extent))
+      .run(() => this.#checkExtentFile(record.location.extent))
       .catch((error: unknown) => {
         if (this.#gate.closing) return
         const reason = asStoreError(error, 'look at an extent').message
@@ -210,24 +210,35 @@ export class Replicas {
     return wasThere
   }
 
-  /** Heals or quarantines the chunks that are lost if the file is missing or truncated. */
-  async checkExtentFile(extent: number): Promise<void> {
-    if (this.#swept.has(extent)) return
+  async #checkExtentFile(extent: number): Promise<void> {
+    const size = this.#swept.has(extent) ? undefined : await this.truncatedSize(extent)
+    if (size !== undefined) await this.sweepLost(new Map([[extent, size]]))
+  }
+
+  /** The size of a truncated file, 0 for a missing one, and otherwise undefined. */
+  async truncatedSize(extent: number): Promise<number | undefined> {
     const size = (await this.#deps.extents.sizeOf(extent)) ?? 0
-    if (size > 0) {
-      const held = await this.#parts.table.hold(extent).catch((error: unknown) => {
-        if (!isUnreadable(error)) throw error
-        return undefined
-      })
-      held?.release()
-      // A file that exists but does not open is left to the scrub, which checks it chunk by chunk.
-      if (held === undefined || size >= (held.header?.size ?? held.file.size)) return
-    }
-    if (this.#swept.has(extent)) return
-    if (size === 0) await this.#checkMounted()
-    this.#swept.add(extent)
-    const lost = new Map([[extent, size]])
-    await this.#sweep(lost, ({ location, length }) => lostAt(lost, location, length))
+    if (size === 0) return this.#checkMounted().then(() => 0)
+    const held = await this.#parts.table.hold(extent).catch((error: unknown) => {
+      if (!isUnreadable(error)) throw error
+      return undefined
+    })
+    held?.release()
+    // A file that exists but does not open is left to the scrub, which checks it chunk by chunk.
+    if (held === undefined) return undefined
+    // Without a header the file's proper size is unknown, so the index decides.
+    return held.header === undefined || size < held.header.size ? size : undefined
+  }
+
+  /** Heals or quarantines the chunks that were lost with missing or truncated files. */
+  async sweepLost(found: LostExtents): Promise<void> {
+    const lost = new Map([...found].filter(([extent]) => !this.#swept.has(extent)))
+    if (lost.size === 0) return
+    for (const extent of lost.keys()) this.#swept.add(extent)
+    await this.#sweep(lost, ({ location, length }) => lostAt(lost, location, length)).catch((error: unknown) => {
+      for (const extent of lost.keys()) this.#swept.delete(extent)
+      throw error
+    })
   }
 
   /** At startup: scans the index for chunks in missing or truncated extents. */

@@ -2,8 +2,8 @@
  * Finds the size and the holes of each sealed extent, which compaction needs. That costs a seek for each file, and a
  * large disk has 60,000.
  *
- * A start therefore examines only the newest and the empty extents. The others count as having no dead bytes. Those whose
- * live bytes contradict that are examined in the background, the emptiest first. A full extent is left to the scrub.
+ * A start therefore examines only the newest and the empty extents. The others count as having no dead bytes until they
+ * are examined in the background. That includes the full ones, because only its size shows that a file was truncated.
  */
 
 import { firstGroupOffset, sectorBytes } from '../../../core/chunk/position.ts'
@@ -46,29 +46,22 @@ export function sealUnexamined({ ledger, table }: Accounting, number: number): v
   table.noteUnexamined(number)
 }
 
-/** The extents whose live bytes do not fill a file of `extentBytes` up to its last payload. The emptiest is last. */
-export function partlyLive(
-  ledger: Accounting['ledger'],
-  extents: Iterable<number>,
-  extentBytes: number,
-  payloadMax: number,
-): number[] {
-  const isFull = (bytes: number): boolean =>
-    bytes <= extentBytes && bytes >= extentBytes - Math.min(payloadMax, extentBytes / 16)
-  return [...extents]
-    .filter((extent) => !isFull(ledger.liveBytes(extent)))
-    .sort((a, b) => ledger.liveBytes(b) - ledger.liveBytes(a))
+/** The emptiest extent is last and is examined first, because compaction gains most from it. */
+export function fullestFirst(ledger: Accounting['ledger'], extents: Iterable<number>): number[] {
+  return [...extents].sort((a, b) => ledger.liveBytes(b) - ledger.liveBytes(a))
 }
 
 interface SizesParts extends OpenDisk {
   /** The size of new extents. */
   readonly extentBytes: number
-  readonly replicas: Pick<Replicas, 'checkExtentFile'>
+  readonly replicas: Pick<Replicas, 'truncatedSize' | 'sweepLost'>
 }
 
 /** Examines `parts.unsized` in the background. */
 export class ExtentSizes {
   readonly #disk: SizesParts
+  /** Missing and truncated files whose chunks are not quarantined yet. */
+  readonly #lost = new Map<number, number>()
   #timer: Timer | undefined
   #task: Task | undefined
 
@@ -78,7 +71,7 @@ export class ExtentSizes {
 
   start(delayMs = 0): void {
     const { deps, parts, gate, work, path } = this.#disk
-    if (parts.unsized.length === 0 || gate.obstacle !== undefined) return this.stop()
+    if (parts.unsized.length + this.#lost.size === 0 || gate.obstacle !== undefined) return this.stop()
     const task = (this.#task ??= taskOf(deps, 'measure the extents', { instance: path }))
     this.#timer = deps.clock.after(delayMs, () => {
       const startMs = deps.clock.monotonicMs()
@@ -97,8 +90,18 @@ export class ExtentSizes {
   }
 
   async #step(): Promise<void> {
+    try {
+      await this.#examineSome()
+    } finally {
+      await this.#disk.replicas.sweepLost(this.#lost)
+      this.#lost.clear()
+    }
+  }
+
+  /** After a loss it examines all the rest, so that one scan of the index serves every lost file. */
+  async #examineSome(): Promise<void> {
     const { unsized, ledger } = this.#disk.parts
-    for (let count = 0; count < extentsPerStep; count++) {
+    for (let count = 0; !this.#disk.gate.closing && (count < extentsPerStep || this.#lost.size > 0); count++) {
       const extent = unsized.pop()
       if (extent === undefined) break
       await this.#examine(extent).catch((error: unknown) => {
@@ -118,6 +121,7 @@ export class ExtentSizes {
     // It may be retired by now.
     if (parts.ledger.isEmpty(extent)) return
     if (size !== undefined) parts.ledger.seal(extent, size, undefined, holes)
-    if (size !== extentBytes) await this.#disk.replicas.checkExtentFile(extent)
+    const left = size === extentBytes ? undefined : await this.#disk.replicas.truncatedSize(extent)
+    if (left !== undefined) this.#lost.set(extent, left)
   }
 }

@@ -61,6 +61,34 @@ describe('the start of a disk with many extents', () => {
     await world.until(async () => (await again.quarantined()).length === 12)
   })
 
+  it('finds truncated full extents without a read, and scans the index once for all', async () => {
+    const world = new DiskWorld(1, { extentBytes: 2 << 20, compaction })
+    const [old, quarter] = [await world.open(), content(1, 495_000)]
+    for (let id = 1; id <= 80; id++) await put(old, id, quarter)
+    await old.close()
+    // Small extents make the first twenty old at little cost.
+    const [disk, half] = [
+      await openDisk(world.deps, { ...world.options, extentBytes: 256 * 1024 }),
+      content(1, 125_000),
+    ]
+    for (let id = 100; id < 140 + examinedAtStart; id++) await put(disk, id, half)
+    await disk.close()
+    world.extents.files.get(1)?.truncate(8192)
+    // This file loses its headers too.
+    world.extents.files.get(20)?.truncate(10)
+    const { deps } = world
+    const scanned = 'extents are missing or cut off'
+    const errors: string[] = []
+    const log = Object.assign(Object.create(deps.log) as typeof deps.log, {
+      error: (line: string) => errors.push(line),
+    })
+    const again = await openDisk({ ...deps, log }, world.options)
+    await deps.extents.remove(2)
+    await world.pass(20_000, () => errors.includes(scanned))
+    expect(await again.quarantined()).to.deep.equal([1, 2, 3, 4, 5, 6, 7, 8, 77, 78, 79, 80])
+    expect(errors.filter((line) => line === scanned)).to.have.length(1)
+  })
+
   it('does not take crashes after long runs for a crash loop', async () => {
     const world = new DiskWorld(1, { indexBufferBytes: 1 << 20, probeMs: 1e9 })
     for (let id = 1; id <= 2; id++) {

@@ -94,7 +94,7 @@ export class Admission {
     return { storageIds: [...new Set([...kept, ...brought])] }
   }
 
-  /** A node behind a firewall would count as up and serve nobody, so the machine gets only those whose ports answer. */
+  /** A node behind a firewall would count as up but be unreachable, so the machine gets only those whose ports answer. */
   async #newNodes({ request, challenge }: CheckIn, asked: number): Promise<Pick<JoinCommand, 'storageCount'>> {
     if ((this.#deps.machine.cluster()?.version ?? 0) < storageCountVersion) return {}
     const { driver } = requireSecured(this.#deps)

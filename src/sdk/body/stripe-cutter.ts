@@ -2,7 +2,7 @@
  * Cuts the chunks of one put so that they fill the stripes of its bucket's erasure coding policy. It copies no bytes.
  *
  * Chunks that fill a stripe by themselves stay whole. If the size is unknown, up to k - 1 chunks are held back to find
- * that out. Nobody waits for their memory: without it, a chunk is cut into a stripe of its own.
+ * that out. A put never waits for their memory: without it, a chunk is cut into a stripe of its own.
  */
 
 import { concatBytes } from '../../base/bytes.ts'

@@ -178,7 +178,7 @@ export class Unsealing {
     const { topology } = this.#parts
     const present = validCopiesOf(topology, stripe).filter((copies) => copies.length > 0)
     if (present.length < stripe.k) return 'a stripe has too few members to be decoded'
-    // Nobody has asked for the replicas of a bucket with a policy, so they must not fill the disks.
+    // A bucket with a policy is meant to have stripes, so its replicas must not fill the disks.
     const isAsked = this.#wanted(stripe.record.bucket) === 'all'
     const takers = [...topology.disks.values()]
       .filter((disk) => topology.roomForMoves(disk) >= bytes && (isAsked || hasHeadroom(disk)))

@@ -4,7 +4,13 @@
  */
 
 import { checkLabel, keyText } from '../../model/access/identity.ts'
-import { checkAccessKeyId, checkSecret, userNotFound } from '../../model/access/rules.ts'
+import {
+  checkAccessKeyId,
+  checkSecret,
+  minioAccessVersion,
+  userNotFound,
+  versionOfKey,
+} from '../../model/access/rules.ts'
 import type { Credentials } from '../../model/access/security.ts'
 import { type ErrorCode, isStoreError } from '../../model/errors.ts'
 import type { Entropy } from '../../ports/entropy.ts'
@@ -12,6 +18,7 @@ import type { Env } from '../../ports/env.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { AddedKey, KeyEntry, KeyOptions, Keys, ScopedKeyOptions, Users } from '../api/access-types.ts'
 import type { CallLimits } from '../api/call-limits.ts'
+import { noneIfDenied } from '../buckets.ts'
 import { within } from '../call/scope.ts'
 import { checkText } from '../call/validate.ts'
 import type { MetaCaller } from '../meta/calls.ts'
@@ -24,6 +31,22 @@ function checkId(id: unknown): void {
 
 function hasCode(error: unknown, ...codes: ErrorCode[]): boolean {
   return isStoreError(error) && codes.includes(error.code)
+}
+
+/** Only an imported key can have an id that looks like a secret. */
+function mayBeSecret(id: string): boolean {
+  return versionOfKey(id) >= minioAccessVersion
+}
+
+/** Rejects with INVALID_ARGUMENT instead of NOT_FOUND for a possible secret. */
+async function withKey<T>(id: string, call: () => Promise<T>): Promise<T> {
+  checkId(id)
+  try {
+    return await call()
+  } catch (error) {
+    if (!hasCode(error, 'NOT_FOUND') || !mayBeSecret(id)) throw error
+    return invalid('the access key id is not valid: give an id that "holdfast key ls" lists, not a secret')
+  }
 }
 
 /** The lengths are those of AWS keys. The id has 90 random bits and the secret 200. */
@@ -110,21 +133,23 @@ function createListing({ clock }: Env, meta: MetaCaller, users: Users): Pick<Key
         return user === undefined ? listed({}, options).catch(() => Promise.reject(error)) : ofUsers(user, options)
       }
     },
-    children: async (id, options) => {
-      checkId(id)
-      return listed({ childrenOf: id }, options)
-    },
+    children: (id, options) => withKey(id, () => listed({ childrenOf: id }, options)),
   }
 }
 
 export function createKeys(env: Env, meta: MetaCaller, users: Users): Keys {
   const { clock, entropy } = env
+  const change = (id: string, signal: AbortSignal, call: () => Promise<unknown>): Promise<unknown> =>
+    withKey(id, async () => {
+      // Even a refused change is written to the Raft log, so a possible secret is looked up first.
+      if (mayBeSecret(id)) await meta.call('listKeys', { childrenOf: id }, { signal }).catch(noneIfDenied)
+      return call()
+    })
   const setDisabled =
     (disabled: boolean): Keys['disable'] =>
     (id, options = {}) =>
       within(clock, options, `${disabled ? 'disable' : 'enable'} the key`, async (signal) => {
-        checkId(id)
-        await meta.call('setKeyDisabled', { name: id, disabled }, { signal })
+        await change(id, signal, () => meta.call('setKeyDisabled', { name: id, disabled }, { signal }))
       })
   return {
     ...createListing(env, meta, users),
@@ -143,8 +168,8 @@ export function createKeys(env: Env, meta: MetaCaller, users: Users): Keys {
       within(clock, options, 'add the key', (signal) => addKey(entropy, meta, '', { ...options, signal })),
     revoke: (id, options = {}) =>
       within(clock, options, 'revoke the key', async (signal) => {
-        checkId(id)
-        await meta.call('revokeKey', { id, keepChildren: options.keepChildren === true }, { signal, afterUnknown })
+        const keepChildren = options.keepChildren === true
+        await change(id, signal, () => meta.call('revokeKey', { id, keepChildren }, { signal, afterUnknown }))
       }),
     disable: setDisabled(true),
     enable: setDisabled(false),

@@ -56,9 +56,10 @@ describe('access commands of the command line', () => {
     for (const line of ['user ls', 'user ls --json', 'key ls', 'key ls ann --json']) {
       expect(await ok(line)).not.to.contain(first.secretAccessKey)
     }
-    expect(await fails(`key revoke ${first.secretAccessKey}`, 3, /no access key has this id/)).not.to.contain(
-      first.secretAccessKey,
-    )
+    for (const verb of ['revoke', 'revoke --keep-children', 'disable', 'enable']) {
+      const message = await fails(`key ${verb} ${first.secretAccessKey}`, 2, /id is not valid/)
+      expect(message).not.to.contain(first.secretAccessKey)
+    }
     await ok(`key revoke ${first.accessKeyId}`)
     await fails(`key revoke ${first.accessKeyId}`, 3, /no access key has this id/)
     const [left, ...others] = await json<KeyEntry[]>('key ls ann')

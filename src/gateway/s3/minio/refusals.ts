@@ -1,8 +1,8 @@
 /**
  * The additions of MinIO to S3 that Holdfast lacks.
  *
- * Invariant: an addition is refused exactly where the plain S3 operation would give another result. Elsewhere it is
- * ignored, as MinIO ignores it. Otherwise `DELETE ?minio-inventory` would delete a bucket.
+ * Invariant: an addition is refused where plain S3 would run another operation, or store or return other content.
+ * Otherwise `DELETE ?minio-inventory` would delete a bucket. One that only adds attributes is ignored, as S3 ignores it.
  */
 
 import { S3Error } from '../../../core/s3/errors.ts'
@@ -12,8 +12,8 @@ type Request = Pick<RequestHead, 'method' | 'bucket' | 'key' | 'query'>
 
 /** They select another operation on a bucket. On an object, they are an application's own parameters. */
 const bucketParameter = /^(minio-|qos(-metrics)?$|replication-(check|metrics|reset))/
-/** They change what a write stores. */
-const writeHeader = /^x-minio-(source-(?!proxy-request)|replication-|meta-)/
+/** MinIO's replication sends an object under a customer key as ciphertext, which is unreadable without this header. */
+const sealedKeyHeader = 'x-minio-replication-server-side-encryption-sealed-key'
 
 export function notImplemented(what: string, advice: string): S3Error {
   const message = `Holdfast does not implement ${what}. ${advice}.`
@@ -47,12 +47,9 @@ export function refuseMinioExtensions(request: Request, headers: HeaderValues): 
     if (headers['x-minio-extract'] !== 'true' || !(key || query.get('prefix'))?.includes('.zip/')) return
     throw notImplemented("MinIO's reading inside ZIP files", 'Download the whole file')
   }
-  if (key === '') return
-  for (const name in headers) {
-    if (writeHeader.test(name) && headers[name] !== '')
-      throw notImplemented(
-        `MinIO's header ${name}`,
-        'Use x-amz-meta-* for metadata, and "holdfast migrate" to keep times and ETags',
-      )
-  }
+  if (key !== '' && headers[sealedKeyHeader])
+    throw notImplemented(
+      "MinIO's replication of objects under a customer key",
+      'Copy them with a client that has the key',
+    )
 }

@@ -100,9 +100,8 @@ describe("MinIO's additions to S3", () => {
       ['GET', 'a?lambdaArn=x'],
       ['GET', 'a.zip/b', { 'x-minio-extract': 'true' }],
       ['GET', '?list-type=2&prefix=a.zip%2F', { 'x-minio-extract': 'true' }],
-      ['PUT', 'a', { 'x-minio-source-mtime': '2020-01-01T00:00:00Z' }],
+      ['PUT', 'a', { 'x-minio-replication-server-side-encryption-sealed-key': 'a2V5' }],
       ['PUT', 'a', { 'x-amz-rdma-token': '1' }],
-      ['DELETE', 'a', { 'x-minio-source-replication-check': 'true' }],
     ]
     for (const request of requests) expect(outcome(await send(...request)), request[1]).to.equal('501 NotImplemented')
     expect(outcome(await kit.send({ path: `/?${created}` }))).to.equal('501 NotImplemented')
@@ -118,6 +117,18 @@ describe("MinIO's additions to S3", () => {
     const headers = { 'x-minio-extract': 'true', 'x-minio-source-proxy-request': 'false', 'x-minio-own': '1' }
     expect(outcome(await put('a.zip', 'x', headers))).to.equal('200')
     expect((await get('a.zip?events=1&qos=2&metadata=true', headers)).text).to.equal('x')
+  })
+
+  it('ignores the attributes that only MinIO stores, as release 0.4 does', async () => {
+    const headers = {
+      'x-minio-source-mtime': '2020-01-01T00:00:00Z',
+      'x-minio-meta-color': 'red',
+      'x-minio-replication-actual-object-size': '1',
+    }
+    expect(outcome(await put('a', 'x', headers))).to.equal('200')
+    expect((await get('a')).text).to.equal('x')
+    expect(outcome(await send('DELETE', 'a', headers))).to.equal('204')
+    expect(await keysOf(kit, bucket)).to.deep.equal([])
   })
 
   const forced = { 'x-minio-force-delete': 'true' }

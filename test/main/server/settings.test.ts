@@ -7,6 +7,7 @@ import { expect } from 'chai'
 import { loadConfig } from '../../../src/config/load.ts'
 import { serverOptions } from '../../../src/config/options/server.ts'
 import { addressesOf, choosePlace, ownAddresses } from '../../../src/main/server/addresses.ts'
+import { countsOf } from '../../../src/main/server/checks/processes.ts'
 import { readPresets } from '../../../src/main/server/presets.ts'
 import { type ServerSettings, serverSettings } from '../../../src/main/server/settings.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
@@ -38,6 +39,15 @@ describe('the options of holdfast server', () => {
     expect(() => settingsOf({ single: true }, forced)).to.throw('--single runs one process')
     for (const bad of ['0', '9', '1.5', 'many'])
       expect(() => settingsOf({ 'storage-processes': bad })).to.throw('from 1 to 8')
+  })
+
+  it('take no port beyond those of release 0.4 without --storage-processes', () => {
+    const storageOf = (flags: object) =>
+      countsOf(settingsOf({ init: true, disk: 'a,b,c,d', ...flags }), { HOLDFAST_CORES: '64' }).storage
+    expect(storageOf({}).count).to.equal(1)
+    expect(storageOf({}).reason).to.include('--storage-processes auto')
+    expect(storageOf({ 'storage-processes': 'auto' }).reason).to.match(/^one for /)
+    expect(storageOf({ 'storage-processes': '3' }).count).to.equal(3)
   })
 
   it('are kept by a --join that only says where the cluster is', () => {

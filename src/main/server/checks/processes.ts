@@ -28,16 +28,23 @@ function setBy(option: string, count: number | undefined): Count | undefined {
   return count === undefined ? undefined : { count, reason: `set by --${option}` }
 }
 
+/**
+ * Further storage processes need further ports, so the operator must ask for them. A server cannot see whether a firewall
+ * closes those ports to a client or a later machine, or whether a later server on this host needs them.
+ */
+const defaultStorage: Count = { count: 1, reason: 'the default; a new machine can take --storage-processes auto' }
+
 /** Throws USAGE. */
 export function countsOf(settings: ServerSettings, environment: NodeJS.ProcessEnv): ProcessCounts {
   const { cores, memoryBytes } = usableResources()
   const single = setBy('single', settings.single ? 1 : undefined)
   const inFile = setBy('s3-config', workersInFile(settings.s3Config))
+  const isAsked = settings.saved['storage-processes'] !== undefined
   return chooseCounts(
     { cores: givenCores(environment) ?? cores, memoryBytes, disks: settings.disks.length },
     {
       gateway: setBy('gateway-workers', settings.gatewayWorkers) ?? inFile ?? single,
-      storage: setBy('storage-processes', settings.storageProcesses) ?? single,
+      storage: single ?? (isAsked ? setBy('storage-processes', settings.storageProcesses) : defaultStorage),
     },
   )
 }

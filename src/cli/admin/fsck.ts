@@ -36,9 +36,7 @@ function showObjects([first, ...others]: BadCopy['objects']): string {
 }
 
 function showVerdict(found: Fsck): string {
-  const { verdict, lost, ruined, stripes, badStripes, short, checking, waitingRanges } = found
-  if (verdict === 'degraded' && waitingRanges !== undefined)
-    return 'degraded: some data cannot be read until the nodes that were shut down start again; "holdfast status" names them'
+  const { verdict, lost, ruined, stripes, badStripes, short, checking } = found
   if (verdict === 'degraded' && checking === short)
     return 'degraded: some disks are still being checked after a restart; run it again when "holdfast status" is healthy'
   if (verdict === 'lost') {
@@ -94,10 +92,6 @@ export function showFsck(found: Fsck): string {
       },
       ['OBJECT', 'LOST BYTES', 'SINCE (UTC)', 'CHUNK', ...(stripes > 0 ? ['IF THE DISKS RETURN'] : [])],
     ),
-    ...shown(found.waitingRanges ?? [], 'range', (one) => [showObject(one), one.range.join('-')], [
-      'OBJECT',
-      'BYTES ON STOPPED NODES',
-    ]),
     ...shown(
       found.badCopies,
       'replica',
@@ -125,8 +119,8 @@ async function check(run: Run, deep: boolean): Promise<void> {
   const found = await run.store.admin.fsck({ ...run.limits, deep, onWork: reporter.show }).finally(reporter.end)
   run.result(found, showFsck(found))
   if (found.verdict === 'lost' || found.verdict === 'corrupt') throw new ExitWith(errorTable.DATA_LOST.exit)
-  // A script must not mistake a partial check, or data that cannot be read now, for success.
-  if (found.copiesUnread > 0 || found.waitingRanges !== undefined) throw new ExitWith(errorTable.UNAVAILABLE.exit)
+  // A script must not mistake a partial check for success.
+  if (found.copiesUnread > 0) throw new ExitWith(errorTable.UNAVAILABLE.exit)
 }
 
 export function addFsckCommand(program: Command, surroundings: Surroundings): void {

@@ -236,7 +236,7 @@ function readCalls(deps: HandlerDeps): ReadCalls {
     openObject: (request, _ticket, caller) => {
       const barrier = linearizable(deps, caller)
       const read = async (): Promise<holdfast.v1.OpenObjectReply.$Properties> =>
-        openObject(view, deps.control.isLoaded ? deps.control : await disksOf(deps, caller), request)
+        openObject(view, deps.control.isLoaded ? deps.control : await disksOf(deps, caller), request, deps.env.hasher)
       return deps.control.isLoaded ? overlapped.after(barrier, read) : barrier.then(read)
     },
     /** Committed pages never change, so they need no barrier. Stripes and errors do, because this node may lag. */

@@ -176,7 +176,5 @@ export interface Fsck {
   readonly lostRanges: readonly LostRange[]
   /** How the leader's summaries differ from the chunk records. It builds them again. Absent if they agree. */
   readonly badSummaries?: readonly string[]
-  /** Not lost, but unreadable until a node that was shut down cleanly starts again. Absent if there is none. */
-  readonly waitingRanges?: readonly LostRange[]
   readonly more: boolean
 }

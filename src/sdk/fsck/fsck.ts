@@ -79,7 +79,7 @@ export async function fsck(meta: MetaCaller, options: FsckOptions, signal: Abort
     hasSummaries = page.hasSummaries
     from = page.next
   } while (from !== 0)
-  const [ranges, waiting] = [new Ranges(), new Ranges()]
+  const ranges = new Ranges()
   const { named } = references
   let cursor: holdfast.v1.FsckPlace.$Properties | null | undefined = {}
   while (cursor !== null && cursor !== undefined) {
@@ -87,7 +87,6 @@ export async function fsck(meta: MetaCaller, options: FsckOptions, signal: Abort
     found.objects += page.objects
     for (const damage of page.damage) ranges.add(damage)
     for (const use of page.uses) references.add(use)
-    for (const damage of page.waiting) waiting.add(damage)
     await progress.tell({ ...records, done: records.done + found.objects })
     cursor = page.next
   }
@@ -101,17 +100,16 @@ export async function fsck(meta: MetaCaller, options: FsckOptions, signal: Abort
     badCopies,
     badStripes,
     lostRanges: ranges.list,
-    ...(waiting.list.length > 0 && { waitingRanges: waiting.list }),
-    more: found.more || ranges.more || waiting.more || references.more,
+    more: found.more || ranges.more || references.more,
   }
   return { verdict: verdictOf(all), ...all }
 }
 
 function verdictOf(found: Omit<Fsck, 'verdict'>): Fsck['verdict'] {
-  const { lost, short, badCopies, badStripes, badSummaries, lostRanges, waitingRanges } = found
+  const { lost, short, badCopies, badStripes, badSummaries, lostRanges } = found
   if (lost > 0 || lostRanges.length > 0) return 'lost'
   if (badCopies.length > 0 || badStripes.length > 0 || badSummaries !== undefined) return 'corrupt'
-  return short > 0 || waitingRanges !== undefined ? 'degraded' : 'whole'
+  return short > 0 ? 'degraded' : 'whole'
 }
 
 function objectOf({ bucket, key, version, versionId, part }: holdfast.v1.ChunkUse): ChunkObject {

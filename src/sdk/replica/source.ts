@@ -3,10 +3,8 @@
  * that manifest. All of them therefore describe one version, even if a null version is replaced meanwhile.
  */
 
-import { emptyBytes, toHex } from '../../base/bytes.ts'
-import { etagOfChunks } from '../../core/object/sums.ts'
+import { emptyBytes } from '../../base/bytes.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
-import { limits } from '../../model/limits.ts'
 import { quote } from '../../model/names.ts'
 import { nullVersionId } from '../../model/objects/attributes.ts'
 import type { holdfast } from '../../wire/messages.ts'
@@ -112,11 +110,7 @@ function sourceOf(
     content,
     async chunkSizes() {
       if (pages > 1 && chunkBytes > 0) return [chunkBytes]
-      const first = reply.first?.chunks ?? []
-      // An object that was cut for stripes has the etag of default chunks.
-      const sum = env.hasher.sumInto.bind(env.hasher)
-      if (pages === 1 && !parts && toHex(etagOfChunks(sum, first)) !== etag) return [limits.chunkBytesDefault]
-      const sizes = first.map(({ length }) => length)
+      const sizes = (reply.first?.chunks ?? []).map(({ length }) => length)
       for (let page = 1; page < pages; page++) {
         const { chunks } = await runCall(deps, options, 'stat', { bucket, key }, (paging) =>
           meta.call('manifestPage', { manifest, page }, paging),

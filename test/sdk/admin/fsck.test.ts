@@ -26,7 +26,6 @@ function afterLoss(objects: number, chunks: number): MetaCaller {
       objects: until - from,
       damage,
       uses: [],
-      waiting: [],
       next: until < objects ? { page: until } : null,
     })
   }
@@ -56,7 +55,7 @@ describe('fsck while chunks are lost', () => {
         { ...place, key: 'copy of cat', chunk: 1 },
         { ...place, key: 'dog', chunk: 2 },
       ]
-      return { objects: 3, damage, uses: [], waiting: [], next: null }
+      return { objects: 3, damage, uses: [], next: null }
     }
     const found = await fsck({ call } as unknown as MetaCaller, {}, new AbortController().signal, createNodeClock())
     expect(found).to.include({ verdict: 'lost', chunks: 3, lost: 2 })

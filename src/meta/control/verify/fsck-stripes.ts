@@ -38,10 +38,8 @@ export interface Loss {
   readonly away: readonly ChunkRecord[]
   /** The data stays lost even if every disk returns. */
   readonly isRuined: boolean
-  /** It is no loss yet: the disks that are being checked should have the data. */
+  /** It is no loss yet: the disks that are starting or reporting should have the data. */
   readonly isChecking: boolean
-  /** The disks that are starting or reporting suffice. Otherwise a node that was shut down must start first. */
-  readonly isReturning: boolean
 }
 
 type Mismatch = Required<Pick<holdfast.v1.StripeMismatch, 'stripe' | 'chunk' | 'problem'>>
@@ -119,12 +117,12 @@ export class PageStripes {
     const suffice = (returns: (one: ListedChunk) => boolean): boolean =>
       returns(listed) || away.filter(returns).length >= lacking
     const topology = this.#topology
+    // Scripts and released clients take a result without losses to mean that no node has to be started.
     const runs = ({ disk }: { readonly disk: DiskNumber }): boolean =>
       topology.disks.get(disk)?.check?.phase !== 'stopped'
     return {
       away: away.map(({ record }) => record),
-      isChecking: suffice(({ record }) => isAwaited(topology, record.replicas)),
-      isReturning: suffice(({ record }) => isAwaited(topology, record.replicas.filter(runs))),
+      isChecking: suffice(({ record }) => isAwaited(topology, record.replicas.filter(runs))),
       isRuined: !suffice((member) => this.#mayReturn(member)),
     }
   }

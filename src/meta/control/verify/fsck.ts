@@ -42,10 +42,6 @@ const namedMax = 8
 
 type Problem = holdfast.v1.ChunkProblem.$Properties & { readonly chunk: ChunkId }
 
-/** `waits`: the bytes are on a node that was shut down cleanly, so they are not lost yet. */
-type Damage = holdfast.v1.ObjectDamage.$Properties & { readonly waits?: boolean }
-type ObjectsPage = Omit<holdfast.v1.CheckObjectsReply.$Properties, 'damage'> & { damage?: Damage[] }
-
 export interface FsckParts {
   readonly context: LeaderContext
   readonly topology: Topology
@@ -266,14 +262,7 @@ async function readCopies(
 export async function checkObjects(
   parts: FsckParts,
   place: holdfast.v1.FsckPlace | null | undefined,
-): Promise<ObjectsPage> {
-  const page = await objectsPage(parts, place)
-  const { damage = [] } = page
-  const waiting = damage.filter(({ waits }) => waits)
-  return waiting.length === 0 ? page : { ...page, waiting, damage: damage.filter(({ waits }) => !waits) }
-}
-
-async function objectsPage(parts: FsckParts, place: holdfast.v1.FsckPlace | null | undefined): Promise<ObjectsPage> {
+): Promise<holdfast.v1.CheckObjectsReply.$Properties> {
   const { context, caller } = parts
   await context.barrier()
   checkHeard(parts)
@@ -290,7 +279,7 @@ async function objectsPage(parts: FsckParts, place: holdfast.v1.FsckPlace | null
   const range = { after: within?.key, afterSequence, limit: objectsMax }
   const objects = await listVersions(context.queries, record.number, range)
   const placeOf = ({ key, object }: ListedVersion) => ({ bucket: name, key, version: sequenceOf(object) })
-  const damage: Damage[] = []
+  const damage: holdfast.v1.ObjectDamage.$Properties[] = []
   const uses: holdfast.v1.ChunkUse.$Properties[] = []
   let checked = 0
   let chunks = 0
@@ -345,10 +334,14 @@ function afterBucket(name: string): holdfast.v1.FsckPlace.$Properties {
 }
 
 /** Checks the parts of open uploads from the cursor on. They do not count as objects. */
-async function checkUploads(walk: Walk, bucketNumber: number, place: holdfast.v1.FsckPlace): Promise<ObjectsPage> {
+async function checkUploads(
+  walk: Walk,
+  bucketNumber: number,
+  place: holdfast.v1.FsckPlace,
+): Promise<holdfast.v1.CheckObjectsReply.$Properties> {
   const { queries } = walk.context
   const { bucket } = place
-  const damage: Damage[] = []
+  const damage: holdfast.v1.ObjectDamage.$Properties[] = []
   const uses: holdfast.v1.ChunkUse.$Properties[] = []
   const uploads = await uploadsFrom(queries, bucketNumber, place.key, uploadsMax + 1)
   let chunks = 0
@@ -442,14 +435,7 @@ async function checkObject(walk: Walk, object: Content, { page: from, offset: st
 interface PageRead {
   readonly chunks: number
   readonly end: number
-  readonly damage: {
-    offset: number
-    length: number
-    sinceMs: number
-    chunk: ChunkId
-    ruined: boolean
-    waits?: boolean
-  }[]
+  readonly damage: { offset: number; length: number; sinceMs: number; chunk: ChunkId; ruined: boolean }[]
   /** The page's chunks that are in `Walk.named`. */
   readonly named: readonly ChunkId[]
 }
@@ -474,18 +460,11 @@ async function checkPage(walk: Walk, object: Content, page: number, from: number
     if (loss?.isChecking === true) for (const away of loss.away) checkReported(walk, away)
     // The record is outdated if its stripe has ended since it was read.
     if (
-      loss?.isReturning === false &&
+      loss?.isChecking === false &&
       (record?.stripe === undefined || context.points.chunk(id)?.stripe !== undefined)
     ) {
       const sinceMs = awaySince(context, topology, loss.away, failures)
-      damage.push({
-        offset,
-        length,
-        sinceMs,
-        chunk: id,
-        ruined: loss.isRuined,
-        ...(loss.isChecking && { waits: true }),
-      })
+      damage.push({ offset, length, sinceMs, chunk: id, ruined: loss.isRuined })
     }
     offset += length
   }

@@ -5,7 +5,7 @@
  * state, usable ones first. A replica on an unreconciled disk is never shown as current.
  */
 
-import { compareBytes, emptyBytes, utf8 } from '../../../base/bytes.ts'
+import { compareBytes, emptyBytes, equalBytes, utf8 } from '../../../base/bytes.ts'
 import { parityLayout } from '../../../core/erasure/parity-layout.ts'
 import { isReferenced } from '../../../core/meta/replicas/chunks.ts'
 import { hasManifest } from '../../../core/meta/objects/manifests.ts'
@@ -20,6 +20,7 @@ import {
   type StoredReplicaState,
 } from '../../../core/meta/schema/records.ts'
 import { readStripe, type Stripe } from '../../../core/meta/stripes/read.ts'
+import { etagOfChunks } from '../../../core/object/sums.ts'
 import { erasureLimits } from '../../../model/erasure/scheme.ts'
 import { StoreError } from '../../../model/errors.ts'
 import { type ChunkId, type DiskNumber, formatChunkId } from '../../../model/ids.ts'
@@ -30,6 +31,7 @@ import { stricterRetention } from '../../../model/objects/retention.ts'
 import { mergeVersion } from '../../../model/replication/pairing.ts'
 import { stampsOf } from '../../../model/replication/stamps.ts'
 import { type ReplicaState, replicaStates } from '../../../model/states.ts'
+import type { Hasher } from '../../../ports/compute/hasher.ts'
 import { hexId, safeCounter } from '../../../wire/checks.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import type { Caller } from '../callers.ts'
@@ -75,6 +77,7 @@ export async function openObject(
   view: ReadView,
   disks: DiskLookup,
   request: holdfast.v1.OpenObjectRequest,
+  hasher: Hasher,
 ): Promise<holdfast.v1.OpenObjectReply.$Properties> {
   const { bucket: name, key, versionId, head, part } = request
   const { points } = view
@@ -109,11 +112,24 @@ export async function openObject(
   const lost = (): StoreError =>
     new StoreError('DATA_LOST', `the manifest of ${quote(`${name}/${key}`)} is lost: upload the object again`)
   if (chunks === undefined) throw lost()
-  const { pages, chunkBytes, page } = chunks
-  const stored = page ?? (await view.queries.page(record.manifest, 0))
+  const stored = chunks.page ?? (await view.queries.page(record.manifest, 0))
   if (stored === undefined) throw lost()
+  const { pages, chunkBytes } = request.forCopy && isCut(hasher, record, stored) ? uncutLayout : chunks
   const first = await toPage(view, disks, stored)
   return { object, manifest: record.manifest, pages, first, chunkBytes, isPart: Boolean(part) }
+}
+
+/**
+ * The copy of a cut object needs default chunks to get the same etag. Released replicators use `chunkBytes` only if there
+ * are several pages. They never fetch the second one, because the first reaches the end of the object.
+ */
+const uncutLayout = { pages: 2, chunkBytes: limits.chunkBytesDefault } as const
+
+/** True if the object was cut for stripes, and its copy is expected to have its etag. */
+function isCut(hasher: Hasher, { attributes, chunks, etag, size }: ObjectRecord, first: readonly PageChunk[]): boolean {
+  if (chunks < 2 || first.length !== chunks || size > limits.pageChunksMax * uncutLayout.chunkBytes) return false
+  if (attributes?.encryption !== undefined || attributes?.parts) return false
+  return !equalBytes(etagOfChunks(hasher.sumInto.bind(hasher), first), etag)
 }
 
 /** A client sees one retention, also if a copy has its bucket's default beside its own. */

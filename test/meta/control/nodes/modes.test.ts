@@ -157,12 +157,12 @@ describe('controllers: node modes', () => {
     expect(codes.find(({ code }) => code === 'CHUNKS_CHECKING')?.summary).to.match(/s1 to start .* cannot be read/)
     expect(nodes[0]).to.include({ id: 's1', health: 'down', mode: 'maintenance' })
     expect(codes.map(({ code }) => code)).to.include('NODE_MAINTENANCE')
-    const { problems, checking, lost } = await world.control.checkChunks(0, false)
-    expect([checking, lost], `chunk ${one}, as in the status`).to.deep.equal([1, 0])
-    expect(problems?.map(({ sinceMs }) => sinceMs)).to.deep.equal([stoppedMs, stoppedMs])
+    const { problems } = await world.control.checkChunks(0, false)
+    expect(problems?.map(({ sinceMs }) => sinceMs)).to.deep.equal([stoppedMs, stoppedMs, stoppedMs])
     expect(problems?.map(({ chunk, counted }) => [chunk, counted])).to.deep.equal([
       [three, 2],
       [two, 1],
+      [one, 0],
     ])
     expect(await world.copiesOf(two)).to.deep.equal(['s2'])
     await world.advance(9000)

@@ -199,18 +199,18 @@ describe('replicas that are being checked', () => {
       expect(await chunks()).to.include({ checking: 0, lost: 1 })
     })
 
-    it('was shut down are as lost for fsck as for status, and fsck names their objects meanwhile', async () => {
+    it('was shut down are lost for fsck during the grace period too, as in release 0.4', async () => {
       await world.propose({ kind: 'createBucket', name: 'pets', commitId: '7'.repeat(32) })
       await world.put({ cat: [[1]] })
       const fsck = async (): Promise<unknown[]> => {
-        const { damage, waiting } = await world.control.checkObjects(new v1.FsckPlace())
-        return [(await world.control.checkChunks(0, false)).lost, damage?.[0]?.key, waiting?.[0]?.key]
+        const { damage } = await world.control.checkObjects(new v1.FsckPlace())
+        return [(await world.control.checkChunks(0, false)).lost, damage?.[0]?.key]
       }
       world.node(1).leave()
       await world.advance(19_000)
-      expect([(await chunks())?.lost, ...(await fsck())]).to.eql([0, 0, undefined, 'cat'])
+      expect([(await chunks())?.lost, ...(await fsck())]).to.eql([0, 2, 'cat'])
       await world.advance(2000)
-      expect([(await chunks())?.lost, ...(await fsck())]).to.eql([2, 2, 'cat', undefined])
+      expect([(await chunks())?.lost, ...(await fsck())]).to.eql([2, 2, 'cat'])
     })
 
     it('crashes during each report are replaced', async () => {

@@ -1,7 +1,7 @@
 /**
  * Limits concurrent copies: cluster-wide, per source node and per target node.
  *
- * The limits are higher for small chunks, whose cost is mostly syncs and round trips. A target earns each extra slot
+ * The limits are higher for small chunks, whose cost is mostly seeks, syncs and round trips. A target earns each extra slot
  * with a successful copy, so an unresponsive node holds no more than the base limit.
  */
 
@@ -20,10 +20,14 @@ export interface CopyPlan {
   readonly target: NodeId
 }
 
-/** A copy of at least this size takes a whole slot. */
-const wholeBytes = 1024 * 1024
 /** Maximum number of small copies per slot. */
 const timesMax = 16
+
+/** Up to four copies share the bytes of a default chunk. More share only 1 MiB, because each may need a connection. */
+function copiesPerSlot(bytes: number): number {
+  const fitting = (room: number, most: number): number => Math.min(most, Math.floor(room / Math.max(1, bytes)))
+  return Math.max(1, fitting(4 * 1024 * 1024, 4), fitting(1024 * 1024, timesMax))
+}
 
 export interface SlotView {
   sourceFree(node: NodeId): boolean
@@ -52,7 +56,7 @@ export class Slots implements SlotView {
 
   /** Sets the expected chunk size. Running copies continue even if the limit drops. */
   expect(bytes: number): void {
-    const times = Math.min(timesMax, Math.max(1, Math.floor(wholeBytes / Math.max(1, bytes))))
+    const times = copiesPerSlot(bytes)
     if (times === this.#times) return
     this.#times = times
     this.#busyTargets.clear()

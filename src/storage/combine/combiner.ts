@@ -71,11 +71,16 @@ export class Combiner {
       for (const reader of stripe.readers) reader.cancel()
     })
     let release: (() => void) | undefined
+    const closeSources = (): void => {
+      for (const reader of stripe.readers) reader.close()
+      release?.()
+    }
     try {
       release = await this.#buffers.acquire(order.k * order.layout.length, signal)
       if (!givesKnownAnswer(stripe.kernel)) throw stripe.error('INTERNAL', 'the erasure kernel computes wrong results')
       if (purpose !== 'proof') {
-        return { root: await this.#store(engine, stripe, signal), bytes: target.length, ids: stripe.lacking }
+        const root = await this.#store(engine, stripe, signal, closeSources)
+        return { root, bytes: target.length, ids: stripe.lacking }
       }
       await prove(stripe, this.#sum)
       return { root: emptyBytes, bytes: 0, ids: stripe.lacking }
@@ -84,12 +89,16 @@ export class Combiner {
       throw asStoreError(error, 'combine chunks')
     } finally {
       unlisten()
-      for (const reader of stripe.readers) reader.close()
-      release?.()
+      closeSources()
     }
   }
 
-  async #store(engine: DiskEngine, stripe: StripeReader, signal: AbortSignal): Promise<Uint8Array> {
+  async #store(
+    engine: DiskEngine,
+    stripe: StripeReader,
+    signal: AbortSignal,
+    closeSources: () => void,
+  ): Promise<Uint8Array> {
     const { k, position, target, layout, replace } = stripe.order
     const end = position < k ? target.length : layout.parityBytes
     const expected = target.root.length > 0 ? { root: target.root } : {}
@@ -104,6 +113,8 @@ export class Combiner {
       }
       if (position >= k) writer?.write(await assembleTrailer(stripe, this.#sum))
       stripe.checkTime()
+      // The next command reads its sources while this one waits for the disk.
+      closeSources()
       return (await (writer as ChunkWriter).commit()).root
     } finally {
       // Does nothing after a commit.

@@ -47,7 +47,7 @@ import { Probe } from './health/probe.ts'
 import type { DiskParts, OpenDisk } from './parts.ts'
 import { checkPut, slotBytes, SlotWriter } from './put.ts'
 import { deleteChunks } from './delete.ts'
-import { blockRange, ExtentReader, InlineReader, type ReadParts, RecentReads } from './read.ts'
+import { blockRange, ExtentReader, InlineReader, mergedReadsOf, type ReadParts, RecentReads } from './read.ts'
 import { holds, Replicas } from './replicas.ts'
 import { Scrubber } from './scrub/scrubber.ts'
 import type { DiskDeps, DiskGate, DiskOptions } from './types.ts'
@@ -376,14 +376,12 @@ export class Disk implements DiskEngine {
   }
 
   #readParts(scratch: (bytes: number) => Uint8Array): ReadParts {
+    const { clock, extents } = this.#deps
+    const shared = { gate: this.#gate, clock, recent: this.#recent, permits: this.#permits, bulk: this.#bulk, scratch }
     return {
+      ...shared,
       sum: this.#sum,
-      gate: this.#gate,
-      clock: this.#deps.clock,
-      recent: this.#recent,
-      permits: this.#permits,
-      bulk: this.#bulk,
-      scratch,
+      merged: mergedReadsOf({ ...shared, directScratch: extents.directScratch?.bind(extents) }),
       onRead: (bytes) => {
         this.#used()
         this.#countRead(bytes)

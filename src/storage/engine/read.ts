@@ -6,7 +6,7 @@
  * - A cold chunk is read in one piece, which is cheapest. Exceptions: on a slow disk others would wait too long, and on
  *   an idle disk a client's first bytes would come much later. A bad whole read is repeated in frames, so that the
  *   frames before the bad one are delivered.
- * - Repair reads shorter chunks in one piece too, because on a busy disk each frame costs a seek.
+ * - Repair reads shorter chunks in one piece too, and adjacent ones together, because each read costs a seek.
  * - Repair reads a slow disk frame by frame, so that all copies progress and none times out.
  * - Buffered frames are read out of order to avoid kernel readahead (up to 8 MiB) into the next chunk, which is most
  *   likely read from another node. In-order reads cost 2.4 disk bytes per wanted byte and took a third longer.
@@ -21,7 +21,7 @@ import type { ChunkRecord } from '../../core/chunk/index-record.ts'
 import { type PageCheck, pagesMatch } from '../../core/volume/page-check.ts'
 import { alignUp } from '../../core/chunk/position.ts'
 import { firstBadBlock, type Sum } from '../../core/chunk/sums.ts'
-import { ioErrorClass } from '../../core/health/disk.ts'
+import { errorWindowMs, ioErrorClass } from '../../core/health/disk.ts'
 import { StoreError } from '../../model/errors.ts'
 import { type ChunkId, formatChunkId } from '../../model/ids.ts'
 import { limits } from '../../model/limits.ts'
@@ -29,6 +29,7 @@ import type { Clock } from '../../ports/clock.ts'
 import type { ExtentLocation } from '../../ports/files.ts'
 import type { ChunkReader } from '../types.ts'
 import type { HeldExtent } from './log/extent-table.ts'
+import { MergedReads, type Span } from './merged-reads.ts'
 import type { DiskGate } from './types.ts'
 
 /** The blocks that cover `length` bytes from `offset` (0: to the end). Throws INVALID_ARGUMENT for a range outside. */
@@ -90,6 +91,7 @@ export interface ReadParts {
   readonly permits: Semaphore
   /** Limits reads after a chunk's first frame, so that short reads do not queue. A whole chunk takes two. */
   readonly bulk: Semaphore
+  readonly merged: MergedReads
   /** Uninitialised memory. */
   readonly scratch: (bytes: number) => Uint8Array
   /** The same for direct reads; undefined disables them. */
@@ -98,6 +100,39 @@ export interface ReadParts {
   onRead(bytes: number): void
   /** Handles a corrupt replica. Resolves when it is no longer served. */
   onBad(id: ChunkId, record: ChunkRecord, finding: string): Promise<unknown>
+}
+
+/** The merged reads of one disk. Large ones bypass the page cache, and tell whether the disk is fast. */
+export function mergedReadsOf(parts: Omit<ReadParts, 'merged' | 'sum' | 'onRead' | 'onBad'>): MergedReads {
+  const { gate, clock, recent, permits, bulk, scratch, directScratch } = parts
+  let pausedUntilMs = 0
+  const read = async ({ file, from, to }: Span): Promise<Uint8Array> => {
+    const release = await permits.acquire()
+    try {
+      gate.check()
+      const bytes = to - from
+      const sectors =
+        bytes < coldBytesMin || file.readDirect === undefined ? undefined : directScratch?.(alignUp(bytes))
+      const into = sectors ?? scratch(bytes)
+      const askedMs = clock.monotonicMs()
+      const mark = gate.work.mark(askedMs)
+      const count = await ((sectors && file.readDirect?.(into, from)) ?? file.read(into, from))
+      if (sectors !== undefined || file.readDirect === undefined)
+        recent.took(bytes, clock.monotonicMs() - askedMs - gate.work.since(mark))
+      return into.subarray(0, Math.min(count, bytes))
+    } catch (error) {
+      // Each merged read across one bad sector would count as another bad location.
+      pausedUntilMs = clock.monotonicMs() + errorWindowMs
+      throw error
+    } finally {
+      release()
+    }
+  }
+  const bytesMax = (): number => {
+    if (clock.monotonicMs() < pausedUntilMs) return 0
+    return recent.isFast ? limits.chunkBytesMax : wholeBytes / 2
+  }
+  return new MergedReads({ bulk, read, bytesMax })
 }
 
 export class ExtentReader implements ChunkReader {
@@ -140,6 +175,7 @@ export class ExtentReader implements ChunkReader {
   next(room: number = limits.frameBytes, unhurried = false): Promise<Uint8Array | undefined> {
     const { obstacle } = this.#parts.gate
     if (obstacle !== undefined) return Promise.reject(obstacle)
+    if (unhurried && this.#mayMerge(room)) return this.#readMerged()
     if (this.#pieces.length === 0 && this.#isWhole(room, unhurried)) return this.#readWhole(room)
     return this.#nextFrame(unhurried && !this.#parts.recent.isFast ? limits.frameBytes : room)
   }
@@ -157,12 +193,28 @@ export class ExtentReader implements ChunkReader {
     return bytes !== undefined && pagesMatch(this.#parts.sum, bytes, check) ? bytes : undefined
   }
 
+  #mayMerge(room: number): boolean {
+    const { bytes } = this
+    if (this.#closed || this.#at > 0 || room < bytes || bytes <= limits.blockBytes) return false
+    // A chunk that is too short to be cold cannot tell whether the disk is fast.
+    return bytes < coldBytesMin || (bytes < wholeBytes && this.#parts.recent.isFast)
+  }
+
+  async #readMerged(): Promise<Uint8Array | undefined> {
+    const from = this.#record.location.payload
+    this.#reading++
+    const span = { file: this.#held.file, from, to: from + this.bytes }
+    const piece = await this.#parts.merged.read(span).finally(() => this.#readEnded())
+    if (piece === undefined || this.#mismatch(piece, 0) !== undefined) return this.#nextFrame(this.bytes)
+    this.#parts.onRead(piece.length)
+    this.#at = this.#end
+    return piece
+  }
+
   #isWhole(room: number, unhurried: boolean): boolean {
     const { directScratch, recent, permits } = this.#parts
     const bytes = Math.min(wholeBytes, this.#end - this.#at)
     if (this.#closed || room < bytes || bytes <= limits.frameBytes) return false
-    // Too short to be cold, and so to tell whether the disk is fast.
-    if (this.bytes < coldBytesMin) return unhurried
     if (directScratch === undefined || (bytes < wholeBytes && !unhurried)) return false
     return recent.isFast && (unhurried || !permits.isIdle)
   }
@@ -243,9 +295,13 @@ export class ExtentReader implements ChunkReader {
     } finally {
       release()
       releaseBulk?.()
-      this.#reading--
-      if (this.#closed && this.#reading === 0) this.#held.release()
+      this.#readEnded()
     }
+  }
+
+  #readEnded(): void {
+    this.#reading--
+    if (this.#closed && this.#reading === 0) this.#held.release()
   }
 
   #mismatch(bytes: Uint8Array, from: number): string | undefined {

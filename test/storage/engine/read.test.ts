@@ -24,6 +24,8 @@ class SlowReads {
   readonly asked: Asked[] = []
   holds = false
   fails = false
+  /** Reads that cover this offset fail, or return a wrong byte. */
+  bad: { readonly at: number; readonly isUnreadable: boolean } | undefined
   /** Applies to a disk that is opened afterwards. */
   readsDirect = false
 
@@ -43,8 +45,13 @@ class SlowReads {
     const read = file.read.bind(file)
     file.read = async (into, offset) => {
       if (this.holds) await new Promise<void>((answer) => this.asked.push({ offset, bytes: into.length, answer }))
-      if (this.fails) throw Object.assign(new Error('EIO: it says so'), { code: 'EIO' })
-      return read(into, offset)
+      const at = (this.bad?.at ?? -1) - offset
+      const isBad = at >= 0 && at < into.length
+      if (this.fails || (isBad && this.bad?.isUnreadable))
+        throw Object.assign(new Error('EIO: it says so'), { code: 'EIO' })
+      const count = await read(into, offset)
+      if (isBad) into[at] = (into[at] as number) ^ 1
+      return count
     }
     if (this.readsDirect) file.readDirect = file.read.bind(file)
     return file
@@ -189,4 +196,63 @@ describe('reads of a chunk', () => {
     await closing
     expect(disk.status().speed.errors).to.equal(1)
   })
+})
+
+describe('repair reads of short chunks', () => {
+  const shortBytes = 300_000
+
+  /** Chunks 1 to 12 are adjacent. */
+  async function shortChunks() {
+    const { disk, reads, clock } = await slowDisk({ readsDirect: true })
+    for (let id = 1; id <= 12; id++) await stored(disk, id, content(id, shortBytes))
+    reads.holds = true
+    /** Returns the chunks that failed, and the number of chunks that each disk read covered. */
+    const repair = async (ids: readonly number[]) => {
+      const [failed, spans]: [number[], number[]] = [[], []]
+      const pieces = new Map<number, Uint8Array | undefined>()
+      for (const id of ids) {
+        const reader = await disk.openRead(id, 0, 0)
+        reader
+          .next(chunkBytes, true)
+          .finally(() => reader.close())
+          .then(
+            (piece) => pieces.set(id, piece),
+            () => failed.push(id),
+          )
+        await turn()
+      }
+      for (; pieces.size + failed.length < ids.length; await turn()) {
+        const asked = reads.asked.shift()
+        if (asked === undefined) clock.advance(10)
+        else spans.push(Math.round(asked.bytes / shortBytes))
+        asked?.answer()
+      }
+      for (const [id, piece] of pieces) expect(Buffer.from(piece ?? []).equals(content(id, shortBytes))).to.equal(true)
+      return { failed, spans }
+    }
+    return { disk, reads, repair }
+  }
+
+  it('are merged while they wait, but not across a long gap or beyond the limit', async () => {
+    const { disk, repair } = await shortChunks()
+    expect(await repair([1, 2, 3, 4, 9])).to.deep.equal({ failed: [], spans: [1, 1, 1, 1, 1] })
+    const ids = [1, 2, 3, 5, 4, 7, 8, 9, 10, 11, 12]
+    expect(await repair(ids)).to.deep.equal({ failed: [], spans: [1, 1, 1, 6, 3] })
+    expect(await repair(ids), 'the disk has proved fast').to.deep.equal({ failed: [], spans: [1, 1, 1, 9] })
+    await disk.close()
+  })
+
+  for (const isUnreadable of [false, true]) {
+    it(`fail only for the chunk that is ${isUnreadable ? 'unreadable' : 'corrupt'}`, async () => {
+      const { disk, reads, repair } = await shortChunks()
+      const reader = await disk.openRead(5, 0, 0)
+      reads.bad = { at: (reader.locate?.().offset ?? 0) + 100_000, isUnreadable }
+      reader.close()
+      expect((await repair([1, 2, 3, 4, 5, 6])).failed).to.deep.equal([5])
+      expect(await disk.quarantined()).to.deep.equal([5])
+      expect((await repair([1, 2, 3, 4, 6])).spans.includes(3), 'is read across').to.equal(!isUnreadable)
+      reads.holds = false
+      await disk.close()
+    })
+  }
 })

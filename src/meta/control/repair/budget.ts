@@ -38,8 +38,8 @@ export interface BudgetView {
 const namedMax = 5
 /** The minimum charge per copy, however small the chunk. */
 const copyBytesMin = 128 * 1024
-/** The minimum charge to a disk's floor. A spinning disk needs about as long for a seek. */
-const seekBytes = 1024 * 1024
+/** The minimum charge to a disk's floor. It stands for a copy's share of a seek. */
+const seekBytes = 512 * 1024
 /** A floor makes up for this much time in which no slot was free. */
 const catchUpMs = 1000
 

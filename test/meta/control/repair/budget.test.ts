@@ -60,18 +60,19 @@ describe('repair budget', () => {
   it('gives each lost disk a floor that repairs it in 40 hours, within the cap', () => {
     let nowMs = 0
     const budget = new RepairBudget({ nowMs: () => nowMs } as LeaderContext)
-    const hoursOfTwoDisks = (): number[] => {
+    const hoursOfTwoDisks = (chunkBytes = 4 * MiB): number[] => {
       const copied = [0, 0]
-      for (const endMs = nowMs + 100_000; nowMs < endMs; nowMs += 10) {
+      for (const endMs = nowMs + 100_000; nowMs < endMs; nowMs += 5) {
         for (const [disk, bytes] of copied.entries()) {
           if (budget.capped || !budget.isBelowFloor(disk, 16e12)) continue
-          budget.charge({ ...plan, urgent: true, floorOf: disk }, 4 * MiB)
-          copied[disk] = bytes + 4 * MiB
+          budget.charge({ ...plan, urgent: true, floorOf: disk }, chunkBytes)
+          copied[disk] = bytes + chunkBytes
         }
       }
       return copied.map((bytes) => Math.round(16e12 / (bytes / 100) / 3600))
     }
     expect(hoursOfTwoDisks()).to.deep.equal([40, 40])
+    expect(hoursOfTwoDisks(0.75 * MiB)).to.deep.equal([40, 40])
     budget.set('balanced', 10 * MiB)
     expect(Math.min(...hoursOfTwoDisks())).to.be.above(400)
   })

@@ -46,9 +46,9 @@ export class MemberPlanner {
   readonly #parts: PlannerParts
   readonly #budget: Pick<RepairBudget, 'isFree'>
   readonly #history: CopyHistory
-  /** The number of the latest plan that reads from each node. */
-  readonly #lastRead = new Map<NodeId, number>()
-  #plans = 0
+  /** The number of the latest planned read from each disk. */
+  readonly #lastRead = new Map<DiskNumber, number>()
+  #reads = 0
 
   constructor(
     context: Pick<LeaderContext, 'points' | 'env'>,
@@ -76,8 +76,7 @@ export class MemberPlanner {
     if (typeof target === 'string') return { kind: 'park', reason: target }
     const sources = this.#sources(member, attempt)
     if (typeof sources === 'string') return { kind: 'park', reason: sources }
-    this.#plans++
-    for (const node of sources.rebuild?.nodes ?? []) this.#lastRead.set(node, this.#plans)
+    if (sources.rebuild !== undefined) for (const disk of sources.sourceDisks) this.#lastRead.set(disk, ++this.#reads)
     return { kind: 'start', plan: { ...sources, target: target.node, targetDisk: target.disk, urgent: attempt.urgent } }
   }
 
@@ -103,7 +102,7 @@ export class MemberPlanner {
       const node = this.#node(disks[0])
       const isOpen = urgent || this.#budget.isFree(node)
       const rank = 4 * Number(!isValid) + 2 * Number(!isHealthy) + Number(!isOpen)
-      return [{ id, disk: disks[0], node, isOpen, rank, lastRead: this.#lastRead.get(node) ?? 0 }]
+      return [{ id, disk: disks[0], node, isOpen, rank, lastRead: this.#lastRead.get(disks[0]) ?? 0 }]
     })
     // A lost member's own quarantined replicas may have every block between them.
     const isSalvaged =

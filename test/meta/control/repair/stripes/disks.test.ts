@@ -1,6 +1,7 @@
 /** Stripes on three machines with two disks each, on the simulated cluster. test/long/erasure has other layouts. */
 
 import { expect } from 'chai'
+import type { Plan } from '../../../../../src/meta/control/repair/plan.ts'
 import { onDisks, placedOn, pullDisk } from '../../../../support/erasure/disks.ts'
 import { healthy, tolerance } from '../spread/steps.ts'
 import { codesOf, crash, repaired } from './steps.ts'
@@ -35,6 +36,29 @@ describe('stripes across the disks of three machines', () => {
       await replace()
       await placedOn(c, 'aabbcc')
       expect(await tolerance(c)).to.include({ disk: 2, machine: 1 })
+    }),
+  )
+
+  it(
+    'are rebuilt from all other disks in equal shares',
+    onDisks('abc', 2, async (c) => {
+      await c.put('b', 72)
+      await c.convert('4+2')
+      await placedOn(c, 'aabbcc')
+      const { budget } = c.leadership.repair
+      const charge = budget.charge.bind(budget)
+      const plans = new Set<Plan>()
+      budget.charge = (plan, ...rest) => {
+        if (plan.rebuild !== undefined) plans.add(plan as Plan)
+        charge(plan, ...rest)
+      }
+      await pullDisk(c, 's1')
+      await placedOn(c, 'aabbcc', 5)
+      const read = [...plans].flatMap(({ sourceDisks }) => sourceDisks)
+      const shares = [...new Set(read)].map((disk) => read.filter((one) => one === disk).length)
+      expect(plans.size).to.be.at.least(20)
+      expect(shares).to.have.length(5)
+      expect(Math.max(...shares) - Math.min(...shares)).to.be.at.most(1)
     }),
   )
 

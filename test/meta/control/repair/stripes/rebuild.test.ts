@@ -49,7 +49,7 @@ describe('rebuilding members of stripes', () => {
       await c.sleep(2000)
       const { queue } = c.leadership.repair
       // Small members would share the one slot, and finish in any order.
-      queue.expect(2 ** 20)
+      queue.expect(4 * 2 ** 20)
       queue.expect = () => undefined
       const urgent = missing.filter((members) => members.length === 2)
       expect(queue.count('last-copy')).to.equal(2 * urgent.length)

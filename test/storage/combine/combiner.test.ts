@@ -215,6 +215,29 @@ describe('a Combine command with damaged members (erasure rule 7)', () => {
     await other.expectStored(5, await other.rebuild(5, other.members([0, 5])))
   })
 
+  it('lets the next command read while it waits for its disk', async () => {
+    // The sources of only one such stripe fit the buffers.
+    const stripe = await bench.stripe([...Array<number>(9).fill(block), 72 * block], 2).store(0, 1)
+    const { engine } = bench.target
+    const beginPut = engine.beginPut.bind(engine)
+    const waiting: (() => void)[] = []
+    engine.beginPut = async (...args) => {
+      const writer = await beginPut(...args)
+      const commit = writer.commit.bind(writer)
+      writer.commit = async (...rest) => {
+        await new Promise<void>((resolve) => {
+          if (waiting.push(resolve) === 2) for (const resume of waiting) resume()
+        })
+        return commit(...rest)
+      }
+      return writer
+    }
+    const members = stripe.members([0, 1])
+    const results = await Promise.all([0, 1].map((position) => stripe.rebuild(position, members)))
+    engine.beginPut = beginPut
+    for (const [position, result] of results.entries()) await stripe.expectStored(position, result)
+  })
+
   it('leaves a last resort alone while k other members are intact', async () => {
     const stripe = await bench.stripe(even, 2).store()
     await stripe.expectStored(0, await stripe.rebuild(0, stripe.members([0], { 1: lastResort })))

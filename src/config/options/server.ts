@@ -59,8 +59,8 @@ export const savedServerOptions: readonly ConfigOption[] = [
   text(
     'storage-processes',
     'N|auto',
-    'storage nodes of a new machine, at most 8 and one for each disk; auto is one for every 4 cores and 4 GiB; each needs its own port, from 7410',
-    '1',
+    'storage nodes of a new machine, at most 8 and one for each disk; auto is one for every 4 cores and 4 GiB',
+    'auto',
   ),
   text('listen', 'HOST', 'address to listen on; default: all, unless --advertise is a loopback address'),
   text(

@@ -20,13 +20,12 @@ export interface ReadyFacts {
 }
 
 function joinLines({ settings, addresses }: Layout, { cluster, tokenFile }: ReadyFacts): string[] {
-  const { dir, disks, single, s3Tls, storageProcesses } = settings
+  const { dir, disks, single, s3Tls } = settings
   if (single && isLoopbackHost(addresses.host)) return []
   const holdfast = typedCommand()
   const member = cluster.meta.find(({ pid }) => pid !== 0) ?? cluster.meta[0]
   const address = member?.address.replace(new RegExp(`:${defaultPorts.meta}$`), '') ?? addresses.host
   const flags = ['--join', address, '--token-file', tokenFile ?? 'token', '--data', dir, '--disk', ...disks]
-  if (storageProcesses !== 1) flags.push('--storage-processes', String(storageProcesses ?? 'auto'))
   if (!s3Tls) flags.push('--s3-tls', 'off')
   return [
     tokenFile === undefined

@@ -61,7 +61,6 @@ describe('real processes: a server with four processes of each kind', () => {
   it('says what it runs, and gives every process S3 traffic', async () => {
     expect(a.running.output()).to.include('4 workers: set by --gateway-workers')
     expect(a.running.output()).to.include(`4 processes on ports ${a.port + 10} to ${a.port + 13}: set by`)
-    expect(a.running.output()).to.match(/server --join .* --storage-processes 4/)
     expect(new Set([...a.file.storage.map(({ pid }) => pid), ...childrenOf(a.file.s3!.pid)]).size).to.equal(8)
     await put(a, keys, 40)
     await expectStored(a, 'photos', keys)

@@ -41,13 +41,15 @@ describe('the options of holdfast server', () => {
       expect(() => settingsOf({ 'storage-processes': bad })).to.throw('from 1 to 8')
   })
 
-  it('take no port beyond those of release 0.4 without --storage-processes', () => {
+  it('choose the storage processes, unless the server may share its host with another', () => {
     const storageOf = (flags: object) =>
       countsOf(settingsOf({ init: true, disk: 'a,b,c,d', ...flags }), { HOLDFAST_CORES: '64' }).storage
-    expect(storageOf({}).count).to.equal(1)
-    expect(storageOf({}).reason).to.include('--storage-processes auto')
-    expect(storageOf({ 'storage-processes': 'auto' }).reason).to.match(/^one for /)
-    expect(storageOf({ 'storage-processes': '3' }).count).to.equal(3)
+    expect(storageOf({}).reason).to.match(/^one for /)
+    for (const shared of [{ port: '7400' }, { advertise: '127.0.0.1' }, { listen: 'localhost' }]) {
+      expect(storageOf(shared).count).to.equal(1)
+      expect(storageOf(shared).reason).to.include('--storage-processes')
+      expect(storageOf({ ...shared, 'storage-processes': 'auto' }).reason).to.match(/^one for /)
+    }
   })
 
   it('are kept by a --join that only says where the cluster is', () => {

@@ -4,6 +4,7 @@ import { coresVariable } from '../../../config/environment.ts'
 import { loadConfig } from '../../../config/load.ts'
 import { s3Options } from '../../../config/options/services.ts'
 import { usableResources } from '../../../drivers/system/resources.ts'
+import { isLoopbackHost } from '../../../model/address.ts'
 import { StoreError } from '../../../model/errors.ts'
 import { gatewayWorkersMax } from '../../../model/gateways/gateways.ts'
 import { quote } from '../../../model/names.ts'
@@ -28,23 +29,23 @@ function setBy(option: string, count: number | undefined): Count | undefined {
   return count === undefined ? undefined : { count, reason: `set by --${option}` }
 }
 
-/**
- * Further storage processes need further ports, so the operator must ask for them. A server cannot see whether a firewall
- * closes those ports to a client or a later machine, or whether a later server on this host needs them.
- */
-const defaultStorage: Count = { count: 1, reason: 'the default; a new machine can take --storage-processes auto' }
+/** Servers that share a host may have adjacent ports, and a further storage process would take that of the next one. */
+function onSharedHost({ saved, port, advertise, listen }: ServerSettings): Count | undefined {
+  if (saved['storage-processes'] !== undefined) return undefined
+  if (port === undefined && !isLoopbackHost(advertise ?? listen ?? '')) return undefined
+  return { count: 1, reason: 'with --port or on loopback, only --storage-processes takes further ports' }
+}
 
 /** Throws USAGE. */
 export function countsOf(settings: ServerSettings, environment: NodeJS.ProcessEnv): ProcessCounts {
   const { cores, memoryBytes } = usableResources()
   const single = setBy('single', settings.single ? 1 : undefined)
   const inFile = setBy('s3-config', workersInFile(settings.s3Config))
-  const isAsked = settings.saved['storage-processes'] !== undefined
   return chooseCounts(
     { cores: givenCores(environment) ?? cores, memoryBytes, disks: settings.disks.length },
     {
       gateway: setBy('gateway-workers', settings.gatewayWorkers) ?? inFile ?? single,
-      storage: single ?? (isAsked ? setBy('storage-processes', settings.storageProcesses) : defaultStorage),
+      storage: setBy('storage-processes', settings.storageProcesses) ?? single ?? onSharedHost(settings),
     },
   )
 }

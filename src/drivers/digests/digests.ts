@@ -9,8 +9,7 @@ import { createCRC64, createXXHash3, createXXHash64, createXXHash128, type IHash
 import { crc32c } from '../../base/crc32c.ts'
 import type { ChecksumAlgorithm } from '../../model/objects/attributes.ts'
 import type { CreateDigest, Digest } from '../../ports/compute/digests.ts'
-
-type Crc32 = (bytes: Uint8Array, before: number) => number
+import { type Crc32, nativeCrc32c } from './native-crc32c.ts'
 
 const nvmePolynomial = '9a6c9329ac4bc9b5'
 
@@ -26,15 +25,6 @@ function runningCrc32(sum: Crc32): Digest {
       bytes.writeUInt32BE(value)
       return bytes.toString(encoding)
     },
-  }
-}
-
-/** The optional package throws on import if it is missing or does not support the platform. */
-async function nativeCrc32c(): Promise<Crc32 | undefined> {
-  try {
-    return (await import('@node-rs/crc32')).crc32c
-  } catch {
-    return undefined
   }
 }
 

@@ -15,6 +15,7 @@ import { join } from 'node:path'
 import { setImmediate as turn } from 'node:timers/promises'
 import { crc32c } from '../../base/crc32c.ts'
 import type { KvCheckOptions, KvSpan } from '../../ports/kv.ts'
+import { type Crc32, nativeCrc32c } from '../digests/native-crc32c.ts'
 
 export const logBlockBytes: number = 32 * 1024
 /** The sequence number and type after each key of a table. */
@@ -48,6 +49,9 @@ export interface LevelCheck {
   /** Bytes of tables whose data was left out because of `dataBytesMax`. */
   readonly unchecked: number
 }
+
+/** Native from the first large table on. Small tables do not repay the time to load the package. */
+let blockCrc: Crc32 = crc32c
 
 export class Damage extends Error {}
 
@@ -199,8 +203,7 @@ export async function blockAt(
 
 /** As `blockAt`, for a block that was read with its trailer. */
 export function verifiedBlock(bytes: Uint8Array, { offset, size }: Handle, unpacked: boolean): Uint8Array {
-  const stored = new DataView(bytes.buffer, bytes.byteOffset).getUint32(size + 1, true)
-  if (masked(crc32c(bytes, 0, 0, size + 1)) !== stored)
+  if (masked(blockCrc(bytes.subarray(0, size + 1), 0)) !== littleEndian(bytes, size + 1, 4))
     throw new Damage(`the block at ${offset} does not match its checksum`)
   const content = bytes.subarray(0, size)
   return unpacked && bytes[size] === snappyType ? unpack(content) : content
@@ -224,9 +227,10 @@ async function checkTable(read: ReadAt, fileBytes: number, whole: boolean): Prom
   }
   if (next !== fileBytes - footerBytes) throw new Damage('its end is missing')
   if (!whole) return
+  const bytes = await read(0, fileBytes)
   let sinceTurn = 0
   for (const handle of data) {
-    await blockAt(read, handle, fileBytes, false)
+    verifiedBlock(bytes.subarray(handle.offset), handle, false)
     sinceTurn += handle.size
     if (sinceTurn < turnBytes) continue
     sinceTurn = 0
@@ -347,6 +351,7 @@ export async function checkTableFile(
   try {
     const { size } = await file.stat()
     const whole = size <= dataBytesLeft
+    if (size > turnBytes) blockCrc = (await nativeCrc32c()) ?? crc32c
     const all = whole ? await file.readFile() : undefined
     const read: ReadAt = async (offset, length) => {
       const bytes = all?.subarray(offset, offset + length) ?? Buffer.alloc(length)

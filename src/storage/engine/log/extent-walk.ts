@@ -51,6 +51,7 @@ export class ExtentScanner {
   #start = 0
   #filled = 0
   #unreadable = 0
+  #windowBytesMax = scanBufferBytes
 
   /** `buffer` has `scanBufferBytes`. */
   constructor(held: HeldExtent, sum: Sum, buffer: Uint8Array, mode: ScanMode = 'plain') {
@@ -66,10 +67,12 @@ export class ExtentScanner {
     const nonce = this.#held.header?.nonce
     if (nonce === undefined) return
     const decode = this.#corrects ? recoverGroupHeader : decodeGroupHeader
-    for (let at = from; at < until; ) {
+    for (let at = from, gapStart = from; at < until; ) {
       let group: FoundGroup | undefined
       try {
-        const sector = await this.#at(at, sectorBytes, windowBytes)
+        // The window grows with the gap, because replay searches the whole unused rest of the last extent.
+        const ahead = Math.min(this.#windowBytesMax, Math.max(windowBytes, at - gapStart))
+        const sector = this.#buffered(at, sectorBytes) ?? (await this.#at(at, sectorBytes, ahead))
         if (sector.length < sectorBytes) return
         group = decode(sector, { extent: this.#held.sequence, offset: at }, nonce, this.#sum)
       } catch (error) {
@@ -80,6 +83,7 @@ export class ExtentScanner {
       else {
         yield group
         at = groupEnd(group).offset
+        gapStart = at
       }
     }
   }
@@ -119,19 +123,25 @@ export class ExtentScanner {
     return out.subarray(0, at)
   }
 
+  #buffered(offset: number, length: number): Uint8Array | undefined {
+    const at = offset - this.#start
+    return at >= 0 && at + length <= this.#filled ? this.#buffer.subarray(at, at + length) : undefined
+  }
+
   /** A view of `length` bytes at `offset`, fewer at the end of the file. Reads `ahead` bytes on a buffer miss. */
   async #at(offset: number, length: number, ahead: number): Promise<Uint8Array> {
-    if (offset < this.#start || offset + length > this.#start + this.#filled) {
-      this.#start = offset
-      this.#filled = 0
-      this.#filled = await this.#read(offset, Math.max(length, ahead)).catch((error: unknown) => {
-        // The error may be in the readahead, so retry without it.
-        if (ahead > length && isUnreadable(error)) return this.#read(offset, length)
-        throw error
-      })
-    }
-    const at = offset - this.#start
-    return this.#buffer.subarray(at, Math.min(at + length, this.#filled))
+    const buffered = this.#buffered(offset, length)
+    if (buffered !== undefined) return buffered
+    this.#start = offset
+    this.#filled = 0
+    this.#filled = await this.#read(offset, Math.max(length, ahead)).catch((error: unknown) => {
+      // A large window would meet the bad sector more often, and each time may take seconds.
+      this.#windowBytesMax = windowBytes
+      // The error may be in the readahead, so retry without it.
+      if (ahead > length && isUnreadable(error)) return this.#read(offset, length)
+      throw error
+    })
+    return this.#buffer.subarray(0, Math.min(length, this.#filled))
   }
 
   async #read(offset: number, length: number): Promise<number> {

@@ -74,12 +74,14 @@ export class Garbage {
 
   /** A chunk lost its last reference at `sinceMs` (wall). */
   garbage(sinceMs: number): void {
+    this.usage.changed()
     this.#cursor.added(sinceMs)
     this.#alarm.setEarlier(graceEndMs(this.#context, sinceMs, this.#context.config.gcGraceMs))
   }
 
   /** A manifest went to the trash at `sinceMs` (wall). */
   trash(sinceMs: number): void {
+    this.usage.changed()
     this.manifests.added(sinceMs)
     this.#awaitTrash(sinceMs)
   }
@@ -117,6 +119,7 @@ export class Garbage {
       first = due[0]?.chunk
       const reply = await context.propose({ kind: 'reclaim', graceMs, chunks: due.map((entry) => entry.chunk) })
       if (!reply.ok) throw new StoreError(reply.code, `reclaim ${due.length} chunks: ${reply.message}`)
+      this.usage.changed()
       context.log.info('unreferenced chunks reclaimed', { chunks: due.length })
     }
     const next = await this.#cursor.next()

@@ -16,7 +16,7 @@ const exactEntries = 4096
 const freshMs = 500
 /** Surveys take at most one part in this many of the leader's time. */
 const restFactor = 20
-/** Without a new entry, only the age of the data changes. A survey of many deletes then rests this much longer. */
+/** While no data is deleted or reclaimed, the sums change little. A survey of many deletes then rests this much longer. */
 const idleRestFactor = 100
 const sliceMs = 5
 /** A longer survey ends in the background. */
@@ -30,9 +30,9 @@ export class GarbageUsage {
   readonly #context: LeaderContext
   readonly #trash: Trash
   #byDisk = new Map<DiskNumber, ClaimedBytes>()
-  #total = nothing()
   #staleMs = Number.NEGATIVE_INFINITY
-  #idle = { committedMs: -1, staleMs: Number.NEGATIVE_INFINITY }
+  #idle = { deletesHeld: false, staleMs: Number.NEGATIVE_INFINITY }
+  #hasChanged = true
   #running: Promise<void> | undefined
 
   constructor(context: LeaderContext, trash: Trash) {
@@ -41,17 +41,27 @@ export class GarbageUsage {
   }
 
   async read(): Promise<Readonly<ClaimedBytes>> {
-    this.latest()
+    this.refresh()
     if (this.#running !== undefined) await this.#context.within(readMs, this.#running)
-    return this.#total
+    const total = nothing()
+    for (const [disk, bytes] of this.#byDisk) {
+      if (this.#context.points.disk(disk)?.live !== true) continue
+      for (const claim of Object.keys(bytes) as Claim[]) total[claim] += bytes[claim]
+    }
+    return total
   }
 
-  /** The last result. Starts a survey if that is stale. */
-  latest(): Readonly<ClaimedBytes> {
-    const staleMs = this.#context.committedMs === this.#idle.committedMs ? this.#idle.staleMs : this.#staleMs
-    if (this.#context.nowMs() < staleMs || this.#context.isStopped(taskName)) return this.#total
+  /** Data was deleted or reclaimed. */
+  changed(): void {
+    this.#hasChanged = true
+  }
+
+  /** Starts a survey if the last result is stale. */
+  refresh(): void {
+    const isIdle = !this.#hasChanged && this.#context.deletesHeld === this.#idle.deletesHeld
+    const staleMs = isIdle ? this.#idle.staleMs : this.#staleMs
+    if (this.#context.nowMs() < staleMs || this.#context.isStopped(taskName)) return
     this.#running ??= this.#context.attempt(taskName, () => this.#survey()).then(() => (this.#running = undefined))
-    return this.#total
   }
 
   /** The disk's part of the last result. */
@@ -61,22 +71,20 @@ export class GarbageUsage {
 
   async #survey(): Promise<void> {
     const context = this.#context
-    const { points, queries, committedMs } = context
+    const { points, queries, deletesHeld } = context
+    this.#hasChanged = false
+    // A survey that fails is repeated.
+    this.#idle.staleMs = this.#staleMs
     const startMs = context.nowMs()
     const byDisk = new Map<DiskNumber, ClaimedBytes>()
     // Chunks come first, so that a manifest that is dropped meanwhile does not count twice.
     await this.#sum(byDisk, queries.garbage.bind(queries), ({ chunk }) => footprintOfChunks(points, [chunk]))
     const read = await this.#sum(byDisk, queries.trash.bind(queries), (entry) => footprintOf(points, entry))
     this.#byDisk = byDisk
-    this.#total = nothing()
-    for (const [disk, bytes] of byDisk) {
-      if (points.disk(disk)?.live !== true) continue
-      for (const claim of Object.keys(bytes) as Claim[]) this.#total[claim] += bytes[claim]
-    }
     const restedMs = (factor: number): number =>
       context.nowMs() + Math.max(freshMs, factor * (context.nowMs() - startMs))
     this.#staleMs = restedMs(restFactor)
-    this.#idle = { committedMs, staleMs: restedMs(read > pageEntries ? idleRestFactor : restFactor) }
+    this.#idle = { deletesHeld, staleMs: restedMs(read > pageEntries ? idleRestFactor : restFactor) }
   }
 
   /** Resolves to the number of entries whose chunks it read. */

@@ -47,7 +47,7 @@ export class SpaceReport {
     this.#usage = usage
     this.#claims = claims
     this.#survey = new Alarm(context, () => {
-      usage.latest()
+      usage.refresh()
       if (context.nowMs() - this.#scrapedMs < scrapedForMs) this.#survey.set(context.nowMs() + surveyMs)
     })
   }
@@ -103,7 +103,7 @@ export class SpaceReport {
       throw new StoreError(code, message.replace(fullAdvice, advice ?? fullAdvice), { details })
     })
     if (reply.isShortOfSpace !== true) return reply
-    this.#usage.latest()
+    this.#usage.refresh()
     return { ...reply, spaceAdvice: this.#heldAdvice() ?? '' }
   }
 

@@ -67,6 +67,33 @@ describe('claims on deleted data', () => {
     expect(holders.map(({ givenUp }) => givenUp)).to.deep.equal([1, 2])
   })
 
+  it('are summed again soon after a delete, but not after other entries, if they are many', async () => {
+    await start()
+    for (let batch = 0; batch < 9; batch++) {
+      const names = Array.from({ length: 60 }, (_, at) => `${batch}/${at}`)
+      await world.put(Object.fromEntries(names.map((key) => [key, [[1]]])))
+      await world.commit(names.map((key) => ({ kind: 'delete', bucket: 'pets', key, condition: always })))
+    }
+    await world.advance(3000)
+    const { garbage } = world.control.leader()
+    let asked = 0
+    const covers = (): boolean => {
+      // The rest after a survey depends on its duration.
+      if (++asked === 1) world.clock.advance(100)
+      return true
+    }
+    garbage.addClaim('backup', { covers, giveUp: () => undefined })
+    expect((await garbage.usage.read()).backup).to.equal(540 * 1048)
+    await world.put({ other: [[1]] })
+    await world.advance(3000)
+    await garbage.usage.read()
+    expect(asked).to.equal(540)
+    await deleted('last')
+    await world.advance(100)
+    const sums = Object.values(await garbage.usage.read())
+    expect(sums.reduce((sum, bytes) => sum + bytes)).to.equal(543 * 1048)
+  })
+
   it('make a writer wait for quiet disks only while the backup is intact', async () => {
     await start()
     const { backups } = world.control.leader().claims

@@ -55,7 +55,11 @@ export const layers: Readonly<Record<string, Layer>> = {
       'openid-client',
     ],
   },
-  sim: { folders: [...ground, 'config/types.ts', 'meta', 'storage', 'sdk', 'replication', 'server'], packages: [] },
+  sim: {
+    folders: [...ground, 'config/types.ts', 'meta', 'storage', 'sdk', 'replication', 'server', 'archive'],
+    packages: [],
+  },
+  archive: { folders: [...ground, 'config/types.ts', 'meta', 'sdk', 'replication', 'server'], packages: [] },
   server: { folders: [...ground, 'config/types.ts', 'meta', 'storage', 'sdk'], packages: [] },
   replication: { folders: [...ground, 'sdk', 'telemetry'], packages: [] },
   // The NBD and S3 clients stand for outside programs, so they use real sockets.
@@ -120,6 +124,7 @@ export const layers: Readonly<Record<string, Layer>> = {
       'gateway',
       'replication',
       'server',
+      'archive',
     ],
     packages: ['node:*', 'commander'],
   },

@@ -1,0 +1,29 @@
+/** The files below one prefix of an S3 store. Each is written once, so a file's content is its oldest version. */
+
+export interface StoredFile {
+  readonly name: string
+  readonly bytes: number
+  /** By the store's clock. */
+  readonly storedMs: number
+}
+
+export interface ByteRange {
+  readonly offset: number
+  readonly length: number
+}
+
+/** Calls retry transient failures, and end with the signal of their opener. Errors name the store's cause. */
+export interface ArchiveFiles {
+  /** `lockedUntilMs` is 0 for no lock. */
+  put(name: string, body: readonly Uint8Array[], lockedUntilMs: number): Promise<void>
+  /** Rejects with NOT_FOUND only if the store says that this file is missing. */
+  get(name: string, range?: ByteRange): Promise<Uint8Array>
+  /** In order of their names, including files beneath a delete marker. */
+  list(prefix: string, after?: string): AsyncIterable<StoredFile>
+  /** Never shortens a lock. */
+  lock(name: string, untilMs: number): Promise<void>
+  /** Removes all versions. Resolves to false if a lock keeps the file. */
+  remove(name: string): Promise<boolean>
+  /** The store's clock. */
+  nowMs(): Promise<number>
+}

@@ -244,7 +244,9 @@ const chunkFields = {
 /** Since cluster version 3: the stripe that the chunk is a member of (../stripes/schema.ts). */
 const stripeField = { stripe: uint }
 /** Since cluster version 4: the replicas that the writer requested, while the replica limit keeps `copies` below them. */
-const laterChunkFields = { ...stripeField, requested: uint }
+const requestedField = { requested: uint }
+/** Since cluster version 5: the record is restored from an archive, and the bytes have not followed yet. */
+const laterChunkFields = { ...stripeField, ...requestedField, awaitsRefill: bool }
 export const chunkRecord = trailing(struct(chunkFields), laterChunkFields)
 export type ChunkRecord = TypeOf<typeof chunkRecord>
 /** The same record with `commitId` left as bytes, for scans over millions of chunks. */

@@ -322,6 +322,7 @@ function sharedRightsOf(points: GuardDeps['machine']['points']): SharedRights {
   return {
     bucketRules: (bucket) => points.bucketRules(bucket),
     userOfKey: (id) => points.accessKey(id)?.user,
+    kindOfJob: (number) => readJobTable(points.records).jobs.find((job) => job.number === number)?.of,
     isBucketWriter: (user) => points.isBucketWriter(user),
     isOldVersion: (name, key, versionId) => {
       const bucket = isVersionId(versionId) ? points.bucket(name) : undefined

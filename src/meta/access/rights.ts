@@ -113,6 +113,7 @@ export interface SharedRights {
   isOldVersion(bucket: string, key: string, versionId: string): boolean
   settingsInForce(bucket: string): SettingsInForce
   userOfKey(id: string): string | undefined
+  kindOfJob(number: number): string | undefined
 }
 
 export class Rights {

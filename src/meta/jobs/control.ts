@@ -9,7 +9,7 @@ import { holderOf, readJob, readJobState, readJobTable, type StoredJob } from '.
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import type { HealthFinding } from '../../model/health-codes.ts'
 import { s3Version } from '../../model/objects/attributes.ts'
-import type { JobLag, PairedBucket } from '../../model/replication/jobs.ts'
+import { isArchiveKind, type JobLag, type PairedBucket } from '../../model/replication/jobs.ts'
 import type { Sample } from '../../ports/metrics.ts'
 import { type LeaderContext, Worker } from '../control/runtime/leader-context.ts'
 import { metricsShowNames } from '../security/metric-names.ts'
@@ -115,8 +115,8 @@ export class JobControl {
 
   #jobs(): WatchedJob[] {
     const { records } = this.#context.points
-    return readJobTable(records).jobs.flatMap(({ number }) => {
-      const job = readJob(records, number)
+    return readJobTable(records).jobs.flatMap(({ of, number }) => {
+      const job = isArchiveKind(of) ? undefined : readJob(records, number)
       return job === undefined ? [] : [{ number, lag: this.#lagOf(job), renewedMs: job.lease.renewedMs }]
     })
   }

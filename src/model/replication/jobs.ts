@@ -1,15 +1,21 @@
 /**
- * Jobs: replication rules, webhooks and migrations. The cluster stores them, and gives each to one replicator under a lease.
+ * Jobs: replication rules, webhooks, migrations and archives. The cluster gives each to one replicator under a lease.
  * They need cluster version 3. The lists of names are stored by position, so names may only be appended.
  */
 
 import type { BucketRole } from './pairing.ts'
 
-export const jobKinds = ['replication', 'webhook', 'migration'] as const
+export const jobKinds = ['replication', 'webhook', 'migration', 'archive', 'archive-get'] as const
 export type JobKind = (typeof jobKinds)[number]
 
 /** An older meta node cannot decode a command that names a migration. */
 export const migrationVersion = 4
+export const archiveVersion = 5
+
+/** These jobs read or write the whole cluster. Only the archiver runs them: a replicator with the master key. */
+export function isArchiveKind(kind: unknown): boolean {
+  return kind === 'archive' || kind === 'archive-get'
+}
 
 export interface JobName {
   readonly kind: JobKind

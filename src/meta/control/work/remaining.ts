@@ -2,6 +2,7 @@
 
 import { readJob, readJobTable } from '../../../core/meta/jobs/read.ts'
 import { diskName } from '../../../model/disks/name.ts'
+import { isArchiveKind } from '../../../model/replication/jobs.ts'
 import type { WorkCount } from '../../../model/tasks/progress.ts'
 import type { Topology } from '../nodes/topology.ts'
 import type { DiskView } from '../nodes/views.ts'
@@ -42,8 +43,8 @@ export function remainingDrains(topology: Topology): Remaining[] {
 }
 
 export function remainingCopies({ points: { records } }: LeaderContext): Remaining[] {
-  return readJobTable(records).jobs.flatMap(({ number }) => {
-    const job = readJob(records, number)
+  return readJobTable(records).jobs.flatMap(({ of, number }) => {
+    const job = isArchiveKind(of) ? undefined : readJob(records, number)
     const flows = job?.progress.flows.filter(({ phase }) => phase === 'copying') ?? []
     if (job === undefined || flows.length === 0) return []
     const work = job.settings.of === 'migration' ? 'migration' : 'first copy'

@@ -1,0 +1,36 @@
+/** What the jobs of the archiver need from its process. */
+
+import type { ArchiveAccess } from '../../model/archive/spec.ts'
+import type { RehearsalReport } from '../../model/archive/state.ts'
+import type { Job } from '../../model/replication/jobs.ts'
+import type { WorkCount } from '../../model/tasks/progress.ts'
+import type { ArchiveFiles } from '../../ports/archive/files.ts'
+import type { Scratch } from '../../ports/archive/scratch.ts'
+import type { Archive, ArchiveEnv, ListedPoint } from '../types.ts'
+
+export interface RehearsalRequest {
+  /** Opened without a cache, so that all is read from the store. */
+  readonly archive: Archive
+  readonly access: ArchiveAccess
+  /** The newest one. Pruning keeps it meanwhile. */
+  readonly point: ListedPoint
+  /** From the last report. Empty at first. */
+  readonly cursor: string
+  readonly onProgress: (count: WorkCount) => void
+  readonly signal: AbortSignal
+}
+
+/** A rejection counts as a failed rehearsal, with its message as the cause. */
+export type Rehearse = (request: RehearsalRequest) => Promise<RehearsalReport>
+
+export interface ArchiverPorts {
+  readonly env: ArchiveEnv
+  /** Read for each task, because a rotation changes them. */
+  masterKeys(): Promise<readonly Uint8Array[]>
+  /** The connection closes when the signal aborts. */
+  openFiles(access: ArchiveAccess, signal: AbortSignal): ArchiveFiles
+  /** A folder of its own for each job and use. It is removed after the job. */
+  scratch(job: Pick<Job, 'number'>, use: 'cache' | 'work'): Scratch
+  /** Without it, each rehearsal is reported as skipped. */
+  readonly rehearse?: Rehearse | undefined
+}

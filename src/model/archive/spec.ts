@@ -1,0 +1,104 @@
+/** The settings of an archive, as its job stores them. The job's secret is the store's key. */
+
+import type { Credentials } from '../access/security.ts'
+import { StoreError } from '../errors.ts'
+import { quote } from '../names.ts'
+import type { JobDefinition } from '../replication/check-jobs.ts'
+import type { Job, JobName } from '../replication/jobs.ts'
+import type { S3Endpoint } from '../replication/s3-address.ts'
+import type { KeepRule } from './points.ts'
+
+export interface ArchivePlace extends S3Endpoint {
+  readonly bucket: string
+  /** Empty, or it ends with a slash. */
+  readonly prefix: string
+}
+
+export interface ArchiveAccess {
+  readonly place: ArchivePlace
+  readonly credentials: Credentials
+}
+
+export interface ArchiveSettings {
+  /** 0: an hour, or longer if the metadata is large. */
+  readonly everyMs: number
+  readonly keep: readonly KeepRule[]
+  /** 0: no lock. */
+  readonly lockMs: number
+  /** Bytes for each second. 0: no limit. */
+  readonly rate: number
+  /** The buckets that are left out. */
+  readonly excluded: readonly string[]
+}
+
+export const archiveTasks = ['list', 'point', 'prune', 'rehearsal', 'refill'] as const
+export type ArchiveTask = (typeof archiveTasks)[number]
+
+export interface ArchiveSpec extends ArchiveSettings {
+  readonly place: ArchivePlace
+  /** Another cluster's archive. It serves refills and `archive get`, and is never written or pruned. */
+  readonly readOnly: boolean
+  /** An operator raises a number to have that task run once more. */
+  readonly requests: Readonly<Partial<Record<ArchiveTask, number>>>
+}
+
+const dayMs = 86_400_000
+export const archiveNameDefault = 'main'
+
+export const archiveDefaults: ArchiveSettings = {
+  everyMs: 0,
+  keep: [
+    { periodMs: 0, forMs: 2 * dayMs },
+    { periodMs: dayMs, forMs: 30 * dayMs },
+  ],
+  lockMs: 0,
+  rate: 0,
+  excluded: [],
+}
+
+export function archiveJobName(name: string = archiveNameDefault): JobName {
+  return { kind: 'archive', name }
+}
+
+export function placeName({ origin, bucket, prefix }: ArchivePlace): string {
+  return `${origin}/${bucket}/${prefix}`.slice(0, -1)
+}
+
+/** The argument of `store.admin.jobs.create`. */
+export function newArchiveJob(
+  name: string,
+  { place, credentials }: ArchiveAccess,
+  settings: Partial<ArchiveSettings> & { readonly readOnly?: boolean } = {},
+): JobDefinition & { readonly secret: string } {
+  const spec: ArchiveSpec = { ...archiveDefaults, readOnly: false, ...settings, place, requests: {} }
+  const texts = { spec: JSON.stringify(spec), state: '{}', secret: JSON.stringify(credentials) }
+  return { ...archiveJobName(name), bucket: '', target: placeName(place), flows: [], ...texts }
+}
+
+/** Undefined unless the text is a JSON object. The parser's own message could quote a secret. */
+export function parsedObject(text: string | undefined): object | undefined {
+  try {
+    const value: unknown = JSON.parse(text ?? '')
+    return typeof value === 'object' && value !== null ? value : undefined
+  } catch {
+    return undefined
+  }
+}
+
+function unreadable(what: string, name: string): never {
+  throw new StoreError(
+    'INVALID_ARGUMENT',
+    `cannot read the ${what} of archive ${quote(name)}: remove it and add it again`,
+  )
+}
+
+export function archiveSpecOf({ name, spec }: Pick<Job, 'name' | 'spec'>): ArchiveSpec {
+  const found = parsedObject(spec) as Partial<ArchiveSpec> | undefined
+  const isWhole = found?.place && found.requests && Array.isArray(found.keep) && Array.isArray(found.excluded)
+  return isWhole ? (found as ArchiveSpec) : unreadable('settings', name)
+}
+
+export function archiveAccessOf(job: Pick<Job, 'name' | 'spec'>, secret: string | undefined): ArchiveAccess {
+  const credentials = (parsedObject(secret) as Credentials | undefined) ?? unreadable('key', job.name)
+  return { place: archiveSpecOf(job).place, credentials }
+}

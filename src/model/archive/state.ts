@@ -1,0 +1,82 @@
+/** What the archiver saves in the job of an archive. Times are cluster time. Monitors read it, so it names no object. */
+
+import type { ErrorCode } from '../errors.ts'
+import type { Job, NoteKind } from '../replication/jobs.ts'
+import type { WorkProgress } from '../tasks/progress.ts'
+import type { PointSummary } from './points.ts'
+import { type ArchiveTask, parsedObject } from './spec.ts'
+
+export interface ArchivePoint extends Omit<PointSummary, 'image'> {
+  readonly timeMs: number
+  /** By the store's clock. */
+  readonly storedMs: number
+  readonly clusterId: string
+  readonly masterKeyCheck: string
+  readonly objects: number
+  readonly bytes: number
+  /** The versions that lack a chunk. */
+  readonly affectedObjects: number
+}
+
+export interface RehearsalReport {
+  readonly outcome: 'passed' | 'failed' | 'skipped'
+  /** Why it failed or was skipped, and what to do. It names no object. Empty if it passed. */
+  readonly cause: string
+  /** The id of the point. */
+  readonly point: string
+  readonly readBytes: number
+  /** Of the point's bytes, from 0 to 1. */
+  readonly shareRead: number
+  readonly tookMs: number
+  /** The estimated time of a full restore. Null if it was not measured. */
+  readonly fullRestoreMs: number | null
+  /** The damaged or missing files. The next point sends their content again. */
+  readonly damagedFiles: readonly string[]
+  /** Where the next rehearsal continues to read. At most 1 KiB. */
+  readonly cursor: string
+}
+
+export interface Rehearsal extends Omit<RehearsalReport, 'damagedFiles' | 'cursor'> {
+  readonly timeMs: number
+  readonly damagedFiles: number
+}
+
+/** The last run of a task that has ended. */
+export interface TaskRun {
+  /** The task's request number at the start of the run. */
+  readonly request: number
+  readonly startedMs: number
+  readonly endedMs: number
+  /** `count`: the failures in a row. */
+  readonly failure?: { readonly code: ErrorCode; readonly message: string; readonly count: number } | undefined
+}
+
+export interface ArchiveState {
+  readonly runs?: Readonly<Partial<Record<ArchiveTask, TaskRun>>>
+  readonly running?: Readonly<Partial<Record<ArchiveTask, WorkProgress | undefined>>>
+  /** Complete or partial. */
+  readonly newest?: ArchivePoint | undefined
+  readonly newestComplete?: ArchivePoint | undefined
+  /** When this job first saw a point. The first rehearsal is due from then. */
+  readonly firstPointMs?: number | undefined
+  /** The points that are damaged, or need another master key. */
+  readonly unreadablePoints?: number
+  /** How long the last point took to read the metadata. */
+  readonly scanMs?: number
+  readonly rehearsal?: Rehearsal
+  /** The last rehearsal that passed. */
+  readonly proven?: Rehearsal
+  readonly rehearsalCursor?: string
+}
+
+/** The lists that outgrow the state are kept in the job's three sets of notes. */
+export const archiveNotes = {
+  damagedFiles: 'parked',
+  affectedObjects: 'conflict',
+  points: 'stranded',
+} as const satisfies Record<string, NoteKind>
+
+/** The store has the truth, so an unreadable state starts again empty. */
+export function archiveStateOf({ state }: Pick<Job, 'state'>): ArchiveState {
+  return parsedObject(state) ?? {}
+}

@@ -11,6 +11,7 @@ import { asStoreError, StoreError } from '../model/errors.ts'
 import { formatChunkId, parseChunkId } from '../model/ids.ts'
 import { limits } from '../model/limits.ts'
 import { type holdfast, v1 } from '../wire/messages.ts'
+import { createBulkReads } from './read/bulk.ts'
 import { readChunk } from './read/chunk-read.ts'
 import { ChunkWrite, neededAcks } from './write/chunk-write.ts'
 import { present } from './call/required-fields.ts'
@@ -183,5 +184,12 @@ export function createChunks(deps: ObjectDeps): Chunks {
     )
   }
 
-  return { put: (bytes, options = {}) => putChunk(deps, bytes, options), get, stat, why, rm }
+  return {
+    put: (bytes, options = {}) => putChunk(deps, bytes, options),
+    get,
+    stat,
+    why,
+    rm,
+    ...createBulkReads(deps.download),
+  }
 }

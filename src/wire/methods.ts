@@ -158,6 +158,7 @@ export const metaCalls = {
   ),
   commitChunks: client('CommitChunks', 'leader', 'holdfast:Chunks', v1.CommitChunksRequest, v1.CommitChunksReply),
   statChunk: client('StatChunk', 'reads', 'holdfast:Chunks', v1.ChunkIdRequest, v1.StatChunkReply),
+  locateChunks: other('LocateChunks', 'reads', 'holdfast:Chunks', v1.LocateChunksRequest, v1.ManifestPageReply),
   unpinChunk: client('UnpinChunk', 'once', 'holdfast:Chunks', v1.ChunkIdRequest, v1.Empty),
   reportReplica: other('ReportReplica', 'leader', 'authenticated', v1.ReportReplicaRequest, v1.Empty),
   status: other('Status', 'leader', 'holdfast:Monitor', v1.Empty, v1.StatusReply),

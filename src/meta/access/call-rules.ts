@@ -233,6 +233,7 @@ export const callRules: CallRules = {
     subject: ({ chunks }) => chunks.slice(0, 1).map(chunkSubject).join(''),
   },
   statChunk: { subject: chunkSubject, readsOnly: true },
+  locateChunks: { readsOnly: true },
   unpinChunk: { subject: chunkSubject },
   reportReplica: byPermission,
   status: byPermission,

@@ -90,6 +90,11 @@ export function withCapabilities(calls: MetaCalls, { issuer, clock, queries }: R
   const allowMembers = (stripe: Stripe | null | undefined, holder: Holder): void =>
     allowReads(stripe?.members, stripe?.disks, holder)
 
+  const allowPage = ({ chunks, disks, stripes }: holdfast.v1.ManifestPageReply.$Properties, holder: Holder): void => {
+    allowReads(chunks, disks, holder)
+    for (const stripe of stripes ?? []) allowMembers(stripe, holder)
+  }
+
   const allowWrites = async (lease: Lease, holder: Holder): Promise<void> => {
     const nodes = await queries.nodes()
     const signFor = issue('write', holder, [{ first: lease.id ?? 0, count: lease.count ?? 0 }])
@@ -99,10 +104,8 @@ export function withCapabilities(calls: MetaCalls, { issuer, clock, queries }: R
   return {
     ...calls,
     openObject: adding(calls.openObject, ({ first }, holder) => allowReads(first?.chunks, first?.disks, holder)),
-    manifestPage: adding(calls.manifestPage, ({ chunks, disks, stripes }, holder) => {
-      allowReads(chunks, disks, holder)
-      for (const stripe of stripes ?? []) allowMembers(stripe, holder)
-    }),
+    manifestPage: adding(calls.manifestPage, allowPage),
+    locateChunks: adding(calls.locateChunks, allowPage),
     statChunk: adding(calls.statChunk, ({ chunk, disks, stripe }, holder) => {
       allowReads(chunk && [chunk], disks, holder)
       allowMembers(stripe, holder)

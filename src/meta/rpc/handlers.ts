@@ -29,6 +29,7 @@ import {
   isCommitted,
   listBuckets,
   listObjects,
+  locateChunks,
   manifestPage,
   openObject,
   type ReadView,
@@ -219,7 +220,14 @@ function storedFormCalls(deps: HandlerDeps): MetaCalls {
 
 type ReadCalls = Pick<
   MetaCalls,
-  'checkCommit' | 'listBuckets' | 'openObject' | 'manifestPage' | 'listObjects' | 'statChunk' | 'whyChunk'
+  | 'checkCommit'
+  | 'listBuckets'
+  | 'openObject'
+  | 'manifestPage'
+  | 'listObjects'
+  | 'locateChunks'
+  | 'statChunk'
+  | 'whyChunk'
 >
 
 function readCalls(deps: HandlerDeps): ReadCalls {
@@ -251,6 +259,13 @@ function readCalls(deps: HandlerDeps): ReadCalls {
       return manifestPage(view, disks, request)
     },
     listObjects: (request, _ticket, caller) => listPage(deps, request, caller),
+    locateChunks: async (request, _ticket, caller) => {
+      await linearizable(deps, caller)
+      if (caller.rights !== undefined && !(await mayReadObjectChunks(caller.rights, queries))) {
+        throw new StoreError('PERMISSION_DENIED', 'a Deny keeps you from reading some objects: get objects by name')
+      }
+      return locateChunks(view, await disksOf(deps, caller), request)
+    },
     statChunk: async (request, _ticket, caller) => {
       await linearizable(deps, caller)
       const stat = await statChunk(view, await disksOf(deps, caller), request)

@@ -27,4 +27,7 @@ export const backupClaimLimits = {
   runMsMax: hourMs,
   extendMs: 10 * minuteMs,
   runningMax: 8,
+  /** The claims of archives' runs, including those that a crash has left behind. */
+  holdsMax: 32,
+  holdsVersion: 5,
 } as const

@@ -31,6 +31,7 @@ import type {
 } from './object-types.ts'
 import type { Body, Conditions, ObjectEntry, PutOptions, PutResult, WriteResult } from './put-types.ts'
 import type { Replica } from './replication/replica-types.ts'
+import type { BulkReads } from '../read/bulk-types.ts'
 import type { Erasure, StripeDetails } from './erasure-types.ts'
 import type { StoredObject } from './stored-types.ts'
 import type { Uploads } from './upload-types.ts'
@@ -176,7 +177,7 @@ export interface ChunkPutOptions extends CallLimits {
   readonly write?: WriteConcern | undefined
 }
 
-export interface Chunks {
+export interface Chunks extends BulkReads {
   /** Stores one chunk of 1 byte to 8 MiB, pinned until `rm`; resolves to its id. */
   put(bytes: Uint8Array, options?: ChunkPutOptions): Promise<string>
   /** Reads and verifies the chunk. Locations are cached for 10 s, so a chunk just removed may still be readable. */

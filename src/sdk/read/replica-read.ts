@@ -32,6 +32,8 @@ export interface StreamDeps {
   readonly env: Env
   readonly streams: ChunkStreams
   readonly trace?: Trace
+  /** No client waits for these reads. */
+  readonly isBackground?: boolean
 }
 
 interface ReplicaRange {
@@ -134,6 +136,7 @@ export class ReplicaRead implements GetReceiver {
       capability: this.#capability,
       pageSums: this.#mode === 'exact' ? this.#wanted.pageCheck?.sums : undefined,
       local: this.#mode === 'local',
+      background: this.#deps.isBackground,
     }
     return this.#deps.streams.get(this.target, fields, this)
   }

@@ -56,6 +56,7 @@ export interface GetFields {
   /** As in the Get message. */
   readonly pageSums?: Uint8Array | undefined
   readonly local?: boolean
+  readonly background?: boolean | undefined
   readonly capability?: Uint8Array | undefined
 }
 
@@ -365,6 +366,7 @@ class GetOperation extends NodeOperation {
     this.#fields = { id, offset, length, disk, trace: trace.number, traceContext: trace.context, damaged, capability }
     if (fields.pageSums !== undefined) this.#fields.pageSums = fields.pageSums
     if (fields.local === true) this.#fields.local = true
+    if (fields.background === true) this.#fields.background = true
     this.#receiver = receiver
   }
 

@@ -58,6 +58,8 @@ function pageCheckOf({ pageSums, damaged, offset, length }: holdfast.v1.Get): Pa
   return !damaged && allowsExactRead(offset, length, check) ? check : undefined
 }
 
+const isBackground = ({ repair, background }: Get['message']): boolean => repair || background
+
 export class StreamGets {
   readonly #host: GetsHost
   readonly #queued: { readonly request: number; readonly get: Get }[] = []
@@ -186,7 +188,7 @@ export class StreamGets {
       if (this.#sendingBytes === 0) this.#takenMs = nowMs
       this.#sendingBytes += room
       if (left === bytes) {
-        if (!message.repair) this.#host.clients.get(nowMs - get.askedMs, bytes, message.trace, message.id)
+        if (!isBackground(message)) this.#host.clients.get(nowMs - get.askedMs, bytes, message.trace, message.id)
         // Announced only now, so that a short answer leaves in one piece.
         const { length, root, blockSums, offset } = reader
         this.#host.send({ request, getBegin: exact ? { exact } : { length, root, blockSums, offset, bytes } })
@@ -254,7 +256,7 @@ export class StreamGets {
       const { message } = get
       return await (check !== undefined
         ? reader.readExact?.(message.offset, message.length, check)
-        : reader.next(get.room, message.repair))
+        : reader.next(get.room, isBackground(message)))
     } finally {
       release()
     }

@@ -23,6 +23,7 @@ export const readingCalls: ReadonlySet<string> = new Set<SessionCall>([
   'getPairing',
   'listReplicaVersions',
   'statChunk',
+  'locateChunks',
   'status',
   'listQuotas',
   'erasureStatus',

@@ -107,6 +107,7 @@ export const matrix: Readonly<Record<string, readonly Entry[]>> = {
   ]),
   'Meta/ListReplicaVersions': [[readers, { bucket: 'missing' }]],
   'Meta/CommitChunks': [[admins, {}]],
+  'Meta/LocateChunks': [[admins, {}]],
   'Meta/StatChunk': [[admins, {}]],
   'Meta/UnpinChunk': [[admins, {}]],
   'Meta/ReportReplica': [[clients, {}]],

@@ -20,7 +20,7 @@ export type BackupClaimRecord = TypeOf<typeof backupClaim>
 /** The newest finished backups and the running ones. The claims of an earlier cluster incarnation are void. */
 export const backupClaimsRecord = extended(
   struct({ incarnation: uint, claims: list(backupClaim) }),
-  /** The machine of each claim. An empty or missing name stands for the operator. */
+  /** The machine of each claim. An empty or missing name stands for the operator, and `:archive` for an archive. */
   struct({ machines: list(text) }),
   { machines: [] },
 )

@@ -5,6 +5,7 @@
  * A backup needs what existed at its snapshot: data that was written before it finished and deleted after it began.
  * So two times describe a claim, whatever the number of objects. Below cluster version 4 the claims live only in memory.
  * A backup with a journal also needs all that was deleted after the journal's last synced entry.
+ * An archive's run has a claim too, called a hold. It counts as no backup, and neither kind displaces the other.
  *
  * Invariant: the status promises a machine's claim for one interval, and no later backup ends it before that.
  */
@@ -46,6 +47,10 @@ const checkMs = 10_000
 /** For this long after a step of cluster time, an open lease may have chunks with dates from before the step. */
 const leaseUseMs = 3_600_000
 
+/** Takes the place of the machine in a hold. No machine can have this name. */
+const archive = ':archive'
+
+const isHold = ({ machine }: Claim): boolean => machine === archive
 const isRunning = ({ finishedMs }: BackupClaimRecord): boolean => finishedMs === 0
 
 /** Undefined once the manifest's pages are being dropped. */
@@ -90,19 +95,38 @@ export class BackupClaims {
   begin(id: string, machine = ''): Promise<void> {
     return this.#change((claims) => {
       if (claims.some((claim) => claim.id === id)) return claims
-      const running = this.#inForce.filter(isRunning).slice(1 - backupClaimLimits.runningMax)
-      const begun = {
-        id,
-        machine,
-        begunMs: this.#stampMs(),
-        finishedMs: 0,
-        index: 0,
-        keepMs: backupClaimLimits.runMsMax,
-        givenUpMs: 0,
-        olderIdsEnd: 0,
-      }
-      return [...claims.filter((claim) => !isRunning(claim) || running.includes(claim)), begun]
+      const running = this.#inForce
+        .filter((one) => isRunning(one) && !isHold(one))
+        .slice(1 - backupClaimLimits.runningMax)
+      const kept = claims.filter((claim) => !isRunning(claim) || isHold(claim) || running.includes(claim))
+      return [...kept, this.#begun(id, machine)]
     })
+  }
+
+  /**
+   * Begins a hold, or gives it another hour. With `isNarrow`, it stops covering data that is written from now on.
+   * A hold that has lapsed begins again, because a run notices by itself what is gone.
+   */
+  async hold(id: string, isNarrow: boolean): Promise<void> {
+    const { holdsMax, holdsVersion, runMsMax } = backupClaimLimits
+    if (this.#context.version < holdsVersion) {
+      throw new StoreError(
+        'INVALID_ARGUMENT',
+        `an archive needs cluster version ${holdsVersion}: run "holdfast upgrade"`,
+      )
+    }
+    await this.#change((claims) => {
+      const holds = this.#inForce.filter(isHold)
+      const known = holds.find((one) => one.id === id) ?? this.#begun(id, archive)
+      const hold = isNarrow && isRunning(known) ? this.#finished(known) : known
+      const keepMs = this.#stampMs() - this.#context.startOf(hold.finishedMs || hold.begunMs) + runMsMax
+      const others = holds.filter((one) => one !== known).slice(1 - holdsMax)
+      return [...claims.filter((one) => !isHold(one)), ...others, { ...hold, keepMs }]
+    })
+  }
+
+  release(id: string): Promise<void> {
+    return this.#change((claims) => claims.filter((claim) => claim.id !== id || !isHold(claim)))
   }
 
   /**
@@ -118,17 +142,15 @@ export class BackupClaims {
     await this.#change((claims) => {
       const claim = this.#inForce.find((one) => one.id === id && isRunning(one))
       if (claim === undefined) return claims
-      const { leases } = this.#parts
-      const olderIdsEnd = isSteady(this.#context, leaseUseMs) ? leases.firstOpenId : leases.idsEnd
-      const finished = { ...claim, finishedMs: this.#stampMs(), index, keepMs, olderIdsEnd }
+      const finished = { ...this.#finished(claim), index, keepMs }
       const staleMs = this.#context.confirmedMs() - backupAgeLimits.missedIntervals * (schedule?.intervalMs ?? Infinity)
       const at = claims.indexOf(claim)
       const others = claims.slice(0, at).filter(({ machine }) => machine !== claim.machine)
       const recent = others.filter(
         (one) => one.machine !== '' && !isRunning(one) && (this.#renewedMs(one) >= staleMs || this.#isPromised(one)),
       )
-      const kept = recent.slice((1 - backupAgeLimits.machinesMax) * (replacedMax + 1))
-      const earlier = others.filter((one) => one.machine === '' || isRunning(one) || kept.includes(one))
+      const kept = recent.filter((one) => !isHold(one)).slice((1 - backupAgeLimits.machinesMax) * (replacedMax + 1))
+      const earlier = others.filter((one) => one.machine === '' || isRunning(one) || isHold(one) || kept.includes(one))
       const own = claims.slice(0, at).filter((one) => !others.includes(one) && this.#isPromised(one))
       return [...this.#shortened(own), ...earlier, finished, ...claims.slice(at + 1)]
     })
@@ -210,8 +232,19 @@ export class BackupClaims {
     ]
   }
 
+  #begun(id: string, machine: string): Claim {
+    const keepMs = backupClaimLimits.runMsMax
+    return { id, machine, begunMs: this.#stampMs(), finishedMs: 0, index: 0, keepMs, givenUpMs: 0, olderIdsEnd: 0 }
+  }
+
+  #finished(claim: Claim): Claim {
+    const { leases } = this.#parts
+    const olderIdsEnd = isSteady(this.#context, leaseUseMs) ? leases.firstOpenId : leases.idsEnd
+    return { ...claim, finishedMs: this.#stampMs(), olderIdsEnd }
+  }
+
   #newest(): Claim | undefined {
-    return this.#claims.findLast((claim) => !isRunning(claim))
+    return this.#claims.findLast((claim) => !isRunning(claim) && !isHold(claim))
   }
 
   #statusOf(claim: Claim | undefined, intervalMs?: number): holdfast.v1.BackupClaim.$Properties | undefined {

@@ -45,11 +45,16 @@ export function createClaimCalls(
       const { step, machine, intervalMs } = request
       const schedule = machine === '' ? undefined : { machine, intervalMs }
       if (schedule !== undefined) checkBackupSchedule(schedule)
-      if (!['begin', 'extend', 'finish', 'abandon', 'renew'].includes(step)) {
-        throw new StoreError('INVALID_ARGUMENT', 'field step is unknown: use begin, extend, finish, abandon or renew')
+      if (!['begin', 'extend', 'finish', 'abandon', 'renew', 'hold', 'narrow', 'release'].includes(step)) {
+        throw new StoreError(
+          'INVALID_ARGUMENT',
+          'field step is unknown: use begin, extend, finish, abandon, renew, hold, narrow or release',
+        )
       }
       requireLeader(deps)
       const { backups, backupAges } = (await caller.wait(deps.control.loadedLeader())).claims
+      if (step === 'hold' || step === 'narrow') return backups.hold(id, step === 'narrow').then(() => ({}))
+      if (step === 'release') return backups.release(id).then(() => ({}))
       if (step === 'begin') return backups.begin(id, machine).then(() => ({}))
       if (step === 'abandon') return backups.abandon(id).then(() => ({}))
       if (step === 'extend') return backups.extend(id).then(() => ({}))

@@ -41,7 +41,7 @@ import { partAsObject } from '../../uploads/part-object.ts'
 import { openedEntry, s3Entry, toEntry, withoutKey } from './entries.ts'
 import { bucketNotFound, userBuckets } from './suggest.ts'
 import type { MetaPoints, MetaQueries } from '../../state/queries.ts'
-import { chunkId } from '../requests.ts'
+import { boundedCount, chunkId } from '../requests.ts'
 
 /** The current state of disks, as reads need it. */
 export interface DiskLookup extends IndexLookup {
@@ -254,6 +254,38 @@ async function toPage(
 ): Promise<holdfast.v1.ManifestPageReply.$Properties> {
   const ids = page.map((chunk) => chunk.id)
   const records = ids.length <= chunksAtOnce ? ids.map((id) => view.points.chunk(id)) : await view.queries.chunks(ids)
+  return withReplicas(disks, page, records)
+}
+
+/** An unpinned chunk is named while it has a replica, because no claim keeps it for a backup. */
+export async function locateChunks(
+  { points, queries }: ReadView,
+  disks: DiskLookup,
+  request: holdfast.v1.LocateChunksRequest,
+): Promise<holdfast.v1.ManifestPageReply.$Properties> {
+  boundedCount(request.ids, 'ids', 0, request.stripes ? erasureLimits.lookupChunksMax : limits.pageChunksMax)
+  const ids = request.ids.map((id) => chunkId(id, 'ids'))
+  if (request.stripes) {
+    const named = new Set(ids.map((id) => points.chunk(id)?.stripe))
+    const stripes = [...named].flatMap((id) => readStripe(points.records, id) ?? [])
+    return { stripes: stripes.map((stripe) => toStripe(disks, stripe)) }
+  }
+  const page: PageChunk[] = []
+  const records: ChunkRecord[] = []
+  for (const [at, record] of (await queries.chunks(ids)).entries()) {
+    if (record === undefined) continue
+    if (!isReferenced(record) && !record.replicas.some(({ state }) => state === 'current')) continue
+    page.push({ id: ids[at] as ChunkId, length: record.length, root: record.root })
+    records.push(record)
+  }
+  return withReplicas(disks, page, records)
+}
+
+function withReplicas(
+  disks: DiskLookup,
+  page: readonly PageChunk[],
+  records: readonly (ChunkRecord | undefined)[],
+): holdfast.v1.ManifestPageReply.$Properties {
   const chunks: holdfast.v1.ChunkRef.$Properties[] = []
   const named = new Set<DiskNumber>()
   for (const [i, { id, length, root }] of page.entries()) {

@@ -1,0 +1,192 @@
+/**
+ * Finds what the included buckets use, by following versions and uploads to manifests, parts, pages and chunks. All
+ * references and totals are counted again, so trash, staged uploads and parity drop out without rules of their own.
+ */
+
+import { allocateBytes, compareBytes, copyBytes, getU32, putHex, putU64 } from '../../base/bytes.ts'
+import { decode, encode, uint } from '../../base/schema.ts'
+import { feedHead } from '../../core/meta/feed/schema.ts'
+import { hasManifest } from '../../core/meta/objects/manifests.ts'
+import { keyParts } from '../../core/meta/schema/keys.ts'
+import {
+  appliedRecord,
+  bucketRecord,
+  manifestRecord,
+  pageRecord,
+  rawChunkRecord,
+} from '../../core/meta/schema/records.ts'
+import { groupRecord } from '../../core/meta/schema/upload-records.ts'
+import { bucketErasureRecord, stripeRecord } from '../../core/meta/stripes/schema.ts'
+import { storedRecord, usageKeys } from '../../core/meta/usage/schema.ts'
+import { nothingApplied } from '../../core/meta/view.ts'
+import type { KvEntry } from '../../ports/kv.ts'
+import type { Batches } from '../types.ts'
+import { joined, Marks, merged } from './marks.ts'
+import { changed, forEach, mapped, versionIn } from './records.ts'
+import { Spool, type SpoolFiles } from './spool.ts'
+
+const manifestIdBytes = 16
+const groupKeyBytes: number = manifestIdBytes + 2
+
+export class LiveRecords {
+  /** Of the included buckets. */
+  readonly usage = { objects: 0, bytes: 0 }
+  readonly stored = { chunks: 0, bytes: 0 }
+  readonly #files: SpoolFiles
+  readonly #spools: Map<string, Spool>
+  /** For the number of each bucket, whether it is included. */
+  readonly #buckets = new Map<number, boolean>()
+  readonly #manifests: Marks
+  readonly #parts: Marks
+
+  /** Takes over `spools`, which has the state's records by their first letter. */
+  constructor(files: SpoolFiles, spools: Map<string, Spool>) {
+    this.#files = files
+    this.#spools = spools
+    this.#manifests = new Marks(files)
+    this.#parts = new Marks(files)
+  }
+
+  /** Must finish before any record is read. */
+  async mark(excluded: readonly string[]): Promise<void> {
+    await forEach(this.#spool('b'), ({ key, value }) => {
+      const { number, objects, bytes } = decode(bucketRecord, value)
+      const isIncluded = !excluded.includes(keyParts.bucketName(key))
+      this.#buckets.set(number, isIncluded)
+      if (!isIncluded) return
+      this.usage.objects += objects
+      this.usage.bytes += bytes
+    })
+    await this.#markVersions()
+    await this.#manifests.collect(this.of('M'), ({ key }, mark) => mark(copyBytes(key.subarray(-manifestIdBytes))))
+    await this.#parts.collect(this.of('T'), ({ key, value }, mark) => {
+      if (key.length !== groupKeyBytes) return
+      for (const part of decode(groupRecord, value)) if (part.chunks > 0) mark(manifestId(part.manifest))
+    })
+    await this.#markChunks()
+  }
+
+  async *all(): Batches<KvEntry> {
+    for (const letter of [...this.#spools.keys()].sort()) yield* this.of(letter)
+  }
+
+  /** The point's records that begin with `letter`. */
+  of(letter: string): Batches<KvEntry> {
+    const spool = this.#spool(letter)
+    const isIncluded = (bucket: number): boolean => this.#buckets.get(bucket) === true
+    switch (letter) {
+      case 'A':
+        return mapped(spool, ({ key }) => ({ key, value: encode(appliedRecord, { ...nothingApplied, ...this.usage }) }))
+      case 'b':
+        return mapped(spool, (record) =>
+          changed(record, bucketRecord, ({ number }) => (isIncluded(number) ? {} : { objects: 0, bytes: 0 })),
+        )
+      case 'o':
+      case 'W':
+      case 'h':
+      case 'M':
+        return mapped(spool, (record) => (isIncluded(getU32(record.key, 1)) ? record : undefined))
+      case 'D':
+        return mapped(spool, (record) => (isIncluded(getU32(record.key, 2)) ? record : undefined))
+      case 'f':
+        return mapped(spool, (record) => (this.#buckets.has(getU32(record.key, 2)) ? emptyFeed(record) : undefined))
+      case 'E':
+        return mapped(spool, erasurePolicy)
+      case 'T':
+        return joined(spool, this.#manifests.sorted(), ifReferenced)
+      case 'N':
+        return joined(spool, this.#parts.sorted(), ifReferenced)
+      case 'm':
+      case 'p': {
+        const marks = merged([this.#manifests.sorted(), this.#parts.sorted()])
+        return joined(spool, marks, letter === 'm' ? countedManifest : ifReferenced)
+      }
+      default:
+        return spool
+    }
+  }
+
+  #spool(letter: string): Spool {
+    return this.#spools.get(letter) ?? new Spool(this.#files)
+  }
+
+  async #replace(letter: string, spool: Spool): Promise<void> {
+    await this.#spool(letter).remove()
+    this.#spools.set(letter, spool)
+  }
+
+  async #markVersions(): Promise<void> {
+    const writers = new Map<number, { objects: number; bytes: number }>()
+    for (const letter of 'oW') {
+      await this.#manifests.collect(this.of(letter), (record, mark) => {
+        const version = versionIn(record)
+        if (hasManifest(version)) mark(manifestId(version.manifest))
+        const writer = version.attributes?.writer
+        if (writer === undefined) return
+        const { objects = 0, bytes = 0 } = writers.get(writer) ?? {}
+        writers.set(writer, { objects: objects + 1, bytes: bytes + version.size })
+      })
+    }
+    const records = [...writers].map(([user, sum]) => ({
+      key: usageKeys.stored(user),
+      value: encode(storedRecord, sum),
+    }))
+    const spool = new Spool(this.#files)
+    await spool.add(records.sort((a, b) => compareBytes(a.key, b.key)))
+    await this.#replace('9', spool)
+  }
+
+  async #markChunks(): Promise<void> {
+    const marks = new Marks(this.#files)
+    await marks.collect(this.of('p'), ({ value }, mark) => {
+      for (const { id } of decode(pageRecord, value)) mark(chunkId(id))
+    })
+    // Only its stripe knows how many replicas a chunk had before the seal.
+    await marks.collect(this.#spool('Z'), ({ value }, mark) => {
+      for (const { id, copies } of decode(stripeRecord, value).data) mark(chunkId(id), encode(uint, copies))
+    })
+    await this.#replace('Z', new Spool(this.#files))
+    const chunks = joined(this.#spool('c'), marks.sorted(), ({ key, value }, references, unsealed) => {
+      const { length, root, copies: granted, requested, pinned, commitId, committedMs } = decode(rawChunkRecord, value)
+      if (references === 0 && !pinned) return undefined
+      this.stored.chunks++
+      this.stored.bytes += length
+      const copies = Math.max(requested ?? granted, unsealed === undefined ? 0 : decode(uint, unsealed))
+      const chunk = { length, root, copies, references, pinned, commitId, committedMs, garbageMs: 0, replicas: [] }
+      return { key, value: encode(rawChunkRecord, chunk) }
+    })
+    await this.#replace('c', await Spool.of(this.#files, chunks))
+  }
+}
+
+function manifestId(hex: string): Uint8Array {
+  const id = allocateBytes(manifestIdBytes)
+  putHex(id, 0, hex)
+  return id
+}
+
+function chunkId(chunk: number): Uint8Array {
+  const id = allocateBytes(8)
+  putU64(id, 0, chunk)
+  return id
+}
+
+function ifReferenced(record: KvEntry, references: number): KvEntry | undefined {
+  return references > 0 ? record : undefined
+}
+
+function countedManifest(record: KvEntry, references: number): KvEntry | undefined {
+  if (references === 0) return undefined
+  if (decode(manifestRecord, record.value).references === references) return record
+  return changed(record, manifestRecord, () => ({ references, state: 'committed' as const, trashedMs: 0 }))
+}
+
+function emptyFeed(record: KvEntry): KvEntry {
+  return changed(record, feedHead, ({ end }) => ({ stored: end, first: end }))
+}
+
+function erasurePolicy({ key, value }: KvEntry): KvEntry | undefined {
+  const { name, policy } = decode(bucketErasureRecord, value)
+  const noStripes = { stripes: 0, codedBytes: 0, savedBytes: 0, unsealingBytes: 0, schemes: [] }
+  return policy.length === 0 ? undefined : { key, value: encode(bucketErasureRecord, { name, policy, ...noStripes }) }
+}

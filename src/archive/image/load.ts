@@ -19,6 +19,7 @@ import type { ImageHead } from '../../model/archive/points.ts'
 import { limitedCopies } from '../../model/disks/replica-limit.ts'
 import { StoreError } from '../../model/errors.ts'
 import { copiesDefault } from '../../model/limits.ts'
+import { isArchiveKind } from '../../model/replication/jobs.ts'
 import type { Kv, KvEntry, KvOperation } from '../../ports/kv.ts'
 import { throwIfAborted } from '../../sdk/call/scope.ts'
 import type { Table } from '../types.ts'
@@ -122,7 +123,7 @@ function pauseJobs(tx: Transaction, excluded: readonly string[]): string[] {
   const paused: string[] = []
   for (const { of, name, number } of readJobTable(tx).jobs) {
     const settings = tx.get(jobKeys.settings(number), jobSettingsRecord)
-    if (settings === undefined || of.startsWith('archive') || excluded.includes(settings.bucket)) {
+    if (settings === undefined || isArchiveKind(of) || excluded.includes(settings.bucket)) {
       executeJobCommand(tx, { kind: 'removeJob', nowMs: tx.nowMs, of, name })
       continue
     }

@@ -1,5 +1,6 @@
 /** An open archive: its points, tables and packs (docs/formats/archive.md). */
 
+import type { FileRef } from '../core/archive/records.ts'
 import type { PageChunk } from '../core/meta/schema/records.ts'
 import type { AffectedObjects, PointSummary } from '../model/archive/points.ts'
 import type { StoreError } from '../model/errors.ts'
@@ -17,13 +18,7 @@ export interface ArchiveEnv extends Pick<Env, 'clock' | 'entropy' | 'hasher' | '
 /** Items come in batches, because an await for each of millions of records would dominate a run. */
 export type Batches<Item> = AsyncIterable<readonly Item[]>
 
-export interface FileRef {
-  readonly name: string
-  /** Names the master key from which the file's key is derived. */
-  readonly keyCheck: string
-  /** Before encryption. */
-  readonly bytes: number
-}
+export type { FileRef, StoredChunk } from '../core/archive/records.ts'
 
 /** The index files of a table's sorted runs, oldest first. A later run overrides an earlier one. */
 export type TableRef = readonly FileRef[]
@@ -32,11 +27,6 @@ export type TableRef = readonly FileRef[]
 export interface Table {
   get(key: Uint8Array): Promise<Uint8Array | undefined>
   scan(range?: Pick<KvRange, 'gte' | 'lt'>): Batches<KvEntry>
-}
-
-export interface StoredChunk extends PageChunk {
-  readonly pack: FileRef
-  readonly offset: number
 }
 
 export interface Point extends PointSummary {
@@ -66,6 +56,8 @@ export interface WriteOptions {
   readonly lockedUntilMs: number
   /** Awaited before each file is sent, to count and to pace. */
   readonly beforeSend: (bytes: number) => Promise<void>
+  /** True for a stored file that new tables must not inherit, such as a damaged or marked one. */
+  readonly avoid?: ((name: string) => boolean) | undefined
 }
 
 export interface ArchiveWriter {
@@ -89,6 +81,8 @@ export interface Archive {
   masterKeys(): readonly Uint8Array[]
   points(): Promise<PointList>
   table(ref: TableRef): Table
+  /** The files of the point's three tables. */
+  tableFiles(point: Point): Promise<FileRef[]>
   /** The names of all files that these points need, their own included. A name may repeat. */
   filesOf(points: readonly Point[]): Batches<string>
   /** Resolves to false if a lock keeps the point. */
@@ -98,7 +92,7 @@ export interface Archive {
    * from the first of `points` that has it intact with the same id, length and root.
    */
   readChunks(points: readonly Point[], chunks: Batches<PageChunk>): Batches<ChunkRead>
-  /** Reads a whole file from the store. Resolves to false if it is damaged or missing. */
+  /** Reads each copy of a file from the store. Resolves to false if one is damaged or missing. */
   verify(file: FileRef): Promise<boolean>
   writer(options: WriteOptions): ArchiveWriter
 }

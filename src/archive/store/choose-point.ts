@@ -1,0 +1,41 @@
+import { StoreError } from '../../model/errors.ts'
+import { quote } from '../../model/names.ts'
+import type { ListedPoint, PointList } from '../types.ts'
+import { wrongKey } from './keys.ts'
+
+function cannotRead({ id, keyCheck }: PointList['unreadable'][number], advice = ''): StoreError {
+  if (keyCheck === undefined) return new StoreError('CORRUPT', `point ${id} is damaged, or has a newer format`)
+  return wrongKey(`wrong master key: point ${id} needs the master key with the check value ${keyCheck}${advice}`)
+}
+
+function timeOf(wanted: string | number): number {
+  if (typeof wanted === 'number') return wanted
+  return /^\d{4}-\d\d-\d\d/.test(wanted) ? Date.parse(wanted) : Number.NaN
+}
+
+/** The point with this id, or the newest one up to this time (ISO 8601 or milliseconds), or the newest. Never a draft. */
+export function choosePoint({ points, unreadable }: PointList, idOrTime?: string | number): ListedPoint {
+  const restorable = points.filter((point) => point.state !== 'draft')
+  const named = restorable.find((point) => point.id === idOrTime)
+  if (named !== undefined) return named
+  const refused = unreadable.find((point) => point.id === idOrTime)
+  if (refused !== undefined) throw cannotRead(refused)
+  const untilMs = idOrTime === undefined || idOrTime === 'latest' ? Infinity : timeOf(idOrTime)
+  if (Number.isNaN(untilMs)) {
+    throw new StoreError(
+      'NOT_FOUND',
+      `the archive has no point ${quote(String(idOrTime))}: see \`holdfast archive ls\``,
+    )
+  }
+  const chosen = restorable.findLast((point) => point.image.timeMs <= untilMs)
+  const passed = unreadable.filter(({ storedMs }) => storedMs >= (chosen?.storedMs ?? 0) && storedMs <= untilMs)
+  const needsKey = passed.findLast((point) => point.keyCheck !== undefined)
+  if (needsKey !== undefined) {
+    throw cannotRead(needsKey, chosen && `; to use the older point that this key opens, give --point ${chosen.id}`)
+  }
+  if (chosen !== undefined) return chosen
+  if (passed[0] !== undefined) throw cannotRead(passed[0])
+  if (restorable.length > 0) throw new StoreError('NOT_FOUND', 'the archive has no point of that time or before it')
+  const why = points.length > 0 ? 'its first run did not finish' : 'check the bucket and the prefix'
+  throw new StoreError('NOT_FOUND', `the archive has no point: ${why}`)
+}

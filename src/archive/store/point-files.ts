@@ -1,0 +1,123 @@
+/** Writes and lists the point files (docs/formats/archive.md). */
+
+import { assert } from '../../base/assert.ts'
+import { equalBytes, toHex, utf8 } from '../../base/bytes.ts'
+import { bytes, encode, hex, list, oneOf, type Schema, struct, text, uint } from '../../base/schema.ts'
+import { folders, pointIdOf, pointName } from '../../core/archive/names.ts'
+import { decodeStored, fileRef } from '../../core/archive/records.ts'
+import { plainLength } from '../../core/object/encrypted-size.ts'
+import { isStoreError } from '../../model/errors.ts'
+import type { StoredFile } from '../../ports/archive/files.ts'
+import type { ListedPoint, Point, PointList, WriteOptions } from '../types.ts'
+import { damagedFile, damageOnly, type EncryptedFiles, joinBlocks, lengthOf } from './encrypted-files.ts'
+import { readAhead } from './read-ahead.ts'
+
+const magic = utf8('HFPOINT1')
+const headerBytes = 16
+const fileBytesMax = 8 * 2 ** 20
+
+const millis: Schema<number> = {
+  write: (writer, value) => writer.varint(Math.floor(value)),
+  read: (reader) => reader.varint(),
+}
+const content: Schema<{ readonly point: Point; readonly earlierKeys: readonly Uint8Array[] }> = struct({
+  point: struct({
+    id: text,
+    sequence: uint,
+    state: oneOf(['complete', 'partial', 'draft']),
+    image: struct({
+      clusterId: text,
+      incarnation: uint,
+      version: uint,
+      index: uint,
+      term: uint,
+      timeMs: millis,
+      masterKeyCheck: text,
+      objects: uint,
+      chunks: uint,
+      bytes: uint,
+      excluded: list(text),
+    }),
+    missingChunks: uint,
+    sentBytes: uint,
+    tookMs: millis,
+    lockedUntilMs: millis,
+    records: list(fileRef),
+    locations: list(fileRef),
+    packs: list(fileRef),
+    affected: struct({ count: uint, names: list(struct({ bucket: text, key: text, versionId: text })) }),
+  }),
+  earlierKeys: list(bytes),
+})
+
+type Unreadable = PointList['unreadable'][number]
+
+export async function writePoint(store: EncryptedFiles, point: Point, options: WriteOptions): Promise<void> {
+  const { keyCheck } = options
+  const name = pointName(point.id)
+  const earlierKeys = store.keys.before(keyCheck)
+  const plain = encode(content, { point, earlierKeys })
+  const stored = [magic, encode(hex(8), keyCheck), ...store.encrypt({ name, keyCheck, bytes: plain.length }, [plain])]
+  assert(pointIdOf(name) === point.id && lengthOf(stored) <= fileBytesMax, 'a reader accepts the point')
+  await store.send(name, stored, options)
+  store.keys.noteUse(keyCheck, earlierKeys)
+}
+
+async function readCopy(store: EncryptedFiles, id: string, copy: StoredFile): Promise<ListedPoint | Unreadable> {
+  const { storedMs } = copy
+  if (copy.bytes <= headerBytes || copy.bytes > fileBytesMax) throw damagedFile(copy.name)
+  const stored = await store.files.get(copy.name)
+  if (!equalBytes(stored.subarray(0, magic.length), magic)) throw damagedFile(copy.name)
+  const keyCheck = toHex(stored.subarray(magic.length, headerBytes))
+  if (!store.keys.has(keyCheck)) return { id, storedMs, keyCheck }
+  const body = stored.subarray(headerBytes)
+  const plain = joinBlocks(store.decrypt({ name: pointName(id), keyCheck, bytes: plainLength(body.length) }, body))
+  const found = plain && decodeStored(content, plain)
+  if (found?.point.id !== id) throw damagedFile(copy.name)
+  store.keys.noteUse(keyCheck, found.earlierKeys)
+  return { ...found.point, storedMs }
+}
+
+/** Undefined if the point was removed after the listing. */
+async function readPoint(
+  store: EncryptedFiles,
+  id: string,
+  copies: readonly StoredFile[],
+): Promise<ListedPoint | Unreadable | undefined> {
+  let unreadable: Unreadable | undefined
+  for (const copy of copies.toSorted((a, b) => a.storedMs - b.storedMs)) {
+    const found = await readCopy(store, id, copy).catch(damageOnly)
+    if (!isStoreError(found)) {
+      if ('state' in found) return found
+      unreadable = found
+    } else if (found.code === 'CORRUPT') {
+      store.onDamage(copy.name)
+      unreadable ??= { id, storedMs: copy.storedMs }
+    }
+  }
+  return unreadable
+}
+
+export async function listPoints(store: EncryptedFiles): Promise<PointList> {
+  const unread = new Map<string, StoredFile[]>()
+  for await (const file of store.files.list(folders.points)) {
+    const id = pointIdOf(file.name)
+    if (id !== undefined) unread.set(id, [...(unread.get(id) ?? []), file])
+  }
+  const points: ListedPoint[] = []
+  // A point may hold the key of one that was tried before it.
+  for (;;) {
+    const keyCount = store.keys.all().length
+    const unreadable: Unreadable[] = []
+    for await (const found of readAhead([...unread], 8, ([id, copies]) => readPoint(store, id, copies))) {
+      if (found === undefined) continue
+      if ('state' in found) {
+        points.push(found)
+        unread.delete(found.id)
+      } else unreadable.push(found)
+    }
+    if (store.keys.all().length > keyCount) continue
+    points.sort((a, b) => a.sequence - b.sequence || a.storedMs - b.storedMs)
+    return { points, unreadable: unreadable.toSorted((a, b) => a.storedMs - b.storedMs) }
+  }
+}

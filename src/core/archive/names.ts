@@ -1,0 +1,22 @@
+/** The names of an archive's files (docs/formats/archive.md). */
+
+export const folders = { packs: 'packs/', tables: 'tables/', points: 'points/' } as const
+export const randomNameBytes = 16
+
+/** The names under which a file is stored. Tables and points are stored twice. */
+export function copiesOf(name: string): string[] {
+  return name.startsWith(folders.packs) ? [name] : [name, `${name}.copy`]
+}
+
+/** True for a pack or a table file. Other files in their folders are not ours. */
+export function isDataFile(name: string): boolean {
+  return /^(packs\/[\da-f]{32}|tables\/[\da-f]{32}(\.copy)?)$/.test(name)
+}
+
+export function pointName(id: string): string {
+  return `${folders.points}${id}.point`
+}
+
+export function pointIdOf(name: string): string | undefined {
+  return /^points\/([\w-]{1,64})\.point(\.copy)?$/.exec(name)?.[1]
+}

@@ -5,6 +5,7 @@
 
 import { securityCodes } from './access/security-codes.ts'
 import { alertCodes } from './alerts/codes.ts'
+import { archiveCodes } from './archive/archive-codes.ts'
 import { diskHealthCodes } from './disks/disk-codes.ts'
 import { machineCodes } from './disks/machine-codes.ts'
 import { spaceCodes } from './disks/space-codes.ts'
@@ -385,6 +386,7 @@ export const healthCodes = {
   },
   ...securityCodes,
   ...alertCodes,
+  ...archiveCodes,
   CLOCK_UNCONFIRMED: {
     meaning:
       'A clock has jumped, or a cluster on one machine was stopped for more than 5 minutes, and no second machine confirms the new time. Nothing expires and no lock ends by that time. It is only a notice while all clocks agree with cluster time.',

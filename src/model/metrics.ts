@@ -199,6 +199,13 @@ export const metricTable = {
   holdfast_replication_parked_changes: gauge('leader', 'Changes that cannot be delivered.', 'kind', 'name'),
   holdfast_replication_state: gauge('leader', '1 for the state of the rule or webhook.', 'kind', 'name', 'state'),
 
+  // The archive.
+  holdfast_archives: gauge('leader', 'Archives that this cluster writes.'),
+  holdfast_archive_point_age_seconds: gauge('leader', 'Age of the newest complete point.', 'name'),
+  holdfast_archive_problem: gauge('leader', '1 for each health code of the archive.', 'name', 'code'),
+  holdfast_archive_rehearsal_age_seconds: gauge('leader', 'Time since the last rehearsal that passed.', 'name'),
+  holdfast_archive_restore_seconds: gauge('leader', 'Estimated time of a full restore.', 'name'),
+
   // Incidents.
   holdfast_incident_detect_seconds: timeline('leader', 'Time from last seen healthy to detection (T0 to T1).', 'kind'),
   holdfast_incident_recover_seconds: timeline(

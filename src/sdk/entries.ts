@@ -1,5 +1,6 @@
 /** Converts decoded protobuf messages to the SDK's public types: validated, copied, and with ids in hex. */
 
+import type { ArchiveStatus } from '../model/archive/status.ts'
 import { smartStateOf } from '../model/drives/drive.ts'
 import type { NodeImpact } from './api/maintenance-types.ts'
 import { toHex } from '../base/bytes.ts'
@@ -303,6 +304,7 @@ export function statusOf(reply: holdfast.v1.StatusReply): ClusterStatus {
     gateways: reply.gateways.map(gatewayOf),
     replication: reply.replication.map(lagOf),
     ...(reply.work.length > 0 && { work: reply.work.map(workOf) }),
+    ...(reply.archives.length > 0 && { archives: reply.archives.map((json) => JSON.parse(json) as ArchiveStatus) }),
     pairedBuckets: reply.pairedBuckets.map(pairedBucketOf),
     erasure: reply.erasure ? pick(reply.erasure, 'buckets', 'codedBytes', 'savedBytes', 'returningBytes') : null,
     backup: backupClaimOf(reply.backup),

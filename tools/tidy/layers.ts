@@ -82,6 +82,7 @@ export const layers: Readonly<Record<string, Layer>> = {
       'console/objects/protocol.ts',
       'console/protocol.ts',
       'console/trend.ts',
+      'cli/archive/facts.ts',
       'cli/can-lose.ts',
       'cli/format.ts',
       'model/disks/space.ts',

@@ -16,6 +16,8 @@ import {
   type Surroundings,
   withCommon,
 } from '../context.ts'
+import { archiveVersion } from '../../model/replication/jobs.ts'
+import { noArchive } from '../archive/facts.ts'
 import { testWriting, type WriteReport } from './doctor-writes.ts'
 import { plural, showName, showTime } from '../format.ts'
 import { listDisks } from '../../sdk/disks/list.ts'
@@ -118,6 +120,8 @@ async function impactOf(run: Run, status: ClusterStatus, writes: WriteReport): P
   else if (short > 0) impact.push(`${plural(short, 'chunk')} under-replicated${eta.join('')}`)
   impact.push(...showSpaceLines(status).map((line) => line.join(': ')))
   impact.push(...showFailureTolerance(status).map((line) => line.join(': ')))
+  if (status.clusterVersion >= archiveVersion && status.archives === undefined)
+    impact.push(`${noArchive}: see "holdfast help archive"`)
   return impact
 }
 

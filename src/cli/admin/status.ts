@@ -1,5 +1,6 @@
 /** `status`: the state of the cluster on one screen, verdict first. */
 
+import { archiveRows } from '../archive/facts.ts'
 import type { Command } from 'commander'
 import { asStoreError, errorTable, StoreError } from '../../model/errors.ts'
 import { lostCountedMax } from '../../model/lost.ts'
@@ -161,6 +162,7 @@ export function showStatus(status: ClusterStatus): string {
       ],
     ),
   )
+  if (status.archives) parts.push('', table([], status.archives.flatMap(archiveRows)))
   parts.push('', showMeta(status.meta))
   parts.push('', status.nodes.length === 0 ? 'no storage node has registered' : showNodes(status.nodes))
   if (status.gateways.length > 0) parts.push('', showGateways(status.gateways))

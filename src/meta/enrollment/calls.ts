@@ -1,5 +1,6 @@
 /** The admin calls for the replicated CA and for join tokens. */
 
+import { isMasterKeyExported } from '../keys/exported.ts'
 import { mustHaveAuthority } from '../../core/meta/machines/execute.ts'
 import { readAuthority, readTokens } from '../../core/meta/machines/read.ts'
 import { tokenState } from '../../core/meta/machines/tokens.ts'
@@ -112,10 +113,8 @@ async function importAuthority(
   return await finish(proposeTo(deps, command, undefined, caller))
 }
 
-/** `holdfast server` draws the master key itself, so no operator has seen it. */
 export function masterKeyNotices(points: Pick<MetaPoints, 'records' | 'access'>): HealthFinding[] {
-  const authority = readAuthority(points.records)
-  if (!authority?.adminKeyId || authority.exportedCheck === points.access().masterKeyCheck) return []
+  if (isMasterKeyExported(points)) return []
   const summary = 'the master key has not been exported, and a restore needs it: run "holdfast master-key export"'
   return [{ code: 'MASTER_KEY_NOT_EXPORTED', severity: 'notice', summary }]
 }

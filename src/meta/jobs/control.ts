@@ -6,6 +6,7 @@
 import type { FeedBacklog } from '../../core/meta/feed/read.ts'
 import { lagOf } from '../../core/meta/jobs/lag.ts'
 import { holderOf, readJob, readJobState, readJobTable, type StoredJob } from '../../core/meta/jobs/read.ts'
+import type { ArchiveStatus } from '../../model/archive/status.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import type { HealthFinding } from '../../model/health-codes.ts'
 import { s3Version } from '../../model/objects/attributes.ts'
@@ -14,6 +15,7 @@ import type { Sample } from '../../ports/metrics.ts'
 import { type LeaderContext, Worker } from '../control/runtime/leader-context.ts'
 import { metricsShowNames } from '../security/metric-names.ts'
 import type { Caller } from '../rpc/callers.ts'
+import { ArchiveWatch } from './archives/watch.ts'
 import { PairedBuckets } from './paired-buckets.ts'
 import { jobFindings, jobSamples, numberedName } from './report.ts'
 import { decryptSecret, unreadableSecret } from './secrets.ts'
@@ -31,10 +33,13 @@ export interface JobsStatus {
   readonly lags: readonly JobLag[]
   readonly codes: readonly HealthFinding[]
   readonly pairedBuckets: PairedBucket[]
+  readonly archives?: readonly ArchiveStatus[]
+  readonly notices?: readonly HealthFinding[]
 }
 
 export class JobControl {
   readonly watch: JobWatch
+  readonly #archives: ArchiveWatch
   readonly #paired: PairedBuckets
   readonly #context: LeaderContext
   readonly #sweeper: Worker
@@ -47,6 +52,7 @@ export class JobControl {
     this.#context = context
     this.#owed = owed
     this.watch = new JobWatch(context, () => this.#jobs(), failed)
+    this.#archives = new ArchiveWatch(context)
     this.#paired = new PairedBuckets(context)
     this.#sweeper = new Worker(context, 'remove the notes of jobs', () => this.#sweep())
   }
@@ -56,6 +62,7 @@ export class JobControl {
     for (const wake of this.#waiters) wake()
     this.#sweeper.kick()
     this.watch.poll()
+    this.#archives.changed()
   }
 
   /** Ends all long polls, because this node steps down or stops. Their clients ask again and find the new leader. */
@@ -95,7 +102,7 @@ export class JobControl {
     const showsNames = metricsShowNames(this.#context.env.security)
     const lags = this.#jobs().map(({ number, lag }) => (showsNames ? lag : { ...lag, name: numberedName(number) }))
     const value = [...this.#owed.values()].reduce((sum, count) => sum + count, 0)
-    return [...jobSamples(lags), { name: 'holdfast_lifecycle_waiting_versions', value }]
+    return [...jobSamples(lags), ...this.#archives.samples(), { name: 'holdfast_lifecycle_waiting_versions', value }]
   }
 
   async status(): Promise<JobsStatus> {
@@ -106,9 +113,17 @@ export class JobControl {
     const jobs = this.#jobs()
     const lags = jobs.map(({ lag }) => lag)
     const overdue = jobs.flatMap(({ number, lag }) => (this.watch.isOverdue(number) ? [lag] : []))
+    const archives = this.#archives.list()
+    const found = this.#archives.findings(archives)
     return {
       lags,
-      codes: [...jobFindings(lags, new Set(overdue)), ...settingFindings(this.#context, paired, this.#owed)],
+      codes: [
+        ...jobFindings(lags, new Set(overdue)),
+        ...settingFindings(this.#context, paired, this.#owed),
+        ...found.filter(({ severity }) => severity !== 'notice'),
+      ],
+      notices: found.filter(({ severity }) => severity === 'notice'),
+      archives,
       pairedBuckets,
     }
   }

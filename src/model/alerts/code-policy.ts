@@ -74,6 +74,17 @@ export const alertPolicies: Readonly<Record<HealthCodeName, AlertPolicy>> = {
   EXPIRY_WAITING: after(dayMs),
   REPAIR_PAUSED: after(dayMs),
 
+  ARCHIVE_REMOVED: urgent,
+  ARCHIVE_LATE: after(10 * minute),
+  ARCHIVE_PARTIAL: after(10 * minute),
+  ARCHIVE_KEY_NOT_EXPORTED: after(10 * minute),
+  ARCHIVE_FAILING: after(30 * minute),
+  ARCHIVE_PAUSED: after(hour),
+  ARCHIVE_MISSING: reminder,
+  REHEARSAL_FAILED: after(minute),
+  REHEARSAL_SKIPPED: after(10 * minute),
+  REHEARSAL_OVERDUE: after(hour),
+
   CHUNKS_LAST_COPY: effect(5 * minute),
   META_ONE_COPY: effect(5 * minute),
   STORM_BRAKE: effect(5 * minute),

@@ -38,6 +38,8 @@ export interface ArchiveSpec extends ArchiveSettings {
   readonly place: ArchivePlace
   /** Another cluster's archive. It serves refills and `archive get`, and is never written or pruned. */
   readonly readOnly: boolean
+  /** The id of the point from which this cluster was restored. */
+  readonly restoredPoint?: string
   /** An operator raises a number to have that task run once more. */
   readonly requests: Readonly<Partial<Record<ArchiveTask, number>>>
 }
@@ -68,7 +70,7 @@ export function placeName({ origin, bucket, prefix }: ArchivePlace): string {
 export function newArchiveJob(
   name: string,
   { place, credentials }: ArchiveAccess,
-  settings: Partial<ArchiveSettings> & { readonly readOnly?: boolean } = {},
+  settings: Partial<Omit<ArchiveSpec, 'place' | 'requests'>> = {},
 ): JobDefinition & { readonly secret: string } {
   const spec: ArchiveSpec = { ...archiveDefaults, readOnly: false, ...settings, place, requests: {} }
   const texts = { spec: JSON.stringify(spec), state: '{}', secret: JSON.stringify(credentials) }

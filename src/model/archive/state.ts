@@ -39,6 +39,7 @@ export interface RehearsalReport {
 export interface Rehearsal extends Omit<RehearsalReport, 'damagedFiles' | 'cursor'> {
   readonly timeMs: number
   readonly damagedFiles: number
+  readonly pointBytes: number
 }
 
 /** The last run of a task that has ended. */

@@ -1,7 +1,7 @@
 /** The progress of work that grows with the data, and the time that it still needs (docs/operating/long-work.md). */
 
 export interface WorkProgress {
-  /** `check`, `drain`, `fsck`, `scrub`, `restore`, `key rotation`, `chunk count`, `first copy` or `migration`. */
+  /** `check`, `drain`, `fsck`, `scrub`, `restore`, `key rotation`, `chunk count`, `first copy`, `migration` or `archive TASK`. */
   readonly work: string
   /** What it works on, or its current step. May be empty. */
   readonly subject: string

@@ -26,7 +26,7 @@ export class HeldLease {
   #lapse: Timer | undefined
   #renewal: Timer | undefined
   /** Called when a reply shows that the job has another revision. */
-  onChanged: () => void = () => undefined
+  onChanged: (job: Job) => void = () => undefined
   onSaved: (job: Job) => void = () => undefined
 
   /** `askedMs` is the monotonic time at which the grant was asked for. */
@@ -54,7 +54,7 @@ export class HeldLease {
       })
       this.#extend(askedMs)
       this.onSaved(job)
-      if (job.revision !== this.grant.job.revision) this.onChanged()
+      if (job.revision !== this.grant.job.revision) this.onChanged(job)
       return job
     })
   }

@@ -139,7 +139,7 @@ export class Supervisor {
     const listed = new Map(jobs.map((job) => [keyOf(job), job]))
     for (const [key, { worker }] of this.#workers) {
       const job = listed.get(key)
-      if (job?.number === worker.listed.number && job.revision === worker.listed.revision) continue
+      if (job !== undefined && worker.canRun(job)) continue
       worker.stop(new StoreError('CANCELLED', `the job was ${job === undefined ? 'removed' : 'changed'}`))
     }
     const { holder, runners } = this.#parts

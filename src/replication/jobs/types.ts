@@ -27,7 +27,11 @@ export interface JobRun {
  * error it starts a new run with a new generation: at once after a return, and with backoff after an error. It stores the
  * error in the job's flows, where the runner's next save of `flows` clears it.
  */
-export type JobRunner = (run: JobRun) => Promise<void>
+export interface JobRunner {
+  (run: JobRun): Promise<void>
+  /** True for a change of the job that the run notices by itself. It does not abort the signal. */
+  readonly follows?: (before: Job, after: Job) => boolean
+}
 
 /** How to reach the other cluster of a replication rule. It is the job's secret, as JSON. */
 export interface Remote {

@@ -65,12 +65,20 @@ export class JobWorker {
     this.listed = listed
     this.#task = taskOf(parts.env, 'run a job', {
       instance: `${listed.kind} ${listed.name}`,
-      coveredBy: ['REPLICATION_BROKEN'],
+      coveredBy: ['REPLICATION_BROKEN', 'ARCHIVE_FAILING'],
     })
   }
 
   get hasLease(): boolean {
     return this.#grant !== undefined
+  }
+
+  /** False if the job has changed so that it needs a new worker. */
+  canRun(job: Job): boolean {
+    const { number, revision } = this.listed
+    return (
+      job.number === number && (job.revision === revision || this.#parts.runner.follows?.(this.listed, job) === true)
+    )
   }
 
   stop(reason: StoreError): void {
@@ -104,7 +112,7 @@ export class JobWorker {
 
   async #runOnce(): Promise<'returned' | 'gone'> {
     const { env, store, holder } = this.#parts
-    const { kind, name, number, revision } = this.listed
+    const { kind, name } = this.listed
     const askedMs = env.clock.monotonicMs()
     // Not cancelled by `stop`: a grant that this process does not learn of would block the job for a whole lease.
     const grant = await store.admin.jobs
@@ -115,7 +123,7 @@ export class JobWorker {
       })
     if (grant !== undefined && !this.hasLease) env.log.info('job was acquired', { generation: grant.generation })
     this.#grant = grant
-    if (grant?.job.number !== number || grant.job.revision !== revision || this.#stopped.signal.aborted) return 'gone'
+    if (grant === undefined || !this.canRun(grant.job) || this.#stopped.signal.aborted) return 'gone'
     const lease = new HeldLease(env.clock, store.admin.jobs, grant, askedMs)
     // The supervisor's long poll may be waiting on a former leader.
     lease.onSaved = ({ flows }) => {
@@ -123,7 +131,9 @@ export class JobWorker {
       if (error === undefined) this.#task.succeeded()
       else this.#task.failed(new StoreError('UNAVAILABLE', error))
     }
-    lease.onChanged = () => this.stop(new StoreError('CANCELLED', 'the job was changed'))
+    lease.onChanged = (job) => {
+      if (!this.canRun(job)) this.stop(new StoreError('CANCELLED', 'the job was changed'))
+    }
     try {
       await this.#runUnder(lease)
       if (lease.signal.aborted) throw abortReason(lease.signal)

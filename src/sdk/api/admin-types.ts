@@ -1,5 +1,6 @@
 /** Public types of `store.admin`: cluster status and the settings that operators can change. */
 
+import type { ArchiveStatus } from '../../model/archive/status.ts'
 import type { TaskAdmin } from '../tasks/types.ts'
 import type { BalanceAdmin, Fsck, FsckOptions, NodesAdmin } from './maintenance-types.ts'
 import type { ErasureTotals } from './erasure-types.ts'
@@ -229,6 +230,8 @@ export interface ClusterStatus {
   readonly replication: readonly JobLag[]
   /** Paired buckets whose rule is in the other cluster, sorted by name. At most 256. */
   readonly pairedBuckets: readonly PairedBucket[]
+  /** Absent if there is none. */
+  readonly archives?: readonly ArchiveStatus[]
   /** Null while no bucket has an erasure coding policy or a stripe. */
   readonly erasure: ErasureTotals | null
   /** The claim of the newest backup. Null if there is none. */

@@ -11,7 +11,7 @@ import { linkTo } from '../route.ts'
 import { Charts, useHistory } from './activity.tsx'
 import { Capacity } from './capacity.tsx'
 import { MachineMap, MetaNodes } from './map.tsx'
-import { Backup, CanLose, Copies } from './safety.tsx'
+import { Archives, Backup, CanLose, Copies } from './safety.tsx'
 
 type Status = NonNullable<LiveState['status']>
 
@@ -193,6 +193,7 @@ export function Overview({ live }: { readonly live: Live }): VNode {
             <CanLose status={status} />
             <Backup status={status} />
           </div>
+          <Archives status={status} />
           <Copies status={status} />
           <Charts points={points} marks={marks} />
           <MachineMap status={status} nowMs={nowMs} />

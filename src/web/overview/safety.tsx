@@ -1,6 +1,7 @@
 /** What protects the data: the failures that the cluster survives, the last backup, and the copies elsewhere. */
 
 import type { VNode } from 'preact'
+import { archiveFacts, showArchiveTitle } from '../../cli/archive/facts.ts'
 import { showFailureTolerance } from '../../cli/can-lose.ts'
 import { showTime } from '../../cli/format.ts'
 import type { ClusterStatus } from '../../sdk/api/admin-types.ts'
@@ -66,6 +67,41 @@ export function Backup({ status: { lastBackup: last, backup: claim } }: StatusPr
           </div>
         ))}
       </dl>
+    </Panel>
+  )
+}
+
+function archiveTone(archive: NonNullable<ClusterStatus['archives']>[number]): 'good' | 'none' | 'warn' {
+  const { state, late, partial, failures, rehearsal, rehearsalOverdue } = archive
+  if (failures.length > 0) return 'warn'
+  if (archive.readOnly) return 'none'
+  if (state !== 'active' || late || partial !== null || rehearsalOverdue) return 'warn'
+  return rehearsal === null ? 'none' : rehearsal.outcome === 'passed' ? 'good' : 'warn'
+}
+
+export function Archives({ status: { archives = [] } }: StatusProps): VNode {
+  return (
+    <Panel title="Archive" note="of the whole cluster, in another store" wide>
+      {archives.every(({ readOnly }) => readOnly) && (
+        <p>
+          This cluster has no archive of its own. Add one with <code>holdfast archive add</code>.
+        </p>
+      )}
+      {archives.map((archive) => (
+        <div key={archive.name}>
+          <p>
+            <StatusIcon tone={archiveTone(archive)} /> {showArchiveTitle(archive)}
+          </p>
+          <dl class="pairs">
+            {archiveFacts(archive).map(([name, text]) => (
+              <div key={name}>
+                <dt>{name.charAt(0).toUpperCase() + name.slice(1)}</dt>
+                <dd>{text}</dd>
+              </div>
+            ))}
+          </dl>
+        </div>
+      ))}
     </Panel>
   )
 }

@@ -1,0 +1,48 @@
+/** The facts about an archive that `status`, `archive status` and the console show. */
+
+import type { ArchiveStatus } from '../../model/archive/status.ts'
+import { plural, showBytes, showSeconds } from '../format.ts'
+
+export const noArchive = 'no archive protects against the loss of the whole cluster'
+
+export function showSpan(ms: number): string {
+  const hours = Math.floor(ms / 3_600_000)
+  return (hours < 48 ? showSeconds(ms / 1000) : `${Math.floor(hours / 24)}d ${hours % 24}h`).replace(/ 0+[smh]$/, '')
+}
+
+export function showPercent(share: number): string {
+  return `${Math.floor(share * 1000) / 10} %`
+}
+
+export function showArchiveTitle({ name, target, readOnly, state }: ArchiveStatus): string {
+  const notes = { active: '', paused: ', paused', waiting: ', waiting for an archiver' }
+  return `${name} at ${target}${readOnly ? ', read-only' : ''}${notes[state]}`
+}
+
+export function archiveFacts(archive: ArchiveStatus): [name: string, text: string][] {
+  const { point, partial, proven, rehearsal, fullRestoreMs } = archive
+  const newest = point && `${showSpan(point.ageMs)} ago, ${plural(point.objects, 'object')}, ${showBytes(point.bytes)}`
+  const facts: [string, string][] = [['newest point', `${newest ?? 'none'}${archive.late ? ' (late)' : ''}`]]
+  if (partial) {
+    facts.push([
+      'partial point',
+      `${showSpan(partial.ageMs)} ago, ${plural(partial.affectedObjects, 'incomplete object')}`,
+    ])
+  }
+  if (archive.readOnly && rehearsal === null) return facts
+  facts.push(
+    [
+      'proven restore',
+      proven ? `${showSpan(proven.ageMs)} ago, ${showPercent(proven.shareRead)} of the data read` : 'none',
+    ],
+    ['full restore', fullRestoreMs === null ? 'unknown' : `about ${showSpan(fullRestoreMs)} (estimate)`],
+  )
+  if (rehearsal && rehearsal.outcome !== 'passed') {
+    facts.push(['last rehearsal', `${rehearsal.outcome} ${showSpan(rehearsal.ageMs)} ago: ${rehearsal.cause}`])
+  }
+  return facts
+}
+
+export function archiveRows(archive: ArchiveStatus): string[][] {
+  return [['archive', showArchiveTitle(archive)], ...archiveFacts(archive).map(([name, text]) => [`  ${name}`, text])]
+}

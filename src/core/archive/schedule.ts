@@ -1,0 +1,63 @@
+/** When each task of an archive is due. All times are cluster time, so the archiver's own clock has no effect. */
+
+import type { ArchiveSpec, ArchiveTask } from '../../model/archive/spec.ts'
+import type { ArchiveState, TaskRun } from '../../model/archive/state.ts'
+import { isPostdated } from '../meta/time/hold.ts'
+
+const minuteMs = 60_000
+const hourMs = 60 * minuteMs
+const dayMs = 24 * hourMs
+export const rehearsalEveryMs: number = 7 * dayMs
+const firstRehearsalMs = 5 * minuteMs
+const refillEveryMs = 30_000
+/** Reading the metadata takes at most this share of the time, unless the operator sets the interval. */
+const scanShare = 0.1
+
+export function intervalOf({ everyMs }: Pick<ArchiveSpec, 'everyMs'>, { scanMs = 0 }: ArchiveState): number {
+  return everyMs || Math.max(hourMs, Math.round(scanMs / scanShare))
+}
+
+export function isRequested(task: ArchiveTask, spec: ArchiveSpec, state: ArchiveState): boolean {
+  return (spec.requests[task] ?? 0) > (state.runs?.[task]?.request ?? 0)
+}
+
+/** The first retries are quick, because an election can fail a task. */
+function retryMs(task: ArchiveTask, failures: number, intervalMs: number): number {
+  if (task === 'rehearsal') return Math.min(dayMs, hourMs * 2 ** (failures - 1))
+  return Math.min(task === 'prune' ? hourMs : intervalMs / 4, 2000 * 4 ** (failures - 1))
+}
+
+/** The time from which the wait counts, and its length. Without that time, the task is due. */
+function waitOf(
+  task: ArchiveTask,
+  spec: ArchiveSpec,
+  state: ArchiveState,
+  last?: TaskRun,
+): [number | undefined, number] {
+  const intervalMs = intervalOf(spec, state)
+  if (last?.failure) return [last.endedMs, retryMs(task, last.failure.count, intervalMs)]
+  switch (task) {
+    case 'list':
+      return [last?.endedMs, hourMs]
+    case 'point':
+      // Without a point, the store has lost them all.
+      return [last?.startedMs, state.newest ? intervalMs : Math.min(intervalMs, minuteMs)]
+    case 'prune':
+      // Points may fail because the store is full.
+      return [last?.endedMs ?? state.firstPointMs, state.runs?.point?.failure ? hourMs : dayMs]
+    case 'rehearsal':
+      return last ? [last.startedMs, rehearsalEveryMs] : [state.firstPointMs, Math.min(firstRehearsalMs, intervalMs)]
+    default:
+      return [last?.endedMs, refillEveryMs]
+  }
+}
+
+/** 0 or less: the task is due. Infinite: only a change makes it due. */
+export function dueInMs(task: ArchiveTask, spec: ArchiveSpec, state: ArchiveState, nowMs: number): number {
+  if (spec.readOnly && (task === 'point' || task === 'prune')) return Infinity
+  if (isRequested(task, spec, state)) return 0
+  if ((task === 'prune' || task === 'rehearsal') && (spec.readOnly || state.newest === undefined)) return Infinity
+  const [fromMs, waitMs] = waitOf(task, spec, state, state.runs?.[task])
+  // After cluster time was set back, the wait could last for years.
+  return fromMs === undefined || isPostdated(fromMs, nowMs) ? 0 : fromMs + waitMs - nowMs
+}

@@ -1,0 +1,92 @@
+/** The status of archives as health codes and as metrics. */
+
+import type { ArchiveStatus } from '../../../model/archive/status.ts'
+import type { HealthCodeName, HealthFinding } from '../../../model/health-codes.ts'
+import { quote } from '../../../model/names.ts'
+import type { Sample } from '../../../ports/metrics.ts'
+import { warningOf } from '../report.ts'
+
+/** Fewer failures in a row are usual during an election. */
+const failuresMin = 3
+const doing = {
+  job: 'run',
+  list: 'list its points',
+  point: 'make a point',
+  prune: 'prune',
+  rehearsal: 'rehearse',
+  refill: 'refill chunks',
+}
+
+function showAge(ageMs: number): string {
+  const minutes = Math.floor(ageMs / 60_000)
+  if (minutes < 120) return `${minutes} minutes`
+  return minutes < 2880 ? `${Math.floor(minutes / 60)} hours` : `${Math.floor(minutes / 1440)} days`
+}
+
+function lateness({ point, state }: ArchiveStatus): string {
+  const age = point?.ageMs ? `is ${showAge(point.ageMs)} old` : 'is dated in the future'
+  const newest = point ? `its newest complete point ${age}` : 'it has no complete point'
+  return `is late: ${newest}${state === 'waiting' ? ', and no archiver runs it' : ''}`
+}
+
+/** What is wrong with one archive, by health code. */
+function problemsOf(archive: ArchiveStatus, isKeyExported: boolean): [HealthCodeName, string][] {
+  const { state, readOnly, partial, rehearsal, proven } = archive
+  if (state === 'paused') return readOnly ? [] : [['ARCHIVE_PAUSED', 'is paused and gets no points']]
+  const problems: [HealthCodeName, string][] = []
+  const failure = archive.failures.find(({ task, count }) => task === 'job' || count >= failuresMin)
+  if (failure) problems.push(['ARCHIVE_FAILING', `cannot ${doing[failure.task]}: ${failure.message}`])
+  if (readOnly) return problems
+  if (archive.late) problems.push(['ARCHIVE_LATE', lateness(archive)])
+  if (partial)
+    problems.push(['ARCHIVE_PARTIAL', `has a partial newest point; incomplete objects: ${partial.affectedObjects}`])
+  if (!isKeyExported) {
+    problems.push([
+      'ARCHIVE_KEY_NOT_EXPORTED',
+      'needs the new master key for a restore: run "holdfast master-key export"',
+    ])
+  }
+  if (rehearsal?.outcome === 'failed') problems.push(['REHEARSAL_FAILED', `failed its rehearsal: ${rehearsal.cause}`])
+  else if (rehearsal?.outcome === 'skipped')
+    problems.push(['REHEARSAL_SKIPPED', `was not rehearsed: ${rehearsal.cause}`])
+  else if (archive.rehearsalOverdue) {
+    problems.push([
+      'REHEARSAL_OVERDUE',
+      `has passed no rehearsal${proven?.ageMs ? ` for ${showAge(proven.ageMs)}` : ''}`,
+    ])
+  }
+  return problems
+}
+
+export function archiveFindings(archives: readonly ArchiveStatus[], isKeyExported: boolean): HealthFinding[] {
+  const problems = archives.flatMap((archive) =>
+    problemsOf(archive, isKeyExported).map(([code, text]) => ({
+      code,
+      text,
+      subject: `archive ${quote(archive.name)}`,
+    })),
+  )
+  const findings = [...new Set(problems.map(({ code }) => code))].flatMap((code) => {
+    const own = problems.filter((problem) => problem.code === code)
+    const subjects = own.map(({ subject }) => subject)
+    const severity = code === 'ARCHIVE_PAUSED' ? 'notice' : 'warning'
+    const lines = own.map(({ subject, text }) => `${subject} ${text}`)
+    return warningOf(code, lines).map((finding): HealthFinding => ({ ...finding, severity, subjects }))
+  })
+  if (archives.length === 0 || archives.some(({ readOnly }) => !readOnly)) return findings
+  const summary = 'this cluster only reads an archive, and has none of its own: run "holdfast archive add"'
+  return [...findings, { code: 'ARCHIVE_MISSING', severity: 'notice', summary }]
+}
+
+export function archiveSamples(archive: ArchiveStatus, isKeyExported: boolean): Sample[] {
+  const { name, point, proven, fullRestoreMs } = archive
+  const labels = { name }
+  const samples = problemsOf(archive, isKeyExported).map(
+    ([code]): Sample => ({ name: 'holdfast_archive_problem', value: 1, labels: { name, code } }),
+  )
+  if (archive.readOnly) return samples
+  if (point) samples.push({ name: 'holdfast_archive_point_age_seconds', value: point.ageMs / 1000, labels })
+  if (proven) samples.push({ name: 'holdfast_archive_rehearsal_age_seconds', value: proven.ageMs / 1000, labels })
+  if (fullRestoreMs) samples.push({ name: 'holdfast_archive_restore_seconds', value: fullRestoreMs / 1000, labels })
+  return samples
+}

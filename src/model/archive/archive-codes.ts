@@ -1,0 +1,73 @@
+/** The rows of the health code table about the archive. */
+
+const common = {
+  check: '`holdfast archive status` shows the cause.',
+  undo: 'Nothing to undo.',
+  page: 'archive.md#when-an-alert-arrives',
+} as const
+const ofPoints = { ...common, verify: '`holdfast archive run --wait` makes a complete point.' } as const
+const ofRehearsals = { ...common, verify: '`holdfast archive rehearse --wait` passes.' } as const
+const notice = 'This is a notice: it does not change the verdict.'
+
+export const archiveCodes = {
+  ARCHIVE_LATE: {
+    ...ofPoints,
+    meaning: 'An archive has had no new point for two intervals. The loss of the cluster would lose all later changes.',
+    act: 'If a point is in progress, raise the limit with `holdfast archive set --rate`. If no archiver runs, read `logs/archiver.log` on a machine with a meta node. With separate nodes, start an archiver.',
+  },
+  ARCHIVE_FAILING: {
+    ...ofPoints,
+    meaning:
+      'Making a point, listing, pruning or refilling has failed three times in a row. The archiver keeps trying.',
+    act: 'Make the store reachable, or give it more space. If it refuses the key, run `holdfast archive set --new-key`. Never delete files of the archive by hand: new points need old files.',
+  },
+  ARCHIVE_PARTIAL: {
+    ...ofPoints,
+    meaning: 'The newest point lacks chunks that the cluster could not read. Its other objects can be restored.',
+    check: '`holdfast archive status` names the incomplete objects, and `holdfast fsck` shows why.',
+    act: 'Bring back the machines or disks that are down. If the chunks are unrecoverable, upload those objects again and remove their damaged versions.',
+  },
+  ARCHIVE_KEY_NOT_EXPORTED: {
+    ...common,
+    meaning:
+      'The master key was rotated and not exported. After the loss of the cluster, no newer point could be opened.',
+    check: '`holdfast master-key status` shows the current key.',
+    act: 'On a machine with a meta node, run `holdfast master-key export --dir DIR FILE`. Keep the file outside the cluster and the store. If your team did not rotate the key, keep the earlier export too, and replace the admin keys.',
+    verify: 'The code clears.',
+  },
+  ARCHIVE_PAUSED: {
+    ...ofPoints,
+    meaning: `An operator or a restore has paused an archive. It gets no points and refills no chunks. ${notice}`,
+    check: '`holdfast archive status` shows the age of its newest point.',
+    act: 'Run `holdfast archive resume`, unless this cluster is a test copy of another one.',
+    undo: '`holdfast archive pause`.',
+  },
+  ARCHIVE_REMOVED: {
+    ...common,
+    meaning: `An archive was removed in the last hour. Its points are still in the store. ${notice}`,
+    check: 'The audit log names the user.',
+    act: 'If your team did not remove it, replace the admin keys and the key of the store. `holdfast archive add` with the same address continues it.',
+    verify: 'The notice clears.',
+  },
+  ARCHIVE_MISSING: {
+    ...ofPoints,
+    meaning: `The cluster only reads the archive of another one, as after a restore. New data is not archived. ${notice}`,
+    check: '`holdfast archive status` lists the archives.',
+    act: 'Run `holdfast archive add` with a new bucket or prefix. Keep the old files until the new archive has passed a rehearsal.',
+  },
+  REHEARSAL_FAILED: {
+    ...ofRehearsals,
+    meaning: 'The last trial restore from an archive failed, so a real one may fail too.',
+    act: 'If files are damaged or missing, `holdfast archive run --wait` sends their content again. Check the disks and the expiry rules of the store. If it happens again, add a second archive at another store.',
+  },
+  REHEARSAL_SKIPPED: {
+    ...ofRehearsals,
+    meaning: 'The last trial restore from an archive could not start, usually for lack of space.',
+    act: 'Remove the cause that the message names.',
+  },
+  REHEARSAL_OVERDUE: {
+    ...ofRehearsals,
+    meaning: 'An archive has passed no trial restore for nine days, or none within two days of its first point.',
+    act: 'Start one with `holdfast archive rehearse`. If it does not end, read `logs/archiver.log` on the machines with a meta node.',
+  },
+} as const

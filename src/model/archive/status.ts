@@ -1,0 +1,35 @@
+/** The status of an archive. The leader computes it, so the ages grow while no archiver reports. */
+
+import type { WorkProgress } from '../tasks/progress.ts'
+import type { ArchiveSettings, ArchiveTask } from './spec.ts'
+import type { ArchivePoint, Rehearsal } from './state.ts'
+
+export type Aged<T> = T & { readonly ageMs: number }
+
+export interface ArchiveStatus {
+  readonly name: string
+  /** URL/BUCKET[/PREFIX]. */
+  readonly target: string
+  readonly readOnly: boolean
+  /** `waiting`: no archiver has the job. */
+  readonly state: 'active' | 'paused' | 'waiting'
+  /** `everyMs` is the interval in force. */
+  readonly settings: ArchiveSettings
+  /** The newest complete point. */
+  readonly point: Aged<ArchivePoint> | null
+  /** The newest point, if it is partial. */
+  readonly partial: Aged<ArchivePoint> | null
+  readonly late: boolean
+  /** The last one, whatever its outcome. */
+  readonly rehearsal: Aged<Rehearsal> | null
+  /** The last rehearsal that passed. */
+  readonly proven: Aged<Rehearsal> | null
+  readonly rehearsalOverdue: boolean
+  /** At the rate of `proven`, for the size of the newest point. */
+  readonly fullRestoreMs: number | null
+  /** Those whose content the next point sends again. */
+  readonly damagedFiles: number
+  readonly running: readonly WorkProgress[]
+  /** `job`: no task can run. `count`: the failures in a row. */
+  readonly failures: readonly { readonly task: ArchiveTask | 'job'; readonly message: string; readonly count: number }[]
+}

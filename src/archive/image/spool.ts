@@ -7,7 +7,6 @@ import type { KvEntry } from '../../ports/kv.ts'
 import { throwIfAborted } from '../../sdk/call/scope.ts'
 import type { ArchiveEnv, Batches } from '../types.ts'
 
-const filePrefix = 'image-'
 const blockBytes: number = 512 * 1024
 const headBytes = 8
 const sumBytes = 8
@@ -18,9 +17,11 @@ export class SpoolFiles {
   readonly #hasher: ArchiveEnv['hasher']
   readonly #scratch: Scratch
   readonly #signal: AbortSignal
+  readonly #prefix: string
   #count = 0
 
-  constructor(hasher: ArchiveEnv['hasher'], scratch: Scratch, signal: AbortSignal) {
+  constructor(hasher: ArchiveEnv['hasher'], scratch: Scratch, signal: AbortSignal, prefix = 'image-') {
+    this.#prefix = prefix
     this.#hasher = hasher
     this.#scratch = scratch
     this.#signal = signal
@@ -28,7 +29,7 @@ export class SpoolFiles {
 
   async write(block: Uint8Array): Promise<string> {
     throwIfAborted(this.#signal)
-    const name = `${filePrefix}${this.#count++}`
+    const name = `${this.#prefix}${this.#count++}`
     await this.#scratch.write(name, [this.#sumOf(block), block])
     return name
   }
@@ -44,7 +45,7 @@ export class SpoolFiles {
 
   /** By default, removes the files of all images, including those that a crash has left. */
   async remove(names?: readonly string[]): Promise<void> {
-    for (const name of names ?? (await this.#scratch.list(filePrefix))) await this.#scratch.remove(name)
+    for (const name of names ?? (await this.#scratch.list(this.#prefix))) await this.#scratch.remove(name)
   }
 
   #sumOf(block: Uint8Array): Uint8Array {

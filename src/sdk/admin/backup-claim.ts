@@ -21,9 +21,10 @@ const abandonMs = 1000
 export async function withBackupClaim(
   env: Env,
   meta: MetaCaller,
-  { keepMs = backupClaimLimits.keepMsDefault, schedule, signal }: BackupOptions & { signal: AbortSignal },
+  { keepMs = backupClaimLimits.keepMsDefault, schedule, isRecorded, signal }: BackupOptions & { signal: AbortSignal },
   backUp: (progressed: () => void) => Promise<BackupSummary>,
 ): Promise<BackupSummary> {
+  if (isRecorded === false) return backUp(() => undefined)
   checkWholeNumber(keepMs, 'keepMs')
   if (keepMs > backupClaimLimits.keepMsMax) {
     throw new StoreError('INVALID_ARGUMENT', 'the time to keep the data of a backup is too long: use at most 366 days')

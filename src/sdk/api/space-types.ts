@@ -51,6 +51,8 @@ export interface BackupOptions extends CallLimits {
   readonly schedule?: BackupSchedule | undefined
   /** The address of the meta node to ask first. By default, followers are asked before the leader. */
   readonly from?: string | undefined
+  /** With false, the backup claims no data, and the status does not count it. Default true. */
+  readonly isRecorded?: boolean | undefined
 }
 
 /** The size of the objects that still fit. Deleted data that yields counts as free. */

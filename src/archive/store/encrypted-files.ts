@@ -109,7 +109,8 @@ export class EncryptedFiles {
     const length = Math.min(end * limits.blockBytes, encryptedLength(file.bytes)) - offset
     if (length <= 0) return []
     try {
-      const blocks = this.decrypt(file, await this.files.get(copy, { offset, length }), first, end)
+      const open = (stored: Uint8Array): Blocks => this.decrypt(file, stored, first, end)
+      const blocks = open(await this.files.get(copy, { offset, length }, (stored) => !open(stored).includes(undefined)))
       if (blocks.includes(undefined)) this.onDamage(copy)
       return blocks
     } catch (error) {

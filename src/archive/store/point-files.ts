@@ -63,19 +63,35 @@ export async function writePoint(store: EncryptedFiles, point: Point, options: W
   store.keys.noteUse(keyCheck, earlierKeys)
 }
 
-async function readCopy(store: EncryptedFiles, id: string, copy: StoredFile): Promise<ListedPoint | Unreadable> {
-  const { storedMs } = copy
-  if (copy.bytes <= headerBytes || copy.bytes > fileBytesMax) throw damagedFile(copy.name)
-  const stored = await store.files.get(copy.name)
-  if (!equalBytes(stored.subarray(0, magic.length), magic)) throw damagedFile(copy.name)
-  const keyCheck = toHex(stored.subarray(magic.length, headerBytes))
-  if (!store.keys.has(keyCheck)) return { id, storedMs, keyCheck }
+/** Undefined if the file is damaged. Without `plain` if its key is unknown. */
+function decryptPoint(
+  store: EncryptedFiles,
+  id: string,
+  stored: Uint8Array,
+): { keyCheck: string; plain?: Uint8Array } | undefined {
   const body = stored.subarray(headerBytes)
+  if (plainLength(body.length) === 0 || !equalBytes(stored.subarray(0, magic.length), magic)) return undefined
+  const keyCheck = toHex(stored.subarray(magic.length, headerBytes))
+  if (!store.keys.has(keyCheck)) return { keyCheck }
   const plain = joinBlocks(store.decrypt({ name: pointName(id), keyCheck, bytes: plainLength(body.length) }, body))
-  const found = plain && decodeStored(content, plain)
-  if (found?.point.id !== id) throw damagedFile(copy.name)
-  store.keys.noteUse(keyCheck, found.earlierKeys)
-  return { ...found.point, storedMs }
+  return plain && { keyCheck, plain }
+}
+
+async function readCopy(
+  store: EncryptedFiles,
+  id: string,
+  { name, storedMs }: StoredFile,
+): Promise<ListedPoint | Unreadable> {
+  // A version under an unknown key counts as intact. Otherwise an overwrite under a leaked older key would replace it.
+  const opens = (stored: Uint8Array): boolean => decryptPoint(store, id, stored) !== undefined
+  const opened = decryptPoint(store, id, await store.files.get(name, { offset: 0, length: fileBytesMax }, opens))
+  if (opened === undefined) throw damagedFile(name)
+  const { keyCheck, plain } = opened
+  if (plain === undefined) return { id, storedMs, keyCheck }
+  const { point, earlierKeys } = decodeStored(content, plain)
+  if (point.id !== id) throw damagedFile(name)
+  store.keys.noteUse(keyCheck, earlierKeys)
+  return { ...point, storedMs }
 }
 
 /** Undefined if the point was removed after the listing. */

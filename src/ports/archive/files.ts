@@ -16,8 +16,11 @@ export interface ByteRange {
 export interface ArchiveFiles {
   /** `lockedUntilMs` is 0 for no lock. */
   put(name: string, body: readonly Uint8Array[], lockedUntilMs: number): Promise<void>
-  /** Rejects with NOT_FOUND only if the store says that this file is missing. */
-  get(name: string, range?: ByteRange): Promise<Uint8Array>
+  /**
+   * Rejects with NOT_FOUND only if the store says that this file is missing. The result is short if the file ends within the
+   * range. Among several versions it prefers the oldest that `accepts` takes, because some stores let a writer backdate one.
+   */
+  get(name: string, range?: ByteRange, accepts?: (bytes: Uint8Array) => boolean): Promise<Uint8Array>
   /** In order of their names, including files beneath a delete marker. */
   list(prefix: string, after?: string): AsyncIterable<StoredFile>
   /** Never shortens a lock. */

@@ -50,6 +50,8 @@ export interface ListOptions extends CallOptions, ListingRange {
   readonly pageSize?: number | undefined
   /** Moves the boundaries of all later pages. */
   readonly firstPageSize?: number | undefined
+  /** Saves the requests that correct a listing's ETags. */
+  readonly ignoresEtags?: boolean | undefined
 }
 
 /** The caller must read the body or discard it. */
@@ -181,6 +183,7 @@ export class S3Reader {
     entries: readonly ListedVersion[],
     options: ListOptions,
   ): Promise<readonly ListedVersion[]> {
+    if (options.ignoresEtags === true) return entries
     const isDoubtful = ({ versionId, size }: ListedVersion): boolean => versionId === 'null' && size > 0
     if (!this.#connection.server.startsWith('SeaweedFS') || !entries.some(isDoubtful)) return entries
     const { signal, prefix, after } = options
@@ -246,6 +249,17 @@ export class S3Reader {
     return this.#connection.send(call, options, (response) => {
       const head = checkedHead(response, name, options)
       return { head, body: this.#counted(call, response, head.length), discard: () => response.discard() }
+    })
+  }
+
+  /** Reads a range into memory. Unlike `get`, it retries a body that is cut short. */
+  pieces(bucket: string, name: ObjectName, options: ReadOptions): Promise<Uint8Array[]> {
+    const call = objectCall('GET', bucket, this.#rooted(name), options)
+    return this.#connection.send(call, options, async (response) => {
+      const { length } = checkedHead(response, name, options)
+      const pieces: Uint8Array[] = []
+      for await (const piece of this.#counted(call, response, length)) pieces.push(piece)
+      return pieces
     })
   }
 

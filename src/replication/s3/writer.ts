@@ -3,12 +3,19 @@
 import { utf8 } from '../../base/bytes.ts'
 import { checkRoot, invalidAnswer, requiredText, textOf, unquoted } from '../../core/s3/client/document.ts'
 import type { S3Call } from '../../core/s3/client/request.ts'
-import { base64Of, completionBody, type NewObject, newObjectHeaders } from '../../core/s3/client/writes.ts'
+import {
+  base64Of,
+  completionBody,
+  type NewObject,
+  newObjectHeaders,
+  retentionBody,
+} from '../../core/s3/client/writes.ts'
 import { taggingXml } from '../../core/s3/objects/tags.ts'
 import { isStoreError } from '../../model/errors.ts'
-import type { Tags } from '../../model/objects/attributes.ts'
+import type { Retention, Tags } from '../../model/objects/attributes.ts'
 import type { HttpHeaders, HttpResponse } from '../../ports/http/client.ts'
 import { type CallOptions, readBody, type S3Connection } from './connection.ts'
+import type { ObjectName } from './reader.ts'
 
 export interface Written {
   readonly etag: string
@@ -62,6 +69,16 @@ export class S3Writer {
   /** It names no version, so a bucket with versioning keeps the bytes. */
   async delete(bucket: string, key: string, options: CallOptions): Promise<void> {
     await this.#connection.send({ method: 'DELETE', bucket, key }, options, headersOf).catch(ignoreMissing)
+  }
+
+  async deleteVersion(bucket: string, { key, versionId }: ObjectName, options: CallOptions): Promise<void> {
+    const call: S3Call = { method: 'DELETE', bucket, key, query: { versionId } }
+    await this.#connection.send(call, options, headersOf).catch(ignoreMissing)
+  }
+
+  async setRetention(bucket: string, name: ObjectName, retention: Retention, options: CallOptions): Promise<void> {
+    const call: S3Call = { method: 'PUT', bucket, key: name.key, query: { retention: '', versionId: name.versionId } }
+    await this.#connection.send(this.#withBody(call, [retentionBody(retention)]), options, headersOf)
   }
 
   async setTags(bucket: string, key: string, tags: Tags | undefined, options: CallOptions): Promise<void> {

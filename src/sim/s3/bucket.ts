@@ -42,6 +42,8 @@ export class MemoryBucket {
   versioning: 'Enabled' | 'Suspended' | undefined
   /** Gets the number of versions so far, and the time. Default: a random id. */
   versionIdOf: ((count: number, timeMs: number) => string) | undefined
+  /** How far the store's clock is ahead. */
+  skewMs: () => number = () => 0
   #count = 0
   /** Documents by their query parameter, such as `lifecycle` or `policy`. */
   readonly settings: Map<string, string> = new Map()
@@ -53,6 +55,18 @@ export class MemoryBucket {
 
   constructor(env: MemoryEnv) {
     this.#env = env
+  }
+
+  enableObjectLock(): void {
+    this.versioning = 'Enabled'
+    this.settings.set(
+      'object-lock',
+      '<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled></ObjectLockConfiguration>',
+    )
+  }
+
+  isRetained({ retention }: MemoryVersion): boolean {
+    return retention !== undefined && retention.untilMs > this.#env.clock.wallMs() + this.skewMs()
   }
 
   /** An array is stored as the parts of a multipart upload. */
@@ -67,7 +81,7 @@ export class MemoryBucket {
             etag: `${md5(fromHex(body.map(md5).join('')) as Uint8Array)}-${body.length}`,
             partSizes: body.map((part) => part.length),
           }
-    const modifiedMs = Math.floor(clock.wallMs())
+    const modifiedMs = Math.floor(clock.wallMs() + this.skewMs())
     const newId = (): string => this.versionIdOf?.(++this.#count, modifiedMs) ?? `v-${toHex(entropy.bytes(12))}`
     const versionId = this.versioning === 'Enabled' ? newId() : 'null'
     const made = { key, versionId, isDeleteMarker: false, modifiedMs, headers: {} }

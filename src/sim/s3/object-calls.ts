@@ -15,7 +15,32 @@ const storedHeader =
 
 function fieldsOf({ headers }: MemoryRequest): VersionFields {
   const stored = Object.entries(headers).filter(([name]) => storedHeader.test(name))
-  return { headers: Object.fromEntries(stored), tags: tagsOfHeader(headers['x-amz-tagging']) }
+  const retention = retentionOf(headers['x-amz-object-lock-mode'], headers['x-amz-object-lock-retain-until-date'])
+  return {
+    headers: Object.fromEntries(stored),
+    tags: tagsOfHeader(headers['x-amz-tagging']),
+    ...(retention && { retention }),
+  }
+}
+
+function retentionOf(mode: string | undefined, until = ''): MemoryVersion['retention'] {
+  return mode === 'COMPLIANCE' || mode === 'GOVERNANCE' ? { mode, untilMs: Date.parse(until) } : undefined
+}
+
+function setRetention(bucket: MemoryBucket, version: MemoryVersion, { body }: MemoryRequest): Answer {
+  const document = readDocument(body)
+  const next = retentionOf(textOf(document, 'Mode'), textOf(document, 'RetainUntilDate'))
+  const isWeaker = next?.mode !== version.retention?.mode || (next?.untilMs ?? 0) < (version.retention?.untilMs ?? 0)
+  if (isWeaker && bucket.isRetained(version)) return errorAnswer(403, 'AccessDenied')
+  version.retention = next
+  return { status: 200 }
+}
+
+function deleteVersion(bucket: MemoryBucket, key: string, id: string): Answer {
+  const version = bucket.versionsOf(key).find(({ versionId }) => versionId === id)
+  if (version && (version.legalHold === true || bucket.isRetained(version))) return errorAnswer(403, 'AccessDenied')
+  bucket.remove(key, id)
+  return { status: 204 }
 }
 
 function headersOf({
@@ -119,6 +144,8 @@ export function answerObjectCall(env: MemoryEnv, bucket: MemoryBucket, request: 
   const { method, key, query, headers, body } = request
   if (method === 'PUT' && headers['content-md5'] !== base64Of(md5Of(env.crypto, body)))
     return errorAnswer(400, 'BadDigest')
+  const locks = method === 'PUT' && (query.has('retention') || 'x-amz-object-lock-mode' in headers)
+  if (locks && !bucket.settings.has('object-lock')) return errorAnswer(400, 'InvalidRequest')
   if (query.has('uploadId')) return answerForUpload(env, bucket, request)
   if (query.has('uploads')) {
     const id = toHex(env.entropy.bytes(12))
@@ -132,11 +159,14 @@ export function answerObjectCall(env: MemoryEnv, bucket: MemoryBucket, request: 
     bucket.delete(key)
     return { status: 204 }
   }
-  if (method !== 'GET' && method !== 'HEAD' && !query.has('tagging')) return errorAnswer(501, 'NotImplemented')
   const wanted = query.get('versionId')
+  if (query.size === 1 && method === 'DELETE' && wanted !== undefined) return deleteVersion(bucket, key, wanted)
+  if (method !== 'GET' && method !== 'HEAD' && !query.has('tagging') && !locks)
+    return errorAnswer(501, 'NotImplemented')
   const version = bucket.versionsOf(key).find(({ versionId }) => versionId === (wanted ?? versionId))
   if (version === undefined) return errorAnswer(404, wanted === undefined ? 'NoSuchKey' : 'NoSuchVersion')
-  if (!version.isDeleteMarker) return answerForVersion(version, request)
+  if (!version.isDeleteMarker)
+    return locks ? setRetention(bucket, version, request) : answerForVersion(version, request)
   const refusal = wanted === undefined ? errorAnswer(404, 'NoSuchKey') : errorAnswer(405, 'MethodNotAllowed')
   return { ...refusal, headers: { 'x-amz-delete-marker': 'true' } }
 }

@@ -68,6 +68,7 @@ export class MemoryS3 {
   createBucket(name: string, versioning?: MemoryBucket['versioning']): MemoryBucket {
     const bucket = new MemoryBucket(this.#env)
     bucket.versioning = versioning
+    bucket.skewMs = () => this.skewMs
     this.buckets.set(name, bucket)
     return bucket
   }

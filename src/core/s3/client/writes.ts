@@ -2,7 +2,7 @@
 
 import { utf8 } from '../../../base/bytes.ts'
 import { StoreError } from '../../../model/errors.ts'
-import type { Tags } from '../../../model/objects/attributes.ts'
+import type { Retention, Tags } from '../../../model/objects/attributes.ts'
 import { type Described, describingHeaders } from '../objects/metadata.ts'
 import { byteText, uriEncode } from '../request/uri.ts'
 import { element, inQuotes, root } from '../xml.ts'
@@ -11,6 +11,7 @@ export interface NewObject extends Described {
   readonly tags?: Tags | undefined
   /** Asks the store to encrypt the object with a key of its own (SSE-S3). */
   readonly encrypts?: boolean | undefined
+  readonly lock?: Retention | undefined
 }
 
 export function base64Of(bytes: Uint8Array): string {
@@ -27,7 +28,16 @@ export function newObjectHeaders(object: NewObject): Record<string, string> {
   const tags = Object.entries(object.tags ?? {}).map(([name, value]) => `${uriEncode(name)}=${uriEncode(value)}`)
   if (tags.length > 0) headers['x-amz-tagging'] = tags.join('&')
   if (object.encrypts === true) headers['x-amz-server-side-encryption'] = 'AES256'
+  if (object.lock !== undefined) {
+    headers['x-amz-object-lock-mode'] = object.lock.mode
+    headers['x-amz-object-lock-retain-until-date'] = new Date(object.lock.untilMs).toISOString()
+  }
   return headers
+}
+
+export function retentionBody({ mode, untilMs }: Retention): Uint8Array {
+  const until = element('RetainUntilDate', new Date(untilMs).toISOString())
+  return utf8(root('Retention', [element('Mode', mode), until]).markup)
 }
 
 /** `etags` are those of the parts, from the first. */

@@ -1,0 +1,140 @@
+/** Checks that a store can keep an archive. It tries each kind of request that runs, pruning and a restore need. */
+
+import { equalBytes, toHex } from '../../base/bytes.ts'
+import { folders, randomNameBytes } from '../../core/archive/names.ts'
+import { childOf, childrenOf, remoteText, textOf } from '../../core/s3/client/document.ts'
+import type { XmlElement } from '../../core/s3/xml.ts'
+import { StoreError } from '../../model/errors.ts'
+import { quote } from '../../model/names.ts'
+import type { ArchiveFiles } from '../../ports/archive/files.ts'
+import type { S3Connection } from '../s3/connection.ts'
+import { S3Reader } from '../s3/reader.ts'
+import { s3ArchiveFiles } from './files.ts'
+import { checkOwner, claimArchive } from './owner.ts'
+
+export interface ProbeOptions {
+  readonly bucket: string
+  readonly prefix: string
+  readonly clusterId: string
+  /** 0: no lock. */
+  readonly lockMs: number
+}
+
+interface Probe extends ProbeOptions {
+  readonly connection: S3Connection
+  readonly reader: S3Reader
+  readonly files: ArchiveFiles
+  readonly signal: AbortSignal
+  readonly warnings: string[]
+}
+
+const trialLockMs = 120_000
+/** Storage classes whose objects must be thawed before a read. */
+const coldClass = /^GLACIER$|ARCHIVE/i
+
+function refuse(message: string): never {
+  throw new StoreError('CONDITION_FAILED', message)
+}
+
+function appliesTo(rule: XmlElement, prefix: string): boolean {
+  const filter = childOf(childOf(rule, 'Filter'), 'And') ?? childOf(rule, 'Filter')
+  // The archive's files have no tags.
+  if (textOf(rule, 'Status') === 'Disabled' || textOf(childOf(filter, 'Tag'), 'Key') !== undefined) return false
+  const ruled = textOf(filter, 'Prefix') ?? textOf(rule, 'Prefix') ?? ''
+  return Object.values(folders).some(
+    (folder) => ruled.startsWith(prefix + folder) || (prefix + folder).startsWith(ruled),
+  )
+}
+
+function harmOf(action: XmlElement): string | undefined {
+  const isTimed = ['Days', 'Date', 'NoncurrentDays', 'NewerNoncurrentVersions'].some((name) => textOf(action, name))
+  if (action.name.endsWith('Expiration') && isTimed) return 'delete files that points still need'
+  if (action.name.endsWith('Transition') && coldClass.test(textOf(action, 'StorageClass') ?? '')) {
+    return 'move files to cold storage, where a restore cannot read them'
+  }
+  return undefined
+}
+
+async function checkLifecycle({ reader, bucket, prefix, signal, warnings }: Probe): Promise<void> {
+  const found = await reader.setting(bucket, 'lifecycle', { signal })
+  if (found.state === 'denied' || found.state === 'unsupported') {
+    warnings.push(
+      `cannot read the lifecycle rules of ${bucket} (s3:GetLifecycleConfiguration): check that none expires the archive's files`,
+    )
+  }
+  for (const rule of childrenOf(found.state === 'set' ? found.value : undefined, 'Rule')) {
+    const harm = rule.children.map(harmOf).find((one) => one !== undefined)
+    if (harm === undefined || !appliesTo(rule, prefix)) continue
+    const name = quote(remoteText(textOf(rule, 'ID') ?? ''))
+    refuse(
+      `the lifecycle rule ${name} of ${bucket} would ${harm}: remove the rule, or choose a prefix that it does not cover`,
+    )
+  }
+}
+
+function refuseLock({ bucket }: Probe, why: string): never {
+  refuse(`--lock needs object lock, but ${bucket} ${why}: use a bucket with object lock, or leave out --lock`)
+}
+
+async function checkLockSetting(probe: Probe): Promise<void> {
+  const found = await probe.reader.setting(probe.bucket, 'object-lock', { signal: probe.signal })
+  // Without the right to read the setting, the trial decides.
+  if (found.state === 'denied') return
+  if (found.state !== 'set' || textOf(found.value, 'ObjectLockEnabled') !== 'Enabled')
+    refuseLock(probe, 'does not have it')
+}
+
+function trialName({ connection }: Probe): string {
+  return `probes/${toHex(connection.env.entropy.bytes(randomNameBytes))}.probe`
+}
+
+async function tryFile(probe: Probe): Promise<void> {
+  const { files, bucket, warnings } = probe
+  const name = trialName(probe)
+  const content = probe.connection.env.entropy.bytes(64)
+  await files.put(name, [content], 0)
+  try {
+    const read = await files.get(name, { offset: 8, length: 16 })
+    if (!equalBytes(read, content.subarray(8, 24))) refuse(`${bucket} returns other bytes than those that were written`)
+  } finally {
+    if (!(await files.remove(name)))
+      warnings.push(`${bucket} has a default retention: pruning frees no file before that ends`)
+  }
+}
+
+/** Some stores accept a lock and do not enforce it. */
+async function tryLock(probe: Probe, nowMs: number): Promise<void> {
+  const { files, reader, bucket, prefix, signal } = probe
+  const name = trialName(probe)
+  await files.put(name, [new Uint8Array(1)], nowMs + trialLockMs)
+  if (await files.remove(name)) refuseLock(probe, 'let a locked file be deleted')
+  const untilMs = nowMs + 2 * trialLockMs
+  await files.lock(name, untilMs)
+  await files.lock(name, nowMs + trialLockMs)
+  const found = await reader.retention(bucket, { key: prefix + name }, { signal })
+  if (found.state !== 'set' || found.value.mode !== 'COMPLIANCE' || found.value.untilMs < untilMs) {
+    refuseLock(probe, 'did not extend a lock, or let it be shortened')
+  }
+}
+
+/** Claims the prefix if all is well. A trial of the lock leaves a file of one byte, which a later probe removes. */
+export async function probeStore(
+  connection: S3Connection,
+  options: ProbeOptions,
+  signal: AbortSignal,
+): Promise<{ readonly warnings: readonly string[] }> {
+  const { bucket, prefix, clusterId, lockMs } = options
+  const files = s3ArchiveFiles(connection, bucket, prefix, signal)
+  const probe: Probe = { ...options, connection, reader: new S3Reader(connection), files, signal, warnings: [] }
+  await checkOwner(files, clusterId)
+  await checkLifecycle(probe)
+  if (lockMs > 0) await checkLockSetting(probe)
+  await tryFile(probe)
+  const nowMs = await files.nowMs()
+  if (lockMs > 0) await tryLock(probe, nowMs)
+  for await (const { name, storedMs } of files.list('probes/')) {
+    if (/^probes\/[\da-f]{32}\.probe$/.test(name) && storedMs + 2 * trialLockMs < nowMs) await files.remove(name)
+  }
+  await claimArchive(files, clusterId)
+  return { warnings: probe.warnings }
+}

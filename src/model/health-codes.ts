@@ -47,10 +47,20 @@ export const healthCodes = {
     meaning:
       'Some chunks have no replica on any available disk, and cannot be decoded from a stripe. Their data is still on the unavailable disks, unless the message says that no intact replica is left.',
     check: '`holdfast node ls` shows which nodes and disks are down. `holdfast fsck` lists the affected objects.',
-    act: 'Bring back any node or disk that held a replica. Restart nodes with a failed disk or a damaged index. Reactivate removed nodes with `holdfast node activate ID`. Do not wipe or replace their disks. If no intact replica is left, upload the objects again.',
+    act: 'Bring back any node or disk that held a replica. Restart nodes with a failed disk or a damaged index. Reactivate removed nodes with `holdfast node activate ID`. Do not wipe or replace their disks. An archive refills the chunks that it holds by itself: at once if no intact replica is left, and after an hour if their nodes stay down. Keep the objects meanwhile. If no intact replica is left and no archive has the chunks, upload the objects again.',
     verify: '`holdfast status` shows 0 lost chunks.',
     undo: 'Nothing to undo.',
     page: 'nodes.md#node-down',
+  },
+  CHUNKS_RESTORING: {
+    meaning:
+      'The cluster was restored from an archive, and some chunks have not arrived yet. They are not lost. Their objects are listed, but a read fails with `UNAVAILABLE`.',
+    check:
+      '`holdfast status` shows the progress and the time left. If nothing moves, `holdfast archive status` gives the cause.',
+    act: 'Wait. Keep the objects, the archive and its store. Add a disk if the cluster is full.',
+    verify: 'The code clears. Chunks that the archive could not supply then appear as `CHUNKS_LOST`.',
+    undo: 'Nothing to undo.',
+    page: 'repair.md#refill-from-an-archive',
   },
   CHUNKS_CHECKING: {
     meaning:

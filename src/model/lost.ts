@@ -13,8 +13,19 @@ const bringBack =
 /** Repair may still rebuild a chunk from the intact blocks of corrupt replicas, unless it is paused. */
 const ifItPersists = 'if this persists for a minute while "repair pause --all" is not active'
 
+const fromArchive =
+  'the archive refills the chunks that it holds, so keep their objects and see "holdfast archive status"; upload again only what it cannot supply'
+
+export function restoringText(chunks: number): string {
+  return `the restore from the archive has ${chunks} chunk${chunks === 1 ? '' : 's'} to go, whose objects cannot be read yet`
+}
+
 /** `unrecoverable` counts the lost chunks that have no intact replica on any disk. */
-export function lostAdvice(lost: number, unrecoverable: number): string {
+export function lostAdvice(lost: number, unrecoverable: number, hasArchive = false): string {
+  if (hasArchive)
+    return unrecoverable >= lost
+      ? `no intact replica is left: ${fromArchive}`
+      : `${bringBack}; otherwise ${fromArchive}`
   if (unrecoverable === 0) return bringBack
   if (unrecoverable >= lost) return `no intact replica is left: upload the objects again ${ifItPersists}`
   return `${bringBack}; no intact replica is left of ${unrecoverable}: upload their objects again ${ifItPersists}`

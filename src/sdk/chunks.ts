@@ -28,6 +28,7 @@ import { restartIfFenced } from './write/upload.ts'
 import { stripeOf } from './admin/stripes.ts'
 import type { CallLimits, ChunkDetails, ChunkExplained, ChunkPutOptions, Chunks, GetOptions } from './api/types.ts'
 import { retryFenced, storedBy } from './write/fenced.ts'
+import { createRefill } from './refill/refill.ts'
 
 /** Caches the locations of at least 16,000 chunks. Asking meta costs nearly as much as reading a small chunk. */
 const knownBytesMax = 32 * 1024 * 1024
@@ -186,6 +187,7 @@ export function createChunks(deps: ObjectDeps): Chunks {
 
   return {
     put: (bytes, options = {}) => putChunk(deps, bytes, options),
+    refill: createRefill(deps),
     get,
     stat,
     why,

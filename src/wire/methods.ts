@@ -229,6 +229,8 @@ export const metaCalls = {
   whyChunk: other('WhyChunk', 'leader', 'holdfast:Monitor', v1.ChunkIdRequest, v1.WhyChunkReply),
   directNode: other('DirectNode', 'leader', 'holdfast:Operate', v1.DirectNodeRequest, v1.DirectNodeReply),
   directDisk: other('DirectDisk', 'leader', 'holdfast:Operate', v1.DirectDiskRequest, v1.DirectDiskReply),
+  listRefills: other('ListRefills', 'leader', 'holdfast:Backup', v1.ListRefillsRequest, v1.ListRefillsReply),
+  refill: other('Refill', 'leader', 'holdfast:Backup', v1.RefillRequest, v1.RefillReply),
   listMachines: other('ListMachines', 'leader', 'holdfast:Monitor', v1.Empty, v1.MachineList),
   directMachine: other('DirectMachine', 'leader', 'holdfast:Operate', v1.DirectMachineRequest, v1.DirectMachineReply),
   removeMachine: other(

@@ -2,7 +2,7 @@
 
 import type { Command } from 'commander'
 import { errorTable } from '../../model/errors.ts'
-import { lostAdvice } from '../../model/lost.ts'
+import { lostAdvice, restoringText } from '../../model/lost.ts'
 import type { BadCopy, ChunkObject, Fsck, LostRange } from '../../sdk/api/maintenance-types.ts'
 import { type CommonOptions, ExitWith, type Run, runWithStore, type Surroundings, withCommon } from '../context.ts'
 import { examples, plural, showBytes, showName, showTime, table } from '../format.ts'
@@ -36,12 +36,14 @@ function showObjects([first, ...others]: BadCopy['objects']): string {
 }
 
 function showVerdict(found: Fsck): string {
-  const { verdict, lost, ruined, stripes, badStripes, short, checking } = found
+  const { verdict, lost, ruined, stripes, badStripes, short, checking, restoring } = found
+  if (verdict === 'degraded' && restoring !== undefined)
+    return `degraded: ${restoringText(restoring)}; nothing is lost, and "holdfast status" shows the time left`
   if (verdict === 'degraded' && checking === short)
     return 'degraded: some disks are still being checked after a restart; run it again when "holdfast status" is healthy'
   if (verdict === 'lost') {
     const undecodable = stripes === 0 ? '' : ' and cannot be decoded'
-    return `${verdicts.lost}${undecodable}: ${lostAdvice(lost, ruined)}`
+    return `${verdicts.lost}${undecodable}: ${lostAdvice(lost, ruined, found.hasArchive)}`
   }
   if (badStripes.length > 0)
     return 'corrupt: the records of some stripes contradict those of their chunks; nothing is lost'
@@ -57,10 +59,11 @@ function showReturn({ chunkCount, ruined }: LostRange): string {
 
 export function showFsck(found: Fsck): string {
   const { objects, chunks, bytes, stripes, parityChunks, short, lost, copiesRead, copiesUnread, checking = 0 } = found
+  const { restoring = 0 } = found
   const lines = [
     showVerdict(found),
     '',
-    `${plural(objects, 'object')}, ${plural(chunks, 'chunk')} (${showBytes(bytes)}): ${checking > 0 ? `${checking} being checked, ` : ''}${short - checking} under-replicated, ${lost} lost`,
+    `${plural(objects, 'object')}, ${plural(chunks, 'chunk')} (${showBytes(bytes)}): ${checking > 0 ? `${checking} being checked, ` : ''}${restoring > 0 ? `${restoring} still to restore, ` : ''}${short - checking - restoring} under-replicated, ${lost} lost`,
   ]
   if (stripes > 0) lines.push(`${plural(stripes, 'stripe')}; ${parityChunks} of the chunks are parity`)
   if (copiesRead + copiesUnread > 0) {
@@ -120,7 +123,7 @@ async function check(run: Run, deep: boolean): Promise<void> {
   run.result(found, showFsck(found))
   if (found.verdict === 'lost' || found.verdict === 'corrupt') throw new ExitWith(errorTable.DATA_LOST.exit)
   // A script must not mistake a partial check for success.
-  if (found.copiesUnread > 0) throw new ExitWith(errorTable.UNAVAILABLE.exit)
+  if (found.copiesUnread > 0 || (deep && found.restoring !== undefined)) throw new ExitWith(errorTable.UNAVAILABLE.exit)
 }
 
 export function addFsckCommand(program: Command, surroundings: Surroundings): void {

@@ -16,7 +16,7 @@ import { executeJobCommand, isJobCommand, type JobCommand } from './jobs/execute
 import { executeMachineCommand, isMachineCommand, type MachineCommand } from './machines/execute.ts'
 import { executeMemberCommand, isMemberCommand, type MemberCommand } from './members/execute.ts'
 import { createBucket, deleteBucket } from './objects/buckets.ts'
-import { unpinChunk } from './replicas/chunks.ts'
+import { abandonRefill, unpinChunk } from './replicas/chunks.ts'
 import { initCluster, raiseVersion, recovered, reserveChunkIds, resumeDeletes } from './cluster.ts'
 import {
   type AccessCommand,
@@ -345,6 +345,8 @@ function executeWithoutResult(tx: Transaction, command: CommandWithoutResult): v
       return reclaim(tx, command.graceMs, command.chunks)
     case 'deleted':
       return deleted(tx, command.disk, command.generation, command.chunks)
+    case 'abandonRefill':
+      return abandonRefill(tx, command.chunks)
     case 'trim':
       return trim(tx, command)
     case 'clearSummaries':

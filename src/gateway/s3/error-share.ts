@@ -15,7 +15,7 @@ export class ErrorShare {
 
   constructor(env: WithTasks & { readonly clock: Pick<Clock, 'monotonicMs'> }) {
     this.#clock = env.clock
-    this.#task = taskOf(env, 'answer S3 requests', { coveredBy: ['CHUNKS_LOST'] })
+    this.#task = taskOf(env, 'answer S3 requests', { coveredBy: ['CHUNKS_LOST', 'CHUNKS_RESTORING'] })
   }
 
   /** 503 and 507 do not count, because the cluster's own findings or a request limit explain them. */

@@ -278,6 +278,11 @@ export const callRules: CallRules = {
   pauseRepair: byPermission,
   resumeRepair: byPermission,
   setRepair: byPermission,
+  listRefills: { readsOnly: true },
+  refill: {
+    needs: () => [onCluster('holdfast:Backup'), onCluster('holdfast:Chunks')],
+    subject: ({ step, chunks }) => [...chunks.slice(0, 1).map(chunkSubject), step.slice(0, 16)].join(' '),
+  },
   whyChunk: { subject: chunkSubject },
   listMachines: byPermission,
   directDisk: { subject: ({ node, disk, path, action }) => `storage/${node} ${action} disk ${disk || path}` },

@@ -110,6 +110,11 @@ export function withCapabilities(calls: MetaCalls, { issuer, clock, queries }: R
       allowReads(chunk && [chunk], disks, holder)
       allowMembers(stripe, holder)
     }),
+    refill: adding(calls.refill, ({ chunks, disks }, holder) => {
+      if (!chunks?.length) return
+      const signFor = issue('write', holder, rangesOf(chunks.map(({ id }) => id ?? 0)))
+      for (const disk of disks ?? []) disk.capability = signFor(disk.node ?? '')
+    }),
     grantLease: adding(calls.grantLease, allowWrites),
     renewLease: adding(calls.renewLease, allowWrites),
   }

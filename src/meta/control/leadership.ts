@@ -89,6 +89,7 @@ import { Trim } from './gc/trim.ts'
 import type { DiskView, NodeView } from './nodes/views.ts'
 import type { Growth } from './placement/growth.ts'
 import { Summaries } from './summaries/summaries.ts'
+import { Refills } from './refill/refills.ts'
 
 /** Minimum interval between reclassifications of the repair queue. Free space changes with every heartbeat. */
 const reclassifyMs = 1000
@@ -105,6 +106,7 @@ export class Leadership {
   readonly summaries: Summaries
   readonly trim: Trim
   readonly reconcile: Reconcile
+  readonly refills: Refills
   readonly checks: DiskChecks
   readonly leases: Leases
   readonly garbage: Garbage
@@ -204,6 +206,7 @@ export class Leadership {
     this.repair = repairOf(this, { ...own, copyEnded: () => this.#postRepair.copyEnded() })
     this.checks = checksOf(this, own)
     this.reconcile = reconcileOf(this, this.#changes, this.#deletes)
+    this.refills = new Refills(this, this.#changes, this.#deletes)
     this.#diskStates = new DiskStates(context, this.topology)
     this.#diskLabels = new DiskLabels(context, topology)
     this.#retirement = new DiskRetirement(this)
@@ -455,7 +458,7 @@ export class Leadership {
   async #readStatus(): Promise<LeaderStatus> {
     const { context, topology, health, incidents, repair, scrub, sessions, trim } = this
     const sources = { topology, health, incidents, repair, scrub, sessions, trim, tolerance: this.#tolerance }
-    const reports = { checks: this.checks, space: this.space, overdue: this.#overdue }
+    const reports = { checks: this.checks, space: this.space, overdue: this.#overdue, work: this.work }
     const status = await controlStatus(context, { ...sources, ...reports, sawAll: () => this.#scan.sawAll })
     const jobs = await this.jobs.status()
     return { ...status, jobs, incidents: await latestIncidents(context), service: this.#traffic.status() }

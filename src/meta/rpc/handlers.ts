@@ -85,6 +85,7 @@ import { createUsageCalls } from '../usage/calls.ts'
 import { createDefaultsCalls } from './admin/defaults-calls.ts'
 import { createMasterKeyCalls } from '../keys/calls.ts'
 import { createHistoryCalls } from '../control/history/calls.ts'
+import { createRefillCalls } from '../control/refill/calls.ts'
 
 /**
  * How many replicas each user may report. A report makes a storage node read a whole chunk, and takes a place in a queue
@@ -156,6 +157,7 @@ function storedFormCalls(deps: HandlerDeps): MetaCalls {
     ...createMachineCalls(deps),
     ...createDrillCalls(deps, drills, barrier),
     ...createDiskCalls(deps),
+    ...createRefillCalls(deps),
     ...createJobCalls(deps),
     ...createRoleCalls(deps, barrier),
     ...createAlertCalls(deps, barrier),

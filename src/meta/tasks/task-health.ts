@@ -23,6 +23,7 @@ const otherObstacles: readonly HealthCodeName[] = [
   'CHUNKS_LOST',
   'REPAIR_STUCK',
   'CHUNKS_CHECKING',
+  'CHUNKS_RESTORING',
   'DELETES_HELD',
 ]
 

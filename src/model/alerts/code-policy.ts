@@ -64,6 +64,7 @@ export const alertPolicies: Readonly<Record<HealthCodeName, AlertPolicy>> = {
   CLOCK_UNCONFIRMED: after(10 * minute),
   CLOCK_SKEW: after(10 * minute),
   CHUNKS_CHECKING: after(hour),
+  CHUNKS_RESTORING: after(hour),
   BACKUP_GIVEN_UP: after(2 * hour),
   META_JOIN_FAILED: after(10 * minute),
   REPLICATION_BROKEN: after(10 * minute),

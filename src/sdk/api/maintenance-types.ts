@@ -162,6 +162,10 @@ export interface Fsck {
   readonly short: number
   /** The part of `short` that only waits for disks to start or report. Absent if there is none. */
   readonly checking?: number
+  /** The part of `short` that a restore from an archive has not reached yet. Absent if there is none. */
+  readonly restoring?: number
+  /** Set if chunks are lost and the cluster has an archive. */
+  readonly hasArchive?: true
   /** Data chunks that can be neither read nor decoded, including those lost during the check. */
   readonly lost: number
   /** Unrecoverable chunks: the `lost` chunks that no returning disk would restore. */

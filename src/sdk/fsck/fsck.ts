@@ -61,6 +61,8 @@ export async function fsck(meta: MetaCaller, options: FsckOptions, signal: Abort
     const page = await meta.call('checkChunks', { from, deep }, { signal, ...(deep ? { attemptMs: deepMs } : {}) })
     for (const name of counts) found[name] += page[name]
     if (page.checking > 0) found.checking = (found.checking ?? 0) + page.checking
+    if (page.restoring > 0) found.restoring = (found.restoring ?? 0) + page.restoring
+    if (page.hasArchive) found.hasArchive = true
     for (const { stripe, chunk, problem } of page.mismatches) {
       if (badStripes.length >= problemsMax) found.more = true
       else badStripes.push({ stripe: formatChunkId(stripe), chunk: formatChunkId(chunk), problem })

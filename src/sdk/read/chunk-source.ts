@@ -38,8 +38,8 @@ class ReplySource implements ChunkSource {
       const isUnrecoverable = reply.ruined === true
       this.#renewed = new Map(
         reply.chunks.map((ref) => {
-          const { candidates, stripe } = locate(ref, targets)
-          return [ref.id, { candidates, stripe, isUnrecoverable }]
+          const { candidates, stripe, awaitsRefill } = locate(ref, targets)
+          return [ref.id, { candidates, stripe, isUnrecoverable, awaitsRefill }]
         }),
       )
       return reply.disks

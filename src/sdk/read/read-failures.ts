@@ -47,6 +47,7 @@ export interface ChunkLocations {
   readonly stripe?: number | undefined
   /** Meta reports the chunk as unrecoverable: no disk has an intact replica. */
   readonly isUnrecoverable?: boolean
+  readonly awaitsRefill?: boolean | undefined
 }
 
 /** Approximate size of a located chunk in memory. */
@@ -61,7 +62,8 @@ export function locate(ref: holdfast.v1.ChunkRef, targets: Targets, source?: Chu
   }
   const root = new Uint8Array(ref.root)
   const stripe = ref.stripe > 0 ? ref.stripe : undefined
-  return { id: ref.id, length: ref.length, root, candidates, stripe, capabilities: source?.capabilities, source }
+  const { id, length, awaitsRefill } = ref
+  return { id, length, root, candidates, stripe, awaitsRefill, capabilities: source?.capabilities, source }
 }
 
 /** The chunk's locations as last reported. */
@@ -129,7 +131,7 @@ export function abortError(chunk: KnownChunk, reasons: ReadonlyMap<string, strin
 
 export function lostError(
   chunk: KnownChunk,
-  { candidates, isUnrecoverable: isRuined }: ChunkLocations,
+  { candidates, isUnrecoverable: isRuined, awaitsRefill }: ChunkLocations,
   mayRecover: boolean,
   last: StoreError | undefined,
   reasons: ReadonlyMap<string, string>,
@@ -142,6 +144,11 @@ export function lostError(
       })
       .join(', ') || 'none known'
   const id = formatChunkId(chunk.id)
+  if (awaitsRefill === true) {
+    const why =
+      'the restore from the archive has not reached it yet: try again later; "holdfast status" shows the time left'
+    return new StoreError('UNAVAILABLE', `chunk ${id}: ${why}`, { outcome: 'definite' })
+  }
   // An unresponsive current replica means unavailable. Without one, the data is lost for now.
   const away = mayRecover && candidates.some(({ state }) => state === 'current')
   const mayReturn = isRuined !== true && candidates.some(({ state }) => state === 'lost' || state === 'stale')
@@ -187,7 +194,12 @@ export async function fetchLocations(
       ruined,
     } = await deps.meta.call('statChunk', { id: chunk.id, knowsStripes: true }, { signal })
     const located = ref === null || ref === undefined ? undefined : locate(ref, targetsOf(disks))
-    return { candidates: located?.candidates ?? [], stripe: located?.stripe, isUnrecoverable: ruined }
+    return {
+      candidates: located?.candidates ?? [],
+      stripe: located?.stripe,
+      isUnrecoverable: ruined,
+      awaitsRefill: located?.awaitsRefill,
+    }
   } catch (error) {
     // A reply without replicas has no capabilities, even for an authenticated user.
     if (capabilities === undefined || asStoreError(error, 'find a chunk').code !== 'PERMISSION_DENIED')

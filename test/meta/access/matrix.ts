@@ -161,6 +161,8 @@ export const matrix: Readonly<Record<string, readonly Entry[]>> = {
   'Meta/SetRepair': [[operators, { preset: 'unknown' }]],
   'Meta/WhyChunk': [[monitors, {}]],
   'Meta/ListMachines': [[monitors, {}]],
+  'Meta/ListRefills': [[admins, {}]],
+  'Meta/Refill': [[admins, { step: 'place' }]],
   'Meta/DirectDisk': [[operators, {}]],
   'Meta/DirectMachine': [[operators, {}]],
   'Meta/DrillStatus': [[monitors, {}]],

@@ -6,6 +6,7 @@
  * - A referenced or pinned chunk is listed under exactly the repair class of its stored replicas, if any.
  * - An unreferenced chunk with a replica not yet `deleting` has exactly one garbage entry and no repair class.
  * - A chunk with `requested` has exactly one entry in the index of limited chunks.
+ * - A chunk that awaits refill has no replica and no repair class, and is counted in the refill totals.
  * - A chunk without references and replicas is removed.
  * Stored replicas are those in state `current`, whatever their disks' health: nothing here changes when a node dies.
  */
@@ -28,6 +29,7 @@ import { expectLost, refuse, totalLeft } from '../refuse.ts'
 import { noValue, type Transaction } from '../view.ts'
 import { limitedKey } from '../defaults/schema.ts'
 import { chunkChanged } from '../summaries/build.ts'
+import { refillTotalsKey, refillTotalsRecord } from '../refill/schema.ts'
 
 const lastCopy = repairClasses.indexOf('last-copy')
 const atRisk = repairClasses.indexOf('at-risk')
@@ -43,7 +45,10 @@ export function storedCopies(replicas: readonly ReplicaRecord[]): number {
  * A chunk's position in `repairClasses`, by its stored replicas; undefined if it needs no work. A corrupt replica of a
  * fully replicated chunk counts as surplus, so that the quarantined bytes get trimmed.
  */
-export function storedRepairClass(chunk: Pick<ChunkRecord, 'copies' | 'replicas'>): number | undefined {
+export function storedRepairClass(
+  chunk: Pick<ChunkRecord, 'copies' | 'replicas' | 'awaitsRefill'>,
+): number | undefined {
+  if (chunk.awaitsRefill === true) return undefined
   const copies = storedCopies(chunk.replicas)
   if (copies < chunk.copies) {
     if (copies <= 1) return lastCopy
@@ -95,6 +100,7 @@ export function putChunk(
   const waiting = !referenced && replicas.some((replica) => replica.state !== 'deleting')
   const after: ChunkRecord = {
     ...next,
+    ...(next.awaitsRefill === true && replicas.length > 0 && { awaitsRefill: undefined }),
     replicas,
     garbageMs: referenced ? 0 : next.garbageMs === 0 ? sinceMs : next.garbageMs,
   }
@@ -104,6 +110,7 @@ export function putChunk(
   updateRepairIndex(tx, id, before, after)
   updateLimitedIndex(tx, id, before, after)
   updateGarbageIndex(tx, id, before, waiting ? after.garbageMs : undefined)
+  if (before?.awaitsRefill === true && after.awaitsRefill !== true) endRefill(tx, before)
   chunkChanged(tx, id, before, after)
   tx.effect({ kind: 'chunk', chunk: id })
   if (waiting && after.garbageMs !== before?.garbageMs)
@@ -124,8 +131,23 @@ function forgetChunk(tx: Transaction, id: ChunkId, before: ChunkRecord | undefin
   updateRepairIndex(tx, id, before, undefined)
   updateLimitedIndex(tx, id, before, undefined)
   updateGarbageIndex(tx, id, before, undefined)
+  if (before.awaitsRefill === true) endRefill(tx, before)
   chunkChanged(tx, id, before, undefined)
   tx.effect({ kind: 'chunk', chunk: id })
+}
+
+function endRefill(tx: Transaction, { length }: ChunkRecord): void {
+  const { chunks = 0, bytes = 0, totalBytes = 0 } = tx.get(refillTotalsKey, refillTotalsRecord) ?? {}
+  if (chunks <= 1) tx.del(refillTotalsKey)
+  else
+    tx.put(refillTotalsKey, refillTotalsRecord, { chunks: chunks - 1, bytes: Math.max(1, bytes - length), totalBytes })
+}
+
+export function abandonRefill(tx: Transaction, ids: readonly ChunkId[]): void {
+  for (const id of ids) {
+    const chunk = getChunk(tx, id)
+    if (chunk?.awaitsRefill === true) putChunk(tx, id, { ...chunk, awaitsRefill: undefined })
+  }
 }
 
 function updateDiskIndex(

@@ -55,6 +55,7 @@ import { workCommands } from '../work/schema.ts'
 import { drillCommands } from '../drills/schema.ts'
 import { defaultsCommands } from '../defaults/schema.ts'
 import { ringCommands } from '../keys/schema.ts'
+import { refillCommands } from '../refill/schema.ts'
 import { summaryCommands } from '../summaries/schema.ts'
 
 /** A replica as a storage node acknowledged it. */
@@ -344,6 +345,7 @@ const commands = {
   ...drillCommands,
   ...workCommands,
   ...summaryCommands,
+  ...refillCommands,
   ...defaultsCommands,
   ...machineCommands,
   ...ringCommands,

@@ -62,6 +62,7 @@
  * | `%` | see conversion/schema.ts | versions that wait for erasure coding |
  * | `1` | see machines/schema.ts | machines, join tokens and the CA |
  * | `1` | `D`, see drills/schema.ts | live drills |
+ * | `1F` | - | the totals of the chunks that await refill |
  * | `1#`, `#` | see summaries/schema.ts | summaries of the chunk records, and their build |
  * | `5` | see roles/schema.ts | roles, and the users that logins created |
  * | `1l`, `1s` | see alerts/schema.ts | alert targets and mutes |

@@ -12,7 +12,11 @@ const placement = union({
   /** Chunks whose `current` replicas are on exactly these disks, in rising order. */
   chunks: {
     tag: 1,
-    body: struct({ use: oneOf(['replicated', 'member', 'garbage'] as const), copies: uint, disks: list(uint) }),
+    body: struct({
+      use: oneOf(['replicated', 'member', 'garbage', 'refill'] as const),
+      copies: uint,
+      disks: list(uint),
+    }),
   },
   /** The replicas of one disk that are not `current`. */
   replicas: {
@@ -32,7 +36,10 @@ export const placementsKey: Uint8Array = summaryKey('n', 0)
 export const placementsRecord = struct({ count: uint, hasOverflowed: bool })
 
 /** The fields of a chunk record that the summaries depend on. */
-export type SummarizedChunk = Pick<ChunkRecord, 'length' | 'copies' | 'references' | 'pinned' | 'replicas' | 'stripe'>
+export type SummarizedChunk = Pick<
+  ChunkRecord,
+  'length' | 'copies' | 'references' | 'pinned' | 'replicas' | 'stripe' | 'awaitsRefill'
+>
 
 export function placementKey(value: Placement): Uint8Array {
   const encoded = encode(placement, value)
@@ -53,6 +60,7 @@ export function currentDisks({ replicas }: Pick<ChunkRecord, 'replicas'>): DiskN
 
 /** The placement of a chunk's `current` replicas. */
 export function placementOf(chunk: SummarizedChunk): Extract<Placement, { kind: 'chunks' }> {
+  if (chunk.awaitsRefill === true) return { kind: 'chunks', use: 'refill', copies: chunk.copies, disks: [] }
   const isGarbage = chunk.references === 0 && !chunk.pinned
   const use = isGarbage ? 'garbage' : chunk.stripe === undefined ? 'replicated' : 'member'
   return { kind: 'chunks', use, copies: chunk.copies, disks: currentDisks(chunk) }

@@ -72,7 +72,8 @@ async function safeToDelete(
   if (needed.length > 0) {
     // An earlier command may already have deleted the replica. Its entry would otherwise stay forever.
     const { missing, quarantined } = await parts.verifier.missing(disk, needed)
-    for (const chunk of missing) if (!quarantined.includes(chunk)) go.add(chunk)
+    // A quarantined one is kept for its intact blocks, unless the whole chunk waits for its place.
+    for (const chunk of missing) if (!quarantined.includes(chunk) || parts.blocksRefill?.(chunk)) go.add(chunk)
   }
   return go
 }

@@ -26,6 +26,8 @@ export interface PendingMemberParts {
   takeProof(disk: DiskNumber, chunk: ChunkId, isMember?: boolean): boolean
   /** True when the chunk needs a replica and no node can take it. */
   hasNoTarget(chunk: ChunkId): boolean
+  /** True when an archive has supplied the chunk and no disk can take it. */
+  blocksRefill?(chunk: ChunkId): boolean
 }
 
 export interface PendingMember {

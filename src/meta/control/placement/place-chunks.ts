@@ -75,6 +75,16 @@ export function placeChunks(
   return { placements, disks: topology.addresses(used), minZones, zonesUp, zonesAway, domains, ...others }
 }
 
+export type DiskChooser = (copies: number, exclude: readonly DiskNumber[]) => DiskNumber[]
+
+/** Chooses as for new chunks, but accepts fewer disks than --min-copies and --min-zones ask for. */
+export function diskChooser(context: LeaderContext, topology: Topology): DiskChooser {
+  let table: PlacementTable | undefined
+  const suspects = (): PlacementTable => (table ??= lastResortDisks(topology, false))
+  const members = topology.members.count
+  return (copies, exclude) => chooseDisks(context, topology, { copies, exclude, have: [], kept: [], members, suspects })
+}
+
 /** What a client needs to count the acknowledgements of these disks. */
 export function writeDomainsOf(topology: Topology, disks: readonly DiskNumber[]): holdfast.v1.WriteDomains.$Properties {
   const { count } = topology.members

@@ -57,6 +57,10 @@ export class LostChunks {
     return this.#chunks.size >= this.#max
   }
 
+  get hasOverflowed(): boolean {
+    return this.#leftOut
+  }
+
   all(): ChunkId[] {
     return [...this.#chunks]
   }

@@ -304,7 +304,8 @@ export class Repair {
   }
 
   /** Checks a chunk from a disk scan. The entry has no reference count, so a chunk that seems lost is looked up. */
-  scanned(chunk: ChunkId, record: DiskChunkRecord, isRoutine: boolean): void {
+  scanned(chunk: ChunkId, record: DiskChunkRecord & Pick<ChunkRecord, 'awaitsRefill'>, isRoutine: boolean): void {
+    if (record.awaitsRefill === true) return
     if (record.stripe !== undefined) return this.members.scanned(chunk, record.stripe, record, isRoutine)
     const facts = { wanted: record.copies, replicas: record.replicas, moving: this.#parts.moving(chunk) }
     // Computed only once: a new leader does this for every replica in the cluster.
@@ -413,10 +414,10 @@ export class Repair {
     }
   }
 
-  /** Reads chunk records. A lost chunk that no object refers to yields undefined. */
+  /** Reads chunk records. A lost chunk that no object refers to yields undefined, like one that awaits refill. */
   async #records(chunks: readonly ChunkId[]): Promise<(ChunkRecord | undefined)[]> {
     const { queries } = this.#context
-    const records = await queries.chunks(chunks)
+    const records = (await queries.chunks(chunks)).map((record) => (record?.awaitsRefill ? undefined : record))
     const entries = chunks.map((chunk, i) => ({ chunk, record: records[i] }))
     const lost = entries.filter(({ chunk, record }) => record !== undefined && this.#hasNoSource(chunk, record))
     const discarded = await discardedOf(queries, lost)

@@ -31,6 +31,7 @@ import type { Gateways } from '../gateways/gateways.ts'
 import type { ClientTraffic } from '../incidents/client-traffic.ts'
 import type { HealthControl } from '../nodes/health-control.ts'
 import type { SpaceReport } from '../status/space-report.ts'
+import type { Refills } from '../refill/refills.ts'
 
 /** Once the repair queue is less full than this, disks whose chunks did not fit are scanned again. */
 const rescanFill = 0.5
@@ -41,6 +42,7 @@ interface Controllers extends Pick<ErasureParts, 'topology' | 'sessions' | 'veri
   readonly context: LeaderContext
   readonly summaries: Summaries
   readonly reconcile: Reconcile
+  readonly refills: Refills
   readonly checks: DiskChecks
   readonly leases: Leases
   readonly balance: Balance
@@ -108,6 +110,7 @@ export function deletesOf(term: Controllers, rescan: (disk: DiskNumber) => void)
       verifier,
       takeProof: (...replica) => term.trim.takeProof(...replica),
       hasNoTarget: (chunk) => term.repair.hasNoTarget(chunk),
+      blocksRefill: (chunk) => term.refills.isBlocked(chunk),
     }),
     orphans: (disk, chunks) => term.reconcile.strays.orphans(disk, chunks),
     fenced: (disk) => topology.disks.get(disk)?.record.live !== true,
@@ -141,7 +144,8 @@ export function reconcileOf(term: Controllers, changes: ReplicaChanges, deletes:
     verifier: term.verifier,
     deletes,
     inOpenLease: (chunk) => term.leases.inOpenLease(chunk),
-    copying: (disk, chunk) => term.repair.copying(disk, chunk) || term.erasure.copyTarget(chunk) === disk,
+    copying: (disk, chunk) =>
+      term.repair.copying(disk, chunk) || term.erasure.copyTarget(chunk) === disk || term.refills.isCommitting(chunk),
     changed: (chunk) => term.repair.changed(chunk),
   })
 }

@@ -35,6 +35,8 @@ import type { Trim } from '../gc/trim.ts'
 import type { NodeView } from '../nodes/views.ts'
 import type { DiskChecks } from '../reconcile/disk-checks.ts'
 import { checkingChunks, checkingCodes } from './checking-status.ts'
+import { awaitedChunks, hasArchive, restoringCodes } from '../refill/status.ts'
+import type { LongWork } from '../work/long-work.ts'
 
 export type ControlStatus = Required<
   Pick<
@@ -66,6 +68,7 @@ export interface StatusSources {
   readonly tolerance: ToleranceReport
   readonly space: SpaceReport
   readonly overdue: OverdueWork
+  readonly work: LongWork
   /** True when every chunk's spread was checked since the term began and since the failure domains last changed. */
   readonly sawAll: () => boolean
 }
@@ -96,12 +99,14 @@ export async function controlStatus(context: LeaderContext, sources: StatusSourc
   const lastCopies = await sources.repair.lastCopyBytes.measure()
   const counts = countsOf(sources.repair, sources.topology)
   const total = applied?.chunks ?? 0
-  const checking = checkingChunks(sources.checks, total - counts.short)
+  const awaited = awaitedChunks(context)
+  const checking = checkingChunks(sources.checks, total - counts.short - awaited)
   const unfinished = checkingCodes(sources.checks, checking, total)
   const unchecked = total === 0 || sources.sawAll() ? [] : uncheckedCodes(sources.topology)
   const overdue = sources.overdue.findings()
   const codes = [
     ...outdatedCodes(sources, context.incarnation, context.points.machines().length > 0),
+    ...restoringCodes(awaited, sources.work),
     ...addressCodes(sources.topology),
     ...codesOf(context, sources, counts, open.size),
     ...(await replicaCodes(sources, counts)),
@@ -131,9 +136,9 @@ export async function controlStatus(context: LeaderContext, sources: StatusSourc
     chunks: {
       total,
       // The lost count is capped, so any other chunk may be lost too.
-      full: counts.lost >= lostCountedMax ? 0 : Math.max(0, total - counts.short - checking),
+      full: counts.lost >= lostCountedMax ? 0 : Math.max(0, total - counts.short - checking - awaited),
       // Scripts wait for 0 here before they stop the next node.
-      degraded: counts.short + checking,
+      degraded: counts.short + checking + awaited,
       checking,
       lastCopy: counts.lastCopy,
       lastCopyBytes: lastCopies.bytes,
@@ -231,7 +236,11 @@ function outdatedCodes({ topology, sessions }: StatusSources, own: number, hasSe
   ]
 }
 
-function chunkCodes(repair: Repair, { lost, lastCopy, atRisk, degraded, exposed, stripes }: Counts): HealthFinding[] {
+function chunkCodes(
+  context: LeaderContext,
+  repair: Repair,
+  { lost, lastCopy, atRisk, degraded, exposed, stripes }: Counts,
+): HealthFinding[] {
   const codes: HealthFinding[] = []
   const helpFor = (...classes: readonly RepairClass[]): string => {
     const stuck = repair.stuck(classes)
@@ -239,7 +248,7 @@ function chunkCodes(repair: Repair, { lost, lastCopy, atRisk, degraded, exposed,
   }
   const inStripes = stripes.sharing > 0 ? `missing or sharing a ${stripes.unit} in stripes` : 'missing from stripes'
   if (lost > 0) {
-    const summary = `${lostChunks(lost)} with no available replica: ${lostAdvice(lost, repair.lost.ruined)}`
+    const summary = `${lostChunks(lost)} with no available replica: ${lostAdvice(lost, repair.lost.ruined, hasArchive(context))}`
     codes.push({ code: 'CHUNKS_LOST', severity: 'critical', summary })
   }
   if (lastCopy > 0) {
@@ -271,7 +280,7 @@ function both(count: number, ofChunks: string, members: number, ofStripes: strin
 }
 
 function codesOf(context: LeaderContext, sources: StatusSources, counts: Counts, open: number): HealthFinding[] {
-  const codes = [...chunkCodes(sources.repair, counts), ...stripeCodes(sources.topology, counts.stripes)]
+  const codes = [...chunkCodes(context, sources.repair, counts), ...stripeCodes(sources.topology, counts.stripes)]
   const nodes = [...sources.topology.nodes.values()].sort((a, b) => (a.id < b.id ? -1 : 1))
   const missed = nodes.filter((node) => node.health === 'down' && node.record.mode !== 'decommissioned')
   const down = missed.filter((node) => node.record.mode !== 'maintenance').map((node) => node.id)

@@ -135,6 +135,8 @@ async function whyChunk(
   chunk: ChunkId,
   record: AskedChunk,
 ): Promise<WhyPart> {
+  if (context.points.chunk(chunk)?.awaitsRefill === true)
+    return { need: 'degraded', ...stateOf(undefined), summary: 'the restore from the archive has not reached it yet' }
   const { replicas } = record
   const stripe = readStripe(context.points.records, record.stripe)
   const position = stripe?.members.findIndex(({ id }) => id === chunk) ?? -1

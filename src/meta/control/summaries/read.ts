@@ -64,7 +64,7 @@ export async function readCounts({ points, queries }: LeaderContext): Promise<Pl
   if (!hasCounts(points) || points.summaries().build !== build) return undefined
   const all = entries.map(({ key, value }) => Object.assign(placementOfKey(key), decode(countRecord, value)))
   return {
-    chunks: all.filter((one) => one.kind === 'chunks').filter(({ use }) => use !== 'garbage'),
+    chunks: all.filter((one) => one.kind === 'chunks').filter(({ use }) => use !== 'garbage' && use !== 'refill'),
     replicas: all.filter((one) => one.kind === 'replicas'),
     stripes: all.filter((one) => one.kind === 'stripes'),
   }

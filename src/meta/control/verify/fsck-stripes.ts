@@ -105,7 +105,7 @@ export class PageStripes {
 
   /** Undefined if the chunk can be read or decoded, or is parity. */
   lossOf(listed: ListedChunk): Loss | undefined {
-    if (this.#isAvailable(listed) || this.isParity(listed)) return undefined
+    if (listed.record.awaitsRefill || this.#isAvailable(listed) || this.isParity(listed)) return undefined
     const stripe = this.of(listed)
     // A replicated chunk is like a stripe that needs its only member.
     const members = stripe?.members.flatMap(({ id, chunk }) => (chunk ? [{ chunk: id, record: chunk }] : [])) ?? [

@@ -26,6 +26,7 @@ import type { LeaderContext } from '../runtime/leader-context.ts'
 import type { Topology } from '../nodes/topology.ts'
 import type { NodeView } from '../nodes/views.ts'
 import { redundancyOf } from '../repair/redundancy.ts'
+import { hasArchive } from '../refill/status.ts'
 
 /** Chunks per reply, for a metadata check and for a deep check. */
 const chunksMax = 2048
@@ -120,12 +121,18 @@ export async function checkChunks(
     .map((problem) => (parity.has(problem.chunk) ? { ...problem, parity: true } : problem))
   const reply = { chunks: held.length, parityChunks: parity.size, short: 0, checking: 0, lost: 0, ruined: 0, bytes: 0 }
   let { unread } = read
+  let restoring = 0
   for (const listed of checked) {
     const { chunk, record, counted, isParity } = listed
     const { length, copies } = record
     if (!isParity) reply.bytes += length
     const isSafe = counted >= copies && !stripes.sharesNode(listed) && !stripes.dependsOnMachine(listed)
     if (isSafe || discarded.has(chunk)) continue
+    if (record.awaitsRefill === true) {
+      reply.short++
+      restoring++
+      continue
+    }
     const loss = stripes.lossOf(listed)
     const checking = checkingOf(topology, record.replicas).length
     if (loss?.isChecking ?? (checking > 0 && counted + checking >= copies)) {
@@ -150,6 +157,8 @@ export async function checkChunks(
     ...compared,
     ...totals,
     records: page.length,
+    restoring,
+    hasArchive: reply.lost > 0 && hasArchive(context),
     hasSummaries: context.points.summaries().phase === 'ready',
     copiesRead: read.copies,
     copiesUnread: unread,

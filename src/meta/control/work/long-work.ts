@@ -7,7 +7,7 @@ import { workKeys, workTotalsRecord, workVersion } from '../../../core/meta/work
 import { ProgressMeter, type WorkProgress } from '../../../model/tasks/progress.ts'
 import type { Topology } from '../nodes/topology.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
-import { remainingCopies, remainingDrains, remainingSummaries } from './remaining.ts'
+import { remainingCopies, remainingDrains, remainingRefill, remainingSummaries } from './remaining.ts'
 import type { DiskNumber } from '../../../model/ids.ts'
 
 const sampleMs = 5000
@@ -57,14 +57,15 @@ export class LongWork {
     const before = this.#measured ?? this.#load()
     const after = new Map<string, Measured>()
     const running: WorkProgress[] = []
-    for (const { id, left, work, subject, unit } of [
+    for (const { id, left, work, subject, unit, total: stored = 0 } of [
       ...remainingDrains(this.#topology),
       ...remainingCopies(context),
+      ...remainingRefill(context),
       ...remainingSummaries(context),
     ]) {
       const last: Measured = before.get(id) ?? { meter: new ProgressMeter(), total: 0 }
       const { meter, total: known, movedMs = context.nowMs() } = last
-      const total = Math.max(known, left ?? 0)
+      const total = Math.max(known, stored, left ?? 0)
       after.set(id, {
         meter,
         total,

@@ -7,12 +7,15 @@ import type { WorkCount } from '../../../model/tasks/progress.ts'
 import type { Topology } from '../nodes/topology.ts'
 import type { DiskView } from '../nodes/views.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
+import { refillTotalsKey, refillTotalsRecord } from '../../../core/meta/refill/schema.ts'
 
 export interface Remaining extends Pick<WorkCount, 'work' | 'subject' | 'unit'> {
   /** The same under every leader. */
   readonly id: string
   /** Those that a drain empties. */
   readonly disks?: readonly DiskView[]
+  /** Set if the work has stored it. */
+  readonly total?: number
   /** Undefined while it is unknown. */
   readonly left: number | undefined
 }
@@ -66,4 +69,11 @@ export function remainingSummaries({ points }: LeaderContext): Remaining[] {
   return [
     { id: `summaries ${build}`, work: 'chunk count', subject: '', unit: 'records', left: Math.max(1, total - done) },
   ]
+}
+
+export function remainingRefill({ points }: LeaderContext): Remaining[] {
+  const totals = points.records.get(refillTotalsKey, refillTotalsRecord)
+  if (totals === undefined) return []
+  const { bytes: left, totalBytes: total } = totals
+  return [{ id: 'refill', work: 'restore', subject: 'from the archive', unit: 'bytes', left, total }]
 }

@@ -293,7 +293,14 @@ function withReplicas(
     // An unknown chunk was overwritten and collected, and its page is about to be dropped too.
     const replicas = record === undefined ? [] : toReplicas(disks, record)
     for (const replica of replicas) named.add(replica.disk)
-    chunks.push({ id, length, root, replicas, stripe: record?.stripe ?? 0 })
+    chunks.push({
+      id,
+      length,
+      root,
+      replicas,
+      stripe: record?.stripe ?? 0,
+      ...(record?.awaitsRefill && { awaitsRefill: true }),
+    })
   }
   return { chunks, disks: disks.diskAddresses([...named].sort((a, b) => a - b)) }
 }
@@ -333,12 +340,22 @@ export async function statChunk(
     !request.knowsStripes && canRebuild((member) => toReplicas(disks, member).some(({ state }) => state === 'current'))
   const replicas = toReplicas(hidesOutage ? withoutOutages(disks) : disks, record)
   return {
-    chunk: { id, length: record.length, root: record.root, replicas, stripe: record.stripe ?? 0 },
+    chunk: {
+      id,
+      length: record.length,
+      root: record.root,
+      replicas,
+      stripe: record.stripe ?? 0,
+      ...(record.awaitsRefill && { awaitsRefill: true }),
+    },
     disks: disks.diskAddresses(replicas.map((replica) => replica.disk).sort((a, b) => a - b)),
     copies: record.copies,
     references: record.references,
     pinned: record.pinned,
-    ruined: !mayReturn(record.replicas, disks) && !canRebuild((member) => mayReturn(member.replicas, disks)),
+    ruined:
+      !record.awaitsRefill &&
+      !mayReturn(record.replicas, disks) &&
+      !canRebuild((member) => mayReturn(member.replicas, disks)),
     ...(stripe && { stripe: toStripe(disks, stripe) }),
   }
 }

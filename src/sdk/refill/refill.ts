@@ -1,0 +1,128 @@
+/** Implements `store.chunks.refill`. One replica is enough for a commit, because repair adds the others. */
+
+import { onAbort } from '../../base/async/on-abort.ts'
+import { blockSumsOf, chunkRoot } from '../../core/chunk/sums.ts'
+import { isStoreError, StoreError } from '../../model/errors.ts'
+import { formatChunkId, leaseSpan } from '../../model/ids.ts'
+import type { holdfast } from '../../wire/messages.ts'
+import { abortReason, Scope, sleep, within } from '../call/scope.ts'
+import type { Call } from '../call/trace.ts'
+import type { ObjectDeps } from '../objects.ts'
+import { Capabilities } from '../transport/capabilities.ts'
+import { targetsOf } from '../write/placements.ts'
+import type { Refill, RefillBytes } from './types.ts'
+
+type Deps = ObjectDeps['upload']
+
+interface Summed extends RefillBytes {
+  readonly length: number
+  readonly root: Uint8Array
+  readonly blockSums: Uint8Array
+}
+
+interface Sent {
+  readonly chunks: holdfast.v1.ChunkRef.$Properties[]
+  readonly failures: ReadonlyMap<number, StoreError>
+}
+
+/** Ends the wait for a disk that hangs while its node still answers. */
+const sendMs = 120_000
+
+/** Sends each placed chunk to its disks, and waits for all answers. */
+async function send(
+  { env, streams }: Deps,
+  pending: ReadonlyMap<number, Summed>,
+  placed: holdfast.v1.RefillReply,
+  { signal, trace }: Call,
+): Promise<Sent> {
+  const targets = targetsOf(placed.disks)
+  // The next round brings new capabilities.
+  const capabilities = new Capabilities(env.clock, placed.disks, () =>
+    Promise.reject(new StoreError('UNAVAILABLE', 'refill chunks: a storage node did not accept the capability')),
+  )
+  const failures = new Map<number, StoreError>()
+  const scope = new Scope(env.clock, { signal, timeoutMs: sendMs }, 'refill chunks')
+  const put = ({ id, bytes, root, blockSums }: Summed, disk: number): Promise<boolean> =>
+    new Promise((resolve) => {
+      const target = targets.get(disk)
+      if (target === undefined || scope.signal.aborted) return resolve(false)
+      const end = (error?: StoreError): void => {
+        stopListening()
+        if (error !== undefined) failures.set(disk, error)
+        resolve(error === undefined)
+      }
+      const stopListening = onAbort(scope.signal, () => {
+        running.cancel()
+        end(abortReason(scope.signal))
+      })
+      const fields = { id, lease: id - (id % leaseSpan), root, blockSums, trace, capabilities }
+      const running = streams.put(target, fields, bytes, { stored: () => end(), failed: end })
+    })
+  const sent = placed.chunks.flatMap(({ id, replicas }) => {
+    const chunk = pending.get(id)
+    if (chunk === undefined) return []
+    return Promise.all(replicas.map(({ disk }) => put(chunk, disk))).then((areStored) => ({
+      id,
+      length: chunk.length,
+      root: chunk.root,
+      replicas: replicas.filter((_, i) => areStored[i]),
+      copying: replicas.flatMap(({ disk }, i) => (areStored[i] ? [] : disk)),
+    }))
+  })
+  return { chunks: await Promise.all(sent).finally(() => scope.close()), failures }
+}
+
+async function putAll(deps: Deps, given: readonly RefillBytes[], call: Call): Promise<number[]> {
+  const { env, meta, retryMs } = deps
+  const sum = env.hasher.sumInto.bind(env.hasher)
+  const pending = new Map<number, Summed>()
+  for (const { id, bytes } of given) {
+    const blockSums = blockSumsOf(sum, bytes)
+    pending.set(id, { id, bytes, length: bytes.length, blockSums, root: chunkRoot(sum, bytes.length, blockSums) })
+  }
+  const all: number[] = []
+  let exclude: number[] = []
+  let failure: StoreError | undefined
+  let stuckMs: number | undefined
+  for (let round = 0; ; round++) {
+    try {
+      const placed = await meta.call('refill', { step: 'place', chunks: [...pending.values()], exclude }, call)
+      const { chunks, failures } = await send(deps, pending, placed, call)
+      const { stored } = await meta.call('refill', { step: 'commit', chunks }, call)
+      const left = new Set(placed.chunks.map(({ id }) => id))
+      for (const id of stored) left.delete(id)
+      for (const id of pending.keys()) if (!left.has(id)) pending.delete(id)
+      all.push(...stored)
+      if (pending.size === 0) return all
+      if (stored.length > 0) stuckMs = undefined
+      exclude = [...failures].flatMap(([disk, { code }]) => (code === 'OVERLOADED' ? [] : disk))
+      failure = failures.values().next().value ?? failure
+    } catch (error) {
+      // The nodes may be starting, or reporting to a new leader.
+      if (!isStoreError(error) || (error.code !== 'NO_PLACEMENT' && error.code !== 'NO_SPACE')) throw error
+      failure = error
+    }
+    stuckMs ??= env.clock.monotonicMs()
+    if (env.clock.monotonicMs() - stuckMs >= retryMs) {
+      const id = formatChunkId(pending.keys().next().value ?? 0)
+      throw failure ?? new StoreError('NO_PLACEMENT', `refill chunk ${id}: no disk can take it: add a disk`)
+    }
+    await sleep(env.clock, Math.min(2000, 50 * 2 ** round), call.signal)
+  }
+}
+
+export function createRefill({ upload, traces }: ObjectDeps): Refill {
+  const { env, meta } = upload
+  return {
+    list: ({ from, scans, ...limits }) =>
+      within(env.clock, limits, 'list chunks to refill', (signal) =>
+        meta.call('listRefills', { from, scans }, { signal }),
+      ),
+    put: (chunks, options = {}) =>
+      traces.within(env.clock, options, 'chunk put', {}, (call) => putAll(upload, chunks, call)),
+    abandon: (ids, options = {}) =>
+      within(env.clock, options, 'abandon a refill', async (signal) => {
+        await meta.call('refill', { step: 'abandon', chunks: ids.map((id) => ({ id })) }, { signal })
+      }),
+  }
+}

@@ -61,6 +61,8 @@ export interface FirstMember extends Pick<RestoreOptions, 'node' | 'addresses' |
   readonly source: Pick<BackupHead, 'clusterId' | 'incarnation'>
   /** The operator has named the source, so the other machines give up their meta directories. */
   readonly isChosen?: boolean | undefined
+  /** With `copy`: it gets its chunks from an archive, and never reads the original's storage nodes. */
+  readonly hasOwnChunks?: boolean | undefined
 }
 
 export interface RestoreReport {
@@ -187,7 +189,7 @@ async function clear(stores: NodeStores): Promise<void> {
 /** Makes the loaded state that of the new cluster. Resolves to its new applied index and its term. */
 async function prepareState(
   kv: Kv,
-  { source: { clusterId: sourceClusterId, incarnation: sourceIncarnation }, isChosen }: FirstMember,
+  { source: { clusterId: sourceClusterId, incarnation: sourceIncarnation }, isChosen, hasOwnChunks }: FirstMember,
   { clusterId, clusterIncarnation }: Identity,
 ): Promise<{ readonly index: number; readonly term: number }> {
   const { index: sourceIndex, term } = readApplied(kv)
@@ -197,7 +199,7 @@ async function prepareState(
   const access = points.access()
   const writes: KvOperation[] = []
   // Without a master key there are no capabilities, and an older cluster version has no such record.
-  if (clusterId !== sourceClusterId && access.masterKeyCheck !== '') {
+  if (clusterId !== sourceClusterId && !hasOwnChunks && access.masterKeyCheck !== '') {
     const copy = { copyOf: access.copyOf || sourceClusterId, epoch: access.epoch + copyEpochGap }
     writes.push({ type: 'put', key: keys.access(), value: encode(accessRecord, { ...access, ...copy }) })
   }

@@ -66,7 +66,14 @@ function* slicesOf<Item>(items: readonly Item[], length: number): Generator<Item
 }
 
 class Pass {
-  readonly #result: PruneResult = { removedPoints: 0, markedFiles: 0, removedFiles: 0, freedBytes: 0, storedBytes: 0, missingFiles: [] }
+  readonly #result: PruneResult = {
+    removedPoints: 0,
+    markedFiles: 0,
+    removedFiles: 0,
+    freedBytes: 0,
+    storedBytes: 0,
+    missingFiles: [],
+  }
   readonly #env: ArchiveEnv
   readonly #options: PruneOptions
   readonly #now: Moment
@@ -117,9 +124,15 @@ class Pass {
     const survey = this.#survey
     await survey.list(new Set(marks.flatMap(({ files }) => files)))
     if (survey.lacksFiles) {
-      const newest = points.slice(Math.max(0, points.findLastIndex(({ state }) => state !== 'draft')))
+      const newest = points.slice(
+        Math.max(
+          0,
+          points.findLastIndex(({ state }) => state !== 'draft'),
+        ),
+      )
       this.#result.missingFiles = await survey.missingOf([...newest.slice(0, 1), ...newest.slice(-1)], missingFilesMax)
-      if (survey.storedBytes === 0) return 'the store lists no file of the points: check its bucket and the rights of its key'
+      if (survey.storedBytes === 0)
+        return 'the store lists no file of the points: check its bucket and the rights of its key'
     }
     // One incomplete listing must not make a point's files look unused.
     const known = new Set(points.map(({ id }) => id))

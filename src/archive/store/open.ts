@@ -4,6 +4,7 @@ import { copiesOf, folders, pointName } from '../../core/archive/names.ts'
 import { decodePack } from '../../core/archive/records.ts'
 import type { ArchiveFiles } from '../../ports/archive/files.ts'
 import type { Scratch } from '../../ports/archive/scratch.ts'
+import { union, withoutTombstones } from '../table/merge.ts'
 import { TableReader } from '../table/reader.ts'
 import { TableFiles } from '../table/table-files.ts'
 import { TableWriter } from '../table/writer.ts'
@@ -39,7 +40,13 @@ async function* filesOf(reader: TableReader, points: readonly Point[]): Batches<
       if (!seen.has(run.name)) yield (await reader.filesOf(run)).flatMap((file) => copiesOf(file.name))
       seen.add(run.name)
     }
-    for await (const batch of reader.table(point.packs).scan()) yield batch.map((entry) => decodePack(entry).pack.name)
+  }
+  const tables = points.map(({ packs }) => packs)
+  // One oldest run at a time, because each open run holds a segment in memory.
+  for (const base of new Set(tables.map(([run]) => run?.name))) {
+    const related = tables.filter(([run]) => run?.name === base)
+    const packs = withoutTombstones(union(related, (run) => reader.scanRun(run)))
+    for await (const batch of packs) yield batch.map((entry) => decodePack(entry).pack.name)
   }
 }
 

@@ -3,7 +3,7 @@
 import { compareBytes, equalBytes } from '../../base/bytes.ts'
 import { tombstone } from '../../core/archive/table-format.ts'
 import type { KvEntry } from '../../ports/kv.ts'
-import type { Batches } from '../types.ts'
+import type { Batches, FileRef, TableRef } from '../types.ts'
 
 class Cursor {
   readonly source: AsyncIterator<readonly KvEntry[]>
@@ -64,6 +64,24 @@ async function* join(olderBatches: Batches<KvEntry>, newerBatches: Batches<KvEnt
 /** Later runs win, and tombstones stay. The oldest run is the largest, so it passes through only one join. */
 export async function* overlay(runs: readonly Batches<KvEntry>[]): Batches<KvEntry> {
   if (runs.length > 0) yield* runs.reduceRight((later, run) => join(run, later, (older, newer) => newer ?? older))
+}
+
+function liveInEither(one: KvEntry | undefined, other: KvEntry | undefined): KvEntry | undefined {
+  if (one !== undefined && one.value !== tombstone) return one
+  return one === undefined && other?.value === tombstone ? undefined : other
+}
+
+/**
+ * An entry for each key that one of the tables has, and a tombstone if all have removed it. Tables share their oldest
+ * runs, and each run is read once.
+ */
+export function union(tables: readonly TableRef[], scan: (run: FileRef) => Batches<KvEntry>): Batches<KvEntry> {
+  const branches = [...new Map(tables.map(([run]) => [run?.name, run])).values()].map((run) => {
+    if (run === undefined) return overlay([])
+    const later = tables.filter(([first]) => first?.name === run.name).map((table) => table.slice(1))
+    return overlay([scan(run), union(later, scan)])
+  })
+  return branches.length === 0 ? overlay([]) : branches.reduce((one, other) => join(one, other, liveInEither))
 }
 
 export async function* withoutTombstones(batches: Batches<KvEntry>): Batches<KvEntry> {

@@ -1,6 +1,6 @@
 /** Builds the state of a new cluster from the records of a point. The caller adds the new cluster id and the id gap. */
 
-import { emptyBytes } from '../../base/bytes.ts'
+import { emptyBytes, getU32 } from '../../base/bytes.ts'
 import { decode, encode } from '../../base/schema.ts'
 import { getDefaults } from '../../core/meta/defaults/read.ts'
 import { defaultsKey, defaultsRecord, limitedKey } from '../../core/meta/defaults/schema.ts'
@@ -11,20 +11,30 @@ import { refillTotalsKey, refillTotalsRecord } from '../../core/meta/refill/sche
 import { targetOf } from '../../core/meta/replicas/chunks.ts'
 import { keyParts, keys } from '../../core/meta/schema/keys.ts'
 import { pairingKey, pairingRecord } from '../../core/meta/schema/pairing-records.ts'
-import { bucketRecord, rawChunkRecord, repairRecord } from '../../core/meta/schema/records.ts'
+import {
+  bucketRecord,
+  objectRecord,
+  rawChunkRecord,
+  repairRecord,
+  userMetadataOf,
+} from '../../core/meta/schema/records.ts'
 import { confirmedMs } from '../../core/meta/time/hold.ts'
 import { noHold, timeKey, timeRecord } from '../../core/meta/time/schema.ts'
 import { readApplied, StateView, Transaction } from '../../core/meta/view.ts'
+import { volumeKeys } from '../../core/volume/keys.ts'
+import { parsedObject } from '../../model/archive/spec.ts'
 import type { ImageHead } from '../../model/archive/points.ts'
 import { limitedCopies } from '../../model/disks/replica-limit.ts'
 import { StoreError } from '../../model/errors.ts'
 import { copiesDefault } from '../../model/limits.ts'
+import { volumesBucket } from '../../model/names.ts'
 import { isArchiveKind } from '../../model/replication/jobs.ts'
 import type { Kv, KvEntry, KvOperation } from '../../ports/kv.ts'
 import { throwIfAborted } from '../../sdk/call/scope.ts'
+import { recordField } from '../../sdk/volumes/store-objects.ts'
 import type { Table } from '../types.ts'
 import { letterOf, treatmentOf } from './prefixes.ts'
-import { changed } from './records.ts'
+import { bucketIn, changed, volumeText } from './records.ts'
 
 interface LoadOptions {
   /** The replica limit. It grows as disks are added. */
@@ -47,6 +57,9 @@ export async function loadImage(
 ): Promise<{ readonly pausedJobs: readonly string[] }> {
   const replicaLimit = Math.min(options.replicas, copiesDefault)
   const found = { records: 0, chunks: 0, bytes: 0 }
+  const volumes = await bucketIn(table, volumesBucket)
+  const isVolumeHead = (key: Uint8Array): boolean =>
+    letterOf(key) === 'o' && getU32(key, 1) === volumes?.number && keyParts.objectKey(key).endsWith(volumeKeys.head(''))
   for await (const batch of table.scan()) {
     throwIfAborted(options.signal)
     const writes: KvOperation[] = []
@@ -56,7 +69,7 @@ export async function loadImage(
         found.chunks++
         found.bytes += loadChunk(record, replicaLimit, writes)
       } else if (options.isRehearsal !== true || !reachesOutside.test(String.fromCharCode(key[0] ?? 0, key[1] ?? 0))) {
-        writes.push({ type: 'put', ...loaded(record) })
+        writes.push({ type: 'put', ...(isVolumeHead(key) ? detached(record) : loaded(record)) })
       }
     }
     await kv.batch(writes, { sync: false })
@@ -102,6 +115,15 @@ function loaded(record: KvEntry): KvEntry {
     default:
       return record
   }
+}
+
+/** The volume's client belongs to the original cluster. */
+function detached(record: KvEntry): KvEntry {
+  return changed(record, objectRecord, (object) => {
+    const head = parsedObject(volumeText(object))
+    const value = JSON.stringify({ ...head, attachment: null, holds: [] })
+    return head === undefined ? {} : { metadata: userMetadataOf([{ name: recordField, value }]) }
+  })
 }
 
 /** Locks and lifecycle rules continue from the point's time. Only the operator confirms the time since then. */

@@ -2,15 +2,36 @@
 
 import { utf8 } from '../../base/bytes.ts'
 import { decode, encode, type Schema } from '../../base/schema.ts'
-import { keyAfterPrefix } from '../../core/meta/schema/keys.ts'
-import { historyRecord, type ObjectRecord, objectRecord } from '../../core/meta/schema/records.ts'
+import { keyAfterPrefix, keys } from '../../core/meta/schema/keys.ts'
+import {
+  type BucketRecord,
+  bucketRecord,
+  historyRecord,
+  type ObjectRecord,
+  objectRecord,
+} from '../../core/meta/schema/records.ts'
 import type { KvEntry } from '../../ports/kv.ts'
+import { recordField } from '../../sdk/volumes/store-objects.ts'
 import type { Batches, Table } from '../types.ts'
 import { letterOf } from './prefixes.ts'
 
 /** The version in an `o` or `W` record. */
 export function versionIn({ key, value }: KvEntry): ObjectRecord {
   return letterOf(key) === 'o' ? decode(objectRecord, value) : decode(historyRecord, value).object
+}
+
+export async function recordIn<T>(table: Table, key: Uint8Array, schema: Schema<T>): Promise<T | undefined> {
+  const value = await table.get(key)
+  return value && decode(schema, value)
+}
+
+export function bucketIn(table: Table, name: string): Promise<BucketRecord | undefined> {
+  return recordIn(table, keys.bucket(name), bucketRecord)
+}
+
+/** The JSON in the head or fence of a volume. */
+export function volumeText({ metadata }: ObjectRecord): string {
+  return metadata.pairs().find(({ name }) => name === recordField)?.value ?? ''
 }
 
 export function changed<T>({ key, value }: KvEntry, schema: Schema<T>, change: (before: T) => Partial<T>): KvEntry {
@@ -30,9 +51,9 @@ export async function forEach(records: Batches<KvEntry>, visit: (record: KvEntry
   for await (const batch of records) for (const record of batch) visit(record)
 }
 
-/** The records whose keys begin with `prefix`, from the key `from` on. */
-export function scanPrefix(table: Table, prefix: string | Uint8Array, from?: Uint8Array): Batches<KvEntry> {
+/** The records whose keys begin with `prefix`. */
+export function scanPrefix(table: Table, prefix: string | Uint8Array): Batches<KvEntry> {
   const start = typeof prefix === 'string' ? utf8(prefix) : prefix
   const lt = keyAfterPrefix(start)
-  return table.scan({ gte: from ?? start, ...(lt && { lt }) })
+  return table.scan({ gte: start, ...(lt && { lt }) })
 }

@@ -34,6 +34,9 @@ export function isMigrationPeer(peer: string): boolean {
   return peer.startsWith(migrationWords)
 }
 
+/** The `peer` of a bucket that `holdfast archive get` fills. */
+export const archivePeer = 'a point of the archive'
+
 export interface Promotion {
   readonly atMs: number
   /** The pairing's `completeToMs` at the promotion. */

@@ -15,6 +15,8 @@ import type { Body } from '../api/types.ts'
 import { checkDigests } from '../attributes/check.ts'
 import { withSignal } from '../call/scope.ts'
 import { type BodyKey, encryptBlocks } from '../encryption/encrypt.ts'
+import type { WireEncryption } from '../attributes/to-wire.ts'
+import { cipherOf } from '../encryption/cipher-text.ts'
 import { cryptoOf } from '../encryption/keys.ts'
 import { type BufferPool, type ChunkSource, isInMemory, isReplayable, openBody, sizeOfBody } from '../write/body.ts'
 import type { GatherBudget } from './gather-budget.ts'
@@ -52,10 +54,13 @@ export class PutBody {
   #isClosed = false
   /** Plain bytes read in the current pass. */
   size = 0
+  /** Set if the body is encrypted already. */
+  readonly cipher: WireEncryption | undefined
 
   /** `chunkSizes` replaces the client's chunk size for a body in plain text. Its last size repeats. */
   constructor(deps: BodyDeps, options: BodyOptions, chunkSizes?: readonly number[]) {
-    this.#chunkSizes = chunkSizes
+    this.cipher = cipherOf(options)
+    this.#chunkSizes = chunkSizes ?? (this.cipher && [deps.chunkBytes - (deps.chunkBytes % limits.blockBytes)])
     this.#deps = deps
     this.#options = options
   }

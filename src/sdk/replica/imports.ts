@@ -29,6 +29,7 @@ import { checkWithin } from '../uploads/checks.ts'
 import { closeUnread, holdBody, isInMemory } from '../write/body.ts'
 import { runCall } from './calls.ts'
 import { checkVersionName, importedOf, withStamps } from './entries.ts'
+import { cipherPut } from '../encryption/cipher-text.ts'
 import { PartImports } from './part-imports.ts'
 
 type WireImport = holdfast.v1.VersionImport.$Properties
@@ -127,6 +128,7 @@ export class Imports implements ImportSession {
       legalHold,
       encryption: version.isEncrypted ? ('cluster' as const) : undefined,
       digests: () => ({ s3Etag, checksum }),
+      ...cipherPut(object, size),
     }
     const release = isInMemory(body) ? undefined : await this.#reserve(size, call.signal)
     try {

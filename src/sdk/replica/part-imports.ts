@@ -16,6 +16,7 @@ import { checkRecord } from '../call/shapes.ts'
 import type { Call } from '../call/trace.ts'
 import { checkWholeNumber } from '../call/validate.ts'
 import { listMs, type ObjectDeps } from '../objects.ts'
+import { cipherPut } from '../encryption/cipher-text.ts'
 import { putPart } from '../uploads/put-part.ts'
 import { createUpload } from '../uploads/uploads.ts'
 import { closeUnread } from '../write/body.ts'
@@ -63,12 +64,13 @@ export class PartImports {
       retention,
       legalHold,
       encryption: version.isEncrypted ? ('cluster' as const) : undefined,
+      ...cipherPut(object, 0),
     }
     const { uploadId } = await createUpload(this.#deps.upload, { bucket, key, imported }, options, call)
     const upload = { bucket, key, uploadId }
     for (const earlier of this.#unaborted.splice(0, partsAtOnce)) this.#deps.upload.background(this.#abort(earlier))
     try {
-      const listed = await this.#putAll(upload, parts, version.size, call)
+      const listed = await this.#putAll(upload, parts, object, call)
       await beforeCommit?.()
       const request = {
         upload,
@@ -89,9 +91,10 @@ export class PartImports {
   async #putAll(
     upload: UploadName,
     parts: Iterable<ImportedPart> | AsyncIterable<ImportedPart>,
-    size: number,
+    object: ImportedObject,
     call: Call,
   ): Promise<Listed[]> {
+    const { size } = object.version
     const scope = new Scope(this.#deps.upload.env.clock, { signal: call.signal }, call.trace.doing)
     const { signal } = scope
     const running = new Set<Promise<void>>()
@@ -100,10 +103,11 @@ export class PartImports {
     const fail = (error: unknown): void => scope.abort(asStoreError(error, call.trace.doing))
     try {
       for await (const part of parts) {
-        const number = ++count
-        const put: Promise<void> = this.#putOne(upload, number, part, { signal, trace: call.trace })
+        const at = count++
+        const number = part?.number ?? count
+        const put: Promise<void> = this.#putOne(upload, number, part, object, { signal, trace: call.trace })
           .then((stored) => {
-            listed[number - 1] = { number, s3Etag: stored.s3Etag }
+            listed[at] = { number, s3Etag: stored.s3Etag }
             bytes += stored.size
           }, fail)
           .finally(() => running.delete(put))
@@ -124,14 +128,21 @@ export class PartImports {
     )
   }
 
-  async #putOne(upload: UploadName, number: number, part: ImportedPart, call: Call): Promise<PartEntry> {
+  async #putOne(
+    upload: UploadName,
+    number: number,
+    part: ImportedPart,
+    object: ImportedObject,
+    call: Call,
+  ): Promise<PartEntry> {
     checkRecord(part as unknown, 'a part')
     const { body, size, s3Etag, checksum } = part
     let release: (() => void) | undefined
     try {
       checkWholeNumber(size, 'the size of a part')
       release = await this.#reserve(size, call.signal)
-      return await putPart(this.#deps, { upload, number, body }, { size, digests: () => ({ s3Etag, checksum }) }, call)
+      const options = { size, digests: () => ({ s3Etag, checksum }), ...cipherPut(object, size) }
+      return await putPart(this.#deps, { upload, number, body }, options, call)
     } finally {
       release?.()
       closeUnread(body)

@@ -11,6 +11,7 @@ import { wireAttributes } from '../attributes/to-wire.ts'
 import { present } from '../call/required-fields.ts'
 import type { Call, OperationName, Subject } from '../call/trace.ts'
 import { checkBucket, checkFilledText, checkMetadata, checkObjectName, checkText } from '../call/validate.ts'
+import { cipherOf, type CipherPut } from '../encryption/cipher-text.ts'
 import { newDataKey, wireEncryption } from '../encryption/keys.ts'
 import { listMs, type ObjectDeps } from '../objects.ts'
 import { pageRequest } from '../versions.ts'
@@ -94,7 +95,7 @@ export function createUploads(objectDeps: ObjectDeps): Uploads {
 export async function createUpload(
   { env, meta }: UploadDeps,
   target: Pick<UploadName, 'bucket' | 'key'> & Pick<holdfast.v1.CreateUploadRequest.$Properties, 'imported'>,
-  options: CreateUploadOptions,
+  options: CreateUploadOptions & CipherPut,
   call: Call,
 ): Promise<UploadEntry> {
   const { bucket, key } = target
@@ -111,7 +112,8 @@ export async function createUpload(
     ...(checksum && { [checksumField(checksum)]: checksum }),
   }
   const send = async (encryption: Encryption | undefined): Promise<UploadEntry> => {
-    const attributes = wireAttributes(options, {}, encryption && wireEncryption(env, encryption, newDataKey(env)))
+    const wire = cipherOf(options) ?? (encryption && wireEncryption(env, encryption, newDataKey(env)))
+    const attributes = wireAttributes(options, {}, wire)
     const commitId = toHex(env.entropy.bytes(16))
     return uploadOf(bucket, await meta.call('createUpload', { ...described, commitId, attributes }, call))
   }

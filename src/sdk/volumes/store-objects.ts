@@ -14,7 +14,7 @@ import { Commits } from '../write/commits.ts'
 import type { CommitOptions, DataObject, ObjectChange, ObjectPort } from './object-port.ts'
 import { KeptObjects } from './kept-objects.ts'
 
-const recordField = 'volume'
+export const recordField = 'volume'
 const inMemoryBytesMax = 256 * 1024
 
 function operationOf(change: ObjectChange, { replicas, write }: CommitOptions): CommitOperation {

@@ -21,6 +21,7 @@ import { factsOf } from '../attributes/from-wire.ts'
 import { hasAttributes, wireAttributes, type WireEncryption } from '../attributes/to-wire.ts'
 import { CommitCuts } from '../body/commit-cuts.ts'
 import { PutBody } from '../body/put-body.ts'
+import { cipherOf } from '../encryption/cipher-text.ts'
 import { dataKeyOf, newDataKey, type Secret, wireEncryption } from '../encryption/keys.ts'
 import {
   checkedWrite,
@@ -160,7 +161,8 @@ export class Commits {
       checkOperations([{ put }])
       holdBody(put.body)
       await this.#deps.version.requireS3('a multipart upload', call)
-      const dataKey = dataKeyOf(this.#deps.env, await part.encryption().catch(neverBegun), customerKey, 'the upload')
+      const stored = cipherOf(put) ? undefined : await part.encryption().catch(neverBegun)
+      const dataKey = dataKeyOf(this.#deps.env, stored, customerKey, 'the upload')
       const secret: Secret | undefined = dataKey && { encryption: customerKey ? { customerKey } : 'cluster', dataKey }
       const operation: PutOperation = { put, [partFields]: { uploadId, number, secret } }
       return present((await this.#commitChecked([operation], call)).objects[0], 'objects')
@@ -206,8 +208,8 @@ export class Commits {
     const attempts = new Map<CommitOperation, Attempt>()
     for (const [operation, body] of bodies) {
       const part = operation[partFields]
-      if (part !== undefined) {
-        attempts.set(operation, { body, secret: part.secret })
+      if (part !== undefined || body.cipher !== undefined) {
+        attempts.set(operation, { body, secret: part?.secret })
         continue
       }
       let { encryption } = operation.put
@@ -221,7 +223,7 @@ export class Commits {
 
   #encryptionOf(attempt: Attempt | undefined, plainSize: number): WireEncryption | undefined {
     const secret = attempt?.secret
-    return secret && wireEncryption(this.#deps.env, secret.encryption, secret.dataKey, plainSize)
+    return secret ? wireEncryption(this.#deps.env, secret.encryption, secret.dataKey, plainSize) : attempt?.body.cipher
   }
 
   async #commitOnce(

@@ -1,7 +1,7 @@
 /** What a pairing forbids (docs/RULES.md, rule 23). Other commands call these checks. */
 
 import { quote } from '../../../model/names.ts'
-import { isMigrationPeer } from '../../../model/replication/pairing.ts'
+import { archivePeer, isMigrationPeer } from '../../../model/replication/pairing.ts'
 import { refuse } from '../refuse.ts'
 import type { BucketSettings } from '../schema/bucket-settings.ts'
 import { keys } from '../schema/keys.ts'
@@ -15,8 +15,13 @@ export function isReadOnly(pairing: StoredPairing | undefined, key: string): pai
   return pairing?.role === 'replica' && key.startsWith(pairing.prefix)
 }
 
+function waitOrCancel(bucket: string): string {
+  return `wait, or run "holdfast archive get --cancel ${bucket}"`
+}
+
 export function readOnlyMessage(bucket: string, { prefix, peer }: StoredPairing): string {
   const place = prefix === '' ? `bucket ${bucket}` : quote(`${bucket}/${prefix}`)
+  if (peer === archivePeer) return `${place} is read-only while it is filled from the archive: ${waitOrCancel(bucket)}`
   if (isMigrationPeer(peer)) {
     return `${place} is read-only during its ${peer}: write there, or run "holdfast migrate finish ${bucket}"`
   }
@@ -33,6 +38,10 @@ export function checkWritable(tx: Transaction, name: string, bucket: number, key
 function checkUnpaired(tx: Transaction, name: string, bucket: number, what: string): void {
   const { pairing } = getPairingRecord(tx, bucket)
   if (pairing === undefined) return
+  if (pairing.peer === archivePeer) {
+    const state = `bucket ${name} is being filled from the archive`
+    refuse('CONDITION_FAILED', `${state}, so ${what}: ${waitOrCancel(name)}`, 'bucket-state')
+  }
   const message = isMigrationPeer(pairing.peer)
     ? `bucket ${name} has a ${pairing.peer}, so ${what}: run "holdfast migrate cancel ${name}" first`
     : `bucket ${name} is paired with ${pairing.peer}, so ${what}: run "holdfast replication rm" first`

@@ -57,9 +57,16 @@ export interface ImportedObject
     Pick<ObjectAttributes, 'headers' | 'tags' | 'retention' | 'legalHold'>,
     Pick<Digests, 'checksum'> {
   readonly version: ReplicaVersion
+  /**
+   * The bodies are blocks that are encrypted already. Sizes remain those of the plain text, and each chunk size must hold
+   * whole blocks. `data` is the data key for `cluster`, and the wrapped data key for `customer`.
+   */
+  readonly cipherText?: { readonly kind: 'cluster' | 'customer'; readonly data: Uint8Array } | undefined
 }
 
 export interface ImportedPart extends Digests {
+  /** Default: its position, from 1. */
+  readonly number?: number | undefined
   readonly size: number
   readonly body: Body
 }

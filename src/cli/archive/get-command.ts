@@ -1,0 +1,138 @@
+/** `archive get`: starts the job that brings a bucket, prefix or volume back, and follows it. */
+
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Command } from 'commander'
+import { getJobName, type GetSpec, getStateOf, newGetJob } from '../../model/archive/get.ts'
+import { archiveJobName, archiveNameDefault } from '../../model/archive/spec.ts'
+import { type ErrorCode, isStoreError, StoreError } from '../../model/errors.ts'
+import { quote } from '../../model/names.ts'
+import type { Job } from '../../model/replication/jobs.ts'
+import { archivePeer } from '../../model/replication/pairing.ts'
+import { type CommonOptions, type Run, runWithStore, type Surroundings, warn, withCommon } from '../context.ts'
+import { examples, plural, showBytes, showName, showTime } from '../format.ts'
+import type { Progress } from '../progress.ts'
+
+const pollMs = 250
+const unheldPolls = 120
+
+interface GetFlags extends CommonOptions {
+  readonly into?: string
+  readonly cancel?: string
+  readonly name: string
+  readonly volume?: boolean
+}
+
+function ignoring(...codes: ErrorCode[]): (error: unknown) => undefined {
+  return (error) => {
+    if (isStoreError(error) && codes.includes(error.code)) return undefined
+    throw error
+  }
+}
+
+/** Repeating the command joins its job. */
+async function start({ store, limits }: Run, into: string, spec: GetSpec): Promise<void> {
+  const { jobs } = store.admin
+  await jobs.get(archiveJobName(spec.archive), limits)
+  const wanted = newGetJob(into, spec)
+  const job = (await jobs.create(wanted, limits).catch(ignoring('ALREADY_EXISTS'))) ?? (await jobs.get(wanted, limits))
+  if (job.spec === wanted.spec) return
+  const advice = `use another name, or run "holdfast archive get --cancel ${into}"`
+  throw new StoreError('ALREADY_EXISTS', `another "archive get" was started for ${quote(into)}: ${advice}`)
+}
+
+async function follow(run: Run, into: string): Promise<Job> {
+  let bar: Progress | undefined
+  let [shownBytes, shownProblem, unheld] = [0, '', 0]
+  try {
+    for (;;) {
+      const job = await run.store.admin.jobs.get(getJobName(into), run.limits)
+      const { hasEnded, found, readBytes = 0 } = getStateOf(job)
+      if (hasEnded === true) return job
+      unheld = job.holder === undefined ? unheld + 1 : 0
+      const problem = unheld > unheldPolls ? 'no archiver runs it: see "holdfast archive status"' : job.flows[0]?.error
+      if (problem && problem !== shownProblem) {
+        bar?.end()
+        warn(run.surroundings, `the job waits: ${(shownProblem = problem)}`)
+      }
+      // The rate counts only what arrives while this command waits.
+      if (bar !== undefined) bar.add(readBytes - shownBytes)
+      else if (found !== undefined) bar = run.progress(into, found.bytes - readBytes)
+      shownBytes = readBytes
+      await sleep(pollMs)
+    }
+  } finally {
+    bar?.end()
+    if (run.limits.signal.aborted) {
+      warn(run.surroundings, `the job continues: repeat the command, or run "holdfast archive get --cancel ${into}"`)
+    }
+  }
+}
+
+async function get(run: Run, into: string, spec: GetSpec): Promise<void> {
+  const { jobs } = run.store.admin
+  await start(run, into, spec)
+  const job = await follow(run, into)
+  const { failure, found } = getStateOf(job)
+  const missing: { key: string; versionId: string; reason: string }[] = []
+  for await (const { key, versionId, reason } of jobs.notes(job, 'parked', run.limits)) {
+    missing.push({ key, versionId, reason })
+  }
+  await jobs.remove(job, run.limits).catch(ignoring('NOT_FOUND'))
+  if (failure !== undefined || found === undefined) {
+    throw new StoreError(failure?.code ?? 'INTERNAL', failure?.message ?? 'the job ended without a result')
+  }
+  const { kind, point, timeMs } = found
+  const { count, dropped, bytes: missingBytes } = job.notes.parked
+  const missingItems = count + dropped
+  const [items, bytes] = [found.items - missingItems, Math.max(0, found.bytes - missingBytes)]
+  const noun = kind === 'bucket' ? 'version' : 'volume'
+  const lines = [
+    ...missing.map(({ key, versionId, reason }) => `missing  ${showName(key)}  ${versionId}  ${reason}`),
+    `Brought ${plural(items, noun)} (${showBytes(bytes)}) of point ${point}, ${showTime(timeMs)}, into ${kind} ${into}.`,
+  ]
+  if (kind === 'bucket') lines.push('The bucket has no owner, policy or lifecycle rules.')
+  run.result({ kind, into, point, timeMs, items, bytes, missingItems, missing }, lines.join('\n'))
+  if (missingItems > 0) {
+    throw new StoreError('DATA_LOST', `${plural(missingItems, noun)} did not arrive: try another point`)
+  }
+}
+
+/** Also frees a bucket whose job is gone, as in a restored cluster. */
+async function cancel(run: Run, into: string): Promise<void> {
+  const { store, limits } = run
+  const hadJob = await store.admin.jobs.remove(getJobName(into), limits).then(() => true, ignoring('NOT_FOUND'))
+  const pairing = await store.replica.pairing(into, limits).catch(ignoring('NOT_FOUND', 'INVALID_ARGUMENT'))
+  if (pairing?.peer === archivePeer) await store.replica.unpair(into, { ...limits, id: pairing.id })
+  else if (hadJob !== true) throw new StoreError('NOT_FOUND', `no "archive get" fills ${quote(into)}: check the name`)
+  run.result({ into, cancelled: true }, `Cancelled. What has arrived in ${into} stays.`)
+}
+
+export function addGetCommand(group: Command, surroundings: Surroundings): void {
+  withCommon(group.command('get'))
+    .description('bring a bucket, a prefix or a volume of a point back under a new name')
+    .argument('[point]', 'an id from "archive ls", a time in ISO 8601, or "latest"')
+    .argument('[source]', 'BUCKET, BUCKET/PREFIX, VOLUME or VOLUME@SNAPSHOT')
+    .option('--into <new>', 'the bucket or volume to create')
+    .option('--volume', 'take the volume if a bucket has the same name')
+    .option('--name <name>', 'the archive', archiveNameDefault)
+    .option('--cancel <new>', 'stop the job that fills this bucket or volume')
+    .addHelpText(
+      'after',
+      examples(
+        'holdfast archive get latest photos/2026/ --into photos-back',
+        'holdfast archive get 2026-03-01T08:00:00Z vm1 --into vm1-back',
+        'holdfast archive get --cancel photos-back',
+      ),
+    )
+    .action((point: string | undefined, source: string | undefined, flags: GetFlags) => {
+      const { into, cancel: cancelled, name: archive } = flags
+      if (cancelled !== undefined && (point ?? into) === undefined) {
+        return runWithStore(surroundings, flags, (run) => cancel(run, cancelled))
+      }
+      if (cancelled !== undefined || point === undefined || source === undefined || into === undefined) {
+        throw new StoreError('USAGE', 'give a point, a source and --into, or only --cancel')
+      }
+      const spec = { archive, point, source, isVolume: flags.volume === true }
+      return runWithStore(surroundings, flags, (run) => get(run, into, spec))
+    })
+}

@@ -5,6 +5,7 @@
  * milliseconds since 1970 UTC, unless the name says otherwise.
  */
 
+import type { Refill } from '../refill/types.ts'
 import type { UsageCalls } from '../usage/types.ts'
 import type { ApplyFile, ApplyOptions, ApplyResult } from '../apply/types.ts'
 import type { ImportUsersOptions, ImportUsersResult, MinioArchive } from '../import-users/types.ts'
@@ -178,6 +179,7 @@ export interface ChunkPutOptions extends CallLimits {
 }
 
 export interface Chunks extends BulkReads {
+  readonly refill: Refill
   /** Stores one chunk of 1 byte to 8 MiB, pinned until `rm`; resolves to its id. */
   put(bytes: Uint8Array, options?: ChunkPutOptions): Promise<string>
   /** Reads and verifies the chunk. Locations are cached for 10 s, so a chunk just removed may still be readable. */

@@ -18,6 +18,7 @@ import type { Topology } from '../nodes/topology.ts'
 import { noTargetReasons, type Repair } from '../repair/repair.ts'
 import type { LeaderContext } from '../runtime/leader-context.ts'
 import type { ErasureParts } from './parts.ts'
+import { awaitedChunks } from '../refill/status.ts'
 
 /** Repair can do nothing for such a chunk until a node joins or returns. */
 const hopeless: readonly ParkReason[] = [...noTargetReasons, 'source-away']
@@ -40,6 +41,7 @@ export function isBeingRepaired({ queue }: Repair, chunk: ChunkId): boolean {
 /** Why no stripe may be made or unsealed now. Empty if nothing is in the way. */
 export function clusterObstacle(context: LeaderContext, { repair, scanned }: ErasureParts): string {
   if (context.deletesHeld) return 'deletes are suspended after a recovery of the metadata'
+  if (awaitedChunks(context) > 0) return 'the restore from the archive has not finished'
   const [hold] = repair.holds.active
   if (hold !== undefined) return `repair is held: ${hold.reason}`
   const short = repairable(repair)

@@ -26,9 +26,10 @@ async function suspendedPass(site: TestArchive, random: Seeded): Promise<() => P
   const confirmLease = async (): Promise<void> => {
     if (wake !== undefined) throw new StoreError('FENCED', 'the lease has ended')
   }
+  // The files that it was reading may be gone when it wakes up.
   const pass = site
     .prune({ keep, confirmLease })
-    .catch(({ code }: StoreError) => assert.match(code, /FENCED|NOT_FOUND/))
+    .catch(({ code }: StoreError) => assert.match(code, /FENCED|NOT_FOUND|CORRUPT/))
   await Promise.race([pass, suspended])
   site.files.before = () => undefined
   return async () => {

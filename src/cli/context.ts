@@ -13,6 +13,7 @@ import { parseBareNumber, parseDuration } from '../config/units.ts'
 import { asStoreError, errorTable, isStoreError, StoreError } from '../model/errors.ts'
 import { limits } from '../model/limits.ts'
 import { checkBucketName, quote } from '../model/names.ts'
+import type { ArchiveAccess, ArchivePoints } from '../replication/archive/admin/types.ts'
 import type { S3Env } from '../replication/s3/connection.ts'
 import type { CallLimits, Store } from '../sdk/api/types.ts'
 import { plural } from './format.ts'
@@ -34,6 +35,12 @@ export interface Surroundings {
   ): Promise<Store>
   /** The drivers for requests to another S3 store. */
   readonly s3Env?: () => Promise<S3Env>
+  /** Reads the points of an archive from its store, with the master key in `keyFile`. */
+  readonly listArchive?: (
+    access: ArchiveAccess,
+    keyFile: string | undefined,
+    limits: CallLimits,
+  ) => Promise<ArchivePoints>
   /** Default: the environment of this process. */
   readonly environment?: Environment
   readonly stdout: Terminal

@@ -25,6 +25,7 @@ import { addIncidentCommands } from './admin/incidents.ts'
 import { addDiskCommands } from './disks/commands.ts'
 import { addMachineCommands } from './admin/machines.ts'
 import { addMetaCommands } from './admin/meta.ts'
+import { addArchiveCommands } from './archive/archive-commands.ts'
 import { addMigrateCommands } from './migrate/migrate-commands.ts'
 import { addNodeCommands } from './admin/nodes.ts'
 import { addClusterCommands } from './settings/cluster.ts'
@@ -73,6 +74,7 @@ export function addOtherCommands(program: Command, surroundings: Surroundings): 
   addRoleCommands(program, surroundings)
   addUsageCommands(program, surroundings)
   addReplicationCommands(program, surroundings)
+  addArchiveCommands(program, surroundings)
   addMigrateCommands(program, surroundings)
   addWebhookCommands(program, surroundings)
   addAlertCommands(program, surroundings)

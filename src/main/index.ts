@@ -7,6 +7,8 @@
  *     await store.close()
  */
 
+import { createArchives } from '../replication/archive/admin/archives.ts'
+import type { Archives } from '../replication/archive/admin/types.ts'
 import type { Store } from '../sdk/api/types.ts'
 import { type ClusterChoice, findCluster, findConnection } from './find-cluster.ts'
 import { openStore, type StoreOptions } from './open-store.ts'
@@ -16,6 +18,7 @@ export type { ClientCertificate } from '../config/client-security.ts'
 export { parseMinioArchive, readMinioArchive } from '../config/minio/archive.ts'
 export type { WebIdentitySettings } from '../config/credentials/web-identity.ts'
 export { type ErrorCode, type ErrorDetails, isStoreError, type Outcome, StoreError } from '../model/errors.ts'
+export type * from '../replication/archive/admin/types.ts'
 export type * from '../sdk/api/access-types.ts'
 export type * from '../sdk/access/identity-types.ts'
 export type * from '../sdk/api/admin-types.ts'
@@ -62,3 +65,8 @@ export async function connect(options: ConnectOptions = {}): Promise<Store> {
   return openStore(findConnection(options, process.env), options)
 }
 export type { DomainCounts, FailureTolerance } from '../model/disks/tolerance.ts'
+
+/** Manages the archives of the store's cluster (docs/operating/archive.md). */
+export function archivesOf(store: Store): Archives {
+  return createArchives(store, async () => (await import('./replicator/s3-env.ts')).s3Env())
+}

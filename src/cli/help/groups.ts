@@ -36,7 +36,7 @@ const groups: Readonly<Record<string, readonly string[]>> = {
     'cert',
     'token',
   ],
-  'Back up and recover:': ['backup', 'restore', 'master-key', 'deletes', 'replication'],
+  'Back up and recover:': ['archive', 'backup', 'restore', 'master-key', 'deletes', 'replication'],
   'Test and measure:': ['drill', 'bench'],
   'Set up and learn:': ['apply', 'migrate', 'env', 'profile', 'completion', 'help'],
 }

@@ -5,14 +5,19 @@
  * Invariant: cluster.json has the current members, the addresses for the next start, and the pids of running nodes.
  */
 
+import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileError } from '../../cli/data/local/files.ts'
+import { environmentName } from '../../config/environment.ts'
 import { quote } from '../../model/names.ts'
 import type { ClusterStatus } from '../../sdk/api/admin-types.ts'
 import type { Store } from '../../sdk/api/types.ts'
+import { scratchFolderName } from '../archiver/scratch-folders.ts'
 import { EmbeddedNode } from '../supervisor/embedded-node.ts'
+import type { ArchiverStart } from '../supervisor/jobs.ts'
 import type { Child, Supervisor } from '../supervisor/supervisor.ts'
 import { type ClusterFile, type ClusterMeta, reviveSignal, writeClusterFile } from './cluster-file.ts'
+import { securityFiles } from './security-files.ts'
 import { gatewayTitle, type LocalGateway } from './gateway.ts'
 import { securityEntry, supervisorSecurity } from './secure.ts'
 import { followMembers, metaArguments, storageArguments, type UpPlan } from './up-plan.ts'
@@ -141,11 +146,21 @@ export class LocalCluster {
   }
 
   /** The fixed id lets a new replicator take the leases of a dead one at once. */
-  replicatorArguments(): string[] {
+  replicatorArguments(id = 'holdfast-up'): string[] {
     const { ca, certificate } = supervisorSecurity(this.#plan)
     const security = ca && certificate ? ['--ca', ca, '--cert', certificate.cert, '--cert-key', certificate.key] : []
     const meta = this.#meta.map(({ address }) => address).join(',')
-    return ['replicator', '--id', 'holdfast-up', '--meta', meta, ...security]
+    return ['replicator', '--id', id, '--meta', meta, ...security]
+  }
+
+  /** Undefined if the master key is in no file, because a client does not inherit HOLDFAST_MASTER_KEY. */
+  archiver(): ArchiverStart | undefined {
+    const { dir } = this.#plan
+    const keyFile = process.env[environmentName('master-key-file')] || securityFiles(dir).masterKey
+    if (!existsSync(keyFile)) return undefined
+    const [id, directory] = ['holdfast-up-archiver', join(dir, scratchFolderName)]
+    const own = ['--archive-dir', directory, '--master-key-file', keyFile]
+    return { id, directory, args: () => [...this.replicatorArguments(id), ...own] }
   }
 
   /** Stops a node and starts it again. */

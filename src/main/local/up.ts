@@ -125,7 +125,13 @@ export async function runUp(
     }
     following = Promise.all([
       cluster.follow(store, controller.signal),
-      followJobs(store, supervisor, () => cluster.replicatorArguments(), controller.signal),
+      followJobs(
+        store,
+        supervisor,
+        () => cluster.replicatorArguments(),
+        async () => cluster.archiver(),
+        controller.signal,
+      ),
     ])
     if (plan.single !== true) revive = () => cluster.revive()
     const failure = await Promise.race([stopped, cluster.watch()])

@@ -163,3 +163,19 @@ export function consoleArguments(layout: Layout, assignment: Assignment, id: str
 export function replicatorArguments(layout: Layout, assignment: Assignment, id: string): string[] {
   return words('replicator', clientFlags(layout, assignment, id))
 }
+
+/** `id` is that of the machine's meta node, whose certificate may read the metadata and every chunk. */
+export function archiverArguments(
+  { settings }: Layout,
+  assignment: Assignment,
+  id: string,
+  directory: string,
+): string[] {
+  const { ca, cert, key } = certificateOf(settings, 'meta', id)
+  const client = { id, meta: memberAddresses(assignment).join(','), ca, cert, 'cert-key': key }
+  return words('replicator', {
+    ...client,
+    'archive-dir': directory,
+    'master-key-file': securityFiles(settings.dir).masterKey,
+  })
+}

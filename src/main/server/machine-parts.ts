@@ -16,6 +16,7 @@ import { Machine } from '../../server/start/machine.ts'
 import type { Client, Processes, Reports, Services } from '../../server/start/ports.ts'
 import { MachineDisks } from '../../server/disks/machine-disks.ts'
 import { noDiskReason } from '../../storage/disks.ts'
+import { serverArchiver } from '../archiver/of-server.ts'
 import { serverTargets } from '../drill/server-targets.ts'
 import { type ClusterFile, writeClusterFile } from '../local/cluster-file.ts'
 import { httpOf, isReady } from '../local/node-http.ts'
@@ -182,7 +183,14 @@ function servicesOf(start: MachineStart, onStore: (store: Store) => void): Servi
       withOwnClient(env, members(), certificateOf(settings, 'gateway', id), (store) => {
         onStore(store)
         onOpen()
-        return followJobs(store, supervisor, () => replicatorArguments(layout, enrollment.assignment, id), signal)
+        const archiver = serverArchiver(layout, () => enrollment.assignment)
+        return followJobs(
+          store,
+          supervisor,
+          () => replicatorArguments(layout, enrollment.assignment, id),
+          archiver,
+          signal,
+        )
       }),
   }
 }

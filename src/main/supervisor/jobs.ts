@@ -1,46 +1,87 @@
-/** Runs a replicator while the cluster has a replication rule or a webhook, so that other clusters spend no memory on one. */
+/** Runs a replicator and an archiver while the cluster has jobs for them, so that other clusters spend no memory on them. */
 
 import { Backoff } from '../../base/backoff.ts'
 import { createNodeClock } from '../../drivers/system/clock.ts'
+import { isArchiveKind } from '../../model/replication/jobs.ts'
 import { taskOf } from '../../ports/tasks.ts'
+import type { JobList } from '../../sdk/api/replication/job-types.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import { sleep } from '../../sdk/call/scope.ts'
+import { removeOldFolders } from '../archiver/scratch-folders.ts'
 import type { Child, Supervisor } from './supervisor.ts'
 
 const pollMs = 30_000
 /** For a cluster that answers without waiting, because it has no leader. */
 const listBackoff = { firstMs: 250, maxMs: 15_000 }
 
-/** Resolves when the signal has aborted and the replicator has stopped. `args` are the words after `holdfast`. */
+/** The words after `holdfast`. */
+type Arguments = () => readonly string[]
+
+/** The archiver restarts when its id or its directory changes. */
+export interface ArchiverStart {
+  readonly id: string
+  readonly directory: string
+  readonly args: Arguments
+}
+
+/** The returned function stops the child without `args`, and replaces it for a new `variant`. */
+function keeperOf(
+  supervisor: Supervisor,
+  id: string,
+): (args: Arguments | undefined, variant?: string) => Promise<void> {
+  let running: { readonly child: Child; readonly variant: string } | undefined
+  return async (args, variant = '') => {
+    if ((args && variant) === running?.variant) return
+    if (running !== undefined) await supervisor.stop(running.child)
+    running = undefined
+    // A dead child is always restarted, because a stopped job shows only as a growing lag.
+    const spec = { id, kind: 'replicator', title: `the ${id}`, restarts: true } as const
+    if (args !== undefined) running = { child: supervisor.start({ ...spec, args }), variant }
+    supervisor.onChange()
+  }
+}
+
+/** Resolves when the signal has aborted and both have stopped. `args` are those of the replicator. */
 export async function followJobs(
   store: Store,
   supervisor: Supervisor,
-  args: () => readonly string[],
+  args: Arguments,
+  archiver: () => Promise<ArchiverStart | undefined>,
   signal: AbortSignal,
 ): Promise<void> {
   const clock = createNodeClock()
   const backoff = new Backoff(listBackoff)
   const task = taskOf(supervisor, 'start the replicator when needed')
-  let child: Child | undefined
-  const setRunning = async (isWanted: boolean): Promise<void> => {
-    if (isWanted === (child !== undefined)) return
-    if (child !== undefined) await supervisor.stop(child)
-    // A dead replicator is always restarted, because a stopped rule shows only as a growing lag.
-    const spec = { id: 'replicator', kind: 'replicator', title: 'the replicator', args, restarts: true } as const
-    child = isWanted ? supervisor.start(spec) : undefined
-    supervisor.onChange()
+  const archiving = taskOf(supervisor, 'start the archiver when needed')
+  const [setReplicator, setArchiver] = [keeperOf(supervisor, 'replicator'), keeperOf(supervisor, 'archiver')]
+  let directory: string | undefined
+  const followArchives = async ({ jobs, revision }: JobList): Promise<void> => {
+    let start: ArchiverStart | undefined
+    try {
+      if (jobs.some(({ kind }) => kind === 'archive')) start = await archiver()
+    } finally {
+      // Without a working disk, this machine leaves the jobs to another one.
+      await setArchiver(start?.args, `${start?.id} ${start?.directory}`)
+    }
+    // Not awaited, because that disk may hang.
+    if (directory !== undefined && directory !== start?.directory)
+      removeOldFolders(directory, [], revision).catch(() => undefined)
+    directory = start?.directory
   }
   for (let after: number | undefined; !signal.aborted; ) {
     const startMs = performance.now()
     const wait = after === undefined ? {} : { after, waitMs: pollMs }
     const list = await store.admin.jobs.list({ ...wait, signal }).catch((error: unknown) => task.failed(error))
     // A start fails if the log cannot be opened. The next poll tries again.
-    if (list !== undefined && !signal.aborted)
-      await task.run(() => setRunning(list.jobs.length > 0)).catch(() => undefined)
+    if (list !== undefined && !signal.aborted) {
+      const replicates = list.jobs.some(({ kind }) => !isArchiveKind(kind))
+      await task.run(() => setReplicator(replicates ? args : undefined)).catch(() => undefined)
+      await archiving.run(() => followArchives(list)).catch(() => undefined)
+    }
     const isNews = list !== undefined && list.revision !== after
     after = list?.revision ?? after
     if (isNews || performance.now() - startMs >= pollMs / 2) backoff.reset()
     else await sleep(clock, backoff.next(1), signal).catch(() => undefined)
   }
-  await setRunning(false)
+  await Promise.all([setReplicator(undefined), setArchiver(undefined)])
 }

@@ -9,6 +9,10 @@ import type { ArchiveFiles } from '../../ports/archive/files.ts'
 
 const note = 'This prefix holds a Holdfast archive. Restore it with `holdfast server --restore --from URL`.\n'
 
+export function ownerFileName(clusterId: string): string {
+  return `owners/${clusterId}.owner`
+}
+
 /** Resolves to false if the prefix has no owner. Rejects with WRONG_CLUSTER if it has another. */
 export async function checkOwner(files: ArchiveFiles, clusterId: string): Promise<boolean> {
   let owner: { id: string; storedMs: number } | undefined
@@ -27,7 +31,7 @@ export async function checkOwner(files: ArchiveFiles, clusterId: string): Promis
 /** Call it before each run that writes or removes files. */
 export async function claimArchive(files: ArchiveFiles, clusterId: string): Promise<void> {
   if (await checkOwner(files, clusterId)) return
-  await files.put(`owners/${clusterId}.owner`, [utf8(note)], 0)
+  await files.put(ownerFileName(clusterId), [utf8(note)], 0)
   if (!(await checkOwner(files, clusterId))) {
     throw new StoreError('UNAVAILABLE', "the archive's store does not list a file that it has accepted")
   }

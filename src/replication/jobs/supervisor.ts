@@ -30,6 +30,8 @@ export interface SupervisorParts {
   /** Names this replicator in leases. */
   readonly holder: string
   readonly runners: JobRunners
+  /** Called with the first list, and when an operator has changed it. */
+  readonly onList?: ((list: JobList) => void) | undefined
   /** Called once, when the cluster has answered. */
   readonly onReady?: (() => void) | undefined
 }
@@ -104,6 +106,7 @@ export class Supervisor {
       this.#list = list
       this.#reachedCluster()
       this.#assign(list.jobs)
+      if (list.revision !== before?.revision) this.#parts.onList?.(list)
       // A reply without news must not turn the long poll into a busy loop.
       const earlyMs = startMs + standbyMs - env.clock.monotonicMs()
       if (list.revision === before?.revision && earlyMs > 0) await sleep(env.clock, earlyMs, poll.signal)

@@ -1,0 +1,205 @@
+/** Runs the job of an archive: connects each scheduled task to the store. */
+
+import { isPostdated } from '../../core/meta/time/hold.ts'
+import { isDataFile } from '../../core/archive/names.ts'
+import {
+  type ArchiveAccess,
+  archiveAccessOf,
+  type ArchiveSpec,
+  archiveSpecOf,
+  parsedObject,
+} from '../../model/archive/spec.ts'
+import { archiveNotes, type RehearsalReport } from '../../model/archive/state.ts'
+import { asStoreError, StoreError } from '../../model/errors.ts'
+import { jobLimits } from '../../model/replication/jobs.ts'
+import { claimArchive } from '../../replication/archive/owner.ts'
+import type { JobRun, JobRunner } from '../../replication/jobs/types.ts'
+import { throwIfAborted } from '../../sdk/call/scope.ts'
+import { prune } from '../prune/prune.ts'
+import { refillLost, RefillMemory } from '../refill/refill.ts'
+import { makePoint } from '../run/make-point.ts'
+import { openArchive } from '../store/open.ts'
+import type { Archive, ListedPoint, PointList } from '../types.ts'
+import { describePoint, readNotes, replaceNotes, saveNotes } from './notes.ts'
+import type { ArchiverPorts } from './ports.ts'
+import { onlyAddsRequests } from './requests.ts'
+import { Scheduler, type TaskBodies, type TaskContext } from './scheduler.ts'
+
+const nothingRead = { readBytes: 0, shareRead: 0, tookMs: 0, fullRestoreMs: null, damagedFiles: [] }
+
+function restorable({ points }: PointList): ListedPoint[] {
+  return points.filter(({ state }) => state !== 'draft')
+}
+
+class ArchiveTasks implements TaskBodies {
+  readonly #ports: ArchiverPorts
+  readonly #run: JobRun
+  readonly #spec: ArchiveSpec
+  readonly #access: ArchiveAccess
+  readonly #refills = new RefillMemory()
+  /** The id of the point that a rehearsal reads now. */
+  #rehearsing: string | undefined
+
+  constructor(ports: ArchiverPorts, run: JobRun) {
+    this.#ports = ports
+    this.#run = run
+    this.#spec = archiveSpecOf(run.job)
+    this.#access = archiveAccessOf(run.job, run.secret)
+  }
+
+  list(context: TaskContext): Promise<void> {
+    return this.#using(context, 'read', (archive) => this.#list(archive, context))
+  }
+
+  point(context: TaskContext): Promise<void> {
+    const run = this.#run
+    const { excluded, lockMs, rate } = this.#spec
+    return this.#using(context, 'write', async (archive) => {
+      const damaged = await readNotes(run, archiveNotes.damagedFiles)
+      await makePoint(this.#ports.env, {
+        store: run.store,
+        archive,
+        scratch: this.#ports.scratch(run.job, 'work'),
+        excluded,
+        lockMs,
+        rate,
+        damaged: new Set(damaged.map(({ key }) => key)),
+        confirmLease: async () => void (await run.save({})),
+        onProgress: ({ phase, doneBytes, totalBytes, scanMs }) => {
+          if (scanMs > 0) context.update({ scanMs })
+          context.onProgress({ subject: phase, unit: 'bytes', done: doneBytes, total: totalBytes || null })
+        },
+        signal: context.signal,
+      })
+      await saveNotes(run, archiveNotes.damagedFiles, 'removeNotes', damaged)
+      await this.#list(archive, context)
+    })
+  }
+
+  prune(context: TaskContext): Promise<void> {
+    const { signal } = context
+    const { admin } = this.#run.store
+    const protectedIds = new Set<string>()
+    // A rehearsal or an `archive get` can start while pruning runs.
+    const confirmLease = async (): Promise<void> => {
+      const gets = (await admin.jobs.list({ signal })).jobs.filter(({ kind }) => kind === 'archive-get')
+      const read = gets.map(({ state }) => (parsedObject(state) as { point?: string } | undefined)?.point)
+      for (const id of [...read, this.#rehearsing, context.state().proven?.point]) if (id) protectedIds.add(id)
+      await this.#run.save({})
+    }
+    return this.#using(context, 'write', async (archive) => {
+      await confirmLease()
+      const { confirmedMs } = await admin.clockStatus({ signal })
+      const options = { archive, keep: this.#spec.keep, protectedIds, confirmedMs, confirmLease, signal }
+      const { missingFiles, stopped } = await prune(this.#ports.env, options)
+      await this.#noteDamage(missingFiles)
+      await this.#list(archive, context)
+      if (stopped !== undefined) throw new StoreError('CONDITION_FAILED', stopped)
+    })
+  }
+
+  async rehearsal(context: TaskContext): Promise<void> {
+    const { signal, onProgress } = context
+    const cursor = context.state().rehearsalCursor ?? ''
+    let point: ListedPoint | undefined
+    const without = (outcome: 'failed' | 'skipped', cause: string): RehearsalReport => ({
+      ...nothingRead,
+      outcome,
+      cause,
+      point: point?.id ?? '',
+      cursor,
+    })
+    onProgress({ subject: '', unit: 'bytes', done: 0, total: null })
+    const report = await this.#using(context, 'read', async (archive) => {
+      point = restorable(await archive.points()).at(-1)
+      if (point === undefined) return without('failed', 'the store has no readable point: run "holdfast archive run"')
+      this.#rehearsing = point.id
+      const request = { archive, access: this.#access, point, cursor, onProgress, signal }
+      return (await this.#ports.rehearse?.(request)) ?? without('skipped', 'this archiver cannot rehearse')
+    }).catch((error: unknown) => without('failed', asStoreError(error, 'rehearse').message))
+    throwIfAborted(signal)
+    const { damagedFiles, cursor: rehearsalCursor, ...result } = report
+    await this.#noteDamage(damagedFiles)
+    const rehearsal = {
+      ...result,
+      cause: result.cause.slice(0, jobLimits.noteBytesMax),
+      timeMs: (await this.#run.store.admin.clockStatus({ signal })).timeMs,
+      damagedFiles: damagedFiles.length,
+      pointBytes: point?.image.bytes ?? 0,
+    }
+    context.update({ rehearsal, rehearsalCursor, ...(result.outcome === 'passed' && { proven: rehearsal }) })
+    this.#rehearsing = undefined
+    if (result.outcome === 'passed') return
+    const what = result.outcome === 'failed' ? 'failed' : 'was skipped'
+    throw new StoreError('CONDITION_FAILED', `the rehearsal ${what}: ${rehearsal.cause}`)
+  }
+
+  async refill(context: TaskContext): Promise<void> {
+    const { restoredPoint } = this.#spec
+    await this.#using(context, 'read', (archive) =>
+      refillLost(this.#ports.env, {
+        store: this.#run.store,
+        archive,
+        points: async () => {
+          const points = restorable(await archive.points()).reverse()
+          return points.sort((a, b) => Number(b.id === restoredPoint) - Number(a.id === restoredPoint))
+        },
+        isSource: restoredPoint !== undefined,
+        memory: this.#refills,
+        onProgress: context.onProgress,
+        signal: context.signal,
+      }),
+    )
+  }
+
+  /** Only the tasks that write use the cache, because they run one at a time. */
+  async #using<T>({ signal }: TaskContext, mode: 'read' | 'write', use: (archive: Archive) => Promise<T>): Promise<T> {
+    const ports = this.#ports
+    const files = ports.openFiles(this.#access, signal)
+    if (mode === 'write') await claimArchive(files, (await this.#run.store.admin.status({ signal })).clusterId)
+    const cache = mode === 'write' ? ports.scratch(this.#run.job, 'cache') : undefined
+    const damaged = new Set<string>()
+    const onDamage = (name: string): void => void (damaged.size < jobLimits.notesMax && damaged.add(name))
+    try {
+      return await use(openArchive(ports.env, { files, masterKeys: await ports.masterKeys(), cache, onDamage }))
+    } finally {
+      await this.#noteDamage([...damaged])
+    }
+  }
+
+  async #noteDamage(names: readonly string[]): Promise<void> {
+    const entries = this.#spec.readOnly ? [] : names.filter(isDataFile).map((key) => ({ key }))
+    await saveNotes(this.#run, archiveNotes.damagedFiles, 'addNotes', entries)
+  }
+
+  /** The status shows only what the store lists, so it also notices points that have vanished. */
+  async #list(archive: Archive, { state, update, signal }: TaskContext): Promise<void> {
+    const run = this.#run
+    const list = await archive.points()
+    const points = restorable(list).map(describePoint)
+    await replaceNotes(
+      run,
+      archiveNotes.points,
+      points.map((point) => ({ key: point.id, data: JSON.stringify(point) })),
+    )
+    const affected = restorable(list).at(-1)?.affected.names ?? []
+    await replaceNotes(
+      run,
+      archiveNotes.affectedObjects,
+      affected.map(({ key, ...rest }, index) => ({ key, versionId: String(index), data: JSON.stringify(rest) })),
+    )
+    const { timeMs } = await run.store.admin.clockStatus({ signal })
+    const { firstPointMs = timeMs } = state()
+    update({
+      newest: points.at(-1),
+      newestComplete: points.findLast((point) => point.state === 'complete'),
+      unreadablePoints: list.unreadable.length,
+      ...(points.length > 0 && { firstPointMs: isPostdated(firstPointMs, timeMs) ? timeMs : firstPointMs }),
+    })
+  }
+}
+
+export function archiveRunner(ports: ArchiverPorts): JobRunner {
+  const runner = async (run: JobRun): Promise<void> => new Scheduler(run, new ArchiveTasks(ports, run)).run()
+  return Object.assign(runner, { follows: onlyAddsRequests })
+}

@@ -1,0 +1,23 @@
+/** The jobs of the archiver, connected to their drivers. */
+
+import { join } from 'node:path'
+import { getRunner } from '../../archive/get/runner.ts'
+import type { ArchiverPorts } from '../../archive/job/ports.ts'
+import { archiveRunner } from '../../archive/job/runner.ts'
+import { zlibCompressor } from '../../drivers/archive/compressor.ts'
+import { openScratch } from '../../drivers/archive/scratch.ts'
+import { nodeCrypto } from '../../drivers/system/crypto.ts'
+import type { Env } from '../../ports/env.ts'
+import type { JobRunners } from '../../replication/jobs/supervisor.ts'
+import { openFiles } from './files.ts'
+import { jobFolder } from './scratch-folders.ts'
+
+export function archiverRunners(env: Env, directory: string, masterKeys: () => Uint8Array[]): JobRunners {
+  const ports: ArchiverPorts = {
+    env: { ...env, crypto: nodeCrypto, compressor: zlibCompressor },
+    masterKeys: async () => masterKeys(),
+    openFiles,
+    scratch: (job, use) => openScratch(join(directory, jobFolder(job), use)),
+  }
+  return { archive: archiveRunner(ports), 'archive-get': getRunner(ports) }
+}

@@ -1,0 +1,160 @@
+/** Adds an archive and changes its settings. The store is tested first, so a mistake changes nothing in the cluster. */
+
+import { folders } from '../../../core/archive/names.ts'
+import {
+  type ArchiveAccess,
+  archiveAccessOf,
+  archiveJobName,
+  archiveNameDefault,
+  type ArchiveSettings,
+  type ArchiveSpec,
+  archiveSpecOf,
+  newArchiveJob,
+  placeName,
+} from '../../../model/archive/spec.ts'
+import { asStoreError, StoreError } from '../../../model/errors.ts'
+import { checkBucketName, quote, volumesBucket } from '../../../model/names.ts'
+import { checkedCount } from '../../../model/replication/check-jobs.ts'
+import { archiveVersion, type Job } from '../../../model/replication/jobs.ts'
+import { parseS3Url } from '../../../model/replication/s3-address.ts'
+import { createPairedJob } from '../../jobs/create.ts'
+import { S3Connection } from '../../s3/connection.ts'
+import { s3ArchiveFiles } from '../files.ts'
+import { ownerFileName } from '../owner.ts'
+import { probeStore } from '../probe.ts'
+import { changeSpec, type Operator, requireWritable } from './operator.ts'
+import type { ArchiveChange, NewArchive } from './types.ts'
+
+const yearMs = 366 * 86_400_000
+const keepRulesMax = 16
+/** Few, because an operator waits. */
+const attempts = 4
+
+function invalid(message: string): never {
+  throw new StoreError('INVALID_ARGUMENT', message)
+}
+
+/** Only those that are given. */
+function checkedSettings({
+  everyMs,
+  keep,
+  lockMs,
+  rate,
+  excluded,
+}: Partial<ArchiveSettings>): Partial<ArchiveSettings> {
+  if (everyMs !== undefined && checkedCount(everyMs, 'everyMs', yearMs) > 0 && everyMs < 1000)
+    invalid('the interval is too short: use at least 1s')
+  if (rate !== undefined && checkedCount(rate, 'the rate') > 0 && rate < 1024)
+    invalid('the rate is too low: use at least 1KiB')
+  if (lockMs !== undefined) checkedCount(lockMs, 'lockMs', 10 * yearMs)
+  if (keep !== undefined && !(Array.isArray(keep) && keep.length > 0 && keep.length <= keepRulesMax))
+    invalid(`give 1 to ${keepRulesMax} rules for the points to keep`)
+  for (const rule of keep ?? []) {
+    if (checkedCount(rule?.forMs, 'forMs') < Math.max(1, checkedCount(rule?.periodMs, 'periodMs')))
+      invalid('a rule keeps its points for less than its period: give a longer time')
+  }
+  if (excluded !== undefined && !Array.isArray(excluded)) invalid('the excluded buckets are not a list: give an array')
+  for (const bucket of excluded ?? []) if (bucket !== volumesBucket) checkBucketName(bucket)
+  return Object.fromEntries(
+    Object.entries({ everyMs, keep, lockMs, rate, excluded }).filter(([, value]) => value !== undefined),
+  )
+}
+
+async function warnOfUnknownBuckets(
+  { store, signal, onWarning }: Operator,
+  excluded: readonly string[] = [],
+): Promise<void> {
+  if (excluded.length === 0) return
+  const known = new Set([volumesBucket, ...(await store.buckets.list({ signal })).map(({ name }) => name)])
+  for (const name of excluded) if (!known.has(name)) onWarning?.(`the excluded bucket ${name} does not exist`)
+}
+
+async function testStore(
+  { store, env, signal, onWarning }: Operator,
+  { place, credentials }: ArchiveAccess,
+  { readOnly, lockMs }: Pick<ArchiveSpec, 'readOnly' | 'lockMs'>,
+): Promise<void> {
+  if (!credentials?.accessKeyId || !credentials.secretAccessKey)
+    invalid("the store's key is incomplete: give its id and its secret")
+  if (credentials.sessionToken !== undefined) invalid("the store's key is temporary: give one without a session token")
+  const { bucket, prefix } = place
+  const connection = new S3Connection(env, { ...place, credentials, attempts })
+  try {
+    if (readOnly) {
+      for await (const _file of s3ArchiveFiles(connection, bucket, prefix, signal).list(folders.points)) return
+      throw new StoreError('NOT_FOUND', `${placeName(place)} holds no point: check the bucket and the prefix`)
+    }
+    const { clusterId } = await store.admin.status({ signal })
+    const { warnings } = await probeStore(connection, { bucket, prefix, clusterId, lockMs }, signal)
+    // A gateway can have any name. But then the file that the test has just written is in this cluster.
+    const here = await store.head(bucket, prefix + ownerFileName(clusterId), { signal }).catch(() => undefined)
+    if (here !== undefined) invalid(`${placeName(place)} is in this cluster: use a store that outlives it`)
+    for (const warning of warnings) onWarning?.(warning)
+  } finally {
+    connection.close()
+  }
+}
+
+async function checkCluster({ store, signal }: Operator, name: string, { place, readOnly }: NewArchive): Promise<void> {
+  const { clusterVersion, notices, archives = [] } = await store.admin.status({ signal })
+  if (clusterVersion < archiveVersion) {
+    const found = `the cluster runs version ${clusterVersion}, an archive needs ${archiveVersion}`
+    throw new StoreError('INCOMPATIBLE_VERSION', `${found}: upgrade all nodes, then run "holdfast upgrade"`)
+  }
+  const own = `${placeName(place)}/`
+  for (const other of archives) {
+    const exists = `archive ${quote(other.name)} already exists at ${other.target}`
+    if (other.name === name)
+      throw new StoreError('ALREADY_EXISTS', `${exists}: use "holdfast archive set", or give another --name`)
+    if (own === `${other.target}/`) throw new StoreError('ALREADY_EXISTS', `${exists}: give another bucket or prefix`)
+  }
+  // A caller without the rights must not mark the store as this cluster's.
+  await store.admin.jobs.secret(archiveJobName(name), { signal }).catch((error: unknown) => {
+    if (asStoreError(error, 'add the archive').code !== 'NOT_FOUND') throw error
+  })
+  if (readOnly === true) return
+  if (notices.some(({ code }) => code === 'MASTER_KEY_NOT_EXPORTED')) {
+    const advice = 'run "holdfast master-key export FILE" first, and keep the file outside the cluster'
+    throw new StoreError(
+      'CONDITION_FAILED',
+      `only the master key opens an archive, and it has not been exported: ${advice}`,
+    )
+  }
+}
+
+export async function addArchive(operator: Operator, given: NewArchive): Promise<Job> {
+  const { store, signal, name = archiveNameDefault } = operator
+  if (!/^[a-z\d][\w.-]{0,62}$/i.test(name))
+    invalid(`the name ${quote(name)} is not valid: use 1 to 63 letters, digits and "._-"`)
+  if (!given?.place?.bucket) invalid('the archive has no place: give the origin and the bucket of a store')
+  const { origin, bucket, prefix = '' } = given.place
+  const archive = { ...given, place: { ...given.place, ...parseS3Url(`${origin}/${bucket}/${prefix}`) } }
+  const [settings, readOnly] = [checkedSettings(archive), archive.readOnly === true]
+  if (readOnly && Object.keys(settings).length > 0) invalid('a read-only archive has no settings: leave them out')
+  const job = newArchiveJob(name, archive, { ...settings, readOnly })
+  await checkCluster(operator, name, archive)
+  await testStore(operator, archive, archiveSpecOf(job))
+  await warnOfUnknownBuckets(operator, settings.excluded)
+  return createPairedJob(store, job, signal, '"holdfast archive status" shows whether it was added')
+}
+
+export async function changeArchive(operator: Operator, job: Job, change: ArchiveChange): Promise<void> {
+  const { store, signal } = operator
+  const { credentials, ca } = change
+  const settings = checkedSettings(change)
+  if (Object.keys(settings).length > 0) requireWritable(job)
+  else if (credentials === undefined && ca === undefined)
+    invalid('there is nothing to change: give a setting or a new key')
+  const changed = (spec: ArchiveSpec): ArchiveSpec => ({
+    ...spec,
+    ...settings,
+    place: { ...spec.place, ca: ca ?? spec.place.ca },
+  })
+  if (credentials !== undefined || ca !== undefined || settings.lockMs) {
+    const spec = changed(archiveSpecOf(job))
+    const key = credentials ?? archiveAccessOf(job, await store.admin.jobs.secret(job, { signal })).credentials
+    await testStore(operator, { place: spec.place, credentials: key }, spec)
+  }
+  await warnOfUnknownBuckets(operator, settings.excluded)
+  await changeSpec(operator, job, changed, credentials && JSON.stringify(credentials))
+}

@@ -1,0 +1,62 @@
+/** The public types of `archivesOf(store)` (docs/operating/archive.md). */
+
+import type { Credentials } from '../../../model/access/security.ts'
+import type { AffectedObject } from '../../../model/archive/points.ts'
+import type { ArchiveAccess, ArchiveSettings } from '../../../model/archive/spec.ts'
+import type { ArchivePoint, Rehearsal } from '../../../model/archive/state.ts'
+import type { ArchiveStatus } from '../../../model/archive/status.ts'
+import type { WorkProgress } from '../../../model/tasks/progress.ts'
+import type { CallLimits } from '../../../sdk/api/call-limits.ts'
+
+export type { AffectedObject, ArchiveAccess, ArchivePoint, ArchiveSettings, ArchiveStatus, Rehearsal }
+
+export interface ArchiveOptions extends CallLimits {
+  /** Default: `main`, or else the only archive. */
+  readonly name?: string | undefined
+  readonly onWarning?: ((message: string) => void) | undefined
+}
+
+export interface ArchiveRunOptions extends ArchiveOptions {
+  /** Waits for a run that begins after the call, and rejects with its failure. Otherwise the result is null. */
+  readonly wait?: boolean | undefined
+  readonly onProgress?: ((progress: WorkProgress) => void) | undefined
+}
+
+export interface NewArchive extends ArchiveAccess, Partial<ArchiveSettings> {
+  /** Attaches the archive of another cluster, whose master key this cluster must have. */
+  readonly readOnly?: boolean
+}
+
+export interface ArchiveChange extends Partial<ArchiveSettings> {
+  readonly credentials?: Credentials | undefined
+  /** PEM text. */
+  readonly ca?: string | undefined
+}
+
+export interface ArchivePoints {
+  /** Oldest first. */
+  readonly points: readonly ArchivePoint[]
+  /** The points that are damaged, or need another master key. */
+  readonly unreadable: number
+}
+
+/** All but `status` need an administrator. */
+export interface Archives {
+  /** Tests the store first. CONDITION_FAILED until the master key is exported. */
+  add(archive: NewArchive, options?: ArchiveOptions): Promise<ArchiveStatus>
+  /** Tests a new key, CA or lock first. */
+  set(change: ArchiveChange, options?: ArchiveOptions): Promise<ArchiveStatus>
+  /** The point may be partial. */
+  run(options?: ArchiveRunOptions): Promise<ArchivePoint | null>
+  rehearse(options?: ArchiveRunOptions): Promise<Rehearsal | null>
+  /** Without a name, of all archives. */
+  status(options?: ArchiveOptions): Promise<ArchiveStatus[]>
+  /** As the archiver last listed them, which it does after each change and every hour. At most the newest 10,000. */
+  points(options?: ArchiveOptions): Promise<ArchivePoints>
+  /** The first of the objects that are incomplete in the newest point. */
+  incomplete(options?: ArchiveOptions): Promise<AffectedObject[]>
+  pause(options?: ArchiveOptions): Promise<ArchiveStatus>
+  resume(options?: ArchiveOptions): Promise<ArchiveStatus>
+  /** Changes nothing in the store. */
+  remove(options?: ArchiveOptions): Promise<Pick<ArchiveStatus, 'name' | 'target'>>
+}

@@ -47,6 +47,8 @@ export interface StripeClusterOptions {
   readonly scrubs?: boolean
   /** Default: 1. */
   readonly metas?: number
+  /** Of virtual time. Default: 30. */
+  readonly minutesMax?: number
   readonly seed?: number
   readonly raft?: Partial<RaftLimits>
   /** Default: `calmTimers`. Heartbeats are most of the cost of a long sleep. */
@@ -294,9 +296,10 @@ export class StripeCluster {
     let hasEnded = false
     const working = work().finally(() => (hasEnded = true))
     working.catch(ignore)
-    await this.world.run(this.world.nowMs + 1_800_000, ignore, () => hasEnded || this.#failure !== undefined)
+    const { minutesMax = 30 } = this.#options
+    await this.world.run(this.world.nowMs + minutesMax * 60_000, ignore, () => hasEnded || this.#failure !== undefined)
     if (this.#failure !== undefined) throw this.#failure
-    if (!hasEnded) throw new Error('the test did not end within 30 minutes of virtual time')
+    if (!hasEnded) throw new Error(`the test did not end within ${minutesMax} minutes of virtual time`)
     await working
   }
 }

@@ -10,6 +10,8 @@ import { inBatches, type SentPack } from './tables.ts'
 import type { RunOptions } from './types.ts'
 
 const packBytesMax = 32 * 2 ** 20
+/** A pack is sent at the speed of the link. With a low rate it is smaller, so that it fills the link only briefly. */
+const packSecondsMax = 10
 const packChunksMax = 16_384
 const packsAtOnce = 2
 const namedChunksMax = 250_000
@@ -39,11 +41,12 @@ interface Planned {
   bytes: number
 }
 
-async function* planPacks(chunks: Batches<PageChunk>): AsyncGenerator<Planned> {
+async function* planPacks(chunks: Batches<PageChunk>, rate: number): AsyncGenerator<Planned> {
+  const bytesMax = Math.min(packBytesMax, rate * packSecondsMax || Infinity)
   let pack: Planned = { chunks: [], bytes: 0 }
   for await (const batch of chunks) {
     for (const chunk of batch) {
-      if (pack.bytes + chunk.length > packBytesMax || pack.chunks.length === packChunksMax) {
+      if ((pack.bytes > 0 && pack.bytes + chunk.length > bytesMax) || pack.chunks.length === packChunksMax) {
         yield pack
         pack = { chunks: [], bytes: 0 }
       }
@@ -108,5 +111,6 @@ export async function* sendPacks(
     free.push(buffer)
     return sent
   }
-  for await (const sent of readAhead(planPacks(chunks), packsAtOnce, send)) if (sent !== undefined) yield sent
+  for await (const sent of readAhead(planPacks(chunks, options.rate), packsAtOnce, send))
+    if (sent !== undefined) yield sent
 }

@@ -1,0 +1,150 @@
+/** The two programs that the benchmark compares, each with a prefix of its own in one S3 store. */
+
+import { spawn } from 'node:child_process'
+import { existsSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { connect, type Store } from '../../src/main/index.ts'
+import { archiveStateOf, type ArchiveState } from '../../src/model/archive/state.ts'
+import { Machine } from '../large-cluster/servers.ts'
+import { cpuOf, nowMs, pause } from '../lib/figures.ts'
+import { binPath, endProcess, outputOf, peakMebibytes, stopAtEnd } from '../lib/processes.ts'
+import { childrenOf, familyOf } from '../lib/usage.ts'
+import { freePorts, loopback } from '../peers/daemons.ts'
+import type { S3Access } from '../peers/s3-store.ts'
+import { bucketPath, Client, elements } from '../s3/client.ts'
+
+export type Figures = Record<string, number>
+
+export class Site {
+  readonly url: string
+  readonly #store: S3Access
+  readonly #prefix: string
+  readonly #home: string
+
+  constructor(store: S3Access, prefix: string, home: string) {
+    this.url = `http://${store.endpoints[0]}${bucketPath}/${prefix}`
+    this.#store = store
+    this.#prefix = prefix
+    this.#home = home
+  }
+
+  /** Times a whole command. */
+  async run(program: string, ...args: string[]): Promise<{ s: number; MiB: number }> {
+    const key = { AWS_ACCESS_KEY_ID: this.#store.accessKeyId, AWS_SECRET_ACCESS_KEY: this.#store.secretAccessKey }
+    const restic = { RESTIC_REPOSITORY: `s3:${this.url}`, RESTIC_PASSWORD: 'bench' }
+    const env = { PATH: process.env['PATH'], HOME: this.#home, TMPDIR: this.#home, ...key, ...restic }
+    const startMs = nowMs()
+    const child = spawn(program, args, { stdio: ['ignore', 'pipe', 'inherit'], env })
+    stopAtEnd(() => endProcess(child, 'SIGTERM'))
+    let MiB = 0
+    const sampler = setInterval(() => (MiB = Math.max(MiB, peakMebibytes(child.pid ?? 0))), 50)
+    await outputOf(child).finally(() => clearInterval(sampler))
+    return { s: (nowMs() - startMs) / 1000, MiB }
+  }
+
+  /** As the store lists them. */
+  async storedBytes(): Promise<number> {
+    let bytes = 0
+    for (let after: string | undefined = ''; after !== undefined; ) {
+      const query = `list-type=2&prefix=${this.#prefix}%2F&start-after=${encodeURIComponent(after)}`
+      const page = await new Client(this.#store).call('GET', `${bucketPath}?${query}`)
+      for (const size of elements(page, 'Size')) bytes += Number(size)
+      after = elements(page, 'Key').at(-1)
+    }
+    return bytes
+  }
+}
+
+export async function firstSnapshot(site: Site, files: string): Promise<Figures> {
+  const setup = await site.run('restic', 'init')
+  return { ...(await site.run('restic', 'backup', '--quiet', files)), 'setup s': setup.s }
+}
+
+/** A secure `holdfast server --single`. */
+export class Server {
+  readonly machine: Machine
+  readonly keyFile: string
+  #store: Store | undefined
+
+  constructor(root: string, name: string) {
+    this.machine = new Machine(root, name)
+    this.keyFile = join(root, `${name}.key`)
+  }
+
+  get store(): Store {
+    return this.#store as Store
+  }
+
+  get exists(): boolean {
+    return existsSync(this.machine.data)
+  }
+
+  async start(): Promise<void> {
+    await this.machine.start(this.exists ? [] : ['--init', ...(await this.#place())])
+    this.#store = await connect({ dir: this.machine.data })
+  }
+
+  async stop(): Promise<void> {
+    await this.#store?.close()
+    await this.machine.stop()
+  }
+
+  cli(site: Site, ...args: string[]): Promise<{ s: number }> {
+    return site.run(binPath, ...args, '--dir', this.machine.data)
+  }
+
+  /** Timed from the end of `archive add`, so the start of the archiver counts. */
+  async firstPoint(site: Site): Promise<Figures> {
+    if (!existsSync(this.keyFile)) await this.cli(site, 'master-key', 'export', this.keyFile)
+    await this.untilIdle()
+    const setup = await this.cli(site, 'archive', 'add', '--to', site.url)
+    const [startMs, cpuBefore] = [nowMs(), cpuOf([this.machine.pid])]
+    for (let state: ArchiveState = {}; state.newestComplete === undefined; await pause(100)) {
+      const { jobs } = await this.store.admin.jobs.list()
+      state = archiveStateOf(jobs[0] ?? { state: '' })
+      if (state.runs?.point?.failure) throw new Error(state.runs.point.failure.message)
+    }
+    return {
+      s: (nowMs() - startMs) / 1000,
+      MiB: peakMebibytes(this.#archiver()),
+      'setup s': setup.s,
+      'archiver CPU s': cpuOf([this.#archiver()]),
+      'server CPU s': cpuOf([this.machine.pid]) - cpuBefore,
+    }
+  }
+
+  /** The memory is the archiver's peak since its start. */
+  async nextPoint(site: Site): Promise<Figures> {
+    await this.untilIdle()
+    const { s } = await this.cli(site, 'archive', 'run', '--wait')
+    return { s, MiB: peakMebibytes(this.#archiver()) }
+  }
+
+  async restore(site: Site, keyFile: string): Promise<Figures> {
+    const from = ['--restore', '--from', site.url, '--master-key-file', keyFile]
+    return site.run(binPath, 'server', ...from, '--data', this.machine.data, ...(await this.#place()))
+  }
+
+  /** Waits for the end of compactions, pruning and the first rehearsal. */
+  async untilIdle(): Promise<void> {
+    for (let used = Infinity; used > 0.2; ) {
+      const pids = familyOf(this.machine.pid)
+      const before = cpuOf(pids)
+      await pause(1000)
+      used = Math.abs(cpuOf(pids) - before)
+    }
+  }
+
+  #archiver(): number {
+    const isArchiver = (pid: number): boolean => readFileSync(`/proc/${pid}/cmdline`, 'utf8').includes('--archive-dir')
+    const pid = childrenOf(this.machine.pid).find(isArchiver)
+    if (pid === undefined) throw new Error('the server has no archiver')
+    return pid
+  }
+
+  async #place(): Promise<string[]> {
+    const [port] = await freePorts(1)
+    const { name, disks } = this.machine
+    return ['--single', '--machine', name, '--listen', loopback, '--port', String(port), '--disk', ...disks]
+  }
+}

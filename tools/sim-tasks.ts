@@ -40,6 +40,7 @@ export interface Task {
   readonly sites?: boolean | undefined
   readonly partitions?: boolean | undefined
   readonly members?: boolean | undefined
+  readonly archive?: boolean | undefined
   readonly migration?: boolean | undefined
   readonly recovery?: boolean | undefined
   readonly alerts?: boolean | undefined
@@ -125,6 +126,7 @@ async function runCluster(task: Task, trace: (line: string) => void): Promise<En
     members: task.members,
     recovery: task.recovery === true ? { crypto: nodeCrypto } : undefined,
     alerts: task.alerts === true ? { crypto: nodeCrypto } : undefined,
+    archive: task.archive === true ? { crypto: nodeCrypto } : undefined,
     migration: task.migration === true ? { crypto: nodeCrypto } : undefined,
   }
   const result = await simulate({ ...options, trace: tracer(task, trace) })

@@ -63,6 +63,7 @@ cluster level only:
   --partitions      run silent machines and partial cuts one at a time, and bound stalls and leader changes
   --growth          grow from one disk to three machines under load; even seeds have faults
   --members         grow to three meta members and replace each of them, with crashes and partitions
+  --archive         archive a cluster to an S3 store under faults, and restore every point
   --migration       migrate a bucket from an S3 store that changes and fails, with crashes
   --recovery        one or three servers with rollbacks, damaged files and restores; the operator follows their advice
   --alerts          one to five servers; a failure must cause one alert within 90 s, and a planned restart none
@@ -109,6 +110,7 @@ function parseFlags(args: string[]) {
         alerts: { type: 'boolean' },
         growth: { type: 'boolean' },
         members: { type: 'boolean' },
+        archive: { type: 'boolean' },
         migration: { type: 'boolean' },
         chaos: { type: 'string' },
         trace: { type: 'boolean', default: false },
@@ -163,6 +165,7 @@ const clusterOptions = [
   'partitions',
   'growth',
   'members',
+  'archive',
   'migration',
   'recovery',
   'alerts',
@@ -183,7 +186,7 @@ function checkTogether(flags: Flags, level: Level | 'all'): void {
   if (level === 'raft') refuse(clusterOptions, '--level raft')
   if (flags.storage === 'model') refuse(['volumes', 'erasure', 'space'], '--storage model')
   if (flags.erasure === true) refuse(['volumes'], '--erasure')
-  for (const scenario of ['partitions', 'growth', 'members', 'migration', 'recovery', 'alerts'] as const) {
+  for (const scenario of ['partitions', 'growth', 'members', 'migration', 'recovery', 'alerts', 'archive'] as const) {
     const others = clusterOptions.filter((name) => name !== scenario)
     if (flags[scenario] === true) refuse(others, `--${scenario}`)
   }
@@ -230,6 +233,7 @@ function settingsOf(flags: Flags): Settings {
       alerts: flags.alerts,
       growth: flags.growth,
       members: flags.members,
+      archive: flags.archive,
       migration: flags.migration,
       scenario,
       shrinkRuns: flags.shrink ? shrinkRunsMax : 0,
@@ -259,7 +263,11 @@ function repeatLine(task: Task, replay: string | undefined): string {
   if (replay !== undefined) return `npm run sim -- --replay ${replay} --trace`
   const parts = [`--level ${task.level} --seed ${task.seed}`]
   if (task.level === 'cluster') {
-    if (![task.partitions, task.growth, task.members, task.migration, task.recovery, task.alerts].includes(true))
+    if (
+      ![task.partitions, task.growth, task.members, task.migration, task.recovery, task.alerts, task.archive].includes(
+        true,
+      )
+    )
       parts.push(`--chaos ${task.chaosMs}`)
     if (task.faults !== undefined) parts.push(`--faults ${task.faults.join(',')}`)
     if (task.clients !== undefined && task.space !== true) parts.push(`--clients ${task.clients}`)
@@ -269,6 +277,7 @@ function repeatLine(task: Task, replay: string | undefined): string {
     if (task.partitions === true) parts.push('--partitions')
     if (task.growth === true) parts.push('--growth')
     if (task.members === true) parts.push('--members')
+    if (task.archive === true) parts.push('--archive')
     if (task.migration === true) parts.push('--migration')
     if (task.recovery === true) parts.push('--recovery')
     if (task.alerts === true) parts.push('--alerts')

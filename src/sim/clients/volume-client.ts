@@ -23,7 +23,7 @@ export interface VolumeClientOptions extends StoreWorkerOptions {
   readonly pauseRate?: number
 }
 
-function drawTuning(random: Seeded): VolumeTuning {
+export function drawTuning(random: Seeded): VolumeTuning {
   return {
     regionBytes: random.pick([16, 64, 256]) * KiB,
     spillBytes: random.pick([2, 8, 32]) * KiB,

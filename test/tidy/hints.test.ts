@@ -16,7 +16,7 @@ const foreignFlags: Readonly<Record<string, string>> = {
   'src/main/report/host.ts': '--unit --lines --output --no-pager --quiet',
   'src/main/node/node-settings.ts': '--max-semi-space-size',
   'docs/TESTING.md':
-    '--level --volumes --erasure --space --sites --partitions --growth --members --migration --recovery --alerts',
+    '--level --volumes --erasure --space --sites --partitions --growth --members --migration --recovery --alerts --archive',
   'docs/operating/install.md': '--max-semi-space-size --import --require --enable-source-maps --volumes',
   'docs/operating/kubernetes.md': '--set --wait',
   'docs/operating/s3.md': '--endpoint-url',

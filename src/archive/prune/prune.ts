@@ -171,11 +171,13 @@ class Pass {
   async #sweep(marks: readonly Mark[]): Promise<string | undefined> {
     const { unused } = this.#survey
     const unmarked = new Map(unused)
-    for (const { name, made, files } of marks) {
+    for (const { made, files } of marks) {
       const ageMs = agreedSpanMs(made, this.#now)
       if (ageMs >= graceMs) await this.#delete(files.flatMap((file) => unused.get(file) ?? []))
       // A mark with a date in the future would keep its files until then, so they get another.
       if (ageMs > -graceMs) for (const file of files) unmarked.delete(file)
+    }
+    for (const { name, files } of marks) {
       if (files.some((file) => this.#survey.isListed(file) && !this.#deleted.has(file))) continue
       await this.#confirm()
       await this.#options.archive.files.remove(name)

@@ -47,7 +47,7 @@ export function archiverHost(site: Site, index: number, s3: MemoryS3, crypto: Cr
     for (const { stored } of Object.values(scratch)) {
       for (const [name, bytes] of stored) {
         if (random.chance(0.1)) stored.delete(name)
-        else if (random.chance(0.1)) bytes.fill(0, bytes.length >> 1)
+        else if (random.chance(0.2)) bytes.fill(0, bytes.length >> 1)
       }
     }
     const env = { ...own, crypto, compressor: identityCompressor }

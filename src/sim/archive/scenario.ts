@@ -51,7 +51,7 @@ export class ArchiveScenario extends SimRun {
     keepMs: this.random.pick([hourMs, hourMs, 2 * dayMs]),
     lockMs: this.random.pick([0, 0, dayMs]),
     storeFaultRate: this.random.pick([0, 0.01, 0.05]),
-    archiverFaultRate: this.random.pick([0.01, 0.03]),
+    archiverFaultRate: this.random.pick([0.003, 0.015]),
   }
   readonly #counts: Counts = {}
   /** Those that the operator has made, oldest first. */
@@ -127,7 +127,7 @@ export class ArchiveScenario extends SimRun {
     await this.#site.start()
     await admin.version.raise()
     await this.#user.prepare()
-    const settings = { everyMs: 5000, keep: [{ periodMs: 0, forMs: keepMs }], lockMs, excluded: [buckets.leftOut] }
+    const settings = { everyMs: 8000, keep: [{ periodMs: 0, forMs: keepMs }], lockMs, excluded: [buckets.leftOut] }
     await admin.jobs.create(newArchiveJob('main', this.#access('archive'), settings))
     for (const archiver of this.#archivers) archiver.start()
   }
@@ -138,7 +138,9 @@ export class ArchiveScenario extends SimRun {
     if (method !== 'GET') world.note('store', `${method} ${key} by ${world.last?.id}`)
     if (!this.#hasFaults) return undefined
     const sender = this.#archivers.find(({ host }) => host === world.last)
-    if (sender !== undefined && method !== 'GET' && random.chance(this.#plan.archiverFaultRate)) {
+    // The few writes of points and marks are the ones that decide.
+    const strikeRate = this.#plan.archiverFaultRate * (isDataFile(key) ? 1 : 10)
+    if (sender !== undefined && method !== 'GET' && random.chance(strikeRate)) {
       world.after(random.between(0, 30), 'strike', undefined, () => this.#strike(sender))
     }
     if (this.#isStoreFull && method === 'PUT') return { kind: 'refuse', status: 507, code: 'XMinioStorageFull' }
@@ -159,7 +161,7 @@ export class ArchiveScenario extends SimRun {
     const { random, world } = this
     const { host } = archiver
     if (!host.alive || host.paused) return
-    if (random.chance(0.6) || this.#archivers.some((other) => other.host.paused)) {
+    if (random.chance(0.4) || this.#archivers.some((other) => other.host.paused)) {
       this.#count('archiver crashes')
       archiver.crash()
       world.after(random.between(10, 2000), 'restart', undefined, () => archiver.start())
@@ -219,7 +221,13 @@ export class ArchiveScenario extends SimRun {
     const { random, world, net } = this
     const { metas, storages } = this.#site
     const nemesis = new Nemesis({
-      ...{ world, net, metas, storages, clients: [], kinds: faultKinds, addedKinds: [] },
+      world,
+      net,
+      metas,
+      storages,
+      clients: [],
+      kinds: faultKinds,
+      addedKinds: [],
       random: random.fork('nemesis'),
       meanMs: random.between(4000, 15_000),
       leader: () => this.#site.leader?.host.id,
@@ -231,7 +239,7 @@ export class ArchiveScenario extends SimRun {
     nemesis.start()
     const running = Promise.all([
       this.#user.run(),
-      this.#repeat(6000, () => this.#leap(random.pick([2, 25, 25, 25, 60 * 24]) * hourMs)),
+      this.#repeat(6000, () => this.#leap(random.pick([2, 25, 25, 50, 60 * 24]) * hourMs)),
       this.#repeat(20_000, () => this.#rotate()),
       this.#repeat(10_000, () => this.#disturb()),
     ])

@@ -49,10 +49,13 @@ export class User extends StoreWorker<UserOptions> {
     await store.erasure.set(buckets.coded, '2+2', { afterMs: 0 })
     for (const bucket of Object.values(buckets)) for (const key of keys.slice(1)) await this.#put(bucket, key)
     const bytes = random.bytes(sectors * sectorBytes)
-    await model.change({ ...sectorFacts(volumeName, 0, bytes), ...sectorFacts('snap', 0, bytes) }, async () => {
-      await store.volumes.create(volumeName, { size: bytes.length, fill: (volume) => volume.write(0, bytes) })
-      await store.volumes.snapshot(volumeName, 'snap')
-    })
+    await model.change(
+      { ...sectorFacts(volumeName, 0, bytes), ...sectorFacts(`${volumeName}@snap`, 0, bytes) },
+      async () => {
+        await store.volumes.create(volumeName, { size: bytes.length, fill: (volume) => volume.write(0, bytes) })
+        await store.volumes.snapshot(volumeName, 'snap')
+      },
+    )
   }
 
   async run(): Promise<void> {

@@ -1,7 +1,7 @@
 /** Reads and writes an archive's files in the encrypted block format. A file's key is bound to its name. */
 
 import { concatBytes, toHex } from '../../base/bytes.ts'
-import { copiesOf, randomNameBytes } from '../../core/archive/names.ts'
+import { copiesOf, dataFileName, randomNameBytes } from '../../core/archive/names.ts'
 import { encryptedLength, plainBlockBytes } from '../../core/object/encrypted-size.ts'
 import { BlockDecryptor, BlockEncryptor, saltBytes } from '../../core/object/encryption.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
@@ -51,7 +51,8 @@ export class EncryptedFiles {
   }
 
   newFile(folder: string, keyCheck: string, plain: Pieces): FileRef {
-    return { name: folder + toHex(this.env.entropy.bytes(randomNameBytes)), keyCheck, bytes: lengthOf(plain) }
+    const name = dataFileName(folder, toHex(this.env.entropy.bytes(randomNameBytes)))
+    return { name, keyCheck, bytes: lengthOf(plain) }
   }
 
   /** Copies only the blocks that span two pieces. */

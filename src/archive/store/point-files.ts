@@ -81,9 +81,13 @@ async function readCopy(
   store: EncryptedFiles,
   id: string,
   { name, storedMs }: StoredFile,
+  hasAllKeys: boolean,
 ): Promise<ListedPoint | Unreadable> {
-  // A version under an unknown key counts as intact. Otherwise an overwrite under a leaked older key would replace it.
-  const opens = (stored: Uint8Array): boolean => decryptPoint(store, id, stored) !== undefined
+  // While a version's key may still be found, an overwrite under a known key must not take its place.
+  const opens = (stored: Uint8Array): boolean => {
+    const version = decryptPoint(store, id, stored)
+    return (hasAllKeys ? version?.plain : version) !== undefined
+  }
   const opened = decryptPoint(store, id, await store.files.get(name, { offset: 0, length: fileBytesMax }, opens))
   if (opened === undefined) throw damagedFile(name)
   const { keyCheck, plain } = opened
@@ -99,10 +103,11 @@ async function readPoint(
   store: EncryptedFiles,
   id: string,
   copies: readonly StoredFile[],
+  hasAllKeys: boolean,
 ): Promise<ListedPoint | Unreadable | undefined> {
   let unreadable: Unreadable | undefined
   for (const copy of copies.toSorted((a, b) => a.storedMs - b.storedMs)) {
-    const found = await readCopy(store, id, copy).catch(damageOnly)
+    const found = await readCopy(store, id, copy, hasAllKeys).catch(damageOnly)
     if (!isStoreError(found)) {
       if ('state' in found) return found
       unreadable = found
@@ -121,19 +126,20 @@ export async function listPoints(store: EncryptedFiles): Promise<PointList> {
     if (id !== undefined) unread.set(id, [...(unread.get(id) ?? []), file])
   }
   const points: ListedPoint[] = []
-  // A point may hold the key of one that was tried before it.
-  for (;;) {
+  const readRest = async (hasAllKeys: boolean): Promise<Unreadable[]> => {
     const keyCount = store.keys.all().length
     const unreadable: Unreadable[] = []
-    for await (const found of readAhead([...unread], 8, ([id, copies]) => readPoint(store, id, copies))) {
+    for await (const found of readAhead([...unread], 8, ([id, copies]) => readPoint(store, id, copies, hasAllKeys))) {
       if (found === undefined) continue
       if ('state' in found) {
         points.push(found)
         unread.delete(found.id)
       } else unreadable.push(found)
     }
-    if (store.keys.all().length > keyCount) continue
-    points.sort((a, b) => a.sequence - b.sequence || a.storedMs - b.storedMs)
-    return { points, unreadable: unreadable.toSorted((a, b) => a.storedMs - b.storedMs) }
+    // A point may hold the key of one that was tried before it.
+    if (store.keys.all().length > keyCount) return readRest(false)
+    return hasAllKeys ? unreadable : readRest(true)
   }
+  const unreadable = (await readRest(false)).toSorted((a, b) => a.storedMs - b.storedMs)
+  return { points: points.toSorted((a, b) => a.sequence - b.sequence || a.storedMs - b.storedMs), unreadable }
 }

@@ -3,6 +3,7 @@
 import { concatBytes, emptyBytes } from '../../base/bytes.ts'
 import { invalidAnswer } from '../../core/s3/client/document.ts'
 import { S3Failure } from '../../core/s3/client/failure.ts'
+import { isMadeMarker } from '../../core/s3/client/generations.ts'
 import type { ListedVersion } from '../../core/s3/client/listing.ts'
 import { parseHttpDate } from '../../core/s3/signature/times.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
@@ -111,7 +112,7 @@ class S3ArchiveFiles implements ArchiveFiles {
   }
 
   async remove(name: string): Promise<boolean> {
-    const versions = await this.#historyOf(name)
+    const versions = (await this.#historyOf(name)).filter(({ versionId }) => !isMadeMarker(versionId))
     this.#known.delete(this.#prefix + name)
     // The oldest goes last, so that an overwrite never becomes the file's content.
     for (const version of versions) {

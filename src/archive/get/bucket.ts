@@ -4,15 +4,14 @@
  */
 
 import { Semaphore } from '../../base/async/semaphore.ts'
-import { concatBytes, toHex, utf8 } from '../../base/bytes.ts'
+import { concatBytes, copyBytes, toHex, utf8 } from '../../base/bytes.ts'
 import { decode } from '../../base/schema.ts'
 import { plainSizeOf, s3EtagOf, sequenceOf, versionIdOf } from '../../core/meta/objects/versions.ts'
 import { bucketKeys, bucketSettingsRecord, noSettings } from '../../core/meta/schema/bucket-settings.ts'
 import { keyParts, keys } from '../../core/meta/schema/keys.ts'
-import { historyRecord, type ObjectRecord, objectRecord } from '../../core/meta/schema/records.ts'
+import { historyRecord, type ObjectRecord, objectRecord, type PageChunk } from '../../core/meta/schema/records.ts'
 import type { GetCount } from '../../model/archive/get.ts'
-import { StoreError } from '../../model/errors.ts'
-import { limits } from '../../model/limits.ts'
+import { asStoreError, StoreError } from '../../model/errors.ts'
 import { checkBucketName } from '../../model/names.ts'
 import type { BucketChange, BucketConfig } from '../../model/objects/bucket-config.ts'
 import { archivePeer, type ReplicaVersion } from '../../model/replication/pairing.ts'
@@ -29,11 +28,16 @@ const ownerTag = 'holdfast-archive-get'
 /** A version takes one permit for each MiB, up to half of them. */
 const permits = 64
 const permitBytes: number = 2 ** 20
+/** The memory for the versions between two saves of the position, and what each takes beside its record. */
+const groupBytes: number = 32 * 2 ** 20
+const versionBytes = 1024
 
 interface Archived {
   readonly key: string
   readonly object: ObjectRecord
   readonly isMarker: boolean
+  readonly recordBytes: number
+  firstPage?: readonly PageChunk[] | undefined
 }
 
 interface BucketRange {
@@ -91,10 +95,12 @@ export class BucketSource implements GetSource {
       key: keyParts.objectKey(key),
       object: decode(objectRecord, value),
       isMarker: false,
+      recordBytes: key.length + value.length,
     }))
     yield* mapped(scanPrefix(table, concatBytes([keys.historyStart(number), utf8(prefix)])), ({ key, value }) => ({
       key: keyParts.historyKey(key),
       ...decode(historyRecord, value),
+      recordBytes: key.length + value.length,
     }))
   }
 
@@ -119,42 +125,74 @@ export class BucketSource implements GetSource {
     const { store, job, generation, signal } = this.#run
     const session = await store.replica.open(job.name, { id: this.#id, generation, signal })
     const running = new Semaphore(permits)
-    const bring = async (archived: Archived): Promise<void> => {
-      const { key, object } = archived
-      const release = await running.acquire(Math.min(permits / 2, 1 + Math.floor(object.size / permitBytes)), signal)
-      try {
-        await this.#import(session, archived)
-      } catch (error) {
+    let mayBePresent = progress.isResumed
+    let failure: StoreError | undefined
+    const bring = (archived: Archived): Promise<unknown> =>
+      this.#import(session, archived, mayBePresent).catch((error: unknown) => {
         if (!concernsOneVersion(error)) throw error
-        await progress.noteMissing(key, versionIdOf(object), object.size, error)
-      } finally {
-        release()
+        return progress.noteMissing(archived.key, versionIdOf(archived.object), archived.object.size, error)
+      })
+    for await (const group of this.#groups(progress.done.items)) {
+      for (const archived of await this.#inStoredOrder(group)) {
+        const weight = Math.min(permits / 2, 1 + Math.floor(archived.object.size / permitBytes))
+        const release = await running.acquire(weight, signal)
+        if (failure !== undefined) throw failure
+        void bring(archived)
+          .catch((error: unknown) => (failure ??= asStoreError(error, 'import a version')))
+          .finally(release)
       }
-    }
-    let skipped = progress.done.items
-    for await (const batch of this.#versions()) {
-      const rest = batch.slice(skipped)
-      skipped -= batch.length - rest.length
-      if (rest.length === 0) continue
-      await Promise.all(rest.map(bring))
-      await progress.advance({ items: rest.length, bytes: bytesOf(rest) })
+      const releaseAll = await running.acquire(permits, signal)
+      releaseAll()
+      if (failure !== undefined) throw failure
+      await progress.advance({ items: group.length, bytes: bytesOf(group) })
+      mayBePresent = false
     }
   }
 
-  async #import(session: ImportSession, archived: Archived): Promise<unknown> {
+  async *#groups(skipped: number): AsyncGenerator<Archived[]> {
+    const group: Archived[] = []
+    let [position, bytes] = [0, 0]
+    for await (const batch of this.#versions()) {
+      for (const archived of batch) {
+        if (position++ < skipped) continue
+        group.push(archived)
+        bytes += versionBytes + archived.recordBytes
+        if (bytes < groupBytes) continue
+        yield group.splice(0)
+        bytes = 0
+      }
+    }
+    if (group.length > 0) yield group
+  }
+
+  /** Manifest ids are random. In the order of the keys, each small object would download its own ranges of two tables. */
+  async #inStoredOrder(group: Archived[]): Promise<Archived[]> {
+    const small = group.filter(({ object }) => object.chunks === 1 && object.attributes?.parts === undefined)
+    for (const archived of small.sort((a, b) => (a.object.manifest < b.object.manifest ? -1 : 1))) {
+      const page = await this.#content.page(archived.object, 0).catch((error: unknown) => {
+        if (!concernsOneVersion(error)) throw error
+        return undefined
+      })
+      archived.firstPage = page?.map((chunk) => ({ ...chunk, root: copyBytes(chunk.root) }))
+    }
+    return group.sort((a, b) => (a.firstPage?.[0]?.id ?? 0) - (b.firstPage?.[0]?.id ?? 0))
+  }
+
+  async #import(session: ImportSession, archived: Archived, mayBePresent: boolean): Promise<unknown> {
     const { store, job, signal } = this.#run
     const { object } = archived
     const version = versionOf(archived)
     const options = { replace: 'never', signal } as const
     if (archived.isMarker) return session.putMarker(version, options)
-    if (object.size > limits.chunkBytesDefault) {
+    if (mayBePresent) {
       const there = await store.replica.version(job.name, version, { signal })
       if (there?.sequence === version.sequence) return
     }
     const imported = { version, ...attributesOf(object), cipherText: this.#content.cipherText(object) }
     if (object.attributes?.parts !== undefined) return session.putParts(imported, this.#parts(object), options)
-    const chunkSizes = (await this.#content.page(object, 0)).map(({ length }) => length)
-    const stream = (): AsyncIterable<Uint8Array> => this.#content.bytes(object)
+    const firstPage = archived.firstPage ?? (await this.#content.page(object, 0))
+    const chunkSizes = firstPage.map(({ length }) => length)
+    const stream = (): AsyncIterable<Uint8Array> => this.#content.bytes(object, firstPage)
     // A stream would take the buffer of a whole chunk.
     const body = object.size > permitBytes ? stream : await gathered(stream())
     return session.put(imported, body, { ...options, chunkSizes })
@@ -169,7 +207,7 @@ export class BucketSource implements GetSource {
 }
 
 function concernsOneVersion(error: unknown): error is StoreError {
-  return (['DATA_LOST', 'CORRUPT', 'CONFLICT', 'INVALID_ARGUMENT'] as const).some((code) => hasCode(error, code))
+  return (['DATA_LOST', 'CONFLICT', 'INVALID_ARGUMENT'] as const).some((code) => hasCode(error, code))
 }
 
 async function gathered(stream: AsyncIterable<Uint8Array>): Promise<Uint8Array> {

@@ -8,7 +8,7 @@ import { type ObjectRecord, type PageChunk, pageRecord } from '../../core/meta/s
 import { groupRecord, type PartRecord, tableRecord, uploadKeys } from '../../core/meta/schema/upload-records.ts'
 import { unwrapKey } from '../../core/object/encryption.ts'
 import { KeyRing, type RingKey } from '../../meta/keys/ring.ts'
-import { StoreError } from '../../model/errors.ts'
+import { asStoreError, StoreError } from '../../model/errors.ts'
 import { limits } from '../../model/limits.ts'
 import type { ImportedObject } from '../../sdk/api/replication/replica-types.ts'
 import { recordIn } from '../image/records.ts'
@@ -60,9 +60,9 @@ export class PointContent {
   }
 
   /** Of a single put or of a part. */
-  async *bytes(content: Chunked): AsyncGenerator<Uint8Array> {
+  async *bytes(content: Chunked, firstPage?: readonly PageChunk[]): AsyncGenerator<Uint8Array> {
     for (let page = 0; page * limits.pageChunksMax < content.chunks; page++) {
-      const chunks = await this.page(content, page)
+      const chunks = page === 0 && firstPage ? firstPage : await this.page(content, page)
       const step = Math.ceil(readBytes / Math.max(...chunks.map(({ length }) => length)))
       for (let at = 0; at < chunks.length; at += step) yield* this.#read(chunks.slice(at, at + step))
     }
@@ -80,17 +80,21 @@ export class PointContent {
 
   async *#read(chunks: readonly PageChunk[]): AsyncGenerator<Uint8Array> {
     const { archive, points, onRead } = this.#point
-    for await (const batch of archive.readChunks(points, oneBatch(chunks))) {
-      for (const read of batch) {
-        if ('error' in read) throw new StoreError('DATA_LOST', read.error.message)
-        await onRead(read.bytes.length)
-        yield read.bytes
+    try {
+      for await (const batch of archive.readChunks(points, oneBatch(chunks))) {
+        for (const read of batch) {
+          if ('error' in read) throw new StoreError('DATA_LOST', read.error.message)
+          await onRead(read.bytes.length)
+          yield read.bytes
+        }
       }
+    } catch (error) {
+      failRead(error)
     }
   }
 
   async #record<T>(key: Uint8Array, schema: Schema<T>): Promise<T> {
-    const record = await recordIn(this.table, key, schema)
+    const record = await recordIn(this.table, key, schema).catch(failRead)
     if (record === undefined) throw new StoreError('DATA_LOST', 'the point has no list of its chunks')
     return record
   }
@@ -98,4 +102,10 @@ export class PointContent {
 
 async function* oneBatch<T>(items: readonly T[]): Batches<T> {
   yield items
+}
+
+/** A store that refuses or does not answer must not make a version count as lost. */
+function failRead(cause: unknown): never {
+  const { code, message } = asStoreError(cause, 'read the archive')
+  throw new StoreError(code === 'DATA_LOST' || code === 'CORRUPT' ? 'DATA_LOST' : 'UNAVAILABLE', message, { cause })
 }

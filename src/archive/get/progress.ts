@@ -8,6 +8,8 @@ const saveMs = 1000
 
 export class GetProgress {
   state: GetState
+  /** An earlier run may have copied more than it saved. */
+  readonly isResumed: boolean
   readonly #run: JobRun
   #readBytes: number
   #savedMs = 0
@@ -15,6 +17,7 @@ export class GetProgress {
   constructor(run: JobRun) {
     this.#run = run
     this.state = getStateOf(run.job)
+    this.isResumed = this.state.found !== undefined
     this.#readBytes = this.done.bytes
   }
 

@@ -50,7 +50,7 @@ const reachesOutside = /^(J|z|1[ls]|5[rt])/
 
 /** Durably fills the empty store `kv`. Every chunk awaits refill. The leader builds the summaries. */
 export async function loadImage(
-  kv: Kv,
+  kv: Pick<Kv, 'getSync' | 'batch' | 'flush'>,
   table: Table,
   head: ImageHead,
   options: LoadOptions,

@@ -146,7 +146,7 @@ function checkQueues(world: World, chunks: Map<number, ChunkRecord>): void {
   for (const [id, chunk] of chunks) {
     const index = storedRepairClass(chunk)
     if (isReferenced(chunk)) {
-      if (index !== undefined) short.add(`${index}/${id}`)
+      if (index !== undefined && chunk.awaitsRefill !== true) short.add(`${index}/${id}`)
       const ordered = chunk.replicas.length > 0 && chunk.replicas.every((replica) => replica.state === 'deleting')
       expect(ordered, `chunk ${id} that is held is ordered away`).to.equal(false)
     } else if (chunk.replicas.some((replica) => replica.state !== 'deleting')) {

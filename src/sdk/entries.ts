@@ -294,6 +294,7 @@ export function statusOf(reply: holdfast.v1.StatusReply): ClusterStatus {
       'singleMachine',
       'poorlySpread',
       'checking',
+      'restoring',
     ),
     repair: repairSummaryOf(present(reply.repair, 'repair')),
     corruptions: reply.corruptions.map((found) => ({

@@ -121,7 +121,7 @@ export async function statusWithin(run: Run, allowedMs: number, adaptiveTimeout 
 export function showStatus(status: ClusterStatus): string {
   if (isLeaderless(status)) return showWithoutLeader(status)
   const { chunks, repair } = status
-  const { checking = 0 } = chunks
+  const { checking = 0, restoring = 0 } = chunks
   const parts: string[] = [
     status.summary === ''
       ? status.verdict
@@ -150,7 +150,7 @@ export function showStatus(status: ClusterStatus): string {
         ...(status.erasure === null ? [] : [['erasure', showSaving(status.erasure)]]),
         [
           'chunks',
-          `${chunks.total}: ${chunks.full} healthy, ${checking > 0 ? `${checking} being checked, ` : ''}${chunks.degraded - chunks.lost - checking} under-replicated${chunks.lastCopy > 0 ? ` (${lastCopies})` : ''}, ${chunks.lost} lost${chunks.lost >= lostCountedMax ? ', possibly more: "holdfast fsck" counts them' : ''}`,
+          `${chunks.total}: ${chunks.full} healthy, ${checking > 0 ? `${checking} being checked, ` : ''}${restoring > 0 ? `${restoring} still to restore, ` : ''}${chunks.degraded - chunks.lost - checking - restoring} under-replicated${chunks.lastCopy > 0 ? ` (${lastCopies})` : ''}, ${chunks.lost} lost${chunks.lost >= lostCountedMax ? ', possibly more: "holdfast fsck" counts them' : ''}`,
         ],
         ...showFailureTolerance(status),
         ...(status.work ?? []).map((one) => [one.work, showShare(one)]),

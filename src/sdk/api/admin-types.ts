@@ -212,6 +212,8 @@ export interface ClusterStatus {
     readonly poorlySpread: number
     /** The part of `degraded` that only waits for disks to start or report. An upper bound. */
     readonly checking?: number
+    /** The part of `degraded` that a restore from an archive has not reached yet. */
+    readonly restoring?: number
   }
   readonly repair: RepairSummary
   readonly corruptions: readonly {

@@ -98,12 +98,17 @@ function Verdict({ state }: { readonly state: LiveState }): VNode {
 }
 
 function Redundancy({ chunks }: Pick<Status, 'chunks'>): VNode {
-  const { total, full, lastCopy, lost, checking = 0 } = chunks
+  const { total, full, lastCopy, lost, checking = 0, restoring = 0 } = chunks
   const parts = [
     { name: 'lost', kind: 'lost', count: lost },
     { name: 'with one replica left', kind: 'last', count: lastCopy },
-    { name: 'under-replicated', kind: 'short', count: Math.max(0, total - full - lastCopy - lost - checking) },
+    {
+      name: 'under-replicated',
+      kind: 'short',
+      count: Math.max(0, total - full - lastCopy - lost - checking - restoring),
+    },
     ...(checking > 0 ? [{ name: 'being checked', kind: 'checking', count: checking }] : []),
+    ...(restoring > 0 ? [{ name: 'still to restore', kind: 'checking', count: restoring }] : []),
     { name: 'healthy', kind: 'full', count: full },
   ]
   return (

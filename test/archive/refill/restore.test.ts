@@ -10,7 +10,10 @@ describe('archive: chunks that await refill', () => {
     from = await simulated({ nodes: 3 }, async (rig) => void (await rig.fill([30_000, 100, 140_000])))
   })
 
-  for (const [nodes, seed] of [[1, 2], [3, 1]] as const) {
+  for (const [nodes, seed] of [
+    [1, 2],
+    [3, 1],
+  ] as const) {
     it(`rule 8: are UNAVAILABLE, and shown as a restore that resumes after a crash, on ${nodes} disks`, () =>
       simulated({ nodes, seed, from }, async (rig) => {
         expect(await failureOf(rig.read('key-0'))).to.match(/^UNAVAILABLE .*restore from the archive/)
@@ -20,7 +23,7 @@ describe('archive: chunks that await refill', () => {
         await rig.store.chunks.refill.put([{ id, bytes }])
         await rig.sleep(5000)
         const { verdict, summary, chunks, work } = await rig.store.admin.status()
-        expect([verdict, chunks.lost, chunks.full]).to.eql(['degraded', 0, 1])
+        expect([verdict, chunks.lost, chunks.full, chunks.restoring]).to.eql(['degraded', 0, 1, 4])
         expect(summary).to.match(/4 chunks to go.*17 % done, about 1 min left/)
         expect(work?.find((one) => one.work === 'restore')).to.include({ done: 30_000, total: 170_100 })
         const found = await rig.store.admin.fsck()

@@ -72,6 +72,11 @@ async function safeToDelete(
   if (needed.length > 0) {
     // An earlier command may already have deleted the replica. Its entry would otherwise stay forever.
     const { missing, quarantined } = await parts.verifier.missing(disk, needed)
+    // No entry records that a `deleting` replica is corrupt, so its chunk would never count as lost.
+    if (quarantined.length > 0 && !parts.topology.disksWithCorruption.has(disk)) {
+      parts.topology.disksWithCorruption.add(disk)
+      for (const chunk of needed) parts.recheck?.(chunk)
+    }
     // A quarantined one is kept for its intact blocks, unless the whole chunk waits for its place.
     for (const chunk of missing) if (!quarantined.includes(chunk) || parts.blocksRefill?.(chunk)) go.add(chunk)
   }

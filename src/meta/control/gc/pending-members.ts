@@ -28,6 +28,8 @@ export interface PendingMemberParts {
   hasNoTarget(chunk: ChunkId): boolean
   /** True when an archive has supplied the chunk and no disk can take it. */
   blocksRefill?(chunk: ChunkId): boolean
+  /** Has repair judge the chunk again. */
+  recheck?(chunk: ChunkId): void
 }
 
 export interface PendingMember {

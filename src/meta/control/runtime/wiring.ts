@@ -110,6 +110,7 @@ export function deletesOf(term: Controllers, rescan: (disk: DiskNumber) => void)
       verifier,
       takeProof: (...replica) => term.trim.takeProof(...replica),
       hasNoTarget: (chunk) => term.repair.hasNoTarget(chunk),
+      recheck: (chunk) => term.repair.changed(chunk),
       blocksRefill: (chunk) => term.refills.isBlocked(chunk),
     }),
     orphans: (disk, chunks) => term.reconcile.strays.orphans(disk, chunks),

@@ -140,6 +140,7 @@ export async function controlStatus(context: LeaderContext, sources: StatusSourc
       // Scripts wait for 0 here before they stop the next node.
       degraded: counts.short + checking + awaited,
       checking,
+      restoring: awaited,
       lastCopy: counts.lastCopy,
       lastCopyBytes: lastCopies.bytes,
       lastCopyBytesExact: lastCopies.exact,

@@ -7,6 +7,23 @@ function port(name: string, doc: string): ConfigOption {
   return { name, type: 'count', fallback: undefined, min: 1, max: 64_400, value: 'PORT', doc }
 }
 
+const archiveOptions: readonly ConfigOption[] = [
+  text('from', 'URL/BUCKET', 'with --restore: restore a whole cluster from this archive onto an empty machine'),
+  text('point', 'ID|TIME', 'with --from: this point, or the last one up to this time; default: the newest'),
+  text(
+    'refill',
+    'now|later',
+    'with --from: later loads only the metadata, so that more machines can join first',
+    'now',
+  ),
+  text(
+    'aws-profile',
+    'NAME',
+    "with --from: AWS profile with the store's key; default: AWS_ACCESS_KEY_ID, then AWS_PROFILE",
+  ),
+  file('remote-ca', "with --from: CA of the store's certificate; default: the system's"),
+].map((option) => ({ ...option, flagOnly: true }))
+
 /** What one start does. These are not saved. */
 const startOptions: readonly ConfigOption[] = [
   flag('init', 'create a cluster, unless this machine already belongs to one'),
@@ -34,6 +51,7 @@ const startOptions: readonly ConfigOption[] = [
     doc: 'with --restore: off leaves out all changes after the backup',
     flagOnly: true,
   },
+  ...archiveOptions,
   file('master-key-file', 'the master key for --restore, if the data directory has lost it; for --init, a key to use'),
   text('data', 'DIR', 'directory for the metadata, keys and logs', './.holdfast'),
   text('empty-disk', 'refuse|accept', 'accept takes an empty directory as the replacement of a lost disk', 'refuse'),

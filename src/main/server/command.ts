@@ -28,6 +28,7 @@ export function addServerCommand(program: Command, surroundings: Surroundings): 
         'holdfast server --init --data /var/lib/holdfast --disk /disks/a /disks/b',
         'holdfast server --join 10.0.0.1 --token-file token --data /var/lib/holdfast --disk /disks/a /disks/b',
         'holdfast server --init --single --s3-tls off',
+        'holdfast server --restore --from https://s3.example/vault --master-key-file master.key --disk /disks/a',
       ),
     )
 }

@@ -52,6 +52,8 @@ export interface MachineContext {
   readonly member: MetaMember
   readonly alerter: Alerter
   readonly say: (line: string) => void
+  /** False: no gateway, console or job. */
+  readonly hasServices: boolean
 }
 
 export interface MachineStart extends MachineContext {
@@ -274,7 +276,7 @@ export function composeMachine(start: MachineStart): Machine {
       checkIncarnation: (incarnation) => checkNotOutdated(dir, incarnation),
       backups: memberBackups(env, layout),
       processes: processesOf(start),
-      services: servicesOf(start, (opened) => void (store = opened)),
+      ...(start.hasServices && { services: servicesOf(start, (opened) => void (store = opened)) }),
       reports: reportsOf(start, disks, () => store),
       onAlerts: (json) => start.alerter.configure(json),
       actions: {

@@ -8,7 +8,7 @@ import { openPoster } from '../../drivers/http/http-poster.ts'
 import { sendMail } from '../../drivers/mail/smtp.ts'
 import { createNodeClock } from '../../drivers/system/clock.ts'
 import { createJsonLog } from '../../drivers/telemetry/log-json.ts'
-import { asStoreError, StoreError } from '../../model/errors.ts'
+import { asStoreError } from '../../model/errors.ts'
 import { Alerter } from '../../server/alerts/alerter.ts'
 import { withEmptyNodes } from '../../server/disks/disk-list.ts'
 import type { Enrollment } from '../../server/enrollment/enrollment.ts'
@@ -24,6 +24,7 @@ import { followLinks } from '../node/disks/disk-paths.ts'
 import { makeDirectory } from '../process/directories.ts'
 import type { Start } from '../service/command.ts'
 import { Supervisor } from '../supervisor/supervisor.ts'
+import type { RunNodes } from './archive-restore/command.ts'
 import { lockDirectory } from './checks/directory-lock.ts'
 import { type CheckedStart, checkStart, takeEnvironment } from './checks/start.ts'
 import { sizeThreadPool } from './checks/thread-pool.ts'
@@ -31,7 +32,7 @@ import { composeMachine, type MachineContext, type MachineStart } from './machin
 import { checkOnlyMember, MetaMember } from './meta-member.ts'
 import { presetWarnings } from './presets.ts'
 import { readyText } from './ready-text.ts'
-import { directoryOf } from './settings.ts'
+import { checkRestoreFlags, directoryOf } from './settings.ts'
 import { composeFollower } from './setup/follower.ts'
 import { initCluster, tokenPath } from './setup/init.ts'
 import { joinCluster, setupOf } from './setup/join.ts'
@@ -120,7 +121,13 @@ async function runOnce(checked: CheckedStart, start: Start, alerter: Alerter, st
   const request = new RestoreRequest(layout.settings.dir)
   const signal = AbortSignal.any([stopping, request.signal])
   try {
-    const follows = await serve(checked, { env, layout, state, supervisor, member, alerter, say }, start, signal)
+    const hasServices = !switchOf(start.values, 'restore')
+    const follows = await serve(
+      checked,
+      { env, layout, state, supervisor, member, alerter, say, hasServices },
+      start,
+      signal,
+    )
     if (!signal.aborted) return follows
   } catch (error) {
     if (!signal.aborted) throw error
@@ -134,6 +141,20 @@ async function runOnce(checked: CheckedStart, start: Start, alerter: Alerter, st
   return !stopping.aborted
 }
 
+function alerterOf({ values }: Start): Alerter {
+  return new Alerter({ ...enrollmentEnv(directoryOf(values)), openPoster, sendMail })
+}
+
+async function restore(start: Start, environment: NodeJS.ProcessEnv, stopping: AbortSignal): Promise<void> {
+  if (start.values.byName['from'] === undefined)
+    return (await import('./setup/restore.ts')).restoreCluster(start, environment, stopping)
+  const runNodes: RunNodes = (checked, ready, signal) => {
+    const alerter = alerterOf(start)
+    return runOnce(checked, { ...start, ready }, alerter, signal).finally(() => alerter.stop())
+  }
+  return (await import('./archive-restore/command.ts')).restoreFromArchive(start, environment, runNodes, stopping)
+}
+
 /** Resolves when the machine has stopped, or when a restore has finished. */
 export async function runServer(start: Start): Promise<void> {
   // Scripts that were written for `holdfast up` send this to the pid in cluster.json.
@@ -144,14 +165,10 @@ export async function runServer(start: Start): Promise<void> {
   const { values } = start
   const environment = takeEnvironment()
   await sizeThreadPool(values, Boolean(environment[tokenVariable]))
-  if (switchOf(values, 'restore')) {
-    const { restoreCluster } = await import('./setup/restore.ts')
-    return restoreCluster(start, environment, stopping.signal)
-  }
-  const misplaced = values.places['backup'] ?? values.places['replay']
-  if (misplaced !== undefined) throw new StoreError('USAGE', `${misplaced} needs --restore`)
+  checkRestoreFlags(values)
+  if (switchOf(values, 'restore')) return restore(start, environment, stopping.signal)
   await lockDirectory(await followLinks(directoryOf(values)))
-  const alerter = new Alerter({ ...enrollmentEnv(directoryOf(values)), openPoster, sendMail })
+  const alerter = alerterOf(start)
   // The members must hear of a planned stop while they still run.
   start.stopped.then(() => alerter.stop()).catch(() => undefined)
   // Scripts expect one document.

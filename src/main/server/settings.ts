@@ -60,7 +60,7 @@ const pathOptions = new Set([
   'apply',
 ])
 
-function optional<T>(
+export function optional<T>(
   values: ConfigValues,
   name: string,
   read: (values: ConfigValues, name: string) => T,
@@ -111,6 +111,18 @@ function startOf(values: ConfigValues): ServerSettings['start'] {
     'USAGE',
     `${given.map((name) => values.places[name]).join(' and ')} exclude each other: give one`,
   )
+}
+
+/** Throws USAGE for a flag of a restore that this command does not make. */
+export function checkRestoreFlags(values: ConfigValues): void {
+  const refuse = (names: readonly string[], problem: string): void => {
+    const [place] = names.flatMap((name) => values.places[name] ?? [])
+    if (place !== undefined) throw new StoreError('USAGE', `${place} ${problem}`)
+  }
+  if (!switchOf(values, 'restore')) refuse(['backup', 'replay', 'from'], 'needs --restore')
+  if (values.places['from'] === undefined)
+    refuse(['point', 'refill', 'aws-profile', 'remote-ca'], 'needs --restore --from')
+  else refuse(['backup', 'replay'], 'and --from exclude each other: give one')
 }
 
 /** The data directory, which holds the saved options. */

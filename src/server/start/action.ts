@@ -15,13 +15,17 @@ interface Flags {
   readonly zone?: string | undefined
 }
 
+export function interrupted(dir: string, unfinished: SavedState['current']['unfinished']): StoreError {
+  const flags = unfinished === 'archive' ? '--restore --from' : `--${unfinished}`
+  return new StoreError('USAGE', `the ${flags} in ${dir} was interrupted: run it again`)
+}
+
 /** Throws USAGE. */
 export function actionOf({ dir, start }: Flags, state: SavedState, hasJoined: boolean): Action {
   const { unfinished, refusal } = state.current
   if (start === 'restore') return start
-  if (unfinished === 'restore' || (unfinished === 'init' && !hasJoined && start !== 'init')) {
-    throw new StoreError('USAGE', `the --${unfinished} in ${dir} was interrupted: run it again`)
-  }
+  if (unfinished === 'init' ? !hasJoined && start !== 'init' : unfinished !== undefined)
+    throw interrupted(dir, unfinished)
   if (hasJoined && start === undefined && (unfinished === 'init' || !state.exists)) {
     const fromDisks = `If its disks have a server.json, name them all in "${restartCommand(dir, ['DISKS'])}"`
     const again = 'Otherwise start it with the whole command of its first start, which keeps its data'

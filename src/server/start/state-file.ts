@@ -40,8 +40,10 @@ export interface ServerState {
   readonly seenIncarnation?: number | undefined
   /** The addresses at which a restored cluster may appear. */
   readonly servers?: readonly string[] | undefined
-  /** Set while `--init` or `--restore` has not finished. */
-  readonly unfinished?: 'init' | 'restore' | undefined
+  /** Set while `--init` or `--restore` has not finished. `archive`: `--restore --from` is loading the metadata. */
+  readonly unfinished?: 'init' | 'restore' | 'archive' | undefined
+  /** The point of an archive whose chunks a repeated `--restore --from` goes on refilling. */
+  readonly restoredPoint?: string | undefined
   /** Why the cluster refused this machine at the last contact. Then `--join` joins again instead of restarting. */
   readonly refusal?: 'unknown' | 'revoked' | undefined
 }

@@ -9,7 +9,7 @@ import { startUp, stopUp } from '../local-cluster.ts'
 import { type Running, runCommand, spawnCli } from '../processes.ts'
 import type { Peer } from './peers.ts'
 
-const python = process.env['TEST_BOTO3_PYTHON'] ?? 'python3'
+export const python: string = process.env['TEST_BOTO3_PYTHON'] ?? 'python3'
 export const boto3 = { boto3: (await runCommand('env', [python, '-c', 'import boto3'])).code === 0 }
 
 export class MigrationSite {

@@ -28,12 +28,14 @@ export function checkNotMinio(dir: string): void {
 }
 
 /** Throws USAGE if the data directory holds anything but the disks and the names that `isOwn` accepts. */
-export function checkEmpty({ dir, disks }: ServerSettings, isOwn: (name: string) => boolean): void {
+export function checkEmpty({ dir, disks, start }: ServerSettings, isOwn: (name: string) => boolean): void {
   const isDisk = (name: string): boolean => disks.some((disk) => `${disk}/`.startsWith(`${join(dir, name)}/`))
   const names = existsSync(dir) ? readdirSync(dir).sort() : []
   const foreign = names.filter((name) => name !== 'lost+found' && !isDisk(name) && !isOwn(name))
   if (foreign.length === 0) return
   const more = foreign.length > namedMax ? ` and ${foreign.length - namedMax} more` : ''
   const named = foreign.slice(0, namedMax).map(quote).join(', ')
-  throw refusal(`--init needs an empty data directory, but ${dir} holds ${named}${more}: give another --data`)
+  throw refusal(
+    `--${start === 'restore' ? 'from' : 'init'} needs an empty data directory, but ${dir} holds ${named}${more}: give another --data`,
+  )
 }

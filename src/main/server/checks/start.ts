@@ -135,7 +135,7 @@ export async function checkStart(values: ConfigValues, environment: NodeJS.Proce
     checkUnchanged(settings, joined.assignment, state)
   }
   // Only the restored metadata says where such a machine was, so nothing may listen yet (setup/restore-layout.ts).
-  const isUnplaced = joined === undefined && action === 'restore'
+  const isUnplaced = joined === undefined && action === 'restore' && values.byName['from'] === undefined
   const kept = joined && (await keepPlace(settings, values, joined.assignment, state.current.addresses))
   const { place, settings: placed } = kept ?? {
     settings,

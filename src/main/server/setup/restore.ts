@@ -20,6 +20,7 @@ import { copyCommand } from '../../../model/history/restore-commands.ts'
 import { MachineFiles } from '../../../server/enrollment/files.ts'
 import type { NamedSource } from '../../../server/restore/furthest-state.ts'
 import { type RestoredMachine, restoreMachine } from '../../../server/restore/restore-machine.ts'
+import { interrupted } from '../../../server/start/action.ts'
 import { ownersOf } from '../../../server/start/assign-disks.ts'
 import { restoreEnv } from '../../backups/restore-env.ts'
 import { backupDisks, namedSource } from '../../backups/restore-sources.ts'
@@ -50,8 +51,8 @@ interface Restore {
 }
 
 /** After `sudo`, the server's own user could not read the new files. */
-function becomeOwner(dir: string): void {
-  const { uid = 0, gid = 0 } = statSync(join(dir, 'security'), { throwIfNoEntry: false }) ?? {}
+export function becomeOwner(path: string): void {
+  const { uid = 0, gid = 0 } = statSync(path, { throwIfNoEntry: false }) ?? {}
   if (uid === 0 || process.geteuid?.() !== 0) return
   process.setgid?.(gid)
   process.setuid?.(uid)
@@ -153,7 +154,8 @@ export async function restoreCluster(start: Start, environment: NodeJS.ProcessEn
   // A server that waits keeps its lock.
   if (!isPaused) await lockDirectory(await followLinks(dir))
   const checked = await checkStart(values, environment)
-  becomeOwner(dir)
+  if (checked.state.current.unfinished === 'archive') throw interrupted(dir, 'archive')
+  becomeOwner(join(dir, 'security'))
   ownersOf(checked.disks, checked.state.current.disks)
   // After a rotation, either the given key or the machine's own may be the newer one.
   const masterKeys = [...checked.masterKeys, ...new MachineFiles(enrollmentEnv(dir)).readMasterKeys()]

@@ -1,0 +1,99 @@
+/**
+ * Makes an empty machine the only member of a cluster with the metadata of a point.
+ *
+ * Invariant: as with `--init`, no disk is used before it has finished. So an interrupted attempt is thrown away.
+ */
+
+import { randomBytes } from 'node:crypto'
+import { existsSync } from 'node:fs'
+import { dirname } from 'node:path'
+import { type RestoredPoint, restorePoint } from '../../../archive/restore/restore-point.ts'
+import { checkSpace, replicasOn, type Room } from '../../../archive/restore/space.ts'
+import type { Archive, ArchiveEnv, ListedPoint } from '../../../archive/types.ts'
+import type { CertificateAndKey } from '../../../drivers/tls/issue.ts'
+import { addressOf } from '../../../model/address.ts'
+import { type ArchiveAccess, newArchiveJob } from '../../../model/archive/spec.ts'
+import type { Store } from '../../../sdk/api/types.ts'
+import { BackupDisk } from '../../../server/backups/disk.ts'
+import { MachineFiles } from '../../../server/enrollment/files.ts'
+import type { OnWork } from '../../../server/restore/progress.ts'
+import { enrollmentEnv } from '../../enrollment/compose.ts'
+import { diskDirectory } from '../../node/directories.ts'
+import { metaStores } from '../../node/meta-stores.ts'
+import { Supervisor } from '../../supervisor/supervisor.ts'
+import type { CheckedStart } from '../checks/start.ts'
+import { metaDirectory } from '../child-arguments.ts'
+import { MetaMember } from '../meta-member.ts'
+import { joinOwnCluster } from '../setup/first-member.ts'
+import { inEmptyDirectory, newAuthority } from '../setup/init.ts'
+import { type Setup, setupOf } from '../setup/join.ts'
+
+/** The name of the read-only archive from which the cluster refills. */
+export const sourceName = 'source'
+
+export interface Source {
+  readonly env: ArchiveEnv
+  readonly access: ArchiveAccess
+  readonly archive: Archive
+  readonly point: ListedPoint
+  readonly points: readonly ListedPoint[]
+  /** False if a later master key has opened the point. */
+  readonly isKeyExported: boolean
+  readonly refillsNow: boolean
+  readonly onWork: OnWork
+  readonly warn: (line: string) => void
+  readonly signal: AbortSignal
+}
+
+function roomOf(env: ArchiveEnv, path: string): Promise<Room> {
+  return existsSync(path) ? new BackupDisk(env, diskDirectory(path)).room() : roomOf(env, dirname(path))
+}
+
+/** The commands on this machine need an admin key, and further machines need the CA. */
+async function addAdministrator(
+  { access, admin }: Store,
+  { layout, signal }: Setup,
+  { cert: ca, key: caKey }: CertificateAndKey,
+): Promise<string> {
+  const name = `admin-${randomBytes(3).toString('hex')}`
+  const { accessKeyId: adminKeyId } = await access.users.add(name, { policies: ['admin'], signal })
+  await admin.authority.import({ ca, caKey, adminKeyId, certificateMs: layout.settings.certificateMs, signal })
+  return name
+}
+
+async function joinRestored(source: Source, setup: Setup, restored: RestoredPoint, metaId: string): Promise<void> {
+  const { archive, access, point, warn, signal } = source
+  const files = new MachineFiles(enrollmentEnv(setup.layout.settings.dir))
+  for (const key of [restored.masterKey, ...archive.masterKeys()]) await files.addMasterKey(key)
+  if (restored.authority === undefined) warn('the original did not hold its CA, so clients need the new one')
+  const authority = restored.authority ?? (await newAuthority())
+  await joinOwnCluster(setup, { authority, metaId }, async (store) => {
+    if (!restored.hasAdminKey)
+      warn(`added the user ${await addAdministrator(store, setup, authority)}, because the servers need an admin key`)
+    const job = newArchiveJob(sourceName, access, { readOnly: true, restoredPoint: point.id })
+    await store.admin.jobs.create(job, { signal })
+    if (!source.refillsNow) await store.admin.jobs.change(job, { paused: true }, { signal })
+  })
+}
+
+/** Leaves the directory empty if it fails. */
+export async function loadPoint(checked: CheckedStart, source: Source): Promise<void> {
+  const { env, point, warn: say } = source
+  const { layout, state } = checked
+  const { dir, disks, single, saved } = layout.settings
+  const supervisor = new Supervisor({ dir, single, say })
+  const setup = setupOf(checked, new MetaMember(layout, supervisor, say), source.signal)
+  try {
+    await inEmptyDirectory(state, setup, { unfinished: 'archive' }, async () => {
+      const rooms = source.refillsNow ? await Promise.all(disks.map((path) => roomOf(env, path))) : []
+      checkSpace(point.image, await roomOf(env, dir), rooms)
+      const node = `${setup.request.name.slice(0, 56)}-${randomBytes(3).toString('hex')}`
+      const addresses = [addressOf(layout.addresses.host, layout.addresses.port)]
+      const options = { ...source, node, addresses, replicas: replicasOn(disks.length) }
+      await joinRestored(source, setup, await restorePoint(env, metaStores(metaDirectory(dir)), options), node)
+    })
+  } finally {
+    await supervisor.stopAll()
+  }
+  await state.update({ options: saved, unfinished: undefined, restoredPoint: point.id })
+}

@@ -1,0 +1,98 @@
+/** What a restore from an archive prints. */
+
+import type { MissingData } from '../../../archive/restore/refill-point.ts'
+import type { ListedPoint, PointList } from '../../../archive/types.ts'
+import { shellWord } from '../../../base/shell-word.ts'
+import { plural, showBytes, showName, showTime } from '../../../cli/format.ts'
+import { placeName } from '../../../model/archive/spec.ts'
+import type { JobName } from '../../../model/replication/jobs.ts'
+import { typedCommand } from '../../process/typed-command.ts'
+import { type Source, sourceName } from './load.ts'
+
+export interface Outcome {
+  readonly clusterId: string
+  readonly replicas: number
+  readonly pausedJobs: readonly JobName[]
+  readonly suspendedAlerts: number
+  readonly missing: MissingData | undefined
+}
+
+function showPoint({ id, image }: ListedPoint): string {
+  return `point ${id} of ${showTime(image.timeMs)} UTC, with ${plural(image.objects, 'object')} and ${showBytes(image.bytes)}`
+}
+
+/** Printed before the long work, so that the operator can still choose another point. */
+export function choiceLines({ points, unreadable }: PointList, point: ListedPoint, isNamed: boolean): string[] {
+  const lines = [`restoring ${showPoint(point)}. The store received it at ${showTime(point.storedMs)} UTC`]
+  const earlier = points.slice(0, points.indexOf(point)).filter(({ state }) => state === 'complete')
+  const complete = earlier.at(-1)
+  if (point.state === 'partial') {
+    const other = complete === undefined ? '' : `. The last complete one is ${showPoint(complete)}`
+    lines.push(`this point is partial: it lacks data of ${plural(point.affected.count, 'object')}${other}`)
+  }
+  if (isNamed) return lines
+  const skipped = unreadable.filter(({ storedMs }) => storedMs >= point.storedMs).length
+  if (skipped > 0) lines.push(`skipped ${plural(skipped, 'newer point')} that cannot be read`)
+  const larger = earlier.findLast(({ image }) => image.objects > 2 * point.image.objects)
+  if (larger !== undefined) lines.push(`most objects are gone since ${showPoint(larger)}`)
+  lines.push(
+    'the newest point also holds any damage from ransomware or a wrong command: --point chooses an earlier one',
+  )
+  return lines
+}
+
+export function startCommand(dir: string): string {
+  return `${typedCommand()} server --data ${shellWord(dir)}`
+}
+
+function missingLines({ objects: { count, names } }: MissingData): string[] {
+  return [
+    'These objects lack data:',
+    ...names.map(
+      ({ bucket, key, versionId }) =>
+        `  ${showName(`${bucket}/${key}`)} (${versionId ? `version ${versionId}` : 'open upload'})`,
+    ),
+    ...(count > names.length ? [`  and at least ${count - names.length} more`] : []),
+  ]
+}
+
+function nextSteps(dir: string, { refillsNow, isKeyExported }: Source, outcome: Outcome): string[] {
+  const steps = [
+    ['Check it:', 'status'],
+    ['Create a token for further machines, which need empty disks:', 'token create'],
+    !refillsNow && ['When they have joined, copy the data from the archive:', `archive resume --name ${sourceName}`],
+    !isKeyExported && [
+      "The master key is the point's, which is older than yours. Replace it:",
+      'master-key rotate NEW-FILE',
+    ],
+    outcome.suspendedAlerts > 0 && ['Alerts are suspended. Unless this is a trial:', 'alert resume'],
+    [
+      'Expiry and the end of locks are held at the time of the point. To let all that is due expire:',
+      'clock confirm --yes',
+    ],
+    ['Deletes are held, so no space is freed and no data is erasure-coded. To release them:', 'deletes resume'],
+    ['This cluster has no archive of its own. Add one, with another bucket or prefix:', 'archive add --to URL/BUCKET'],
+  ].filter((step) => step !== false)
+  return [
+    'Start this machine, or its systemd unit:',
+    `  ${startCommand(dir)}`,
+    ...steps.flatMap(([text = '', command]) => [text, `  ${typedCommand()} ${command} --dir ${shellWord(dir)}`]),
+  ]
+}
+
+export function resultText(dir: string, source: Source, outcome: Outcome): string {
+  const { point, access, refillsNow } = source
+  const { replicas, pausedJobs, missing } = outcome
+  const { excluded } = point.image
+  const jobs = pausedJobs.map(({ kind, name }) => `${kind} ${showName(name)}`).join(', ')
+  return [
+    `restored ${refillsNow ? '' : 'only the metadata of '}${showPoint(point)}, from ${placeName(access.place)}`,
+    ...(missing === undefined ? [] : missingLines(missing)),
+    `This is a new cluster, with ${plural(replicas, 'replica')} of the data. It lacks every later change.`,
+    'Later revocations are undone: all keys, users and rights of that time are valid. Revoke a stolen key again.',
+    ...(excluded.length === 0 ? [] : [`These buckets were left out, and are empty: ${excluded.join(', ')}`]),
+    ...(jobs === '' ? [] : [`These jobs are paused, because their other side may have newer data: ${jobs}`]),
+    '',
+    ...nextSteps(dir, source, outcome),
+  ].join('\n')
+}

@@ -1,0 +1,55 @@
+/** What a restore decides and says before it loads a point. */
+
+import { expect } from 'chai'
+import { checkSpace, type Room } from '../../../src/archive/restore/space.ts'
+import type { ListedPoint } from '../../../src/archive/types.ts'
+import { choiceLines } from '../../../src/main/server/archive-restore/text.ts'
+
+const gib = 2 ** 30
+const totals = { objects: 1000, chunks: 1000, bytes: 10 * gib }
+
+describe('the space check of a restore', () => {
+  const room = (device: number, gibs: number): Room => ({ device, roomBytes: gibs * gib })
+  const check =
+    (...disks: Room[]): (() => void) =>
+    () =>
+      checkSpace(totals, room(0, 1), disks)
+
+  it('rule 4: needs a replica for each disk, up to three', () => {
+    expect(check(room(1, 11))).not.to.throw()
+    expect(check(room(1, 9))).to.throw(/for 1 replica,.*--refill later/)
+    expect(check(room(1, 100), room(2, 9))).to.throw('for 2 replicas')
+    expect(check(room(1, 8), room(2, 8), room(3, 8), room(4, 8))).not.to.throw()
+  })
+
+  it('counts a shared filesystem once', () => {
+    expect(check(room(1, 15), room(1, 15))).to.throw('for 2 replicas')
+    expect(check(room(1, 21), room(1, 21))).not.to.throw()
+  })
+
+  it('checks only the data directory if the refill comes later', () => {
+    expect(check()).not.to.throw()
+    expect(() => checkSpace({ ...totals, objects: 1e8 }, room(0, 1), [])).to.throw('give another --data')
+  })
+})
+
+describe('the lines about the chosen point', () => {
+  function pointOf(id: string, objects: number, state: ListedPoint['state'] = 'complete'): ListedPoint {
+    const position = { clusterId: 'c', incarnation: 1, version: 5, index: 1, term: 1, timeMs: 0 }
+    const image = { ...position, ...totals, objects, masterKeyCheck: '', excluded: [] }
+    const counts = { sequence: 1, missingChunks: 0, sentBytes: 0, tookMs: 0, lockedUntilMs: 0, storedMs: 0 }
+    return { id, state, image, ...counts, records: [], locations: [], packs: [], affected: { count: 3, names: [] } }
+  }
+  const textOf = (...points: ListedPoint[]): string =>
+    choiceLines({ points, unreadable: [] }, points.at(-1)!, false).join('\n')
+
+  it('name the last complete point beside a partial one', () => {
+    const text = textOf(pointOf('a', 9), pointOf('b', 9, 'draft'), pointOf('c', 9, 'partial'))
+    expect(text).to.include('lacks data of 3 objects. The last complete one is point a ')
+  })
+
+  it('name the last point before most objects were deleted', () => {
+    expect(textOf(pointOf('a', 90), pointOf('b', 99), pointOf('c', 9))).to.include('gone since point b ')
+    expect(textOf(pointOf('a', 99), pointOf('b', 90))).not.to.include('gone')
+  })
+})

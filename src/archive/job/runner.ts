@@ -193,6 +193,8 @@ class ArchiveTasks implements TaskBodies {
     update({
       newest: points.at(-1),
       newestComplete: points.findLast((point) => point.state === 'complete'),
+      keyChangedMs: points.slice(1).findLast((point, before) => point.masterKeyCheck !== points[before]?.masterKeyCheck)
+        ?.timeMs,
       unreadablePoints: list.unreadable.length,
       ...(points.length > 0 && { firstPointMs: isPostdated(firstPointMs, timeMs) ? timeMs : firstPointMs }),
     })

@@ -12,7 +12,8 @@ type JudgedJob = Omit<Job, 'kind' | 'number' | 'bucket' | 'revision'>
 
 /** With a short interval, a restart of the machines must not make a point late. */
 const pointGraceMsMin = 5 * 60_000
-const rehearsalGraceMs = 2 * 86_400_000
+const dayMs = 86_400_000
+const rehearsalGraceMs = 2 * dayMs
 
 /** A time in the future could hide a stall for years, so it counts as too old. */
 function isOlder(timeMs: number, limitMs: number, nowMs: number): boolean {
@@ -65,6 +66,7 @@ function judge(
     point: aged(state.newestComplete),
     partial: state.newest?.state === 'partial' ? aged(state.newest) : null,
     late: isWatched && isLate(job, state, everyMs, nowMs),
+    keyChanged: state.keyChangedMs !== undefined && !isOlder(state.keyChangedMs, dayMs, nowMs),
     rehearsal: aged(state.rehearsal),
     proven: aged(state.proven),
     rehearsalOverdue: isWatched && isRehearsalOverdue(state, nowMs),

@@ -76,6 +76,7 @@ export const alertPolicies: Readonly<Record<HealthCodeName, AlertPolicy>> = {
   REPAIR_PAUSED: after(dayMs),
 
   ARCHIVE_REMOVED: urgent,
+  ARCHIVE_KEY_CHANGED: urgent,
   ARCHIVE_LATE: after(10 * minute),
   ARCHIVE_PARTIAL: after(10 * minute),
   ARCHIVE_KEY_NOT_EXPORTED: after(10 * minute),

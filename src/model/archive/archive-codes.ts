@@ -35,6 +35,13 @@ export const archiveCodes = {
     act: 'On a machine with a meta node, run `holdfast master-key export --dir DIR FILE`. Keep the file outside the cluster and the store. If your team did not rotate the key, keep the earlier export too, and replace the admin keys.',
     verify: 'The code clears.',
   },
+  ARCHIVE_KEY_CHANGED: {
+    ...common,
+    meaning: `The master key was rotated. An earlier export opens only the earlier points. ${notice}`,
+    check: '`holdfast archive ls --from URL --master-key-file FILE` shows which points your copy of the key opens.',
+    act: 'Keep the new key outside the cluster, beside the earlier one. If your team did not rotate it, export it to a new file and replace the admin keys.',
+    verify: 'The notice clears after a day.',
+  },
   ARCHIVE_PAUSED: {
     ...ofPoints,
     meaning: `An operator or a restore has paused an archive. It gets no points and refills no chunks. ${notice}`,

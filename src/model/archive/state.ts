@@ -60,6 +60,8 @@ export interface ArchiveState {
   readonly newestComplete?: ArchivePoint | undefined
   /** When this job first saw a point. The first rehearsal is due from then. */
   readonly firstPointMs?: number | undefined
+  /** The time of the first point after the last rotation of the master key. */
+  readonly keyChangedMs?: number | undefined
   /** The points that are damaged, or need another master key. */
   readonly unreadablePoints?: number
   /** How long the last point took to read the metadata. */

@@ -20,6 +20,8 @@ export interface ArchiveStatus {
   /** The newest point, if it is partial. */
   readonly partial: Aged<ArchivePoint> | null
   readonly late: boolean
+  /** The points have needed another master key for less than a day. */
+  readonly keyChanged: boolean
   /** The last one, whatever its outcome. */
   readonly rehearsal: Aged<Rehearsal> | null
   /** The last rehearsal that passed. */

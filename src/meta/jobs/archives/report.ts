@@ -45,6 +45,9 @@ function problemsOf(archive: ArchiveStatus, isKeyExported: boolean): [HealthCode
       'ARCHIVE_KEY_NOT_EXPORTED',
       'needs the new master key for a restore: run "holdfast master-key export"',
     ])
+  } else if (archive.keyChanged) {
+    // The user who rotates the key has its file, but the team may not.
+    problems.push(['ARCHIVE_KEY_CHANGED', 'has points that only the new master key opens: make sure that you have it'])
   }
   if (rehearsal?.outcome === 'failed') problems.push(['REHEARSAL_FAILED', `failed its rehearsal: ${rehearsal.cause}`])
   else if (rehearsal?.outcome === 'skipped')
@@ -69,7 +72,7 @@ export function archiveFindings(archives: readonly ArchiveStatus[], isKeyExporte
   const findings = [...new Set(problems.map(({ code }) => code))].flatMap((code) => {
     const own = problems.filter((problem) => problem.code === code)
     const subjects = own.map(({ subject }) => subject)
-    const severity = code === 'ARCHIVE_PAUSED' ? 'notice' : 'warning'
+    const severity = code === 'ARCHIVE_PAUSED' || code === 'ARCHIVE_KEY_CHANGED' ? 'notice' : 'warning'
     const lines = own.map(({ subject, text }) => `${subject} ${text}`)
     return warningOf(code, lines).map((finding): HealthFinding => ({ ...finding, severity, subjects }))
   })

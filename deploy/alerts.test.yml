@@ -765,6 +765,38 @@ tests:
           - labels: 'ALERTS{alertname="HoldfastReplicationParked", alertstate="firing", job="holdfast", severity="warning"}'
             value: 1
 
+  - name: 'an archive is late'
+    interval: 1m
+    input_series:
+      - series: 'holdfast_raft_is_leader{job="holdfast",instance="m1"}'
+        values: '1+0x400'
+      - series: 'holdfast_archive_problem{job="holdfast",instance="m1",name="main",code="ARCHIVE_LATE"}'
+        values: '1+0x60'
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 14m
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 15m
+        exp_samples:
+          - labels: 'ALERTS{alertname="HoldfastArchiveProblem", name="main", code="ARCHIVE_LATE", alertstate="firing", job="holdfast", severity="warning"}'
+            value: 1
+
+  - name: 'an archive is removed'
+    interval: 1m
+    input_series:
+      - series: 'holdfast_raft_is_leader{job="holdfast",instance="m1"}'
+        values: '1+0x400'
+      - series: 'holdfast_archives{job="holdfast",instance="m1"}'
+        values: '1+0x9 0+0x50'
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 14m
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 15m
+        exp_samples:
+          - labels: 'ALERTS{alertname="HoldfastArchiveRemoved", alertstate="firing", job="holdfast", severity="warning"}'
+            value: 1
+
   - name: 'a paused rule and a first copy raise nothing'
     interval: 1m
     input_series:

@@ -455,3 +455,23 @@ groups:
           summary: '{{ $value }} changes have been parked for 15 minutes'
           description: 'They cannot be delivered. "holdfast replication status" lists them with their reasons.'
           runbook: docs/operating/monitoring.md#replication-and-webhooks
+
+      - alert: HoldfastArchiveProblem
+        expr: max by (job, name, code) (holdfast_archive_problem) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Archive {{ $labels.name }} reports {{ $labels.code }}'
+          description: 'A restore may fail, or lack recent changes. "holdfast archive status" gives the cause.'
+          runbook: docs/operating/archive.md#when-an-alert-arrives
+
+      - alert: HoldfastArchiveRemoved
+        expr: max by (job) (holdfast_archives) < max by (job) (max_over_time(holdfast_archives[1h]))
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'An archive was removed'
+          description: 'It gets no more points. The audit log names the user.'
+          runbook: docs/operating/archive.md#when-an-alert-arrives

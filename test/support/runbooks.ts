@@ -115,6 +115,7 @@ export const runbooks: readonly Runbook[] = [
   ['node remove * --disk * --yes', { by: 'test/cli/settings/cluster.test.ts' }],
   ['security **', { by: 'test/long/security/securing.test.ts' }],
   ['token create **', { by: 'test/main/enrollment/follow.slow.test.ts' }],
+  ['archive **', { by: 'test/long/archive/commands.test.ts' }],
   ['alert **', { by: 'test/real/server-alerts.test.ts' }],
   ['master-key export **', { by: 'test/main/enrollment/follow.slow.test.ts' }],
   ['master-key **', { by: 'test/long/security/master-key.test.ts' }],

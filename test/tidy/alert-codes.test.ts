@@ -41,6 +41,8 @@ const codesOfAlerts: Readonly<Record<string, readonly [HealthCodeName, ...Health
   HoldfastReplicationStalled: ['REPLICATION_BROKEN', 'REPLICATOR_MISSING'],
   HoldfastReplicationBehind: ['REPLICATION_LAG'],
   HoldfastReplicationParked: ['REPLICATION_PARKED'],
+  HoldfastArchiveProblem: ['ARCHIVE_LATE', 'ARCHIVE_FAILING', 'ARCHIVE_PARTIAL', 'ARCHIVE_PAUSED', 'REHEARSAL_FAILED'],
+  HoldfastArchiveRemoved: ['ARCHIVE_REMOVED'],
   HoldfastClientsSlow: 'The right latency depends on the hardware and the load. A slow disk is DISK_SUSPECT.',
   HoldfastClientsFailing: 'Clients retry elsewhere. A failed disk, corruption and full disks have their own codes.',
   HoldfastAccessDenied: 'The cluster works as it should, and any stranger could cause the message.',

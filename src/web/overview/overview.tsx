@@ -198,8 +198,8 @@ export function Overview({ live }: { readonly live: Live }): VNode {
             <CanLose status={status} />
             <Backup status={status} />
           </div>
-          <Archives status={status} />
           <Copies status={status} />
+          <Archives status={status} />
           <Charts points={points} marks={marks} />
           <MachineMap status={status} nowMs={nowMs} />
           <Redundancy chunks={status.chunks} />

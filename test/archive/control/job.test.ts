@@ -9,6 +9,8 @@ import { archiveJobName, type ArchiveSpec, newArchiveJob } from '../../../src/mo
 import { archiveStateOf } from '../../../src/model/archive/state.ts'
 import { StoreError } from '../../../src/model/errors.ts'
 import { createArchives } from '../../../src/replication/archive/admin/archives.ts'
+import { changeArchive } from '../../../src/replication/archive/admin/configure.ts'
+import type { Operator } from '../../../src/replication/archive/admin/operator.ts'
 import { Supervisor } from '../../../src/replication/jobs/supervisor.ts'
 import { sleep } from '../../../src/sdk/call/scope.ts'
 import { identityCompressor, MemoryArchiveFiles, MemoryScratch } from '../../../src/sim/archive/fakes.ts'
@@ -190,7 +192,11 @@ describe('the job of an archive', () => {
         { lockMs: -1 },
         { excluded: ['a/b'] },
       ]) {
-        expect(await failureOf(archives.set(change))).to.match(/^INVALID_ARGUMENT/)
+        expect(
+          await failureOf(
+            changeArchive({ store: site.store } as Operator, await site.store.admin.jobs.get(archiveJobName()), change),
+          ),
+        ).to.match(/^INVALID_ARGUMENT/)
       }
       await site.store.admin.jobs.change(archiveJobName(), { spec: 'null' })
       expect(await codesOf(site)).to.eql(['ARCHIVE_FAILING'])

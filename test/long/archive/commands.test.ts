@@ -4,7 +4,9 @@ import { randomBytes } from 'node:crypto'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { CreateBucketCommand } from '@aws-sdk/client-s3'
 import { expect } from 'chai'
-import { type ArchivePoint, type ArchivePoints, archivesOf } from '../../../src/main/index.ts'
+import { type ArchivePoint, type ArchivePoints, archivesOf, connect } from '../../../src/main/index.ts'
+import { nodeFiles } from '../../../src/main/certs/directory.ts'
+import { securityFiles } from '../../../src/main/local/security-files.ts'
 import { httpReceiver } from '../../support/alerts/receivers.ts'
 import { type Minio, startMinio } from '../../support/peers/peers.ts'
 import { type Ended, spawnCli, until } from '../../support/processes.ts'
@@ -86,6 +88,39 @@ requires('minio').describe('long: the commands of the archive', () => {
     )
     await ok('set --new-key --keep 1d,weekly:70d')
     expect(await ok('status')).to.include('every 1h; keep 24h,weekly:70d; no lock; without inside')
+  })
+
+  it("refuses a gateway's certificate, and a user who only manages jobs", async () => {
+    const { meta, security } = machine('a').file
+    const cluster = { meta: meta.map(({ address }) => address).join(','), ca: security!.ca }
+    const statement = { Effect: 'Allow', Action: ['holdfast:Monitor', 'holdfast:*Jobs'], Resource: '*' }
+    const identities = await machine('a').withStore(async ({ admin, access }) => {
+      const gateway = (await admin.status()).gateways.find((one) => one.machine === 'a')!
+      await access.policies.put('jobs', { Version: '2012-10-17', Statement: [statement] })
+      const credentials = await access.users.add('jobs', { policies: ['jobs'] })
+      return [
+        { certificate: nodeFiles(securityFiles(machine('a').dir).certificates, 'gateway', gateway.id) },
+        { credentials },
+      ]
+    })
+    for (const identity of identities) {
+      const store = await connect({ ...cluster, ...identity })
+      const { jobs } = store.admin
+      const job = await jobs.get({ kind: 'archive', name: 'main' })
+      const lease = { job, generation: 1 }
+      const outcomes = await Promise.allSettled([
+        jobs.acquire(job, 'other'),
+        jobs.save(lease, {}),
+        jobs.release(lease),
+        jobs.secret(job),
+        jobs.notes(job, 'conflict').next(),
+        jobs.change(job, { paused: true }),
+        jobs.create({ ...job, kind: 'archive-get' }),
+        jobs.remove(job),
+      ])
+      await store.close()
+      for (const outcome of outcomes) expect(outcome).to.have.nested.property('reason.code', 'PERMISSION_DENIED')
+    }
   })
 
   it('leaves the commands and the replicator of release 0.4 working', async () => {

@@ -26,6 +26,7 @@ import { ClientSession } from './meta/client-session.ts'
 import { createBuckets } from './buckets.ts'
 import { createChangeFeed } from './changes.ts'
 import { createReplica } from './replica/replica.ts'
+import { Rewinder } from './rewind/rewind.ts'
 import { createUploads } from './uploads/uploads.ts'
 import { DownloadReports } from './usage/download-reports.ts'
 import { createUsage } from './usage/usage.ts'
@@ -197,6 +198,7 @@ export function createClient(ports: Env, options: ClientOptions, tuning?: Partia
     ...batchCalls(env, meta, () => store),
     buckets: createBuckets(env, deps.traces, meta),
     uploads: createUploads(deps),
+    rewind: new Rewinder(upload, () => store),
     replica: createReplica(deps),
     volumes: volumes.volumes,
     erasure: createErasure(env, meta, upload.version),

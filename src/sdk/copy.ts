@@ -10,7 +10,15 @@ import type { holdfast } from '../wire/messages.ts'
 import type { CommitOperation, CopyOptions, CopySource, WriteResult } from './api/types.ts'
 import { checkAttributes } from './attributes/check.ts'
 import { hasAttributes, wireAttributes } from './attributes/to-wire.ts'
-import { checkFilledText, checkMetadata, copyFields, type CopyOperation, wireSourceIp } from './call/validate.ts'
+import {
+  checkFilledText,
+  checkMetadata,
+  copyFields,
+  type CopyOperation,
+  ifLatest,
+  type InternalConditions,
+  wireSourceIp,
+} from './call/validate.ts'
 import { wireEncryption } from './encryption/keys.ts'
 import { OpenedVersion } from './read/opened-version.ts'
 import { requiresEncryption } from './write/preflight.ts'
@@ -77,10 +85,19 @@ function fieldsOf(from: CopySource, options: CopyOptions): holdfast.v1.CopyObjec
 function byReference(
   from: CopySource,
   { bucket, key }: Target,
-  { ifAbsent, ifMatch, ifS3Match }: CopyOptions,
+  { ifAbsent, ifMatch, ifS3Match, [ifLatest]: latest }: InternalConditions,
   fields: holdfast.v1.CopyObject.$Properties | undefined,
 ): CopyOperation {
-  const copy = { fromBucket: from.bucket, fromKey: from.key, bucket, key, ifAbsent, ifMatch, ifS3Match }
+  const copy = {
+    fromBucket: from.bucket,
+    fromKey: from.key,
+    bucket,
+    key,
+    ifAbsent,
+    ifMatch,
+    ifS3Match,
+    [ifLatest]: latest,
+  }
   return { copy, [copyFields]: fields }
 }
 

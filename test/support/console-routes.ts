@@ -42,7 +42,7 @@ export const expectedRoutes: ReadonlyMap<string, Expected> = new Map([
   ...rows(builtInPolicyNames, true, 'GET /api/buckets'),
   ...rows(readers, true, 'GET /api/objects', 'GET /api/object', 'GET /api/volumes'),
   ...rows(readers, false, 'GET /api/download'),
-  ...rows([...owners, 'writeonly'], false, 'PUT /api/upload'),
+  ...rows([...owners, 'writeonly'], false, 'PUT /api/upload', 'POST /api/folder/create'),
   ...rows(owners, false, 'POST /api/object/delete'),
   // The second request deletes the bucket that the first has made, so its caller is the owner.
   ...rows([...owners, 'ownbuckets'], false, 'POST /api/bucket/create', 'POST /api/bucket/delete'),
@@ -55,6 +55,7 @@ export const expectedRoutes: ReadonlyMap<string, Expected> = new Map([
   ...rows(owners, false, 'POST /api/object/tags'),
   // These read first, and find no sample bucket. test/long/console/console-restricted.test.ts tries their changes.
   ...rows(readers, false, 'POST /api/selection/count', 'POST /api/selection/delete', 'POST /api/archive'),
+  ...rows(readers, false, 'GET /api/deleted', 'POST /api/rewind/begin', 'POST /api/rewind/step'),
   ...rows(readers, false, 'POST /api/bucket/review', 'POST /api/bucket/setting'),
   ...rows(admins, false, 'GET /api/quotas', 'POST /api/quota'),
   ...rows(operators, false, 'GET /api/node/impact'),
@@ -117,6 +118,9 @@ export const sampleInput = {
   versionId: '0000000000009999',
   state: 'on',
   seconds: '60',
+  at: '1h',
+  atMs: '1',
+  skipAfter: '1',
 }
 
 export function sampleUrl(path: string): string {

@@ -84,6 +84,8 @@ export const layers: Readonly<Record<string, Layer>> = {
       'console/trend.ts',
       'cli/archive/facts.ts',
       'cli/can-lose.ts',
+      'cli/data/rewind/totals.ts',
+      'sdk/rewind/types.ts',
       'cli/format.ts',
       'model/disks/space.ts',
       'cli/tasks/task-rows.ts',

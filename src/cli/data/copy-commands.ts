@@ -11,7 +11,7 @@ import { fileError } from './local/files.ts'
 import { examples, plural, showBytes, showSingleZone } from '../format.ts'
 import { type PutFlags, putOptions, withPutOptions } from '../put-options.ts'
 import { checkedRange } from '../ranges.ts'
-import { type Entry, fileEntry, listTree, nothingBelow } from './transfer/entries.ts'
+import { type Entry, fileEntry, listObjects, listTree, nothingBelow } from './transfer/entries.ts'
 import { Filter, type FilterFlags, refuseFilter, withFilter } from './filter.ts'
 import { encodeName, joinPath, quotePath, showPath } from './local/names.ts'
 import {
@@ -28,6 +28,7 @@ import {
 } from './places.ts'
 import { copyOne, getOne, putOne } from './transfer/single.ts'
 import { Transfer } from './transfer/transfer.ts'
+import { atOption, beginAt, versionIdAt } from './rewind/past.ts'
 import { versionIdOption } from './versions.ts'
 import { noneIfDenied } from '../../sdk/buckets.ts'
 
@@ -36,6 +37,7 @@ interface CopyFlags extends PutFlags, FilterFlags {
   readonly dryRun?: boolean
   readonly range?: string
   readonly versionId?: string
+  readonly at?: string
 }
 
 interface Request {
@@ -130,7 +132,13 @@ async function copyMany(run: Run, stores: Stores, request: Request, filter: Filt
       for (const source of remote) refuseOverlap(source, written)
     }
   }
+  const { at } = flags
+  const point =
+    at !== undefined &&
+    only?.kind === 'remote' &&
+    (await beginAt({ ...run, store: stores.from }, only.bucket, { at, prefix: only.prefix }))
   async function* list(signal: AbortSignal): AsyncGenerator<Entry> {
+    if (point) return yield* listObjects(stores.from, point, filter, signal)
     if (only !== undefined) return yield* listTree(only, stores.from, filter, signal)
     for (const source of sources) yield* listNamed(source, stores, flags, signal)
   }
@@ -149,7 +157,12 @@ async function copyMany(run: Run, stores: Stores, request: Request, filter: Filt
   await transfer.run()
   const { copied, failed, skipped, deleted } = transfer.totals
   if (only?.kind === 'remote' && copied + failed + skipped === 0)
-    throw nothingBelow(only.bucket, only.prefix, flags.rules !== undefined)
+    throw point
+      ? new StoreError(
+          'NOT_FOUND',
+          `nothing to read below ${quotePath(only.text)} at that time: check with "holdfast ls --versions"`,
+        )
+      : nothingBelow(only.bucket, only.prefix, flags.rules !== undefined)
   if (deleted > 0 && !dryRun) {
     // A moved directory goes too, unless something is left in it.
     for (const { kind, text } of sources) if (kind === 'local') await rmdir(encodeName(text)).catch(() => undefined)
@@ -179,7 +192,11 @@ async function copySingle(run: Run, stores: Stores, { verb, target, flags }: Req
     )
   }
   const range = flags.range === undefined ? undefined : checkedRange(flags.range)
-  return getOne(single, source, { path: text, isDerived, range, versionId: flags.versionId }, verb)
+  const versionId =
+    flags.at === undefined
+      ? flags.versionId
+      : await versionIdAt({ ...run, store: stores.from }, source.bucket, source.key, flags.at)
+  return getOne(single, source, { path: text, isDerived, range, versionId }, verb)
 }
 
 /** A shell pattern can name such a link by accident, and `mv` would empty a directory that lies elsewhere. */
@@ -201,6 +218,7 @@ async function checkRequest({ sources, target, flags }: Request, source: Place):
   if (flags.range !== undefined) checkedRange(flags.range)
   if (flags.range !== undefined && isRecursive) throw usage('--range and -r cannot be used together')
   if (flags.range !== undefined && sources.length > 1) throw usage('--range needs a single object')
+  if (flags.at !== undefined && sources.length > 1) throw usage('--at needs a single object or prefix')
   if (flags.versionId !== undefined && (isRecursive || sources.length > 1))
     throw usage('--version-id needs a single object')
   if (source.kind === 'local' && target.kind === 'local') {
@@ -286,6 +304,7 @@ function addPutAndGet(program: Command, surroundings: Surroundings): void {
     )
     .option('--range <a-b>', 'bytes a to b, both included; "a-" to the end')
     .addOption(versionIdOption('read this version'))
+    .addOption(atOption('read what was current at this time').conflicts('versionId'))
     .addHelpText(
       'after',
       examples(

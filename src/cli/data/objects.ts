@@ -21,6 +21,7 @@ import { checkConditions, ignoreNotFound } from './transfer/copy.ts'
 import { isSelectedObject, listObjects, nothingBelow } from './transfer/entries.ts'
 import { Filter, type FilterFlags, refuseFilter, withFilter } from './filter.ts'
 import { checkedUtf8 } from './local/names.ts'
+import { atOption, beginAt, listAt } from './rewind/past.ts'
 import { addQueryCommands, printJsonList } from './query-commands.ts'
 import {
   addRevertCommand,
@@ -41,6 +42,7 @@ const dryRunHelp = 'show what would be done, and change nothing'
 interface ListFlags extends CommonOptions, FilterFlags {
   readonly recursive?: boolean
   readonly versions?: boolean
+  readonly at?: string
 }
 
 interface ChangeFlags extends CommonOptions {
@@ -80,12 +82,15 @@ async function listPrefix(run: Run, target: string, flags: ListFlags): Promise<v
       if (filter.selects(entry.key.slice(prefix.lastIndexOf('/') + 1))) yield entry
     }
   }
+  const point = flags.at === undefined ? undefined : await beginAt(run, bucket, { at: flags.at, prefix })
   await suggestBucket(run, bucket, () => {
     if (flags.versions === true) {
       const versions = selected(versionsBelow(run, bucket, { prefix, delimiter }))
       return run.json ? printJsonList(run, versions) : printVersions(run, versions)
     }
-    const entries = selected(run.store.list(bucket, { ...run.limits, prefix, delimiter }))
+    const entries = selected(
+      point ? listAt(run, point, delimiter) : run.store.list(bucket, { ...run.limits, prefix, delimiter }),
+    )
     return run.json ? printJsonList(run, entries) : printList(run, entries)
   })
 }
@@ -218,12 +223,14 @@ export function addObjectCommands(program: Command, surroundings: Surroundings):
     .description('list buckets, or the objects of bucket[/prefix]')
     .option('-r, --recursive', 'list all objects under the prefix, without grouping by "/"')
     .option('--versions', 'list every version and delete marker, newest first')
+    .addOption(atOption('list the objects of this time').conflicts('versions'))
     .action((target: string | undefined, flags: ListFlags) =>
       runWithStore(surroundings, flags, async (run) => {
         if (flags.recursive !== true) refuseFilter(flags)
         if (target !== undefined) return listPrefix(run, target, flags)
         if (flags.rules !== undefined) throw new StoreError('USAGE', '--include and --exclude need a bucket')
         if (flags.versions === true) throw new StoreError('USAGE', '--versions needs a bucket')
+        if (flags.at !== undefined) throw new StoreError('USAGE', '--at needs a bucket')
         return listBuckets(run)
       }),
     )

@@ -1,20 +1,14 @@
 /** The versions of objects: `ls --versions`, `stat` and `rm` with `--version-id`, and `revert`. */
 
 import { type Command, InvalidArgumentError, Option } from 'commander'
-import { isStoreError, type StoreError } from '../../model/errors.ts'
+import { isStoreError, StoreError } from '../../model/errors.ts'
 import { isVersionId } from '../../model/objects/attributes.ts'
 import type { PageOptions, VersionEntry } from '../../sdk/api/object-types.ts'
-import {
-  type CommonOptions,
-  parseObject,
-  type Run,
-  runWithStore,
-  suggestBucket,
-  type Surroundings,
-  withCommon,
-} from '../context.ts'
+import { parseObject, type Run, runWithStore, suggestBucket, type Surroundings, withCommon } from '../context.ts'
 import { examples, showBytes, showName, showTime, table } from '../format.ts'
 import { checkedUtf8 } from './local/names.ts'
+import { atOption } from './rewind/past.ts'
+import { revertTo, type RewindFlags } from './rewind/revert.ts'
 
 interface VersionName {
   readonly bucket: string
@@ -131,14 +125,34 @@ async function revert(run: Run, name: VersionName, dryRun: boolean): Promise<voi
   )
 }
 
+function parseVersion(text: string): number {
+  if (/^\d{1,15}$/.test(text)) return Number(text)
+  throw new InvalidArgumentError('Use the number that the plan printed')
+}
+
 export function addRevertCommand(program: Command, surroundings: Surroundings): void {
   withCommon(program.command('revert <object>'))
-    .description('make an older version of an object current again, also after rm; it adds a new version')
-    .addOption(versionIdOption('the version to bring back').makeOptionMandatory())
+    .description('return an object, a prefix or a bucket to an earlier state, also after rm; it removes no version')
+    .addOption(versionIdOption('the version of one object to bring back').conflicts(['at', 'deleteNewer', 'skipAfter']))
+    .addOption(atOption('return bucket[/prefix] to this time'))
+    .option('--yes', 'with --at: apply the plan')
+    .option('--delete-newer', 'with --at: add a delete marker to objects that did not exist then')
+    .option(
+      '--skip-after <number>',
+      'with --at: skip keys that changed after the plan that printed this number',
+      parseVersion,
+    )
     .option('--dry-run', 'show what would be done, and change nothing')
-    .addHelpText('after', examples('holdfast revert photos/cat.jpg --version-id 000000000000002a'))
-    .action((target: string, flags: CommonOptions & { readonly versionId: string; readonly dryRun?: boolean }) => {
-      const name = { ...parseObject(checkedUtf8(target)), versionId: flags.versionId }
+    .addHelpText(
+      'after',
+      examples('holdfast revert photos/2026 --at 2h', 'holdfast revert photos/cat.jpg --version-id 000000000000002a'),
+    )
+    .action((target: string, flags: RewindFlags & { readonly versionId?: string; readonly at?: string }) => {
+      const { at, versionId } = flags
+      if (at !== undefined)
+        return runWithStore(surroundings, flags, (run) => revertTo(run, checkedUtf8(target), at, flags))
+      if (versionId === undefined) throw new StoreError('USAGE', 'give --at TIME, or --version-id ID for one object')
+      const name = { ...parseObject(checkedUtf8(target)), versionId }
       return runWithStore(surroundings, flags, (run) => revert(run, name, flags.dryRun === true))
     })
 }

@@ -74,3 +74,10 @@ export interface SettingReview {
   /** For lifecycle rules, unless a danger says why there is none. */
   readonly expiry?: ExpiryPreview
 }
+
+/** A page can be empty and still have a `next`. */
+export interface DeletedPage {
+  /** A folder has no time. */
+  readonly entries: readonly { readonly key: string; readonly deletedMs?: number }[]
+  readonly next?: string | undefined
+}

@@ -47,7 +47,7 @@ export function readNeed(bucket: string, key: string, versionId: string): Need {
 
 /** A condition on the content needs the right to see the object's etag, as in S3. */
 function conditionNeeds({ bucket, key }: Named, condition: holdfast.v1.Condition | null): Need[] {
-  return condition?.ifMatch || condition?.ifS3Match ? [toSee(bucket, key)] : []
+  return condition?.ifMatch || condition?.ifS3Match || condition?.ifLatest ? [toSee(bucket, key)] : []
 }
 
 function attributeActions(attributes: WrittenAttributes, ofVersion: boolean): S3Action[] {

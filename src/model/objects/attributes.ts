@@ -5,6 +5,8 @@ export const s3Version = 3
 
 /** The cluster version from which checksums of the extended algorithms are stored. Below it, a write drops them. */
 export const extendedChecksumsVersion = 5
+/** The cluster version that has the condition `ifLatest`. */
+export const rewindVersion = 5
 const extendedAlgorithms = ['SHA512', 'MD5', 'XXHASH64', 'XXHASH3', 'XXHASH128'] as const
 
 /** True for the algorithms that Holdfast 0.4 cannot decode. */

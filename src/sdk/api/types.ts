@@ -9,6 +9,7 @@ import type { Refill } from '../refill/types.ts'
 import type { UsageCalls } from '../usage/types.ts'
 import type { ApplyFile, ApplyOptions, ApplyResult } from '../apply/types.ts'
 import type { ImportUsersOptions, ImportUsersResult, MinioArchive } from '../import-users/types.ts'
+import type { Rewind } from '../rewind/types.ts'
 import type { Access } from './access-types.ts'
 import type { Admin } from './admin-types.ts'
 import type { BucketChange, BucketDetails, CreateBucketOptions, ExpiryPreview, LifecycleRule } from './bucket-types.ts'
@@ -286,6 +287,8 @@ export interface Store extends ChangeFeed {
    */
   importUsers(archive: MinioArchive, options?: ImportUsersOptions): Promise<ImportUsersResult>
   readonly buckets: Buckets
+  /** Lists a versioned bucket as it was at a past time, and returns it to that time. */
+  readonly rewind: Rewind
   /** Multipart uploads. */
   readonly uploads: Uploads
   /** Pairs a bucket with one in another cluster, and imports that one's versions. */

@@ -22,6 +22,13 @@ export { checkText, checkWholeNumber } from './shapes.ts'
 /** Holds the fields that `Store.copy` adds to a copy operation. They need cluster version 3. */
 export const copyFields: unique symbol = Symbol('copy fields')
 
+/** Sets `Condition.if_latest`. It is not public, because its caller must confirm the cluster version first. */
+export const ifLatest: unique symbol = Symbol('if latest')
+
+export interface InternalConditions extends Conditions {
+  readonly [ifLatest]?: number | undefined
+}
+
 /** Makes a put one part of a multipart upload. */
 export const partFields: unique symbol = Symbol('part fields')
 
@@ -121,7 +128,7 @@ export function checkMetadata(metadata: unknown): void {
 }
 
 /** Converts conditions to the wire format, where a leading "v" distinguishes a version from an etag. */
-export function conditionOf(conditions: Conditions): holdfast.v1.Condition.$Properties {
+export function conditionOf(conditions: InternalConditions): holdfast.v1.Condition.$Properties {
   const { ifAbsent, ifMatch, ifS3Match } = conditions
   let match = ''
   if (typeof ifMatch === 'number') match = `v${safeCounter(ifMatch, 'ifMatch')}`
@@ -134,9 +141,11 @@ export function conditionOf(conditions: Conditions): holdfast.v1.Condition.$Prop
         `if-match ${JSON.stringify(ifMatch)} is neither an etag of 16 hex digits nor a version`,
       )
   }
-  if (ifS3Match === undefined) return { ifAbsent: ifAbsent === true, ifMatch: match }
+  const latest = conditions[ifLatest]
+  const condition = { ifAbsent: ifAbsent === true, ifMatch: match, ...(latest !== undefined && { ifLatest: latest }) }
+  if (ifS3Match === undefined) return condition
   checkFilledText(ifS3Match, 'ifS3Match')
-  return { ifAbsent: ifAbsent === true, ifMatch: match, ifS3Match }
+  return { ...condition, ifS3Match }
 }
 
 /** For an optional field that the wire format would take as absent if it were empty. */

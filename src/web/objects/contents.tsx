@@ -8,6 +8,7 @@ import { Panel, Pending, showCount } from '../labels.tsx'
 import { useReload } from '../manage/forms.tsx'
 import { ObjectActions } from '../manage/object-actions.tsx'
 import { isActive, type UploadQueue } from '../manage/upload-queue.ts'
+import { ShowDeleted } from '../rewind/deleted.tsx'
 import { linkTo } from '../route.ts'
 import { useRights } from '../session.ts'
 import { ArchiveDialog, DeleteDialog } from './bulk.tsx'
@@ -187,6 +188,7 @@ export function Contents({ bucket, prefix, search, uploads }: Place): VNode {
           )}
         </Panel>
       )}
+      {may(toSeeVersions) && <ShowDeleted key={`${version} ${settled}`} query={query} folder={folderOf(prefix)} />}
       {dialog?.verb === 'Download' && <ArchiveDialog selection={dialog.selection} onClose={onClose} />}
       {dialog?.verb === 'Delete' && <DeleteDialog selection={dialog.selection} onClose={onClose} onEnd={onDeleted} />}
     </>

@@ -3,18 +3,33 @@
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
 import { showName } from '../../cli/format.ts'
-import { messageOf } from '../api.ts'
+import { change, messageOf } from '../api.ts'
 import { settingQuestions } from '../bucket/settings.tsx'
 import { ErrorNote, Panel, Pending } from '../labels.tsx'
 import { BucketErasure } from '../manage/erasure.tsx'
+import { Action, Field, useReload } from '../manage/forms.tsx'
 import { Search } from '../manage/object-actions.tsx'
 import type { PickedFile } from '../manage/upload-queue.ts'
+import { Rewind } from '../rewind/rewind.tsx'
 import { linkTo } from '../route.ts'
 import { useRights } from '../session.ts'
 import { Contents, type Place } from './contents.tsx'
 import { Pickers } from './pickers.tsx'
 import { Breadcrumbs, FolderLinks, linkToSettings } from './places.tsx'
 import { toList, under, useFolders, useMay } from './rights.ts'
+
+function NewFolder({ onClose, ...place }: Pick<Place, 'bucket' | 'prefix'> & { readonly onClose: () => void }): VNode {
+  return (
+    <Action
+      label="New folder"
+      submit="Create"
+      run={(values) => change('/api/folder/create', { ...place, ...values })}
+      onClose={onClose}
+    >
+      <Field label="Name" name="folder" required />
+    </Action>
+  )
+}
 
 export function Listing(place: Place): VNode {
   const { bucket, prefix, search, uploads } = place
@@ -23,7 +38,9 @@ export function Listing(place: Place): VNode {
   const uploadFolder = prefix === '' || prefix.endsWith('/') ? prefix : `${prefix}/`
   const isMonitor = useRights().may('Monitor')
   const [uploadError, setUploadError] = useState<string>()
+  const [changes, reload] = useReload()
   const asked = {
+    versions: { ...toList(bucket, prefix, true), action: 'ListBucketVersions' },
     list: toList(bucket, at, search !== ''),
     search: toList(bucket, `${prefix}~`, true),
     putAny: { action: 'PutObject', bucket, key: `${uploadFolder}~` },
@@ -66,6 +83,8 @@ export function Listing(place: Place): VNode {
               Settings
             </a>
           )}
+          {mayUpload && may(asked.versions) && <Rewind bucket={bucket} prefix={prefix} onEnd={reload} />}
+          {mayUpload && <NewFolder bucket={bucket} prefix={uploadFolder} onClose={reload} />}
           {mayUpload && <Pickers place={showName(`${bucket}/${uploadFolder}`)} onFiles={onFiles} />}
         </div>
       </div>
@@ -76,7 +95,7 @@ export function Listing(place: Place): VNode {
             <FolderLinks folders={below} />
           </Panel>
         )}
-        <div class="whole">{may(asked.list) ? <Contents {...place} /> : instead()}</div>
+        <div class="whole">{may(asked.list) ? <Contents key={changes} {...place} /> : instead()}</div>
       </div>
       {isMonitor && at === '' && <BucketErasure bucket={bucket} />}
     </>

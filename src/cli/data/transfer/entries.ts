@@ -9,6 +9,7 @@ import { type Dirent, lstatSync, type Stats } from 'node:fs'
 import { lstat, readdir, stat } from 'node:fs/promises'
 import { StoreError } from '../../../model/errors.ts'
 import type { ObjectEntry, Store } from '../../../sdk/api/types.ts'
+import type { RewindPoint } from '../../../sdk/rewind/types.ts'
 import { fileError } from '../local/files.ts'
 import { type Attributes, attributesOfFile } from '../local/attributes.ts'
 import { blocking } from '../local/blocking.ts'
@@ -36,6 +37,8 @@ export interface ObjectItem {
   readonly name: string
   readonly size: number
   readonly object: ObjectEntry
+  /** Default: the current version. */
+  readonly versionId?: string | undefined
   /** The key of an object that has the name of one of this object's parent directories. */
   readonly hiddenBy?: string | undefined
 }
@@ -154,21 +157,29 @@ export class Ancestors {
   }
 }
 
-/** Lists the objects below `prefix`, which is empty or ends with "/". */
+/** Lists the objects below `prefix`, which is empty or ends with "/". For a point, those of its time. */
 export async function* listObjects(
   store: Store,
-  { bucket, prefix }: { readonly bucket: string; readonly prefix: string },
+  place: { readonly bucket: string; readonly prefix: string } | RewindPoint,
   filter: Filter,
   signal: AbortSignal,
 ): AsyncGenerator<Entry, void, void> {
   const keys = new Ancestors()
-  for await (const object of store.list(bucket, { prefix, signal })) {
+  const { bucket, prefix } = place
+  const listed = 'atMs' in place ? store.rewind.list(place, { signal }) : store.list(bucket, { prefix, signal })
+  for await (const object of listed) {
     const name = object.key.slice(prefix.length)
+    if (!('size' in object)) {
+      if ('note' in object && filter.selects(name))
+        yield { kind: 'failed', name, error: new StoreError('NOT_FOUND', object.note) }
+      continue
+    }
     // A marker is never `excluded`, because that would hide the names below it from `sync --delete`.
     if (object.size === 0 && object.key.endsWith('/')) {
       yield { kind: 'marker', name, object, isSelected: filter.selects(name) }
     } else if (filter.selects(name)) {
-      yield { kind: 'object', name, size: object.size, object, hiddenBy: keys.above(object.key) }
+      const versionId = 'kind' in object ? object.versionId : undefined
+      yield { kind: 'object', name, size: object.size, object, versionId, hiddenBy: keys.above(object.key) }
       keys.add(object.key)
     } else yield { kind: 'excluded', name }
   }

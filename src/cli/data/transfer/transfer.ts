@@ -365,9 +365,9 @@ export class Transfer {
         `${problem}: read it with "holdfast cat", or leave it out with --exclude`,
       )
     }
-    const open = async ({ object }: ObjectItem): Promise<StoredVersion | undefined> => {
-      const opening = stores.from.get(object.bucket, object.key, { signal: options.signal })
-      return verb === 'sync' ? opening : opening.catch(ignoreNotFound)
+    const open = async ({ object, versionId }: ObjectItem): Promise<StoredVersion | undefined> => {
+      const opening = stores.from.get(object.bucket, object.key, { signal: options.signal, versionId })
+      return verb === 'sync' || versionId !== undefined ? opening : opening.catch(ignoreNotFound)
     }
     if (target.kind === 'local') {
       assert(source.kind === 'object' && this.#writer !== undefined, 'one side of a transfer is a cluster')

@@ -21,6 +21,7 @@ import { checkBucketAt, count, mustBucketOrVolumes, Totals } from './buckets.ts'
 import {
   checkCondition,
   checkKeyAt,
+  checkLatest,
   checkNewAttributes,
   committedObject,
   deleteCurrent,
@@ -234,6 +235,7 @@ function plan<T extends Change>(
     return { operation, options, slot, source: undefined }
   }
   const slot = openSlot(tx, totals, operation, operation.kind === 'copy' ? 'copy' : 'client', sourceIp)
+  checkLatest(tx, slot, options.ifLatest)
   checkCondition(slot, operation.condition, options.ifS3Match)
   const source = operation.kind === 'copy' ? sourceOf(tx, operation, options) : undefined
   if (operation.kind !== 'delete') {

@@ -112,6 +112,21 @@ export function checkCondition(slot: KeySlot, { ifAbsent, ifMatch }: Operation['
   }
 }
 
+/** Refuses a change unless it goes directly on top of the version or delete marker `ifLatest`, and destroys no version. */
+export function checkLatest(tx: Transaction, { bucket, key, settings }: KeySlot, ifLatest: number | undefined): void {
+  if (ifLatest === undefined) return
+  if (settings.versioning !== 'Enabled') {
+    refuse(
+      'CONDITION_FAILED',
+      `the versioning of bucket ${bucket.name} is not enabled: turn it on first`,
+      'bucket-state',
+    )
+  }
+  if (findVersion(tx, bucket.before.number, key, '')?.object.version !== ifLatest) {
+    refuse('CONDITION_FAILED', `object ${quote(`${bucket.name}/${key}`)} has changed since version ${ifLatest}`)
+  }
+}
+
 /** Refuses attributes that the bucket's lock and encryption settings do not allow for a new version. */
 export function checkNewAttributes(
   tx: Transaction,

@@ -18,6 +18,8 @@ export const operationOptions = sparse({
   /** The native version that the source must have. */
   fromVersion: uint,
   imported: versionImport,
+  /** The native version of the key's latest version or delete marker (cluster version 5). */
+  ifLatest: uint,
 })
 export type OperationOptions = TypeOf<typeof operationOptions>
 

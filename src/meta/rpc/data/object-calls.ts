@@ -31,7 +31,9 @@ export function createObjectCalls(
       const image = await newestImage(caller)
       try {
         requireVersion(s3Version, machine.cluster()?.version)
-        return await versionPage(image.queries, request, caller)
+        const page = await versionPage(image.queries, request, caller)
+        const { index, timeMs } = machine.applied()
+        return { ...page, index, timeMs: Math.max(timeMs, Math.floor(env.clock.wallMs())) }
       } catch (error) {
         // This node may have stepped down and installed a snapshot, which closes this one.
         requireLeader(deps)

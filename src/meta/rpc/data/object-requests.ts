@@ -94,7 +94,12 @@ function newAttributes(
 /** Undefined if the operation uses nothing of cluster version 3. */
 export function toOptions(operation: holdfast.v1.ObjectOperation, caller: Calling): OperationOptions | undefined {
   const { put, copy } = operation
-  const ifS3Match = optionalToken((put ?? operation.delete ?? copy)?.condition?.ifS3Match)
+  const condition = (put ?? operation.delete ?? copy)?.condition
+  const ifS3Match = optionalToken(condition?.ifS3Match)
+  const ifLatest = condition?.ifLatest ? safeCounter(condition.ifLatest, 'if_latest') : undefined
+  if (ifLatest !== undefined && (put?.part || put?.imported)) {
+    throw new StoreError('INVALID_ARGUMENT', 'field if_latest does not apply to a part or an import: leave it out')
+  }
   const attributes = newAttributes((put ?? copy)?.attributes, caller, allowsForeignEtag(put?.imported))
   if (put?.part) {
     if (!isHexId(put.part.uploadId)) throw noSuchUpload(put.bucket, put.key)
@@ -105,10 +110,12 @@ export function toOptions(operation: holdfast.v1.ObjectOperation, caller: Callin
     }
   }
   if (put?.imported) return { ifS3Match, attributes, imported: toVersionImport(put.imported) }
-  if (!copy) return ifS3Match === undefined && attributes === undefined ? undefined : { ifS3Match, attributes }
+  if (!copy)
+    return (ifS3Match ?? ifLatest ?? attributes) === undefined ? undefined : { ifS3Match, ifLatest, attributes }
   checkVersionId(copy.fromVersionId)
   const options: OperationOptions = {
     ifS3Match,
+    ifLatest,
     attributes,
     fromVersionId: copy.fromVersionId || undefined,
     fromIfMatch: optionalToken(copy.fromIfMatch),

@@ -10,9 +10,10 @@ import { copiesNeeded } from '../../../core/meta/objects/acks.ts'
 import type { Command, CommitCommand as Commit, CommittedChunk, Operation } from '../../../core/meta/schema/commands.ts'
 import { isStoreError, StoreError } from '../../../model/errors.ts'
 import { limits } from '../../../model/limits.ts'
+import { rewindVersion } from '../../../model/objects/attributes.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import { withNearVersion } from '../../replica/near-version.ts'
-import { withStorableChecksum } from '../proposals.ts'
+import { requireVersion, withStorableChecksum } from '../proposals.ts'
 import { withWriter, writerOf } from '../../usage/writer.ts'
 import type { Caller } from '../callers.ts'
 import { machineRefusal } from './commit-machines.ts'
@@ -95,6 +96,7 @@ function withOptions(
 ): Commit {
   const options = operations.map((operation) => {
     const sent = toOptions(operation, caller)
+    if (sent?.ifLatest !== undefined) requireVersion(rewindVersion, deps.machine.cluster()?.version)
     const attributes = sent?.attributes && withStorableChecksum(sent.attributes, deps.machine.cluster()?.version)
     const given = attributes === sent?.attributes ? sent : { ...sent, attributes }
     const writer = writerOf(deps, (operation.put ?? operation.copy)?.attributes, caller)

@@ -1,0 +1,77 @@
+/** Rewind, deleted objects and new folders. The page asks for each step of a rewind, so the console keeps no state. */
+
+import { isStoreError, StoreError } from '../../model/errors.ts'
+import { isCleanPath, quote } from '../../model/names.ts'
+import type { CallLimits, Store } from '../../sdk/api/types.ts'
+import type { RewindStart, RewindStep } from '../../sdk/rewind/types.ts'
+import type { Input } from '../routes/input.ts'
+import type { DeletedPage } from './protocol.ts'
+
+const stepMax = 200
+
+export function beginRewind(store: Store, input: Input, limits: CallLimits): Promise<RewindStart> {
+  return store.rewind.begin(input.userBucket(), { ...limits, prefix: input.optional('prefix'), at: input.text('at') })
+}
+
+/** It only plans, unless `apply` is set. */
+export function rewindStep(store: Store, input: Input, limits: CallLimits): Promise<RewindStep> {
+  const required = (name: string): number => {
+    input.text(name)
+    return input.integer(name)
+  }
+  return store.rewind.step(
+    {
+      bucket: input.userBucket(),
+      prefix: input.optional('prefix'),
+      atMs: required('atMs'),
+      skipAfter: required('skipAfter'),
+    },
+    {
+      ...limits,
+      dryRun: !input.flag('apply'),
+      deleteNewer: input.flag('deleteNewer'),
+      after: input.optional('after'),
+      limit: stepMax,
+    },
+  )
+}
+
+/** A folder counts as deleted if it has versions and no current object. */
+export async function listDeleted(store: Store, input: Input, limits: CallLimits): Promise<DeletedPage> {
+  const bucket = input.userBucket()
+  const delimiter = input.flag('recursive') ? undefined : '/'
+  const options = {
+    ...limits,
+    prefix: input.optional('prefix'),
+    after: input.optional('after'),
+    delimiter,
+    limit: stepMax,
+  }
+  const { entries, prefixes, next } = await store.listVersions(bucket, options)
+  // Every current name has a version too, so a page of the same size reaches at least as far.
+  const current = new Set(prefixes.length === 0 ? [] : (await store.listPage(bucket, options)).prefixes)
+  const folders = prefixes.filter((key) => !current.has(key)).map((key) => ({ key }))
+  const markers = entries.filter(({ isLatest, isDeleteMarker }) => isLatest && isDeleteMarker)
+  return {
+    entries: [...folders, ...markers.map(({ key, modifiedMs }) => ({ key, deletedMs: modifiedMs }))],
+    next: next?.after,
+  }
+}
+
+/** A folder is an empty object whose key ends in "/", as in other S3 tools. */
+export async function createFolder(store: Store, input: Input, limits: CallLimits): Promise<unknown> {
+  const name = input.text('folder').replace(/\/$/, '')
+  if (name === '' || !isCleanPath(name)) {
+    throw new StoreError('INVALID_ARGUMENT', `the name ${quote(name)} has an empty, "." or ".." part: choose another`)
+  }
+  try {
+    return await store.put(input.userBucket(), `${input.optional('prefix')}${name}/`, '', {
+      ...limits,
+      ifAbsent: true,
+      md5: true,
+    })
+  } catch (error) {
+    if (!isStoreError(error) || error.code !== 'CONDITION_FAILED' || error.details.reason !== undefined) throw error
+    throw new StoreError('ALREADY_EXISTS', `the folder ${quote(name)} already exists`, { cause: error })
+  }
+}

@@ -1,0 +1,99 @@
+/** `--at` of `revert`, `ls` and `get` on a simulated cluster. */
+
+import { readdir, readFile } from 'node:fs/promises'
+import { expect } from 'chai'
+import { contents, mark } from '../../sdk/rewind/kit.ts'
+import { runScript, type Terminal } from '../lost-replies/terminal.ts'
+
+function onCluster(run: (t: Terminal) => Promise<unknown>, version?: number): () => Promise<string> {
+  return () =>
+    runScript({ name: 'rewind', since: 4, run: async (t) => void (await run(t)) }, () => () => undefined, version)
+}
+
+const damaged = { d: 'bad', 'd/a': 'bad', 'd/new/c': 'bad', d2: 'bad' }
+
+/** Returns the option for the time before the damage. */
+async function damage({ near: { admin } }: Terminal): Promise<string> {
+  await admin.buckets.configure('photos', { versioning: 'Enabled' })
+  for (const key of ['d', 'd/a', 'd/old/b', 'd2']) await admin.put('photos', key, 'good', { tags: { a: 'b' } })
+  const atMs = await mark(admin, 'photos')
+  for (const key of Object.keys(damaged)) await admin.put('photos', key, 'bad')
+  await admin.delete('photos', 'd/old/b')
+  return `--at ${new Date(atMs).toISOString()}`
+}
+
+const printed = (label: string, text: string): string => new RegExp(`${label}: holdfast (.*)`).exec(text)?.[1] ?? ''
+
+describe('--at', () => {
+  it(
+    'lists and reads the past',
+    onCluster(async (t) => {
+      const at = await damage(t)
+      expect((await t.show(`ls photos/d/ ${at}`)).match(/d\/.*/g)).to.deep.equal(['d/a', 'd/old/'])
+      expect(await t.show(`get photos/d - ${at}`)).to.equal('good')
+      await t.show(`get photos/d/new/c - ${at}`, { code: 3, says: /has no version at/ })
+      await t.show(`get -r photos/d ${t.dir}/out ${at}`)
+      expect(await readdir(`${t.dir}/out`)).to.have.members(['a', 'old'])
+      for (const name of ['a', 'old/b']) expect(await readFile(`${t.dir}/out/${name}`, 'utf8')).to.equal('good')
+      // The clock of this process is far from simulated time.
+      await t.near.sleep(2000)
+      expect(await t.show('get photos/d - --at 1s')).to.equal('bad')
+      expect(await t.show('ls photos --at 1h')).to.equal('')
+      for (const line of [
+        'revert photos',
+        'revert photos --at=',
+        `ls ${at}`,
+        `revert photos/d ${at} --version-id null`,
+      ]) {
+        await t.show(line, { code: 2 })
+      }
+      await t.show(`revert photos/typo ${at} --yes`, { code: 3 })
+    }),
+  )
+
+  it(
+    'prints commands that apply the plan, continue after a full quota, and undo',
+    onCluster(async (t) => {
+      const { admin } = t.near
+      const plan = await t.show(`revert photos/d ${await damage(t)} --meta near:7400`, {
+        code: 4,
+        says: /3 objects to restore/,
+      })
+      expect(await contents(admin, 'photos')).to.deep.equal(damaged)
+      await admin.put('photos', 'd/a', 'mine')
+      await t.show('quota set photos --objects 11')
+      const first = await t.show(printed('to do it', plan), { code: 6 })
+      await t.show('quota set photos --objects 100')
+      await t.show(printed('To continue', first), { code: 4, says: /changed +d\/a/ })
+      expect(await contents(admin, 'photos')).to.deep.equal({ ...damaged, d: 'good', 'd/a': 'mine', 'd/old/b': 'good' })
+      expect(printed('to undo', first)).to.include('--meta near:7400')
+      await t.show(`${printed('to undo', first)} --yes`)
+      expect(await contents(admin, 'photos')).to.deep.equal({ ...damaged, 'd/a': 'mine' })
+    }),
+  )
+
+  it(
+    'works within the grant of a user',
+    onCluster(async (t) => {
+      const at = await damage(t)
+      const as = await t.near.admin.access.users.add('ann')
+      await t.show('grant ann read photos/d/')
+      await t.show(`revert photos/d ${at} --yes`, { as, code: 7 })
+      await t.show('grant ann write photos/d/')
+      await t.show(`revert photos ${at} --yes`, { as, code: 7 })
+      const result: unknown = JSON.parse(await t.show(`revert photos/d ${at} --yes --delete-newer --json`, { as }))
+      expect(result).to.nested.include({ 'totals.restore': 2, 'keys[1].action': 'delete', finished: true })
+      expect(await contents(t.near.admin, 'photos')).to.deep.equal({
+        d: 'bad',
+        'd/a': 'good',
+        'd/old/b': 'good',
+        d2: 'bad',
+      })
+    }),
+  )
+
+  it(
+    'asks for the upgrade on cluster version 4',
+    onCluster((t) => t.show('revert photos --at 1h --yes', { code: 1, says: /holdfast upgrade/ }), 4),
+  )
+})

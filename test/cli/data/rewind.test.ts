@@ -66,8 +66,8 @@ describe('--at', () => {
       await t.show('quota set photos --objects 100')
       await t.show(printed('To continue', first), { code: 4, says: /changed +d\/a/ })
       expect(await contents(admin, 'photos')).to.deep.equal({ ...damaged, d: 'good', 'd/a': 'mine', 'd/old/b': 'good' })
-      expect(printed('to undo', first)).to.include('--meta near:7400')
-      await t.show(`${printed('to undo', first)} --yes`)
+      expect(printed('to undo this run', first)).to.include('--meta near:7400')
+      await t.show(`${printed('to undo this run', first)} --yes`)
       expect(await contents(admin, 'photos')).to.deep.equal({ ...damaged, 'd/a': 'mine' })
     }),
   )

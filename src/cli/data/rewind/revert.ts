@@ -106,11 +106,11 @@ export async function revertTo(run: Run, target: string, at: string, flags: Rewi
   }
   say(`${dryRun ? 'plan to return' : 'returning'} ${target} to ${exactTime(start.atMs)}`)
   // Printed before the first change, because the process may be killed.
-  if (!dryRun) say(`if interrupted: ${command}`, `to undo: ${undo}`)
+  if (!dryRun) say(`if interrupted: ${command}`, `to undo this run: ${undo}`)
   const report = new Report(run)
   const steps = stepsOf(run, point, key, { ...run.limits, dryRun, deleteNewer: flags.deleteNewer })
   await report.print({ ...point, dryRun, command, undo }, steps).catch((error: unknown) => {
-    if (!dryRun) say(`stopped before the end. To continue: ${command}`, `to undo: ${undo}`)
+    if (!dryRun) say(`stopped before the end. To continue: ${command}`, `to undo this run: ${undo}`)
     throw error
   })
   const { totals, code = 'CONDITION_FAILED' } = report
@@ -120,7 +120,7 @@ export async function revertTo(run: Run, target: string, at: string, flags: Rewi
   say(showTotals(totals, dryRun))
   if (totals.newer > 0) say('--delete-newer gives the newer objects a delete marker')
   const hasChanges = totals.restore + totals.delete > 0
-  if (hasChanges) say(dryRun ? `to do it: ${command}` : `to undo: ${undo}`)
+  if (hasChanges) say(dryRun ? `to do it: ${command}` : `to undo this run: ${undo}`)
   if (flags.dryRun === true) return
   if (dryRun && hasChanges) throw new StoreError('CONDITION_FAILED', 'not done: check the plan, and give --yes')
   const left = totals.changed + totals.unknown + totals.failed

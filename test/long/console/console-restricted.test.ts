@@ -108,6 +108,8 @@ requires(aBrowser).describe('real processes: restricted users in the console', (
     await offers(
       'buckets',
       'Search',
+      'Rewind',
+      'New folder',
       'Upload folder',
       'Upload files',
       'Download folder',
@@ -161,7 +163,7 @@ requires(aBrowser).describe('real processes: restricted users in the console', (
     await offers('buckets', 'Search', 'Download folder', ...headings, 'log', 'Download')
     await logIn(await userWith('drop', allow('s3:PutObject', 'home/inbox/*')), 'Objects')
     await user.sees('You may upload to this folder, but not list it')
-    await offers('buckets', 'Upload folder', 'Upload files')
+    await offers('buckets', 'New folder', 'Upload folder', 'Upload files')
   })
 
   it('reports the objects that a Deny keeps out of a download or a delete', async () => {

@@ -1,7 +1,7 @@
 /**
  * The archive's first point, restore and next point, against restic with the same files and store.
  *
- * Usage: npm run bench -- archive [--part 64m,16k,change] [--tool holdfast,restic] [--rounds 3] [--objects 1000000] [--keep DIR]
+ * Usage: npm run bench -- archive [--part 64m,16k,change,volume] [--tool holdfast,restic] [--rounds 3] [--objects 1000000] [--keep DIR]
  * bench/README.md describes the method.
  */
 
@@ -13,10 +13,11 @@ import { dirname, join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { table } from '../src/cli/format.ts'
 import { StoreError } from '../src/model/errors.ts'
+import { defaultTuning } from '../src/sdk/volumes/engine/tuning.ts'
 import { type Figures, firstSnapshot, Server, Site } from './archive/tools.ts'
 import { generate } from './generator/generate.ts'
 import { bucket, generatedKey, generatedObject } from './generator/plan.ts'
-import { circumstances, median, rounded, say, writeResults } from './lib/figures.ts'
+import { circumstances, median, pause, rounded, say, writeResults } from './lib/figures.ts'
 import { alone, runInScratch } from './lib/processes.ts'
 import { countOf, wordsOf } from './lib/words.ts'
 import { isOnPath } from './peers/daemons.ts'
@@ -29,14 +30,14 @@ const changedBytes = 4096
 
 const { values } = parseArgs({
   options: {
-    part: { type: 'string', default: '64m,16k,change' },
+    part: { type: 'string', default: '64m,16k,change,volume' },
     tool: { type: 'string', default: 'holdfast,restic' },
     rounds: { type: 'string', default: '3' },
     objects: { type: 'string', default: '1000000' },
     keep: { type: 'string' },
   },
 })
-const parts = wordsOf('--part', values.part, ['64m', '16k', 'change'])
+const parts = wordsOf('--part', values.part, ['64m', '16k', 'change', 'volume'])
 const tools = wordsOf('--tool', values.tool, ['holdfast', 'restic'])
 const rounds = countOf('--rounds', values.rounds)
 const objects = countOf('--objects', values.objects)
@@ -179,10 +180,38 @@ const changes = {
   },
 }
 
+/** A merge stores unchanged blocks in new chunks, so the next point sends them again. */
+async function measureVolume(server: Server, site: Site): Promise<void> {
+  const [size, points, writes] = [64 << 20, 8, 820]
+  // An idle volume turns its log into layers, and merges them.
+  const idleMs = defaultTuning.idleMs + 2000
+  await server.start()
+  await server.store.volumes.create('disk', { size })
+  const volume = await server.store.volumes.open('disk')
+  const write = async (count: number, bytes: number, blockOf: (number: number) => number): Promise<void> => {
+    for (const number of upTo(count)) await volume.write(blockOf(number) * bytes, randomBytes(bytes))
+    await volume.flush()
+    await pause(idleMs)
+  }
+  await write(size >> 20, 1 << 20, (number) => number)
+  await server.firstPoint(site)
+  const ratios: number[] = []
+  while (ratios.length < points) {
+    const before = await site.storedBytes()
+    await write(writes, changedBytes, () => randomInt(size / changedBytes))
+    await server.cli(site, 'archive', 'run', '--wait')
+    ratios.push(((await site.storedBytes()) - before) / (writes * changedBytes))
+  }
+  const mean = ratios.reduce((sum, ratio) => sum + ratio, 0) / points
+  record('volume, sent of written', 'holdfast', { mean, median: median(ratios), most: Math.max(...ratios) })
+  await server.stop()
+}
+
 await runInScratch(tmpdir(), async (scratch) => {
   const [kept, work] = [resolve(values.keep ?? scratch), join(scratch, 'work')]
   for (const part of parts) {
-    if (part !== 'change') await measureSet(part, join(kept, part), work)
+    if (part === 'volume') await atSite(work, (site) => measureVolume(new Server(work, 'old'), site))
+    else if (part !== 'change') await measureSet(part, join(kept, part), work)
     else for (const tool of tools) await atSite(work, (site) => changes[tool](join(kept, String(objects)), site))
   }
   const rows = Object.entries(results).map(([name, byTool]) => [

@@ -12,6 +12,7 @@ import type { ArchiveFiles, ByteRange, StoredFile } from '../../ports/archive/fi
 import type { CallOptions, S3Connection } from '../s3/connection.ts'
 import { type ObjectName, S3Reader } from '../s3/reader.ts'
 import { S3Writer } from '../s3/writer.ts'
+import { versionsWithHidden } from './hidden-files.ts'
 
 const knownFilesMax = 4096
 /** Only the oldest versions of a file are considered. */
@@ -192,11 +193,8 @@ class S3ArchiveFiles implements ArchiveFiles {
       return history.splice(0)
     }
     try {
-      for await (const page of this.#reader.versions(this.#bucket, {
-        ...this.#options,
-        ...range,
-        ignoresEtags: true,
-      })) {
+      const options = { ...this.#options, ...range, ignoresEtags: true }
+      for await (const page of versionsWithHidden(this.#connection, this.#bucket, this.#prefix, options)) {
         for (const version of page) {
           if (history[0] !== undefined && history[0].key !== version.key) yield finish()
           if (history.push(version) > versionsMax) history.shift()

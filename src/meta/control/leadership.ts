@@ -90,6 +90,7 @@ import type { DiskView, NodeView } from './nodes/views.ts'
 import type { Growth } from './placement/growth.ts'
 import { Summaries } from './summaries/summaries.ts'
 import { Refills } from './refill/refills.ts'
+import { awaitedChunks } from './refill/status.ts'
 
 /** Minimum interval between reclassifications of the repair queue. Free space changes with every heartbeat. */
 const reclassifyMs = 1000
@@ -297,7 +298,7 @@ export class Leadership {
   /** Gauges from memory and from the given metadata totals. */
   samples(totals: Totals): readonly Sample[] {
     return [
-      ...clusterSamples(this.topology, this.repair, this.checks, totals),
+      ...clusterSamples(this.topology, this.repair, this.checks, totals, awaitedChunks(this.context)),
       ...repairSamples(this.repair, this.trim.size, totals),
       ...this.#tolerance.samples(),
       ...this.incidents.samples(),

@@ -114,11 +114,11 @@ function Redundancy({ chunks }: Pick<Status, 'chunks'>): VNode {
   return (
     <Panel title="Redundancy" note={`${showCount(total)} ${total === 1 ? 'chunk' : 'chunks'}`}>
       <div class="bar" aria-hidden="true">
-        {parts.map(({ kind, count }) => count > 0 && <i key={kind} class={kind} style={{ flexGrow: count }} />)}
+        {parts.map(({ name, kind, count }) => count > 0 && <i key={name} class={kind} style={{ flexGrow: count }} />)}
       </div>
       <ul class="legend">
         {parts.map(({ name, kind, count }) => (
-          <li key={kind} class={count === 0 ? 'zero' : undefined}>
+          <li key={name} class={count === 0 ? 'zero' : undefined}>
             <i class={kind} aria-hidden="true" />
             <b>{showCount(count)}</b> {name}
           </li>

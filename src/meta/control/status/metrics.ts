@@ -18,11 +18,13 @@ export function clusterSamples(
   repair: Repair,
   checks: DiskChecks,
   { chunks, objects, bytes }: Totals,
+  restoring: number,
 ): Sample[] {
   const { lost, lastCopy, atRisk, degraded, short, exposed } = countsOf(repair, topology)
-  const checking = checkingChunks(checks, chunks - short)
+  const checking = checkingChunks(checks, chunks - short - restoring)
   const states = {
-    full: Math.max(0, chunks - short - checking),
+    full: Math.max(0, chunks - short - checking - restoring),
+    ...(restoring > 0 && { restoring }),
     checking,
     lost,
     'last-copy': lastCopy,

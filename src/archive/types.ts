@@ -67,7 +67,8 @@ export interface ArchiveWriter {
   table(previous: TableRef, records: Batches<KvEntry>): Promise<TableRef>
   /** Adds or replaces sorted records without reading all of `previous`. */
   extend(previous: TableRef, records: Batches<KvEntry>): Promise<TableRef>
-  point(point: Point): Promise<void>
+  /** A point that arrived long after `confirmLease` could name files that the next lease holder has pruned. */
+  point(point: Point, confirmLease?: () => Promise<void>): Promise<void>
 }
 
 /** `error` is CORRUPT or NOT_FOUND. A store that does not answer fails the whole read instead. */

@@ -59,6 +59,7 @@ const scenarioSeeds = {
   space: 3,
   recovery: 6,
   alerts: 6,
+  archive: 2,
 } as const
 const mutantShards = 8
 /** As one part, each of these long tests would take longer than a whole slice. */
@@ -312,6 +313,7 @@ function longParts(inputs: Inputs): Part[] {
     ...swarmParts(14, 'space'),
     ...swarmParts(500, 'recovery'),
     ...swarmParts(100, 'alerts'),
+    ...swarmParts(50, 'archive'),
   ]
 }
 

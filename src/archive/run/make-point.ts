@@ -168,8 +168,7 @@ class Run {
 
   async #save(point: Point, writer: ArchiveWriter): Promise<void> {
     const replaced = this.#saved
-    await this.#options.confirmLease()
-    await writer.point(point)
+    await writer.point(point, this.#options.confirmLease)
     this.#saved = point
     this.#savedMs = this.#env.clock.monotonicMs()
     if (replaced?.state !== 'draft') return

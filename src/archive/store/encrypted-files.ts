@@ -97,10 +97,10 @@ export class EncryptedFiles {
     return blocks
   }
 
-  async send(name: string, stored: Pieces, options: WriteOptions): Promise<void> {
+  async send(name: string, stored: Pieces, options: WriteOptions, confirm?: () => Promise<void>): Promise<void> {
     for (const copy of copiesOf(name)) {
       await options.beforeSend(lengthOf(stored))
-      await this.files.put(copy, stored, options.lockedUntilMs)
+      await this.files.put(copy, stored, options.lockedUntilMs, confirm)
     }
   }
 

@@ -62,9 +62,9 @@ function openWriter(reader: TableReader, options: WriteOptions, damaged: Readonl
     },
     table: (previous, records) => tables.table(previous, records),
     extend: (previous, records) => tables.extend(previous, records),
-    point: async (point) => {
+    point: async (point, confirmLease) => {
       if (point.state !== 'draft') await reader.files.trimCache(await tableFilesOf(reader, point))
-      await writePoint(store, point, options)
+      await writePoint(store, point, options, confirmLease)
     },
   }
 }

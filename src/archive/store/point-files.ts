@@ -52,14 +52,19 @@ const content: Schema<{ readonly point: Point; readonly earlierKeys: readonly Ui
 
 type Unreadable = PointList['unreadable'][number]
 
-export async function writePoint(store: EncryptedFiles, point: Point, options: WriteOptions): Promise<void> {
+export async function writePoint(
+  store: EncryptedFiles,
+  point: Point,
+  options: WriteOptions,
+  confirmLease?: () => Promise<void>,
+): Promise<void> {
   const { keyCheck } = options
   const name = pointName(point.id)
   const earlierKeys = store.keys.before(keyCheck)
   const plain = encode(content, { point, earlierKeys })
   const stored = [magic, encode(hex(8), keyCheck), ...store.encrypt({ name, keyCheck, bytes: plain.length }, [plain])]
   assert(pointIdOf(name) === point.id && lengthOf(stored) <= fileBytesMax, 'a reader accepts the point')
-  await store.send(name, stored, options)
+  await store.send(name, stored, options, confirmLease)
   store.keys.noteUse(keyCheck, earlierKeys)
 }
 

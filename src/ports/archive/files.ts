@@ -14,8 +14,8 @@ export interface ByteRange {
 
 /** Calls retry transient failures, and end with the signal of their opener. Errors name the store's cause. */
 export interface ArchiveFiles {
-  /** `lockedUntilMs` is 0 for no lock. */
-  put(name: string, body: readonly Uint8Array[], lockedUntilMs: number): Promise<void>
+  /** `lockedUntilMs` is 0 for no lock. With `confirm`, the file is stored only shortly after that has resolved. */
+  put(name: string, body: readonly Uint8Array[], lockedUntilMs: number, confirm?: () => Promise<void>): Promise<void>
   /**
    * Rejects with NOT_FOUND only if the store says that this file is missing. The result is short if the file ends within the
    * range. Among several versions it prefers the oldest that `accepts` takes, because some stores let a writer backdate one.

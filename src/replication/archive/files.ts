@@ -69,10 +69,17 @@ class S3ArchiveFiles implements ArchiveFiles {
     this.#options = { signal, onUncertain: () => undefined }
   }
 
-  async put(name: string, body: readonly Uint8Array[], lockedUntilMs: number): Promise<void> {
+  async put(
+    name: string,
+    body: readonly Uint8Array[],
+    lockedUntilMs: number,
+    confirm?: () => Promise<void>,
+  ): Promise<void> {
     const lock = lockedUntilMs > 0 ? lockUntil(lockedUntilMs) : undefined
     const object = { contentType: 'application/octet-stream', metadata: {}, lock }
-    await this.#writer.put(this.#bucket, this.#prefix + name, object, body, this.#options).catch(storeFailure)
+    await this.#writer
+      .put(this.#bucket, this.#prefix + name, object, body, { ...this.#options, confirm })
+      .catch(storeFailure)
   }
 
   async get(name: string, range: ByteRange = wholeFile, accepts?: (bytes: Uint8Array) => boolean): Promise<Uint8Array> {

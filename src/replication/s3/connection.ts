@@ -42,6 +42,11 @@ export interface CallOptions {
    * not sent again.
    */
   readonly onUncertain?: (() => void) | undefined
+  /**
+   * Is awaited between the signing and the sending of each attempt. A store refuses an old signature, so the request cannot
+   * take effect long after this check, even if the process is suspended.
+   */
+  readonly confirm?: (() => Promise<void>) | undefined
 }
 
 const defaults = { attempts: 8, stallMs: 60_000 }
@@ -106,7 +111,7 @@ export class S3Connection {
     try {
       for (let attempt = 1; ; attempt++) {
         try {
-          return await read(await this.#negotiate(call, signal))
+          return await read(await this.#negotiate(call, options))
         } catch (thrown) {
           const error = this.explained(call, thrown)
           const isUncertain = error.outcome === 'unknown' && call.method !== 'GET' && call.method !== 'HEAD'
@@ -159,7 +164,7 @@ export class S3Connection {
   }
 
   /** Repeats a refused read without the parts that some stores do not know. */
-  async #negotiate(call: S3Call, signal: AbortSignal): Promise<HttpResponse> {
+  async #negotiate(call: S3Call, options: CallOptions): Promise<HttpResponse> {
     const { dialect } = this
     let refusal: S3Failure | undefined
     for (const dropped of [[], ...dialect.suspects(dialect.request(call))]) {
@@ -167,7 +172,7 @@ export class S3Connection {
       const isInDoubt = dropped.includes('null-version') && refusal?.status === 400
       try {
         const sent = dialect.request(call, dropped)
-        let response = await this.#request(sent, signal)
+        let response = await this.#request(sent, options)
         if (isInDoubt && (response.headers['x-amz-version-id'] ?? 'null') !== 'null') {
           response.discard()
           continue
@@ -175,7 +180,7 @@ export class S3Connection {
         dialect.noteRefused(dropped)
         if (isDecompressed(sent, response.headers)) {
           response.discard()
-          response = await this.#request({ ...sent, acceptsGzip: true }, signal)
+          response = await this.#request({ ...sent, acceptsGzip: true }, options)
         }
         return { ...response, headers: dialect.noteSuccess(sent, response.headers) }
       } catch (error) {
@@ -187,12 +192,14 @@ export class S3Connection {
     throw asStoreError(refusal, 'call S3')
   }
 
-  async #request(call: S3Call, signal: AbortSignal): Promise<HttpResponse> {
+  async #request(call: S3Call, { signal, confirm }: CallOptions): Promise<HttpResponse> {
     const { bucket } = call
     for (let corrections = 0; ; corrections++) {
       const region = this.#regions.get(bucket) ?? this.#firstRegion
       const skewMs = this.#skewMs
-      const response = await this.#http.send(this.#signer.sign(call, region, this.env.clock.wallMs() + skewMs), signal)
+      const request = this.#signer.sign(call, region, this.env.clock.wallMs() + skewMs)
+      if (confirm !== undefined) await confirm()
+      const response = await this.#http.send(request, signal)
       const { status, headers } = response
       this.#server = headers['server'] ?? this.#server
       if (status >= 200 && status < 300) {
@@ -215,7 +222,7 @@ export class S3Connection {
   /** The answer to a HEAD has no body in which the store could name its region. */
   async #probe(bucket: string, signal: AbortSignal): Promise<void> {
     const call = { method: 'GET', bucket, query: { location: '' } } as const
-    await this.#request(call, signal).then(
+    await this.#request(call, { signal }).then(
       (response) => response.discard(),
       () => undefined, // the caller reports the failure of its own request
     )

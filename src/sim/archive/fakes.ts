@@ -24,7 +24,13 @@ export class MemoryArchiveFiles implements ArchiveFiles {
     this.#nowMs = nowMs
   }
 
-  async put(name: string, body: readonly Uint8Array[], lockedUntilMs: number): Promise<void> {
+  async put(
+    name: string,
+    body: readonly Uint8Array[],
+    lockedUntilMs: number,
+    confirm?: () => Promise<void>,
+  ): Promise<void> {
+    await confirm?.()
     await this.before('put', name)
     assert(!this.stored.has(name), `${name} is written once`)
     this.stored.set(name, { bytes: concatBytes(body), storedMs: this.#nowMs(), lockedUntilMs })

@@ -3,7 +3,8 @@
  * wrong clocks. Days pass in leaps of all clocks, so that points expire and packs are pruned.
  *
  * Then the cluster is destroyed. Every point that was ever listed is restored into a new cluster and compared with the
- * model. The restore gets only the point's master key, and the files that were there for the point's whole life.
+ * model. The restore gets only the point's master key, and the files that were there for the point's whole life and
+ * had the lock that it claims.
  */
 
 import { refillPoint } from '../../archive/restore/refill-point.ts'
@@ -272,14 +273,18 @@ export class ArchiveScenario extends SimRun {
   /** Returns what is wrong with the point. */
   async #judge({ files, removedMs = Infinity }: PointLife): Promise<string | undefined> {
     const bucket = this.#s3.createBucket('remains')
-    for (const { key, bytes, etag } of files.values()) bucket.put(key, bytes, { etag })
+    for (const [key, { bytes }] of files) bucket.put(key, bytes)
     const [point] = (await this.#open('remains', this.#masterKeys).points()).points
     if (point?.state === 'draft') return void this.#count('drafts')
     if (point?.state !== 'complete') return `it is ${point?.state ?? 'unreadable'}`
     if (removedMs < Math.max(point.image.timeMs + this.#plan.keepMs, point.lockedUntilMs)) return 'it expired early'
     if (removedMs < Infinity) this.#count('expired points')
+    if (this.#plan.lockMs > 0 && point.lockedUntilMs === 0) return 'it has no lock'
+    for (const [key, { lockedUntilMs }] of files) if (lockedUntilMs < point.lockedUntilMs) bucket.delete(key)
     const archive = this.#open('remains', [this.#keyOf(point)])
-    const from = { archive, point, points: (await archive.points()).points, signal: this.#signal }
+    const { points } = await archive.points()
+    if (points.length === 0) return 'its own file has too short a lock, or needs another key'
+    const from = { archive, point, points, signal: this.#signal }
     const site = new Site(this, this.#count('restored points'), this.#env.crypto, this.#keyOf(point))
     for (const meta of site.metas) {
       meta.host.alive = true

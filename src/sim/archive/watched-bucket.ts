@@ -6,7 +6,7 @@ import { MemoryBucket, type MemoryVersion } from '../s3/bucket.ts'
 export interface PointLife {
   readonly id: string
   /** Without the other points, so that a restore cannot fall back to them. */
-  readonly files: Map<string, MemoryVersion>
+  readonly files: Map<string, { readonly bytes: Uint8Array; readonly lockedUntilMs: number }>
   /** True time. */
   removedMs?: number
 }
@@ -26,7 +26,9 @@ export class WatchedBucket extends MemoryBucket {
     const id = pointIdOf(version.key)
     if (id === undefined || this.#listed.has(id)) return version
     const files = this.objects().filter(({ key }) => (pointIdOf(key) ?? id) === id)
-    const life = { id, files: new Map(files.map((file) => [file.key, file])) }
+    const lockOf = (key: string): number =>
+      Math.max(...this.versionsOf(key).map(({ retention }) => retention?.untilMs ?? 0))
+    const life = { id, files: new Map(files.map(({ key, bytes }) => [key, { bytes, lockedUntilMs: lockOf(key) }])) }
     this.lives.push(life)
     this.#listed.set(id, life)
     return version

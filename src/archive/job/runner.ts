@@ -56,7 +56,7 @@ class ArchiveTasks implements TaskBodies {
     const { excluded, lockMs, rate } = this.#spec
     return this.#using(context, 'write', async (archive) => {
       const damaged = await readNotes(run, archiveNotes.damagedFiles)
-      await makePoint(this.#ports.env, {
+      const { sequence } = await makePoint(this.#ports.env, {
         store: run.store,
         archive,
         scratch: this.#ports.scratch(run.job, 'work'),
@@ -73,6 +73,8 @@ class ArchiveTasks implements TaskBodies {
       })
       await saveNotes(run, archiveNotes.damagedFiles, 'removeNotes', damaged)
       await this.#list(archive, context)
+      if ((context.state().newest?.sequence ?? -1) >= sequence) return
+      throw new StoreError('UNAVAILABLE', 'the store does not return the point that it has accepted')
     })
   }
 

@@ -32,7 +32,7 @@ function showPoints({ points }: ArchivePoints): string {
 export async function listPoints(surroundings: Surroundings, flags: ListFlags): Promise<void> {
   const { from, masterKeyFile, timeout } = flags
   const show = (list: ArchivePoints): void => {
-    surroundings.stdout.write(`${flags.json === true ? JSON.stringify(list, null, 2) : showPoints(list)}\n`)
+    surroundings.stdout.write(`${flags.json === true ? JSON.stringify(list) : showPoints(list)}\n`)
     if (list.unreadable > 0)
       warn(surroundings, `not shown: ${plural(list.unreadable, 'point')} with damage or another master key`)
   }

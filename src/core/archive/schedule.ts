@@ -24,7 +24,8 @@ export function isRequested(task: ArchiveTask, spec: ArchiveSpec, state: Archive
 /** The first retries are quick, because an election can fail a task. */
 function retryMs(task: ArchiveTask, failures: number, intervalMs: number): number {
   if (task === 'rehearsal') return Math.min(dayMs, hourMs * 2 ** (failures - 1))
-  return Math.min(task === 'prune' ? hourMs : intervalMs / 4, 2000 * 4 ** (failures - 1))
+  const longestMs = task === 'point' ? intervalMs / 4 : task === 'prune' ? hourMs : 5 * minuteMs
+  return Math.min(longestMs, 2000 * 4 ** (failures - 1))
 }
 
 /** The time from which the wait counts, and its length. Without that time, the task is due. */

@@ -109,6 +109,17 @@ describe('the job of an archive', () => {
   )
 
   it(
+    'does not answer with an older point if the store drops the new one',
+    onSite(async (site) => {
+      const { archives, files } = await start(site)
+      await archives.run({ wait: true })
+      const { put } = files
+      files.put = async (name, ...rest) => (name.startsWith('points/') ? undefined : put(name, ...rest))
+      expect(await failureOf(archives.run({ wait: true }))).to.include('does not return the point')
+    }),
+  )
+
+  it(
     'rehearses by itself while points are always due, and requests do not restart the rehearsal',
     onSite(async (site) => {
       let rehearsals = 0

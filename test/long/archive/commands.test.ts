@@ -29,14 +29,12 @@ requires('minio').describe('long: the commands of the archive', () => {
   async function ok(line: string, on = own): Promise<string> {
     const { code, stdout, stderr } = await archive(line, {}, on)
     expect(code, `${line}: ${stdout}${stderr}`).to.equal(0)
-    if (process.env['SHOW']) console.log(line, '\n', stdout, stderr)
     return stdout
   }
 
   async function refused(line: string, env: object = {}, on = own): Promise<string> {
     const { code, stdout, stderr } = await archive(line, env, on)
     expect(code, `${line}: ${stdout}`).to.be.above(0)
-    if (process.env['SHOW']) console.log(line, '\n', stderr)
     return stderr
   }
 

@@ -60,7 +60,7 @@ export async function firstSnapshot(site: Site, files: string): Promise<Figures>
   return { ...(await site.run('restic', 'backup', '--quiet', files)), 'setup s': setup.s }
 }
 
-/** A secure `holdfast server --single`. */
+/** One secure machine of `holdfast server`. */
 export class Server {
   readonly machine: Machine
   readonly keyFile: string
@@ -98,7 +98,7 @@ export class Server {
     if (!existsSync(this.keyFile)) await this.cli(site, 'master-key', 'export', this.keyFile)
     await this.untilIdle()
     const setup = await this.cli(site, 'archive', 'add', '--to', site.url)
-    const [startMs, cpuBefore] = [nowMs(), cpuOf([this.machine.pid])]
+    const [startMs, cpuBefore] = [nowMs(), cpuOf(familyOf(this.machine.pid))]
     for (let state: ArchiveState = {}; state.newestComplete === undefined; await pause(100)) {
       const { jobs } = await this.store.admin.jobs.list()
       state = archiveStateOf(jobs[0] ?? { state: '' })
@@ -109,7 +109,7 @@ export class Server {
       MiB: peakMebibytes(this.#archiver()),
       'setup s': setup.s,
       'archiver CPU s': cpuOf([this.#archiver()]),
-      'server CPU s': cpuOf([this.machine.pid]) - cpuBefore,
+      'CPU s with the nodes': cpuOf(familyOf(this.machine.pid)) - cpuBefore,
     }
   }
 
@@ -145,6 +145,6 @@ export class Server {
   async #place(): Promise<string[]> {
     const [port] = await freePorts(1)
     const { name, disks } = this.machine
-    return ['--single', '--machine', name, '--listen', loopback, '--port', String(port), '--disk', ...disks]
+    return ['--machine', name, '--listen', loopback, '--port', String(port), '--disk', ...disks]
   }
 }
